@@ -31,7 +31,7 @@ var errCut = errors.New("the network is cut")
 func WithNetwork(w *Network) Option {
 	return func(o *options) {
 		own := o.cfg.Peer
-		o.network = w
+		o.network, o.sessionMs = w, 0
 		o.dial = func(ctx context.Context, addr string) (net.Conn, error) { return w.dial(ctx, own, addr) }
 	}
 }

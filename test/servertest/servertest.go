@@ -16,6 +16,7 @@
 package servertest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -30,6 +31,7 @@ import (
 	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/server/controller"
 	"github.com/chroniklog/chronik/server/node"
 	"github.com/chroniklog/chronik/storage/vfs"
 	"github.com/chroniklog/chronik/test/proof"
@@ -45,6 +47,10 @@ const (
 	// smallMemTable allows metadata transactions of 300 KB. Clearing two memtables of the
 	// production size is most of the cost of starting a node.
 	smallMemTable = 2 << 20
+	// longSessionMs keeps the controller from fencing a node that only waits for the CPU. A node that
+	// has stopped is still fenced at once, because its port refuses connections. Clusters with a
+	// Network keep the production session, which is what detects a node that is cut off.
+	longSessionMs = 20_000
 )
 
 // defaultConfig is parsed once. It has no slices that copies would share.
@@ -81,6 +87,7 @@ type options struct {
 	network   *Network
 	tuning    node.Tuning
 	memTable  int64
+	sessionMs int64 // 0: as in production
 	apiLimits func(*api.Limits)
 	apiDeps   func(*api.Deps)
 	peerTLS   func() (prefer, demand bool)
@@ -174,7 +181,7 @@ func Start(t testing.TB, opts ...Option) *Node {
 // prepare makes a node that does not run yet.
 func prepare(t testing.TB, opts ...Option) *Node {
 	t.Helper()
-	n := &Node{t: t, o: options{cfg: defaultConfig(), now: time.Now, log: t.Output()}}
+	n := &Node{t: t, o: options{cfg: defaultConfig(), now: time.Now, log: t.Output(), sessionMs: longSessionMs}}
 	if _, measured := t.(*testing.B); !measured {
 		n.o.fs, n.o.metaFS, n.o.memTable = QuickFS(), QuickFS(), smallMemTable
 	} else {
@@ -190,7 +197,12 @@ func prepare(t testing.TB, opts ...Option) *Node {
 	if err := n.o.cfg.Validate(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(n.stop)
+	t.Cleanup(func() {
+		n.stop()
+		// Package testing keeps the cleanups of a finished test reachable, and with them n.
+		n.Broker, n.fs = nil, nil
+		n.setDisk(nil)
+	})
 	return n
 }
 
@@ -214,10 +226,9 @@ func (n *Node) tryStartWithin(ctx context.Context) error {
 	}
 	n.killed.Store(false)
 	n.fs = newMortalFS(n.o.fs)
-	n.o.tuning.MemTable = n.o.memTable
 	started, err := node.Start(ctx, n.o.cfg, node.Options{
 		Version: "test", Now: n.o.now, FS: n.fs, MetadataFS: n.o.metaFS, NoSync: n.o.noSync,
-		CompactEvery: n.o.compactEvery, CompactKeep: n.o.compactKeep, Tuning: n.o.tuning,
+		CompactEvery: n.o.compactEvery, CompactKeep: n.o.compactKeep, Tuning: n.tuning(),
 		Logger: slog.New(slog.NewTextHandler(n.o.log, &slog.HandlerOptions{Level: level})),
 		API:    n.api,
 		Fatal:  n.fatal, DialPeer: n.o.dial, PeerTLS: n.o.peerTLS, FoundOpen: !n.o.enforced,
@@ -234,6 +245,19 @@ func (n *Node) tryStartWithin(ctx context.Context) error {
 		n.Client.Transport = newContract(n.t, n.transport)
 	}
 	return nil
+}
+
+// tuning adds the kit's defaults to those of WithTuning.
+func (n *Node) tuning() node.Tuning {
+	t := n.o.tuning
+	t.MemTable = n.o.memTable
+	t.Controller = func(r *controller.Rules) {
+		r.SessionMs = cmp.Or(n.o.sessionMs, r.SessionMs)
+		if tune := n.o.tuning.Controller; tune != nil {
+			tune(r)
+		}
+	}
+	return t
 }
 
 // api has each request prove that somebody was asked, but where speed is measured.
