@@ -12,7 +12,7 @@ import (
 // in the way of those that join: its replicas can be moved to another node, and
 // one that restarts meanwhile is in sync again.
 func TestClusterDeadFollowerIsInNobodysWay(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 4)
 	create(t, c.Nodes[0], `{"name":"t","partitions":8,"replication_factor":3}`)
 	front := c.Nodes[0]

@@ -38,7 +38,7 @@ func caOf(t *testing.T, n *Node) *tls.Config {
 // One user writes over Kafka, by SCRAM and TLS, and reads over HTTP, by the same
 // password; without a right neither works.
 func TestOneUserOverBothProtocols(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithSecret(t), WithEnforced())
 	admin, alice := n.Administrator(), n.Login("alice")
 	pair, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(alice, "Basic "))
@@ -102,7 +102,7 @@ func TestOneUserOverBothProtocols(t *testing.T) {
 // A cluster that was open gets users and is closed, and opened again, while
 // clients with credentials go on on every node.
 func TestOpenClusterIsEnforced(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3, WithSecret(t))
 	call(t, c.Nodes[0], "POST /v1/topics", `{"name":"orders","partitions":3}`, jsonType).want(t, http.StatusCreated)
 	admin := "Authorization: " + c.Nodes[0].Administrator() // nodes speak TLS with each other from here on
@@ -135,7 +135,7 @@ func TestOpenClusterIsEnforced(t *testing.T) {
 // Three nodes that begin with the file are never open, and work. Who is new can log in
 // at each of them at once.
 func TestClusterIsFoundedEnforced(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3, WithSecret(t), WithEnforced(), WithPeerTLS(func() (bool, bool) { return true, true }))
 	for _, n := range c.Nodes {
 		call(t, n, "GET /v1/topics", "").want(t, http.StatusUnauthorized)
@@ -155,7 +155,7 @@ func TestClusterIsFoundedEnforced(t *testing.T) {
 
 // What happened just before a node ended can be read when it is back.
 func TestAuditLogOutlivesTheNode(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithSecret(t), WithEnforced())
 	admin := "Authorization: " + n.Administrator()
 	var rules []auth.ACL

@@ -12,7 +12,7 @@ import (
 
 // A client's topic named __audit blocks the audit log. The node says so, and its remedy works.
 func TestClientTopicBlocksTheAuditLog(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	log, err := os.Create(filepath.Join(TempDir(t), "log"))
 	if err != nil {
 		t.Fatal(err)

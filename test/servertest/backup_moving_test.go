@@ -34,7 +34,7 @@ func large(t *testing.T, n *Node, target string, records int) {
 // then, be that beyond the end that was taken. A group that was before the start goes
 // on from there, and retries of what is gone are known.
 func TestBackupOfTrimmedLog(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	a, b := Start(t), Start(t)
 	create(t, a, `{"name":"part","configs":{"cleanup.policy":"delete"}}`)
 	create(t, a, `{"name":"whole","configs":{"cleanup.policy":"delete"}}`)
@@ -84,7 +84,7 @@ func TestBackupOfTrimmedLog(t *testing.T) {
 // Restored records that are older than the topic keeps them are there after
 // passes of retention; a log may start amid a batch.
 func TestRestoreOfOldRecords(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	a, b := Start(t), Start(t, WithConfig(func(c *config.Config) { c.RetentionCheckInterval = 10 * time.Millisecond }))
 	create(t, a, `{"name":"old","configs":{"retention.ms":"3600000","segment.bytes":"65536"}}`)
 	one := `{"value":"` + strings.Repeat("x", 9000) + `","timestamp":1000000000000}`
@@ -116,7 +116,7 @@ func TestRestoreOfOldRecords(t *testing.T) {
 // one. What was taken of three nodes is restored into one, if it is said how
 // many replicas there shall be.
 func TestBackupThroughFailover(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	a, b := StartCluster(t, 3), Start(t)
 	create(t, a.Nodes[0], `{"name":"t","replication_factor":3,"configs":{"min.insync.replicas":"2"}}`)
 	large(t, a.Nodes[0], "t?partition=0", 30)
@@ -147,7 +147,7 @@ func TestBackupThroughFailover(t *testing.T) {
 // Into a cluster that has something nothing is restored, and the answer says
 // what it has.
 func TestRestoreIntoUsedCluster(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	create(t, n, `{"name":"mine"}`)
 	produce(t, n, "mine", "x")

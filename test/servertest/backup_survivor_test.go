@@ -16,7 +16,7 @@ import (
 
 // Two of three nodes are lost, and the third restarts and waits for a controller.
 func TestRestartedSurvivorExportsItsCopies(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3, WithSecret(t), WithEnforced(), Unchecked())
 	n := c.Nodes[0]
 	admin, user := n.Administrator(), n.Login("reader")

@@ -19,6 +19,7 @@ import (
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -86,9 +87,9 @@ func busyTopics(t *testing.T, c *Cluster) {
 // A cluster that serves is backed up, and restored into another one: the same
 // offsets, records, ids and memory.
 func TestBackupAndRestore(t *testing.T) {
-	t.Parallel()
-	quick := WithConfig(func(c *config.Config) { c.RetentionCheckInterval = 50 * time.Millisecond })
-	a, b := StartCluster(t, 3, quick), StartCluster(t, 3, quick)
+	parallel(t)
+	compacting := WithConfig(func(c *config.Config) { c.RetentionCheckInterval = 200 * time.Millisecond })
+	a := StartCluster(t, 3, compacting)
 	busyTopics(t, a)
 	dir := TempDir(t) + "/backup"
 	loaded, stop := load(t, a.Nodes[1])
@@ -105,6 +106,7 @@ func TestBackupAndRestore(t *testing.T) {
 	if _, err := backup.Verify(t.Context(), dir, backupOptions()); err != nil {
 		t.Fatal(err)
 	}
+	b := StartCluster(t, 3, compacting)
 	if _, err := backup.Restore(t.Context(), checked(t, b.Nodes[1]), dir, backupOptions()); err != nil {
 		t.Fatal(err)
 	}
@@ -298,14 +300,17 @@ func sameMemory(t *testing.T, m *backup.Manifest, c *Cluster) {
 // A restoration that was interrupted goes on, also when the nodes have been
 // killed meanwhile; another backup is refused.
 func TestRestoreGoesOn(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	a, b := Start(t), StartCluster(t, 3, WithConfig(func(c *config.Config) { c.AutoCreateTopics = false }))
 	create(t, a, `{"name":"t","partitions":6}`)
-	big := strings.Repeat("0123456789", 50_000)
+	big := strings.Repeat("0123456789", 2_000)
+	if long.Enabled() { // a partition then takes two requests, and the restore stops between them
+		big = strings.Repeat(big, 25)
+	}
 	for i := range 60 {
 		produce(t, a, fmt.Sprintf("t?partition=%d", i%6), big+fmt.Sprint(i))
 	}
-	first, second := TempDir(t)+"/first", t.TempDir()+"/second"
+	first, second := TempDir(t)+"/first", TempDir(t)+"/second"
 	m, err := backup.Take(t.Context(), checked(t, a), first, backupOptions())
 	if err == nil {
 		_, err = backup.Take(t.Context(), checked(t, a), second, backupOptions())
@@ -318,7 +323,7 @@ func TestRestoreGoesOn(t *testing.T) {
 		o := backupOptions()
 		o.Parallel = 2
 		o.Progress = func(p backup.Progress) {
-			if p.Bytes > 4<<20 {
+			if p.Bytes > 8*int64(len(big)) {
 				cancel()
 			}
 		}
@@ -351,7 +356,7 @@ func TestRestoreGoesOn(t *testing.T) {
 
 // Topics that go while they are read are left out, and said to be.
 func TestBackupOfDeletedTopic(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	create(t, n, `{"name":"stays"}`)
 	create(t, n, `{"name":"goes","partitions":4}`)
@@ -382,7 +387,7 @@ func TestBackupOfDeletedTopic(t *testing.T) {
 
 // What is no whole backup is refused before the cluster is asked.
 func TestDamagedBackups(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	create(t, n, `{"name":"t","partitions":2}`)
 	for range 5 {

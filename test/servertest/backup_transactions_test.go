@@ -206,7 +206,7 @@ func (i interceptor) RoundTrip(req *http.Request) (*http.Response, error) {
 }
 
 func TestBackupUnderLoadRestoresWholeTransactions(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, Unchecked(), NoSync(), WithConfig(func(c *config.Config) { c.RetentionCheckInterval = 50 * time.Millisecond }))
 	movers := startMovers(t, n)
 	var stop atomic.Bool
@@ -221,7 +221,7 @@ func TestBackupUnderLoadRestoresWholeTransactions(t *testing.T) {
 			}
 		})
 	}
-	dirs, before, errs := []string{TempDir(t), t.TempDir()}, [][]int64{}, []error{}
+	dirs, before, errs := []string{TempDir(t), TempDir(t)}, [][]int64{}, []error{}
 	for _, dir := range dirs {
 		before = append(before, committedSoFar(movers))
 		_, err := backup.Take(t.Context(), checked(t, n), dir, backupOptions())
@@ -240,7 +240,7 @@ func TestBackupUnderLoadRestoresWholeTransactions(t *testing.T) {
 // Transactions commit after every end that the backup takes of a topic, one stays open,
 // and compaction removes a record from a tail.
 func TestBackupWithTransactionsBetweenItsSteps(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, Unchecked(), NoSync())
 	movers := startMovers(t, n)
 	open := &mover{name: "open", kafka: kafkaClient(t, []*Node{n}, kgo.TransactionalID("open"))}
@@ -292,7 +292,7 @@ func copyByBackup(t *testing.T, from *client.Client, to *Node) {
 
 // Between the ends of two topics, one transaction writes to the first, and another moves that record to the second.
 func TestBackupIncludesWhatATransactionConsumed(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	a, b := Start(t, NoSync()), Start(t, NoSync())
 	create(t, a, `{"name":"first","partitions":1}`)
 	create(t, a, `{"name":"second","partitions":1}`)
@@ -316,7 +316,7 @@ func TestBackupIncludesWhatATransactionConsumed(t *testing.T) {
 
 // The commit is decided, but one partition has too few replicas to accept its marker.
 func TestBackupCommitsTransactionWithoutMarker(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3, Unchecked(), NoSync())
 	n := c.Nodes[0]
 	create(t, n, `{"name":"paid","partitions":1,"replication_factor":3,"configs":{"min.insync.replicas":"3"}}`)
@@ -366,7 +366,7 @@ func awaitMarkers(t *testing.T, n *Node) {
 
 // The copies of one topic end earlier than the others, as those of a replica that fell behind do.
 func TestCopiesAbortTransactionsThatTheyHaveInPart(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, Unchecked(), NoSync())
 	movers := startMovers(t, n)
 	stepAll(t, movers)
@@ -404,7 +404,7 @@ func TestCopiesAbortTransactionsThatTheyHaveInPart(t *testing.T) {
 
 // A producer that got its id after the backup may still run when the restored cluster serves.
 func TestRestoredClusterSkipsLaterProducerIDs(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	a, b, dir := Start(t), Start(t), TempDir(t)
 	if _, err := backup.Take(t.Context(), checked(t, a), dir, backupOptions()); err != nil {
 		t.Fatal(err)
@@ -421,7 +421,7 @@ func TestRestoredClusterSkipsLaterProducerIDs(t *testing.T) {
 
 // A queue is trimmed behind its consumer, also between the steps of the backup.
 func TestBackupOfAPartitionThatIsTrimmedMeanwhile(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	a, b := Start(t, NoSync()), Start(t, NoSync())
 	for _, topic := range []string{"queue", "sent", "written"} {
 		create(t, a, `{"name":"`+topic+`","partitions":1}`)
@@ -448,7 +448,7 @@ func TestBackupOfAPartitionThatIsTrimmedMeanwhile(t *testing.T) {
 
 // The only batch that a trim has left of the producer belongs to its next transaction.
 func TestCopiesKeepTransactionsWhoseMarkersWereTrimmed(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	for name, versions := range map[string]*kversion.Versions{"classic": kversion.V3_7_0(), "KIP-890": kversion.Stable()} {
 		a, b := Start(t, NoSync()), Start(t, NoSync())
 		create(t, a, `{"name":"queue","partitions":1}`)
@@ -480,7 +480,7 @@ func TestCopiesKeepTransactionsWhoseMarkersWereTrimmed(t *testing.T) {
 
 // The transaction commits between the ends of its two topics.
 func TestRestoreSkipsTheOffsetsOfATransactionThatWasTrimmedMeanwhile(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	a, b := Start(t, NoSync()), Start(t, NoSync())
 	for _, topic := range []string{"a", "b"} {
 		create(t, a, `{"name":"`+topic+`","partitions":1}`)

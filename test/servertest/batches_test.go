@@ -71,7 +71,7 @@ func stream(t *testing.T, n *Node, idemKey string, lines []string, before func(i
 // dies, nobody knows of those on the way, and of no others, unless the lines
 // have a key. The order of a partition's lines is kept in any case.
 func TestClusterLinesThroughFailover(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	for _, c := range []struct {
 		name, key string
 		kill      bool
@@ -153,7 +153,7 @@ func checkLines(t *testing.T, n *Node, results []lineResult, doubts bool) {
 // number each, are written once, and acknowledged, whatever happens to the
 // leader.
 func TestClusterBatchesThroughKill(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	create(t, c.Nodes[0], `{"name":"t","partitions":1,"replication_factor":3}`)
 	leader := partitions(t, c.Nodes[0], "t")[0].Leader

@@ -55,7 +55,7 @@ func (c *clientCA) revoke(list ...tls.Certificate) {
 // Who shows a certificate of the company's CA is whom its subject names, over both
 // protocols, until it is revoked. Who logs in is who he says.
 func TestCertificatesLogIn(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := newClientCA(t)
 	n := Start(t, WithSecret(t), WithEnforced(), WithConfig(func(cfg *config.Config) { cfg.TLSClientCA = c.file }))
 	root := &auth.Identity{Principal: auth.RootPrincipal}
@@ -163,7 +163,7 @@ func TestCertificatesLogIn(t *testing.T) {
 // A Kafka connection ends with the certificate that let it in, although nobody changes
 // anything, and nothing is sent on it.
 func TestConnectionsEndWithTheirCertificate(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	var ahead atomic.Int64
 	c := newClientCA(t)
 	n := Start(t, WithSecret(t), WithEnforced(), WithConfig(func(cfg *config.Config) { cfg.TLSClientCA = c.file }),

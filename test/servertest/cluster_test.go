@@ -53,7 +53,7 @@ func expectPlaced(t *testing.T, c *Cluster, topic string) {
 }
 
 func TestClusterTopicsFromAnyNode(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	for i, n := range c.Nodes {
 		name := fmt.Sprintf("created-%d", i+1)
@@ -78,7 +78,7 @@ func TestClusterTopicsFromAnyNode(t *testing.T) {
 }
 
 func TestClusterRequestsThroughAnyNode(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	create(t, c.Nodes[0], `{"name":"t","partitions":1,"replication_factor":3}`)
 	create(t, c.Nodes[0], `{"name":"k","partitions":1,"replication_factor":3,"configs":{"cleanup.policy":"compact"}}`)
@@ -160,7 +160,7 @@ func sameEverywhere(t *testing.T, c *Cluster, what, body string, header ...strin
 // An SSE stream and a whole-topic stream through a front node go on when the
 // leader dies: nothing is missed, nothing comes twice.
 func TestClusterStreamsThroughFailover(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	create(t, c.Nodes[0], `{"name":"t","partitions":3,"replication_factor":3}`)
 	victim := partitions(t, c.Nodes[0], "t")[0].Leader
@@ -232,7 +232,7 @@ func follow(t *testing.T, n *Node, path string) chan string {
 // Without a quorum metadata can't change, which is said; what is led and in
 // sync goes on, and metadata can be read.
 func TestClusterWithoutQuorum(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	create(t, c.Nodes[0], `{"name":"one","replication_factor":1}`)
 	leader := partitions(t, c.Nodes[0], "one")[0].Leader
@@ -275,7 +275,7 @@ func TestClusterWithoutQuorum(t *testing.T) {
 
 // A fourth node joins, and everything works through it.
 func TestClusterJoin(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	create(t, c.Nodes[0], `{"name":"t","replication_factor":3}`)
 	n := c.Prepare()
@@ -293,7 +293,7 @@ func TestClusterJoin(t *testing.T) {
 
 // What does not belong here is refused, and nothing is overwritten.
 func TestClusterRefusesStrangers(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	create(t, c.Nodes[0], `{"name":"t","replication_factor":3}`)
 	produce(t, c.Nodes[0], "t", "x")
@@ -358,7 +358,7 @@ func TestClusterRefusesStrangers(t *testing.T) {
 // A node that begins to shut down still tells readers of other nodes'
 // partitions what the leader says: not an empty log, and no end that isn't.
 func TestClusterDrainingFront(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	create(t, c.Nodes[0], `{"name":"t","replication_factor":3}`)
 	produce(t, c.Nodes[0], "t", "x")
@@ -380,7 +380,7 @@ func TestClusterDrainingFront(t *testing.T) {
 // them back among those in sync: each time would be an entry of the metadata
 // log, for every partition.
 func TestClusterOfIdlePartitionsIsQuiet(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	create(t, c.Nodes[0], `{"name":"t","partitions":20,"replication_factor":3}`)
 	for p := range 20 {

@@ -57,7 +57,7 @@ func expectRejoin(t *testing.T, n *Node, id string) {
 
 // The first node has neither --peers nor --join, because the others joined it.
 func TestFounderWithReplacedDiskRejoins(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	log := new(logBuffer)
 	c := StartCluster(t, 1, WithLog(io.MultiWriter(log, t.Output())), WithConfig(func(c *config.Config) { c.Peers = nil }))
 	founder, second, _ := c.Nodes[0], c.Prepare(), c.Prepare()
@@ -87,7 +87,7 @@ func TestFounderWithReplacedDiskRejoins(t *testing.T) {
 }
 
 func TestPeerWithReplacedDiskRejoinsExpectedCluster(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	n, id := c.Nodes[2], c.Nodes[0].Broker.Cluster().ClusterID
 	create(t, n, `{"name":"t","replication_factor":3}`)
@@ -101,7 +101,7 @@ func TestPeerWithReplacedDiskRejoinsExpectedCluster(t *testing.T) {
 
 // One node with --cluster-id is enough to keep a list of empty peers from founding a cluster.
 func TestEmptyPeersDoNotReplaceExpectedCluster(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	addrs, err := loopback.New().Addresses(4)
 	if err != nil {
 		t.Fatal(err)
@@ -143,7 +143,7 @@ func TestEmptyPeersDoNotReplaceExpectedCluster(t *testing.T) {
 }
 
 func TestDirectoryMustBelongToExpectedCluster(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	produce(t, n, "t", "kept")
 	cfg, id := &n.o.cfg, n.Broker.Cluster().ClusterID
@@ -174,7 +174,7 @@ func TestDirectoryMustBelongToExpectedCluster(t *testing.T) {
 
 // The first start was interrupted after the node had created its log, but before the cluster had an id.
 func TestUnnamedLogIsNotTakenForExpectedCluster(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 1)
 	n := c.Prepare()
 	cfg := &n.o.cfg

@@ -12,7 +12,7 @@ import (
 
 // Records that come in JSON batches are stored with the topic's compression.type.
 func TestBatchesAreCompressed(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	for _, form := range []struct{ contentType, body string }{
 		{"application/json", `{"records":[{"value":"` + strings.Repeat("x", 1000) + `"}]}`},
@@ -38,7 +38,7 @@ func TestBatchesAreCompressed(t *testing.T) {
 // A client's own batches are stored with the codec that the topic names, and
 // as they came where it leaves the choice to producers.
 func TestClientsBatchesAreRecompressed(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	codecs := []record.Codec{record.CodecNone, record.CodecGzip, record.CodecSnappy, record.CodecLZ4, record.CodecZstd}
 	for _, want := range []string{"producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"} {
@@ -73,7 +73,7 @@ func TestClientsBatchesAreRecompressed(t *testing.T) {
 
 // What the topic's codec makes too large is refused, and not stored.
 func TestRecompressedBeyondTheLimit(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	create(t, n, `{"name":"t","configs":{"compression.type":"uncompressed","max.message.bytes":"1000"}}`)
 	b := record.NewBuilder(record.CodecZstd)

@@ -74,7 +74,7 @@ func checkConfigMeanings(t *testing.T, n *Node, log *logBuffer, release, source 
 }
 
 func TestBackupKeepsBothMeaningsOfZeroRetention(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	from := openRelease(t, "b56cab4", "data").Node
 	call(t, from, "PATCH /v1/topics/zero-ms", `{"configs":{"retention.ms":"0"}}`, "Content-Type: application/merge-patch+json").
 		want(t, http.StatusOK)
@@ -104,7 +104,7 @@ func TestBackupKeepsBothMeaningsOfZeroRetention(t *testing.T) {
 
 // An operator undoes a mistaken zero by restoring the backup into the same cluster.
 func TestRestoreIntoTheSameClusterKeepsZeroRetentionUnlimited(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	log := new(logBuffer)
 	d := openRelease(t, "b56cab4", "backup", WithLog(io.MultiWriter(log, t.Output())))
 	wait.Until(t, "the version is agreed", d.node.ServedTransactions().Ready)

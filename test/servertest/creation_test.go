@@ -20,7 +20,7 @@ import (
 // or since the last one died, are there once, whole, and on every node when
 // that is answered.
 func TestClusterTopicsThroughControllerChange(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	var status struct{ Controller int32 }
 	call(t, c.Nodes[0], "GET /v1/cluster", "").want(t, http.StatusOK).decode(t, &status)
@@ -92,7 +92,7 @@ func TestClusterTopicsThroughControllerChange(t *testing.T) {
 // A creation that comes before there is a cluster waits for it, or is told to
 // come again.
 func TestClusterTopicBeforeTheFirstElection(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := &Cluster{t: t, host: loopback.New()}
 	for id := 1; id <= 3; id++ {
 		c.peers = append(c.peers, fmt.Sprintf("%d@%s", id, c.freeAddr()))
@@ -136,7 +136,7 @@ func TestClusterTopicBeforeTheFirstElection(t *testing.T) {
 // A node that waits for its peers, perhaps for long, is alive and says what it
 // waits for.
 func TestHealthWhileANodeWaitsForItsPeers(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := &Cluster{t: t, host: loopback.New()}
 	for id := 1; id <= 3; id++ {
 		c.peers = append(c.peers, fmt.Sprintf("%d@%s", id, c.freeAddr()))
@@ -171,7 +171,7 @@ func TestHealthWhileANodeWaitsForItsPeers(t *testing.T) {
 
 // --default-replication-factor holds for as long as the topic is there.
 func TestDefaultReplicationFactor(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3, WithConfig(func(cfg *config.Config) { cfg.DefaultReplicationFactor = 1 }))
 	replicas := func(topic string) int {
 		list, err := c.Nodes[0].Broker.Partitions(t.Context(), topic)

@@ -28,7 +28,7 @@ func (p *panel) overlaps(q *panel) bool {
 // Grafana takes the dashboard: panels have ids and places of their own, a unit,
 // the chosen data source, and queries that only use variables that there are.
 func TestDashboard(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	raw, err := os.ReadFile(dashboardFile)
 	if err != nil {
 		t.Fatal(err)

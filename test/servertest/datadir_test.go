@@ -2,7 +2,6 @@ package servertest
 
 import (
 	"archive/tar"
-	"compress/gzip"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/klauspost/compress/gzip"
 
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/storage/record"
@@ -30,7 +31,7 @@ func clockFrom(at time.Time) func() time.Time {
 // every record, remembers every retry and goes on. testdata/make-datadir made
 // it; an archive that is committed never changes.
 func TestOpensOlderData(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	dir := TempDir(t)
 	unpack(t, "testdata/datadir-v1.tar.gz", dir)
 	n := Start(t, WithClock(clockFrom(madeAt)), WithConfig(func(c *config.Config) { c.DataDir = filepath.Join(dir, "data") }))
@@ -47,7 +48,7 @@ func TestOpensOlderData(t *testing.T) {
 // directory opens all the same: no offset is given twice, and what is kept for
 // ever is there.
 func TestOpensOlderDataYearsLater(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	dir := TempDir(t)
 	unpack(t, "testdata/datadir-v1.tar.gz", dir)
 	n := Start(t, WithClock(clockFrom(madeAt.AddDate(7, 3, 4))), WithConfig(func(c *config.Config) {

@@ -106,7 +106,7 @@ func (c uncommitted) afterOffset2() map[*replica.Pending]error {
 
 // The high watermark of a replaced leader can still advance, by offsets that its followers reported earlier.
 func TestDeposedLeaderSendsNoDeferredRejection(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startUncommitted(t)
 	old, survivor := c.Nodes[0], c.Nodes[1]
 	old.o.network.CutOff(old)
@@ -134,7 +134,7 @@ func TestDeposedLeaderSendsNoDeferredRejection(t *testing.T) {
 }
 
 func TestLeaderSendsDeferredRejections(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startUncommitted(t)
 	appends := c.afterOffset2()
 

@@ -31,7 +31,7 @@ func awaitOnlyUnready(t *testing.T, c *diskCluster, faulty *Node) {
 // that knows it is a learner keeps knowing the controller when it is cut off.
 func startWithLearner(t *testing.T) (c *diskCluster, learner, controller *Node) {
 	t.Helper()
-	c = startDiskCluster(t, 4, nil, nil)
+	c = startDiskCluster(t, 4, nil, nil, fenceSilentNodes)
 	var replicas []server.NodeID
 	wait.Until(t, "a node knows that it is the learner", func() bool {
 		for i, n := range c.Nodes {
@@ -49,7 +49,7 @@ func startWithLearner(t *testing.T) (c *diskCluster, learner, controller *Node) 
 }
 
 func TestNodeThatCannotConnectToTheControllerIsNotReady(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c, faulty, controller := startWithLearner(t)
 	faulty.o.network.CutOneWay(faulty, controller)
 	awaitOnlyUnready(t, c, faulty)
@@ -62,7 +62,7 @@ func TestNodeThatCannotConnectToTheControllerIsNotReady(t *testing.T) {
 
 // The controller still hears the learner's heartbeats.
 func TestLearnerThatGetsNoMetadataLosesItsPartitions(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c, faulty, controller := startWithLearner(t)
 	faulty.o.network.CutOneWay(controller, faulty)
 	create(t, controller, `{"name":"other"}`) // waits until the learner is fenced

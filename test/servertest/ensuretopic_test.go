@@ -8,7 +8,7 @@ import (
 
 // A conflict shows a config's value only to users who may describe configs.
 func TestTopicConflictHidesConfigValues(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	d := openRelease(t, "227633b", "data")
 	call(t, d.Node, "PUT /v1/security", `{"enforced":true}`, jsonType, d.as("alice")).want(t, http.StatusOK)
 	for user, status := range map[string]int{"alice": http.StatusConflict, "bob": http.StatusForbidden} {

@@ -8,7 +8,7 @@ import (
 
 // Fetch must be able to leave a fence record out, which it can't in a stream.
 func TestFetchDoesNotStreamBeforeAFence(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := restartedWith(t, 20)
 	if _, err := n.Broker.SetFence(t.Context(), "t", 0, "token", nil); err != nil {
 		t.Fatal(err)

@@ -13,8 +13,8 @@ import (
 
 // The consumer still reaches the old leader, and its metadata does not expire during the test.
 func TestConsumerLeavesALeaderThatIsCutOff(t *testing.T) {
-	t.Parallel()
-	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil)
+	parallel(t)
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil, fenceSilentNodes)
 	old, survivor := c.Nodes[0], c.Nodes[1]
 	consumer, err := kgo.NewClient(kgo.SeedBrokers(survivor.Kafka), kgo.ConsumeTopics("t"),
 		kgo.FetchMaxWait(100*time.Millisecond), kgo.MetadataMinAge(100*time.Millisecond), kgo.MetadataMaxAge(time.Hour))

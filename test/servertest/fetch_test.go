@@ -73,7 +73,7 @@ func consumeAll(ctx context.Context, t *testing.T, n *Node, records int, opts ..
 // What Kafka clients fetch from the disk, which is read while it is sent, is what
 // was written.
 func TestFetchFromDisk(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const records = 700
 	n := restartedWith(t, records)
 	for name, opts := range map[string][]kgo.Opt{
@@ -92,7 +92,7 @@ func TestFetchFromDisk(t *testing.T) {
 // A client gets nothing of a damaged batch, though the answer had begun when it was
 // found: the connection ends, and the next answer says what is wrong.
 func TestFetchOfDamagedBatch(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const records = 700
 	n := restartedWith(t, records)
 	damage(t, n, 4<<20)

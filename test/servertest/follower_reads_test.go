@@ -3,15 +3,18 @@ package servertest
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"regexp"
-	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chroniklog/chronik/api"
@@ -23,18 +26,33 @@ import (
 // readSources are the bytes that a node has read from its followers, and from other nodes.
 type readSources struct{ local, forwarded float64 }
 
-func sourcesAt(t *testing.T, n *Node) (s readSources) {
+func sourcesAt(t *testing.T, n *Node) readSources {
 	t.Helper()
-	for line := range strings.Lines(string(call(t, n, "GET /metrics", "").want(t, http.StatusOK).body)) {
-		switch name, value, _ := strings.Cut(strings.TrimSpace(line), " "); name {
-		case "chronik_follower_read_bytes_total":
-			s.local, _ = strconv.ParseFloat(value, 64)
-		case "chronik_forwarded_read_bytes_total":
-			s.forwarded, _ = strconv.ParseFloat(value, 64)
-		}
-	}
-	return s
+	return readSources{counter(t, n, "chronik_follower_read_bytes_total"), counter(t, n, "chronik_forwarded_read_bytes_total")}
 }
+
+// counter reads a counter without labels. A scrape would collect thousands of other series too.
+func counter(t *testing.T, n *Node, name string) float64 {
+	t.Helper()
+	help, ok := counterHelp.Load(name)
+	if !ok {
+		families, _ := n.Node().Registry().Gather()
+		for _, f := range families {
+			counterHelp.Store(f.GetName(), f.GetHelp())
+		}
+		help, _ = counterHelp.Load(name)
+	}
+	// A registry responds to a duplicate with the collector that it has.
+	err := n.Node().Registry().Register(prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: fmt.Sprint(help)}))
+	registered, ok := errors.AsType[prometheus.AlreadyRegisteredError](err)
+	if !ok {
+		t.Fatalf("%s is not registered: %v", name, err)
+	}
+	return testutil.ToFloat64(registered.ExistingCollector)
+}
+
+// counterHelp maps the names of metrics to their help texts.
+var counterHelp sync.Map
 
 // sourcesOf returns what a node reads during f.
 func sourcesOf(t *testing.T, n *Node, f func()) readSources {
@@ -54,7 +72,7 @@ func awaitServing(t *testing.T, n *Node, topic string) {
 }
 
 func TestFollowerServesReadsFromItsOwnLog(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil)
 	leader, follower := c.Nodes[0], c.Nodes[1]
 	c.write(leader, 3)
@@ -128,7 +146,7 @@ func TestFollowerServesReadsFromItsOwnLog(t *testing.T) {
 
 // Replicas compact independently, so only records that arrive during a read come from a follower.
 func TestCompactedTopicIsReadFromTheLeader(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, map[string]string{"cleanup.policy": "compact"})
 	leader, follower := c.Nodes[0], c.Nodes[1]
 	put := func(value string) {
@@ -163,7 +181,7 @@ func TestCompactedTopicIsReadFromTheLeader(t *testing.T) {
 // A reader that takes each page from another node sees every record once, and never a lower high
 // watermark, also when the leader changes.
 func TestCursorNeverGoesBackwardAcrossNodes(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 4, []server.NodeID{1, 2, 3}, nil)
 	var cursor string
 	var next, highWatermark int64
@@ -204,8 +222,8 @@ func TestCursorNeverGoesBackwardAcrossNodes(t *testing.T) {
 
 // A follower that is cut off still counts itself in sync, but it cannot know where the log ends.
 func TestCutOffFollowerServesNoReads(t *testing.T) {
-	t.Parallel()
-	c := startDiskCluster(t, 4, []server.NodeID{1, 2, 3, 4}, nil)
+	parallel(t)
+	c := startDiskCluster(t, 4, []server.NodeID{1, 2, 3, 4}, nil, fenceSilentNodes)
 	c.write(c.Nodes[0], 1)
 	// The learner is the hard case: it does not notice that it has lost the metadata leader.
 	var follower *Node
@@ -232,7 +250,7 @@ func TestCutOffFollowerServesNoReads(t *testing.T) {
 
 // Without a controller, a follower's streams are woken by the leader, which knows of a commit first.
 func TestStreamAtAFollowerWithoutAController(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	noRecheck := WithAPILimits(func(l *api.Limits) { l.Heartbeat = time.Hour })
 	c := startDiskCluster(t, 5, []server.NodeID{1, 2}, nil, noRecheck)
 	leader, follower := c.Nodes[0], c.Nodes[1]
@@ -252,7 +270,7 @@ func TestStreamAtAFollowerWithoutAController(t *testing.T) {
 }
 
 func TestStreamAtAFollowerOutlivesItsReplica(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, nil)
 	leader, follower := c.Nodes[0], c.Nodes[1]
 	c.write(leader, 1)
@@ -282,7 +300,7 @@ func TestStreamAtAFollowerOutlivesItsReplica(t *testing.T) {
 }
 
 func TestCorruptFollowerReadsFromTheLeader(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	leader, follower := c.Nodes[0], c.Nodes[1]
 	if _, err := leader.Broker.CreateTopic(t.Context(), server.TopicSpec{Name: "t", Assignment: [][]server.NodeID{{1, 2, 3}}}); err != nil {
@@ -328,7 +346,7 @@ func (b offsetCalls) ListOffsets(ctx context.Context, list []server.PartitionOff
 }
 
 func TestReadRequestsOffsetsInBulk(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	var single, listed atomic.Int32
 	n := Start(t, NoSync(), WithAPIDeps(func(d *api.Deps) { d.Broker = offsetCalls{d.Broker.(*server.Broker), &single, &listed} }))
 	create(t, n, `{"name":"t","partitions":40}`)
@@ -350,7 +368,7 @@ func TestReadRequestsOffsetsInBulk(t *testing.T) {
 
 // A node without replicas gets the start and end of all partitions from their leaders in bulk.
 func TestTimeLookupsReadNoForwardedBatches(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 2, NoSync())
 	front, leader := c.Nodes[0], c.Nodes[1]
 	if _, err := front.Broker.CreateTopic(t.Context(), server.TopicSpec{Name: "t", Assignment: [][]server.NodeID{{2}, {2}, {2}}}); err != nil {

@@ -44,7 +44,7 @@ func (f *fillable) Free(dir string) (free, total int64, err error) {
 // A node whose disk is full leads nothing that others can, and is not the
 // controller, so that appends go on. It leads again when only it has space.
 func TestClusterFullDisk(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	disks := &fillable{FS: QuickFS(), full: map[string]bool{}}
 	look := func(cfg *config.Config) { cfg.RetentionCheckInterval = 50 * time.Millisecond }
 	c := StartCluster(t, 3, WithFS(disks), WithConfig(look))

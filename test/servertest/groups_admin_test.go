@@ -10,7 +10,7 @@ import (
 
 // What an ack is not, and what a poll may not ask for.
 func TestGroupRefusals(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	fill(t, n, 1, 2)
 	w, other := newWorker(t), newWorker(t)
@@ -106,7 +106,7 @@ func (m moves) String() (s string) {
 // Offsets are reset, by every means, while nobody reads; a preview changes
 // nothing and is given at any time.
 func TestGroupReset(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	n := c.Nodes[0]
 	fill(t, n, 2, 4)
@@ -167,7 +167,7 @@ func TestGroupReset(t *testing.T) {
 
 // Every node lists the groups of all coordinators, page by page.
 func TestGroupList(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	fill(t, c.Nodes[0], 1, 1)
 	const groups = 12

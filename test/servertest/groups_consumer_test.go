@@ -33,7 +33,7 @@ func (r *reader) times() (values int, twice []string) {
 // replays its log, members keep their partitions and what they committed, and
 // a member that comes later gets its share.
 func TestConsumerGroupCoordinatorFails(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	fill(t, c.Nodes[0], 4, 3)
 	a, b := newConsumer(t, c.Nodes[0]), newConsumer(t, c.Nodes[1])
@@ -77,7 +77,7 @@ func TestConsumerGroupCoordinatorFails(t *testing.T) {
 // protocol, and is told so; once they have left, it goes on where they stopped,
 // and the group is a classic one, which they in turn do not get into.
 func TestConsumerGroupAndHTTP(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithConfig(func(c *config.Config) { c.GroupInitialDelay = 0 }))
 	fill(t, n, 2, 2)
 	r := newConsumer(t, n)

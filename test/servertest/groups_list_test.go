@@ -37,7 +37,7 @@ func listGroups(t testing.TB, n *Node, query string) (list []listedGroup) {
 
 // One list tells of all groups what each tells of itself, whichever node is asked.
 func TestGroupListTellsLag(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	fill(t, c.Nodes[0], 3, 30)
 	for i := range 7 {
@@ -82,7 +82,7 @@ func TestGroupListTellsLag(t *testing.T) {
 // A node that is down says since when, and all others say the same; and how large the
 // copies are that they only follow.
 func TestClusterTellsSinceWhen(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	began := time.Now()
 	c := StartCluster(t, 3)
 	fill(t, c.Nodes[0], 3, 30)

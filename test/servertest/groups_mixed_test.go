@@ -116,7 +116,7 @@ func sharePartitions(t *testing.T, n *Node, w *worker, r *reader) {
 // way of sharing out the Kafka client wants; each tool shows both; and when
 // the Kafka member leaves, the HTTP one goes on from what it committed.
 func TestGroupOfBothProtocols(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	for _, tt := range []struct {
 		name     string
 		balancer kgo.GroupBalancer // nil: the client's own choice
@@ -130,7 +130,7 @@ func TestGroupOfBothProtocols(t *testing.T) {
 		{"http leads, roundrobin", kgo.RoundRobinBalancer(), false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			t.Parallel()
+			parallel(t)
 			n := Start(t, WithConfig(func(c *config.Config) { c.GroupInitialDelay = 0 }))
 			fill(t, n, 4, 2)
 			var opts []kgo.Opt
@@ -234,7 +234,7 @@ func checkBothShown(t *testing.T, n *Node, w *worker, kafkaLeads bool) {
 // others, with the seats that they had, nothing is lost, and nothing that was
 // acknowledged is served again.
 func TestGroupCoordinatorFails(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	fill(t, c.Nodes[0], 2, 3)
 	a, b := newWorker(t, "limit", 2, "session_ms", 30000), newWorker(t, "limit", 2, "session_ms", 30000)

@@ -43,7 +43,7 @@ func (a *acknowledged) count() (n int) {
 // any node, at random: every record is acknowledged in the end, and what the
 // group has committed was acknowledged, all of it.
 func TestGroupAtRandom(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const partitions, records, members = 5, 20, 4
 	c := StartCluster(t, 3)
 	fill(t, c.Nodes[0], partitions, records)
@@ -115,7 +115,7 @@ func live(t *testing.T, c *Cluster, rng *rand.Rand, acked *acknowledged) {
 // A node that shuts down answers its long polls, those that wait for a seat
 // too, and the members go on elsewhere.
 func TestGroupDrain(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	fill(t, c.Nodes[0], 1, 1)
 	w, unseated, slow := newWorker(t), newWorker(t), newWorker(t, "session_ms", 60_000)
@@ -163,7 +163,7 @@ func TestGroupDrain(t *testing.T) {
 // A partition without a leader does not keep the others from being read, and
 // an ack that was committed is not answered by an error.
 func TestGroupLeaderless(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	call(t, c.Nodes[0], "POST /v1/topics", `{"name":"t","partitions":3,"replication_factor":1}`, jsonType).want(t, 201)
 	for p := range 3 {

@@ -9,7 +9,7 @@ import (
 )
 
 func TestGroupFromLatestReadsAllOfARecreatedTopic(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, NoSync())
 	fill(t, n, 1, 3)
 	w := newWorker(t, "from", "latest", "session_ms", 60_000)

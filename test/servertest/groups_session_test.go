@@ -12,7 +12,7 @@ import (
 
 // The flags limit the session timeouts of Kafka consumers. HTTP members keep their documented range.
 func TestGroupSessionTimeoutLimits(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithConfig(func(c *config.Config) {
 		c.GroupInitialDelay, c.GroupMinSessionTimeout, c.GroupMaxSessionTimeout = 0, time.Second, 10*time.Second
 	}))

@@ -170,7 +170,7 @@ func seeGroup(t testing.TB, n *Node) (g groupSeen) {
 // Two members split the partitions; when one is not heard of any more the
 // other goes on, in each partition exactly from what was acknowledged.
 func TestGroupMembersSplit(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	fill(t, n, 4, 3)
 	a, b := newWorker(t, "limit", 8), newWorker(t)
@@ -233,7 +233,7 @@ func (a answer) problem(t testing.TB) (p struct{ Code, Outcome, Detail string })
 // A poll without ack serves the same records again, through any node, and one
 // with ack what follows; an ack may be repeated.
 func TestGroupRepeats(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	fill(t, c.Nodes[0], 2, 5)
 	w := newWorker(t, "limit", 4)
@@ -273,7 +273,7 @@ func TestGroupRepeats(t *testing.T) {
 // A poll that was overtaken by later ones, as a proxy's retry can be, does not
 // move the group back.
 func TestGroupOvertakenAck(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	fill(t, n, 1, 6)
 	w := newWorker(t, "limit", 2)
@@ -304,7 +304,7 @@ func TestGroupOvertakenAck(t *testing.T) {
 // A long poll is answered by the record that comes, not at its end, and by a
 // rebalance that brings its partitions.
 func TestGroupLongPoll(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	fill(t, n, 2, 0)
 	w := newWorker(t)
@@ -326,7 +326,7 @@ func TestGroupLongPoll(t *testing.T) {
 
 // from=latest begins at the end of the first poll, once and for all.
 func TestGroupFromLatest(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	fill(t, n, 1, 3)
 	w := newWorker(t, "from", "latest")
@@ -360,7 +360,7 @@ func TestGroupFromLatest(t *testing.T) {
 
 // Partitions that the topic gets are shared out.
 func TestGroupTopicGrows(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	fill(t, n, 1, 1)
 	w := newWorker(t)
@@ -391,7 +391,7 @@ func committed(t testing.TB, n *Node, id string) string {
 // new one's first record, though its members have polled all along and one
 // acknowledges records of the old topic.
 func TestGroupOfATopicMadeAnew(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	fill(t, n, 1, 3)
 	w := newWorker(t)

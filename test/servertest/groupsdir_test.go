@@ -14,7 +14,7 @@ import (
 // member goes on where it was, what was deleted is gone, new groups are made.
 // testdata/README.md tells what is in the directory.
 func TestGroupsOfALogWithoutItsEnd(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	made := time.Date(2026, 12, 18, 17, 11, 0, 0, time.UTC)
 	n := openGroups(t, made)
 	for _, group := range []string{"audit", "labels"} {
@@ -42,7 +42,7 @@ func TestGroupsOfALogWithoutItsEnd(t *testing.T) {
 
 // Years later, when what they committed may be forgotten, the groups work too.
 func TestGroupsOfALogWithoutItsEndYearsLater(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := openGroups(t, time.Date(2034, 2, 28, 23, 59, 59, 0, time.UTC))
 	for _, group := range []string{"audit", "labels", "billing"} {
 		w := newWorker(t, "topics", []string{"orders"})

@@ -14,7 +14,7 @@ import (
 // A node that joins and can't be reached at the address that it gave is a
 // member, and never a broker: topics are made without it.
 func TestClusterHalfJoined(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 1)
 	stray := c.Prepare(WithConfig(func(cfg *config.Config) { cfg.PeerAdvertise = c.freeAddr() }))
 	ctx, cancel := context.WithCancel(t.Context())

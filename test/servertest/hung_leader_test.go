@@ -14,8 +14,8 @@ import (
 
 // A leader that hangs closes no connection. Requests and watches must follow the failover anyway.
 func TestRequestsLeaveAHungLeader(t *testing.T) {
-	t.Parallel()
-	c := startDiskCluster(t, 4, []server.NodeID{4, 2, 3}, nil)
+	parallel(t)
+	c := startDiskCluster(t, 4, []server.NodeID{4, 2, 3}, nil, fenceSilentNodes)
 	noReplica, follower, leader := c.Nodes[0], c.Nodes[1], c.Nodes[3]
 	var changes atomic.Int64
 	unwatch, err := noReplica.Broker.Watch("t", 0, func() { changes.Add(1) })

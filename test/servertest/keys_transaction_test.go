@@ -32,7 +32,7 @@ func listedKeys(t *testing.T, n *Node) (table map[string]string, cursor string) 
 // An open transaction affects only the keys that it wrote, also through a follower and
 // after a change of the leader.
 func TestKeysBesideAnOpenTransaction(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const keys = " /v1/topics/users/keys/"
 	c := StartCluster(t, 3)
 	create(t, c.Nodes[0], `{"name":"users","partitions":1,"configs":{"cleanup.policy":"compact"}}`)

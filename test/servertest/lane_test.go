@@ -16,7 +16,7 @@ import (
 // Two nodes get the same requests, good and bad, cut anywhere: one in server/http1, the
 // other in net/http. They answer the same, and store the same.
 func TestRecordsWithAndWithoutNetHTTP(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	ours, theirs := writeAnything(t, ""), writeAnything(t, "TE: trailers\r\n")
 	for i := range ours {
 		if ours[i] != theirs[i] {
@@ -39,12 +39,12 @@ func writeAnything(t *testing.T, header string) (answers []string) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(time.Minute))
 	read := bufio.NewReader(c)
 	random := rand.New(rand.NewPCG(1, 0))
 	pick := func(list ...string) string { return list[random.IntN(len(list))] }
 	varying := regexp.MustCompile(`[0-9a-f-]{32,36}|\d{13}|Date:\[[^]]*\]|(url=|"cursor":)"[^"]*"`) // ids, times, addresses
 	ask := func(line, headers, body string) {
+		_ = c.SetDeadline(time.Now().Add(endTimeout))
 		text := fmt.Sprintf("%s HTTP/1.1\r\nHost: localhost\r\n%s%sContent-Length: %d\r\n\r\n%s", line, header, headers, len(body), body)
 		at := min(len(text), int(random.Float64()*20*float64(len(text)))) // most are whole, as a loop wants them
 		for _, part := range []string{text[:at], text[at:]} {

@@ -10,7 +10,7 @@ import (
 
 // A leader that is cut off rejects a linearizable read, because it cannot confirm that it leads.
 func TestLinearizableReads(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	var network Network
 	c := StartCluster(t, 3, WithNetwork(&network))
 	create(t, c.Nodes[0], `{"name":"truth","replication_factor":3}`)
@@ -46,7 +46,7 @@ func TestLinearizableReads(t *testing.T) {
 // Answers name the partition's leader, and Prefer: redirect sends there
 // instead of through.
 func TestLeaderHintAndRedirect(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	create(t, c.Nodes[0], `{"name":"led","replication_factor":3}`)
 	leader := partitions(t, c.Nodes[0], "led")[0].Leader

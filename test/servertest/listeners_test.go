@@ -20,7 +20,7 @@ import (
 // restarted next, or upgraded: clients of the first listener find it, to those
 // of the other it has no address.
 func TestClusterListeners(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3, WithConfig(func(cfg *config.Config) {
 		if cfg.NodeID < 3 {
 			const both = "INTERNAL://127.0.0.1:0,EXTERNAL://127.0.0.1:0"

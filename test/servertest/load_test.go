@@ -26,7 +26,7 @@ type nodeLoad struct {
 
 // Each node tells what all of them have done; one that is dead is listed as silent.
 func TestClusterLoad(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	create(t, c.Nodes[0], `{"name":"t","partitions":3,"replication_factor":3}`)
 	for p := range int32(3) {

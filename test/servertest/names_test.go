@@ -5,7 +5,7 @@ import "testing"
 // Names that begin with "__" are the clients' as any other, over HTTP too; only
 // Kafka's own are not.
 func TestNamesWithUnderscores(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	for _, name := range []string{"__debezium-heartbeat.inventory", "__x"} {
 		call(t, n, "POST /v1/topics/"+name+"/records", "{}").want(t, 201) // made on first use

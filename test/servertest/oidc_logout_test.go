@@ -16,7 +16,7 @@ import (
 // A logout through one node ends a provider's session, and its stream, on another node,
 // and is not forgotten in a restart.
 func TestProviderLogoutReachesAllNodes(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	issuer := oidctest.New(t)
 	c := StartCluster(t, 2, WithSecret(t), WithEnforced(), WithConfig(func(c *config.Config) {
 		c.OIDCIssuer, c.OIDCAudience, c.OIDCAdminGroup = issuer.URL, "chronik", "ops"

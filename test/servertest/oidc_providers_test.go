@@ -89,7 +89,7 @@ func providerShapes() map[string]providerShape {
 
 // The flags that docs/IDENTITY-PROVIDERS.md gives for each provider accept its tokens.
 func TestDocumentedProviders(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	page, err := os.ReadFile("../../docs/IDENTITY-PROVIDERS.md")
 	if err != nil {
 		t.Fatal(err)
@@ -101,7 +101,7 @@ func TestDocumentedProviders(t *testing.T) {
 	}
 	for _, section := range sections {
 		t.Run(section[1], func(t *testing.T) {
-			t.Parallel()
+			parallel(t)
 			shape, ok := shapes[section[1]]
 			if !ok {
 				t.Fatal("no tokens for this provider")

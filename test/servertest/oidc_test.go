@@ -21,7 +21,7 @@ import (
 // A node starts while its identity provider is down, and others log in. When it is
 // back, its users come by JWTs over both protocols, and by its page.
 func TestIdentityProvider(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	issuer := oidctest.New(t)
 	issuer.Fail(true)
 	n := Start(t, WithSecret(t), WithEnforced(), WithConfig(func(c *config.Config) {

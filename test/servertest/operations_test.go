@@ -110,7 +110,7 @@ func liveMetrics(t *testing.T) map[string]*family {
 // The reference lists every metric, and the dashboard and the alerts use only metrics
 // and labels that exist.
 func TestReferenceMetrics(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	live := liveMetrics(t)
 	for what, expr := range expressions(t) {
 		checkNames(t, live, what, expr)
@@ -120,7 +120,7 @@ func TestReferenceMetrics(t *testing.T) {
 
 // Every alert has a runbook, links to it, and is tested.
 func TestAlertsHaveRunbooks(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	page, err := os.ReadFile(operationsFile)
 	if err != nil {
 		t.Fatal(err)
@@ -150,7 +150,7 @@ func TestAlertsHaveRunbooks(t *testing.T) {
 
 // The check of names finds what is wrong.
 func TestCheckNames(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	live := map[string]*family{
 		"chronik_a_total": {kind: "counter", labels: map[string]bool{"kind": true}},
 		"chronik_b":       {kind: "histogram", labels: map[string]bool{"le": true}},

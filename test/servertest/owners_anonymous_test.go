@@ -15,7 +15,7 @@ const ndjsonLines = "Content-Type: application/x-ndjson"
 
 // A producer of a release continues after the upgrade, whoever else sends its name.
 func TestProducerOfAReleaseContinues(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	dir := TempDir(t)
 	unpack(t, "testdata/datadir-v1.tar.gz", dir)
 	n := Start(t, WithSecret(t), WithClock(clockFrom(madeAt)), WithConfig(func(c *config.Config) { c.DataDir = filepath.Join(dir, "data") }))
@@ -41,7 +41,7 @@ func TestProducerOfAReleaseContinues(t *testing.T) {
 
 // However first uses of a name race, each caller gets one id, and keeps it.
 func TestRacingCallersKeepTheirProducerIDs(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, NoSync())
 	users := []string{"", "User:alice", "User:alice", "User:bob"}
 	for round := range 50 {
@@ -69,7 +69,7 @@ func TestRacingCallersKeepTheirProducerIDs(t *testing.T) {
 
 // In a topic that has grown, an anonymous client's keys don't decide where a user's records go.
 func TestAnonymousKeysDoNotPlaceRecordsOfAUser(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithSecret(t), NoSync())
 	alice := loginAs(n, "alice", "admin")
 	create(t, n, `{"name":"t","partitions":1,"configs":{"cleanup.policy":"compact"}}`)
@@ -107,7 +107,7 @@ func TestAnonymousKeysDoNotPlaceRecordsOfAUser(t *testing.T) {
 
 // The largest record is the same for a user, and its batch stays within the limit.
 func TestOwnerDoesNotCountTowardTheSizeLimit(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithSecret(t), NoSync())
 	alice := loginAs(n, "alice", "admin")
 	create(t, n, `{"name":"t","partitions":1,"configs":{"max.message.bytes":"300"}}`)
@@ -124,7 +124,7 @@ func TestOwnerDoesNotCountTowardTheSizeLimit(t *testing.T) {
 }
 
 func TestLookupWithOwnerIgnoresAnonymousTransactions(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithSecret(t), NoSync())
 	alice := loginAs(n, "alice")
 	call(t, n, "POST /v1/transactions", `{"id":"1","produce":[{"topic":"t","value":"x"}]}`, jsonType).want(t, http.StatusOK)

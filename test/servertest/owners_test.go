@@ -73,7 +73,7 @@ func newToken(t *testing.T, n *Node, who, spec string) string {
 // Users who send the same names and content don't drop each other's records, and each
 // one's retry is recognized with any credential, after a restart and after a restore.
 func TestNamedWritesAreScopedByUser(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	secret := WithSecret(t)
 	n := Start(t, secret)
 	admin, alice, bob := loginAs(n, "admin", "admin"), loginAs(n, "alice"), loginAs(n, "bob")
@@ -124,7 +124,7 @@ func TestNamedWritesAreScopedByUser(t *testing.T) {
 
 // Owners reach the leader through any node, and a follower that takes over knows them.
 func TestOwnersSurviveAChangeOfLeader(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3, WithSecret(t), WithEnforced(), NoSync(), WithPeerTLS(func() (bool, bool) { return true, true }))
 	n := c.Nodes[0]
 	users := []string{loginAs(n, "alice", "admin"), loginAs(n, "bob", "admin")}
@@ -150,7 +150,7 @@ func TestOwnersSurviveAChangeOfLeader(t *testing.T) {
 
 // A record may have any header, but that must not create an entry when the log is replayed.
 func TestClientHeaderCreatesNoKeyOfAnotherUser(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithSecret(t))
 	create(t, n, `{"name":"sales","partitions":1}`)
 	imitation := partition.AppendIdempotency(nil, 1<<50, &partition.RecordAppend{IdempotencyKey: "1", Owner: partition.OwnerOf("User:alice")})
@@ -181,7 +181,7 @@ func TestClientHeaderCreatesNoKeyOfAnotherUser(t *testing.T) {
 }
 
 func TestUsersLookUpTheirOwnTransactions(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithSecret(t), WithEnforced())
 	admin, alice, bob, auditor := loginAs(n, "admin", "admin"), loginAs(n, "alice"), loginAs(n, "bob"), loginAs(n, "auditor")
 	createSales(t, n, admin)
@@ -249,7 +249,7 @@ func TestUsersLookUpTheirOwnTransactions(t *testing.T) {
 
 // The fixture has a transaction of 227633b, without an owner or a fingerprint.
 func TestTransactionOfAReleaseStillDeduplicates(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const body = `{"id":"order-1","produce":[{"topic":"paid","partition":0,"value":"order 1"},{"topic":"mail","value":"order 1"}],
 	"commit":{"group":"shop","offsets":[{"topic":"orders","partition":0,"offset":1}]}}`
 	n := openRelease(t, "227633b", "data").Node

@@ -167,7 +167,7 @@ func probes(t *testing.T, c *Cluster) (list []int) {
 // Every query of the dashboard parses and shows something of a live cluster at
 // work, but for those that tell of trouble; and no alert is on there.
 func TestPanels(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	promtool := os.Getenv("CHRONIK_PROMTOOL")
 	if promtool == "" {
 		t.Skip("CHRONIK_PROMTOOL is not set: see make alerts")

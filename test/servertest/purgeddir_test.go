@@ -11,7 +11,7 @@ import (
 
 // The directory of testdata/make-purgeddir has metadata commands 6 and checkpoint 4.
 func TestOpensPurgedOffsets(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	dir := TempDir(t)
 	unpack(t, "testdata/purgeddir-v1.tar.gz", dir)
 	data := filepath.Join(dir, "data")

@@ -62,7 +62,7 @@ func storedRestore(t *testing.T, dir string, into *Node) (warnings string) {
 
 // The source has had several leader epochs, and the restored cluster has another size.
 func TestQueueStateSurvivesBackupAndRestore(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	n := c.Nodes[0]
 	create(t, n, `{"name":"jobs","partitions":2,"replication_factor":3}`)
@@ -124,7 +124,7 @@ func TestQueueStateSurvivesBackupAndRestore(t *testing.T) {
 // A survivor's replica of the topic ends before the records that the queues have passed. The
 // restored cluster gives those offsets to new records, which must not count as done.
 func TestQueueStateIsNotAheadOfCopies(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n, restored, dir := Start(t), Start(t), TempDir(t)
 	create(t, n, `{"name":"jobs","partitions":1}`)
 	for _, value := range []string{"kept", "lost and accepted", "lost and rejected"} {
@@ -155,7 +155,7 @@ func TestQueueStateIsNotAheadOfCopies(t *testing.T) {
 }
 
 func TestPushQueueIsRestoredPaused(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	endpoint := httptest.NewServer(http.NotFoundHandler())
 	defer endpoint.Close()
 	allow := WithConfig(func(c *config.Config) { c.PushAllow = []string{endpoint.Listener.Addr().String()} })

@@ -46,7 +46,7 @@ func catalogTopics(topics ...string) func(*queue.Settings) {
 }
 
 func TestQueueCatalog(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	queues := n.Node().Queues()
 	fill(t, n, 2, 3)
@@ -102,7 +102,7 @@ func TestQueueCatalog(t *testing.T) {
 }
 
 func TestQueueChangesAtSeveralNodes(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	var requests sync.WaitGroup
 	var creations, cycles atomic.Int32
@@ -146,7 +146,7 @@ func TestQueueChangesAtSeveralNodes(t *testing.T) {
 }
 
 func TestQueuesAndGroupsHaveDistinctNames(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	fill(t, n, 1, 1)
 	call(t, n, "POST /v1/groups/g/poll", `{"topics":["t"]}`, jsonType).want(t, 200)
@@ -206,7 +206,7 @@ func TestQueuesAndGroupsHaveDistinctNames(t *testing.T) {
 }
 
 func TestQueueYieldsToAGroupCreatedMeanwhile(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	queues := queue.New(queue.Options{
 		Broker: n.Broker, Node: 1, Now: time.Now, Logger: slog.New(slog.DiscardHandler),

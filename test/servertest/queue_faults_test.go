@@ -24,7 +24,7 @@ func (c *serviceCluster) awaitPartition(topic string, p int32, what string, ok f
 }
 
 func TestQueueDeliversOffsetsThatAnUncleanElectionReuses(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := &serviceCluster{Cluster: StartCluster(t, 3), t: t}
 	front, leader, lagging := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	_, err := front.Broker.CreateTopic(t.Context(), server.TopicSpec{Name: "t", Assignment: [][]server.NodeID{{2, 3}}})
@@ -66,7 +66,7 @@ func TestQueueDeliversOffsetsThatAnUncleanElectionReuses(t *testing.T) {
 }
 
 func TestQueueWakesWatchersForDueRecordsThatARequestLeaves(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	clock, advance := ledClock()
 	q := newLedQueue(t, Start(t, clock), func(s *queue.Settings) { s.Lock = time.Hour })
 	q.writeBatch(record.CodecNone, 2)
@@ -96,7 +96,7 @@ func startWithRemoteDeadLetters(t *testing.T) *serviceCluster {
 }
 
 func TestQueueGivesRecordsBackWhileAcknowledgementsHang(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startWithRemoteDeadLetters(t)
 	c.write("t", 0, 2)
 	rejects := serviceAcks(queue.Reject, c.receive(1, queue.ReceiveRequest{Wait: time.Minute, Lock: time.Hour})...)
@@ -120,7 +120,7 @@ func TestQueueGivesRecordsBackWhileAcknowledgementsHang(t *testing.T) {
 }
 
 func TestQueueDoesNotHoldRecordsWhileAReplicaHangs(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startServiceCluster(t, WithNetwork(new(Network)))
 	c.write("t", 0, 1)
 	topic, err := c.Nodes[0].Broker.Topic("t")
@@ -137,7 +137,7 @@ func TestQueueDoesNotHoldRecordsWhileAReplicaHangs(t *testing.T) {
 
 // Kafka producers can write far more headers than HTTP allows.
 func TestQueueForwardsADeadLetterWithManyHeaders(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startWithRemoteDeadLetters(t)
 	r := partition.RecordAppend{
 		Headers: make([]record.HeaderKV, record.HardMaxHeaders), Timestamp: -1, Acks: partition.AcksAll, Cond: partition.NoConditions,
@@ -155,7 +155,7 @@ func TestQueueForwardsADeadLetterWithManyHeaders(t *testing.T) {
 }
 
 func TestQueueCountsRecordsThatExpireBeforeItsFirstRead(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := &serviceCluster{Cluster: StartCluster(t, 1), t: t}
 	writeAndTrim := func(topic string) {
 		c.write(topic, 0, 3)

@@ -14,7 +14,7 @@ const httpQueueJSON = "Content-Type: application/json"
 
 // Each request can go to another node, and the status never counts an unavailable partition as empty.
 func TestHTTPQueueInACluster(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	first, second, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	create(t, first, `{"name":"jobs","partitions":3,"replication_factor":1}`)
@@ -64,7 +64,7 @@ func TestHTTPQueueInACluster(t *testing.T) {
 }
 
 func TestHTTPWorkerSetsTheTopicsOfAnEmptyShareGroup(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	catalogMustPut(t, n, "q", func(s *queue.Settings) { *s = queue.KafkaDefaults() })
 	call(t, n, "POST /v1/queues/q/receive", `{"topics":["jobs"]}`, httpQueueJSON).want(t, http.StatusOK)

@@ -174,7 +174,7 @@ func ledClock() (Option, func(time.Duration)) {
 }
 
 func TestQueueLeaderDelaysAndExpiresWithoutWorkers(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	clock, advance := ledClock()
 	q := newLedQueue(t, Start(t, clock), func(s *queue.Settings) { s.MaxDeliveries = 1 })
 	inAnHour := strconv.FormatInt(time.Now().Add(time.Hour).UnixMilli(), 10)
@@ -199,7 +199,7 @@ func TestQueueLeaderDelaysAndExpiresWithoutWorkers(t *testing.T) {
 }
 
 func TestQueueLeaderRedrivesFromDeadLetters(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	q := newLedQueue(t, Start(t), nil)
 	q.write(partition.RecordAppend{Key: []byte("k"), Value: []byte("v"), IdempotencyKey: "once", Headers: []record.HeaderKV{
 		{Key: "a", Value: []byte("b")}, {Key: queue.DeliverAtHeader, Value: []byte("1")},
@@ -241,7 +241,7 @@ func TestQueueLeaderRedrivesFromDeadLetters(t *testing.T) {
 }
 
 func TestQueueLeaderKeepsARecordWhoseLetterFails(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	clock, advance := ledClock()
 	q := newLedQueue(t, Start(t, clock), nil)
 	limit := func(size string) {
@@ -265,7 +265,7 @@ func TestQueueLeaderKeepsARecordWhoseLetterFails(t *testing.T) {
 }
 
 func TestQueueLeaderSendsStoredBatchesUnlessMostlyUnwanted(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	q := newLedQueue(t, Start(t), nil)
 	q.writeBatch(record.CodecZstd, 500)
 	q.writeBatch(record.CodecNone, 500)
@@ -294,7 +294,7 @@ func TestQueueLeaderSendsStoredBatchesUnlessMostlyUnwanted(t *testing.T) {
 }
 
 func TestQueueLeaderSkipsCompactedRecords(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	q := newLedQueue(t, Start(t, WithConfig(func(c *config.Config) { c.RetentionCheckInterval = 50 * time.Millisecond })), nil)
 	alter := func(name, value string) {
 		_, err := q.n.Broker.AlterConfigs(t.Context(), "jobs", map[string]*string{name: &value})
@@ -332,7 +332,7 @@ func TestQueueLeaderSkipsCompactedRecords(t *testing.T) {
 }
 
 func TestQueueLeaderAppliesSettingsAndResets(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	q := newLedQueue(t, Start(t), func(s *queue.Settings) { s.Paused, s.MaxLocked = true, 1 })
 	q.writeBatch(record.CodecNone, 3)
 	q.receive()
@@ -349,7 +349,7 @@ func TestQueueLeaderAppliesSettingsAndResets(t *testing.T) {
 }
 
 func TestQueueLeaderThatIsCutOffStopsDelivering(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	network := new(Network)
 	c := StartCluster(t, 3, WithNetwork(network))
 	q := newLedQueue(t, c.Nodes[0], nil)

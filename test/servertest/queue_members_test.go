@@ -16,7 +16,7 @@ import (
 
 // Each queue has one coordinator, and a member joins again at the next one without changing the queue.
 func TestShareGroupsInACluster(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	queues := c.Nodes[0].Node().Queues()
 	if _, err := c.Nodes[0].Broker.CreateTopic(t.Context(), server.TopicSpec{Name: "jobs", Partitions: 3}); err != nil {

@@ -25,7 +25,7 @@ func storedMetric(t *testing.T, n *Node, series string) float64 {
 }
 
 func TestQueueMetricsNeedNoWorker(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	var ahead atomic.Int64
 	n := Start(t, WithClock(func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }))
 	create(t, n, `{"name":"jobs","partitions":2}`)

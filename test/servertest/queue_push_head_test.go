@@ -10,7 +10,7 @@ import (
 )
 
 func TestPushHeadFitsDefaultServers(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	e := newPushEndpoint(t).listen()
 	e.handle(func(_ http.ResponseWriter, r *http.Request, body string) {
 		head, _ := httputil.DumpRequest(r, false)

@@ -18,7 +18,7 @@ import (
 )
 
 func TestPushDeniesTheClustersListeners(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 2, pushAllow("127.0.0.0/8"), WithConfig(func(c *config.Config) { c.Ops = "127.0.0.1:0" }))
 	create(t, c.Nodes[0], `{"name":"t"}`)
 	for _, n := range c.Nodes {
@@ -33,7 +33,7 @@ func TestPushDeniesTheClustersListeners(t *testing.T) {
 }
 
 func TestPushRunsAsItsOwner(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	e, clock := newPushEndpoint(t).listen(), new(pushClock)
 	n := Start(t, pushAllow(e.addr), WithSecret(t), WithClock(clock.now))
 	admin, alice := "Authorization: "+n.Administrator(), "Authorization: "+n.Login("alice")

@@ -183,7 +183,7 @@ func pushSignedBy(secret string, r pushed) bool {
 }
 
 func TestPushRequest(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	e, clock := newPushEndpoint(t).listen(), new(pushClock)
 	n := Start(t, pushAllow(e.addr), WithClock(clock.now))
 	create(t, n, `{"name":"t"}`)
@@ -221,7 +221,7 @@ func TestPushRequest(t *testing.T) {
 }
 
 func TestPushDeadLettersOnlyBadRecords(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	e := newPushEndpoint(t).listen()
 	e.handle(func(w http.ResponseWriter, _ *http.Request, body string) {
 		if strings.HasSuffix(body, "07") {
@@ -261,7 +261,7 @@ func TestPushDeadLettersOnlyBadRecords(t *testing.T) {
 }
 
 func TestPushOutageWithOneKey(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	e := newPushEndpoint(t).listen()
 	n := Start(t, pushAllow(e.addr))
 	create(t, n, `{"name":"t"}`)
@@ -280,7 +280,7 @@ func TestPushOutageWithOneKey(t *testing.T) {
 }
 
 func TestPushRedirectIsAnOutage(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	e := newPushEndpoint(t).listen()
 	e.handle(func(w http.ResponseWriter, r *http.Request, _ string) {
 		http.Redirect(w, r, "/maintenance", http.StatusTemporaryRedirect)
@@ -296,10 +296,10 @@ func TestPushRedirectIsAnOutage(t *testing.T) {
 }
 
 func TestPushGivesUpOnRejectedRecordsAfterADay(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	for _, records := range []int{1, 3} { // three are probed
 		t.Run(fmt.Sprint(records), func(t *testing.T) {
-			t.Parallel()
+			parallel(t)
 			e, clock := newPushEndpoint(t).listen(), new(pushClock)
 			e.status(http.StatusUnprocessableEntity)
 			n := Start(t, pushAllow(e.addr), WithClock(clock.now))
@@ -323,13 +323,13 @@ func TestPushGivesUpOnRejectedRecordsAfterADay(t *testing.T) {
 }
 
 func TestPushOutageOfAnHour(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	for _, tc := range []struct {
 		name            string
 		records, status int // status 0: connections are refused
 	}{{"refused", 200, 0}, {"refused", 1, 0}, {"500", 200, 500}, {"500", 2, 500}, {"503", 200, 503}} {
 		t.Run(fmt.Sprint(tc.name, " ", tc.records), func(t *testing.T) {
-			t.Parallel()
+			parallel(t)
 			e, clock := newPushEndpoint(t), new(pushClock)
 			if tc.status != 0 {
 				e.listen().status(tc.status)
@@ -381,7 +381,7 @@ func pushMetric(t *testing.T, n *Node, series string, header ...string) int {
 }
 
 func TestPushRetryAfterAndGone(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	e, clock := newPushEndpoint(t).listen(), new(pushClock)
 	e.handle(func(w http.ResponseWriter, _ *http.Request, body string) {
 		if body == "later" {
@@ -415,7 +415,7 @@ func TestPushRetryAfterAndGone(t *testing.T) {
 
 // Requests that a shutdown, a crash or a jump of the clock interrupts do not count, and keep their ids.
 func TestPushFailover(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	e, clock := newPushEndpoint(t).listen(), new(pushClock)
 	e.hang()
 	c := StartCluster(t, 3, pushAllow(e.addr), WithClock(clock.now))
@@ -452,7 +452,7 @@ func TestPushFailover(t *testing.T) {
 }
 
 func TestPushFollowsSettings(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	down, slow, e := newPushEndpoint(t), newPushEndpoint(t).listen(), newPushEndpoint(t).listen()
 	slow.hang()
 	n := Start(t, pushAllow(down.addr, slow.addr, e.addr))

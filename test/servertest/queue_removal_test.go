@@ -32,7 +32,7 @@ func dueIn(d time.Duration) []record.HeaderKV {
 }
 
 func TestQueueDelaysDoNotOutlastRetention(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	// delayFour delays records by backoff, by Retry-After and by two headers, and then lowers the retention.
 	delayFour := func(t *testing.T, deadLetterTopic string) *ledQueue {
 		clock, advance := ledClock()
@@ -52,7 +52,7 @@ func TestQueueDelaysDoNotOutlastRetention(t *testing.T) {
 		return q
 	}
 	t.Run("they become dead letters", func(t *testing.T) {
-		t.Parallel()
+		parallel(t)
 		q := delayFour(t, "q.dead")
 		q.awaitCounts("three dead letters", func(c queue.Counts) bool { return c.Dead == 3 && c.Delayed == 1 })
 		if got := ledHeaders(q.letters()[0]); !strings.Contains(got, "retention.ms") {
@@ -60,7 +60,7 @@ func TestQueueDelaysDoNotOutlastRetention(t *testing.T) {
 		}
 	})
 	t.Run("without dead letters, retries are early", func(t *testing.T) {
-		t.Parallel()
+		parallel(t)
 		q := delayFour(t, "")
 		q.awaitCounts("two records are due", func(c queue.Counts) bool { return c.Waiting == 2 })
 		q.receive(0, 1)
@@ -68,7 +68,7 @@ func TestQueueDelaysDoNotOutlastRetention(t *testing.T) {
 }
 
 func TestQueueCompactedRecordsDoNotBlockTheirKeys(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	clock, advance := ledClock()
 	n := Start(t, clock, NoSync(), WithConfig(func(c *config.Config) { c.RetentionCheckInterval = 50 * time.Millisecond }))
 	q := newLedQueue(t, n, func(s *queue.Settings) {

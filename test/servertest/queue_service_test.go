@@ -118,7 +118,7 @@ func (c *serviceCluster) expectPolled(node int, cause func(), want string) {
 }
 
 func TestQueueAtAnyNode(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startServiceCluster(t)
 	for node := 1; node <= 3; node++ {
 		for p := range int32(3) {
@@ -170,7 +170,7 @@ func TestQueueAtAnyNode(t *testing.T) {
 }
 
 func TestQueueLongPolls(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startServiceCluster(t)
 	ctx := t.Context()
 	c.expectPolled(1, func() { c.write("t", 0, 1) }, "t/0@0")
@@ -230,7 +230,7 @@ func TestQueueLongPolls(t *testing.T) {
 }
 
 func TestQueueFollowsItsPartitions(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startServiceCluster(t)
 	ctx := t.Context()
 	c.expectPolled(1, func() {
@@ -274,7 +274,7 @@ func TestQueueFollowsItsPartitions(t *testing.T) {
 }
 
 func TestQueueWithHungNode(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startServiceCluster(t, WithNetwork(new(Network)))
 	c.write("t", 2, 1)
 	c.expect(c.receive(1, queue.ReceiveRequest{}), "t/2@0")
@@ -292,7 +292,7 @@ func TestQueueWithHungNode(t *testing.T) {
 }
 
 func TestQueueWithOfflinePartitions(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startServiceCluster(t)
 	_, err := c.Nodes[0].Broker.CreateTopic(t.Context(), server.TopicSpec{Name: "single", Assignment: [][]server.NodeID{{3}}})
 	c.must(err)

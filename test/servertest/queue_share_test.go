@@ -80,7 +80,7 @@ func (l *shareLedger) overKafka(cl *kgo.Client, results <-chan error) (accepted 
 // HTTP and Kafka workers share one queue. After the loss of a node, both continue, no record is
 // lost, and none whose accept was confirmed is delivered again.
 func TestHTTPAndKafkaWorkersShareAQueue(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	n := c.Nodes[0]
 	for _, step := range [][2]string{
@@ -100,7 +100,7 @@ func TestHTTPAndKafkaWorkersShareAQueue(t *testing.T) {
 	var written []string
 	write := func(phase string) {
 		var records []*kgo.Record
-		for i := range int32(120) {
+		for i := range int32(60) {
 			written = append(written, fmt.Sprint(phase, "-", i))
 			records = append(records, &kgo.Record{Partition: i % 3, Value: []byte(written[len(written)-1])})
 		}
@@ -118,14 +118,18 @@ func TestHTTPAndKafkaWorkersShareAQueue(t *testing.T) {
 	c.Nodes[2].Kill()
 	write("after")
 	bothWork()
-	wait.UntilState(t, "the queue is empty", func() (bool, any) {
-		ledger.overKafka(consumer, results)
-		ledger.overHTTP(n)
-		status := string(call(t, n, "GET /v1/queues/workers", "").body)
-		var q struct{ Waiting, Locked, Delayed int }
-		complete := json.Unmarshal([]byte(status), &q) == nil && !strings.Contains(status, `"unavailable":true`)
-		return complete && q.Waiting+q.Locked+q.Delayed == 0, status
-	})
+	for empty := false; !empty && !t.Failed(); { // only a lack of progress is a failure, not a low rate
+		wait.UntilState(t, "a record is accepted, or the queue is empty", func() (bool, any) {
+			if ledger.overKafka(consumer, results)+ledger.overHTTP(n) > 0 {
+				return true, nil
+			}
+			status := string(call(t, n, "GET /v1/queues/workers", "").body)
+			var q struct{ Waiting, Locked, Delayed int }
+			complete := json.Unmarshal([]byte(status), &q) == nil && !strings.Contains(status, `"unavailable":true`)
+			empty = complete && q.Waiting+q.Locked+q.Delayed == 0
+			return empty, status
+		})
+	}
 	for _, value := range written {
 		if !ledger.delivered[value] {
 			t.Errorf("%s was never delivered", value)

@@ -45,7 +45,7 @@ func wantQuorumWarning(t *testing.T, n *Node, want bool) {
 }
 
 func TestNodeWithoutARackIsARackOfItsOwn(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3, WithRacks("a", "a", ""))
 	c.AwaitRacks()
 	awaitRackGauges(t, c.Nodes[0], 0, 0, 1)
@@ -59,7 +59,7 @@ func TestNodeWithoutARackIsARackOfItsOwn(t *testing.T) {
 }
 
 func TestRacksAreReported(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3, WithRacks("a", "a", "b"))
 	c.AwaitRacks()
 	create(t, c.Nodes[0], `{"name":"two","partitions":2,"replication_factor":2}`)
@@ -94,7 +94,7 @@ func TestRacksAreReported(t *testing.T) {
 
 // Without racks, or with only one, no placement would be better.
 func TestNoRackWarningsWithoutAChoice(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	for _, rack := range []string{"", "a"} {
 		c := StartCluster(t, 3, WithRack(rack))
 		c.AwaitRacks()

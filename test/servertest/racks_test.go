@@ -13,7 +13,7 @@ import (
 )
 
 func TestRackFollowsRestarts(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3, WithRacks("a", " A\n", "a"))
 	expect := func(want ...string) {
 		t.Helper()
@@ -40,7 +40,7 @@ func TestRackFollowsRestarts(t *testing.T) {
 
 // The topic is created as soon as the nodes are ready, which is before they have stored their racks.
 func TestReplicasAreInDifferentRacks(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 6, WithRacks("a", "a", "b", "b", "c", "c"))
 	front := c.Nodes[0]
 	create(t, front, `{"name":"t","partitions":900}`)
@@ -70,7 +70,7 @@ func TestReplicasAreInDifferentRacks(t *testing.T) {
 }
 
 func TestDrainKeepsRacks(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 4, WithRacks("a", "a", "b", "b"))
 	front := c.Nodes[0]
 	create(t, front, `{"name":"t","partitions":6,"replication_factor":2}`)
@@ -148,7 +148,7 @@ func awaitSpread(t *testing.T, n *Node) (s server.SpreadStatus) {
 // A node joins in a new rack. It becomes a voter and gets a replica of every partition,
 // although the controller fails and the spread is stopped and started again.
 func TestSpreadOntoANewRack(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3, WithRacks("a", "a", "b", "c"))
 	const count = 8
 	create(t, c.Nodes[0], fmt.Sprintf(`{"name":"t","partitions":%d}`, count))

@@ -64,8 +64,8 @@ func wantStreamError(t *testing.T, result func() (int, string)) {
 }
 
 func TestReadsLeaveALeaderThatIsCutOff(t *testing.T) {
-	t.Parallel()
-	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, map[string]string{"cleanup.policy": "compact"})
+	parallel(t)
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, map[string]string{"cleanup.policy": "compact"}, fenceSilentNodes)
 	old, survivor := c.Nodes[0], c.Nodes[1]
 	produce(t, old, "t", "before", "Log-Key: k")
 	call(t, old, "PUT /v1/queues/q", `{"topics":["t"]}`, jsonType).want(t, http.StatusCreated)
@@ -123,8 +123,8 @@ func TestReadsLeaveALeaderThatIsCutOff(t *testing.T) {
 
 // Nothing closes the connections, so the node has to notice that the leader does not respond.
 func TestStreamEndsAtANodeWhosePacketsAreDropped(t *testing.T) {
-	t.Parallel()
-	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, nil)
+	parallel(t)
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, nil, fenceSilentNodes)
 	follower, noReplica := c.Nodes[1], c.Nodes[2]
 	var streams []func() (int, string)
 	var peers []string
@@ -139,8 +139,8 @@ func TestStreamEndsAtANodeWhosePacketsAreDropped(t *testing.T) {
 }
 
 func TestStreamContinuesWithoutQuorum(t *testing.T) {
-	t.Parallel()
-	c := startDiskCluster(t, 3, []server.NodeID{1}, nil)
+	parallel(t)
+	c := startDiskCluster(t, 3, []server.NodeID{1}, nil, fenceSilentNodes)
 	survivor := c.Nodes[0]
 	spec := server.TopicSpec{Name: "replicated", Assignment: [][]server.NodeID{{1, 2, 3}}}
 	if _, err := survivor.Broker.CreateTopic(t.Context(), spec); err != nil {

@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
 // A partition moves no faster than its throttle allows, and at once when that
 // is lifted; in-sync replicas of others don't notice.
 func TestReassignThrottled(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	front := c.Nodes[0]
 	create(t, front, `{"name":"heavy","partitions":1,"replication_factor":1}`)
@@ -83,7 +84,8 @@ func TestReassignThrottled(t *testing.T) {
 // others, so that it sees only that nothing changed. Their partitions, which
 // nobody writes to, have them in sync again all the same.
 func TestReassignThereAndBack(t *testing.T) {
-	t.Parallel()
+	long.Only(t)
+	parallel(t)
 	c := StartCluster(t, 3)
 	front := c.Nodes[0]
 	const busy, idle = 200, 80
@@ -96,10 +98,15 @@ func TestReassignThereAndBack(t *testing.T) {
 			call(t, front, fmt.Sprintf("POST /v1/topics/%s/records?partition=%d", name, p), "x").want(t, http.StatusCreated)
 		}
 	}
-	inSync := func() bool {
-		return !slices.ContainsFunc(partitions(t, front, "idle"), func(p partitionView) bool { return len(p.ISR) != 3 })
+	awaitInSync := func() {
+		for p := range int32(idle) {
+			wait.Until(t, fmt.Sprint("all replicas of idle/", p, " are in sync"), func() bool {
+				state, err := front.Broker.PartitionState("idle", p)
+				return err == nil && len(state.ISR) == 3
+			})
+		}
 	}
-	wait.Until(t, "all replicas are in sync", inSync)
+	awaitInSync()
 	move := func(topic string, p int, to ...server.NodeID) {
 		if _, err := front.Broker.Reassign(t.Context(), topic, int32(p), to); err != nil {
 			t.Error(err)
@@ -116,5 +123,5 @@ func TestReassignThereAndBack(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	wait.Until(t, "all replicas are in sync again", inSync)
+	awaitInSync()
 }

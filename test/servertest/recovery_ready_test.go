@@ -11,7 +11,7 @@ import (
 // After a crash the node is not ready until it has replayed its long logs. Short ones are
 // still opened on first use.
 func TestNotReadyWhilePartitionsAreRecovered(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	disk := vfs.NewFault(vfs.NewMem())
 	n := Start(t, WithFS(disk))
 	fill := func(topic string, records int) {

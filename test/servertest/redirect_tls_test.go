@@ -44,7 +44,7 @@ func leaderHeaders(t *testing.T, c *Cluster, transport *http.Transport, scheme, 
 
 // A client that uses TLS, to a node or to a proxy, is never pointed to http://.
 func TestRedirectKeepsTLS(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const forwarded = "201  2"
 	redirected := func(url string) string { return fmt.Sprintf(`307 %s 2;url="%[1]s"`, url) }
 	for name, tc := range map[string]struct {
@@ -69,7 +69,7 @@ func TestRedirectKeepsTLS(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			parallel(t)
 			c := StartCluster(t, 2, WithSecret(t), WithPeerTLS(func() (bool, bool) { return false, false }), WithConfig(func(c *config.Config) {
 				if c.NodeID == 2 {
 					tc.leader(c)

@@ -59,7 +59,7 @@ const (
 )
 
 func TestRegistryRegistersAndLists(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const first, second = `{"subject":"a","version":1,"id":1,"schema":"\"int\""}`, `{"subject":"a","version":2,"id":2,"schema":"\"long\""}`
 	runRegistrySteps(t, Start(t), []registryStep{
 		{"GET ", "", `200 {}`},
@@ -111,7 +111,7 @@ func TestRegistryRegistersAndLists(t *testing.T) {
 }
 
 func TestRegistryGivesOneIDToEachFormOfProtobuf(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	register := func(text string) {
 		t.Helper()
@@ -131,7 +131,7 @@ func TestRegistryGivesOneIDToEachFormOfProtobuf(t *testing.T) {
 }
 
 func TestRegistryKeepsReferencedVersions(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	runRegistrySteps(t, Start(t), []registryStep{
 		{"POST /subjects/B/versions", registryRecord("B", "A"), "422 42201"},
 		{"POST /subjects/A/versions", registryRecord("A", "A"), "422 42201"},
@@ -151,7 +151,7 @@ func TestRegistryKeepsReferencedVersions(t *testing.T) {
 }
 
 func TestRegistryDeletesInTwoSteps(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	runRegistrySteps(t, Start(t), []registryStep{
 		{"POST /subjects/a/versions", registryInt, "200"},
 		{"POST /subjects/a/versions", registryLong, "200"},
@@ -176,7 +176,7 @@ func TestRegistryDeletesInTwoSteps(t *testing.T) {
 }
 
 func TestRegistrySettingsAndImport(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const guid = "00112233-4455-6677-8899-aabbccddeeff"
 	imported := registryBody(`"int"`, `"id":70,"version":5,"guid":"`+guid+`"`)
 	runRegistrySteps(t, Start(t), []registryStep{
@@ -213,7 +213,7 @@ func TestRegistrySettingsAndImport(t *testing.T) {
 }
 
 func TestRegistryPathsAndBodies(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	runRegistrySteps(t, n, []registryStep{
 		{"POST /subjects/a%2Fb/versions", registryInt, "200"},
@@ -244,7 +244,7 @@ func TestRegistryPathsAndBodies(t *testing.T) {
 }
 
 func TestRegistryIsReadableAtEveryNodeAtOnce(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startSchemaCluster(t)
 	for id := 1; id <= 9; id++ {
 		name := fmt.Sprint("R", id)

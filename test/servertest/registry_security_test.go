@@ -32,7 +32,7 @@ func registryUser(t *testing.T, n *Node, admin, operation string) string {
 }
 
 func TestRegistryRoutesNeedTheirPermissions(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithSecret(t), WithEnforced())
 	admin := "Authorization: " + n.Administrator()
 	users := map[string]string{"admin": admin, "nobody": "Authorization: " + n.Login("nobody")}
@@ -88,7 +88,7 @@ func TestRegistryRoutesNeedTheirPermissions(t *testing.T) {
 }
 
 func TestRegistryLetsProducersNameTheInheritedLevel(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithSecret(t), WithEnforced())
 	runRegistrySteps(t, n, []registryStep{
 		{"PUT /config/orders-value", `{"compatibility":"BACKWARD"}`, `200 {"compatibility":"BACKWARD"}`},
@@ -100,7 +100,7 @@ func TestRegistryLetsProducersNameTheInheritedLevel(t *testing.T) {
 }
 
 func TestRegistryHidesOtherSubjects(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithSecret(t), WithEnforced())
 	admin := "Authorization: " + n.Administrator()
 	producer := registryUser(t, n, admin, "write")
@@ -147,7 +147,7 @@ func TestRegistryHidesOtherSubjects(t *testing.T) {
 
 // An open cluster serves anonymous clients, but a token's scope and quotas still apply.
 func TestRegistryAppliesScopesAndQuotas(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithSecret(t))
 	admin := "Authorization: " + n.Administrator()
 	var made struct{ Token string }
@@ -171,7 +171,7 @@ func TestRegistryAppliesScopesAndQuotas(t *testing.T) {
 }
 
 func TestRegistryAuditsChangesAndDenials(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithSecret(t), WithEnforced())
 	admin, alice, bob := "Authorization: "+n.Administrator(), "Authorization: "+n.Login("alice", "admin"), "Authorization: "+n.Login("bob")
 	runRegistrySteps(t, n, []registryStep{
@@ -218,7 +218,7 @@ func TestRegistryAuditsChangesAndDenials(t *testing.T) {
 }
 
 func TestRegistryOnItsOwnListener(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithSecret(t), WithEnforced(), Unchecked(), WithConfig(func(c *config.Config) { c.SchemaRegistry = "127.0.0.1:0" }))
 	admin := "Authorization: " + n.Administrator()
 	transport := &http.Transport{TLSClientConfig: caOf(t, n), ForceAttemptHTTP2: true}
@@ -240,7 +240,7 @@ func TestRegistryOnItsOwnListener(t *testing.T) {
 }
 
 func TestValueSchemaNeedsAReadableSubject(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithSecret(t), WithEnforced())
 	admin, login := "Authorization: "+n.Administrator(), n.Login("shop")
 	for _, topic := range []string{"post", "put", "kafka", "orders"} {
@@ -286,7 +286,7 @@ func TestValueSchemaNeedsAReadableSubject(t *testing.T) {
 }
 
 func TestRegistryAuthorizesAfterTheBodyArrives(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithSecret(t), WithEnforced(), Unchecked())
 	admin := "Authorization: " + n.Administrator()
 	for user, c := range map[string]struct {

@@ -14,7 +14,7 @@ import (
 
 // Passwords, tokens, sessions and ACLs of 227633b work on every protocol, and can be revoked.
 func TestReleasedCredentials(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	d := securedDir{t: t, files: TempDir(t)}
 	unpack(t, "testdata/credentials-227633b.tar.gz", d.files)
 	r := &revocations{t: t, admin: new(credential)}

@@ -18,10 +18,10 @@ import (
 
 // What 4fbd93f2 was the first to store comes back from its data directory and from its backup.
 func TestOpensReleasedQueuesAndSchemas(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	for _, source := range []string{"data", "backup"} {
 		t.Run(source, func(t *testing.T) {
-			t.Parallel()
+			parallel(t)
 			endpoint := newPushEndpoint(t).listen()
 			d := openRelease(t, "4fbd93f2", source, pushAllow(endpoint.addr))
 			checkReleasedQueue(t, d.Node)
@@ -143,7 +143,7 @@ func releasedCluster(t *testing.T, archive string, racks ...string) []*Node {
 
 // Node 3 stays down at first, so its rack can come only from the stored metadata.
 func TestOpensReleasedRacks(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	racks := []string{"eu-1a", "eu-1a", "eu-1b"}
 	nodes := releasedCluster(t, "racks-4fbd93f2", racks...)
 	c := &Cluster{t: t, Nodes: nodes[:2]}

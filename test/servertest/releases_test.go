@@ -59,11 +59,11 @@ func openRelease(t *testing.T, release, source string, opts ...Option) securedDi
 // Data directories and backups written by the released binaries open with all
 // their content.
 func TestOpensReleasedData(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	for _, release := range []string{"b56cab4", "227633b", "4fbd93f2"} {
 		for _, source := range []string{"data", "backup"} {
 			t.Run(release+"/"+source, func(t *testing.T) {
-				t.Parallel()
+				parallel(t)
 				log := new(logBuffer)
 				d := openRelease(t, release, source, WithLog(io.MultiWriter(log, t.Output())))
 				checkConfigMeanings(t, d.Node, log, release, source)

@@ -14,7 +14,7 @@ import (
 // A controller that is cut off believes that it leads until its election timeout, and may
 // be replaced before then. It must not report that it has every committed change.
 func TestCutOffControllerDoesNotClaimToBeCurrent(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	var network Network
 	c := StartCluster(t, 3, WithNetwork(&network), NoSync())
 	if err := c.Nodes[0].Broker.QueueEntries().Sync(t.Context()); err != nil {

@@ -71,7 +71,7 @@ func makeLeader(t *testing.T, c *Cluster, topic string, id int32) {
 // A node that was away for longer than the metadata log reaches back returns by
 // a snapshot: it has all topics, is in sync again, leads and serves.
 func TestClusterReturnBySnapshot(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	var log logBuffer
 	c := StartCluster(t, 3, WithCompaction(20, 5), Unchecked())
 	create(t, c.Nodes[0], `{"name":"before","replication_factor":3}`)
@@ -117,7 +117,7 @@ func TestClusterReturnBySnapshot(t *testing.T) {
 // A node whose disk was lost copies logs that were trimmed and compacted since:
 // it gets in sync, and when it leads, a retry has its first answer.
 func TestClusterReturnWithoutDisk(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3, WithConfig(func(cfg *config.Config) {
 		cfg.RetentionCheckInterval = 50 * time.Millisecond
 	}), Unchecked())

@@ -42,6 +42,14 @@ func (r *revocations) probes(c *credential) map[string]probe {
 		probes["Kafka "+name+" new connection"] = func(marker string) error { return r.kafkaRequests(c, mechanism)(marker) }
 		probes["Kafka "+name+" open connection"] = r.kafkaRequests(c, mechanism)
 	}
+	for name, p := range probes {
+		probes[name] = func(marker string) error {
+			for _, conn := range r.conns { // the timeout is for one probe, not for the life of a connection
+				_ = conn.SetDeadline(time.Now().Add(endTimeout))
+			}
+			return p(marker)
+		}
+	}
 	return probes
 }
 

@@ -109,7 +109,7 @@ type revocationRow struct {
 // Each credential type, revoked in each way, loses access on each protocol: new
 // connections, open connections and open streams. Other users keep theirs.
 func TestRevocation(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	r := startRevocations(t)
 	for _, row := range revocationTable(r) {
 		var credentials []*credential

@@ -145,7 +145,7 @@ func scan(t *testing.T, batches []byte, from int64, fn func(offset int64, value 
 // TestEnds ends a node under load in every way; nothing that was acknowledged
 // is lost, nothing is there twice.
 func TestEnds(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	ways := map[string]func(n *Node, round int){
 		"in order":   func(n *Node, _ int) { n.Restart() },
 		"killed":     func(n *Node, _ int) { n.Kill(); n.Restart() },
@@ -172,7 +172,7 @@ func TestEnds(t *testing.T) {
 
 // Without syncing, the same must fail: a check that passes anything is none.
 func TestPowerLossNoticesMissingSyncs(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	for seed := range uint64(8) {
 		n := Start(t, Unchecked(), WithFS(vfs.NewMem()), NoSync())
 		create(t, n, `{"name":"t","partitions":2}`)
@@ -205,7 +205,7 @@ func lost(t *testing.T, n *Node, l *ledger) bool {
 // A sync that fails is the end: the page cache can't be trusted after it.
 // Nothing is acknowledged from then on, and the node says so.
 func TestSyncErrorIsTheEnd(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	disk := vfs.NewFault(QuickFS())
 	failed := make(chan error, 1)
 	n := Start(t, Unchecked(), WithFS(disk), WithFatal(func(err error) { failed <- err }))

@@ -7,7 +7,7 @@ import (
 )
 
 func TestNestedProtobufMessageIsNumberedAsInJava(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const (
 		protobuf = `"schemaType":"PROTOBUF"`
 		outer    = `syntax = "proto3"; message Outer { map<string, string> m = 1; message A { string a = 1; } message B { string b = 1; } }`
@@ -37,7 +37,7 @@ func TestNestedProtobufMessageIsNumberedAsInJava(t *testing.T) {
 }
 
 func TestProtobufMapsAreSpelledForEachClient(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const (
 		spelled = `syntax = "proto3"; message Outer { repeated MEntry m = 1; ` +
 			`message MEntry { option map_entry = true; string key = 1; string value = 2; } message A {} }`

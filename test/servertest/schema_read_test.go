@@ -112,7 +112,7 @@ func mixedRecords(t *testing.T, n *Node) (records, want []string) {
 }
 
 func TestDecodedReads(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	create(t, n, `{"name":"t","configs":{"cleanup.policy":"compact"}}`)
 	records, want := mixedRecords(t, n)
@@ -168,7 +168,7 @@ func TestDecodedReads(t *testing.T) {
 }
 
 func TestDecodedSearch(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	create(t, n, `{"name":"t","configs":{"cleanup.policy":"compact"}}`)
 	records, _ := mixedRecords(t, n)
@@ -206,7 +206,7 @@ func expandingRecords(t *testing.T, n *Node, count int) {
 }
 
 func TestDecodedSizeCountsAgainstMaxBytes(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	expandingRecords(t, n, 6)
 	const fields = `{"topics":["t"],"value":"decoded","max_bytes":550,"limit":9,"wait_ms":20000`
@@ -225,7 +225,7 @@ func TestDecodedSizeCountsAgainstMaxBytes(t *testing.T) {
 }
 
 func TestDecodedSearchEndsOnTime(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	var ticks atomic.Int64
 	n := Start(t, WithAPIDeps(func(d *api.Deps) {
 		d.Now = func() time.Time { return time.Now().Add(time.Duration(ticks.Add(1)) * time.Second) }
@@ -246,7 +246,7 @@ func TestDecodedSearchEndsOnTime(t *testing.T) {
 }
 
 func TestDecodedReadsNeedPermission(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	e := newPushEndpoint(t).listen()
 	n := Start(t, WithSecret(t), pushAllow(e.addr))
 	create(t, n, `{"name":"t"}`)
@@ -307,7 +307,7 @@ func TestDecodedReadsNeedPermission(t *testing.T) {
 
 // A quota makes the dispatcher's room smaller than two decoded records.
 func TestDecodedWebhooksBeyondTheirRoomAreSentLater(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	e := newPushEndpoint(t).listen()
 	n := Start(t, WithSecret(t), pushAllow(e.addr))
 	expandingRecords(t, n, 3)
@@ -326,7 +326,7 @@ func TestDecodedWebhooksBeyondTheirRoomAreSentLater(t *testing.T) {
 }
 
 func TestDecodedDeadLettersUseTheSubjectOfTheirTopic(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithSecret(t))
 	sale := addVersion(t, n, "sales", schema.Avro, saleAvro)
 	for _, origin := range []string{"readable", "described"} {
@@ -348,7 +348,7 @@ func TestDecodedDeadLettersUseTheSubjectOfTheirTopic(t *testing.T) {
 }
 
 func TestSearchTreatsUnassignedIDsAsOtherBinaryValues(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	create(t, n, `{"name":"t"}`)
 	storeBatch(t, n, []string{binaryValue("\x00\x00\x00\x00\x09"), binaryValue("\x01sixteen bytes...")})
@@ -364,7 +364,7 @@ func TestSearchTreatsUnassignedIDsAsOtherBinaryValues(t *testing.T) {
 }
 
 func TestLargeDecodedRecordsWaitForMemory(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithAPIDeps(func(d *api.Deps) { d.Limits.MaxInFlightBytes = 16 << 20 }))
 	create(t, n, `{"name":"t"}`)
 	symbol := strings.Repeat("A", 200)
@@ -416,7 +416,7 @@ func TestLargeDecodedRecordsWaitForMemory(t *testing.T) {
 }
 
 func TestSearchForEncodedKey(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	create(t, n, `{"name":"t"}`)
 	records, _ := mixedRecords(t, n)

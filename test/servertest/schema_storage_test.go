@@ -17,6 +17,7 @@ import (
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -36,7 +37,7 @@ func storeSchema(t *testing.T, n *Node, q schema.Request) int32 {
 
 // In each round, 50 clients register at all nodes, and the controller is killed after the tenth has succeeded.
 func TestSchemaIDsThroughKills(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const rounds, clients = 2, 50
 	c := startSchemaCluster(t, WithNetwork(new(Network)), PerNode(func(int32) []Option { return []Option{WithFS(vfs.NewMem())} }))
 	confirmed := make([]schema.Version, rounds*clients)
@@ -85,7 +86,7 @@ func TestSchemaIDsThroughKills(t *testing.T) {
 }
 
 func TestRecordsDecodeAfterRestore(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n, noise := Start(t), make([]byte, 700<<10)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
 	definitions := []schema.Definition{
@@ -156,7 +157,8 @@ func fullRegistry(t *testing.T) (m server.BackupMetadata) {
 }
 
 func TestFullRegistryReachesNewNodeBySnapshot(t *testing.T) {
-	t.Parallel()
+	long.Only(t)
+	parallel(t)
 	c := StartCluster(t, 1, WithCompaction(20, 5), Unchecked(), WithLargeMetadata())
 	first := c.Nodes[0]
 	if _, err := first.Broker.BeginRestore(t.Context(), "full", fullRegistry(t)); err != nil {
@@ -189,7 +191,7 @@ func TestFullRegistryReachesNewNodeBySnapshot(t *testing.T) {
 
 // A controller that is cut off still takes itself for the controller, while its successor could register schemas.
 func TestIsolatedControllerReportsNoSchemaAsMissing(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	network := new(Network)
 	c := startSchemaCluster(t, WithNetwork(network))
 	defer network.Mend()

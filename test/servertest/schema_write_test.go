@@ -34,7 +34,7 @@ func everyWrite(first, last string) []schemaWrite {
 }
 
 func TestSchemaWriteInEveryFormat(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const valid, invalid = `{"id": 7}`, `{"id": true}`
 	for name, tc := range map[string]struct {
 		kind                 schema.Type
@@ -71,7 +71,7 @@ func TestSchemaWriteInEveryFormat(t *testing.T) {
 }
 
 func TestSchemaWriteInput(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, NoSync())
 	const one, many = "POST /v1/topics/t/records?schema=latest", "POST /v1/topics/t/batches?schema=latest"
 	call(t, n, one, `{"id":7}`).want(t, http.StatusNotFound)
@@ -100,7 +100,7 @@ func TestSchemaWriteInput(t *testing.T) {
 }
 
 func TestSchemaWriteKeys(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, NoSync())
 	key := withSchemaID(addVersion(t, n, "t-key", schema.Avro, `"string"`), "\x02a")
 	create(t, n, `{"name":"t","partitions":16,"configs":{"cleanup.policy":"compact","confluent.key.schema.validation":"true"}}`)
@@ -123,7 +123,7 @@ func TestSchemaWriteKeys(t *testing.T) {
 }
 
 func TestSchemaWriteLimitsExpansion(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, NoSync(), WithAPILimits(func(l *api.Limits) { l.MaxRecordBytes, l.MaxBatchBytes = 10_000, 100_000 }))
 	padded := `{"type":"record","name":"R","fields":[{"name":"pad","type":"string","default":"` + strings.Repeat("x", 40_000) + `"}]}`
 	for _, subject := range []string{"t-key", "t-value", "small-value"} {
@@ -147,7 +147,7 @@ func TestSchemaWriteLimitsExpansion(t *testing.T) {
 }
 
 func TestSchemaWriteRetryAfterLatestHasMoved(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startSchemaCluster(t, NoSync())
 	n := c.Nodes[0]
 	create(t, n, `{"name":"t","partitions":8,"configs":{"cleanup.policy":"compact"}}`)

@@ -12,7 +12,7 @@ import (
 )
 
 func TestSchemaStreamReleasesItsBatchBuffer(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, NoSync(), Unchecked())
 	addVersion(t, n, "sales", schema.JSON, saleJSON)
 	create(t, n, `{"name":"t","configs":{`+requiresSales+`}}`)

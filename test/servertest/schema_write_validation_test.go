@@ -51,7 +51,7 @@ func produceBuiltBatch(t testing.TB, c *kgo.Client, topic string, batch []byte) 
 }
 
 func TestSchemaValidationOverBothProtocols(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, NoSync())
 	sale, other := addVersion(t, n, "id-value", schema.Avro, saleAvro), addVersion(t, n, "other", schema.Avro, `"long"`)
 	addVersion(t, n, "sales", schema.Avro, saleAvro)
@@ -147,7 +147,7 @@ func TestSchemaValidationOverBothProtocols(t *testing.T) {
 }
 
 func TestSchemaValidationLetsProducersContinue(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, NoSync())
 	addVersion(t, n, "sales", schema.JSON, saleJSON)
 	for topic, opts := range map[string][]kgo.Opt{"idempotent": nil, "transactional": {kgo.TransactionalID("shop")}} {
@@ -174,7 +174,7 @@ func TestSchemaValidationLetsProducersContinue(t *testing.T) {
 }
 
 func TestSchemaValidationInACluster(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startSchemaCluster(t, NoSync())
 	n := c.Nodes[0]
 	create(t, n, `{"name":"t"}`)
@@ -198,7 +198,7 @@ func TestSchemaValidationInACluster(t *testing.T) {
 }
 
 func TestSchemaValidationReachesAnOpenUpload(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, NoSync(), Unchecked())
 	addVersion(t, n, "sales", schema.JSON, saleJSON)
 	body, lines := io.Pipe()
@@ -221,7 +221,7 @@ func TestSchemaValidationReachesAnOpenUpload(t *testing.T) {
 }
 
 func TestSchemaValidationHoldsInvalidDeadLetters(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, NoSync())
 	create(t, n, `{"name":"dead","configs":{`+requiresID+`}}`)
 	call(t, n, "POST /v1/topics/jobs/records", "poison").want(t, http.StatusCreated)
@@ -240,7 +240,7 @@ func TestSchemaValidationHoldsInvalidDeadLetters(t *testing.T) {
 }
 
 func TestSchemaValidationRecognizesStoredSequences(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, NoSync())
 	addVersion(t, n, "sales", schema.JSON, saleJSON)
 	create(t, n, `{"name":"t","configs":{"compression.type":"zstd"}}`)
@@ -277,7 +277,7 @@ func TestSchemaValidationRecognizesStoredSequences(t *testing.T) {
 }
 
 func TestSchemaValidationRejectsAChunkedBatch(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, NoSync(), Unchecked(), WithAPILimits(func(l *api.Limits) { l.BatchWait = time.Hour }))
 	addVersion(t, n, "sales", schema.JSON, saleJSON)
 	create(t, n, `{"name":"t","configs":{`+requiresSales+`}}`)
@@ -293,7 +293,7 @@ func TestSchemaValidationRejectsAChunkedBatch(t *testing.T) {
 }
 
 func TestSchemaDeletionReachesAnOpenUpload(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, NoSync(), Unchecked(), WithAPILimits(func(l *api.Limits) { l.BatchWait = time.Millisecond }))
 	sale := addVersion(t, n, "sales", schema.Avro, saleAvro)
 	create(t, n, `{"name":"t","configs":{`+requiresSales+`}}`)

@@ -85,7 +85,7 @@ func (l *securedLoad) settle(when string) {
 // while clients write by TLS. No request fails, and what was valid before opens
 // nothing afterwards.
 func TestSecuredAndRotatedUnderLoad(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	source := secretFile(t)
 	if err := secret.Rotate(source, time.Now()); err != nil {
 		t.Fatal(err)
@@ -197,7 +197,7 @@ func TestSecuredAndRotatedUnderLoad(t *testing.T) {
 // Nodes that speak nothing but TLS found a cluster although their clocks are an hour
 // apart.
 func TestSecuredClocksApart(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	file := secretFile(t)
 	ahead := -time.Hour
 	c := StartCluster(t, 3, WithConfig(func(c *config.Config) { c.SecretFile = file }),

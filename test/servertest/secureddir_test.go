@@ -82,7 +82,7 @@ func (d securedDir) scram(user string, records int) (values string, err error) {
 // they did, over both protocols, and can be changed. testdata/README.md tells what is in the
 // directory.
 func TestOpensSecuredData(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	d := openSecured(t, func(made time.Time) time.Time { return made })
 	const orders, internal = "GET /v1/topics/orders/records?from=earliest", "GET /v1/topics/orders-internal/records?from=earliest"
 	for range 2 {
@@ -153,7 +153,7 @@ func (d securedDir) checkLists() {
 
 // Years later, passwords are good and tokens have ended, but for those without an end.
 func TestOpensSecuredDataYearsLater(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	d := openSecured(t, func(made time.Time) time.Time { return made.AddDate(7, 3, 4) })
 	for who, want := range map[string]int{
 		d.as("alice"): http.StatusOK, d.as("bob"): http.StatusOK, d.token("carol"): http.StatusOK, d.token("bob"): http.StatusUnauthorized,

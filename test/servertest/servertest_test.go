@@ -11,17 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/node"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
 func TestProduceAndRead(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	create(t, n, `{"name":"orders","partitions":2,"configs":{"retention.ms":"1000000"}}`)
 	for i := range 3 {
@@ -40,7 +36,7 @@ func TestProduceAndRead(t *testing.T) {
 }
 
 func TestAutoCreate(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	if r := produce(t, n, "fresh", "x"); r.Offset != 0 {
 		t.Errorf("first record: %+v", r)
@@ -63,7 +59,7 @@ func TestAutoCreate(t *testing.T) {
 
 // Many producers that meet a new name at once get one topic.
 func TestAutoCreateAtOnce(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	var wg sync.WaitGroup
 	for i := range 16 {
@@ -82,7 +78,7 @@ func TestAutoCreateAtOnce(t *testing.T) {
 // What was acknowledged is there after a restart, in good order or not, and
 // what depends on the past goes on: offsets, idempotence, producer names.
 func TestRestart(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	for _, way := range []string{"in good order", "killed"} {
 		t.Run(way, func(t *testing.T) {
 			n := Start(t)
@@ -141,7 +137,7 @@ func TestRestart(t *testing.T) {
 }
 
 func TestReadWaits(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	create(t, n, `{"name":"t"}`)
 	n.Client.Timeout = 30 * time.Second // shorter than the requested wait: only an event gives a response
@@ -166,7 +162,7 @@ func TestReadWaits(t *testing.T) {
 }
 
 func TestDeleteRemovesLogs(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	var dir string
 	n := Start(t, WithConfig(func(c *config.Config) { dir = c.DataDir }))
 	create(t, n, `{"name":"t","partitions":2}`)
@@ -200,7 +196,7 @@ func TestDeleteRemovesLogs(t *testing.T) {
 }
 
 func TestForeignDirectory(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	var dir string
 	n := Start(t, WithConfig(func(c *config.Config) { dir = c.DataDir }))
 	cfg := config.Default()

@@ -18,8 +18,8 @@ import (
 // Both other nodes hang, so nothing commits and nobody is fenced. Stop fails the test if the
 // shutdown returns an error.
 func TestShutdownRespondsToWaitingRequests(t *testing.T) {
-	t.Parallel()
-	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil)
+	parallel(t)
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil, fenceSilentNodes)
 	n := c.Nodes[0]
 	if _, err := n.Broker.CreateTopic(t.Context(), server.TopicSpec{Name: "remote", Assignment: [][]server.NodeID{{2, 3, 1}}}); err != nil {
 		t.Fatal(err)

@@ -13,7 +13,7 @@ import (
 )
 
 func TestSpreadRoutes(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3, WithRacks("a", "a", "b"), WithAPILimits(func(l *api.Limits) { l.MaxPage = 2 }))
 	c.AwaitRacks()
 	create(t, c.Nodes[0], `{"name":"t","partitions":3,"replication_factor":2}`)
@@ -69,7 +69,7 @@ func TestSpreadRoutes(t *testing.T) {
 
 // The plan names only topics that the caller may describe, and a denial is audited.
 func TestSpreadPermissions(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3, WithRacks("a", "a", "b"), WithSecret(t), WithEnforced())
 	c.AwaitRacks()
 	n := c.Nodes[0]

@@ -44,13 +44,17 @@ func diskTuning(assumeCleanShutdown bool) Option {
 // metadata of the running nodes is from the time of its snapshot.
 func undetectedStaleDisk() Option { return diskTuning(true) }
 
+// fenceSilentNodes gives a diskCluster the production session, for tests that cut off or pause a node.
+func fenceSilentNodes(o *options) { o.sessionMs = 0 }
+
 func startDiskCluster(t *testing.T, size int, replicas []server.NodeID, configs map[string]string, opts ...Option) *diskCluster {
 	t.Helper()
 	c := &diskCluster{t: t, Cluster: StartCluster(t, size, append([]Option{
 		WithNetwork(new(Network)),
 		PerNode(func(int32) []Option { return []Option{WithFS(vfs.NewMem())} }),
-		WithConfig(func(cfg *config.Config) { cfg.JournalBytes, cfg.RetentionCheckInterval = 1<<20, 20*time.Millisecond }),
+		WithConfig(func(cfg *config.Config) { cfg.RetentionCheckInterval = 100 * time.Millisecond }),
 		diskTuning(false),
+		func(o *options) { o.sessionMs = longSessionMs },
 	}, opts...)...)}
 	t.Cleanup(func() {
 		c.Crash(0, slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return !n.Running() })...)
@@ -129,10 +133,10 @@ func (c *diskCluster) wantAcknowledged(n *Node) {
 }
 
 func TestStaleLeaderTruncatesNoOtherReplica(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	for _, damage := range []string{"snapshot", "missing logs"} {
 		t.Run(damage, func(t *testing.T) {
-			t.Parallel()
+			parallel(t)
 			c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil)
 			stale := c.Nodes[0]
 			c.write(stale, 2)
@@ -154,7 +158,7 @@ func TestStaleLeaderTruncatesNoOtherReplica(t *testing.T) {
 }
 
 func TestStaleFollowerIsElectedAndTruncatesNoOtherReplica(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil)
 	stale, intact := c.Nodes[1], c.Nodes[2]
 	restore := c.snapshot(stale)
@@ -168,7 +172,7 @@ func TestStaleFollowerIsElectedAndTruncatesNoOtherReplica(t *testing.T) {
 
 // The stale leader has stopped waiting for the other replica, but has appended nothing.
 func TestLateReplicaReplacesAStaleLeader(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, nil, undetectedStaleDisk())
 	stale := c.Nodes[0]
 	c.write(stale, 2)
@@ -185,8 +189,8 @@ func TestLateReplicaReplacesAStaleLeader(t *testing.T) {
 
 // The late replica's fetches reach the stale leader, but the leader can't ask for its log.
 func TestLateReplicaKeepsItsLogUntilItIsCompared(t *testing.T) {
-	t.Parallel()
-	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, nil, undetectedStaleDisk())
+	parallel(t)
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, nil, undetectedStaleDisk(), fenceSilentNodes)
 	stale, late := c.Nodes[0], c.Nodes[1]
 	c.write(stale, 2)
 	restore := c.snapshot(stale)
@@ -218,7 +222,7 @@ func TestLateReplicaKeepsItsLogUntilItIsCompared(t *testing.T) {
 
 // The stale leader uses the offsets below the trim again.
 func TestStoredTrimKeepsLaterRecords(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, map[string]string{"min.insync.replicas": "2"}, undetectedStaleDisk())
 	stale, other := c.Nodes[0], c.Nodes[1]
 	c.write(stale, 1)
@@ -242,7 +246,7 @@ func TestStoredTrimKeepsLaterRecords(t *testing.T) {
 
 // Node 1 takes over because it has one more record, which was never committed.
 func TestLateReplicaRepeatsATrimBeforeItServes(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil)
 	late, other := c.Nodes[0], c.Nodes[1]
 	c.write(late, 3)
@@ -265,7 +269,7 @@ func TestLateReplicaRepeatsATrimBeforeItServes(t *testing.T) {
 
 // The follower's snapshot has a trim of offsets that an unclean election has used again.
 func TestTrimOfAStaleFollowerKeepsLaterRecords(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, nil)
 	stale, leader := c.Nodes[0], c.Nodes[1]
 	c.Stop(leader)
@@ -291,7 +295,7 @@ func TestTrimOfAStaleFollowerKeepsLaterRecords(t *testing.T) {
 
 // Node 2 was offline during a trim of everything, so its log has no leader epoch.
 func TestEmptyLogAboveAnUncleanLeadersStartIsCopiedAgain(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 5, []server.NodeID{3, 2, 1}, map[string]string{"min.insync.replicas": "1"})
 	unclean, empty, first, other := c.Nodes[0], c.Nodes[1], c.Nodes[2], c.Nodes[3]
 	c.Stop(unclean)
@@ -317,7 +321,7 @@ func TestEmptyLogAboveAnUncleanLeadersStartIsCopiedAgain(t *testing.T) {
 }
 
 func TestStaleLeaderRepeatsATrim(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil)
 	stale := c.Nodes[0]
 	c.write(stale, 3)
@@ -333,7 +337,7 @@ func TestStaleLeaderRepeatsATrim(t *testing.T) {
 }
 
 func TestAnyMajorityServesAfterAPlannedStop(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil)
 	c.write(c.Nodes[0], 3)
 	for _, n := range slices.Backward(c.Nodes) {
@@ -356,7 +360,7 @@ func startWithEligibleReplica(t *testing.T) *diskCluster {
 }
 
 func TestEligibilityEndsBeforeARecordIsCommitted(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startWithEligibleReplica(t)
 	n := c.Nodes[0]
 	call(t, n, "PATCH /v1/topics/t", `{"configs":{"min.insync.replicas":"2"}}`, "Content-Type: application/merge-patch+json").
@@ -368,7 +372,7 @@ func TestEligibilityEndsBeforeARecordIsCommitted(t *testing.T) {
 }
 
 func TestEligibleReplicaRepeatsATrimThatItMissed(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, map[string]string{"min.insync.replicas": "2"})
 	leader, eligible := c.Nodes[0], c.Nodes[1]
 	c.write(leader, 3)
@@ -408,7 +412,7 @@ func closeConnectionsAt(t *testing.T, addr string) (release func()) {
 // Node 3 has copied the stale log and leads, because it is preferred. The late replica's
 // address refuses no connection, so it is still in the ISR when node 3 has caught up.
 func TestLateReplicaReplacesTheSuccessorOfAStaleLeader(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{3, 1, 2}, nil, undetectedStaleDisk())
 	stale, late, lagging := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	c.write(stale, 1)
@@ -428,7 +432,7 @@ func TestLateReplicaReplacesTheSuccessorOfAStaleLeader(t *testing.T) {
 
 // The follower stayed in the ISR across a power failure, and is now the only replica left.
 func TestRestartedFollowerServesReadsAlone(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, map[string]string{"min.insync.replicas": "2"})
 	follower := c.Nodes[1]
 	c.Crash(1, c.Nodes...)
@@ -446,7 +450,7 @@ func TestRestartedFollowerServesReadsAlone(t *testing.T) {
 
 // An eligible replica may have been elected, so the controller has to confirm the leader.
 func TestLinearizableReadBesideAnEligibleReplica(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startWithEligibleReplica(t)
 	leader := c.Nodes[0]
 	if o, err := leader.Broker.Confirmed(t.Context(), "t", 0); err != nil || o.HighWatermark != 3 {
@@ -461,7 +465,7 @@ func TestLinearizableReadBesideAnEligibleReplica(t *testing.T) {
 }
 
 func TestReplicaThatMissedAnExpiredTombstoneKeepsTheKeyDeleted(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, map[string]string{
 		"cleanup.policy": "compact", "delete.retention.ms": "0", "max.compaction.lag.ms": "1", "min.cleanable.dirty.ratio": "0",
 	})
@@ -479,7 +483,7 @@ func TestReplicaThatMissedAnExpiredTombstoneKeepsTheKeyDeleted(t *testing.T) {
 
 // The follower leaves the rest of its disk to the metadata, so it learns of deletions.
 func TestFullFollowerStopsCopyingAndRecovers(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil)
 	leader, full := c.Nodes[0], c.Nodes[2]
 	c.write(leader, 1)
@@ -504,7 +508,7 @@ func TestFullFollowerStopsCopyingAndRecovers(t *testing.T) {
 }
 
 func TestRetentionOfAnUnusedPartitionAfterARestart(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	for _, header := range []string{"Idempotency-Key: once", "X-Plain: yes"} {
 		log := new(logBuffer)
 		n := Start(t, WithLog(log), WithConfig(func(cfg *config.Config) {

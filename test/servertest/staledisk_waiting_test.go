@@ -57,7 +57,7 @@ func startWithStaleLeader(t *testing.T) *diskCluster {
 }
 
 func TestStaleLeaderWaitsForTheOnlyCompleteReplica(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startWithStaleLeader(t)
 	stale, lagging := c.Nodes[0], c.Nodes[2]
 	c.awaitWaiting(stale, 2)
@@ -80,7 +80,7 @@ func TestStaleLeaderWaitsForTheOnlyCompleteReplica(t *testing.T) {
 }
 
 func TestUncleanElectionEndsTheWait(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startWithStaleLeader(t)
 	lagging := c.Nodes[2]
 	if plan, err := lagging.Broker.PlanUnclean(t.Context(), "t", 0, 0); err != nil || plan.Leader != 3 {
@@ -96,7 +96,7 @@ func TestUncleanElectionEndsTheWait(t *testing.T) {
 
 // The last in-sync replica is the only one with all records, but its disk can be older than the other.
 func TestLastInSyncReplicaWaitsOnlyAfterACrash(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, nil)
 	last, other := c.Nodes[0], c.Nodes[1]
 	restore := c.snapshot(last)
@@ -120,7 +120,7 @@ func TestLastInSyncReplicaWaitsOnlyAfterACrash(t *testing.T) {
 
 // The leader lost a record that was never committed, and resigns. That confirms its successor.
 func TestSuccessorOfARestartedLeaderNeedsNoThirdReplica(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil)
 	c.Stop(c.Nodes[2])
 	c.write(c.Nodes[0], 1)
@@ -135,7 +135,7 @@ func TestSuccessorOfARestartedLeaderNeedsNoThirdReplica(t *testing.T) {
 
 // The partition is idle, so only the follower's own comparison can confirm its log.
 func TestFollowerThatComparedItsLogTakesOver(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const grace = time.Minute
 	var skipped atomic.Int64
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, nil, WithTuning(node.Tuning{Broker: server.Tuning{LogCheckGrace: grace}}),
@@ -153,7 +153,7 @@ func TestFollowerThatComparedItsLogTakesOver(t *testing.T) {
 }
 
 func TestStaleLastInSyncReplicaRepeatsATrim(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, nil)
 	stale, other := c.Nodes[0], c.Nodes[1]
 	c.write(stale, 3)

@@ -13,7 +13,7 @@ import (
 
 // --ops moves health and metrics off the API's address.
 func TestOpsAddress(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithConfig(func(c *config.Config) { c.Ops = "127.0.0.1:0" }))
 	for _, path := range []string{"/livez", "/readyz?verbose", "/metrics"} {
 		resp, err := http.Get(n.Node().OpsURL() + path)
@@ -43,7 +43,7 @@ func TestOpsAddress(t *testing.T) {
 
 // A killed node with many used partitions knows them all, and restarts without a sync for each.
 func TestRestartWithManyPartitions(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const partitions = 2000
 	disk := vfs.NewFault(QuickFS())
 	syncs := func() int { return disk.Count(vfs.OpSync, "") + disk.Count(vfs.OpSyncDir, "") }
@@ -75,7 +75,7 @@ func TestRestartWithManyPartitions(t *testing.T) {
 
 // The contract's check can fail: an answer that openapi.yaml does not know.
 func TestContractNotices(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	faults := &faultCounter{TB: t}
 	checked := &http.Client{Transport: newContract(faults, alter{n.transport})}

@@ -54,7 +54,7 @@ func hello(newest, oldest uint16) []byte {
 // A peer of the next release, which still speaks this one, is let in; one of
 // the release after that is refused with both versions and what to do.
 func TestClusterPeerVersions(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	var cluster struct {
 		Nodes []struct {

@@ -41,7 +41,7 @@ func promise(ctx context.Context, cl *kgo.Client, id string, offset int64, gener
 // Of an offset that is committed plainly and one that is part of a transaction the one
 // that was written later holds, whenever the transaction ends, and after a restart.
 func TestLaterOffsetHolds(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -111,7 +111,7 @@ func TestLaterOffsetHolds(t *testing.T) {
 // A member that gets a partition while a transaction holds its offset waits for the
 // end, and begins behind what was committed.
 func TestNewOwnerWaitsForTransaction(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	for commit, want := range map[kgo.TransactionEndTry]string{kgo.TryCommit: "[c d]", kgo.TryAbort: "[a b c d]"} {
 		n := Start(t)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -172,7 +172,7 @@ func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 // A backup is taken beside transactions. What is restored can be read to its end: what
 // was open is aborted, for no coordinator knows it there.
 func TestBackupWithTransactions(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	a, b := Start(t), Start(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

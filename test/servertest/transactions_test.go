@@ -85,7 +85,7 @@ func values(t *testing.T, n *Node, topic string, p int, query string) []string {
 // Readers see all of what was committed and nothing of what was aborted, through
 // either protocol, from any node.
 func TestTransactions(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -132,7 +132,7 @@ func TestTransactions(t *testing.T) {
 // A second producer with the same id fences the first one, whose transaction is
 // aborted; neither it nor its client sees an error.
 func TestTakeover(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -162,7 +162,7 @@ func TestTakeover(t *testing.T) {
 // A partition's leader is lost in the middle of a transaction, which goes on with the
 // next one.
 func TestLeaderLostInTransaction(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -195,7 +195,7 @@ func TestLeaderLostInTransaction(t *testing.T) {
 
 // Records are moved from topic to topic exactly once, though nodes die.
 func TestExactlyOnce(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -288,7 +288,7 @@ func move(ctx context.Context, nodes []*Node, id string) error {
 
 // Clients of before KIP-890 keep one epoch over their transactions.
 func TestClassicTransactions(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -311,7 +311,7 @@ func TestClassicTransactions(t *testing.T) {
 // Java clients before Kafka 3.9 can't read a feature that may be off. They ask in
 // version 3.
 func TestFeaturesOfOlderClients(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	// All nodes have to be heard once before there are transactions.
 	call(t, n, "POST /v1/transactions", `{"produce":[{"topic":"others","value":""}]}`, jsonType).want(t, 200)
@@ -338,7 +338,7 @@ func TestFeaturesOfOlderClients(t *testing.T) {
 // Kafka's tools see what is open, and end it for good: the client can't commit the
 // rest.
 func TestTransactionTools(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -395,7 +395,7 @@ func TestTransactionTools(t *testing.T) {
 // A client that wants a transaction for longer is refused, and the name that its
 // message has for the limit is among the node's configs.
 func TestTransactionMaxTimeout(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, WithConfig(func(cfg *config.Config) { cfg.TransactionMaxTimeout = time.Minute }))
 	for timeout, want := range map[time.Duration]error{time.Minute: nil, time.Hour: kerr.InvalidTransactionTimeout} {
 		cl := kafkaClient(t, []*Node{n}, kgo.TransactionalID(timeout.String()), kgo.TransactionTimeout(timeout))
@@ -418,7 +418,7 @@ func TestTransactionMaxTimeout(t *testing.T) {
 // Offsets that a transaction has committed count when it commits; until then who
 // wants to know for certain has to wait.
 func TestOffsetsInTransactions(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -478,7 +478,7 @@ func TestOffsetsInTransactions(t *testing.T) {
 // An order goes from topic to topic exactly once with two requests, though the nodes
 // that lead are lost between them.
 func TestExactlyOnceOverHTTP(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	call(t, c.Nodes[0], "POST /v1/topics", `{"name":"orders","partitions":1}`, jsonType).want(t, 201)
 	call(t, c.Nodes[0], "POST /v1/topics", `{"name":"paid","partitions":1}`, jsonType).want(t, 201)

@@ -50,7 +50,7 @@ func expectValues(t *testing.T, n *Node, topic string, p int, committed, all []s
 // Transactions that an earlier binary has left are what they were: committed, aborted,
 // or open until their producer returns. A request is still known by its id.
 func TestOpensTransactions(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	var made time.Time // the node's clock goes on from there, a client's has to
 	n := openTxns(t, func(at time.Time) time.Time { made = at; return at })
 	orders := []string{"order 1", "order 2"}
@@ -93,7 +93,7 @@ func TestOpensTransactions(t *testing.T) {
 
 // Years later, the open transaction is aborted by itself, and transactions go on.
 func TestOpensTransactionsYearsLater(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := openTxns(t, func(made time.Time) time.Time { return made.AddDate(7, 3, 4) })
 	// A coordinator that takes over leaves every producer ten seconds to come back.
 	wait.Until(t, "a record in paid/1", func() bool { return len(values(t, n, "paid", 1, "")) > 0 })

@@ -12,7 +12,7 @@ import (
 // A partition whose in-sync replicas are gone stays offline until an operator
 // accepts the loss: then a replica that lags leads.
 func TestUncleanElection(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3)
 	front, leader, lagging := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	if _, err := front.Broker.CreateTopic(t.Context(), server.TopicSpec{
@@ -67,7 +67,7 @@ func TestUncleanElection(t *testing.T) {
 }
 
 func TestUncleanElectionPicksTheLongestLog(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, map[string]string{"min.insync.replicas": "1"})
 	empty, longest, lost := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	c.write(empty, 2)

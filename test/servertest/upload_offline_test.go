@@ -14,7 +14,7 @@ import (
 
 // The first attempt is stored only in a partition that goes offline, so the second cannot learn its layout.
 func TestUploadSkipsAnOfflineFormerPartition(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3, Unchecked(), NoSync())
 	n := c.Nodes[0]
 	wait.Until(t, "the cluster agrees on its version", n.Broker.StoresOwners)
@@ -68,7 +68,7 @@ func TestUploadSkipsAnOfflineFormerPartition(t *testing.T) {
 }
 
 func TestOpensAnUploadUnderTwoLayouts(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := &Cluster{t: t, Nodes: releasedCluster(t, "splitdir-v1", "eu-1a", "eu-1a", "eu-1b")}
 	n := c.Nodes[0]
 	n.must(c.Start())
@@ -82,7 +82,7 @@ func TestOpensAnUploadUnderTwoLayouts(t *testing.T) {
 
 // The retry cannot find the first attempt, which is still running, and uses the new layout.
 func TestOverlappingUploadsWithDifferentLayoutsStoreEachLineOnce(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3, Unchecked(), NoSync())
 	n := c.Nodes[0]
 	_, err := n.Broker.CreateTopic(t.Context(), server.TopicSpec{Name: "t", Assignment: [][]server.NodeID{{3}, {2}}})

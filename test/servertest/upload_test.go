@@ -93,7 +93,7 @@ func wantStoredOnce(t *testing.T, n *Node, topic string, count int) {
 
 // Each attempt is longer than the last, has other batch boundaries, and meets another cluster.
 func TestUploadIsStoredOnceThroughClusterChanges(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3, Unchecked())
 	create(t, c.Nodes[0], `{"name":"t","partitions":3,"replication_factor":3,"configs":{"compression.type":"lz4"}}`)
 	lines := uploadLines(9000)
@@ -126,7 +126,7 @@ func TestUploadIsStoredOnceThroughClusterChanges(t *testing.T) {
 }
 
 func TestUploadIsStoredOnceThroughRestarts(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, Unchecked())
 	create(t, n, `{"name":"t","configs":{"message.timestamp.type":"LogAppendTime","max.message.bytes":"2000"}}`)
 	lines := uploadLines(1000)
@@ -144,7 +144,7 @@ func TestUploadIsStoredOnceThroughRestarts(t *testing.T) {
 }
 
 func TestIdempotencyWindowMetric(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, Unchecked(), WithTuning(node.Tuning{Broker: server.Tuning{Partition: partition.Limits{UploadBytes: 1000}}}))
 	create(t, n, `{"name":"t","configs":{"max.message.bytes":"2000"}}`)
 	whole := func() bool {
@@ -166,7 +166,7 @@ func TestIdempotencyWindowMetric(t *testing.T) {
 
 // Earlier releases store line i of an upload as a single record with the key "file#i".
 func TestUploadBegunByAnEarlierRelease(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, Unchecked())
 	create(t, n, `{"name":"t","partitions":8}`)
 	lines, before := uploadLines(200), make([]lineAt, 6)
@@ -192,7 +192,7 @@ func TestUploadBegunByAnEarlierRelease(t *testing.T) {
 
 // The upload has both line keys and manifests, and each attempt meets another layout.
 func TestUploadBegunByAnEarlierReleaseThroughLayoutChanges(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	for _, first := range []string{"", `{"count":5}`} { // a change before the first manifest
 		n := Start(t, Unchecked())
 		create(t, n, `{"name":"t","partitions":4}`)
@@ -219,7 +219,7 @@ func TestUploadBegunByAnEarlierReleaseThroughLayoutChanges(t *testing.T) {
 
 // A stream begins while a partition that may have line keys is offline.
 func TestUploadStreamRecoversWithAPartition(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := StartCluster(t, 3, Unchecked())
 	n, lines := c.Nodes[0], uploadLines(300)
 	create(t, n, `{"name":"t","partitions":3,"replication_factor":1}`)
