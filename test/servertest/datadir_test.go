@@ -2,6 +2,7 @@ package servertest
 
 import (
 	"archive/tar"
+	"compress/gzip"
 	"errors"
 	"fmt"
 	"io"
@@ -11,8 +12,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/klauspost/compress/gzip"
 
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/storage/record"

@@ -153,7 +153,7 @@ func TestPushTraceHasNoSecrets(t *testing.T) {
 	for _, path := range []string{"/v1/queues", "/v1/queues/q", "/v1/topics/q.dead/records", "/metrics"} {
 		shown[path] = string(call(t, leader, "GET "+path, "").want(t, http.StatusOK).body)
 	}
-	c.Stop(c.Nodes...)
+	exportSpans(c)
 	logged, err := os.ReadFile(log.Name())
 	if err != nil {
 		t.Fatal(err)

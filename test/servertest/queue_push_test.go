@@ -18,6 +18,7 @@ import (
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/loopback"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -324,11 +325,14 @@ func TestPushGivesUpOnRejectedRecordsAfterADay(t *testing.T) {
 
 func TestPushOutageOfAnHour(t *testing.T) {
 	parallel(t)
-	for _, tc := range []struct {
+	for i, tc := range []struct {
 		name            string
 		records, status int // status 0: connections are refused
-	}{{"refused", 200, 0}, {"refused", 1, 0}, {"500", 200, 500}, {"500", 2, 500}, {"503", 200, 503}} {
+	}{{"refused", 200, 0}, {"500", 2, 500}, {"refused", 1, 0}, {"500", 200, 500}, {"503", 200, 503}} {
 		t.Run(fmt.Sprint(tc.name, " ", tc.records), func(t *testing.T) {
+			if i >= 2 {
+				long.Only(t)
+			}
 			parallel(t)
 			e, clock := newPushEndpoint(t), new(pushClock)
 			if tc.status != 0 {

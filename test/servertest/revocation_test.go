@@ -29,6 +29,7 @@ import (
 	"github.com/chroniklog/chronik/server/oidc/oidctest"
 	"github.com/chroniklog/chronik/server/secret"
 	"github.com/chroniklog/chronik/server/security"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // The credential types.
@@ -52,13 +53,13 @@ func revocationTable(r *revocations) []revocationRow {
 	return []revocationRow{
 		{name: "new password", ends: passwords, each: func(c *credential) { r.asAdmin("PUT /v1/users/"+c.user+"/password", `{}`) }},
 		{name: "Kafka sets SCRAM-SHA-256", ends: passwords, each: func(c *credential) { r.alterSCRAM(c.user, []int8{1}, nil) }},
-		{name: "Kafka sets SCRAM-SHA-512", ends: passwords, each: func(c *credential) { r.alterSCRAM(c.user, []int8{2}, nil) }},
-		{name: "Kafka sets both mechanisms", ends: passwords, each: func(c *credential) { r.alterSCRAM(c.user, []int8{1, 2}, nil) }},
-		{name: "Kafka deletes both mechanisms", ends: passwords, each: func(c *credential) { r.alterSCRAM(c.user, nil, []int8{1, 2}) }},
+		{name: "Kafka sets SCRAM-SHA-512", long: true, ends: passwords, each: func(c *credential) { r.alterSCRAM(c.user, []int8{2}, nil) }},
+		{name: "Kafka sets both mechanisms", long: true, ends: passwords, each: func(c *credential) { r.alterSCRAM(c.user, []int8{1, 2}, nil) }},
+		{name: "Kafka deletes both mechanisms", long: true, ends: passwords, each: func(c *credential) { r.alterSCRAM(c.user, nil, []int8{1, 2}) }},
 		{name: "user deleted", ends: append([]string{chosenPassword}, stored...), each: func(c *credential) {
 			r.asAdmin("DELETE /v1/users/"+c.user, "")
 		}},
-		{name: "user deleted and created again", ends: stored, each: func(c *credential) {
+		{name: "user deleted and created again", long: true, ends: stored, each: func(c *credential) {
 			r.asAdmin("DELETE /v1/users/"+c.user, "")
 			r.asAdmin("PUT /v1/users/"+c.user, `{"roles":["members"],"no_password":true}`)
 		}},
@@ -104,6 +105,7 @@ type revocationRow struct {
 	ends []string
 	each func(*credential) // revokes one credential
 	all  func()            // or all of them at once
+	long bool              // a variant of another row; hashing its passwords takes half a second
 }
 
 // Each credential type, revoked in each way, loses access on each protocol: new
@@ -112,6 +114,9 @@ func TestRevocation(t *testing.T) {
 	parallel(t)
 	r := startRevocations(t)
 	for _, row := range revocationTable(r) {
+		if row.long && !long.Enabled() {
+			continue
+		}
 		var credentials []*credential
 		probes := map[string]probe{}
 		for _, kind := range row.ends {

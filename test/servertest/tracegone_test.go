@@ -72,7 +72,7 @@ func TestClientLeavesNoErrorBehind(t *testing.T) {
 	time.Sleep(300 * time.Millisecond) // so that they wait, most of them; none may fail whenever it is left
 	leave()
 	wg.Wait()
-	c.Stop(c.Nodes...)
+	exportSpans(c)
 	seen := map[string]bool{}
 	for _, s := range receiver.Spans() {
 		what, ok := ids[hex.EncodeToString(s.GetTraceId())]

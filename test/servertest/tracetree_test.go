@@ -30,6 +30,14 @@ func tracedCluster(t *testing.T, opts ...Option) (c *Cluster, receiver *otlptest
 	return c, receiver, c.Nodes[at], c.Nodes[(at+1)%3]
 }
 
+// exportSpans stops the nodes, which flushes their spans. They stop in turn: at the same time, each
+// would wait three seconds for the others to take over.
+func exportSpans(c *Cluster) {
+	for _, n := range c.Nodes {
+		n.stop()
+	}
+}
+
 // traceTree draws the spans of a trace, each with the node that made it; those
 // of one parent in alphabetical order.
 func traceTree(spans []otlptest.Span, traceID string) string {
@@ -87,7 +95,7 @@ func TestTraceTreeOfAForwardedProduce(t *testing.T) {
 	id := func(n *Node) int { return slices.Index(c.Nodes, n) + 1 }
 	produce(t, front, "t?acks=all", "x", "traceparent: "+traceparent(traceOne))
 	produce(t, front, "t?acks=all", "y") // not sampled
-	c.Stop(c.Nodes...)
+	exportSpans(c)
 
 	followers := []int{id(front), id(third)}
 	slices.Sort(followers)
@@ -134,7 +142,7 @@ func TestTraceTreeOfAForwardedRead(t *testing.T) {
 	call(t, front, read, "", "traceparent: "+traceparent(traceTwo)).want(t, 200)
 	produce(t, front, "t?acks=all", "x")
 	call(t, front, read, "", "traceparent: "+traceparent(traceOne)).want(t, 200)
-	c.Stop(c.Nodes...)
+	exportSpans(c)
 
 	spans := receiver.Spans()
 	want := fmt.Sprintf("%s @%d\n  forward @%[2]d\n    peer/read @%[3]d\n  receive @%[2]d\n", path, id(front), id(leader))
@@ -177,7 +185,7 @@ func TestTraceTreeOfWhatElseIsForwarded(t *testing.T) {
 		}
 		call(t, f.front, f.request, f.body, headers...).want(t, f.status)
 	}
-	c.Stop(c.Nodes...)
+	exportSpans(c)
 
 	spans := receiver.Spans()
 	for i, f := range cases {
@@ -219,7 +227,7 @@ func TestTraceLinksOfEveryRead(t *testing.T) {
 	}
 	call(t, front, "POST /v1/groups/g/poll", `{"topics":["t"],"wait_ms":5000,"from":"earliest"}`, jsonType,
 		header(len(reads), "group poll")).want(t, 200)
-	c.Stop(c.Nodes...)
+	exportSpans(c)
 
 	spans := receiver.Spans()
 	producing := spanNamed(t, spans, "append", traceOne)
