@@ -60,9 +60,10 @@ func TestReassignThrottled(t *testing.T) {
 	}
 	t.Logf("moved in %v; %d records elsewhere meanwhile, the slowest took %v", took, n, slowest)
 
-	move(from, 16<<10) // a minute and a half
+	third := to%3 + 1   // the first node may not have removed its replica yet, and would have nothing to copy
+	move(third, 16<<10) // a minute and a half
 	time.Sleep(300 * time.Millisecond)
-	if moved(from) {
+	if moved(third) {
 		t.Fatal("it moved though it is throttled")
 	}
 	// Node "to" is what the replica leaves; every node can tell how far it is.
@@ -76,8 +77,8 @@ func TestReassignThrottled(t *testing.T) {
 			t.Errorf("node %d: %+v", i+1, info)
 		}
 	}
-	move(from, 0)
-	wait.Until(t, "it moves once the throttle is lifted", func() bool { return moved(from) })
+	move(third, 0)
+	wait.Until(t, "it moves once the throttle is lifted", func() bool { return moved(third) })
 }
 
 // Replicas are taken from a node and given back while it is busy giving up

@@ -24,7 +24,7 @@ type savedBackup struct {
 
 // backups are taken under load and during faults. One may fail; one that succeeds must be right.
 func backups(w *worker) {
-	root := w.t.TempDir()
+	root := servertest.TempDir(w.t)
 	for i := 0; w.next(1500); i++ {
 		b := savedBackup{dir: filepath.Join(root, fmt.Sprint(i)), began: time.Now()}
 		changes := w.retentionChanges.Load()
