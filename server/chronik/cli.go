@@ -78,7 +78,14 @@ func usagef(format string, args ...any) error {
 type exitCode int
 
 // run parses and runs one command line and returns the exit code.
-func run(ctx context.Context, args []string, streams Streams) (code int) {
+func run(ctx context.Context, args []string, streams Streams) int {
+	return runWith(ctx, args, streams, func(s Streams) *kong.Kong { return newParser(&CLI{}, s) })
+}
+
+// parserSource returns an unused parser. Tests recycle parsers, because building one takes 25 ms.
+type parserSource func(Streams) *kong.Kong
+
+func runWith(ctx context.Context, args []string, streams Streams, parsers parserSource) (code int) {
 	defer func() {
 		switch r := recover().(type) {
 		case nil:
@@ -88,11 +95,10 @@ func run(ctx context.Context, args []string, streams Streams) (code int) {
 			panic(r)
 		}
 	}()
-	var cli CLI
-	parser := newParser(&cli, streams)
+	parser := parsers(streams)
 	kctx, err := parser.Parse(canonical(args))
 	if err != nil {
-		return complain(streams, parseFailure(err, parser.Model.Node, args))
+		return complain(streams, parseFailure(err, parser.Model.Node, args, parsers))
 	}
 	strange := strangers(os.Environ(), parser.Model)
 	target := kctx.Selected().Target.Addr().Interface()
@@ -108,7 +114,7 @@ func run(ctx context.Context, args []string, streams Streams) (code int) {
 	kctx.Bind(streams, parser, strange)
 	err = runCommand(kctx, target)
 	if errors.As(err, new(usageError)) {
-		if lines, _ := remedy(parser.Model.Node, args); len(lines) > 0 {
+		if lines, _ := remedy(parser.Model.Node, args, parsers); len(lines) > 0 {
 			err = fmt.Errorf("%w\n%s", err, strings.Join(lines, "\n"))
 		}
 	}
@@ -220,12 +226,12 @@ func newParser(cli *CLI, streams Streams) *kong.Kong {
 
 // parseFailure turns a parser's error into a usage error, with the remedy and a pointer
 // to help. A configuration file that cannot be read is not a usage error.
-func parseFailure(err error, root *kong.Node, args []string) error {
+func parseFailure(err error, root *kong.Node, args []string, parsers parserSource) error {
 	var parse *kong.ParseError
 	if !errors.As(err, &parse) || errors.Is(err, config.ErrFile) {
 		return err
 	}
-	lines, command := remedy(root, args)
+	lines, command := remedy(root, args, parsers)
 	if command == nil && parse.Context != nil {
 		command = parse.Context.Selected()
 	}

@@ -21,7 +21,7 @@ type result struct {
 func chronik(t *testing.T, in string, args ...string) result {
 	t.Helper()
 	var out, err bytes.Buffer
-	code := run(t.Context(), args, Streams{In: strings.NewReader(in), Out: &out, Err: &err})
+	code := runRecycling(t.Context(), args, Streams{In: strings.NewReader(in), Out: &out, Err: &err})
 	return result{code, out.String(), err.String()}
 }
 

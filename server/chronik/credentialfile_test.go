@@ -35,7 +35,7 @@ func TestCommandsFollowRenewedCredentials(t *testing.T) {
 		outputs = append(outputs, out)
 		go func() {
 			var log lockedBuffer
-			code := run(ctx, append([]string{"consume", "t", "--follow", "--limit", "2"}, flags...), Streams{Out: out, Err: &log})
+			code := runRecycling(ctx, append([]string{"consume", "t", "--follow", "--limit", "2"}, flags...), Streams{Out: out, Err: &log})
 			ended <- result{code, out.String(), log.String()}
 		}()
 	}

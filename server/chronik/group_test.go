@@ -85,7 +85,7 @@ func TestGroupInterrupt(t *testing.T) {
 	done := make(chan int, 1)
 	var errs bytes.Buffer
 	go func() {
-		done <- run(ctx, []string{"consume", "t", "--group", "g", "--follow"},
+		done <- runRecycling(ctx, []string{"consume", "t", "--group", "g", "--follow"},
 			Streams{In: strings.NewReader(""), Out: out, Err: &errs})
 	}()
 	select {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/alecthomas/kong"
@@ -13,9 +14,9 @@ import (
 	"github.com/chroniklog/chronik/server/config"
 )
 
-func grammar() *kong.Node {
+var grammar = sync.OnceValue(func() *kong.Node {
 	return newParser(&CLI{}, Streams{Out: io.Discard, Err: io.Discard}).Model.Node
-}
+})
 
 // commands returns the visible commands below n, in the order of the help.
 func commands(n *kong.Node) (all []*kong.Node) {
@@ -36,7 +37,9 @@ func checkParses(t *testing.T, line string) (found bool) {
 	}
 	args, err := splitWords(command[1])
 	if err == nil {
-		err = parseOnly(args)
+		var parsers borrowedParsers
+		err = parseOnly(args, parsers.get)
+		parsers.release()
 	}
 	if err != nil && !errors.Is(err, config.ErrFile) { // an example's file does not exist
 		t.Errorf("%s: %v", line, err)

@@ -16,28 +16,62 @@ import (
 
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/node"
+	"github.com/chroniklog/chronik/test/servertest"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// withNode starts a node in this process and points commands at it. It returns
-// the node's HOST:PORT.
-func withNode(t *testing.T) string {
+// testNode is a node in this process that keeps its data and HTTP address when it is restarted.
+// Unlike the nodes of package servertest, it serves requests with exactly the production handler.
+type testNode struct {
+	*node.Node
+	cfg config.Config
+}
+
+var defaultConfig = sync.OnceValue(config.Default)
+
+// startNode starts a node that may push to the given addresses.
+func startNode(t *testing.T, pushAllow ...string) *testNode {
 	t.Helper()
-	cfg := config.Default()
-	cfg.DataDir, cfg.HTTP, cfg.Peer, cfg.Kafka = t.TempDir(), "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
-	cfg.JournalBytes = 16 << 20 // filled with zeros at the start
-	n, err := node.Start(t.Context(), cfg, node.Options{Version: "test"})
+	n := &testNode{cfg: defaultConfig()}
+	n.cfg.DataDir, n.cfg.HTTP, n.cfg.Peer, n.cfg.Kafka = servertest.TempDir(t), "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
+	n.cfg.JournalBytes, n.cfg.PushAllow = 16<<20, pushAllow
+	n.start(t)
+	t.Cleanup(func() { n.stop(t) })
+	n.cfg.HTTP = strings.TrimPrefix(n.URL(), "http://")
+	return n
+}
+
+func (n *testNode) start(t *testing.T) {
+	t.Helper()
+	started, err := node.Start(t.Context(), n.cfg, node.Options{
+		Version: "test", FS: servertest.QuickFS(), MetadataFS: servertest.QuickFS(), Tuning: node.Tuning{MemTable: 2 << 20},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.Schemas().SetSyncTimeout(time.Minute)
-	t.Cleanup(func() {
-		if err := n.Shutdown(context.Background()); err != nil {
-			t.Errorf("shutdown: %v", err)
-		}
-	})
+	started.Schemas().SetSyncTimeout(time.Minute)
+	n.Node = started
+}
+
+func (n *testNode) stop(t *testing.T) {
+	t.Helper()
+	if err := n.Shutdown(context.Background()); err != nil {
+		t.Errorf("shutdown: %v", err)
+	}
+}
+
+// withRestartableNode starts a node that may push to the given addresses, and points commands at it.
+func withRestartableNode(t *testing.T, pushAllow ...string) *testNode {
+	t.Helper()
+	n := startNode(t, pushAllow...)
 	t.Setenv("CHRONIK_SERVER", n.URL())
-	return strings.TrimPrefix(n.URL(), "http://")
+	return n
+}
+
+// withNode starts a node, points commands at it, and returns its HOST:PORT.
+func withNode(t *testing.T) string {
+	t.Helper()
+	return withRestartableNode(t).cfg.HTTP
 }
 
 // must runs a command that has to succeed and returns its stdout.
@@ -216,7 +250,7 @@ func TestFollowEndsCleanlyWhenInterrupted(t *testing.T) {
 	var out, talk lockedBuffer
 	ended := make(chan int)
 	go func() {
-		ended <- run(ctx, []string{"consume", "t", "--follow"}, Streams{In: strings.NewReader(""), Out: &out, Err: &talk})
+		ended <- runRecycling(ctx, []string{"consume", "t", "--follow"}, Streams{In: strings.NewReader(""), Out: &out, Err: &talk})
 	}()
 	for i := range 3 {
 		must(t, fmt.Sprintf("live %d\n", i), "produce", "t", "--partition", fmt.Sprint(i))

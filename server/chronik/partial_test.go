@@ -63,7 +63,7 @@ func TestConsumeReportsLostOutput(t *testing.T) {
 	must(t, "a\nb\n", "produce", "t")
 	for _, flags := range []string{"", "--limit 2", "--limit 2 --where true", "--limit 2 --group g"} {
 		var errors strings.Builder
-		code := run(t.Context(), strings.Fields("consume t "+flags), Streams{In: strings.NewReader(""), Out: fullDisk{}, Err: &errors})
+		code := runRecycling(t.Context(), strings.Fields("consume t "+flags), Streams{In: strings.NewReader(""), Out: fullDisk{}, Err: &errors})
 		if code == exitOK || !strings.Contains(errors.String(), syscall.ENOSPC.Error()) {
 			t.Errorf("%q: exit code %d: %s", flags, code, errors.String())
 		}

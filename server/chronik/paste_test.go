@@ -30,7 +30,7 @@ func TestPastedCommands(t *testing.T) {
 	ended := make(chan int, 1)
 	go func() {
 		args := "serve --secret-file chronik.secret --http 0.0.0.0:0 --kafka 127.0.0.1:0 --peer 127.0.0.1:0"
-		ended <- run(ctx, strings.Fields(args), Streams{In: strings.NewReader(""), Out: &log, Err: &log})
+		ended <- runRecycling(ctx, strings.Fields(args), Streams{In: strings.NewReader(""), Out: &log, Err: &log})
 	}()
 	defer func() {
 		stop()

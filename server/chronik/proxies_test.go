@@ -239,7 +239,7 @@ func (p proxied) produceAndFollow() {
 	in, typed := io.Pipe()
 	code := make(chan int, 1)
 	go func() {
-		code <- run(p.Context(), []string{"produce", "tail"}, Streams{In: in, Out: io.Discard, Err: io.Discard})
+		code <- runRecycling(p.Context(), []string{"produce", "tail"}, Streams{In: in, Out: io.Discard, Err: io.Discard})
 		_ = in.Close()
 	}()
 	defer func() {

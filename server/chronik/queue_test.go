@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
@@ -11,44 +10,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/config"
-	"github.com/chroniklog/chronik/server/node"
 )
-
-// restartableNode is a node that keeps its data and HTTP address when it is restarted.
-type restartableNode struct {
-	*node.Node
-	cfg config.Config
-}
-
-// withRestartableNode starts a node that may push to the given addresses, and points commands at it.
-func withRestartableNode(t *testing.T, pushAllow ...string) *restartableNode {
-	t.Helper()
-	n := &restartableNode{cfg: config.Default()}
-	n.cfg.DataDir, n.cfg.HTTP, n.cfg.Peer, n.cfg.Kafka = t.TempDir(), "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
-	n.cfg.JournalBytes, n.cfg.PushAllow = 16<<20, pushAllow
-	n.start(t)
-	t.Cleanup(func() { n.stop(t) })
-	n.cfg.HTTP = strings.TrimPrefix(n.URL(), "http://")
-	t.Setenv("CHRONIK_SERVER", n.URL())
-	return n
-}
-
-func (n *restartableNode) start(t *testing.T) {
-	t.Helper()
-	started, err := node.Start(t.Context(), n.cfg, node.Options{Version: "test"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	n.Node = started
-}
-
-func (n *restartableNode) stop(t *testing.T) {
-	t.Helper()
-	if err := n.Shutdown(context.Background()); err != nil {
-		t.Errorf("shutdown: %v", err)
-	}
-}
 
 func describeQueue(t *testing.T, name string) (q client.Queue) {
 	t.Helper()

@@ -28,7 +28,7 @@ func startWorker(t *testing.T, flags, script string, args ...string) *background
 	line := append(append(strings.Fields("queue work "+flags), "--", "sh", "-c", script, "job"), args...)
 	go func() {
 		defer close(w.done)
-		w.code = run(ctx, line, Streams{Out: &w.out, Err: &w.err})
+		w.code = runRecycling(ctx, line, Streams{Out: &w.out, Err: &w.err})
 	}()
 	t.Cleanup(func() { <-w.done })
 	return w
@@ -140,7 +140,7 @@ func TestQueueWork(t *testing.T) {
 		r.Close()
 		defer out.Close()
 		var stderr lockedBuffer
-		code := run(t.Context(), strings.Fields("queue work qh --exit-when-empty -- cat"), Streams{Out: out, Err: &stderr})
+		code := runRecycling(t.Context(), strings.Fields("queue work qh --exit-when-empty -- cat"), Streams{Out: out, Err: &stderr})
 		if q := describeQueue(t, "qh"); code != exitFailed || q.Waiting != 3 {
 			t.Errorf("exit code %d, %+v: %s", code, q.QueueCounts, &stderr)
 		}

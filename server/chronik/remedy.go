@@ -29,13 +29,13 @@ type translation struct {
 
 // remedy returns lines that give the Chronik equivalent of a rejected command line,
 // and the command that it was meant for. There are none if the tables have no match.
-func remedy(root *kong.Node, args []string) (lines []string, command *kong.Node) {
+func remedy(root *kong.Node, args []string, parsers parserSource) (lines []string, command *kong.Node) {
 	t := translation{command: root, named: map[string][]string{}}
 	t.arguments(t.findCommand(t.renameCommand(commandFirst(args))))
 	if len(t.notes)+len(t.changes) == 0 {
 		return nil, nil
 	}
-	if line, ok := t.suggestion(); ok {
+	if line, ok := t.suggestion(parsers); ok {
 		return append(t.notes, "Use: "+line), t.command
 	}
 	return append(t.changes, t.notes...), t.command
@@ -260,7 +260,7 @@ func (t *translation) record(typed, use, note string) {
 
 // suggestion returns the translated command line for a shell, if it is valid and safe to print.
 // It never suggests a deletion: other tools select what to delete differently, and a wrong guess loses data.
-func (t *translation) suggestion() (line string, ok bool) {
+func (t *translation) suggestion(parsers parserSource) (line string, ok bool) {
 	if t.incomplete || !t.command.Leaf() || t.command.Name == "delete" {
 		return "", false
 	}
@@ -270,7 +270,7 @@ func (t *translation) suggestion() (line string, ok bool) {
 	if slices.ContainsFunc(arguments, func(a string) bool { return strings.HasPrefix(a, "-") }) {
 		words = slices.Concat(strings.Fields(plainPath(t.command)), flags, []string{"--"}, arguments)
 	}
-	if !ok || !consistent || hasCredentials(words) || parseOnly(words) != nil {
+	if !ok || !consistent || hasCredentials(words) || parseOnly(words, parsers) != nil {
 		return "", false
 	}
 	line = "chronik"
@@ -346,8 +346,8 @@ func withoutPassword(text string, remedies []string) string {
 }
 
 // parseOnly parses a command line without running it.
-func parseOnly(args []string) error {
-	parser := newParser(&CLI{}, Streams{Out: io.Discard, Err: io.Discard})
+func parseOnly(args []string, parsers parserSource) error {
+	parser := parsers(Streams{Out: io.Discard, Err: io.Discard})
 	parser.Exit = func(int) {}
 	_, err := parser.Parse(canonical(args))
 	return err

@@ -141,9 +141,15 @@ func TestMistakesGetTheEquivalent(t *testing.T) {
 	}
 }
 
+func remedyFor(args []string) []string {
+	var parsers borrowedParsers
+	defer parsers.release()
+	lines, _ := remedy(grammar(), args, parsers.get)
+	return lines
+}
+
 // A suggestion that would do something other than what was typed is worse than none.
 func TestNoSuggestionChangesTheMeaning(t *testing.T) {
-	root := grammar()
 	const acl = " --operation read --topic t"
 	for args, note := range map[string]string{
 		"topic describe t --delete":             "",
@@ -187,7 +193,7 @@ func TestNoSuggestionChangesTheMeaning(t *testing.T) {
 		"-C -b n1:19092 -t t":                               httpPort,
 		"topics --zookeeper zk:2181 --create --topic t":     "",
 	} {
-		lines, _ := remedy(root, strings.Fields(args))
+		lines := remedyFor(strings.Fields(args))
 		if strings.Contains(strings.Join(lines, "\n"), "Use: ") || note != "" && !slices.Contains(lines, note) {
 			t.Errorf("chronik %s: %q", args, lines)
 		}
@@ -195,12 +201,11 @@ func TestNoSuggestionChangesTheMeaning(t *testing.T) {
 }
 
 func TestPasswordsWithSpacesAreNotRepeated(t *testing.T) {
-	root := grammar()
 	for _, flag := range [][]string{
 		{"--user", "bob smith:hunter2"}, {"--user=bob smith:hunter2"},
 		{"--server", "bob:my hunter2@n1"}, {"--server=n1, bob:hunter2@n2"}, {"-b", "bob:my hunter2@n1:9092"},
 	} {
-		lines, _ := remedy(root, append([]string{"topics", "list"}, flag...))
+		lines := remedyFor(append([]string{"topics", "list"}, flag...))
 		if len(lines) == 0 || strings.Contains(strings.Join(lines, "\n"), "hunter2") {
 			t.Errorf("%q: %q", flag, lines)
 		}
@@ -209,11 +214,10 @@ func TestPasswordsWithSpacesAreNotRepeated(t *testing.T) {
 
 // A shell reads the user's text in a suggestion back unchanged.
 func TestSuggestionsAreQuoted(t *testing.T) {
-	root := grammar()
 	var script, want strings.Builder
 	script.WriteString("chronik() { printf '<%s>' \"$@\"; }\n")
 	for _, text := range []string{`it's`, `{"a": "$HOME"}`, "$(echo run) `echo run`; *", `a\nb`, "-n", "$1", "~", "two\nlines", ""} {
-		lines, _ := remedy(root, []string{"produce", "-t", "t " + text, "-k", text})
+		lines := remedyFor([]string{"produce", "-t", "t " + text, "-k", text})
 		line, ok := strings.CutPrefix(lines[len(lines)-1], "Use: ")
 		if !ok {
 			t.Fatalf("%q: %q", text, lines)

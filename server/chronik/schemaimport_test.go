@@ -118,7 +118,7 @@ func TestSchemaImportResumesAndLeavesImportMode(t *testing.T) {
 			forward.ServeHTTP(w, r)
 		}))
 		var stderr bytes.Buffer
-		code = run(ctx, []string{"schema", "import", source + "/registry", "--server", proxy.URL}, Streams{Out: io.Discard, Err: &stderr})
+		code = runRecycling(ctx, []string{"schema", "import", source + "/registry", "--server", proxy.URL}, Streams{Out: io.Discard, Err: &stderr})
 		proxy.Close()
 		interrupt()
 		if code != exitOK && !strings.Contains(stderr.String(), "interrupted") {

@@ -14,7 +14,7 @@ func TestSecretCommands(t *testing.T) {
 	command := func(want int, args ...string) (string, string) {
 		t.Helper()
 		var out, errs strings.Builder
-		if code := run(t.Context(), append([]string{"secret"}, args...), Streams{In: strings.NewReader(""), Out: &out, Err: &errs}); code != want {
+		if code := runRecycling(t.Context(), append([]string{"secret"}, args...), Streams{In: strings.NewReader(""), Out: &out, Err: &errs}); code != want {
 			t.Errorf("%v: exit code %d, %s", args, code, &errs)
 		}
 		return out.String(), errs.String()

@@ -155,7 +155,7 @@ func TestTokens(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer into.Close()
-	if code := run(t.Context(), []string{"token", "create"}, Streams{Out: into, Err: t.Output()}); code != exitOK {
+	if code := runRecycling(t.Context(), []string{"token", "create"}, Streams{Out: into, Err: t.Output()}); code != exitOK {
 		t.Errorf("exit code %d", code)
 	}
 	must(t, "", "whoami", "--token-file", into.Name())
