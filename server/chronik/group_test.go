@@ -1,13 +1,13 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
+	"io"
 	"strings"
-	"sync"
 	"testing"
-	"time"
+
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // A group goes on where it stopped, whatever stops it; what tools show of it
@@ -53,56 +53,46 @@ func TestGroupCommands(t *testing.T) {
 	must(t, "", "group", "delete", "g", "--if-exists")
 }
 
-// lines is an output that tells when it has so many lines.
-type lines struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-	want int
-	full chan struct{}
+// interruptingOutput calls interrupt when it is written to.
+type interruptingOutput struct{ interrupt func() }
+
+func (o interruptingOutput) Write(b []byte) (int, error) {
+	o.interrupt()
+	return len(b), nil
 }
 
-func (l *lines) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	n, err := l.text.Write(b)
-	if l.full != nil && bytes.Count(l.text.Bytes(), []byte("\n")) >= l.want {
-		close(l.full)
-		l.full = nil
-	}
-	return n, err
-}
-
-// An interrupt acknowledges what was printed and leaves the group: the next
-// member begins at once, and after it.
+// An interrupt acknowledges the printed records and leaves the group, so the next member
+// starts at once and after them. The test does not interrupt a poll that is in flight to the
+// node: the request to leave can overtake that poll, which then joins the group again.
 func TestGroupInterrupt(t *testing.T) {
 	withNode(t)
-	must(t, "", "topic", "create", "t")
-	must(t, "a\nb\n", "produce", "t")
-	ctx, interrupt := context.WithCancel(t.Context())
-	defer interrupt()
-	full := make(chan struct{})
-	out := &lines{want: 2, full: full}
-	done := make(chan int, 1)
-	var errs bytes.Buffer
-	go func() {
-		done <- runRecycling(ctx, []string{"consume", "t", "--group", "g", "--follow"},
-			Streams{In: strings.NewReader(""), Out: out, Err: &errs})
-	}()
-	select {
-	case <-full:
-	case <-time.After(20 * time.Second):
-		t.Fatal("nothing was printed")
-	}
-	interrupt()
-	if code := <-done; code != exitOK || errs.Len() > 0 {
-		t.Errorf("code %d, %s", code, errs.String())
-	}
-	if got := must(t, "", "group", "list"); !strings.Contains(got, "Empty") {
-		t.Errorf("the member has not left: %q", got)
-	}
-	must(t, "c\n", "produce", "t")
-	if got := must(t, "", "consume", "t", "--group", "g", "-n", "1"); got != "c\n" {
-		t.Errorf("the next member read %q", got)
+	for _, moment := range []string{"printing", "polling"} {
+		must(t, "a\nb\n", "produce", moment)
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		var errs lockedBuffer
+		streams := Streams{Out: io.Discard, Err: &errs}
+		if moment == "printing" {
+			streams.Out = interruptingOutput{interrupt}
+		}
+		done := make(chan int, 1)
+		go func() { done <- runRecycling(ctx, []string{"consume", moment, "--group", moment, "--follow"}, streams) }()
+		if moment == "polling" {
+			wait.Until(t, "the second poll has acknowledged the records", func() bool {
+				return strings.Contains(chronik(t, "", "group", "describe", moment, "-o", "json").out, `"committed":2`)
+			})
+			interrupt()
+		}
+		if code := <-done; code != exitOK || errs.String() != "" {
+			t.Errorf("%s: code %d, %s", moment, code, &errs)
+		}
+		if got := must(t, "", "group", "describe", moment); !strings.Contains(got, "Empty") {
+			t.Fatalf("%s: the member has not left: %q", moment, got)
+		}
+		must(t, "c\n", "produce", moment)
+		if got := must(t, "", "consume", moment, "--group", moment, "-n", "1"); got != "c\n" {
+			t.Errorf("%s: the next member read %q", moment, got)
+		}
 	}
 }
 
