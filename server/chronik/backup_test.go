@@ -1,7 +1,7 @@
 package main
 
 import (
-	"os"
+	"fmt"
 	"os/exec"
 	"strings"
 	"testing"
@@ -15,24 +15,27 @@ func TestBackupCommands(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts processes")
 	}
-	bin := installCommand(t, t.TempDir())
-	command := func(server *servertest.Node, args ...string) (string, error) {
-		cmd := exec.Command(bin, args...)
-		cmd.Env = append(os.Environ(), "CHRONIK_SERVER="+server.URL)
-		out, err := cmd.CombinedOutput()
-		return string(out), err
+	command := func(server *servertest.Node, args ...string) (out string, err error) {
+		got := chronik(t, "", append(args, "--server", server.URL)...)
+		if got.code != exitOK {
+			err = fmt.Errorf("exit code %d", got.code)
+		}
+		return got.out + got.err, err
 	}
 	n := servertest.Start(t)
 	t.Setenv("CHRONIK_SERVER", n.URL)
 	must(t, "", "topic", "create", "t", "--replication-factor", "1")
 	must(t, "a\nb\nc\n", "produce", "t")
 	must(t, "", "consume", "t", "--group", "g", "--limit", "2")
-	dir := t.TempDir() + "/backup"
+	dir := servertest.TempDir(t) + "/backup"
+	taken, err := exec.Command(installCommand(t, t.TempDir()), "cluster", "backup", dir).CombinedOutput()
+	if err != nil || !strings.Contains(string(taken), "has 3 record(s)") {
+		t.Fatalf("%v: %s", err, taken)
+	}
 	for _, step := range []struct {
 		args []string
 		want string
 	}{
-		{[]string{"cluster", "backup", dir}, "has 3 record(s)"},
 		{[]string{"cluster", "backup", dir, "--verify"}, "is intact: it has 3 record(s)"},
 		{[]string{"cluster", "backup", dir, "--verify", "-o", "json"}, `"records":3`},
 	} {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf16"
+
+	"github.com/chroniklog/chronik/server/client"
 )
 
 const (
@@ -120,10 +122,13 @@ func TestSchemaCommands(t *testing.T) {
 }
 
 func TestSchemaListReadsAllPages(t *testing.T) {
-	withNode(t)
+	registry := registryAt(t, withNode(t))
 	const subjects = 81
 	for i := range subjects {
-		must(t, `"int"`, "schema", "register", fmt.Sprint("s", i), "--type", "avro")
+		v := client.SchemaVersion{Subject: fmt.Sprint("s", i), Schema: client.Schema{Text: `"int"`}}
+		if _, err := registry.Register(t.Context(), v, false); err != nil {
+			t.Fatal(err)
+		}
 	}
 	if lines := strings.Fields(must(t, "", "schema", "list", "-o", "json")); len(lines) != subjects || len(sortedSet(lines)) != subjects {
 		t.Errorf("got %q", lines)
