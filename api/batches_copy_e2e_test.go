@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/test/servertest"
 )
@@ -106,9 +107,9 @@ func TestPagesCanBeWritten(t *testing.T) {
 // A line is as long as its record, whatever it takes to write that.
 func TestLinesOfEscapes(t *testing.T) {
 	t.Parallel()
-	n := servertest.Start(t)
-	create(t, n, `{"name":"t"}`)
-	value := bytes.Repeat([]byte{1}, 800_000)
+	n := servertest.Start(t, servertest.WithConfig(func(c *config.Config) { c.MaxRecordBytes = 128 << 10 }))
+	create(t, n, `{"name":"t","configs":{"max.message.bytes":"131072"}}`) // a line without escapes may have 448 KiB
+	value := bytes.Repeat([]byte{1}, 100_000)
 	line := `{"value":"` + strings.Repeat(`\u0001`, len(value)) + `"}`
 	call(t, n, "POST /v1/topics/t/batches", []byte(`{"records":[`+line+`]}`), asJSON).want(http.StatusOK)
 	call(t, n, "POST /v1/topics/t/batches", []byte(line+"\n"+line), header{"Content-Type", ndjson}).want(http.StatusOK)
@@ -123,7 +124,7 @@ func TestLinesOfEscapes(t *testing.T) {
 		t.Errorf("%d records", len(pg.Records))
 	}
 	for _, text := range []string{"x", `\u0001`, `\\u`} { // of the last, too, there is an end
-		call(t, n, "POST /v1/topics/t/batches", []byte(`{"value":"`+strings.Repeat(text, 14<<20/len(text))),
+		call(t, n, "POST /v1/topics/t/batches", []byte(`{"value":"`+strings.Repeat(text, 3<<20/len(text))),
 			header{"Content-Type", ndjson}).problem(http.StatusRequestEntityTooLarge, "body_too_large")
 	}
 }

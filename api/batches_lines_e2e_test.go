@@ -218,6 +218,7 @@ func TestForeignPagesSendNoLines(t *testing.T) {
 // Lines are appended as they come, and may be silent for long: it is the way of
 // tail -F.
 func TestSilentText(t *testing.T) {
+	t.Parallel()
 	n := servertest.Start(t, servertest.Unchecked(), withLinesTimeout(time.Hour))
 	create(t, n, `{"name":"t"}`)
 	body, in := io.Pipe()

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/servertest"
 )
 
@@ -87,7 +88,7 @@ func TestAnswersReadAfterSending(t *testing.T) {
 		c.MaxInFlightBytes = 16 << 20
 	}))
 	create(t, n, `{"name":"t","partitions":2}`)
-	const clients, count = 8, 100_000
+	clients, count := long.Size(2, 8), 100_000
 	const line = "{\"value\":\"0123456789\"}\n"
 	var all sync.WaitGroup
 	for range clients {
@@ -130,23 +131,26 @@ func begin(t *testing.T, n *servertest.Node, headers string, length int) *net.TC
 	return tcp
 }
 
-// Results that nobody reads count as bytes in flight, and leave room for others.
+// Unread results count as bytes in flight, and leave room for other clients. One upload has a
+// length, so its response is held back, and the other is chunked.
 func TestUnreadResultsAreInFlight(t *testing.T) {
-	const limit, clients = 32 << 20, 6
+	t.Parallel()
+	const limit, clients = 5 << 20, 2
 	n := servertest.Start(t, servertest.Unchecked(), servertest.WithConfig(func(c *config.Config) {
-		c.MaxInFlightBytes = limit
+		c.MaxInFlightBytes, c.MaxBatchBytes, c.MaxRecordBytes = limit, 64<<10, 64<<10
 	}))
 	create(t, n, `{"name":"t"}`)
-	piece := strings.Repeat("{\"value\":\"\"}\n", 1000)
+	lines := []byte(strings.Repeat("{\"value\":\"\"}\n", 1000))
 	var all sync.WaitGroup
 	defer all.Wait()
 	var sent atomic.Int64
-	for range clients {
-		conn := begin(t, n, "", 1<<30)
+	for framing, piece := range map[string][]byte{"Content-Length: 1073741824": lines, "Transfer-Encoding: chunked": chunk(lines)} {
+		conn := sendHead(t, n, "HTTP/1.1", framing)
 		defer conn.Close()
+		_ = conn.(*net.TCPConn).SetReadBuffer(4 << 10)
 		all.Go(func() {
 			for {
-				if _, err := io.WriteString(conn, piece); err != nil {
+				if _, err := conn.Write(piece); err != nil {
 					return
 				}
 				sent.Add(1)
@@ -156,7 +160,7 @@ func TestUnreadResultsAreInFlight(t *testing.T) {
 	most, before, since := 0, int64(0), time.Now()
 	// Until the node's bounds stop the clients, and that shows.
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline) &&
-		(time.Since(since) < 3*time.Second || most <= clients<<20); time.Sleep(50 * time.Millisecond) {
+		(time.Since(since) < time.Second || most <= clients<<20); time.Sleep(50 * time.Millisecond) {
 		if now := sent.Load(); now != before {
 			before, since = now, time.Now()
 		}

@@ -113,6 +113,7 @@ func TestPatchesOfEitherType(t *testing.T) {
 
 // Case 29: a record with a long key and many headers is read by what people have.
 func TestOtherClientsReadLargeHeads(t *testing.T) {
+	t.Parallel()
 	n := servertest.Start(t)
 	create(t, n, `{"name":"t"}`)
 	headers := make([]map[string]string, 99)

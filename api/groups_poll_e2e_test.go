@@ -90,6 +90,7 @@ func TestPollsEmbedDocuments(t *testing.T) {
 
 // Case 22: who asks for much waits for it, and gets what there is when the time is up.
 func TestPagesWaitForBytes(t *testing.T) {
+	t.Parallel()
 	n := servertest.Start(t)
 	n.Client.Timeout = 30 * time.Second // shorter than the requested wait: only an event gives a response
 	for name, what := range map[string]string{

@@ -85,6 +85,7 @@ func TestSlowBodies(t *testing.T) {
 
 // A stream of lines may be idle for a long time, as one from tail -F is.
 func TestSilentLines(t *testing.T) {
+	t.Parallel()
 	n := servertest.Start(t, servertest.Unchecked(), withLinesTimeout(time.Hour))
 	in, resp := startUpload(t, n, `{"value":"a"}`)
 	defer resp.Body.Close()
@@ -106,6 +107,7 @@ func TestSilentLines(t *testing.T) {
 
 // A body that is cut for its silence is no success.
 func TestCutLines(t *testing.T) {
+	t.Parallel()
 	n := servertest.Start(t, servertest.Unchecked(), withLinesTimeout(bodyTimeout))
 	for _, tt := range []struct {
 		name, sent string

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"runtime/debug"
 	"strings"
 	"testing"
 
@@ -15,7 +16,10 @@ import (
 	"github.com/chroniklog/chronik/test/servertest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // every collection scans the parsed openapi.yaml
+	goleak.VerifyTestMain(m)
+}
 
 // answer is a response, read to its end.
 type answer struct {

@@ -24,6 +24,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/security"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // RegisteredRoutes maps each route, as "METHOD pattern", to whether it reads or writes the topic in
@@ -192,7 +193,7 @@ func TestRequestsGetATurnBesideDelayedClients(t *testing.T) {
 		{auth.ProducerByteRate, "POST /v1/topics/t/records", strings.Repeat("v", size), 2 * size, size},
 		{auth.ConsumerByteRate, "GET " + recordsPath + "?offset=0&limit=1", "", 2 * size, size},
 	} {
-		for _, pause := range []time.Duration{10 * time.Millisecond, time.Second} {
+		for _, pause := range []time.Duration{long.Size[time.Duration](50, 10) * time.Millisecond, time.Second} {
 			t.Run(load.kind+"/every "+pause.String(), func(t *testing.T) {
 				withQuota(t, load.kind, float64(load.rate), func(t *testing.T, n quotaNode) {
 					n.fill("t", 1, size, size)

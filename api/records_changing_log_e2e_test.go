@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/servertest"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -217,6 +218,7 @@ func TestTailStaysWhileWritten(t *testing.T) {
 
 // A listing ends and reaches each key, however fast others write.
 func TestKeysListingEnds(t *testing.T) {
+	t.Parallel()
 	const keys = 1000
 	for _, tt := range []struct {
 		name              string
@@ -229,6 +231,9 @@ func TestKeysListingEnds(t *testing.T) {
 		{"wide topic", 257, 0, 600, 50},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			if tt.overwritten > 100 {
+				long.Only(t)
+			}
 			n, rng := servertest.Start(t, servertest.Unchecked()), rand.New(rand.NewPCG(1, 1))
 			create(t, n, fmt.Sprintf(`{"name":"t","partitions":%d,"configs":{"cleanup.policy":"compact"}}`, tt.partitions))
 			table, pages := map[string]string{}, 0

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/servertest"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -429,6 +430,7 @@ func (m *logModel) checkOffsets() {
 
 // Every form of read returns what a plain list of the written records says. READ_SEEDS=50 tries more logs.
 func TestReadsMatchAList(t *testing.T) {
+	t.Parallel()
 	seeds, err := strconv.ParseUint(cmp.Or(os.Getenv("READ_SEEDS"), "1"), 10, 32)
 	if err != nil {
 		t.Fatalf("READ_SEEDS: %v", err)
@@ -451,8 +453,9 @@ func TestReadsMatchAList(t *testing.T) {
 					base: time.Now().Add(-2 * time.Hour).UnixMilli(),
 				}
 				m.fill()
-				for i := range tt.queries {
-					if i == tt.queries/2 && tt.partitions == 3 { // from here on the records come from segments
+				queries := long.Size(tt.queries/4, tt.queries)
+				for i := range queries {
+					if i == queries/2 && tt.partitions == 3 { // from here on the records come from segments
 						m.n.Restart()
 					}
 					q := m.randomQuery()
@@ -460,7 +463,7 @@ func TestReadsMatchAList(t *testing.T) {
 				}
 				m.checkKeys()
 				m.checkOffsets()
-				for range 8 {
+				for range long.Size(2, 8) {
 					m.checkMovingRead()
 				}
 			})

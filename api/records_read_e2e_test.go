@@ -278,7 +278,7 @@ func TestGroupPassesWhatIsNoRecord(t *testing.T) {
 		t.Fatalf("%+v", pg)
 	}
 	call(t, n, "PUT /v1/topics/t/partitions/0/fence", []byte(`{"token":"x"}`), asJSON).want(http.StatusNoContent)
-	poll(`,"member":"` + pg.Member + `","ack":"` + pg.Ack + `"`)
+	poll(`,"wait_ms":0,"member":"` + pg.Member + `","ack":"` + pg.Ack + `"`)
 	if a := call(t, n, "GET /v1/groups/g/lag", nil).want(http.StatusOK); !bytes.Contains(a.body, []byte(`"lag":0`)) {
 		t.Errorf("%s", a.body)
 	}

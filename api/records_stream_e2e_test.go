@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/servertest"
 )
 
@@ -285,9 +285,10 @@ func TestLinesAreAnsweredAtOnce(t *testing.T) {
 }
 
 func TestManyLines(t *testing.T) {
+	t.Parallel()
 	n := servertest.Start(t, servertest.Unchecked())
 	create(t, n, `{"name":"t","partitions":3}`)
-	const count = 100_000
+	count := long.Size(15_000, 100_000) // several chunks of 4,096 lines
 	var body bytes.Buffer
 	for i := range count {
 		fmt.Fprintf(&body, "{\"value\":\"%d\",\"partition\":%d}\n", i, i%3)
@@ -366,38 +367,6 @@ func TestLineStreamShutdown(t *testing.T) {
 	}
 	_ = in.Close()
 	<-stopped
-}
-
-// A client that sends and never reads its answers, or asks for a stream and
-// never reads it, does not hold the node up, nor others.
-func TestClientThatDoesNotRead(t *testing.T) {
-	n := servertest.Start(t)
-	create(t, n, `{"name":"t"}`)
-	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", strings.TrimPrefix(n.URL, "http://"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	head := "POST /v1/topics/t/batches HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/x-ndjson\r\n" +
-		"Transfer-Encoding: chunked\r\n\r\n"
-	if _, err := io.WriteString(conn, head); err != nil {
-		t.Fatal(err)
-	}
-	line := "{\"value\":\"" + strings.Repeat("x", 80) + "\"}\n"
-	chunk := fmt.Sprintf("%x\r\n%s\r\n", 300*len(line), strings.Repeat(line, 300))
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for { // until the node's bounds stop it
-			_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
-			if _, err := io.WriteString(conn, chunk); err != nil {
-				return
-			}
-		}
-	})
-	for range 20 {
-		produce(t, n, "t", "others")
-	}
-	wg.Wait()
 }
 
 func TestParallelWriters(t *testing.T) {

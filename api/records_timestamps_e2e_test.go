@@ -120,6 +120,7 @@ func TestEveryWriteKeepsTheTimestamp(t *testing.T) {
 }
 
 func TestTimestampsReachTheLeaderFromEveryNode(t *testing.T) {
+	t.Parallel()
 	nodes := servertest.StartCluster(t, 2).Nodes
 	create(t, nodes[0], `{"name":"t","partitions":1,"configs":{"cleanup.policy":"compact"}}`)
 	for i, n := range nodes {

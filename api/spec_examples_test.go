@@ -12,6 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/oidc/oidctest"
@@ -30,14 +31,10 @@ type described struct {
 
 func operations(t *testing.T, file string) map[string]map[string]described {
 	t.Helper()
-	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
 	var doc struct {
 		Paths map[string]map[string]yaml.Node
 	}
-	if err := yaml.Unmarshal(text, &doc); err != nil {
+	if err := api.ReadYAML(t, file).Decode(&doc); err != nil {
 		t.Fatal(err)
 	}
 	all := make(map[string]map[string]described)

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -48,14 +49,31 @@ type operation struct {
 	Responses   map[string]yaml.Node `yaml:"responses"`
 }
 
-func readDescription(t testing.TB) description {
+// parsedYAML maps a file's name to its root, because many tests read openapi.yaml.
+var parsedYAML sync.Map
+
+// ReadYAML returns the root of a YAML or JSON file. Callers must not change it.
+func ReadYAML(t testing.TB, file string) *yaml.Node {
 	t.Helper()
-	text, err := os.ReadFile("../openapi.yaml")
+	if root, ok := parsedYAML.Load(file); ok {
+		return root.(*yaml.Node)
+	}
+	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
+	var document yaml.Node
+	if err := yaml.Unmarshal(text, &document); err != nil {
+		t.Fatal(err)
+	}
+	parsedYAML.Store(file, document.Content[0])
+	return document.Content[0]
+}
+
+func readDescription(t testing.TB) description {
+	t.Helper()
 	var d description
-	if err := yaml.Unmarshal(text, &d); err != nil {
+	if err := ReadYAML(t, "../openapi.yaml").Decode(&d); err != nil {
 		t.Fatal(err)
 	}
 	return d
@@ -175,16 +193,9 @@ func checkStatuses(t *testing.T, route string, op operation) {
 
 // References resolve, and every object that needs a description has one.
 func TestDescriptionReferences(t *testing.T) {
-	text, err := os.ReadFile("../openapi.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var root yaml.Node
-	if err := yaml.Unmarshal(text, &root); err != nil {
-		t.Fatal(err)
-	}
+	root := ReadYAML(t, "../openapi.yaml")
 	used := make(map[string]bool)
-	walkYAML(root.Content[0], func(n *yaml.Node) {
+	walkYAML(root, func(n *yaml.Node) {
 		for i := 0; i+1 < len(n.Content); i += 2 {
 			key, value := n.Content[i].Value, n.Content[i+1]
 			if strings.ContainsAny(key, " ") {
@@ -194,13 +205,13 @@ func TestDescriptionReferences(t *testing.T) {
 				continue
 			}
 			used[value.Value] = true
-			if lookup(root.Content[0], strings.TrimPrefix(value.Value, "#/")) == nil {
+			if lookup(root, strings.TrimPrefix(value.Value, "#/")) == nil {
 				t.Errorf("line %d: %s does not resolve", value.Line, value.Value)
 			}
 		}
 	})
 	for _, kind := range []string{"parameters", "headers", "requestBodies", "responses", "schemas"} {
-		list := lookup(root.Content[0], "components/"+kind)
+		list := lookup(root, "components/"+kind)
 		for i := 0; i < len(list.Content); i += 2 {
 			name, part := list.Content[i].Value, list.Content[i+1]
 			if ref := "#/components/" + kind + "/" + name; !used[ref] && lookup(part, "deprecated") == nil {
@@ -283,11 +294,7 @@ func TestGeneratedOperationsAreFrozen(t *testing.T) {
 
 func servedSpec(t *testing.T) *yaml.Node {
 	t.Helper()
-	var root yaml.Node
-	if err := yaml.Unmarshal(gen.Spec, &root); err != nil {
-		t.Fatal(err)
-	}
-	return root.Content[0]
+	return ReadYAML(t, "gen/openapi.json")
 }
 
 // A generated client sends credentials only to operations that declare them.

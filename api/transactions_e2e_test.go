@@ -57,6 +57,7 @@ func post(t *testing.T, n *servertest.Node, path, body string, v any) int {
 // Records for two topics are there together, and once, however often the request is
 // sent, to whichever node.
 func TestTransactionOverHTTP(t *testing.T) {
+	t.Parallel()
 	c := servertest.StartCluster(t, 3)
 	const order = `{"id":"order-4711","produce":[{"topic":"paid","key":"4711","value":"19.90"},{"topic":"mail","json":{"to":"you"}}]}`
 	status, first := transact(t, c.Nodes[0], order)

@@ -14,6 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/search"
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // mergeLog is a topic whose partitions all have the same batches. It counts what is read from it.
@@ -155,7 +156,7 @@ func TestMergeReadsLittleMoreThanIsStored(t *testing.T) {
 		{"three times the allowance", mergeShape{120, 1, 50, 4000, record.CodecNone, 0}, 12 * mib, 4},
 	} {
 		for _, order := range []Order{OldestFirst, NewestFirst} {
-			for _, limit := range []int64{NoLimit, 1000, 100} {
+			for _, limit := range long.Size([]int64{1000}, []int64{NoLimit, 1000, 100}) {
 				t.Run(fmt.Sprintf("%s/order %d/limit %d", tt.name, order, limit), func(t *testing.T) {
 					l := newMergeLog(tt.shape)
 					e := l.engine(tt.pool)
@@ -301,7 +302,7 @@ func TestTrimmedBuffersChangeNoResult(t *testing.T) {
 	}
 	for _, shape := range []mergeShape{
 		{30, 3, 20, 10_000, record.CodecSnappy, 30}, {60, 20, 2, 5000, record.CodecNone, 9}, {260, 2, 10, 3000, record.CodecNone, 9},
-	} {
+	}[:long.Size(1, 3)] {
 		for _, order := range []Order{OldestFirst, NewestFirst} {
 			for _, query := range []search.Query{{}, {Where: where}} {
 				l, opts := newMergeLog(shape), mergeOptions(order, 900)

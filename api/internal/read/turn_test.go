@@ -2,6 +2,7 @@ package read
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -54,7 +55,9 @@ func (b *pagedBroker) log(topic string, p int32) *pagedLog {
 	return b.logs[group.TopicPartition{Topic: topic, Partition: p}]
 }
 
-func valueAt(offset int64) []byte { return fmt.Appendf(nil, "%0250d", offset) }
+func valueAt(offset int64) []byte {
+	return binary.BigEndian.AppendUint64(make([]byte, 242, 250), uint64(offset))
+}
 
 // write appends batches of records, each followed by gap offsets without a record.
 func (l *pagedLog) write(codec record.Codec, batches, records int, gap int64) {
