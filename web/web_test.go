@@ -7,10 +7,14 @@ import (
 	"net/http/httptest"
 	"path"
 	"strings"
+	"sync"
 	"testing"
 )
 
 // ask sends one request, with header pairs.
+// sharedConsole is built once, because New hashes every file.
+var sharedConsole = sync.OnceValue(New)
+
 func ask(t *testing.T, method, target string, header ...string) *httptest.ResponseRecorder {
 	t.Helper()
 	r := httptest.NewRequest(method, target, nil)
@@ -18,7 +22,7 @@ func ask(t *testing.T, method, target string, header ...string) *httptest.Respon
 		r.Header.Set(header[i], header[i+1])
 	}
 	w := httptest.NewRecorder()
-	New().ServeHTTP(w, r)
+	sharedConsole().ServeHTTP(w, r)
 	return w
 }
 

@@ -1,6 +1,7 @@
 package tidy
 
 import (
+	"bytes"
 	"fmt"
 	"io/fs"
 	"net/url"
@@ -72,8 +73,13 @@ func brokenLinks(t *testing.T, tree fs.FS) []string {
 			links, anchors[name] = append(links, found...), ids
 			return err
 		}
-		for _, m := range docsPointer.FindAllSubmatch(content, -1) {
-			links = append(links, link{name, string(m[1]), string(m[2])})
+		for line := range bytes.Lines(content) {
+			if !bytes.Contains(line, []byte("docs/")) { // much faster than the regexp
+				continue
+			}
+			for _, m := range docsPointer.FindAllSubmatch(line, -1) {
+				links = append(links, link{name, string(m[1]), string(m[2])})
+			}
 		}
 		return err
 	})

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -60,6 +61,7 @@ func sources(t *testing.T) []source {
 var parsed = sync.OnceValues(parseAll)
 
 func parseAll() ([]source, error) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // nearly all that is allocated here stays in use
 	var all []source
 	set := token.NewFileSet()
 	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {

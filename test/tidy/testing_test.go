@@ -18,7 +18,7 @@ func TestNamedTestsExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	name := regexp.MustCompile("`([a-z0-9/]+)`|\\b(Test[A-Z][A-Za-z0-9]*)")
-	checked := 0
+	checked, tests := 0, map[string]string{} // by directory
 	for _, row := range strings.Split(string(page), "\n") {
 		if !strings.HasPrefix(row, "|") {
 			continue
@@ -29,7 +29,10 @@ func TestNamedTestsExist(t *testing.T) {
 				dir = m[1]
 				continue
 			}
-			if checked++; !hasTest(t, tree, dir, m[2]) {
+			if tests[dir] == "" {
+				tests[dir] = testSource(t, tree, dir)
+			}
+			if checked++; !strings.Contains(tests[dir], "\nfunc "+m[2]+"(") {
 				t.Errorf("%s has no %s", dir, m[2])
 			}
 		}
@@ -121,20 +124,19 @@ func TestServerIsMapped(t *testing.T) {
 	}
 }
 
-func hasTest(t *testing.T, tree fs.FS, dir, test string) bool {
+func testSource(t *testing.T, tree fs.FS, dir string) string {
 	t.Helper()
 	files, err := fs.Glob(tree, dir+"/*_test.go")
 	if err != nil {
 		t.Fatal(err)
 	}
+	var all strings.Builder
 	for _, file := range files {
 		b, err := fs.ReadFile(tree, file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if strings.Contains(string(b), "\nfunc "+test+"(") {
-			return true
-		}
+		all.Write(b)
 	}
-	return false
+	return all.String()
 }

@@ -1,20 +1,23 @@
 package tidy
 
 import (
+	"bytes"
 	"go/ast"
 	"go/token"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// leftover marks work that was put off. It is spelled in parts so that it does
-// not find itself.
-var leftover = regexp.MustCompile(`\b(TO` + `DO|FIX` + `ME|XX` + `X|HA` + `CK)\b`)
-
 func TestNothingIsPutOff(t *testing.T) {
+	marks := []string{"TO" + "DO", "FIX" + "ME", "XX" + "X", "HA" + "CK"} // in parts, so that this file passes
+	leftover := regexp.MustCompile(`\b(` + strings.Join(marks, "|") + `)\b`)
 	for _, s := range sources(t) {
+		if !slices.ContainsFunc(marks, func(mark string) bool { return bytes.Contains(s.text, []byte(mark)) }) {
+			continue // much faster than the regexp
+		}
 		for i, line := range s.lines() {
 			if mark := leftover.Find(line); mark != nil {
 				t.Errorf("%s:%d: %s: do it, or describe what is missing in docs/", s.path, i+1, mark)
