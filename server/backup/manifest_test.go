@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 const (
@@ -170,7 +171,7 @@ func climb(m *Manifest, id string) {
 // A small text may not become a large thing in memory: each of these elements
 // has three bytes, a Log has thirty times that.
 func TestManifestOfManyElements(t *testing.T) {
-	for _, list := range []string{`"logs":[`, `"groups":[`, `"cluster":{"topics":[`} {
+	for _, list := range []string{`"logs":[`, `"groups":[`, `"cluster":{"topics":[`}[:long.Size(1, 3)] {
 		text := []byte(`{"format":"chronik-backup","version":1,` + list + strings.Repeat("{},", maxElements) + "{}]")
 		text = append(text, strings.Repeat("}", strings.Count(list, "{")+1)...)
 		_, err := parseManifest(text)

@@ -26,7 +26,7 @@ func (w withNode) Run() int {
 	defer os.RemoveAll(dir)
 	cfg := config.Default()
 	cfg.DataDir, cfg.HTTP, cfg.Kafka, cfg.Peer = dir, "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
-	cfg.JournalBytes = 16 << 20
+	cfg.JournalBytes = 1 << 20
 	n, err := node.Start(context.Background(), cfg, node.Options{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		log.Panic(err)

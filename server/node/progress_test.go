@@ -275,6 +275,7 @@ func TestWatchdogOfHungSync(t *testing.T) {
 	disk := vfs.NewFault(vfs.OS())
 	cfg := config.Default()
 	cfg.HTTP, cfg.Kafka, cfg.Peer, cfg.DataDir = "127.0.0.1:0", "", "127.0.0.1:0", t.TempDir()+"/data"
+	cfg.JournalBytes = 1 << 20 // written full of zeros at the start
 	ctx, cancel := context.WithCancel(t.Context())
 	ready, ended := make(chan *Node, 1), make(chan error, 1)
 	go func() {

@@ -86,6 +86,7 @@ func no(int) bool  { return false }
 func TestServesWhileItLeaves(t *testing.T) {
 	cfg := config.Default()
 	cfg.HTTP, cfg.Kafka, cfg.Peer, cfg.DataDir = "127.0.0.1:0", "", "127.0.0.1:0", t.TempDir()+"/data"
+	cfg.JournalBytes = 1 << 20 // written full of zeros at the start
 	n, err := Start(t.Context(), cfg, Options{Fatal: func(err error) { t.Error(err) }})
 	if err != nil {
 		t.Fatal(err)

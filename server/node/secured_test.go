@@ -186,7 +186,7 @@ func TestRotationEndsConnectionsPolitely(t *testing.T) {
 func nodeConfig(t *testing.T) config.Config {
 	c := config.Default()
 	c.DataDir = filepath.Join(t.TempDir(), "data")
-	c.HTTP, c.Kafka, c.Peer, c.JournalBytes = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", 16<<20
+	c.HTTP, c.Kafka, c.Peer, c.JournalBytes = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", 1<<20
 	return c
 }
 

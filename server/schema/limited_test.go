@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/chroniklog/chronik/server/schema/internal/codec"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // blockingSchema blocks in Validate. Its other methods panic.
@@ -73,6 +74,7 @@ func TestLibraryPanicIsAnError(t *testing.T) {
 }
 
 func TestCacheWeightCoversParsedSchema(t *testing.T) {
+	long.Only(t)
 	many := func(text string) string {
 		var b strings.Builder
 		for i := range 500 {

@@ -8,13 +8,16 @@ import (
 	"testing"
 
 	"cel.dev/cel-go/common/types"
+
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // However a number is spelled, the prefilter finds it for the integer that it equals.
 func TestSignificantDigitsFindEverySpelling(t *testing.T) {
 	c := rand.New(rand.NewPCG(1, 2))
 	near, found := 0, 0
-	for range 300_000 {
+	count := long.Size(20_000, 300_000)
+	for range count {
 		n := c.Int64N(9_000_000_000_000_000_000) >> c.IntN(63)
 		if n == 0 {
 			continue
@@ -34,7 +37,7 @@ func TestSignificantDigitsFindEverySpelling(t *testing.T) {
 			t.Fatalf("%s equals %d, but is not found", written, n)
 		}
 	}
-	if near < 100_000 || found == 300_000 {
+	if near < count/3 || found == count {
 		t.Errorf("%d equal ones, %d found: this says nothing", near, found)
 	}
 }

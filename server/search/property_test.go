@@ -12,6 +12,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // generator creates random records, and expressions that often match them.
@@ -190,7 +191,8 @@ func evalReference(e *Expression, topic string, partition int32, r *record.Recor
 }
 
 func TestFastPathsAgreeWithCEL(t *testing.T) {
-	const batches, size = 2000, 6
+	const size = 6
+	batches := long.Size(200, 2000)
 	c := generator{rand.New(rand.NewPCG(1, 2))}
 	matched, failed, skipped, left, tested := 0, 0, 0, 0, 0
 	for range batches {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/server/txn"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // A world of one transactional id: its coordinator, which is the real one, two
@@ -496,7 +497,7 @@ var pairs = [][2]kind{{web, web}, {classic, v2}, {v2, classic}, {v2, v2}, {class
 func TestPromises(t *testing.T) {
 	for _, pair := range pairs {
 		rules := safeguards{first: pair[0], next: pair[1]}
-		for seed := range uint64(1500) {
+		for seed := range long.Size[uint64](100, 1500) {
 			rules.newer = uint8(seed % 2)
 			if what, wrong := walk(&rules, rand.New(rand.NewPCG(seed, 1))); wrong != "" {
 				t.Fatalf("clients %v, seed %d: %s:\n%s", pair, seed, wrong, strings.Join(what, "\n"))

@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // kit is a journal on a memory disk, and what it was given.
@@ -120,7 +121,7 @@ func TestReplayAcrossFiles(t *testing.T) {
 // Whatever a crash leaves, what Write reported is there, and a torn cycle is
 // never judged corrupt; also not by the recovery after the next crash.
 func TestCrashKeepsWhatWasSynced(t *testing.T) {
-	for seed := range uint64(40) {
+	for seed := range long.Size[uint64](8, 40) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		k := newKit(t)
 		k.mustOpen(Start{})

@@ -10,7 +10,7 @@ import (
 // Nobody but the compactor makes room in level 0: without it writes would wait
 // for ever at its bound. What it merges is still there, also after a restart.
 func TestTablesAreMerged(t *testing.T) {
-	const table, value, keys = 8 << 20, 500 << 10, 280
+	const table, value, keys = 1 << 20, 60 << 10, 280
 	o := Options{Dir: t.TempDir(), MinFree: -1, MemTable: table}
 	d, err := Open(o)
 	if err != nil {

@@ -11,6 +11,8 @@ import (
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
+
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // blobs are inputs of several shapes and sizes around the codecs' blocks.
@@ -59,6 +61,9 @@ func TestCompressRoundTrip(t *testing.T) {
 
 func TestLZ4FrameOptions(t *testing.T) {
 	for _, want := range blobs() {
+		if len(want) > long.Size(4095, 300_000) && len(want) != 65537 { // 65537 fills one small block and begins the next
+			continue
+		}
 		for _, opts := range [][]lz4.Option{
 			{},
 			{lz4.ChecksumOption(false), lz4.BlockSizeOption(lz4.Block64Kb)},

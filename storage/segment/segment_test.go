@@ -12,6 +12,7 @@ import (
 
 	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -67,10 +68,12 @@ func (k *kit) fill(rng *rand.Rand, n, size int) {
 	}
 }
 
-// check reads from every batch on, and by time.
+// check reads from each batch on, and by time. Of a large segment, the quick run takes a sample.
 func (k *kit) check() {
 	k.t.Helper()
-	for i, b := range k.batches {
+	step := long.Size(1+len(k.batches)/300, 1)
+	for i := 0; i < len(k.batches); i += step {
+		b := k.batches[i]
 		for _, most := range []int{1, 3000, 100_000} {
 			got, _, err := k.s.ReadNext(k.files, b.Base+(b.Next-b.Base)/2, k.s.End.Next, most)
 			if err != nil {

@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"testing/iotest"
+
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // A stream has the bytes that a read has, from and up to any offset.
@@ -55,7 +57,7 @@ func TestStream(t *testing.T) {
 func TestStreamDamage(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(8, 9))
-	for range 500 {
+	for range long.Size(40, 500) {
 		k := newKit(t, 0)
 		k.fill(rng, 40, 9000)
 		at := HeaderBytes + rng.Int64N(k.s.End.Pos-HeaderBytes)

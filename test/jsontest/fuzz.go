@@ -6,16 +6,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
-)
 
-// variants is how many documents Fuzz generates: a fraction of a second for most checks.
-const variants = 3000
+	"github.com/chroniklog/chronik/test/long"
+)
 
 // Fuzz is f.Fuzz for a reader of JSON. It first checks reformatted and mutated variants of
 // the seeds, so that the target also searches for bugs in an ordinary "go test".
 func Fuzz(f *testing.F, seeds []string, check func(t testing.TB, doc []byte)) {
 	f.Helper()
 	r := seeded(f.Name())
+	variants := long.Size(300, 3000)
 	for i := 0; i < variants && !f.Failed(); i++ {
 		doc := []byte(seeds[i%len(seeds)])
 		if r.IntN(3) > 0 {

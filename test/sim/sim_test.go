@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/test/long"
 )
 
 func TestMain(m *testing.M) {
@@ -51,7 +53,7 @@ func TestSeed(t *testing.T) {
 // says, each without and with transactions. A seed that fails belongs into
 // testdata/seeds.txt.
 func TestSeeds(t *testing.T) {
-	const seeds = 10 // "make sim" runs many
+	const seeds = 2 // "make sim" runs many
 	from, n := number(t, "SIM_FROM", 0), number(t, "SIM_SEEDS", seeds)
 	var limit time.Duration
 	if text := os.Getenv("SIM_TIME"); text != "" {
@@ -99,7 +101,7 @@ func TestSavedSeeds(t *testing.T) {
 // traces.
 func TestDeterminism(t *testing.T) {
 	hashes := map[uint64]uint64{}
-	for seed := range uint64(10) {
+	for seed := range long.Size[uint64](2, 10) {
 		var first Report
 		for nth := range 2 {
 			r, err := Run(Options{Seed: seed})
@@ -121,6 +123,7 @@ func TestDeterminism(t *testing.T) {
 
 // The runs are not idle: faults happen, and so does work in spite of them.
 func TestRunsAreEventful(t *testing.T) {
+	long.Only(t)
 	var sum Report
 	for seed := range uint64(20) {
 		r, err := Run(Options{Seed: seed, Transactors: int(seed % 2 * 3)})
@@ -141,6 +144,7 @@ func TestRunsAreEventful(t *testing.T) {
 
 // The rarer faults and checks all occur, in fewer seeds than CI runs.
 func TestRareEventsOccur(t *testing.T) {
+	long.Only(t)
 	missing := map[string]func(Report) int{
 		"crash in recovery": func(r Report) int { return r.CrashesInRecovery },
 		"stale disk":        func(r Report) int { return r.StaleDisks },

@@ -52,7 +52,7 @@ var arrows = []arrow{
 	{"server/node", []string{"server/...", "api/...", "kafka/...", "web", "raft/...", "storage/..."}},
 	{"test/tracedemo", []string{"test/loopback"}},
 	{"test/realrun", []string{"server/client", "storage/record", "test/loopback"}},
-	{"test/jsontest", nil},
+	{"test/jsontest", []string{"test/long"}},
 	{"test/servertest", []string{
 		"test/apispec", "test/jsontest", "test/loopback", "test/proof", "test/wait", "server/...", "api/...", "storage/...",
 	}},

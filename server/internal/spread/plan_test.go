@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // world is a metadata image whose reassignments complete on request.
@@ -231,7 +232,7 @@ func randomWorld(t *testing.T, r *rand.Rand) *world {
 }
 
 func TestPlanProperties(t *testing.T) {
-	for seed := range uint64(1000) {
+	for seed := range long.Size[uint64](100, 1000) {
 		w := randomWorld(t, rand.New(rand.NewPCG(seed, 0)))
 		c := Read(w.img)
 		r := Plan(c)

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // modelRecord is what the simulated clients know about a record.
@@ -315,7 +317,7 @@ func simulate(seed uint64, mutation Mutation) error {
 const simulatedSeeds = 400
 
 func TestSimulation(t *testing.T) {
-	for seed := range uint64(simulatedSeeds) {
+	for seed := range long.Size[uint64](50, simulatedSeeds) {
 		if err := simulate(seed, Mutation{}); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/server/schema/internal/codec"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 func wantError(t *testing.T, err error, text string) {
@@ -86,6 +87,7 @@ func TestUnionsThatDifferOnlyInTheirLastField(t *testing.T) {
 }
 
 func TestRecordSizeLimits(t *testing.T) {
+	long.Only(t)
 	zeros := func(n int) []byte { return append(binary.AppendVarint(nil, int64(n)), make([]byte, n)...) }
 	ints := mustParse(t, arrayOf(`"int"`))
 	wantRoundTrip(t, ints, append(zeros(codec.MaxValues), 0))
@@ -101,7 +103,7 @@ func TestRecordSizeLimits(t *testing.T) {
 
 func TestComparingWideUnions(t *testing.T) {
 	wide := func(name, field string) codec.Schema {
-		return mustParse(t, unionOf(joined(3000, func(i int) string { return recordOf(fmt.Sprintf(name, i), field) })))
+		return mustParse(t, unionOf(joined(long.Size(300, 3000), func(i int) string { return recordOf(fmt.Sprintf(name, i), field) })))
 	}
 	for _, name := range []string{"R%d", "n%d.R"} {
 		ints, longs := wide(name, `a "int"`), wide(name, `a "long"`)

@@ -17,6 +17,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/chroniklog/chronik/server/schema/internal/codec"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 const (
@@ -198,6 +199,9 @@ func TestSchemaLimits(t *testing.T) {
 		{proto3 + "package " + strings.Repeat("a", 500) + "; message M {" + numbered(17000, "M f# = #;") + "}", "compiles to"},
 		{`import "20039";`, "public imports"},
 	} {
+		if len(c.text) > 100<<10 && c.want != "larger than" && !long.Enabled() {
+			continue
+		}
 		_, err := Parse(codec.Source{Text: c.text, Imports: diamonds})
 		if !errors.Is(err, codec.ErrLimit) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%.60s: got %v, want a limit with %q", c.text, err, c.want)

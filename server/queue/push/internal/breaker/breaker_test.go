@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/test/long"
 )
 
 func refused() Failure     { return Failure{Kind: Unprocessed, Reason: "refused"} }
@@ -230,7 +232,7 @@ func (w *world) randomOutage() (respond func(int) Failure) {
 }
 
 func TestNoOutageShorterThanMaxWaitCounts(t *testing.T) {
-	for seed := range uint64(300) {
+	for seed := range long.Size[uint64](24, 300) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := randomWorld(seed)
 			w.maxDeliveries = 1
@@ -254,7 +256,7 @@ func TestNoOutageShorterThanMaxWaitCounts(t *testing.T) {
 }
 
 func TestEachFurtherOutageCountsAtMostOnce(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range long.Size[uint64](20, 200) {
 		w := randomWorld(seed)
 		w.maxDeliveries = 1000
 		for earlier := range 6 {
