@@ -114,7 +114,7 @@ func TestConsumeSeveralTopics(t *testing.T) {
 		"consume a b": 3, "consume b a b --where true": 3, "consume a b --group g": 3, "consume a b --since 1h": 3, "consume a b -n 2": 2,
 		"consume a b --where value.endsWith('1')": 2,
 	} {
-		text, lines := must(t, "", strings.Fields(args)...), must(t, "", strings.Fields(strings.Replace(args, "--group g", "--group h", 1)+" -o json")...)
+		text, lines := must(t, "", strings.Fields(args)...), must(t, "", strings.Fields(strings.Replace(args, "--group g", "--group h -n 3", 1)+" -o json")...)
 		if strings.Count(text, "\n") != want || strings.Count(lines, "\n") != want {
 			t.Errorf("%s: %q, %s", args, text, lines)
 		}

@@ -130,14 +130,15 @@ func followCurl(t *testing.T, c curl, address string) {
 }
 
 // runChronik runs a chronik command and returns its output. Measurements are cut short.
-func runChronik(t *testing.T, in string, args []string) string {
+func runChronik(t *testing.T, address, in string, args []string) string {
 	t.Helper()
-	if args[0] != "bench" {
+	bench := args[0] == "bench"
+	if args = append([]string{"--server", address}, args...); !bench {
 		return must(t, in, args...)
 	}
 	// The topic is made by the first record, which is not to take all of the time.
 	for d := 200 * time.Millisecond; d < 30*time.Second; d *= 4 {
-		got := chronik(t, in, append(args, "--duration", d.String(), "--warmup", "1s")...)
+		got := chronik(t, in, append(args, "--duration", d.String(), "--warmup", "0s")...)
 		if got.code == exitOK {
 			return got.out
 		}

@@ -78,7 +78,7 @@ func (sh *shell) program(name string, args []string, in string, mayFail bool) st
 				args[i] = filepath.Join(sh.dir, arg)
 			}
 		}
-		return runChronik(sh.t, in, append([]string{"--server", sh.address}, args...))
+		return runChronik(sh.t, sh.address, in, args)
 	case name == "jq":
 		text, err := jq(args, in)
 		sh.check(err)

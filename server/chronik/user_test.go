@@ -47,7 +47,7 @@ func TestUserGetsWhatItNeeds(t *testing.T) {
 		}
 	}
 	file := writeTemp(t, password)
-	if got := must(t, "", as("billing", file, "consume", "orders", "--group", "billing-eu")...); got != "o\n" {
+	if got := must(t, "", as("billing", file, "consume", "orders", "--group", "billing-eu", "--limit", "1")...); got != "o\n" {
 		t.Errorf("consumed %q", got)
 	}
 	must(t, "b\n", as("billing", file, "produce", "bills")...)
