@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"go/types"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -24,11 +23,12 @@ func goChanges(released []txtar.File, c *checkout) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	undoMoves(before, after)
 	var changes []string
 	for _, old := range before.Packages {
 		messages := []string{"package removed"}
-		if i := slices.IndexFunc(after.Packages, func(p *types.Package) bool { return p.Path() == old.Path() }); i >= 0 {
-			messages = append(incompatible(old, after.Packages[i]), movedTypeChanges(old, after.Packages[i])...)
+		if current := findPackage(after, old.Path()); current != nil {
+			messages = incompatible(old, current)
 		}
 		for _, m := range messages {
 			changes = append(changes, strings.ReplaceAll(old.Path()+": "+m, c.module+"/", ""))
@@ -47,28 +47,35 @@ func incompatible(old, current *types.Package) (messages []string) {
 	return messages
 }
 
-// movedTypeChanges compares the fields and methods of types that moved to another
-// package behind an alias. apidiff reports only the move, so the exception for it
-// would hide every later change to the type.
-func movedTypeChanges(old, current *types.Package) (messages []string) {
-	for _, name := range old.Scope().Names() {
-		was, _ := old.Scope().Lookup(name).(*types.TypeName)
-		is, _ := current.Scope().Lookup(name).(*types.TypeName)
-		if was == nil || is == nil || was.IsAlias() {
+func findPackage(m *apidiff.Module, path string) *types.Package {
+	if i := slices.IndexFunc(m.Packages, func(p *types.Package) bool { return p.Path() == path }); i >= 0 {
+		return m.Packages[i]
+	}
+	return nil
+}
+
+// undoMoves gives each type that moved behind an alias its released package and name again.
+// Otherwise apidiff reports the move and every use of the type, and ignores its fields and methods.
+// An alias of another released type is left alone: merging two types can break a type switch.
+func undoMoves(before, after *apidiff.Module) {
+	for _, old := range before.Packages {
+		current := findPackage(after, old.Path())
+		if current == nil {
 			continue
 		}
-		target, ok := types.Unalias(is.Type()).(*types.Named)
-		if !ok || target.Obj().Pkg() == current || target.Obj().Pkg() == nil {
-			continue
-		}
-		home := target.Obj().Pkg()
-		home.Scope().Insert(types.NewTypeName(0, home, name, target)) // in case it was also renamed
-		aboutType := regexp.MustCompile(`^(\(\*)?` + name + `\b|method set of \*?` + name + `:`)
-		for _, m := range incompatible(old, home) {
-			if aboutType.MatchString(m) {
-				messages = append(messages, m)
+		for _, name := range old.Scope().Names() {
+			was, _ := old.Scope().Lookup(name).(*types.TypeName)
+			is, _ := current.Scope().Lookup(name).(*types.TypeName)
+			if was == nil || is == nil || was.IsAlias() {
+				continue
+			}
+			target, ok := types.Unalias(is.Type()).(*types.Named)
+			if !ok || !slices.Contains(after.Packages, target.Obj().Pkg()) {
+				continue
+			}
+			if home := findPackage(before, target.Obj().Pkg().Path()); home == nil || home.Scope().Lookup(target.Obj().Name()) == nil {
+				*target.Obj() = *types.NewTypeName(is.Pos(), current, name, target)
 			}
 		}
 	}
-	return messages
 }

@@ -39,8 +39,8 @@ func TestCheck(t *testing.T) {
 	const (
 		point   = "type Point struct{ X, Y int }"
 		alias   = "type Point = impl.Pair"
-		moved   = `changes: ["lib: Point: changed from Point to internal/impl.Pair"]`
-		excused = "- {reason: moved behind an alias, " + moved + "}"
+		change  = `changes: ["lib: Version: value changed from 2 to 3"]`
+		excused = "- {reason: a new format version, " + change + "}"
 	)
 	for _, c := range []struct {
 		name       string
@@ -62,10 +62,13 @@ func TestCheck(t *testing.T) {
 		{"embedded interface removed", []string{"io.Closer", ""}, "", "Store.Close: removed"},
 		{"no longer comparable", []string{"X, Y int }", "X, Y int; f func() }"}, "", "old is comparable"},
 		{"constant changed", []string{"0.1", "0.2"}, "", "Ratio: value changed"},
+		{"type moved", []string{point, alias}, "", ""},
+		{"type moved without a field", []string{point, alias, "Y, X int", "X int"}, "", "Point.Y: removed"},
+		{"types merged", []string{point, "type Point = impl.Options", "Size int", "Size, X, Y int"}, "", "Point: changed"},
 
-		{"exception", []string{point, alias}, excused, ""},
-		{"exception hides nothing else", []string{point, alias, "Y, X int", "X int"}, excused, "Point.Y: removed"},
-		{"exception without a reason", []string{point, alias}, "- {" + moved + "}", "needs a reason"},
+		{"exception", []string{"uint8 = 2", "uint8 = 3"}, excused, ""},
+		{"exception hides nothing else", []string{"uint8 = 2", "uint8 = 3", "0.1", "0.2"}, excused, "Ratio: value changed"},
+		{"exception without a reason", []string{"uint8 = 2", "uint8 = 3"}, "- {" + change + "}", "needs a reason"},
 		{"stale exception", nil, excused, "stale exception"},
 
 		{"route added", []string{"paths:", "paths:\n  /new: {get: {responses: {'204': {description: ok}}}}"}, "", ""},
