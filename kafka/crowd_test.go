@@ -16,6 +16,7 @@ import (
 
 	"github.com/chroniklog/chronik/kafka"
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -90,7 +91,7 @@ func TestIdleTimeout(t *testing.T) {
 
 // The node's memory does not follow the number of clients that do not read.
 func TestSlowReadersHoldLittle(t *testing.T) {
-	onlyLong(t)
+	long.Only(t)
 	const most = 32 << 20
 	b := start(t, kafka.Limits{InFlightBytes: most, Transfer: noTransferTimeout})
 	b.topic(t, "t", 1, nil)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chroniklog/chronik/kafka"
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // noTransferTimeout keeps stalled connections open for longer than a test runs, so
@@ -58,7 +59,7 @@ func TestHalfFramesHoldNothing(t *testing.T) {
 // Clients that fetch and do not read are cut off when others need the memory.
 func TestSlowReadersHoldUpNobody(t *testing.T) {
 	t.Parallel()
-	onlyLong(t)
+	long.Only(t)
 	b := start(t, kafka.Limits{InFlightBytes: 32 << 20, Transfer: noTransferTimeout})
 	b.topic(t, "t", 1, nil)
 	r := b.raw(t)

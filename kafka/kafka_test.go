@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"os"
 	"testing"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/proof"
 	"github.com/chroniklog/chronik/test/servertest"
 	"github.com/chroniklog/chronik/test/wait"
@@ -130,19 +130,5 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// long reports whether the heaviest tests and the full loads run, as they do in CI.
-func long() bool { return os.Getenv("CHRONIK_TEST_LONG") == "1" }
-
-func onlyLong(t *testing.T) {
-	if !long() {
-		t.Skip("a long test: set CHRONIK_TEST_LONG=1 to run it")
-	}
-}
-
-// load returns the size of a load: full if long is true, and otherwise a tenth of it.
-func load(full int) int {
-	if long() {
-		return full
-	}
-	return full / 10
-}
+// load returns the size of a load: full if long tests are enabled, and otherwise a tenth of it.
+func load(full int) int { return long.Size(full/10, full) }

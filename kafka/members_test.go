@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chroniklog/chronik/kafka"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // idleMember is a member of a group on a connection of its own, to which
@@ -21,7 +22,7 @@ type idleMember struct {
 // kilobytes and no goroutine beyond those of their connections; they are
 // served, and nothing is left of them when the node ends (TestMain looks).
 func TestIdleMembersAreCheap(t *testing.T) {
-	onlyLong(t)
+	long.Only(t)
 	const members, perMember = 1000, 64 << 10
 	b := start(t, kafka.Limits{})
 	enter([]*idleMember{{raw: b.raw(t), group: "warm"}})

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // simulation drives cores on Memory in one goroutine. Its seeded network drops, delays and reorders messages.
@@ -249,7 +250,7 @@ func (s *simulation) settle() {
 }
 
 func TestSimulatedFaults(t *testing.T) {
-	acked, seeds := 0, sized(3, 25)
+	acked, seeds := 0, long.Size(3, 25)
 	for seed := range uint64(seeds) {
 		cryptotest.SetGlobalRandom(t, seed)
 		s := newSimulation(t, seed, 1, 2, 3)

@@ -19,6 +19,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/storage/kv"
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 const testRaftID = 77
@@ -28,7 +29,7 @@ func testSeed() Seed {
 }
 
 // testMinFree turns off the free space check, and with it the costly preallocation, except in long runs.
-func testMinFree() int64 { return sized[int64](-1, 0) }
+func testMinFree() int64 { return long.Size[int64](-1, 0) }
 
 func diskOpts(dir string) diskOptions {
 	return diskOptions{Dir: dir, RaftID: testRaftID, MinFree: testMinFree()}
@@ -120,7 +121,7 @@ func copyFile(from, to string) error {
 	for {
 		n, _ := io.ReadFull(in, buf)
 		if size += int64(n); bytes.Count(buf[:n], []byte{0}) == n {
-			return errors.Join(out.Truncate(sized(size, info.Size())), out.Close())
+			return errors.Join(out.Truncate(long.Size(size, info.Size())), out.Close())
 		}
 		if _, err := out.Write(buf[:n]); err != nil {
 			return errors.Join(err, out.Close())
@@ -320,7 +321,7 @@ func TestFlippedBits(t *testing.T) {
 				if err != nil || len(files) == 0 {
 					t.Fatalf("no %s in %s: %v", ext, sub, err)
 				}
-				for range sized(2, 4) {
+				for range long.Size(2, 4) {
 					tried++
 					if flipOne(t, dir, files[0], rng) {
 						noticed++

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // growingDisk is a disk whose applied state grows.
@@ -76,7 +77,7 @@ func TestCrashAtEachWriteOfAnInstallation(t *testing.T) {
 	dst := &growingDisk{Disk: newTestDisk(t), t: t, image: meta.NewImage()}
 	dst.to(40, 1)
 	before, steps := uint64(40), 0
-	indexes := sized([]uint64{300}, []uint64{300, 420})
+	indexes := long.Size([]uint64{300}, []uint64{300, 420})
 	for round, index := range indexes {
 		src.to(index, uint64(round)+2)
 		name := filepath.Join(dst.dir, fmt.Sprintf("received-%d", round))
@@ -108,7 +109,7 @@ func TestCrashAtEachWriteOfACompaction(t *testing.T) {
 		steps++
 		reopens(t, d.Disk, 200)
 	}
-	indexes := sized([]uint64{120}, []uint64{50, 120, 200})
+	indexes := long.Size([]uint64{120}, []uint64{50, 120, 200})
 	for _, to := range indexes {
 		if err := d.Compact(to); err != nil {
 			t.Fatal(err)

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // inRacks numbers one member for each letter, and splits them into voters and learners at the
@@ -135,7 +137,7 @@ func (m *votersModel) step(t *testing.T, rng *rand.Rand) bool {
 
 func TestVotersSurviveRackLossInAnyJoinOrder(t *testing.T) {
 	t.Parallel()
-	for seed := range sized[uint64](100, 1000) {
+	for seed := range long.Size[uint64](100, 1000) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		racks := [][]string{{""}, {"a", "b"}, {"a", "b", "c"}, {"a", "a", "a", "b", "c"}, {"a", "a", "a", "b", "c", "d", ""}}[seed%5]
 		m := votersModel{votes: 1}

@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"log/slog"
-	"os"
 	"runtime/debug"
 	"slices"
 	"sync"
@@ -16,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -33,7 +33,7 @@ func isShortRun() bool {
 	value := func(name string) string { return flag.Lookup(name).Value.String() }
 	info, ok := debug.ReadBuildInfo()
 	return ok && !slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) &&
-		sized(true, false) && value("test.count") == "1" && value("test.fuzz")+value("test.bench")+value("test.cpu") == ""
+		long.Size(true, false) && value("test.count") == "1" && value("test.fuzz")+value("test.bench")+value("test.cpu") == ""
 }
 
 // inVirtualTime runs test in parallel with others, in a synctest bubble. Its clock stands still while any
@@ -41,14 +41,6 @@ func isShortRun() bool {
 func inVirtualTime(t *testing.T, test func(*testing.T)) {
 	t.Parallel()
 	synctest.Test(t, test)
-}
-
-// sized returns long if CHRONIK_TEST_LONG=1 is set, as in CI, and otherwise short.
-func sized[T any](short, long T) T {
-	if os.Getenv("CHRONIK_TEST_LONG") == "1" {
-		return long
-	}
-	return short
 }
 
 // testLog writes a node's log to the test's log.

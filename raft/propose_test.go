@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // After Propose and Await, a follower's image shows the command. Otherwise a broker could act on its old
@@ -18,7 +19,7 @@ func testAwaitShowsResult(t *testing.T) {
 	for id, n := range c.nodes {
 		propose(t, n.Node, register(id))
 	}
-	for i := 1; i <= sized(10, 60); i++ {
+	for i := 1; i <= long.Size(10, 60); i++ {
 		for id, n := range c.nodes {
 			if id == lead {
 				continue

@@ -22,12 +22,19 @@ func (b *Broker) Local() *Local { return b.local }
 type Local struct{ b *Broker }
 
 var (
-	_ forward.Local        = (*Local)(nil)
-	_ forward.Loader       = (*Local)(nil)
-	_ forward.Mover        = (*Local)(nil)
-	_ forward.LogDescriber = (*Local)(nil)
-	_ forward.LogMeasurer  = (*Local)(nil)
-	_ replication.Leaders  = (*Local)(nil)
+	_ forward.Local           = (*Local)(nil)
+	_ forward.Loader          = (*Local)(nil)
+	_ forward.Mover           = (*Local)(nil)
+	_ forward.LogDescriber    = (*Local)(nil)
+	_ forward.LogMeasurer     = (*Local)(nil)
+	_ forward.Trimmer         = (*Local)(nil)
+	_ forward.KeyFinder       = (*Local)(nil)
+	_ forward.KeyScoper       = (*Local)(nil)
+	_ forward.TimeLister      = (*Local)(nil)
+	_ forward.OffsetsLister   = (*Local)(nil)
+	_ forward.UploadDescriber = (*Local)(nil)
+	_ forward.LineFinder      = (*Local)(nil)
+	_ replication.Leaders     = (*Local)(nil)
 )
 
 // BeginRecord implements forward.Local.
@@ -96,12 +103,13 @@ func (l *Local) OffsetForTime(ctx context.Context, id plog.ID, ts int64) (offset
 	}
 	end := l.startSpan(ctx, telemetry.ServedTime, e, p)
 	rep, err := l.b.replicas.Open(e, p)
+	var m plog.TimeMatch
 	if err == nil {
-		offset, at, ok, err = rep.OffsetForTime(ts)
+		m, ok, err = rep.FindTimeContext(ctx, ts)
 		err = l.wrapError("offset for time in", e, p, err)
 	}
 	end(err)
-	return offset, at, ok, err
+	return m.Offset, m.Timestamp, ok, err
 }
 
 // SetFence implements forward.Local.

@@ -58,12 +58,12 @@ func (b *Broker) fetch(ctx context.Context, e *hosted.TopicEntry, part *hosted.P
 	}
 	res := ReadResult{TopicID: e.Topic.ID}
 	if req.Stream { // there is none if the log has aborted transactions
-		if res.Stream, res.Offsets = rep.Stream(req.Offset, req.MaxBytes, req.Isolation); res.Stream != nil {
+		if res.Stream, res.Offsets = rep.StreamContext(ctx, req.Offset, req.MaxBytes, req.Isolation); res.Stream != nil {
 			b.o.Metrics.Read.Add(float64(res.Stream.Size()))
 			return res, nil
 		}
 	}
-	res.Batches, res.Aborted, res.Offsets, err = rep.ReadWithAborted(req.Offset, req.MaxBytes)
+	res.Batches, res.Aborted, res.Offsets, err = rep.ReadWithAbortedContext(ctx, req.Offset, req.MaxBytes)
 	if err = b.confirmRejection(ctx, e, rep, err); err != nil {
 		return ReadResult{}, b.replicas.Explain(e, req.Partition, fmt.Errorf("read %s/%d: %w", req.Topic, req.Partition, err))
 	}

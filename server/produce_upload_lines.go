@@ -115,8 +115,6 @@ func (p *UploadPlan) queryLines(ctx context.Context, number int32, h *lineHolder
 	return err
 }
 
-var _ forward.LineFinder = (*Local)(nil)
-
 // UploadLines implements forward.LineFinder.
 func (l *Local) UploadLines(_ context.Context, id plog.ID, q forward.LinesQuery) (partition.LineSet, error) {
 	r, err := l.usedReplica(id)

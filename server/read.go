@@ -121,12 +121,12 @@ func (b *Broker) read(ctx context.Context, e *hosted.TopicEntry, part *hosted.Pa
 
 func (b *Broker) readOnce(ctx context.Context, e *hosted.TopicEntry, rep *replica.Replica, req ReadRequest) (ReadResult, error) {
 	if req.Stream {
-		if s, offsets := rep.Stream(req.Offset, req.MaxBytes, req.Isolation); s != nil {
+		if s, offsets := rep.StreamContext(ctx, req.Offset, req.MaxBytes, req.Isolation); s != nil {
 			b.o.Metrics.Read.Add(float64(s.Size()))
 			return ReadResult{TopicID: e.Topic.ID, Stream: s, Offsets: offsets}, nil
 		}
 	}
-	batches, offsets, err := rep.Read(req.Offset, req.MaxBytes, req.Isolation)
+	batches, offsets, err := rep.ReadContext(ctx, req.Offset, req.MaxBytes, req.Isolation)
 	if err = b.confirmRejection(ctx, e, rep, err); err != nil {
 		return ReadResult{}, b.replicas.Explain(e, req.Partition, fmt.Errorf("read %s/%d: %w", req.Topic, req.Partition, err))
 	}

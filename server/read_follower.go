@@ -31,7 +31,7 @@ func (l *LedLogs) ReadReplica(ctx context.Context, req ReadRequest) (ReadResult,
 	}
 	req.MaxBytes, req.Wait = min(max(req.MaxBytes, 1), domain.MaxReadBytes), 0
 	req.Stream = req.Stream && rep.FenceOffset() < req.Offset // the caller can't leave a fence record out of a stream
-	res, err := b.readFollower(e, rep, req)
+	res, err := b.readFollower(ctx, e, rep, req)
 	switch {
 	case err == nil:
 		return res, nil
@@ -68,7 +68,7 @@ func (b *Broker) readNearest(ctx context.Context, leader *forward.Client, e *hos
 	}
 	if ok && offsets.LogStart <= req.Offset && max(req.Offset, req.AtLeast) <= offsets.HighWatermark {
 		req.ListAborted = false
-		res, err := b.readFollower(e, rep, req)
+		res, err := b.readFollower(ctx, e, rep, req)
 		if err == nil && res.Offsets.LeaderEpoch == offsets.LeaderEpoch && res.Offsets.HighWatermark >= offsets.HighWatermark {
 			res.Offsets.LogStart = offsets.LogStart
 			return res, nil
@@ -92,8 +92,8 @@ func caughtUp(rep *replica.Replica, known *partition.Offsets) (partition.Offsets
 	return rep.CaughtUp(*known)
 }
 
-func (b *Broker) readFollower(e *hosted.TopicEntry, rep *replica.Replica, req ReadRequest) (ReadResult, error) {
-	res, err := rep.ReadAsFollower(replica.FollowerRead{
+func (b *Broker) readFollower(ctx context.Context, e *hosted.TopicEntry, rep *replica.Replica, req ReadRequest) (ReadResult, error) {
+	res, err := rep.ReadAsFollowerContext(ctx, replica.FollowerRead{
 		From: req.Offset, MaxBytes: req.MaxBytes, Isolation: req.Isolation, Stream: req.Stream, ListAborted: req.ListAborted,
 	})
 	if err != nil {

@@ -107,12 +107,12 @@ func (b *Broker) nearestOffsetForTime(ctx context.Context, e *hosted.TopicEntry,
 	m plog.TimeMatch, ok bool, local *partition.Offsets, err error,
 ) {
 	if rep, in, usable := b.timeFollower(e, part, q); usable {
-		if m, ok, err = rep.FindTimeAsFollower(q.Timestamp, in); err == nil {
+		if m, ok, err = rep.FindTimeAsFollowerContext(ctx, q.Timestamp, in); err == nil {
 			return m, ok, &in, nil
 		}
 	}
 	if rep := part.Replica(); rep != nil && part.State().Leader == b.o.Node && !b.nodes.Isolated() {
-		if m, ok, err = rep.FindTime(q.Timestamp); err == nil { // otherwise OffsetForTime retries, or explains the error
+		if m, ok, err = rep.FindTimeContext(ctx, q.Timestamp); err == nil { // otherwise OffsetForTime retries, or explains the error
 			return m, ok, nil, nil
 		}
 	}

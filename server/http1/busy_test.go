@@ -17,6 +17,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // Concurrent clients with random behavior get the right responses, and no descriptor leaks.
@@ -82,10 +84,10 @@ func busyClients(t *testing.T, config *tls.Config) {
 	go func() { served <- server.Serve(lane) }()
 
 	var clients sync.WaitGroup
-	for seed := range uint64(scaled(10, 40)) {
+	for seed := range uint64(long.Size(10, 40)) {
 		clients.Go(func() {
 			random := rand.New(rand.NewPCG(seed, 0))
-			for range scaled(2, 10) {
+			for range long.Size(2, 10) {
 				if err := visit(lane.Addr().String(), config, random); err != nil {
 					t.Errorf("client %d: %v", seed, err)
 				}

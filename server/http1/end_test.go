@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // stage is a server whose handler blocks until the test releases it.
@@ -334,11 +336,11 @@ func TestFloodStarvesNobody(t *testing.T) {
 			}
 		}
 	}()
-	for range scaled(20, 200) {
+	for range long.Size(20, 200) {
 		s.send(other, strings.Replace(post, "/mine", "/quick", 1))
 		s.read(other, "quick")
 	}
-	slow := make([]net.Conn, scaled(2*maxEvents, 1000))
+	slow := make([]net.Conn, long.Size(2*maxEvents, 1000))
 	for i := range slow {
 		slow[i] = s.dial(strings.Replace(post, "/mine", "/quick", 1))
 	}

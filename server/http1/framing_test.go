@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/chroniklog/chronik/test/long"
 )
 
 func refuse(w http.ResponseWriter, _ *http.Request, why error) {
@@ -51,7 +53,7 @@ func TestAmbiguousFraming(t *testing.T) {
 				{chunked + "3;a=b\r\n\n \n\r\n0\r\nX: 1\r\n\r\n"},
 			} {
 				text := strings.Join(before, "") + tc.text
-				stride := scaled(10, 1)
+				stride := long.Size(10, 1)
 				for at := 2 * i % stride; at < len(text); at += stride {
 					client, served := net.Pipe()
 					ours <- served

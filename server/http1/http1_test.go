@@ -15,15 +15,9 @@ import (
 	"sync"
 	"testing"
 	"time"
-)
 
-// scaled returns long if CHRONIK_TEST_LONG=1, and otherwise short.
-func scaled(short, long int) int {
-	if os.Getenv("CHRONIK_TEST_LONG") == "1" {
-		return long
-	}
-	return short
-}
+	"github.com/chroniklog/chronik/test/long"
+)
 
 // echo responds with everything that it can see of the request. The path selects the kind of response.
 func echo(w http.ResponseWriter, r *http.Request) {
@@ -219,7 +213,7 @@ func TestAnswersAreThoseOfNetHTTP(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			text := tc.text + last
 			want := ask(theirs, text)
-			step, stride := 1+len(text)/200, scaled(7, 1)
+			step, stride := 1+len(text)/200, long.Size(7, 1)
 			for at := i % stride * step; at < len(text); at += stride * step {
 				if got := ask(ours, text[:at], text[at:]); got != want {
 					t.Fatalf("cut at %d:\n%s\nnet/http:\n%s", at, clip(got), clip(want))

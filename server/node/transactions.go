@@ -7,8 +7,11 @@ import (
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/cluster"
 	"github.com/chroniklog/chronik/server/coordinator"
+	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/nodes"
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
@@ -54,12 +57,19 @@ func (n *Node) knowsTransactions() func() bool {
 	}
 }
 
-// coordinators are what other nodes ask this one for.
+// coordinators serves the requests that other nodes forward to this node's coordinators.
 type coordinators struct {
 	*coordinator.Coordinator
 	transactions *transactions.Coordinator
 	queues       *queue.Service
 }
+
+// These are found by type assertion, so a missing method would otherwise still compile.
+var (
+	_ forward.Transactions = coordinators{}
+	_ forward.Queues       = coordinators{}
+	_ nodes.Connectivity   = (*cluster.Cluster)(nil)
+)
 
 // ServeTransactions implements forward.Transactions.
 func (c coordinators) ServeTransactions(ctx context.Context, request []byte) ([]byte, error) {

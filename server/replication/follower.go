@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -64,7 +65,7 @@ type Fetcher struct {
 	logger *slog.Logger
 	wake   chan struct{}
 	sem    chan struct{}
-	sleep  func(context.Context, time.Duration)
+	sleep  func(context.Context, time.Duration) bool
 
 	mu       sync.Mutex
 	parts    map[plog.ID]*fetchedPartition
@@ -103,7 +104,7 @@ type fetchedPartition struct {
 func NewFetcher(leader int32, dial Dial, epoch func() uint64, logger *slog.Logger) *Fetcher {
 	return &Fetcher{
 		leader: leader, dial: dial, epoch: epoch, logger: logger,
-		wake: make(chan struct{}, 1), sem: make(chan struct{}, maxRepairs), sleep: sleep,
+		wake: make(chan struct{}, 1), sem: make(chan struct{}, maxRepairs), sleep: retry.Sleep,
 		parts: make(map[plog.ID]*fetchedPartition),
 	}
 }
@@ -161,7 +162,7 @@ func (f *Fetcher) Run(ctx context.Context) {
 		if time.Since(began) > lastRedial {
 			wait = firstRedial
 		}
-		sleep(ctx, wait+rand.N(wait))
+		retry.Sleep(ctx, wait+rand.N(wait))
 		wait = min(2*wait, lastRedial)
 	}
 }
@@ -483,13 +484,4 @@ func (f *Fetcher) repair(ctx context.Context, c *fetchedPartition, wg runner, fn
 		f.mu.Unlock()
 		f.enqueue(c)
 	})
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }

@@ -84,7 +84,7 @@ func (s *sink) Close() error { return nil }
 
 // Begin starts a new connection. Use it instead of Run.
 func (f *Fetcher) Begin() {
-	f.sleep = func(context.Context, time.Duration) {}
+	f.sleep = func(context.Context, time.Duration) bool { return true }
 	f.broken = false
 	f.disconnect = func() { f.broken = true }
 	f.restart()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/http1"
+	"github.com/chroniklog/chronik/server/internal/retry"
 )
 
 const (
@@ -185,12 +186,8 @@ func sleep(ctx context.Context, d time.Duration) error {
 		return nil
 	}
 	http1.Leave(ctx) // other connections must not wait
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
+	if !retry.Sleep(ctx, d) {
 		return context.Cause(ctx)
 	}
+	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // script writes transactions of several producers to a log, and tracks what consumers must see.
@@ -141,7 +142,7 @@ func (s *script) committed(from int64, maxBytes int) map[int64]string {
 // A read_committed consumer sees all committed records and no aborted ones, from any
 // offset and after any restart.
 func TestReadCommitted(t *testing.T) {
-	for seed := range scale[uint64](3, 12) {
+	for seed := range long.Size[uint64](3, 12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			s := newScript(t, seed, Config{SegmentBytes: 1500})
@@ -165,7 +166,7 @@ func TestReadCommitted(t *testing.T) {
 // Compaction keeps the last committed value of each key, even if later values were
 // aborted, and does not touch open transactions.
 func TestCompactionOfTransactions(t *testing.T) {
-	for seed := range scale[uint64](3, 12) {
+	for seed := range long.Size[uint64](3, 12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			s := newScript(t, seed, Config{SegmentBytes: 1500, Compact: true, MinDirtyRatio: 0.01, DeleteRetention: time.Hour})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // A log changes while a checkpoint is being captured. Recovery must not replay the frames
@@ -75,7 +76,7 @@ func TestCheckpointThatWasNotSynced(t *testing.T) {
 	faults = vfs.NewFault(fs)
 	removed := 0
 	faults.Watch(func(op vfs.Op, _ string) {
-		for seed := uint64(0); removed > 0 && seed < scale[uint64](4, 20) && len(disks) < scale(40, 200); seed++ {
+		for seed := uint64(0); removed > 0 && seed < long.Size[uint64](4, 20) && len(disks) < long.Size(40, 200); seed++ {
 			disks = append(disks, fs.Crash(seed))
 		}
 		if op == vfs.OpRemove {

@@ -11,10 +11,11 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 func TestCrashes(t *testing.T) {
-	seeds := scale[uint64](4, 60)
+	seeds := long.Size[uint64](4, 60)
 	if testing.Short() {
 		seeds = min(seeds, 20)
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -17,14 +16,6 @@ import (
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-// scale returns long if CHRONIK_TEST_LONG=1 is set, as it is in CI, and quick otherwise.
-func scale[T any](quick, long T) T {
-	if os.Getenv("CHRONIK_TEST_LONG") == "1" {
-		return long
-	}
-	return quick
-}
 
 // feeder is an owner that appends its queued records when a cycle calls Seal.
 type feeder struct {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // maintenanceRun is a random history of one log: it appends records, tombstones and control batches, and
@@ -58,7 +59,7 @@ func (u *maintenanceRun) must(err error) {
 func (u *maintenanceRun) end() int64 { return int64(len(u.puts)) }
 
 func TestUpkeep(t *testing.T) {
-	for seed := range scale[uint64](4, 25) {
+	for seed := range long.Size[uint64](4, 25) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { runUpkeep(t, seed) })
 	}
 }

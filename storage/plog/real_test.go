@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -96,10 +97,10 @@ func heap() uint64 {
 // In a store with thousands of logs, an idle log needs little memory, and a restart no file operation
 // per log. The long variant has 10,000 logs on the real file system.
 func TestManyLogs(t *testing.T) {
-	logs, mem := scale[uint64](2000, 10_000), vfs.NewMem()
+	logs, mem := long.Size[uint64](2000, 10_000), vfs.NewMem()
 	heap := func() uint64 { return heap() - uint64(mem.HeapBytes()) }
 	o := realOptions(t)
-	o.FS, o.JournalFileBytes = scale[vfs.FS](mem, vfs.OS()), scale[int64](1<<20, 16<<20)
+	o.FS, o.JournalFileBytes = long.Size[vfs.FS](mem, vfs.OS()), long.Size[int64](1<<20, 16<<20)
 	o.TailBytes, o.MaxOpenFiles = 1<<20, 200
 	s := openStore(t, o)
 	if err := s.Checkpoint(t.Context()); err != nil { // waits until the spare journal file is allocated

@@ -13,6 +13,7 @@ import (
 
 	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // With concurrent appends, reads, trims, checkpoints and maintenance, every read returns
@@ -33,7 +34,7 @@ func TestEverythingAtOnce(t *testing.T) {
 			done := sync.OnceFunc(quotas.Done)
 			defer done()
 			defer cancel()
-			for left := quota * scale(1, 10); ctx.Err() == nil; runtime.Gosched() {
+			for left := quota * long.Size(1, 10); ctx.Err() == nil; runtime.Gosched() {
 				n, err := step()
 				if err != nil {
 					t.Error(err)
@@ -123,10 +124,10 @@ func readSome(rng *rand.Rand, l *Log) (read int, err error) {
 // A crash at any point of compaction preserves the last value of every key.
 func TestCompactionCrashes(t *testing.T) {
 	passes := int64(0)
-	for seed := range scale[uint64](4, 25) {
+	for seed := range long.Size[uint64](4, 25) {
 		passes += crashCompaction(t, seed)
 	}
-	if passes < scale[int64](3, 20) {
+	if passes < long.Size[int64](3, 20) {
 		t.Fatalf("%d passes of compaction: nothing was tested", passes)
 	}
 }

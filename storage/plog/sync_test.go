@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // A process exits on a failed sync, and the next one finds data in the page cache that may not be on
@@ -51,7 +52,7 @@ func TestRestartAfterAFailedSync(t *testing.T) {
 				if op != vfs.OpSync && op != vfs.OpRemove {
 					return
 				}
-				for range scale(5, 30) {
+				for range long.Size(5, 30) {
 					images = append(images, x.fs.Crash(uint64(len(images))))
 				}
 			}

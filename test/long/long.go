@@ -16,3 +16,11 @@ func Only(t testing.TB) {
 		t.Skip("a long test: set CHRONIK_TEST_LONG=1 to run it")
 	}
 }
+
+// Size returns full if long tests are enabled, and otherwise quick. It chooses a number of seeds or records.
+func Size[T any](quick, full T) T {
+	if Enabled() {
+		return full
+	}
+	return quick
+}

@@ -235,8 +235,8 @@ func (n *node) openReplica(p *part) (err error) {
 	if p.log, err = n.store.Create(id, n.w.logConfig(p.number), incarnation); err != nil {
 		return err
 	}
-	p.replica, err = replica.Open(context.Background(), replica.Options{
-		Topic: "t", ID: id, Log: p.log, Store: n.store, Node: n.id,
+	p.replica, err = replica.OpenPlog(context.Background(), n.store, p.log, replica.Options{
+		Topic: "t", ID: id, Node: n.id,
 		Now: func() time.Time { return time.UnixMilli(n.wall()) }, Monotonic: func() time.Duration { return n.w.now },
 		Config: partition.Config{
 			MaxMessageBytes: 40 << 10, Compression: record.CodecNone, MinISR: n.w.profile.minISR,

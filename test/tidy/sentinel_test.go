@@ -21,6 +21,7 @@ func TestEverySentinelHasACode(t *testing.T) {
 			declared[s.dir()], files[s.path] = append(declared[s.dir()], exportedSentinels(s.file)...), s.file
 		}
 	}
+	declared["server"] = append(declared["server"], declared["server/internal/domain"]...) // server exports each of them
 	for table, dirs := range map[string][]string{
 		"kafka/errors.go":                   both,
 		"api/internal/problem/sentinels.go": slices.Concat(both, []string{"api/middleware", "server/auth", "server/security"}),

@@ -54,8 +54,8 @@ func (h *Replicas) openReplica(e *TopicEntry, p *PartitionEntry) (*replica.Repli
 	if err != nil {
 		return nil, err
 	}
-	r, err := replica.Open(h.ctx, replica.Options{
-		Topic: e.Topic.Name, ID: id, Log: log, Store: h.store, Node: h.o.Node,
+	r, err := replica.OpenPlog(h.ctx, h.store, log, replica.Options{
+		Topic: e.Topic.Name, ID: id, Node: h.o.Node,
 		Now: h.o.Now, Logger: h.o.Logger, Config: h.partitionConfig(e, state), Builders: h.builders,
 		OnProposal: func(*partition.Proposal) { h.isr.add(e, p) },
 		Mutation:   h.o.Mutation.Partition,

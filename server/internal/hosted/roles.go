@@ -202,6 +202,8 @@ type leaderReplica struct {
 	part  *PartitionEntry
 }
 
+var _ replication.Throttled = leaderReplica{}
+
 // Staged implements replication.Led. It counts the batches as sent.
 func (l leaderReplica) Staged(epoch int32, from int64, maxBytes int) ([]byte, partition.FetchAnswer, error) {
 	batches, a, err := l.Replica.Staged(epoch, from, maxBytes)
