@@ -13,8 +13,7 @@ import (
 
 // The methods in this file delegate to internal packages, whose comments have the details and errors.
 
-// CheckConfigChanges returns ErrInvalidConfig if AlterConfigs would reject the changes because a node of an older release could
-// not read them.
+// CheckConfigChanges returns ErrInvalidConfig for changes that a node of an older release could not read.
 func (b *Broker) CheckConfigChanges(ctx context.Context, changes map[string]*string) error {
 	return b.topics.CheckConfigChanges(ctx, changes)
 }
@@ -34,7 +33,7 @@ func (b *Broker) DeleteTopic(ctx context.Context, name string) error {
 	return b.topics.DeleteTopic(ctx, name)
 }
 
-// AlterConfigs merges configs into a topic's.
+// AlterConfigs merges configs into a topic's. A nil value resets a config to its default.
 func (b *Broker) AlterConfigs(ctx context.Context, name string, configs map[string]*string) (Topic, error) {
 	return b.topics.AlterConfigs(ctx, name, configs)
 }
@@ -81,8 +80,7 @@ func (b *Broker) MoveController(ctx context.Context, id NodeID) error {
 	return b.cluster.MoveController(ctx, id)
 }
 
-// ReassignThrottled is Reassign with a limit on the bytes per second that a node sends to new replicas until they are in sync
-// (0: no limit).
+// ReassignThrottled is Reassign with a limit on the bytes per second that a node sends to new replicas (0: none).
 func (b *Broker) ReassignThrottled(
 	ctx context.Context, topic string, p int32, replicas []NodeID, throttle int64,
 ) (PartitionInfo, error) {
@@ -109,8 +107,7 @@ func (b *Broker) ElectLeader(ctx context.Context, topic string, p int32) error {
 	return b.cluster.ElectLeader(ctx, topic, p)
 }
 
-// Leave hands over this node's leaderships and removes it from all ISRs before a shutdown, and waits until the other nodes have
-// seen that.
+// Leave hands over this node's leaderships and removes it from all ISRs before a shutdown.
 func (b *Broker) Leave(ctx context.Context) error { return b.cluster.Leave(ctx) }
 
 // PlanUnclean describes what ElectUnclean would do, and returns the same errors.
@@ -118,8 +115,7 @@ func (b *Broker) PlanUnclean(ctx context.Context, topic string, p int32, leader 
 	return b.cluster.PlanUnclean(ctx, topic, p, leader)
 }
 
-// ElectUnclean makes a live replica the leader of a partition that has none, or whose leader waits for offline replicas, even
-// if its log is incomplete.
+// ElectUnclean makes a live replica the leader of an offline partition. Acknowledged records may be lost.
 func (b *Broker) ElectUnclean(ctx context.Context, topic string, p int32, leader NodeID) error {
 	return b.cluster.ElectUnclean(ctx, topic, p, leader)
 }
@@ -145,47 +141,44 @@ func (b *Broker) SpreadStatus(ctx context.Context) (SpreadStatus, error) {
 	return b.spreader.Status(ctx)
 }
 
-// BackupMetadata is the metadata at one moment, as this node knows it.
+// BackupMetadata returns a snapshot of the metadata that includes every change acknowledged before the call.
 func (b *Broker) BackupMetadata(ctx context.Context) (m BackupMetadata, err error) {
 	return b.restorer.BackupMetadata(ctx)
 }
 
-// BeginRestore marks the cluster as one that the backup of the given id is restored into, and takes over what its metadata says
-// beside topics.
+// BeginRestore starts or resumes the restore of a backup, and restores its metadata except for topics.
 func (b *Broker) BeginRestore(ctx context.Context, id string, m BackupMetadata) (resumed bool, err error) {
 	return b.restorer.Begin(ctx, id, m)
 }
 
-// RestoreTopic makes a topic as it was, without records: RestorePartition brings them, and ElectUnclean ends the restoration of
-// a partition.
+// RestoreTopic recreates a topic, without records or leaders. BeginRestore must have been called.
 func (b *Broker) RestoreTopic(ctx context.Context, t BackupTopic) (Topic, error) {
 	return b.restorer.RestoreTopic(ctx, t)
 }
 
-// EndRestore takes the mark away.
+// EndRestore ends the restore. Partitions without an EndRestorePartition stay without a leader.
 func (b *Broker) EndRestore(ctx context.Context) error { return b.restorer.End(ctx) }
 
-// BeginRestorePartition prepares the log of a partition that is being restored for batches from start on, with what derives
-// from them and what came before, and tells where the log ends: above start, an interrupted restoration came that far.
+// BeginRestorePartition prepares a log for batches from offset start on, with the partition snapshot state. It
+// returns the log's end offset, which is above start if an interrupted restore is being resumed.
 func (b *Broker) BeginRestorePartition(
 	ctx context.Context, topic string, p int32, start int64, state []byte,
 ) (end int64, err error) {
 	return b.restorer.BeginPartition(ctx, topic, p, start, state)
 }
 
-// RestorePartition appends batches of a backup, as they are, and tells where the log ends when they are on disk.
-// partition.OffsetConflictError if they do not follow the end; what is there already is passed over.
+// RestorePartition appends a backup's batches unchanged, and returns the end offset once they are on disk. It skips
+// batches that the log already has, and returns partition.OffsetConflictError for a gap.
 func (b *Broker) RestorePartition(ctx context.Context, topic string, p int32, batches []byte) (end int64, err error) {
 	return b.restorer.Append(ctx, topic, p, batches)
 }
 
-// EndRestorePartition has the replica that was given a partition's records lead it; the others copy it.
+// EndRestorePartition makes the restored replica the partition's leader. Its log must end at offset end.
 func (b *Broker) EndRestorePartition(ctx context.Context, topic string, p int32, end int64) error {
 	return b.restorer.EndPartition(ctx, topic, p, end)
 }
 
-// Yield lets the leaders that a command will replace finish their appends in flight, so that none of those has an unknown
-// outcome.
+// Yield lets the leaders that cmd will replace finish their appends in flight. Call it before proposing cmd.
 func (b *Broker) Yield(ctx context.Context, cmd meta.Command) { b.replicas.Yield(ctx, cmd) }
 
 // State returns the broker's gauges for a metrics scrape.
@@ -200,7 +193,7 @@ func (b *Broker) DiskSpace() (total, free int64, err error) { return b.replicas.
 // Corrupt is the store's callback for a log whose synced data is unreadable.
 func (b *Broker) Corrupt(id plog.ID, _ error) { b.replicas.Corrupt(id) }
 
-// LogsCompared reports that the node has compared the logs that it had at its start, or has waited for the grace period.
+// LogsCompared reports whether the comparison of logs after a restart has finished or its grace period is over.
 func (b *Broker) LogsCompared() bool { return b.replicas.LogsCompared() }
 
 // Recovering is the number of partitions whose logs are still being replayed after the start.
@@ -242,10 +235,10 @@ func (b *Broker) TopicStats(ctx context.Context, topics []Topic) []TopicStats {
 	return b.replicas.TopicStats(ctx, topics)
 }
 
-// Join connects the broker to its peers.
+// Join connects the broker to its peers. Call it before Start, or not at all for a single node.
 func (b *Broker) Join(p Peers) { b.nodes.Join(p) }
 
-// AwaitLeader waits briefly before a request that failed with LeaderMoved is retried.
+// AwaitLeader pauses before a retry after LeaderMoved. It returns false if the caller should give up.
 func (b *Broker) AwaitLeader(ctx context.Context) bool { return b.nodes.AwaitLeader(ctx) }
 
 // NodeConfigs returns the configs that were set at run time for a node or for AllNodes.
@@ -269,12 +262,10 @@ func (b *Broker) Silent(node NodeID) bool { return b.nodes.Silent(node) }
 // Secret returns the key that signs the values that nodes give to clients and accept back.
 func (b *Broker) Secret() (secret []byte) { return b.meta.Secret() }
 
-// MetadataChanged returns a channel that is closed after the next change of the metadata, such as a new topic, partition or
-// leader.
+// MetadataChanged returns a channel that is closed after the next change of the metadata.
 func (b *Broker) MetadataChanged() <-chan struct{} { return b.meta.Changed() }
 
-// AllocateProducerID returns a producer id that has never been used in the cluster (Kafka's InitProducerId without a
-// transactional id).
+// AllocateProducerID returns a producer id that has never been used in the cluster, with epoch 0.
 func (b *Broker) AllocateProducerID(ctx context.Context) (id int64, epoch int16, err error) {
 	return b.producers.Allocate(ctx)
 }
@@ -284,29 +275,25 @@ func (b *Broker) ProducerIDFor(ctx context.Context, user, name string) (int64, e
 	return b.producers.ForName(ctx, user, name)
 }
 
-// LocalData may be called before Start, with the same arguments.
+// LocalData returns a reader of this node's own metadata and logs. Unlike other readers, it works before Start.
 func (b *Broker) LocalData(m Metadata, store *plog.Store) LocalData {
 	return restore.NewLocalData(&b.o, m, store)
 }
 
-// KnownMetadata is BackupMetadata as far as this node knows it, for a cluster
-// that has lost its majority.
+// KnownMetadata is BackupMetadata for a cluster without a quorum. The result may be stale.
 func (b *Broker) KnownMetadata() (m BackupMetadata) {
 	return b.LocalData(b.meta.Metadata, b.store).KnownMetadata()
 }
 
-// Copy reads this node's own copy from an offset on, whoever leads and whether
-// its end was committed; from NoOffset only where it begins and ends.
-// ErrUnknownPartition if this node has none.
+// Copy reads this node's replica from an offset on, including uncommitted records, whichever node leads. For
+// NoOffset it returns only the offsets. It returns ErrUnknownPartition if this node has no replica.
 func (b *Broker) Copy(topic string, p int32, from int64, maxBytes int) (c Copy, err error) {
 	return b.LocalData(b.meta.Metadata, b.store).Copy(topic, p, from, maxBytes)
 }
 
-// Reassign moves a partition to other replicas, listed with the preferred leader first. The
-// new replicas are added immediately, and the old ones are removed once the new ones are in
-// sync. It returns when the start of the move is visible on this node. Its errors are
-// ErrUnknownNode, ErrInvalidReplication, and ErrNodeState for a new replica on a node that is
-// down.
+// Reassign starts to move a partition to other replicas, listed with the preferred leader first. The old replicas
+// are removed once the new ones are in sync. It returns when the start is visible on this node. Its errors are
+// ErrUnknownNode, ErrInvalidReplication, and ErrNodeState for a new replica on a node that is down.
 func (b *Broker) Reassign(ctx context.Context, topic string, p int32, replicas []NodeID) (PartitionInfo, error) {
 	return b.cluster.ReassignThrottled(ctx, topic, p, replicas, 0)
 }
@@ -320,21 +307,19 @@ func (b *Broker) ExtendedCursors() bool { return b.meta.Allows(format.ExtendedCu
 // StoresOwners reports whether every node can read the owners of keys and transactions.
 func (b *Broker) StoresOwners() bool { return b.meta.Allows(format.Owners) }
 
-// ProducerID maps the name of an HTTP producer (the Producer-Id header) to its
-// producer id, which is the same on every node and for as long as the name is
-// used at least once in seven days.
+// ProducerID maps the name of an HTTP producer (the Producer-Id header) to its producer id. The id is the same on
+// every node, and lasts as long as the name is used at least once in seven days.
 func (b *Broker) ProducerID(ctx context.Context, name string) (id int64, err error) {
 	return b.producers.ForName(ctx, "", name)
 }
 
-// QueueEntries may be called before Start.
+// QueueEntries returns the metadata entries of the queues. It may be called before Start.
 func (b *Broker) QueueEntries() *QueueEntries { return &b.entries.Queues }
 
-// SchemaEntries may be called before Start.
+// SchemaEntries returns the metadata entries of the schema registry. It may be called before Start.
 func (b *Broker) SchemaEntries() *SchemaEntries { return &b.entries.Schemas }
 
-// JustDeleted reports whether this node has just seen the deletion of a topic. A Kafka
-// Metadata request for it must not auto-create it again.
+// JustDeleted reports whether a topic was deleted so recently that Kafka clients must not auto-create it.
 func (b *Broker) JustDeleted(name string) bool { return b.cache.DeletedRecently(name, b.o.Now()) }
 
 // Topic finds a topic by name.

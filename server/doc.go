@@ -11,52 +11,49 @@
 //	b.Drain()                                   // streams close, no longer ready
 //	err = b.Close(ctx)                          // replicas synced and closed
 //
-// # Metadata and partitions
-//
-// The raft loop changes the metadata image and must never block. It only reports to
-// the broker which topics changed (Applied). One goroutine, the reconciler, reads
-// those topics from the image and updates the cache that serves requests. A change
-// made through this node returns once the cache reflects it.
-//
-// An unused partition costs about 200 bytes: the first request that needs its log
-// and replica opens them. Metadata changes reach an open replica immediately.
-// Deleting a topic closes its replicas and removes their logs.
-//
 // # Files
 //
 // A file's name begins with its subject:
 //
-//	broker.go, options.go   the Broker type, its lifecycle and its options
-//	types.go, errors.go     arguments, results and errors of its methods
-//	produce*.go             appends, the choice of a partition, producer ids, uploads
-//	read*.go                reads, watching for changes, and lookups by offset, time and key
-//	trim.go                 deleting records on all replicas
-//	transaction_*.go        checking batches and open transactions with the coordinators
-//	topic_*.go              creating, changing and describing topics; names and configs
-//	leader*.go              finding, confirming and electing leaders; failover; LedLogs
-//	forward_*.go            requests to other nodes (client) and from them (server)
-//	replica_*.go            this node's replicas: opening, roles, ISR, log checks, removal
-//	metadata_*.go           proposing commands; the cache and its reconciler
-//	node_*.go               a node's registration, listeners, rack and configs
-//	cluster*.go             describing the cluster, draining, reassigning, spreading, the agreed version
-//	queue_entries.go        the metadata entries that define queues
-//	schema_entries.go       the metadata entries of the schema registry
-//	restore_schemas.go      restores those entries
-//	backup.go, restore.go   the broker's side of package backup
-//	metrics.go              gauges for a metrics scrape, and log sizes
+//	broker.go          the Broker type, its lifecycle, and the assembly of its parts
+//	admin.go           methods that delegate to those parts
+//	types.go           aliases of their arguments, results and errors
+//	produce*.go        appends, the choice of a partition, uploads
+//	read*.go           reads, watching for changes, and lookups by offset, time and key
+//	trim.go            deleting records on all replicas
+//	transaction_*.go   checking batches and open transactions with the coordinators
+//	leader*.go         finding and confirming leaders; failover; LedLogs
+//	forward_*.go       requests to other nodes (client) and from them (server)
+//
+// # Parts of the broker
+//
+//	internal/domain        options, arguments, results and errors
+//	internal/metalog       proposes metadata commands, and waits for their effect
+//	internal/nodes         this node's registration; addresses, racks and configs of all nodes
+//	internal/topicmeta     a topic's former layouts, compaction and config origins
+//	internal/hosted        the cache of topics; this node's replicas: roles, ISR, log checks, metrics
+//	internal/topicadmin    creates, alters, grows and deletes topics
+//	internal/clusteradmin  describes the cluster, drains nodes, reassigns partitions, elects leaders
+//	internal/spreader      moves replicas to spread them across racks and nodes
+//	internal/restore       the node's side of package backup
+//	internal/entries       the metadata entries of queues and the schema registry
+//	internal/producerids   allocates producer ids, and maps producer names to them
+//	internal/watch         notifies a partition's readers of changes, and shares their reads
+//	internal/confirm       shares one leadership check between concurrent requests
+//	internal/wake          wakes a goroutine without blocking
 //
 // # State machines and their runtimes
 //
 // The rules of a subject are in a pure package, which has no clock, I/O or goroutine, so
 // that the simulator runs the production code. A second package runs it on a node:
 //
-//	Rules               Runtime       Subject
-//	partition           replica       offsets, epochs, producer sequences, the ISR
-//	group               coordinator   consumer groups
-//	txn                 transactions  transactions
-//	auth                security      users, tokens, ACLs and quotas
-//	internal/election   this package  which replica's log may lead
-//	internal/spread     this package  which replicas move to other racks and nodes
+//	Rules               Runtime            Subject
+//	partition           replica            offsets, epochs, producer sequences, the ISR
+//	group               coordinator        consumer groups
+//	txn                 transactions       transactions
+//	auth                security           users, tokens, ACLs and quotas
+//	internal/election   internal/hosted    which replica's log may lead
+//	internal/spread     internal/spreader  which replicas move to other racks and nodes
 //
 // The metadata follows the same pattern outside this folder: raft runs raft/meta.
 //
@@ -145,11 +142,10 @@
 //
 // # Adding a feature
 //
-// An operation on topics, partitions or nodes is a method of Broker, in the file of its
-// subject. A feature with state of its own gets one folder for its runtime, with its pure
-// state machine in a folder below that. Put it under internal unless api or kafka imports
-// it. It declares the few Broker methods that it needs as an interface, keeps its state
-// with package shard, routes requests with internal/route, and is assembled in package node.
-// A new stored format needs a format.Feature. List each new folder here and in
-// docs/ARCHITECTURE.md.
+// An operation on topics, partitions or nodes belongs in the part of its subject, with a wrapper in admin.go
+// if an adapter calls it. A feature with state of its own gets one folder for its runtime, with its pure state
+// machine in a folder below that. Put it under internal unless api or kafka imports it. It declares the few
+// Broker methods that it needs as an interface, keeps its state with package shard, routes requests with
+// internal/route, and is assembled in package node. A new stored format needs a format.Feature. List each new
+// folder here and in docs/ARCHITECTURE.md.
 package server

@@ -73,8 +73,7 @@ func (a *Admin) Cluster() domain.ClusterInfo {
 	return info
 }
 
-// Quorum returns the controller's view of the metadata group, or ErrUnavailable if no
-// controller responds.
+// Quorum returns the controller's view of the metadata group, or ErrUnavailable if no controller responds.
 func (a *Admin) Quorum(ctx context.Context) (raft.Quorum, error) {
 	q, err := a.meta.Quorum(ctx)
 	return q, metalog.Translate(err)
@@ -91,8 +90,7 @@ type NodeLoad struct {
 	telemetry.Load
 }
 
-// Load returns the counters of every node, sorted by id. It queries all nodes that are not
-// fenced, concurrently.
+// Load returns the counters of every node, sorted by id. It queries all unfenced nodes concurrently.
 func (a *Admin) Load(ctx context.Context) []NodeLoad {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()

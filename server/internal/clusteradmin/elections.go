@@ -94,13 +94,13 @@ type UncleanPlan struct {
 type ReplicaLog struct {
 	Node  domain.NodeID
 	Alive bool
-	// Complete: it had all committed records when it last ran.
+	// Complete is set if the replica had all committed records when it last ran.
 	Complete bool
-	// Known: the node has described its log in the fields below.
+	// Known is set if the node has described its log in the fields below.
 	Known      bool
 	Start, End int64
 	LastEpoch  int32 // -1 if it has no records
-	// Truncated is the least number of offsets that it removes to follow the new leader.
+	// Truncated is the minimum number of offsets that the replica removes to follow the new leader.
 	Truncated int64
 }
 
@@ -176,8 +176,8 @@ func (a *Admin) chooseUnclean(ctx context.Context, query forward.LogQuery, s *me
 	return peers, leader, nil
 }
 
-// truncatedBy is how many offsets a replica has beyond the last epoch that it shares
-// with a new leader. If the logs part in an earlier epoch, it loses more.
+// truncatedBy returns how many offsets a replica has beyond the last epoch that it shares with a new leader. If the
+// logs diverge in an earlier epoch, it loses more.
 func (a *Admin) truncatedBy(ctx context.Context, query forward.LogQuery, replica, leader election.Peer) int64 {
 	if replica.Node == leader.Node || !leader.Log.Usable() {
 		return 0

@@ -16,9 +16,9 @@ import (
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
-// ReassignThrottled is Reassign with a limit on the bytes per second that a node sends to new
-// replicas until they are in sync (0: no limit). All partitions that are being moved share the
-// limit. Calling it again changes the limit.
+// ReassignThrottled starts to move a partition to other replicas; see server.Broker.Reassign. throttle limits the
+// bytes per second that a node sends to new replicas until they are in sync (0: no limit). All partitions that are
+// being moved share the limit. Calling it again changes the limit.
 func (a *Admin) ReassignThrottled(
 	ctx context.Context, topic string, p int32, replicas []domain.NodeID, throttle int64,
 ) (domain.PartitionInfo, error) {

@@ -13,9 +13,8 @@ import (
 // Timeout limits the request to one replica.
 const Timeout = time.Second
 
-// Rounds lets concurrent requests share a leadership confirmation. A round is valid
-// only for requests that arrived before it started, so those that arrive during a round share
-// the next one.
+// Rounds lets concurrent requests share a leadership confirmation. A round is valid only for requests that arrived
+// before it started, so those that arrive during a round share the next one.
 type Rounds struct {
 	mu            sync.Mutex
 	running, next *confirmRound
@@ -26,8 +25,8 @@ type confirmRound struct {
 	err  error // once done is closed
 }
 
-// Join waits for a call of confirm that starts after join was called. The first request of a
-// round makes that call and waits for it, even if its context is canceled.
+// Join waits for a call of confirm that starts after Join was called. The first request of a round makes that call
+// and waits for it, even if its context is canceled.
 func (q *Rounds) Join(ctx context.Context, confirm func() error) error {
 	q.mu.Lock()
 	round := q.next

@@ -12,7 +12,6 @@ type Via struct {
 	First bool
 }
 
-// viaKey is the context's key for a Via.
 type viaKey struct{}
 
 // WithVia records the listener that a context's requests arrived on.
@@ -29,8 +28,7 @@ func ViaOf(ctx context.Context) Via {
 	return v
 }
 
-// Listeners are the addresses, host:port, that a node advertises for its
-// listeners, by their names. A listener without a name is not among them.
+// Listeners are the advertised addresses, host:port, of a node's named listeners, by name.
 type Listeners struct {
 	HTTP, Kafka map[string]string
 	// TLS applies to all of the node's listeners, named or not.
@@ -39,8 +37,7 @@ type Listeners struct {
 	Bound []string `json:",omitempty"`
 }
 
-// HTTPSListener is the name of an HTTP listener whose clients always use TLS, if
-// only to a proxy at the advertised address.
+// HTTPSListener is the name of an HTTP listener whose clients always use TLS, possibly to a proxy.
 const HTTPSListener = "HTTPS"
 
 // TLSMode says whether an address serves TLS and plaintext. The values are stored.
@@ -69,5 +66,5 @@ func (v Via) Select(byName map[string]string, first string) string {
 // KafkaFor returns the node's Kafka address for the clients of a listener, or "" if it has none.
 func (n *NodeInfo) KafkaFor(v Via) string { return v.Select(n.Listeners.Kafka, n.Kafka) }
 
-// HTTPFor is the same for the HTTP API.
+// HTTPFor is KafkaFor for the HTTP API.
 func (n *NodeInfo) HTTPFor(v Via) string { return v.Select(n.Listeners.HTTP, n.HTTP) }

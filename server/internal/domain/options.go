@@ -10,7 +10,7 @@ import (
 	"github.com/chroniklog/chronik/server/telemetry"
 )
 
-// Options configure a Broker. Node, Now, Logger and Metrics are required.
+// Options configure a server.Broker. Node, Now, Logger and Metrics are required.
 type Options struct {
 	Node NodeID
 	// Incarnation is a random id of this process, and Directory one of the data directory.

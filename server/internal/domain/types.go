@@ -13,14 +13,13 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// NodeID names a broker, chosen by its operator (--node-id); ≥ 1.
+// NodeID identifies a node. The operator chooses it (--node-id), and it is at least 1.
 type NodeID = int32
 
-// TopicID is a topic's UUID: a name that is deleted and created anew gets
-// another one. Files are named by it.
+// TopicID is a topic's UUID, which also names its files. A topic that is deleted and recreated gets a new one.
 type TopicID [16]byte
 
-// TopicSpec asks for a topic. Zero fields take the broker's defaults.
+// TopicSpec describes a topic to create. Zero fields take the broker's defaults.
 type TopicSpec struct {
 	Name              string
 	Partitions        int32             // 0: --default-partitions
@@ -30,13 +29,12 @@ type TopicSpec struct {
 	ValidateOnly      bool
 }
 
-// Growth asks for more partitions of a topic.
+// Growth is a request to add partitions to a topic.
 type Growth struct {
-	Total int32 // of partitions, afterwards
-	// Force lets the keys of a compacted topic move away from their last values.
+	Total int32 // the new partition count
+	// Force allows growing a compacted topic, although keys then map to partitions without their latest values.
 	Force bool
-	// Assignment places the new partitions: explicit replicas for each, as many
-	// as the topic's others have. Nil leaves that to the broker.
+	// Assignment lists the replicas of each new partition, as many as the others have. If nil, the broker chooses.
 	Assignment [][]NodeID
 }
 
@@ -59,8 +57,7 @@ type Topic struct {
 	CreatedAt         time.Time
 }
 
-// PartitionInfo is one partition's metadata and, where this node knows them,
-// its offsets.
+// PartitionInfo is one partition's metadata, and its offsets if this node knows them.
 type PartitionInfo struct {
 	Partition      int32
 	Leader         NodeID // 0: none
@@ -73,10 +70,10 @@ type PartitionInfo struct {
 	// WaitingFor are the replicas whose logs the restarted Leader must compare with its own
 	// before it serves.
 	WaitingFor []NodeID
-	// Target is what a reassignment leads to; nil when there is none.
+	// Target is the replicas that a reassignment in progress moves to, or nil.
 	Target  []NodeID
 	Offsets partition.Offsets
-	// OffsetsKnown is false where another node leads and was not asked.
+	// OffsetsKnown is false if another node leads and has not reported the offsets.
 	OffsetsKnown bool
 	Bytes        int64
 }
@@ -89,20 +86,18 @@ func (i PartitionInfo) ServingLeader() NodeID {
 	return i.Leader
 }
 
-// ReadRequest asks for whole batches from Offset on.
+// ReadRequest is a request for whole batches from Offset on.
 type ReadRequest struct {
 	Topic     string
 	Partition int32
 	Offset    int64
 	MaxBytes  int // at least one whole batch is returned if there is one
 	Isolation partition.Isolation
-	// Wait is how long to hold the call while nothing is readable.
+	// Wait is how long the read blocks while there is nothing to return.
 	Wait time.Duration
-	// AtLeast is a high watermark that the answer must know of: Confirmed told
-	// it. A new leader may need a moment to know as much.
+	// AtLeast is a high watermark from Broker.Confirmed that the result must reach. A new leader may briefly lag it.
 	AtLeast int64
-	// Stream asks for ReadResult.Stream where there are many bytes on disk. It is for
-	// LedLogs only.
+	// Stream requests ReadResult.Stream for a large read from disk. It is for LedLogs only.
 	Stream bool
 	// ListAborted makes a ReadCommitted read return aborted batches as they are stored,
 	// with ReadResult.Aborted. The caller must filter them. It is for LedLogs only,
@@ -116,13 +111,12 @@ type ReadRequest struct {
 	Known *partition.Offsets
 }
 
-// ReadResult is what a read found. Batches is read-only and stays valid.
+// ReadResult is the result of a read. Batches is read-only and stays valid.
 type ReadResult struct {
 	TopicID TopicID
-	// Batches are whole record batches; the first may begin before Offset,
-	// control batches are included.
+	// Batches are whole record batches, including control batches. The first may begin before Offset.
 	Batches []byte
-	// Stream, if it isn't nil, has them instead: they are read while they are sent. Close it.
+	// Stream, if not nil, replaces Batches and reads them while they are sent. The caller must close it.
 	Stream  *plog.Stream
 	Offsets partition.Offsets
 	// Aborted is set only for ReadRequest.ListAborted; see plog.Log.ReadWithAborted.
@@ -136,11 +130,11 @@ type NodeInfo struct {
 	Listeners         Listeners // read-only
 	Rack              string    // empty: none
 	Alive             bool
-	DownSince         time.Time // zero while it is alive, or if nobody knows
+	DownSince         time.Time // zero if the node is alive or the time is unknown
 	Draining          bool
-	Voter             bool // of the metadata group; a learner becomes one
-	// Leaders and Replicas are the partitions that it leads, and holds. Leaving
-	// are those of its replicas that go when a reassignment is through.
+	Voter             bool // in the metadata group; otherwise a learner, which may be promoted
+	// Leaders and Replicas count the partitions that the node leads and holds. Leaving counts the replicas that it loses
+	// when the reassignments in progress complete.
 	Leaders, Replicas, Leaving int
 }
 
@@ -149,8 +143,7 @@ type ClusterInfo struct {
 	ClusterID  string
 	NodeID     NodeID
 	Controller NodeID // 0: none known
-	// AsOf is when this node lost the last controller: what follows was true
-	// then. Zero while there is one.
+	// AsOf is zero while there is a controller. Otherwise it is when contact was lost, and the rest may be stale.
 	AsOf                      time.Time
 	Nodes                     []NodeInfo
 	OfflinePartitions         int
@@ -165,25 +158,23 @@ type ClusterInfo struct {
 
 // TopicLimits is what a topic accepts.
 type TopicLimits struct {
-	// MaxMessageBytes bounds a record batch as stored (max.message.bytes).
+	// MaxMessageBytes limits a record batch as stored (max.message.bytes).
 	MaxMessageBytes int
-	// MaxDecompressed bounds a batch's records after decompression.
+	// MaxDecompressed limits the bytes of a batch's records after decompression.
 	MaxDecompressed int
-	// MaxBatchRecords bounds the records of one batch.
+	// MaxBatchRecords limits the records in one batch.
 	MaxBatchRecords int
 	// Compacted topics require keys and keep each key's last value.
 	Compacted bool
 	// WasCompacted is set once cleanup.policy has changed to or from compact.
 	WasCompacted bool
-	// Deletes tells whether old records may go, compacted or not.
+	// Deletes is set if retention may delete old records, whether or not the topic is compacted.
 	Deletes bool
-	// CheckTimes judges the timestamps of a client's records, by the broker's
-	// clock; nil: all are good.
+	// CheckTimes validates the timestamps of a client's records against the broker's clock. Nil accepts all.
 	CheckTimes func(record.Times) error
-	// LogAppendTime: timestamps are the broker's (message.timestamp.type).
+	// LogAppendTime is set if the broker assigns the timestamps (message.timestamp.type).
 	LogAppendTime bool
-	// Compression is the codec of the batches that are packed from records
-	// (compression.type); CodecNone where producers choose.
+	// Compression is the codec of batches that the broker builds (compression.type); CodecNone if producers choose.
 	Compression record.Codec
 	// Partitioner maps keys to partitions (chronik.partitioner).
 	Partitioner record.Partitioner
@@ -193,16 +184,16 @@ type TopicLimits struct {
 	Validation topicconfig.Validation
 }
 
-// EverCompacted reports whether compaction may have removed records, so that two copies of the
-// same offsets can differ.
+// EverCompacted reports whether compaction may have removed records, so that replicas can differ.
 func (l TopicLimits) EverCompacted() bool { return l.Compacted || l.WasCompacted }
 
-// MaxOffset bounds offsets that clients send: JSON numbers are exact below.
+// MaxOffset limits the offsets that clients send. JSON numbers are exact up to this value.
 const MaxOffset = int64(1)<<53 - 1
 
 // Entry is a named value of the metadata: see meta.Entry.
 type Entry = meta.Entry
 
+// LogID returns the id of a partition's log.
 func LogID(topic TopicID, p int32) plog.ID { return plog.ID{Topic: topic, Partition: p} }
 
 // MaxReadBytes limits the batches of one read.

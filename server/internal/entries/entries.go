@@ -14,7 +14,7 @@ type Nodes interface {
 	AwaitAllNodes(ctx context.Context, index uint64) error
 }
 
-// Set is the entries of a node.
+// Set holds a node's Queues and Schemas.
 type Set struct {
 	Queues  Queues
 	Schemas Schemas

@@ -71,7 +71,7 @@ func (q *Queues) List() (list []domain.Entry) {
 	return list
 }
 
-// TopicName finds a topic in this node's metadata. Unlike Broker.TopicByID, it is up to date after Sync.
+// TopicName finds a topic in this node's metadata. Unlike the cache of topics, it is up to date after Sync.
 func (q *Queues) TopicName(id domain.TopicID) (name string, ok bool) {
 	q.meta.View(func(img *meta.Image) {
 		if t, found := img.TopicByID(id); found {
@@ -87,7 +87,7 @@ func (q *Queues) Restoring() (yes bool) { return q.meta.RestoreInProgress() }
 // Sync waits until this node has every change that was committed before the call.
 func (q *Queues) Sync(ctx context.Context) error { return q.meta.AwaitCommitted(ctx) }
 
-// AwaitTopics waits until Broker.Topic and Broker.TopicByID show every change that this node has applied.
+// AwaitTopics waits until the cache of topics reflects every change that this node has applied.
 func (q *Queues) AwaitTopics(ctx context.Context) error { return q.meta.AwaitApplied(ctx) }
 
 // Allowed reports whether every node supports queues. It waits briefly in a cluster that has just started.
@@ -95,7 +95,7 @@ func (q *Queues) Allowed(ctx context.Context) bool {
 	return q.meta.Allows(format.Queues) || q.meta.AwaitAllowed(ctx, format.Queues)
 }
 
-// AwaitedNodes names the nodes because of which Allowed is false.
+// AwaitedNodes names the nodes that keep Allowed false.
 func (q *Queues) AwaitedNodes(ctx context.Context) string {
 	return q.meta.AwaitedNodes(ctx)
 }
@@ -112,7 +112,7 @@ func (q *Queues) Guard(ctx context.Context) (guard uint64, err error) {
 		err = q.meta.AwaitIndex(ctx, res.Index)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("%w: %v", domain.ErrUnavailable, err) // no queue has changed, whatever became of the guard
+		return 0, fmt.Errorf("%w: %v", domain.ErrUnavailable, err) // no queue has changed, even if the guard was written
 	}
 	return uint64(res.Value), nil
 }

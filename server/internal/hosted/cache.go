@@ -12,9 +12,8 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// Cache holds the topics that this node serves. The reconciler derives it from the
-// metadata image and is its only writer. Every request does a lookup, so lookups take only a
-// read lock and do not allocate.
+// Cache holds the topics that this node serves. The reconciler derives it from the metadata image and is its only
+// writer. Every request does a lookup, so lookups take only a read lock and do not allocate.
 type Cache struct {
 	mu      sync.RWMutex
 	byName  map[string]*TopicEntry
@@ -164,7 +163,7 @@ func (d *Cache) DeletedRecently(name string, now time.Time) bool {
 	return ok && now.Sub(at) < recentDeletionTTL
 }
 
-// DescribeTopic is topic for callers that need only the description.
+// DescribeTopic is Topic for callers that need only the description.
 func (d *Cache) DescribeTopic(name string) (domain.Topic, error) {
 	e, err := d.Topic(name)
 	if err != nil {
@@ -188,7 +187,7 @@ func (d *Cache) CurrentVersion() uint64 {
 	return d.version
 }
 
-// DescribeTopics is list for callers that need only the descriptions.
+// DescribeTopics describes at most limit topics whose names have the prefix and sort after the given name.
 func (d *Cache) DescribeTopics(prefix, after string, limit int) (list []domain.Topic, more bool) {
 	entries, more := d.list(prefix, after, min(max(limit, 0), maxListed))
 	list = make([]domain.Topic, len(entries))

@@ -16,8 +16,7 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// DescribeConfigs lists every config that a topic has, by name, with its
-// effective value.
+// DescribeConfigs lists every config that a topic has, by name, with its effective value.
 func (h *Replicas) DescribeConfigs(t domain.Topic) []domain.ConfigEntry {
 	entries := topicconfig.Describe(h.topicMeta.EffectiveConfigs(t.ID, t.Configs), int32(t.ReplicationFactor))
 	defaults := h.nodes.WithDefaults(nil, t.Internal)

@@ -49,9 +49,8 @@ func (p *PartitionEntry) ResumedIn(epoch int32) int32 {
 // HasAccepted reports whether the leader of an epoch has accepted a forwarded append.
 func (p *PartitionEntry) HasAccepted(epoch int32) bool { return p.proven.Load() == int64(epoch)+1 }
 
-// TopicEntry is one topic in the cache. It is immutable: a change to the configs, the
-// partition count or the led partitions replaces it. The new entry shares the PartitionEntry
-// values.
+// TopicEntry is one topic in the cache. It is immutable: a change to the configs, the partition count or the led
+// partitions replaces it. The new entry shares the PartitionEntry values.
 type TopicEntry struct {
 	Topic        domain.Topic
 	Values       topicconfig.Values
@@ -65,6 +64,7 @@ type TopicEntry struct {
 	Times        *timeCaches
 }
 
+// Partition finds one of the topic's partitions by number.
 func (e *TopicEntry) Partition(p int32) (*PartitionEntry, error) {
 	if p < 0 || int(p) >= len(e.Partitions) {
 		return nil, fmt.Errorf("%w: %s/%d: the topic has %d partitions", domain.ErrUnknownPartition, e.Topic.Name, p, len(e.Partitions))
@@ -103,13 +103,13 @@ func (s *stickyCounter) Turn(now time.Time) uint32 {
 // has learned that manifests are allowed.
 const agreementLag = time.Minute
 
-// lineKeyCheck caches that a partition has no line keys. Once all nodes write
-// manifests, it gets no new ones.
+// lineKeyCheck caches that a partition has no line keys. It gets no new ones once all nodes write manifests.
 type lineKeyCheck struct {
 	Since   atomic.Int64 // Unix nanoseconds of the first response without any; 0: none yet
 	Settled atomic.Bool  // a response agreementLag later had none either
 }
 
+// Note records whether a response reported line keys.
 func (c *lineKeyCheck) Note(now time.Time, info partition.UploadInfo) {
 	switch since := c.Since.Load(); {
 	case info.AnyLineKeys:
@@ -121,13 +121,15 @@ func (c *lineKeyCheck) Note(now time.Time, info partition.UploadInfo) {
 	}
 }
 
+// Layout returns the topic's current partition count and partitioner.
 func (e *TopicEntry) Layout() partition.Layout {
 	return partition.Layout{Partitions: int32(len(e.Partitions)), Partitioner: e.Partitioner()}
 }
 
-// timeCaches holds what RecordForTime has learned about a topic's partitions.
+// timeCaches holds what lookups by time have learned about a topic's partitions.
 type timeCaches struct{ caches sync.Map }
 
+// Of returns the cache for a partition and isolation level, and creates it on first use.
 func (t *timeCaches) Of(p int32, isolation partition.Isolation) *timeblocks.Cache {
 	cache, _ := t.caches.LoadOrStore([2]int32{p, int32(isolation)}, new(timeblocks.Cache))
 	return cache.(*timeblocks.Cache)
@@ -182,6 +184,7 @@ func (p *PartitionEntry) State() *meta.Partition { return p.state.Load() }
 // Replica returns the replica on this node, or nil if it is not open.
 func (p *PartitionEntry) Replica() *replica.Replica { return p.replica.Load() }
 
+// Partitioner returns the hash that maps the topic's keys to partitions.
 func (e *TopicEntry) Partitioner() record.Partitioner {
 	return record.Partitioner(e.Values.Partitioner)
 }

@@ -9,14 +9,13 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// Explain adds what the partition can't know to its error: where the leader
-// can be reached, and why its replica was closed.
+// Explain adds to a partition's error what only the node knows: the leader's address, or why the replica closed.
 func (h *Replicas) Explain(e *TopicEntry, p int32, err error) error {
 	var notLeader *partition.NotLeaderError
 	switch {
 	case errors.Is(err, domain.ErrOutcomeUnknown): // the errors below say that nothing was applied
 	case errors.As(err, &notLeader) && notLeader.Leader == 0 && notLeader.Resumed > 0:
-		// Who sent the append has to know how often this leader went on.
+		// Keep notLeader in the chain, because the sender of the append needs its resume count.
 		return fmt.Errorf("%s/%d: %w: %w", e.Topic.Name, p, domain.ErrNoLeader, notLeader)
 	case errors.As(err, &notLeader):
 		if info := h.partitionInfo(e, e.Partitions[p]); len(info.WaitingFor) > 0 {
@@ -30,7 +29,7 @@ func (h *Replicas) Explain(e *TopicEntry, p int32, err error) error {
 	return err
 }
 
-// LeaderError tells where the leader is.
+// LeaderError returns a NotLeaderError with the leader's address, or ErrNoLeader if leader is 0.
 func (h *Replicas) LeaderError(leader domain.NodeID) error {
 	if leader == 0 {
 		return domain.ErrNoLeader
@@ -38,8 +37,7 @@ func (h *Replicas) LeaderError(leader domain.NodeID) error {
 	return &domain.NotLeaderError{Leader: leader, Addr: h.nodes.NodeAddress(leader).Http}
 }
 
-// GoneError tells why a replica is closed: its topic was deleted, or the
-// broker closes.
+// GoneError returns the reason why a replica is closed: its topic was deleted, or the node is shutting down.
 func (h *Replicas) GoneError(e *TopicEntry) error {
 	if h.cache.TopicByID(e.Topic.ID) == nil {
 		return fmt.Errorf("%w: %q was deleted", domain.ErrUnknownTopic, e.Topic.Name)

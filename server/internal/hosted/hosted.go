@@ -35,7 +35,7 @@ type Replicas struct {
 	meta       *metalog.Log
 	nodes      *nodes.Set
 	topicMeta  *topicmeta.Store
-	leadership forward.Leadership // this node's handler of other nodes' requests
+	leadership forward.Leadership // this node's handler for requests from other nodes
 	store      *plog.Store
 	cache      *Cache
 

@@ -14,12 +14,11 @@ import (
 const (
 	// isrTick is how often leaders check for lagging followers.
 	isrTick = time.Second
-	// fullTick replaces it while a node's disk is full.
+	// fullTick replaces isrTick while a node's disk is full.
 	fullTick = 200 * time.Millisecond
 )
 
-// isrLoop sends the leaders' ISR changes to the controller, and has them check for lagging
-// followers, until Close.
+// isrLoop proposes the leaders' ISR changes, and has them check for lagging followers, until Close.
 func (h *Replicas) isrLoop() {
 	t := time.NewTicker(isrTick)
 	defer t.Stop()

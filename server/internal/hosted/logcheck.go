@@ -21,52 +21,49 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// A node may start with an older disk than it had, and its followers would truncate
-// their logs to match. So a log that predates this process is unconfirmed until a leader
-// has added it to the ISR, or it has been compared with the other replicas' logs. Before
-// that, the node does not serve a partition that the metadata says it leads.
+// A node may restart with an older disk, and its followers would then truncate their logs to match. So a log that
+// predates this process is unconfirmed until a leader has added it to the ISR, or it has been compared with the
+// other replicas' logs. Until then, the node does not serve the partition as its leader.
 //
-// The comparison needs another complete replica, however long that one is offline, unless
-// the log is known not to be stale: from a clean shutdown (replica_shutdown.go), or because
-// it has caught up with a complete replica as a follower.
+// The comparison waits for another complete replica, without a timeout, unless the log is known not to be stale:
+// after a clean shutdown (shutdown.go), or because it has caught up with a complete replica as a follower.
 //
-// The leader that added it may itself have been stale. So until it has seen all replicas,
-// a follower with a longer log challenges it, and it compares again.
+// The leader that added the log to the ISR may itself have been stale. So until this node has seen all replicas, a
+// follower with a longer log challenges it, and the logs are compared again.
 
 const (
-	// checkGrace is how long after its start a node waits for replicas that are offline,
-	// if it does not require them.
+	// checkGrace is how long a restarted node waits for offline replicas that it does not require.
 	checkGrace = 5 * time.Second
 	// checkPause is the wait between two attempts to compare a log.
 	checkPause = 50 * time.Millisecond
-	// checkIdlePause replaces it while only offline nodes are awaited. Their return ends it early.
+	// checkIdlePause replaces checkPause while only offline nodes are awaited. It ends early if one returns.
 	checkIdlePause = time.Second
 )
 
 // logCheck is the state of that check for one partition.
 type logCheck struct {
 	unconfirmed atomic.Bool
-	// suspect: nothing has shown yet that the unconfirmed log is not from an older disk.
+	// suspect is set while the unconfirmed log may be from an older disk.
 	suspect atomic.Bool
-	// contestable: some replica has been neither compared nor in sync with this one since the start.
+	// contestable is set while some replica has been neither compared nor in sync with this one since the start.
 	contestable atomic.Bool
-	// followed: a leader has reported its watermark to this process.
+	// followed is set once a leader has reported its high watermark to this process.
 	followed atomic.Bool
-	// committed is the highest watermark that a leader has reported for the unconfirmed log.
+	// committed is the largest high watermark that a leader has reported for the unconfirmed log.
 	committed atomic.Int64
 
 	mu sync.Mutex // guards what follows
 	// allowed is one more than the leader epoch in which the unconfirmed log may be served.
 	allowed int64
-	// ended is one more than an epoch in which it must not be any more: the leader has
-	// stepped down in it, or asked for a successor.
+	// ended is one more than the last epoch in which this node has stepped down or proposed a successor. The log must
+	// not be served again in that epoch.
 	ended int64
-	// compared have shown their logs, and can't challenge this one again.
+	// compared are the replicas whose logs this node has seen. They cannot challenge it again.
 	compared []domain.NodeID
-	// silent have challenged it, but have not responded with their logs. Their fetches are
-	// rejected, so they truncate nothing, and they challenge again once they respond.
+	// silent are the replicas that have challenged this log but not yet described theirs. Their fetches are rejected, so
+	// they truncate nothing. They can challenge again once they respond.
 	silent []domain.NodeID
-	// challenged is when a follower last showed a longer log; zero once that is settled.
+	// challenged is when a follower last showed a longer log. It is zero once the challenge is resolved.
 	challenged time.Time
 	// wasComplete are the replicas that were complete in an earlier state, while the log was suspect.
 	wasComplete []domain.NodeID
@@ -115,14 +112,14 @@ func (c *logCheck) noteState(node domain.NodeID, was, is *meta.Partition) {
 		}
 		c.mu.Unlock()
 	}
-	// An operator's choice is not challenged either.
+	// A leader that an operator has elected cannot be challenged either.
 	if !c.unconfirmed.Load() && (len(is.ISR) == len(is.Replicas) || joined && was.Leader == 0 && is.Leader == node && !was.Complete(node)) {
 		c.contestable.Store(false)
 	}
 }
 
-// awaitsMember reports that an unconfirmed leader has not seen the log of an in-sync
-// replica. No replica joins meanwhile: it would take a full ISR as proof of this log.
+// awaitsMember reports whether an unconfirmed leader has yet to see the log of an in-sync replica. No replica may
+// join the ISR meanwhile, because a full ISR would count as confirmation of this log.
 func (c *logCheck) awaitsMember(leader domain.NodeID, s *meta.Partition) bool {
 	if !c.unconfirmed.Load() || !c.contestable.Load() {
 		return false
@@ -155,16 +152,14 @@ func (c *logCheck) noteResponse(node domain.NodeID) {
 
 func (h *Replicas) checkGrace() time.Duration { return cmp.Or(h.o.Tuning.LogCheckGrace, checkGrace) }
 
-// queueCheck has a log compared if it is unconfirmed and this node is to lead it, or if it is
-// suspect and this node could be elected.
+// queueCheck queues a comparison of an unconfirmed log that is to lead, or a suspect one that could be elected.
 func (h *Replicas) queueCheck(e *TopicEntry, p *PartitionEntry) {
 	if s := p.State(); p.check.unconfirmed.Load() && s.Leader == h.o.Node || p.check.suspect.Load() && s.Complete(h.o.Node) {
 		h.checks.add(e, p)
 	}
 }
 
-// LogsCompared reports that the node has compared the logs that it had at its start, or has
-// waited for the grace period.
+// LogsCompared reports whether the comparison of logs after a restart has finished or its grace period is over.
 func (h *Replicas) LogsCompared() bool { return h.compared.Load() }
 
 // checkLogs compares the logs of the queued partitions until Close.
@@ -221,7 +216,7 @@ func (h *Replicas) noteRequired(c *comparison) []domain.NodeID {
 	return required
 }
 
-// comparison is one partition of a round.
+// comparison is the state of one partition during checkRound.
 type comparison struct {
 	election.Comparison
 	entry *TopicEntry
@@ -271,8 +266,8 @@ func (h *Replicas) checkRound(parts map[*PartitionEntry]*TopicEntry, expired boo
 	return slices.DeleteFunc(list, func(c *comparison) bool { return c.finished })
 }
 
-// newComparison is nil if there is nothing to do. That of a follower which knows that
-// it is incomplete has no peers.
+// newComparison returns nil if there is nothing to compare. For a follower that knows that it lacks committed
+// records, the comparison has no peers.
 func (h *Replicas) newComparison(e *TopicEntry, p *PartitionEntry, expired bool) *comparison {
 	s := p.State()
 	if e = h.cache.TopicByID(e.Topic.ID); e == nil || !p.check.unconfirmed.Load() || !s.Complete(h.o.Node) || p.corrupt.Load() {
@@ -289,7 +284,7 @@ func (h *Replicas) newComparison(e *TopicEntry, p *PartitionEntry, expired bool)
 	}
 	c.Peers, c.MinISR, c.Expired = PeersOf(s, h.o.Node), h.MinISR(e, s), expired
 	c.OnlyISR = !h.meta.AgreedOn(format.EligibleReplicas)
-	if p.check.followed.Load() { // it can serve reads alone
+	if p.check.followed.Load() { // this replica can serve reads without the others
 		c.MinISR = 0
 	}
 	p.check.mu.Lock()
@@ -303,7 +298,7 @@ func (h *Replicas) newComparison(e *TopicEntry, p *PartitionEntry, expired bool)
 	return c
 }
 
-// stillSuspect clears the suspicion once the log has caught up with its reference.
+// stillSuspect reports whether the log is suspect. It clears that flag once the log has reached its reference.
 func (c *logCheck) stillSuspect(own *election.Log) bool {
 	if c.reference != nil && !c.reference.Ahead(own) {
 		c.suspect.Store(false)
@@ -360,8 +355,8 @@ func (c *logCheck) allow(by *comparison) {
 	}
 }
 
-// demote gives up this node's place in the ISR, or with itself as the successor gets a
-// new leader epoch. It reports whether that was applied.
+// demote removes this node from the ISR, or starts a new leader epoch if successor is this node. It reports whether
+// the command was applied.
 func (h *Replicas) demote(c *comparison, successor domain.NodeID, successorEpoch uint64) bool {
 	check := &c.part.check
 	cmd := h.Demotion(&meta.DemoteReplica{
@@ -384,7 +379,7 @@ func (h *Replicas) demote(c *comparison, successor domain.NodeID, successorEpoch
 	return true
 }
 
-// Demotion is d, or the closest command that the cluster's version has.
+// Demotion returns d, or a LeaveISR command if the cluster's agreed version does not have d.
 func (h *Replicas) Demotion(d *meta.DemoteReplica) meta.Command {
 	if !h.meta.AgreedOn(format.EligibleReplicas) {
 		return &meta.LeaveISR{TopicID: d.TopicID, Partition: d.Partition, Broker: d.Broker, BrokerEpoch: d.BrokerEpoch}
@@ -392,8 +387,8 @@ func (h *Replicas) Demotion(d *meta.DemoteReplica) meta.Command {
 	return d
 }
 
-// adoptLogStart repeats a trim that this node's disk has lost. The other disk may be the
-// stale one, so records of later epochs than it has are kept.
+// adoptLogStart repeats a trim that another replica has and this node's disk has lost. The other disk may be the
+// stale one, so records of epochs after that replica's last one are kept.
 func (h *Replicas) adoptLogStart(c *comparison) {
 	start := c.Own.Start
 	for _, p := range c.Peers {
@@ -474,8 +469,8 @@ func (l leaderReplica) Fetched(f partition.Fetch, lastEpoch int32) (partition.Fe
 	return l.Replica.Fetched(f, lastEpoch)
 }
 
-// noteCommitted takes the watermark that a leader reports to an unconfirmed follower.
-// A replica that counts as complete has everything below it, unless its disk is stale.
+// noteCommitted records the high watermark that a leader reports to an unconfirmed follower. A replica that counts
+// as complete has every record below it, unless its disk is stale.
 func (h *Replicas) noteCommitted(e *TopicEntry, p *PartitionEntry, hw int64) {
 	if !p.check.unconfirmed.Load() {
 		return

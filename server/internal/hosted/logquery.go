@@ -21,6 +21,7 @@ const (
 	describeLogsMax = 8192
 )
 
+// DescribeLog returns the offsets and epochs of this node's log. It opens no replica.
 func (h *Replicas) DescribeLog(p *PartitionEntry, q forward.LogQuery) *election.Log {
 	d := &election.Log{LastEpoch: -1, Committed: p.check.committed.Load(), Common: partition.EpochEnd{Epoch: -1}}
 	log, ok := h.store.Log(q.ID)
@@ -39,7 +40,7 @@ func (h *Replicas) DescribeLog(p *PartitionEntry, q forward.LogQuery) *election.
 	return d
 }
 
-// LogRequest asks a replica for its log. QueryLogs fills in the peer's response.
+// LogRequest is a query for one replica's log. QueryLogs fills in the peer's response.
 type LogRequest struct {
 	Query forward.LogQuery
 	Peer  *election.Peer
@@ -55,8 +56,8 @@ func PeersOf(s *meta.Partition, except domain.NodeID) (peers []election.Peer) {
 	return peers
 }
 
-// QueryLogs sends the requests, those to one node together, and returns the broker epochs
-// that the nodes had before they responded. Fenced nodes are not asked.
+// QueryLogs sends the requests, batched by node, and returns the broker epochs that the nodes had before they
+// responded. It skips fenced nodes.
 func (h *Replicas) QueryLogs(ctx context.Context, requests []LogRequest) (epochs map[domain.NodeID]uint64) {
 	epochs = map[domain.NodeID]uint64{}
 	h.meta.View(func(img *meta.Image) {

@@ -14,7 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/telemetry"
 )
 
-// State returns the broker's gauges for a metrics scrape.
+// State returns the node's gauges for a metrics scrape.
 func (h *Replicas) State() telemetry.State {
 	status := h.meta.Status()
 	free, reserve := h.store.Free()
@@ -44,7 +44,6 @@ func (h *Replicas) State() telemetry.State {
 	return s
 }
 
-// observeRacks sets the rack gauges.
 func (h *Replicas) observeRacks(s *telemetry.State) {
 	r := h.nodes.Racks()
 	s.UnderSpread, s.OneRack, s.RaftNeedsOneRack = r.UnderSpreadPartitions, r.OneRackPartitions, r.QuorumNeedsOneRack
@@ -136,7 +135,6 @@ func keepWorst(worst map[domain.NodeID]*telemetry.Lag, l *partition.Lag) {
 	w.Behind = max(w.Behind, time.Duration(l.Ms)*time.Millisecond)
 }
 
-// countISR counts a change of the ISR's size.
 func (h *Replicas) countISR(from, to int) {
 	if to < from {
 		h.o.Metrics.ISRShrunk.Inc()
@@ -145,8 +143,7 @@ func (h *Replicas) countISR(from, to int) {
 	}
 }
 
-// countElection counts an election of this node. failover means that the previous leader is
-// down, or that there was none.
+// countElection counts an election of this node. failover means that the previous leader is down or absent.
 func (h *Replicas) countElection(failover bool) {
 	if failover {
 		h.o.Metrics.Elected.Failover.Inc()

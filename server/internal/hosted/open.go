@@ -172,9 +172,9 @@ func (h *Replicas) reconcileLogs(ctx context.Context) error {
 	return g.Wait()
 }
 
-// resumeCleanup opens the single-replica partitions whose retention or compaction
-// would otherwise wait for their first use: a log is cleaned only up to the watermark
-// that its replica last reported. They are opened one at a time, behind requests.
+// resumeCleanup opens the single-replica partitions whose retention or compaction would otherwise wait for their
+// first use, because a log is cleaned only up to the high watermark that its replica last reported. They are opened
+// one at a time, in the background.
 func (h *Replicas) resumeCleanup() {
 	for _, id := range h.store.IDs() {
 		e, p, err := h.cache.PartitionByID(id)
@@ -199,12 +199,11 @@ func (h *Replicas) resumeCleanup() {
 	}
 }
 
-// recoveryBytes is the replay above which a partition is opened at the start instead of
-// on first use. A clean shutdown leaves less, and less takes a few milliseconds.
+// recoveryBytes is the amount of log to replay above which a partition is opened at startup instead of on first use.
+// A clean shutdown leaves less, which takes a few milliseconds to replay.
 const recoveryBytes = 1 << 20
 
-// recoverPartitions opens, in the background, the replicas whose first request would wait
-// for a long replay.
+// recoverPartitions opens, in the background, the replicas whose first request would wait for a long replay.
 func (h *Replicas) recoverPartitions() {
 	var opens []func() error
 	for _, e := range h.cache.All() {

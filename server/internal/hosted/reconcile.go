@@ -12,8 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/wake"
 )
 
-// pendingChanges collects metadata changes until the reconciler takes them. It never blocks
-// the raft loop.
+// pendingChanges collects metadata changes until the reconciler takes them. It never blocks the raft loop.
 type pendingChanges struct {
 	mu sync.Mutex
 	metadataChanges
@@ -198,8 +197,7 @@ func (h *Replicas) updatePartitions(list []meta.PartitionChanged) {
 	}
 }
 
-// updatePartition applies a partition's state if it is newer, and reports whether this node
-// gained or lost the leadership.
+// updatePartition applies a newer state of a partition, and reports whether this node gained or lost the lead.
 func (h *Replicas) updatePartition(e *TopicEntry, p *PartitionEntry, s *meta.Partition) (moved bool) {
 	was := p.State()
 	if s.PartitionEpoch <= was.PartitionEpoch {
@@ -241,7 +239,7 @@ func (h *Replicas) ledPartitions(parts []*PartitionEntry) (led []int32) {
 
 // updateTopic builds a topic's new cache entry. It keeps the existing partitions and updates
 // their open replicas. New partitions that are replicated on this node are added to fresh.
-// While the node is starting, their logs are unconfirmed (see replica_logcheck.go).
+// While the node is starting, their logs are unconfirmed (see logcheck.go).
 func (h *Replicas) updateTopic(t *meta.Topic, fresh map[*PartitionEntry]*TopicEntry, starting bool) *TopicEntry {
 	old := h.cache.TopicByID(t.ID)
 	e := h.newTopicEntry(t)
@@ -258,7 +256,7 @@ func (h *Replicas) updateTopic(t *meta.Topic, fresh map[*PartitionEntry]*TopicEn
 		e.Sticky = new(stickyCounter)
 	}
 	for i := range t.Partitions {
-		s := &t.Partitions[i] // the clone is ours
+		s := &t.Partitions[i] // t is a private clone
 		p := e.Partitions[i]
 		if p == nil {
 			p = &PartitionEntry{Number: int32(i)}

@@ -83,7 +83,6 @@ func (h *Replicas) removeTopicLogs(e *TopicEntry) error {
 	return g.Wait()
 }
 
-// closeReplicas closes every open replica.
 func (h *Replicas) closeReplicas(ctx context.Context) error {
 	var g errgroup.Group
 	g.SetLimit(closeParallel)

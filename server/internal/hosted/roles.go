@@ -21,8 +21,7 @@ import (
 )
 
 const (
-	// rolesParallel is how many replicas change their role concurrently. Opening one reads the
-	// tail of its log.
+	// rolesParallel is how many replicas change their role concurrently. Opening one reads the tail of its log.
 	rolesParallel = 16
 	// roleRetryDelay is the wait before a failed role change is retried.
 	roleRetryDelay = time.Second
@@ -213,8 +212,7 @@ func (l leaderReplica) Staged(epoch int32, from int64, maxBytes int) ([]byte, pa
 	return batches, a, err
 }
 
-// Throttle implements replication.Throttled. The lower of the reassignment's and the node's
-// limit applies.
+// Throttle implements replication.Throttled. The lower of the reassignment's and the node's limit applies.
 func (l leaderReplica) Throttle(follower int32) (*replication.Pace, int64) {
 	s := l.part.State()
 	rate := s.Throttle
@@ -244,20 +242,18 @@ func (h *Replicas) LeaderFor(id plog.ID) (replication.Led, bool) {
 // changes of other partitions wait for it.
 const roleRequestTimeout = 2 * time.Second
 
-// Corrupt is the store's callback for a log whose synced data is unreadable. It does not
-// block. If the partition has other replicas, this one leaves the ISR and is replicated again
-// from the leader. reconcileLogs reports the logs that were already corrupt when the store was
-// opened.
+// Corrupt is the store's callback for a log whose synced data is unreadable. It does not block. If the partition has
+// other replicas, this one leaves the ISR and is replicated again from the leader. reconcileLogs reports the logs
+// that were already corrupt when the store was opened.
 func (h *Replicas) Corrupt(id plog.ID) {
 	if e, p, err := h.cache.PartitionByID(id); err == nil && h.replicatedHere(p.State()) && !p.corrupt.Swap(true) {
 		h.roles.add(e, p)
 	}
 }
 
-// replaceCorrupt replaces a corrupt replica with an empty one. It moves the log aside only
-// after this node has left the ISR, so the last in-sync replica is never touched. done is
-// false if the partition stays as it is: permanently, or until the next attempt if there is an
-// error.
+// replaceCorrupt replaces a corrupt replica with an empty one. It moves the log aside only after this node has left
+// the ISR, so the last in-sync replica is never touched. done is false if the partition stays as it is: permanently,
+// or until the next attempt if there is an error.
 func (h *Replicas) replaceCorrupt(e *TopicEntry, p *PartitionEntry) (done bool, err error) {
 	if s := p.State(); s.Lost && h.InSync(s) && p.Replica() == nil && p.reportedLost {
 		return false, nil // leaving again would only trigger another role change

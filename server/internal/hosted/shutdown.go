@@ -9,9 +9,8 @@ import (
 // The record counts only if the metadata names its writer as the node's previous process.
 // One in a disk snapshot is therefore void once the node has run again (KIP-966).
 
-// recordShutdown is called once the replicas accept no more records. They need not be synced:
-// a log that loses its end no longer matches the record. If it fails, the next start is like
-// one after a crash.
+// recordShutdown is called once the replicas accept no more records. They need not be synced: a log that loses its
+// end no longer matches the record. If recording fails, the next start is treated as one after a crash.
 func (h *Replicas) recordShutdown() {
 	var ids []plog.ID
 	for _, e := range h.cache.All() {

@@ -18,8 +18,7 @@ import (
 // metadata, because it is probably complete. It lists the partition in a metadata entry,
 // so that every node reports it as offline and names the replicas that it waits for.
 
-// maxWaiting limits one entry to fit in a command. Further partitions are listed when
-// earlier ones stop waiting.
+// maxWaiting keeps one entry small enough for a command. Further partitions are listed as others stop waiting.
 const maxWaiting = 8192
 
 // waitingPartition is valid only while the partition has that leader epoch.
@@ -30,7 +29,7 @@ type waitingPartition struct {
 	Nodes       []domain.NodeID `json:"n"`
 }
 
-// publishWaiting makes list this node's entry, and reports whether that is applied.
+// publishWaiting stores list as this node's entry, and reports whether the change was applied.
 func (h *Replicas) publishWaiting(list []waitingPartition) bool {
 	cmd := &meta.SetEntry{Space: metalog.WaitingSpace, Key: strconv.Itoa(int(h.o.Node)), Delete: len(list) == 0}
 	if len(list) > 0 {

@@ -36,8 +36,7 @@ func (h *Replicas) Yield(ctx context.Context, cmd meta.Command) {
 	forward.Prepare(ctx, list, h.o.Node, h.leadership, h.nodes.Peers.Leader)
 }
 
-// FinishAppends has the listed partitions that this node leads reject new appends, and waits for
-// those in flight.
+// FinishAppends pauses appends to the listed partitions that this node leads, and waits for those in flight.
 func (h *Replicas) FinishAppends(ctx context.Context, ids []plog.ID) {
 	ctx, cancel := context.WithTimeout(ctx, yieldTimeout)
 	defer cancel()

@@ -60,7 +60,7 @@ type Metadata interface {
 	// View reads the image under its read lock.
 	View(func(*meta.Image))
 	Status() raft.Status
-	// Quorum asks the controller how far the members have come.
+	// Quorum returns the controller's view of each member's progress.
 	Quorum(ctx context.Context) (raft.Quorum, error)
 	// Ready is closed once a leader is known and the image has caught up.
 	Ready() <-chan struct{}
@@ -98,7 +98,7 @@ func (l *Log) Fenced(id domain.NodeID) (fenced bool) {
 	return fenced
 }
 
-// HasController is false if this node would not learn that it has left an ISR.
+// HasController reports whether a controller is known. Without one, this node would not learn of ISR changes.
 func (l *Log) HasController() bool { return l.Status().Leader != 0 }
 
 // MemberIDs are the nodes of the metadata group, registered as brokers or not.

@@ -23,8 +23,7 @@ func (l *Log) Advance(index uint64) {
 	p.changed = make(chan struct{})
 }
 
-// Changed returns a channel that is closed after the next change of the metadata, such
-// as a new topic, partition or leader.
+// Changed returns a channel that is closed after the next change of the metadata.
 func (l *Log) Changed() <-chan struct{} {
 	l.progress.mu.RLock()
 	defer l.progress.mu.RUnlock()
@@ -62,8 +61,7 @@ func (l *Log) AwaitCondition(ctx context.Context, cond func() bool) error {
 // a known leader can also become ready without one.
 const FailoverPause = 50 * time.Millisecond
 
-// AwaitChange waits until the cache changes, for at most FailoverPause. It returns false if
-// ctx is done.
+// AwaitChange waits until the cache changes, for at most FailoverPause. It returns false if ctx is done.
 func (l *Log) AwaitChange(ctx context.Context) bool {
 	t := time.NewTimer(FailoverPause)
 	defer t.Stop()

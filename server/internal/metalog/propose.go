@@ -14,15 +14,14 @@ import (
 	"github.com/chroniklog/chronik/server/internal/outcome"
 )
 
-// Propose sends a command to the metadata log and waits until it is applied, on this node or
-// on the controller. Errors also match this package's sentinel, if it has one for them.
+// Propose sends a command to the metadata log and waits until it is applied, on this node or on the controller. Its
+// errors pass through Translate.
 func (l *Log) Propose(ctx context.Context, cmd meta.Command) (meta.Result, error) {
 	res, err := l.proposeTracked(ctx, cmd)
 	return res, Translate(err)
 }
 
-// Translate adds this package's sentinel to an error of the metadata log
-// where there is one.
+// Translate adds the matching sentinel of package domain, if there is one, to an error of the metadata log.
 func Translate(err error) error {
 	switch {
 	case err == nil:

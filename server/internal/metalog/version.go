@@ -15,6 +15,7 @@ import (
 // to agree on a version, which takes one heartbeat from each node.
 const AgreementTimeout = 3 * time.Second
 
+// UpgradeRemedy is the advice in errors about a feature that the cluster's version does not allow.
 const UpgradeRemedy = "every node of the cluster must be upgraded and running first; remove nodes that are permanently down"
 
 // ExplainUpgrade is UpgradeRemedy with the nodes that it applies to.
@@ -39,8 +40,8 @@ func (l *Log) AgreedOn(f format.Feature) (yes bool) {
 	return yes
 }
 
-// AwaitAllowed is like allows, but waits up to AgreementTimeout. Once that has
-// expired, the cluster is mixed, and no call waits until one of its nodes changes.
+// AwaitAllowed is like Allows, but waits up to AgreementTimeout. After a timeout the cluster counts as mixed, and no
+// call waits until one of its nodes changes.
 func (l *Log) AwaitAllowed(ctx context.Context, f format.Feature) bool {
 	changes := l.nodeChanges.Load()
 	if at := l.mixedAt.Load(); at != nil && *at == changes {

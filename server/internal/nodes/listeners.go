@@ -59,9 +59,8 @@ func listenersOf(img *meta.Image, n *meta.Broker) (l domain.Listeners) {
 	return l
 }
 
-// PackedListeners holds addresses by listener name in a form that == compares by
-// content, which keeps Leader comparable. Names and addresses alternate, sorted by
-// name, and each ends with a NUL.
+// PackedListeners holds addresses by listener name in a form that == compares by content, which keeps server.Leader
+// comparable. Names and addresses alternate, sorted by name, and each ends with a NUL.
 type PackedListeners string
 
 // PackListeners packs addresses by listener name.
@@ -73,6 +72,7 @@ func PackListeners(byName map[string]string) PackedListeners {
 	return PackedListeners(b.String())
 }
 
+// Lookup returns the address of a named listener.
 func (p PackedListeners) Lookup(listener string) (string, bool) {
 	for rest := string(p); rest != ""; {
 		var name, addr string
@@ -85,8 +85,7 @@ func (p PackedListeners) Lookup(listener string) (string, bool) {
 	return "", false
 }
 
-// addressCache caches the addresses of nodes, so that requests do not contend for the lock of
-// the metadata image.
+// addressCache caches the addresses of nodes, so that requests do not contend for the metadata image's lock.
 type addressCache struct {
 	mu         sync.RWMutex
 	known      map[domain.NodeID]address

@@ -56,9 +56,9 @@ func (ns *Set) Join(p Peers) {
 	ns.reach, _ = p.(Connectivity)
 }
 
-// CallUntilDone calls the other nodes among ids concurrently, and retries each call until it
-// succeeds or the node is no longer needed. If ctx is done first, or this node is shutting down
-// or CutOff, or the other is Silent, the error is ErrOutcomeUnknown, and failure completes its text "node N …".
+// CallUntilDone calls the other nodes among ids concurrently, and retries each call until it succeeds or the node is
+// no longer needed. It returns ErrOutcomeUnknown if ctx is done first, this node is shutting down or CutOff, or the
+// other node is Silent. failure completes the text of that error, "node N …".
 func (ns *Set) CallUntilDone(
 	ctx context.Context, ids []domain.NodeID, needed func(domain.NodeID) bool, failure string, call func(context.Context, *forward.Client) error,
 ) error {
@@ -82,16 +82,14 @@ func (ns *Set) CallUntilDone(
 	return g.Wait()
 }
 
-// AwaitLeader waits briefly before a request that failed with LeaderMoved is retried. It
-// returns false if the caller should give up, because ctx is done or the node is shutting
-// down.
+// AwaitLeader waits briefly before a request that failed with LeaderMoved is retried. It returns false if the caller
+// should give up, because ctx is done or the node is shutting down.
 func (ns *Set) AwaitLeader(ctx context.Context) bool {
 	return ns.drained.Err() == nil && ns.meta.AwaitChange(ctx)
 }
 
-// AwaitAllNodes waits until the cache of every live node reflects the metadata log up to
-// index, so that a new topic is visible through any node. It stops waiting for a node that
-// becomes fenced.
+// AwaitAllNodes waits until the cache of every live node reflects the metadata log up to index, so that a new topic
+// is visible through any node. It stops waiting for a node that becomes fenced.
 func (ns *Set) AwaitAllNodes(ctx context.Context, index uint64) error {
 	if ns.Peers == nil {
 		return nil
@@ -102,9 +100,9 @@ func (ns *Set) AwaitAllNodes(ctx context.Context, index uint64) error {
 	})
 }
 
-// A node that has lost the controller does not learn that a partition has a new leader. It cannot
-// tell whether it is cut off or the cluster has no quorum, and in the second case it must keep
-// serving. So it asks the replicas that could have been elected.
+// A node that has lost the controller does not learn that a partition has a new leader. It cannot know whether it is
+// cut off or the cluster has no quorum, and in the second case it must keep serving. So it queries the replicas that
+// could have been elected (server/read_isolated.go).
 
 // Connectivity is the part of *cluster.Cluster that reports which nodes are reachable. It is
 // not part of Peers, which is released and cannot grow.

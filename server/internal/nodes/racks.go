@@ -126,7 +126,7 @@ func (ns *Set) AwaitRacks(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, metalog.AgreementTimeout)
 	defer cancel()
-	_ = ns.meta.AwaitCondition(ctx, func() (known bool) { // after the timeout, the racks that are known must do
+	_ = ns.meta.AwaitCondition(ctx, func() (known bool) { // after the timeout, continue with the known racks
 		ns.meta.View(func(img *meta.Image) {
 			own, _ := img.Rack(ns.o.Node)
 			known = own == ns.o.Rack && !img.RacksPending()

@@ -50,12 +50,12 @@ func (ns *Set) Epoch() uint64 { return ns.epoch.Load() }
 // processes with the same node id, which would keep replacing each other.
 const registerPause = time.Second
 
-// KeepRegistered registers this process again whenever another one has replaced it, until
-// Drain. The other process must have exited with its registration in flight, because this one
-// holds the data directory and the membership in the metadata group. Without a new
-// registration, the controller would ignore this process's heartbeats forever.
+// KeepRegistered registers this process again whenever another one has replaced it, until the node shuts down. The
+// other process must have exited with its registration in flight, because this one holds the data directory and the
+// membership in the metadata group. Without a new registration, the controller would ignore this process's
+// heartbeats forever.
 func (ns *Set) KeepRegistered() {
-	ns.checkRegistration() // it may have been replaced since register
+	ns.checkRegistration() // it may have been replaced since Register
 	for {
 		select {
 		case <-ns.replaced:

@@ -38,8 +38,7 @@ func New(o *domain.Options, log *metalog.Log, disk Disk) *Allocator {
 const (
 	// pidBlockSize is how many producer ids one command allocates.
 	pidBlockSize = 1000
-	// producerTTL is how long an HTTP producer's name keeps its id without
-	// use; a use after half of it renews it.
+	// producerTTL is how long an unused producer name keeps its id. A use after half of that time renews it.
 	producerTTL = 7 * 24 * time.Hour
 	// MaxProducerName limits an HTTP producer's name in bytes.
 	MaxProducerName = meta.MaxProducerName
@@ -49,7 +48,7 @@ const (
 type pidBlock struct {
 	mu        sync.Mutex
 	next, end int64
-	// stale: the block may hold ids that a restore has brought back.
+	// stale is set if a restore may have brought back ids that are in this block.
 	stale atomic.Bool
 }
 
@@ -80,7 +79,7 @@ func (a *Allocator) Allocate(ctx context.Context) (id int64, epoch int16, err er
 	return p.next - 1, 0, nil
 }
 
-// ForName is ProducerID for a user's producer; user is as for KeyOwner.
+// ForName maps the name of a user's HTTP producer to its producer id. user is empty for an anonymous caller.
 func (a *Allocator) ForName(ctx context.Context, user, name string) (int64, error) {
 	switch {
 	case name == "" || len(name) > MaxProducerName:

@@ -16,37 +16,35 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// BackupTopic is what a backup keeps of a topic.
+// BackupTopic is the metadata of a topic in a backup.
 type BackupTopic struct {
 	ID         domain.TopicID
 	Name       string
 	Partitions int32
-	// Replication is the factor that was chosen; 0: none was.
+	// Replication is the replication factor if it was set explicitly, and otherwise 0.
 	Replication int16
 	Configs     map[string]string
 	CreatedAt   time.Time
 	// Born is how many partitions the topic was created with.
 	Born int32
-	// Epochs, of a restoration: the leader epoch that each partition begins
-	// in, above that of its batches.
+	// Epochs, set only for a restore, is each partition's first leader epoch. It exceeds those of its batches.
 	Epochs []int32
 }
 
-// Producer is the producer id of an HTTP producer's name.
+// Producer maps the name of an HTTP producer to its producer id.
 type Producer = meta.Producer
 
-// BackupMetadata is what a backup keeps of the cluster beside records and
-// groups.
+// BackupMetadata is the cluster metadata in a backup. It does not include records or groups.
 type BackupMetadata struct {
 	ClusterID string
 	Configs   map[string]string // of the cluster
 	Topics    []BackupTopic     // without internal ones
 	Entries   []domain.Entry
 	Producers []Producer
-	// NextProducer is the least producer id that was never given out.
+	// NextProducer is the lowest producer id that has not been allocated.
 	NextProducer int64
-	// While, of a restoration: the entries by which it was judged that users and rights
-	// may be brought; see meta.SetEntry.
+	// While, set only for a restore, lists the entries that authorized restoring users and permissions. Those writes
+	// fail if one of the entries has changed; see meta.SetEntry.
 	While []meta.EntryAt
 	// Internal are the internal topics, and Applied is the index of the metadata log
 	// that the node had applied. A restore ignores both.
@@ -54,22 +52,20 @@ type BackupMetadata struct {
 	Applied  uint64
 }
 
-// BackupMetadata is the metadata at one moment, as this node knows it. What
-// was acknowledged before through any node is in it.
+// BackupMetadata returns a snapshot of the metadata that includes every change acknowledged before the call.
 func (rs *Restorer) BackupMetadata(ctx context.Context) (m BackupMetadata, err error) {
 	if err := rs.meta.AwaitCommitted(ctx); err != nil {
 		return m, fmt.Errorf("back up the metadata: %w", err)
 	}
 	m = NewLocalData(rs.o, rs.meta.Metadata, nil).KnownMetadata()
-	// A backup would take a listed topic that this node does not serve yet for deleted.
+	// A backup would treat a listed topic as deleted if this node did not serve it yet.
 	if err := rs.meta.AwaitApplied(ctx); err != nil {
 		return m, fmt.Errorf("back up the metadata: %w", err)
 	}
 	return m, nil
 }
 
-// LocalData reads a node's own metadata and logs. It needs no controller, no
-// leadership and no started broker.
+// LocalData reads a node's own metadata and logs. It needs no controller, leadership or started broker.
 type LocalData struct {
 	o     *domain.Options
 	meta  metalog.Metadata
@@ -81,7 +77,7 @@ func NewLocalData(o *domain.Options, m metalog.Metadata, store *plog.Store) Loca
 	return LocalData{o: o, meta: m, store: store}
 }
 
-// KnownMetadata is Broker.KnownMetadata.
+// KnownMetadata returns this node's metadata without contacting the controller, so it may be stale.
 func (d LocalData) KnownMetadata() (m BackupMetadata) {
 	now := d.o.Now().UnixMilli()
 	m.Applied = d.meta.Status().Applied
@@ -107,14 +103,14 @@ func (d LocalData) KnownMetadata() (m BackupMetadata) {
 	return m
 }
 
-// Copy is this node's own copy of a partition, or a part of it.
+// Copy holds the offsets of this node's replica of a partition, and batches that were read from it.
 type Copy struct {
 	Start, End  int64
 	LeaderEpoch int32 // of the last batch, 0 if there is none
 	Batches     []byte
 }
 
-// Copy is Broker.Copy.
+// Copy reads this node's replica from an offset on, including uncommitted records; see server.Broker.Copy.
 func (d LocalData) Copy(topic string, p int32, from int64, maxBytes int) (c Copy, err error) {
 	var id plog.ID
 	assigned := false

@@ -19,10 +19,9 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// BeginPartition prepares the log of a partition that is being restored
-// for batches from start on, with what derives from them and what came before,
-// and tells where the log ends: above start, an interrupted restoration came
-// that far. ErrNotRestoring if the partition has a leader already.
+// BeginPartition prepares a log for batches from offset start on, with the partition snapshot state. It returns the
+// log's end offset, which is above start if an interrupted restore is being resumed. It returns ErrNotRestoring if
+// the partition already has a leader.
 func (rs *Restorer) BeginPartition(
 	ctx context.Context, topic string, p int32, start int64, state []byte,
 ) (end int64, err error) {
@@ -47,9 +46,8 @@ func (rs *Restorer) BeginPartition(
 	return end, rs.replicas.RemoteError(e, p, err)
 }
 
-// Append appends batches of a backup, as they are, and tells where
-// the log ends when they are on disk. partition.OffsetConflictError if they do
-// not follow the end; what is there already is passed over.
+// Append appends a backup's batches unchanged, and returns the end offset once they are on disk. It skips batches
+// that the log already has, and returns partition.OffsetConflictError for a gap.
 func (rs *Restorer) Append(ctx context.Context, topic string, p int32, batches []byte) (end int64, err error) {
 	e, part, err := rs.cache.Partition(topic, p)
 	if err != nil {
@@ -95,7 +93,7 @@ func checkContiguous(batches []byte) error {
 	return nil
 }
 
-// endRestoreWrite marks a write as rejected if its error precedes any change of the log.
+// endRestoreWrite marks a write as rejected if its error shows that the log has not changed.
 func endRestoreWrite(w outcome.Write, err *error) {
 	causes := []error{domain.ErrNotRestoring, domain.ErrTooLarge, partition.ErrDiskFull, partition.ErrOffsetConflict, forward.ErrUnreachable}
 	if !errors.Is(*err, domain.ErrOutcomeUnknown) && slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(*err, cause) }) {
@@ -103,8 +101,7 @@ func endRestoreWrite(w outcome.Write, err *error) {
 	}
 }
 
-// checkRestoredState rejects a partition snapshot that some node could not read.
-// Its first byte is its version.
+// checkRestoredState rejects a partition snapshot that some node could not read. Byte 0 is its version.
 func (rs *Restorer) checkRestoredState(ctx context.Context, state []byte) error {
 	if len(state) > 0 && state[0] > 3 {
 		return rs.checkRestoreAllowed(ctx, format.Owners, "Idempotency-Keys of users")
@@ -118,7 +115,7 @@ func (rs *Restorer) checkRestoredState(ctx context.Context, state []byte) error 
 	return nil
 }
 
-// checkRestoredBatches does the same for batches. The replica reports malformed ones.
+// checkRestoredBatches rejects batches that some node could not read. The replica rejects malformed ones.
 func (rs *Restorer) checkRestoredBatches(ctx context.Context, batches []byte) error {
 	transactional := false
 	for len(batches) > 0 {
@@ -140,9 +137,8 @@ func (rs *Restorer) checkRestoredBatches(ctx context.Context, batches []byte) er
 	return nil
 }
 
-// EndPartition has the replica that was given a partition's records lead
-// it; the others copy it. Its log must end at end:
-// partition.OffsetConflictError.
+// EndPartition elects the replica that received a partition's records, and the others then replicate from it. It
+// returns partition.OffsetConflictError unless the log ends at offset end.
 func (rs *Restorer) EndPartition(ctx context.Context, topic string, p int32, end int64) error {
 	have, err := rs.BeginPartition(ctx, topic, p, 0, nil)
 	if err != nil {
@@ -163,8 +159,7 @@ func (rs *Restorer) EndPartition(ctx context.Context, topic string, p int32, end
 	return rs.meta.ProposeAndAwait(ctx, op, &meta.ElectLeaders{TopicID: e.Topic.ID, Partition: p, Unclean: true, Leader: s.ISR[0]})
 }
 
-// receiver is the node that is given a partition's records, nil if it is this
-// one.
+// receiver returns a client for the node that receives a partition's records, or nil for this node.
 func (rs *Restorer) receiver(e *hosted.TopicEntry, p *hosted.PartitionEntry) (*forward.Client, error) {
 	s := p.State()
 	switch {
@@ -178,14 +173,13 @@ func (rs *Restorer) receiver(e *hosted.TopicEntry, p *hosted.PartitionEntry) (*f
 	return rs.nodes.Peers.Leader(s.ISR[0]), nil
 }
 
-// restoredReplica is a replica that is given records, in the epoch that nobody
-// leads.
+// restoredReplica is a replica that receives a backup's records, and the current epoch, which has no leader.
 type restoredReplica struct {
 	*replica.Replica
 	epoch int32
 }
 
-// restored finds the replica that is given records here, and its epoch.
+// restored opens this node's replica of a partition that is being restored here.
 func (rs *Restorer) restored(id plog.ID) (e *hosted.TopicEntry, r restoredReplica, err error) {
 	e, p, err := rs.cache.PartitionByID(id)
 	if err != nil {
@@ -202,7 +196,7 @@ func (rs *Restorer) restored(id plog.ID) (e *hosted.TopicEntry, r restoredReplic
 	return e, restoredReplica{Replica: rep, epoch: s.LeaderEpoch}, err
 }
 
-// BeginLocal is BeginRestorePartition on the node that receives the records.
+// BeginLocal is BeginPartition on the node that receives the records.
 func (rs *Restorer) BeginLocal(ctx context.Context, id plog.ID, start int64, state []byte) (end int64, err error) {
 	e, r, err := rs.restored(id)
 	if err != nil {
@@ -215,7 +209,7 @@ func (rs *Restorer) BeginLocal(ctx context.Context, id plog.ID, start int64, sta
 	return end, rs.replicas.Explain(e, id.Partition, err)
 }
 
-// AppendLocal is RestorePartition on the node that receives the records.
+// AppendLocal is Append on the node that receives the records.
 func (rs *Restorer) AppendLocal(ctx context.Context, id plog.ID, batches []byte) (end int64, err error) {
 	e, r, err := rs.restored(id)
 	if err != nil {

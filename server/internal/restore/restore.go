@@ -55,24 +55,22 @@ func New(o *domain.Options, log *metalog.Log, cache *hosted.Cache, ns *nodes.Set
 	return &Restorer{o: o, meta: log, cache: cache, nodes: ns, topicMeta: m, topics: t, replicas: r}
 }
 
-// The internal topics that a restore creates. They bring the ids of committed HTTP
-// transactions, and the delivery state of queues.
+// The internal topics that a restore creates, for the ids of committed HTTP transactions and the state of queues.
 const (
 	transactionsTopic = "__transaction_state"
 	queueStateTopic   = "__share_group_state"
 )
 
 const (
-	// MaxBackupID bounds the id of a backup in bytes.
+	// MaxBackupID is the maximum length of a backup's id, in bytes.
 	MaxBackupID = 128
-	// producersPerCommand bounds what one command of the metadata log restores.
+	// producersPerCommand limits the producer names in one metadata command.
 	producersPerCommand = 1000
 )
 
-// Begin marks the cluster as one that the backup of the given id is
-// restored into, and takes over what its metadata says beside topics.
-// ErrNotEmpty if there are topics already, unless the same backup's restoration
-// was interrupted: then resumed is true. meta.ErrOvertaken if m.While holds no more.
+// Begin records that the backup with this id is being restored, and restores its metadata except for topics. resumed
+// is true if it continues an interrupted restore of the same backup. Otherwise the cluster must have no topics, or
+// the error is ErrNotEmpty. It returns meta.ErrOvertaken if an entry in m.While has changed.
 func (rs *Restorer) Begin(ctx context.Context, id string, m BackupMetadata) (resumed bool, err error) {
 	if err := rs.checkPeersSecured(ctx, m.Entries); err != nil {
 		return false, fmt.Errorf("restore backup %s: %w", id, err)
@@ -111,8 +109,8 @@ func (rs *Restorer) checkRestoredConfigs(ctx context.Context, m BackupMetadata) 
 	return nil
 }
 
-// checkPeersSecured is an error if there are users among the entries, and nodes speak plaintext
-// with each other: whoever reaches a peer port could make himself an administrator.
+// checkPeersSecured rejects a backup with users while the nodes use plaintext between them, because any client that
+// reaches a peer port could then become an administrator.
 func (rs *Restorer) checkPeersSecured(ctx context.Context, entries []domain.Entry) error {
 	if !slices.ContainsFunc(entries, func(e domain.Entry) bool { return e.Space == auth.UserSpace }) {
 		return nil
@@ -123,7 +121,7 @@ func (rs *Restorer) checkPeersSecured(ctx context.Context, entries []domain.Entr
 	var policy auth.Policy
 	rs.meta.View(func(img *meta.Image) {
 		if e, ok := img.Entry(auth.PolicySpace, auth.PolicyKey); ok {
-			_ = json.Unmarshal(e.Value, &policy) // what can't be read protects nobody
+			_ = json.Unmarshal(e.Value, &policy) // an unreadable policy counts as not secured
 		}
 	})
 	if policy.Peers != auth.PeersSecured {
@@ -133,7 +131,7 @@ func (rs *Restorer) checkPeersSecured(ctx context.Context, entries []domain.Entr
 	return nil
 }
 
-// markRestore sets the mark.
+// markRestore stores the backup's id in the metadata, unless the cluster has topics or another restore is active.
 func (rs *Restorer) markRestore(ctx context.Context, id string, while []meta.EntryAt) (resumed bool, err error) {
 	if err := rs.meta.AwaitCommitted(ctx); err != nil {
 		return false, err
@@ -143,7 +141,7 @@ func (rs *Restorer) markRestore(ctx context.Context, id string, while []meta.Ent
 	rs.meta.View(func(img *meta.Image) {
 		topics, more := img.Topics("", "", 4)
 		for _, t := range topics {
-			if !t.Internal || t.Name != domain.AuditTopic { // it begins with the first look at a secured cluster
+			if !t.Internal || t.Name != domain.AuditTopic { // a secured cluster creates it at the first audited request
 				names = append(names, t.Name)
 			}
 		}
@@ -175,8 +173,7 @@ func (rs *Restorer) markRestore(ctx context.Context, id string, while []meta.Ent
 	return false, err
 }
 
-// restoreCluster takes over configs, entries and producers; repeating it is
-// harmless.
+// restoreCluster restores configs, metadata entries and producer names. It is idempotent.
 func (rs *Restorer) restoreCluster(ctx context.Context, m BackupMetadata) error {
 	if len(m.Configs) > 0 {
 		if _, err := rs.meta.Propose(ctx, &meta.AlterConfig{Set: m.Configs}); err != nil {
@@ -193,7 +190,7 @@ func (rs *Restorer) restoreCluster(ctx context.Context, m BackupMetadata) error 
 		if metalog.OfThisCluster(e.Space) || isSchemaEntry(e) {
 			continue
 		}
-		// Users and rights that are there by now are newer than the backup's.
+		// Existing users and permissions are newer than the backup's, so they are kept.
 		cmd := &meta.SetEntry{Space: e.Space, Key: e.Key, Value: e.Value, Check: slices.Contains(auth.Spaces(), e.Space)}
 		if cmd.Check {
 			cmd.While = m.While
@@ -216,7 +213,7 @@ func (rs *Restorer) restoreCluster(ctx context.Context, m BackupMetadata) error 
 	}
 }
 
-// checkRestoring is an error unless a backup is being restored.
+// checkRestoring returns ErrNotRestoring unless a restore is in progress.
 func (rs *Restorer) checkRestoring(ctx context.Context) error {
 	if rs.meta.RestoreInProgress() {
 		return nil
@@ -231,10 +228,8 @@ func (rs *Restorer) checkRestoring(ctx context.Context) error {
 	return nil
 }
 
-// RestoreTopic makes a topic as it was, without records: RestorePartition brings
-// them, and ElectUnclean ends the restoration of a partition. A topic that has
-// the id already is returned as it is. ErrNotRestoring; otherwise errors as of
-// CreateTopic.
+// RestoreTopic recreates a topic without records or leaders; Append and EndPartition add those. If the topic already
+// exists with this id, it is returned unchanged. The errors are ErrNotRestoring and those of CreateTopic.
 func (rs *Restorer) RestoreTopic(ctx context.Context, t BackupTopic) (domain.Topic, error) {
 	op := fmt.Sprintf("restore topic %q", t.Name)
 	internal := t.Name == transactionsTopic || t.Name == queueStateTopic
@@ -295,8 +290,7 @@ func (rs *Restorer) RestoreTopic(ctx context.Context, t BackupTopic) (domain.Top
 	return rs.cache.DescribeTopicByID(t.ID)
 }
 
-// End takes the mark away. Partitions that were not given their records
-// stay without a leader.
+// End ends the restore. Partitions without an EndPartition stay without a leader.
 func (rs *Restorer) End(ctx context.Context) error {
 	if _, err := rs.meta.Propose(ctx, &meta.SetEntry{Space: metalog.RestoreSpace, Key: metalog.RestoreKey, Delete: true}); err != nil {
 		return fmt.Errorf("finish the restore: %w", err)

@@ -25,8 +25,8 @@ func isNumberedSchema(e domain.Entry) bool {
 	return isSchemaEntry(e) && strings.HasPrefix(e.Key, "id/") && len(e.Value) > 0 && e.Value[0] >= 2
 }
 
-// checkRestoredSchemas rejects a backup with schemas if this cluster has its own, whose ids would
-// change their meaning. The restore may begin only under the returned condition.
+// checkRestoredSchemas rejects a backup with schemas if this cluster has its own, because their ids would collide.
+// It returns the precondition for starting the restore: that the registry has not changed since.
 func (rs *Restorer) checkRestoredSchemas(ctx context.Context, entries []domain.Entry) (while []meta.EntryAt, err error) {
 	if !slices.ContainsFunc(entries, isSchemaEntry) {
 		return nil, nil

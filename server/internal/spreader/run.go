@@ -187,8 +187,8 @@ func (sp *Spreader) Applied(events []meta.Event) {
 // proposalsParallel is how many moves are proposed concurrently.
 const proposalsParallel = 16
 
-// spreadMovesKey is the metadata entry that tells a spread's moves from those of drains and
-// operators. It stays after the spread, until the next one overwrites it.
+// spreadMovesKey is the metadata entry that distinguishes a spread's moves from those of drains and operators. It
+// stays after the spread, until the next one overwrites it.
 const spreadMovesKey = "moves"
 
 // maxRecordedMoves keeps that entry below meta.MaxEntry. Only stalled moves can exceed it, and

@@ -96,8 +96,8 @@ func (s *spreadState) obstacles() int {
 	return n
 }
 
-// Plan returns what StartSpread would move now, and changes nothing. It returns
-// ErrNodeState while the cluster may have a node of a release without racks.
+// Plan returns what Start would move now, and changes nothing. It returns ErrNodeState while the cluster may have a
+// node of a release without racks.
 func (sp *Spreader) Plan(ctx context.Context) (domain.SpreadPlan, error) {
 	if err := sp.prepareSpread(ctx); err != nil {
 		return domain.SpreadPlan{}, fmt.Errorf("plan the spread: %w", err)
@@ -121,7 +121,7 @@ func (sp *Spreader) prepareSpread(ctx context.Context) error {
 // Start has the controller spread every partition across racks, and balance replicas and
 // preferred leaders across nodes. It returns the plan once the request is stored, and stores
 // nothing if there is nothing to move. If a spread is running, it changes that one's options.
-// Its errors are those of PlanSpread, ErrDiskFull, and ErrInvalidReplication for invalid options.
+// Its errors are those of Plan, ErrDiskFull, and ErrInvalidReplication for invalid options.
 func (sp *Spreader) Start(ctx context.Context, o domain.SpreadOptions) (domain.SpreadPlan, error) {
 	const op = "start the spread"
 	if err := cmp.Or(checkOptions(o), sp.disk.CheckDiskSpace()); err != nil {

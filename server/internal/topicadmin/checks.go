@@ -14,8 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
-// CheckConfigChanges returns ErrInvalidConfig if AlterConfigs would reject the changes
-// because a node of an older release could not read them.
+// CheckConfigChanges returns ErrInvalidConfig for changes that a node of an older release could not read.
 func (a *Admin) CheckConfigChanges(ctx context.Context, changes map[string]*string) error {
 	return a.CheckConfigsAllowed(ctx, metalog.AlterConfig(domain.TopicID{}, changes).Set)
 }
@@ -71,7 +70,7 @@ func checkAssignment(assignment [][]domain.NodeID, brokers []domain.NodeID) erro
 	return nil
 }
 
-// Reserves is ReservedTopic, plus AuditTopic if this broker uses it.
+// Reserves reports whether a name is a ReservedTopic, or is AuditTopic and this node uses that.
 func (a *Admin) Reserves(name string) bool {
 	return domain.ReservedTopic(name) || a.o.Audited && name == domain.AuditTopic
 }

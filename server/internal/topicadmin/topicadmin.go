@@ -201,7 +201,7 @@ func (a *Admin) AlterConfigs(ctx context.Context, name string, configs map[strin
 	if err := propose(ctx, op, cmd); err != nil {
 		return domain.Topic{}, err
 	}
-	// Only now: a change that fails must not give an old zero its new meaning.
+	// Confirm only after the change, because a failed change must not give an old zero value its new meaning.
 	if err := a.topicMeta.ConfirmConfigs(ctx, cmd.ID, cmd.Set); err != nil {
 		return domain.Topic{}, fmt.Errorf("%s: %w: %v", op, domain.ErrOutcomeUnknown, err)
 	}

@@ -84,8 +84,7 @@ func (m *Store) StoreLayout(ctx context.Context, id domain.TopicID, word string)
 	return err
 }
 
-// DeleteLayouts removes the former layouts of a deleted topic. A failure only leaves a few
-// bytes behind.
+// DeleteLayouts removes the former layouts of a deleted topic. A failure only leaves a few bytes behind.
 func (m *Store) DeleteLayouts(ctx context.Context, t domain.Topic, former Layouts) {
 	if len(former.Counts)+len(former.Partitioners) == 0 {
 		return

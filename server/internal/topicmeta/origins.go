@@ -38,7 +38,7 @@ func (m *Store) origin(id domain.TopicID, name string) (origin format.Origin) {
 	return origin
 }
 
-// originIn is the origin that holds in the image's cluster.
+// originIn returns the origin stored under key. A Current origin from another cluster counts as Unknown.
 func originIn(img *meta.Image, key string) format.Origin {
 	e, _ := img.Entry(metalog.OriginSpace, key)
 	for _, origin := range []format.Origin{format.Legacy, format.Current} {
@@ -56,11 +56,13 @@ func encodeOrigin(img *meta.Image, origin format.Origin) []byte {
 	return []byte{byte(origin)}
 }
 
+// OriginValue encodes an origin as the value of an entry in this cluster.
 func (m *Store) OriginValue(origin format.Origin) (value []byte) {
 	m.meta.View(func(img *meta.Image) { value = encodeOrigin(img, origin) })
 	return value
 }
 
+// IsBackedUpOrigin reports whether an entry is an origin in the form that backups store.
 func IsBackedUpOrigin(e domain.Entry) bool {
 	return e.Space == metalog.OriginSpace && format.IsBackedUp(e.Value)
 }
@@ -83,7 +85,7 @@ func OriginsForBackup(img *meta.Image, id domain.TopicID, configs map[string]str
 	return entries
 }
 
-// setOrigin never replaces Current by Legacy.
+// setOrigin stores the origin of a config value. It never replaces Current with Legacy.
 func (m *Store) setOrigin(ctx context.Context, id domain.TopicID, name string, origin format.Origin) error {
 	err := m.meta.ProposeAndAwait(ctx, "record the origin of "+name, &meta.SetEntry{
 		Space: metalog.OriginSpace, Key: originKey(id, name), Value: m.OriginValue(origin), Check: origin != format.Current,
@@ -132,8 +134,7 @@ func (m *Store) ConfirmConfigs(ctx context.Context, id domain.TopicID, set map[s
 	return nil
 }
 
-// ForgetOrigins removes the origins of a topic that does not exist. A failure
-// leaves a few bytes behind.
+// ForgetOrigins removes the origins of a topic that does not exist. A failure only leaves a few bytes behind.
 func (m *Store) ForgetOrigins(ctx context.Context, id domain.TopicID, topic string) {
 	for _, name := range format.AmbiguousNames() {
 		if m.origin(id, name) == format.Unknown {
@@ -146,9 +147,8 @@ func (m *Store) ForgetOrigins(ctx context.Context, id domain.TopicID, topic stri
 	}
 }
 
-// ForgetOrphanedOrigins removes the origins that deleted topics have left behind, as
-// they do when an older release deletes them. A restored topic has its former id, and
-// must not inherit them.
+// ForgetOrphanedOrigins removes the origins of deleted topics, which an older release leaves behind. A restored
+// topic has its former id, and must not inherit them.
 func (m *Store) ForgetOrphanedOrigins(ctx context.Context) error {
 	var orphans []string
 	m.meta.View(func(img *meta.Image) {
@@ -246,7 +246,7 @@ func (m *Store) recoverOrigins(ctx context.Context, topics []domain.Topic) error
 	return nil
 }
 
-// warnUnconfirmed warns once per value. It takes its previous result.
+// warnUnconfirmed logs one warning per unconfirmed value. warned is the result of the previous call.
 func (m *Store) warnUnconfirmed(topics []domain.Topic, warned map[string]bool) map[string]bool {
 	next := map[string]bool{}
 	for _, t := range topics {

@@ -11,7 +11,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/metalog"
 )
 
-// Store reads and writes those entries.
+// Store reads and writes the metadata entries about the past of topics.
 type Store struct {
 	o          *domain.Options
 	meta       *metalog.Log
@@ -23,12 +23,13 @@ func New(o *domain.Options, log *metalog.Log) *Store {
 	return &Store{o: o, meta: log, originsDue: make(chan struct{}, 1)}
 }
 
+// WasCompacted reports whether a topic's cleanup.policy has ever changed to or from compact.
 func (m *Store) WasCompacted(id domain.TopicID) (found bool) {
 	m.meta.View(func(img *meta.Image) { _, found = img.Entry(metalog.CompactedSpace, hex.EncodeToString(id[:])) })
 	return found
 }
 
-// MarkCompacted must precede the change of the policy, so that no node sees the change without
+// MarkCompacted sets WasCompacted. It must precede the change of the policy, so that no node sees the change without
 // the entry. Marking both directions covers a node that reverts a change before it has seen it.
 func (m *Store) MarkCompacted(ctx context.Context, id domain.TopicID) error {
 	if m.WasCompacted(id) {

@@ -39,7 +39,7 @@ type sharedRead struct {
 	bytes    int64 // counted against maxSharedBytes
 }
 
-// readOrigin says which read has produced a result.
+// readOrigin says which caller's read has produced a result.
 type readOrigin uint8
 
 const (

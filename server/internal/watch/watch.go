@@ -10,8 +10,8 @@ import (
 
 // isolatedChecks is the state of a partition's checks on an isolated node.
 type isolatedChecks struct {
-	Rounds    confirm.Rounds // of checkNotReplaced
-	Confirmed atomic.Int64   // IsolatedFor when CheckLeader last succeeded
+	Rounds    confirm.Rounds // of leadership checks; see server/read_isolated.go
+	Confirmed atomic.Int64   // nodes.Set.IsolatedFor when a leadership check last succeeded
 }
 
 // Watch passes the changes of a partition to all of its readers on this node. It has
@@ -26,8 +26,8 @@ type Watch struct {
 	Isolated isolatedChecks
 }
 
-// Listen has notify call changed until cancel is called. If the watch is stopped, it first calls
-// start, which must begin to call notify and EndInterval.
+// Listen has Notify call changed until cancel is called. If the watch is stopped, it first calls start, which must
+// begin to call Notify and EndInterval.
 func (w *Watch) Listen(changed, start func()) (cancel func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
