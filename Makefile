@@ -24,7 +24,7 @@ TEST   := $(TOOLGC) $(GOTEST) -vet=off -exec 'env -u GOGC'
 .DEFAULT_GOAL := help
 .PHONY: help build run cluster cluster-stop test race fuzz soak lint alerts gen clients realrun sim model browser browser-jaeger
 .PHONY: bench bench-cluster bench-failover bench-tracing bench-accounts bench-kafka jaeger jaeger-stop jaeger-test trace-demo demo
-.PHONY: api-check check-full cross docs lint-scripts race-full test-docs test-proxies
+.PHONY: api-check check-full cross docs lint-scripts race-full test-docs test-long test-proxies
 .PHONY: compat compat-full chaos chaos-reference upgrade test-root helm tools release release-check check-clean clean
 
 help: ## list the targets
@@ -51,6 +51,15 @@ WAITING := -parallel 8 -p $(shell expr $$(getconf _NPROCESSORS_ONLN) + 3)
 
 test: ## run unit tests and tests of whole nodes (needs only Go)
 	@$(TEST) $(WAITING) $(TESTED)
+
+# Packages that import test/long. Of test/servertest, only the tests that it affects run again.
+LONG       = $(filter-out ./test/servertest,$(sort $(patsubst %/,./%,$(dir $(shell \
+	grep -rl --include='*_test.go' 'chronik/test/long"' api kafka raft server storage test web)))))
+LONG_TESTS := RestoreGoesOn|PushOutageOfAnHour|ReassignThereAndBack|Revocation|FullRegistryReachesNewNodeBySnapshot
+
+test-long: ## run the tests that "make test" skips or shortens, with all seeds and full loads
+	CHRONIK_TEST_LONG=1 $(TEST) $(WAITING) $(LONG)
+	CHRONIK_TEST_LONG=1 $(TEST) -parallel 8 -run '^Test($(LONG_TESTS))$$' ./test/servertest
 
 test-docs: ## run the commands of the runbooks and security guides against real processes (needs curl, kcat, ss)
 	CHRONIK_TEST_DOCS=1 $(TEST) -count=1 -parallel 4 -run '^Test(Runbook|SecurityPage)$$' ./server/chronik

@@ -33,7 +33,7 @@ func isShortRun() bool {
 	value := func(name string) string { return flag.Lookup(name).Value.String() }
 	info, ok := debug.ReadBuildInfo()
 	return ok && !slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) &&
-		long.Size(true, false) && value("test.count") == "1" && value("test.fuzz")+value("test.bench")+value("test.cpu") == ""
+		!long.Enabled() && value("test.count") == "1" && value("test.fuzz")+value("test.bench")+value("test.cpu") == ""
 }
 
 // inVirtualTime runs test in parallel with others, in a synctest bubble. Its clock stands still while any

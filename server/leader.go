@@ -51,7 +51,7 @@ func (b *Broker) leaderOf(part *hosted.PartitionEntry) Leader {
 	l.Resumed = part.ResumedIn(l.Epoch)
 	if l.Node != 0 {
 		at := b.nodes.AddressOf(l.Node)
-		l.HTTP, l.listeners, l.tls = at.Http, at.PackedHTTP, at.Listeners.TLS
+		l.HTTP, l.listeners, l.tls = at.HTTP, at.PackedHTTP, at.Listeners.TLS
 	}
 	return l
 }

@@ -35,9 +35,10 @@ func trio(t *testing.T) (img *meta.Image, apply func(meta.Command)) {
 // somebody has.
 func TestWhoIsInSync(t *testing.T) {
 	img, apply := trio(t)
+	notWaiting := func(server.TopicID, int32, int32) []meta.NodeID { return nil }
 	want := func(why string, behind int, others bool) {
 		t.Helper()
-		if n, ok := lacking(img, 2, new(server.Broker).WaitingFor), whole(img, 1); n != behind || ok != others {
+		if n, ok := lacking(img, 2, notWaiting), whole(img, 1); n != behind || ok != others {
 			t.Errorf("%s: node 2 lacks %d, the others are whole: %v", why, n, ok)
 		}
 	}

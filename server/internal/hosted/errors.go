@@ -34,7 +34,7 @@ func (h *Replicas) LeaderError(leader domain.NodeID) error {
 	if leader == 0 {
 		return domain.ErrNoLeader
 	}
-	return &domain.NotLeaderError{Leader: leader, Addr: h.nodes.NodeAddress(leader).Http}
+	return &domain.NotLeaderError{Leader: leader, Addr: h.nodes.NodeAddress(leader).HTTP}
 }
 
 // GoneError returns the reason why a replica is closed: its topic was deleted, or the node is shutting down.

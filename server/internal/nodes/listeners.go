@@ -94,7 +94,7 @@ type addressCache struct {
 
 // address holds a node's first HTTP address and those of its named listeners, and its rack.
 type address struct {
-	Http       string
+	HTTP       string
 	rack       string
 	Listeners  domain.Listeners
 	PackedHTTP PackedListeners // listeners.HTTP
@@ -145,7 +145,7 @@ func (a *addressCache) applied(events []meta.Event) {
 func (ns *Set) NodeAddress(id domain.NodeID) (addr address) {
 	ns.meta.View(func(img *meta.Image) {
 		if n, ok := img.Broker(id); ok {
-			addr = address{Http: n.HTTP, Listeners: listenersOf(img, &n)}
+			addr = address{HTTP: n.HTTP, Listeners: listenersOf(img, &n)}
 			addr.PackedHTTP = PackListeners(addr.Listeners.HTTP)
 			addr.rack, _ = img.Rack(id)
 		}
