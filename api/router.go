@@ -185,10 +185,7 @@ func NewOps(d Deps) http.Handler {
 
 // writeMethodProblem responds with 405 and the methods that the path supports.
 func writeMethodProblem(mux *chi.Mux, w http.ResponseWriter, r *http.Request) {
-	path := r.URL.RawPath
-	if path == "" {
-		path = r.URL.Path
-	}
+	path := cmp.Or(r.URL.RawPath, r.URL.Path)
 	var allow []string
 	for _, method := range [...]string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"} {
 		if mux.Match(chi.NewRouteContext(), method, path) {

@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -95,15 +96,9 @@ const (
 
 // NewCore starts a core from its storage.
 func NewCore(cfg CoreConfig) (*Core, error) {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
-	if cfg.CompactEvery == 0 {
-		cfg.CompactEvery = 10_000
-	}
-	if cfg.CompactKeep == 0 {
-		cfg.CompactKeep = 5_000
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	cfg.CompactEvery = cmp.Or(cfg.CompactEvery, 10_000)
+	cfg.CompactKeep = cmp.Or(cfg.CompactKeep, 5_000)
 	if cfg.Lock == nil {
 		cfg.Lock = new(sync.Mutex)
 	}

@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -120,12 +121,8 @@ func newDisk(o diskOptions) *Disk {
 		files: o.FS, dir: filepath.ToSlash(o.Dir), raftID: o.RaftID, logger: o.Logger,
 		minFree: o.MinFree, ballast: o.Ballast, memTable: o.MemTable,
 	}
-	if d.files == nil {
-		d.files = vfs.OS()
-	}
-	if d.logger == nil {
-		d.logger = slog.New(slog.DiscardHandler)
-	}
+	d.files = cmp.Or(d.files, vfs.OS())
+	d.logger = cmp.Or(d.logger, slog.New(slog.DiscardHandler))
 	return d
 }
 

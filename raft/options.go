@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -107,31 +108,16 @@ func (o *Options) defaults() error {
 	case len(o.Peers) > 0 && o.Join != "":
 		return errors.New("raft: peers and join are mutually exclusive")
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if o.FS == nil {
-		o.FS = vfs.OS()
-	}
-	if o.MinFree == 0 {
-		o.MinFree = DefaultMinFree
-	}
-	if o.Ballast == 0 {
-		o.Ballast = DefaultBallast
-	}
-	o.Ballast = max(o.Ballast, 0)
-	if o.Tick == 0 {
-		o.Tick = TickInterval
-	}
-	if o.ProposeTimeout == 0 {
-		o.ProposeTimeout = DefaultProposeTimeout
-	}
-	if o.Addr == "" {
-		o.Addr = o.Peers[o.NodeID]
-	}
+	o.FS = cmp.Or(o.FS, vfs.OS())
+	o.MinFree = cmp.Or(o.MinFree, DefaultMinFree)
+	o.Ballast = max(cmp.Or(o.Ballast, DefaultBallast), 0)
+	o.Tick = cmp.Or(o.Tick, TickInterval)
+	o.ProposeTimeout = cmp.Or(o.ProposeTimeout, DefaultProposeTimeout)
+	o.Addr = cmp.Or(o.Addr, o.Peers[o.NodeID])
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,9 +48,7 @@ type WireTransport struct {
 // NewWireTransport returns a transport on ep, which may already be serving. Incoming raft connections
 // are rejected until Start.
 func NewWireTransport(ep *wire.Endpoint, logger *slog.Logger) *WireTransport {
-	if logger == nil {
-		logger = slog.New(slog.DiscardHandler)
-	}
+	logger = cmp.Or(logger, slog.New(slog.DiscardHandler))
 	t := &WireTransport{ep: ep, logger: logger, caller: ep.NewCaller(wire.ClassCall), members: map[uint64]*link{}}
 	t.ctx, t.stop = context.WithCancel(context.Background())
 	return t

@@ -1,6 +1,7 @@
 package middleware
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -251,10 +252,7 @@ func (l *lineLimit) allow(now time.Time) (ok bool, dropped int) {
 const statusLeft = 499
 
 func (c *Chain) observe(resp *Response, r *http.Request) {
-	status := resp.status
-	if status == 0 {
-		status = http.StatusOK // the server writes it after the handler
-	}
+	status := cmp.Or(resp.status, http.StatusOK) // the server writes it after the handler
 	if status >= http.StatusInternalServerError && errors.Is(resp.err, context.Canceled) && r.Context().Err() != nil {
 		status = statusLeft
 	}

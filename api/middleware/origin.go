@@ -1,6 +1,7 @@
 package middleware
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -87,8 +88,6 @@ func (o *origins) judge(w http.ResponseWriter, r *http.Request) (answered bool, 
 	if r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Mode") == "navigate" {
 		return false, nil // a link, followed by somebody
 	}
-	if origin == "" {
-		origin = "another site"
-	}
+	origin = cmp.Or(origin, "another site")
 	return false, fmt.Errorf("%w: from %.80s; to allow it (CORS), add the origin to the node's --allowed-origins", ErrCrossOrigin, origin)
 }

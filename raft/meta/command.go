@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/chroniklog/chronik/storage/binread"
@@ -77,10 +78,7 @@ var commands = [kindEnd]struct {
 //
 //	version u8, kind u8, request id 16, time varint, seq uvarint, fields
 func Encode(r Request, c Command) []byte {
-	version := r.Version
-	if version == 0 {
-		version = commandVersion
-	}
+	version := cmp.Or(r.Version, commandVersion)
 	e := encoder{b: make([]byte, 0, 128), version: version}
 	e.byte(version)
 	e.byte(byte(c.kind()))

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -63,9 +64,7 @@ type Endpoint struct {
 
 // New returns an endpoint, which accepts no connections until Serve is called.
 func New(o Options) *Endpoint {
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Dial == nil {
 		o.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 			return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
@@ -74,9 +73,7 @@ func New(o Options) *Endpoint {
 	if o.version == 0 {
 		o.version, o.oldest = Version, max(Version-1, 1)
 	}
-	if o.peerTimeout == 0 {
-		o.peerTimeout = defaultPeerTimeout
-	}
+	o.peerTimeout = cmp.Or(o.peerTimeout, defaultPeerTimeout)
 	e := &Endpoint{opts: o, handlers: map[Class]Handler{}, conns: map[net.Conn]*connSecurity{}}
 	e.ctx, e.stop = context.WithCancel(context.Background())
 	return e

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 	"sync"
@@ -29,10 +30,7 @@ func (b *batchSize) limit() int {
 }
 
 func (b *batchSize) current() int {
-	if b.bytes == 0 {
-		return firstBatchBytes
-	}
-	return b.bytes
+	return cmp.Or(b.bytes, firstBatchBytes)
 }
 
 // observe halves the limit after a batch that met the quota, and doubles it after a full one that did not.

@@ -14,6 +14,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -50,9 +51,7 @@ type Client struct {
 // [DefaultServer]. New does not connect. If a node refuses the connection, the request goes to the next address. After
 // other failures, call [Client.Turn] to switch nodes.
 func New(server string) (*Client, error) {
-	if server == "" {
-		server = DefaultServer
-	}
+	server = cmp.Or(server, DefaultServer)
 	known, err := parseNodes(server)
 	if err != nil {
 		return nil, err

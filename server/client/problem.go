@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -31,13 +32,7 @@ type Problem struct {
 
 // Error is the server's sentence, then what to do about it.
 func (p *Problem) Error() string {
-	text := p.Detail
-	if text == "" {
-		text = p.Title
-	}
-	if text == "" {
-		text = "HTTP status " + strconv.Itoa(p.Status)
-	}
+	text := cmp.Or(p.Detail, p.Title, "HTTP status "+strconv.Itoa(p.Status))
 	var notes []string
 	if p.Code != "" {
 		notes = append(notes, p.Code)
@@ -87,9 +82,7 @@ func readProblem(resp *http.Response) *Problem {
 	if p.Code == "quota_exceeded" && json.Unmarshal(text, &exact) == nil && exact.Millis > 0 {
 		p.RetryAfter = time.Duration(exact.Millis) * time.Millisecond // the header is rounded up to seconds
 	}
-	if p.Title == "" {
-		p.Title = resp.Status
-	}
+	p.Title = cmp.Or(p.Title, resp.Status)
 	return p
 }
 

@@ -118,10 +118,7 @@ func (c *Client) Stream(ctx context.Context, topic string, o ProduceOptions) (*S
 	s := &Stream{topic: topic, pipe: writer, buffer: bufio.NewWriterSize(writer, 64<<10), done: make(chan struct{})}
 	go func() {
 		s.failure = s.receive(c, req)
-		cause := s.failure
-		if cause == nil {
-			cause = ErrStreamEnded
-		}
+		cause := cmp.Or(s.failure, ErrStreamEnded)
 		reader.CloseWithError(cause) // an append must not wait for a reader that is gone
 		close(s.done)
 	}()
@@ -360,9 +357,7 @@ func (c *Client) Append(
 	if err != nil {
 		return placed, err
 	}
-	if contentType == "" {
-		contentType = "application/octet-stream"
-	}
+	contentType = cmp.Or(contentType, "application/octet-stream")
 	req.Header.Set("Content-Type", contentType)
 	o.name(req.Header)
 	if r.Key != nil && !utf8.Valid(r.Key) {

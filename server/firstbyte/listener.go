@@ -96,17 +96,10 @@ type Listener struct {
 // New makes a listener over another one, from which nothing is accepted before
 // the first Accept.
 func New(l net.Listener, o Options) *Listener {
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
-	for _, d := range []struct {
-		of  *time.Duration
-		def time.Duration
-	}{{&o.first, firstTime}, {&o.handshake, handshakeTime}, {&o.grace, grace}} {
-		if *d.of == 0 {
-			*d.of = d.def
-		}
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.first = cmp.Or(o.first, firstTime)
+	o.handshake = cmp.Or(o.handshake, handshakeTime)
+	o.grace = cmp.Or(o.grace, grace)
 	f := &Listener{Listener: l, o: o, ready: make(chan net.Conn), failed: make(chan error), conns: map[*Conn]struct{}{}, complained: map[error]time.Time{}}
 	f.strangers = newCrowd(o.most())
 	f.ctx, f.stop = context.WithCancel(context.Background())

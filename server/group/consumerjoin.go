@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -182,10 +183,7 @@ func (g *ConsumerGroup) onConsumerLeave(now int64, e *ConsumerHeartbeat) {
 // onRemove removes a member at an administrator's request. The member finds out when its next
 // heartbeat fails.
 func (g *ConsumerGroup) onRemove(now int64, e *Leave) {
-	id := e.MemberID
-	if id == "" {
-		id = g.static[e.Instance]
-	}
+	id := cmp.Or(e.MemberID, g.static[e.Instance])
 	m := g.members[id]
 	var err error
 	switch {

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -245,10 +246,7 @@ func (g *Group) onHeartbeat(now int64, e *Heartbeat) {
 
 // onLeave removes a member, or an id that was issued but has not joined yet.
 func (g *Group) onLeave(now int64, e *Leave) {
-	id := e.MemberID
-	if id == "" {
-		id = g.static[e.Instance]
-	}
+	id := cmp.Or(e.MemberID, g.static[e.Instance])
 	if _, waits := g.pending[id]; waits && e.Instance == "" {
 		delete(g.pending, id)
 		g.reply(Reply{Token: e.Token, MemberID: id})

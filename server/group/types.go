@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"errors"
 	"time"
 )
@@ -80,9 +81,7 @@ func (c *Config) allowsSession(session time.Duration, hosted bool) bool {
 }
 
 func (c Config) withDefaults() Config {
-	if c.InitialDelay == 0 {
-		c.InitialDelay = 3 * time.Second
-	}
+	c.InitialDelay = cmp.Or(c.InitialDelay, 3*time.Second)
 	c.InitialDelay = max(c.InitialDelay, 0)
 	if c.MinSession <= 0 {
 		c.MinSession = DefaultMinSession

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"cmp"
+
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
@@ -8,10 +10,7 @@ import (
 
 // newCoordinator makes the coordinator of the groups whose log this node leads.
 func (n *Node) newCoordinator() *coordinator.Coordinator {
-	delay := n.cfg.GroupInitialDelay
-	if delay == 0 {
-		delay = -1 // to the group zero is "not said"
-	}
+	delay := cmp.Or(n.cfg.GroupInitialDelay, -1) // to the group zero is "not said"
 	return coordinator.New(coordinator.Options{
 		Topics: n.broker, Logs: n.broker.LedLogs(), Node: n.cfg.NodeID, Now: n.o.Now,
 		Logger: n.log.With("part", "groups"),

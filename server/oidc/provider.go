@@ -108,12 +108,8 @@ type Provider struct {
 
 // New begins to ask the provider. It need not be there yet.
 func New(o Options) *Provider {
-	if o.UserClaim == "" {
-		o.UserClaim = "sub"
-	}
-	if o.GroupsClaim == "" {
-		o.GroupsClaim = "groups"
-	}
+	o.UserClaim = cmp.Or(o.UserClaim, "sub")
+	o.GroupsClaim = cmp.Or(o.GroupsClaim, "groups")
 	o.ClientID = cmp.Or(o.ClientID, o.Audience)
 	p := &Provider{o: o, audiences: []string{o.Audience}, exchange: make(chan struct{}, maxExchanges)}
 	p.audiences = append(p.audiences, textinput.List(o.ExtraAudiences)...)

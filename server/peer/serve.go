@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -100,10 +101,7 @@ func (s *served) take(ctx context.Context, msg []byte) (err error) {
 // begin starts a call. A peer that holds to maxCalls is never left without an
 // answer.
 func (s *served) begin(ctx context.Context, f *frame) {
-	id, left := f.id, f.left
-	if left == 0 {
-		left = maxTime
-	}
+	id, left := f.id, cmp.Or(f.left, maxTime)
 	s.mu.Lock()
 	if len(s.calls) >= 2*maxCalls {
 		s.mu.Unlock()

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -88,28 +89,20 @@ type Options struct {
 }
 
 func (o *Options) setDefaults() {
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.OnProposal == nil {
 		o.OnProposal = func(*partition.Proposal) {}
 	}
 	if o.Go == nil {
 		o.Go = func(fn func()) { go fn() }
 	}
-	setInt(&o.PackBytes, 1<<20)
-	setInt(&o.PackRecords, 10_000)
-	setInt(&o.Waiters, 1<<16)
-	setInt(&o.MaxDecompressed, 256<<20)
-	if o.StagedBytes <= 0 {
-		o.StagedBytes = 64 << 20
-	}
-	if o.SnapshotBytes <= 0 {
-		o.SnapshotBytes = 64 << 20
-	}
-	if o.SnapshotInterval <= 0 {
-		o.SnapshotInterval = 5 * time.Minute
-	}
+	setDefault(&o.PackBytes, 1<<20)
+	setDefault(&o.PackRecords, 10_000)
+	setDefault(&o.Waiters, 1<<16)
+	setDefault(&o.MaxDecompressed, 256<<20)
+	setDefault(&o.StagedBytes, 64<<20)
+	setDefault(&o.SnapshotBytes, 64<<20)
+	setDefault(&o.SnapshotInterval, 5*time.Minute)
 	if o.Builders == nil {
 		o.Builders = new(Builders)
 	}
@@ -118,7 +111,7 @@ func (o *Options) setDefaults() {
 	}
 }
 
-func setInt(v *int, def int) {
+func setDefault[T int | int64 | time.Duration](v *T, def T) {
 	if *v <= 0 {
 		*v = def
 	}

@@ -1,6 +1,7 @@
 package secret
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -65,9 +66,7 @@ func Open(o Options) (*Keeper, error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	k := &Keeper{o: o, refused: map[string]bool{}, stop: make(chan struct{})}
 	f, errs := o.read(files{})
 	if err := errors.Join(errs...); err != nil {

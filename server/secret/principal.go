@@ -1,6 +1,7 @@
 package secret
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/asn1"
@@ -93,9 +94,7 @@ var keywords = map[string]string{
 func (a attribute) write(b *strings.Builder) error {
 	keyword := keywords[a.Type.String()]
 	if keyword == "" || !textual(a.Value) {
-		if keyword == "" {
-			keyword = a.Type.String()
-		}
+		keyword = cmp.Or(keyword, a.Type.String())
 		b.WriteString(keyword + "=#" + hex.EncodeToString(a.Value.FullBytes))
 		return nil
 	}

@@ -1,6 +1,7 @@
 package security
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -302,9 +303,7 @@ func (s *Service) newToken(spec TokenSpec) (token string, t *auth.Token, err err
 	}
 	now := s.o.Now()
 	t = &auth.Token{ID: id, Owner: spec.Owner, Credentials: c, Scope: spec.Scope, Note: spec.Note, CreatedMs: now.UnixMilli()}
-	if spec.Expires == 0 {
-		spec.Expires = TokenTime
-	}
+	spec.Expires = cmp.Or(spec.Expires, TokenTime)
 	if spec.Expires > 0 {
 		t.ExpiresMs = now.Add(spec.Expires).UnixMilli()
 	}

@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,9 +49,7 @@ const lastExport = 3 * time.Second
 // The exporter connects lazily: a collector that is down costs spans, never a
 // request; the log says so once.
 func NewTracing(ctx context.Context, o TracingOptions) (*Tracing, error) {
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	warnPropagators(o.Logger)
 	warnExporters(o.Logger)
 	if o.Exporter == nil && !exporterConfigured() {

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -43,12 +44,8 @@ func (o *Options) setDefaults() {
 		o.FirstBytes = 4 << 20
 	}
 	o.FirstBytes = (min(max(o.FirstBytes, 4*PageBytes), o.FileBytes) + PageBytes - 1) &^ (PageBytes - 1)
-	if o.Random == nil {
-		o.Random = rand.Reader
-	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Random = cmp.Or(o.Random, rand.Reader)
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 }
 
 // maxSpares limits the spare files that are kept. Under load, a checkpoint releases

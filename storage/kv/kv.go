@@ -113,12 +113,8 @@ type DB struct {
 // Open opens a store, or makes one in a directory that is empty or absent.
 // ErrCorrupt if Badger can't read the directory.
 func Open(o Options) (db *DB, err error) {
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
-	if o.FS == nil {
-		o.FS = vfs.OS()
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.FS = cmp.Or(o.FS, vfs.OS())
 	// Badger panics on some kinds of damage.
 	defer func() {
 		if r := recover(); r != nil {

@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -29,10 +30,7 @@ type space struct {
 }
 
 func newSpace(o Options) (*space, error) {
-	s := &space{fs: o.FS, dir: filepath.ToSlash(o.Dir), minFree: o.MinFree, full: map[string]bool{}}
-	if s.minFree == 0 {
-		s.minFree = defaultMinFree
-	}
+	s := &space{fs: o.FS, dir: filepath.ToSlash(o.Dir), minFree: cmp.Or(o.MinFree, defaultMinFree), full: map[string]bool{}}
 	if err := s.fs.MkdirAll(s.dir); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package plog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"runtime"
@@ -66,7 +67,7 @@ func (s *Store) runCommitter() {
 			if !errors.Is(err, ErrClosed) {
 				s.fail(err)
 			}
-			s.failOwners(firstErr(s.failure(), ErrClosed))
+			s.failOwners(cmp.Or(s.failure(), ErrClosed))
 			return
 		}
 	}
@@ -278,7 +279,7 @@ func (s *Store) writeJournal() error {
 		if !isDiskFull(err) {
 			return err
 		}
-		if err := firstErr(s.emptyJournal(), s.awaitSpace(err)); err != nil {
+		if err := cmp.Or(s.emptyJournal(), s.awaitSpace(err)); err != nil {
 			return err
 		}
 		s.turns.Add(2) // waiting for space does not count as being stuck; see Turns

@@ -47,7 +47,7 @@ func (s *Store) EndCycle() {
 		if !errors.Is(err, ErrClosed) {
 			s.fail(err)
 		}
-		s.failOwners(firstErr(s.failure(), ErrClosed))
+		s.failOwners(cmp.Or(s.failure(), ErrClosed))
 	}
 }
 

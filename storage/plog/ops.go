@@ -240,15 +240,6 @@ func (l *Log) wrap(what string, err error) error {
 	return fmt.Errorf("%s log %s: %w", what, l.id, err)
 }
 
-func firstErr(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // The functions below change the log's state, for both operations and replay. The caller
 // holds mu and, except for remove, io.
 

@@ -1,6 +1,7 @@
 package plog
 
 import (
+	"cmp"
 	"crypto/rand"
 	"io"
 	"log/slog"
@@ -103,12 +104,8 @@ type Metrics struct {
 }
 
 func (o *Options) setDefaults() {
-	if o.FS == nil {
-		o.FS = vfs.OS()
-	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.FS = cmp.Or(o.FS, vfs.OS())
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Now == nil {
 		o.Now = time.Now
 	}
@@ -116,9 +113,7 @@ func (o *Options) setDefaults() {
 		start := time.Now()
 		o.Monotonic = func() time.Duration { return time.Since(start) }
 	}
-	if o.Random == nil {
-		o.Random = rand.Reader
-	}
+	o.Random = cmp.Or(o.Random, rand.Reader)
 	if o.Metrics == nil {
 		o.Metrics = &Metrics{}
 	}
@@ -132,40 +127,25 @@ func (o *Options) setDefaults() {
 }
 
 func (o *Options) sizes() {
-	def := func(v *int64, d int64) {
-		if *v == 0 {
-			*v = d
-		}
-	}
-	def(&o.JournalFileBytes, 64<<20)
-	def(&o.MaxUnwritten, 256<<20)
-	def(&o.WriteBehindBytes, o.MaxUnwritten/8)
-	def(&o.CheckpointBytes, 2*o.JournalFileBytes)
-	def(&o.DirectBytes, 512<<10)
-	def(&o.TailBytes, 64<<20)
+	o.JournalFileBytes = cmp.Or(o.JournalFileBytes, 64<<20)
+	o.MaxUnwritten = cmp.Or(o.MaxUnwritten, 256<<20)
+	o.WriteBehindBytes = cmp.Or(o.WriteBehindBytes, o.MaxUnwritten/8)
+	o.CheckpointBytes = cmp.Or(o.CheckpointBytes, 2*o.JournalFileBytes)
+	o.DirectBytes = cmp.Or(o.DirectBytes, 512<<10)
+	o.TailBytes = cmp.Or(o.TailBytes, 64<<20)
 	o.reserveDefault = o.ReserveBytes == 0
-	def(&o.ReserveBytes, 1<<30)
-	def(&o.CompactionMemory, 64<<20)
-	def(&o.MaintenanceRate, 64<<20)
-	def(&o.garbageBytes, 256<<20)
-	if o.spacePause == 0 {
-		o.spacePause = 200 * time.Millisecond
-	}
-	if o.treeFiles == 0 {
-		o.treeFiles = defaultTreeFiles
-	}
+	o.ReserveBytes = cmp.Or(o.ReserveBytes, 1<<30)
+	o.CompactionMemory = cmp.Or(o.CompactionMemory, 64<<20)
+	o.MaintenanceRate = cmp.Or(o.MaintenanceRate, 64<<20)
+	o.garbageBytes = cmp.Or(o.garbageBytes, 256<<20)
+	o.spacePause = cmp.Or(o.spacePause, 200*time.Millisecond)
+	o.treeFiles = cmp.Or(o.treeFiles, defaultTreeFiles)
 	if o.AbortMarkers <= 0 {
 		o.AbortMarkers = recentAborts
 	}
-	if o.MaxOpenFiles == 0 {
-		o.MaxOpenFiles = 1024
-	}
-	if o.MaintenanceInterval == 0 {
-		o.MaintenanceInterval = 30 * time.Second
-	}
-	if o.ScrubInterval == 0 {
-		o.ScrubInterval = 7 * 24 * time.Hour
-	}
+	o.MaxOpenFiles = cmp.Or(o.MaxOpenFiles, 1024)
+	o.MaintenanceInterval = cmp.Or(o.MaintenanceInterval, 30*time.Second)
+	o.ScrubInterval = cmp.Or(o.ScrubInterval, 7*24*time.Hour)
 }
 
 // Config is the part of a topic's configuration that applies to its logs. The zero value

@@ -1,6 +1,7 @@
 package plog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,7 +41,7 @@ func (s *Store) requestCheckpoint(ctx context.Context, r request) error {
 	s.requestMu.Lock()
 	if s.requestsClosed {
 		s.requestMu.Unlock()
-		return firstErr(s.failure(), ErrClosed)
+		return cmp.Or(s.failure(), ErrClosed)
 	}
 	s.requests = append(s.requests, r)
 	s.requestMu.Unlock()
@@ -72,7 +73,7 @@ func (s *Store) runWriter(ctx context.Context) {
 	defer s.wg.Done()
 	defer func() {
 		for _, r := range s.takeRequests(true) {
-			r.done <- firstErr(s.failure(), ErrClosed)
+			r.done <- cmp.Or(s.failure(), ErrClosed)
 		}
 	}()
 	for {

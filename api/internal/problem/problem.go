@@ -7,6 +7,7 @@ package problem
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"math"
@@ -99,9 +100,7 @@ func From(err error) (Problem, time.Duration) {
 	if p.Written != nil && *p.Written > 0 {
 		p.Outcome = Unknown // a plain retry would store them again
 	}
-	if p.Detail == "" {
-		p.Detail = row.Title
-	}
+	p.Detail = cmp.Or(p.Detail, row.Title)
 	after := e.RetryAfter
 	if after <= 0 {
 		after = row.RetryAfter

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -127,9 +128,7 @@ func (s *Groups) Apply(now time.Time, h Heartbeat, session time.Duration, existi
 		s.unsubscribe(g, m)
 		s.subscribe(g, m, topics)
 	}
-	if h.Client.Rack == "" {
-		h.Client.Rack = m.Client.Rack
-	}
+	h.Client.Rack = cmp.Or(h.Client.Rack, m.Client.Rack)
 	m.Client, m.expires = h.Client, now.Add(session)
 	if m.expires.Before(g.nextExpiry) {
 		g.nextExpiry = m.expires
