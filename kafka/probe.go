@@ -40,10 +40,8 @@ func (c *conn) probe(call *call) error {
 	call.produce.probed = true
 	c.k.metrics.sent.Inc()
 	socket := socketOf(c.nc)
-	wait := time.NewTimer(min(max(2*roundTrip(socket), minProbeWait), maxProbeWait))
-	defer wait.Stop()
 	select {
-	case <-wait.C:
+	case <-time.After(min(max(2*roundTrip(socket), minProbeWait), maxProbeWait)):
 	case <-c.ctx.Done():
 		return errClientClosed
 	}

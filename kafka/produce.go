@@ -350,10 +350,8 @@ func (a *appender) pause(err error) bool {
 	if time.Now().Add(wait).After(a.expires) {
 		return false
 	}
-	t := time.NewTimer(wait)
-	defer t.Stop()
 	select {
-	case <-t.C:
+	case <-time.After(wait):
 		return true
 	case <-a.c.ctx.Done():
 		return false

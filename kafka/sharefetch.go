@@ -264,11 +264,9 @@ func (f *shareFetch) sleep(ctx context.Context) error {
 	if client := f.call.frame.c.client; client != nil {
 		permissions = client.changed
 	}
-	timer := time.NewTimer(time.Until(f.deadline))
-	defer timer.Stop()
 	select {
 	case <-f.wake:
-	case <-timer.C:
+	case <-time.After(time.Until(f.deadline)):
 	case <-permissions:
 		for i := range f.results {
 			f.results[i].unchanged.Store(false)

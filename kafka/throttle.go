@@ -161,14 +161,11 @@ func (p *client) awaitResume(ctx context.Context) (waited bool, err error) {
 		if wait <= 0 {
 			return waited, nil
 		}
-		t := time.NewTimer(wait)
 		select {
-		case <-t.C:
+		case <-time.After(wait):
 		case <-p.drained:
-			t.Stop()
 			return true, errDrained
 		case <-ctx.Done():
-			t.Stop()
 			return true, context.Cause(ctx)
 		}
 	}

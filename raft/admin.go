@@ -53,14 +53,12 @@ func (n *Node) TransferController(ctx context.Context, node NodeID) error {
 		if err := n.runAtController(ctx, adminRequest{Op: opTransfer, Node: node}); err != nil {
 			return fmt.Errorf("transfer controller to node %d: %w", node, err)
 		}
-		timer := time.NewTimer(2 * electionTicks * n.opts.Tick)
 		select {
 		case <-changed:
-		case <-timer.C:
+		case <-time.After(2 * electionTicks * n.opts.Tick):
 		case <-ctx.Done():
 		case <-n.ctx.Done():
 		}
-		timer.Stop()
 		if err := n.stopErr(ctx); err != nil {
 			return fmt.Errorf("transfer controller to node %d: %w", node, err)
 		}
@@ -133,14 +131,12 @@ func (n *Node) handleAdmin(ctx context.Context, a adminRequest) error {
 		if err != nil || done {
 			return err
 		}
-		timer := time.NewTimer(adminRetryInterval)
 		select {
 		case <-applied:
-		case <-timer.C:
+		case <-time.After(adminRetryInterval):
 		case <-ctx.Done():
 		case <-n.ctx.Done():
 		}
-		timer.Stop()
 		if n.stopErr(ctx) != nil {
 			return errUncertain
 		}

@@ -258,12 +258,7 @@ func (n *Node) awaitOtherMajority(ctx context.Context) bool {
 		case time.Since(since) > abandonStableTicks*n.opts.Tick:
 			return true
 		}
-		timer := time.NewTimer(probeInterval)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-		}
-		timer.Stop()
+		sleep(ctx, probeInterval)
 	}
 	return false
 }

@@ -184,7 +184,7 @@ func (n *Node) bootstrap() {
 			n.opts.Logger.Info("waiting for the peers of the first start", "missing", reason)
 			logged = time.Now()
 		}
-		n.pause(probeInterval)
+		sleep(n.ctx, probeInterval)
 	}
 }
 
@@ -300,13 +300,11 @@ func (n *Node) ensureMembership() {
 			n.opts.Logger.Info("waiting to enter the cluster", "error", err)
 			logged = time.Now()
 		}
-		timer := time.NewTimer(probeInterval)
 		select {
 		case <-changed:
-		case <-timer.C:
+		case <-time.After(probeInterval):
 		case <-n.ctx.Done():
 		}
-		timer.Stop()
 	}
 }
 
@@ -378,11 +376,10 @@ func (n *Node) contactAddrs() []string {
 	return out
 }
 
-func (n *Node) pause(d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
+// sleep waits for d, or until ctx is done.
+func sleep(ctx context.Context, d time.Duration) {
 	select {
-	case <-timer.C:
-	case <-n.ctx.Done():
+	case <-time.After(d):
+	case <-ctx.Done():
 	}
 }

@@ -48,7 +48,7 @@ func (n *Node) rejoin() {
 				logged = time.Now()
 			}
 		}
-		n.pause(probeInterval)
+		sleep(n.ctx, probeInterval)
 	}
 }
 

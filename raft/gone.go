@@ -84,10 +84,7 @@ func (l *link) probeGone() {
 		if l.reportIfGone(err) {
 			return
 		}
-		select {
-		case <-time.After(goneProbeInterval):
-		case <-ctx.Done():
-		}
+		sleep(ctx, goneProbeInterval)
 	}
 }
 

@@ -99,7 +99,7 @@ func (n *Node) discoverPeers() {
 			}
 			continue
 		}
-		if n.pause(discoveryInterval); n.controllerReachable() {
+		if sleep(n.ctx, discoveryInterval); n.controllerReachable() {
 			continue
 		}
 		var responses []helloResponse

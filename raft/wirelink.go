@@ -98,12 +98,7 @@ func (l *link) handleSendFailure(queue chan *pb.Message) {
 		}
 		break
 	}
-	timer := time.NewTimer(linkPause)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-l.ctx.Done():
-	}
+	sleep(l.ctx, linkPause)
 }
 
 // dial connects to the member, and returns nil on failure. ended is closed when the connection closes.

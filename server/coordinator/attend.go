@@ -223,9 +223,7 @@ func (c *Coordinator) Watch(ctx context.Context, id string, h group.Heartbeat, w
 	if _, err := c.Heartbeat(ctx, id, h); err != nil {
 		return err
 	}
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	if ok, err := s.Wait(ctx, changed, timer.C); !ok {
+	if ok, err := s.Wait(ctx, changed, time.After(wait)); !ok {
 		return err
 	}
 	return group.ErrRebalance

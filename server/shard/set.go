@@ -145,8 +145,6 @@ func (s *Set[S]) Get(ctx context.Context, p int32) (none S, err error) {
 	if err != nil {
 		return none, err
 	}
-	wait := time.NewTimer(s.o.LoadWait)
-	defer wait.Stop()
 	select {
 	case <-o.loaded:
 		if o.failed != nil {
@@ -155,7 +153,7 @@ func (s *Set[S]) Get(ctx context.Context, p int32) (none S, err error) {
 		return o.state, nil
 	case <-o.gone:
 		return none, ErrNotCoordinator
-	case <-wait.C:
+	case <-time.After(s.o.LoadWait):
 		return none, ErrLoading
 	case <-ctx.Done():
 		return none, fmt.Errorf("%w: %w", ErrLoading, context.Cause(ctx))

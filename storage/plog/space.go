@@ -115,10 +115,8 @@ func (s *Store) awaitSpace(cause error) error {
 		s.opts.Room()
 		return s.failure()
 	}
-	t := time.NewTimer(s.opts.spacePause)
-	defer t.Stop()
 	select {
-	case <-t.C:
+	case <-time.After(s.opts.spacePause):
 		return s.failure()
 	case <-s.stopping:
 		return fmt.Errorf("%w: %w", ErrClosed, cause)

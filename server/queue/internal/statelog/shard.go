@@ -138,9 +138,7 @@ func (s *stateShard) await(ctx context.Context, p *replica.Pending) error {
 	if p == nil {
 		return nil
 	}
-	timeout := time.NewTimer(server.FailoverTime)
-	defer timeout.Stop()
-	done, err := s.log.Wait(ctx, p.Done(), timeout.C)
+	done, err := s.log.Wait(ctx, p.Done(), time.After(server.FailoverTime))
 	if err != nil {
 		return err
 	}
