@@ -27,6 +27,7 @@ import (
 	"github.com/chroniklog/chronik/raft/wire"
 	"github.com/chroniklog/chronik/server/controller"
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/server/replication"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -161,18 +162,7 @@ func (c *Cluster) Run(ctx context.Context) {
 	wg.Go(func() { c.beat(ctx) })
 	wg.Go(func() { c.disconnectFenced(ctx) })
 	wg.Go(func() { c.watchReach(ctx) })
-	wg.Go(func() {
-		t := time.NewTicker(forgetEvery)
-		defer t.Stop()
-		for {
-			select {
-			case <-t.C:
-				c.forget()
-			case <-ctx.Done():
-				return
-			}
-		}
-	})
+	wg.Go(func() { retry.Every(ctx, forgetEvery, c.forget) })
 	wg.Wait()
 }
 

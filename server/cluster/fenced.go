@@ -6,6 +6,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/raft/wire"
+	"github.com/chroniklog/chronik/server/internal/retry"
 )
 
 const (
@@ -19,17 +20,8 @@ const (
 // that hangs or loses power closes no connection, so they would otherwise outlast the failover.
 // To their callers, it looks like a crash of the node.
 func (c *Cluster) disconnectFenced(ctx context.Context) {
-	tick := time.NewTicker(fenceCheckInterval)
-	defer tick.Stop()
 	var checks map[int32]int
-	for {
-		select {
-		case <-tick.C:
-			checks = c.checkFenced(checks)
-		case <-ctx.Done():
-			return
-		}
-	}
+	retry.Every(ctx, fenceCheckInterval, func() { checks = c.checkFenced(checks) })
 }
 
 // checkFenced takes and returns how many consecutive checks have found each node fenced.

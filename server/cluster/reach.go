@@ -7,6 +7,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/raft/wire"
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/peer"
 )
 
@@ -55,16 +56,7 @@ func (r *reach) check() {
 func (c *Cluster) watchReach(ctx context.Context) {
 	var pings sync.WaitGroup
 	defer pings.Wait()
-	tick := time.NewTicker(reachInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			c.checkReach(ctx, &pings)
-		case <-ctx.Done():
-			return
-		}
-	}
+	retry.Every(ctx, reachInterval, func() { c.checkReach(ctx, &pings) })
 }
 
 func (c *Cluster) checkReach(ctx context.Context, pings *sync.WaitGroup) {

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/chroniklog/chronik/server/internal/retry"
 )
 
 const (
@@ -114,18 +116,7 @@ func (p *progress) every() time.Duration { return p.limit / looksPerStall }
 func (p *progress) start() {
 	ctx, stop := context.WithCancel(context.Background())
 	p.stop = stop
-	p.wg.Go(func() {
-		t := time.NewTicker(p.every())
-		defer t.Stop()
-		for {
-			select {
-			case <-t.C:
-				p.look()
-			case <-ctx.Done():
-				return
-			}
-		}
-	})
+	p.wg.Go(func() { retry.Every(ctx, p.every(), p.look) })
 }
 
 // close ends the looking; without start, or again, it does nothing.

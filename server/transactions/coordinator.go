@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/internal/route"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
@@ -169,18 +170,11 @@ const takeOverEvery = 200 * time.Millisecond
 
 // takeOver opens the shards that this node comes to lead: markers may be due.
 func (c *Coordinator) takeOver() {
-	t := time.NewTicker(takeOverEvery)
-	defer t.Stop()
-	for {
-		select {
-		case <-t.C:
-		case <-c.shards.Context().Done():
-			return
-		}
+	retry.Every(c.shards.Context(), takeOverEvery, func() {
 		if n := c.router.Topic.Partitions(); n > 0 && c.o.Ready() {
 			c.shards.Lead(n)
 		}
-	}
+	})
 }
 
 // Close drops every shard and waits for what runs. What was acknowledged is in

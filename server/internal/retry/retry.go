@@ -1,4 +1,4 @@
-// Package retry has the retry loop and the cancelable sleep that nodes and clients share.
+// Package retry has the retry loop, periodic loop and cancelable sleep that nodes and clients share.
 // Callers decide which errors are retryable and how long to wait.
 package retry
 
@@ -29,5 +29,19 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 		return true
 	case <-ctx.Done():
 		return false
+	}
+}
+
+// Every calls f after each interval until ctx is done. It skips ticks while f is slow.
+func Every(ctx context.Context, interval time.Duration, f func()) {
+	t := time.NewTicker(interval)
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+			f()
+		case <-ctx.Done():
+			return
+		}
 	}
 }

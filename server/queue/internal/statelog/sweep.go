@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/internal/route"
 	"github.com/chroniklog/chronik/server/queue/staterecord"
 	"github.com/chroniklog/chronik/storage/record"
@@ -18,18 +19,11 @@ const (
 
 func (s *Store) sweepPeriodically() {
 	ctx := s.shards.Context()
-	ticker := time.NewTicker(sweepEvery)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
+	retry.Every(ctx, sweepEvery, func() {
 		if err := s.Sweep(ctx); err != nil && ctx.Err() == nil && !route.Retryable(err) {
 			s.o.Logger.Warn("the state of deleted queues was not removed; retrying in a minute", "error", err)
 		}
-	}
+	})
 }
 
 // Sweep deletes the obsolete states among those whose log this node leads. The keys are listed
