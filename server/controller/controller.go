@@ -12,6 +12,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/wake"
 )
 
 const (
@@ -122,10 +123,7 @@ func (c *Controller) Hungup(ctx context.Context, id meta.NodeID) {
 }
 
 func (c *Controller) signal() {
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
+	wake.Signal(c.wake)
 }
 
 // Run acts as long as this node is the controller, until ctx ends.

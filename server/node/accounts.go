@@ -17,6 +17,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/internal/retry"
+	"github.com/chroniklog/chronik/server/internal/wake"
 	"github.com/chroniklog/chronik/server/oidc"
 	"github.com/chroniklog/chronik/server/security"
 )
@@ -47,12 +48,7 @@ func (n *Node) openAccounts() error {
 		o.Audit = n.auditor.note
 	}
 	a.Service = security.New(o)
-	a.Watch(func() {
-		select {
-		case a.changed <- struct{}{}:
-		default:
-		}
-	})
+	a.Watch(func() { wake.Signal(a.changed) })
 	n.accounts.Store(a)
 	a.Reload() // what was changed before it was told
 	if err := n.checkAccounts(a.Accounts()); err != nil {

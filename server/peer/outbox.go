@@ -4,6 +4,8 @@ import (
 	"context"
 	"runtime"
 	"sync"
+
+	"github.com/chroniklog/chronik/server/internal/wake"
 )
 
 // outbox gathers frames while a message is being written.
@@ -28,10 +30,7 @@ func (o *outbox) put(f *frame) bool {
 	}
 	o.buf = f.append(o.buf)
 	o.mu.Unlock()
-	select {
-	case o.wake <- struct{}{}:
-	default:
-	}
+	wake.Signal(o.wake)
 	return true
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/wake"
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 	"github.com/chroniklog/chronik/server/queue/internal/statelog"
 	"github.com/chroniklog/chronik/server/shard"
@@ -151,10 +152,7 @@ func (l *Leader) partition(ctx context.Context, id Partition) (*ledPartition, er
 		p := newLedPartition(l, id, current, l.totals[id.Queue])
 		l.led[id] = p
 		l.wg.Go(p.load)
-		select {
-		case l.added <- struct{}{}:
-		default:
-		}
+		wake.Signal(l.added)
 	}
 	return l.led[id], nil
 }

@@ -22,12 +22,7 @@ const (
 )
 
 func (p *ledPartition) isLoaded() bool {
-	select {
-	case <-p.loaded:
-		return true
-	default:
-		return false
-	}
+	return isClosed(p.loaded)
 }
 
 // runClock expires locks and ends delays in all partitions. It sleeps while there are none.

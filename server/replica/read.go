@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 
+	"github.com/chroniklog/chronik/server/internal/wake"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
 )
@@ -159,12 +160,7 @@ func (r *Replica) Trim(ctx context.Context, before int64) (logStart int64, err e
 // is elected. It first waits until the follower's high watermark has reached start.
 func (r *Replica) Trimmed(ctx context.Context, start int64) error {
 	changed := make(chan struct{}, 1)
-	cancel := r.Watch(func() {
-		select {
-		case changed <- struct{}{}:
-		default:
-		}
-	})
+	cancel := r.Watch(func() { wake.Signal(changed) })
 	defer cancel()
 	for {
 		r.mu.Lock()

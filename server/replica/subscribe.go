@@ -3,6 +3,8 @@ package replica
 import (
 	"sync"
 	"sync/atomic"
+
+	"github.com/chroniklog/chronik/server/internal/wake"
 )
 
 // listener is a registered callback.
@@ -63,12 +65,7 @@ func (l *listeners) notify() {
 // closes. The send never blocks, so give ch a buffer of one, and check Offsets after Subscribe and after
 // each signal. cancel unsubscribes, and may be called more than once.
 func (r *Replica) Subscribe(ch chan<- struct{}) (cancel func()) {
-	return r.subs.add(func() {
-		select {
-		case ch <- struct{}{}:
-		default: // a signal is already waiting
-		}
-	})
+	return r.subs.add(func() { wake.Signal(ch) })
 }
 
 // Watch serves replication. It calls fn whenever subscribers are signaled, a batch is appended, or a

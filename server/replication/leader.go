@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/wake"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/server/replica"
@@ -379,10 +380,7 @@ func (s *session) enqueue(pl *sessionPartition) {
 		s.ready = append(s.ready, pl)
 	}
 	s.mu.Unlock()
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	wake.Signal(s.wake)
 }
 
 func (s *session) remove(id plog.ID) {

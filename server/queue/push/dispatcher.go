@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/internal/wake"
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/queue/push/internal/breaker"
 )
@@ -89,10 +90,7 @@ func newDispatcher(s *Service, q *queue.Queue) *dispatcher {
 }
 
 func (d *dispatcher) signal() {
-	select {
-	case d.wake <- struct{}{}:
-	default:
-	}
+	wake.Signal(d.wake)
 }
 
 // notify makes the dispatcher refresh.
