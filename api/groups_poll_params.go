@@ -1,8 +1,6 @@
 package api
 
 import (
-	"crypto/rand"
-	"encoding/hex"
 	"mime"
 	"net"
 	"net/http"
@@ -10,6 +8,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/google/uuid"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
@@ -196,11 +196,7 @@ func (p *pollParams) setMember(s *Server, b *pollBody) error {
 
 // newMemberID returns a random id.
 func newMemberID() string {
-	var b [16]byte
-	_, _ = rand.Read(b[:]) // never fails (crypto/rand since Go 1.24)
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
-	s := hex.EncodeToString(b[:])
-	return group.HostedPrefix + s[:8] + "-" + s[8:12] + "-" + s[12:16] + "-" + s[16:20] + "-" + s[20:]
+	return group.HostedPrefix + uuid.NewString()
 }
 
 // clientID is the product name in User-Agent, which tools show as the member's client id.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chroniklog/chronik/server/auth"
@@ -124,7 +125,7 @@ func consumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) group.ConsumerHe
 		Regex: req.SubscribedTopicRegex, Assignor: req.ServerAssignor, Said: req.Topics != nil,
 	}
 	if e.MemberID == "" {
-		e.MemberID = newID()
+		e.MemberID = uuid.NewString()
 	}
 	for i := range req.Topics {
 		for _, p := range req.Topics[i].Partitions {

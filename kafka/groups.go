@@ -2,12 +2,11 @@ package kafka
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"net"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chroniklog/chronik/server"
@@ -187,16 +186,7 @@ func handleJoinGroup(ctx context.Context, c *call, out *output) error {
 }
 
 // memberID generates the id of a new member as Kafka does, from the client id and a random UUID.
-func memberID(clientID string) string { return clientID + "-" + newID() }
-
-// newID returns a random UUID.
-func newID() string {
-	var b [16]byte
-	_, _ = rand.Read(b[:]) // never fails (crypto/rand since Go 1.24)
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
-	s := hex.EncodeToString(b[:])
-	return s[:8] + "-" + s[8:12] + "-" + s[12:16] + "-" + s[16:20] + "-" + s[20:]
-}
+func memberID(clientID string) string { return clientID + "-" + uuid.NewString() }
 
 func hostOf(nc net.Conn) string {
 	host, _, err := net.SplitHostPort(nc.RemoteAddr().String())

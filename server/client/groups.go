@@ -2,14 +2,14 @@ package client
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/base64"
-	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
 	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -137,11 +137,7 @@ type GroupPage struct {
 
 // NewMember returns a random member id.
 func NewMember() string {
-	var b [16]byte
-	_, _ = rand.Read(b[:]) // never fails (crypto/rand since Go 1.24)
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
-	s := hex.EncodeToString(b[:])
-	return "http." + s[:8] + "-" + s[8:12] + "-" + s[12:16] + "-" + s[16:20] + "-" + s[20:]
+	return "http." + uuid.NewString()
 }
 
 // Poll reads as a member of a group.
