@@ -114,8 +114,7 @@ func writeBodyProblem(w http.ResponseWriter, r *http.Request, err error) {
 
 // writeBindingProblem reports a parameter that the generated code cannot parse.
 func writeBindingProblem(w http.ResponseWriter, r *http.Request, err error) {
-	var format *gen.InvalidParamFormatError
-	if errors.As(err, &format) {
+	if format, ok := errors.AsType[*gen.InvalidParamFormatError](err); ok {
 		err = problem.InvalidParameter(format.ParamName, "%s", bindingDetail(format.ParamName))
 	}
 	problem.Write(w, r, err)

@@ -224,18 +224,15 @@ func codeOf(err error) int16 {
 	if err == nil {
 		return codeNone
 	}
-	var badTimestamp *server.TimestampError
-	if errors.As(err, &badTimestamp) {
+	if _, ok := errors.AsType[*server.TimestampError](err); ok {
 		return codeInvalidTimestamp
 	}
 	// Avoid OUT_OF_ORDER_SEQUENCE_NUMBER for a gap that a retry can close. That code can make
 	// librdkafka start a new producer epoch and resend batches that are already stored.
-	var gap *partition.SequenceGapError
-	if errors.As(err, &gap) && gap.Retriable {
+	if gap, ok := errors.AsType[*partition.SequenceGapError](err); ok && gap.Retriable {
 		return codeNotEnoughReplicas
 	}
-	var denied *permissionError
-	if errors.As(err, &denied) {
+	if denied, ok := errors.AsType[*permissionError](err); ok {
 		return denied.code()
 	}
 	for i := range sentinels {

@@ -343,8 +343,7 @@ func (p *producePart) endSpan(err error) {
 // would time out first, the connection closes or the node shuts down.
 func (a *appender) pause(err error) bool {
 	wait := 10 * time.Millisecond
-	var full *partition.ThrottledError
-	if errors.As(err, &full) {
+	if full, ok := errors.AsType[*partition.ThrottledError](err); ok {
 		wait = max(wait, full.RetryAfter)
 	}
 	if time.Now().Add(wait).After(a.expires) {

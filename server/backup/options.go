@@ -83,8 +83,7 @@ func again(ctx context.Context, step func() error) (err error) {
 
 // code is the problem code of an error, empty if it has none.
 func code(err error) string {
-	var p *client.Problem
-	if errors.As(err, &p) {
+	if p, ok := errors.AsType[*client.Problem](err); ok {
 		return p.Code
 	}
 	return ""

@@ -268,8 +268,7 @@ func complain(streams Streams, err error) int {
 		return exitOK
 	}
 	fmt.Fprintf(streams.Err, "chronik: %v\n", err)
-	var usage usageError
-	if errors.As(err, &usage) {
+	if _, ok := errors.AsType[usageError](err); ok {
 		return exitUsage
 	}
 	return exitFailed

@@ -158,8 +158,7 @@ func (p *patience) again(err error) bool {
 
 // asked is the pause that a node with too much to do wants.
 func asked(err error) time.Duration {
-	var problem *client.Problem
-	if errors.As(err, &problem) && problem.Status == http.StatusTooManyRequests {
+	if problem, ok := errors.AsType[*client.Problem](err); ok && problem.Status == http.StatusTooManyRequests {
 		return min(problem.RetryAfter, maxAsked)
 	}
 	return 0
@@ -189,8 +188,7 @@ func (c *complaints) waits() {
 
 func (c *complaints) say(err error, now time.Time) {
 	what := "" // no answer, in one way or another
-	var problem *client.Problem
-	if errors.As(err, &problem) {
+	if problem, ok := errors.AsType[*client.Problem](err); ok {
 		what = problem.Code // the sentence has a trace id
 	}
 	c.mu.Lock()

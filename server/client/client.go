@@ -179,8 +179,7 @@ func unreachable(at string, err error) error {
 		return fmt.Errorf("%w at %s (%w): start one with \"chronik serve\", "+
 			"or set another address with --server or CHRONIK_SERVER", ErrNoNode, shown(at), op.Err)
 	}
-	var asked *url.Error
-	if errors.As(err, &asked) && asked.Err == io.EOF {
+	if asked, ok := errors.AsType[*url.Error](err); ok && asked.Err == io.EOF {
 		return fmt.Errorf("%s closed the connection without a response (%w): "+
 			"the node went down, or this is not a node's HTTP address (its Kafka or peer port, for example)", shown(at), asked.Err)
 	}

@@ -140,8 +140,7 @@ func Write(w http.ResponseWriter, r *http.Request, err error) {
 	if after > 0 {
 		h.Set("Retry-After", strconv.FormatInt(int64(math.Ceil(after.Seconds())), 10))
 	}
-	var e *Error
-	if errors.As(err, &e) && e.Allow != "" {
+	if e, ok := errors.AsType[*Error](err); ok && e.Allow != "" {
 		h.Set("Allow", e.Allow)
 	}
 	if p.Status == http.StatusRequestEntityTooLarge || p.Status == http.StatusRequestTimeout {
