@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -112,10 +113,5 @@ func (k *Listener) listGroups(ctx context.Context, call *call, req *kmsg.ListGro
 
 // matchesFilter reports whether filter is empty or contains value, ignoring case.
 func matchesFilter(filter []string, value string) bool {
-	for _, f := range filter {
-		if strings.EqualFold(f, value) {
-			return true
-		}
-	}
-	return len(filter) == 0
+	return len(filter) == 0 || slices.ContainsFunc(filter, func(f string) bool { return strings.EqualFold(f, value) })
 }

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -284,7 +286,7 @@ func (k *Listener) Close() error {
 }
 
 // stop closes the listening sockets and returns the open connections.
-func (k *Listener) stop() (list []*conn) {
+func (k *Listener) stop() []*conn {
 	k.unwatch() // must not run under mu, because securityChanged locks mu
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -292,10 +294,7 @@ func (k *Listener) stop() (list []*conn) {
 	for _, l := range k.sockets {
 		_ = l.Close()
 	}
-	for c := range k.conns {
-		list = append(list, c)
-	}
-	return list
+	return slices.Collect(maps.Keys(k.conns))
 }
 
 func (k *Listener) abortAll() {
@@ -328,10 +327,7 @@ func (k *Listener) recheckClients() {
 			return
 		}
 		k.securityStale = false
-		list := make([]*conn, 0, len(k.conns))
-		for c := range k.conns {
-			list = append(list, c)
-		}
+		list := slices.Collect(maps.Keys(k.conns))
 		k.mu.Unlock()
 		for _, c := range list {
 			if _, err := c.client.current(); errors.Is(err, errRevoked) {

@@ -239,9 +239,7 @@ func (n *Node) awaitOtherMajority(ctx context.Context) bool {
 	for _, m := range n.id().members {
 		peers[m.Node] = m.Addr
 	}
-	for id, addr := range n.opts.Peers {
-		peers[id] = addr
-	}
+	maps.Copy(peers, n.opts.Peers)
 	delete(peers, n.opts.NodeID)
 	if len(peers) == 0 {
 		return false

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -55,11 +56,8 @@ func (w *waiters) remove(p *proposal) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	list := w.pending[p.id]
-	for i, q := range list {
-		if q == p {
-			list = append(list[:i:i], list[i+1:]...)
-			break
-		}
+	if i := slices.Index(list, p); i >= 0 {
+		list = append(list[:i:i], list[i+1:]...)
 	}
 	if len(list) == 0 {
 		delete(w.pending, p.id)

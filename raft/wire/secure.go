@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"sync/atomic"
 	"time"
@@ -111,9 +112,5 @@ func (e *Endpoint) Peers() (list []tls.ConnectionState) {
 func (e *Endpoint) copyConns() map[net.Conn]*connSecurity {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	all := make(map[net.Conn]*connSecurity, len(e.conns))
-	for c, s := range e.conns {
-		all[c] = s
-	}
-	return all
+	return maps.Clone(e.conns)
 }

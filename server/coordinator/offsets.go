@@ -163,10 +163,7 @@ func (c *Coordinator) Delete(ctx context.Context, id string) error {
 		if e.writes > 0 || len(e.promised) > 0 {
 			return nil, false, fmt.Errorf("%w: offsets are being committed", group.ErrNotEmpty)
 		}
-		for tp := range maps.Keys(e.offsets) {
-			drop = append(drop, tp)
-		}
-		return drop, true, nil
+		return slices.Collect(maps.Keys(e.offsets)), true, nil
 	})
 }
 

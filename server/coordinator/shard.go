@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"fmt"
+	"maps"
 	"sync"
 
 	"github.com/chroniklog/chronik/server/group"
@@ -223,11 +224,9 @@ func (r *replayed) Finish() {
 		}
 		put(id, group.RestoreConsumerGroup(now, id, l, r.s.c.o.Group, catalog{r.s.c.o.Topics}))
 	}
-	for id, e := range r.s.groups {
-		if len(e.offsets) == 0 && len(e.promised) == 0 && r.metadata[id] == nil && r.consumers[id] == nil {
-			delete(r.s.groups, id)
-		}
-	}
+	maps.DeleteFunc(r.s.groups, func(id string, e *entry) bool {
+		return len(e.offsets) == 0 && len(e.promised) == 0 && r.metadata[id] == nil && r.consumers[id] == nil
+	})
 	r.s.markers.enabled = true
 	r.s.readMarkers() // those that were committed during the replay
 }

@@ -3,6 +3,7 @@ package group
 import (
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -325,11 +326,7 @@ func (g *ConsumerGroup) restoreOwnership(m *consumerMember) {
 func (g *ConsumerGroup) onStored(e *Stored) {
 	if e.Err == nil {
 		g.storedSeq = max(g.storedSeq, e.Seq)
-		for id, seq := range g.removed {
-			if seq > 0 && seq <= g.storedSeq {
-				delete(g.removed, id)
-			}
-		}
+		maps.DeleteFunc(g.removed, func(_ string, seq uint64) bool { return seq > 0 && seq <= g.storedSeq })
 	} else {
 		g.dirty = dirtyGroup{epoch: true, target: true}
 		for _, m := range g.members {

@@ -2,6 +2,7 @@ package group
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 )
@@ -165,11 +166,7 @@ func (g *Group) Deadline() (at int64) {
 
 // tick acts on the deadlines that have passed.
 func (g *Group) tick(now int64) {
-	for id, t := range g.pending {
-		if t <= now {
-			delete(g.pending, id)
-		}
-	}
+	maps.DeleteFunc(g.pending, func(_ string, t int64) bool { return t <= now })
 	for _, id := range slices.Clone(g.order) {
 		m := g.members[id]
 		if m == nil {

@@ -240,9 +240,7 @@ func (s *State) advanceLeaderHW() bool {
 
 // Flushed records that this node's log is synced up to end. It reports whether the high watermark advanced.
 func (s *State) Flushed(end int64) (advanced bool) {
-	if end > s.flushed {
-		s.flushed = end
-	}
+	s.flushed = max(s.flushed, end)
 	if s.role == RoleFollower {
 		return s.advanceFollowerHW()
 	}

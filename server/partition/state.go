@@ -113,9 +113,7 @@ func (s *State) SetLogStart(start int64) bool {
 		return false
 	}
 	s.logStart = start
-	if s.hw < start { // a follower may be told to trim above its own high watermark
-		s.hw = start
-	}
+	s.hw = max(s.hw, start) // a follower may be told to trim above its own high watermark
 	return true
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"sync"
 
 	"github.com/chroniklog/chronik/server"
@@ -93,10 +94,7 @@ func (s *Service) partitionsOf(q *Queue) iter.Seq[placedPartition] {
 // Redrive delivers the dead records of a queue again, and returns their number. It can be
 // repeated after an error.
 func (s *Service) Redrive(ctx context.Context, q *Queue) (total int64, err error) {
-	var partitions []placedPartition
-	for p := range s.partitionsOf(q) {
-		partitions = append(partitions, p)
-	}
+	partitions := slices.Collect(s.partitionsOf(q))
 	var mu sync.Mutex
 	forEachPartition(len(partitions), func(i int) {
 		mu.Lock()

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -78,11 +79,7 @@ func cleanObject(field string, text json.RawMessage) (json.RawMessage, error) {
 	if object == nil {
 		return nil, nil
 	}
-	for name, value := range object {
-		if value == nil {
-			delete(object, name)
-		}
-	}
+	maps.DeleteFunc(object, func(_ string, value any) bool { return value == nil })
 	var out bytes.Buffer
 	encoder := json.NewEncoder(&out)
 	encoder.SetEscapeHTML(false)

@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
+	"slices"
 )
 
 // Keys is what a secret file has. It is read-only.
@@ -110,12 +111,7 @@ func (k *Keys) Accepted() []*x509.Certificate { return append([]*x509.Certificat
 
 // accepts tells whether what a CA signed is accepted.
 func (k *Keys) accepts(ca *x509.Certificate) bool {
-	for _, c := range k.accepted {
-		if c.Equal(ca) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(k.accepted, func(c *x509.Certificate) bool { return c.Equal(ca) })
 }
 
 // Format keeps the private key out of everything that is printed.

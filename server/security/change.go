@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -391,9 +392,7 @@ func (s *Service) SetQuota(ctx context.Context, who *auth.Identity, q auth.Quota
 		old := az.Quotas()
 		merged := auth.Quota{User: q.User, ClientID: q.ClientID, Limits: map[string]float64{}}
 		if i := slices.IndexFunc(old, func(o *auth.Quota) bool { return o.Key() == q.Key() }); i >= 0 {
-			for name, limit := range old[i].Limits {
-				merged.Limits[name] = limit
-			}
+			maps.Copy(merged.Limits, old[i].Limits)
 		}
 		for name, limit := range q.Limits {
 			if merged.Limits[name] = limit; limit == 0 {

@@ -246,10 +246,7 @@ func lookup(name string) (*definition, error) {
 
 // clip limits the length of client input in an error message.
 func clip(s string) string {
-	if len(s) > 128 {
-		return s[:128]
-	}
-	return s
+	return s[:min(len(s), 128)]
 }
 
 // Describe lists every config of a topic, by name.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -196,12 +197,8 @@ func (s *Store) allLogs() []*Log {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	all := make([]*Log, 0, len(s.logs)+len(s.replaced))
-	for _, l := range s.logs {
-		all = append(all, l)
-	}
-	for l := range s.replaced {
-		all = append(all, l)
-	}
+	all = slices.AppendSeq(all, maps.Values(s.logs))
+	all = slices.AppendSeq(all, maps.Keys(s.replaced))
 	if s.opts.Manual {
 		return sortLogs(all)
 	}
