@@ -136,8 +136,7 @@ func (s *Server) checkReset(body *gen.OffsetReset) error {
 		if err != nil {
 			return problem.InvalidField("to", "expected earliest, latest, offset, timestamp or a time, got %s; %v", problem.Quote(string(to)), err)
 		}
-		ms := at.UnixMilli()
-		body.To, body.Timestamp = gen.OffsetResetToTimestamp, &ms
+		body.To, body.Timestamp = gen.OffsetResetToTimestamp, new(at.UnixMilli())
 	}
 	return nil
 }

@@ -80,8 +80,7 @@ func newClient(s Security, audit auth.Auditor, nc net.Conn) *client {
 		p.addr = at.Addr().Unmap().WithZone("")
 	}
 	if tlsConn, ok := nc.(*tls.Conn); ok { // the TLS handshake is already complete
-		state := tlsConn.ConnectionState()
-		p.tls = &state
+		p.tls = new(tlsConn.ConnectionState())
 	}
 	return p
 }

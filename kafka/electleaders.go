@@ -74,8 +74,7 @@ func (k *Listener) electionsOf(req *kmsg.ElectLeadersRequest) []kmsg.ElectLeader
 // elect runs the election for one partition. It does not contact the controller if no election is needed.
 func (k *Listener) elect(ctx context.Context, kind int8, topic string, p int32) (code int16, text *string) {
 	fail := func(code int16, format string, args ...any) (int16, *string) {
-		s := fmt.Sprintf(format, args...)
-		return code, &s
+		return code, new(fmt.Sprintf(format, args...))
 	}
 	if kind != electPreferred && kind != electUnclean {
 		return fail(codeInvalidRequest, "the election type must be %d (preferred) or %d (unclean)", electPreferred, electUnclean)

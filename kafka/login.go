@@ -150,8 +150,7 @@ func beginAuthenticate(c *conn, call *call, body []byte) error {
 		resp.ErrorCode, call.login.final = codeLoginFailed, true
 	}
 	if err != nil {
-		text := err.Error()
-		resp.ErrorMessage = &text
+		resp.ErrorMessage = new(err.Error())
 	}
 	return nil
 }

@@ -45,8 +45,7 @@ func (k *Listener) reassignOne(ctx context.Context, topic string,
 	}
 	if want.Replicas == nil {
 		if len(info.Target) == 0 {
-			s := "no reassignment of the partition is in progress"
-			return codeNoReassignment, &s
+			return codeNoReassignment, new("no reassignment of the partition is in progress")
 		}
 		_, err = k.broker.CancelReassign(ctx, topic, want.Partition)
 		return codeOf(err), message(err)

@@ -37,8 +37,7 @@ func userCode(err error) int16 {
 
 func userMessage(err error) *string {
 	if errors.Is(err, errDuplicateUser) || errors.Is(err, errMechanism) {
-		text := err.Error()
-		return &text
+		return new(err.Error())
 	}
 	return message(err)
 }

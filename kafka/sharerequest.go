@@ -34,8 +34,7 @@ type shareError struct {
 }
 
 func shareErrorf(code int16, format string, args ...any) *shareError {
-	text := fmt.Sprintf(format, args...)
-	return &shareError{code: code, message: &text}
+	return &shareError{code: code, message: new(fmt.Sprintf(format, args...))}
 }
 
 // shareErrorOf converts an error of the broker or the queue.

@@ -48,8 +48,7 @@ func requestCode(err error) int16 {
 // requestMessage extends message with the errors that requestCode maps.
 func requestMessage(err error) *string {
 	if err != nil && requestCode(err) != codeUnknown {
-		text := err.Error()
-		return &text
+		return new(err.Error())
 	}
 	return message(err)
 }

@@ -196,8 +196,7 @@ func (c GroupResetCmd) to(r *client.OffsetReset) error {
 	if err != nil {
 		return usagef("--to %q: use earliest, latest, an offset, or a time such as 2026-01-31T12:00:00Z; %v", c.To, err)
 	}
-	ms := t.UnixMilli()
-	r.To, r.Timestamp = "timestamp", &ms
+	r.To, r.Timestamp = "timestamp", new(t.UnixMilli())
 	return nil
 }
 

@@ -138,8 +138,7 @@ func (a *authorized) RoundTrip(req *http.Request) (*http.Response, error) {
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) {
 		var state *tls.ConnectionState
 		if c, ok := info.Conn.(*tls.Conn); ok {
-			now := c.ConnectionState()
-			state = &now
+			state = new(c.ConnectionState())
 		}
 		// The transport calls this before it writes the request, and again if it has to
 		// take another connection.

@@ -211,8 +211,7 @@ func scalar(n *yaml.Node) (*string, error) {
 			}
 			items = append(items, item.Value)
 		}
-		joined := strings.Join(items, ",")
-		return &joined, nil
+		return new(strings.Join(items, ",")), nil
 	default:
 		return nil, errors.New("use a plain value or a list")
 	}

@@ -166,8 +166,7 @@ func (d *decoder) opt() *string {
 	if !d.Bool() {
 		return nil
 	}
-	s := d.str()
-	return &s
+	return new(d.str())
 }
 
 func (d *decoder) conditions() partition.Conditions {

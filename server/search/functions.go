@@ -107,8 +107,7 @@ func units(v ref.Val, each int, price uint64) *uint64 {
 	case types.Bytes:
 		n = len(v)
 	}
-	u := 1 + uint64(n/each)*price
-	return &u
+	return new(1 + uint64(n/each)*price)
 }
 
 // matching is the name of matches() once its pattern is compiled.

@@ -282,8 +282,7 @@ func (s scope) containsFold(e ast.Expr, how anchor, literal string, anyCase bool
 			runes = strings.Map(lower, runes) + strings.Map(upper, runes)
 		}
 		if runes != "" {
-			escaped := escapesOf(runes)
-			c.altSpelling = &escaped
+			c.altSpelling = new(escapesOf(runes))
 		}
 		literal = text
 	case inAll:

@@ -259,8 +259,7 @@ func (s *step) add(e *Add) Outcome {
 		conn = max(conn, e.Conn)
 	}
 	if o.Next == nil && conn != t.Conn {
-		next := *t
-		o.Next = &next
+		o.Next = new(*t)
 	}
 	if o.Next != nil {
 		o.Next.Conn, o.Next.V2 = conn, e.V2

@@ -51,8 +51,7 @@ func RecordTooLarge(field, format string, have, limit int) error {
 	if field != "" {
 		e.Detail = field + ": " + e.Detail
 	}
-	most := int64(limit)
-	e.Members = Members{Field: field, Limit: &most}
+	e.Members = Members{Field: field, Limit: new(int64(limit))}
 	return e
 }
 

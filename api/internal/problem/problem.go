@@ -106,8 +106,7 @@ func From(err error) (Problem, time.Duration) {
 		after = row.RetryAfter
 	}
 	if after > 0 {
-		ms := after.Milliseconds()
-		p.RetryAfterMs = &ms
+		p.RetryAfterMs = new(after.Milliseconds())
 	}
 	return p, after
 }

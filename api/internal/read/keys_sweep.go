@@ -301,8 +301,7 @@ func (l *lowestKeys) prune() []hashedKey {
 		kept, l.bytes = append(kept, hashedKey{hash, l.keys[hash]}), l.bytes+len(l.keys[hash])
 	}
 	if len(kept) < len(hashes) {
-		limit := hashes[len(kept)]
-		l.limit = &limit
+		l.limit = new(hashes[len(kept)])
 	}
 	return kept
 }
