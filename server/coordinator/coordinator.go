@@ -66,15 +66,9 @@ type Options struct {
 
 func (o *Options) setDefaults() {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	if o.Partitions <= 0 {
-		o.Partitions = 50
-	}
-	if o.MaxGroups <= 0 {
-		o.MaxGroups = 100_000
-	}
-	if o.OffsetRetention <= 0 {
-		o.OffsetRetention = 7 * 24 * time.Hour
-	}
+	o.Partitions = cmp.Or(max(o.Partitions, 0), 50)
+	o.MaxGroups = cmp.Or(max(o.MaxGroups, 0), 100_000)
+	o.OffsetRetention = cmp.Or(max(o.OffsetRetention, 0), 7*24*time.Hour)
 }
 
 // Coordinator is one node's coordinator of consumer groups. Its methods may be

@@ -83,21 +83,11 @@ func (c *Config) allowsSession(session time.Duration, hosted bool) bool {
 func (c Config) withDefaults() Config {
 	c.InitialDelay = cmp.Or(c.InitialDelay, 3*time.Second)
 	c.InitialDelay = max(c.InitialDelay, 0)
-	if c.MinSession <= 0 {
-		c.MinSession = DefaultMinSession
-	}
-	if c.MaxSession <= 0 {
-		c.MaxSession = DefaultMaxSession
-	}
-	if c.MaxMembers <= 0 {
-		c.MaxMembers = 10_000
-	}
-	if c.ConsumerHeartbeat <= 0 {
-		c.ConsumerHeartbeat = 5 * time.Second
-	}
-	if c.ConsumerSession <= 0 {
-		c.ConsumerSession = 45 * time.Second
-	}
+	c.MinSession = cmp.Or(max(c.MinSession, 0), DefaultMinSession)
+	c.MaxSession = cmp.Or(max(c.MaxSession, 0), DefaultMaxSession)
+	c.MaxMembers = cmp.Or(max(c.MaxMembers, 0), 10_000)
+	c.ConsumerHeartbeat = cmp.Or(max(c.ConsumerHeartbeat, 0), 5*time.Second)
+	c.ConsumerSession = cmp.Or(max(c.ConsumerSession, 0), 45*time.Second)
 	return c
 }
 

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/chroniklog/chronik/storage/record"
@@ -58,26 +59,12 @@ type Limits struct {
 }
 
 func (l Limits) withDefaults() Limits {
-	if l.Producers <= 0 {
-		l.Producers = 10_000
-	}
-	if l.ProducerIdle <= 0 {
-		l.ProducerIdle = 24 * time.Hour
-	}
-	if l.IdempotencyKeys <= 0 {
-		l.IdempotencyKeys = 100_000
-	}
-	if l.IdempotencyTTL <= 0 {
-		l.IdempotencyTTL = DefaultIdempotencyTTL
-	}
-	if l.UploadBytes <= 0 {
-		l.UploadBytes = 24 << 20
-	}
-	if l.Keys <= 0 {
-		l.Keys = 200_000
-	}
-	if l.FollowerLag <= 0 {
-		l.FollowerLag = 10 * time.Second
-	}
+	l.Producers = cmp.Or(max(l.Producers, 0), 10_000)
+	l.ProducerIdle = cmp.Or(max(l.ProducerIdle, 0), 24*time.Hour)
+	l.IdempotencyKeys = cmp.Or(max(l.IdempotencyKeys, 0), 100_000)
+	l.IdempotencyTTL = cmp.Or(max(l.IdempotencyTTL, 0), DefaultIdempotencyTTL)
+	l.UploadBytes = cmp.Or(max(l.UploadBytes, 0), 24<<20)
+	l.Keys = cmp.Or(max(l.Keys, 0), 200_000)
+	l.FollowerLag = cmp.Or(max(l.FollowerLag, 0), 10*time.Second)
 	return l
 }

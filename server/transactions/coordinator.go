@@ -116,15 +116,9 @@ func (o *Options) setDefaults() {
 	if o.Ended == nil {
 		o.Ended = func(int32, int64, bool, int64) {}
 	}
-	if o.Partitions <= 0 {
-		o.Partitions = 50
-	}
-	if o.MaxIDs <= 0 {
-		o.MaxIDs = 100_000
-	}
-	if o.MaxRequests <= 0 {
-		o.MaxRequests = 20_000
-	}
+	o.Partitions = cmp.Or(max(o.Partitions, 0), 50)
+	o.MaxIDs = cmp.Or(max(o.MaxIDs, 0), 100_000)
+	o.MaxRequests = cmp.Or(max(o.MaxRequests, 0), 20_000)
 	o.IDRetention = cmp.Or(max(o.IDRetention, 0), 7*24*time.Hour)
 	o.RequestRetention = cmp.Or(max(o.RequestRetention, 0), 24*time.Hour)
 	o.Hold = cmp.Or(max(o.Hold, 0), 250*time.Millisecond)
