@@ -4,10 +4,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/client"
@@ -40,14 +38,6 @@ func adviceFor(r *client.Refusal) string {
 	return auth.AllowCommand(r.Principal, op, auth.Resource{Type: kind, Name: r.Name})
 }
 
-// terminalText escapes text that clients have chosen, if it has control characters.
-func terminalText(s string) string {
-	if strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
-		return strconv.Quote(s)
-	}
-	return s
-}
-
 // showDenials prints a table of the requests that were served only because a node is open,
 // or of those that were denied. It prints nothing if there are none.
 func showDenials(w io.Writer, s *client.ClusterSecurity, served bool) error {
@@ -77,8 +67,8 @@ func showDenials(w io.Writer, s *client.ClusterSecurity, served bool) error {
 		slices.Sort(total.nodes)
 		nodes := strings.ReplaceAll(strings.Trim(fmt.Sprint(total.nodes), "[]"), " ", ",")
 		rows[i] = []any{
-			terminalText(line.principal), line.host, line.protocol, nodes, total.count, total.last.Local().Format(time.DateTime),
-			terminalText(line.advice),
+			printable(line.principal), line.host, line.protocol, nodes, total.count, total.last.Local().Format(time.DateTime),
+			printable(line.advice),
 		}
 	}
 	switch {
@@ -111,7 +101,7 @@ func showGaps(w io.Writer, s *client.ClusterSecurity) bool {
 
 func showWarnings(w io.Writer, s *client.ClusterSecurity) {
 	for _, warning := range s.Warnings {
-		fmt.Fprintf(w, "warning         %s\n", terminalText(warning))
+		fmt.Fprintf(w, "warning         %s\n", printable(warning))
 	}
 }
 

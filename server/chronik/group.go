@@ -219,15 +219,7 @@ Examples:
 
 // Run deletes the groups in order and stops at the first that fails.
 func (c GroupDeleteCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
-	for _, name := range c.Names {
-		err := api.DeleteGroup(ctx, name)
-		if c.IfExists && client.IsStatus(err, 404) {
-			continue
-		}
-		if err != nil {
-			return fmt.Errorf("delete group %s: %w", name, err)
-		}
-		fmt.Fprintf(streams.Err, "group %s deleted\n", name)
-	}
-	return nil
+	return deleteEach(ctx, streams, "group", c.Names, api.DeleteGroup, func(err error) bool {
+		return c.IfExists && client.IsStatus(err, 404)
+	})
 }

@@ -240,17 +240,9 @@ Examples:
 
 // Run deletes the queues in order and stops at the first that fails.
 func (c QueueDeleteCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
-	for _, name := range c.Names {
-		err := api.DeleteQueue(ctx, name)
-		if c.IfExists && isCode(err, "unknown_queue") {
-			continue
-		}
-		if err != nil {
-			return fmt.Errorf("delete queue %s: %w", name, err)
-		}
-		fmt.Fprintf(streams.Err, "queue %s deleted\n", name)
-	}
-	return nil
+	return deleteEach(ctx, streams, "queue", c.Names, api.DeleteQueue, func(err error) bool {
+		return c.IfExists && isCode(err, "unknown_queue")
+	})
 }
 
 // QueueRedriveCmd redrives one queue.

@@ -239,15 +239,25 @@ Examples:
 
 // Run deletes the topics in order and stops at the first that fails.
 func (c TopicDeleteCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
-	for _, name := range c.Names {
-		err := api.DeleteTopic(ctx, name)
-		if c.IfExists && client.IsStatus(err, 404) {
+	return deleteEach(ctx, streams, "topic", c.Names, api.DeleteTopic, func(err error) bool {
+		return c.IfExists && client.IsStatus(err, 404)
+	})
+}
+
+// deleteEach deletes the named objects of one kind in order, and stops at the first error that
+// is not to be ignored.
+func deleteEach(ctx context.Context, streams Streams, kind string, names []string,
+	del func(context.Context, string) error, ignore func(error) bool,
+) error {
+	for _, name := range names {
+		err := del(ctx, name)
+		if ignore(err) {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("delete topic %s: %w", name, err)
+			return fmt.Errorf("delete %s %s: %w", kind, name, err)
 		}
-		fmt.Fprintf(streams.Err, "topic %s deleted\n", name)
+		fmt.Fprintf(streams.Err, "%s %s deleted\n", kind, name)
 	}
 	return nil
 }
