@@ -15,8 +15,6 @@ import (
 	"github.com/chroniklog/chronik/server/when"
 )
 
-func isUnknownGroup(err error) bool { return errors.Is(err, group.ErrUnknownGroup) }
-
 // maxCommitMetadata is the most bytes of metadata in a committed offset, as in Kafka.
 const maxCommitMetadata = 4096
 
@@ -54,7 +52,7 @@ func (s *Server) ResetGroup(
 		return nil, err
 	}
 	d, err := s.groups.Describe(ctx, req.Group)
-	if err != nil && !isUnknownGroup(err) {
+	if err != nil && !errors.Is(err, group.ErrUnknownGroup) {
 		return nil, err
 	}
 	before := make(map[group.TopicPartition]int64)

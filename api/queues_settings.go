@@ -149,7 +149,7 @@ func (c *settingsChange) apply(current *queue.Settings) (s queue.Settings, err e
 	if err != nil {
 		return s, err
 	}
-	byKey, err := parseOrdering(c.Ordering)
+	byKey, err := parseChoice("ordering", orderingNone, orderingKey, c.Ordering)
 	if err != nil {
 		return s, err
 	}
@@ -191,7 +191,7 @@ func (c *settingsChange) applyPush(current *queue.Push) (*queue.Push, error) {
 	if p.SetOwner(c.owner, c.accounts); in == nil {
 		return &p, nil
 	}
-	decoded, err := parsePushValue(in.Value)
+	decoded, err := parseChoice("push.value", pushRaw, pushDecoded, in.Value)
 	if err != nil {
 		return nil, err
 	}
@@ -234,32 +234,20 @@ func parseStart(from *string, now time.Time) (*queue.Start, error) {
 	}
 }
 
-// parseOrdering reports whether the setting "ordering" is by key.
-func parseOrdering(ordering *string) (*bool, error) {
-	if ordering == nil {
-		return nil, nil
-	}
-	text := strings.ToLower(strings.TrimSpace(*ordering))
-	if text != orderingNone && text != orderingKey {
-		return nil, problem.InvalidField("ordering", "expected none or key, got %s", problem.Quote(*ordering))
-	}
-	return new(text == orderingKey), nil
-}
-
-// The values of the setting "push.value".
-const pushRaw, pushDecoded = "raw", "decoded"
-
-// parsePushValue reports whether the setting "push.value" asks for decoded records.
-func parsePushValue(value *string) (*bool, error) {
+// parseChoice parses a setting that is either off or on, and reports whether it is on.
+func parseChoice(field, off, on string, value *string) (*bool, error) {
 	if value == nil {
 		return nil, nil
 	}
 	text := strings.ToLower(strings.TrimSpace(*value))
-	if text != pushRaw && text != pushDecoded {
-		return nil, problem.InvalidField("push.value", "expected raw or decoded, got %s", problem.Quote(*value))
+	if text != off && text != on {
+		return nil, problem.InvalidField(field, "expected %s or %s, got %s", off, on, problem.Quote(*value))
 	}
-	return new(text == pushDecoded), nil
+	return new(text == on), nil
 }
+
+// The values of the setting "push.value".
+const pushRaw, pushDecoded = "raw", "decoded"
 
 // pushValue returns the setting "push.value", or "" for the default.
 func pushValue(p *queue.Push) string {
