@@ -274,21 +274,26 @@ func (s *step) broker(id NodeID, epoch uint64) (*Broker, Result) {
 func (s *step) sweepAll(remaining func() bool, next func(*Topic, Partition) (Partition, bool)) Result {
 	var r Result
 	for _, t := range s.order {
-		if !remaining() {
-			return r
+		if r.More || !remaining() {
+			break
 		}
-		for p := range t.Partitions {
-			to, ok := next(t, t.Partitions[p])
-			if !ok {
-				continue
-			}
-			if int(r.Changed) == s.sweepLimit {
-				r.More = true
-				return r
-			}
-			s.updatePartition(t, int32(p), to)
-			r.Changed++
-		}
+		s.sweepTopic(t, &r, next)
 	}
 	return r
+}
+
+// sweepTopic is sweepAll for one topic. It counts its changes in r, and sets r.More at the limit.
+func (s *step) sweepTopic(t *Topic, r *Result, next func(*Topic, Partition) (Partition, bool)) {
+	for p := range t.Partitions {
+		to, ok := next(t, t.Partitions[p])
+		if !ok {
+			continue
+		}
+		if int(r.Changed) == s.sweepLimit {
+			r.More = true
+			return
+		}
+		s.updatePartition(t, int32(p), to)
+		r.Changed++
+	}
 }

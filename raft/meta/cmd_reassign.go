@@ -141,11 +141,12 @@ func (c *ElectLeaders) decode(d *decoder) {
 }
 
 func (c *ElectLeaders) apply(s *step) Result {
+	elect := func(_ *Topic, p Partition) (Partition, bool) { return s.electPreferred(p) }
 	switch {
 	case c.Unclean:
 		return c.unclean(s)
 	case c.TopicID == (ID{}):
-		return s.sweepAll(func() bool { return true }, func(_ *Topic, p Partition) (Partition, bool) { return s.electPreferred(p) })
+		return s.sweepAll(func() bool { return true }, elect)
 	case c.Partition >= 0:
 		t, r := s.partition(c.TopicID, c.Partition)
 		if t == nil {
@@ -163,18 +164,7 @@ func (c *ElectLeaders) apply(s *step) Result {
 		return reject(ErrUnknownTopic, "id %x", c.TopicID)
 	}
 	var r Result
-	for i := range t.Partitions {
-		p, ok := s.electPreferred(t.Partitions[i])
-		if !ok {
-			continue
-		}
-		if int(r.Changed) == s.sweepLimit {
-			r.More = true
-			return r
-		}
-		s.updatePartition(t, int32(i), p)
-		r.Changed++
-	}
+	s.sweepTopic(t, &r, elect)
 	return r
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/chroniklog/chronik/storage/binread"
@@ -168,14 +169,7 @@ func (m *Image) Pairs() iter.Seq2[[]byte, []byte] {
 
 // Equal reports whether two images have the same stored state, and thus behave the same.
 func (m *Image) Equal(other *Image) bool {
-	a, b := m.dump(), other.dump()
-	if len(a) != len(b) {
-		return false
-	}
-	for i := range a {
-		if !bytes.Equal(a[i].Key, b[i].Key) || !bytes.Equal(a[i].Value, b[i].Value) {
-			return false
-		}
-	}
-	return true
+	return slices.EqualFunc(m.dump(), other.dump(), func(a, b Change) bool {
+		return bytes.Equal(a.Key, b.Key) && bytes.Equal(a.Value, b.Value)
+	})
 }
