@@ -2,14 +2,11 @@ package coordinator
 
 import (
 	"context"
-	"strconv"
 	"sync"
 
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/server/partition"
 )
-
-func decimal(n int32) string { return strconv.Itoa(int(n)) }
 
 // groupLag is how far a group is behind the end of a partition.
 type groupLag struct {

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"strconv"
 	"sync"
 	"time"
 
@@ -89,6 +90,6 @@ func (m *Collector) Collect(ch chan<- prometheus.Metric) {
 	lags := m.lags(snap.shown)
 	gauge(m.left, float64(snap.partitionsLeft), "partitions")
 	for _, l := range lags {
-		gauge(m.lag, float64(l.lag), l.group, l.tp.Topic, decimal(l.tp.Partition))
+		gauge(m.lag, float64(l.lag), l.group, l.tp.Topic, strconv.Itoa(int(l.tp.Partition)))
 	}
 }
