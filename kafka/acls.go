@@ -29,7 +29,7 @@ func securityAPIs() []api {
 	}
 }
 
-// changeTimeout limits changes of security data, whose requests have no timeout field.
+// changeTimeout limits the duration of a change to ACLs, users, tokens or quotas. These requests have no timeout field.
 const changeTimeout = allocateTimeout
 
 // aclFilter selects ACLs. A nil name, principal or host matches any value.

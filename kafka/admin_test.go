@@ -61,7 +61,8 @@ func TestTopics(t *testing.T) {
 	if again, err := adm.UpdatePartitions(ctx, 5, "orders"); err != nil || !errors.Is(again["orders"].Err, kerr.InvalidPartitions) {
 		t.Errorf("%+v %v", again, err)
 	}
-	list, err := b.admin(t).ListTopics(ctx) // a client keeps what it was told for a while
+	// Use a new client, because adm caches metadata.
+	list, err := b.admin(t).ListTopics(ctx)
 	if err != nil || !slices.Equal(list.Names(), []string{"orders"}) || len(list["orders"].Partitions) != 5 {
 		t.Errorf("%v %v", list, err)
 	}
@@ -80,7 +81,7 @@ func TestTopics(t *testing.T) {
 	}
 }
 
-// By id, every version that has ids.
+// DeleteTopics version 6 deletes a topic by its id, and reports an unknown id as an error.
 func TestDeleteByID(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -161,7 +162,8 @@ func TestListOffsetsAndDelete(t *testing.T) {
 	b.topic(t, "t", 2, nil)
 	p := b.client(t, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	now := time.Now().UnixMilli()
-	for i, ago := range []int64{5000, 1000, 3000, 2000} { // the largest is not the last
+	// The record with the largest timestamp is not the last one.
+	for i, ago := range []int64{5000, 1000, 3000, 2000} {
 		rec := &kgo.Record{Topic: "t", Value: []byte{byte(i)}, Timestamp: time.UnixMilli(now - ago)}
 		if err := p.ProduceSync(ctx, rec).FirstErr(); err != nil {
 			t.Fatal(err)
@@ -200,7 +202,8 @@ func TestListOffsetsAndDelete(t *testing.T) {
 	}
 }
 
-// A topic that is only compacted keeps the last value of each key, whoever asks.
+// DeleteRecords is rejected if the topic's only cleanup policy is compaction, because such a
+// topic must keep the last value of each key.
 func TestDeleteRecordsOfCompactedTopics(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -217,7 +220,8 @@ func TestDeleteRecordsOfCompactedTopics(t *testing.T) {
 	}
 }
 
-// Every special timestamp, where the version has it.
+// ListOffsets accepts each special (negative) timestamp from the version that introduced it,
+// and rejects it in older versions.
 func TestListOffsetsVersions(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -282,8 +286,8 @@ func TestDescribeTopicPartitions(t *testing.T) {
 	wantCode(t, r.ask(cluster).(*kmsg.DescribeClusterResponse).ErrorCode, kerr.MismatchedEndpointType)
 }
 
-// Topics are made on first use by those who ask for it, unless the node says
-// no; a request for all topics makes none.
+// A Metadata request creates a missing topic if both the request and the node's config allow
+// auto-creation. Requests before version 4 always allow it.
 func TestAutoCreate(t *testing.T) {
 	t.Parallel()
 	for _, allowed := range []bool{true, false} {
@@ -310,8 +314,7 @@ func TestAutoCreate(t *testing.T) {
 	}
 }
 
-// OffsetForLeaderEpoch tells where an epoch ended, across a restart's new
-// epoch.
+// OffsetForLeaderEpoch returns the log end offset for the current leader epoch, and -1 for a future epoch.
 func TestLeaderEpochEnds(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -339,8 +342,8 @@ func TestLeaderEpochEnds(t *testing.T) {
 	}
 }
 
-// What HTTP writes beside the records does not trouble a Kafka consumer: the
-// idempotency header is a header, a fence's control batch is skipped.
+// A Kafka consumer can read a log that was written over HTTP. The HTTP idempotency key appears
+// as a record header, and the control batch that SetFence writes is skipped.
 func TestHTTPsOwnRecords(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -362,7 +365,7 @@ func TestHTTPsOwnRecords(t *testing.T) {
 	}
 }
 
-// A Metadata request does not re-create a topic that was just deleted, but a later one does.
+// A Metadata request does not auto-create a topic that was just deleted. Ten seconds later, it does.
 func TestDeletedTopicIsNotMadeByLooking(t *testing.T) {
 	t.Parallel()
 	var now atomic.Int64

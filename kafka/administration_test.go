@@ -16,13 +16,13 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// kadmOf is an administrator's client.
+// kadmOf returns a franz-go admin client that authenticates as user.
 func (b *broker) kadmOf(t *testing.T, user string) *kadm.Client {
 	t.Helper()
 	return kadm.NewClient(b.client(t, kgo.SASL(plain.Auth{User: user, Pass: user + "-pw"}.AsMechanism())))
 }
 
-// Rules are made, found by every kind of filter, and deleted, by a client as it is.
+// An unmodified Kafka client can create ACLs, find them with every kind of filter, and delete them.
 func TestACLs(t *testing.T) {
 	t.Parallel()
 	rule := func(kind auth.PatternType, name, principal string, op auth.Operation) auth.ACL {
@@ -58,9 +58,12 @@ func TestACLs(t *testing.T) {
 		{5, func(*kmsg.DescribeACLsRequest) {}},
 		{4, func(r *kmsg.DescribeACLsRequest) { r.ResourceType = kmsg.ACLResourceTypeTopic }},
 		{3, func(r *kmsg.DescribeACLsRequest) { r.ResourceName = name }},
-		{5, func(r *kmsg.DescribeACLsRequest) { r.ResourceName, r.ResourcePatternType = name, 2 }}, // match
-		{3, func(r *kmsg.DescribeACLsRequest) { r.ResourceName, r.ResourcePatternType = name, 3 }}, // literal
-		{0, func(r *kmsg.DescribeACLsRequest) { r.ResourceName, r.ResourcePatternType = name, 4 }}, // prefixed
+		// pattern type MATCH
+		{5, func(r *kmsg.DescribeACLsRequest) { r.ResourceName, r.ResourcePatternType = name, 2 }},
+		// pattern type LITERAL
+		{3, func(r *kmsg.DescribeACLsRequest) { r.ResourceName, r.ResourcePatternType = name, 3 }},
+		// pattern type PREFIXED
+		{0, func(r *kmsg.DescribeACLsRequest) { r.ResourceName, r.ResourcePatternType = name, 4 }},
 		{1, func(r *kmsg.DescribeACLsRequest) { r.ResourcePatternType = 4 }},
 		{1, func(r *kmsg.DescribeACLsRequest) { r.Principal = kmsg.StringPtr("User:bob") }},
 		{0, func(r *kmsg.DescribeACLsRequest) { r.Host = kmsg.StringPtr("::1") }},
@@ -91,7 +94,8 @@ func TestACLs(t *testing.T) {
 		t.Errorf("deleted %+v: %v", gone, err)
 	}
 
-	one := kmsg.NewPtrCreateACLsRequest() // each on its own
+	// Each ACL of one CreateAcls request succeeds or fails independently.
+	one := kmsg.NewPtrCreateACLsRequest()
 	one.Version = 3
 	for _, principal := range []string{"User:bob", "bob", "User:nobody", "User:eve"} {
 		c := kmsg.NewCreateACLsRequestCreation()
@@ -105,7 +109,7 @@ func TestACLs(t *testing.T) {
 	}
 }
 
-// SCRAM verifiers are set, shown without their secrets, and deleted.
+// SCRAM credentials can be set, described (without their secrets) and deleted.
 func TestSCRAMUsers(t *testing.T) {
 	t.Parallel()
 	g := newGuard()
@@ -154,7 +158,7 @@ func TestSCRAMUsers(t *testing.T) {
 	}
 }
 
-// Quotas are set and found by Kafka's kinds of filters.
+// Client quotas can be set, and then found with the filters of DescribeClientQuotas.
 func TestClientQuotas(t *testing.T) {
 	t.Parallel()
 	g := newGuard()
@@ -205,8 +209,8 @@ func TestClientQuotas(t *testing.T) {
 	}
 }
 
-// A client that is over its quota is answered at once, and heard later: for two
-// seconds at most where it has sent a heartbeat, which itself is free.
+// A client that exceeds its quota gets its response immediately, but the node delays its next request. On a
+// connection that has sent a group heartbeat, the delay is at most 2 s. Heartbeats themselves are not throttled.
 func TestThrottle(t *testing.T) {
 	t.Parallel()
 	g := newGuard(allow(auth.All, auth.Topic, "t"), allow(auth.Describe, auth.Topic, "on-the-way"),
@@ -232,7 +236,8 @@ func TestThrottle(t *testing.T) {
 		t.Errorf("%d bytes counted", n)
 	}
 
-	g.change(func() { g.rates["consumer_byte_rate"] = 1 << 10 }) // a fetch gets a second's worth
+	// With a quota of 1 KiB per second, a fetch returns at most 1 KiB.
+	g.change(func() { g.rates["consumer_byte_rate"] = 1 << 10 })
 	for range 8 {
 		r.put("t", 0, string(make([]byte, 500)))
 	}
@@ -273,7 +278,8 @@ func TestThrottle(t *testing.T) {
 		t.Errorf("a member's connection was heard after %v", took)
 	}
 
-	wait("request_rate", time.Hour) // a shutdown does not wait
+	// Shutdown must not wait for a connection's throttle time to pass.
+	wait("request_rate", time.Hour)
 	slow := b.as(t, "alice")
 	slow.ask(fetchFrom("t", 0, 0))
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)

@@ -172,7 +172,7 @@ func (k *Listener) topicTarget(call *call, name string) (*configTarget, error) {
 					return err
 				}
 			}
-			// Ignore resets of unknown configs. Tools that mirror topics from other Kafka releases send them.
+			// Ignore deletions of unknown configs, as sent by tools that mirror topics from other Kafka releases.
 			maps.DeleteFunc(changes, func(name string, value *string) bool {
 				_, set := t.Configs[name]
 				return value == nil && !set && !topicconfig.Known(name)
@@ -193,7 +193,7 @@ func (k *Listener) topicTarget(call *call, name string) (*configTarget, error) {
 	}, nil
 }
 
-// alter changes or only validates the configs of one resource. read extracts the changes from the request.
+// alter changes or only validates one resource's configs. The callback read returns the requested changes.
 func (k *Listener) alter(ctx context.Context, call *call, r configResource, seen map[configResource]bool, validateOnly bool,
 	read func(*configTarget) (map[string]*string, error),
 ) error {

@@ -16,7 +16,7 @@ const (
 	keyFetch             int16 = 1
 	keyHeartbeat         int16 = 12
 	keyHandshake         int16 = 17
-	keyApiVersions       int16 = 18 // spelled as in the protocol
+	keyApiVersions       int16 = 18 // "Api" instead of "API", as in Kafka's name for the request
 	keyAuthenticate      int16 = 36
 	keyConsumerHeartbeat int16 = 68
 	keyShareHeartbeat    int16 = 76
@@ -29,13 +29,13 @@ type handlerFunc func(ctx context.Context, c *call, out *output) error
 // api is a row of the table of supported APIs.
 type api struct {
 	key      int16
-	name     string // as in the protocol
+	name     string // the API's name in the Kafka protocol
 	min, max int16
 	// advertised is the lowest version in the ApiVersions response. It equals min except for
 	// Produce, because librdkafka assumes that a broker without version 0 supports no compression
 	// (KAFKA-18659).
 	advertised int16
-	// flexible is the lowest version with tagged fields (KIP-482). The function table sets it.
+	// flexible is the lowest version with tagged fields (KIP-482). It is filled in by table().
 	flexible int16
 	// begin, if set, processes the request body in the connection's reader goroutine. It runs in
 	// request order, but does not wait for the responses to earlier requests.
@@ -46,9 +46,9 @@ type api struct {
 	policy      policy
 	// note lists the API's limitations and differences from Kafka, for the table in docs/KAFKA.md.
 	note string
-	// transactional APIs exist only on a listener that has Transactions.
+	// transactional marks an API that is served only if Options.Transactions is set.
 	transactional bool
-	// share APIs exist only on a listener that has Queues.
+	// share marks a share group API, which is served only if Options.Queues is set.
 	share bool
 }
 
@@ -172,7 +172,7 @@ func adminAPIs() []api {
 	}
 }
 
-// find returns the row of an API key, or nil if the listener does not support it.
+// find returns the description of the API with the given key, or nil if the listener does not support that API.
 func (k *Listener) find(key int16) *api {
 	if a := find(k.apis, key); a != nil && k.supports(a) {
 		return a

@@ -28,7 +28,7 @@ func handleApiVersions(_ context.Context, c *call, out *output) error {
 			final := kmsg.NewApiVersionsResponseFinalizedFeature()
 			final.Name, final.MinVersionLevel, final.MaxVersionLevel = f.name, f.level, f.level
 			resp.FinalizedFeatures = append(resp.FinalizedFeatures, final)
-			resp.FinalizedFeaturesEpoch = int64(len(resp.FinalizedFeatures)) // features are only ever added
+			resp.FinalizedFeaturesEpoch = int64(len(resp.FinalizedFeatures)) // this count never decreases
 		}
 		if c.version >= zeroFeatureLevelVersion {
 			supported := kmsg.NewApiVersionsResponseSupportedFeature()

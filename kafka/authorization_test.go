@@ -21,23 +21,26 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// requirement lists the permissions that an API needs together. An API with alternatives has several.
+// requirement is a set of permissions (rights) that together allow a request to an API. An API
+// that accepts alternative sets has one requirement for each.
 type requirement struct {
 	version int16
 	rights  []auth.ACL
 	change  func(kmsg.Request)
-	// refused detects a denial in a response that has no error code for it.
+	// refused, if set, reports whether a response is a denial. It is for APIs that deny without an error code.
 	refused func(kmsg.Response) bool
-	grade   string // "anybody", "login" or "admin": no permission is required
+	// For an API that needs no ACL, grade says who may use it: "anybody", "login" (any authenticated user) or "admin".
+	grade string
 }
 
 const (
 	theGroup       = "g"
-	theQueue       = "q" // a share group
-	theTransaction = "x" // transactional id
+	theQueue       = "q" // the id of a share group
+	theTransaction = "x" // a transactional id
 )
 
-// permissionTable restates docs/reference/PERMISSIONS.md independently of the code.
+// permissionTable returns the permissions that each API requires, by API key. It restates
+// docs/reference/PERMISSIONS.md, and is deliberately not derived from the listener's own table.
 func permissionTable() map[int16][]requirement {
 	topic := func(op auth.Operation) auth.ACL { return allow(op, auth.Topic, "hidden") }
 	group := func(op auth.Operation) auth.ACL { return allow(op, auth.Group, theGroup) }
@@ -155,7 +158,8 @@ func permissionTable() map[int16][]requirement {
 		90: one(1, group(auth.Describe), topic(auth.Describe)),
 		91: {{version: 0, rights: []auth.ACL{allow(auth.Read, auth.Group, theQueue), topic(auth.Read)}, change: inTheQueue}},
 		92: {{version: 0, rights: []auth.ACL{allow(auth.Delete, auth.Group, theQueue), topic(auth.Read)}, change: inTheQueue}},
-		// Their topics are named by id, within a session: see TestSharePermissions.
+		// ShareFetch (78) and ShareAcknowledge (79) also need topic permissions.
+		// TestSharePermissions covers those, because they need a share session.
 		78: {{version: 2, rights: []auth.ACL{group(auth.Read)}, change: func(req kmsg.Request) {
 			req.(*kmsg.ShareFetchRequest).GroupID = new(theGroup)
 		}}},
@@ -165,7 +169,7 @@ func permissionTable() map[int16][]requirement {
 	}
 }
 
-// request builds a request that names the topic and theGroup in every field that can.
+// request builds a request for the API key, with topic in every topic field and theGroup in every group field.
 func (n *requirement) request(key int16, topic string) kmsg.Request {
 	req := kmsg.RequestForKey(key)
 	fill(reflect.ValueOf(req).Elem(), "", topic)
@@ -250,13 +254,14 @@ func (n *requirement) isRefused(resp kmsg.Response) bool {
 	})
 }
 
-// Each advertised API is denied if one of its permissions is missing, and succeeds with
-// exactly those. A denial does not reveal whether the resource exists.
+// Each advertised API is denied if any required permission is missing, and is allowed with
+// exactly the required permissions. A denial does not reveal whether the resource exists.
 func TestEveryAPINeedsItsPermissions(t *testing.T) {
 	t.Parallel()
 	g := newGuard()
 	b := startWith(t, guarded(g))
-	for _, name := range []string{"hidden", "kept"} { // some of the requests delete the first
+	// Some of the requests under test delete the topic "hidden". The topic "kept" always exists.
+	for _, name := range []string{"hidden", "kept"} {
 		b.topic(t, name, 1, nil)
 	}
 	admin, r := b.as(t, "admin"), b.as(t, "alice")
@@ -278,7 +283,7 @@ func TestEveryAPINeedsItsPermissions(t *testing.T) {
 	}
 }
 
-// makeGroup commits an offset of theGroup, once its coordinator is there.
+// makeGroup creates the consumer group theGroup by committing an offset. It retries until the coordinator is ready.
 func (r *raw) makeGroup(topic string) {
 	r.t.Helper()
 	r.ask((&requirement{version: 4}).request(10, topic))
@@ -291,7 +296,7 @@ func (r *raw) makeGroup(topic string) {
 	}
 }
 
-// prepare creates what the requests of an API need, and what an earlier API may have deleted.
+// prepare creates the groups that a request with this API key needs. An earlier request may have deleted them.
 func (r *raw) prepare(key int16, topic string) {
 	r.t.Helper()
 	if r.makeGroup(topic); key != kmsg.DeleteShareGroupOffsets.Int16() {
@@ -302,7 +307,7 @@ func (r *raw) prepare(key int16, topic string) {
 	wantCode(r.t, r.ask(create).(*kmsg.AlterShareGroupOffsetsResponse).ErrorCode, nil)
 }
 
-// beginTransaction begins theTransaction, which has a topic.
+// beginTransaction begins a transaction with the transactional id theTransaction, and adds topic to it.
 func (r *raw) beginTransaction(topic string) {
 	r.t.Helper()
 	find := kmsg.NewPtrFindCoordinatorRequest()
@@ -325,7 +330,7 @@ func (r *raw) beginTransaction(topic string) {
 func (n *requirement) try(t *testing.T, g *guard, b *broker, r *raw, key int16) {
 	switch n.grade {
 	case "anybody":
-		return // TestLogin has them
+		return // TestLogin covers the APIs that need no authentication
 	case "login":
 		g.grant()
 		if resp := r.ask(n.request(key, "hidden")); n.isRefused(resp) {
@@ -410,7 +415,7 @@ func setIDs(v reflect.Value, id [16]byte) {
 	}
 }
 
-// franz-go's producer and group consumer need only these permissions.
+// With franz-go, a producer needs only Write on the topic, and a group consumer only Read on the topic and group.
 func TestClientsWithTheirRights(t *testing.T) {
 	t.Parallel()
 	consume := []auth.ACL{allow(auth.Read, auth.Topic, "t"), allow(auth.Read, auth.Group, theGroup)}
@@ -439,7 +444,7 @@ func TestClientsWithTheirRights(t *testing.T) {
 	}
 }
 
-// Lists contain only what the client may describe, and auto-creation requires the Create permission.
+// Metadata lists only the topics that the client may describe, and auto-creation requires the Create permission.
 func TestListsAreFiltered(t *testing.T) {
 	t.Parallel()
 	g := newGuard(allow(auth.Describe, auth.Topic, "mine"), allow(auth.Describe, auth.Topic, "new"))
@@ -495,7 +500,8 @@ func TestRightsAreTakenAway(t *testing.T) {
 	foreign := b.as(t, "bob").ask(next).(*kmsg.FetchResponse)
 	wantCode(t, foreign.ErrorCode, kerr.FetchSessionIDNotFound)
 	next.MaxWaitMillis = waitForever
-	g.grant(read) // so that the fetch is authorized, and then waits
+	// Restore the permission, so that the next fetch is authorized and waits for records.
+	g.grant(read)
 	var id int32
 	g.awaitCheck(t, func() { id = r.send(next) })
 	g.grant()
@@ -518,7 +524,7 @@ func TestRightsAreTakenAway(t *testing.T) {
 	r.closed()
 }
 
-// awaitCheck waits until g has been queried for a permission again.
+// awaitCheck calls f, and waits until the listener has made another permission check with g.
 func (g *guard) awaitCheck(t *testing.T, f func()) {
 	t.Helper()
 	before := g.count("allowed")
@@ -526,7 +532,7 @@ func (g *guard) awaitCheck(t *testing.T, f func()) {
 	wait.Until(t, "a permission check", func() bool { return g.count("allowed") != before })
 }
 
-// A member that loses its permission on the group while it waits gets an error.
+// A member that loses its permission on the group while its JoinGroup request is waiting gets an authorization error.
 func TestMembersAreJudgedAgain(t *testing.T) {
 	t.Parallel()
 	g := newGuard(allow(auth.Read, auth.Group, theGroup))
@@ -534,7 +540,8 @@ func TestMembersAreJudgedAgain(t *testing.T) {
 	first := &idleMember{raw: b.as(t, "admin"), group: theGroup}
 	enter([]*idleMember{first})
 	second := &idleMember{raw: b.as(t, "alice"), group: theGroup}
-	g.awaitCheck(t, func() { second.sent = second.send(second.join()) }) // waits for the first to join again
+	// The JoinGroup request of the second member waits until the first member rejoins.
+	g.awaitCheck(t, func() { second.sent = second.send(second.join()) })
 	g.grant()
 	again := first.join()
 	again.MemberID = first.id
@@ -542,14 +549,14 @@ func TestMembersAreJudgedAgain(t *testing.T) {
 	wantCode(t, second.receive(second.join(), second.sent).(*kmsg.JoinGroupResponse).ErrorCode, kerr.GroupAuthorizationFailed)
 }
 
-// A regex matches only the topics that its member may describe. Other members get the rest,
-// and only a client that may describe all the group's topics can describe the group.
+// A regex subscription matches only the topics that the subscribing member may describe; other
+// topics go to other members. Describing the group requires Describe on all of its assigned topics.
 func TestRegexFindsWhatIsSeen(t *testing.T) {
 	t.Parallel()
 	g := newGuard(allow(auth.Read, auth.Group, theGroup), allow(auth.Describe, auth.Topic, "mine"))
 	b := startWith(t, guarded(g))
 	mine, other := b.topic(t, "mine", 1, nil).ID, b.topic(t, "other", 1, nil).ID
-	// assigned sends a member's heartbeats until it is assigned a topic.
+	// assigned sends heartbeats for member id until topic is assigned to it, and returns all its assigned topics.
 	assigned := func(m *idleMember, id string, topic [16]byte) (topics map[[16]byte]bool) {
 		t.Helper()
 		beat := kmsg.NewPtrConsumerGroupHeartbeatRequest()
@@ -587,7 +594,8 @@ func TestRegexFindsWhatIsSeen(t *testing.T) {
 			t.Errorf("it shows %+v", got.Members)
 		}
 	}
-	group(alice.raw, nil, 1) // and nothing hidden was assigned to her
+	// Alice can describe the group, which shows that it has no topic that is hidden from her.
+	group(alice.raw, nil, 1)
 	admin := &idleMember{raw: b.as(t, "admin"), group: theGroup}
 	if got := assigned(admin, "b", other); got[mine] {
 		t.Errorf("two have one topic: %v", got)
@@ -596,8 +604,8 @@ func TestRegexFindsWhatIsSeen(t *testing.T) {
 	group(admin.raw, nil, 2)
 }
 
-// While the security data is unchanged, a connection authorizes a partition once for writing
-// and once for reading, whether it is named by topic name or id.
+// A connection caches authorization decisions until users or ACLs change. It checks a topic
+// once for writing and once for reading, whether requests identify the topic by name or by id.
 func TestVerdictsAreKept(t *testing.T) {
 	t.Parallel()
 	g := newGuard(allow(auth.All, auth.Topic, "t"))

@@ -12,7 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// constant is a Security that allows writing and never changes.
+// constant is a stub Security that allows only the Write operation, and whose version never changes.
 type constant struct{ Security }
 
 func (constant) Version() uint64 { return 1 }
@@ -44,7 +44,8 @@ func TestAuthorizationAllocatesNothing(t *testing.T) {
 	}
 }
 
-// A denial names the principal, the permission and a command that is safe to paste.
+// The error message of a denial names the principal, the missing permission, and a command that
+// grants it. The command is quoted so that it is safe to paste into a shell.
 func TestDenialMessages(t *testing.T) {
 	for _, tt := range []struct {
 		who  auth.Identity
@@ -74,7 +75,7 @@ func TestDenialMessages(t *testing.T) {
 	}
 }
 
-// Every API responds to a client that exceeds its quota, even if the response has no throttle time.
+// Every API can respond to a client that exceeds its quota, even if its response has no throttle time field.
 func TestEveryAnswerCanBeThrottled(t *testing.T) {
 	held := 0
 	for _, row := range table(true, true) {
@@ -95,14 +96,15 @@ func TestEveryAnswerCanBeThrottled(t *testing.T) {
 	}
 }
 
-// opened is the Security of an open cluster without ACLs.
+// opened is a stub Security for a cluster that does not enforce authorization and has no ACLs:
+// every operation is allowed, but none is granted by an ACL.
 type opened struct{ Security }
 
 func (opened) Version() uint64                                            { return 1 }
 func (opened) Allowed(*auth.Identity, auth.Operation, auth.Resource) bool { return true }
 func (opened) Granted(*auth.Identity, auth.Operation, auth.Resource) bool { return false }
 
-// The APIs for users, ACLs and quotas require a permission even in an open cluster.
+// The APIs for users, ACLs and quotas require a permission even if the cluster does not enforce authorization.
 func TestSecurityDataOfAnOpenCluster(t *testing.T) {
 	for _, row := range table(true, true) {
 		c := callOf(auth.Identity{Principal: "User:alice"})

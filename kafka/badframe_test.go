@@ -13,7 +13,7 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// frame makes a request of any bytes.
+// frame builds a request frame: the length, API key, version and correlation id 1, followed by the bytes of rest.
 func frame(key, version int16, rest ...byte) []byte {
 	b := binary.BigEndian.AppendUint32(nil, uint32(8+len(rest)))
 	b = binary.BigEndian.AppendUint16(b, uint16(key))
@@ -22,7 +22,7 @@ func frame(key, version int16, rest ...byte) []byte {
 	return append(b, rest...)
 }
 
-// What is no request closes its connection, at once and alone.
+// A malformed request immediately closes its own connection, and does not affect other connections.
 func TestBadFrames(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -61,8 +61,7 @@ func TestBadFrames(t *testing.T) {
 	}
 }
 
-// Half a frame waits for its other half, and its connection is closed when
-// that takes too long.
+// The node waits for the rest of a partly received request, and closes the connection if it does not arrive in time.
 func TestHalfFrames(t *testing.T) {
 	t.Parallel()
 	simulate(t, nil, kafka.Limits{Idle: time.Second, Transfer: time.Second}, func(t *testing.T, b *broker) {
@@ -81,7 +80,7 @@ func TestHalfFrames(t *testing.T) {
 	})
 }
 
-// ApiVersions of any version is answered (KIP-511).
+// ApiVersions gets a response in every version, even in one that the node does not support (KIP-511).
 func TestApiVersions(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -117,7 +116,7 @@ func TestApiVersions(t *testing.T) {
 	wantCode(t, r.ask(req).(*kmsg.ApiVersionsResponse).ErrorCode, kerr.RebootstrapRequired)
 }
 
-// A shutdown answers what was read and ends waiting fetches.
+// During shutdown, the node responds to the requests that it has already read, and waiting fetches return early.
 func TestShutdown(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})

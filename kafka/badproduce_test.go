@@ -13,7 +13,7 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// Positions in a batch's header.
+// Byte offsets of fields in the header of a record batch.
 const (
 	atLength          = 8
 	atMagic           = 16
@@ -22,8 +22,8 @@ const (
 	atCount           = 57
 )
 
-// Each bad batch gets Kafka's code, nothing of it is stored, and neither the
-// request's other partition nor the connection is harmed.
+// Each invalid batch is rejected with the same error code as in Kafka, and none of its records
+// are stored. The other partition in the request still succeeds, and the connection stays open.
 func TestBadBatches(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -153,8 +153,8 @@ func TestBadProduceRequests(t *testing.T) {
 	}
 }
 
-// Sequences as KIP-98 has them: a repeat gets the first answer, a gap and a
-// stale epoch their codes, and nothing is stored twice.
+// Sequence numbers of idempotent producers follow KIP-98. A retried batch gets the original
+// response and is not stored again. A sequence gap and a stale producer epoch are rejected.
 func TestSequences(t *testing.T) {
 	t.Parallel()
 	b := startWith(t, untransacted)
@@ -197,14 +197,14 @@ func TestSequences(t *testing.T) {
 	wantCode(t, r.ask(alloc).(*kmsg.InitProducerIDResponse).ErrorCode, kerr.InvalidRequest)
 }
 
-// Requests that are sent without waiting are answered in their order.
+// Responses to pipelined requests arrive in request order.
 func TestPipelining(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", 1, nil)
 	r := b.raw(t)
 	var reqs []kmsg.Request
-	for range 60 { // more than are read ahead
+	for range 60 { // more requests than a connection may have in flight
 		reqs = append(reqs, produceTo(7, "t", 0, batch(record.CodecNone, "a")), kmsg.NewPtrMetadataRequest())
 	}
 	go func() {
@@ -222,7 +222,7 @@ func TestPipelining(t *testing.T) {
 	}
 }
 
-// A compacted topic tells which records have no key (KIP-467).
+// When a compacted topic rejects a batch, the response lists the records that have no key (KIP-467).
 func TestRecordsWithoutKey(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})

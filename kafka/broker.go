@@ -16,7 +16,7 @@ type Broker interface {
 	adminBroker
 	Cluster() server.ClusterInfo
 	AllocateProducerID(ctx context.Context) (id int64, epoch int16, err error)
-	// Draining is closed when the node begins to shut down.
+	// Draining returns a channel that is closed when the node begins to shut down.
 	Draining() <-chan struct{}
 }
 

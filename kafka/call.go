@@ -23,13 +23,13 @@ type call struct {
 	received     time.Time
 	req          kmsg.Request     // nil if the API's begin function decodes the body
 	produce      *produce         // set for a Produce request, once its batches are dispatched
-	lastDecision *decision        // the cache of the goroutine that authorizes the call; nil without a Security
-	login        *loginResponse   // the response to a SASL request, prepared by the reader
+	lastDecision *decision        // the authorization cache of the reader or writer goroutine; nil without Security
+	login        *loginResponse   // the response to a SASL request, prepared by the reader goroutine
 	throttleTime time.Duration    // the throttle time to report to the client
-	denied       *permissionError // the last denial that was recorded
-	recorded     bool             // whether a real or previewed denial was recorded
-	tally        *auth.Tally      // detects repeated denials; nil until the first one
-	// rejected is set if a quota rejected a part of the request, and served if a part was executed.
+	denied       *permissionError // the last permission denial that was sent to the audit log
+	recorded     bool             // a denial, enforced or not, has been sent to the audit log
+	tally        *auth.Tally      // detects repeated denials within the request; nil until the first denial
+	// rejected is set if a quota rejected some item of the request. served is set if some item was executed.
 	rejected, served bool
 	// unsupported is set for an unsupported version of ApiVersions, whose body is not decoded.
 	unsupported bool
@@ -81,7 +81,7 @@ func (c *conn) receive(f *frame) (*call, error) {
 	return call, nil
 }
 
-// plain adapts a handler that only computes a response.
+// plain turns a function that returns a kmsg.Response into a handlerFunc, which sets the throttle time and encodes it.
 func plain[R kmsg.Request](handle func(*Listener, context.Context, *call, R) kmsg.Response) handlerFunc {
 	return func(ctx context.Context, c *call, out *output) error {
 		resp := handle(c.frame.c.k, ctx, c, c.req.(R))

@@ -12,8 +12,8 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// hiddenFixture starts a broker on which theGroup and theTransaction use the topic "canary",
-// and a member of the consumer protocol subscribes to it.
+// hiddenFixture starts a broker with a topic "canary" that the group theGroup and the transaction
+// theTransaction both use. It returns a connection of the user alice, and the id of that topic.
 func hiddenFixture(t *testing.T, g *guard) (alice *raw, canaryID [16]byte) {
 	b := startWith(t, guarded(g))
 	b.topic(t, "mine", 1, nil)
@@ -28,7 +28,7 @@ func hiddenFixture(t *testing.T, g *guard) (alice *raw, canaryID [16]byte) {
 	return b.as(t, "alice"), canaryID
 }
 
-// eachRequest visits the rows of permissionTable that need ACLs.
+// eachRequest calls visit for every requirement in permissionTable that needs ACLs, in API key order.
 func eachRequest(visit func(key int16, n *requirement)) {
 	table := permissionTable()
 	for _, key := range slices.Sorted(maps.Keys(table)) {
@@ -40,7 +40,8 @@ func eachRequest(visit func(key int16, n *requirement)) {
 	}
 }
 
-// No API mentions a hidden topic to a client that may use a group and a transaction with that topic.
+// No response reveals the name or id of a topic that the client may not describe, even if the
+// client has access to a group and a transaction that use the topic.
 func TestNoResponseMentionsAHiddenTopic(t *testing.T) {
 	t.Parallel()
 	alice, id := hiddenFixture(t, newGuard(
@@ -62,11 +63,13 @@ func TestNoResponseMentionsAHiddenTopic(t *testing.T) {
 	})
 }
 
-// Every API responds alike to a hidden group or transaction and to one that does not exist.
+// Every API gives the same response for a group or transaction that the client may not access
+// as for one that does not exist.
 func TestHiddenGroupsAndTransactionsLookAbsent(t *testing.T) {
 	t.Parallel()
 	alice, _ := hiddenFixture(t, newGuard(allow(auth.Read, auth.Topic, "mine"), allow(auth.Write, auth.Topic, "mine")))
-	const absent = "z" // as long as theGroup and theTransaction
+	// The id has the same length as theGroup and theTransaction, so that the responses have equal sizes.
+	const absent = "z"
 	compared := 0
 	eachRequest(func(key int16, n *requirement) {
 		there, missing, names := n.request(key, "mine"), n.request(key, "mine"), false
@@ -91,7 +94,7 @@ func TestHiddenGroupsAndTransactionsLookAbsent(t *testing.T) {
 	}
 }
 
-// eachField visits a value and everything in it, with the name of the enclosing field.
+// eachField calls visit for root and every value nested in it, with the name of the enclosing struct field.
 func eachField(root reflect.Value, visit func(name string, v reflect.Value)) {
 	var walk func(name string, v reflect.Value)
 	walk = func(name string, v reflect.Value) {

@@ -78,7 +78,7 @@ func (k *Listener) describeQuotas(_ context.Context, call *call, req *kmsg.Descr
 		resp.ErrorCode, resp.ErrorMessage = codeOf(err), message(err)
 		return resp
 	}
-	resp.Entries = []kmsg.DescribeClientQuotasResponseEntry{} // null is reserved for errors
+	resp.Entries = []kmsg.DescribeClientQuotasResponseEntry{} // not nil: a null list would signal an error
 	if k.security == nil {
 		return resp
 	}

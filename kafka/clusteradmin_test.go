@@ -18,7 +18,7 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// cluster is one subtest's view of three shared nodes: its own client and its own topic.
+// cluster is a three-node cluster that the subtests share, with the clients and the topic of one subtest.
 type cluster struct {
 	*servertest.Cluster
 	t     *testing.T
@@ -28,7 +28,8 @@ type cluster struct {
 	adm   *kadm.Client
 }
 
-// steadyLeaders keeps the controller from replacing a leader that a busy machine has delayed.
+// steadyLeaders lengthens the nodes' session timeout, so that the controller does not replace a
+// partition leader that is merely slow because the test machine is busy.
 func steadyLeaders(r *controller.Rules) { r.SessionMs = 30_000 }
 
 func TestClusterAdministration(t *testing.T) {
@@ -47,7 +48,7 @@ func TestClusterAdministration(t *testing.T) {
 	}
 }
 
-// create creates the topic with one partition and the replicas given.
+// create creates c.topic with one partition, whose replicas are on the given nodes.
 func (c *cluster) create(replicas ...int32) {
 	c.t.Helper()
 	req, topic := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewCreateTopicsRequestTopic()
@@ -65,7 +66,7 @@ func (c *cluster) create(replicas ...int32) {
 	})
 }
 
-// await polls a partition of the topic until want accepts it.
+// await polls the metadata of partition p of c.topic until want returns true.
 func (c *cluster) await(p int32, want func(kadm.PartitionDetail) bool) {
 	c.t.Helper()
 	wait.UntilState(c.t, "the expected state of the partition", func() (bool, any) {
@@ -77,7 +78,7 @@ func (c *cluster) await(p int32, want func(kadm.PartitionDetail) bool) {
 	})
 }
 
-// reassign moves partition 0 to other replicas, or without any cancels the move.
+// reassign starts moving partition 0 to the given replicas. With no replicas, it cancels the reassignment.
 func (c *cluster) reassign(replicas ...int32) error {
 	c.t.Helper()
 	var req kadm.AlterPartitionAssignmentsReq
@@ -147,7 +148,8 @@ func testReassignments(t *testing.T, c *cluster) {
 // logHolders returns the nodes that report a log of partition 0.
 func (c *cluster) logHolders() (nodes []int32) {
 	c.t.Helper()
-	wait.UntilState(c.t, "two nodes with the log", func() (bool, any) { // a node removes a moved log a moment later
+	// Poll, because a node deletes its old replica only some time after the reassignment.
+	wait.UntilState(c.t, "two nodes with the log", func() (bool, any) {
 		nodes = nodes[:0]
 		all, err := c.adm.DescribeAllLogDirs(c.ctx, kadm.TopicsSet{c.topic: {0: {}}})
 		if err != nil {
@@ -167,7 +169,7 @@ func (c *cluster) logHolders() (nodes []int32) {
 	return nodes
 }
 
-// New partitions go where the request says.
+// CreatePartitions places new partitions on the replicas that the request specifies.
 func testCreatePartitionsPlaced(t *testing.T, c *cluster) {
 	c.create(1, 2)
 	place := func(replicas ...[]int32) int16 {

@@ -16,7 +16,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// agreeing are the Transactions of a cluster whose nodes have not agreed on them until ready is set.
+// agreeing wraps Transactions to simulate a rolling upgrade: until ready is set, not all nodes support transactions.
 type agreeing struct {
 	kafka.Transactions
 	ready *atomic.Bool
@@ -24,7 +24,8 @@ type agreeing struct {
 
 func (a agreeing) Ready() bool { return a.ready.Load() }
 
-// Clients cache the response to ApiVersions, so a new node's must already be the final one.
+// A node advertises the transaction APIs even before all nodes support them, because clients
+// cache the ApiVersions response.
 func TestTransactionsAreAdvertisedBeforeNodesAgree(t *testing.T) {
 	t.Parallel()
 	var ready atomic.Bool
@@ -34,7 +35,7 @@ func TestTransactionsAreAdvertisedBeforeNodesAgree(t *testing.T) {
 	req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion = 4, "test", "1"
 	before := r.body(r.send(req))
 
-	// Nothing may be written that a node of an older release could not read.
+	// Transactional writes are rejected for now, because a node of an older release could not read them.
 	commit := r.ask((&requirement{version: 5}).request(28, "t")).(*kmsg.TxnOffsetCommitResponse)
 	wantCode(t, commit.Topics[0].Partitions[0].ErrorCode, kerr.CoordinatorNotAvailable)
 	markers := r.ask((&requirement{version: 1}).request(27, "t")).(*kmsg.WriteTxnMarkersResponse)
@@ -107,7 +108,7 @@ func TestUpdateFeatures(t *testing.T) {
 	}
 }
 
-// remotePartition is a Broker whose partitions 1 are on another node.
+// remotePartition is a Broker that reports node 2 as the only replica of partition 1 of every topic.
 type remotePartition struct{ kafka.Broker }
 
 func (b remotePartition) PartitionState(topic string, p int32) (server.PartitionInfo, error) {

@@ -198,7 +198,7 @@ func (k *Listener) topicConfigs(t server.Topic) []configDescription {
 	return list
 }
 
-// topicSource returns the source of a topic config's value. node names the node config that is its default.
+// topicSource returns the source of a topic config's value. node is the name of the node config that gives its default.
 func topicSource(layers []configLayer, e *server.ConfigEntry, node string) kmsg.ConfigSource {
 	if !e.IsDefault {
 		return kmsg.ConfigSourceDynamicTopicConfig
@@ -253,7 +253,7 @@ func (k *Listener) nodeConfigs() []configDescription {
 			}
 		}
 		if value == "" {
-			continue // it is not set and has no default
+			continue // the config is not set and has no default
 		}
 		c := describe(e.Name, value, sourceOf(layers, e.Name), typeOf(e.Kind))
 		c.ReadOnly, c.Documentation = topicconfig.CheckNode(e.Name, value) != nil, kmsg.StringPtr(e.Doc)

@@ -18,8 +18,8 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// What tools of Apache Kafka set on topics, with or without an effect here, is
-// kept and told again.
+// The topic configs that Apache Kafka's tools set are stored and returned by DescribeConfigs,
+// even if they have no effect in Chronik.
 func TestConfigsOfTools(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -53,8 +53,8 @@ func TestConfigsOfTools(t *testing.T) {
 	}
 }
 
-// MirrorMaker takes back each config that the source has at its default: those
-// that nobody set, and those of other releases of Kafka.
+// Deleting a topic config succeeds even if it is not set, or exists only in other Kafka
+// releases. MirrorMaker deletes every config that has its default value in the source cluster.
 func TestDeletingUnsetConfigs(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -83,7 +83,7 @@ func TestDeletingUnsetConfigs(t *testing.T) {
 	}
 }
 
-// A list without names asks for all, as null does: some clients have no null.
+// In DescribeConfigs, an empty list of config names selects all configs, as null does. Some clients cannot send null.
 func TestDescribeConfigsByName(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -103,8 +103,7 @@ func TestDescribeConfigsByName(t *testing.T) {
 	}
 }
 
-// A topic's codec works at the topic's level, on what Kafka clients and HTTP
-// clients send.
+// The topic's compression level applies to records from both Kafka and HTTP producers.
 func TestCompressionLevels(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})

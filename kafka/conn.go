@@ -21,7 +21,7 @@ import (
 type conn struct {
 	k       *Listener
 	nc      net.Conn
-	number  uint64 // higher for connections that were accepted later
+	number  uint64 // sequence number, in the order in which connections were accepted
 	source  prefetchConn
 	r       *bufio.Reader   // reads from source
 	ctx     context.Context // canceled when the connection closes
@@ -29,7 +29,7 @@ type conn struct {
 	queue   chan *call
 	bytes   *semaphore.Weighted // limits the total size of the requests in flight
 	in, out transfer
-	client  *client // nil if the listener has no Security
+	client  *client // authentication and quota state; nil if the listener has no Security
 
 	lastRequest time.Time // when the last request was read
 	// busy is set if the last two requests arrived within Limits.Rest of each other. Only a busy
@@ -39,8 +39,8 @@ type conn struct {
 	writers sync.WaitGroup
 	failed  bool // a response failed, so later ones are dropped
 
-	redirects redirects // used only by the writer
-	isolation isolation // used only by the writer
+	redirects redirects // partitions redirected to a follower; used only by the writer goroutine
+	isolation isolation // how long this node has been cut off from the cluster; used only by the writer goroutine
 
 	pending   sync.WaitGroup // counts the calls that still need a response
 	throttled bool           // a quota has delayed the current request
@@ -275,7 +275,7 @@ func (c *conn) write() {
 	}
 }
 
-// stopWriting reports whether the writer may exit. If so, the reader starts a new one for the next call.
+// stopWriting reports whether the writer goroutine may exit. If it does, the reader starts another for the next call.
 func (c *conn) stopWriting() bool {
 	c.writing.Store(false)
 	return len(c.queue) == 0 || !c.writing.CompareAndSwap(false, true)
@@ -290,7 +290,7 @@ func (c *conn) reply(call *call) {
 	}
 	if err := c.execute(call); err != nil {
 		c.failed = true
-		c.abort() // wakes the reader
+		c.abort() // closing the socket also stops the reader goroutine
 		if errors.Is(err, errProtocol) {
 			c.k.metrics.closed.WithLabelValues("protocol").Inc()
 		}
@@ -360,11 +360,11 @@ func (c *conn) send(out *output, probed bool) error {
 	return c.writePlain(out.buffers(), end)
 }
 
-// writePlain writes parts of a response to a plaintext connection. It fails at the deadline end.
+// writePlain writes parts of a response to a plaintext connection. It fails if it has not finished by the time end.
 func (c *conn) writePlain(parts *net.Buffers, end time.Time) error {
 	for {
 		now := time.Now()
-		step := now.Add(transferGrace) // wake up regularly to record the progress
+		step := now.Add(transferGrace) // use short deadlines, to update c.out.moved regularly
 		if step.After(end) {
 			step = end
 		}
@@ -403,9 +403,9 @@ func (c *conn) writeTLS(tlsConn *tls.Conn, out *output, end time.Time) error {
 		return err
 	}
 	if inner, ok := tlsConn.NetConn().(retirableConn); ok && inner.Retired() {
-		c.drain() // close now rather than in the middle of a later request
+		c.drain() // The node will soon close this connection. Do it now, not in the middle of a later request.
 	}
-	return tlsConn.SetWriteDeadline(time.Time{}) // the reader also writes, on a TLS key update
+	return tlsConn.SetWriteDeadline(time.Time{}) // Clear the deadline: a Read also writes, on a TLS key update.
 }
 
 // retirableConn is a connection that can report that the node will close it soon.

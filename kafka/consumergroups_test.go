@@ -10,7 +10,7 @@ import (
 	"github.com/chroniklog/chronik/kafka"
 )
 
-// consumer makes a franz-go member of a group of the consumer protocol.
+// consumer returns a franz-go client that joins group with the consumer group protocol of KIP-848.
 func (b *broker) consumer(t *testing.T, group string, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	return b.client(t, append([]kgo.Opt{
@@ -19,7 +19,7 @@ func (b *broker) consumer(t *testing.T, group string, opts ...kgo.Opt) *kgo.Clie
 	}, opts...)...)
 }
 
-// A member joins, reads, commits and leaves; the next goes on where it stopped.
+// A group member joins, reads, commits and leaves. The next member resumes at the committed offsets.
 func TestConsumerGroup(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})

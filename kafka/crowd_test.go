@@ -24,14 +24,15 @@ import (
 // use it must not run in parallel.
 func footprint() (bytes, goroutines int) {
 	runtime.GC()
-	runtime.GC() // a sync.Pool keeps its contents for one more collection
+	// The second collection frees the contents of sync.Pools, which survive the first.
+	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return int(m.HeapAlloc + m.StackInuse), runtime.NumGoroutine()
 }
 
-// A connection without a request costs a goroutine and some kilobytes, this test's own
-// end included. It can be used again.
+// An idle connection costs one goroutine and a few kilobytes, including the client's side in
+// this process. It remains usable for further requests.
 func TestIdleConnectionsAreCheap(t *testing.T) {
 	t.Run("at once behind a single request", func(t *testing.T) { idleConnectionsAreCheap(t, 1, time.Minute) })
 	t.Run("soon behind several", func(t *testing.T) { idleConnectionsAreCheap(t, 2, 50*time.Millisecond) })
@@ -67,8 +68,8 @@ func idleConnectionsAreCheap(t *testing.T, requests int, rest time.Duration) {
 	}
 }
 
-// A connection that asks nothing is closed; one that asks now and then, or
-// waits for its answer, is not.
+// A connection that sends no requests is closed after Limits.Idle. Connections that send
+// occasional requests, or wait for a fetch response, stay open.
 func TestIdleTimeout(t *testing.T) {
 	t.Parallel()
 	const idle = 800 * time.Millisecond
@@ -78,7 +79,7 @@ func TestIdleTimeout(t *testing.T) {
 		began := time.Now()
 		for range 5 {
 			req := fetchFrom("t", 0, 1)
-			req.MaxWaitMillis = 60_000 // the node bounds it
+			req.MaxWaitMillis = 60_000 // the node caps the wait at half of Limits.Idle
 			waiting.ask(req)
 			busy.ask(kmsg.NewPtrApiVersionsRequest())
 		}
@@ -89,7 +90,7 @@ func TestIdleTimeout(t *testing.T) {
 	})
 }
 
-// The node's memory does not follow the number of clients that do not read.
+// The node's memory stays limited, however many clients send fetches and never read the responses.
 func TestSlowReadersHoldLittle(t *testing.T) {
 	long.Only(t)
 	const most = 32 << 20
@@ -106,7 +107,8 @@ func TestSlowReadersHoldLittle(t *testing.T) {
 			slow.send(fetchFrom("t", 0, 0))
 		}
 	}
-	least := 1 << 60 // what is garbage by the end of a collection is not held
+	// Take the smallest of several measurements, because each may include garbage that is not freed yet.
+	least := 1 << 60
 	for range 5 {
 		b.prompt(t, "t")
 		now, _ := footprint()
@@ -118,7 +120,7 @@ func TestSlowReadersHoldLittle(t *testing.T) {
 	}
 }
 
-// A client that does not read is disconnected after Limits.Transfer, even if memory is plentiful.
+// A client that does not read its response is disconnected after Limits.Transfer, even if memory is plentiful.
 func TestSlowReaderIsCutOff(t *testing.T) {
 	t.Parallel()
 	const transfer = 9900 * time.Millisecond
@@ -133,7 +135,8 @@ func TestSlowReaderIsCutOff(t *testing.T) {
 	})
 }
 
-// When another client needs their memory, slow readers are disconnected long before Limits.Transfer.
+// Clients that do not read their responses are disconnected long before Limits.Transfer if
+// another client needs the memory that those responses hold.
 func TestSlowReadersYieldTheirMemory(t *testing.T) {
 	t.Parallel()
 	const fitting = 4
@@ -145,7 +148,8 @@ func TestSlowReadersYieldTheirMemory(t *testing.T) {
 		if time.Sleep(time.Minute); b.listener.Connections() != fitting {
 			t.Error("a slow reader was disconnected while no other client was waiting")
 		}
-		impatient := b.raw(t) // disconnects while it waits for memory
+		// This client disconnects while its fetch is waiting for memory.
+		impatient := b.raw(t)
 		impatient.send(fetchFrom("t", 0, 0))
 		synctest.Wait()
 		_ = impatient.nc.Close()
@@ -183,8 +187,7 @@ func TestGreedyAndPolite(t *testing.T) {
 	}
 }
 
-// A shutdown amid traffic: what was appended is answered, in order, and no
-// fetch is left waiting.
+// During a shutdown under load, every appended batch is acknowledged in order, and every waiting fetch gets a response.
 func TestShutdownInTraffic(t *testing.T) {
 	t.Parallel()
 	const producers, fetchers = 4, 100
@@ -199,7 +202,8 @@ func TestShutdownInTraffic(t *testing.T) {
 		req := fetchFrom("quiet", 0, 0)
 		req.MaxWaitMillis = 60_000
 		r.send(req)
-		r.send(produceTo(9, "marks", 0, batch(record.CodecNone, "the fetch was read"))) // answered after it
+		// Requests are read in order, so this record in "marks" proves that the node has read the fetch.
+		r.send(produceTo(9, "marks", 0, batch(record.CodecNone, "the fetch was read")))
 		wg.Go(func() {
 			if _, _, err := r.answer(); err == nil {
 				answered.Add(1)
@@ -209,7 +213,8 @@ func TestShutdownInTraffic(t *testing.T) {
 	wait.Until(t, "all fetches were read", func() bool { return b.end(t, "marks", 0) == fetchers })
 	for range producers {
 		r := b.raw(t)
-		inFlight := make(chan struct{}, 100) // more than the node reads ahead
+		// Keep more requests in flight than the node reads ahead on one connection.
+		inFlight := make(chan struct{}, 100)
 		ctx, stop := context.WithCancel(t.Context())
 		wg.Go(func() {
 			for i := int32(1); ; i++ {
@@ -258,7 +263,7 @@ func TestShutdownInTraffic(t *testing.T) {
 	}
 }
 
-// answer reads whatever answer comes next.
+// answer reads the next response, and returns its body and correlation id.
 func (r *raw) answer() (body []byte, id int32, err error) {
 	head := make([]byte, 8)
 	if _, err := io.ReadFull(r.nc, head); err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/chroniklog/chronik/storage/binread"
 )
 
-// sampleProduce is a request with two topics and three partitions.
+// sampleProduce returns a Produce request with two topics and three partitions in total.
 func sampleProduce(version int16) *kmsg.ProduceRequest {
 	req := kmsg.NewPtrProduceRequest()
 	req.Version, req.Acks, req.TimeoutMillis = version, -1, 1500
@@ -29,7 +29,8 @@ func sampleProduce(version int16) *kmsg.ProduceRequest {
 	return req
 }
 
-// walked collects what the hand-written decoder finds.
+// walked decodes a Produce request body with walkProduce, and returns its topics and batches.
+// bad reports whether decoding failed.
 func walked(body []byte, version int16) (topics []produceTopic, batches [][]byte, bad bool) {
 	r := reader{binread.New(body)}
 	if n := r.length(version >= produceFlexible, false); n >= 0 {
@@ -46,8 +47,8 @@ func walked(body []byte, version int16) (topics []produceTopic, batches [][]byte
 	return topics, batches, r.Failed()
 }
 
-// The hand-written decoder of produce requests finds what kmsg encoded, at
-// every version, and takes no request that is cut short.
+// In every version, the hand-written Produce decoder (walkProduce) reads back what kmsg
+// encoded, and rejects a truncated request.
 func TestProduceWalkEqualsKmsg(t *testing.T) {
 	for version := int16(3); version <= 13; version++ {
 		req := sampleProduce(version)
@@ -82,7 +83,7 @@ func TestProduceWalkEqualsKmsg(t *testing.T) {
 	}
 }
 
-// No key's decoder fails by panic or by an allocation that a number asks for.
+// For any API and request body, decoding neither panics nor makes a huge allocation because of a bogus length field.
 func FuzzRequest(f *testing.F) {
 	for _, a := range table(true, true) {
 		for v := a.min; v <= a.max; v++ {
@@ -108,7 +109,7 @@ func FuzzRequest(f *testing.F) {
 	})
 }
 
-// The walk over a produce request stays within it.
+// For any input, the batches that the Produce decoder returns are no larger in total than the request body.
 func FuzzProduceWalk(f *testing.F) {
 	for v := int16(3); v <= 13; v++ {
 		f.Add(v, sampleProduce(v).AppendTo(nil))

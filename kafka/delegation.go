@@ -104,7 +104,7 @@ func (k *Listener) describeDelegations(ctx context.Context, call *call, req *kms
 		}
 	}
 	if req.Owners != nil && len(owners) == 0 {
-		return resp // none of the requested owners is a user
+		return resp // no requested owner has the principal type User, so no token can match
 	}
 	list, err := k.security.Delegations(ctx, call.identityOrAnonymous(), owners)
 	resp.ErrorCode = codeOf(call.changeResult(err))

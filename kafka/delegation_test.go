@@ -11,7 +11,7 @@ import (
 	"github.com/chroniklog/chronik/kafka"
 )
 
-// Requests and answers about delegation tokens say what they mean, in every version.
+// The delegation token APIs pass their request fields to the Security, and return its results and errors.
 func TestDelegationTokens(t *testing.T) {
 	t.Parallel()
 	b := startFake(t, newGuard(), kafka.Limits{})

@@ -7,7 +7,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// record passes a denial to the Security, if that is an auth.Auditor. A nil d.Who means an anonymous client.
+// record writes a denial to the audit log, if the Security has one. A nil d.Who means an anonymous client.
 func (p *client) record(d auth.Denial) {
 	if p == nil || p.audit == nil {
 		return
@@ -19,7 +19,7 @@ func (p *client) record(d auth.Denial) {
 	p.audit.RecordDenial(d)
 }
 
-// record records a denial, and marks it as a repeat if this request already had one of the same kind.
+// record writes a denial to the audit log, marked as a repeat if this request already had one of the same kind.
 func (c *call) record(d auth.Denial) {
 	if c.tally == nil {
 		c.tally = &auth.Tally{}
@@ -36,15 +36,15 @@ func (p *client) recordFailedLogin(ctx context.Context, err error) {
 	}
 }
 
-// previewing reports whether the node serves, but records, the requests that would be denied
-// after the command "security enforce".
+// previewing reports whether the node is in preview mode: it does not enforce authorization yet, but
+// records in the audit log the requests that it would deny after the command "security enforce".
 func (p *client) previewing() bool { return p != nil && p.audit != nil && p.audit.Previewing() }
 
 // deny records a denial that the client is about to receive, and returns it. Consecutive denials of
 // the same operation and resource, such as one for each partition of a topic, are recorded once.
 func (c *call) deny(r *permissionError) error {
 	if last := c.denied; r.who == nil || last != nil && last.op == r.op && last.on == r.on {
-		return r // recordEnd records the revocation of a client without an identity
+		return r // If r.who is nil, the credentials were revoked, and recordEnd records that instead.
 	}
 	c.denied = r
 	d := auth.Denial{Who: r.who, Reason: auth.ReasonACL, Operation: r.op, Resource: r.on, Request: c.api.name}
@@ -55,8 +55,8 @@ func (c *call) deny(r *permissionError) error {
 	return r
 }
 
-// changeResult returns err, the result of an operation on security data, after recording it if
-// it is a denial. The Security authorizes these operations itself.
+// changeResult returns err, the result of an operation on users, tokens, ACLs or quotas. The Security
+// authorizes these operations itself, so if err is a denial, it is recorded in the audit log here.
 func (c *call) changeResult(err error) error {
 	if errors.Is(err, ErrForbidden) || errors.Is(err, ErrTokenRequest) ||
 		errors.Is(err, ErrTokenForbidden) || errors.Is(err, ErrTokenOwner) {

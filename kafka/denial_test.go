@@ -13,7 +13,8 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// auditedGuard records denials. While lenient, it acts as a node that applies no ACLs.
+// auditedGuard is a guard (the fake Security) that records denials. While lenient is set, it
+// allows everything, like a node that does not enforce ACLs yet.
 type auditedGuard struct {
 	*guard
 	lenient atomic.Bool
@@ -29,7 +30,7 @@ func (g *auditedGuard) RecordDenial(d auth.Denial) {
 	g.denials = append(g.denials, d)
 }
 
-// take returns what was recorded since its last call.
+// take returns the denials that were recorded since the last call of take.
 func (g *auditedGuard) take() []auth.Denial {
 	g.lock.Lock()
 	defer g.lock.Unlock()
@@ -50,8 +51,8 @@ func (g *auditedGuard) AllowedAny(who *auth.Identity, op auth.Operation, on auth
 	return g.lenient.Load() || g.guard.AllowedAny(who, op, on)
 }
 
-// For every API, a denied request is recorded exactly once and a permitted one is not. An
-// open node records what an enforced one would deny or omit, and every anonymous request.
+// For every API, a denied request is recorded in the audit log exactly once, and a permitted one is not recorded. A
+// node that does not enforce ACLs yet records the requests that it would deny or filter, and all anonymous requests.
 func TestEveryKeyRecordsItsDenials(t *testing.T) {
 	t.Parallel()
 	g := &auditedGuard{guard: newGuard()}
@@ -69,7 +70,9 @@ func TestEveryKeyRecordsItsDenials(t *testing.T) {
 			}
 			var refused bool
 			send := func(user string, lenient bool, rights ...auth.ACL) []auth.Denial {
-				r := b.raw(t) // a transaction's coordinator closes connections older than the last one that it saw
+				// Use a new connection, because the transaction coordinator closes one that is
+				// older than the last one it saw.
+				r := b.raw(t)
 				if user != "" {
 					r.login(user)
 				}
@@ -82,7 +85,7 @@ func TestEveryKeyRecordsItsDenials(t *testing.T) {
 			admin.prepare(k.ApiKey, "kept")
 			for i, missing := range n.rights {
 				others := slices.Delete(slices.Clone(n.rights), i, i+1)
-				// Where a request has alternative rights, its first is the one that is named.
+				// If an API accepts alternative permissions, a denial always names the first alternative.
 				alternative := row > 0 && len(n.rights) == 1 && n.change == nil || k.ApiKey == kmsg.InitProducerID.Int16()
 				names := func(d auth.Denial) bool {
 					return d.Who.Principal == "User:alice" && d.Protocol == "kafka" && d.Request != "" &&
@@ -94,7 +97,8 @@ func TestEveryKeyRecordsItsDenials(t *testing.T) {
 				}
 				got = send("alice", true, others...)
 				if k.ApiKey == kmsg.InitProducerID.Int16() && n.change == nil {
-					continue // the Produce that follows names the missing right
+					// InitProducerId records no denial here; the producer's first Produce request would.
+					continue
 				}
 				if len(got) == 0 || slices.ContainsFunc(got, func(d auth.Denial) bool { return !names(d) || d.Served == refused }) {
 					t.Errorf("%s without %v on an open node: recorded %+v", name, missing, got)
@@ -115,7 +119,8 @@ func TestEveryKeyRecordsItsDenials(t *testing.T) {
 			for _, lenient := range []bool{false, true} {
 				got := send(permitted, lenient, n.rights...)
 				got = slices.DeleteFunc(got, func(d auth.Denial) bool { return lenient && d.Reason == auth.ReasonFiltered && !list })
-				if k.ApiKey == kmsg.ExpireDelegationToken.Int16() { // the guard says that it is another user's
+				// The fake Security reports that the token belongs to another user, so this request is always denied.
+				if k.ApiKey == kmsg.ExpireDelegationToken.Int16() {
 					if len(got) != 1 || got[0].Reason != auth.ReasonOther {
 						t.Errorf("%s of another user: recorded %+v", name, got)
 					}

@@ -10,8 +10,8 @@ import (
 	"github.com/chroniklog/chronik/server"
 )
 
-// Each sentinel, wrapped, gets its own row's code, which Kafka knows; its text
-// goes to the client unless it is internal.
+// Each error in the sentinels table, even when wrapped, maps to the error code of its row. The
+// client gets the error's text, unless the code is UNKNOWN_SERVER_ERROR.
 func TestSentinelsBecomeCodes(t *testing.T) {
 	for _, m := range sentinels {
 		err := fmt.Errorf("append orders/3: %w", m.sentinel)
@@ -33,7 +33,7 @@ func TestSentinelsBecomeCodes(t *testing.T) {
 	}
 }
 
-// The codes are Kafka's own.
+// The error code constants have the same values as in Kafka, according to franz-go's package kerr.
 func TestCodesAreKafkas(t *testing.T) {
 	for code, want := range map[int16]error{
 		codeOffsetOutOfRange: kerr.OffsetOutOfRange, codeCorruptMessage: kerr.CorruptMessage,

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Every key that is advertised, at every version, answers a request that says
-// nothing, in exactly the bytes of that version, and the connection goes on.
+// Every advertised API responds to an empty request in every version. The response is encoded
+// exactly as that version specifies, and the connection stays open.
 func TestEveryVersionAnswers(t *testing.T) {
 	t.Parallel()
 	b := startWith(t, bare)
@@ -18,7 +18,8 @@ func TestEveryVersionAnswers(t *testing.T) {
 	for _, k := range known.ApiKeys {
 		least := k.MinVersion
 		if k.ApiKey == 0 {
-			least = 3 // it is advertised from 0 for librdkafka's sake
+			// Produce is advertised from version 0 for librdkafka, but supported only from version 3.
+			least = 3
 		}
 		for v := least; v <= k.MaxVersion; v++ {
 			req := kmsg.RequestForKey(k.ApiKey)
@@ -28,7 +29,7 @@ func TestEveryVersionAnswers(t *testing.T) {
 			}
 			req.SetVersion(v)
 			if p, ok := req.(*kmsg.ProduceRequest); ok {
-				p.Acks = -1 // else there is no answer
+				p.Acks = -1 // with acks=0 there would be no response
 			}
 			id := r.send(req)
 			body := r.body(id)

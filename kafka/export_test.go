@@ -5,14 +5,15 @@ import (
 	"sync"
 )
 
-// Around has f called when a request begins, and what f returns when it was answered.
-// The listener must not serve yet.
+// Around makes the listener call f when a request begins, and the function that f returns when
+// the request has been handled. It must be called before the listener starts serving.
 func (k *Listener) Around(f func(context.Context) (context.Context, func())) {
 	type begun struct {
 		ctx context.Context
 		end func()
 	}
-	var early sync.Map // what the connection's reader has begun, by call
+	// early maps each *call to the result of f, if f has already run in the connection's reader goroutine.
+	var early sync.Map
 	for i := range k.apis {
 		a := &k.apis[i]
 		begin, answer := a.begin, a.handle
@@ -21,7 +22,8 @@ func (k *Listener) Around(f func(context.Context) (context.Context, func())) {
 				ctx, end := f(c.ctx)
 				early.Store(call, begun{ctx, end})
 				err := begin(c, call, body)
-				if err != nil { // nobody answers
+				// If begin fails, a.handle never runs, so end the request here.
+				if err != nil {
 					early.Delete(call)
 					end()
 				}
@@ -41,7 +43,7 @@ func (k *Listener) Around(f func(context.Context) (context.Context, func())) {
 	}
 }
 
-// Connections is how many connections are being served.
+// Connections returns the number of open client connections.
 func (k *Listener) Connections() int {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -8,16 +8,16 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// extensions holds the optional methods of Broker, Logs and Security, which cannot join those
-// released interfaces. A field is nil if its methods are missing, so a wrapper must forward them.
-// extensions_test.go asserts that the node's own types have them all.
+// extensions holds optional methods of the Broker, Logs and Security. Adding them to those public
+// interfaces would break existing implementations. A field is nil if the implementation lacks the methods,
+// so wrappers must forward them. extensions_test.go asserts that the node's own types have them all.
 type extensions struct {
-	configs    configChecker    // if nil, a validate-only change skips the cluster version check
+	configs    configChecker    // if nil, validate-only requests do not check that older nodes can read a config
 	rejections rejectionTracker // if nil, a producer's later batches can overtake a rejected one
-	scram      SCRAMAlterer     // if nil, a user's credentials change one at a time
+	scram      SCRAMAlterer     // if nil, a user's SCRAM credentials are changed one by one, not atomically
 	denials    auth.Auditor     // if nil, denials are not recorded
 	changes    changeAuditor    // if nil, changes of queues are not recorded
-	accounts   accountSource    // if nil, a dead-letter owner lacks the creation time of its user
+	accounts   accountSource    // if nil, a queue's DeadLetterOwner does not record when its user was created
 }
 
 type configChecker interface {

@@ -7,9 +7,9 @@ import (
 	"github.com/chroniklog/chronik/server/security"
 )
 
-// The node's types have every optional method, so a changed signature fails to compile instead of
-// turning a check off. The node's Security embeds *security.Service, and package node asserts that
-// it is a SCRAMAlterer.
+// The listener finds these optional interfaces by type assertion, so a changed method signature
+// would silently disable a feature. The declarations below make it a compile error instead. The
+// node's Security embeds *security.Service, and package node makes the same check for SCRAMAlterer.
 var (
 	_ configChecker    = (*server.Broker)(nil)
 	_ rejectionTracker = (*server.LedLogs)(nil)

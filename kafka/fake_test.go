@@ -13,11 +13,10 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// fakeBatchBytes is the size of the value in a fakeNode's batch.
+// fakeBatchBytes is the size of the record value in the batch that a fakeNode returns for a fetch.
 const fakeBatchBytes = 1_000_000
 
-// fakeNode replaces a node in tests of connections. Any partition that is fetched has one
-// batch, at offset 0.
+// fakeNode is a stub Broker and Logs for tests of connection handling. Every partition has one batch, at offset 0.
 type fakeNode struct{ elsewhere }
 
 func (*fakeNode) Topics(string, string, int) ([]server.Topic, bool) { return nil, false }
@@ -32,7 +31,7 @@ func (*fakeNode) Read(_ context.Context, req server.ReadRequest) (server.ReadRes
 	return result, nil
 }
 
-// startFake starts a listener for a fakeNode on a TCP port. s may be nil.
+// startFake starts a listener on a TCP port, backed by a fakeNode. If s is nil, there is no authentication.
 func startFake(t *testing.T, s kafka.Security, limits kafka.Limits) *broker {
 	t.Helper()
 	l, n := listenTCP(t), new(fakeNode)
@@ -41,8 +40,8 @@ func startFake(t *testing.T, s kafka.Security, limits kafka.Limits) *broker {
 	return b
 }
 
-// simulate runs a test of timeouts in a synctest bubble, where time passes only while all
-// goroutines are blocked. Its listener has a fakeNode, and connections without buffers.
+// simulate runs test in a synctest bubble, where time passes only while all goroutines are blocked.
+// The listener is backed by a fakeNode, and its connections are unbuffered in-memory pipes.
 func simulate(t *testing.T, s kafka.Security, limits kafka.Limits, test func(*testing.T, *broker)) {
 	synctest.Test(t, func(t *testing.T) {
 		l, n := make(pipeListener), new(fakeNode)
@@ -52,7 +51,7 @@ func simulate(t *testing.T, s kafka.Security, limits kafka.Limits, test func(*te
 	})
 }
 
-// pipeListener accepts the connections that are sent to it.
+// pipeListener is a net.Listener whose Accept returns the connections that are sent on the channel.
 type pipeListener chan net.Conn
 
 func (l pipeListener) Accept() (net.Conn, error) {

@@ -57,8 +57,8 @@ type fetchResult struct {
 	aborted   []plog.AbortedTransaction
 	diverging *partition.EpochEnd
 	leader    leader
-	// preferred is the node that the consumer should fetch from next, or 0. redirected is set
-	// if the leader has chosen it.
+	// preferred is the node that the consumer should fetch from next, or 0 for none. redirected
+	// is set if this node, as the leader, is sending the consumer to that follower.
 	preferred  server.NodeID
 	redirected bool
 }
@@ -105,17 +105,17 @@ type fetch struct {
 	maxBytes    int
 	wait        time.Duration
 	context     fetchContext
-	results     []fetchResult   // parallel to context.parts
-	reserved    int64           // bytes held in memory.responses
+	results     []fetchResult   // results[i] is the result for context.parts[i]
+	reserved    int64           // bytes reserved in the memory pool for responses
 	bytes       int             // total size of the results
 	immediate   bool            // some result must be sent without waiting
-	progress    []fetchProgress // parallel to context.parts; set while the request waits
+	progress    []fetchProgress // one entry for each of context.parts; set while the request waits
 	targetBytes int             // the number of bytes that the request waits for
 }
 
 // fetchProgress records how much data a waiting fetch has found in a partition.
 type fetchProgress struct {
-	next  int64 // the offset after the counted bytes
+	next  int64 // the offset after the last batch that is counted in bytes
 	bytes int
 }
 
@@ -267,12 +267,12 @@ func (f *fetch) availableBytes() (n int) {
 	return n
 }
 
-// shouldGather reports whether the response may now be ready. It reads only the records that arrived since the
-// last count. Otherwise a fetch that waits for many small records would reread all of them for each new one.
+// shouldGather reports whether enough data may have arrived to build the response. It reads only the records
+// appended since f.progress was updated, so that a waiting fetch does not reread all records for each new one.
 func (f *fetch) shouldGather(ctx context.Context) (bool, error) {
 	have := f.availableBytes()
 	if have == 0 {
-		return true, nil // there is nothing to reread, so gathering costs no more
+		return true, nil // no records were counted yet, so a full read rereads nothing
 	}
 	if err := f.acquire(ctx, minFetchMemory); err != nil {
 		return false, err
@@ -376,7 +376,7 @@ func (f *fetch) releaseUnused() {
 	}
 }
 
-// read fills in one partition's result.
+// read reads partition p into r. left is the number of bytes that still fit in the response.
 func (f *fetch) read(ctx context.Context, p *fetchPart, r *fetchResult, left int) {
 	name, err := f.k.topicOf(&p.fetchKey)
 	if err != nil {
@@ -421,7 +421,7 @@ func (f *fetch) readLeader(ctx context.Context, topic string, p *fetchPart, r *f
 // readFunc is Logs.Read or Followers.ReadReplica.
 type readFunc func(context.Context, server.ReadRequest) (server.ReadResult, error)
 
-// readRecords reads about left bytes into a partition's result.
+// readRecords reads the batches of partition p into r. left is the number of bytes that still fit in the response.
 func (f *fetch) readRecords(ctx context.Context, read readFunc, topic string, p *fetchPart, r *fetchResult, left int) error {
 	found, err := f.readBatches(ctx, read, p, server.ReadRequest{
 		Topic: topic, Partition: p.index, Offset: p.offset, Isolation: f.isolation, ListAborted: true,

@@ -17,7 +17,7 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// fetchFrom is a fetch of one partition, without a session.
+// fetchFrom builds a Fetch request for one partition, without a fetch session.
 func fetchFrom(topic string, p int32, offset int64) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.ReplicaID, req.MaxWaitMillis, req.MinBytes, req.MaxBytes = 12, -1, 100, 1, 1<<20
@@ -115,8 +115,8 @@ func (b *broker) epoch(t *testing.T, topic string, p int32) int32 {
 	return info.LeaderEpoch
 }
 
-// A fetch that waits is woken by the append, long before its time is over; so
-// is one that wants more bytes than the first append brings.
+// A waiting fetch returns as soon as appends have supplied MinBytes, even if that takes several
+// appends. It does not wait for MaxWaitMillis to pass.
 func TestLongPoll(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -138,7 +138,7 @@ func TestLongPoll(t *testing.T) {
 	}
 }
 
-// The client's time is over before there is anything.
+// A fetch of an empty partition returns no records and no error after MaxWaitMillis (100 ms here).
 func TestFetchTimesOut(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -151,8 +151,7 @@ func TestFetchTimesOut(t *testing.T) {
 	}
 }
 
-// Sessions (KIP-227): an incremental answer has what changed, and nothing
-// else.
+// In a fetch session (KIP-227), an incremental response lists only the partitions that have changed.
 func TestFetchSession(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -200,8 +199,8 @@ func TestFetchSession(t *testing.T) {
 	wantCode(t, next(4).ErrorCode, kerr.FetchSessionIDNotFound)
 }
 
-// An answer that is as good as full reads no batch of every other partition,
-// only to find that it doesn't fit.
+// Once a fetch response is nearly full, the node does not read batches of the remaining
+// partitions, which would not fit.
 func TestFullAnswerReadsNoMore(t *testing.T) {
 	t.Parallel()
 	const partitions, size = 40, 20_000
@@ -234,13 +233,13 @@ func TestFullAnswerReadsNoMore(t *testing.T) {
 	}
 }
 
-// readBytes is what the node has read from its logs for anyone.
+// readBytes returns the total number of bytes that the node has read from its logs, according to its metrics.
 func (b *broker) readBytes(t *testing.T) int {
 	t.Helper()
 	return b.counter(t, "chronik_read_bytes_total")
 }
 
-// counter returns a metric of the node that has no labels.
+// counter returns the value of an unlabeled metric from the node's /metrics endpoint.
 func (b *broker) counter(t *testing.T, name string) int {
 	t.Helper()
 	resp, err := http.Get(b.URL + "/metrics")
@@ -262,7 +261,8 @@ func (b *broker) counter(t *testing.T, name string) int {
 	return 0
 }
 
-// After a restart the records are only on disk, so a large response is streamed in several pieces.
+// A large fetch response that is streamed from disk in several writes arrives complete. The
+// test restarts the node so that the records are no longer in memory.
 func TestLargeFetch(t *testing.T) {
 	t.Parallel()
 	const batches = 48

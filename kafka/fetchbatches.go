@@ -10,16 +10,16 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// A Fetch response has the stored batches and markers, as in Kafka. But a log can also
-// hold batches without records: replication and restores fill compaction's gaps with them,
-// and earlier releases left one at the end of an idle compacted log. Kafka rarely sends
-// such batches, and clients mishandle them: KafkaJS and librdkafka's position advance only
-// by records, and kafka-go panics or starts over. So they are left out. If nothing else is
-// readable, a record.Placeholder takes the client past them.
+// As in Kafka, a Fetch response contains the stored batches and transaction markers. But a log can
+// also hold empty batches: replication and restores use them to fill the gaps left by compaction, and
+// earlier releases left one at the end of an idle compacted log. Kafka rarely sends empty batches, and
+// clients mishandle them: KafkaJS and librdkafka advance their position only on records, and kafka-go
+// panics or starts over. Responses therefore omit empty batches. If nothing else is readable, the
+// response has a record.Placeholder batch instead, which advances the client's position past them.
 
-// fromKafkaGo recognizes kafka-go's Reader: it uses version 10, and unlike Sarama and Java
-// at that version it sends no leader epoch. It ignores the list of aborted transactions and
-// delivers control records as messages, so aborted batches and fence records are left out too.
+// fromKafkaGo reports whether the client is kafka-go's Reader, which uses Fetch version 10 and, unlike Sarama
+// and Java, sends no leader epoch in it. That client ignores the list of aborted transactions and delivers
+// control records as messages, so its responses also omit aborted batches and Chronik's fence control records.
 func (f *fetch) fromKafkaGo(p *fetchPart) bool { return f.version == 10 && p.currentEpoch < 0 }
 
 // fetchWithoutPlaceholders is the Fetch version that kafka-python 2.0.2 uses. That client would deliver
@@ -59,18 +59,18 @@ func (f *fetch) readBatches(ctx context.Context, read readFunc, p *fetchPart, re
 
 // selection chooses which batches of one read are sent to the client.
 type selection struct {
-	from, end  int64 // the offset that was read, and the end of the readable log
+	from, end  int64 // the offset at which the read began, and the end offset of the readable log
 	kafkaGo    bool
 	keepsEmpty bool                      // send all batches unchanged, starting at the first one with a record
 	aborted    []plog.AbortedTransaction // aborted transactions that start after the current batch
 	markers    map[int64]int64           // by producer id, the marker offset of its latest aborted transaction
 
 	next           int64 // the offset after the last batch seen
-	epoch          int32 // the leader epoch of that batch
+	epoch          int32 // the leader epoch of the last batch seen
 	skippedAborted bool
 }
 
-// apply returns the batches to send. It copies only if some are left out or changed.
+// apply returns the batches to send. It copies the input only if some batches are omitted or changed.
 func (s *selection) apply(batches []byte) ([]byte, error) {
 	var out []byte
 	unchanged := 0 // batches[unchanged:at] is to be sent as it is
@@ -146,7 +146,7 @@ func lastRecord(h *record.Header, batch []byte) (offset int64) {
 	return offset
 }
 
-// placeholder returns a batch that advances a client at offset from past the omitted batches.
+// placeholder returns a batch that advances the client's position, currently from, past the omitted batches.
 //
 // For kafka-go, the placeholder's record is at from-1. That client skips records below its fetch
 // offset and continues after their batch, so it delivers no message. After aborted batches it

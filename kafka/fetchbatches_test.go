@@ -15,19 +15,19 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// shapedLog makes batches from words, each of which takes one offset unless it says otherwise:
+// shapedLog builds a log with one batch per word of shape. A batch spans one offset unless the word gives N:
 //
 //	d    a record
 //	d+N  a record, then N offsets of the same batch that compaction has emptied
 //	eN   an empty batch of N offsets
-//	f    a fence record
+//	f    a fence control record, as written by SetFence
 //	tP   a record in a transaction of producer P
-//	cP   its commit marker
-//	aP   its abort marker
+//	cP   the commit marker of producer P
+//	aP   the abort marker of producer P
 func shapedLog(shape string) (batches []byte, end int64) {
 	now, first := time.Now().UnixMilli(), map[int64]int64{}
 	for word := range strings.FieldsSeq(shape) {
-		n, _ := strconv.ParseInt(word[1:], 10, 64) // 0 if there is none
+		n, _ := strconv.ParseInt(word[1:], 10, 64) // n is 0 if the word has no number
 		b, size := record.NewBuilder(record.CodecGzip), int64(1)
 		var batch []byte
 		switch word[0] {
@@ -61,7 +61,7 @@ func shapedLog(shape string) (batches []byte, end int64) {
 	return batches, end
 }
 
-// restoreShape creates a topic whose only partition has the batches of shapedLog.
+// restoreShape creates a topic with one partition that holds the batches of shapedLog(shape).
 func (b *broker) restoreShape(t *testing.T, id byte, shape string) (topic string) {
 	t.Helper()
 	ctx, topic := t.Context(), fmt.Sprint("t", id)
@@ -85,8 +85,9 @@ func (b *broker) restoreShape(t *testing.T, id byte, shape string) (topic string
 	return topic
 }
 
-// describeFetched writes each batch as KIND@FIRST[..LAST], with the kinds of shapedLog and p for a
-// placeholder, and then each aborted transaction as [PRODUCER@FIRST].
+// describeFetched summarizes a fetch result. It lists each batch as KIND@FIRST[..LAST], with
+// its first and last offsets, and then each aborted transaction as [PRODUCER@FIRST]. KIND is a
+// letter as in shapedLog, or p for a record.Placeholder.
 func describeFetched(t *testing.T, p *kmsg.FetchResponseTopicPartition) string {
 	t.Helper()
 	var words []string
@@ -138,7 +139,7 @@ func TestFetchedBatches(t *testing.T) {
 	for _, c := range []struct {
 		name, log   string
 		from        int64
-		version     int16 // default 12
+		version     int16 // the version of Fetch; 0 means 12
 		oneBatch    bool
 		sendsEpoch  bool
 		uncommitted bool

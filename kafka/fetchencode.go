@@ -124,7 +124,7 @@ func (f *fetch) encodePart(w *writer, out *output, p *fetchPart, r *fetchResult)
 	}
 }
 
-// encodeEndpoints writes the response's tagged fields, which hold the addresses of the hinted leaders.
+// encodeEndpoints writes the response's tagged fields: the addresses of the leaders that it names (KIP-951).
 func (f *fetch) encodeEndpoints(w *writer, list []endpoint) {
 	if !w.compact {
 		return

@@ -11,7 +11,7 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// twoNodes answers what the encoder asks of a broker.
+// twoNodes is a stub Broker that describes a cluster of two nodes. The Fetch encoder needs no other method.
 type twoNodes struct{ Broker }
 
 func (twoNodes) Cluster() server.ClusterInfo {
@@ -20,7 +20,7 @@ func (twoNodes) Cluster() server.ClusterInfo {
 	}}
 }
 
-// sampleFetch is an answer with everything that an answer can have.
+// sampleFetch returns a completed fetch whose results use every field of a Fetch response.
 func sampleFetch(version int16, isolation partition.Isolation) *fetch {
 	none := leader{id: -1, epoch: -1}
 	id := server.TopicID{1, 2, 3}
@@ -44,13 +44,13 @@ func sampleFetch(version int16, isolation partition.Isolation) *fetch {
 		{offsets: offsets, batches: []byte("x"), leader: none, preferred: 3},
 	}
 	f.results[0].aborted = []plog.AbortedTransaction{{ProducerID: 7, FirstOffset: 5}, {ProducerID: 1 << 40, FirstOffset: 4}}
-	if version < fetchFlexible { // these versions have no place for it
+	if version < fetchFlexible { // older versions have no field for the diverging epoch
 		f.results[2].diverging = nil
 	}
 	return f
 }
 
-// expected is the same answer for kmsg to encode.
+// expected returns the response to f as kmsg encodes it.
 func expected(f *fetch) []byte {
 	r := kmsg.NewPtrFetchResponse()
 	r.Version, r.SessionID = f.version, f.context.id
@@ -94,8 +94,7 @@ func expected(f *fetch) []byte {
 	return r.AppendTo(nil)
 }
 
-// The hand-written answer equals kmsg's byte for byte, at every version that
-// is spoken.
+// In every supported version, the hand-written Fetch encoder produces the same bytes as kmsg.
 func TestFetchAnswerEqualsKmsg(t *testing.T) {
 	row := fetchRow(t)
 	for version := row.min; version <= row.max; version++ {
@@ -118,7 +117,7 @@ func TestFetchAnswerEqualsKmsg(t *testing.T) {
 	}
 }
 
-// A session's error has no topics.
+// A Fetch response with a fetch session error lists no topics.
 func TestFetchErrorAnswer(t *testing.T) {
 	row := fetchRow(t)
 	for version := int16(fetchSessions); version <= row.max; version++ {

@@ -24,16 +24,16 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// rackNode is a node of a cluster with racks, reached through its own Kafka listener.
+// rackNode is one node of a test cluster, with its id and rack.
 type rackNode struct {
 	*broker
 	id   server.NodeID
 	rack string
 }
 
-// twoRacks is a cluster of four nodes. Its topics have replicas on the leader, on a twin in the
-// leader's rack and on a follower in the other rack, where the spare node is, too. Neither the
-// leader nor the follower is the controller, so a cut between them affects only replication.
+// twoRacks is a cluster of four nodes in two racks: leader and twin are in one, follower and
+// spare in the other. Topics have replicas on all but spare. Neither leader nor follower is the
+// controller, so a network partition between the two affects only replication.
 type twoRacks struct {
 	*servertest.Cluster
 	network                       *servertest.Network
@@ -95,7 +95,7 @@ func (c *twoRacks) awaitFollower(t *testing.T, topic string, p int32) {
 	})
 }
 
-// fetchIn is a fetch of partition 0 by a consumer in a rack. It waits until there is a reason to respond.
+// fetchIn builds a Fetch request for partition 0 from a consumer in the given rack. The fetch never times out.
 func fetchIn(rack, topic string, offset int64) *kmsg.FetchRequest {
 	req := fetchFrom(topic, 0, offset)
 	req.Rack, req.MaxWaitMillis = rack, waitForever
@@ -106,7 +106,8 @@ func firstPartition(resp kmsg.Response) kmsg.FetchResponseTopicPartition {
 	return resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
 }
 
-// wantFetched checks a result without an error: its preferred replica, and the last value of its batches.
+// wantFetched checks that a fetch result has no error, names the preferred read replica (-1 for none),
+// and ends with a record of the given value. An empty value means that there must be no records.
 func wantFetched(t *testing.T, p kmsg.FetchResponseTopicPartition, preferred int32, value string) {
 	t.Helper()
 	wantCode(t, p.ErrorCode, nil)
@@ -118,7 +119,7 @@ func wantFetched(t *testing.T, p kmsg.FetchResponseTopicPartition, preferred int
 	}
 }
 
-// TestRacks does not run in parallel: its followers must keep up within a FollowerLag of real time.
+// TestRacks does not run in parallel, because a follower that is delayed by more than FollowerLag (2 s) leaves the ISR.
 func TestRacks(t *testing.T) {
 	c := startTwoRacks(t)
 	for _, tt := range []struct {
@@ -174,7 +175,7 @@ func nodeSettings(r *raw, id server.NodeID, names ...string) []kmsg.DescribeConf
 	return r.ask(req).(*kmsg.DescribeConfigsResponse).Resources[0].Configs
 }
 
-// A node without a rack reports null, and serves a consumer with a rack like any other.
+// A node without a rack reports a null rack in Metadata, and ignores the rack in a consumer's Fetch request.
 func TestNoRack(t *testing.T) {
 	t.Parallel()
 	n := servertest.Start(t, servertest.Unchecked())
@@ -201,7 +202,8 @@ func (c *twoRacks) whoServes(t *testing.T) {
 		at        rackNode
 		rack      string
 		preferred int32
-		value     string // with neither, the error is NOT_LEADER_OR_FOLLOWER
+		// value is the expected record. If it is empty and preferred is -1, NOT_LEADER_OR_FOLLOWER is expected.
+		value string
 	}{
 		{"the leader redirects", c.leader, near, c.follower.id, ""},
 		{"spaces around the rack", c.leader, " " + near + " ", c.follower.id, ""},
@@ -232,7 +234,8 @@ func (c *twoRacks) whoServes(t *testing.T) {
 	wantFetched(t, firstPartition(c.leader.raw(t).ask(asReplica)), -1, "x")
 }
 
-// The follower returns the leader's bytes, and counts them.
+// In every Fetch version with racks, the follower returns the same batches as the leader, and
+// counts their bytes in its own metric.
 func (c *twoRacks) everyVersion(t *testing.T) {
 	topic := c.topic(t, "versions", 1, "x", strings.Repeat("y", 100_000))
 	leader, follower := c.leader.raw(t), c.follower.raw(t)
@@ -261,8 +264,8 @@ func (c *twoRacks) notFollowed(t *testing.T) {
 	wantFetched(t, firstPartition(c.leader.raw(t).ask(req)), c.follower.id, "")
 }
 
-// An incremental response names the preferred replica although nothing else has changed. Each
-// request has its own connection, because the leader does not redirect one twice in a row.
+// An incremental fetch response names the preferred replica even if nothing else has changed. Each
+// request uses a new connection, because the leader does not redirect the same connection twice in a row.
 func (c *twoRacks) session(t *testing.T) {
 	c.topic(t, "session", 2, "x")
 	open := func(at rackNode) (next func() []kmsg.FetchResponseTopicPartition) {
@@ -317,7 +320,8 @@ func (c *twoRacks) outOfRange(t *testing.T) {
 	if _, err := c.leader.Broker.Trim(t.Context(), "range", 0, 1); err != nil {
 		t.Fatal(err)
 	}
-	for _, r := range []*raw{leader, follower} { // the follower passes on the leader's error
+	// The leader and the follower both reject offsets below the log start offset.
+	for _, r := range []*raw{leader, follower} {
 		for _, offset := range []int64{0, -1} {
 			wantCode(t, firstPartition(r.ask(fetchIn(c.follower.rack, "range", offset))).ErrorCode, kerr.OffsetOutOfRange)
 		}
@@ -377,7 +381,7 @@ func (c *twoRacks) transactions(t *testing.T) {
 	}
 }
 
-// listen adds a listener to the node.
+// listen starts another Kafka listener on the node, with g as its Security.
 func (n rackNode) listen(t *testing.T, g *guard, via server.Via) *broker {
 	t.Helper()
 	l := listenTCP(t)
@@ -411,14 +415,15 @@ func (c *twoRacks) guarded(t *testing.T) {
 	wantCode(t, firstPartition(follower.receive(req, id)).ErrorCode, kerr.TopicAuthorizationFailed)
 }
 
-// A consumer is not sent to a follower that has no address for its listener.
+// The leader does not redirect a consumer to a follower that lacks the listener through which the consumer connected.
 func (c *twoRacks) otherListener(t *testing.T) {
 	c.topic(t, "listener", 1, "x")
 	r := c.leader.listen(t, newGuard(), server.Via{Name: "OUTSIDE"}).as(t, "admin")
 	wantFetched(t, firstPartition(r.ask(fetchIn(c.follower.rack, "listener", 0))), -1, "x")
 }
 
-// A follower that leaves the ISR ends a waiting fetch, and is not chosen until it is back.
+// When a follower leaves the ISR, the fetches that wait on it fail. The leader redirects no
+// consumers to it until it has rejoined the ISR.
 func (c *twoRacks) lag(t *testing.T) {
 	c.topic(t, "lag", 1, "x")
 	leader, follower := c.leader.raw(t), c.follower.raw(t)
@@ -427,7 +432,8 @@ func (c *twoRacks) lag(t *testing.T) {
 	waiting, first := fetchIn(c.follower.rack, "lag", 1), fetchIn(c.follower.rack, "lag", 0)
 	id := follower.send(waiting)
 	write := produceTo(9, "lag", 0, batch(record.CodecNone, "y"))
-	write.TimeoutMillis = 30_000 // it waits until the ISR has shrunk
+	// The write completes only after the follower has been removed from the ISR.
+	write.TimeoutMillis = 30_000
 	wantCode(t, produced(leader.ask(write)).ErrorCode, nil)
 	p := firstPartition(follower.receive(waiting, id))
 	if wantCode(t, p.ErrorCode, kerr.NotLeaderForPartition); p.PreferredReadReplica != c.leader.id {
@@ -442,7 +448,8 @@ func (c *twoRacks) lag(t *testing.T) {
 	wantFetched(t, firstPartition(follower.ask(first)), -1, "y")
 }
 
-// A follower that reaches no other node does not learn that it has left the ISR, and must not keep its consumers.
+// A follower that is cut off from all other nodes cannot learn that it has left the ISR. It
+// must still start to reject fetches, so that its consumers return to the leader.
 func (c *twoRacks) cutOff(t *testing.T) {
 	c.topic(t, "cut", 1, "x")
 	c.network.CutOff(c.follower.Node)
@@ -453,7 +460,8 @@ func (c *twoRacks) cutOff(t *testing.T) {
 	})
 }
 
-// When a follower is down, a new leader epoch recalls its consumers. Other partitions keep their epoch.
+// When a follower goes down, the partitions whose consumers were redirected to it get a new leader
+// epoch, which makes those consumers return to the leader. Other partitions keep their epoch.
 func (c *twoRacks) down(t *testing.T) {
 	wait.Until(t, "the follower has a controller", func() bool { return c.follower.Broker.Cluster().Controller != 0 })
 	c.topic(t, "down", 1, "x")

@@ -3,7 +3,7 @@ package kafka
 import "time"
 
 const (
-	// redirectPause is how long the leader serves a consumer that did not follow a redirect.
+	// redirectPause is how long the leader itself serves a consumer that ignored a redirect to a follower.
 	redirectPause = 5 * time.Second
 	// maxRedirects is the number of remembered redirects above which a connection forgets the old ones.
 	maxRedirects = 1024
@@ -18,7 +18,7 @@ type redirects struct {
 
 type lastRedirect struct {
 	offset   int64
-	returned time.Time // when the consumer came back with that offset; zero until then
+	returned time.Time // when the consumer fetched that offset from the leader again; zero until then
 }
 
 // paused reports whether redirects are suspended for a partition, so that the leader must serve

@@ -26,19 +26,19 @@ const (
 type sessions struct {
 	max        int
 	mu         sync.Mutex
-	partitions int // total of all sessions
+	partitions int // the total number of partitions in all sessions
 	byID       map[int32]*session
 	used       *list.List // of *session, least recently used first
 }
 
-// session is a fetch session. A request holds mu while it runs, which guards the fields below mu.
+// session is a fetch session. mu guards the fields below it, and a request holds mu for as long as it runs.
 type session struct {
 	id         int32
 	element    *list.Element // guarded by sessions.mu, as are lastUsed and partitions
 	lastUsed   time.Time
-	partitions int // this session's share of sessions.partitions
+	partitions int // the number of partitions that this session contributes to sessions.partitions
 
-	owner string // the principal; empty without a Security
+	owner string // the principal that created the session; empty if the listener has no Security
 
 	mu       sync.Mutex
 	topicIDs bool // the client identifies topics by id
@@ -151,7 +151,7 @@ func (s *sessions) resume(req *kmsg.FetchRequest, c *fetchContext, owner string)
 	if n == nil {
 		return codeFetchSessionNotFound
 	}
-	// If the session is locked, another request of it is still in progress.
+	// If the session is locked, an earlier request in the same session is still in progress.
 	if !n.mu.TryLock() {
 		return codeFetchSessionEpoch
 	}

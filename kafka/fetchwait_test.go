@@ -10,9 +10,8 @@ import (
 	"github.com/chroniklog/chronik/kafka"
 )
 
-// An answer that can't grow is due, however many bytes the client would wait
-// for: of the answer's limit, of a partition's, or where the next batch doesn't
-// fit any more.
+// A fetch returns with less than MinBytes if its response cannot grow: it has reached MaxBytes
+// or the limit of each partition, or the next batch does not fit.
 func TestFullAnswerIsNotHeldBack(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -35,7 +34,8 @@ func TestFullAnswerIsNotHeldBack(t *testing.T) {
 		req := fetchFrom("t", 0, 0)
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, fetchTopic("t", 1, 0).Partitions...)
 		req.Topics[0].Partitions[0].PartitionMaxBytes = tt.ofPart
-		req.MinBytes, req.MaxBytes, req.MaxWaitMillis = tt.least, tt.most, 300_000 // beyond the connection's deadline
+		// The wait is longer than the test connection's deadline, so the test fails if the fetch waits.
+		req.MinBytes, req.MaxBytes, req.MaxWaitMillis = tt.least, tt.most, 300_000
 		if !tt.full {
 			req.MaxWaitMillis = 300
 		}
@@ -49,15 +49,14 @@ func TestFullAnswerIsNotHeldBack(t *testing.T) {
 	}
 }
 
-// A client that waits for many small records doesn't have those that are there
-// read again for each new one.
+// While a fetch waits for MinBytes, each append makes the node read only the new records, not the earlier ones again.
 func TestWaitingFetchReadsWhatIsNew(t *testing.T) {
 	t.Parallel()
 	const records = 50
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", 2, nil)
 	producer, r := b.raw(t), b.raw(t)
-	value := strings.Repeat("x", 932) // a batch of 1000 bytes, or a few more
+	value := strings.Repeat("x", 932) // a record with this value makes a batch of at least 1000 bytes
 	before := b.readBytes(t)
 	req := fetchFrom("t", 0, 0)
 	req.Topics[0].Partitions = append(req.Topics[0].Partitions, fetchTopic("t", 1, 0).Partitions...)

@@ -7,7 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// A node may learn of a new topic between two batches of one producer.
+// A node may learn of a new topic between two batches of one producer. If it rejected the first batch
+// for the unknown topic, the second gets a retriable error, so that the batches are stored in order.
 func TestBatchBehindOneForAnUnknownTopicIsRetried(t *testing.T) {
 	t.Parallel()
 	b := startWith(t, bare)
@@ -25,7 +26,8 @@ func TestBatchBehindOneForAnUnknownTopicIsRetried(t *testing.T) {
 	}
 }
 
-// Some clients continue with the next sequence after an error that they don't retry.
+// If a producer's first batch is rejected with an error that is not retriable, its next batch
+// is accepted. Some clients continue with the next sequence number after such an error.
 func TestBatchBehindAPermanentlyRejectedFirstOneIsAccepted(t *testing.T) {
 	t.Parallel()
 	b := startWith(t, bare)
@@ -35,7 +37,8 @@ func TestBatchBehindAPermanentlyRejectedFirstOneIsAccepted(t *testing.T) {
 	wantCode(t, produced(r.ask(produceTo(9, "t", 0, sequenced(7, 0, 1, "v")))).ErrorCode, nil)
 }
 
-// The Java producer splits a batch that is too large, and sends the parts with the same sequences.
+// The Java producer splits a batch that is too large, and resends the parts with the original
+// sequence numbers. A later batch must not be stored before those parts.
 func TestFirstBatchThatIsSplitIsNotOvertaken(t *testing.T) {
 	t.Parallel()
 	b := startWith(t, bare)

@@ -11,9 +11,9 @@ type frame struct {
 	c            *conn
 	b            []byte
 	key          int16
-	connBytes    int64 // held in conn.bytes until release
-	requestBytes int64 // held in memory.requests until release
-	decodedBytes int64 // held in memory.decoded until release
+	connBytes    int64 // bytes reserved in the connection's limit, conn.bytes
+	requestBytes int64 // bytes reserved in the shared pool memory.requests
+	decodedBytes int64 // bytes reserved in the shared pool memory.decoded
 }
 
 // peekBytes is the size of the API key and version. They are read before the frame is
@@ -29,8 +29,8 @@ const (
 	decodedFactor  = 16
 )
 
-// largeFrame is the size from which a frame must also acquire memory.large. This keeps large
-// frames from taking all of memory.requests while they arrive.
+// largeFrame is the size in bytes from which a frame must also reserve memory in the smaller pool
+// memory.large. This keeps large frames from using up the pool memory.requests while they are being received.
 const largeFrame = 1 << 20
 
 // readFrame waits for the next request, checks its size and reads it.
@@ -79,7 +79,7 @@ func (c *conn) readFrame() (*frame, error) {
 		return nil, c.readError(err)
 	}
 	if c.client != nil {
-		if err := c.client.checkExpiry(key); err != nil { // the session may have expired during the read
+		if err := c.client.checkExpiry(key); err != nil { // the SASL session may have expired during the read
 			f.release()
 			return nil, c.reject(key, err)
 		}
@@ -145,7 +145,7 @@ func (f *frame) read(size int) error {
 	return nil
 }
 
-// decode reserves memory for decoding the frame and calls fn. It then keeps only what the result may need.
+// decode reserves worst-case memory for decoding the frame, calls fn, and then releases what the result cannot need.
 func (f *frame) decode(fn func() error) error {
 	l := f.c.k
 	limit := min(int64(len(f.b))*decodingFactor, l.limits.InFlightBytes)

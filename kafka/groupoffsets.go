@@ -158,7 +158,7 @@ func (k *Listener) fetchGroup(ctx context.Context, call *call, want *kmsg.Offset
 		who.MemberID, who.Generation = *want.MemberID, want.MemberEpoch
 	}
 	var all map[group.TopicPartition]group.Commit
-	var undecided map[group.TopicPartition]bool // must be read before the offsets
+	var undecided map[group.TopicPartition]bool // read before the offsets, in case a transaction commits meanwhile
 	err := call.authorize(auth.Group, want.Group)
 	if err == nil && stable {
 		undecided, err = k.groups.Undecided(ctx, want.Group)

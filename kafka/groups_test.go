@@ -135,8 +135,7 @@ func TestOffsetsOfGroups(t *testing.T) {
 	}
 }
 
-// A topic that was deleted and made anew has no committed offsets, whichever way
-// a consumer asks for them.
+// A topic that was deleted and re-created has no committed offsets, in any form of OffsetFetch request.
 func TestOffsetsOfATopicMadeAnew(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -153,7 +152,7 @@ func TestOffsetsOfATopicMadeAnew(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// fetched is what OffsetFetch of each kind tells; -1: no offset.
+	// fetched returns the committed offset according to each form of OffsetFetch request. -1 means no offset.
 	fetched := func(id server.TopicID) (list []int64) {
 		r := b.raw(t)
 		for _, version := range []int16{5, 8, 10} {
@@ -196,7 +195,7 @@ func TestOffsetsOfATopicMadeAnew(t *testing.T) {
 	}
 }
 
-// The answers to those who are no members, at every version.
+// Group requests with an unknown member id or invalid fields get Kafka's error codes.
 func TestBadMembers(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -249,9 +248,8 @@ func TestBadMembers(t *testing.T) {
 	wantCode(t, produced(r.ask(produceTo(9, coordinator.Topic, 0, batch(0, "x")))).ErrorCode, kerr.InvalidTopicException)
 }
 
-// A static member that was restarted goes on with what it had, and nobody else
-// notices: its next process is told so, by versions that can say it, also when
-// it leads (KIP-814).
+// A restarted static member keeps its assignment without a rebalance, and its old member id is fenced. From
+// JoinGroup version 9, a returning group leader is told that it still leads and must skip the assignment (KIP-814).
 func TestStaticMemberComesBack(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})

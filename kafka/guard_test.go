@@ -20,27 +20,27 @@ import (
 
 var errWrong = errors.New("wrong user or password")
 
-// guard is a Security in memory. A user's password is his name and "-pw"; the
-// user "admin" may do everything.
+// guard is an in-memory fake of kafka.Security. A user's password is the user name followed by
+// "-pw". The user "admin" has all permissions.
 type guard struct {
 	mu       sync.Mutex
 	version  uint64
 	users    map[string]bool
 	acls     []auth.ACL
 	rules    *auth.Rules
-	open     bool // who has not logged in may do everything
+	open     bool // allows anonymous clients, and skips their ACL checks
 	lifetime time.Duration
-	pause    time.Duration // that STEPS takes before its question
+	pause    time.Duration // how long the fake SASL mechanism STEPS sleeps before its challenge
 	watchers map[int]func()
-	gone     chan struct{} // the mechanism SLOW waits for its client to go, and closes it
-	slow     chan struct{} // closed when that wait begins
+	gone     chan struct{} // closed when the client of the fake SASL mechanism SLOW has disconnected
+	slow     chan struct{} // closed when SLOW begins to wait for that disconnect
 
 	delegations []kafka.Delegation
 
 	scram  map[string]map[string]int
 	quotas map[[2]string]map[string]float64
-	rates  map[string]int           // allowances, by kind
-	waits  map[string]time.Duration // what Throttle answers, by kind
+	rates  map[string]int           // the results of Allowance, by quota kind
+	waits  map[string]time.Duration // the results of Throttle, by quota kind
 	counts map[string]int
 }
 
@@ -55,7 +55,7 @@ func newGuard(acls ...auth.ACL) *guard {
 	return g
 }
 
-// change changes what the guard knows, and tells the listener.
+// change runs f under the guard's lock, increments the version, and notifies the watchers.
 func (g *guard) change(f func()) {
 	g.mu.Lock()
 	f()
@@ -68,7 +68,7 @@ func (g *guard) change(f func()) {
 	}
 }
 
-// grant gives alice exactly these rights.
+// grant replaces all ACLs with the given ones.
 func (g *guard) grant(acls ...auth.ACL) { g.change(func() { g.acls = acls }) }
 
 func (g *guard) Mechanisms() []string { return []string{"PLAIN", "STEPS", "SLOW"} }
@@ -80,7 +80,8 @@ func (g *guard) Login(mechanism string, from netip.Addr) (kafka.Login, error) {
 	return &exchange{g: g, mechanism: mechanism, from: from}, nil
 }
 
-// exchange of STEPS asks "who?" before it takes what PLAIN takes at once.
+// exchange is one SASL exchange with a fake mechanism. PLAIN checks the password. STEPS first
+// sends the challenge "who?", and then works like PLAIN. SLOW blocks until the client disconnects.
 type exchange struct {
 	g         *guard
 	mechanism string
@@ -92,7 +93,7 @@ func (e *exchange) Next(ctx context.Context, message []byte) ([]byte, *auth.Iden
 	switch {
 	case e.mechanism == "STEPS" && !e.asked:
 		e.asked = true
-		time.Sleep(e.g.pause) // as if others were in front
+		time.Sleep(e.g.pause) // simulates a node that is busy with other logins
 		return []byte("who?"), nil, nil
 	case e.mechanism == "SLOW":
 		close(e.g.slow)
@@ -117,7 +118,7 @@ func (e *exchange) Lifetime() time.Duration {
 	return e.g.lifetime
 }
 
-// count is how often a right, or how much of a quota, was asked for.
+// count returns the total usage charged to a quota kind or, for "allowed", the number of permission checks.
 func (g *guard) count(kind string) int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -336,12 +337,12 @@ func (g *guard) Delegations(_ context.Context, _ *auth.Identity, owners []string
 	}), nil
 }
 
-// guarded has the listener ask a Security.
+// guarded returns an option that sets the listener's Security to s.
 func guarded(s kafka.Security) func(*kafka.Options) {
 	return func(o *kafka.Options) { o.Security = s }
 }
 
-// allow is a rule for alice.
+// allow returns an ACL that allows the user alice to perform op on the named resource.
 func allow(op auth.Operation, on auth.ResourceType, name string) auth.ACL {
 	if on == auth.Cluster {
 		name = auth.ClusterName
@@ -365,7 +366,7 @@ func authenticate(message []byte) *kmsg.SASLAuthenticateRequest {
 	return req
 }
 
-// login logs a user in.
+// login authenticates the connection as user with SASL PLAIN, and returns r.
 func (r *raw) login(user string) *raw {
 	r.t.Helper()
 	wantCode(r.t, r.ask(handshake(1, "PLAIN")).(*kmsg.SASLHandshakeResponse).ErrorCode, nil)
@@ -373,7 +374,7 @@ func (r *raw) login(user string) *raw {
 	return r
 }
 
-// as is a connection of a user.
+// as returns a new connection that is authenticated as user.
 func (b *broker) as(t *testing.T, user string) *raw {
 	t.Helper()
 	return b.raw(t).login(user)

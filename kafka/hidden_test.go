@@ -8,8 +8,8 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// A group's offsets are shown for the topics that the client may see: when he asks for
-// all of them, by name and by id.
+// OffsetFetch returns offsets only for the topics that the client may describe, whether the
+// request selects all topics or lists them by name or id.
 func TestHiddenOffsets(t *testing.T) {
 	t.Parallel()
 	b := startWith(t, guarded(newGuard(allow(auth.Describe, auth.Group, theGroup), allow(auth.Describe, auth.Topic, "mine"))))

@@ -12,9 +12,8 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// Whatever compaction has left of a log, its last batch included, fetches get
-// from any offset to the end and meet the last value of each key, which can be
-// read by the key, too.
+// Compaction leaves gaps in a log, even at its end. A consumer that starts at any offset must still reach
+// the end and see the last value of each key. A lookup by key over HTTP must return the same value.
 func TestFetchesGetPastHoles(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{}, maintained())
@@ -25,10 +24,11 @@ func TestFetchesGetPastHoles(t *testing.T) {
 		b.topic(t, topic, 1, map[string]string{
 			"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0", "max.compaction.lag.ms": "1", "delete.retention.ms": "0",
 		})
-		last := map[string]int64{}   // where each key was last written
-		values := map[int64]string{} // of all records but tombstones
+		last := map[string]int64{}   // the offset of each key's last record
+		values := map[int64]string{} // record values by offset, without tombstones
 		end, written := int64(0), 0
-		for written < 60 || seed%2 == 0 && values[end-1] != "" { // half of the logs end in a tombstone
+		// With an even seed, continue until the log ends in a tombstone.
+		for written < 60 || seed%2 == 0 && values[end-1] != "" {
 			if rng.IntN(6) == 0 {
 				if _, err := b.Broker.SetFence(t.Context(), topic, 0, strconv.FormatInt(end, 10), nil); err != nil {
 					t.Fatal(err)
@@ -48,7 +48,8 @@ func TestFetchesGetPastHoles(t *testing.T) {
 			}
 			wantCode(t, produced(r.ask(produceTo(9, topic, 0, build.Build(nil)))).ErrorCode, nil)
 		}
-		start := int64(1) // a trim saves what the fences mean, so that compaction need not wait
+		// Trimming the log makes the node save its fence state. Otherwise compaction would have to wait for that.
+		start := int64(1)
 		if _, err := b.Broker.Trim(t.Context(), topic, 0, start); err != nil {
 			t.Fatal(err)
 		}
@@ -60,7 +61,8 @@ func TestFetchesGetPastHoles(t *testing.T) {
 			if ctx.Err() != nil {
 				t.Fatalf("%s: %d of %d records are left, not compacted", topic, left, written)
 			}
-			r.ask(fetchFrom(topic, 0, end)) // a moment: there is nothing
+			// This fetch at the end of the log finds no records, and serves as a 100 ms sleep.
+			r.ask(fetchFrom(topic, 0, end))
 		}
 		for from := start; from < end; from++ {
 			got := r.readOn(topic, from, end, 1+rng.Int32N(400))

@@ -13,11 +13,11 @@ import (
 	"github.com/chroniklog/chronik/test/long"
 )
 
-// noTransferTimeout keeps stalled connections open for longer than a test runs, so
-// that a client that had to wait for their timeout would never be served.
+// noTransferTimeout is a value for Limits.Transfer that exceeds the duration of any test. With
+// it, a test cannot pass merely because stalled connections time out.
 const noTransferTimeout = time.Hour
 
-// prompt fails unless a produce request and a fetch on a new connection succeed.
+// prompt checks that the node is responsive: a Produce and a Fetch request on a new connection must succeed.
 func (b *broker) prompt(t *testing.T, topic string) {
 	t.Helper()
 	r := b.raw(t)
@@ -29,8 +29,7 @@ func (b *broker) prompt(t *testing.T, topic string) {
 	}
 }
 
-// Requests that were announced and do not come hold up nobody, whatever size
-// they announce and however slowly they drip.
+// Clients that send only the beginning of a request do not block other clients, whatever request size they announce.
 func TestHalfFramesHoldNothing(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{InFlightBytes: 16 << 20, Transfer: noTransferTimeout})
@@ -56,7 +55,7 @@ func TestHalfFramesHoldNothing(t *testing.T) {
 	}
 }
 
-// Clients that fetch and do not read are cut off when others need the memory.
+// Clients that fetch but do not read the responses are disconnected when other clients need the memory.
 func TestSlowReadersHoldUpNobody(t *testing.T) {
 	t.Parallel()
 	long.Only(t)
@@ -79,7 +78,7 @@ func TestSlowReadersHoldUpNobody(t *testing.T) {
 	b.prompt(t, "t")
 }
 
-// A request that asks for one thing many times is not answered many times.
+// A request that names the same topic 20,000 times does not get 20,000 results in its response.
 func TestRepeatedQuestions(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -111,16 +110,18 @@ func TestRepeatedQuestions(t *testing.T) {
 	}
 }
 
-// A produce request of nothing but partitions without records is refused
-// before it is given a place for each.
+// A Produce request with a huge number of partitions and no records closes the connection,
+// before the node allocates state for each partition.
 func TestEmptyPartitions(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{Transfer: noTransferTimeout})
 	b.topic(t, "t", 1, nil)
 	const n = 200_000
-	body := []byte{0xff, 0xff, 0, 0xff, 0xff, 0xff, 0xff, 0, 0, 0x10, 0} // client id, tags, no transaction, acks, timeout
+	// body begins with a null client id, no tagged fields, a null transactional id and acks=-1
+	// (bytes 3 to 5 are set below).
+	body := []byte{0xff, 0xff, 0, 0xff, 0xff, 0xff, 0xff, 0, 0, 0x10, 0}
 	body[3], body[4], body[5] = 0, 0xff, 0xff
-	body = append(body[:6], 0, 0, 0x10, 0) // timeout
+	body = append(body[:6], 0, 0, 0x10, 0) // a timeout of 4096 ms
 	body = append(body, 2, 2, 't')
 	body = binary.AppendUvarint(body, n+1)
 	for range n {

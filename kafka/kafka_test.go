@@ -27,18 +27,18 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type broker struct {
 	*servertest.Node
 	addr     string
-	pipes    pipeListener // replaces addr in a synctest bubble
+	pipes    pipeListener // used instead of addr by tests that run in a synctest bubble
 	listener *kafka.Listener
 	groups   *coordinator.Coordinator
 }
 
-// start starts a node and its listener, with what limits says.
+// start starts a node and a Kafka listener with the given limits.
 func start(t *testing.T, limits kafka.Limits, opts ...servertest.Option) *broker {
 	t.Helper()
 	return startWith(t, func(o *kafka.Options) { o.Limits = limits }, opts...)
 }
 
-// startWith starts a node and its listener, with options that set changes.
+// startWith starts a node and a Kafka listener. set modifies the listener's options before it starts.
 func startWith(t *testing.T, set func(*kafka.Options), opts ...servertest.Option) *broker {
 	t.Helper()
 	l := listenTCP(t)
@@ -63,7 +63,9 @@ func startWith(t *testing.T, set func(*kafka.Options), opts ...servertest.Option
 		o.Security = s.Security
 		b.listener = kafka.New(o)
 	} else {
-		if o.Security == nil { // everybody may do everything, and is asked about all the same
+		// Package proof verifies that every request is authorized, which needs a Security. Use
+		// one that allows everything to anonymous clients.
+		if o.Security == nil {
 			g := newGuard()
 			g.open = true
 			o.Security = g
@@ -100,17 +102,17 @@ func serve(t *testing.T, k *kafka.Listener, l net.Listener, via server.Via) {
 	})
 }
 
-// unproved is a Security that no proof is asked for, since that has each verdict made
-// anew.
+// unproved marks a Security that startWith must not wrap with the checks of package proof.
+// Those checks disable the listener's cache of authorization decisions.
 type unproved struct{ kafka.Security }
 
-// bare has the listener know of no Security at all.
+// bare is an option for startWith that starts the listener without any Security.
 func bare(o *kafka.Options) { o.Security = unproved{} }
 
-// untransacted has the listener serve no transactions, as before all nodes are upgraded.
+// untransacted is an option for startWith that disables transactions in the listener.
 func untransacted(o *kafka.Options) { o.Transactions = nil }
 
-// client makes a franz-go client of the node.
+// client returns a franz-go client of the node, which is closed when the test ends.
 func (b *broker) client(t *testing.T, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	opts = append([]kgo.Opt{kgo.SeedBrokers(b.addr), kgo.MetadataMinAge(10 * time.Millisecond)}, opts...)
@@ -122,7 +124,7 @@ func (b *broker) client(t *testing.T, opts ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-// within bounds a test's waits.
+// within returns a context that is canceled after d, or when the test ends.
 func within(t *testing.T, d time.Duration) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), d)
@@ -130,5 +132,5 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// load returns the size of a load: full if long tests are enabled, and otherwise a tenth of it.
+// load scales the size of a test: it returns full if long tests are enabled, and otherwise a tenth of full.
 func load(full int) int { return long.Size(full/10, full) }

@@ -16,12 +16,12 @@ import (
 	"github.com/chroniklog/chronik/test/servertest"
 )
 
-// maintained has retention and compaction look for work all the time.
+// maintained makes the node check every 10 ms whether retention or compaction has work to do.
 func maintained() servertest.Option {
 	return servertest.WithConfig(func(c *config.Config) { c.RetentionCheckInterval = 10 * time.Millisecond })
 }
 
-// get is the status and body of a GET over HTTP.
+// get sends an HTTP GET request to the node, and returns the status and body of the response.
 func (b *broker) get(t *testing.T, path string) (int, string) {
 	t.Helper()
 	resp, err := b.Client.Get(b.URL + path)
@@ -36,8 +36,8 @@ func (b *broker) get(t *testing.T, path string) (int, string) {
 	return resp.StatusCode, string(body)
 }
 
-// readOn fetches from an offset to the end, maxBytes at a time, and returns the
-// values by offset; a tombstone's is "".
+// readOn fetches partition 0 from offset from up to offset end, maxBytes at a time. It returns
+// the record values by offset, with "" for a tombstone.
 func (r *raw) readOn(topic string, from, end int64, maxBytes int32) map[int64]string {
 	r.t.Helper()
 	got := map[int64]string{}
@@ -69,8 +69,8 @@ func (r *raw) readOn(topic string, from, end int64, maxBytes int32) map[int64]st
 	return got
 }
 
-// A record that is past its topic's retention when it comes is acknowledged, so
-// it is there to be read, also after retention has passed over it.
+// A record whose timestamp is already older than retention.ms when it is produced is
+// acknowledged, so it must stay readable, even after the next retention check.
 func TestLateRecordsStay(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{}, maintained())
@@ -90,12 +90,14 @@ func TestLateRecordsStay(t *testing.T) {
 	if resp.StatusCode != http.StatusCreated {
 		t.Fatal(resp.Status)
 	}
-	// The first pass may have begun before the records came, the next has not.
+	// Wait until retention has deleted from the topic "short" three times. The first retention
+	// check may have begun before the late records were written, but the later ones have seen them.
 	ctx := within(t, 20*time.Second)
 	for pass := range int64(3) {
 		r.put("short", 0, "x")
 		for gone := int64(0); gone <= pass; {
-			r.ask(fetchFrom("short", 0, pass+1)) // a moment: there is nothing
+			// This fetch at the end of the log finds no records, and serves as a 100 ms sleep.
+			r.ask(fetchFrom("short", 0, pass+1))
 			o, err := b.Broker.LedLogs().Offsets("short", 0)
 			if err != nil || ctx.Err() != nil {
 				t.Fatalf("retention has not passed: %+v, %v", o, err)

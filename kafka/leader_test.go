@@ -14,7 +14,7 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// elsewhere is a cluster in which node 2 leads everything and node 1 is asked.
+// elsewhere is a stub Broker and Logs for node 1 of a cluster in which node 2 leads every partition.
 type elsewhere struct {
 	kafka.Broker
 	kafka.Logs
@@ -50,8 +50,8 @@ func (*elsewhere) Read(context.Context, server.ReadRequest) (server.ReadResult, 
 
 func notLeader() error { return &server.NotLeaderError{Leader: 2, Addr: "two.example:8080"} }
 
-// A partition that another node leads is never forwarded: the answer names the
-// leader, its epoch and, where the version has a place, its address (KIP-951).
+// A request for a partition that another node leads is rejected, not forwarded. In the versions
+// that have the fields, the response names the leader, its epoch and its address (KIP-951).
 func TestLeaderHints(t *testing.T) {
 	t.Parallel()
 	l, e := listenTCP(t), &elsewhere{drain: make(chan struct{})}

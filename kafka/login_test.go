@@ -16,8 +16,8 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// Logins go as in Kafka: what comes out of order, is wrong or renews somebody
-// else's login ends the connection, with the code that says so.
+// SASL authentication works as in Kafka. A request out of order, a wrong password, or reauthentication as
+// a different user closes the connection, after a response with Kafka's error code where there is one.
 func TestLogin(t *testing.T) {
 	t.Parallel()
 	g := newGuard()
@@ -40,14 +40,16 @@ func TestLogin(t *testing.T) {
 		r.ask(kmsg.NewPtrMetadataRequest())
 	}
 
-	r := b.raw(t) // several steps, and a renewal
+	// First test a successful exchange with several steps, and then reauthentication.
+	r := b.raw(t)
 	shake(r, 1, "STEPS", nil)
 	if got := prove(r, nil, nil); string(got.SASLAuthBytes) != "who?" || got.SessionLifetimeMillis != 0 {
 		t.Errorf("first step: %+v", got)
 	}
 	prove(r, password("alice"), nil)
 	works(r)
-	prove(r, password("alice"), kerr.IllegalSaslState) // without a handshake; the login holds
+	// SaslAuthenticate without a new handshake is rejected, but the connection stays authenticated.
+	prove(r, password("alice"), kerr.IllegalSaslState)
 	works(r)
 	shake(r, 1, "STEPS", nil)
 	prove(r, nil, nil)
@@ -96,7 +98,7 @@ func TestLogin(t *testing.T) {
 	}
 }
 
-// After version 0 of the handshake messages have no header, and may be short.
+// After SaslHandshake version 0, SASL messages have only a length prefix and no Kafka header. They may be empty.
 func TestBareLogin(t *testing.T) {
 	t.Parallel()
 	b := startFake(t, newGuard(), kafka.Limits{})
@@ -127,8 +129,8 @@ func TestBareLogin(t *testing.T) {
 	r.closed()
 }
 
-// A client is told how long its login holds, is asked to renew it, and is cut off
-// if it goes on without.
+// The SaslAuthenticate response states the session lifetime. A request after the session has
+// expired closes the connection.
 func TestLoginExpires(t *testing.T) {
 	t.Parallel()
 	g := newGuard()
@@ -146,7 +148,7 @@ func TestLoginExpires(t *testing.T) {
 	r.closed()
 }
 
-// A request is authorized when its last byte has arrived.
+// A request is authorized only after its last byte has arrived, so a revocation while it is being sent applies to it.
 func TestFrameCompletedAfterARevocation(t *testing.T) {
 	t.Parallel()
 	const lifetime = 300 * time.Millisecond
@@ -167,7 +169,8 @@ func TestFrameCompletedAfterARevocation(t *testing.T) {
 			r := b.as(t, "alice")
 			r.write(frame[:len(frame)-1])
 			c.revoke(g)
-			_, _ = r.nc.Write(frame[len(frame)-1:]) // the connection may be closed
+			// The node may already have closed the connection, so ignore the error.
+			_, _ = r.nc.Write(frame[len(frame)-1:])
 			if _, _, err := r.answer(); (err == nil) != (name == "ACL removed") {
 				t.Errorf("the response: %v", err)
 			}
@@ -178,7 +181,7 @@ func TestFrameCompletedAfterARevocation(t *testing.T) {
 	}
 }
 
-// A record that comes in one packet with a login is stored if the login holds.
+// A Produce request that is pipelined behind the SASL requests is executed only if the authentication succeeds.
 func TestProduceBehindLogin(t *testing.T) {
 	t.Parallel()
 	b := startWith(t, guarded(newGuard(allow(auth.Write, auth.Topic, "t"))))
@@ -207,7 +210,8 @@ func TestProduceBehindLogin(t *testing.T) {
 	}
 }
 
-// An unauthenticated client gets little memory and little time. The node's own delays do not count.
+// An unauthenticated client may send only small requests, and must authenticate within Limits.Login.
+// The time that the node itself spends on the SASL exchange does not count toward that limit.
 func TestBeforeLogin(t *testing.T) {
 	t.Parallel()
 	const limit = 2 * time.Second
@@ -238,14 +242,14 @@ func TestBeforeLogin(t *testing.T) {
 		half.closed()
 		r := b.raw(t)
 		r.ask(handshake(1, "STEPS"))
-		r.ask(authenticate(nil)) // takes longer than the limit
+		r.ask(authenticate(nil)) // the node sleeps for g.pause, which exceeds Limits.Login
 		wantCode(t, r.ask(authenticate(password("alice"))).(*kmsg.SASLAuthenticateResponse).ErrorCode, nil)
-		time.Sleep(limit) // the limit no longer applies
+		time.Sleep(limit) // Limits.Login does not apply after authentication
 		r.ask(kmsg.NewPtrMetadataRequest())
 	})
 }
 
-// Nobody works for the login of a client that has gone.
+// When a client disconnects during authentication, the context of its SASL exchange is canceled.
 func TestLoginOfWhoHasGone(t *testing.T) {
 	t.Parallel()
 	g := newGuard()
@@ -263,8 +267,8 @@ func TestLoginOfWhoHasGone(t *testing.T) {
 	}
 }
 
-// Without a Security the APIs of logins and tokens are not advertised, and an open one lets
-// clients pass that don't log in.
+// A listener without a Security does not advertise the SASL and delegation token APIs. A
+// listener whose Security allows anonymous clients serves them without authentication.
 func TestOpenListener(t *testing.T) {
 	t.Parallel()
 	keys := func(r *raw) int {
@@ -276,14 +280,14 @@ func TestOpenListener(t *testing.T) {
 	open := startWith(t, func(o *kafka.Options) { o.Security, o.Limits.Login = g, least })
 	without := startWith(t, bare)
 	r := open.raw(t)
-	time.Sleep(2 * least) // who need not log in has time
+	time.Sleep(2 * least) // Limits.Login does not apply if anonymous clients are allowed
 	if more := keys(r) - keys(without.raw(t)); more != 6 {
 		t.Errorf("%d more keys with a Security", more)
 	}
 	open.topic(t, "t", 1, nil)
 	wantCode(t, produced(r.ask(produceTo(9, "t", 0, batch(record.CodecNone, "x")))).ErrorCode, nil)
 	wantCode(t, r.ask(describeACLs()).(*kmsg.DescribeACLsResponse).ErrorCode, kerr.ClusterAuthorizationFailed)
-	r.login("alice") // from here on his own rights hold
+	r.login("alice") // from now on, alice's ACLs apply, and she has none
 	wantCode(t, produced(r.ask(produceTo(9, "t", 0, batch(record.CodecNone, "x")))).ErrorCode, kerr.TopicAuthorizationFailed)
 	anonymous := open.raw(t)
 	keys(anonymous)

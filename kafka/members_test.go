@@ -10,17 +10,15 @@ import (
 	"github.com/chroniklog/chronik/test/long"
 )
 
-// idleMember is a member of a group on a connection of its own, to which
-// nothing is assigned.
+// idleMember is a consumer group member with its own connection and no assigned partitions.
 type idleMember struct {
 	*raw
 	group, id string
 	sent      int32
 }
 
-// A thousand members, each with a connection and a group of its own, cost some
-// kilobytes and no goroutine beyond those of their connections; they are
-// served, and nothing is left of them when the node ends (TestMain looks).
+// A thousand idle members, each with its own connection and group, cost a few kilobytes each and no
+// goroutines beyond those of their connections. The goroutine leak check in TestMain covers their cleanup.
 func TestIdleMembersAreCheap(t *testing.T) {
 	long.Only(t)
 	const members, perMember = 1000, 64 << 10
@@ -50,7 +48,7 @@ func TestIdleMembersAreCheap(t *testing.T) {
 	}
 }
 
-// enter has members join their groups, all at once.
+// enter makes all members join and sync their groups. It sends each round of requests before it reads the responses.
 func enter(members []*idleMember) {
 	for _, m := range members {
 		m.find()
@@ -81,7 +79,8 @@ func (m *idleMember) find() {
 
 func (m *idleMember) join() *kmsg.JoinGroupRequest {
 	req := kmsg.NewPtrJoinGroupRequest()
-	req.Version, req.Group, req.ProtocolType = 3, m.group, "consumer" // 3: at once, without an id first
+	// Version 3 joins in one request. Later versions first get MEMBER_ID_REQUIRED.
+	req.Version, req.Group, req.ProtocolType = 3, m.group, "consumer"
 	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = 60_000, 60_000
 	p := kmsg.NewJoinGroupRequestProtocol()
 	p.Name = "range"

@@ -12,7 +12,7 @@ import (
 // memoryPools limits the memory that all connections use together. To prevent deadlock, the
 // pools must be acquired in this order: large, requests, decoded, responses.
 type memoryPools struct {
-	large     *semaphore.Weighted // large frames that are being received; half the size of requests
+	large     *semaphore.Weighted // large frames that are being received; half the capacity of the other pools
 	requests  *semaphore.Weighted // request frames
 	decoded   *semaphore.Weighted // decoded requests
 	responses *semaphore.Weighted // responses that have not been sent yet
@@ -26,7 +26,7 @@ func newMemoryPools(size int64) memoryPools {
 }
 
 const (
-	// transferGrace is how long a transfer may take before minTransferRate applies to it.
+	// transferGrace is how long receiving a request or sending a response may take before minTransferRate applies.
 	transferGrace = 500 * time.Millisecond
 	// minTransferRate is the rate, in bytes per second, that transfers must reach when memory is scarce.
 	minTransferRate = 256 << 10
@@ -34,7 +34,7 @@ const (
 
 // transfer tracks the progress of receiving a request or sending a response, for closeSlowConns.
 type transfer struct {
-	began atomic.Int64 // Unix nanoseconds; 0 if no transfer is in progress
+	began atomic.Int64 // start time in Unix nanoseconds; 0 if no transfer is in progress
 	moved atomic.Int64 // bytes transferred so far
 }
 

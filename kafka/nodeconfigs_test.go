@@ -12,7 +12,8 @@ import (
 	"github.com/chroniklog/chronik/kafka"
 )
 
-// configOf finds a config of a node, of all nodes (broker 0) or of a topic.
+// configOf describes the named config of topic or, if topic is empty, of broker. Broker 0
+// selects the defaults for all nodes. there reports whether the config was found.
 func configOf(t *testing.T, adm *kadm.Client, broker int32, topic, name string) (c kadm.Config, there bool) {
 	t.Helper()
 	ctx := within(t, 10*time.Second)
@@ -37,8 +38,7 @@ func configOf(t *testing.T, adm *kadm.Client, broker int32, topic, name string) 
 	return kadm.Config{}, false
 }
 
-// alterNode sets a config of a node, or of all with 0; an empty value takes it
-// back.
+// alterNode sets a config of one broker, or of all brokers if broker is 0. An empty value deletes the config.
 func alterNode(t *testing.T, adm *kadm.Client, broker int32, name, value string) error {
 	t.Helper()
 	change, brokers := kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name}, []int32{broker}
@@ -55,8 +55,7 @@ func alterNode(t *testing.T, adm *kadm.Client, broker int32, name, value string)
 	return done[0].Err
 }
 
-// A node tells the defaults of its topics under the names that Kafka's brokers
-// have for them.
+// DescribeConfigs for a node returns the defaults of topic configs under the names that Kafka brokers use.
 func TestNodeConfigsAreTold(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -76,7 +75,7 @@ func TestNodeConfigsAreTold(t *testing.T) {
 	}
 }
 
-// Throttles come and go as kafka-reassign-partitions sets and clears them.
+// The replication throttle configs of a node can be set and deleted in the way that kafka-reassign-partitions does it.
 func TestThrottlesOfNodes(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -119,8 +118,8 @@ func TestThrottlesOfNodes(t *testing.T) {
 	}
 }
 
-// What is set for nodes holds for topics that say nothing themselves: the
-// node's own before that of all.
+// A topic that does not set a config inherits the node-level value. A value set for the
+// individual node overrides the value set for all nodes.
 func TestDefaultsOfTopics(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -128,7 +127,8 @@ func TestDefaultsOfTopics(t *testing.T) {
 	b.topic(t, "plain", 1, nil)
 	b.topic(t, "own", 1, map[string]string{"max.message.bytes": "3000"})
 	for ctx := within(t, 20*time.Second); alterNode(t, adm, 0, "message.max.bytes", "1000") != nil; {
-		select { // until the cluster knows that it has no older node
+		// Retry, because the change is rejected until the cluster knows that no node runs an older release.
+		select {
 		case <-time.After(50 * time.Millisecond):
 		case <-ctx.Done():
 			t.Fatal("defaults can't be set")

@@ -66,7 +66,7 @@ func (k *Listener) listOffsets(ctx context.Context, call *call, req *kmsg.ListOf
 	return resp
 }
 
-// repeated maps each requested partition to whether the request lists it more than once, which is invalid.
+// repeated returns a map that is true for each partition that the request lists more than once, which is invalid.
 func repeated(req *kmsg.ListOffsetsRequest) map[fetchKey]bool {
 	seen := make(map[fetchKey]bool)
 	for i := range req.Topics {

@@ -21,13 +21,13 @@ type output struct {
 	parts      net.Buffers
 	piece      []byte // staging buffer for TLS connections and streams
 	pieceSize  int    // the maximum number of bytes in one write
-	size       int    // total size of the spliced records
-	hasStreams bool   // some splice has a stream
-	reserved   int64  // bytes held in memory.responses
+	size       int    // total size in bytes of the batches in splices
+	hasStreams bool   // at least one splice is read from a stream
+	reserved   int64  // bytes reserved in the memory pool for responses
 	silent     bool   // the request gets no response (acks=0)
 }
 
-// splice holds record batches that are sent at position at of output.buf.
+// splice holds record batches that are inserted into the response before the byte output.buf[at].
 type splice struct {
 	at      int
 	records []byte
@@ -82,8 +82,8 @@ func (o *output) buffers() *net.Buffers {
 	return &parts
 }
 
-// The sizes of single writes. Each write to a TLS connection costs at least one TLS record and one system
-// call. A piece of a stream should fit in the CPU cache, but be large enough to wake the client rarely.
+// The maximum sizes of one write to the socket, in bytes. Each write to a TLS connection costs at least one TLS
+// record and one system call. Writes of streamed batches should fit in the CPU cache, yet wake the client rarely.
 const (
 	tlsPieceSize    = 64 << 10
 	streamPieceSize = 512 << 10

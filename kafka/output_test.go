@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-// An answer for TLS comes out whole, in as few pieces as it takes.
+// output.pieces splits a response for TLS writes without changing its bytes, and combines small parts into one piece.
 func TestPieces(t *testing.T) {
 	t.Parallel()
 	const k = 1 << 10
 	for _, tc := range []struct {
 		sizes []int
-		most  int // pieces
+		most  int // the maximum number of pieces expected
 	}{
 		{[]int{100}, 1},
 		{[]int{200 * k}, 4},
@@ -31,7 +31,8 @@ func TestPieces(t *testing.T) {
 				o.addRecords(part)
 			}
 		}
-		for range 2 { // outputs are used again
+		// Run twice, because outputs are pooled and reuse their buffers.
+		for range 2 {
 			got, pieces = nil, 0
 			if err := o.pieces(tlsPieceSize, func(p []byte) error {
 				if len(p) > tlsPieceSize || len(p) == 0 {

@@ -12,7 +12,8 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// gatedGuard stops the listener in its first charge of stored bytes until gate is closed.
+// gatedGuard is a fake Security that blocks the listener whenever it charges produced bytes to
+// a quota, until gate is closed.
 type gatedGuard struct {
 	*guard
 	gate chan struct{}
@@ -26,8 +27,8 @@ func (g gatedGuard) Throttle(who *auth.Identity, client, kind string, n int) tim
 	return wait
 }
 
-// Pipelined requests that a quota has delayed are stored if their client still waits for the
-// responses or expects none. One that has closed the connection sends them again.
+// Pipelined Produce requests that a quota has delayed are stored if the client is still connected or uses
+// acks=0. Otherwise they are dropped, because the disconnected client will retry them and cause duplicates.
 func TestDelayedProduceIsDroppedIfItsClientHasGone(t *testing.T) {
 	t.Parallel()
 	const requests = 4
@@ -80,7 +81,7 @@ func TestDelayedProduceIsDroppedIfItsClientHasGone(t *testing.T) {
 	}
 }
 
-// A producer that is far over its quota gains nothing by reconnecting.
+// A producer that is far over its quota cannot avoid the delay by opening a new connection.
 func TestNewConnectionWaitsForTheQuota(t *testing.T) {
 	t.Parallel()
 	g := newGuard()

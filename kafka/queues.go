@@ -6,8 +6,8 @@ import (
 	"github.com/chroniklog/chronik/server/queue"
 )
 
-// Queues are the work queues that share groups (KIP-932) consume. A share group is the queue of the same name.
-// QueuesOf creates them.
+// Queues gives the listener access to the work queues that back share groups (KIP-932): each
+// share group is the queue of the same name. Use QueuesOf to create a Queues.
 type Queues struct {
 	Catalog QueueCatalog
 	Leader  QueueLeader

@@ -19,10 +19,11 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// bill is what a request is charged, by quota.
+// bill is the usage that a request is charged to each quota: requests, bytes written, bytes
+// read, and partitions created or deleted.
 type bill struct{ requests, written, read, partitions int }
 
-// billOf returns the response to a request and its charges.
+// billOf sends a request, and returns its response and the quota usage that it was charged.
 func billOf(g *guard, r *raw, req kmsg.Request) (resp kmsg.Response, b bill) {
 	g.change(func() { clear(g.counts) })
 	resp = r.ask(req)
@@ -43,7 +44,7 @@ func autoCreating(name string) *kmsg.MetadataRequest {
 	return req
 }
 
-// Each advertised API has a row that says which quotas it is charged to, and is charged that.
+// Each advertised API is charged to exactly the quotas that this test lists for it.
 func TestEveryAPIIsCharged(t *testing.T) {
 	t.Parallel()
 	g := newGuard()
@@ -51,16 +52,18 @@ func TestEveryAPIIsCharged(t *testing.T) {
 	for name, partitions := range map[string]int32{"r": 1, "w": 1, "doomed": 3, "growing": 1} {
 		b.topic(t, name, partitions, nil)
 	}
-	r := b.as(t, "admin") // the guard counts for an administrator, too
+	// The fake Security counts quota usage even for an administrator.
+	r := b.as(t, "admin")
 	r.put("r", 0, "x")
-	r.makeGroup("r") // some requests would wait for the coordinators
+	// Start the group and transaction coordinators now, because some requests would otherwise wait for them.
+	r.makeGroup("r")
 	r.beginTransaction("w")
 	size := len(batch(record.CodecNone, "x"))
 	deletion, growth := kmsg.NewPtrDeleteTopicsRequest(), kmsg.NewPtrCreatePartitionsRequest()
 	deletion.Version, deletion.TopicNames = 5, []string{"doomed"}
 	growth.Version, growth.Topics = 3, []kmsg.CreatePartitionsRequestTopic{{Topic: "growing", Count: 4}}
 	type row struct {
-		request kmsg.Request // nil: any
+		request kmsg.Request // if nil, the test builds a generic request
 		bill
 	}
 	rows := map[kmsg.Key]row{
@@ -88,7 +91,7 @@ func TestEveryAPIIsCharged(t *testing.T) {
 		kmsg.DescribeClientQuotas, kmsg.AlterClientQuotas, kmsg.DescribeUserSCRAMCredentials, kmsg.AlterUserSCRAMCredentials,
 		kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken, kmsg.DescribeDelegationToken,
 		kmsg.ShareGroupDescribe, kmsg.DescribeShareGroupOffsets, kmsg.AlterShareGroupOffsets, kmsg.DeleteShareGroupOffsets,
-		kmsg.ShareFetch, kmsg.ShareAcknowledge, // TestShareFetchIsCharged covers the bytes
+		kmsg.ShareFetch, kmsg.ShareAcknowledge, // TestShareFetchIsCharged covers their byte charges
 	} {
 		rows[plain] = row{bill: bill{requests: 1}}
 	}
@@ -119,7 +122,7 @@ func TestEveryAPIIsCharged(t *testing.T) {
 	}
 }
 
-// What is denied, fails or is rejected by a quota costs no bytes and no partitions.
+// A request that is denied, fails or is rejected by a quota is not charged to the byte and partition quotas.
 func TestOnlyWhatIsServedIsCharged(t *testing.T) {
 	t.Parallel()
 	g := newGuard(allow(auth.Describe, auth.Topic, "t"))
@@ -149,7 +152,8 @@ func TestOnlyWhatIsServedIsCharged(t *testing.T) {
 		{"Metadata over the quota", "admin", auth.ControllerMutationRate, autoCreating("new"), kerr.LeaderNotAvailable, bill{requests: 1}},
 		{"Fetch over the quota", "admin", auth.ConsumerByteRate, fetchFrom("t", 0, 0), nil, bill{}},
 	} {
-		r := b.as(t, tt.user) // a throttled connection is not read for a while
+		// Use a new connection for each case, because the node stops reading from a throttled one.
+		r := b.as(t, tt.user)
 		g.change(func() { g.waits = map[string]time.Duration{tt.overdrawn: time.Minute} })
 		resp, got := billOf(g, r, tt.request)
 		var want int16
@@ -168,7 +172,7 @@ func TestOnlyWhatIsServedIsCharged(t *testing.T) {
 	}
 }
 
-// rationed is a guard with the buckets of a real security service.
+// rationed is a guard (the fake Security) whose quotas are enforced by a real security.Service.
 type rationed struct {
 	*guard
 	quotas *security.Service
@@ -182,7 +186,7 @@ func (r rationed) Allowance(who *auth.Identity, client, kind string) int {
 	return r.quotas.Allowance(who, client, kind)
 }
 
-// fixedMetadata is metadata that is only read.
+// fixedMetadata is a read-only security.Metadata that always shows the same metadata image.
 type fixedMetadata struct {
 	security.Metadata
 	image *meta.Image
@@ -190,7 +194,8 @@ type fixedMetadata struct {
 
 func (m fixedMetadata) View(f func(*meta.Image)) { f(m.image) }
 
-// A producer at twice its quota, and a consumer, get their quota if they wait as told.
+// A producer and a consumer that try to exceed their byte rate quotas achieve those rates,
+// provided that they wait for the throttle time in each response.
 func TestKafkaClientsGetTheirQuota(t *testing.T) {
 	t.Parallel()
 	const rate, size, seconds = 10_000, 5000, 30
@@ -211,7 +216,7 @@ func TestKafkaClientsGetTheirQuota(t *testing.T) {
 	})}))
 	b.topic(t, "t", 1, nil)
 	records := batch(record.CodecNone, string(make([]byte, size)))
-	// Each request has a new connection: one that is held back waits by the real clock.
+	// Each request uses a new connection, because a throttled connection waits in real time, not by the fake clock.
 	for _, client := range []struct {
 		name    string
 		request func(*raw) (bytes int, throttle int32)

@@ -16,11 +16,11 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// waitForever is a MaxWaitMillis past the deadline of a raw connection: a fetch with it
-// gets its response only because of an event.
+// waitForever is a MaxWaitMillis that never expires during a test. If a fetch with this value
+// returns, the cause is an event such as an append.
 const waitForever = math.MaxInt32
 
-// raw is a connection that sends what a client library would not.
+// raw is a test connection that sends Kafka requests directly, including ones that a client library would not send.
 type raw struct {
 	t    *testing.T
 	nc   net.Conn
@@ -47,7 +47,7 @@ func (r *raw) write(b []byte) {
 	}
 }
 
-// send sends a request at its version and returns its correlation id.
+// send writes a request without waiting for the response, and returns its correlation id.
 func (r *raw) send(req kmsg.Request) int32 {
 	r.t.Helper()
 	r.next++
@@ -55,7 +55,7 @@ func (r *raw) send(req kmsg.Request) int32 {
 	return r.next
 }
 
-// receive reads the answer to a request, which must be the next one.
+// receive reads the next response, which must have the correlation id id, and decodes it as the response to req.
 func (r *raw) receive(req kmsg.Request, id int32) kmsg.Response {
 	r.t.Helper()
 	body := r.body(id)
@@ -94,7 +94,7 @@ func (r *raw) ask(req kmsg.Request) kmsg.Response {
 	return r.receive(req, r.send(req))
 }
 
-// closed fails unless the node has closed the connection.
+// closed fails the test unless the node closes the connection without sending more data.
 func (r *raw) closed() {
 	r.t.Helper()
 	if n, err := r.nc.Read(make([]byte, 1)); n != 0 || !(errors.Is(err, io.EOF) || isReset(err)) {
@@ -126,7 +126,7 @@ func sequenced(id int64, epoch int16, seq int32, values ...string) []byte {
 	return b.Build(nil)
 }
 
-// reseal renews a batch's checksum after a change.
+// reseal makes a modified batch's checksum valid again, by stamping an append time, which recomputes the checksum.
 func reseal(b []byte) []byte {
 	record.StampAppendTime(b, time.Now().UnixMilli())
 	return b
@@ -148,12 +148,12 @@ func addBatch(req *kmsg.ProduceRequest, topic string, p int32, records []byte) {
 	req.Topics = append(req.Topics, t)
 }
 
-// produced is the first partition's answer.
+// produced returns the result of the first partition in a Produce response.
 func produced(resp kmsg.Response) kmsg.ProduceResponseTopicPartition {
 	return resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
 }
 
-// topic makes a topic.
+// topic creates a topic directly on the broker, without a Kafka request.
 func (b *broker) topic(t *testing.T, name string, partitions int32, configs map[string]string) server.Topic {
 	t.Helper()
 	made, err := b.Broker.CreateTopic(within(t, 10*time.Second), server.TopicSpec{
@@ -165,7 +165,7 @@ func (b *broker) topic(t *testing.T, name string, partitions int32, configs map[
 	return made
 }
 
-// end is a partition's end as readers see it.
+// end returns the high watermark of a partition.
 func (b *broker) end(t *testing.T, topic string, p int32) int64 {
 	t.Helper()
 	o, err := b.Broker.LedLogs().Offsets(topic, p)

@@ -55,7 +55,7 @@ func (r *reader) count(compact bool, minSize int) int {
 	return max(n, 0)
 }
 
-// tags skips the tagged fields (KIP-482). The callers need none of them.
+// tags skips the tagged fields (KIP-482), which no caller needs.
 func (r *reader) tags() {
 	for n := r.uvarint(); n > 0 && !r.Failed(); n-- {
 		r.uvarint()

@@ -70,8 +70,8 @@ func TestEveryCodecIsStoredAndRead(t *testing.T) {
 	}
 }
 
-// A topic that names a codec stores batches of producers that chose another
-// with its own; an idempotent producer's stay its own.
+// A topic with a compression.type recompresses batches that use another codec. The batches keep
+// their idempotent producer's id.
 func TestTopicsCodecIsStored(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -114,7 +114,7 @@ func TestTopicsCodecIsStored(t *testing.T) {
 	}
 }
 
-// put appends one record as HTTP does.
+// put appends one record in the way that the HTTP API does. key is the idempotency key, not the record key.
 func (b *broker) put(t *testing.T, topic, value, key string) {
 	t.Helper()
 	b.append(t, topic, partition.RecordAppend{Value: []byte(value), IdempotencyKey: key, Cond: partition.NoConditions})
@@ -140,8 +140,8 @@ func (b *broker) append(t *testing.T, topic string, a partition.RecordAppend) {
 	}
 }
 
-// The node's own listener serves what was written before a restart, under a
-// new leader epoch, to a producer that lives through it.
+// After a restart, the node's built-in Kafka listener serves the old records, and appends new
+// ones in a higher leader epoch.
 func TestNodeServesKafka(t *testing.T) {
 	t.Parallel()
 	n := servertest.Start(t, servertest.Unchecked())

@@ -17,7 +17,7 @@ func roundTrip(socket net.Conn) time.Duration {
 		return rtt
 	}
 	if raw, err := sc.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { // if the socket is closed, the next write reports it
+		_ = raw.Control(func(fd uintptr) { // Ignore the error: the next write reports a closed socket.
 			if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil && info.Min_rtt > 0 {
 				rtt = time.Duration(info.Min_rtt) * time.Microsecond
 			}

@@ -54,8 +54,8 @@ type Login = interface {
 	Lifetime() time.Duration
 }
 
-// Rules manages the cluster's ACLs. The controller authorizes changes, so they take the
-// requester's identity. They return one error, or nil, for each ACL, in the same order.
+// Rules manages the cluster's ACLs. CreateACLs and DeleteACLs take the requester's identity, because
+// the controller authorizes the change. They return one error, or nil, for each ACL, in the same order.
 type Rules interface {
 	ACLs() []auth.ACL
 	CreateACLs(ctx context.Context, who *auth.Identity, acls []auth.ACL) []error
@@ -91,7 +91,7 @@ type Quotas interface {
 		validateOnly bool) error
 }
 
-// DefaultEntity is the user or client id of a quota that applies to all without a quota of their own.
+// DefaultEntity is the user or client id of a default quota, which applies to those that have no quota of their own.
 const DefaultEntity = "<default>"
 
 // Delegation is a delegation token. A program authenticates as its owner with SCRAM, using the token's id as
@@ -126,7 +126,7 @@ var (
 	ErrTokenExpired   = errors.New("the delegation token has expired")
 )
 
-// Errors of changes to security data.
+// Errors of changes to users, credentials, ACLs and quotas.
 var (
 	ErrForbidden    = errors.New("this operation requires the admin role")
 	ErrUnknownUser  = errors.New("the user does not exist or has no such credential")

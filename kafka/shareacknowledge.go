@@ -22,7 +22,7 @@ const (
 )
 
 const (
-	// maxAckRanges limits the ranges that one request acknowledges in a partition. No queue locks more records.
+	// maxAckRanges limits the acknowledged ranges per request and partition. No partition has more locked records.
 	maxAckRanges = 100_000
 	// ackTimeout limits the wait for acknowledgements to become durable. Clients wait 30 s for a response.
 	ackTimeout = 10 * time.Second
@@ -170,7 +170,7 @@ func outcomeOf(kind int8, renews bool) (queue.Outcome, *shareError) {
 	return queue.Outcome{}, shareErrorf(codeInvalidRequest, "unknown acknowledge type %d", kind)
 }
 
-// shareAcknowledge acknowledges records, and closes the session if the epoch is the final one.
+// shareAcknowledge handles ShareAcknowledge. It also closes the share session if the epoch is shareFinalEpoch (-1).
 func (k *Listener) shareAcknowledge(ctx context.Context, c *call, req *kmsg.ShareAcknowledgeRequest) kmsg.Response {
 	resp := kmsg.NewPtrShareAcknowledgeResponse()
 	key, err := c.shareKey(req.GroupID, req.MemberID)

@@ -6,7 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Whatever batches a request has, the queue gets ascending ranges that cover exactly their offsets.
+// If decodeAcks accepts a request's acknowledgement batches, it returns ascending ranges that
+// cover exactly their offsets.
 func FuzzAcknowledgementBatches(f *testing.F) {
 	seed := kmsg.ShareAcknowledgeRequest{Version: 2, Topics: []kmsg.ShareAcknowledgeRequestTopic{{
 		Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{AcknowledgementBatches: []ackBatch{

@@ -28,7 +28,7 @@ func (c *call) configureQueue(ctx context.Context, name string, change func(*que
 ) (q *queue.Queue, err error) {
 	err = c.audited(ctx, func(ctx context.Context) (detail string, err error) {
 		q, _, err = c.frame.c.k.queues.Catalog.Configure(ctx, name, func(current *queue.Settings) (queue.Settings, error) {
-			before := auditedSettings(new(settingsOrDefaults(current))) // change may modify current
+			before := auditedSettings(new(settingsOrDefaults(current))) // take a snapshot: change may modify current
 			s, err := change(current)
 			if detail = ""; err == nil {
 				detail = describeQueueChange(name, current == nil, before, auditedSettings(&s))

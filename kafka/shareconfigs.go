@@ -44,7 +44,7 @@ const (
 	defaultShareHeartbeat = 5_000
 )
 
-// shareConfigs lists the configs by name, with the defaults and ranges of Apache Kafka.
+// shareConfigs lists the share group configs, sorted by name, with the defaults and ranges of Apache Kafka.
 func shareConfigs() []shareConfig {
 	return []shareConfig{
 		{name: "share.assignment.interval.ms", initial: "1000", kind: kmsg.ConfigTypeInt, parse: intBetween(0, 15_000),
@@ -161,7 +161,7 @@ func canonicalStart(value string) (string, error) {
 	return formatStart(start), err
 }
 
-// value returns the config's value, and whether it was set. It keeps the client's spelling.
+// value returns the config's value in s, as the client wrote it rather than in canonical form, and whether it was set.
 func (c *shareConfig) value(s *queue.Settings) (value string, set bool) {
 	value, set = s.KafkaConfigs[c.name]
 	if !set {
@@ -208,7 +208,7 @@ func changeShareConfigs(s *queue.Settings, changes map[string]*string) error {
 	return nil
 }
 
-// shareSettings returns a copy of a queue's settings, or those that it would be created with.
+// shareSettings returns a copy of a queue's settings, or the default settings if the queue does not exist.
 func (k *Listener) shareSettings(name string) (queue.Settings, error) {
 	if k.queues == nil {
 		return queue.Settings{}, fmt.Errorf("%w: groups have no configs on this listener", errResource)
@@ -241,7 +241,7 @@ func (k *Listener) groupConfigs(name string) (list []configDescription, err erro
 	return list, nil
 }
 
-// setShareConfigs returns the configs that were set.
+// setShareConfigs returns the share group configs that are explicitly set in s, by name. It does not modify s.
 func setShareConfigs(s *queue.Settings) map[string]string {
 	values := map[string]string{}
 	for _, c := range shareConfigs() {

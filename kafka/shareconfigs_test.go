@@ -42,7 +42,8 @@ func TestShareConfigsChangeSettings(t *testing.T) {
 	if !reflect.DeepEqual(s, want) || session != time.Minute || heartbeat != 6*time.Second || renewAllowed(&s) {
 		t.Errorf("the settings are %+v", s)
 	}
-	s.MaxDeliveries = 50 // as over HTTP
+	// Change only the field, as the HTTP API does. The Kafka config must reflect the change.
+	s.MaxDeliveries = 50
 	if set := setShareConfigs(&s); set["share.delivery.count.limit"] != "50" || set["share.auto.offset.reset"] != "by_duration:P1DT1H" {
 		t.Errorf("the configs are %v", set)
 	}

@@ -25,7 +25,7 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// Acknowledge types.
+// The acknowledge types of ShareFetch and ShareAcknowledge (KIP-932).
 const (
 	gap int8 = iota
 	accept
@@ -40,7 +40,8 @@ func acked(first, last int64, types ...int8) ackBatch {
 	return ackBatch{FirstOffset: first, LastOffset: last, AcknowledgeTypes: types}
 }
 
-// watchCounter lets a test wait until a ShareFetch does.
+// watchCounter is a QueueLeader that counts active Watch calls, so that a test can tell when a
+// ShareFetch is waiting for records.
 type watchCounter struct {
 	kafka.QueueLeader
 	watches atomic.Int32
@@ -55,7 +56,7 @@ func (w *watchCounter) Watch(ctx context.Context, p queue.Partition, changed fun
 	return func() { cancel(); w.watches.Add(-1) }, nil
 }
 
-// jobs is a node with the topic "jobs", which the queue theGroup reads from its start.
+// jobs is a test node with the topic "jobs", which the share group theGroup consumes from the earliest offset.
 type jobs struct {
 	*broker
 	t        *testing.T
@@ -117,7 +118,7 @@ func (j *jobs) awaitWaitingFetch() {
 	wait.Until(j.t, "a ShareFetch waits", func() bool { return j.leader.watches.Load() > 0 })
 }
 
-// sharer is a member of theGroup that sends raw requests for all partitions of a topic.
+// sharer is a member of the share group theGroup. It sends raw requests for all partitions of one topic.
 type sharer struct {
 	*raw
 	id    string
@@ -131,7 +132,7 @@ func (j *jobs) memberAs(user, id string) *sharer {
 	return &sharer{raw: j.as(j.t, user), id: id, topic: j.topic}
 }
 
-// next builds the session's next ShareFetch, with acknowledgements for partition 0. It does not wait.
+// next builds the share session's next ShareFetch request, with acknowledgements for partition 0 and MaxWaitMillis 0.
 func (m *sharer) next(acks ...ackBatch) *kmsg.ShareFetchRequest {
 	req := kmsg.NewPtrShareFetchRequest()
 	req.Version, req.GroupID, req.MemberID, req.ShareSessionEpoch = 2, new(theGroup), &m.id, m.epoch
@@ -149,7 +150,7 @@ func (m *sharer) next(acks ...ackBatch) *kmsg.ShareFetchRequest {
 	return req
 }
 
-// waiting is next for a request that waits for records.
+// waiting is like next, but builds a request that waits until there are records.
 func (m *sharer) waiting(acks ...ackBatch) *kmsg.ShareFetchRequest {
 	req := m.next(acks...)
 	req.MaxWaitMillis = waitForever
@@ -166,7 +167,7 @@ func (m *sharer) acknowledgement(acks ...ackBatch) *kmsg.ShareAcknowledgeRequest
 	return req
 }
 
-// want sends a request and compares the summary of its response.
+// want sends a request, and checks that summarize returns summary for its response.
 func (m *sharer) want(req kmsg.Request, summary string) {
 	m.t.Helper()
 	m.wantResponse(req, m.send(req), summary)
@@ -179,7 +180,8 @@ func (m *sharer) wantResponse(req kmsg.Request, id int32, summary string) {
 	}
 }
 
-// summarize lists the errors of a response, and its acquired records as PARTITION:FIRST-LAST#DELIVERY.
+// summarize lists the errors of a response, and its acquired records as
+// PARTITION:FIRST-LAST#DELIVERY_COUNT, where FIRST and LAST are offsets.
 func summarize(t *testing.T, resp kmsg.Response) string {
 	t.Helper()
 	var words []string
@@ -246,7 +248,8 @@ func TestShareAcknowledgeTypes(t *testing.T) {
 	other.want(other.waiting(), "0:1-1#2")
 	m.want(m.acknowledgement(acked(1, 1, accept), acked(4, 4, accept)), "ack:INVALID_RECORD_STATE")
 
-	renewal := m.acknowledgement(acked(4, 4, renew)) // the failed request has changed nothing
+	// Offset 4 is still locked and can be renewed, because the failed request above has changed nothing.
+	renewal := m.acknowledgement(acked(4, 4, renew))
 	renewal.IsRenewAck = true
 	if resp := m.ask(renewal).(*kmsg.ShareAcknowledgeResponse); summarize(t, resp) != "" || resp.AcquisitionLockTimeoutMillis != 30_000 {
 		t.Errorf("renewal: %+v", resp)
@@ -307,7 +310,7 @@ func TestInvalidAcknowledgementsChangeNothing(t *testing.T) {
 		{acked(0, math.MaxInt64, accept, accept)},
 		{acked(0, 0, accept), acked(1, 1, 5)},
 		{acked(0, 0, -1)},
-		{acked(0, 0, renew)}, // without IsRenewAck
+		{acked(0, 0, renew)}, // invalid because the request does not set IsRenewAck
 		{acked(0, 100_001, slices.Repeat([]int8{accept, release}, 50_001)...)},
 	} {
 		m.want(m.acknowledgement(batches...), "ack:INVALID_REQUEST")
@@ -340,7 +343,8 @@ func TestShareSessionEpochs(t *testing.T) {
 	m.want(at(-2).acknowledgement(), "INVALID_SHARE_SESSION_EPOCH")
 	other.want(other.next(), "SHARE_SESSION_LIMIT_REACHED")
 
-	m.want(at(0).next(), "") // it keeps its locks
+	// Reopening the session (epoch 0) on the same connection keeps its record locks.
+	m.want(at(0).next(), "")
 	m.want(at(-1).waiting(acked(0, 0, accept)), "")
 	m.want(at(1).next(), "SHARE_SESSION_NOT_FOUND")
 	other.epoch = 0
@@ -391,7 +395,8 @@ func TestClosedShareSessionReleasesItsRecords(t *testing.T) {
 	}
 }
 
-// Kafka locks nothing during the wait for MinBytes, so a wait that is cut short must cost no delivery.
+// If a ShareFetch is interrupted while it waits for MinBytes, the delivery count of its unsent
+// records does not increase. This matches Kafka, which locks no records during that wait.
 func TestUnsentRecordsKeepTheirDeliveryCount(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(j *jobs, g *guard, m *sharer, wantResponse func(string)){
@@ -460,7 +465,7 @@ func TestShareFetchLimits(t *testing.T) {
 	m.want(limited(2, 1, 1<<20), "INVALID_REQUEST")
 }
 
-// A batch that is larger than all memory for responses is still delivered, and the memory is returned.
+// A batch that is larger than Limits.InFlightBytes is still delivered, and its memory is released for the next one.
 func TestShareFetchWithLittleMemory(t *testing.T) {
 	t.Parallel()
 	j := startJobs(t, 1, func(o *kafka.Options) { o.Limits.InFlightBytes = 64 << 10 })
@@ -516,7 +521,8 @@ func TestShareFetchWaits(t *testing.T) {
 	during(m.waiting(), j.Broker.Drain, "")
 }
 
-// A record that is released during the wait for MinBytes would precede those that are already in the response.
+// A waiting ShareFetch does not acquire a released record whose offset is below those that it already
+// holds, because the batches of its response would be out of order. The next ShareFetch gets that record.
 func TestShareFetchKeepsBatchesInOrder(t *testing.T) {
 	t.Parallel()
 	j := startJobs(t, 1)
@@ -574,7 +580,7 @@ func TestSharePermissions(t *testing.T) {
 	g.grant(group, topic)
 	m.want(m.waiting(), "0:0-0#1")
 
-	// Another user with the same member id has a session of its own.
+	// A different user with the same member id gets a separate share session.
 	other := j.member("m")
 	other.epoch = -1
 	other.want(other.acknowledgement(), "SHARE_SESSION_NOT_FOUND")
@@ -586,7 +592,8 @@ func TestSharePermissions(t *testing.T) {
 	g.grant(group, topic)
 	m.want(m.acknowledgement(acked(0, 0, accept)), "")
 
-	// A revocation ends a wait, and withholds the record that the request has locked so far.
+	// Revoking a permission ends a waiting ShareFetch. The response omits the record that the
+	// request had already locked.
 	j.put(0, "b")
 	for _, c := range []struct {
 		left []auth.ACL
@@ -612,7 +619,8 @@ func TestShareFetchIsCharged(t *testing.T) {
 	if _, got := billOf(g, m.raw, m.waiting()); got != (bill{requests: 1, read: len(batch(record.CodecNone, "x"))}) {
 		t.Errorf("charged %+v", got)
 	}
-	// Far over its quota, a member can still acknowledge, and is paused for less than a lock lasts.
+	// A member that is far over its quota can still acknowledge records, and its throttle time
+	// is shorter than a record lock.
 	j.put(0, "y")
 	g.change(func() { g.waits[auth.ConsumerByteRate] = time.Minute })
 	if resp := m.ask(m.waiting(acked(0, 0, accept))).(*kmsg.ShareFetchResponse); summarize(t, resp) != "" || resp.ThrottleMillis != 2000 {
@@ -621,7 +629,7 @@ func TestShareFetchIsCharged(t *testing.T) {
 	j.awaitCounts("no record is locked", func(c queue.Counts) bool { return c.Locked == 0 && c.Waiting == 1 })
 }
 
-// failingLeader fails every call with one error.
+// failingLeader is a QueueLeader whose AcquireBatches, Acknowledge and Watch fail with err.
 type failingLeader struct {
 	kafka.QueueLeader
 	err error
@@ -639,7 +647,8 @@ func (l failingLeader) Watch(context.Context, queue.Partition, func()) (func(), 
 	return nil, l.err
 }
 
-// The Java consumer throws on a coordinator error for a fetch, but retries an acknowledgement.
+// If the queue's state is unavailable, a fetch returns no records and no error, because the Java consumer would
+// throw on a coordinator error. An acknowledgement gets COORDINATOR_NOT_AVAILABLE, which that consumer retries.
 func TestShareFetchWithoutItsState(t *testing.T) {
 	t.Parallel()
 	j := startJobs(t, 1, func(o *kafka.Options) { o.Queues.Leader = failingLeader{err: shard.ErrUnavailable} })
@@ -648,7 +657,8 @@ func TestShareFetchWithoutItsState(t *testing.T) {
 	m.want(m.waiting(acked(0, 0, accept)), "ack:COORDINATOR_NOT_AVAILABLE")
 }
 
-// loadingLeader never finishes loading partition 0. It notes whether a call would have waited for half of a lock.
+// loadingLeader is a QueueLeader that never finishes loading partition 0. It sets tooLong if a
+// call's deadline allows it to wait for more than half of the lock duration.
 type loadingLeader struct {
 	kafka.QueueLeader
 	tooLong atomic.Bool
@@ -695,7 +705,8 @@ func TestLoadingPartitionDoesNotUseUpOtherLocks(t *testing.T) {
 	}
 }
 
-// lastingLocks never lets a lock expire, and reports whether records were given back.
+// lastingLocks is a QueueLeader whose record locks last for an hour. returned is set if the
+// last acknowledgement gave records back unsent (queue.Return).
 type lastingLocks struct {
 	kafka.QueueLeader
 	returned atomic.Bool
@@ -748,7 +759,8 @@ func TestSlowAcknowledgementsDoNotDelayTheReleaseOfAClosedSession(t *testing.T) 
 	j.awaitWaitingFetch()
 	reconnected.want(reconnected.waiting(), "0:1-1#2")
 	disk.Clear()
-	m.wantResponse(req, id, "") // the acknowledgement was still waiting, and has not timed out
+	// No error: the acknowledgement was blocked on fsync until now, and has not timed out.
+	m.wantResponse(req, id, "")
 }
 
 func TestShareLeaderHints(t *testing.T) {
@@ -770,7 +782,8 @@ func TestShareLeaderHints(t *testing.T) {
 	}
 }
 
-// franz-go's share consumer receives each record until it accepts it, and none of an aborted transaction.
+// franz-go's share consumer receives each record repeatedly until it accepts the record. It
+// receives no records of an aborted transaction.
 func TestShareConsumerReceivesCommittedRecords(t *testing.T) {
 	t.Parallel()
 	j := startJobs(t, 1)

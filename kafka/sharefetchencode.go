@@ -44,8 +44,8 @@ func (f *shareFetch) encode(ctx context.Context, out *output, throttleMillis int
 	out.buf = w.b
 }
 
-// reported returns the partitions of the response, grouped by topic: those that are new in the
-// session, or have records, an error or acknowledgements.
+// reported returns the partitions that the response must list, grouped by topic: those that are
+// new in the share session, or have records, an error or acknowledgements.
 func (f *shareFetch) reported() (topics [][]*shareResult) {
 	var list []*shareResult
 	for i := range f.results {
@@ -56,7 +56,7 @@ func (f *shareFetch) reported() (topics [][]*shareResult) {
 	for _, p := range f.acks.parts {
 		list = append(list, &shareResult{sharePart: p.sharePart})
 	}
-	// A partition may be listed twice. The stable sort puts its real result first, so CompactFunc keeps it.
+	// A partition with a fetch result and acknowledgements is listed twice. The stable sort keeps the fetch result.
 	slices.SortStableFunc(list, func(a, b *shareResult) int {
 		return cmp.Or(bytes.Compare(a.topic[:], b.topic[:]), cmp.Compare(a.index, b.index))
 	})
@@ -105,7 +105,7 @@ func (w *writer) shareError(e *shareError) {
 	w.nullableString(message)
 }
 
-// nullableString is for flexible versions only.
+// nullableString writes s, or null if s is nil. It supports only the compact encoding of flexible versions.
 func (w *writer) nullableString(s *string) {
 	if s == nil {
 		w.count(-1)

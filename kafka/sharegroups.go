@@ -15,13 +15,13 @@ import (
 	"github.com/chroniklog/chronik/server/queue/membership"
 )
 
-// The feature that tells clients and tools that share groups are available.
+// The name and level of the feature (KIP-584) by which ApiVersions announces that share groups are available.
 const (
 	shareFeature = "share.version"
 	shareLevel   = 1
 )
 
-// shareGroup is the type of a share group, and its protocol type.
+// shareGroup is both the group type and the protocol type that responses report for a share group.
 const shareGroup = "share"
 
 // shareAssignor is the name of Kafka's only assignor for share groups.
@@ -70,7 +70,7 @@ func (k *Listener) coordinatedQueue(ctx context.Context, name string) (*queue.Qu
 	return k.queues.Catalog.Get(ctx, name)
 }
 
-// emptyQueue is coordinatedQueue for a change that requires a group without members.
+// emptyQueue is like coordinatedQueue, but returns group.ErrNotEmpty if the share group has members.
 func (k *Listener) emptyQueue(ctx context.Context, name string) (*queue.Queue, error) {
 	q, err := k.coordinatedQueue(ctx, name)
 	if err == nil && !k.queues.members.empty(name) {
@@ -138,7 +138,7 @@ func (c *call) authorizeNewTopic(name string, s *queue.Settings, topic string) e
 	return nil
 }
 
-// require is like authorize for a permission that is not in the API's row of the table.
+// require is like authorize, but checks the given permission instead of the one that the API table lists.
 func (c *call) require(op auth.Operation, on auth.Resource) error {
 	if !c.allowed(op, on) {
 		return c.deny(&permissionError{who: c.identity(), op: op, on: on})
@@ -157,7 +157,7 @@ const (
 
 var errShareKey = errors.New("a share coordinator requires version 6 and a key of the form GROUP:TOPIC_ID:PARTITION")
 
-// shareCoordinatorKey captures the group, which may contain colons. A topic id is 16 bytes in base64.
+// shareCoordinatorKey matches GROUP:TOPIC_ID:PARTITION and captures GROUP, which may contain colons. The id is base64.
 var shareCoordinatorKey = regexp.MustCompile(`^(.+):[\w-]{22}:\d{1,10}$`)
 
 // groupOfShareKey authorizes a key of the type shareCoordinator, and returns its group.
@@ -175,8 +175,8 @@ func (c *call) groupOfShareKey(key string) (string, error) {
 	return parts[1], nil
 }
 
-// shareGroupError returns the code and message for an error about a whole share group. Clients treat
-// a timeout or an error of a partition as fatal there, and retry only errors of the coordinator.
+// shareGroupError returns the code and message for an error about a whole share group. Clients treat timeouts
+// and partition errors as fatal at the group level, so those become the retriable COORDINATOR_NOT_AVAILABLE.
 func shareGroupError(err error) (int16, *string) {
 	code := requestCode(err)
 	switch code {

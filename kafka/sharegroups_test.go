@@ -19,8 +19,8 @@ import (
 	"github.com/chroniklog/chronik/test/servertest"
 )
 
-// startShareGroups starts a node whose group coordinator is ready, and connects as an administrator.
-// It has the topic "jobs" with two partitions, and the consumer group theGroup.
+// startShareGroups starts a node with the two-partition topic "jobs" and the consumer group theGroup.
+// It returns the node and an administrator's connection once the group coordinator is ready.
 func startShareGroups(t *testing.T, g kafka.Security, opts ...servertest.Option) (*broker, *raw) {
 	t.Helper()
 	b := startWith(t, guarded(g), opts...)
@@ -30,7 +30,7 @@ func startShareGroups(t *testing.T, g kafka.Security, opts ...servertest.Option)
 	return b, admin
 }
 
-// beat sends a heartbeat of the member "m", and checks its error.
+// beat sends a ShareGroupHeartbeat for the member "m", and checks that the response has the error want.
 func (r *raw) beat(want *kerr.Error, group string, epoch int32, topics ...string) *kmsg.ShareGroupHeartbeatResponse {
 	r.t.Helper()
 	resp := r.ask(&kmsg.ShareGroupHeartbeatRequest{
@@ -44,7 +44,7 @@ func (r *raw) describeShareGroup(group string) kmsg.ShareGroupDescribeResponseGr
 	return r.ask(&kmsg.ShareGroupDescribeRequest{Version: 1, GroupIDs: []string{group}}).(*kmsg.ShareGroupDescribeResponse).Groups[0]
 }
 
-// shareOffsets returns "topic/partition=start+lag" for all partitions of a group.
+// shareOffsets describes each partition of a share group as "TOPIC/PARTITION=START_OFFSET+LAG", separated by spaces.
 func (r *raw) shareOffsets(group string) string {
 	req := &kmsg.DescribeShareGroupOffsetsRequest{Version: 1, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}}
 	var list []string
@@ -57,7 +57,7 @@ func (r *raw) shareOffsets(group string) string {
 	return strings.Join(list, " ")
 }
 
-// firstError sends a request and checks the first error in its response.
+// firstError sends a request, and checks that the first error code in the response is want. Nil means no error.
 func (r *raw) firstError(want *kerr.Error, req kmsg.Request) {
 	r.t.Helper()
 	failed := slices.DeleteFunc(codes(reflect.ValueOf(r.ask(req))), func(code int16) bool { return code == 0 })
@@ -74,7 +74,7 @@ func shareForget(group, topic string) kmsg.Request {
 	return &kmsg.DeleteShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: topic}}}
 }
 
-// groupConfig sets a config, or deletes it if value is nil.
+// groupConfig builds a request that sets a group config, or deletes it if value is nil.
 func groupConfig(group, name string, value *string) *kmsg.IncrementalAlterConfigsRequest {
 	c := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: value}
 	if value == nil {
@@ -224,7 +224,8 @@ func TestShareConfigsBeforeTheFirstMember(t *testing.T) {
 	}
 }
 
-// A queue sends records to its workers, its dead-letter topic and its endpoint, so adding a topic needs more than Describe.
+// A member needs more than the Describe permission to add a topic to a share group's queue, because the
+// queue passes the topic's records on to its consumers, its dead-letter topic or its push endpoint.
 func TestShareMembersCannotDivertRecords(t *testing.T) {
 	t.Parallel()
 	g := &auditedGuard{guard: newGuard()}
@@ -278,7 +279,7 @@ func TestShareMembersCannotDivertRecords(t *testing.T) {
 	}
 }
 
-// changeGuard records audited changes.
+// changeGuard is a fake Security that collects the changes that the listener reports to the audit log.
 type changeGuard struct {
 	*guard
 	changes []string
@@ -293,7 +294,8 @@ func TestShareGroupChangesAreAudited(t *testing.T) {
 	g := &changeGuard{guard: newGuard()}
 	_, r := startShareGroups(t, unproved{g})
 	r.beat(kerr.InvalidRequest, "s", 0, "__consumer_offsets")
-	for range 2 { // the second round changes nothing
+	// The second iteration changes nothing, so it must add no audit events.
+	for range 2 {
 		r.beat(nil, "s", 0, "jobs")
 		r.firstError(nil, groupConfig("s", "share.delivery.count.limit", new("2")))
 	}
@@ -316,7 +318,8 @@ func TestShareGroupChangesAreAudited(t *testing.T) {
 	})
 }
 
-// switchedCatalog is a catalog whose cluster is upgraded when the test says so.
+// switchedCatalog is a QueueCatalog that reports queues as unavailable, as during a rolling
+// upgrade, until upgraded is set.
 type switchedCatalog struct {
 	kafka.QueueCatalog
 	upgraded atomic.Bool

@@ -118,7 +118,7 @@ func (k *Listener) applyShareHeartbeat(ctx context.Context, call *call, req *kms
 		},
 	}
 	q, err := k.coordinatedQueue(ctx, h.Group)
-	// The members of a queue that was deleted over HTTP create it again, as HTTP workers do.
+	// If the queue was deleted over HTTP, the next heartbeat of an existing member re-creates it.
 	if errors.Is(err, queue.ErrUnknownQueue) && (h.Epoch == membership.JoinEpoch || !k.queues.members.empty(h.Group)) {
 		err = nil
 	}
@@ -157,8 +157,8 @@ func (k *Listener) assignableTopics(call *call, names []string) (list []membersh
 	return list
 }
 
-// missingTopics returns the topics to add to q, which may be nil. A member that lacks Read adds nothing
-// to the queue. As in Kafka, it still gets the assignment, and its fetches report the denial.
+// missingTopics returns the topics to add to queue q, which may be nil. It skips topics that the client
+// may not read. As in Kafka, the member is still assigned those topics, and its fetches report the denial.
 func (c *call) missingTopics(q *queue.Queue, topics []membership.Topic) (names []string) {
 	for _, t := range topics {
 		present := q != nil && slices.Contains(q.Settings.Topics, t.Name)

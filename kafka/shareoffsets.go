@@ -69,7 +69,7 @@ func (k *Listener) shareOffsets(ctx context.Context, call *call, want *kmsg.Desc
 			p.Partition, p.StartOffset, p.Lag = index, -1, -1
 			switch status := statuses[t.Topic][index]; {
 			case denied != nil:
-				p.ErrorCode = codeOf(denied) // a message for each partition would multiply the request's size
+				p.ErrorCode = codeOf(denied) // no message: one per partition would inflate the response
 			case status == nil:
 			case status.Unavailable:
 				p.ErrorCode = codeLeaderNotAvailable
@@ -143,7 +143,7 @@ func (k *Listener) collectStartOffsets(call *call, want *kmsg.AlterShareGroupOff
 		p.Partition = from.Partition
 		switch {
 		case err != nil:
-			if p.ErrorCode = codeOf(err); i == 0 { // a message for each partition would multiply the request's size
+			if p.ErrorCode = codeOf(err); i == 0 { // only one message, to keep the response small
 				p.ErrorMessage = message(err)
 			}
 		case from.Partition < 0 || from.Partition >= topic.Partitions:

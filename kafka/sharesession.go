@@ -12,7 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/queue"
 )
 
-// Session epochs with a special meaning.
+// The share session epochs with which a request opens a session and closes it.
 const (
 	shareOpenEpoch  = 0
 	shareFinalEpoch = -1
@@ -45,7 +45,7 @@ type shareSession struct {
 	parts  []sharePart
 	listed map[sharePart]bool // the elements of parts
 	first  int                // the index in parts at which the next fetch starts
-	locked map[sharePart]bool // partitions in which it may hold locks, including forgotten ones
+	locked map[sharePart]bool // partitions in which the session may hold locks, even if no longer in parts
 }
 
 func (s *shareSession) partition(p sharePart) queue.Partition {
@@ -54,7 +54,7 @@ func (s *shareSession) partition(p sharePart) queue.Partition {
 
 func (s *shareSession) isClosed() bool { return s.ctx.Err() != nil }
 
-// advance checks the epoch of a request and moves to the next one.
+// advance reports whether a request's epoch is the expected or the final one, and increments an expected epoch.
 func (s *shareSession) advance(epoch int32) bool {
 	if epoch != s.epoch {
 		return epoch == shareFinalEpoch
@@ -112,13 +112,13 @@ type shareUpdate struct {
 // returns a result for each partition, in the order in which to read them.
 func (all *shareSessions) fetch(key shareKey, u shareUpdate) (*shareSession, []shareResult, *shareError) {
 	var ended *shareSession
-	defer func() { all.unlockRecords(ended) }() // after the mutex is released
+	defer func() { all.unlockRecords(ended) }() // deferred first, so that it runs after all.mu is unlocked
 	all.mu.Lock()
 	defer all.mu.Unlock()
 
 	s := all.byKey[key]
 	if u.epoch == shareOpenEpoch {
-		if s != nil && s.conn != u.conn { // the client has lost its connection, and perhaps a response
+		if s != nil && s.conn != u.conn { // The client has reconnected and may have lost a response, so start over.
 			ended, s = all.remove(s), nil
 		}
 		if s == nil {
@@ -139,7 +139,7 @@ func (all *shareSessions) fetch(key shareKey, u shareUpdate) (*shareSession, []s
 	all.parts += len(s.parts)
 	if len(s.parts) > sessionParts || all.parts > allSessionParts {
 		all.remove(s)
-		if len(s.locked) > 0 { // s existed before this request, so ended is still nil
+		if len(s.locked) > 0 { // A session with locks is not new, so this overwrites no earlier value of ended.
 			ended = s
 		}
 		return nil, nil, shareErrorf(codeShareSessionLimit,
@@ -233,8 +233,8 @@ func (all *shareSessions) unlockRecords(s *shareSession) {
 	}
 }
 
-// beginFetch postpones the release of a closed session's records until end is called. A release counts
-// as a delivery, so the fetch must first give back the records that it will not send.
+// beginFetch keeps the session's records locked until end is called, even if the session closes. Releasing a
+// record counts as a delivery attempt, so the fetch must first give back the records that it will not send.
 func (all *shareSessions) beginFetch(s *shareSession) (end func()) {
 	s.fetches.Add(1)
 	return sync.OnceFunc(func() {

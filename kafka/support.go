@@ -40,7 +40,7 @@ func permissionsTable() string {
 	return b.String()
 }
 
-// unsupportedList names the APIs that the codec knows and the listener does not serve.
+// unsupportedList names the APIs that package kmsg knows and the listener does not serve.
 func unsupportedList() string {
 	var names []string
 	rows := table(true, true)

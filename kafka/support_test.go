@@ -11,7 +11,7 @@ import (
 	"github.com/chroniklog/chronik/test/manual"
 )
 
-// The documentation and Support have the same tables as the code.
+// The API tables in the documentation and in the output of Support match the ones generated from the code.
 func TestReferenceKafkaAPIs(t *testing.T) {
 	for _, section := range []struct{ page, name, text string }{
 		{"../docs/KAFKA.md", "apis", versionsTable()},
@@ -41,7 +41,7 @@ func TestReferenceIgnoredConfigs(t *testing.T) {
 	manual.CheckSection(t, "../docs/KAFKA.md", "ignored-configs", b.String())
 }
 
-// The table is in order, within what the codec knows, and every row answers.
+// The API table is sorted by key, lists only versions that kmsg can encode, and has a handler in every row.
 func TestTable(t *testing.T) {
 	rows := table(true, true)
 	for i, a := range rows {

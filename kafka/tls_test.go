@@ -17,7 +17,8 @@ import (
 	"github.com/chroniklog/chronik/server/secret"
 )
 
-// retired is a listener whose connections say that they will end, once it is set.
+// retired is a net.Listener whose connections report Retired, meaning that the node will close
+// them soon, once now is set.
 type retired struct {
 	net.Listener
 	now *atomic.Bool
@@ -35,8 +36,8 @@ func (l retired) Accept() (net.Conn, error) {
 	return retiredConn{c, l.now}, err
 }
 
-// secured has the listener serve TLS on another port, and connects to it. The
-// connection is told to end by retire.
+// secured makes the listener serve TLS on another port, and returns a connection to that port.
+// Setting retire marks the connection as one that the node should close.
 func (b *broker) secured(t *testing.T, retire *atomic.Bool) *raw {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "chronik.secret")
@@ -68,8 +69,8 @@ func (b *broker) secured(t *testing.T, retire *atomic.Bool) *raw {
 	return &raw{t: t, nc: nc}
 }
 
-// A client that takes a while to read gets the same over TLS as without: a write
-// that has timed out would break the connection.
+// A slow reader gets the same responses over TLS as over plaintext. The node must not use short
+// write deadlines with TLS, because a write that times out breaks a TLS connection permanently.
 func TestSlowReaderOverTLS(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
@@ -79,10 +80,11 @@ func TestSlowReaderOverTLS(t *testing.T) {
 		plain.put("t", 0, strings.Repeat("v", 64<<10))
 	}
 	var ids []int32
-	for range 30 { // more than the buffers between take
+	for range 30 { // more response data than the socket buffers can hold
 		ids = append(ids, secured.send(fetchFrom("t", 0, 0)))
 	}
-	time.Sleep(1500 * time.Millisecond) // what the client does instead of reading
+	// Do not read for a while, so that the node's write blocks.
+	time.Sleep(1500 * time.Millisecond)
 	records := func(r *raw, id int32) []byte {
 		return r.receive(fetchFrom("t", 0, 0), id).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches
 	}
@@ -95,13 +97,15 @@ func TestSlowReaderOverTLS(t *testing.T) {
 	secured.ask(kmsg.NewPtrApiVersionsRequest())
 }
 
-// A connection whose certificates are no longer good ends behind an answer, not
-// between a request and its answer.
+// A TLS connection that is retired because its certificates are no longer valid is closed after
+// a response, not between a request and its response.
 func TestRetiredConnectionEndsBehindAnAnswer(t *testing.T) {
 	t.Parallel()
 	b := startFake(t, nil, kafka.Limits{})
 	var retire atomic.Bool
-	retire.Store(true) // set later, it may be seen behind the answer before
+	// Set the flag before connecting. If it were set between two requests, the node might see
+	// it already after the first response.
+	retire.Store(true)
 	r := b.secured(t, &retire)
 	r.ask(kmsg.NewPtrApiVersionsRequest())
 	r.closed()

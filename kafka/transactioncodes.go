@@ -12,10 +12,10 @@ import (
 // it forever. Each transactional API therefore returns only the codes that Apache Kafka
 // returns in the same version.
 
-// firstVersions holds the first version of an API that has each of the newer codes.
+// firstVersions holds the first versions of an API that support PRODUCER_FENCED and TRANSACTION_ABORTABLE.
 type firstVersions struct{ fenced, abortable int16 }
 
-// code translates the result of a request to the transaction coordinator.
+// code returns the error code for a transaction coordinator's error, using an older code if the version requires it.
 func (first firstVersions) code(version int16, err error) int16 {
 	code := coordinatorErrorCode(err)
 	switch {
@@ -30,7 +30,7 @@ func (first firstVersions) code(version int16, err error) int16 {
 // coordinatorErrorCode is codeOf, except that a failure of the coordinator's own log makes the
 // client look up the coordinator again.
 func coordinatorErrorCode(err error) int16 {
-	if errors.Is(err, transactions.ErrUnsupported) { // FindCoordinator reports the cause if it persists
+	if errors.Is(err, transactions.ErrUnsupported) { // The client then calls FindCoordinator, which reports the cause.
 		return codeCoordinatorNotAvailable
 	}
 	switch code := codeOf(err); code {

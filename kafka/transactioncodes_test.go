@@ -12,7 +12,8 @@ import (
 	"github.com/chroniklog/chronik/server/txn"
 )
 
-// These errors need a failure or a race. TestTransactionCodes in kafka/compat covers the others.
+// This test covers the codes of errors that occur only after a coordinator failure or a race, and
+// are hard to provoke with a client. TestTransactionCodes in kafka/compat covers the other errors.
 func TestCodesOfCoordinatorFailures(t *testing.T) {
 	for i, tt := range []struct {
 		code    func(int16, error) int16

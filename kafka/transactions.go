@@ -36,8 +36,8 @@ type Transactions interface {
 	AbortIn(ctx context.Context, producer int64, partitions []txn.Partition) []error
 }
 
-// Admissions checks a producer with the coordinator of its transaction, on any node.
-// *transactions.Front implements it.
+// Admissions asks a transaction's coordinator, which may be on another node, whether a producer
+// may write in the transaction. *transactions.Front implements it.
 type Admissions interface {
 	Admit(ctx context.Context, a txn.Admission) (txn.Number, error)
 }
@@ -53,7 +53,7 @@ const (
 	transactionLevel = 2
 )
 
-// transactionAPIs are advertised from the start, and work once every node supports transactions.
+// transactionAPIs lists the transaction APIs. They are advertised at once, but work only when all nodes support them.
 func transactionAPIs() []api {
 	list := []api{
 		{key: 24, name: "AddPartitionsToTxn", min: 0, max: 3, handle: closing((*Listener).addPartitionsToTxn),
@@ -83,7 +83,7 @@ func transactionAPIs() []api {
 // transactionsReady reports whether the listener can serve transactions now.
 func (k *Listener) transactionsReady() bool { return k.transactions != nil && k.transactions.Ready() }
 
-// closing is like plain for a handler that can return an error to close the connection.
+// closing adapts a handler to a handlerFunc, like plain. If the handler returns an error, the connection is closed.
 func closing[R kmsg.Request](handle func(*Listener, context.Context, *call, R) (kmsg.Response, error)) handlerFunc {
 	return func(ctx context.Context, c *call, out *output) error {
 		resp, err := handle(c.frame.c.k, ctx, c, c.req.(R))
@@ -258,9 +258,8 @@ func (k *Listener) commitInTransaction(ctx context.Context, call *call, req *kms
 	return resp
 }
 
-// commitOffsets adds offsets to a producer's transaction. If both the producer and the
-// member are outdated it returns the producer's error, as Kafka does: the application
-// has to stop, not to retry.
+// commitOffsets adds offsets to a producer's transaction. If both the producer epoch and the group membership are
+// stale, it returns the producer's error, as Kafka does, because the application must then stop rather than retry.
 func (k *Listener) commitOffsets(ctx context.Context, req *kmsg.TxnOffsetCommitRequest, commits map[group.TopicPartition]group.Commit,
 ) error {
 	if !k.transactionsReady() {

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The first and last of UpdateFeatures' upgrade types.
+// The lowest and highest valid values of the UpgradeType field in UpdateFeatures.
 const (
 	featureUpgrade         = 1
 	featureUnsafeDowngrade = 3
