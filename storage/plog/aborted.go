@@ -31,7 +31,7 @@ const recentAborts = 1 << 15
 
 // aborts holds the abort markers of a log that are in memory, in offset order.
 type aborts struct {
-	recent []abortedTxn // every marker at or after the offset from
+	recent []abortedTxn // all of the log's markers at or after the offset in the field from
 	from   int64
 	cache  map[uint64][]abortedTxn // older markers, by the file number of their segment
 	cached int                     // number of markers in cache
@@ -40,8 +40,8 @@ type aborts struct {
 // add records a marker. Markers are evicted only by evict.
 func (x *aborts) add(a abortedTxn) { x.recent = append(x.recent, a) }
 
-// evict drops markers below the offset stored, but keeps at least the newest limit markers. It
-// waits until half of the list can be dropped, which keeps the amortized cost per marker constant.
+// evict drops the markers whose offsets are below stored, but keeps at least the newest limit markers. It
+// does nothing until half of the list can be dropped, which keeps the amortized cost per marker constant.
 func (x *aborts) evict(stored int64, limit int) {
 	if len(x.recent) <= 2*limit {
 		return
@@ -53,22 +53,22 @@ func (x *aborts) evict(stored int64, limit int) {
 	}
 }
 
-// addAbort records an abort marker at the end of the log. Evicted markers are read back from
-// segments, so a marker stays in memory until it is in one; Options.MaxUnwritten limits their number.
-// It also stays until it is flushed, because a direct write can be undone until then. Under mu.
+// addAbort records an abort marker that was just appended. The marker stays in memory until it is both in a
+// segment, from which it can be read back, and durable, because a direct write can be undone until then.
+// Options.MaxUnwritten limits the number of such markers. The caller holds l.mu.
 func (l *Log) addAbort(a abortedTxn) {
 	l.aborts.add(a)
 	l.aborts.evict(min(l.written(), l.flushed.Load()), l.s.opts.AbortMarkers)
 }
 
-// storedBelow records that recovery found the log in segments up to end. Markers after
-// end may be in the journal only, so they stay.
+// storedBelow drops the markers below the offset end, which recovery has found in segments. Later markers
+// stay in memory, because they may not be in a segment yet.
 func (x *aborts) storedBelow(end int64) {
 	x.recent = markersFrom(x.recent, end)
 	x.setFrom(max(x.from, end))
 }
 
-// setFrom sets the offset at which recent begins, and clears the cache.
+// setFrom sets the offset from which x.recent holds all markers, and clears the cache of older markers.
 func (x *aborts) setFrom(from int64) { x.from, x.cache, x.cached = from, nil, 0 }
 
 // cut drops the markers at or after the offset end.

@@ -12,19 +12,19 @@ import (
 	"github.com/chroniklog/chronik/test/long"
 )
 
-// script writes transactions of several producers to a log, and tracks what consumers must see.
+// script writes transactions of several producers to a log, and tracks which records consumers must see.
 type script struct {
 	*kit
 	random *rand.Rand
 	cfg    Config
 	open   map[int64]int64   // first offset of each open transaction, by producer
 	wrote  map[int64][]int64 // record offsets of each open transaction, by producer
-	sees   map[int64]string  // committed values, by offset
+	sees   map[int64]string  // values of all records that were not aborted, by offset
 	keys   map[int64]string  // record keys, by offset
 }
 
 func newScript(t *testing.T, seed uint64, cfg Config, tune ...func(*Options)) *script {
-	// Two seeds out of three exceed the limit of abort markers in memory.
+	// Keep only 0 to 2 abort markers in memory, so that reads have to load the older ones from segments.
 	tune = append(tune, func(o *Options) { o.AbortMarkers = int(seed % 3) })
 	return &script{
 		kit: newKit(t, cfg, tune...), random: rand.New(rand.NewPCG(seed, 1)), cfg: cfg, open: map[int64]int64{},
@@ -32,7 +32,7 @@ func newScript(t *testing.T, seed uint64, cfg Config, tune ...func(*Options)) *s
 	}
 }
 
-// put appends a batch as its owner would, and waits until it is on disk.
+// put appends the batch b at the log's end, waits until it is durable, and advances the high watermark.
 func (s *script) put(b []byte) (offset int64) {
 	s.t.Helper()
 	offset = s.l.EndOffset()
@@ -108,8 +108,8 @@ func (s *script) step() {
 	}
 }
 
-// committed reads up to the last stable offset, as a consumer would. A Kafka client,
-// which filters by the list of aborted transactions, must get the same records.
+// committed returns the values that ReadCommitted yields, by offset, between the offset from and the last stable
+// offset. It fails the test unless client-side filtering, as in a Kafka client, yields the same values.
 func (s *script) committed(from int64, maxBytes int) map[int64]string {
 	s.t.Helper()
 	got, start := map[int64]string{}, from
@@ -207,7 +207,7 @@ func TestCompactionOfTransactions(t *testing.T) {
 	}
 }
 
-// Transaction markers expire like tombstones, once no record needs them.
+// Compaction removes transaction markers after Config.DeleteRetention, as it does tombstones.
 func TestMarkersExpire(t *testing.T) {
 	s := newScript(t, 1, Config{SegmentBytes: 300, Compact: true, MinDirtyRatio: 0.01, DeleteRetention: time.Hour})
 	for range 30 {
@@ -255,7 +255,8 @@ func (s *script) abortMany(n int) {
 	}
 }
 
-// wantCommitted compares a committed read of the whole log with the script.
+// wantCommitted fails the test unless a read_committed read of the whole log returns exactly s.sees. The
+// parameter when labels the failure message.
 func (s *script) wantCommitted(when string) {
 	s.t.Helper()
 	if got := s.committed(0, 500); !maps.Equal(got, s.sees) {
@@ -263,7 +264,8 @@ func (s *script) wantCommitted(when string) {
 	}
 }
 
-// Aborted records stay hidden past the limit of markers in memory, wherever the markers are.
+// Aborted records stay hidden from consumers when the log has more abort markers than Options.AbortMarkers,
+// whether the markers are in the journal or in segments.
 func TestAbortedRecordsStayHiddenPastTheMarkerLimit(t *testing.T) {
 	s := newScript(t, 2, Config{SegmentBytes: 1500, Compact: true, MinDirtyRatio: 0.01, DeleteRetention: time.Hour})
 	s.abortMany(20)
@@ -288,8 +290,8 @@ func TestAbortedRecordsStayHiddenPastTheMarkerLimit(t *testing.T) {
 	s.wantCommitted("after compaction and a crash")
 }
 
-// A crash tears a direct write that also moved journaled batches to several segments.
-// The markers after the last intact segment come from the journal.
+// A large batch is written directly to the segments, together with earlier batches from the journal, and a
+// crash loses one of those segments. Recovery must replay the lost abort markers from the journal.
 func TestAbortedRecordsStayHiddenAfterATornDirectWrite(t *testing.T) {
 	s := newScript(t, 0, Config{SegmentBytes: 1500}, func(o *Options) { o.DirectBytes = 1000 })
 	s.abortMany(20)
@@ -311,7 +313,8 @@ func TestAbortedRecordsStayHiddenAfterATornDirectWrite(t *testing.T) {
 	s.wantCommitted("after recovery")
 }
 
-// More abort markers than are kept in memory.
+// The in-memory list of abort markers stays limited in size, and truncating it does not modify a slice that a
+// reader already holds.
 func TestManyAborts(t *testing.T) {
 	var x aborts
 	const n = 3 * recentAborts

@@ -1,7 +1,7 @@
 package plog
 
-// BytesAfterState estimates the size of the log after its newest snapshot, which the
-// owner has to replay when it opens the log. It does no I/O.
+// BytesAfterState estimates how many bytes of the log follow its newest state snapshot (see SaveState). The
+// partition has to replay these bytes when it opens the log. BytesAfterState does no I/O.
 func (l *Log) BytesAfterState() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -9,7 +9,7 @@ func (l *Log) BytesAfterState() int64 {
 	for _, ref := range l.states {
 		from = max(from, ref.offset)
 	}
-	// share assumes that the records of a range have equal sizes.
+	// share estimates how many bytes of the range [base, next) lie after the snapshot, assuming equal-sized records.
 	share := func(bytes, base, next int64) int64 {
 		if next <= max(from, base) {
 			return 0

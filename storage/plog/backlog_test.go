@@ -7,7 +7,7 @@ func TestBytesAfterState(t *testing.T) {
 	for i := range 10 {
 		k.add(rec(k.ms(), "", value(i, 400)))
 		if i == 6 {
-			k.checkpoint() // the last three stay in the journal
+			k.checkpoint() // moves the first seven records to segments; the last three will be in the journal only
 		}
 	}
 	batch := k.l.Size() / 10
@@ -17,7 +17,7 @@ func TestBytesAfterState(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		// Segment headers count too.
+		// Allow an error of 10%: the result is an estimate, and includes segment headers.
 		if got, want := k.l.BytesAfterState(), (10-saved)*batch; got < want*9/10 || got > want*11/10 {
 			t.Errorf("snapshot at %d: %d bytes, want about %d", saved, got, want)
 		}

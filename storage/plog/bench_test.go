@@ -13,7 +13,7 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// benchStore is a store on the real disk.
+// benchStore opens a store on the real disk. If change is not nil, it adjusts the options first.
 func benchStore(b *testing.B, change func(*Options)) *Store {
 	b.Helper()
 	o := Options{Dir: filepath.Join(b.TempDir(), "data"), Fatal: func(err error) { b.Error(err) }}
@@ -31,8 +31,8 @@ func benchStore(b *testing.B, change func(*Options)) *Store {
 	return s
 }
 
-// packer is an owner that packs all waiting records into one batch, and wakes their
-// producers through one channel.
+// packer is a log Owner that packs all waiting records into one batch per commit cycle. It wakes their
+// producers by closing one channel when the batch is durable.
 type packer struct {
 	l     *Log
 	mu    sync.Mutex
@@ -94,8 +94,8 @@ func (p *packer) Flushed(end int64, _ *Cycle) {
 
 func (p *packer) Failed(error) {}
 
-// BenchmarkAppend is the write benchmark's core: clients that append one record of 100 B each
-// and wait for the sync. "fdatasync" is the disk's own time for one page.
+// BenchmarkAppend measures concurrent clients that each append one 100-byte record and wait until it is
+// durable. The "fdatasync" case is the baseline: it writes and syncs one page of a plain file.
 func BenchmarkAppend(b *testing.B) {
 	b.Run("fdatasync", func(b *testing.B) {
 		f, err := vfs.OS().Create(filepath.Join(b.TempDir(), "f"))
@@ -168,9 +168,8 @@ func benchClients(b *testing.B, clients, logs, _ int) {
 	b.ReportMetric(float64(took[len(took)*999/1000].Microseconds()), "us-sync-p99.9")
 }
 
-// BenchmarkLarge is the batch benchmark's core: batches of 100 KB, some of them staged per
-// cycle, by the journal or straight to the segment; "plain" is the disk's own
-// append and fdatasync of 1 MiB.
+// BenchmarkLarge measures the throughput for 100 KB batches, written either through the journal or directly
+// to the segment. The "plain-1MiB" case is the baseline: it appends 1 MiB to a plain file and syncs it.
 func BenchmarkLarge(b *testing.B) {
 	b.Run("plain-1MiB", func(b *testing.B) {
 		f, err := vfs.OS().Create(filepath.Join(b.TempDir(), "f"))
@@ -196,11 +195,11 @@ func BenchmarkLarge(b *testing.B) {
 	}
 }
 
-// loader is an owner that appends copies of one batch.
+// loader is a log Owner that appends n copies of one batch when a commit cycle starts.
 type loader struct {
 	l      *Log
 	batch  []byte
-	n      int // number of copies to append in the next cycle
+	n      int // number of copies to append in the next commit cycle
 	synced chan int64
 }
 

@@ -22,7 +22,7 @@ const (
 	checkpointHeader  = 96
 )
 
-// The versions that added a field. A checkpoint is written in the oldest version that can express it.
+// The format versions that introduced a field. A checkpoint is written in the oldest version that has all it needs.
 const (
 	lateVersion   = 2 // segEntry.Late
 	abortsVersion = 3 // segEntry.Aborts
@@ -37,9 +37,9 @@ func (s *Store) checkpointName(copy int) string {
 type checkpoint struct {
 	Seq   uint64 // sequence number; the copy with the higher one is newer
 	Store [16]byte
-	LSN   uint64 // replay starts here for logs that are not listed
-	Files uint64 // highest file number assigned
-	Clock int64  // the store's time in Unix milliseconds; see clock
+	LSN   uint64 // journal sequence number at which replay starts for logs that are not in Logs
+	Files uint64 // highest number used so far in the name of a segment, index or snapshot file
+	Clock int64  // the store's own time at the checkpoint, in Unix milliseconds; see the type clock
 	Start journal.Start
 	Logs  []logEntry
 }
@@ -48,7 +48,7 @@ type checkpoint struct {
 type logEntry struct {
 	ID          ID
 	Incarnation uint32
-	LSN         uint64 // the log's replay starts here
+	LSN         uint64 // journal sequence number at which recovery starts to replay this log
 	Start       int64
 	Empty       int64
 	HW          int64
@@ -58,18 +58,18 @@ type logEntry struct {
 	Epochs      epochs
 	Segs        []segEntry
 
-	log  *Log               // the log that was captured; not encoded
+	log  *Log               // the log that this entry describes; not encoded
 	segs []*segment.Segment // the segments that Segs describes; not encoded
 }
 
-// markKnown advances each segment's Known mark, the end that recovery would find, once c is durable.
+// markKnown runs once c is durable. It advances each segment's Known position, up to which recovery would find data.
 func (c *checkpoint) markKnown() {
 	for i := range c.Logs {
 		e := &c.Logs[i]
 		e.log.mu.Lock()
 		for j, seg := range e.segs {
 			mark := e.Segs[j].End
-			if mark.Pos > seg.End.Pos { // the segment was truncated since the capture
+			if mark.Pos > seg.End.Pos { // the segment was truncated after its entry was built
 				mark = seg.End
 			}
 			if mark.Pos > seg.Known.Pos {
@@ -95,9 +95,9 @@ type segEntry struct {
 	Aborts         bool
 }
 
-// checkpoint records how far each log is durable in segments, so that recovery starts there.
-// It then recycles journal files and empties the trash. With flush, it first writes and syncs
-// all journaled batches. closed means that the store is closing and writes no more frames.
+// checkpoint records how far each log is durable in segments, so that recovery starts there. It then recycles
+// journal files and removes obsolete files. If flush is set, it first writes and syncs all journaled batches.
+// closed means that the store is closing and writes no more journal frames.
 func (s *Store) checkpoint(flush, closed bool) error {
 	began := s.opts.Monotonic()
 	replayBytes := s.replayBytes.Load()
@@ -106,7 +106,7 @@ func (s *Store) checkpoint(flush, closed bool) error {
 			return err
 		}
 	}
-	garbage, toQuarantine := s.takeTrash() // before capture, so that c references none of these files
+	garbage, toQuarantine := s.takeTrash() // must precede capture, so that c references none of these files
 	defer s.trashDone()
 	s.opts.pause("between")
 	c, minLSN := s.capture()
@@ -138,10 +138,10 @@ func (s *Store) checkpoint(flush, closed bool) error {
 	return nil
 }
 
-// capture collects the state of all logs, and the lowest LSN that any of them needs for replay.
+// capture builds a checkpoint of all logs. minLSN is the oldest journal sequence number that any log must replay.
 func (s *Store) capture() (c checkpoint, minLSN uint64) {
-	// Load the LSN before listing the logs. A log that is created later has no frame below
-	// it, and so needs no entry.
+	// Read the journal's position before listing the logs. A log that is created after the listing has only
+	// later journal frames, which recovery replays anyway, so that log needs no entry.
 	minLSN = s.journaled.Load()
 	c = checkpoint{Store: s.id, LSN: minLSN, Clock: s.clock.storeTime.Load()}
 	for _, l := range s.allLogs() {
@@ -167,19 +167,18 @@ func (s *Store) capture() (c checkpoint, minLSN uint64) {
 	return c, minLSN
 }
 
-// PersistArrivalTimes sets whether checkpoints record when late records arrived,
-// which needs version 2. Otherwise the times are kept in memory only, and after a
-// restart such records expire by their timestamps. The default is true. Open adds
-// no times of its own, so it is early enough to call this before the first Create.
+// PersistArrivalTimes sets whether checkpoints record the arrival times of records that arrived already past their
+// retention. That needs checkpoint version 2. If it is off, such records expire by their timestamps after a restart.
+// The default is true. Open records no arrival times, so it is enough to call this before the first Create.
 func (s *Store) PersistArrivalTimes(persist bool) {
 	if omitted := s.omitLate.Swap(!persist); omitted == persist {
 		s.arrivalsDirty.Store(true) // the next retention pass rewrites the checkpoint
 	}
 }
 
-// Values of logEntry.Broken for a log whose deletion is in progress. Such a log needs an
-// entry because its files may be removed at any time: recovery must not replay its
-// earlier frames, even if the delete frame was lost.
+// Values of logEntry.Broken for a log whose deletion is in progress. Such a log needs an entry because its
+// files may be removed at any time: recovery must not replay its earlier journal frames, even if the frame
+// that records the deletion was lost.
 const (
 	deletedText        = "deleted"
 	deletedCorruptText = "deleted; it was corrupt"
@@ -239,8 +238,8 @@ func segmentEntry(seg *segment.Segment) segEntry {
 
 func baseName(name string) string { return path.Base(name) }
 
-// writeCheckpoint writes both copies, one after the other. It begins with the copy that
-// an interrupted write may have left torn.
+// writeCheckpoint writes c to both checkpoint files, one after the other. It begins with the file that an
+// interrupted write may have damaged, so that one file is always intact.
 func (s *Store) writeCheckpoint(c *checkpoint) (bytes int, err error) {
 	s.seq++
 	c.Seq = s.seq
@@ -248,7 +247,7 @@ func (s *Store) writeCheckpoint(c *checkpoint) (bytes int, err error) {
 	return len(b), s.writeCopies(b, false)
 }
 
-// writeCopies writes both copies; with verify it reads them back from the disk.
+// writeCopies writes b to both checkpoint files. If verify is set, it also reads them back from the disk.
 func (s *Store) writeCopies(b []byte, verify bool) error {
 	for range 2 {
 		if err := s.overwrite(s.checkpointName(s.nextCopy), b, verify); err != nil {
@@ -299,7 +298,7 @@ func (c *checkpoint) encode() []byte {
 	} {
 		binary.LittleEndian.PutUint64(b[16+8*i:], v)
 	}
-	// The header's checksum includes the store's id from FORMAT, so another store's checkpoint is rejected.
+	// The header's checksum includes the store's ID (from the FORMAT file), so another store's checkpoint is rejected.
 	binary.LittleEndian.PutUint64(b[72:], uint64(len(body)))
 	binary.LittleEndian.PutUint32(b[80:], uint32(len(c.Logs)))
 	binary.LittleEndian.PutUint32(b[84:], crc32.Checksum(body, castagnoli))
@@ -366,8 +365,8 @@ func decodeCheckpoint(b []byte, store [16]byte) (c checkpoint, err error) {
 	return c, nil
 }
 
-// readCheckpoint reads a copy's header and as much body as the header declares. There is
-// no size limit, because the process that wrote the checkpoint also held it in memory.
+// readCheckpoint reads the header of checkpoint file 0 or 1, and as much body as the header declares. There
+// is no size limit, because the process that wrote the checkpoint also held it in memory.
 func (s *Store) readCheckpoint(copy int) ([]byte, error) {
 	name := s.checkpointName(copy)
 	f, err := s.opts.FS.OpenRead(name)
@@ -394,9 +393,9 @@ func (s *Store) readCheckpoint(copy int) ([]byte, error) {
 	return b, nil
 }
 
-// loadCheckpoint reads the newest intact copy and rewrites both. The previous process may have
-// exited on a failed sync, leaving the data only in the page cache. needsCheckpoint is true if
-// the disk was too full for the rewrite, and the caller must write a new checkpoint soon.
+// loadCheckpoint reads the newer intact checkpoint file and rewrites both files. The previous process may
+// have exited on a failed sync, leaving the data only in the page cache. needsCheckpoint is true if the disk
+// was too full for the rewrite, and the caller must write a new checkpoint soon.
 func (s *Store) loadCheckpoint() (c checkpoint, needsCheckpoint bool, err error) {
 	found := 0
 	var errs []error

@@ -13,8 +13,8 @@ import (
 	"github.com/chroniklog/chronik/test/long"
 )
 
-// A log changes while a checkpoint is being captured. Recovery must not replay the frames
-// from before the change, because the checkpoint no longer has the state that they apply to.
+// Each case changes a log while a checkpoint is collecting the state of the logs. Recovery must not replay
+// the journal entries from before the change, because the checkpoint already has the state after it.
 func TestChangeMeanwhile(t *testing.T) {
 	ctx := context.Background()
 	for name, c := range map[string]struct {
@@ -29,7 +29,7 @@ func TestChangeMeanwhile(t *testing.T) {
 		"deletion":         {func(s *Store, l *Log) error { return s.Delete(ctx, l.ID()) }, false, 0},
 		"deletion under way": {func(s *Store, l *Log) error {
 			s.submit(s.deletion(l))
-			s.StartCycle() // and the power fails before EndCycle
+			s.StartCycle() // EndCycle is not called, so the deletion is not durable when the power fails
 			return nil
 		}, false, 0},
 		"new life": {func(s *Store, l *Log) error {
@@ -98,7 +98,8 @@ func TestCheckpointThatWasNotSynced(t *testing.T) {
 	}
 }
 
-// If one copy of the checkpoint is torn, it is overwritten first, because the other is the only valid one.
+// The checkpoint is stored in two files. If one is damaged, the store must overwrite that one first, because
+// a crash while it overwrites the intact one would leave no valid checkpoint.
 func TestWeakCopyFirst(t *testing.T) {
 	for damaged := range 2 {
 		fs := vfs.NewMem()
@@ -126,7 +127,7 @@ func TestWeakCopyFirst(t *testing.T) {
 			t.Errorf("copy %d is damaged, %q were written", damaged, written)
 		}
 	}
-	// The same holds after a write that ran out of space.
+	// A checkpoint copy that was partly written because the disk was full must also be overwritten first.
 	faults := vfs.NewFault(vfs.NewMem())
 	o := testOptions(t, faults)
 	o.Manual = true
@@ -144,8 +145,8 @@ func TestWeakCopyFirst(t *testing.T) {
 	}
 }
 
-// A direct write that runs out of space falls back to the journal. A concurrent
-// checkpoint must not cover the batches that were undone.
+// A direct write to the segments that runs out of disk space is undone, and its batches go to the journal
+// instead. A checkpoint taken during that commit cycle must not list the batches as stored in segments.
 func TestNoSpaceMeanwhile(t *testing.T) {
 	ctx := context.Background()
 	fs := vfs.NewMem()
@@ -158,7 +159,8 @@ func TestNoSpaceMeanwhile(t *testing.T) {
 	f.add(rec(1, "", value(0, 300)))
 	s.StartCycle()
 	s.EndCycle()
-	faults.Add(vfs.Rule{Op: vfs.OpPreallocate, Glob: "*.seg", Skip: 1, Err: syscall.ENOSPC}) // the second segment
+	// The first preallocation succeeds, and later ones find the disk full.
+	faults.Add(vfs.Rule{Op: vfs.OpPreallocate, Glob: "*.seg", Skip: 1, Err: syscall.ENOSPC})
 	for i := range 12 {
 		f.add(rec(1, "", value(i, 1000)))
 	}
@@ -200,7 +202,7 @@ func changeMeanwhile(t *testing.T, change func(*Store, *Log) error, exists bool,
 			do()
 		}
 	}
-	var disk *vfs.Mem // the image after a power loss right after that checkpoint
+	var disk *vfs.Mem // the disk's contents if the power failed right after the first checkpoint
 	o.Metrics = &Metrics{Checkpoint: func(time.Duration, int64) {
 		if disk == nil {
 			disk = fs.CrashLosingAll()
@@ -234,7 +236,7 @@ func changeMeanwhile(t *testing.T, change func(*Store, *Log) error, exists bool,
 	if ok != exists || ok && l.EndOffset() != end {
 		t.Fatalf("the log is there: %v; want %v, ending at %d", ok, exists, end)
 	}
-	if exists { // the log still works, also across another crash
+	if exists { // check that the recovered log accepts appends and survives another crash
 		f = newFeeder(l)
 		add()
 		o.FS = disk.CrashLosingAll()

@@ -18,14 +18,14 @@ type clock struct {
 	wall      func() time.Time
 	monotonic func() time.Duration
 
-	startTime int64         // the store time at startup; constant after the first read
-	opened    time.Duration // the monotonic time at startup; constant after the first read
-	storeTime atomic.Int64  // 0 until it is known
-	recent    atomic.Int64  // the most recent result of latest, for callers that avoid mu
+	startTime int64         // storeTime at startup, in Unix milliseconds; set by the first call of read
+	opened    time.Duration // the monotonic time at startup; set by the first call of read
+	storeTime atomic.Int64  // the store's own time in Unix milliseconds; 0 until it is known
+	recent    atomic.Int64  // the last result of the method latest, readable without locking mu
 
 	mu          sync.Mutex // guards the fields below
 	at          time.Duration
-	started     bool          // read has been called, so at is valid
+	started     bool          // the method read has been called, so the field at holds a monotonic time
 	offset      time.Duration // wall time minus monotonic time, as of steadySince
 	steadySince time.Duration
 }
@@ -33,7 +33,7 @@ type clock struct {
 const (
 	// maxOpenAdvance is how far the store time may jump ahead at startup to match the wall clock.
 	maxOpenAdvance = 24 * time.Hour
-	// startupGrace is how long after startup Times ignores that jump.
+	// startupGrace is how long after startup the lower bound from Store.Times ignores the jump at startup.
 	startupGrace = time.Hour
 	// steadyTime is how long the wall clock must run without a jump to be trusted.
 	steadyTime = 24 * time.Hour
@@ -41,7 +41,7 @@ const (
 	maxSlew = time.Minute
 )
 
-// read updates the store time, and returns the earlier and the later of it and the wall time.
+// read advances the store time. It returns the minimum and the maximum of the store time and the wall time.
 func (c *clock) read() (earliest, latest int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Each case lets time pass (p) and makes the wall clock jump (j), then checks how far the
-// earliest and the latest time are from the true time.
+// Each step of a case advances the true time by p and makes the wall clock jump by j. The case then checks
+// how far the lower and upper time bounds (earliest, latest) are from the true time.
 func TestClock(t *testing.T) {
 	const day = 24 * time.Hour
 	type step struct{ p, j time.Duration }
@@ -49,8 +49,8 @@ func TestClock(t *testing.T) {
 	}
 }
 
-// An item that must be kept for a day survives a start with a wrong clock, and expires on
-// time after a start with a correct one.
+// In the first hour after startup, the lower bound from Store.Times ignores a wall clock that is far ahead,
+// so that nothing expires early. Once the wall clock is corrected, the lower bound matches the true time.
 func TestTimesAfterAStart(t *testing.T) {
 	const day = 24 * time.Hour
 	ck := newClocks()

@@ -10,16 +10,16 @@ type AbortedTransaction struct{ ProducerID, FirstOffset, MarkerOffset int64 }
 // the aborted transactions that have a batch or their marker in the result, in the order
 // in which they first appear there.
 //
-// Kafka clients depend on both properties. They skip a listed producer's batches until
-// they see its marker, which compaction may have removed from any other transaction. And
-// KafkaJS takes at most one entry from the list per record.
+// Kafka clients need exactly this list. They skip a listed producer's batches until they see its marker, so
+// listing another transaction, whose marker compaction may have removed, would hide committed records. The
+// order matters because KafkaJS takes at most one entry from the list per record.
 func (l *Log) ReadWithAborted(from, limit int64, maxBytes int) ([]byte, []AbortedTransaction, error) {
 	b, f, err := l.readStable(from, limit, maxBytes)
 	if err != nil || len(f) == 0 {
 		return b, nil, err
 	}
 	var list []AbortedTransaction
-	listed := map[int64]bool{} // by the marker's offset
+	listed := map[int64]bool{} // marker offsets of the transactions that are already in list
 	err = eachBatch(b, func(h *record.Header, batch []byte) {
 		a, ok := f.lookup(h)
 		if !ok {
@@ -62,7 +62,7 @@ func (l *Log) ReadCommitted(from, limit int64, maxBytes int) ([]byte, error) {
 
 // asCommit turns an abort marker into a commit marker.
 func asCommit(h *record.Header, b []byte) []byte {
-	m, _, _ := record.ParseMarker(b) // abortedBy has parsed it
+	m, _, _ := record.ParseMarker(b) // cannot fail: the caller has already parsed the marker with abortedBy
 	m.Commit = true
 	b = m.Batch(h.MaxTimestamp)
 	record.Place(b, h.BaseOffset, h.LeaderEpoch)
@@ -108,7 +108,7 @@ func (l *Log) abortIndexFor(b []byte) (abortIndex, error) {
 	return newAbortIndex(list), err
 }
 
-// logVersion changes when batches are removed from a log other than at its start.
+// logVersion is a value that changes whenever a truncation, a reset or compaction removes batches from a log.
 type logVersion struct {
 	gen, rewrites uint64
 	hasAborts     bool // the log may contain abort markers

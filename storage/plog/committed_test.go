@@ -10,8 +10,8 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// filtered reads up to the last stable offset like KafkaJS, the client with the strictest needs:
-// it does not sort the list of aborted transactions, and takes at most one entry per record.
+// filtered reads up to the last stable offset and drops aborted records as the KafkaJS client does. That client is the
+// strictest: it does not sort the list of aborted transactions, and takes at most one entry per record.
 func (s *script) filtered(from int64, maxBytes int) map[int64]string {
 	s.t.Helper()
 	got := map[int64]string{}
@@ -50,10 +50,10 @@ func TestReadWithAbortedListsWhatItReturns(t *testing.T) {
 	for _, producer := range []int64{1, 2, 3, 3, 1} {
 		s.write(producer, "a")
 	}
-	s.end(2, false) // 5
+	s.end(2, false) // this abort marker gets offset 5
 	s.end(1, false)
 	s.end(3, false)
-	s.end(4, false) // has no records here
+	s.end(4, false) // producer 4 wrote no records, so its transaction must not be listed
 	one, two, three := AbortedTransaction{1, 0, 6}, AbortedTransaction{2, 1, 5}, AbortedTransaction{3, 2, 7}
 	for _, c := range []struct {
 		from, limit int64
@@ -70,7 +70,8 @@ func TestReadWithAbortedListsWhatItReturns(t *testing.T) {
 	}
 }
 
-// A marker is removed after a reader has read its aborted batches, and before it looks up the marker.
+// Compaction or a trim removes an abort marker after a read has fetched the aborted batches, but before it
+// looks up their marker. The read must not return those batches as committed.
 func TestAbortMarkerRemovedDuringARead(t *testing.T) {
 	cfg := Config{SegmentBytes: 300, Compact: true, MinDirtyRatio: 0.01, DeleteRetention: time.Hour}
 	for name, c := range map[string]struct {
@@ -101,7 +102,7 @@ func TestAbortMarkerRemovedDuringARead(t *testing.T) {
 			})
 			s.abortMany(10)
 			s.checkpoint()
-			s.crash(1, cfg) // the markers are in segments only
+			s.crash(1, cfg) // after the restart, the abort markers are in segments only, not in memory
 			s.l.SetCommitted(s.l.EndOffset(), s.stable())
 			once = c.remove
 			if c.want == nil {
@@ -115,8 +116,8 @@ func TestAbortMarkerRemovedDuringARead(t *testing.T) {
 	}
 }
 
-// The last readable batch keeps its tombstone or marker while the log is idle. That costs no
-// further passes, and ends when another batch is readable.
+// Compaction keeps an expired tombstone or transaction marker in the last readable batch, without compacting
+// the idle log again and again. It removes the tombstone or marker once another readable batch follows.
 func TestCompactionSparesTheLastBatch(t *testing.T) {
 	cfg := Config{SegmentAge: time.Hour, Compact: true, MinDirtyRatio: 0.01, DeleteRetention: time.Hour}
 	for name, last := range map[string]func(*script){
@@ -134,7 +135,7 @@ func TestCompactionSparesTheLastBatch(t *testing.T) {
 				return mustHeader(b).Count > 0
 			}
 			idle := func() {
-				for range 3 { // seal, compact, expire
+				for range 3 { // enough maintenance runs to seal the segment, compact it, and expire its tombstones
 					s.checkpoint()
 					s.passAndMaintain(2 * time.Hour)
 				}
@@ -163,7 +164,8 @@ func TestCompactionSparesTheLastBatch(t *testing.T) {
 	}
 }
 
-// A caller can't filter the batches of a stream.
+// Log.Stream returns nil if the range may contain an empty batch, because the caller cannot filter batches
+// out of a stream.
 func TestNoStreamOverEmptyBatches(t *testing.T) {
 	s := newScript(t, 1, Config{})
 	for i := range 20 {
@@ -173,7 +175,7 @@ func TestNoStreamOverEmptyBatches(t *testing.T) {
 		}
 	}
 	s.checkpoint()
-	s.write(0, "a") // its cycle evicts the others from memory
+	s.write(0, "a") // this append triggers the eviction of the earlier batches from memory
 	for from, want := range map[int64]bool{3: false, 4: true} {
 		stream := s.l.Stream(from, s.l.EndOffset(), 100_000, false)
 		if stream != nil {

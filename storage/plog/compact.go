@@ -65,7 +65,7 @@ func (l *Log) compactionOverdue(now int64) bool {
 	})
 }
 
-// compaction is one pass over a log.
+// compaction is the state of one compaction pass over a log.
 type compaction struct {
 	l         *Log
 	cfg       Config
@@ -75,15 +75,15 @@ type compaction struct {
 	end       int64             // the log's end offset
 	hw        int64             // the lower of the high watermark and the last stable offset
 	purge     int64             // tombstones and markers may be removed only below this offset
-	sparedSeg uint64            // copy of Log.sparedSeg
-	segs      []segment.Segment // views of the segments that may be rewritten
+	sparedSeg uint64            // copy of Log.sparedSeg, a segment whose tombstones must stay because they end the log
+	segs      []segment.Segment // copies of the metadata of the segments that may be rewritten
 	from      int64             // first offset that is not compacted yet
-	aborts    abortIndex        // aborted transactions of the current segment
+	aborts    abortIndex        // aborted transactions that overlap the segment being read
 	keys      keyMap
-	upto      int64 // keys covers the offsets below this one
+	upto      int64 // the key map covers the records from the offset from up to this offset
 	// before and after are the total sizes of the rewritten segments, in bytes.
 	before, after int64
-	garbage       int64 // size of the replaced files that wait for a checkpoint to remove them
+	garbage       int64 // bytes of replaced segment files that stay on disk until the next checkpoint
 }
 
 // errTruncated stops a compaction pass or a Stream whose log was truncated or deleted concurrently.
@@ -133,22 +133,22 @@ func (l *Log) planCompaction(now int64) *compaction {
 // expired reports whether a segment's tombstones and markers may be removed now.
 func (c *compaction) expired(seg *segment.Segment) bool {
 	if seg.Number == c.sparedSeg && c.isLast(seg.End.Next) {
-		return false // another pass would read the segment and remove nothing
+		return false // the segment's only tombstones are in the log's last batch, which is always kept
 	}
 	return seg.Tombstones && seg.CleanedAt > 0 && seg.End.Next <= c.purge &&
 		c.now-seg.CleanedAt >= c.cfg.DeleteRetention.Milliseconds()
 }
 
-// isLast reports whether no readable batch follows the one that ends at next.
+// isLast reports whether the batch that ends at offset next is the last one that consumers can read.
 func (c *compaction) isLast(next int64) bool { return next == min(c.end, c.hw) }
 
-// pass maps the keys and rewrites the segments. done is false if another pass is needed.
+// pass runs one compaction pass. done is false if not all keys fit in memory, so that another pass is needed.
 func (c *compaction) pass(ctx context.Context) (done bool, err error) {
 	end := c.segs[len(c.segs)-1].End.Next
 	err = c.mapKeys(ctx)
 	for groups := c.groups(); err == nil && len(groups) > 0; groups = groups[1:] {
 		err = c.rewrite(ctx, groups[0])
-		if err == nil && c.garbage >= c.l.s.opts.garbageBytes { // avoids needing space for a full copy of the log
+		if err == nil && c.garbage >= c.l.s.opts.garbageBytes { // a checkpoint frees the replaced files
 			c.garbage = 0
 			err = c.l.s.requestCheckpoint(ctx, request{})
 		}
@@ -176,7 +176,7 @@ func (c *compaction) pass(ctx context.Context) (done bool, err error) {
 	return !same || c.upto >= end, nil
 }
 
-// mapKeys maps the keys from c.from on until Options.CompactionMemory is used up, but at least one batch.
+// mapKeys fills c.keys from offset c.from on, up to Options.CompactionMemory. It always maps at least one batch.
 func (c *compaction) mapKeys(ctx context.Context) error {
 	c.keys, c.upto = keyMap{}, c.from
 	var r record.Reader
@@ -272,8 +272,8 @@ func (m *keyMap) add(r *record.Reader, batch []byte) error {
 	return r.Err()
 }
 
-// groups selects the segments to rewrite, and groups adjacent ones that fit in one segment. It selects
-// a segment if it may contain a mapped key, was never fully compacted, or has expired tombstones.
+// groups returns the segments to rewrite, in runs of adjacent ones that can be merged into one segment. A segment is
+// rewritten if it may contain a key in c.keys, was never fully compacted, or has expired tombstones.
 func (c *compaction) groups() [][]segment.Segment {
 	var groups [][]segment.Segment
 	size, limit := int64(0), c.cfg.segmentBytes()
@@ -297,7 +297,7 @@ func (c *compaction) groups() [][]segment.Segment {
 	return groups
 }
 
-// sameExpiry reports whether seg can join group without changing when any tombstone expires.
+// sameExpiry reports whether seg can be merged with the segments in group without changing when any tombstone expires.
 func (c *compaction) sameExpiry(group []segment.Segment, seg *segment.Segment) bool {
 	for i := range group {
 		a, b := c.cleanedAt(&group[i]), c.cleanedAt(seg)
@@ -308,8 +308,8 @@ func (c *compaction) sameExpiry(group []segment.Segment, seg *segment.Segment) b
 	return true
 }
 
-// cleanedAt returns the time from which a segment's tombstones age. It returns 0 if the
-// segment was never fully compacted, and -1 if it was and has no tombstones.
+// cleanedAt returns the time, in Unix milliseconds, from which a segment's tombstones count toward DeleteRetention. It
+// returns 0 if the segment was never fully compacted, and -1 if it was and has no tombstones.
 func (c *compaction) cleanedAt(seg *segment.Segment) int64 {
 	if seg.CleanedAt > 0 && !seg.Tombstones {
 		return -1
@@ -325,7 +325,7 @@ func (c *compaction) rewrite(ctx context.Context, group []segment.Segment) error
 	for i := range group {
 		cleanedAt = max(cleanedAt, c.cleanedAt(&group[i]))
 	}
-	if cleanedAt == 0 && last.End.Next <= c.upto { // otherwise some of its records are left for the next pass
+	if cleanedAt == 0 && last.End.Next <= c.upto { // this pass compacts all records of the group
 		cleanedAt = c.now
 	}
 	if len(group) == 1 {
@@ -383,9 +383,9 @@ func (c *compaction) markCleaned(view *segment.Segment, probe *rewriter, cleaned
 	}
 }
 
-// swap replaces a group with the new segment. It does so even if a trim has dropped part of the
-// group: the range will count as compacted, so superseded records must not outlive their
-// tombstones. It returns false if the whole group was trimmed, or the log was truncated or deleted.
+// swap replaces the segments in group with w's new segment, even if a trim has dropped some of them: their
+// range will count as compacted, so its superseded records must go, or they could outlive their tombstones.
+// swap returns false if all the segments were trimmed, or the log was truncated or deleted.
 func (c *compaction) swap(group []segment.Segment, w *rewriter) bool {
 	l, seg := c.l, w.seg
 	l.lockFiles()
@@ -401,14 +401,14 @@ func (c *compaction) swap(group []segment.Segment, w *rewriter) bool {
 	for _, old := range l.segs[from:to] {
 		l.s.trash(old.Name, old.Index.Name)
 	}
-	l.notePurged(w.purged) // before readers can see the new segment
+	l.notePurged(w.purged) // raise PurgedOffset before readers can see the new segment
 	l.localPurged.Store(max(l.localPurged.Load(), w.purged))
 	l.rewrites++
 	if w.spared {
 		l.sparedSeg = seg.Number
 	}
 	l.segs = slices.Replace(l.segs, from, to, seg)
-	// The tail may still hold the removed records.
+	// Drop the in-memory copies of these batches, which still contain the removed records.
 	l.s.releaseTailCost(l.tail.dropBelow(seg.End.Next))
 	return true
 }

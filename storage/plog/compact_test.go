@@ -17,15 +17,15 @@ func (k *kit) faulty(cfg Config) *vfs.Fault {
 	return f
 }
 
-// A pass still replaces the remaining segments of a group after a concurrent trim.
-// Otherwise a tombstone could expire before the records that it deletes are gone.
+// The log is trimmed while compaction merges several segments into one. Compaction must still replace the
+// segments that remain. Otherwise a tombstone could expire before the records that it deletes are gone.
 func TestTrimDuringCompaction(t *testing.T) {
 	for to := range int64(4) {
 		t.Run(fmt.Sprint(to), func(t *testing.T) {
 			cfg := Config{SegmentAge: time.Hour, MinDirtyRatio: 0.01, DeleteRetention: time.Hour}
 			k := newKit(t, cfg)
 			disk := k.faulty(cfg)
-			for i, key := range []string{"a", "k", "k", "b"} { // one segment each
+			for i, key := range []string{"a", "k", "k", "b"} { // each record gets its own segment
 				if i == 2 {
 					k.add(tomb(k.ms(), key))
 				} else {
@@ -63,7 +63,7 @@ func TestTrimDuringCompaction(t *testing.T) {
 	}
 }
 
-// largeTable has many keys, none of which is superseded, and one tombstone.
+// largeTable returns a log with compaction enabled that holds one tombstone and n records with distinct keys.
 func largeTable(t *testing.T, n int, tune ...func(*Options)) (*kit, *vfs.Fault, Config) {
 	cfg := Config{SegmentBytes: 10_000, Compact: true, MinDirtyRatio: 0.01, DeleteRetention: time.Hour}
 	k := newKit(t, cfg, append(tune, func(o *Options) { o.DirectBytes, o.CheckpointBytes = -1, 8<<20 })...)
@@ -78,7 +78,7 @@ func largeTable(t *testing.T, n int, tune ...func(*Options)) (*kit, *vfs.Fault, 
 	return k, disk, cfg
 }
 
-// Only segments with records to remove are rewritten.
+// Compaction rewrites only the segments that have records to remove.
 func TestCompactionWritesWhatChanges(t *testing.T) {
 	k, disk, _ := largeTable(t, 200)
 	written := func(what string, most int) {
@@ -103,11 +103,11 @@ func TestCompactionWritesWhatChanges(t *testing.T) {
 	written("one key is superseded", 3)
 }
 
-// A pass needs disk space for a few segments, not for a copy of the whole log.
+// Compaction needs disk space for a few segments, not for a copy of the whole log.
 func TestCompactionSpace(t *testing.T) {
 	const room = 50_000
 	k, disk, cfg := largeTable(t, 500, func(o *Options) { o.garbageBytes = room })
-	for i := range 500 { // each segment has a superseded record
+	for i := range 500 { // delete every fifth key, so that every segment has records to remove
 		if i%5 == 0 {
 			k.f.add(tomb(1, fmt.Sprint("key", i)))
 		}

@@ -80,7 +80,8 @@ func TestMaxTimestampWhileTrimmed(t *testing.T) {
 	if err := k.l.Trim(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := k.l.Read(1, n, 1); err != nil { // the first read checks the index, and blocks trims
+	// Validate the index now; the read that does so holds a lock that would block the trim below.
+	if _, err := k.l.Read(1, n, 1); err != nil {
 		t.Fatal(err)
 	}
 	read := disk.Add(vfs.Rule{Op: vfs.OpRead, Glob: "*.seg", Times: 1, Block: true})
@@ -98,7 +99,8 @@ func TestMaxTimestampWhileTrimmed(t *testing.T) {
 	}
 }
 
-// A reader that opens a segment just before its removal does not pin its disk space.
+// A reader opens a segment file just before the file is removed. The store must not keep that handle open,
+// because the disk space would then not be freed.
 func TestSpaceOfARemovedSegment(t *testing.T) {
 	cfg := Config{SegmentBytes: 100_000}
 	k := newKit(t, cfg, func(o *Options) { o.DirectBytes, o.CheckpointBytes = -1, 8<<20 })
@@ -109,7 +111,7 @@ func TestSpaceOfARemovedSegment(t *testing.T) {
 	k.f.wait(t, 150)
 	k.checkpoint()
 	k.l.mu.Lock()
-	view, _ := k.l.find(0) // the first step of a read
+	view, _ := k.l.find(0) // copy the first segment's metadata, as Log.Read does before it opens the file
 	k.l.mu.Unlock()
 	var once sync.Once
 	disk.Watch(func(op vfs.Op, name string) {

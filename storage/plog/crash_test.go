@@ -19,7 +19,7 @@ func TestCrashes(t *testing.T) {
 	if testing.Short() {
 		seeds = min(seeds, 20)
 	}
-	const workers = 4 // a crasher mostly waits
+	const workers = 4 // the runs mostly sleep, so several can share a CPU
 	for i := range uint64(workers) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			t.Parallel()
@@ -52,7 +52,8 @@ func TestSoak(t *testing.T) {
 				if n%8 != 0 {
 					runCrasher(t, seed+n)
 				} else if !t.Run("compaction", func(t *testing.T) { crashCompaction(t, seed+n) }) {
-					return // a subtest, so that its stores are released when it ends
+					// Stop after a failure; crashCompaction runs as a subtest so that its stores are released early.
+					return
 				}
 			}
 		})

@@ -25,20 +25,20 @@ type modelLog struct {
 	batches     [][]byte // all batches that were appended and not truncated
 	discarded   [][]byte // the batches that the last recovery or truncation dropped
 	acked       int64
-	state       []savedState    // the snapshots that must exist
-	valid       map[string]bool // the snapshots that may exist
+	state       []savedState    // the state snapshots that must exist
+	valid       map[string]bool // the texts of the state snapshots that may exist
 	exists      bool
 	l           *Log
 	f           *feeder
 }
 
-// savedState is a snapshot; no two have the same text.
+// savedState is a state snapshot saved with Log.SaveState. Its text is unique within a test run.
 type savedState struct {
 	offset int64
 	text   string
 }
 
-// renewed returns a model of the same log, empty at offset start.
+// renewed returns a model with the same ID and configuration that is empty and starts at offset start.
 func (m *modelLog) renewed(start int64) modelLog {
 	return modelLog{id: m.id, incarnation: m.incarnation, cfg: m.cfg, start: start, acked: start, valid: map[string]bool{}}
 }
@@ -59,7 +59,7 @@ func (m *modelLog) discard(to int64) {
 	m.discarded = slices.Clone(all[len(m.batches):])
 }
 
-// cut truncates the model.
+// cut applies a truncation at offset to: it drops the model's later batches and snapshots.
 func (m *modelLog) cut(to int64) {
 	m.discard(to)
 	if len(m.batches) > 0 && m.end() < m.start {
@@ -113,13 +113,13 @@ type crasher struct {
 	o         Options
 	s         *Store
 	p         *pauser
-	pauseRate float64 // probability that a goroutine pauses at a hook
+	pauseRate float64 // probability that a goroutine pauses at a disk call or at an Options.pause hook
 	fullRate  float64 // probability that a write runs out of space
 	logs      []*modelLog
 	ts        int64
 	saved     int
 	trace     []string
-	disk      *vfs.Mem // the disk as the last Open found it
+	disk      *vfs.Mem // copy of the disk from just before the last Open, for failure reports
 }
 
 func newCrasher(t *testing.T, seed uint64) *crasher {
@@ -170,7 +170,7 @@ func (c *crasher) open() {
 	}
 }
 
-// tryOpen opens the store. It returns nil if the disk was full, which must do no harm.
+// tryOpen opens the store. It returns nil if Open failed on a full disk, and fails the test on other errors.
 func (c *crasher) tryOpen() *Store {
 	s, err := Open(context.Background(), c.o)
 	if err != nil && !isDiskFull(err) {
@@ -213,8 +213,9 @@ func (c *crasher) abort(s *Store) {
 	s.Abort()
 }
 
-// scheduleImage schedules a power-loss image of the disk after the given number of events. The returned
-// function gets the image. If it was not taken yet, the function takes it if now is set, or returns nil.
+// scheduleImage arranges to copy the disk, as a power loss would leave it, after the given number of events
+// (disk calls and pause hooks). The returned function returns that copy. If the events have not all happened
+// yet, it makes the copy immediately if now is true, and otherwise returns nil.
 func (c *crasher) scheduleImage(events int64) func(now bool) *vfs.Mem {
 	images, seed, disk := make(chan *vfs.Mem, 1), c.rng.Uint64(), c.fs
 	take := func() {
@@ -259,7 +260,7 @@ func writeBack(disk *vfs.Mem, dir string) {
 	}
 }
 
-// attach creates a log as the server would.
+// attach creates or reopens the log that m models, and binds a new feeder to it.
 func (c *crasher) attach(m *modelLog) {
 	l, err := c.s.Create(m.id, m.cfg, m.incarnation)
 	if err != nil {
@@ -274,8 +275,9 @@ func (c *crasher) append(m *modelLog, batches, size int) {
 	}
 }
 
-// nextBatch returns records of about size bytes in total. After batches were discarded, it usually
-// repeats their sizes and timestamps with other values, so that only the content tells them apart.
+// nextBatch returns records of about size bytes in total. If a crash or truncation has discarded batches, it
+// usually imitates the next of them instead, with the same sizes and timestamps but different values.
+// Recovery then cannot tell leftover bytes from new ones by their size.
 func (c *crasher) nextBatch(m *modelLog, size int) []record.Record {
 	if len(m.discarded) > 0 && c.rng.IntN(16) > 0 {
 		var r record.Reader
@@ -327,7 +329,7 @@ func (c *crasher) awaitFlush(m *modelLog) {
 	}
 }
 
-// learn adds the batches appended so far to the model.
+// learn moves the batches that the feeder has appended since the last call into the model.
 func (c *crasher) learn(m *modelLog) {
 	if m.f == nil {
 		return
@@ -359,7 +361,7 @@ func (c *crasher) compare(m *modelLog, when string) {
 	}
 }
 
-// retain runs a pass of maintenance, which may move the start of a log.
+// retain runs Store.Maintain, checks that only logs with retention were trimmed, and updates the models.
 func (c *crasher) retain() {
 	for _, m := range c.logs {
 		if m.l != nil {

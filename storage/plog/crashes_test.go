@@ -27,7 +27,8 @@ func (c *crasher) step() {
 		if p < 55 {
 			c.append(m, 1+c.rng.IntN(4), c.rng.IntN(700))
 		} else {
-			c.append(m, 3+c.rng.IntN(8), 1000+c.rng.IntN(1500)) // mostly direct
+			// Usually enough bytes to bypass the journal (Options.DirectBytes).
+			c.append(m, 3+c.rng.IntN(8), 1000+c.rng.IntN(1500))
 		}
 		if c.rng.IntN(3) > 0 {
 			c.drain(m)
@@ -118,9 +119,9 @@ func (c *crasher) save(m *modelLog) error {
 // pendingOp is an operation that is in progress during a crash, and so may or may not take effect.
 type pendingOp struct {
 	m       *modelLog
-	after   modelLog // the model if the operation takes effect
-	empties bool     // it may stop halfway, with the log empty at offset 0
-	cuts    bool     // it is a truncation
+	after   modelLog // the expected state of the log if the operation takes effect
+	empties bool     // an interrupted operation may also leave the log empty at offset 0
+	cuts    bool     // the operation is a truncation
 	done    chan struct{}
 }
 
@@ -159,7 +160,7 @@ func (c *crasher) begin(m *modelLog) *pendingOp {
 	return h
 }
 
-// resolve determines whether the operation took effect, and updates the model.
+// resolve determines after a restart whether the interrupted operation h took effect, and updates the model.
 func (c *crasher) resolve(h *pendingOp) {
 	m := h.m
 	if _, ok := c.s.Log(m.id); !ok && !h.after.exists {
@@ -178,12 +179,12 @@ func (c *crasher) resolve(h *pendingOp) {
 		m.exists = false
 	}
 	if h.cuts {
-		m.state = nil // removed before the cut
+		m.state = nil // Truncate removes snapshots first, so they may be gone even if the records are not
 	}
 }
 
-// crash takes a disk image at a random moment, kills the store and reopens it. Operations
-// that are in progress must take effect completely or not at all.
+// crash simulates a power loss or a process kill at a random moment, and reopens the store. Operations that
+// are in progress must take effect completely or not at all.
 func (c *crasher) crash() {
 	var pending []*pendingOp
 	begun := map[*modelLog]bool{}
@@ -216,8 +217,8 @@ func (c *crasher) crash() {
 	c.restart(disk, pending)
 }
 
-// crashWhileWriting loses power before one of the syncs that follow an append, when the
-// most data is unsynced. Some batches may have been acknowledged just before.
+// crashWhileWriting appends batches and simulates a power loss just before one of the next three syncs, when
+// the most data is unsynced. Some of the batches may already be acknowledged at that point.
 func (c *crasher) crashWhileWriting(m *modelLog) {
 	if m.l == nil {
 		c.attach(m)
@@ -239,8 +240,8 @@ func (c *crasher) crashWhileWriting(m *modelLog) {
 	c.restart(image(true), nil)
 }
 
-// restart kills the store and reopens it on disk, the image after a power loss. If disk
-// is nil, it keeps the current disk with its unsynced bytes.
+// restart kills the store and reopens it. The parameter disk holds the files as a power loss left them. If
+// disk is nil, only the process was killed, so the current disk is reused with its unsynced bytes.
 func (c *crasher) restart(disk *vfs.Mem, pending []*pendingOp) {
 	kill := disk == nil
 	c.abort(c.s)
@@ -248,7 +249,7 @@ func (c *crasher) restart(disk *vfs.Mem, pending []*pendingOp) {
 		<-h.done
 	}
 	for _, m := range c.logs {
-		c.learn(m) // these batches may survive; acknowledgments after the image do not count
+		c.learn(m) // any appended batch may survive, but only those acknowledged before the power loss have to
 		if kill {
 			m.learnAcked()
 		}

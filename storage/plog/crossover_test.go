@@ -12,9 +12,9 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// BenchmarkCrossover compares journaled writes, direct writes and a plain append with
-// fdatasync, for one log and several sizes per cycle. The three alternate within each round,
-// so that other disk activity affects them equally. It reports the medians in microseconds.
+// BenchmarkCrossover compares journaled writes, direct writes and a plain append with fdatasync, for one log
+// and several sizes per commit cycle. The three alternate within each round, so that other disk activity
+// affects them equally. It reports the medians in microseconds.
 func BenchmarkCrossover(b *testing.B) {
 	for _, size := range []int{64 << 10, 256 << 10, 512 << 10, 1 << 20, 4 << 20} {
 		b.Run(fmt.Sprint(size>>10, "KiB"), func(b *testing.B) {

@@ -64,7 +64,7 @@ func FuzzCheckpoint(f *testing.F) {
 	})
 }
 
-// Entries are fuzzed separately, because a fuzzer cannot get past the checkpoint's checksum.
+// Checkpoint entries are fuzzed on their own, because fuzzed input rarely passes the whole file's checksum.
 func FuzzCheckpointEntries(f *testing.F) {
 	c := sampleCheckpoint()
 	for i := range c.Logs {
@@ -165,7 +165,7 @@ func TestStateFallsBack(t *testing.T) {
 	}
 	want(3, 3)
 	want(2, 2)
-	want(1, 0) // two are kept
+	want(1, 0) // the snapshot at offset 1 is gone, because only the newest two are kept
 	k.crash(1, Config{})
 	want(3, 3)
 	infos, _ := k.fs.ReadDir("data/logs/1")

@@ -15,8 +15,8 @@ import (
 // Preallocation reduces fragmentation and detects a full disk before the write.
 const reserveStep = 4 << 20
 
-// writeDirect writes each direct part to its log's segments, after the log's pending journaled
-// batches, and adds the extents. A part that runs out of disk space falls back to the journal.
+// writeDirect writes the batches of the commit cycle's direct-write logs to their segments, and adds an extent (a
+// journal frame with the written range) for each. If the disk is full, a log's batches go to the journal instead.
 func (s *Store) writeDirect() error {
 	for i := range s.parts {
 		p := &s.parts[i]
@@ -37,9 +37,9 @@ func (s *Store) writeDirect() error {
 	return nil
 }
 
-// writeDirect writes a part to the segments. If the disk is full, it undoes the partial write.
+// writeDirect writes the batches of p to the log's segments. If the disk is full, it undoes the partial write.
 func (l *Log) writeDirect(p *part) error {
-	err := l.flush(p.from, 0) // first the batches that are already journaled
+	err := l.flush(p.from, 0) // first write the older batches, which so far are durable only in the journal
 	var last *segment.Segment
 	l.mu.Lock()
 	n := len(l.segs)
@@ -88,7 +88,7 @@ func (l *Log) undoDirect(n int, last *segment.Segment, saved segment.Segment) {
 	l.recount()
 }
 
-// fallBackToJournal turns a direct part into a journaled one and releases the log's io lock.
+// fallBackToJournal sends the batches of p through the journal instead of a direct write, and unlocks the log's io.
 func (s *Store) fallBackToJournal(p *part) {
 	p.log.mu.Lock()
 	s.addData(p.log, p.from)
@@ -99,7 +99,7 @@ func (s *Store) fallBackToJournal(p *part) {
 	p.log.io.Unlock()
 }
 
-// addExtents adds an extent frame for each segment with data that no checkpoint or extent covers yet.
+// addExtents adds an extent, a journal frame with a byte range, for each segment with data unknown to recovery.
 func (s *Store) addExtents(l *Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -118,7 +118,7 @@ func (s *Store) addExtents(l *Log) {
 	}
 }
 
-// persist writes the journal and, concurrently, syncs the segments of the direct parts.
+// persist writes and syncs the commit cycle's journal frames. Concurrently, it syncs the directly written segments.
 func (s *Store) persist() error {
 	if s.directs == 0 {
 		return s.writeJournal()
@@ -133,7 +133,7 @@ func (s *Store) persist() error {
 	err := s.writeJournal()
 	wg.Wait()
 	for i := range s.parts {
-		// Under simulation, use the riskier order: the extent is durable before its data.
+		// In a simulation, sync the segments after the journal, because that order is the harder one to recover.
 		if p := &s.parts[i]; p.direct && s.opts.Manual {
 			errs[i] = p.log.syncSegs()
 		}
@@ -147,7 +147,7 @@ func (s *Store) persist() error {
 	return nil
 }
 
-// releaseParts ends the cycle's direct writes and releases their logs' io locks.
+// releaseParts ends the commit cycle's direct writes and releases their logs' io locks.
 func (s *Store) releaseParts() {
 	for i := range s.parts {
 		p := &s.parts[i]
@@ -162,7 +162,7 @@ func (s *Store) releaseParts() {
 	}
 }
 
-// markExtentsKnown advances the Known marks of the direct parts' segments, once their extents are durable.
+// markExtentsKnown records that recovery would find all directly written data. It runs once the journal is synced.
 func (s *Store) markExtentsKnown() {
 	for i := range s.parts {
 		if p := &s.parts[i]; p.direct {
@@ -182,7 +182,7 @@ type extent struct {
 	Created  int64
 	From, To segment.Mark
 	Sealed   bool
-	Index    string // path of the index; only its number is stored
+	Index    string // path of the segment's index file; only the file number in it is encoded
 }
 
 const extentBytes = 85

@@ -81,7 +81,7 @@ func readLogEntry(d *binread.Reader, version uint32) (e logEntry) {
 	for _, v := range []*int64{&e.Start, &e.Empty, &e.HW, &e.Cleaned} {
 		*v = d.Varint()
 	}
-	e.Purged = e.Cleaned // older versions do not store it; nothing above Cleaned was compacted
+	e.Purged = e.Cleaned // default for old versions, which lack Purged: compaction removed nothing above Cleaned
 	if version >= purgedVersion {
 		e.Purged = d.Varint()
 	}

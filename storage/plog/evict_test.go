@@ -7,10 +7,11 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// budget is Options.TailBytes in these tests.
+// budget is the memory limit for cached batches (Options.TailBytes) in these tests, in bytes.
 const budget = 64 << 10
 
-// newEvictKit has a store that writes to segments at checkpoints only.
+// newEvictKit returns a test store with a small batch cache. Its other limits are so high that it does not
+// move batches from the journal to segments on its own.
 func newEvictKit(t *testing.T) *kit {
 	return newKit(t, Config{}, func(o *Options) {
 		o.TailBytes, o.CheckpointBytes, o.WriteBehindBytes, o.DirectBytes = budget, 64<<20, 8<<20, -1
@@ -27,7 +28,8 @@ func quiet(t *testing.T, k *kit, n byte) *Log {
 	return l
 }
 
-// fill appends many times the budget to the kit's log, and writes only that log to segments.
+// fill appends five times the cache budget to k.l and writes those batches to segments, so that they can be
+// evicted. It does not write the batches of other logs.
 func fill(t *testing.T, k *kit) {
 	t.Helper()
 	for range 40 {
@@ -41,7 +43,7 @@ func fill(t *testing.T, k *kit) {
 
 func expectWithinBudget(t *testing.T, k *kit) {
 	t.Helper()
-	// The last batches were appended after the last eviction.
+	// Allow 16 KiB extra for the batches that were appended after the last eviction.
 	if n := k.s.tailCost.Load(); n > budget+16<<10 {
 		t.Errorf("tails hold %d bytes, and may %d", n, budget)
 	}
@@ -58,7 +60,8 @@ func TestDeletedLogHoldsNoMemory(t *testing.T) {
 	expectWithinBudget(t, k)
 }
 
-// The bytes of a quiet log are pinned until they are in a segment, but newer bytes of other logs are not.
+// A rarely written log must keep its batches in memory until they are in a segment. That must not prevent the
+// eviction of other logs' newer batches.
 func TestQuietLogHoldsOnlyItsOwnMemory(t *testing.T) {
 	k := newEvictKit(t)
 	logs := make([]*Log, 0, 2*maxPinned)
@@ -74,7 +77,7 @@ func TestQuietLogHoldsOnlyItsOwnMemory(t *testing.T) {
 	}
 }
 
-// Trims and deletions do not leak refs in the eviction queue.
+// Deleted logs do not leave their entries in the eviction queue forever.
 func TestEvictionQueueStaysSmall(t *testing.T) {
 	k := newEvictKit(t)
 	for i := range 400 {
@@ -83,7 +86,7 @@ func TestEvictionQueueStaysSmall(t *testing.T) {
 		f.add(record.Record{Value: make([]byte, 1<<10)})
 		f.wait(t, 1)
 		if i%2 == 0 {
-			k.add(rec(k.ms(), "k", "x")) // interleave another log's refs
+			k.add(rec(k.ms(), "k", "x")) // put entries of a live log between those of the deleted logs
 		}
 		if err := k.s.Delete(context.Background(), l.ID()); err != nil {
 			t.Fatal(err)

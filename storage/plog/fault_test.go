@@ -41,7 +41,7 @@ func newFaulty(t *testing.T, change func(*Options)) *faulty {
 	return x
 }
 
-// awaitFailure waits for the call of Failed and returns its error.
+// awaitFailure waits until the store calls the feeder's Failed method, and returns the error that it passed.
 func (f *feeder) awaitFailure(t *testing.T) error {
 	t.Helper()
 	deadline := time.After(10 * time.Second)
@@ -60,8 +60,8 @@ func (f *feeder) awaitFailure(t *testing.T) error {
 	}
 }
 
-// Any failed sync fails the whole store, once, and nothing is acknowledged after it. This includes
-// a sync that fails on a full disk, because the next sync might succeed without writing anything.
+// A failed sync is fatal: Options.Fatal is called once, and no later write is acknowledged. That also holds
+// if the cause is a full disk, because a retried sync might succeed without writing anything.
 func TestSyncErrorIsFatal(t *testing.T) {
 	for _, cause := range []error{syscall.EIO, syscall.ENOSPC, syscall.EDQUOT} {
 		t.Run(cause.Error(), func(t *testing.T) { syncErrorIsFatal(t, cause) })
@@ -191,7 +191,7 @@ func TestReserve(t *testing.T) {
 		f.add(rec(1, "", value(1, 100<<10)))
 		n++
 		f.wait(t, n)
-		s.checkSpace() // as the maintenance does
+		s.checkSpace() // update the disk-full state, as periodic maintenance would
 	}
 	if !errors.Is(err, ErrDiskFull) {
 		t.Fatalf("after %d batches: %v", n, err)
@@ -212,7 +212,7 @@ func TestReserve(t *testing.T) {
 	}
 }
 
-// Without space for another journal file, the cycle waits and then resumes.
+// If the disk has no space for another journal file, commits wait, and resume when space is available.
 func TestNoSpaceForTheJournal(t *testing.T) {
 	x := newFaulty(t, func(o *Options) { o.DirectBytes = -1; o.CheckpointBytes = 1 << 40; o.WriteBehindBytes = 1 << 40 })
 	rule := x.ft.Add(vfs.Rule{Op: vfs.OpCreate, Glob: "journal/*", Err: syscall.ENOSPC})
@@ -231,7 +231,7 @@ func TestNoSpaceForTheJournal(t *testing.T) {
 	}
 }
 
-// Bytes that are not yet in segments are capped.
+// Reserve blocks while Options.MaxUnwritten bytes are waiting to be written to segments.
 func TestBackPressure(t *testing.T) {
 	x := newFaulty(t, func(o *Options) { o.MaxUnwritten = 100 << 10; o.DirectBytes = -1 })
 	stall := x.ft.Add(vfs.Rule{Op: vfs.OpWrite, Glob: "1/*.seg", Block: true})
@@ -254,7 +254,8 @@ func TestBackPressure(t *testing.T) {
 	sameBatches(t, "all", readAll(t, x.l), x.f.model)
 }
 
-// damage changes one file of a cleanly closed store and opens it.
+// damage writes two logs and closes the store. It then calls how with file names of the first log, so that
+// how can corrupt them. It returns the options and the disk for reopening the store.
 func damage(t *testing.T, how func(fs *vfs.Mem, names []string)) (Options, *vfs.Mem) {
 	t.Helper()
 	fs := vfs.NewMem()
@@ -334,7 +335,8 @@ func TestCorruptionBelowTheRecoveryPoint(t *testing.T) {
 			if _, err := s.Create(testID(1), Config{}, 1); !errors.Is(err, ErrCorrupt) {
 				t.Fatalf("after a restart: %v", err)
 			}
-			// A new incarnation starts empty, and the old files are quarantined.
+			// Creating the corrupt log with a higher incarnation number yields an empty log, and moves the
+			// old files to the quarantine directory.
 			l, err := s.Create(testID(1), Config{}, 2)
 			if err != nil || l.EndOffset() != 0 {
 				t.Fatalf("%v, %v", l, err)
@@ -345,7 +347,8 @@ func TestCorruptionBelowTheRecoveryPoint(t *testing.T) {
 			if err := s.Checkpoint(context.Background()); err != nil {
 				t.Fatal(err)
 			}
-			if err := s.Checkpoint(context.Background()); err != nil { // the first may have preceded the deletion
+			// Checkpoint again, because the first checkpoint may have run before the old log was deleted.
+			if err := s.Checkpoint(context.Background()); err != nil {
 				t.Fatal(err)
 			}
 			mem := o.FS.(*vfs.Mem)
@@ -388,7 +391,7 @@ func TestFlippedBitInASegment(t *testing.T) {
 	}
 }
 
-// A damaged index loses no data.
+// All records stay readable if a segment's index file is missing or damaged.
 func TestDamagedIndex(t *testing.T) {
 	for _, how := range []string{"missing", "flipped", "zero"} {
 		t.Run(how, func(t *testing.T) {
@@ -500,7 +503,7 @@ func TestCheckpointCopies(t *testing.T) {
 		if err := fs.FlipBit(fmt.Sprint("data/checkpoint.", 1-i), 40); err != nil {
 			t.Fatal(err)
 		}
-		s = openStore(t, o) // the first start has written both again
+		s = openStore(t, o) // succeeds because the previous Open repaired the copy that was damaged first
 		s.Abort()
 		_ = fs.FlipBit("data/checkpoint.0", 33)
 		_ = fs.FlipBit("data/checkpoint.1", 33)

@@ -11,12 +11,12 @@ import (
 // syncs of small files share the file system's journal commits.
 const flushers = 8
 
-// minWriteBehind is the number of pending bytes from which writeBehind writes a log. A
-// smaller write would cost about as much.
+// minWriteBehind is the least number of unwritten bytes for which writeBehind writes a log to its segment. A
+// smaller write would take about as long, so it is better to wait for more data.
 const minWriteBehind = 32 << 10
 
-// writeBehind writes pending batches to segments, without a sync. It skips logs with few pending bytes,
-// unless the backlog has reached half of Options.MaxUnwritten, the limit at which producers block.
+// writeBehind writes journaled batches from memory to segments, without a sync. It skips logs with few such bytes,
+// unless the store's total has reached half of Options.MaxUnwritten, the limit at which producers block.
 func (s *Store) writeBehind() error {
 	minBytes := int64(minWriteBehind)
 	if s.unwritten.Load() >= s.opts.MaxUnwritten/2 || s.opts.WriteBehindBytes < minWriteBehind {
@@ -33,9 +33,9 @@ func (s *Store) needsWriteBehind() bool {
 	return s.unwritten.Load() >= max(s.opts.WriteBehindBytes, s.nextWriteBehind.Load())
 }
 
-// writeBack writes the log's journaled batches to segments if at least minBytes are pending.
-// It skips a locked log while the committer waits for journal space: the lock may be held
-// until the cycle ends, and the cycle needs the space that the background writer frees.
+// writeBack writes the log's journaled batches to segments if they total at least minBytes. It skips the log
+// if l.io is locked while a commit cycle waits for journal space. Waiting could deadlock: the lock may be
+// held until that cycle ends, and the cycle needs the space that the caller, the background writer, frees.
 func (l *Log) writeBack(minBytes int64) error {
 	l.mu.Lock()
 	idle := l.unusable != nil || l.pending < minBytes

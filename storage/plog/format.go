@@ -70,7 +70,7 @@ func (s *Store) loadFormat() error {
 // initDir initializes a new data directory.
 func (s *Store) initDir(name string) error {
 	fsys, dir := s.opts.FS, s.opts.Dir
-	for n := range shards { // FORMAT is written before any log file, so the shards must be empty
+	for n := range shards { // a new directory has no log files, because FORMAT is written before any of them
 		infos, err := fsys.ReadDir(s.shard(n))
 		if err == nil && len(infos) > 0 {
 			return fmt.Errorf("%w: %s is missing, but %s is not empty", ErrFormat, name, s.shard(n))

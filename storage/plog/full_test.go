@@ -16,7 +16,7 @@ import (
 
 // This file tests recovery and progress on a full disk. The tests of rejected appends are in fault_test.go.
 
-// stage queues batches for one cycle, without starting it.
+// stage queues batches for the next commit cycle, without triggering that cycle.
 func (f *feeder) stage(batches, size int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -28,7 +28,7 @@ func (f *feeder) stage(batches, size int) {
 // A node restarts on a disk that other processes have filled. The log is readable even
 // though its truncation has to be replayed, and it is intact when there is space again.
 func TestStartOnAFullDisk(t *testing.T) {
-	const n = 1600 // 6.4 MB: more than one index page covers
+	const n = 1600 // 6.4 MB of records, so that the segment's index needs more than one page
 	k := newKit(t, Config{}, func(o *Options) { o.DirectBytes, o.CheckpointBytes = -1, 32<<20 })
 	for i := range n {
 		k.f.add(rec(1, "", value(i, 4000)))
@@ -58,8 +58,9 @@ func TestStartOnAFullDisk(t *testing.T) {
 	}
 }
 
-// The last cycle has a torn direct write, and the disk is full at the next start. The log is readable,
-// and the torn write does not count as corruption once there is space again and later cycles follow it.
+// A crash has left the last direct write to a segment incomplete (torn), and the disk is full at the restart.
+// The log must be readable. After space is freed and more is written, another recovery must not mistake the
+// torn write for corruption.
 func TestTornWriteOnAFullDisk(t *testing.T) {
 	k := newKit(t, Config{}, func(o *Options) { o.DirectBytes, o.spacePause = 20<<10, time.Millisecond })
 	for i := range 10 {
@@ -82,7 +83,8 @@ func TestTornWriteOnAFullDisk(t *testing.T) {
 	}
 	k.f.add(rec(1, "", "it waits for space"))
 	trimmed := make(chan error, 1)
-	go func() { trimmed <- k.l.Trim(context.Background(), 1) }() // it locks the log's files
+	// The trim holds the log's io lock while it waits for disk space.
+	go func() { trimmed <- k.l.Trim(context.Background(), 1) }()
 	wait.Until(t, "the trim is queued", func() bool { return k.s.lockedForCycle(k.l) })
 	k.fs.SetCapacity(0)
 	k.f.wait(t, 11)
@@ -96,8 +98,8 @@ func TestTornWriteOnAFullDisk(t *testing.T) {
 	}
 }
 
-// An operation that waits for disk space holds the log's io lock. Reads must not block on
-// it, even if they would normally complete an index first.
+// A trim that waits for disk space holds the log's io lock. Reads must not wait for that lock, even though
+// they would normally take it to complete a segment's index.
 func TestReadsWhileAnOperationWaitsForSpace(t *testing.T) {
 	x := newFaulty(t, func(o *Options) { o.DirectBytes, o.JournalFileBytes, o.spacePause = -1, 64<<10, time.Millisecond })
 	for i := range 40 { // fill a segment, whose index is incomplete after the restart
@@ -153,8 +155,8 @@ func TestReadsWhileAnOperationWaitsForSpace(t *testing.T) {
 	}
 }
 
-// The batches of a direct write stay in memory until it completes, because the whole
-// write is undone if its last batch runs out of space.
+// A direct write to the segments is undone completely if its last batch runs out of disk space. So none of
+// its batches may be evicted from memory until the write has finished.
 func TestEvictionDuringADirectWrite(t *testing.T) {
 	cfg := Config{SegmentBytes: 32 << 10}
 	x := newFaulty(t, func(o *Options) { o.DirectBytes = 64 << 10 })
@@ -162,7 +164,8 @@ func TestEvictionDuringADirectWrite(t *testing.T) {
 	for i := range 60 {
 		x.add(rec(1, "", value(i, 1000)))
 	}
-	if err := x.l.Truncate(t.Context(), 10); err != nil { // leaves refs to the truncated batches
+	// The eviction queue keeps its entries for the truncated offsets.
+	if err := x.l.Truncate(t.Context(), 10); err != nil {
 		t.Fatal(err)
 	}
 	x.f.rewind(10)
@@ -177,8 +180,9 @@ func TestEvictionDuringADirectWrite(t *testing.T) {
 	sameBatches(t, "acknowledged", readAll(t, x.l), x.f.model)
 }
 
-// A cycle has no space for another journal file. The store then writes everything to segments, which frees
-// the old journal files, and the cycle resumes. This must work even if the cycle holds the log's io lock.
+// A commit cycle needs another journal file, but the disk is full. The store must write all batches to
+// segments, so that it can reuse the old journal files and finish the cycle. This must work even if the cycle
+// holds the log's io lock.
 func TestFullJournalEmptiesItself(t *testing.T) {
 	for name, start := range map[string]func(x *faulty) error{
 		"small write": func(x *faulty) error { x.f.stage(1, 12<<10); x.l.MarkDirty(); return nil },
@@ -196,17 +200,17 @@ func TestFullJournalEmptiesItself(t *testing.T) {
 				o.DirectBytes, o.JournalFileBytes, o.CheckpointBytes, o.spacePause = -1, 64<<10, 1<<30, time.Millisecond
 			})
 			x.add(rec(1, "", "x"))
-			// The directory is synced by Open, for the first file, and for the spare.
+			// The journal directory is synced three times: by Open, for the first journal file, and for the spare file.
 			wait.Until(t, "a spare journal file", func() bool { return x.ft.Count(vfs.OpSyncDir, "journal") >= 3 })
 			full := x.ft.Add(vfs.Rule{Op: vfs.OpCreate, Glob: "journal/*", Block: true, Err: syscall.ENOSPC})
-			for range 30 - 1 { // the rest of both files, a page each
+			for range 30 - 1 { // fill the current and the spare journal file; each append uses one page
 				x.add(rec(1, "", "x"))
 			}
 			done := make(chan error, 1)
 			go func() { done <- start(x) }()
 			wait.Until(t, "the writer and the committer both need a file", func() bool { return full.Waiting() >= 2 })
 			x.f.stage(1, 10)
-			x.f.Seal() // as a follower appends replicated batches in the meantime
+			x.f.Seal() // append a batch while the commit cycle is blocked, as a follower might
 			full.Release()
 			select {
 			case err := <-done:

@@ -48,8 +48,8 @@ func reachEnd(t testing.TB, l *Log) {
 	}
 }
 
-// A log whose last records are compacted away can be read to its end: through its last
-// batch, which is kept, or else through the empty batches that Read returns for the hole.
+// Readers reach the log's end even if compaction has removed its last records. Normally the last batch is
+// kept. If a truncation removes that batch too, Read returns empty batches for the removed offsets.
 func TestReadersPassWhatCompactionRemoved(t *testing.T) {
 	cfg := Config{SegmentBytes: 300, SegmentAge: time.Hour, Compact: true, MinDirtyRatio: 0.01, DeleteRetention: time.Hour}
 	for _, cut := range []bool{false, true} {
@@ -63,7 +63,7 @@ func TestReadersPassWhatCompactionRemoved(t *testing.T) {
 			if cut {
 				k.add(tomb(k.ms(), "behind"))
 			}
-			for range 4 { // seal, compact, wait, compact
+			for range 4 { // enough maintenance runs to seal the segments, compact them, and expire the tombstones
 				k.checkpoint()
 				k.ck.pass(2 * time.Hour)
 				k.maintain()
@@ -74,7 +74,7 @@ func TestReadersPassWhatCompactionRemoved(t *testing.T) {
 				}
 				k.f.rewind(last)
 			}
-			want := 1 // the last tombstone
+			want := 1 // compaction keeps the tombstone in the last batch
 			if cut {
 				want = 0
 			}
@@ -86,7 +86,8 @@ func TestReadersPassWhatCompactionRemoved(t *testing.T) {
 			}
 			reachEnd(t, k.l)
 			var epoch int32
-			for from := int64(0); from < last; { // every earlier offset
+			// Each batch that Read returns must have the original leader epoch of its offsets.
+			for from := int64(0); from < last; {
 				b, err := k.l.Read(from, last, 1)
 				if err != nil {
 					t.Fatal(err)
@@ -102,7 +103,7 @@ func TestReadersPassWhatCompactionRemoved(t *testing.T) {
 			k.add(rec(k.ms(), "k", "next"))
 			k.checkpoint()
 			reachEnd(t, k.l)
-			k.maintain() // the tombstone is not last any more
+			k.maintain() // removes the remaining tombstone, now that another batch follows it
 			if _, n := table(t, k.l); n != 1 {
 				t.Fatalf("%d records after one more", n)
 			}
@@ -110,12 +111,12 @@ func TestReadersPassWhatCompactionRemoved(t *testing.T) {
 	}
 }
 
-// After the election of a replica with a shorter log, a follower is truncated inside a
-// hole that its own compaction left. It can append from there, also across a power loss.
+// A follower is truncated to an offset whose record its own compaction has removed, as after the election of
+// a replica with a shorter log. The log must accept appends at that offset and keep them across a power loss.
 func TestTruncateInAHole(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		keys string // one record per letter, which is its key
+		keys string // each letter is the key of one record
 		to   int64
 	}{
 		{"behind a batch", "abbcdef", 1},
@@ -142,7 +143,7 @@ func TestTruncateInAHole(t *testing.T) {
 			}
 			k.f.rewind(c.to)
 			reachEnd(t, k.l)
-			k.add(rec(1, "z", value(1, 20<<10))) // straight to a segment
+			k.add(rec(1, "z", value(1, 20<<10))) // large enough to bypass the journal and go directly to a segment
 			reachEnd(t, k.l)
 			k.add(rec(1, "z", "by the journal"))
 			want, n := table(t, k.l)

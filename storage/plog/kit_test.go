@@ -17,7 +17,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// feeder is an owner that appends its queued records when a cycle calls Seal.
+// feeder is a log Owner for tests. It queues records, and appends them when a commit cycle calls Seal.
 type feeder struct {
 	l *Log
 
@@ -25,7 +25,7 @@ type feeder struct {
 	staged  [][]record.Record
 	epoch   int32
 	flushed int64
-	changed chan struct{} // closed when flushed or failed change
+	changed chan struct{} // closed and replaced whenever the field flushed or failed changes
 	failed  error
 	cycles  []Cycle
 	model   [][]byte // every appended batch, in order
@@ -39,7 +39,7 @@ func newFeeder(l *Log) *feeder {
 
 func (f *feeder) add(recs ...record.Record) { f.addBatches(recs) }
 
-// addBatches appends batches in one cycle.
+// addBatches queues several batches, which are all appended in the same commit cycle.
 func (f *feeder) addBatches(batches ...[]record.Record) {
 	f.mu.Lock()
 	f.staged = append(f.staged, batches...)
@@ -153,8 +153,7 @@ func createLog(t testing.TB, s *Store, id ID, cfg Config) *Log {
 	return l
 }
 
-// readAll reads a log from its start to its end, a little at a time, and
-// checks that the batches follow each other.
+// readAll returns all batches of a log, using small reads, and checks that their offsets are contiguous.
 func readAll(t testing.TB, l *Log) [][]byte {
 	t.Helper()
 	var all [][]byte

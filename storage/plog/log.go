@@ -21,13 +21,13 @@ type Log struct {
 	start, end, flushed atomic.Int64
 	hw, stable          atomic.Int64
 	purged, localPurged atomic.Int64
-	// purgeLimit is set by LimitPurge.
+	// purgeLimit is the offset from which compaction must keep tombstones and transaction markers; see LimitPurge.
 	purgeLimit atomic.Int64
 
 	// io serializes changes to the log's files: by the background writer, direct writes,
 	// truncation, retention and compaction. It is taken before mu.
 	io    fileLock
-	stale bool // see markStale; guarded by io
+	stale bool // the active segment's file may have discarded bytes past its end; guarded by io
 
 	stateMu       sync.Mutex // serializes access to the snapshot files; taken before mu
 	stateDirDirty bool       // snapshots were removed without a directory sync; guarded by stateMu
@@ -35,27 +35,27 @@ type Log struct {
 	mu         sync.Mutex // guards the fields below; never held during I/O
 	owner      Owner
 	cfg        Config
-	claimed    bool   // Create was called since the store was opened
+	claimed    bool   // Store.Create was called for this log since Open, so cfg is set
 	unusable   error  // ErrDeleted or the corruption error; nil while the log is usable
-	deleteLSN  uint64 // LSN of the log's delete frame
+	deleteLSN  uint64 // journal sequence number of the frame that deletes the log
 	wasCorrupt bool   // the log was corrupt when it was deleted, so its files are quarantined
 	tail       tail
-	staged     int64 // size of the batches that no cycle has taken yet
-	taken      int64 // batches below this offset are durable or in the current cycle
-	pending    int64 // bytes in the tail that are not yet written to a segment
+	staged     int64 // bytes of appended batches that no commit cycle has picked up yet
+	taken      int64 // batches below this offset are durable or in the current commit cycle
+	pending    int64 // bytes of in-memory batches that are not yet written to a segment
 	epochs     epochs
 	segs       []*segment.Segment // oldest first; each begins where the previous one ends
 	emptyBase  int64              // base offset of the next segment while segs is empty
-	direct     bool               // a direct write is in progress
-	// directLSN is the LSN of the first extent of the direct write in progress, or 0 if there is none.
+	direct     bool               // a commit cycle is writing this log directly to its segments, bypassing the journal
+	// directLSN is the sequence number of the first journal frame of the direct write in progress, or 0.
 	directLSN    uint64
-	gen          uint64 // incremented by each truncation and reset
+	gen          uint64 // counts truncations and resets, so that readers can detect a concurrent one
 	streamFailed bool   // a Stream failed, so all further reads go through Read
 	cleaned      int64  // the log is compacted below this offset
 	rewrites     uint64 // number of segments that compaction has replaced
-	sparedSeg    uint64 // number of the segment whose only remaining tombstones or marker are in the last batch
-	replayedFrom int64  // batches from this offset on were replayed by Open; used by claim
-	pendingSince int64  // arrival time of the oldest pending batch, by the store's clock
+	sparedSeg    uint64 // file number of a segment whose tombstones are kept only because they end the log
+	replayedFrom int64  // Open replayed the batches from this offset on from the journal
+	pendingSince int64  // when the oldest batch that is not in a segment arrived, in Unix milliseconds
 	newest       newestRecord
 	aborts       aborts
 	hasAborts    bool       // the log may contain abort markers
@@ -71,7 +71,7 @@ func newLog(s *Store, id ID, incarnation uint32) *Log {
 // ID returns the log's topic and partition.
 func (l *Log) ID() ID { return l.id }
 
-// Incarnation returns the incarnation that was passed to Create.
+// Incarnation returns the number passed to Store.Create, which distinguishes re-created logs with the same ID.
 func (l *Log) Incarnation() uint32 { return l.incarnation }
 
 // Bind makes o the log's owner, which appends to the log and is notified when the data is durable.
@@ -123,10 +123,10 @@ func (l *Log) MarkDirty() {
 // maxBatch is the size limit of a batch in bytes. No node accepts a larger one from a client.
 const maxBatch = 1 << 30
 
-// Append adds a batch to the end of the log, in memory. Read sees it immediately, and the cycle that
-// MarkDirty triggers writes it. h must be the batch's header, its base offset must be EndOffset, and
-// its size at most 1 GiB. A batch above Store.MaxBatchBytes needs a journal file of its own. The log
-// takes ownership of batch. Calls must not overlap, which the owner's lock ensures.
+// Append adds a batch to the end of the log, in memory. Read sees it immediately, and the commit cycle that
+// MarkDirty triggers writes it. h must be the batch's header, its base offset must be EndOffset, and its size
+// at most 1 GiB. A batch above Store.MaxBatchBytes needs a journal file of its own. The log takes ownership
+// of batch. Calls must not overlap, which the owner's lock ensures.
 func (l *Log) Append(batch []byte, h record.Header) {
 	if len(batch) > maxBatch || h.Size() != len(batch) {
 		panic(fmt.Sprintf("plog: log %s: batch of %d bytes, header says %d, limit is %d",
@@ -146,7 +146,7 @@ func (l *Log) Append(batch []byte, h record.Header) {
 	l.mu.Unlock()
 }
 
-// push appends a batch to the tail and updates the log's counters. Under mu.
+// push appends a batch to the in-memory tail and updates the log's counters. The caller holds l.mu.
 func (l *Log) push(b []byte, h *record.Header) {
 	l.tail.push(b, h)
 	now := l.s.clock.recent.Load()

@@ -10,13 +10,13 @@ import (
 // maintenance holds the locks of retention, compaction and scrubbing. The three run
 // concurrently, so that a long compaction cannot keep retention from freeing space.
 type maintenance struct {
-	retentionMu, compactionMu, scrubMu sync.Mutex // each is held during a pass of its task
+	retentionMu, compactionMu, scrubMu sync.Mutex // each is held while its task runs
 
 	throttleMu sync.Mutex // guards debt; held while throttle sleeps
 	debt       time.Duration
 }
 
-// lockAll waits for the running passes, and blocks new ones until release is called.
+// lockAll waits for running maintenance tasks to finish, and blocks new ones until release is called.
 func (u *maintenance) lockAll() (release func()) {
 	for _, part := range []*sync.Mutex{&u.retentionMu, &u.compactionMu, &u.scrubMu} {
 		part.Lock()
@@ -80,8 +80,8 @@ func (s *Store) scrubPass(ctx context.Context) error {
 	})
 }
 
-// runPass runs one maintenance task under its lock, and cancels it if the store is
-// closed. It then requests a checkpoint to remove any trashed files.
+// runPass runs one maintenance task under its lock, and cancels it if the store is closed. It then requests a
+// checkpoint to remove the files that the task made obsolete.
 func (s *Store) runPass(ctx context.Context, part *sync.Mutex, do func(context.Context) error) error {
 	part.Lock()
 	defer part.Unlock()

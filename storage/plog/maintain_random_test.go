@@ -21,22 +21,22 @@ type maintenanceRun struct {
 	t     *testing.T
 	rng   *rand.Rand
 	cfg   Config
-	puts  []put // by offset
+	puts  []put // the records written so far, indexed by offset
 	start int64
 	hw    int64
 	epoch int32
-	have  []int64 // offsets that the last check found
+	have  []int64 // offsets of the records that were in the log at the last call of check
 	trace []string
 }
 
-// put is what was written at an offset.
+// put describes the record that was written at one offset.
 type put struct {
 	key, value string // an empty value is a tombstone
 	epoch      int32
 	control    bool
 	ts, came   int64
-	// gone is set if the record was already compacted away when a truncation below the high
-	// watermark (an unclean election) removed the records that superseded it.
+	// gone means that the record may be missing even if it is the last one with its key: compaction removed it, and an
+	// unclean truncation (below the high watermark) then removed the newer record that had replaced it.
 	gone bool
 }
 
@@ -178,13 +178,13 @@ func (u *maintenanceRun) maintainAndTrim() {
 	u.retained()
 }
 
-// retained checks the start offset after retention and adopts it.
+// retained checks that retention has removed only expired records, and updates u.start to the log's start.
 func (u *maintenanceRun) retained() {
 	start, cutoff := u.l.StartOffset(), u.ms()-u.cfg.Retention.Milliseconds()
 	if start > u.start && (!u.cfg.Delete || u.cfg.Retention == 0 || start > u.hw) {
 		u.fatalf("the log starts at %d", start)
 	}
-	cutoff += 1000 // record timestamps are approximate
+	cutoff += 1000 // allow one second, because the test adds random jitter to record timestamps
 	for _, o := range u.have {
 		if o >= u.start && o < start && max(u.puts[o].ts, u.puts[o].came) >= cutoff {
 			u.fatalf("offset %d is gone before its time: %+v", o, u.puts[o])

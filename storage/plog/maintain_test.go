@@ -48,13 +48,13 @@ func (c *clocks) jump(d time.Duration) {
 	c.wall = c.wall.Add(d)
 }
 
-// kit is a store with its clocks, and one log.
+// kit is the common test fixture: a store on an in-memory disk with fake clocks, one log, and its feeder.
 type kit struct {
 	t  *testing.T
 	fs *vfs.Mem
 	o  Options
 	ck *clocks
-	p  *pauser // optional
+	p  *pauser // injects random pauses and faults; nil in most tests
 	s  *Store
 	l  *Log
 	f  *feeder
@@ -64,7 +64,7 @@ func newKit(t *testing.T, cfg Config, tune ...func(*Options)) *kit {
 	k := &kit{t: t, fs: vfs.NewMem(), ck: newClocks()}
 	k.o = testOptions(t, k.fs)
 	k.o.Now, k.o.Monotonic, k.o.MaintenanceRate = k.ck.now, k.ck.monotonic, -1
-	k.o.TailBytes = 1 // all reads go to segments once they are written
+	k.o.TailBytes = 1 // disable the batch cache, so that batches are read from segments once they are there
 	for _, f := range tune {
 		f(&k.o)
 	}
@@ -88,7 +88,7 @@ func (k *kit) openOver(disk vfs.FS, cfg Config) {
 	if k.s, err = Open(context.Background(), k.o); err != nil {
 		k.t.Fatalf("%v\n%s", err, describe(k.fs, k.o))
 	}
-	if k.p == nil { // otherwise the test aborts the store itself
+	if k.p == nil { // tests with a pauser abort the store themselves
 		k.t.Cleanup(k.s.Abort)
 	}
 	k.l = createLog(k.t, k.s, testID(1), cfg)
@@ -135,7 +135,7 @@ func TestRetentionByTime(t *testing.T) {
 		k.ck.pass(10 * time.Minute)
 	}
 	k.maintain()
-	// The records are 100, 90, … 10 minutes old, two in a segment.
+	// The records are now 100, 90, … 10 minutes old, two per segment, so the first two segments have expired.
 	if start := k.l.StartOffset(); start != 4 {
 		t.Fatalf("the log starts at %d", start)
 	}
@@ -188,7 +188,7 @@ func TestRetentionByBytes(t *testing.T) {
 	}
 }
 
-// A wall clock that jumps ahead by days deletes nothing early.
+// Retention deletes nothing early when the wall clock jumps ahead by days.
 func TestRetentionClock(t *testing.T) {
 	cfg := Config{SegmentBytes: 1100, Delete: true, Retention: time.Hour}
 	k := newKit(t, cfg)
@@ -214,7 +214,7 @@ func TestRetentionClock(t *testing.T) {
 	if start := k.l.StartOffset(); start != 6 {
 		t.Fatalf("after 70 minutes the start is %d", start)
 	}
-	// If the jump is permanent, the store's time catches up within the length of the jump.
+	// If the wall clock stays 10 hours ahead, the store's own clock catches up with it within 10 hours.
 	k.add(rec(k.ms(), "", "x"))
 	k.ck.jump(10 * time.Hour)
 	for range 10 {
@@ -226,8 +226,8 @@ func TestRetentionClock(t *testing.T) {
 	}
 }
 
-// A node starts before its clock is set. That one reading must not stop retention for as
-// long as the clock was behind.
+// The wall clock is a month behind while the node restarts, and is then corrected. Retention must resume
+// right away, instead of being delayed by a month.
 func TestRetentionAfterAClockThatWasBehind(t *testing.T) {
 	const month = 30 * 24 * time.Hour
 	cfg := Config{SegmentBytes: 1100, Delete: true, Retention: time.Hour}
@@ -249,7 +249,8 @@ func TestRetentionAfterAClockThatWasBehind(t *testing.T) {
 	}
 }
 
-// Likewise, data that a fast clock has stamped with a future time is not kept until that time.
+// Records arrive while the wall clock is a year ahead. Once the clock is corrected, they must expire after
+// the normal retention time, not a year later.
 func TestRetentionAfterAClockThatWasAhead(t *testing.T) {
 	const year = 365 * 24 * time.Hour
 	k := newKit(t, Config{SegmentBytes: 1100, Delete: true, Retention: 10 * time.Hour})
@@ -271,8 +272,8 @@ func TestRetentionAfterAClockThatWasAhead(t *testing.T) {
 	}
 }
 
-// After a year of downtime, new records are kept. Old records expire a day later, once
-// the wall clock is trusted.
+// The store restarts after a year of downtime. Retention removes the old records only after the wall clock
+// has run for a day without a jump, and keeps the records written since the restart.
 func TestRetentionAfterAYear(t *testing.T) {
 	cfg := Config{SegmentBytes: 1100, Delete: true, Retention: 100 * time.Hour}
 	k := newKit(t, cfg)
@@ -306,7 +307,8 @@ func TestRetentionOfLateRecords(t *testing.T) {
 		for _, crash := range []bool{false, true} {
 			cfg := Config{SegmentBytes: 1100, Delete: true, Retention: 10 * time.Hour}
 			k := newKit(t, cfg, func(o *Options) { o.DirectBytes = direct })
-			k.add(rec(k.ms()/1000, "", value(1, 400)), rec(-1, "", value(2, 400))) // a timestamp in seconds, and none
+			// One timestamp is mistakenly in seconds and so looks decades old; the other record has no timestamp.
+			k.add(rec(k.ms()/1000, "", value(1, 400)), rec(-1, "", value(2, 400)))
 			k.add(rec(k.ms(), "", value(3, 400)))
 			again := func() {
 				k.maintain()
@@ -442,7 +444,7 @@ func testCompaction(t *testing.T, memory int64) {
 			t.Fatalf("after a crash: %d records, %v", n, again)
 		}
 	}
-	// A read from inside a hole returns the next batch.
+	// A read at an offset that compaction has removed returns the next remaining batch.
 	for from := int64(0); from < k.l.EndOffset(); from += 7 {
 		if b, err := k.l.Read(from, k.l.EndOffset(), 1); err != nil || len(b) == 0 {
 			t.Fatalf("read from %d: %d bytes, %v", from, len(b), err)
@@ -470,7 +472,8 @@ func TestCompactionOfWhatIsInMemory(t *testing.T) {
 	k.checkpoint()
 	before := k.s.tailCost.Load()
 	k.maintain()
-	if _, records := table(t, k.l); records > 4 { // in the active segment
+	// Only the records of the active segment and the last compacted one may remain.
+	if _, records := table(t, k.l); records > 4 {
 		t.Fatalf("%d records can be read, the segments are %+v", records, k.l.Segments())
 	}
 	if after := k.s.tailCost.Load(); after <= 0 || after > before/4 {

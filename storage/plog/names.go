@@ -12,7 +12,7 @@ import (
 const (
 	segmentExt = "seg"   // records
 	indexExt   = "idx"   // maps offsets to positions in a segment
-	stateExt   = "state" // snapshot of the owner's state
+	stateExt   = "state" // snapshot of the partition's state; see Log.SaveState
 )
 
 // shards is the number of directories over which log files are spread. Any number of new

@@ -8,7 +8,8 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// killedBeforeSyncDir is a disk whose process is killed before it syncs a directory.
+// killedBeforeSyncDir simulates a process kill just before a directory sync: SyncDir fails if the name of the
+// directory's first file ends in suffix.
 type killedBeforeSyncDir struct {
 	vfs.FS
 	suffix string

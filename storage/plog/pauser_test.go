@@ -22,9 +22,9 @@ type pauser struct {
 
 	mu   sync.Mutex
 	rng  *rand.Rand
-	at   int64  // the event number at which take is called
-	take func() // nil unless armed
-	// syncs counts down to the sync that sets at.
+	at   int64  // the value of the events counter at which take is called
+	take func() // the callback that arm has scheduled, or nil
+	// syncs, if positive, is the number of file syncs left until take is called; see advance.
 	syncs int
 }
 
@@ -32,7 +32,7 @@ func newPauser(seed uint64, pauseRate float64) *pauser {
 	return &pauser{pauseRate: pauseRate, rng: rand.New(rand.NewPCG(seed, 7))}
 }
 
-// over wraps disk with the pauses and faults.
+// over returns a file system that wraps disk and injects the random pauses and disk-full errors.
 func (p *pauser) over(disk vfs.FS) vfs.FS {
 	f := vfs.NewFault(disk)
 	f.Watch(func(op vfs.Op, _ string) { p.pause(string(op)) })
@@ -58,21 +58,22 @@ func (p *pauser) isFull(part float64) func() bool {
 	}
 }
 
-// arm schedules take to run after in more events, on the goroutine that causes that event.
+// arm schedules the callback take. The parameter in is the number of events (disk calls and pause hooks) to
+// wait for. The callback runs on the goroutine that causes the last of them.
 func (p *pauser) arm(in int64, take func()) {
 	p.mu.Lock()
 	p.at, p.take = p.events.Load()+in, take
 	p.mu.Unlock()
 }
 
-// advance moves the armed call to just before the nth sync from now.
+// advance reschedules the callback that was passed to arm, so that it runs just before the nth file sync from now.
 func (p *pauser) advance(n int) {
 	p.mu.Lock()
 	p.syncs = n
 	p.mu.Unlock()
 }
 
-// disarm cancels the armed call, and reports whether it was still pending.
+// disarm cancels the callback that was passed to arm, and reports whether it had not run yet.
 func (p *pauser) disarm() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -113,7 +114,8 @@ func (p *pauser) pause(place string) {
 	}
 }
 
-// letRun lets the store run for up to the given number of events. It gives up early if the store is idle.
+// letRun sleeps until the store has made the given number of disk calls and pause-hook calls. It gives up
+// after 20 short sleeps, because the store may be idle.
 func (p *pauser) letRun(events int64) {
 	until := p.events.Load() + events
 	for i := 0; i < 20 && p.events.Load() < until; i++ {

@@ -27,13 +27,13 @@ func (l *Log) LocalPurgedOffset() int64 { return l.localPurged.Load() }
 // follower has yet to replicate them. It applies from the next pass on and is not persisted.
 func (l *Log) LimitPurge(offset int64) { l.purgeLimit.Store(offset) }
 
-// PersistPurgedOffsets sets whether checkpoints record PurgedOffset, which needs
-// version 4. Otherwise a restart assumes the end of the last segment with gaps. The
-// default is true only if the checkpoint that Open found is of that version.
+// PersistPurgedOffsets sets whether checkpoints record each log's PurgedOffset, which needs checkpoint
+// version 4. If it is off, a restart estimates that offset as the end of the last segment with offset gaps.
+// The default is true only if the checkpoint that Open found has version 4.
 func (s *Store) PersistPurgedOffsets(persist bool) { s.savePurged.Store(persist) }
 
-// omitPurged prepares an entry for a version without the purged offset. If replicated
-// gaps lie above the compacted range, the sparse flag of their last segment stands for it.
+// omitPurged adapts an entry to checkpoint versions that lack the Purged field. If Purged is above the compacted range,
+// it marks the last segment that starts below Purged as Sparse, from which estimatePurged can estimate it.
 func (e *logEntry) omitPurged() {
 	if e.Purged > e.Cleaned {
 		for i, seg := range slices.Backward(e.Segs) {
@@ -46,8 +46,8 @@ func (e *logEntry) omitPurged() {
 	e.Purged = e.Cleaned
 }
 
-// estimatePurged reverses omitPurged. It stays within the high watermark, so that the
-// estimate never makes an in-sync follower discard its log.
+// estimatePurged sets Purged, which old checkpoint versions lack, to the end of the last segment with offset gaps. The
+// estimate is capped at the high watermark, so that it never makes an in-sync follower discard its log.
 func (e *logEntry) estimatePurged() {
 	for _, seg := range e.Segs {
 		if seg.Sparse {
@@ -56,7 +56,7 @@ func (e *logEntry) estimatePurged() {
 	}
 }
 
-// notePurged raises PurgedOffset. Under mu.
+// notePurged raises PurgedOffset to at least offset. The caller holds l.mu.
 func (l *Log) notePurged(offset int64) { l.purged.Store(max(l.purged.Load(), offset)) }
 
 // hasGaps reports whether a batch has offsets without a record, which may have been tombstones.

@@ -11,7 +11,8 @@ func purgingConfig() Config {
 	return Config{SegmentBytes: 1100, SegmentAge: time.Minute, Compact: true, DeleteRetention: time.Hour}
 }
 
-// withTombstone has a compacted log of three records, the second of which is a tombstone.
+// withTombstone returns a compacted log to which three records were written. The second is a tombstone that
+// has not expired yet.
 func withTombstone(t *testing.T) *kit {
 	t.Helper()
 	k := newKit(t, purgingConfig())
@@ -25,7 +26,7 @@ func withTombstone(t *testing.T) *kit {
 
 func (k *kit) passAndMaintain(d time.Duration) {
 	k.t.Helper()
-	for range 2 { // the first pass seals the segment
+	for range 2 { // run twice, because the first maintenance run may only seal the segment
 		k.checkpoint()
 		k.ck.pass(d)
 		k.maintain()
@@ -65,7 +66,8 @@ func TestPurgedOffsetFollowsTheLastRemovedTombstone(t *testing.T) {
 	}
 }
 
-// A replica of a compacted log must assume that the gaps held tombstones.
+// Offset gaps in replicated batches raise PurgedOffset, because the leader's compaction may have removed
+// tombstones there.
 func TestCopiedGapsCountAsPurged(t *testing.T) {
 	for _, direct := range []int64{-1, 1} {
 		k := newKit(t, purgingConfig(), func(o *Options) { o.DirectBytes = direct })

@@ -11,7 +11,7 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// slicePool recycles the slices in which Read collects batches from the tail.
+// slicePool recycles the slices in which Read collects batches from memory.
 var slicePool = sync.Pool{New: func() any { return new([][]byte) }}
 
 // Read returns whole batches, concatenated. It starts with the batch that contains from (and may
@@ -27,7 +27,7 @@ var slicePool = sync.Pool{New: func() any { return new([][]byte) }}
 func (l *Log) Read(from, limit int64, maxBytes int) ([]byte, error) {
 	list := slicePool.Get().(*[][]byte)
 	defer slicePool.Put(list)
-	at, to := from, limit // the offsets from from up to at are a hole
+	at, to := from, limit // at is the read position; compaction has removed all offsets in [from, at)
 	var gen uint64
 	for {
 		l.mu.Lock()
@@ -75,7 +75,7 @@ func (l *Log) Read(from, limit int64, maxBytes int) ([]byte, error) {
 	}
 }
 
-// checkRange returns an error if the log is unusable or from is outside it. Under mu.
+// checkRange returns an error if the log is unusable or the offset from is outside it. The caller holds l.mu.
 func (l *Log) checkRange(from int64) error {
 	switch start, end := l.start.Load(), l.end.Load(); {
 	case l.unusable != nil:
@@ -88,7 +88,7 @@ func (l *Log) checkRange(from int64) error {
 	return nil
 }
 
-// readSegment reads from a view of a segment. If the index is invalid, it rebuilds it and updates the view.
+// readSegment reads from view, a copy of a segment's metadata. It rebuilds an invalid index and updates view.
 func (l *Log) readSegment(view *segment.Segment, from, limit int64, maxBytes int,
 ) (b []byte, next int64, err error) {
 	if err := l.prepareIndex(view, false); err != nil {
@@ -148,7 +148,7 @@ func (l *Log) viewInvalid(view *segment.Segment, gen uint64) bool {
 	return l.gen != gen || l.liveSegment(view) == nil
 }
 
-// collect appends to list the batches that Read returns.
+// collect appends the in-memory batches in [from, limit) to list, up to maxBytes but at least one; see Log.Read.
 func (t *tail) collect(list [][]byte, from, limit int64, maxBytes int) (_ [][]byte, total int) {
 	q := t.batches()
 	for i := t.from(from); i < len(q) && q[i].next <= limit; i++ {
@@ -162,7 +162,7 @@ func (t *tail) collect(list [][]byte, from, limit int64, maxBytes int) (_ [][]by
 	return list, total
 }
 
-// join concatenates the slices. It does not copy a single slice.
+// join concatenates the slices. If there is only one, join returns it without copying.
 func join(list [][]byte) []byte {
 	switch len(list) {
 	case 0:

@@ -57,7 +57,7 @@ func TestRealFiles(t *testing.T) {
 	sameBatches(t, "truncated", readAll(t, l), model[:n/2])
 }
 
-// A second process can't open the directory.
+// A second process cannot open a data directory that is in use.
 func TestSecondProcess(t *testing.T) {
 	if dir := os.Getenv("CHRONIK_TEST_OPEN"); dir != "" {
 		o := realOptions(t)
@@ -94,8 +94,8 @@ func heap() uint64 {
 	return m.HeapAlloc
 }
 
-// In a store with thousands of logs, an idle log needs little memory, and a restart no file operation
-// per log. The long variant has 10,000 logs on the real file system.
+// In a store with thousands of logs, an idle log needs little memory, and a restart does not access each
+// log's files. The long variant has 10,000 logs on the real file system.
 func TestManyLogs(t *testing.T) {
 	logs, mem := long.Size[uint64](2000, 10_000), vfs.NewMem()
 	heap := func() uint64 { return heap() - uint64(mem.HeapBytes()) }
@@ -146,10 +146,11 @@ func TestManyLogs(t *testing.T) {
 		t.Logf("an idle log takes %d bytes", each)
 	}
 	for _, l := range all {
-		l.MarkDirty() // again, so that the restart has something to replay
+		l.MarkDirty() // append a second batch, so that the restart has journal entries to replay
 	}
 	all[0].Bind(nil)
-	if err := all[0].Trim(context.Background(), 0); err != nil { // a cycle has passed
+	// The trim changes nothing, but waits for a commit cycle.
+	if err := all[0].Trim(context.Background(), 0); err != nil {
 		t.Fatal(err)
 	}
 	s.Abort()
@@ -159,13 +160,13 @@ func TestManyLogs(t *testing.T) {
 	if n := len(s.IDs()); n != len(all) {
 		t.Fatalf("%d logs after the restart", n)
 	}
-	// BenchmarkRestart measures the time.
+	// Count file operations instead of time, which BenchmarkRestart measures.
 	if calls := disk.Count(vfs.OpAny, ""); calls > len(all)/10 {
 		t.Errorf("a restart took %d file operations", calls)
 	}
 }
 
-// once is an owner that appends one batch on each Seal, and calls done when the first is durable.
+// once is a log Owner that appends one batch on each call of Seal, and calls done when the first is durable.
 type once struct {
 	l    *Log
 	done func()
@@ -189,7 +190,7 @@ func TestCheckpointOfAnySize(t *testing.T) {
 	if err := s.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	for i := range 2 { // an earlier, larger checkpoint leaves the files this long
+	for i := range 2 { // pad both checkpoint files to 5 GiB, as if an earlier checkpoint had been that large
 		if err := os.Truncate(s.checkpointName(i), 5<<30); err != nil {
 			t.Skip("no sparse files:", err)
 		}

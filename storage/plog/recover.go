@@ -17,8 +17,8 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// recovery rebuilds the logs from the checkpoint and then replays the journal. It separates
-// torn writes from corruption only at the end, when the last cycle is known.
+// recovery rebuilds the logs from the checkpoint and then replays the journal. Unreadable data is a harmless torn write
+// if it belongs to the last commit cycle, and corruption otherwise, so that is decided only after the replay.
 type recovery struct {
 	s               *Store
 	c               *checkpoint
@@ -39,19 +39,19 @@ type logKey struct {
 // recoveringLog is a log with the state that only recovery needs.
 type recoveringLog struct {
 	*Log
-	lsn    uint64 // frames below this LSN are already reflected in the checkpoint
+	lsn    uint64 // the checkpoint already reflects this log's journal frames below this sequence number
 	broken error
 	// deleting is set if the log was being deleted when the checkpoint was written.
 	deleting bool
-	// badExtent is the error of an extent whose data is unreadable. If the extent is in the
-	// last cycle, it is a torn write; otherwise the log is corrupt.
+	// badExtent is the error from reading the segment range that a direct write recorded in the journal (an extent). If
+	// that write was in the last commit cycle, a crash interrupted it; otherwise the log is corrupt.
 	badExtent      error
 	badExtentCycle uint64
-	applied        []appliedExtent // the extents applied in cycle appliedCycle
+	applied        []appliedExtent // the directly written ranges that were replayed for the commit cycle appliedCycle
 	appliedCycle   uint64
 }
 
-// appliedExtent is the range that an extent has added to a segment: from the mark from to its end.
+// appliedExtent is a directly written range that recovery has added to seg. It runs from the position from to seg.End.
 type appliedExtent struct {
 	seg  *segment.Segment
 	from segment.Mark
@@ -213,7 +213,7 @@ func (l *recoveringLog) replayData(f *journal.Frame) error {
 			f.LSN, h.BaseOffset, end)
 	}
 	l.push(bytes.Clone(f.Payload), &h)
-	if h.MaxTimestamp > 0 { // otherwise every crash would reset the batch's age
+	if h.MaxTimestamp > 0 { // use the timestamp as the arrival time, or every crash would reset the batch's age
 		l.pendingSince = min(l.pendingSince, h.MaxTimestamp)
 	}
 	q := l.tail.batches()
@@ -227,7 +227,7 @@ func (l *recoveringLog) replayOp(f *journal.Frame) error {
 	}
 	arg := int64(binary.LittleEndian.Uint64(f.Payload))
 	switch f.Kind {
-	case journal.Trim: // segments are dropped after replay, because a later extent may extend them
+	case journal.Trim: // old segments are dropped only after the replay, as later frames may still extend them
 		if arg > l.start.Load() {
 			l.start.Store(arg)
 			l.epochs.trim(arg)
@@ -249,20 +249,20 @@ func (l *recoveringLog) replayOp(f *journal.Frame) error {
 		}
 	case journal.Reset:
 		l.resetTo(arg)
-	} // snapshots that these operations invalidate were removed before the frame was written
+	} // no snapshots to remove here: Truncate and Reset remove them before they write their journal frame
 	l.replayedFrom = min(l.replayedFrom, l.end.Load())
 	return nil
 }
 
-// replayExtent applies the extent of a direct write, if its batches can be read from the
-// segment. Otherwise it records the error in badExtent.
+// replayExtent replays an extent, the journal frame that records a range written directly to a segment. If
+// the batches in that range are missing or corrupt, it records the error in l.badExtent instead.
 func (r *recovery) replayExtent(l *recoveringLog, f *journal.Frame) error {
 	x, index, err := decodeExtent(f.Payload)
 	if err != nil {
 		return corrupt(l.id, "journal", "the frame with LSN %d: %v", f.LSN, err)
 	}
 	if l.badExtent != nil {
-		return nil // skip the remaining extents of a torn cycle
+		return nil // an earlier direct write of this commit cycle was incomplete, so skip the later ones
 	}
 	r.s.lastFileNumber.Store(max(r.s.lastFileNumber.Load(), x.Number, index))
 	if l.hasExtent(&x) {
@@ -289,8 +289,8 @@ func (r *recovery) replayExtent(l *recoveringLog, f *journal.Frame) error {
 	return nil
 }
 
-// hasExtent reports whether the log already covers the whole extent. That happens if the
-// checkpoint was taken while the extent was being written.
+// hasExtent reports whether the log's segments already include the whole directly written range x. That
+// happens if the checkpoint was taken during that write.
 func (l *recoveringLog) hasExtent(x *extent) bool {
 	for _, seg := range l.segs {
 		if seg.Number == x.Number {
@@ -300,7 +300,7 @@ func (l *recoveringLog) hasExtent(x *extent) bool {
 	return false
 }
 
-// segmentFor returns the segment that an extent extends, or a new segment that is not in l.segs yet.
+// segmentFor returns the segment that the directly written range x extends, or a new one that is not in l.segs yet.
 func (l *recoveringLog) segmentFor(x *extent, index uint64) (*segment.Segment, error) {
 	if n := len(l.segs); n > 0 && l.segs[n-1].Number == x.Number {
 		// The checkpoint may already cover the beginning of the extent.
@@ -328,7 +328,7 @@ func (l *recoveringLog) segmentFor(x *extent, index uint64) (*segment.Segment, e
 	}, nil
 }
 
-// verify checks the batches in an extent's range and, if they are valid, adds them to the log.
+// verify checks the batches in the directly written range x and, if they are valid, adds them to the log.
 func (r *recovery) verify(l *recoveringLog, seg *segment.Segment, x *extent) error {
 	extended := *seg
 	extended.End = x.To
@@ -369,7 +369,7 @@ func (r *recovery) verify(l *recoveringLog, seg *segment.Segment, x *extent) err
 	l.aborts.storedBelow(x.To.Next)
 	seg.SyncedPages = seg.Index.Pages
 	l.end.Store(max(l.end.Load(), x.To.Next))
-	l.s.releaseTailCost(l.tail.dropBelow(x.To.Next)) // the tail must stay contiguous up to the log's end
+	l.s.releaseTailCost(l.tail.dropBelow(x.To.Next)) // the in-memory batches must not have a gap before the end
 	l.recount()
 	return nil
 }
@@ -381,7 +381,7 @@ func (r *recovery) finish(rec journal.Recovered) error {
 	for _, key := range r.sortedKeys() {
 		if l := r.logs[key]; l.deleting {
 			r.remove(l)
-			r.needsCheckpoint = true // before a re-created log with the same incarnation writes frames
+			r.needsCheckpoint = true // must record the deletion before the log can be re-created
 			continue
 		}
 		if err := r.finishLog(r.logs[key], rec.LastCycle); err != nil {
@@ -438,8 +438,8 @@ func (r *recovery) finishLog(l *recoveringLog, lastCycle uint64) error {
 		return nil
 	}
 	if l.appliedCycle == lastCycle {
-		// The last cycle's direct writes may be only in the page cache. They count as durable
-		// from now on, so rewrite and sync them.
+		// The direct writes of the last commit cycle may be only in the page cache, if their sync failed.
+		// They count as durable from now on, so write and sync them again.
 		for _, a := range l.applied {
 			if err := errors.Join(r.rewriteExtent(a), r.s.syncDir(shardOf(l.id))); err != nil {
 				return err
@@ -447,14 +447,14 @@ func (r *recovery) finishLog(l *recoveringLog, lastCycle uint64) error {
 		}
 	}
 	end := l.end.Load()
-	l.start.Store(min(l.start.Load(), end)) // a trim may have passed batches that were lost
+	l.start.Store(min(l.start.Load(), end)) // a trim may have moved the start past batches that the crash lost
 	l.flushed.Store(end)
 	l.taken, l.staged = end, 0
 	l.markStale()
 	l.stateDirDirty = true // the previous process may have removed snapshots without a sync
 	if l.badExtent != nil {
-		// Once later cycles follow the torn extent, another recovery would take it for corruption.
-		// So sync the log and write a checkpoint that starts its replay after the extent.
+		// The last direct write was torn. Once later commit cycles follow it, another recovery would mistake it for
+		// corruption. So sync the log, and request a checkpoint that makes replay start after that write.
 		r.needsCheckpoint = true
 		err := l.flushAndSync()
 		if isDiskFull(err) { // the committer retries; the log is readable meanwhile
@@ -465,7 +465,7 @@ func (r *recovery) finishLog(l *recoveringLog, lastCycle uint64) error {
 	return nil
 }
 
-// flushAndSync writes all of the log's journaled batches to segments and syncs them. Under io.
+// flushAndSync writes all of the log's journaled batches to segments and syncs them. The caller holds l.io.
 func (l *Log) flushAndSync() error {
 	if err := l.flush(l.flushed.Load(), 0); err != nil {
 		return err
@@ -473,7 +473,7 @@ func (l *Log) flushAndSync() error {
 	return l.syncSegs()
 }
 
-// rewriteExtent writes an extent's bytes again and syncs them.
+// rewriteExtent writes the bytes of a directly written range again and syncs them.
 func (r *recovery) rewriteExtent(a appliedExtent) error {
 	if r.s.opts.NoSync {
 		return nil
@@ -533,9 +533,8 @@ func (r *recovery) install() {
 	}
 }
 
-// sweep trashes the files that no log references: the previous process stopped before it
-// used or removed them. They are removed after the next checkpoint, because until then
-// another recovery could need them. A corrupt log keeps its files.
+// sweep schedules the removal of files that no log references, which the previous process left behind. They are removed
+// only after the next checkpoint, because until then another recovery could need them. A corrupt log keeps its files.
 func (r *recovery) sweep() {
 	known := map[string]bool{}
 	broken := map[logKey]bool{}
@@ -548,7 +547,7 @@ func (r *recovery) sweep() {
 			known[l.s.path(l.stateName(ref))] = true
 		}
 	}
-	_, toQuarantine := r.s.takeTrash() // the loop below finds the garbage again, as unreferenced files
+	_, toQuarantine := r.s.takeTrash() // drop the list of files to remove; the loop below rebuilds it
 	r.s.quarantine(toQuarantine...)
 	r.s.trashDone()
 	for _, x := range toQuarantine {

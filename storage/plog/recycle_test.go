@@ -6,8 +6,8 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// Under steady load, the journal reuses its files. Each new one is filled with zeros
-// first, which would write the journaled bytes a third time.
+// Under steady load, the journal reuses its files instead of creating new ones. Creating a journal file is
+// expensive, because the file is first filled with zeros.
 func TestSteadyLoadCreatesNoJournalFiles(t *testing.T) {
 	const batch, perFile = 30 << 10, 8
 	x := newFaulty(t, func(o *Options) { o.Manual, o.DirectBytes = true, -1 })
@@ -15,7 +15,7 @@ func TestSteadyLoadCreatesNoJournalFiles(t *testing.T) {
 		for i := range files * perFile {
 			x.arrive(i, batch)
 			x.cycle()
-			if i%3 == 0 { // the background writer lags behind
+			if i%3 == 0 { // run the background writer only after every third commit cycle, so that it lags behind
 				x.s.Background()
 			}
 		}
@@ -28,13 +28,14 @@ func TestSteadyLoadCreatesNoJournalFiles(t *testing.T) {
 	}
 }
 
-// arrive appends a batch outside Seal, as the partition does with a client's batch.
+// arrive appends a batch right away instead of at the start of the next commit cycle, as a partition does
+// with a producer's batch.
 func (x *faulty) arrive(n, size int) {
 	x.f.add(rec(1, "", value(n, size)))
 	x.f.Seal()
 }
 
-// cycle runs a whole cycle of a Manual store.
+// cycle runs one complete commit cycle. The store must have been opened with Options.Manual.
 func (x *faulty) cycle() {
 	x.s.StartCycle()
 	x.s.EndCycle()

@@ -1,10 +1,10 @@
 package plog
 
-// Expiry says that retention may delete the records below End from At (Unix milliseconds) on.
+// Expiry says that from the time At (Unix milliseconds) on, retention may delete the records below the offset End.
 type Expiry struct{ End, At int64 }
 
-// Expiries returns what retention by time may delete up to until, in ascending order of both
-// fields. Appends can only postpone these times.
+// Expiries lists the deletions that time-based retention may make by the time until (Unix milliseconds), in
+// ascending order of both offset and time. Appends can only postpone these times.
 func (l *Log) Expiries(until int64) (list []Expiry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -13,7 +13,7 @@ func (l *Log) Expiries(until int64) (list []Expiry) {
 	}
 	retention, newest := l.cfg.Retention.Milliseconds(), int64(0)
 	add := func(end, latest int64) bool {
-		if newest = max(newest, latest); newest >= until-retention { // as in retainTo, which deletes in order
+		if newest = max(newest, latest); newest >= until-retention { // retention deletes in offset order
 			return false
 		}
 		list = append(list, Expiry{End: end, At: newest + retention + 1})
@@ -25,7 +25,7 @@ func (l *Log) Expiries(until int64) (list []Expiry) {
 		}
 	}
 	for _, b := range l.tail.batches()[l.tail.from(l.written()):] {
-		if b.maxTs < 0 || !add(b.next, max(b.maxTs, b.late)) { // a batch without a timestamp ages with its future segment
+		if b.maxTs < 0 || !add(b.next, max(b.maxTs, b.late)) { // without a timestamp, the expiry time is not known yet
 			break
 		}
 	}

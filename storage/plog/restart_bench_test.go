@@ -7,9 +7,8 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// BenchmarkRestart opens a killed store with a gigabyte in one log, or with 10,000 logs.
-// Both have as much in the journal as CheckpointBytes allows. Recovery also has to
-// rewrite the last cycle, which may be large.
+// BenchmarkRestart measures Open after a process kill, with up to Options.CheckpointBytes of journal to replay. The
+// cases are one log of 1 GiB, 10,000 small logs, and a last commit cycle of 200 MiB, which recovery has to write again.
 func BenchmarkRestart(b *testing.B) {
 	b.Run("1GiB", func(b *testing.B) { benchRestart(b, 1, 1<<20, 1024) })
 	b.Run("last-cycle-of-200MiB", func(b *testing.B) { benchRestart(b, 4, 50<<20, 1) })

@@ -8,10 +8,10 @@ import (
 )
 
 // Retention removes whole segments from the start of a log: those whose newest record is older than
-// Config.Retention, and the oldest ones in excess of Config.RetentionBytes. A late record, one that
-// arrives already past its retention (a mirrored one, for example), ages from its arrival instead. So an
-// acknowledged write does not vanish a minute later. Retention stays below the high watermark and removes
-// only data that a checkpoint or extent covers. If other data is due, the pass writes a checkpoint first.
+// Config.Retention, and the oldest ones in excess of Config.RetentionBytes. A late record, one that arrives
+// already past its retention (a mirrored one, for example), ages from its arrival instead. So an acknowledged
+// write does not vanish a minute later. Retention stays below the high watermark and removes only segment
+// data that recovery knows of. If other data is due, it writes a checkpoint first.
 
 // retainAll applies retention, and seals segments by age.
 func (s *Store) retainAll(ctx context.Context, now int64) error {
@@ -29,7 +29,7 @@ func (s *Store) retainAll(ctx context.Context, now int64) error {
 			return l.retain(ctx, to)
 		})
 	}
-	if s.arrivalsDirty.Swap(false) { // save the arrival times, or each restart would reset them
+	if s.arrivalsDirty.Swap(false) { // persist new arrival times of late records, or restarts would reset them
 		if err := s.Checkpoint(ctx); err != nil {
 			s.arrivalsDirty.Store(true)
 			return err
@@ -39,7 +39,7 @@ func (s *Store) retainAll(ctx context.Context, now int64) error {
 	if err != nil || !needsCheckpoint {
 		return err
 	}
-	if s.hasTrash() { // first free the trimmed files, as the flush may need their space
+	if s.hasTrash() { // first remove the trimmed files, as the full checkpoint below may need their space
 		if err := s.requestCheckpoint(ctx, request{}); err != nil {
 			return err
 		}
@@ -58,7 +58,7 @@ func (s *Store) failOnWriteError(err error) error {
 	return err
 }
 
-// clampTimes lowers creation and arrival times to latest if a wrong clock has set them in the future.
+// clampTimes lowers the log's creation and arrival times to at most latest, in case a wrong clock set them too high.
 func (l *Log) clampTimes(latest int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -98,19 +98,19 @@ func (l *Log) retainTo(now int64) (to int64, more bool) {
 		size -= seg.End.Pos
 		to = seg.End.Next
 	}
-	if q := l.tail.batches()[l.tail.from(l.written()):]; len(q) > 0 && q[0].next <= hw { // not in a segment yet
+	if q := l.tail.batches()[l.tail.from(l.written()):]; len(q) > 0 && q[0].next <= hw { // batches not in a segment yet
 		more = q[0].maxTs < cutoff || l.cfg.RetentionBytes > 0 && size > l.cfg.RetentionBytes
 	}
 	return to, more
 }
 
-// isLate reports whether a batch that arrives now is already past its retention. Under mu.
+// isLate reports whether a batch that arrives now is already past its retention. The caller holds l.mu.
 func (l *Log) isLate(maxTs, now int64) bool {
 	return l.cfg.Retention > 0 && maxTs < now-l.cfg.Retention.Milliseconds()
 }
 
-// claim sets the configuration of a recovered log. The arrival times of replayed batches are unknown,
-// so those that are past their retention are treated as late records that arrived now. Under mu.
+// claim sets the configuration of a recovered log. Replayed batches have lost their arrival times, so those
+// that are already past their retention are treated as having arrived now. The caller holds l.mu.
 func (l *Log) claim(cfg Config) {
 	l.cfg, l.claimed = cfg, true
 	now := l.s.clock.latest()
@@ -179,7 +179,7 @@ func (l *Log) sealByAge(now int64) error {
 	}
 	l.lockFiles()
 	defer l.io.Unlock()
-	seg := old() // check again under io: the segment may have been sealed or truncated
+	seg := old() // check again with l.io held: the segment may have been sealed or truncated meanwhile
 	if seg == nil {
 		return nil
 	}

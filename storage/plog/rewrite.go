@@ -18,9 +18,9 @@ type rewriter struct {
 	dropTombstones bool // the current segment's tombstones and markers have expired
 	todo           []segment.Batch
 	bytes          int
-	changed        int // number of removed records plus modified batches
+	changed        int // number of records removed plus number of batches modified
 	tombstones     bool
-	spared         bool  // the last readable batch was exempted from dropTombstones
+	spared         bool  // expired tombstones were not dropped from the last batch that consumers can read
 	purged         int64 // offset after the last tombstone or marker that was removed
 	reader         record.Reader
 	builders       [record.CodecZstd + 1]*record.Builder
@@ -46,7 +46,7 @@ func (w *rewriter) batch(h *record.Header, b []byte) error {
 		return err
 	}
 	if keep := w.c.cfg.Retention.Milliseconds(); keep > 0 && n.Count > 0 && n.MaxTimestamp < h.MaxTimestamp-keep {
-		w.seg.Late = max(w.seg.Late, h.MaxTimestamp) // the batch must not expire earlier than before
+		w.seg.Late = max(w.seg.Late, h.MaxTimestamp) // removing records must not make the batch expire earlier
 	}
 	_, aborts := abortedBy(&n, out)
 	w.seg.Aborts = w.seg.Aborts || aborts
@@ -60,7 +60,7 @@ func (w *rewriter) batch(h *record.Header, b []byte) error {
 // compactBatch returns the compacted form of a batch, or nil if the whole batch is removed.
 func (w *rewriter) compactBatch(h *record.Header, b []byte) ([]byte, error) {
 	switch {
-	case h.NextOffset() <= w.c.start: // trimmed
+	case h.NextOffset() <= w.c.start: // the batch is below the log's start offset
 		w.changed += max(int(h.Count), 1)
 		return nil, nil
 	case h.Control() && h.Transactional():
@@ -81,9 +81,9 @@ func (w *rewriter) compactBatch(h *record.Header, b []byte) ([]byte, error) {
 	return out, nil
 }
 
-// marker returns a transaction marker, or nil if it has expired. A compacted segment no
-// longer needs its markers, but a consumer that has already read the transaction's
-// records does. So markers are kept as long as tombstones.
+// marker returns the transaction marker b, or nil if it has expired. Compaction makes committed records
+// non-transactional, but a consumer that read them before that still needs their marker. So markers are kept
+// for as long as tombstones.
 func (w *rewriter) marker(h *record.Header, b []byte) []byte {
 	if !w.dropTombstones {
 		w.tombstones = true
@@ -219,11 +219,11 @@ func (w *rewriter) complete(last *segment.Segment) error {
 		return err
 	}
 	w.seg.Index, w.seg.Sealed, w.seg.Named = index, true, true
-	// The segment counts as Known already: until a checkpoint lists it, recovery finds the
-	// old segments, which are equivalent.
+	// Set Known, the end that recovery would find, right away: until a checkpoint lists the new segment,
+	// recovery finds the old segments, which are equivalent.
 	w.seg.Synced, w.seg.Known, w.seg.SyncedPages = w.seg.End, w.seg.End, index.Pages
 	return nil
 }
 
-// abandon trashes the files of the new segment.
+// abandon schedules the files of the new segment for removal.
 func (w *rewriter) abandon() { w.c.l.s.trash(w.seg.Name, w.seg.Index.Name) }

@@ -9,9 +9,8 @@ import (
 	"testing"
 )
 
-// TestRootFullDisk fills a dedicated file system. Appends are rejected before it is full,
-// and no acknowledged data is lost when another writer uses up the rest. Mounting it
-// needs root: run make test-root.
+// TestRootFullDisk fills a small tmpfs. Appends must be rejected before it is full, and no acknowledged data may be
+// lost when another file uses up the remaining space. Mounting the tmpfs needs root: run make test-root.
 func TestRootFullDisk(t *testing.T) {
 	if os.Getenv("CHRONIK_TEST_ROOT") == "" {
 		t.Skip("set CHRONIK_TEST_ROOT and be root")
@@ -48,7 +47,7 @@ func TestRootFullDisk(t *testing.T) {
 		t.Fatalf("the rest was not eaten: %v", err)
 	}
 	sameBatches(t, "on a full disk", readAll(t, l), f.model)
-	f.add(rec(1, "", value(1, 10))) // the journal has room for it
+	f.add(rec(1, "", value(1, 10))) // succeeds on the full disk, because the journal file is preallocated
 	f.wait(t, n+1)
 	model := f.model
 	s.Abort()

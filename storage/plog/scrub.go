@@ -27,7 +27,7 @@ func (s *Store) Scrub(ctx context.Context) error {
 	return s.eachClaimed(ctx, func(l *Log) error { return l.scrub(ctx, now, now+1) })
 }
 
-// scrub verifies the log's sealed segments that were created and last scrubbed before due.
+// scrub verifies the checksums of the sealed segments that were created and last verified before the time due.
 func (l *Log) scrub(ctx context.Context, now, due int64) error {
 	var list []segment.Segment
 	l.mu.Lock()

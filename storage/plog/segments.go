@@ -11,7 +11,7 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// written returns the offset up to which the log is written to segments. Under mu.
+// written returns the offset up to which the log is written to segments. The caller holds l.mu.
 func (l *Log) written() int64 {
 	if n := len(l.segs); n > 0 {
 		return l.segs[n-1].End.Next
@@ -19,7 +19,7 @@ func (l *Log) written() int64 {
 	return l.emptyBase
 }
 
-// synced returns the offset up to which the log is durable in segments. Under mu.
+// synced returns the offset up to which the log is durable in segments. The caller holds l.mu.
 func (l *Log) synced() int64 {
 	for _, s := range l.segs {
 		if s.Synced != s.End {
@@ -29,9 +29,9 @@ func (l *Log) synced() int64 {
 	return l.written()
 }
 
-// recoveryLSN returns the LSN at which the log's replay must begin: the first frame that
-// its durable segments do not reflect. It never exceeds the journal's durable end,
-// because later LSNs may be reassigned after a crash. Under mu.
+// recoveryLSN returns the journal sequence number (LSN) at which the log's replay must begin: that of the
+// first frame that its durable segments do not reflect. It never exceeds the journal's durable end, because
+// later LSNs may be reassigned after a crash. The caller holds l.mu.
 func (l *Log) recoveryLSN() uint64 {
 	lsn := l.s.journaled.Load()
 	if l.directLSN != 0 {
@@ -49,7 +49,7 @@ func (l *Log) recoveryLSN() uint64 {
 	return lsn
 }
 
-// recount recomputes pending and staged from the tail, and adjusts the store's total. Under mu.
+// recount recomputes the byte counters l.pending and l.staged, and adjusts Store.unwritten. The caller holds l.mu.
 func (l *Log) recount() {
 	pending := l.tail.bytesFrom(l.written())
 	l.s.unwritten.Add(pending - l.pending)
@@ -77,8 +77,8 @@ const (
 	flushBatches = 4096
 )
 
-// flush writes the pending batches below upto to segments, without a sync. It returns nil
-// if the log is deleted concurrently. Under io.
+// flush writes the in-memory batches below the offset upto to segments, without a sync. reserve is the number
+// of bytes to preallocate. flush returns nil if the log is deleted concurrently. The caller holds l.io.
 func (l *Log) flush(upto int64, reserve int64) error {
 	var todo []segment.Batch
 	for {
@@ -131,7 +131,7 @@ func (l *Log) collect(upto int64, todo *[]segment.Batch) (seg *segment.Segment, 
 		seg = l.segs[n-1]
 	} else {
 		seg = l.newSegment(written)
-		seg.Created = min(seg.Created, l.pendingSince) // its age counts from the arrival of its first batch
+		seg.Created = min(seg.Created, l.pendingSince) // the segment ages from the arrival of its first batch
 		l.segs = append(l.segs, seg)
 	}
 	m, limit := seg.End, l.cfg.segmentBytes()
@@ -187,7 +187,7 @@ func (l *Log) write(seg *segment.Segment, batches []segment.Batch, reserve int64
 	return nil
 }
 
-// seal closes the active segment to further appends. Under io.
+// seal closes the active segment to further appends. The caller holds l.io.
 func (l *Log) seal(seg *segment.Segment) error {
 	if err := l.ensureIndex(seg); err != nil {
 		return err
@@ -202,7 +202,7 @@ func (l *Log) seal(seg *segment.Segment) error {
 	return nil
 }
 
-// ensureIndex completes a segment's index if it is not ready, as after a restart. Under io.
+// ensureIndex completes a segment's index if it is not ready, as after a restart. The caller holds l.io.
 func (l *Log) ensureIndex(seg *segment.Segment) error {
 	if seg.Index.Ready {
 		return nil
@@ -223,7 +223,7 @@ func (l *Log) ensureIndex(seg *segment.Segment) error {
 	return nil
 }
 
-// reindex replaces an index that can't be read. Under io.
+// reindex replaces an index that can't be read. The caller holds l.io.
 func (l *Log) reindex(seg *segment.Segment) error {
 	if err := l.replaceIndex(seg); err != nil {
 		return err
@@ -232,7 +232,7 @@ func (l *Log) reindex(seg *segment.Segment) error {
 	return nil
 }
 
-// replaceIndex builds the index in a new file. Under io.
+// replaceIndex builds the index in a new file. The caller holds l.io.
 func (l *Log) replaceIndex(seg *segment.Segment) error {
 	name := l.s.path(l.newName(seg.Base, indexExt))
 	index, err := seg.Build(l.s.segFiles, name, seg.End.Pos)
@@ -269,7 +269,7 @@ func (s *Store) reportCorruption(id ID, err error) {
 	}
 }
 
-// unsyncedSegs returns the segments whose data or directory entry is not durable yet. Under mu.
+// unsyncedSegs returns the segments whose data or directory entry is not durable yet. The caller holds l.mu.
 func (l *Log) unsyncedSegs() []*segment.Segment {
 	var list []*segment.Segment
 	for _, s := range l.segs {
@@ -321,7 +321,7 @@ func (s *Store) syncDir(shard int) error {
 	return s.failOnSyncError(vfs.SyncFailed(s.shard(shard), s.opts.FS.SyncDir(s.shard(shard))))
 }
 
-// dropSegs removes the segments that end at or below before and trashes their files. Under io and mu.
+// dropSegs removes the segments that end at or below the offset before. The caller holds l.io and l.mu.
 func (l *Log) dropSegs(before int64) (segments int, bytes int64) {
 	for len(l.segs) > 0 && l.segs[0].End.Next <= before && !l.segs[0].Blank() {
 		seg := l.segs[0]
@@ -334,7 +334,7 @@ func (l *Log) dropSegs(before int64) (segments int, bytes int64) {
 	return segments, bytes
 }
 
-// find returns a view (a copy to use without mu) of the first segment that ends after offset. Under mu.
+// find returns a copy (a view) of the metadata of the first segment that ends after offset. The caller holds l.mu.
 func (l *Log) find(offset int64) (segment.Segment, bool) {
 	i, _ := slices.BinarySearchFunc(l.segs, offset, func(s *segment.Segment, offset int64) int {
 		if s.End.Next <= offset {
@@ -348,12 +348,12 @@ func (l *Log) find(offset int64) (segment.Segment, bool) {
 	return *l.segs[i], true
 }
 
-// liveSegment returns the segment that view was copied from, or nil if the log has dropped it. Under mu.
+// liveSegment returns the segment that view is a copy of, or nil if the log dropped it. The caller holds l.mu.
 func (l *Log) liveSegment(view *segment.Segment) *segment.Segment {
 	i, _ := slices.BinarySearchFunc(l.segs, view.Base, func(s *segment.Segment, base int64) int {
 		return cmp.Compare(s.Base, base)
 	})
-	for ; i < len(l.segs) && l.segs[i].Base == view.Base; i++ { // a blank segment can have the same base
+	for ; i < len(l.segs) && l.segs[i].Base == view.Base; i++ { // an empty segment can share its base with another
 		if l.segs[i].Name == view.Name {
 			return l.segs[i]
 		}
@@ -368,8 +368,8 @@ type cutPoint struct {
 	index segment.Index // index of the part that remains
 }
 
-// planCut finds the point at which a truncation to offset to cuts the segments, or nil if
-// it leaves them unchanged. It does all the I/O that cutSegs needs. Under io.
+// planCut finds the point at which a truncation to offset to cuts the segments, or nil if it leaves them
+// unchanged. It does all the I/O that cutSegs needs. The caller holds l.io.
 func (l *Log) planCut(to int64) (*cutPoint, error) {
 	l.mu.Lock()
 	view, ok := l.find(to)
@@ -404,7 +404,7 @@ func (l *Log) planCut(to int64) (*cutPoint, error) {
 	if err != nil && !errors.Is(err, errFound) {
 		return nil, l.reportCorrupt(c.seg, err)
 	}
-	c.at.Next = to // compaction may have left a hole before this offset
+	c.at.Next = to // the previous batch may end below this offset, if compaction has removed records
 	if to == view.Base {
 		return c, nil
 	}
@@ -419,8 +419,8 @@ func (l *Log) planCut(to int64) (*cutPoint, error) {
 // errFound stops a walk or scan early.
 var errFound = errors.New("found")
 
-// cutSegs drops everything after the cut point. The segment that is cut is sealed, so that its discarded
-// bytes are never overwritten: an extent that recovery may still replay can refer to them. Under io and mu.
+// cutSegs drops everything after the cut point. It seals the segment that it cuts, so that the discarded bytes are
+// never overwritten: recovery may still replay a direct write that refers to them. The caller holds l.io and l.mu.
 func (l *Log) cutSegs(c *cutPoint) {
 	if c == nil {
 		return
@@ -430,11 +430,11 @@ func (l *Log) cutSegs(c *cutPoint) {
 		return
 	}
 	keep := i
-	if c.at.Next > c.seg.Base { // the segment keeps some offsets, if only a hole
+	if c.at.Next > c.seg.Base { // the segment keeps some offsets, even if compaction has removed their records
 		keep = i + 1
 		l.s.trash(c.seg.Index.Name)
 		c.seg.End, c.seg.Index, c.seg.Sealed = c.at, c.index, true
-		if c.seg.Known.Pos >= c.at.Pos { // even at the same position, the end offset can differ by a hole
+		if c.seg.Known.Pos >= c.at.Pos { // with equal byte positions, the offsets can still differ after compaction
 			c.seg.Known = c.at
 		}
 		if c.seg.Synced.Pos >= c.at.Pos {

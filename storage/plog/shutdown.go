@@ -17,8 +17,8 @@ const (
 	maxShutdownBytes = 64 << 20
 )
 
-// shutdownRecord holds the end offsets of logs at a clean shutdown. It is never removed,
-// because it names the process that wrote it and does not apply to any later one.
+// shutdownRecord holds the end offsets of logs at a clean shutdown. Its file never has to be removed: it
+// carries the ID of the process that wrote it, so it cannot be mistaken for the record of a later process.
 type shutdownRecord struct {
 	Process string `json:"process"`
 	// Ends has the end offsets by topic id and partition.

@@ -30,7 +30,7 @@ func TestStoreSize(t *testing.T) {
 	}
 	within := func(when string, appended int64) {
 		t.Helper()
-		if got := s.Size(); got < appended || got > appended+200 { // a segment has a header
+		if got := s.Size(); got < appended || got > appended+200 { // allow 200 bytes for segment headers
 			t.Errorf("%d bytes %s, %d were appended", got, when, appended)
 		}
 	}

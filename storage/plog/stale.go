@@ -13,25 +13,24 @@ import (
 // still hold the discarded batches and their index pages past its end. These stale bytes have valid
 // checksums, and overwriting them does not help until the next sync: a power loss would bring them back.
 
-// markStale notes that the active segment may have stale bytes. File sizes cannot
-// rule that out, because the previous process may have truncated without a sync.
-// Under io and mu.
+// markStale notes that the active segment's file may have discarded (stale) bytes past the segment's end. The
+// file size cannot rule that out, because the previous process may have truncated the file without a sync.
+// The caller holds l.io and l.mu.
 func (l *Log) markStale() {
 	n := len(l.segs)
 	if n == 0 || l.segs[n-1].Sealed {
 		return
 	}
-	if last := l.segs[n-1]; last.Blank() { // its first write failed
+	if last := l.segs[n-1]; last.Blank() { // the segment is empty because its first write failed, so drop it
 		l.cutSegs(&cutPoint{seg: last, at: last.End})
 	} else {
 		l.stale, last.Index.Ready = true, false
 	}
 }
 
-// eraseStale durably replaces or removes the stale bytes of the segments. It must
-// precede a direct write, whose extent can become durable before its batches do.
-// Journaled writes need no such step: a checkpoint lists them only after their sync.
-// Under io.
+// eraseStale durably removes discarded (stale) bytes from the segment files. It must precede a direct write: that
+// write's journal frame can become durable before its batches do, and recovery would then accept the stale bytes.
+// Journaled writes need no such step, because a checkpoint lists them only after their sync. The caller holds l.io.
 func (l *Log) eraseStale(last *segment.Segment) error {
 	if !l.stale {
 		return nil
@@ -64,8 +63,8 @@ func (l *Log) hasStalePages(x *segment.Index) bool {
 	return info.Size > int64(x.Pages)*segment.PageBytes
 }
 
-// checkJournaled compares a batch that an extent covers with the journal's copy, if
-// there is one. Releases up to 4fbd93f2 wrote extents without erasing stale bytes.
+// checkJournaled compares a directly written batch with the journal's copy, if there is one. They can differ because
+// releases up to commit 4fbd93f2 did not erase discarded batches from a segment before a direct write.
 func (l *recoveringLog) checkJournaled(at segment.Mark, batch []byte) error {
 	if l.tail.holds(at.Next) && !bytes.Equal(l.tail.batches()[l.tail.from(at.Next)].b, batch) {
 		return fmt.Errorf("%w: the batch at byte %d differs from offset %d in the journal", segment.ErrCorrupt, at.Pos, at.Next)

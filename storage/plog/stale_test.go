@@ -11,7 +11,7 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// stepper runs a store with one log, cycle by cycle.
+// stepper drives a store with one log in manual mode, so that a test can stop in the middle of a commit cycle.
 type stepper struct {
 	t     *testing.T
 	disk  *vfs.Mem
@@ -37,7 +37,7 @@ func (k *stepper) must(err error) {
 	}
 }
 
-// begin starts a cycle with one batch for each record, and stops before its syncs.
+// begin starts a commit cycle with one batch for each record, and stops before its syncs.
 func (k *stepper) begin(recs ...record.Record) {
 	for _, r := range recs {
 		k.f.add(r)
@@ -50,13 +50,15 @@ func (k *stepper) commit(recs ...record.Record) {
 	k.s.EndCycle()
 }
 
-// crash keeps all unsynced bytes of the cycle that has begun.
+// crash returns a copy of the disk as a crash during the current commit cycle would leave it if all unsynced
+// bytes survived. It then finishes the cycle on the original disk.
 func (k *stepper) crash() *vfs.Mem {
 	defer k.s.EndCycle()
 	return k.disk.CrashKeepingAll()
 }
 
-// crashBeforeSegmentSync completes the cycle in the journal only.
+// crashBeforeSegmentSync returns a copy of the disk after a power loss in the current commit cycle, at the
+// point where the journal is synced but the directly written segments are not.
 func (k *stepper) crashBeforeSegmentSync() *vfs.Mem {
 	k.must(k.s.writeJournal())
 	k.s.releaseParts()
@@ -146,7 +148,7 @@ func TestRemovedSnapshotDoesNotReturn(t *testing.T) {
 	k.commit(rec(1, "", "first"), rec(1, "", "old"))
 	l := k.f.l
 	k.must(l.SaveState(2, []byte("old")))
-	// The process is killed during a truncation, before it syncs the directory.
+	// Simulate a process kill during Truncate: the snapshot file is removed, but its directory is not synced.
 	k.must(k.disk.Remove(k.s.path(l.stateName(l.states[0]))))
 	k.s.Abort()
 

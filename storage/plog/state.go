@@ -39,7 +39,7 @@ func encodeState(f fileName, state []byte) []byte {
 	return b
 }
 
-// decodeState returns the owner's bytes; they alias b.
+// decodeState validates the snapshot file content b and returns the state in it, as a subslice of b.
 func decodeState(f fileName, b []byte) ([]byte, error) {
 	if len(b) < stateHeader || string(b[:8]) != stateMagic ||
 		crc32.Checksum(b[:52], castagnoli) != binary.LittleEndian.Uint32(b[52:]) {
@@ -140,8 +140,8 @@ func (l *Log) stateName(r stateRef) fileName {
 	return fileName{id: l.id, incarnation: l.incarnation, base: r.offset, number: r.number, ext: stateExt}
 }
 
-// dropStates durably removes the snapshots above offset. It must run before new records
-// reuse those offsets, which would make the snapshots wrong. Under stateMu.
+// dropStates durably removes the snapshots above offset. It must run before new records reuse those offsets,
+// which would make the snapshots wrong. The caller holds l.stateMu.
 func (l *Log) dropStates(offset int64) error {
 	l.mu.Lock()
 	kept, dropped := splitStates(l.states, offset)
@@ -150,7 +150,7 @@ func (l *Log) dropStates(offset int64) error {
 	return l.removeStates(dropped)
 }
 
-// removeStates durably removes the files of snapshots. Under stateMu.
+// removeStates durably removes the files of snapshots. The caller holds l.stateMu.
 func (l *Log) removeStates(dropped []stateRef) error {
 	for _, ref := range dropped {
 		name := l.s.path(l.stateName(ref))

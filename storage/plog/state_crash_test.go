@@ -7,8 +7,8 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// Whenever a deletion or a reset is interrupted, a log has both its records and its
-// snapshot, or neither.
+// After a crash at any point of Delete or Reset, the log has either both its records and its state snapshot,
+// or neither of them.
 func TestRecordsAndSnapshotGoTogether(t *testing.T) {
 	for name, op := range map[string]func(*stepper) error{
 		"delete": func(k *stepper) error { return k.s.Delete(t.Context(), testID(1)) },

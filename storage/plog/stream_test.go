@@ -10,8 +10,7 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// newStreamKit has a log of 40 records of 9,000 bytes, of which the first are in
-// segments only.
+// newStreamKit returns a log with 40 records of 9,000 bytes. The oldest are in segments only, not in memory.
 func newStreamKit(t *testing.T) *kit {
 	k := newKit(t, Config{SegmentBytes: 200_000}, func(o *Options) { o.TailBytes = 1 })
 	for i := range 40 {
@@ -103,7 +102,8 @@ func TestStreamReportsCorruption(t *testing.T) {
 	}
 }
 
-// After a stream's read error, a retry gets the error up front instead of another broken stream.
+// After a stream fails with a disk error, Log.Stream returns nil. A retry then uses Log.Read, which reports
+// the error before any bytes are sent.
 func TestStreamOfAFailingDisk(t *testing.T) {
 	x := newFaulty(t, nil)
 	for i := range 3 {

@@ -27,7 +27,8 @@ func TestEverythingAtOnce(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var wg, quotas sync.WaitGroup
-	// run repeats step until every worker has done its quota. step returns how much it has done.
+	// run starts a worker that calls step repeatedly, until all workers have reached their quotas. step
+	// returns the amount of work that it did, which counts toward the worker's quota.
 	run := func(quota int, step func() (int, error)) {
 		quotas.Add(1)
 		wg.Go(func() {
@@ -165,9 +166,10 @@ func crashCompaction(t *testing.T, seed uint64) int64 {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			_ = k.s.Maintain(context.Background()) // the crash may interrupt it
+			// Ignore the error, because the simulated crash may interrupt Maintain.
+			_ = k.s.Maintain(context.Background())
 		}()
-		k.p.letRun(rng.Int64N(200)) // let it make some progress
+		k.p.letRun(rng.Int64N(200)) // let Maintain run for a random number of disk calls before the crash
 		if rng.IntN(3) == 0 {
 			<-done
 		}
@@ -185,7 +187,7 @@ func crashCompaction(t *testing.T, seed uint64) int64 {
 	return passes.Load()
 }
 
-// Trims and truncations of a log whose start is within a batch.
+// Reads, lookups by time and truncations work after a trim has moved the log's start into the middle of a batch.
 func TestMidBatch(t *testing.T) {
 	k := newKit(t, Config{})
 	ctx := context.Background()
@@ -255,7 +257,7 @@ func TestTimes(t *testing.T) {
 	check()
 	k.crash(2, Config{SegmentBytes: 40 << 10})
 	check()
-	// A trim removes the record with the highest timestamp, but its segment stays.
+	// MaxTimestamp must ignore a trimmed record, even though the segment that holds it still exists.
 	k.add(rec(9999, "", "high"))
 	k.add(rec(7, "", "low"), rec(8, "", "lower"))
 	if err := k.l.Trim(context.Background(), 202); err != nil {

@@ -17,7 +17,7 @@ import (
 func TestRestartAfterAFailedSync(t *testing.T) {
 	for _, c := range []struct {
 		name, glob string
-		checkpoint bool // the sync fails in a checkpoint instead of a cycle
+		checkpoint bool // the sync fails during a checkpoint instead of a commit cycle
 	}{
 		{"the journal", "journal/*", false}, {"a direct write", "1/*.seg", false},
 		{"the first copy of the checkpoint", "checkpoint.0", true},
@@ -26,7 +26,8 @@ func TestRestartAfterAFailedSync(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			x := newFaulty(t, func(o *Options) { o.DirectBytes = 20 << 10 })
-			for n := range byte(30) { // a checkpoint of several sectors can be torn
+			// With 30 more logs, the checkpoint spans several disk sectors and so can be partly written.
+			for n := range byte(30) {
 				f := newFeeder(createLog(t, x.s, testID(10+n), Config{}))
 				f.add(rec(1, "", "x"))
 				f.wait(t, 1)
@@ -47,7 +48,7 @@ func TestRestartAfterAFailedSync(t *testing.T) {
 			_ = x.f.awaitFailure(t)
 			x.s.Abort()
 
-			var images []*vfs.Mem // power-loss images from several moments
+			var images []*vfs.Mem // copies of the disk, as a power loss at various moments would leave it
 			photograph := func(op vfs.Op, _ string) {
 				if op != vfs.OpSync && op != vfs.OpRemove {
 					return
@@ -90,8 +91,8 @@ func TestRestartAfterAFailedSync(t *testing.T) {
 	}
 }
 
-// Writeback fails for a file that the store has closed to stay within MaxOpenFiles, and the kernel forgets
-// the error before the file's sync. The store must still detect it, however few files need a sync.
+// The kernel fails to write back a segment file that the store has closed to stay within MaxOpenFiles. A
+// later fsync of the reopened file does not report that error. The store must detect the failure anyway.
 func TestWriteBackErrorOfAClosedFile(t *testing.T) {
 	for _, direct := range []bool{false, true} {
 		t.Run(fmt.Sprint("direct=", direct), func(t *testing.T) {
@@ -123,7 +124,7 @@ func TestWriteBackErrorOfAClosedFile(t *testing.T) {
 	}
 }
 
-// No cycle starts while Options.Staging is locked.
+// No commit cycle starts while Options.Staging is locked.
 func TestCyclesWaitForStaging(t *testing.T) {
 	const rounds = 50
 	var staging sync.Mutex
@@ -134,7 +135,7 @@ func TestCyclesWaitForStaging(t *testing.T) {
 		staging.Lock()
 		f.add(rec(1, "a", "1"))
 		for range 100 {
-			runtime.Gosched() // the committer may run
+			runtime.Gosched() // give the commit goroutine a chance to start a cycle too early
 		}
 		f.add(rec(1, "b", "2"))
 		staging.Unlock()

@@ -12,9 +12,9 @@ type batch struct {
 	base, next int64
 	maxTs      int64
 	epoch      int32
-	lsn        uint64 // LSN of its journal frame, or 0 if it has none (yet)
-	late       int64  // arrival time if it arrived already past its retention, otherwise 0
-	aborts     bool   // it is an abort marker
+	lsn        uint64 // sequence number of the batch's journal frame, or 0 if it has none (yet)
+	late       int64  // arrival time (Unix milliseconds) if the batch arrived past its retention, otherwise 0
+	aborts     bool   // the batch is a transaction abort marker
 }
 
 // tail holds a log's newest batches in memory, contiguously up to the log's end. It is guarded by Log.mu.
@@ -45,10 +45,10 @@ func (t *tail) holds(offset int64) bool {
 // batchOverhead is the approximate memory use of a batch in a tail, in addition to its bytes.
 const batchOverhead = 128
 
-// cost returns the memory that batches count against Options.TailBytes.
+// cost returns the memory, in bytes, that batches of the given total size and number count against Options.TailBytes.
 func cost(bytes, batches int) int64 { return int64(bytes + batches*batchOverhead) }
 
-// dropBelow removes the batches that end at or below offset, and returns their cost.
+// dropBelow removes the batches that end at or below offset, and returns the memory freed, in bytes.
 func (t *tail) dropBelow(offset int64) (freed int64) {
 	n := t.head
 	for ; n < len(t.q) && t.q[n].next <= offset; n++ {
@@ -66,7 +66,7 @@ func (t *tail) dropBelow(offset int64) (freed int64) {
 	return freed
 }
 
-// cut removes the batches that end after offset, and returns their cost.
+// cut removes the batches that end after offset, and returns the memory freed, in bytes.
 func (t *tail) cut(offset int64) (freed int64) {
 	i := t.head + t.from(offset)
 	for j := i; j < len(t.q); j++ {
@@ -85,19 +85,19 @@ func (t *tail) bytesFrom(offset int64) (n int64) {
 	return n
 }
 
-// cachedRef is an entry in the eviction queue. It stands for the batches in a log's tail
-// below upto that no earlier ref covers.
+// cachedRef is an entry in the eviction queue. It stands for a log's in-memory batches below the offset upto
+// that no earlier entry covers.
 type cachedRef struct {
 	log  *Log
 	upto int64
-	cost int64 // cost of those batches when the ref was created
+	cost int64 // memory use of those batches in bytes, when the entry was created
 }
 
 // refQueue is a FIFO queue of cachedRefs.
 type refQueue struct {
 	q    []cachedRef
 	head int
-	cost int64 // total cost of the queued refs
+	cost int64 // sum of the entries' memory use, in bytes
 }
 
 func (r *refQueue) push(x cachedRef) {
@@ -125,16 +125,16 @@ func (r *refQueue) pop() {
 	}
 }
 
-// maxPinned limits the number of pinned refs that one call of evict skips.
+// maxPinned limits how many queue entries one call of evict skips because their batches are not in a segment yet.
 const maxPinned = 64
 
-// evict drops the oldest batches of all logs until the tails fit Options.TailBytes. Batches that are not
-// yet in a segment are pinned, and their ref moves to the back of the queue. Otherwise a few bytes of a
-// quiet log, which stay unwritten until the next checkpoint, would block the eviction of newer batches.
+// evict drops the oldest in-memory batches of all logs until they fit Options.TailBytes. Batches that are not
+// yet in a segment must stay, so their entry moves to the back of the queue. Otherwise a few bytes of a quiet
+// log, which stay unwritten until the next checkpoint, would block the eviction of newer batches.
 //
-// Trims and deletions remove batches from tails but leave their refs. To keep the queue
-// from growing without limit, evict drops such empty refs from its front, and also evicts
-// while the refs' total cost exceeds twice the budget.
+// Trims and deletions remove batches from memory but leave their queue entries. To keep the queue from
+// growing without limit, evict drops such empty entries from its front, and also evicts while the entries'
+// total cost exceeds twice Options.TailBytes.
 func (s *Store) evict() {
 	s.evictMu.Lock()
 	defer s.evictMu.Unlock()
@@ -154,8 +154,8 @@ func (s *Store) evict() {
 	}
 }
 
-// evict drops the ref's batches that are in a segment, if forget is set. used reports
-// whether the tail had any of the ref's batches, and kept whether some of them remain.
+// evict drops the batches of the queue entry r from memory, if forget is set and they are in a segment. used
+// reports whether any of r's batches were in memory before the call, and kept whether any still are.
 func (r cachedRef) evict(forget bool) (used, kept bool) {
 	l := r.log
 	l.mu.Lock()

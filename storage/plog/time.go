@@ -68,7 +68,7 @@ func (l *Log) findTimeFrom(from, ts, limit int64) (m TimeMatch, ok bool, err err
 		if found == nil {
 			return TimeMatch{}, false, nil
 		}
-		h, _ := record.ParseHeader(found) // firstAt reports the error
+		h, _ := record.ParseHeader(found) // firstAt parses the header again and reports any error
 		m.Offset, m.Timestamp, ok, err = firstAt(found, ts, from)
 		if ok || err != nil {
 			m.Plain = ok && !h.Control() && !h.Transactional()
@@ -78,8 +78,8 @@ func (l *Log) findTimeFrom(from, ts, limit int64) (m TimeMatch, ok bool, err err
 	}
 }
 
-// segmentForTime returns a view of the first segment that ends after from and has a
-// timestamp at or after ts. Under mu.
+// segmentForTime returns a copy of the metadata of the first segment that ends after from and has a timestamp
+// at or after ts. The caller holds l.mu.
 func (l *Log) segmentForTime(from, ts int64) (segment.Segment, bool) {
 	for _, s := range l.segs {
 		if s.End.Next > from && s.End.MaxTs >= ts {
@@ -144,8 +144,8 @@ func searchStart(view *segment.Segment, files *segment.Files, from, ts int64) (s
 	return byTime, err
 }
 
-// MaxTimestamp finds the highest timestamp among the batches that end at or
-// below limit, and the first record that has it (Kafka's ListOffsets, -3).
+// MaxTimestamp finds the highest timestamp among the batches that end at or below limit, and the first record
+// that has it (Kafka's ListOffsets with MAX_TIMESTAMP, -3).
 func (l *Log) MaxTimestamp(limit int64) (offset, timestamp int64, ok bool, err error) {
 	first, rest, err := l.newestInFirst(limit)
 	for errors.Is(err, ErrTrimmed) && l.StartOffset() > first.start { // retry after a concurrent trim
@@ -174,9 +174,9 @@ type newestRecord struct {
 	offset, timestamp int64
 }
 
-// newestInFirst finds the untrimmed record with the highest timestamp in the segment or
-// in-memory batch that the log's start splits. rest is the end of that segment or batch,
-// or the start if it splits none. The search resumes from the cached result.
+// newestInFirst handles a log whose start offset lies inside a segment or an in-memory batch: it finds the
+// untrimmed record with the highest timestamp there, resuming from the result cached in l.newest. rest is the
+// end offset of that segment or batch, or the log's start offset if there is none.
 func (l *Log) newestInFirst(limit int64) (n newestRecord, rest int64, err error) {
 	l.mu.Lock()
 	start := l.start.Load()

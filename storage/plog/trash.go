@@ -48,7 +48,7 @@ func (s *Store) trashDone() {
 func (s *Store) emptyTrash(names []string) {
 	for _, name := range names {
 		s.discard(name)
-		s.segFiles.Forget(name) // after the removal, or a reader could reopen the file and pin its space
+		s.segFiles.Forget(name) // close the handle last, or a reader could reopen the file and keep its space in use
 	}
 }
 

@@ -15,8 +15,8 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// loadedStore allows few open files and caches no batches, so that readers depend on
-// files that are being closed and removed.
+// loadedStore opens a store that allows few open files and caches no batches, so that readers depend on files
+// that are being closed and removed.
 func loadedStore(t *testing.T) (*Store, *vfs.Mem) {
 	fs := vfs.NewMem()
 	o := testOptions(t, fs)
@@ -97,7 +97,8 @@ func TestRetentionUnderReaders(t *testing.T) {
 			}
 		}
 	})
-	for i := 0; i < 60 || read.Load() == 0 || scans.Load() == 0; i++ { // readers may start late
+	// Continue until the concurrent readers have read something.
+	for i := 0; i < 60 || read.Load() == 0 || scans.Load() == 0; i++ {
 		for range 6 {
 			f.add(rec(1, "", value(i, 900)))
 		}
@@ -143,7 +144,8 @@ func noFiles(t *testing.T, s *Store, fs *vfs.Mem, unwanted func(fileName) bool) 
 	}
 }
 
-// put appends records and waits for the next cycle or a failure.
+// put queues records and waits until the next commit cycle ends or the log fails. It returns an error only if
+// the log had failed before the call.
 func (f *feeder) put(recs ...record.Record) error {
 	f.mu.Lock()
 	changed, failed := f.changed, f.failed
@@ -166,7 +168,8 @@ func TestDeletionUnderLoad(t *testing.T) {
 	cfg := Config{SegmentBytes: 4 << 10, Delete: true, RetentionBytes: 20 << 10}
 	var read, appended atomic.Int64
 	for round := range 6 {
-		incarnation := uint32(1 + round/2) // each is used twice
+		// Re-create the log alternately with the same and with a higher incarnation number.
+		incarnation := uint32(1 + round/2)
 		l, err := s.Create(testID(1), cfg, incarnation)
 		if err != nil {
 			t.Fatal(err)
@@ -200,7 +203,7 @@ func TestDeletionUnderLoad(t *testing.T) {
 		use("maintain", func() error { return errors.Join(s.Maintain(ctx), l.checkUsable()) })
 		use("checkpoint", func() error { return errors.Join(s.Checkpoint(ctx), l.checkUsable()) })
 		f.wait(t, int64(20+round*5))
-		for read.Load() == 0 { // the reader may start late
+		for read.Load() == 0 { // do not delete the log before the reader goroutine has read from it
 			runtime.Gosched()
 		}
 		if err := s.Delete(ctx, testID(1)); err != nil {
