@@ -21,7 +21,7 @@ func Leave(ctx context.Context) {
 
 type loopKey struct{}
 
-// loopContext is the request context while a loop serves the connection. Await and Leave find it by loopKey.
+// loopContext is the request context on an event loop. Await and Leave get the connection from it with loopKey.
 type loopContext struct {
 	context.Context
 	conn *loopConn

@@ -25,7 +25,7 @@ import (
 func TestBusyClients(t *testing.T) {
 	t.Run("plaintext", func(t *testing.T) { busyClients(t, nil) })
 	t.Run("TLS", func(t *testing.T) {
-		s := httptest.NewTLSServer(nil) // for its certificate
+		s := httptest.NewTLSServer(nil) // started only to obtain a test certificate
 		s.Close()
 		config := &tls.Config{Certificates: s.TLS.Certificates, RootCAs: x509.NewCertPool(), ServerName: "example.com"}
 		config.RootCAs.AddCert(s.Certificate())
@@ -33,7 +33,7 @@ func TestBusyClients(t *testing.T) {
 	})
 }
 
-// shaken completes the TLS handshake of each accepted connection, if config is set.
+// shaken is a listener that completes the TLS handshake of each accepted connection, if config is set.
 type shaken struct {
 	net.Listener
 	config *tls.Config
@@ -45,7 +45,7 @@ func (s shaken) Accept() (net.Conn, error) {
 		return c, err
 	}
 	secured := tls.Server(c, s.config)
-	_ = secured.Handshake() // net/http gets the error again
+	_ = secured.Handshake() // if the handshake fails, net/http sees the same error later
 	return secured, nil
 }
 
@@ -54,7 +54,8 @@ func busyClients(t *testing.T, config *tls.Config) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The first socket of a process also opens the poller's descriptors, so count after Listen.
+	// Count after Listen, because the first socket also opens the descriptors of Go's network poller.
+	// Subtract the listener's own descriptor.
 	before := max(descriptors(t)-1, 0)
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		text, err := io.ReadAll(r.Body)
@@ -125,7 +126,7 @@ func visit(address string, config *tls.Config, random *rand.Rand) error {
 	for range random.IntN(30) {
 		var requests strings.Builder
 		var want []string
-		for range 1 + random.IntN(3) { // pipelined
+		for range 1 + random.IntN(3) { // pipeline up to three requests
 			path, body := paths[random.IntN(len(paths))], strings.Repeat("x", random.IntN(6000))
 			fmt.Fprintf(&requests, "POST %s HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s", path, len(body), body)
 			want = append(want, path+" "+body)

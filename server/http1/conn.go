@@ -22,7 +22,7 @@ const (
 	partialTimeout = time.Second
 	// lingerTime is how long the client has to read the last response before the connection is closed.
 	lingerTime = 500 * time.Millisecond
-	// minRequestBytes is the least input after a request that counts as another one, as in net/http.
+	// minRequestBytes is how many bytes must follow a request to count as the start of another one, as in net/http.
 	minRequestBytes = 4
 	// deadlineSlack is how early the idle deadline may fire, so that it need not be reset on each request.
 	deadlineSlack = 5 * time.Second
@@ -43,7 +43,7 @@ type conn struct {
 	tls         *tls.ConnectionState // nil without TLS
 	served      int                  // number of requests served
 	lastWasPost bool
-	returnedAt  time.Time // when net/http returned the connection; zero if it never had it
+	returnedAt  time.Time // when net/http gave the connection back to the fast path; zero if it never did
 	midRequest  bool      // a request is partly read, and partialTimeout is running
 	handling    bool
 	state       atomic.Int32
@@ -51,12 +51,12 @@ type conn struct {
 	ctx      context.Context // the requests' context; canceled when a client disconnect is detected
 	cancel   context.CancelFunc
 	watch    watch
-	loop     *loopConn // nil while the connection has its own goroutine
-	leftLoop bool      // it left the loop, so the coroutine must end at the next request boundary
+	loop     *loopConn // the connection's state on an event loop; nil while it has its own goroutine
+	leftLoop bool      // the connection has left its event loop, so its coroutine must end after this request
 	recent   int       // requests in the current second
-	busyRate int       // requests per second at which it moves to a loop
+	busyRate int       // requests per second at which the connection moves to an event loop
 
-	readDeadline time.Time // kept so that it can be restored
+	readDeadline time.Time // the current read deadline, to restore after a disconnect watch or an event loop
 	date         time.Time // time of the last request, truncated to the second
 	dateText     []byte    // date in the format of the Date header
 }
@@ -148,9 +148,9 @@ func (c *conn) setReadTimeout(d time.Duration) {
 	_ = c.SetReadDeadline(c.readDeadline) // fails only on a closed connection, and then the next read fails too
 }
 
-// serveRequests serves requests until the connection closes, needs net/http, or has to move. If it needs
-// net/http, handoff is the connection to pass on. moves is true if it should continue on a loop, or outside
-// the coroutine of the loop that it has left.
+// serveRequests serves requests until the connection closes, needs net/http, or has to change goroutines. If
+// it needs net/http, handoff is the connection to pass on. moves is true if the connection is busy enough to
+// join an event loop, or has left one and must continue outside that loop's coroutine.
 func (c *conn) serveRequests() (handoff net.Conn, moves bool) {
 	for {
 		payload, size, v := c.head.read(c.buf, c.l.Mine)
@@ -186,14 +186,14 @@ func (c *conn) serveRequests() (handoff net.Conn, moves bool) {
 	}
 }
 
-// leaveLoop detaches the connection from its loop, if it has one, before an operation that may block.
+// leaveLoop detaches the connection from its event loop, if it has one, before an operation that may block.
 func (c *conn) leaveLoop() {
 	if c.loop != nil {
 		c.loop.leave()
 	}
 }
 
-// onDetached runs when the connection has left its loop. It raises the request rate needed to rejoin one.
+// onDetached runs when the connection has left its event loop. It raises the request rate needed to rejoin one.
 func (c *conn) onDetached() {
 	c.loop, c.leftLoop, c.recent = nil, true, 0
 	c.busyRate = min(4*c.busyRate, maxBusyRate)
@@ -279,7 +279,7 @@ func (c *conn) serve(payload []byte) (more bool) {
 		c.prepare()
 	}
 	now := time.Now()
-	if left := c.readDeadline.Sub(now); left < c.l.IdleTimeout-deadlineSlack || left > c.l.IdleTimeout { // the idle deadline for the next request
+	if left := c.readDeadline.Sub(now); left < c.l.IdleTimeout-deadlineSlack || left > c.l.IdleTimeout { // renew the idle timeout
 		c.setReadTimeout(c.l.IdleTimeout)
 	}
 	ctx := c.ctx

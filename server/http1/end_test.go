@@ -15,15 +15,15 @@ import (
 	"github.com/chroniklog/chronik/test/long"
 )
 
-// stage is a server whose handler blocks until the test releases it.
+// stage is a test server whose handler blocks until the test releases it.
 type stage struct {
 	*testing.T
 	l     *Listener
 	http  *http.Server
 	done  chan error
 	came  chan *http.Request
-	turn  chan string   // supplies a response body
-	await chan struct{} // releases requests for /await
+	turn  chan string   // a blocked handler responds with the body that it receives here
+	await chan struct{} // closed to release the handlers of requests for /await
 }
 
 func newStage(t *testing.T, loop bool, first, idle, answer time.Duration) *stage {
@@ -89,7 +89,7 @@ func (s *stage) dial(text string) net.Conn {
 	return c
 }
 
-// ends reads until the server closes the connection.
+// ends returns all that c receives until the server closes it. It fails the test if the read times out.
 func (s *stage) ends(c net.Conn) string {
 	s.Helper()
 	text, err := io.ReadAll(c)
@@ -204,7 +204,8 @@ func unreadAnswersEnd(t *testing.T, loop bool) {
 	}
 }
 
-// looped returns a connection that has served one request, and so has moved to a loop if loops are enabled.
+// looped returns a connection that has completed one request, and so has moved to an event loop if the stage
+// uses event loops.
 func (s *stage) looped() net.Conn {
 	s.Helper()
 	c := s.dial(post)
@@ -214,7 +215,7 @@ func (s *stage) looped() net.Conn {
 	return c
 }
 
-// read reads a response whose body is end.
+// read reads from c until it has received a response whose body equals the string end.
 func (s *stage) read(c net.Conn, end string) {
 	s.Helper()
 	text := make([]byte, 0, 1000)
@@ -234,13 +235,14 @@ func (s *stage) send(c net.Conn, text string) {
 	}
 }
 
-// A blocked handler blocks neither the other connections of its loop nor a sync.
+// A blocked handler does not stall the other connections of its event loop. It also does not keep
+// Options.Staging locked, which would stall disk syncs.
 func TestSlowHandlerIsAlone(t *testing.T) {
 	s := newStage(t, true, time.Minute, time.Minute, time.Minute)
 	slow, quick := s.looped(), s.looped()
 	s.send(slow, post)
 	<-s.came           // the handler now blocks on s.turn
-	s.l.Staging.Lock() // the loop must release it despite the blocked handler
+	s.l.Staging.Lock() // the event loop must release this lock although the handler is still blocked
 	s.send(quick, strings.Replace(post, "/mine", "/quick", 1))
 	s.l.Staging.Unlock()
 	s.read(quick, "quick")
@@ -257,7 +259,7 @@ func TestSlowHandlerIsAlone(t *testing.T) {
 	s.read(slow, "quick")
 }
 
-// A request in Await does not block other connections.
+// A handler that waits in Await does not block the other connections of its event loop.
 func TestAwaitIsAlone(t *testing.T) {
 	s := newStage(t, true, time.Minute, time.Minute, time.Minute)
 	slow, quick := s.looped(), s.looped()
@@ -305,13 +307,14 @@ func clientLeaves(t *testing.T, loop bool) {
 	}
 }
 
-// The disconnect watch on a slow request does not lose bytes of the next request.
+// During a slow request, the server reads the connection in the background to detect a disconnect. That read
+// must not lose bytes of the next pipelined request.
 func TestNextRequestIsKept(t *testing.T) { each(t, nextRequestIsKept) }
 
 func nextRequestIsKept(t *testing.T, loop bool) {
 	s := newStage(t, loop, time.Minute, time.Minute, time.Minute)
 	c := s.looped()
-	for range 200 { // the watch may start before or after the next request arrives
+	for range 200 { // repeat, because the background read may start before or after the next request arrives
 		s.send(c, strings.Replace(post, "/mine", "/leave", 1))
 		<-s.came
 		s.send(c, post)
@@ -332,7 +335,7 @@ func TestFloodStarvesNobody(t *testing.T) {
 		many := strings.Repeat(strings.Replace(post, "/mine", "/quick", 1), 100)
 		for {
 			if _, err := io.WriteString(flood, many); err != nil {
-				return // the test is over
+				return // the connection was closed at the end of the test
 			}
 		}
 	}()

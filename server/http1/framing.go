@@ -31,7 +31,7 @@ const maxLineBytes = 2 << 20
 // conflicting lengths, a space before a colon, unknown encodings and malformed chunks.
 type framing struct {
 	heads int64 // number of complete, unambiguous request heads
-	err   error // framing error of the request after those; tracking stops once it is set
+	err   error // framing error in request number heads+1; tracking stops once it is set
 
 	at   lineKind
 	line []byte // the start of a line that spans several reads
@@ -55,12 +55,12 @@ const (
 type framedHead struct {
 	length                     uint64
 	hasLength, chunked, http10 bool
-	lenient                    bool // see errLenient
+	lenient                    bool // the head has a bare LF line ending or a folded header
 	afterLength                bool // the previous line was Content-Length or Transfer-Encoding
 	foldedLength               bool
 }
 
-// atBoundary reports whether the input so far is exactly that many complete requests.
+// atBoundary reports whether the input so far consists of exactly the given number of complete requests.
 func (f *framing) atBoundary(requests int64) bool {
 	return f.err == nil && f.heads == requests && f.at == atRequest && f.skip == 0 && len(f.line) == 0
 }
@@ -119,7 +119,7 @@ func (f *framing) parseLine(line []byte, crlf bool) error {
 		f.at = atChunk
 	case atTrailer:
 		if !crlf || isFolded(line) {
-			f.heads-- // the trailer belongs to the request that was counted last
+			f.heads-- // the faulty trailer belongs to the request that was counted last, so uncount that request
 			return errLenient
 		}
 		if len(line) == 0 {
@@ -159,7 +159,7 @@ func (f *framing) endHead() error {
 		return errBothLengths
 	case h.chunked && h.http10:
 		return errChunkedHTTP10
-	case h.lenient: // checked after the other errors, because this one still serves the request
+	case h.lenient: // checked last, because a request with only errLenient is still served
 		return errLenient
 	case h.chunked:
 		f.at = atChunk

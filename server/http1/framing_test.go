@@ -22,8 +22,8 @@ const (
 	chunked = "POST /other HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n"
 )
 
-// A request with ambiguous framing is rejected, whatever precedes it and however it is split. Earlier
-// requests are served, and later ones are not.
+// A request whose length is ambiguous is rejected, regardless of the requests before it and of how its bytes
+// are split across reads. Earlier requests on the connection are served, and later ones are not.
 func TestAmbiguousFraming(t *testing.T) {
 	const begin = "POST /mine HTTP/1.1\r\nHost: a\r\n"
 	ours := make(pipes)
@@ -68,8 +68,8 @@ func TestAmbiguousFraming(t *testing.T) {
 	}
 }
 
-// A request with bare LF or a folded header gets the same response as from plain net/http, whatever precedes
-// it and however it is split. Then the connection is closed.
+// A request with bare LF line endings or a folded header gets the same response as from plain net/http, regardless of
+// the requests before it and of how its bytes are split across reads. The server then closes the connection.
 func TestLenientRequestIsServedLast(t *testing.T) {
 	const begin = "POST /mine HTTP/1.1\r\nHost: a\r\n"
 	texts := []string{
@@ -104,8 +104,10 @@ func TestLenientRequestIsServedLast(t *testing.T) {
 			if got := dial(t, loop, text+post); strip(got) != want {
 				t.Fatalf("%q in a loop:\n%s\nnet/http:\n%s", text, got, want)
 			}
-			for at := len(before) + i; at < len(text); at += 5 { // each split once
-				client, served := net.Pipe() // has no half-close: only the server ends the exchange
+			// Try every fifth split position; the start varies with i.
+			for at := len(before) + i; at < len(text); at += 5 {
+				// A pipe cannot be half-closed, so the exchange ends only if the server closes it.
+				client, served := net.Pipe()
 				ours <- served
 				pipelined := strings.Repeat(post, at%2)
 				if got := exchange(t, client, text[:at], text[at:]+pipelined); strip(got) != want {
@@ -116,8 +118,8 @@ func TestLenientRequestIsServedLast(t *testing.T) {
 	}
 }
 
-// Input that follows the last request must not reset the connection before the
-// client has read the response.
+// Closing a socket with unread input resets the connection. If the client sends more requests after the last
+// one that is served, it must still receive the whole response.
 func TestLastResponseSurvivesUnreadInput(t *testing.T) {
 	address := listen(t, true, false)
 	body := strings.Repeat("x", 300<<10)
@@ -151,7 +153,8 @@ func TestRefusedRequestEnds(t *testing.T) {
 	}
 }
 
-// A head with bare LF line endings is handed off immediately, because it may already be complete.
+// A request head with bare LF line endings goes to net/http immediately. The fast path must not wait for a
+// CRLF that may never come.
 func TestBareLineFeedsAreHandedOn(t *testing.T) {
 	for text, want := range map[string]parseResult{"GET / HTTP/1.0\n\n": unsupported, "GET / HTTP/1.0\r\n\n": unsupported, "GET / HTTP/1.0\r\n\r": partial} {
 		if _, _, got := new(head).read([]byte(text), nil); got != want {
@@ -181,11 +184,11 @@ func FuzzFraming(f *testing.F) {
 			}
 			for name := range r.Header {
 				if strings.Contains(name, " ") {
-					return // a server rejects it
+					return // http.ReadRequest accepts a space in a header name, but http.Server rejects it
 				}
 			}
 			if r.ProtoMajor != 1 {
-				return // a server rejects this too
+				return // http.Server rejects other protocol versions
 			}
 			for end := len(text) - source.Len() - theirs.Buffered(); at < end; at++ {
 				if ours.feed(text[at : at+1]); ours.err != nil {

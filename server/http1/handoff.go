@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// returnAfter is the number of consecutive fast-path requests (Options.Mine) after which net/http returns
-	// a connection. If the requests turn out to be too large, one more handoff per that many is cheap.
+	// returnAfter is how many consecutive requests must qualify for the fast path (Options.Mine) before net/http gives
+	// a connection back. If the requests prove too large for the fast path, one handoff per 64 requests is cheap.
 	returnAfter = 64
-	// A connection that has not needed net/http for rareHandoffInterval returns after a single request. Such
-	// a connection mostly writes records or is idle, and an idle one uses less memory on the fast path.
+	// A connection that has not needed net/http for rareHandoffInterval goes back to the fast path after one request.
+	// Such a connection mostly writes records or is idle, and an idle one uses less memory on the fast path.
 	rareHandoffInterval = time.Second
 )
 
@@ -72,15 +72,15 @@ type handoffConn struct {
 	buffered []byte // input that the fast path read before the handoff
 	framing  framing
 
-	faulty       atomic.Pointer[framing] // set once framing has an error, after which it is immutable
+	faulty       atomic.Pointer[framing] // points to the field framing once that has an error and no longer changes
 	served       atomic.Int64
-	fastStreak   atomic.Int64 // consecutive requests that Options.Mine selected
+	fastStreak   atomic.Int64 // number of consecutive requests that qualified for the fast path (Options.Mine)
 	lastWasPost  atomic.Bool
 	shouldReturn atomic.Bool // the next Read should return the connection to the fast path
-	lastServed   atomic.Bool // the final request was handled, and the client may have sent more
+	lastServed   atomic.Bool // no more requests will be served, so Close must drain unread input
 	ended        atomic.Bool // closed or returned to the fast path; net/http reads EOF
 
-	resetState atomic.Int32 // state of a response that is delimited by closing; see reset.go
+	resetState atomic.Int32 // whether Close must reset the connection to abort an HTTP/1.0 response; see reset.go
 }
 
 // handoffTLSConn exposes the TLS state, so that net/http sets Request.TLS.
@@ -113,14 +113,14 @@ func (h *handoffConn) checkRequest(r *http.Request) error {
 	case before == f.heads:
 		return f.err
 	}
-	return errFramingLost // pipelined after the faulty request, and already buffered by net/http
+	return errFramingLost // this request was pipelined after the one with the framing error
 }
 
 func (h *handoffConn) onIdle() {
 	served := h.served.Add(1)
 	if f := h.faulty.Load(); f != nil && served > f.heads && !errors.Is(f.err, errHTTP2) {
-		// The response had no "Connection: close", either because net/http wrote it without the handler
-		// (OPTIONS *) or because the framing error was in a trailer.
+		// The request with the framing error was served without "Connection: close", so close here. That
+		// happens if net/http responds without the handler (OPTIONS *), or if the error was in a trailer.
 		h.lastServed.Store(true)
 		_ = h.Close()
 		return

@@ -39,7 +39,7 @@ func newVisitor(t *testing.T) *visitor {
 	})
 	s := &http.Server{Handler: says("theirs"), ReadHeaderTimeout: testFirst, IdleTimeout: testIdle}
 	Configure(s, refuse)
-	go func() { _ = s.Serve(l) }() // synctest waits for it
+	go func() { _ = s.Serve(l) }() // synctest.Test waits for this goroutine to exit
 	client, served := net.Pipe()
 	conns <- served
 	t.Cleanup(func() { _, _, _ = client.Close(), s.Close(), l.Cut() })
@@ -116,7 +116,8 @@ func TestConnectionsComeBack(t *testing.T) {
 	}
 }
 
-// A head that arrives byte by byte times out only slightly later than with net/http alone.
+// A client that sends its request head byte by byte is disconnected only partialTimeout later than it would
+// be by net/http alone.
 func TestTrickleEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newVisitor(t)

@@ -51,13 +51,13 @@ func echo(w http.ResponseWriter, r *http.Request) {
 	}
 	said := fmt.Sprintf("%s %s %q %q host %q %d %q %v\n%q %v %v\n", r.Method, r.RequestURI, r.URL.Path, r.URL.RawQuery,
 		r.Host, r.ContentLength, text, err, r.Header, r.TransferEncoding, r.Close)
-	if len(said) > 2000 { // net/http would send it in chunks
+	if len(said) > 2000 { // set the length, or net/http would use chunked encoding for a body this long
 		h.Set("Content-Length", strconv.Itoa(len(said)))
 	}
 	_, _ = io.WriteString(w, said)
 }
 
-// held wraps accepted connections in a Holder, so that a loop can adopt them.
+// held is a listener that wraps accepted connections in a Holder, so that an event loop can take them over.
 type held struct{ net.Listener }
 
 type holder struct{ net.Conn }
@@ -74,8 +74,8 @@ func (h held) Accept() (net.Conn, error) {
 	return &holder{c}, nil
 }
 
-// server starts a server on l. With own, the fast path serves paths that start with /mine; otherwise net/http
-// serves everything. If l is a held, connections move to a loop whenever possible.
+// server starts a test server on l. If own is set, the fast path serves paths that start with /mine; otherwise net/http
+// serves everything. If l has the type held, connections move to an event loop whenever possible.
 func server(t testing.TB, l net.Listener, own bool) {
 	s := &http.Server{Handler: http.HandlerFunc(echo), ErrorLog: slog.NewLogLogger(slog.DiscardHandler, 0)}
 	var lane *Listener
@@ -199,7 +199,8 @@ var requests = []struct{ name, text string }{
 	{"a large head", strings.Replace(post, "\r\n", "\r\nX: "+strings.Repeat("x", 20000)+"\r\n", 1) + post},
 }
 
-// Every request with unambiguous framing gets the same response as from net/http, however it is split.
+// Every request with an unambiguous length gets the same response as from plain net/http, regardless of how
+// its bytes are split across reads.
 func TestAnswersAreThoseOfNetHTTP(t *testing.T) {
 	theirs, ours := make(pipes), make(pipes)
 	server(t, theirs, false)
@@ -237,7 +238,8 @@ func FuzzAnswers(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		want := dial(t, theirs, string(text))
 		var all framing
-		if all.feed(text); all.err != nil { // net/http alone would accept the ambiguous framing
+		// Plain net/http may differ on ambiguous framing, so only compare the event loop with the goroutine mode.
+		if all.feed(text); all.err != nil {
 			want = dial(t, ours, string(text))
 		}
 		if got := dial(t, ours, string(text)); got != want {

@@ -19,12 +19,12 @@ type Options struct {
 	// Handler serves the requests that Mine selects for the fast path. It must not flush, hijack the
 	// connection, or retain any part of a request. Its response is buffered until it returns.
 	Handler http.Handler
-	Mine    func(*http.Request) bool // decides by method and URL, before the headers are parsed
+	Mine    func(*http.Request) bool // selects the requests for the fast path; sees only the method and URL
 	Context context.Context          // the parent of all request contexts
 	// ConnContext works like http.Server.ConnContext.
 	ConnContext func(context.Context, net.Conn) context.Context
-	// Staging is held while an event loop runs the handlers of one round. Storage waits for it before a sync,
-	// so that all of their writes share one fsync.
+	// Staging is held while an event loop runs the handlers of all ready connections. The log store waits for
+	// this lock before it starts a commit, so that the writes of all these handlers share one fsync.
 	Staging sync.Locker
 	Logger  *slog.Logger
 	// FirstTimeout limits the wait for a connection's first request, and IdleTimeout the wait for each later
@@ -170,8 +170,8 @@ func (l *Listener) start(c *conn, timeout time.Duration) {
 	})
 }
 
-// dispatch acts on the results of conn.serveRequests. It moves a busy connection to a loop, keeps serving one
-// that has left its loop, or else unregisters the connection and passes any handoff to net/http.
+// dispatch acts on the results of conn.serveRequests. It moves a busy connection to an event loop, keeps
+// serving one that has left its loop, or else unregisters the connection and passes any handoff to net/http.
 func (l *Listener) dispatch(c *conn, handoff net.Conn, moves bool) {
 	for moves {
 		if c.recent >= c.busyRate {

@@ -19,8 +19,8 @@ const (
 	maxEvents = 128
 	// awaitSlice is how long the loop blocks on one request in Await before it serves the others.
 	awaitSlice = time.Millisecond
-	// A request in Await is moved off the loop after overtakenTimeout if a later request is ready first, and
-	// after awaitTimeout in any case.
+	// A request that waits in Await is moved off the event loop after overtakenTimeout if a later request has
+	// finished waiting before it, and after awaitTimeout in any case.
 	overtakenTimeout = 50 * time.Millisecond
 	awaitTimeout     = time.Second
 	// watchdogInterval is the time between checks for a handler that blocks the loop; see rescue.
@@ -44,9 +44,9 @@ type loop struct {
 
 	// The fields below belong to the goroutine that runs the loop.
 	runnable  []*loopConn // ready to be resumed
-	unread    []*loopConn // may have more input, which edge-triggered epoll will not report again
+	unread    []*loopConn // connections that may have more input, which edge-triggered epoll will not report again
 	waiting   []*loopConn // suspended in Await
-	polled    bool        // poll has run since the last call to await
+	polled    bool        // the method poll has run since the last call of the method await
 	staging   bool        // the loop holds Options.Staging
 	now       time.Time   // time of the last poll
 	lastSweep time.Time   // time of the last check for idle connections
@@ -54,9 +54,9 @@ type loop struct {
 	timer     *time.Timer
 	blockMs   int // how long epoll_wait may block a thread, in milliseconds
 
-	// State for rescue. serving is the running connection, and suspect is the one seen at the previous check.
+	// For the watchdog (rescue): serving is the running connection, and suspect the one at the previous check.
 	serving, suspect atomic.Pointer[loopConn]
-	between          *loopConn // placeholder in serving between two connections
+	between          *loopConn // sentinel that the field serving holds after one connection yields, until the next runs
 	watchdog         *time.Timer
 }
 
@@ -67,7 +67,7 @@ type loopConn struct {
 	conn     *conn
 	holder   Holder
 	ctx      loopContext
-	mu       sync.Mutex // synchronizes fd with Close; only the serving goroutine changes fd
+	mu       sync.Mutex // guards fd against a concurrent Close; only the serving goroutine changes fd
 	fd       int
 
 	next    func() (struct{}, bool)
@@ -80,7 +80,7 @@ type loopConn struct {
 	awaitStart time.Time
 	readable   bool  // the socket may have input
 	hungUp     bool  // epoll reported a hangup or error, so keep reading until EOF
-	served     int   // conn.served at the last check for idle connections
+	served     int   // the value of conn.served at the last check for idle connections
 	detached   bool  // the connection has left the loop
 	err        error // set if the socket could not be restored after detaching
 }
@@ -91,7 +91,7 @@ type waitReason int
 const (
 	forInput waitReason = iota
 	forDone
-	forDetach // it wants its own goroutine
+	forDetach // the connection wants to leave the event loop for its own goroutine
 )
 
 func newLoop(l *Listener) *loop {
@@ -132,7 +132,7 @@ func (x *loop) adopt(c *conn) bool {
 	})
 	if _, more := lc.next(); !more {
 		lc.finish()
-	} else if lc.waitsFor != forInput || x.add(lc) != nil { // with TLS, a buffered request may already be running
+	} else if lc.waitsFor != forInput || x.add(lc) != nil { // with TLS, a handler may already be running
 		x.l.work.Go(lc.runDetached)
 	}
 	return true
@@ -181,7 +181,7 @@ func (x *loop) detach(c *loopConn) {
 	x.l.work.Go(c.runDetached)
 }
 
-// run runs the loop until no connection is left, or until rescue moves the loop to another goroutine.
+// run runs the loop until no connection is left, or until the watchdog (rescue) moves the loop to another goroutine.
 func (x *loop) run() {
 	for x.serve() {
 		if x.polled && len(x.waiting) > 0 {
@@ -206,8 +206,8 @@ func (x *loop) stopIfEmpty() bool {
 	return true
 }
 
-// serve resumes all runnable connections. It returns false if rescue has moved the loop to another goroutine
-// in the meantime.
+// serve resumes all runnable connections. It returns false if the watchdog (rescue) has moved the loop to
+// another goroutine in the meantime.
 func (x *loop) serve() bool {
 	if len(x.runnable) == 0 {
 		return true
@@ -245,7 +245,7 @@ func (x *loop) serve() bool {
 	return true
 }
 
-// releaseStaging lets storage sync, once all handlers of a round have returned or yielded.
+// releaseStaging unlocks Options.Staging, which lets the log store sync the writes that the handlers have queued.
 func (x *loop) releaseStaging() {
 	if x.staging {
 		x.staging = false
@@ -264,7 +264,7 @@ func (x *loop) rescue() {
 		x.watchdog.Reset(watchdogInterval)
 		return
 	}
-	// c needs l.mu to finish, so l.work cannot drop to zero before the new goroutine is added.
+	// Hold l.mu, which c needs to finish, so that the WaitGroup l.work stays above zero until work.Go below.
 	x.l.mu.Lock()
 	defer x.l.mu.Unlock()
 	if x.serving.CompareAndSwap(c, nil) {
@@ -274,8 +274,8 @@ func (x *loop) rescue() {
 	}
 }
 
-// await waits briefly for the oldest request in Await, whose event usually completes the others too. It then
-// makes completed requests runnable and detaches those that have waited too long.
+// await waits briefly for the oldest request that is suspended in Await; one fsync usually completes them all. It then
+// makes completed requests runnable, and moves those that have waited too long off the event loop.
 func (x *loop) await() {
 	x.polled = false
 	if first := x.waiting[0].done; !isClosed(first) {
@@ -285,7 +285,7 @@ func (x *loop) await() {
 		case <-x.timer.C:
 		}
 		x.timer.Stop()
-		runtime.Gosched() // let a response from another node complete the other requests too
+		runtime.Gosched() // yield, so that the goroutine that completed this request can complete the others too
 	}
 	canceled := x.l.Context.Err() != nil
 	now := time.Now()
@@ -379,8 +379,8 @@ func (x *loop) park() (n int) {
 	return n
 }
 
-// sweepIdle returns the connections without a request since the previous sweep, and lowers each busyRate.
-// It runs at most once per idleInterval. The caller holds mu.
+// sweepIdle returns the connections without a request since its previous run. It also lowers each connection's
+// threshold for joining an event loop (busyRate). It runs at most once per idleInterval. The caller holds x.mu.
 func (x *loop) sweepIdle() (list []*loopConn) {
 	if x.now.Sub(x.lastSweep) < idleInterval {
 		return nil
@@ -395,7 +395,7 @@ func (x *loop) sweepIdle() (list []*loopConn) {
 	return list
 }
 
-// suspend yields to the loop. It returns when the loop resumes the connection, or after it is detached.
+// suspend yields to the event loop. It returns when the loop resumes the connection, or moves it to its own goroutine.
 func (c *loopConn) suspend(reason waitReason) {
 	c.waitsFor = reason
 	c.yield(struct{}{})
@@ -416,7 +416,7 @@ func (c *loopConn) leave() {
 	}
 }
 
-// Read yields until there is input. If the connection gets detached, it returns 0, nil and the caller retries.
+// Read yields to the event loop until there is input. If c leaves the loop, it returns 0, nil; the caller retries.
 func (c *loopConn) Read(p []byte) (int, error) {
 	for c.err == nil {
 		c.suspend(forInput)
@@ -471,7 +471,7 @@ func (c *loopConn) takeFD() (fd int) {
 	return fd
 }
 
-// Deadlines are ignored on the loop. An idle connection is soon detached, and gets its deadline back then.
+// Deadlines are ignored on the event loop. An idle connection soon leaves the loop, which restores its deadline.
 
 func (c *loopConn) SetDeadline(time.Time) error      { return nil }
 func (c *loopConn) SetReadDeadline(time.Time) error  { return nil }
@@ -502,7 +502,7 @@ func (c *loopConn) restore() {
 // finish cleans up a connection that ended while it was on the loop.
 func (c *loopConn) finish() {
 	l := c.loop.l
-	l.mu.Lock() // rescue may still be removing the descriptor from the loop
+	l.mu.Lock() // wait for the watchdog (rescue), which may still be removing the descriptor from the loop
 	fd := c.takeFD()
 	l.mu.Unlock()
 	_ = unix.Close(fd)

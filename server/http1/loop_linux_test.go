@@ -7,7 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A connection that ends during a rescue must not stay in loop.conns.
+// A connection ends just as the watchdog (loop.rescue) takes it off the event loop. The connection must not
+// stay in loop.conns.
 func TestConnectionEndsDuringRescue(t *testing.T) {
 	t.Parallel()
 	l := new(Listener)
@@ -19,7 +20,7 @@ func TestConnectionEndsDuringRescue(t *testing.T) {
 		x := newLoop(l)
 		c := &loopConn{loop: x, conn: &conn{cancel: func() {}}, fd: fd}
 		x.conns[int32(fd)], x.runnable = c, []*loopConn{c}
-		x.mu.Lock() // rescue stops before it removes the entry
+		x.mu.Lock() // makes rescue block before it removes the connection from x.conns
 		c.next = func() (struct{}, bool) {
 			x.watchdog.Stop()
 			x.suspect.Store(c)
@@ -33,7 +34,7 @@ func TestConnectionEndsDuringRescue(t *testing.T) {
 		x.serve()
 		x.mu.Lock()
 		left := len(x.conns)
-		clear(x.conns) // so that the loop ends
+		clear(x.conns) // the event loop's goroutine exits only when it has no connections
 		x.mu.Unlock()
 		l.work.Wait()
 		if left != 0 {

@@ -18,7 +18,7 @@ const (
 	resetting              // closing the socket resets the connection
 )
 
-// serve calls the handler. If that panics, the connection stays in state resetting.
+// serve calls the handler. For HTTP/1.0, it ensures that a partly sent response ends with a TCP reset, as on a panic.
 func (h *handoffConn) serve(handler http.Handler, w http.ResponseWriter, r *http.Request) {
 	if h == nil || r.ProtoAtLeast(1, 1) {
 		handler.ServeHTTP(w, r)
