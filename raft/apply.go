@@ -9,8 +9,8 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// Limits on the changes in one transaction of the state store. A command's changes are never split, so the
-// last command may exceed the limits.
+// Limits on the bytes and keys that one transaction writes to the store of applied metadata. A command's
+// changes are never split across transactions, so the last command in a transaction may exceed the limits.
 const (
 	applyBytes = 256 << 10
 	applyKeys  = 2_000

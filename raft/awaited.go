@@ -10,15 +10,15 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// maxAwaited limits the nodes that AwaitedNodes names.
+// maxAwaited is the maximum number of nodes that AwaitedNodes lists.
 const maxAwaited = 10
 
-// Viewer is a *Node, or a released interface that wraps one.
+// Viewer gives read access to the metadata. It is a *Node, or one of the public interfaces that wrap a Node.
 type Viewer interface{ View(func(*meta.Image)) }
 
-// AwaitedNodes lists, for an error message, the nodes that keep the cluster from agreeing on this release's
-// version. Only the controller receives their heartbeats, and it may run an older release itself, so this
-// function queries the live nodes directly. That takes up to a second.
+// AwaitedNodes lists, for an error message, the nodes that keep the cluster from enabling this release's
+// format version. It queries the live nodes directly, which takes up to a second, because only the
+// controller receives their heartbeats and the controller may itself run an older release.
 func AwaitedNodes(ctx context.Context, log Viewer) string {
 	reasons, live := map[NodeID]string{}, map[NodeID]string{}
 	log.View(func(img *meta.Image) {

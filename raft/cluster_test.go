@@ -21,7 +21,7 @@ import (
 
 const testTick = 20 * time.Millisecond
 
-// testCluster runs nodes with real disks over an in-memory network. Use it inside inVirtualTime.
+// testCluster runs nodes with real disks over an in-memory network. It needs the fake clock of inVirtualTime.
 type testCluster struct {
 	t     testing.TB
 	dir   string
@@ -42,7 +42,7 @@ type testNode struct {
 	fatal atomic.Pointer[error]
 }
 
-// pipeListener accepts in-memory connections for one run of a node.
+// pipeListener accepts in-memory connections for a node, from the node's start until it stops.
 type pipeListener struct {
 	conns  chan net.Conn
 	closed context.Context
@@ -107,7 +107,7 @@ func newTestCluster(t testing.TB, ids ...NodeID) *testCluster {
 
 func (c *testCluster) nodeDir(id NodeID) string { return filepath.Join(c.dir, fmt.Sprint(id)) }
 
-// start starts a node with the given Options.Peers and Options.Join.
+// start starts a node. peers lists the initial voters of a new cluster, and join is the address of an existing member.
 func (c *testCluster) start(id NodeID, peers map[NodeID]string, join string) (*testNode, error) {
 	c.t.Helper()
 	n := &testNode{}
@@ -141,7 +141,7 @@ func (c *testCluster) mustStart(id NodeID, peers map[NodeID]string, join string)
 	return n
 }
 
-// stop closes a node. Closing syncs nothing new, so acknowledged writes must already be durable.
+// stop closes a node, and fails the test if the node had a fatal error.
 func (c *testCluster) stop(id NodeID) {
 	n := c.nodes[id]
 	if n == nil {
@@ -156,7 +156,7 @@ func (c *testCluster) stop(id NodeID) {
 	}
 }
 
-// static starts ids as a static quorum and waits until all are ready.
+// static starts the given nodes as the initial voters of a new cluster, and waits until all are ready.
 func (c *testCluster) static(ids ...NodeID) {
 	c.t.Helper()
 	for _, id := range ids {
@@ -190,7 +190,7 @@ func (c *testCluster) leader() NodeID {
 	return leader
 }
 
-// converged waits until all running nodes have equal images.
+// converged waits until all running nodes have the same metadata image.
 func (c *testCluster) converged() {
 	c.t.Helper()
 	wait.Until(c.t, "the nodes converge", func() bool {
@@ -227,7 +227,7 @@ func testStaticQuorum(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3)
 	c.static(1, 2, 3)
 	lead := c.leader()
-	for id, n := range c.nodes { // from followers, too
+	for id, n := range c.nodes { // followers forward their proposals to the leader
 		propose(t, n.Node, register(id))
 	}
 	propose(t, c.nodes[1].Node, topic(1, 4, 1, 2, 3))
@@ -241,7 +241,7 @@ func testStaticQuorum(t *testing.T) {
 		}
 	}
 
-	// The leader dies: the others elect one of them, and nothing is lost.
+	// After the leader stops, the other two nodes elect a new leader and accept proposals.
 	c.stop(lead)
 	propose(t, c.any().Node, topic(2, 1, 1, 2, 3))
 

@@ -17,22 +17,23 @@ import (
 	"github.com/chroniklog/chronik/test/long"
 )
 
-// simulation drives cores on Memory in one goroutine. Its seeded network drops, delays and reorders messages.
+// simulation runs a raft cluster in one goroutine, with in-memory storage. Its network drops, delays and
+// reorders messages, driven by a seeded random generator.
 type simulation struct {
 	t     testing.TB
 	rng   *rand.Rand
 	cores map[uint64]*simCore
 	queue []*pb.Message
 	loss  float64
-	// isolated, unless 0, neither sends nor receives.
+	// isolated is the raft id of a member that is cut off from the network, or 0.
 	isolated uint64
 	now      int
 	trace    strings.Builder
 	next     int
-	// acked are the topics whose creation some core reported.
+	// acked holds the numbers of the topics whose creation was acknowledged.
 	acked map[int]bool
 	asked map[meta.ID]int
-	// led is the leader of each term.
+	// led maps each term to the raft id of its leader.
 	led map[uint64]uint64
 }
 
@@ -40,7 +41,7 @@ type simCore struct {
 	*Core
 	mem  *Memory
 	down bool
-	// crashAt is the stage before which the core crashes, once.
+	// If armed is set, the core crashes once, just before the stage crashAt of Core.Process.
 	crashAt Stage
 	armed   bool
 }
@@ -133,7 +134,7 @@ func (s *simulation) process() {
 	}
 }
 
-// oneLeader checks that no term has two leaders.
+// oneLeader fails the test if c is the leader of a term that already had a different leader.
 func (s *simulation) oneLeader(c *simCore) {
 	st := c.State()
 	if c.down || st.Role != etcd.StateLeader {
@@ -159,7 +160,7 @@ func (s *simulation) deliver() {
 		switch {
 		case lost:
 		case s.loss > 0 && s.rng.IntN(10) == 0:
-			s.queue = append(s.queue, m) // later
+			s.queue = append(s.queue, m) // delay the message until the next delivery
 		default:
 			to.Step(m)
 		}
@@ -175,7 +176,7 @@ func (s *simulation) leader() *simCore {
 	return nil
 }
 
-// propose proposes the next topic on the leader, if there is one.
+// propose asks the leader to create a new topic. It does nothing if there is no leader.
 func (s *simulation) propose() {
 	l := s.leader()
 	if l == nil {
@@ -188,7 +189,7 @@ func (s *simulation) propose() {
 	}
 }
 
-// register makes broker 1 known, so that topics can be created.
+// register runs the simulation until broker 1 is registered, which creating a topic requires.
 func (s *simulation) register() {
 	for range 1000 {
 		s.step()
@@ -204,7 +205,8 @@ func (s *simulation) register() {
 	s.t.Fatal("no leader")
 }
 
-// settle stops the faults, and checks that all cores have the same image, with every acknowledged topic.
+// settle turns off message loss and crashes. It then checks that all cores reach the same metadata image,
+// and that the image has every acknowledged topic.
 func (s *simulation) settle() {
 	s.loss = 0
 	for _, id := range s.ids() {
@@ -258,7 +260,7 @@ func TestSimulatedFaults(t *testing.T) {
 		s.loss = 0.1
 		for range 400 {
 			switch s.rng.IntN(60) {
-			case 0: // crash at some stage of the next rounds
+			case 0: // make a random core crash at a random stage of Core.Process
 				c := s.cores[1+s.rng.Uint64N(3)]
 				c.armed, c.crashAt = true, Stage(s.rng.IntN(int(StageCompact)+1))
 			case 1, 2:
@@ -278,7 +280,7 @@ func TestSimulatedFaults(t *testing.T) {
 	}
 }
 
-// Equal seeds produce equal traces, so that failures are reproducible.
+// Two simulations with the same random seed produce the same trace, so that failures are reproducible.
 func TestSimulationRepeats(t *testing.T) {
 	run := func(seed uint64) string {
 		cryptotest.SetGlobalRandom(t, seed)
@@ -301,7 +303,7 @@ func TestSimulationRepeats(t *testing.T) {
 	}
 }
 
-// A member that crashes before any step of Process loses nothing that it has acknowledged.
+// A member that crashes before any stage of Core.Process loses nothing that it has acknowledged.
 func TestCrashAtEachStage(t *testing.T) {
 	for st := StageInstall; st <= StageCompact; st++ {
 		t.Run(fmt.Sprint(st), func(t *testing.T) {
@@ -309,7 +311,7 @@ func TestCrashAtEachStage(t *testing.T) {
 			s := newSimulation(t, 7, 1, 2, 3)
 			s.register()
 			c := s.cores[3]
-			if st == StageInstall { // it needs a snapshot first
+			if st == StageInstall { // make the member fall so far behind that it needs a snapshot
 				c.down = true
 				for range 60 {
 					s.propose()
@@ -337,7 +339,8 @@ func TestCrashAtEachStage(t *testing.T) {
 	}
 }
 
-// The term, vote or entries that a message depends on are in the fence before the message is sent.
+// Before a message is sent, the term, vote or entries that it depends on are recorded in the Fence, the
+// durable record of how far the log has been written.
 func TestPromisesAreFenced(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 3)
 	s := newSimulation(t, 3, 1, 2, 3)
@@ -365,7 +368,7 @@ func TestPromisesAreFenced(t *testing.T) {
 	}
 }
 
-// promised reports whether the mark f covers the state that m depends on.
+// promised reports whether the durable log position f includes the term, vote and entries that m depends on.
 func promised(m *pb.Message, f Mark) bool {
 	switch m.GetType() {
 	case pb.MsgVote:

@@ -28,7 +28,8 @@ func testSeed() Seed {
 	return Seed{Members: []meta.Member{{RaftID: testRaftID, Node: 1, Addr: "a"}, {RaftID: 78, Node: 2, Addr: "b"}}}
 }
 
-// testMinFree turns off the free space check, and with it the costly preallocation, except in long runs.
+// testMinFree returns the MinFree option for tests. Except in long test runs, it turns off the free space
+// check, and with it the costly preallocation of files.
 func testMinFree() int64 { return long.Size[int64](-1, 0) }
 
 func diskOpts(dir string) diskOptions {
@@ -60,7 +61,7 @@ func hard(term, vote, commit uint64) *pb.HardState {
 	return &pb.HardState{Term: new(term), Vote: new(vote), Commit: new(commit)}
 }
 
-// save appends entries [from, to] of a term and fences them.
+// save appends the entries [from, to] with the given term, and records the new log position in the fence file.
 func save(t testing.TB, d *Disk, from, to, term uint64) {
 	t.Helper()
 	var es []*pb.Entry
@@ -75,7 +76,7 @@ func save(t testing.TB, d *Disk, from, to, term uint64) {
 	}
 }
 
-// copyDir copies the directory as a crash at this moment would leave it.
+// copyDir copies a directory whose files may be open, which simulates a crash. It returns the path of the copy.
 func copyDir(t testing.TB, from string) string {
 	t.Helper()
 	to := t.TempDir()
@@ -101,8 +102,8 @@ func copyDir(t testing.TB, from string) string {
 	return to
 }
 
-// copyFile copies a file up to its first chunk of zeros, after which the stores' preallocated files are empty.
-// Only long runs restore the full size, because opening a store reads all of it.
+// copyFile copies a file up to its first chunk of zeros, because the rest of a preallocated Badger file is empty.
+// Only long test runs extend the copy to its full size, because Badger reads the whole file when it opens.
 func copyFile(from, to string) error {
 	in, err := os.Open(from)
 	if err != nil {
@@ -133,7 +134,7 @@ func TestDiskLog(t *testing.T) {
 	t.Parallel()
 	d := newTestDisk(t)
 	save(t, d, 2, 30, 1)
-	save(t, d, 20, 25, 2) // cuts the log
+	save(t, d, 20, 25, 2) // a new term overwrites the log from index 20 on
 	check := func(d *Disk) {
 		t.Helper()
 		if d.FirstIndex() != 2 || d.LastIndex() != 25 {
@@ -175,7 +176,7 @@ func TestDiskLog(t *testing.T) {
 	}
 	defer closeDisk(t, copied)
 	check(copied)
-	copied.tail.reset(copied.last.Index + 1) // force reads from the store
+	copied.tail.reset(copied.last.Index + 1) // empty the entry cache, so that reads go to the store
 	check(copied)
 	b, err := copied.Load()
 	if err != nil || b.Hard.GetTerm() != 2 || b.Hard.GetVote() != testRaftID || len(b.Conf.GetVoters()) != 2 {
@@ -183,7 +184,7 @@ func TestDiskLog(t *testing.T) {
 	}
 }
 
-// Save splits entries that do not fit into one transaction.
+// Save splits a large batch of entries (8 MB here) across several transactions.
 func TestDiskSavesMuch(t *testing.T) {
 	t.Parallel()
 	d := newTestDisk(t)
@@ -241,7 +242,8 @@ func TestDiskCompacts(t *testing.T) {
 	}
 }
 
-// A log that has lost a vote, entries or applied state does not open, even if it is internally consistent.
+// Opening fails if the store has lost a vote, entries or applied state, even if the store is internally
+// consistent. The separate fence file, which records the last synced position, reveals the loss.
 func TestFenceDetectsAmnesia(t *testing.T) {
 	t.Parallel()
 	for name, promise := range map[string]func(t *testing.T, d *Disk){
@@ -281,7 +283,7 @@ func TestFenceDetectsAmnesia(t *testing.T) {
 	}
 }
 
-// A flipped bit in the stores' files is either detected or harmless: no log opens with synced data missing.
+// A flipped bit in a Badger file is either detected or harmless: the log never opens with synced data missing.
 func TestFlippedBits(t *testing.T) {
 	t.Parallel()
 	build := func(t *testing.T) string {
@@ -305,7 +307,7 @@ func TestFlippedBits(t *testing.T) {
 			t.Fatal(err)
 		}
 		crashed := copyDir(t, d.dir)
-		closeDisk(t, d) // flushes to tables
+		closeDisk(t, d) // closing flushes Badger's memtables (.mem) to tables (.sst)
 		if t.Name() == "TestFlippedBits/tables" {
 			return d.dir
 		}
@@ -336,8 +338,8 @@ func TestFlippedBits(t *testing.T) {
 	}
 }
 
-// flipOne flips a bit in a copy of dir, and reports whether the copy is rejected. If
-// not, it must be complete.
+// flipOne copies dir, flips a bit in the copy of file, and reports whether the damage is detected. If it is
+// not, flipOne checks that no data was lost.
 func flipOne(t *testing.T, dir, file string, rng *rand.Rand) bool {
 	t.Helper()
 	work := copyDir(t, dir)
@@ -422,7 +424,8 @@ func TestFenceFile(t *testing.T) {
 	if m, err := damage(); err != nil || m.Seq != 3 || m.Applied != 6 {
 		t.Errorf("whole: %+v, %v", m, err)
 	}
-	// The third mark is in the second slot. If that is torn, the previous mark is used.
+	// Writes alternate between the file's two slots, so the newest record (Seq 3) is in the second slot. If
+	// that slot is damaged, the previous record is used.
 	if m, err := damage(fenceSlot + 20); err != nil || m.Seq != 2 {
 		t.Errorf("newest torn: %+v, %v", m, err)
 	}
@@ -450,7 +453,7 @@ func TestMissingPartsAreCorrupt(t *testing.T) {
 			}
 		}
 	}
-	// Another node's log, or that of a former incarnation.
+	// A log that was written under a different raft id is rejected.
 	if _, err := openDisk(diskOptions{Dir: copyDir(t, d.dir), RaftID: 5}); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("another's log: %v", err)
 	}
@@ -504,7 +507,7 @@ func TestVoteSurvives(t *testing.T) {
 	}
 }
 
-// The state digest detects a missing key, which the store cannot.
+// Load detects a missing key through the stored key count and hash sum. Badger's checksums cannot detect that.
 func TestMissingKey(t *testing.T) {
 	t.Parallel()
 	d := newTestDisk(t)
@@ -529,7 +532,7 @@ func TestMissingKey(t *testing.T) {
 	}
 }
 
-// A copy of the disk taken at any step of an installation opens with either the old or the new state.
+// A copy of the disk taken at any step of a snapshot installation opens with either the old or the new state.
 func TestInstallCrash(t *testing.T) {
 	t.Parallel()
 	src := newTestDisk(t)
@@ -550,7 +553,7 @@ func TestInstallCrash(t *testing.T) {
 
 	dst := newTestDisk(t)
 	save(t, dst, 2, 40, 1)
-	for round := range 2 { // two in quick succession
+	for round := range 2 { // install a second snapshot right after the first
 		name := filepath.Join(dst.dir, fmt.Sprintf("received-%d", round))
 		writeSnapshotFile(t, src, name)
 		fault := &copyingFS{FS: vfs.OS(), copy: func() {
@@ -611,7 +614,7 @@ func writeSnapshotFile(t *testing.T, src *Disk, name string) {
 	}
 }
 
-// copyingFS calls copy before each RemoveAll and SyncDir.
+// copyingFS is a file system that calls its copy function before each RemoveAll and SyncDir.
 type copyingFS struct {
 	vfs.FS
 	copy  func()
@@ -630,7 +633,8 @@ func (c *copyingFS) SyncDir(name string) error {
 	return c.FS.SyncDir(name)
 }
 
-// After a process exits on a failed sync of the fence, the next one makes the mark that it reads durable.
+// A failed sync can leave a record in the fence file that is readable but not durable. The next process
+// that opens the file makes that record durable.
 func TestFenceIsDurableOnceItIsRead(t *testing.T) {
 	m := vfs.NewMem()
 	fault := vfs.NewFault(m)

@@ -12,14 +12,14 @@ import (
 	"github.com/chroniklog/chronik/test/long"
 )
 
-// growingDisk is a disk whose applied state grows.
+// growingDisk is a Disk to which a test can add applied entries. image is the metadata that results from them.
 type growingDisk struct {
 	*Disk
 	t     *testing.T
 	image *meta.Image
 }
 
-// to appends, commits and applies entries up to index, of the given term.
+// to appends, commits and applies new entries with the given term, until the log ends at index.
 func (g *growingDisk) to(index, term uint64) {
 	g.t.Helper()
 	from := g.LastIndex() + 1
@@ -38,8 +38,8 @@ func (g *growingDisk) to(index, term uint64) {
 	}
 }
 
-// reopens opens a crash copy of d, checks that its applied index is one of may, and checks that it can be
-// written to and opened again.
+// reopens simulates a crash by copying the directory of d. It checks that the copy opens with one of the
+// applied indexes listed in may, accepts writes, and opens again.
 func reopens(t *testing.T, d *Disk, may ...uint64) {
 	t.Helper()
 	dir := copyDir(t, d.dir)
@@ -69,8 +69,8 @@ func reopens(t *testing.T, d *Disk, may ...uint64) {
 	}
 }
 
-// A crash at any step of an installation leaves either the old state or the snapshot's, complete. Long runs
-// also cover a second installation right after the first.
+// A crash at any step of a snapshot installation leaves either the complete old state or the complete new
+// state. Long test runs also install a second snapshot right after the first.
 func TestCrashAtEachWriteOfAnInstallation(t *testing.T) {
 	t.Parallel()
 	src := &growingDisk{Disk: newTestDisk(t), t: t, image: meta.NewImage()}

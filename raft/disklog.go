@@ -37,7 +37,7 @@ func decodeEntry(index uint64, b []byte) (*pb.Entry, error) {
 	return e, nil
 }
 
-// readEntries verifies that the log has no gaps and that its terms are in order, and fills the tail cache.
+// readEntries verifies that the log has no gaps and that its terms never decrease. It also caches the newest entries.
 func (d *Disk) readEntries() error {
 	switch {
 	case d.last.Index < d.start.Index:
@@ -55,7 +55,7 @@ func (d *Disk) readEntries() error {
 		}
 		index := binary.BigEndian.Uint64(k[1:])
 		if index > d.last.Index {
-			return nil // left over from a truncation of the log
+			return nil // ignore a stale entry that a truncation left beyond the end of the log
 		}
 		e, err := decodeEntry(index, v)
 		switch {
@@ -143,9 +143,9 @@ func (d *Disk) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	return out, nil
 }
 
-// Save implements Storage. Entries that do not fit into one transaction are split across several.
-// The log is consistent after each one, because each also writes the last index and the hard
-// state, which only moves forward.
+// Save implements Storage. Entries that do not fit into one transaction are split across several. A crash
+// between them leaves a consistent log, because every transaction also stores the last index and the hard
+// state (term, vote and commit index), and the hard state only moves forward.
 func (d *Disk) Save(entries []*pb.Entry, hard *pb.HardState) error {
 	if len(entries) > 0 {
 		if first := entries[0].GetIndex(); first <= d.start.Index || first > d.last.Index+1 {
@@ -171,7 +171,7 @@ func (d *Disk) Save(entries []*pb.Entry, hard *pb.HardState) error {
 	return d.writeLog(&batch)
 }
 
-// writeLog commits a batch together with the record h: the hard state and the last entry's position.
+// writeLog adds the hard state and the last entry's index and term to b, and writes b in one transaction.
 func (d *Disk) writeLog(b *kv.Batch) error {
 	d.seq++
 	b.Put(keyHard, encodeRecord(d.seq, d.hard.GetTerm(), d.hard.GetVote(), min(d.hard.GetCommit(), d.last.Index),
@@ -211,8 +211,8 @@ func (d *Disk) Compact(index uint64) error {
 	return d.dropBelow(from, index)
 }
 
-// dropBelow deletes the entries from the key from up to and including index, in transactions of limited size.
-// Starting after the previous deletion avoids scanning Badger's tombstones.
+// dropBelow deletes the log entries up to and including index, in transactions of limited size. The scan
+// starts at the key from, so that it can skip Badger's tombstones from earlier deletions.
 func (d *Disk) dropBelow(from []byte, index uint64) error {
 	var keys [][]byte
 	s := d.log.Snapshot()

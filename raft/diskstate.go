@@ -15,8 +15,8 @@ import (
 	"github.com/chroniklog/chronik/storage/kv"
 )
 
-// stateDigest counts the state's keys and sums their hashes, to detect a missing key. The store's own
-// checksums only cover the values that it returns.
+// stateDigest counts the keys of the applied state and sums the hashes of its key-value pairs, to detect a
+// missing key. Badger's own checksums cannot do that, because they only cover the values that it returns.
 type stateDigest struct{ keys, sum uint64 }
 
 func (t *stateDigest) add(k, v []byte) { t.keys++; t.sum += pairHash(k, v) }
@@ -77,7 +77,7 @@ func (d *Disk) loadImage() (*meta.Image, error) {
 	return image, nil
 }
 
-// openState opens the current state directory and reads its applied position.
+// openState opens the store that holds the applied metadata, and reads the position of the last applied entry.
 func (d *Disk) openState() error {
 	name := path.Join(d.dir, d.stateName())
 	if _, err := d.files.Stat(name); err != nil {
@@ -157,7 +157,7 @@ func (d *Disk) Apply(a Applied) error {
 	return translateStoreError(d.state.Write(&batch))
 }
 
-// Snapshot implements Storage. Data is empty, because the sender streams the state from openSnapshot.
+// Snapshot implements Storage. Data is empty, because the state is streamed separately; see openSnapshot.
 func (d *Disk) Snapshot() (*pb.Snapshot, error) {
 	if d.applied.Index == 0 {
 		return nil, etcd.ErrSnapshotTemporarilyUnavailable
@@ -181,7 +181,7 @@ func (d *Disk) openSnapshot() *snapshotSource {
 
 func (s *snapshotSource) Close() { s.snap.Close() }
 
-// Install implements Storage. The snapshot's Data is the name of the file that holds the stream.
+// Install implements Storage. snap.Data holds the name of the file in which the received snapshot was saved.
 func (d *Disk) Install(snap *pb.Snapshot, hard *pb.HardState) (*meta.Image, error) {
 	name := string(snap.GetData())
 	next := newDisk(diskOptions{

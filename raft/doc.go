@@ -8,12 +8,12 @@
 //
 // # Parts
 //
-// Core wraps etcd raft's state machine and orders its writes, messages and
-// applies. It has no goroutine and no clock, so a simulator can drive it over
-// Memory. Disk is its storage on a real node: two Badger stores and a fence file.
-// Node runs a Core in a goroutine: it ticks, collects messages and proposals
-// during a disk write, and passes them to the core together. Transport carries
-// messages between nodes.
+// Core wraps etcd raft's state machine, and decides the order in which entries are written, sent and
+// applied. It has no goroutine and no clock, so a simulator can drive it with the in-memory storage,
+// Memory. Disk is the storage of a real node: two Badger stores, and a "fence" file that records the last
+// synced log position. Node runs a Core in a goroutine: it ticks the Core, collects the messages and
+// proposals that arrive during a disk write, and passes them on as a batch. Transport carries messages
+// between nodes.
 //
 // # Durability
 //
@@ -39,9 +39,8 @@
 //
 // # Disk full
 //
-// While less than twice Options.MinFree (32 MiB) is free beyond the reserved log
-// files, proposals fail with ErrDiskFull and entries from the leader are ignored.
-// Below MinFree, any write stops the node, because the next one could cause a
-// SIGBUS (see storage/kv). Deleting the file log/ballast (64 MiB) frees enough
-// space to start.
+// While less than twice Options.MinFree (default 32 MiB) is free beyond the preallocated log files,
+// proposals fail with ErrDiskFull and entries from the leader are ignored. Below MinFree, any write stops
+// the node, because a write to a memory-mapped file could cause a SIGBUS (see storage/kv). Deleting the
+// placeholder file log/ballast (64 MiB) frees enough space to start.
 package raft

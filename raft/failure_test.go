@@ -19,7 +19,7 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// damage flips a byte in the middle of the log's tables or memtable.
+// damage corrupts the raft log in dir by flipping a byte in one of Badger's table or memtable files.
 func damage(t *testing.T, dir string) {
 	t.Helper()
 	for _, ext := range []string{"*.sst", "*.mem"} {
@@ -61,7 +61,7 @@ func names(t *testing.T, dir string) (out []string) {
 	return out
 }
 
-// A sole voter with a corrupt log fails to start, names the directory and deletes nothing.
+// A sole voter with a corrupt log fails to start and deletes nothing. Its error names the directory.
 func TestCorruptSoleVoter(t *testing.T) { inVirtualTime(t, testCorruptSoleVoter) }
 
 func testCorruptSoleVoter(t *testing.T) {
@@ -117,21 +117,21 @@ func testCorruptMember(t *testing.T) {
 	}
 	c.converged()
 
-	// With node 2 down as well, node 3 must not discard its log.
+	// With node 2 down as well, the other nodes have no majority, so node 3 must not discard its corrupt log.
 	c.stop(3)
 	c.stop(2)
 	damage(t, c.nodeDir(3))
 	if _, err := c.start(3, nil, ""); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("without a majority: %v", err)
 	}
-	// Once the others have a majority again, it may.
+	// Once nodes 1 and 2 form a majority again, node 3 may discard its log and rejoin.
 	c.mustStart(2, nil, "")
 	c.leader()
 	n = c.mustStart(3, nil, "")
 	waitReady(t, n.Node)
 }
 
-// After a failed sync, nothing is acknowledged and Fatal is called.
+// After a failed sync to disk, no proposal is acknowledged and Options.Fatal is called.
 func TestFenceErrorIsFatal(t *testing.T) { inVirtualTime(t, testFenceErrorIsFatal) }
 
 func testFenceErrorIsFatal(t *testing.T) {
@@ -216,7 +216,7 @@ func testDiskFullMember(t *testing.T) {
 	disks[full].free.Store(2*DefaultMinFree - 1)
 	propose(t, c.nodes[lead].Node, register(1))
 	for i := range 20 {
-		propose(t, c.nodes[full].Node, topic(i, 1, 1)) // forwarded
+		propose(t, c.nodes[full].Node, topic(i, 1, 1)) // the follower forwards this to the leader
 	}
 	if c.hasTopic(full, 19) {
 		t.Error("entries were taken on a full disk")
@@ -251,7 +251,7 @@ func testProposalsAreBounded(t *testing.T) {
 		})
 	}
 	begin()
-	<-stall.Entered() // the loop is in the sync
+	<-stall.Entered() // the node's event loop is now blocked in fsync
 	for range maxProposals + 100 {
 		begin()
 	}
@@ -289,7 +289,7 @@ func testMemberDiesMidProposals(t *testing.T) {
 					ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 					_, err := n.Propose(ctx, topic(k, 1, 1))
 					cancel()
-					// An error that says "exists" would mean applied twice.
+					// An "already exists" error would mean that the command was applied twice.
 					if err != nil {
 						t.Errorf("propose %d: %v", k, err)
 						return
@@ -303,7 +303,8 @@ func testMemberDiesMidProposals(t *testing.T) {
 			})
 		}
 	}
-	select { // polling would be too late: virtual time advances only after the last proposal
+	// Wait on a channel instead of polling: the fake clock would not advance until all proposals are done.
+	select {
 	case <-inFlight:
 	case <-time.After(20 * time.Second):
 		t.Error("the proposals make no progress")

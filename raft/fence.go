@@ -12,8 +12,8 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// The fence file has two 4 KiB slots that are written alternately, so that a torn write
-// leaves the other slot intact:
+// The fence file records the last synced log position, so that lost writes are detected at startup. It has two
+// 4 KiB slots that are written alternately, so that a torn write leaves the other slot intact. Each slot holds:
 //
 //	magic u32, version u32, count u64, seq u64, term u64, vote u64,
 //	last index u64, last term u64, applied u64, CRC-32C u32 of all before
@@ -48,10 +48,10 @@ func createFence(files vfs.FS, dir string) error {
 	return files.SyncDir(dir)
 }
 
-// openFence opens the fence file and returns its newest mark, or the zero mark if none was written.
-// It rewrites and syncs that mark, because the previous process may have failed to sync it and the
-// next Write overwrites the other slot. It returns fs.ErrNotExist if the file is missing, and
-// ErrCorrupt if neither slot is valid.
+// openFence opens the fence file and returns the newest log position (Mark) in it, or the zero Mark if
+// there is none. It rewrites and syncs that Mark, because the previous process may have failed to sync it,
+// and the next Write overwrites the file's only other Mark. It returns fs.ErrNotExist if the file is
+// missing, and ErrCorrupt if neither of the file's two slots is valid.
 func openFence(files vfs.FS, dir string) (*fenceFile, Mark, error) {
 	name := path.Join(dir, fenceName)
 	f, err := files.Open(name)
@@ -100,7 +100,7 @@ func (c *fenceFile) read() (best Mark, err error) {
 	return best, nil
 }
 
-// Write implements Fence: one write and one fdatasync.
+// Write implements Fence. It overwrites the older of the file's two slots, and syncs the file.
 func (c *fenceFile) Write(m Mark) error {
 	c.count++
 	b := c.buf[:0]
@@ -131,7 +131,7 @@ func parseMark(b []byte) (count uint64, m Mark, ok bool) {
 	return v[0], Mark{Seq: v[1], Term: v[2], Vote: v[3], LastIndex: v[4], LastTerm: v[5], Applied: v[6]}, true
 }
 
-// check returns an error if the store's mark m is behind the fence's mark or contradicts it.
+// check returns an error if m, the position found in the store, is behind or contradicts the one in the fence file.
 func (m Mark) check(fence Mark) error {
 	switch {
 	case m.Seq < fence.Seq || m.Applied < fence.Applied:

@@ -12,7 +12,7 @@ func TestClusterBeginsWithTheVersionOfAllFounders(t *testing.T) {
 	t.Parallel()
 	current, unagreed := meta.CommandVersion(), meta.NewImage().Version()
 	for _, test := range []struct {
-		versions []byte // by node; 0 is an older release
+		versions []byte // command version that each node advertises; 0 means none, as in older releases
 		want     byte
 	}{
 		{[]byte{current}, current},
@@ -27,7 +27,7 @@ func TestClusterBeginsWithTheVersionOfAllFounders(t *testing.T) {
 				c.tune = func(o *Options) { o.Version = test.versions[o.NodeID-1] }
 				c.static(ids...)
 				c.stop(1)
-				waitReady(t, c.mustStart(1, maps.Clone(c.addrs), "").Node) // from its disk
+				waitReady(t, c.mustStart(1, maps.Clone(c.addrs), "").Node) // node 1 must read the version from its disk
 				for id, n := range c.nodes {
 					n.View(func(img *meta.Image) {
 						if got := img.Version(); got != test.want {

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Followers that know that the leader is gone elect another one within ticks,
-// not after an election's timeout.
+// Followers that are told that the leader is down (Core.Gone) elect a new leader within a few ticks,
+// without waiting for the election timeout.
 func TestGoneLeaderIsReplaced(t *testing.T) {
 	for seed := range uint64(20) {
 		cryptotest.SetGlobalRandom(t, seed)
@@ -34,7 +34,8 @@ func TestGoneLeaderIsReplaced(t *testing.T) {
 	}
 }
 
-// If only the last voter in the campaign order notices that the leader is down, a leader is still elected.
+// A new leader is elected even if only one follower notices that the leader is down, and that follower has
+// the highest raft id, which makes it the last to campaign.
 func TestGoneLeaderIsNoticedByOne(t *testing.T) {
 	for seed := range uint64(20) {
 		cryptotest.SetGlobalRandom(t, seed)
@@ -70,7 +71,7 @@ func TestGoneIsNoProof(t *testing.T) {
 			for _, id := range s.ids() {
 				if c := s.cores[id]; i%5 == 0 && c != leader {
 					c.Gone(leader.cfg.ID)
-					break // the same one each time
+					break // only one follower, always the same, reports the leader as down
 				}
 			}
 			s.step()
@@ -82,13 +83,13 @@ func TestGoneIsNoProof(t *testing.T) {
 	}
 }
 
-// Nodes whose leader refuses connections elect another one before any election timeout can expire.
+// If the leader's address refuses connections, the followers elect a new leader before the election timeout.
 func TestRefusedConnectionsStartAnElection(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, 2, 3)
 		c.downErr = syscall.ECONNREFUSED
 		c.static(1, 2, 3)
-		time.Sleep(2 * linkPause) // links may be pausing after dials that failed during startup
+		time.Sleep(2 * linkPause) // wait out the reconnect backoff after dials that failed during startup
 		old := c.leader()
 		c.stop(old)
 		time.Sleep((electionTicks - heartbeatTicks - 1) * testTick)

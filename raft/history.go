@@ -15,9 +15,9 @@ const (
 	historyBytes   = 1 << 20
 )
 
-// History calls visit, oldest first, for the committed commands that are still in
-// this node's log, including those that were rejected when applied. It covers at
-// least what View showed before the call. Call it after Ready.
+// History calls visit, oldest first, for the committed commands that are still in this node's log,
+// including those that were rejected when applied. Every command that this node applied before the call is
+// visited, unless it has been compacted away. Call History only after the node is ready (see Ready).
 func (n *Node) History(ctx context.Context, visit func(meta.Request, meta.Command)) error {
 	var next, end uint64
 	for ctx.Err() == nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// The tests in this file reproduce known failures of similar systems.
+// The tests in this file guard against bugs that are known from similar systems.
 
-// No event is dropped between the log and OnApply.
+// Options.OnApply receives the events of every applied command exactly once, in log order.
 func TestEveryEventArrives(t *testing.T) { inVirtualTime(t, testEveryEventArrives) }
 
 func testEveryEventArrives(t *testing.T) {
@@ -44,7 +44,7 @@ func testEveryEventArrives(t *testing.T) {
 		})
 	}
 	group.Wait()
-	closeNode(t, n) // the loop has ended: created is complete
+	closeNode(t, n) // after this, OnApply no longer appends to created
 	seen := map[string]bool{}
 	for _, name := range created {
 		seen[name] = true
@@ -54,7 +54,7 @@ func testEveryEventArrives(t *testing.T) {
 	}
 }
 
-// Compaction is triggered by the number of entries, not by the number of rounds.
+// The log is compacted after a number of new entries, not after a number of Core.Process calls.
 func TestCompactionIsRare(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 5)
 	s := newSimulation(t, 5, 1)
@@ -86,7 +86,7 @@ func TestCompactionIsRare(t *testing.T) {
 	}
 }
 
-// A member whose peers are all down still opens and serves its image. Its proposals fail.
+// A member whose peers are all down still starts and serves reads of its local metadata. Its proposals fail.
 func TestStartNeedsNobody(t *testing.T) { inVirtualTime(t, testStartNeedsNobody) }
 
 func testStartNeedsNobody(t *testing.T) {
@@ -111,7 +111,7 @@ func testStartNeedsNobody(t *testing.T) {
 	propose(t, n.Node, topic(2, 1, 1))
 }
 
-// Concurrent views, proposals and an OnApply callback that calls View do not deadlock.
+// Concurrent View calls, proposals, and an OnApply callback that itself calls View do not deadlock.
 func TestViewsDontDeadlock(t *testing.T) {
 	var n *Node
 	var mu sync.Mutex

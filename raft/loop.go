@@ -12,8 +12,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// run is the event loop, which owns the core. While Process writes to disk, messages and proposals accumulate
-// in the queues, and the next round handles them as one batch. Missed ticks are skipped.
+// run is the node's event loop, the only goroutine that uses n.core. While Core.Process writes to disk,
+// messages and proposals queue up, and the next iteration handles them as one batch. Missed ticks are skipped.
 func (n *Node) run() {
 	defer n.group.Go(n.rejectQueuedProposals)
 	defer func() {
@@ -91,7 +91,7 @@ func (n *Node) step(m *pb.Message) {
 	if m.GetType() == pb.MsgSnap {
 		n.membership.snapshotFiles = append(n.membership.snapshotFiles, string(m.GetSnapshot().GetData()))
 	}
-	read := m.GetType() == pb.MsgReadIndex || m.GetType() == pb.MsgReadIndexResp // a read's entries are never written to disk
+	read := m.GetType() == pb.MsgReadIndex || m.GetType() == pb.MsgReadIndexResp // their entries are never stored
 	if len(m.GetEntries()) > 0 && !read || m.GetType() == pb.MsgSnap {
 		if n.disk.CheckSpace(int(max(n.opts.MinFree, 0))) != nil {
 			return
@@ -100,7 +100,7 @@ func (n *Node) step(m *pb.Message) {
 	n.core.Step(m)
 }
 
-// dropSnapshots deletes the files of received snapshots, which raft has installed or ignored by now.
+// dropSnapshots deletes the files of received snapshots. Raft must already have installed or ignored them.
 func (n *Node) dropSnapshots() {
 	for _, name := range n.membership.snapshotFiles {
 		if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -121,7 +121,7 @@ func (n *Node) propose(p *proposal) {
 	}
 }
 
-// send is the node's CoreConfig.Send callback, so it must not block.
+// send passes outgoing raft messages to the transport. It runs on the event loop, so it must not block.
 func (n *Node) send(msgs []*pb.Message) {
 	if n.opts.Transport == nil {
 		return
@@ -140,7 +140,7 @@ func (n *Node) sendSnapshot(m *pb.Message) {
 	src := n.disk.openSnapshot()
 	if src.meta.Index != m.GetSnapshot().GetMetadata().GetIndex() {
 		// More entries were applied after raft created the message. Report a failure so that raft retries.
-		// The report is deferred because Send must not call the core.
+		// The report is queued, because this code runs inside a Core callback and must not call the Core.
 		src.Close()
 		n.runLater(func(c *Core) { c.SnapshotSent(m.GetTo(), false) })
 		return

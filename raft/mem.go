@@ -23,11 +23,11 @@ type Memory struct {
 	applied Position
 	pairs   map[string][]byte
 	seq     uint64
-	// Fenced is the last mark written.
+	// Fenced is the log position that was last passed to Write. It takes the place of the fence file.
 	Fenced Mark
 }
 
-// NewMemory returns a storage that starts from seed.
+// NewMemory returns a Memory that holds the initial cluster state described by seed.
 func NewMemory(seed Seed) *Memory {
 	b, changes := seed.boot()
 	m := &Memory{hard: b.Hard, start: b.Applied, applied: b.Applied, conf: b.Conf, pairs: map[string][]byte{}}
@@ -200,7 +200,7 @@ func (m *Memory) Mark() Mark {
 	}
 }
 
-// Check returns ErrCorrupt if the stored state contradicts the fence. Disk makes the same check at startup.
+// Check returns ErrCorrupt if the stored state is behind m.Fenced or contradicts it, as Disk does at startup.
 func (m *Memory) Check() error {
 	if err := m.Mark().check(m.Fenced); err != nil {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)

@@ -14,9 +14,9 @@ import (
 	"github.com/chroniklog/chronik/test/long"
 )
 
-// inRacks numbers one member for each letter, and splits them into voters and learners at the
-// space. A dash is a member without a rack, and a capital letter one that is not caught up.
-// A question mark has yet to store its rack.
+// inRacks builds members from a string such as "aab c", with one member per character. Those before the space
+// are voters, and the rest are learners. A letter names the member's rack, and is uppercase if the member is
+// not caught up. "-" is a member without a rack, and "?" is a member that has not reported its rack yet.
 func inRacks(racks string) (voters, learners []candidate) {
 	var all []candidate
 	for i, r := range strings.ReplaceAll(racks, " ", "") {
@@ -74,10 +74,10 @@ func TestVotersPreferDifferentRacks(t *testing.T) {
 	}
 }
 
-// votersModel applies changes of the voters to a set of members, and evaluates them by brute force.
+// votersModel simulates a cluster's voter changes, and checks by brute force which voter sets survive a rack loss.
 type votersModel struct {
-	members []candidate // the id is the index plus one
-	votes   uint        // a bit for each member
+	members []candidate // members[i] has raft id i+1
+	votes   uint        // bit i is set if members[i] is a voter
 }
 
 func (m *votersModel) split(votes uint) (voters, learners []candidate) {
@@ -100,7 +100,8 @@ func (m *votersModel) survives(votes uint) bool {
 	return (len(voters) == 3 || len(voters) == 5) && len(voters)-slices.Max(slices.Collect(maps.Values(racks))) > len(voters)/2
 }
 
-// mostSurviving returns the size of the largest choice of voters that survives, or 0.
+// mostSurviving returns the size of the largest voter set that keeps a majority after the loss of any one
+// rack, or 0 if there is no such set.
 func (m *votersModel) mostSurviving() (n int) {
 	for votes := range uint(1) << len(m.members) {
 		if voters, _ := m.split(votes); len(voters) > n && m.survives(votes) {
@@ -110,7 +111,8 @@ func (m *votersModel) mostSurviving() (n int) {
 	return n
 }
 
-// step makes the next change under a random controller, and reports whether there was one.
+// step picks a random voter as the controller and applies the voter change that it proposes. It returns
+// false if the controller proposes no change.
 func (m *votersModel) step(t *testing.T, rng *rand.Rand) bool {
 	t.Helper()
 	before := m.votes
@@ -159,7 +161,8 @@ func TestVotersSurviveRackLossInAnyJoinOrder(t *testing.T) {
 			}
 		}
 		possible := m.mostSurviving()
-		want := cmp.Or(possible, min(maxVoters, (len(m.members)-1)|1)) // otherwise the largest odd number
+		// If no voter set survives a rack loss, expect the largest possible odd number of voters.
+		want := cmp.Or(possible, min(maxVoters, (len(m.members)-1)|1))
 		if voters, _ := m.split(m.votes); len(voters) != want || m.survives(m.votes) != (possible > 0) {
 			t.Fatalf("seed %d: voters %+v of %+v, want %d, surviving: %t", seed, voters, m.members, want, possible > 0)
 		}

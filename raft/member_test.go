@@ -32,15 +32,15 @@ func testJoinAsLearnerThenVoter(t *testing.T) {
 	c.mustStart(2, nil, c.addrs[1])
 	waitReady(t, c.nodes[2].Node)
 	c.converged()
-	// Two voters would be worse than one: it stays a learner.
+	// Node 2 stays a learner, because two voters are less available than one.
 	time.Sleep(maintainTicks * 20 * time.Millisecond * 2)
 	if s := c.nodes[1].Status(); !slices.Equal(s.Voters, []NodeID{1}) || !slices.Equal(s.Learners, []NodeID{2}) {
 		t.Errorf("two nodes: voters %v, learners %v", s.Voters, s.Learners)
 	}
-	propose(t, c.nodes[2].Node, register(2)) // forwarded
+	propose(t, c.nodes[2].Node, register(2)) // the learner forwards this to the controller
 
-	c.mustStart(3, nil, c.addrs[2]) // through a member that isn't the controller
-	// During joint consensus, the old voter is still required.
+	c.mustStart(3, nil, c.addrs[2]) // join through node 2, which is not the controller
+	// Wait until joint consensus has ended. Until then, node 1 is required for a quorum and must not be stopped.
 	wait.Until(t, "three voters on every node", func() bool {
 		for _, n := range c.nodes {
 			if s := n.Status(); s.Changing || !slices.Equal(sorted(s.Voters), []NodeID{1, 2, 3}) {
@@ -169,7 +169,7 @@ func TestPromote(t *testing.T) {
 	}
 }
 
-// A removed voter is replaced in the same change if that keeps the number of voters odd.
+// When a voter is removed, a learner is promoted in the same change if that keeps the number of voters odd.
 func TestReplaced(t *testing.T) {
 	list := func(ready bool, ids ...uint64) (out []candidate) {
 		for _, id := range ids {
@@ -182,7 +182,7 @@ func TestReplaced(t *testing.T) {
 		name             string
 		voters, learners []candidate
 		leaves           uint64
-		want             string // empty if the removal is postponed
+		want             string // "r2 v4" removes member 2 and makes member 4 a voter; "" postpones the removal
 	}{
 		{"a learner takes its place", list(true, 1, 2, 3), list(true, 4), 2, "r2 v4"},
 		{"one that is not ready does not", list(true, 1, 2, 3), list(false, 4), 2, "r2"},
@@ -246,7 +246,7 @@ func testShrinkAndGrow(t *testing.T) {
 	}
 	for left := 2; left >= 1; left-- {
 		var gone NodeID
-		for id := range c.nodes { // the sole voter cannot be removed
+		for id := range c.nodes { // pick a node that is neither the leader nor the only voter
 			if s := c.any().Status(); id != s.Leader && (len(s.Voters) > 1 || !slices.Contains(s.Voters, id)) {
 				gone = id
 			}
@@ -303,7 +303,7 @@ func testLateFounder(t *testing.T) {
 	c.mustStart(1, maps.Clone(c.addrs), "")
 	c.mustStart(2, maps.Clone(c.addrs), "")
 	time.Sleep(250 * time.Millisecond)
-	c.stop(2) // a restart before the cluster exists keeps the raft id
+	c.stop(2) // node 2 keeps its raft id across this restart
 	c.mustStart(2, maps.Clone(c.addrs), "")
 	c.mustStart(3, maps.Clone(c.addrs), "")
 	for id, n := range c.nodes {
@@ -314,7 +314,7 @@ func testLateFounder(t *testing.T) {
 	}
 }
 
-// recorder is a transport that only remembers its members.
+// recorder is a fake Transport that records the last member list passed to SetMembers.
 type recorder struct {
 	Transport
 	members []meta.Member
@@ -322,7 +322,8 @@ type recorder struct {
 
 func (r *recorder) SetMembers(_ string, members []meta.Member) { r.members = members }
 
-// A learned member list is not overwritten by an empty one, and none is learned once the image has members.
+// A joining node passes the member list in a peer's response to its transport. It ignores an empty list,
+// and ignores all lists once its own metadata has members.
 func TestLearn(t *testing.T) {
 	r := &recorder{}
 	n := &Node{opts: Options{Transport: r}, image: meta.NewImage()}

@@ -7,8 +7,8 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// The context of a configuration change lists the members that it adds:
-// count u8, then raft id u64, node id u32, address length u16, address.
+// encodeMembers encodes a member list, as stored in the Context of a raft configuration change. The format
+// is a count (u8), and then for each member: raft id u64, node id u32, address length u16, address.
 
 func encodeMembers(members []meta.Member) []byte {
 	b := []byte{byte(len(members))}

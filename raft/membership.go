@@ -14,15 +14,15 @@ import (
 // maxVoters limits the number of voters. Additional nodes stay learners.
 const maxVoters = 5
 
-// maintainTicks is the interval at which the controller checks whether to change the voters.
+// maintainTicks is the interval, in raft ticks, at which the controller checks whether to change the voters.
 const maintainTicks = 10
 
 // readyLag is the most entries that a learner may lag behind the commit index and still be promoted.
 const readyLag = 256
 
-// membership is the event loop's state about the members.
+// membership tracks the activity and addresses of the raft members. Only the node's event loop uses it.
 type membership struct {
-	conf  *pb.ConfState // the configuration that Status last published
+	conf  *pb.ConfState // the raft configuration from which the current Status was built
 	ticks int
 	// lastActive is the tick at which the controller last saw each member active. etcd raft's own
 	// RecentActive flag is not enough, because every quorum check resets it.
@@ -32,7 +32,7 @@ type membership struct {
 	active []uint64
 	// moved holds the members whose current address differs from the one in the log.
 	moved map[uint64]relocation
-	// snapshotFiles are the files of the snapshots that were received since the last round.
+	// snapshotFiles names the files of received snapshots, which are deleted once raft has processed them.
 	snapshotFiles []string
 }
 
@@ -51,8 +51,8 @@ func (m *membership) canDetectInactive() bool {
 	return m.lastActive != nil && m.ticks-m.leaderSince > inactiveTicks
 }
 
-// membersChanged passes the current members to the transport and saves them in the identity file. Only the
-// event loop may call it, or launch before the loop starts.
+// membersChanged passes the current members to the transport and saves them in the node's identity file.
+// Once the event loop has started, no other goroutine may call it.
 func (n *Node) membersChanged() {
 	members, cluster := n.image.Members(), n.image.ClusterID()
 	if n.opts.Transport != nil {
@@ -67,7 +67,7 @@ func (n *Node) membersChanged() {
 	next.cluster, next.members = cluster, members
 	n.ident.Store(&next)
 	if err := next.save(n.opts.FS, n.opts.Dir); err != nil {
-		// Not fatal: the saved members only help a later start with a corrupt log.
+		// This is not fatal: the saved member list is only needed to recover from a corrupt log at startup.
 		n.opts.Logger.Warn("save metadata members", "error", err)
 	}
 }
@@ -135,9 +135,9 @@ func (n *Node) reconcileVoters() {
 	}
 }
 
-// nextVoterChange returns the next change of the voters, or nil. Its parts take effect together, by joint
-// consensus. A voter set that survives the loss of any rack is only replaced by another such set, so the
-// changes cannot oscillate.
+// nextVoterChange returns the promotions, demotions and removals to propose next, or nil. They take effect
+// together, by joint consensus. A voter set that survives the loss of any one rack is only replaced by
+// another such set, so the changes cannot oscillate.
 func nextVoterChange(voters, learners []candidate, controller uint64) []*pb.ConfChangeSingle {
 	if changes := promote(voters, learners); changes != nil {
 		return changes
@@ -160,10 +160,10 @@ type candidate struct {
 	rackPending bool
 }
 
-// promote decides which learners become voters. If a ready learner's node already has a voter (its
-// previous incarnation), the learner replaces that voter. Otherwise the number of voters is kept odd,
-// because two voters are less available than one. No voters are added if the set would then no longer
-// survive the loss of any rack.
+// promote decides which learners become voters. A node that lost its log rejoins as a learner with a new
+// raft id; once caught up, that learner replaces the node's old voter. Otherwise the number of voters is
+// kept odd, because two voters are less available than one. No voters are added if a set that survives the
+// loss of any one rack would lose that property.
 func promote(voters, learners []candidate) []*pb.ConfChangeSingle {
 	order := func(a, b candidate) int { return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.id, b.id)) }
 	slices.SortFunc(voters, order)
@@ -235,10 +235,10 @@ func leastCrowded(learners, voters []candidate) candidate {
 	return slices.MinFunc(learners, func(a, b candidate) int { return cmp.Compare(rackmates(a, voters), rackmates(b, voters)) })
 }
 
-// spreadVoters moves votes out of a rack whose loss would cost the quorum. It swaps one voter for a learner
-// whose rack has at least two voters fewer. Without such a learner it demotes two voters, if the voters span
-// at least three racks: a 1-1-1 layout survives the loss of any rack, but 3-1-1 does not. It waits until all
-// voters are caught up, so that the change itself is safe. It never demotes the controller.
+// spreadVoters reduces the number of voters in a rack whose loss would cost the quorum. It swaps one of
+// them for a learner whose rack has at least two voters fewer. Without such a learner, it demotes two of
+// them if the voters span at least three racks: 1+1+1 voters survive the loss of any rack, but 3+1+1 do
+// not. For safety, it does nothing until all voters are caught up. It never demotes the controller.
 func spreadVoters(voters, learners []candidate, controller uint64) []*pb.ConfChangeSingle {
 	unsettled := func(c candidate) bool { return !c.ready || c.rackPending }
 	surplus := slices.DeleteFunc(slices.Clone(voters), func(v candidate) bool { return v.id == controller || !holdsQuorum(v, voters) })
@@ -258,9 +258,9 @@ func spreadVoters(voters, learners []candidate, controller uint64) []*pb.ConfCha
 	return []*pb.ConfChangeSingle{demotion, confChange(pb.ConfChangeAddLearnerNode, surplus[len(surplus)-2].id)}
 }
 
-// demote turns one voter into a learner if the number of voters is even, as after a removal without a
-// replacement. With two voters, both must be up even to remove one; with a voter and a learner, the learner
-// may fail. It picks a voter that is not ready, else one in the most crowded rack, and never the controller.
+// demote turns one voter into a learner if the number of voters is even, as after a removal. Two voters need both to be
+// up for any change, even to remove one of them, whereas a single voter works without its learner. demote prefers a
+// voter that is down or lagging, then one in the rack with the most voters. It never picks the controller.
 func demote(voters []candidate, controller uint64) []*pb.ConfChangeSingle {
 	if len(voters)%2 != 0 {
 		return nil
@@ -291,8 +291,8 @@ func confChange(t pb.ConfChangeType, id uint64) *pb.ConfChangeSingle {
 	return &pb.ConfChangeSingle{Type: t.Enum(), NodeId: new(id)}
 }
 
-// joinChange returns the change that adds m as a learner, replacing other learners of the same node, or that
-// updates the address of m. It returns nil if m is already a member at that address.
+// joinChange returns the configuration change that adds m as a learner and removes any other learner with its node
+// id. If m is already a member, the change only updates its address, or is nil if the address is unchanged.
 func joinChange(m meta.Member, present []meta.Member, conf *pb.ConfState) *pb.ConfChangeV2 {
 	i := slices.IndexFunc(present, func(p meta.Member) bool { return p.RaftID == m.RaftID })
 	cc := &pb.ConfChangeV2{Context: encodeMembers([]meta.Member{m})}
@@ -312,7 +312,7 @@ func joinChange(m meta.Member, present []meta.Member, conf *pb.ConfState) *pb.Co
 	return cc
 }
 
-// leaveChange returns the change that removes every incarnation of a node, or nil if it is not a member.
+// leaveChange returns the change that removes all raft members with the given node id, or nil if there are none.
 func leaveChange(node NodeID, present []meta.Member, conf *pb.ConfState) (*pb.ConfChangeV2, error) {
 	cc := &pb.ConfChangeV2{}
 	voters := len(conf.GetVoters())
@@ -334,9 +334,9 @@ func leaveChange(node NodeID, present []meta.Member, conf *pb.ConfState) (*pb.Co
 	return cc, nil
 }
 
-// addReplacement extends the removal cc with the promotion of a ready learner, if an even number of voters
-// would remain. Otherwise two voters could be left that tolerate no failure until promote runs. wait is true
-// if no learner is ready but one is catching up, so the removal should be postponed.
+// addReplacement extends the removal cc with the promotion of a caught-up learner, if an even number of voters
+// would remain. Otherwise two voters, which tolerate no failure, could be left until the next periodic check. wait
+// is true if no learner is caught up yet but one is catching up; the caller should then postpone the removal.
 func addReplacement(cc *pb.ConfChangeV2, voters, learners []candidate) (change *pb.ConfChangeV2, wait bool) {
 	stays := func(m candidate) bool {
 		return !slices.ContainsFunc(cc.Changes, func(c *pb.ConfChangeSingle) bool { return c.GetNodeId() == m.id })

@@ -24,13 +24,13 @@ type Node struct {
 	// imageMu guards image. Only the event loop (Node.run) writes to the image.
 	imageMu sync.RWMutex
 	image   *meta.Image
-	seq     atomic.Uint64 // copy of image.Seq(), for stamping new requests
+	seq     atomic.Uint64 // copy of image.Seq(), which Propose reads without imageMu to fill in meta.Request.Seq
 
 	// Once the event loop has started, only it may use core and disk.
 	core *Core
 	disk *Disk
 
-	calls generations // lets EndStalled cancel waiting Propose and Await calls
+	calls generations // contexts of the waiting Propose and Await calls, which EndStalled cancels
 
 	inbox     chan *pb.Message
 	proposals chan *proposal
@@ -43,12 +43,12 @@ type Node struct {
 	unreachableLeader atomic.Uint64 // raft id of the leader if sending to it failed
 	membersUpdated    broadcast
 	ready             chan struct{}
-	// refused receives the error with which the cluster permanently rejected this node. waiting holds the
-	// reason why the node has not joined yet.
+	// The channel refused receives the error with which the cluster permanently rejected this node. The field
+	// waiting holds the reason why the node has not joined yet.
 	refused chan error
 	waiting atomic.Pointer[error]
-	// launched is true once the log is open. Until then, seedHash is the hash of the seed (the initial
-	// voters) that this node would create the cluster with.
+	// launched is true once the log is open. Until then, seedHash is a hash of the initial voters with which
+	// this node would create the cluster. Nodes compare these hashes to agree on the initial voters.
 	launched   atomic.Bool
 	seedHash   atomic.Pointer[string]
 	snapshotMu sync.Mutex // held while a snapshot is being received
@@ -73,13 +73,13 @@ type Status struct {
 	Voters, Learners []NodeID
 	// Changing is true during joint consensus, when a majority of the old voters is also required.
 	Changing bool
-	// Alone is the time since which this node has known no controller. It is zero while there is a
-	// controller, and before the first one.
+	// Alone is the time at which this node lost contact with the controller. It is zero while a controller is
+	// known, and until the first controller is known.
 	Alone  time.Time
 	State  string // "booting", "StateFollower", "StateLeader", …
 	RaftID uint64
 	leader uint64
-	voters []uint64 // raft ids
+	voters []uint64 // raft ids of the voters
 }
 
 // Controller reports whether this node is the controller, that is, the raft leader.
@@ -141,7 +141,7 @@ func (n *Node) start(ctx context.Context) error {
 	return n.boot(ctx)
 }
 
-// launch creates the core on an open disk and starts the event loop.
+// launch creates the raft state machine (Core) on top of the opened log d, and starts the event loop.
 func (n *Node) launch(d *Disk) error {
 	core, err := NewCore(CoreConfig{
 		ID:           n.id().raftID,
@@ -179,8 +179,8 @@ func (n *Node) launch(d *Disk) error {
 	return nil
 }
 
-// View calls f with the image under a read lock. The lock blocks the event loop, so f must be short and must
-// not call the node. f must clone any data that it keeps.
+// View calls f with the current metadata image, under a read lock. The lock blocks the event loop, so f
+// must be short and must not call the node's methods. f must clone any data that it keeps.
 func (n *Node) View(f func(*meta.Image)) {
 	n.imageMu.RLock()
 	defer n.imageMu.RUnlock()
@@ -197,11 +197,11 @@ func (n *Node) Turns() (turns uint64, busy bool) {
 	return n.turns.Load(), n.launched.Load() && n.ctx.Err() == nil
 }
 
-// Ready is closed when a leader is known and the image has caught up with it.
+// Ready returns a channel that is closed once a leader is known and the local metadata has caught up with it.
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
-// Refused receives ErrNodeIDTaken or ErrForeign if the node cannot join its cluster until an operator
-// intervenes. The node then stops trying.
+// Refused returns a channel that receives ErrNodeIDTaken or ErrForeign if the node cannot join its cluster
+// until an operator intervenes. The node then stops trying to join.
 func (n *Node) Refused() <-chan error { return n.refused }
 
 // Waiting returns the last known reason why the node has not found or joined its cluster, or nil.
@@ -212,14 +212,14 @@ func (n *Node) Waiting() error {
 	return nil
 }
 
-// giveUp reports through Refused that the node has stopped trying to join.
+// giveUp records that the cluster has permanently rejected this node, and sends err to the Refused channel.
 func (n *Node) giveUp(err error) {
 	n.waiting.Store(&err)
 	n.opts.Logger.Error("the cluster does not let this node in", "error", err)
 	n.refused <- err // never blocks: the channel is buffered and giveUp is called at most once
 }
 
-// Changed is closed when the controller or term changes. Call it before Status to miss no change.
+// Changed returns a channel that is closed at the next controller or term change. Get it before reading Status.
 func (n *Node) Changed() <-chan struct{} { return n.leaderChanged.wait() }
 
 // NodeID is the node's own id.
@@ -304,7 +304,7 @@ func (n *Node) nodesOf(raftIDs []uint64) []NodeID {
 	return out
 }
 
-// onApply is the node's CoreConfig.OnApply callback.
+// onApply runs on the event loop after entries are applied. It tracks member changes and calls Options.OnApply.
 func (n *Node) onApply(index uint64, events []meta.Event) {
 	n.seq.Store(n.image.Seq())
 	for _, e := range events {

@@ -20,8 +20,9 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// Each Badger store allocates an 18 MiB arena that these tests barely touch. Fresh pages are free, but
-	// collected ones must be zeroed, so a short run needs less memory and half the CPU without the collector.
+	// Turn off the garbage collector for short runs. Each Badger store allocates an 18 MiB arena that these
+	// tests barely touch. Untouched fresh pages cost nothing, but Go must zero memory that it reuses after a
+	// collection. Without the collector, the tests need less memory and half the CPU time.
 	if flag.Parse(); isShortRun() {
 		debug.SetGCPercent(-1)
 	}
@@ -36,8 +37,8 @@ func isShortRun() bool {
 		!long.Enabled() && value("test.count") == "1" && value("test.fuzz")+value("test.bench")+value("test.cpu") == ""
 }
 
-// inVirtualTime runs test in parallel with others, in a synctest bubble. Its clock stands still while any
-// goroutine computes or does disk I/O, so timeouts take no real time and a slow machine cannot trigger them.
+// inVirtualTime runs test in parallel with other tests, on the fake clock of testing/synctest. That clock stands still
+// while any goroutine computes or does disk I/O, so timeouts take no real time and a slow machine cannot trigger them.
 func inVirtualTime(t *testing.T, test func(*testing.T)) {
 	t.Parallel()
 	synctest.Test(t, test)

@@ -8,8 +8,8 @@ import (
 	"github.com/chroniklog/chronik/test/long"
 )
 
-// After Propose and Await, a follower's image shows the command. Otherwise a broker could act on its old
-// epochs after registering.
+// After Propose and Await return on a follower, the follower's metadata includes the command's effect.
+// Otherwise a broker that has just registered could act on its old epochs.
 func TestAwaitShowsResult(t *testing.T) { inVirtualTime(t, testAwaitShowsResult) }
 
 func testAwaitShowsResult(t *testing.T) {
@@ -38,8 +38,8 @@ func testAwaitShowsResult(t *testing.T) {
 	}
 }
 
-// A command that the previous release cannot read is not proposed until the cluster
-// has agreed on its version.
+// Propose rejects a command that the previous release cannot read, until the cluster has recorded that all
+// nodes support the command's format version.
 func TestConditionsNeedAgreement(t *testing.T) { inVirtualTime(t, testConditionsNeedAgreement) }
 
 func testConditionsNeedAgreement(t *testing.T) {

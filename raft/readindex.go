@@ -10,12 +10,12 @@ import (
 	etcd "go.etcd.io/raft/v3"
 )
 
-// readRetry is the interval for resending a read, which raft silently drops if it has no stable leader.
+// readRetry is the interval for resending a ReadIndex request, which raft silently drops without a stable leader.
 const readRetry = 200 * time.Millisecond
 
-// ReadIndex returns an index that covers everything committed before the call. Unlike Quorum, it requires a
-// majority to confirm the controller, which may have been deposed without knowing it. It writes nothing, and
-// waits for a controller until ctx is done.
+// ReadIndex returns a log index that covers everything committed before the call. Unlike Node.Quorum, it
+// requires a majority to confirm that the controller is still the leader, so a deposed controller cannot
+// return a stale index. It writes nothing, and waits for a controller until ctx is done.
 func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
 	id, result := rand.Text(), make(chan uint64, 1)
 	n.reads.waiting.Store(id, result)
@@ -47,8 +47,8 @@ type Log interface {
 // AwaitCommitted waits until log has applied everything that was committed before the call. It
 // waits through an election, and returns ErrNoController if no majority confirms a controller.
 //
-// The released interfaces that wrap a Node lack ReadIndex. For an implementation without that
-// method, the controller's own commit index is trusted.
+// ReadIndex is an optional method of log, because the public interfaces that wrap a Node do not have it. Without
+// it, AwaitCommitted trusts the commit index that the controller reports, with no confirmation by a majority.
 func AwaitCommitted(ctx context.Context, log Log) error {
 	limited, cancel := context.WithTimeout(ctx, leaderlessTimeout)
 	defer cancel()

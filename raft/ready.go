@@ -14,10 +14,10 @@ import (
 // HasReady reports whether Process has work to do.
 func (c *Core) HasReady() bool { return c.err == nil && (c.pendingErr != nil || c.rn.HasReady()) }
 
-// Process performs one round of work in the order that raft's safety requires. The log is synced and
-// recorded in the fence before any message that depends on it is sent. Committed entries are applied
-// durably before raft counts them as applied. Any error is fatal: the contents of the disk are then
-// unknown, and the process must exit.
+// Process handles one etcd raft Ready, in the order that raft's safety requires. New entries and hard state
+// are synced, and their position is recorded in the Fence, before any message that depends on them is sent.
+// Committed entries are applied durably before raft counts them as applied. Any error is fatal: the
+// contents of the disk are then unknown, and the process must exit.
 func (c *Core) Process() error {
 	switch {
 	case c.err != nil:
@@ -65,9 +65,9 @@ func (c *Core) hook(s Stage) error {
 	return c.cfg.Hook(s)
 }
 
-// save makes the snapshot, entries and hard state durable. A change of only the commit index is not
-// written: after a restart, applied entries are known to be committed, and the leader sends the rest
-// of the commit index again.
+// save makes the snapshot, entries and hard state of rd durable. It writes nothing if only the commit index
+// has changed. That is safe: after a restart, the applied entries are known to be committed, and the leader
+// sends the current commit index again.
 func (c *Core) save(rd *etcd.Ready) error {
 	snap := !etcd.IsEmptySnap(rd.Snapshot)
 	if !snap && !rd.MustSync {
@@ -118,8 +118,8 @@ func (c *Core) emit(events []meta.Event) {
 	}
 }
 
-// compact deletes old entries once enough have accumulated. A leader keeps the entries that its slowest
-// active follower needs, to avoid sending a snapshot, until the log is four times its normal maximum.
+// compact deletes old entries once enough have accumulated. To avoid sending a snapshot, a leader keeps the entries
+// that its slowest active follower needs, until the log reaches four times the length that triggers compaction.
 func (c *Core) compact() error {
 	first := c.cfg.Storage.FirstIndex()
 	if c.applied.Index < first+c.cfg.CompactEvery+c.cfg.CompactKeep {

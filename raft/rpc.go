@@ -11,8 +11,8 @@ import (
 	"github.com/chroniklog/chronik/raft/wire"
 )
 
-// The first byte of a request is its method. Requests are never forwarded a second time: if one needs the
-// controller, any other node responds with outcomeNotLeader.
+// The first byte of a request between nodes selects the method. A node that is not the controller never forwards a
+// request that needs the controller; it responds with outcomeNotLeader. The comments show "request → response".
 const (
 	methodHello   = 'h' // JSON helloRequest → JSON helloResponse
 	methodPropose = 'p' // encoded command → outcome, meta.Result
@@ -20,7 +20,7 @@ const (
 	methodQuorum  = 'q' // nothing → outcome, JSON Quorum
 )
 
-// The outcome is the first byte of the response to every method except methodHello.
+// The outcome is a status code. It is the first byte of the response to every method except methodHello.
 const (
 	outcomeOK byte = iota
 	outcomeNotLeader

@@ -5,14 +5,14 @@ import (
 	"sync"
 )
 
-// generations groups waiting calls into generations. Each EndStalled call starts a new generation.
+// generations lets EndStalled cancel old calls only. Calls that start between two EndStalled calls share a context.
 type generations struct {
 	mu                      sync.Mutex
-	current                 context.Context // nil until the first call of this generation
+	current                 context.Context // context for new calls; created on demand by join
 	endCurrent, endPrevious context.CancelFunc
 }
 
-// join returns the current generation's context, which the EndStalled call after the next one cancels.
+// join returns the context for a call that starts now. The second EndStalled call from now cancels that context.
 func (g *generations) join() context.Context {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -22,8 +22,8 @@ func (g *generations) join() context.Context {
 	return g.current
 }
 
-// EndStalled cancels the Propose and Await calls that were already waiting at the previous EndStalled call. A
-// canceled proposal fails as if it had timed out. It is meant for use during shutdown.
+// EndStalled cancels the Propose and Await calls that have been waiting since before the previous EndStalled call.
+// They fail as if they had timed out. Shutdown calls it periodically, so that stuck calls cannot block the exit.
 func (n *Node) EndStalled() {
 	g := &n.calls
 	g.mu.Lock()

@@ -31,21 +31,21 @@ type Storage interface {
 	Save(entries []*pb.Entry, hard *pb.HardState) error
 	// Apply writes the changes of committed entries up to a.Position.
 	Apply(a Applied) error
-	// Snapshot describes the applied state. Its Data holds whatever the sender of the MsgSnap cannot
-	// read from the Storage itself.
+	// Snapshot returns a snapshot of the applied state. Its Data field may be empty if the implementation
+	// streams the state to the follower separately, as Disk does.
 	Snapshot() (*pb.Snapshot, error)
 	// Install atomically replaces the state and the log with a received snapshot, and returns its image.
 	Install(snap *pb.Snapshot, hard *pb.HardState) (*meta.Image, error)
 	// Compact deletes the entries up to and including index, which must already be applied.
 	Compact(index uint64) error
-	// Mark returns the current durable position, for writing to the Fence.
+	// Mark returns the position that the storage has durably reached. The caller records it with Fence.Write.
 	Mark() Mark
 }
 
 // Boot is the stored state that a core starts from.
 type Boot struct {
 	Hard    *pb.HardState
-	Conf    *pb.ConfState // as of Applied
+	Conf    *pb.ConfState // raft configuration at the position Applied
 	Applied Position
 	Image   *meta.Image
 }
@@ -65,15 +65,15 @@ type Fence interface {
 
 // Mark is a position that the store has durably reached.
 type Mark struct {
-	Seq                 uint64 // counts log transactions
+	Seq                 uint64 // number of write transactions on the log so far
 	Term, Vote          uint64
 	LastIndex, LastTerm uint64
 	Applied             uint64
 }
 
 var (
-	// ErrCorrupt means that the stored data is inconsistent or contradicts the fence. The error text names
-	// the file. Nothing was deleted.
+	// ErrCorrupt means that the stored data is inconsistent, or lacks writes that the fence file records as
+	// synced. The error text names the damaged file. Nothing was deleted.
 	ErrCorrupt = errors.New("metadata log is corrupt")
 	// ErrDiskFull means that too little disk space is free for the metadata log.
 	ErrDiskFull = errors.New("disk is too full for the metadata log")
@@ -83,15 +83,15 @@ var (
 // existing cluster uses the zero Seed and receives its state from the leader.
 type Seed struct {
 	Members []meta.Member
-	// Version is the command version that all Members support. If it is 0, the controller determines the
-	// version from their heartbeats.
+	// Version is the newest format version of metadata commands that all Members support. If it is 0, the
+	// controller determines the version later, from the members' heartbeats.
 	Version byte
 }
 
-// seedIndex is the log index of the seed. The first entry follows it.
+// seedIndex is the log index assigned to a new cluster's initial state (Seed). The first real entry follows it.
 const seedIndex = 1
 
-// boot returns the initial state, with the seed's members as voters, and the changes that store its image.
+// boot returns a new cluster's initial state, with s.Members as voters, and the key-value writes that store it.
 func (s Seed) boot() (Boot, []meta.Change) {
 	b := Boot{Hard: &pb.HardState{}, Conf: pb.EnsureConfState(nil), Image: meta.NewImage()}
 	if len(s.Members) == 0 {

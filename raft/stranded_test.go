@@ -11,7 +11,7 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// founded returns a converged cluster of three nodes, started with --peers.
+// founded starts a cluster of three voters, and waits until all have the same metadata.
 func founded(t *testing.T) *testCluster {
 	t.Helper()
 	c := newTestCluster(t, 1, 2, 3)
@@ -21,8 +21,8 @@ func founded(t *testing.T) *testCluster {
 	return c
 }
 
-// Members that restart at new addresses find each other through --peers, and the log then has the new
-// addresses. The same holds if one member moves while no majority is running.
+// Members that restart at new addresses find each other through --peers, and record the new addresses in
+// the metadata log. This also works if only one member moves and there is no majority without it.
 func TestMembersThatMoved(t *testing.T) { inVirtualTime(t, testMembersThatMoved) }
 
 func testMembersThatMoved(t *testing.T) {
@@ -36,7 +36,7 @@ func testMembersThatMoved(t *testing.T) {
 		}
 		up := []NodeID{1, 2, 3}
 		if len(moved) == 1 {
-			up = []NodeID{1, 2} // a majority needs the one that moved
+			up = []NodeID{1, 2} // with node 3 down, a majority requires node 2 at its new address
 		}
 		for _, id := range up {
 			c.mustStart(id, maps.Clone(c.addrs), "")
@@ -58,8 +58,8 @@ func testMembersThatMoved(t *testing.T) {
 	}
 }
 
-// A node that was down while the others moved receives messages from a controller that it cannot reach, and
-// looks up the new address.
+// A node was down while the other members changed their addresses. When it receives messages from the
+// controller but cannot reach it at the old address, it looks up the new one.
 func TestMemberHearsFromAMovedController(t *testing.T) {
 	inVirtualTime(t, testMemberHearsFromAMovedController)
 }
@@ -82,7 +82,7 @@ func testMemberHearsFromAMovedController(t *testing.T) {
 	c.converged()
 }
 
-// When a majority of the logs is lost, the nodes report ErrStranded with recovery instructions.
+// When a majority of the nodes have lost their logs, the nodes report ErrStranded with recovery instructions.
 func TestLostMajorityIsSaid(t *testing.T) { inVirtualTime(t, testLostMajorityIsSaid) }
 
 func testLostMajorityIsSaid(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// refused waits until a node gives up.
+// refused waits until the cluster permanently rejects the node's attempt to join, and returns the reason.
 func refused(t *testing.T, n *testNode) error {
 	t.Helper()
 	select {
@@ -39,7 +39,7 @@ func wantText(t *testing.T, err error, want error, texts ...string) {
 	}
 }
 
-// startAs starts a node with the address and directory of at, but with the node id id.
+// startAs starts a node that claims the node id id, but uses the address and data directory of test node at.
 func (c *testCluster) startAs(at, id NodeID, peers map[NodeID]string, join string) *testNode {
 	c.t.Helper()
 	tune := c.tune
@@ -53,8 +53,8 @@ func (c *testCluster) startAs(at, id NodeID, peers map[NodeID]string, join strin
 	return c.mustStart(at, peers, join)
 }
 
-// A second process with the same node id is rejected, whether it has its own directory or a copy.
-// The first one keeps running.
+// A second process with the node id of a running member is rejected, whether it starts with an empty data
+// directory or with a copy of the member's. The original member keeps running.
 func TestNodeIDTaken(t *testing.T) { inVirtualTime(t, testNodeIDTaken) }
 
 func testNodeIDTaken(t *testing.T) {
@@ -67,7 +67,8 @@ func testNodeIDTaken(t *testing.T) {
 	wantText(t, refused(t, n), ErrNodeIDTaken, c.addrs[2], "--node-id")
 	c.stop(11)
 
-	// The copy joins under a new controller, which does not know yet which members are active.
+	// Next, start a duplicate of node 2 on a copy of its data directory. Node 2 becomes the controller first, so that
+	// stopping it for the copy forces an election. A new controller does not know yet which members are active.
 	wait.Until(t, "node 2 leads", func() bool {
 		_ = c.nodes[1].TransferController(t.Context(), 2)
 		return c.leader() == 2
@@ -95,7 +96,8 @@ func testNodeIDTaken(t *testing.T) {
 	})
 }
 
-// Without a controller, a member's new address is accepted only if it no longer responds at the old one.
+// While there is no controller, a node accepts a member's new address only if that member no longer
+// responds at its old address.
 func TestCopyIsNotTakenForAMovedMember(t *testing.T) {
 	inVirtualTime(t, testCopyIsNotTakenForAMovedMember)
 }
@@ -125,7 +127,7 @@ func testCopyIsNotTakenForAMovedMember(t *testing.T) {
 	wait.Until(t, "the new address is accepted", believed)
 }
 
-// An empty node whose --peers lead to another cluster does not enter it.
+// A new node whose --peers list includes a node of an unrelated, running cluster does not join that cluster.
 func TestPeersOfAnotherCluster(t *testing.T) { inVirtualTime(t, testPeersOfAnotherCluster) }
 
 func testPeersOfAnotherCluster(t *testing.T) {
@@ -148,7 +150,8 @@ func testPeersOfAnotherCluster(t *testing.T) {
 	}
 }
 
-// A node whose flags point to another cluster fails to start, unless they also reach a node of its own.
+// A member whose --peers or --join flag points to a different cluster fails to start, unless the flag also
+// lists a reachable node of the member's own cluster.
 func TestDirectoryOfAnotherCluster(t *testing.T) { inVirtualTime(t, testDirectoryOfAnotherCluster) }
 
 func testDirectoryOfAnotherCluster(t *testing.T) {
@@ -196,7 +199,8 @@ func TestNotAmong(t *testing.T) {
 	}
 }
 
-// A member whose directory lacks entries that it acknowledged stops with recovery instructions.
+// A member that is restored from an old copy of its data directory lacks entries that it has acknowledged.
+// It stops with an error that explains how to recover.
 func TestOlderDirectory(t *testing.T) { inVirtualTime(t, testOlderDirectory) }
 
 func testOlderDirectory(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 // errStop is returned by a scan callback to stop the scan early.
 var errStop = errors.New("stop")
 
-// Limits of the in-memory entry cache, which serves up-to-date followers and the next Ready.
+// Limits of the cache of the newest log entries, which saves disk reads when entries are replicated and applied.
 const (
 	tailEntries = 4096
 	tailBytes   = 8 << 20

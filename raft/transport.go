@@ -12,8 +12,8 @@ import (
 // Transport carries messages between nodes. Its methods are safe for concurrent use, and
 // only Call and Close block.
 type Transport interface {
-	// Start begins delivering incoming messages for self to h. A second call, with the same
-	// handler, changes the raft id.
+	// Start begins delivering the messages that are addressed to self to the handler h. It may be called again
+	// with the same handler, to change the node's raft id.
 	Start(self Self, h Handler) error
 	// SetMembers replaces the members that Send can reach, and sets the cluster id. Once the id is not empty,
 	// connections with other clusters are rejected.

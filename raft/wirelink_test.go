@@ -16,7 +16,7 @@ import (
 	"github.com/chroniklog/chronik/raft/wire"
 )
 
-// nobody is the Handler of a node that receives no messages.
+// nobody is a stub Handler that sends the raft ids of unreachable members to the channel lost.
 type nobody struct {
 	Handler
 	lost chan uint64
