@@ -16,7 +16,7 @@ type Event struct {
 	Host      netip.Addr `json:"host"`
 	Detail    string     `json:"detail,omitempty"`
 
-	// The next four fields are set only for a denial.
+	// Reason, Token, Protocol and Request are set only for a denied request.
 	Reason   auth.Reason `json:"reason,omitempty"`
 	Token    string      `json:"token,omitempty"` // the token's ID
 	Protocol string      `json:"protocol,omitempty"`
@@ -24,7 +24,7 @@ type Event struct {
 
 	// Outcome is "unknown" for a change that may or may not have been applied.
 	Outcome string `json:"outcome,omitempty"`
-	// Suppressed is the number of events that a "suppressed" event stands for.
+	// Suppressed is set in an event of kind "suppressed". It counts the events that were dropped by rate limits.
 	Suppressed int `json:"suppressed,omitempty"`
 }
 
@@ -35,7 +35,7 @@ func (s *Service) audit(e Event) {
 	}
 }
 
-// RecordChange audits a change that a user has made outside the security data, such as that of a queue.
+// RecordChange audits a user's change to something other than security data, such as a queue.
 func (s *Service) RecordChange(who *auth.Identity, detail string, outcomeUnknown bool) {
 	e := Event{Event: "change", Principal: who.Principal, Host: who.Host, Detail: detail}
 	if outcomeUnknown {
@@ -44,21 +44,21 @@ func (s *Service) RecordChange(who *auth.Identity, detail string, outcomeUnknown
 	s.audit(e)
 }
 
-// Limits per auditWindow on the events that clients can trigger at will. They are needed because the audit
-// log keeps every event for months.
+// Rate limits, per auditWindow, on the audit events that any client can trigger, such as failed logins and
+// denials. They are needed because the audit log keeps every event for months.
 const (
 	auditWindow = time.Minute
 	// maxCallerEvents limits the distinct events of one kind from one caller.
 	maxCallerEvents = 50
-	// maxPoolEvents limits the events of an eventPool. A caller's first event is exempt.
+	// maxPoolEvents limits the events of all callers in one eventPool. Each caller's first event is exempt.
 	maxPoolEvents = 500
 	// maxPoolCallers limits the callers that an eventPool tracks.
 	maxPoolCallers = 500
 )
 
-// eventSource identifies the budget that an event is charged to. That is the principal, or the address if the
-// client is unauthenticated and so can claim any name. The zero value stands for all callers beyond
-// maxPoolCallers.
+// eventSource identifies the caller whose rate limit an audit event counts against. It holds the principal,
+// or the address for an unauthenticated client, which could claim any name. All callers beyond the first
+// maxPoolCallers share the zero eventSource.
 type eventSource struct {
 	kind      string
 	principal string
@@ -67,13 +67,13 @@ type eventSource struct {
 
 type eventBudget struct{ written, suppressed int }
 
-// eventPool tracks the events of either authenticated or unauthenticated callers in the current window.
+// eventPool counts the audit events in the current auditWindow, for all authenticated or all anonymous callers.
 type eventPool struct {
 	written map[Event]struct{}
 	callers map[eventSource]*eventBudget
 }
 
-// admit reports whether to write an event. If not, it counts the event as suppressed.
+// admit reports whether e is within the rate limits and should be written. If not, it counts e as suppressed.
 func (p *eventPool) admit(e *Event, source eventSource) bool {
 	if p.callers == nil {
 		p.written, p.callers = map[Event]struct{}{}, map[eventSource]*eventBudget{}
@@ -97,15 +97,15 @@ func (p *eventPool) admit(e *Event, source eventSource) bool {
 	return true
 }
 
-// eventLimiter limits audit events in fixed time windows. Authenticated callers have their own pool, which
-// unauthenticated callers cannot exhaust. The zero value is ready.
+// eventLimiter rate-limits audit events in fixed windows of auditWindow. Authenticated callers have a
+// separate budget, which unauthenticated callers cannot exhaust. The zero value is ready to use.
 type eventLimiter struct {
 	mu                             sync.Mutex
 	start                          time.Time // start of the current window, or zero if none is open
 	authenticated, unauthenticated eventPool
 }
 
-// admit reports whether to write an event.
+// admit reports whether e is within the rate limits and should be written to the audit log.
 func (l *eventLimiter) admit(e *Event, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -118,8 +118,8 @@ func (l *eventLimiter) admit(e *Event, now time.Time) bool {
 	return l.authenticated.admit(e, eventSource{kind: e.Event, principal: e.Principal})
 }
 
-// close ends the window if it is over, or if forced, and returns one event for each caller
-// with suppressed events.
+// close ends the current rate limit window if auditWindow has elapsed or force is set. It then returns one
+// summary event for each caller whose events were suppressed in that window.
 func (l *eventLimiter) close(now time.Time, force bool) (summaries []Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -140,7 +140,7 @@ func (l *eventLimiter) close(now time.Time, force bool) (summaries []Event) {
 	return summaries
 }
 
-// auditLimited audits an event that clients can trigger at will, unless the eventLimiter suppresses it.
+// auditLimited writes an event that any client can trigger to the audit log, subject to rate limits.
 func (s *Service) auditLimited(e Event) {
 	if s.o.Audit == nil {
 		return
@@ -157,8 +157,8 @@ func (s *Service) auditSuppressed(force bool) {
 	}
 }
 
-// FlushAudit audits the counts of suppressed events without waiting for the current window to end. A node
-// calls it when it shuts down.
+// FlushAudit immediately writes the counts of events that rate limits have kept out of the audit log.
+// Normally they are written once per auditWindow. A node calls FlushAudit when it shuts down.
 func (s *Service) FlushAudit() { s.auditSuppressed(true) }
 
 // auditLoginFailure audits a failed login. It omits an invalid user name, which may be a token or password

@@ -10,7 +10,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// Failed logins are audited, but without duplicates, and without a token that was sent as the user name.
+// Failed logins are audited, with repeats suppressed. A token that was sent as the user name is not logged.
 func TestFailedLoginsAreAudited(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, testFailedLoginsAreAudited)
@@ -28,7 +28,8 @@ func testFailedLoginsAreAudited(t *testing.T) {
 	s.enforce(t)
 	s.audited = nil
 	for range 3 {
-		for _, header := range []string{basic("alice", "wrong"), basic(token, "")} { // curl -u TOKEN:
+		// The second header is what "curl -u TOKEN:" sends: a token in place of the user name.
+		for _, header := range []string{basic("alice", "wrong"), basic(token, "")} {
 			if _, err := s.HTTP(ctx, header, here, nil); !errors.Is(err, auth.ErrCredentials) {
 				t.Fatal(err)
 			}
@@ -39,7 +40,7 @@ func testFailedLoginsAreAudited(t *testing.T) {
 	}
 }
 
-// An oversized header authenticates, but is not cached.
+// A valid Authorization header that is padded beyond maxHeaderBytes is accepted, but not cached.
 func TestLongHeadersAreNotKept(t *testing.T) {
 	t.Parallel()
 	s := start(t)

@@ -22,7 +22,7 @@ func (s *Service) Anonymous(from netip.Addr) *auth.Identity {
 		return nil
 	}
 	version, now, key := s.Version(), s.o.Now(), identityKey{from: from}
-	who := s.identities.get(key, version, now) // saves an allocation for each request
+	who := s.identities.get(key, version, now) // the cache saves an allocation per request
 	if who == nil {
 		who = &auth.Identity{Principal: auth.Anonymous, Host: from}
 		s.identities.put(key, version, who, now)
@@ -37,7 +37,7 @@ func (s *Service) Allowed(who *auth.Identity, op auth.Operation, on auth.Resourc
 	return s.allows(s.accounts.Load(), who, op, on)
 }
 
-// AllowedQuietly is the same as Allowed. Lists use it to omit what a client may not see.
+// AllowedQuietly is the same as Allowed. List requests use it to omit resources that a client may not see.
 func (s *Service) AllowedQuietly(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
 	return s.allows(s.accounts.Load(), who, op, on)
 }
@@ -46,14 +46,14 @@ func (s *Service) AllowedQuietly(who *auth.Identity, op auth.Operation, on auth.
 func (s *Service) allows(a *auth.Accounts, who *auth.Identity, op auth.Operation, on auth.Resource) bool {
 	switch {
 	case s.isAuditLog(on):
-		return who.Known() && a.Rules.Allowed(who, op, on) // even if an ACL names User:ANONYMOUS
+		return who.Known() && a.Rules.Allowed(who, op, on) // anonymous clients are denied even if an ACL allows them
 	case s.loginRequired(a):
 		return a.Rules.Allowed(who, op, on)
 	}
 	return len(who.Scope) == 0 || a.Rules.Allowed(scopeOnly(who), op, on)
 }
 
-// scopeOnly returns an identity that is limited only by who's token scope.
+// scopeOnly returns a superuser identity with the token scope of who, so that a check tests only the scope.
 func scopeOnly(who *auth.Identity) *auth.Identity {
 	return &auth.Identity{Principal: auth.RootPrincipal, Token: who.Token, Scope: who.Scope}
 }
@@ -64,7 +64,7 @@ func (s *Service) isAuditLog(on auth.Resource) bool {
 	if on.Type != auth.Topic || on.Name != auditTopic {
 		return false
 	}
-	audit := s.o.Keys != nil // a node with a secret file creates the topic on the first event
+	audit := s.o.Keys != nil // if the topic does not exist yet, a node with a secret file will create it
 	s.o.Metadata.View(func(img *meta.Image) {
 		if t, ok := img.Topic(auditTopic); ok {
 			audit = t.Internal

@@ -7,8 +7,9 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// busy sets up an enforced cluster with the given number of ACLs. request authenticates, authorizes and
-// charges one request.
+// busy sets up a cluster that enforces authentication and has the given number of ACLs. The returned
+// function runs the authentication, authorization and quota checks of one request. headers has a valid
+// Authorization header for each authentication scheme.
 func busy(t testing.TB, rules int) (request func(header string), headers map[string]string) {
 	s := start(t)
 	headers = map[string]string{"basic": basic("alice", s.user(t, "alice"))}

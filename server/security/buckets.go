@@ -7,12 +7,12 @@ import (
 )
 
 const (
-	// A quota for the client ID <default> gives each ID its own bucket, and clients choose their IDs. These
-	// constants limit such buckets per user and in total. At a limit, a user's new IDs share one bucket.
+	// A quota for the client ID <default> gives each client ID its own bucket, and clients can invent any number of IDs.
+	// These constants limit such buckets per user and in total. Beyond a limit, a user's new IDs share one bucket.
 	maxUserBuckets = 10_000
 	maxBuckets     = 100_000
 
-	// Empty buckets are dropped every sweepInterval, or every fullSweepInterval while a limit is reached.
+	// Empty buckets are dropped every sweepInterval, or every fullSweepInterval while there are too many buckets.
 	sweepInterval     = time.Minute
 	fullSweepInterval = time.Second
 
@@ -20,14 +20,14 @@ const (
 	maxWait = time.Hour
 )
 
-// bucket is a leaky bucket with a capacity of one second at its rate. A client has to wait while the bucket
+// bucket is a leaky bucket that holds one second's worth of its rate. A client has to wait while the bucket
 // overflows, so a request of any size is admitted and delays only the requests after it.
 type bucket struct {
 	level, rate float64
 	at          time.Time
 	creator     string // the user whose maxUserBuckets limit this bucket counts against, if limited is set
 	limited     bool
-	turn        time.Time // when a rejected client may retry (see queue); zero if none was rejected
+	turn        time.Time // when one over-quota request will be admitted (see queue); zero if none is reserved
 }
 
 func (b *bucket) drain(now time.Time) {
@@ -46,18 +46,18 @@ func (b *bucket) use(n, rate float64, now time.Time) time.Duration {
 	return time.Duration(min((b.level-rate)/rate, maxWait.Seconds()) * float64(time.Second))
 }
 
-// queue returns the wait time for a client whose requests are rejected instead of delayed. Delayed clients
-// refill the bucket as soon as it stops overflowing, which would starve a rejected client. So queue reserves
-// a turn: once the current overflow has drained, one request is admitted regardless of later usage. The next
-// turn comes only after that request has drained too, which preserves the rate. The result is the time until
-// the turn, or until the overflow ends if that is sooner.
+// queue returns the retry delay for a client whose over-quota requests are rejected instead of delayed.
+// Such a client could starve, because delayed clients refill the bucket as soon as it stops overflowing. So
+// queue reserves a time, b.turn, at which the current overflow will have drained; one request is then
+// admitted regardless of later usage. The next reservation includes that request's usage, which preserves
+// the rate. The result is the time until b.turn, or until the overflow ends if that is sooner.
 func (b *bucket) queue(rate float64, now time.Time) time.Duration {
 	wait := b.use(0, rate, now)
 	if wait == 0 {
 		return 0
 	}
 	if b.turn.IsZero() {
-		if wait >= maxWait { // the real wait is longer
+		if wait >= maxWait { // wait was capped at maxWait, so a reservation would be too early
 			return wait
 		}
 		b.turn = now.Add(wait)
@@ -65,7 +65,7 @@ func (b *bucket) queue(rate float64, now time.Time) time.Duration {
 	return max(min(wait, b.turn.Sub(now)), 0)
 }
 
-// takeTurn records that a request was admitted, which uses up the reserved turn if it is due.
+// takeTurn records that a request was admitted. It clears the reservation made by queue if that was due.
 func (b *bucket) takeTurn(rate float64, now time.Time) {
 	if b.use(0, rate, now) == 0 || !b.turn.After(now) {
 		b.turn = time.Time{}
@@ -75,12 +75,12 @@ func (b *bucket) takeTurn(rate float64, now time.Time) {
 // quotaEntity is the user, client ID or pair of both that usage is charged to.
 type quotaEntity struct {
 	user, clientID, kind string
-	// creator is the requesting user. anyID means that the quota matched the client id as <default>.
+	// creator is the user who sent the request. anyID is set if the quota is for the client ID <default>.
 	creator string
 	anyID   bool
 }
 
-// bucketKey holds a hash of the client id, which may be long.
+// bucketKey identifies a bucket. clientID is a hash, because client IDs can be long.
 type bucketKey struct {
 	user, kind string
 	clientID   uint64
@@ -93,7 +93,7 @@ type buckets struct {
 	mu      sync.Mutex
 	seed    maphash.Seed
 	all     map[bucketKey]*bucket
-	created map[string]int // number of limited buckets per creator
+	created map[string]int // user → number of that user's buckets that count against maxUserBuckets
 	swept   time.Time
 }
 
@@ -148,8 +148,8 @@ func (b *buckets) find(who quotaEntity, create bool, now time.Time) *bucket {
 	return found
 }
 
-// full reports whether a new bucket for who would exceed a limit. Buckets for users and explicitly named
-// client IDs are unlimited, because an administrator or the identity provider creates those names.
+// full reports whether a new bucket for who would exceed maxUserBuckets or maxBuckets. Only quotas for the client
+// ID <default> are subject to these limits, because clients cannot invent the names that other quotas apply to.
 func (b *buckets) full(who quotaEntity) bool {
 	return who.anyID && (b.created[who.creator] >= maxUserBuckets || len(b.all) >= maxBuckets)
 }

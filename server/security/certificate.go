@@ -22,7 +22,7 @@ func (s *Service) certificateIdentity(from netip.Addr, state *tls.ConnectionStat
 	if s.o.Certificate == nil || state == nil || len(state.PeerCertificates) == 0 {
 		return nil
 	}
-	version, now := s.Version(), s.o.Now() // read first, so that a concurrent change invalidates the cached result
+	version, now := s.Version(), s.o.Now() // read the version first, so a concurrent change invalidates the cache entry
 	key := identityKey{cert: state.PeerCertificates[0], from: from}
 	if who := s.identities.get(key, version, now); who != nil {
 		return who
@@ -55,7 +55,7 @@ func (s *Service) unauthenticated(state *tls.ConnectionState) error {
 	return ErrUnauthenticated
 }
 
-// trackCertExpiry makes Expire notify the watchers when a certificate expires at ms (Unix milliseconds).
+// trackCertExpiry records that a client certificate expires at ms (Unix milliseconds), so that Expire acts on it.
 func (s *Service) trackCertExpiry(ms int64) {
 	for {
 		first := s.certExpiryMs.Load()

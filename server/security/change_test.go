@@ -14,7 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// elsewhere commits a change that this node's snapshot does not include yet.
+// elsewhere simulates a change made through another node: cmd is committed, but the Service has not seen it yet.
 func (s *setup) elsewhere(t *testing.T, cmd meta.Command) {
 	t.Helper()
 	s.log.late = []func(){}
@@ -53,7 +53,7 @@ func TestNoWayBackThroughANodeThatIsBehind(t *testing.T) {
 	}
 }
 
-// A change made while the snapshot lags behind the metadata does not undo the previous change.
+// A change made on a node that has not yet seen the previous change does not undo that previous change.
 func TestChangesKeepOthers(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -90,8 +90,9 @@ func TestTokensDieWithTheirOwner(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// Delete the user but not the tokens, as if the node had crashed in the middle of DeleteUser.
 	if _, err := s.log.Propose(ctx, &meta.SetEntry{Space: auth.UserSpace, Key: "alice", Delete: true}); err != nil {
-		t.Fatal(err) // the tokens remain, as if the node had crashed here
+		t.Fatal(err)
 	}
 	s.user(t, "root", auth.AdminRole)
 	s.user(t, "alice")
@@ -104,8 +105,8 @@ func TestTokensDieWithTheirOwner(t *testing.T) {
 	}
 }
 
-// A change returns once all live nodes have applied it. Fenced nodes are reported to the caller, and so are
-// slow nodes after a timeout.
+// A change to the security data returns once all live nodes have applied it. The caller is told which nodes
+// did not confirm it: fenced nodes, and nodes that are still behind after a timeout.
 func TestChangesAreKnownEverywhere(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -175,7 +176,7 @@ func TestTokensAreBounded(t *testing.T) {
 	ctx := t.Context()
 	s.user(t, "alice")
 	ends := s.Now().Add(time.Hour).UnixMilli()
-	s.log.applied = nil // rebuild the snapshot once instead of for each token
+	s.log.applied = nil // for speed, reload the Service once below instead of updating it for each token
 	for i := range maxTokens {
 		id := fmt.Sprint("t", i)
 		value := auth.Encode(auth.Token{ID: id, Owner: "alice", ExpiresMs: ends})

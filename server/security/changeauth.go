@@ -15,7 +15,7 @@ import (
 // metadata entries that the decision was based on. The change is applied only if those entries are unchanged.
 // So two administrators cannot delete each other, and an in-flight change fails if its caller is deleted.
 type changeAuth struct {
-	*auth.Accounts // the snapshot that the caller was checked against
+	*auth.Accounts // the security data that the caller's permissions were checked against
 	who            *auth.Identity
 	preconditions  []meta.EntryAt
 	action         string // describes the change in the audit log and in errors
@@ -29,9 +29,9 @@ var errRevoked = fmt.Errorf("%w, or was revoked", ErrExpired)
 // maxChangeAttempts limits the attempts of a change that conflicts with concurrent changes.
 const maxChangeAttempts = 10
 
-// change runs do on behalf of who, and then waits for the other nodes to apply the result (see
-// awaitPropagation). do must check permissions against the changeAuth that it receives. If a concurrent
-// change invalidates that, do runs again with a refreshed one, so it must be safe to retry.
+// change runs do, a change to the security data, on behalf of who. It then waits for the other nodes to
+// apply the result. do must check permissions against the changeAuth that it receives. If a concurrent
+// change makes that changeAuth stale, do runs again with a new one, so do must be safe to retry.
 func (s *Service) change(ctx context.Context, who *auth.Identity, action string, do func(*changeAuth) error) error {
 	az := &changeAuth{action: action}
 	var err error
@@ -49,8 +49,8 @@ func (s *Service) change(ctx context.Context, who *auth.Identity, action string,
 	return fmt.Errorf("%w: too many concurrent changes; retry: %w", meta.ErrConflict, err)
 }
 
-// refreshAuth catches up with the metadata log, revalidates who, and resets the preconditions of az to the
-// entries that who's credentials depend on.
+// refreshAuth catches up with the metadata log and checks that the caller's credentials are still valid. It
+// resets az.preconditions to the metadata entries (user, token or logout) that could revoke those credentials.
 func (s *Service) refreshAuth(ctx context.Context, az *changeAuth, who *auth.Identity) (err error) {
 	if err = s.Fresh(ctx); err != nil {
 		return err
@@ -60,7 +60,7 @@ func (s *Service) refreshAuth(ctx context.Context, az *changeAuth, who *auth.Ide
 		return errRevoked
 	}
 	az.preconditions = nil
-	if az.who.External && az.who.Epoch != 0 { // an identity provider's session, which a logout revokes
+	if az.who.External && az.who.Epoch != 0 { // the caller has an OIDC session, which a logout would revoke
 		az.dependOn(auth.LogoutSpace, az.who.Principal)
 	}
 	if az.who.Known() && !az.who.External && az.who.Principal != auth.RootPrincipal {
@@ -75,7 +75,7 @@ func (s *Service) refreshAuth(ctx context.Context, az *changeAuth, who *auth.Ide
 // nextStep starts the next step of a multi-step change. Each step gets its own audit event.
 func (az *changeAuth) nextStep(action string) { az.action, az.audited = action, false }
 
-// dependOn makes the change conditional on an entry still having the version that is in the snapshot.
+// dependOn makes the change fail if the given metadata entry has been modified since az.Accounts was read.
 func (az *changeAuth) dependOn(space, key string) {
 	at := meta.EntryAt{Space: space, Key: key, Version: az.Version(space, key)}
 	if !slices.Contains(az.preconditions, at) {
@@ -95,8 +95,8 @@ func (az *changeAuth) requireAdmin() error {
 	return nil
 }
 
-// protectLastAdmin returns an error if name is the last administrator, unless the caller authenticated with
-// the secret file. It also makes the change conditional on one of the remaining administrators.
+// protectLastAdmin returns an error if name is the last administrator, unless the caller authenticated with the
+// secret file. It also ensures that the change conflicts with a concurrent removal of all other administrators.
 func (az *changeAuth) protectLastAdmin(name string) error {
 	if az.who.Principal == auth.RootPrincipal {
 		return nil
@@ -113,9 +113,9 @@ func (az *changeAuth) protectLastAdmin(name string) error {
 	return nil
 }
 
-// AsAdmin checks that who is an administrator and then calls do, which writes security entries directly. do
-// must make its writes conditional on the entries in while, return meta.ErrOvertaken if one of them has
-// changed, and be safe to retry.
+// AsAdmin checks that who is an administrator and then calls do, which writes security data to the metadata
+// log itself. The argument of do lists entry versions: do must pass them as meta.SetEntry.While, and return
+// meta.ErrOvertaken if one of them has changed. do must be safe to retry.
 func (s *Service) AsAdmin(ctx context.Context, who *auth.Identity, what string, do func(while []meta.EntryAt) error) error {
 	return s.change(ctx, who, what, func(az *changeAuth) error {
 		err := az.requireAdmin()

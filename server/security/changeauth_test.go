@@ -23,7 +23,7 @@ func (s *setup) login(t *testing.T, name string, roles ...string) *auth.Identity
 	return who
 }
 
-// meanwhile runs do after the next change is authorized but before it is applied.
+// meanwhile simulates a race: it runs do after the next change has been authorized, but before it is applied.
 func (s *setup) meanwhile(t *testing.T, do func() error) {
 	t.Helper()
 	s.log.before = func() {
@@ -39,7 +39,7 @@ func TestAdministratorsWhoDeleteEachOther(t *testing.T) {
 	s := start(t)
 	ctx := t.Context()
 	alice, bob := s.login(t, "alice", auth.AdminRole), s.login(t, "bob", auth.AdminRole)
-	s.login(t, "carol", auth.AdminRole) // neither is the last
+	s.login(t, "carol", auth.AdminRole) // a third administrator, so that the last one is never at risk
 	s.meanwhile(t, func() error { return s.DeleteUser(ctx, bob, "alice") })
 	if err := s.DeleteUser(ctx, alice, "bob"); !errors.Is(err, ErrExpired) {
 		t.Errorf("who was deleted has deleted another: %v", err)
@@ -67,7 +67,8 @@ func TestLastAdministratorStays(t *testing.T) {
 		if err := leave(s, ctx, alice, "alice"); !errors.Is(err, auth.ErrInvalid) {
 			t.Errorf("%s: %v", name, err)
 		}
-		// An external administrator removes a user who concurrently becomes the last administrator.
+		// An administrator from the OIDC provider must not remove carol, who concurrently becomes the last
+		// administrator stored in the cluster.
 		s.login(t, "carol")
 		provider := &auth.Identity{Principal: "User:oidc:dave", Roles: []string{auth.AdminRole}, External: true}
 		s.meanwhile(t, func() error {
@@ -79,7 +80,7 @@ func TestLastAdministratorStays(t *testing.T) {
 		if err := leave(s, ctx, provider, "carol"); !errors.Is(err, auth.ErrInvalid) {
 			t.Errorf("%s by a user of the identity provider: %v", name, err)
 		}
-		// No administrator existed when the change was authorized.
+		// The removal must also fail if no stored administrator existed yet when it was authorized.
 		if err := s.SetRoles(ctx, s.root, "carol", nil); err != nil {
 			t.Fatal(err)
 		}
@@ -90,7 +91,7 @@ func TestLastAdministratorStays(t *testing.T) {
 		if admins := s.Accounts().Admins(); len(admins) != 1 {
 			t.Errorf("%s: %q are left", name, admins)
 		}
-		// Enforce fails if the last administrator is deleted concurrently.
+		// Turning on authentication fails if the last administrator is deleted concurrently.
 		s.meanwhile(t, func() error { return s.DeleteUser(ctx, s.root, "carol") })
 		if err := s.Enforce(ctx, s.root, true); !errors.Is(err, auth.ErrInvalid) || s.Accounts().Policy.Enforced {
 			t.Errorf("closed without an administrator: %v", err)
@@ -98,7 +99,7 @@ func TestLastAdministratorStays(t *testing.T) {
 	}
 }
 
-// No kind of in-flight change is applied after its caller has been deleted.
+// A change of any kind fails if the administrator who requested it is deleted before it is applied.
 func TestChangesOfFormerAdministrators(t *testing.T) {
 	t.Parallel()
 	rule := auth.ACL{
@@ -190,13 +191,13 @@ func TestChangesOfFormerAdministrators(t *testing.T) {
 		if after := what(); after != before || before == "" {
 			t.Errorf("%s was changed:\n%s\n%s", name, before, after)
 		}
-		if name != "restoration" && len(s.audited) != 1 { // the deletion
+		if name != "restoration" && len(s.audited) != 1 { // only the deletion of alice is audited
 			t.Errorf("%s: audited %+v", name, s.audited)
 		}
 	}
 }
 
-// A token never passes to a later user with its owner's name, in any interleaving.
+// A token of a deleted user never becomes valid for a new user with the same name, however the requests race.
 func TestTokensStayWithTheirOwner(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -219,8 +220,8 @@ func TestTokensStayWithTheirOwner(t *testing.T) {
 	if _, _, err := s.CreateToken(ctx, alice, TokenSpec{}); !errors.Is(err, ErrExpired) || len(s.Accounts().Tokens()) != 0 {
 		t.Errorf("a user's token for the next of his name: %v", err)
 	}
-	// Users who delete their own account also delete their tokens, although they are no longer authorized by
-	// then.
+	// When users delete their own account, their tokens are deleted too, although their credentials are
+	// already invalid at that step.
 	s.user(t, "root", auth.AdminRole)
 	bob := s.login(t, "bob", auth.AdminRole)
 	for range 2 {
@@ -231,7 +232,7 @@ func TestTokensStayWithTheirOwner(t *testing.T) {
 	if err := s.DeleteUser(ctx, bob, "bob"); err != nil || len(s.Accounts().Tokens()) != 0 {
 		t.Errorf("%d tokens are left: %v", len(s.Accounts().Tokens()), err)
 	}
-	// A user who was created concurrently keeps their token.
+	// If two requests race to create the same user, the one that fails does not delete the new user's token.
 	s.meanwhile(t, func() error {
 		s.user(t, "carol")
 		_, _, err := s.CreateToken(ctx, s.root, TokenSpec{Owner: "carol"})
@@ -274,8 +275,8 @@ func TestChangesAreJudgedAnew(t *testing.T) {
 	}
 }
 
-// Changes are rejected while a node runs a release without write preconditions. A change waits for a cluster
-// that is about to agree on the new format.
+// Changes to the security data are rejected while any node runs a release without conditional metadata
+// writes. If the upgrade completes while a change is waiting, the change succeeds.
 func TestChangesNeedAgreement(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

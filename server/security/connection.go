@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 )
 
-// Connection remembers the user-chosen password that an HTTP connection last authenticated with. Requests
-// that repeat it are exempt from the throttle, so an attacker at the same address cannot delay the
-// connection. The zero value is ready, and a nil Connection remembers nothing.
+// Connection remembers the Authorization header with which an HTTP connection last sent a correct user-chosen
+// password. Requests that repeat the header skip the delay after failed logins, so an attacker at the same address
+// cannot slow the connection down. The zero value is ready to use, and a nil Connection remembers nothing.
 type Connection struct {
 	header atomic.Pointer[[]byte]
 }
@@ -25,8 +25,8 @@ func connectionOf(ctx context.Context) *Connection {
 	return c
 }
 
-// repeats reports whether header is the last accepted one. Any other header ends the exemption from the
-// throttle, because a proxy may send an attacker's requests over the same connection.
+// repeats reports whether header is the last Authorization header accepted on this connection. Any other header
+// makes the connection forget that one, because a proxy may send an attacker's guesses over the same connection.
 func (c *Connection) repeats(header string) bool {
 	if c == nil {
 		return false

@@ -24,7 +24,7 @@ type Delegation struct {
 	auth.Token
 	Requester string   `json:"requester"`          // the user who created the token
 	Renewers  []string `json:"renewers,omitempty"` // users who may renew or revoke it, besides the owner and requester
-	MaxMs     int64    `json:"max_ms"`             // renewals cannot extend the token past this Unix time
+	MaxMs     int64    `json:"max_ms"`             // latest expiry that renewals can set, in Unix milliseconds
 }
 
 // DelegationSpec describes a delegation token to create.
@@ -45,7 +45,7 @@ func (az *changeAuth) requirePasswordAuth() error {
 
 var errPasswordRequired = fmt.Errorf("%w: delegation tokens require password authentication", ErrUnauthenticated)
 
-// changeDelegation wraps change with the authentication check for delegation tokens.
+// changeDelegation is like Service.change, but first requires that the caller authenticated with a password.
 func (s *Service) changeDelegation(ctx context.Context, who *auth.Identity, action string, do func(*changeAuth) error) error {
 	err := s.change(ctx, who, action, func(az *changeAuth) error {
 		if err := az.requirePasswordAuth(); err != nil {
@@ -59,9 +59,9 @@ func (s *Service) changeDelegation(ctx context.Context, who *auth.Identity, acti
 	return err
 }
 
-// CreateDelegation creates a delegation token and returns its secret, which cannot be retrieved later. A
-// token for another user requires CreateTokens on that user. It may return ErrUnauthenticated or
-// ErrForbidden.
+// CreateDelegation creates a delegation token and returns its secret, which cannot be retrieved later.
+// Creating a token for another user requires the CreateTokens permission on that user. The error may be
+// ErrUnauthenticated or ErrForbidden.
 func (s *Service) CreateDelegation(ctx context.Context, who *auth.Identity, spec DelegationSpec) (d Delegation, secret []byte, err error) {
 	if spec.Owner == "" {
 		spec.Owner = who.User()
@@ -73,7 +73,7 @@ func (s *Service) CreateDelegation(ctx context.Context, who *auth.Identity, spec
 		}
 		err := s.prepareTokenOwner(ctx, az, spec.Owner)
 		if errors.Is(err, ErrUnknownUser) {
-			return fmt.Errorf("%w: user %.64q does not exist", ErrForbidden, spec.Owner) // the same error class as a missing permission
+			return fmt.Errorf("%w: user %.64q does not exist", ErrForbidden, spec.Owner) // same error as for a missing permission
 		}
 		if err != nil {
 			return err
@@ -116,7 +116,7 @@ func (s *Service) delegations() (list []Delegation, versions []uint64) {
 	s.o.Metadata.View(func(img *meta.Image) {
 		for _, e := range img.Entries(auth.TokenSpace) {
 			var d Delegation
-			if json.Unmarshal(e.Value, &d) == nil && d.MaxMs != 0 { // API tokens have no MaxMs
+			if json.Unmarshal(e.Value, &d) == nil && d.MaxMs != 0 { // API tokens are stored here too, but have no MaxMs
 				list, versions = append(list, d), append(versions, e.Version)
 			}
 		}
@@ -124,9 +124,9 @@ func (s *Service) delegations() (list []Delegation, versions []uint64) {
 	return list, versions
 }
 
-// Delegations returns the unexpired delegation tokens that the caller may renew or describe, or on whose
-// owner the caller has DescribeTokens. A non-empty owners restricts the result to those users' tokens. It may
-// return ErrUnauthenticated.
+// Delegations returns the unexpired delegation tokens that the caller may renew or describe, plus those of
+// users on whom the caller has the DescribeTokens permission. If owners is not empty, only the tokens of
+// those users are returned. The error may be ErrUnauthenticated.
 func (s *Service) Delegations(ctx context.Context, who *auth.Identity, owners []string) ([]Delegation, error) {
 	var az changeAuth
 	err := s.refreshAuth(ctx, &az, who)

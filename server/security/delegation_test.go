@@ -9,8 +9,8 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// Authenticated users create delegation tokens for themselves, or for others with a permission. A token stays
-// valid while it is renewed, for at most a week.
+// Users can create delegation tokens for themselves, and for other users if they have the CreateTokens
+// permission. A token stays valid as long as it is renewed, for at most a week.
 func TestDelegations(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -81,7 +81,8 @@ func TestDelegations(t *testing.T) {
 		t.Errorf("with the right, carol sees %d tokens", n)
 	}
 
-	// An identity stays valid while its token is renewed, and expires when the lifetime is shortened.
+	// A client that authenticated with the token stays authenticated while the token is renewed. A renewal
+	// with a shorter lifetime makes the token expire sooner.
 	s.add(23 * time.Hour)
 	if _, err := s.RenewDelegation(ctx, who["bob"], secret, 0); err != nil {
 		t.Error(err)

@@ -15,7 +15,7 @@ var _ auth.Auditor = (*Service)(nil)
 // Refusal summarizes similar requests that this node denied, or would deny if authentication were enforced.
 type Refusal struct {
 	Principal string
-	// Operation and Resource are zero if no single permission is missing.
+	// Operation and Resource are the missing permission. They are zero if the denial has another cause.
 	Operation auth.Operation
 	Resource  auth.Resource
 	Host      netip.Addr
@@ -26,12 +26,12 @@ type Refusal struct {
 	Token    string // the ID of the client's token
 	Protocol string
 	Request  string // the route or Kafka API of the latest request
-	Served   bool   // the request was served, but only because the cluster is open
-	Advice   string // how to make the request succeed; a suggested command comes last
+	Served   bool   // the request was served, but only because authentication is not enforced
+	Advice   string // how to make the request succeed; may end with a command to run
 }
 
-// Previewing implements auth.Auditor. It is false without users, because authentication cannot be enforced
-// yet.
+// Previewing implements auth.Auditor. It reports whether this node serves requests that it would deny if
+// authentication were enforced. It is false until the first user exists, because enforcement requires a user.
 func (s *Service) Previewing() bool {
 	a := s.accounts.Load()
 	return !s.loginRequired(a) && a.Populated()
@@ -41,16 +41,16 @@ func (s *Service) Previewing() bool {
 // prints, so a suggested command never contains a truncated name.
 const maxDeniedName = 320
 
-// RecordDenial implements auth.Auditor. Every denial appears in Refusals. Those that the
-// client received are also written to the audit log.
+// RecordDenial implements auth.Auditor. It adds the denial to the list that Refusals returns. Unless the
+// request was served anyway (d.Served), it also writes the denial to the audit log.
 func (s *Service) RecordDenial(d auth.Denial) {
 	d.Resource.Name = d.Resource.Name[:min(len(d.Resource.Name), maxDeniedName)]
 	d.Detail = d.Detail[:min(len(d.Detail), maxDeniedName)]
 	switch {
 	case d.Reason == auth.ReasonFiltered && (!d.Who.Known() || isInternalTopic(d.Resource)):
-		return // anonymous clients already have a row, and clients do not need to list internal topics
+		return // anonymous clients are reported anyway, and hiding internal topics from a list is harmless
 	case !d.Who.Known() && d.Reason != auth.ReasonCredentials:
-		d.Reason = auth.ReasonLogin // no permission would help
+		d.Reason = auth.ReasonLogin // the client must log in; granting a permission would not help
 	}
 	s.denials.add(&d, s.o.Now())
 	if d.Served {
@@ -134,8 +134,8 @@ func adminAdvice(who *auth.Identity, request string) string {
 	return text
 }
 
-// explainPermission sets the reason and the advice, and reports whether the permission is
-// still missing.
+// explainPermission reports whether who still lacks the permission that r names. If so, it sets r.Reason
+// and r.Advice from the current ACLs.
 func (r *Refusal) explainPermission(rules *auth.Rules, who *auth.Identity) bool {
 	if rules.Permits(who, r.Operation, r.Resource) {
 		return false
@@ -153,8 +153,8 @@ func (r *Refusal) explainPermission(rules *auth.Rules, who *auth.Identity) bool 
 	return true
 }
 
-// explainOmissions sets an example resource and the advice, and reports whether list responses may still omit
-// a resource for lack of an ACL. It ignores omissions due to a deny ACL or a token scope.
+// explainOmissions reports whether list responses may still hide a resource from who for lack of an allow ACL. It
+// sets r.Advice, and r.Resource.Name to an example. Resources hidden by a deny ACL or a token scope do not count.
 func (r *Refusal) explainOmissions(rules *auth.Rules, who *auth.Identity, omitted *omittedNames) bool {
 	if r.Protocol == "kafka" && r.Resource.Type == auth.Group && rules.Allowed(who, auth.Describe, auth.TheCluster()) {
 		return false // with Describe on the cluster, ListGroups returns every group
@@ -167,7 +167,7 @@ func (r *Refusal) explainOmissions(rules *auth.Rules, who *auth.Identity, omitte
 		reason, _ := rules.Explain(who, r.Operation, on)
 		return reason == auth.ReasonACL
 	}
-	// Check the latest name too, because it may not have fit into omitted.names.
+	// Also check the most recently hidden resource, whose name may not have fit into omitted.names.
 	for _, name := range append(omitted.names, r.Resource.Name) {
 		if lacks(who, name) {
 			r.Resource.Name = name
@@ -179,7 +179,7 @@ func (r *Refusal) explainOmissions(rules *auth.Rules, who *auth.Identity, omitte
 	r.Resource.Name = ""
 	r.Advice = "its listings may omit more resources than can be tracked; " +
 		"allow a prefix: " + auth.AllowCommand(who.Principal, r.Operation, r.Resource)
-	unscoped := *who // ignore the scope, whose patterns may be longer than the common prefix
+	unscoped := *who // ignore the token's scope, whose patterns may be narrower than omitted.prefix
 	unscoped.Scope = nil
 	return omitted.overflow && lacks(&unscoped, omitted.prefix+"\x00")
 }

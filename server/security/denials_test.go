@@ -36,7 +36,8 @@ func TestPermissionChecksRecordNothing(t *testing.T) {
 	}
 }
 
-// Every denial is audited or counted, and one caller's flood does not hide other callers' denials.
+// Every denied request is either written to the audit log or counted as suppressed. A flood of denied
+// requests from one client does not hide those of other clients.
 func TestNoisyCallersHideNothing(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -114,7 +115,7 @@ func TestRefusalsGiveCurrentAdvice(t *testing.T) {
 	}
 }
 
-// Not parallel: it counts allocations.
+// This test must not run in parallel with others, because it counts allocations.
 func TestAnonymousRequestsDoNotAllocate(t *testing.T) {
 	s := start(t)
 	s.user(t, "alice", auth.AdminRole)
@@ -170,7 +171,8 @@ func TestOnlyAppliedChangesAreAudited(t *testing.T) {
 	}
 }
 
-// An anonymous client only needs to log in, so its denials share a row and do not evict other clients.
+// All denials of one anonymous client are merged into one entry of Refusals, because the fix is always to
+// log in. They therefore cannot evict the entries of other clients.
 func TestAnonymousResourcesShareARow(t *testing.T) {
 	t.Parallel()
 	s := start(t)

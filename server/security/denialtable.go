@@ -10,25 +10,25 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// Limits of the denial table. A client is a principal at one address.
+// Limits on the rows of a denialTable, in total and per client. A client is a principal at one address.
 const (
 	maxDenialRows = 5000
 	maxClientRows = 100
-	// evictionSample is how many of a principal's addresses are compared to make room.
+	// evictionSample is how many of a principal's addresses are compared when choosing a row to evict.
 	evictionSample = 10
 )
 
 // denialRow counts one client's denied requests of one auth.DenialKind, and describes the latest of them.
 type denialRow struct {
-	auth.Denial               // Denial.Who is nil; see who
-	who         auth.Identity // a copy, so that the row does not keep a request's Tally alive
+	auth.Denial               // its Who field is nil; the identity is in the field who below
+	who         auth.Identity // a copy, so that the row does not keep per-request state (Identity.Tally) alive
 	kind        auth.DenialKind
-	omitted     omittedNames // only for ReasonFiltered
+	omitted     omittedNames // resources hidden from list responses; only for ReasonFiltered
 	last        time.Time
 	count       int
 }
 
-// record adds a denial of the row's kind.
+// record updates the row with another denial of the same kind.
 func (r *denialRow) record(d *auth.Denial, now time.Time) {
 	r.last = now
 	if d.Reason == auth.ReasonFiltered {
@@ -51,9 +51,9 @@ type principalRows struct {
 	rows  int
 }
 
-// denialTable holds the latest denials. A client that exceeds its limit loses its own oldest row. When the
-// table is full, the principal with the most rows loses one. So a noisy caller cannot evict the denials of
-// others. The zero value is ready.
+// denialTable holds the latest denied requests. A client that exceeds maxClientRows loses its own oldest
+// row. When the table is full, the principal with the most rows loses one. A noisy client therefore cannot
+// evict the denials of others. The zero value is ready to use.
 type denialTable struct {
 	mu         sync.Mutex
 	principals map[string]*principalRows
@@ -61,7 +61,7 @@ type denialTable struct {
 	dropped    int
 }
 
-// add counts a denial. It allocates only for a new kind or resource.
+// add counts a denial. It does not allocate if the client's previous denial of this kind named the same resource.
 func (t *denialTable) add(d *auth.Denial, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -100,8 +100,8 @@ func (t *denialTable) add(d *auth.Denial, now time.Time) {
 	t.rows++
 }
 
-// largest returns the principal with the most rows and, from a sample of its addresses, the one with the
-// most.
+// largest chooses the client to evict a row from: the principal with the most rows, and the address with
+// the most rows among a sample of that principal's addresses.
 func (t *denialTable) largest() (principal string, host netip.Addr) {
 	var most *principalRows
 	for name, p := range t.principals {

@@ -10,7 +10,7 @@ import (
 )
 
 // identityCache maps Authorization headers and client certificates to identities, so that most requests are
-// authenticated by one lookup. It is valid for one Service.Version. The zero value is ready.
+// authenticated by one lookup. Its entries are invalid once Service.Version changes. The zero value is ready to use.
 type identityCache struct {
 	mu      sync.RWMutex
 	version uint64
@@ -20,12 +20,12 @@ type identityCache struct {
 
 type identityKey struct {
 	header string
-	cert   *x509.Certificate // specific to one connection; nil unless the client is identified by it
+	cert   *x509.Certificate // the connection's client certificate; nil if the client authenticates another way
 	from   netip.Addr
 }
 
-// The cache limits both its entries and the length of a header, because a client can pad a valid header with
-// any number of spaces.
+// Limits on the number of cache entries and on the length of a cached Authorization header. Both are needed
+// because a client can create any number of valid headers, of any length, by adding spaces.
 const (
 	maxCachedIdentities = 10_000
 	maxHeaderBytes      = 8 << 10

@@ -26,7 +26,7 @@ func (s *Service) HTTP(ctx context.Context, header string, from netip.Addr, stat
 		}
 		return nil, s.unauthenticated(state)
 	}
-	version, now := s.Version(), s.o.Now() // read first, so that a concurrent change invalidates the cached result
+	version, now := s.Version(), s.o.Now() // read the version first, so a concurrent change invalidates the cache entry
 	key := identityKey{header: header, from: from}
 	if who := s.identities.get(key, version, now); who != nil {
 		return who, nil
@@ -37,7 +37,7 @@ func (s *Service) HTTP(ctx context.Context, header string, from netip.Addr, stat
 	if who != nil && repeated {
 		return who, nil
 	}
-	// Skip the cache while the client is throttled, because a fast success would reveal a correct guess.
+	// Skip the cache while failed logins delay this client, because a fast success would reveal a correct guess.
 	if who != nil && !s.passwords.throttled(throttleKey{who.User(), sourceOf(from)}) {
 		conn.accept(header)
 		return who, nil
@@ -46,7 +46,7 @@ func (s *Service) HTTP(ctx context.Context, header string, from netip.Addr, stat
 	switch {
 	case err != nil:
 		conn.forget()
-	case who.Principal == auth.RootPrincipal: // not cached: the proof is valid for one connection only
+	case who.Principal == auth.RootPrincipal: // never cached, because a RootProof is valid on one connection only
 	case s.usedChosenPassword(who):
 		s.chosenIdentities.put(key, version, who, now)
 		conn.accept(header)
@@ -57,11 +57,11 @@ func (s *Service) HTTP(ctx context.Context, header string, from netip.Addr, stat
 		return nil, err // the credentials may be valid, so the client is not anonymous
 	}
 	if err != nil {
-		// An open cluster ignores invalid credentials, which may be meant for another service such as a
-		// proxy.
+		// If authentication is not required, treat a client with invalid credentials as anonymous. The
+		// credentials may be meant for another service, such as a proxy.
 		if anonymous := s.Anonymous(from); anonymous != nil {
 			if errors.Is(err, auth.ErrCredentials) && hasPassword(header) {
-				s.identities.put(key, version, anonymous, now) // otherwise each of its requests would be delayed as a guess
+				s.identities.put(key, version, anonymous, now) // or every request would be delayed as a failed login
 			}
 			return anonymous, nil
 		}
@@ -70,7 +70,7 @@ func (s *Service) HTTP(ctx context.Context, header string, from netip.Addr, stat
 	return who, nil
 }
 
-// usedChosenPassword reports whether who has authenticated with a password that may be guessable.
+// usedChosenPassword reports whether who logged in with a user-chosen password, which may be guessable.
 func (s *Service) usedChosenPassword(who *auth.Identity) bool {
 	if who.Token != "" || who.External || who.ExpiresMs != 0 {
 		return false
@@ -82,8 +82,8 @@ func (s *Service) usedChosenPassword(who *auth.Identity) bool {
 // isGenerated reports whether c belongs to a generated password or a token, which cannot be guessed.
 func isGenerated(c *auth.Credentials) bool { return c != nil && c.Digest != nil }
 
-// hasPassword reports whether a header carries a password or an API token. Their validity depends only on the
-// security data, so a rejection can be cached until that changes.
+// hasPassword reports whether an Authorization header carries a password or an API token. Their validity
+// depends only on the stored users and tokens, so a rejection can be cached until those change.
 func hasPassword(header string) bool {
 	scheme, value, _ := strings.Cut(header, " ")
 	return strings.EqualFold(scheme, "basic") || strings.HasPrefix(strings.TrimSpace(value), auth.TokenPrefix)
@@ -132,13 +132,13 @@ func (s *Service) password(ctx context.Context, name, password string, from neti
 	proved, known := credentials.Quick(password)
 	var err error
 	switch {
-	case !a.Populated(): // there is no password to guess
+	case !a.Populated(): // no users exist, so there is no password to guess and no need for a delay
 	case known && proved:
 		_, err = s.passwords.pause(ctx, newThrottleKey(name, from))
 	case known:
 		err = s.passwords.delayResult(ctx, newThrottleKey(name, from), s.passwordID(name, password, credentials), false)
 	default:
-		http1.Leave(ctx) // a key derivation must not block the HTTP event loop
+		http1.Leave(ctx) // move off the shared HTTP event loop, because PBKDF2 takes milliseconds
 		id, derive := s.passwordID(name, password, credentials), func() bool { return credentials.Prove(password) }
 		if repeated {
 			proved, err = s.passwords.verify(ctx, id, false, derive)
@@ -157,7 +157,7 @@ func (s *Service) password(ctx context.Context, name, password string, from neti
 		s.auditLoginFailure(name, from)
 		return nil, ErrExpired
 	}
-	if who = s.Current(who); who == nil { // revoked while the login waited
+	if who = s.Current(who); who == nil { // the credentials were revoked during the password check
 		s.auditLoginFailure(name, from)
 		return nil, auth.ErrCredentials
 	}

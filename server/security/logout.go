@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// logoutRetention is how long the logout of an identity provider's user is stored. It exceeds
-	// providerSessionTime by far more than any clock skew between nodes.
+	// logoutRetention is how long the logout of an OIDC user is stored. It must outlast the sessions that the
+	// logout revokes, so it exceeds providerSessionTime by far more than any clock skew between nodes.
 	logoutRetention = 24 * time.Hour
 	// maxLogouts limits the number of users with a stored logout.
 	maxLogouts = 10_000
-	// prunedPerLogout limits the expired entries that one logout deletes.
+	// prunedPerLogout is the maximum number of expired logout entries that are deleted when a new one is stored.
 	prunedPerLogout = 8
 )
 
@@ -86,7 +86,7 @@ func (s *Service) pruneLogouts(ctx context.Context, az *changeAuth) (left int, e
 	quiet.audited = true // do not audit the cleanup as the requested change
 	now, pruned := s.o.Now().UnixMilli(), 0
 	for principal, logout := range az.Logouts() {
-		// Keep the caller's own entry, because it may be a precondition of this change.
+		// Keep the caller's own logout entry: the current change may be conditional on that entry's version.
 		if now < logout.KeepUntilMs || pruned == prunedPerLogout || principal == az.who.Principal {
 			left++
 			continue

@@ -13,7 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/oidc/oidctest"
 )
 
-// useProvider configures a provider, as a restart with other flags would.
+// useProvider sets or replaces the OIDC identity provider, as restarting the node with different flags would.
 func (s *setup) useProvider(t *testing.T, o oidc.Options) {
 	t.Helper()
 	o.Now, o.Logger = s.Now, slog.New(slog.DiscardHandler)
@@ -22,7 +22,7 @@ func (s *setup) useProvider(t *testing.T, o oidc.Options) {
 	s.Reload()
 }
 
-// withProvider starts an enforced cluster with an identity provider.
+// withProvider starts a cluster that enforces authentication and uses a fake OIDC identity provider.
 func withProvider(t *testing.T) (*setup, *oidctest.Issuer) {
 	t.Helper()
 	s, issuer := start(t), oidctest.New(t)
@@ -32,7 +32,7 @@ func withProvider(t *testing.T) (*setup, *oidctest.Issuer) {
 	return s, issuer
 }
 
-// consoleLogin returns the session of a provider's user.
+// consoleLogin logs a user in through the OIDC provider, as the web console does, and returns the session token.
 func (s *setup) consoleLogin(t *testing.T, issuer *oidctest.Issuer, user string, claims ...any) string {
 	t.Helper()
 	const verifier, page = "0123456789012345678901234567890123456789012", "https://node/"
@@ -58,7 +58,7 @@ func TestProviderLogout(t *testing.T) {
 	s, issuer := withProvider(t)
 	jwt := issuer.Sign(issuer.Claims("carol", "chronik", s.Now()))
 	other := s.consoleLogin(t, issuer, "dave")
-	// The clock does not advance: a login in the same instant as a logout must still be valid.
+	// The fake clock stands still here, which checks that a login in the same instant as a logout is valid.
 	for name, end := range map[string]func(session *auth.Identity) error{
 		"by the session":      func(who *auth.Identity) error { return s.EndSessions(t.Context(), who) },
 		"by a JWT":            func(*auth.Identity) error { return s.EndSessions(t.Context(), s.wantBearer(t, "JWT", jwt, nil)) },
@@ -117,7 +117,8 @@ func TestProviderSessionEndsWithItsSettings(t *testing.T) {
 	s.wantBearer(t, "no provider", session, ErrExpired)
 }
 
-// A session issued by release 227633b is valid after the upgrade, and can be revoked.
+// An OIDC session token from an older release (227633b), which has no epoch or provider fingerprint, stays
+// valid after an upgrade and can be revoked.
 func TestProviderSessionOfLastRelease(t *testing.T) {
 	t.Parallel()
 	s, _ := withProvider(t)
@@ -148,7 +149,7 @@ func TestProviderLogoutFailsInMixedCluster(t *testing.T) {
 func TestProviderLogoutsAreBounded(t *testing.T) {
 	t.Parallel()
 	s, issuer := withProvider(t)
-	stored := fmt.Appendf(nil, `{"keep_until_ms":%d}`, s.Now().Add(logoutRetention).UnixMilli()) // the stored format
+	stored := fmt.Appendf(nil, `{"keep_until_ms":%d}`, s.Now().Add(logoutRetention).UnixMilli()) // JSON of an auth.Logout
 	applied := s.log.applied
 	s.log.applied = nil
 	for i := range maxLogouts {
@@ -177,7 +178,7 @@ func TestProviderLogoutsAreBounded(t *testing.T) {
 	s.wantBearer(t, "a newer session, after its user's entry was deleted", session, nil)
 }
 
-// An in-flight change is not applied if its session is revoked.
+// A change fails if its caller is logged out after the change was authorized but before it is applied.
 func TestProviderLogoutOvertakesChange(t *testing.T) {
 	t.Parallel()
 	s, issuer := withProvider(t)

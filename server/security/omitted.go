@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Limits on the names that one denialRow stores, in bytes.
+// maxOmittedBytes limits the size of an omittedNames list. Each name counts as its length plus nameOverhead bytes.
 const (
 	maxOmittedBytes = 4 << 10
 	nameOverhead    = 16

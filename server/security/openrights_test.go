@@ -6,8 +6,8 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// A node on a public address without --insecure requires a login even in an open cluster, and then ACLs and
-// token scopes apply.
+// A node that listens on a public address without --insecure (Lenient is false) requires a login even if
+// the cluster does not enforce authentication. ACLs and token scopes then apply on that node.
 func TestRightsHoldWhereLoginsAreAskedFor(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -36,7 +36,8 @@ func TestRightsHoldWhereLoginsAreAskedFor(t *testing.T) {
 	}
 }
 
-// Authorization in an open cluster, on a node that serves anonymous clients and on one that does not.
+// This test covers authorization while the cluster does not enforce authentication, both on a node that
+// serves anonymous clients and on a node that requires a login.
 func TestOpenClusterAuthorization(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -90,7 +91,7 @@ func TestOpenClusterAuthorization(t *testing.T) {
 	}
 }
 
-// Without a secret file there is no audit log, and its name is free for clients.
+// A node without a secret file keeps no audit log, so a topic named __audit is an ordinary topic.
 func TestAuditNameIsOrdinaryWithoutSecretFile(t *testing.T) {
 	t.Parallel()
 	s := start(t)

@@ -16,7 +16,7 @@ const (
 	// loginCacheTTL is how long a successful authentication is cached.
 	loginCacheTTL = 10 * time.Minute
 	maxVerified   = 10_000
-	// maxWaiting limits the logins in each queue for a derivation slot.
+	// maxWaiting is the maximum length of each queue of logins that wait to run a key derivation (PBKDF2).
 	maxWaiting = 10_000
 )
 
@@ -29,7 +29,7 @@ func (s *Service) passwordID(name, password string, c *auth.Credentials) passwor
 	h.Write([]byte{0})
 	h.Write([]byte(password))
 	h.Write([]byte{0})
-	for _, v := range [...]*auth.Verifier{c.SHA256, c.SHA512, c.Retained} { // so that a password change alters the ID
+	for _, v := range [...]*auth.Verifier{c.SHA256, c.SHA512, c.Retained} { // a password change must alter the ID
 		if v != nil {
 			h.Write(v.StoredKey)
 		}
@@ -45,7 +45,7 @@ type passwordChecker struct {
 
 	mu sync.Mutex
 	throttle
-	free     int // unused derivation slots
+	free     int // how many more key derivations may start right now
 	waiting  []chan struct{}
 	guesses  []chan struct{}          // low-priority queue for attempts that follow a wrong password
 	verified map[passwordID]time.Time // correct passwords, with the expiry of each cache entry
@@ -55,7 +55,7 @@ type passwordChecker struct {
 // derivation is a password check in progress, whose result concurrent logins share.
 type derivation struct {
 	done      chan struct{}
-	completed bool // false after done is closed if the derivation never got a slot
+	completed bool // set before done is closed, unless the login gave up or was rejected before the check ran
 	correct   bool
 }
 
@@ -66,13 +66,13 @@ func newPasswordChecker(slots int, now func() time.Time) *passwordChecker {
 	}
 }
 
-// verifyThrottled calls verify once the throttle admits the attempt.
+// verifyThrottled is like verify, but first waits for earlier attempts with the same key and for any failure delay.
 func (l *passwordChecker) verifyThrottled(ctx context.Context, id passwordID, key throttleKey, derive func() bool) (bool, error) {
 	return l.attempt(ctx, key, id, func(guessing bool) (bool, error) { return l.verify(ctx, id, guessing, derive) })
 }
 
-// verify reports whether derive accepts a password. It does not call derive if the result is
-// cached or another login is about to compute it.
+// verify reports whether the password identified by id is correct. derive performs the slow check, and is skipped
+// if a success is cached or another login is checking the same password. guessing lowers the check's priority.
 func (l *passwordChecker) verify(ctx context.Context, id passwordID, guessing bool, derive func() bool) (bool, error) {
 	for {
 		l.mu.Lock()
@@ -99,7 +99,7 @@ func (l *passwordChecker) verify(ctx context.Context, id passwordID, guessing bo
 	}
 }
 
-// runDerivation waits for a slot, calls derive, and publishes the result to the logins that wait for d.
+// runDerivation calls derive once the concurrency limit allows, and shares the result with the logins waiting on d.
 func (l *passwordChecker) runDerivation(ctx context.Context, d *derivation, id passwordID, guessing bool, derive func() bool) (bool, error) {
 	queue := &l.waiting
 	if guessing {
@@ -131,7 +131,7 @@ func putExpiring[K comparable](m map[K]time.Time, k K, now time.Time, d time.Dur
 	m[k] = now.Add(d)
 }
 
-// acquire waits in queue for a derivation slot. It returns ErrTooManyLogins if the queue is full.
+// acquire waits in queue until a key derivation may start. It returns ErrTooManyLogins if the queue is full.
 func (l *passwordChecker) acquire(ctx context.Context, queue *[]chan struct{}) error {
 	l.mu.Lock()
 	switch {
@@ -163,7 +163,7 @@ func (l *passwordChecker) acquire(ctx context.Context, queue *[]chan struct{}) e
 	return context.Cause(ctx)
 }
 
-// release hands a derivation slot to the newest waiter, or frees the slot if there is none.
+// release ends a key derivation and passes its slot to the newest waiter, if any. l.waiting goes before l.guesses.
 func (l *passwordChecker) release() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -20,7 +20,7 @@ func pipe(t *testing.T) (client, server *tls.Conn) {
 	pool.AddCert(cert.Leaf)
 	a, b := net.Pipe()
 	t.Cleanup(func() {
-		_ = a.Close() // pipes close without errors
+		_ = a.Close() // closing a net.Pipe never fails
 		_ = b.Close()
 	})
 	client = tls.Client(a, &tls.Config{RootCAs: pool, ServerName: "node", MinVersion: tls.VersionTLS13})

@@ -10,20 +10,20 @@ import (
 )
 
 const (
-	// propagationTimeout is how long a change waits for unfenced nodes to apply it.
+	// propagationTimeout is how long a change to the security data waits for the live nodes to apply it.
 	propagationTimeout = 5 * time.Second
-	// confirmTimeout limits one request to a node, so that the wait ends soon after the node is fenced.
+	// confirmTimeout limits each confirmation request to a live node, so that waiting stops soon if it is fenced.
 	confirmTimeout = time.Second
-	// fencedConfirmTimeout limits the single request to a fenced node. While a machine is switched off, every
-	// change takes this long.
+	// fencedConfirmTimeout limits the single confirmation request to a fenced node. While a node's machine is
+	// unreachable, every change to the security data takes this long.
 	fencedConfirmTimeout = 300 * time.Millisecond
 )
 
 type unconfirmedKey struct{}
 
-// OnUnconfirmed returns a context to pass to a change. If the change is committed but some nodes do not
-// confirm that they applied it, report is called with their IDs in ascending order. It runs on the caller's
-// goroutine, before the change returns successfully.
+// OnUnconfirmed returns a context for methods that change security data, such as CreateUser. If the change
+// is committed but some nodes do not confirm that they applied it, report is called with their IDs in
+// ascending order. report runs on the caller's goroutine, before the method returns successfully.
 func OnUnconfirmed(ctx context.Context, report func(nodes []raft.NodeID)) context.Context {
 	return context.WithValue(ctx, unconfirmedKey{}, report)
 }

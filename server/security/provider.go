@@ -27,7 +27,7 @@ const providerSessionTime = time.Hour
 // oauthBearer is the SASL mechanism that authenticates with a JWT.
 const oauthBearer = "OAUTHBEARER"
 
-// providerOutage matches both ErrProvider and auth.ErrRetryLogin, and has the message of its cause.
+// providerOutage is the error for an unreachable OIDC provider. It matches ErrProvider and auth.ErrRetryLogin.
 type providerOutage struct{ error }
 
 // Is implements errors.Is.

@@ -12,7 +12,8 @@ import (
 	"github.com/chroniklog/chronik/server/oidc/oidctest"
 )
 
-// A JWT is valid on both protocols until it expires. A session from the provider's login page lasts an hour.
+// A JWT from the OIDC provider is accepted over HTTP and Kafka until it expires. A session that is created
+// through the provider's login page lasts an hour.
 func TestProviderLogins(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -87,8 +88,8 @@ func TestProviderLogins(t *testing.T) {
 	}
 }
 
-// An outage is retriable over both protocols, is not a failed login, and does not make
-// the client anonymous in an open cluster.
+// While the OIDC provider is down, a JWT login over HTTP or Kafka fails with a retriable error. It is not
+// audited as a failed login, and the client is not served as anonymous, even if authentication is not enforced.
 func TestProviderOutage(t *testing.T) {
 	t.Parallel()
 	s, issuer := start(t), oidctest.New(t)
@@ -111,8 +112,8 @@ func TestProviderOutage(t *testing.T) {
 	}
 }
 
-// A user whose groups were omitted gets the deny rules of all the provider's groups, and
-// none of their allow rules.
+// If the OIDC provider leaves a user's groups out of the JWT, the user may be in any group. So the deny
+// ACLs of all OIDC groups apply to that user, and their allow ACLs do not.
 func TestOmittedGroupsBypassNoDenial(t *testing.T) {
 	t.Parallel()
 	s, issuer := withProvider(t)

@@ -44,9 +44,9 @@ func (s *Service) Throttle(who *auth.Identity, clientID, kind string, n int) tim
 	return s.usage.use(entity, float64(n), rate, s.o.Now())
 }
 
-// Queue returns how long a client has to wait, for requests that are rejected instead of delayed when over
-// quota. Unlike with Throttle, other clients' later usage does not extend the wait. A caller that serves the
-// request must call TakeTurn.
+// Queue returns the retry delay for a request that is rejected, instead of delayed, when over quota. It
+// reserves a time at which the retry is admitted, so other clients' later usage does not extend the wait,
+// as it does with Throttle. A caller that serves the request must call TakeTurn.
 func (s *Service) Queue(who *auth.Identity, clientID, kind string) time.Duration {
 	rate, entity := s.quota(who, clientID, kind)
 	if rate == 0 {
@@ -55,7 +55,7 @@ func (s *Service) Queue(who *auth.Identity, clientID, kind string) time.Duration
 	return s.usage.queue(entity, rate, s.o.Now())
 }
 
-// TakeTurn records that a request was served, which uses up the turn that Queue reserved.
+// TakeTurn records that a request was served, which uses up the reservation that Queue made for it.
 func (s *Service) TakeTurn(who *auth.Identity, clientID, kind string) {
 	if rate, entity := s.quota(who, clientID, kind); rate != 0 {
 		s.usage.takeTurn(entity, rate, s.o.Now())

@@ -28,7 +28,8 @@ func TestExtremeQuotas(t *testing.T) {
 	}
 }
 
-// Arbitrary client IDs cannot exhaust memory, use up another user's buckets, or reset a bucket.
+// A client that sends many different client IDs cannot exhaust the node's memory, use up the rate limit
+// buckets of another user, or reset the usage that is already recorded.
 func TestClientIDsResetNoBuckets(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -64,7 +65,7 @@ func TestClientIDsResetNoBuckets(t *testing.T) {
 	}
 }
 
-// A refund undoes a charge, and gives no credit beyond that.
+// A negative charge (a refund) lowers the usage in a rate limit bucket, but never below zero.
 func TestRefunds(t *testing.T) {
 	t.Parallel()
 	var b bucket

@@ -25,11 +25,11 @@ func (s *Service) Mechanisms() []string {
 type Exchange struct {
 	s         *Service
 	from      netip.Addr
-	mechanism auth.Mechanism // 0 for PLAIN and OAUTHBEARER, which jwt distinguishes
+	mechanism auth.Mechanism // the SCRAM mechanism; 0 for PLAIN and OAUTHBEARER (jwt is set for the latter)
 	jwt       bool
 	scram     *auth.Exchange
 	who       *auth.Identity
-	generated bool // the SCRAM user's password cannot be guessed
+	generated bool // the SCRAM user has a randomly generated password, which cannot be guessed
 }
 
 // SASL starts an authentication exchange. It returns nil if the mechanism is not supported.
@@ -78,7 +78,7 @@ func (e *Exchange) Next(ctx context.Context, message []byte) (response []byte, w
 		return response, nil, err
 	}
 	response, err = e.scram.Final(message)
-	// Throttle at the final message, because a client could start many exchanges before its first failure.
+	// Delay the final response, not the first: a client could start many exchanges before its first failure.
 	if err := e.delayResult(ctx, err == nil && e.who != nil); err != nil {
 		return nil, nil, fmt.Errorf("log in: %w", err)
 	}
@@ -92,7 +92,7 @@ func (e *Exchange) Next(ctx context.Context, message []byte) (response []byte, w
 	return response, e.who, nil
 }
 
-// delayResult withholds the result of a SCRAM exchange for as long as the throttle requires.
+// delayResult waits before the result of a SCRAM login is revealed, to slow down password guessing.
 func (e *Exchange) delayResult(ctx context.Context, correct bool) error {
 	key := newThrottleKey(e.scram.User, e.from)
 	if correct && e.generated {

@@ -1,10 +1,10 @@
-// Package security authenticates clients against the users and tokens in the
-// cluster's metadata, and lets administrators change them. Both protocols call it.
-// Package auth makes the authorization decisions.
+// Package security authenticates clients against the users and tokens in the cluster's metadata, and lets
+// administrators change them. The HTTP and Kafka servers both call it. Package auth makes the authorization
+// decisions.
 //
-// The security data is an immutable snapshot that each change replaces, so checks
-// take no lock. In an open cluster, an unauthenticated client may do everything
-// except read or change security data. Once authentication is enforced, it may do
+// The security data (users, tokens, ACLs and quotas) is an immutable snapshot that each change replaces, so
+// checks take no lock. In an "open" cluster, which does not enforce authentication, an unauthenticated
+// client may do everything except read or change security data. Once authentication is enforced, it may do
 // nothing.
 package security
 
@@ -61,14 +61,14 @@ type Options struct {
 	Metadata Metadata
 	Now      func() time.Time
 	Logger   *slog.Logger
-	// Keys returns the keys that the current secret files yield for a label, with the signing key first. It
-	// is nil if the node has no secret file, which is needed to create the first administrator.
+	// Keys returns the keys derived from the node's secret files for a purpose (label), such as "login". The first key
+	// signs, and all keys verify. Keys is nil without a secret file; creating the first administrator needs one.
 	Keys func(label string) [][]byte
-	// SecurePeers switches the connections between nodes to TLS before the first user is stored, or returns
-	// ErrNotReady. It calls set to store each step's policy. If it is nil, no switch is needed.
+	// SecurePeers switches the connections between nodes to TLS before the first user is stored, or returns ErrNotReady.
+	// It calls set to store the PeerPolicy of each phase of the switch. Nil means that no switch is needed.
 	SecurePeers func(ctx context.Context, set func(auth.PeerPolicy) error) error
-	// Confirm returns nil once node has applied the metadata log up to index. It makes one attempt. It is nil
-	// if this is the only node.
+	// Confirm returns nil if the given node has applied the metadata log up to index. It does not retry. The
+	// field is nil if this is the only node.
 	Confirm func(ctx context.Context, node raft.NodeID, index uint64) error
 	// Audit receives audit events and must not block. If it is nil, events are discarded.
 	Audit func(Event)
@@ -78,7 +78,7 @@ type Options struct {
 	Certificate func(*tls.ConnectionState) (name string, err error)
 	// Provider authenticates users by their JWTs. It is nil if there is no identity provider.
 	Provider *oidc.Provider
-	// Lenient makes this node serve unauthenticated clients while the cluster is open.
+	// Lenient makes this node serve unauthenticated clients as long as the cluster does not enforce authentication.
 	Lenient bool
 	// Derivations limits the concurrent password key derivations (PBKDF2). The default is 1.
 	Derivations int
@@ -88,11 +88,11 @@ type Options struct {
 type Service struct {
 	o                Options
 	accounts         atomic.Pointer[auth.Accounts]
-	passwordIDKey    [32]byte // random HMAC key for password IDs
+	passwordIDKey    [32]byte // random HMAC key with which passwords are hashed for use as cache keys
 	passwords        *passwordChecker
 	denials          denialTable
 	identities       identityCache
-	chosenIdentities identityCache // for user-chosen passwords, which are subject to the throttle
+	chosenIdentities identityCache // logins with user-chosen passwords; bypassed after a failed login
 	usage            buckets
 	limiter          eventLimiter
 	version          atomic.Uint64
@@ -121,7 +121,7 @@ func entryOf(e meta.Entry) auth.Entry {
 	return auth.Entry{Space: e.Space, Key: e.Key, Value: e.Value, Version: e.Version}
 }
 
-// Reload rebuilds the snapshot from the metadata and notifies the watchers.
+// Reload rereads all security data from the metadata, and runs the callbacks registered with Watch.
 func (s *Service) Reload() {
 	s.updateMu.Lock()
 	defer s.updateMu.Unlock()
@@ -150,8 +150,8 @@ func (s *Service) replace(a *auth.Accounts, err error) {
 	s.accounts.Store(a)
 }
 
-// Applied updates the snapshot with the events of a metadata log entry. It must be called for every change,
-// in log order.
+// Applied updates this node's copy of the security data with the events of an applied metadata log entry.
+// It must be called for every change, in log order.
 func (s *Service) Applied(index uint64, events []meta.Event) {
 	var changed []auth.Entry
 	reload := false
@@ -165,7 +165,7 @@ func (s *Service) Applied(index uint64, events []meta.Event) {
 			}
 		}
 	}
-	s.updateMu.Lock() // held while reading, so that an older read cannot overwrite a newer one
+	s.updateMu.Lock() // lock before reading the metadata, so that an older read cannot overwrite a newer one
 	defer s.updateMu.Unlock()
 	switch {
 	case reload:
@@ -185,7 +185,7 @@ func (s *Service) Applied(index uint64, events []meta.Event) {
 	s.notifyWatchers()
 }
 
-// Watch calls f, which must not block, after each change.
+// Watch calls f whenever clients must be rechecked, as after a change to the security data. f must not block.
 func (s *Service) Watch(f func()) (cancel func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -202,17 +202,17 @@ func (s *Service) Watch(f func()) (cancel func()) {
 // Accounts returns this node's current snapshot of the security data.
 func (s *Service) Accounts() *auth.Accounts { return s.accounts.Load() }
 
-// Version returns a counter that increases whenever the watchers are notified.
+// Version returns a counter that increases whenever earlier authentication results may have become invalid.
 func (s *Service) Version() uint64 { return s.version.Load() }
 
-// Expire notifies the watchers if a token or an accepted client certificate has expired since the previous
-// call. It also audits the counts of suppressed events.
+// Expire runs the Watch callbacks if a token or an accepted client certificate has expired since the
+// previous call. It also writes the counts of rate-limited audit events to the audit log when they are due.
 func (s *Service) Expire() {
 	s.auditSuppressed(false)
 	now := s.o.Now().UnixMilli()
 	before := s.lastExpireMs.Swap(now)
 	if expiry := s.certExpiryMs.Load(); expiry != 0 && expiry <= now {
-		s.certExpiryMs.Store(0) // reset first: certificates that are still valid register their expiry again
+		s.certExpiryMs.Store(0) // reset before notifying, because rechecking a valid certificate sets it again
 		s.notifyWatchers()
 		return
 	}
@@ -224,7 +224,7 @@ func (s *Service) Expire() {
 	}
 }
 
-// notifyWatchers invalidates the cached identities and makes the watchers recheck their clients.
+// notifyWatchers invalidates the cached identities and runs the Watch callbacks, which recheck connected clients.
 func (s *Service) notifyWatchers() {
 	s.version.Add(1)
 	s.mu.Lock()

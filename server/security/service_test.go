@@ -20,13 +20,13 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// soleLog is the metadata log of a single-node cluster.
+// soleLog is a fake, in-memory metadata log of a single-node cluster.
 type soleLog struct {
 	mu      sync.Mutex
 	image   *meta.Image
 	index   uint64
 	applied func(uint64, []meta.Event)
-	late    []func() // notifications held back until Await; if nil, they are delivered immediately
+	late    []func() // if not nil, calls of applied are queued here until Await, which simulates a lagging node
 	before  func()   // if set, runs once before the next proposal is applied
 }
 
@@ -96,7 +96,7 @@ type setup struct {
 	*clock
 	log     *soleLog
 	root    *auth.Identity
-	audited []Event // not safe for concurrent use
+	audited []Event // audit events written so far; not safe for concurrent use
 }
 
 func start(t testing.TB) *setup {
@@ -106,7 +106,7 @@ func start(t testing.TB) *setup {
 	return s
 }
 
-// agreeOn makes the cluster agree on this release's format version.
+// agreeOn records that all nodes support this release's metadata format, which changes to security data require.
 func (s *setup) agreeOn(t testing.TB) {
 	t.Helper()
 	if _, err := s.log.Propose(t.Context(), meta.AgreeOn(meta.CommandVersion())); err != nil {
@@ -114,7 +114,7 @@ func (s *setup) agreeOn(t testing.TB) {
 	}
 }
 
-// startOld is like start, but the cluster has not agreed on this release's format.
+// startOld is like start, but simulates an unfinished upgrade: this release's metadata format is not enabled yet.
 func startOld(t testing.TB) *setup {
 	t.Helper()
 	log := &soleLog{image: meta.NewImage()}
@@ -132,7 +132,7 @@ func startOld(t testing.TB) *setup {
 	return out
 }
 
-// user creates a user with a generated password, like CreateUser but with cheap credentials.
+// user creates a user and returns its generated password. It is faster than CreateUser; see cheapCredentials.
 func (s *setup) user(t testing.TB, name string, roles ...string) (password string) {
 	t.Helper()
 	password = auth.RandomText(random(auth.RandomSize))
@@ -177,7 +177,7 @@ func (s *setup) enforce(t testing.TB) {
 	}
 }
 
-// Each HTTP authentication scheme, with valid and invalid credentials, in an enforced cluster.
+// This test tries each HTTP authentication scheme with valid and invalid credentials, with authentication enforced.
 func TestHTTPLogins(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, testHTTPLogins)
@@ -250,8 +250,8 @@ func testHTTPLogins(t *testing.T) {
 	}
 }
 
-// An open cluster serves every client regardless of its Authorization header, but only administrators may
-// manage users and ACLs.
+// While authentication is not enforced, every client is served regardless of its Authorization header, but
+// only administrators may manage users and ACLs.
 func TestOpenCluster(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -285,7 +285,7 @@ func TestOpenCluster(t *testing.T) {
 	}
 }
 
-// Deleting a user or changing the password immediately revokes existing identities and sessions.
+// Deleting a user or changing the password immediately invalidates the user's existing logins and sessions.
 func TestRevoked(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -336,7 +336,7 @@ func TestRevoked(t *testing.T) {
 	if err := s.DeleteUser(ctx, root, "boss"); !errors.Is(err, auth.ErrInvalid) {
 		t.Errorf("the last administrator is gone: %v", err)
 	}
-	// A demoted administrator cannot use an identity from before the demotion.
+	// An administrator who lost the role cannot take it back with a login from before the demotion.
 	password := s.user(t, "eve", auth.AdminRole)
 	eve, err := s.Password(ctx, "eve", password, here)
 	if err != nil {
@@ -406,8 +406,8 @@ func TestSASL(t *testing.T) {
 	}
 }
 
-// Concurrent logins with one chosen password share a derivation, and the result is cached for a while. A
-// wrong password delays the next attempt for that name.
+// Concurrent logins with the same password share one PBKDF2 key derivation, and a successful result is
+// cached for loginCacheTTL. A wrong password delays the next attempt for that user name.
 func TestDerivations(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, testDerivations)
@@ -419,7 +419,7 @@ func testDerivations(t *testing.T) {
 	begun, goOn := make(chan struct{}), make(chan struct{})
 	var wg sync.WaitGroup
 	derive := func() bool {
-		close(begun) // a second call panics
+		close(begun) // panics if derive runs twice
 		<-goOn
 		return true
 	}
@@ -461,7 +461,8 @@ func testDerivations(t *testing.T) {
 	}
 }
 
-// Guesses queue behind other logins, but do not lock out the real user, who may share the attacker's address.
+// After a wrong password, further attempts for that user name wait behind other users' logins. They do not
+// lock out the real user, who may have the same address as the attacker.
 func TestGuessesLockNobodyOut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -493,7 +494,7 @@ func TestGuessesLockNobodyOut(t *testing.T) {
 		login(4, throttleKey{"carol", here})
 		login(5, admin)
 		time.Sleep(guessPause)
-		synctest.Wait() // both are in their queues, the admin as the newest
+		synctest.Wait() // both logins now wait for a PBKDF2 slot, and admin arrived last
 		close(goOn)
 		if first, second := <-order, <-order; first != "carol" || second != "admin" || time.Since(begun) > guessPause {
 			t.Errorf("%s, then %s after %v", first, second, time.Since(begun))
@@ -501,7 +502,7 @@ func TestGuessesLockNobodyOut(t *testing.T) {
 	})
 }
 
-// A RootProof is valid on one connection only.
+// A RootProof, which shows that a client has the cluster's secret file, is valid on one TLS connection only.
 func TestRoot(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -543,7 +544,7 @@ func connection(t *testing.T) *tls.ConnectionState {
 	return &state
 }
 
-// Watchers are notified when an accepted client certificate expires, and only then.
+// Callbacks registered with Watch run when a client certificate that the node has accepted expires, and not before.
 func TestCertificatesEnd(t *testing.T) {
 	t.Parallel()
 	s := start(t)

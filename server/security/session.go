@@ -27,15 +27,15 @@ type sessionClaims struct {
 	// Principal and Roles replace User for an identity provider's user.
 	Principal string   `json:"p,omitempty"`
 	Roles     []string `json:"r,omitempty"`
-	// Provider is the fingerprint of the identity provider's settings. Sessions issued by release 227633b
-	// have neither this field nor an Epoch.
+	// Provider is the fingerprint of the identity provider's settings. Sessions that an older release
+	// (227633b) issued to OIDC users have neither this field nor an Epoch.
 	Provider string `json:"i,omitempty"`
 }
 
 // Session creates a session token for a user who authenticated with a password. Any other caller gets
 // ErrForbidden. The token is signed, and the cluster does not store it.
 func (s *Service) Session(who *auth.Identity) (token string, expires time.Time, err error) {
-	// A session must not create another, or a stolen one would never expire.
+	// A session token must not be able to create another session, or a stolen token could be renewed forever.
 	if who.User() == "" || who.Token != "" || who.External || who.ExpiresMs != 0 {
 		return "", expires, fmt.Errorf("%w: only a user with a password can log in", ErrForbidden)
 	}
@@ -46,7 +46,7 @@ func (s *Service) Session(who *auth.Identity) (token string, expires time.Time, 
 func (s *Service) authenticateSession(token string, from netip.Addr) (*auth.Identity, error) {
 	claims, mac, _ := strings.Cut(strings.TrimPrefix(token, sessionPrefix), ".")
 	sum, err := base64.RawURLEncoding.DecodeString(mac)
-	signed := func() bool { // becomes false when the signing key is rotated out
+	signed := func() bool { // returns false once the key that signed the token has been rotated out
 		return slices.ContainsFunc(s.keys("login"), func(key []byte) bool { return hmac.Equal(sum, hmacSHA256(key, claims)) })
 	}
 	if err != nil || !signed() {

@@ -15,18 +15,18 @@ import (
 	"github.com/chroniklog/chronik/server/internal/outcome"
 )
 
-// put stores an entity if its entry still has the given version. Version 0 means that it must not exist.
+// put stores entity under key if the metadata entry still has the given version. Version 0 means "does not exist".
 func (s *Service) put(ctx context.Context, az *changeAuth, space, key string, entity any, version uint64) error {
 	return s.set(ctx, az, &meta.SetEntry{Space: space, Key: key, Value: auth.Encode(entity), Check: true, IfVersion: version})
 }
 
-// remove deletes an entry if it still has the version that is in az's snapshot.
+// remove deletes a metadata entry, provided that it has not been modified since az.Accounts was read.
 func (s *Service) remove(ctx context.Context, az *changeAuth, space, key string) error {
 	return s.set(ctx, az, &meta.SetEntry{Space: space, Key: key, Delete: true, Check: true, IfVersion: az.Version(space, key)})
 }
 
-// set proposes cmd with az's preconditions, audits it unless it is a no-op, and waits until this node has
-// applied it.
+// set proposes cmd to the metadata log, conditional on az.preconditions, and waits until this node has
+// applied it. The write is audited unless it changes nothing.
 func (s *Service) set(ctx context.Context, az *changeAuth, cmd *meta.SetEntry) error {
 	if err := s.awaitFormat(ctx); err != nil {
 		return err
@@ -45,7 +45,7 @@ func (s *Service) set(ctx context.Context, az *changeAuth, cmd *meta.SetEntry) e
 	if err == nil {
 		az.index = res.Index
 		err = s.o.Metadata.Await(ctx, res.Index)
-		if noop { // nodes confirm only indexes that changed the security data
+		if noop { // for a no-op, make the other nodes confirm the last real change instead
 			az.index = s.accounts.Load().Index
 		}
 	}
@@ -61,7 +61,7 @@ func (s *Service) entry(space, key string) (e meta.Entry) {
 	return e
 }
 
-// auditChange audits az's change at most once. It does nothing if err shows that the change was not applied.
+// auditChange writes the change to the audit log at most once, and not at all if err shows that it was not applied.
 func (s *Service) auditChange(az *changeAuth, err error) {
 	if az.audited || err != nil && !errors.Is(err, raft.ErrOutcomeUnknown) {
 		return
@@ -75,8 +75,8 @@ func (s *Service) auditChange(az *changeAuth, err error) {
 }
 
 const (
-	// formatTimeout is how long a change waits for a new or just upgraded cluster to agree on a format
-	// version. Nodes report the version that they support in their heartbeats to the controller.
+	// formatTimeout is how long a change waits for a new or just upgraded cluster to enable this release's
+	// metadata format. The controller enables it once all nodes have reported support for it in their heartbeats.
 	formatTimeout = 10 * time.Second
 	// lookPause is the polling interval while waiting for other nodes.
 	lookPause = 20 * time.Millisecond
@@ -102,7 +102,7 @@ func (s *Service) awaitFormat(ctx context.Context) error {
 	}
 }
 
-// upgradeAdvice explains why the cluster has not agreed on this release's format, and how to fix that.
+// upgradeAdvice explains why the cluster has not enabled this release's metadata format, and how to fix that.
 func (s *Service) upgradeAdvice() string {
 	var fenced []raft.NodeID
 	s.o.Metadata.View(func(img *meta.Image) {
@@ -119,8 +119,8 @@ func (s *Service) upgradeAdvice() string {
 	return "a node still runs the previous release: upgrade all nodes before changing users and ACLs"
 }
 
-// readEntity decodes an entry from the metadata into entity and returns its version, or 0 if it does not
-// exist. Unlike the shared snapshot, the result may be modified.
+// readEntity decodes a metadata entry into entity and returns the entry's version, or 0 if it does not
+// exist. The caller may modify entity, unlike the shared values that Accounts returns.
 func (s *Service) readEntity(space, key string, entity any) (version uint64, err error) {
 	e := s.entry(space, key)
 	if e.Version == 0 {

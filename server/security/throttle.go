@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	// guessPause is how long the next attempt waits after a wrong password. It does not grow:
-	// behind a load balancer, an attacker has the same address as the user.
+	// guessPause is how long the next login attempt waits after a wrong password. There is no exponential
+	// backoff, because behind a load balancer an attacker has the same address as the real user.
 	guessPause = time.Second
-	// maxTurnWait limits the wait for a turn, so that an attacker cannot lock a user out. Added to
-	// guessPause, it stays below the ten seconds after which some Kafka clients time out.
+	// maxTurnWait limits how long a login waits behind other attempts for the same user and address, so that an
+	// attacker cannot lock the user out. Even with guessPause added, it is below some Kafka clients' 10s timeout.
 	maxTurnWait = 8 * time.Second
 	// wrongPasswordTTL is how long a rejected password is remembered.
 	wrongPasswordTTL   = 8 * time.Second
@@ -48,9 +48,9 @@ type wrongPassword struct {
 	id passwordID
 }
 
-// throttle slows password guessing. Login attempts with the same name and address run one at a time (they
-// take turns), and a wrong password delays the next turn. The wait comes before the password check, even a
-// cached one, so a client learns nothing by giving up early.
+// throttle slows password guessing. Login attempts with the same user name and address run one at a time
+// (they take turns), and a wrong password delays the next attempt. The wait comes before the password
+// check, even if the result is cached, so a client that disconnects early learns nothing about its guess.
 type throttle struct {
 	queues      map[throttleKey]*attemptQueue // only keys with attempts in flight
 	pausedUntil map[throttleKey]time.Time     // earliest start of the next attempt
@@ -59,21 +59,21 @@ type throttle struct {
 
 // attemptQueue serializes the in-flight attempts of one name and address.
 type attemptQueue struct {
-	turn     chan struct{} // full while an attempt has the turn
+	turn     chan struct{} // a lock with capacity 1; the running attempt holds it by sending
 	attempts int
 }
 
-// throttled reports whether a new attempt would have to wait.
+// throttled reports whether a new login attempt for this user name and address would have to wait.
 func (l *passwordChecker) throttled(key throttleKey) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.queues[key] != nil || l.now().Before(l.pausedUntil[key])
 }
 
-// attempt waits for the turn of key and then calls check. guessing is true if the attempt was delayed by a
-// previous wrong password. id is zero if the server does not see the password, as in SCRAM.
+// attempt runs check, a password check, after earlier logins with the same key and after any delay for a wrong
+// password. guessing tells check whether there was such a delay. id is zero for SCRAM, which hides the password.
 func (l *passwordChecker) attempt(ctx context.Context, key throttleKey, id passwordID, check func(guessing bool) (bool, error)) (bool, error) {
-	began, own := time.Now(), wrongPassword{key, id} // the real clock, which timers use, instead of l.now
+	began, own := time.Now(), wrongPassword{key, id} // not l.now, because sleep uses the real clock
 	wait, retry := l.retryDelay(own)
 	if !retry {
 		leave, err := l.awaitTurn(ctx, key)
@@ -86,18 +86,18 @@ func (l *passwordChecker) attempt(ctx context.Context, key throttleKey, id passw
 		}
 		leave()
 	}
-	// Clients that still have an old password must not delay those with the new one.
+	// Reject a known wrong password outside the queue, so that clients with an old password do not delay others.
 	return false, sleep(ctx, wait-time.Since(began))
 }
 
-// delayResult throttles an attempt whose result is already known.
+// delayResult applies the delays against password guessing to a login whose result (correct) is already known.
 func (l *passwordChecker) delayResult(ctx context.Context, who throttleKey, id passwordID, correct bool) error {
 	_, err := l.attempt(ctx, who, id, func(bool) (bool, error) { return correct, nil })
 	return err
 }
 
-// retryDelay reports whether a password was rejected recently. If so, it returns the rest of the pause that
-// followed the rejection, and remembers the password for wrongPasswordTTL after that.
+// retryDelay reports whether the same wrong password was rejected recently. If so, wait is what remains of the
+// guessPause since that rejection, and the password is remembered for another wrongPasswordTTL after the wait.
 func (l *passwordChecker) retryDelay(p wrongPassword) (wait time.Duration, retry bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -111,8 +111,8 @@ func (l *passwordChecker) retryDelay(p wrongPassword) (wait time.Duration, retry
 	return wait, true
 }
 
-// awaitTurn waits until earlier attempts have finished, or for maxTurnWait. If it succeeds, the caller must
-// call leave.
+// awaitTurn waits until earlier login attempts with the same key have finished, but at most for
+// maxTurnWait. If it returns no error, the caller must call leave when its attempt is done.
 func (l *passwordChecker) awaitTurn(ctx context.Context, key throttleKey) (leave func(), err error) {
 	l.mu.Lock()
 	q := l.queues[key]
@@ -138,7 +138,7 @@ func (l *passwordChecker) awaitTurn(ctx context.Context, key throttleKey) (leave
 		return endTurn, nil
 	default:
 	}
-	http1.Leave(ctx) // do not block the HTTP event loop
+	http1.Leave(ctx) // move off the shared HTTP event loop before blocking
 	timer := time.NewTimer(maxTurnWait)
 	defer timer.Stop()
 	select {
@@ -152,8 +152,8 @@ func (l *passwordChecker) awaitTurn(ctx context.Context, key throttleKey) (leave
 	}
 }
 
-// takeTurn waits out any pause and calls check. Unless check succeeds, it starts a new pause. A canceled
-// check counts as a failure, because the client has learned that the password is not cached.
+// takeTurn waits out any delay from an earlier wrong password, and calls check. Unless check succeeds, the next
+// attempt is delayed. That includes a canceled check, because its slowness showed that the password is not cached.
 func (l *passwordChecker) takeTurn(ctx context.Context, p wrongPassword, check func(guessing bool) (bool, error)) (bool, error) {
 	guessing, err := l.pause(ctx, p.throttleKey)
 	if err != nil {
@@ -178,14 +178,14 @@ func (l *passwordChecker) pause(ctx context.Context, key throttleKey) (guessing 
 	l.mu.Lock()
 	wait := l.pausedUntil[key].Sub(l.now())
 	l.mu.Unlock()
-	return wait > 0, sleep(ctx, min(wait, guessPause)) // the clock may have been set back
+	return wait > 0, sleep(ctx, min(wait, guessPause)) // cap the wait, in case the clock was set back
 }
 
 func sleep(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
 		return nil
 	}
-	http1.Leave(ctx) // other connections must not wait
+	http1.Leave(ctx) // move off the shared HTTP event loop before blocking
 	if !retry.Sleep(ctx, d) {
 		return context.Cause(ctx)
 	}

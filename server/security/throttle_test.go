@@ -16,8 +16,8 @@ import (
 
 const chosenPassword = "the password old"
 
-// withBob runs test in a synctest bubble for each mechanism. Bob has chosenPassword, and has just logged in
-// from the address here.
+// withBob runs test once for each login mechanism, on the fake clock of testing/synctest. In each run, the
+// user bob has the password chosenPassword and has just logged in from 127.0.0.1 (the variable here).
 func withBob(t *testing.T, mechanisms []string, test func(t *testing.T, s *setup, how string)) {
 	t.Parallel()
 	for _, how := range mechanisms {
@@ -52,8 +52,8 @@ func (s *setup) timeLogin(ctx context.Context, t *testing.T, how, user, password
 	return time.Since(began)
 }
 
-// flood starts n concurrent logins with wrong passwords, and returns once all are blocked or done. wait
-// returns the sorted times until their rejections.
+// flood starts n concurrent logins that cycle through the given number of wrong passwords, and returns once all
+// are blocked or done. The returned function waits for all rejections and returns their latencies, sorted.
 func (s *setup) flood(t *testing.T, how, user string, n, passwords int) (wait func() []time.Duration) {
 	began, rejected := time.Now(), make([]time.Duration, n)
 	var wg sync.WaitGroup
@@ -99,8 +99,8 @@ func TestAbandonedAttemptsRevealOneResultPerPause(t *testing.T) {
 	})
 }
 
-// A client that disconnects while waiting for a derivation has learned that its password is not the cached
-// one.
+// A login that is canceled while it waits for the slow password check counts as a failed attempt. A cached correct
+// password would have been accepted immediately, so the wait has told the client that its guess is wrong.
 func TestAbandonedDerivationCountsAsAFailure(t *testing.T) {
 	withBob(t, []string{"HTTP", "PLAIN"}, func(t *testing.T, s *setup, how string) {
 		s.passwords.free = 0
@@ -192,7 +192,7 @@ func TestIPv6NetworkSharesADelay(t *testing.T) {
 			{"::ffff:192.0.2.1", "::ffff:192.0.2.2", 0},
 		} {
 			user := netip.MustParseAddr(tt.user)
-			s.timeLogin(t.Context(), t, how, "bob", chosenPassword, user) // fills the cache
+			s.timeLogin(t.Context(), t, how, "bob", chosenPassword, user) // a first login caches the correct password
 			_ = s.tryPassword(t.Context(), how, "bob", "a guess for "+tt.user, netip.MustParseAddr(tt.attacker))
 			if waited := s.timeLogin(t.Context(), t, how, "bob", chosenPassword, user); waited != tt.want {
 				t.Errorf("%+v: waited %v", tt, waited)
@@ -210,7 +210,7 @@ func TestAuthenticatedConnectionIsNotDelayed(t *testing.T) {
 			if waited := s.timeLogin(conn, t, how, "bob", chosenPassword, here); waited > 0 {
 				t.Errorf("waited %v", waited)
 			}
-			s.Rejudge() // clears the identity caches
+			s.Rejudge() // clear the cached logins, so that the password is checked again
 		}
 		abandoned, cancel := context.WithCancel(conn)
 		cancel()

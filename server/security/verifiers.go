@@ -10,16 +10,16 @@ import (
 	"github.com/chroniklog/chronik/server/internal/format"
 )
 
-// pairWindow is the time within which verifiers for the two SCRAM mechanisms count as one password. Apache
-// Kafka accepts one mechanism per user and request, so tools set a password with a pair of requests.
+// pairWindow is the time within which two requests, one for each SCRAM mechanism, count as setting one password.
+// Apache Kafka accepts only one mechanism per user in a request, so tools set a password with a pair of requests.
 const pairWindow = 5 * time.Minute
 
 // SetVerifiers applies one AlterUserScramCredentials request to a user, and creates the user if necessary. A
 // nil verifier deletes the verifier of that mechanism.
 //
-// A user has one password, so a new verifier replaces the verifiers of both mechanisms. The exception is the
-// second request of a pair (see pairWindow). Clients send salted hashes, so the node cannot check whether two
-// verifiers belong to the same password.
+// A user has one password, so a new verifier replaces the verifiers of both mechanisms. The exception is a
+// request that adds the second mechanism within pairWindow of the first: both verifiers are then kept.
+// Clients send salted hashes, so the node cannot check whether two verifiers belong to the same password.
 func (s *Service) SetVerifiers(ctx context.Context, who *auth.Identity, name string, changes map[auth.Mechanism]*auth.Verifier) error {
 	return s.change(ctx, who, fmt.Sprintf("changing the password of %.64q", name), func(az *changeAuth) error {
 		if err := az.requireAdmin(); err != nil {
@@ -58,7 +58,7 @@ func withVerifiers(old *auth.Credentials, changes map[auth.Mechanism]*auth.Verif
 			set, other = other, set
 		}
 		if recent && old != nil && old.Digest == nil && old.Verifier(set) == nil && (old.Latest == other || !latestSupported) {
-			c = *old // keep the verifier from the first request of the pair
+			c = *old // this request adds the second mechanism, so keep the verifier that was just set
 		}
 		if latestSupported {
 			c.Latest = set
@@ -66,10 +66,10 @@ func withVerifiers(old *auth.Credentials, changes map[auth.Mechanism]*auth.Verif
 	case old != nil:
 		c = *old
 		if _, deleted := changes[c.Latest]; deleted && c.Retained == nil {
-			c.Retained = c.Verifier(c.Latest) // the remaining verifier may belong to an older password
+			c.Retained = c.Verifier(c.Latest) // keep it for HTTP and PLAIN logins: the other verifier may be outdated
 		}
 		if c.Retained == nil {
-			c.Latest = 0 // so that the remaining verifier is not treated as the first of a pair
+			c.Latest = 0 // so that a later request replaces the remaining verifier instead of joining it
 		}
 	}
 	for m, v := range changes {

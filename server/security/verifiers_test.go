@@ -22,7 +22,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// tryPassword logs in by "HTTP" or a SASL mechanism.
+// tryPassword attempts a login. how is "HTTP" for Basic authentication, or the name of a SASL mechanism.
 func (s *setup) tryPassword(ctx context.Context, how, user, password string, from netip.Addr) error {
 	switch how {
 	case "HTTP":
@@ -35,7 +35,8 @@ func (s *setup) tryPassword(ctx context.Context, how, user, password string, fro
 	return scramLogin(ctx, s.SASL(how, from), user, password)
 }
 
-// scramLogin is the client side of RFC 5802. Unlike Kafka clients, it accepts any iteration count.
+// scramLogin performs the client side of a SCRAM login (RFC 5802). Unlike Kafka clients, it accepts any
+// iteration count.
 func scramLogin(ctx context.Context, e *Exchange, user, password string) error {
 	newHash := sha256.New
 	if e.mechanism == auth.SCRAMSHA512 {
@@ -55,7 +56,7 @@ func scramLogin(ctx context.Context, e *Exchange, user, password string) error {
 	salt, saltErr := base64.StdEncoding.DecodeString(fields[1][2:])
 	iterations, countErr := strconv.Atoi(fields[2][2:])
 	if bytes.Equal(salt, auth.Pretended(e.s.clusterSecret(), user).SHA256.Salt) {
-		iterations = 1 // no password matches a fake verifier, so skip the work
+		iterations = 1 // the user is unknown and the login will fail anyway, so skip the hashing
 	}
 	salted, err := pbkdf2.Key(newHash, password, salt, iterations, newHash().Size())
 	if err := errors.Join(saltErr, countErr, err); err != nil {
@@ -75,10 +76,12 @@ func scramLogin(ctx context.Context, e *Exchange, user, password string) error {
 func TestKafkaClientsReplacePasswords(t *testing.T) {
 	t.Parallel()
 	const all, only256, only512 = "HTTP PLAIN 256 512", "HTTP PLAIN 256", "HTTP PLAIN 512"
-	// A step is one request ("256=" deletes), "create" with the password old, or "later".
+	// Each case is a list of steps for the user bob, separated by ";". "256=new" is a request that sets the
+	// SCRAM-SHA-256 password to "new", and "256=" deletes it. "create" creates bob with the password "old" for
+	// both mechanisms. "later" advances the clock by pairWindow.
 	for _, c := range []struct {
 		steps    string
-		old, new string // where each password works afterwards
+		old, new string // the login mechanisms that accept the old and the new password afterward
 	}{
 		{"create; 512=new", "", only512},
 		{"create; 256=new", "", only256},
@@ -94,7 +97,7 @@ func TestKafkaClientsReplacePasswords(t *testing.T) {
 		{"256=old 512=old; 256=new", "", only256},
 		{"256=old; 256=new 512=new", "", all},
 		{"256=old; later; 512=new", "", only512},
-		{"256=old; 512=new", "256", only512}, // looks like a pair of requests with one password
+		{"256=old; 512=new", "256", only512}, // the node takes these two requests for one password change
 		{"256=old; 512=new; 512=", "256", "HTTP PLAIN"},
 		{"512=old; 256=new; 256=; 256=", "512", "HTTP PLAIN"},
 		{"256=old; 512=new; 256=", "", only512},
@@ -112,12 +115,13 @@ func TestKafkaClientsReplacePasswords(t *testing.T) {
 			for step := range strings.SplitSeq(c.steps, "; ") {
 				s.applyStep(t, step)
 				from = from.Next()
-				_ = s.tryPassword(t.Context(), "HTTP", "bob", "the password old", from) // the node remembers it while it is valid
+				// Log in, so that the old password is cached if it is valid. The next step must invalidate the cache.
+				_ = s.tryPassword(t.Context(), "HTTP", "bob", "the password old", from)
 			}
 			for password, want := range map[string]string{"old": c.old, "new": c.new} {
 				var works []string
 				for _, how := range []string{"HTTP", "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"} {
-					from = from.Next() // no delay after a failure
+					from = from.Next() // a new address avoids the delay that follows a failed login
 					if err := s.tryPassword(t.Context(), how, "bob", "the password "+password, from); err == nil {
 						works = append(works, strings.TrimPrefix(how, "SCRAM-SHA-"))
 					}
@@ -156,7 +160,7 @@ func (s *setup) applyStep(t *testing.T, step string) {
 	}
 }
 
-// The delay is the same for every mechanism and kind of credential, and for names that do not exist.
+// The delay after a failed login is the same for every mechanism and kind of credential, and for unknown users.
 func TestLoginsWaitAfterAFailure(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -169,7 +173,9 @@ func TestLoginsWaitAfterAFailure(t *testing.T) {
 			t.Fatal(err)
 		}
 		passwords[created.ID] = token
-		for i, kinds := 0, map[bool]bool{}; len(kinds) < 2; i++ { // unknown names pretend either kind of password
+		// An unknown user gets fake credentials that mimic either a generated or a user-chosen password. Find a
+		// name for each of the two kinds.
+		for i, kinds := 0, map[bool]bool{}; len(kinds) < 2; i++ {
 			name := fmt.Sprint("unknown", i)
 			if generated := auth.Pretended(s.clusterSecret(), name).Digest != nil; !kinds[generated] {
 				kinds[generated], passwords[name] = true, ""
@@ -201,7 +207,8 @@ func TestLoginsWaitAfterAFailure(t *testing.T) {
 	})
 }
 
-// An open cluster serves a client whose Basic header is meant for a proxy, without a delay.
+// While authentication is not enforced, a client with unknown Basic credentials (meant for a proxy, for
+// example) is served as anonymous, without the delay that follows a failed login.
 func TestForeignPasswordIsNotDelayed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -219,7 +226,8 @@ func TestForeignPasswordIsNotDelayed(t *testing.T) {
 	})
 }
 
-// The stored form of Credentials.Latest keeps its meaning.
+// Credentials in the stored JSON format stay readable. If "latest" names a SCRAM mechanism (2 is SHA-512),
+// only the password of that mechanism is valid.
 func TestStoredLatestMechanism(t *testing.T) {
 	t.Parallel()
 	const stored = `{"scram_sha_256":{"salt":"b2xk","stored_key":"85TXDdDjd0LikuIwGd80aFffvnuN8rhkUOzoDdB30R8=","iterations":4096},
