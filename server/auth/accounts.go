@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Accounts is an immutable snapshot of all security data.
+// Accounts is an immutable snapshot of all security data: users, tokens, ACLs, quotas, logouts and the policy.
 type Accounts struct {
 	// Index is the metadata log index of the latest change in the snapshot.
 	Index  uint64
@@ -20,7 +20,7 @@ type Accounts struct {
 	tokens map[string]*Token
 	acls   map[string]ACL
 	quotas map[string]*Quota
-	// quotaIndex holds the quotas by user and client ID, so that a request does not have to hash a key.
+	// quotaIndex holds the quotas by user and client ID, so that a lookup avoids the SHA-256 in Quota.Key.
 	quotaIndex map[[2]string]*Quota
 
 	logouts  map[string]*Logout
@@ -30,7 +30,7 @@ type Accounts struct {
 // entryKey identifies a metadata entry.
 type entryKey struct{ space, key string }
 
-// Entry is a metadata entry in one of the Spaces.
+// Entry is a key-value entry of the cluster's metadata. Space is its key namespace, one of those in Spaces.
 type Entry struct {
 	Space, Key string
 	Value      []byte
@@ -138,7 +138,7 @@ func (a *Accounts) apply(e Entry) (err error) {
 	return err
 }
 
-// decode unmarshals an entity. On error it returns a zero entity, which has no credentials or roles.
+// decode unmarshals a stored JSON value. On error it returns a zero T, which has no credentials or roles.
 func decode[T any](value []byte) (*T, error) {
 	v := new(T)
 	if err := json.Unmarshal(value, v); err != nil {
@@ -196,9 +196,9 @@ func (a *Accounts) Logouts() iter.Seq2[string, *Logout] { return maps.All(a.logo
 // FirstSessionEpoch is the SessionEpoch of a user without a stored logout.
 const FirstSessionEpoch = 1
 
-// SessionEpoch returns the Identity.Epoch for a new session of an identity provider's user. A logout
-// increases it, which revokes the sessions with a lower epoch. JWTs and certificates are not sessions and
-// have epoch 0.
+// SessionEpoch returns the Identity.Epoch for a new session of an OIDC user. Each logout of that user
+// increases the result, which revokes all sessions with a lower epoch. Clients that authenticate directly
+// with a JWT or a certificate have epoch 0 and are not affected.
 func (a *Accounts) SessionEpoch(principal string) uint64 {
 	return FirstSessionEpoch + a.Version(LogoutSpace, principal)
 }

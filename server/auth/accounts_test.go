@@ -17,7 +17,7 @@ func accounts(t *testing.T, entries ...Entry) *Accounts {
 	return a
 }
 
-// An identity stays valid as long as the credentials that it authenticated with.
+// Current accepts an identity only as long as the password or token that it authenticated with is valid.
 func TestCurrent(t *testing.T) {
 	t.Parallel()
 	a := accounts(t, entry(UserSpace, "alice", User{Name: "alice", Epoch: 3, Roles: []string{"ops"}}),
@@ -30,7 +30,7 @@ func TestCurrent(t *testing.T) {
 	for name, c := range map[string]struct {
 		who   Identity
 		now   int64
-		roles int // -1 means that the identity is revoked
+		roles int // expected number of roles, or -1 if Current must reject the identity
 	}{
 		"other roles":    {Identity{Principal: "User:alice", Epoch: 3}, 0, 1},
 		"a new password": {Identity{Principal: "User:alice", Epoch: 2}, 0, -1},
@@ -49,7 +49,8 @@ func TestCurrent(t *testing.T) {
 	}
 }
 
-// Deleting one ACL keeps the others. An unreadable entry denies what it names and never grants access.
+// Deleting one ACL keeps the others. A stored ACL that this release does not understand never grants
+// access; it denies access to the resources that it names.
 func TestEntriesOfRules(t *testing.T) {
 	t.Parallel()
 	on := Pattern{Topic, "orders", Literal}
@@ -77,7 +78,7 @@ func TestEntriesOfRules(t *testing.T) {
 	}
 }
 
-// The order in which Kafka looks for a quota.
+// When several quotas match a user and client ID, Kafka's order of precedence decides which one applies.
 func TestQuotas(t *testing.T) {
 	t.Parallel()
 	var entries []Entry
@@ -132,7 +133,8 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// Limits that Kafka clients can send but JSON cannot encode are rejected, because Encode would panic.
+// Check rejects NaN and infinite limits, which Kafka clients can send. JSON cannot represent them, so
+// Encode would panic.
 func TestQuotaLimits(t *testing.T) {
 	t.Parallel()
 	for limit, fine := range map[float64]bool{0.5: true, math.MaxFloat64: true, 0: false, -1: false, math.NaN(): false, math.Inf(1): false} {

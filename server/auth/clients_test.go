@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Many installed clients are built on a librdkafka that writes its nonce twice.
+// librdkafka before 2.6.1 repeats the client nonce in the final SCRAM message. It is widely used, so this must work.
 func TestNonceWrittenTwice(t *testing.T) {
 	t.Parallel()
 	const m = SCRAMSHA512

@@ -29,15 +29,15 @@ type Denial struct {
 	Who *Identity
 	// Reason is ReasonACL for every failed permission check; Rules.Explain refines it.
 	Reason Reason
-	// Operation and Resource are the missing permission. They are zero if there is none.
+	// Operation and Resource are the missing permission. They are zero if the denial has another cause.
 	Operation Operation
 	Resource  Resource
 	Protocol  string // "http" or "kafka"
 	Request   string // the route or the Kafka API; empty if unknown
-	Detail    string // never a secret
+	Detail    string // free-form explanation; must not contain secrets
 	// Served is set if the node served the request anyway, because authentication is not enforced.
 	Served bool
-	// Repeat is set if the request was already counted. The denial then updates only the last-seen time.
+	// Repeat is set if the same request already reported such a denial. Only the last-seen time is then updated.
 	Repeat bool
 }
 
@@ -45,9 +45,9 @@ type Denial struct {
 // request must report it here.
 type Auditor interface {
 	// Previewing reports whether the node serves requests that it would deny if authentication were enforced.
-	// Callers need to record denials with Served set only if it is true.
+	// If it is false, callers need not report such requests (see Denial.Served).
 	Previewing() bool
-	// RecordDenial does not block, and copies the strings that it keeps.
+	// RecordDenial records d without blocking. It copies any strings that it keeps.
 	RecordDenial(d Denial)
 }
 
@@ -81,7 +81,7 @@ func (r *Rules) Explain(who *Identity, op Operation, on Resource) (Reason, ACL) 
 	return ReasonACL, ACL{}
 }
 
-// maxWord limits a name in a suggested command, in bytes. No topic or user name is longer.
+// maxWord is the longest name, in bytes, that ShellWord prints. No valid topic or user name is longer.
 const maxWord = 300
 
 // ShellWord quotes s as one shell word. It returns the placeholder NAME if s is too long or contains
@@ -140,7 +140,7 @@ func AdminCommand(who *Identity) string {
 		return ""
 	}
 	var flags strings.Builder
-	for _, role := range append(slices.Clip(who.Roles), AdminRole) { // the command replaces all roles
+	for _, role := range append(slices.Clip(who.Roles), AdminRole) { // list the existing roles too, or they would be lost
 		if strings.HasPrefix(role, "-") {
 			flags.WriteString(" --role=" + ShellWord(role))
 		} else {

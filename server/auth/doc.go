@@ -4,8 +4,8 @@
 //	rules := auth.NewRules(acls)
 //	rules.Allowed(&who, auth.Write, auth.Resource{Type: auth.Topic, Name: "orders"})
 //
-// Permissions are Kafka's ACLs and apply to both protocols. A deny ACL takes
-// precedence, and anything that no ACL allows is denied. The differences from Kafka:
+// Permissions are Kafka's ACLs, and apply to both HTTP and Kafka requests. A deny ACL takes precedence, and
+// anything that no ACL allows is denied. The differences from Kafka:
 //
 //   - Only administrators manage users and ACLs. In Kafka, any user who may alter
 //     the cluster can become an administrator.

@@ -37,7 +37,7 @@ type User struct {
 	// Epoch increases on a password change or logout, which revokes all earlier sessions.
 	Epoch     uint64 `json:"epoch"`
 	CreatedMs int64  `json:"created_ms"`
-	ChangedMs int64  `json:"changed_ms"` // time of the last password change
+	ChangedMs int64  `json:"changed_ms"` // time of the last password change, in Unix milliseconds
 }
 
 // Token lets a program authenticate as the token's owner, limited to its scope.
@@ -48,13 +48,13 @@ type Token struct {
 	Scope       []Grant      `json:"scope,omitempty"`
 	Note        string       `json:"note,omitempty"`
 	CreatedMs   int64        `json:"created_ms"`
-	ExpiresMs   int64        `json:"expires_ms,omitempty"` // 0: never
+	ExpiresMs   int64        `json:"expires_ms,omitempty"` // Unix milliseconds; 0 if the token never expires
 }
 
-// Logout records that the sessions of an identity provider's user were revoked. The version of its entry
-// determines which sessions (see Accounts.SessionEpoch), so revocation does not depend on clocks.
+// Logout records that an OIDC user's sessions were revoked. It revokes the sessions that were created before
+// its metadata entry was written. That is decided by entry versions, not by clocks; see Accounts.SessionEpoch.
 type Logout struct {
-	// KeepUntilMs is when the entry may be deleted, because the revoked sessions have expired by then.
+	// KeepUntilMs is when the entry may be deleted (Unix milliseconds). The revoked sessions have expired by then.
 	KeepUntilMs int64 `json:"keep_until_ms"`
 }
 
@@ -68,7 +68,7 @@ type Policy struct {
 // PeerPolicy says whether the connections between nodes use TLS.
 type PeerPolicy int8
 
-// The peer policies. A cluster never leaves PeersSecured.
+// The peer policies. Once a cluster has reached PeersSecured, it cannot go back.
 const (
 	PeersOpen    PeerPolicy = 0 // connect in plaintext, but accept TLS
 	PeersPrefer  PeerPolicy = 1 // connect with TLS, but accept plaintext
@@ -87,7 +87,7 @@ type Quota struct {
 // DefaultEntity stands for every user or client ID that has no quota of its own.
 const DefaultEntity = "<default>"
 
-// The names of a quota's limits. All are Kafka's except RequestRate.
+// The keys of Quota.Limits. All but RequestRate also exist in Kafka.
 const (
 	ProducerByteRate       = "producer_byte_rate"
 	ConsumerByteRate       = "consumer_byte_rate"
@@ -153,7 +153,7 @@ func CheckUser(name string) error {
 	return nil
 }
 
-// Encode returns an entity's JSON, which is the value of its metadata entry.
+// Encode returns the JSON of a User, Token, ACL or similar value, as it is stored in a metadata entry.
 func Encode(entity any) []byte {
 	b, err := json.Marshal(entity)
 	if err != nil {

@@ -25,7 +25,7 @@ type Identity struct {
 	// it: an operation must be both in the scope and allowed for the user.
 	Token string
 	Scope []Grant
-	// Epoch is User.Epoch at the time of authentication, or Accounts.SessionEpoch for an external session.
+	// Epoch is User.Epoch (for OIDC, Accounts.SessionEpoch) at login. A session with an outdated epoch is revoked.
 	Epoch uint64
 	// External is set if an identity provider or a client certificate identified the user. The cluster does
 	// not store such users.
@@ -34,15 +34,15 @@ type Identity struct {
 	ExpiresMs int64
 	// Host is the client's IP address.
 	Host netip.Addr
-	// Trusted reports whether the node still accepts the certificate or signing key
-	// behind the credential. It is nil for credentials that are in the metadata.
+	// Trusted reports whether the node still accepts the client's certificate, or the key that signed its
+	// session token or proved access to the secret file. It is nil for passwords, API tokens and JWTs.
 	Trusted func() bool `json:"-"`
-	// Tally deduplicates the denials of one HTTP request in an open cluster. It is set only on a per-request
-	// copy of the identity.
+	// Tally deduplicates the would-be denials of one HTTP request while authentication is not enforced. It is
+	// set only on a per-request copy of the identity.
 	Tally *Tally `json:"-"`
 }
 
-// Grant is a part of a token's scope: operations on the resources of a pattern.
+// Grant is one element of a token's scope. It covers the listed operations on the resources that match Pattern.
 type Grant struct {
 	Operations []Operation `json:"operations"`
 	Pattern    Pattern     `json:"pattern"`

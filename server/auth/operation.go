@@ -10,7 +10,7 @@ type Operation int8
 
 // The operations.
 const (
-	AnyOperation    Operation = 1 // in filters only
+	AnyOperation    Operation = 1 // valid only in ACL filters, where it matches every operation
 	All             Operation = 2
 	Read            Operation = 3
 	Write           Operation = 4
@@ -31,7 +31,7 @@ type ResourceType int8
 
 // The resource types.
 const (
-	AnyResource     ResourceType = 1 // in filters only
+	AnyResource     ResourceType = 1 // valid only in ACL filters, where it matches every type
 	Topic           ResourceType = 2
 	Group           ResourceType = 3
 	Cluster         ResourceType = 4
@@ -101,8 +101,8 @@ func parseEnum(names []string, s, kind string) (int, error) {
 	return 0, fmt.Errorf("%w: %q is not a valid %s: use one of %s", ErrInvalid, s, kind, strings.Join(names[2:], ", "))
 }
 
-// implies reports whether permission for granted includes wanted. It applies only to allow ACLs: a client
-// that is denied Read may still be allowed Describe.
+// implies reports whether allowing the operation granted also allows the operation wanted. Deny ACLs have
+// no such implications: a client that is denied Read may still be allowed Describe.
 func implies(granted, wanted Operation) bool {
 	switch wanted {
 	case Describe:

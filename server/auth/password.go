@@ -108,10 +108,10 @@ type Credentials struct {
 	// Digest is the SHA-256 of a generated password, which is too random to guess and so needs no slow hash.
 	// It is nil for a user-chosen password, because an attacker could crack it faster than the verifiers.
 	Digest []byte `json:"digest,omitempty"`
-	// Latest is the mechanism that a Kafka client last set without also setting the other. The other verifier
-	// may belong to an older password, so Prove ignores it. If Latest is 0, both verifiers are valid.
+	// Latest is the SCRAM mechanism that a Kafka client last set on its own. The other mechanism's verifier may
+	// belong to an older password, so the Prove method ignores it. If Latest is 0, both verifiers are valid.
 	Latest Mechanism `json:"latest,omitempty"`
-	// Retained keeps the verifier of Latest after that mechanism is deleted. Only Prove uses it.
+	// Retained keeps the verifier of the Latest mechanism after its deletion, for HTTP and SASL PLAIN logins only.
 	Retained *Verifier `json:"retained,omitempty"`
 }
 
@@ -204,8 +204,8 @@ func (c *Credentials) Verifier(m Mechanism) *Verifier {
 	return c.SHA256
 }
 
-// Quick checks a generated password against its digest, which avoids a key derivation. known is false if c
-// has no digest, and the caller must then use Prove.
+// Quick checks a generated password against c.Digest, which avoids a slow key derivation. proved is the
+// result. known is false if c has no digest, and the caller must then call Prove instead.
 func (c *Credentials) Quick(password string) (proved, known bool) {
 	if c == nil || c.Digest == nil {
 		return false, c == nil
@@ -225,8 +225,8 @@ func (c *Credentials) Prove(password string) bool {
 	if c.SHA256 != nil && c.SHA256.Proves(SCRAMSHA256, password) {
 		return true
 	}
-	// Kafka's tools may set a different password for each mechanism. Verifiers with the same salt were
-	// derived here from one password, so the second derivation can be skipped.
+	// Kafka's tools may set a different password for each mechanism, so try SHA-512 too. Skip that if both
+	// verifiers have the same salt, because newCredentials then derived them from one password.
 	samePassword := c.SHA256 != nil && c.SHA512 != nil && bytes.Equal(c.SHA256.Salt, c.SHA512.Salt)
 	return !samePassword && c.SHA512 != nil && c.SHA512.Proves(SCRAMSHA512, password)
 }

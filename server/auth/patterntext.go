@@ -30,7 +30,7 @@ func ParseNameText(text string) (name string, kind PatternType, ok bool) {
 		part, rest, star := strings.Cut(text, wildcard)
 		if !star {
 			name += part
-			return name, Literal, name != "" && name != wildcard // a rule named * would cover every name
+			return name, Literal, name != "" && name != wildcard // reject an escaped lone *, which an ACL treats as a wildcard
 		}
 		backslashes := len(part) - len(strings.TrimRight(part, `\`))
 		name += part[:len(part)-(backslashes+1)/2]

@@ -9,9 +9,9 @@ import (
 // ProviderPrefix begins the names of an identity provider's users and groups.
 const ProviderPrefix = "oidc:"
 
-// GroupsOmittedRole marks a user whose groups the identity provider has left out. The
-// user may be in any of them, so the deny rules of all its groups apply. The role lacks
-// ProviderPrefix, so no group can have its name.
+// GroupsOmittedRole is given to a user whose JWT omits the group list. The user may be in any group, so the
+// deny ACLs of all the identity provider's groups apply. The name does not start with ProviderPrefix, so it
+// cannot collide with a real group.
 const GroupsOmittedRole = "oidc-groups-omitted"
 
 // ErrRetryLogin marks a login that failed before the credentials could be checked. They

@@ -10,7 +10,7 @@ import (
 // PatternType says how a pattern's name is matched. The numbers are Kafka's.
 type PatternType int8
 
-// The pattern types. AnyPattern and Match are for filters only.
+// The pattern types. AnyPattern and Match are valid only in the filters that list or delete ACLs.
 const (
 	AnyPattern PatternType = 1
 	Match      PatternType = 2 // every pattern that applies to the named resource
@@ -103,7 +103,7 @@ func (r *rule) appliesTo(who *Identity) bool {
 // Rules indexes a cluster's ACLs for authorization checks. It is immutable.
 type Rules struct {
 	literal map[Resource][]rule
-	// prefixed is searched by truncating a resource name to each of the prefix lengths in lengths.
+	// prefixed holds the prefixed ACLs by prefix. A lookup tries each of the prefix lengths listed in lengths.
 	prefixed map[Resource][]rule
 	lengths  []int
 	byType   map[ResourceType][]rule
@@ -186,8 +186,8 @@ func isInternalTopic(on Resource) bool {
 // AllowedAny reports whether who may perform an operation on at least one resource name of a type. It
 // considers only the ACLs, so no resource with that name has to exist.
 func (r *Rules) AllowedAny(who *Identity, op Operation, on ResourceType) bool {
-	// If the patterns of an ACL and of the token's scope overlap, one contains the other. So it is enough to
-	// test a sample name from each scope pattern here, and from each ACL below.
+	// Two name patterns that overlap are always nested: one contains the other. So it is enough to test one
+	// sample name from each pattern of the token's scope here, and one from each ACL below.
 	for _, g := range who.Scope {
 		if g.Pattern.Type == on && r.Allowed(who, op, Resource{Type: on, Name: g.Pattern.sampleName()}) {
 			return true

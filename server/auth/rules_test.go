@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// allowedByTheBook is a literal port of Kafka's authorizer, except for roles, User:* and internal topics.
+// allowedByTheBook is a simple reference implementation of Rules.Allowed. It follows Kafka's authorizer,
+// except in its handling of roles, User:* and internal topics.
 func allowedByTheBook(acls []ACL, who *Identity, op Operation, on Resource) bool {
 	matching := func(deny bool, ops ...Operation) bool {
 		for _, a := range acls {
@@ -126,7 +127,8 @@ func TestWhoMayWhat(t *testing.T) {
 	}
 }
 
-// A producer whose token covers only some topics still needs a producer ID, whoever owns the token.
+// A producer needs Write on at least one topic to get a producer ID. AllowedAny must find such a topic even if
+// the token's scope covers only some topics, whether the token belongs to an ordinary user or an administrator.
 func TestAllowedAnyByToken(t *testing.T) {
 	t.Parallel()
 	rules := NewRules([]ACL{{Pattern: Pattern{Topic, "orders", Prefixed}, Principal: "User:alice", Host: "*", Operation: Write}})

@@ -21,7 +21,7 @@ type Exchange struct {
 	mechanism       Mechanism
 	clientNonce     string
 	nonce           string // the client's nonce followed by the server's
-	gs2Header       string // including both commas
+	gs2Header       string // start of the client's first message, such as "n,,"
 	clientFirstBare string // the client's first message without the GS2 header
 	serverFirst     string // the server's first message
 	verifier        *Verifier
@@ -33,8 +33,8 @@ type Exchange struct {
 // maxMessage limits the size of a SASL message, in bytes.
 const maxMessage = 16 << 10
 
-// First handles the client's first message and returns the server's response. nonce is the server's random
-// nonce. find must return a verifier for every name, even an unknown one; see Pretended.
+// First handles the client's first SCRAM message and returns the server's response. nonce is the server's random
+// nonce. find must return a verifier for every name; for an unknown user, it returns a fake one (see Pretended).
 func First(m Mechanism, message []byte, nonce string, find func(user string, token bool) *Verifier) (
 	e *Exchange, response []byte, err error,
 ) {
@@ -43,7 +43,7 @@ func First(m Mechanism, message []byte, nonce string, find func(user string, tok
 	}
 	parts := strings.SplitN(string(message), ",", 3)
 	if len(parts) != 3 || parts[0] != "n" && parts[0] != "y" {
-		// The flag "p" requests channel binding, but the server offers no "-PLUS" mechanism.
+		// This also rejects the flag "p" (channel binding), because the server offers no "-PLUS" mechanism.
 		return nil, nil, fmt.Errorf("%w: expected n,,n=USER,r=NONCE", ErrSASL)
 	}
 	e = &Exchange{mechanism: m, gs2Header: parts[0] + "," + parts[1] + ",", clientFirstBare: parts[2]}

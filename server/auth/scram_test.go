@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The exchange of RFC 7677, section 3.
+// This test replays the example SCRAM-SHA-256 exchange from RFC 7677, section 3.
 func TestSCRAM(t *testing.T) {
 	t.Parallel()
 	salt, err := base64.StdEncoding.DecodeString("W22ZaJ0SNY7soEsUEjb6gQ==")
@@ -43,8 +43,10 @@ func TestSCRAM(t *testing.T) {
 	if err != nil || string(answer) != "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=" {
 		t.Errorf("answered %s, %v", answer, err)
 	}
+	// A repeated client nonce, as old librdkafka sends it, passes the nonce check. The login then fails only
+	// because the proof was computed for the unmodified message.
 	if _, err := begin().Final([]byte(strings.Replace(final, "r=", "r="+theirs, 1))); !errors.Is(err, ErrCredentials) {
-		t.Errorf("old librdkafka's nonce: %v", err) // the nonce is accepted, but the proof covers the original message
+		t.Errorf("old librdkafka's nonce: %v", err)
 	}
 	for name, message := range map[string]string{
 		"the nonce of another login": strings.Replace(final, "hNlF$k0", "hNlF$k1", 1),

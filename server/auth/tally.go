@@ -2,7 +2,7 @@ package auth
 
 import "sync"
 
-// DenialKind groups a client's denials. Denials of the same kind are counted together.
+// DenialKind is the key by which a client's denied requests are grouped. Denials with equal keys count together.
 type DenialKind struct {
 	reason                           Reason
 	served                           bool
@@ -31,19 +31,19 @@ func (d *Denial) Kind() DenialKind {
 	return k
 }
 
-// Tally holds the denials of one request, which may check a permission many times. The zero
-// value is ready, and safe for concurrent use.
+// Tally records the kinds of denials that one request has caused, so that a request that checks a
+// permission many times is counted once. The zero value is ready to use, and safe for concurrent use.
 type Tally struct {
 	// WrongCredentials is set for a request that is anonymous because its credentials are wrong.
 	WrongCredentials bool
 
 	mu    sync.Mutex
-	first DenialKind // avoids a map for the common case of one kind
+	first DenialKind // the first kind seen; most requests have only one, and so need no map
 	more  map[DenialKind]struct{}
 }
 
-// Repeats adds a denial, and reports whether the request already had one of its kind. A nil
-// Tally has none.
+// Repeats records d, and reports whether the request already had a denial of the same kind. On a nil Tally,
+// it always returns false.
 func (t *Tally) Repeats(d *Denial) bool {
 	if t == nil {
 		return false
