@@ -12,7 +12,7 @@ import (
 	"github.com/chroniklog/chronik/storage/binread"
 )
 
-// Errors for invalid ack tokens.
+// Errors for invalid ack tokens. An HTTP consumer gets such a token from a poll, and returns it to commit offsets.
 var (
 	// ErrInvalidAck: the token was not issued by this cluster, or has been modified.
 	ErrInvalidAck = errors.New("the ack token was not issued by this cluster")
@@ -21,9 +21,9 @@ var (
 )
 
 const (
-	// MaxAck is the maximum length of an encoded token, in bytes.
+	// MaxAck is the maximum length of an encoded ack token, in bytes.
 	MaxAck = 64 << 10
-	// MaxAckPartitions is the maximum number of partitions that one token covers, and also of records.
+	// MaxAckPartitions is the maximum number of partitions, and also of records, that one ack token covers.
 	MaxAckPartitions = 1000
 )
 
@@ -45,14 +45,14 @@ type Next struct {
 	From, Offset int64
 }
 
-// Follows reports whether the ack should be committed, given the currently committed offset at (-1
-// if none). It should if it starts from that offset or goes beyond it. Any other ack is a stale
-// retry and must not move the group back. The first case allows Offset to be below From, as it is
-// when a re-created topic is read from its start.
+// Follows reports whether n.Offset should be committed, given the currently committed offset at (-1 if
+// none). That is the case if nothing was committed since the records were delivered (at == n.From), or if
+// n.Offset is beyond at. Any other ack is a stale retry, which must not move the committed offset back. In
+// the first case, n.Offset may be below n.From, as when a re-created topic is read from its start.
 func (n *Next) Follows(at int64) bool { return at == n.From || n.Offset > at }
 
-// Ack is the content of an ack token. By sending the token back, a hosted (HTTP) member confirms
-// that it has processed all records below the offsets in Next during this generation.
+// Ack is the content of the ack token that an HTTP consumer receives with each poll. By sending the token back,
+// the consumer confirms that it has processed all records below the offsets in Next during this generation.
 type Ack struct {
 	Group, MemberID string
 	Generation      int32
@@ -68,9 +68,9 @@ type Run struct {
 	Count int64
 }
 
-// First splits the delivered records after the first n. done acknowledges those n records, and rest
-// lists the others in delivery order. ok is false if fewer than n were delivered. If the order is
-// unknown, nothing is acknowledged, because redelivering records is safer than losing them.
+// First acknowledges only the first n delivered records. done holds the offsets to commit for them, and
+// rest lists the other records in delivery order. ok is false if fewer than n were delivered. If the order
+// is unknown (no Runs), nothing is acknowledged, because redelivering records is safer than losing them.
 func (a *Ack) First(n int64) (done []Next, rest []Run, ok bool) {
 	if len(a.Runs) == 0 {
 		return nil, nil, true
@@ -92,7 +92,7 @@ func (a *Ack) First(n int64) (done []Next, rest []Run, ok bool) {
 			continue
 		}
 		if !slices.ContainsFunc(rest, func(r Run) bool { return r.At == i }) {
-			end = next.Offset // also skips trailing offsets without records, such as markers
+			end = next.Offset // the partition is fully acknowledged, so also skip trailing transaction markers
 		}
 		next.Offset = end
 		done = append(done, next)
@@ -191,7 +191,7 @@ func decodeAck(b []byte) (a Ack, ok bool) {
 	return a, !r.Failed() && r.Len() == 0
 }
 
-// readRuns reads the runs of a token that has the given number of partitions.
+// readRuns decodes Ack.Runs. partitions is the length of Ack.Next, which each Run.At must be below.
 func readRuns(r *binread.Reader, partitions int) []Run {
 	n := r.UvarintMax(MaxAckPartitions)
 	if n == 0 || partitions == 0 || n > uint64(r.Len()/ackMinRunLen) {

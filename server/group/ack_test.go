@@ -58,10 +58,11 @@ func TestAck(t *testing.T) {
 	}
 }
 
-// First acknowledges the first records of a response, and returns the rest in delivery order.
+// Ack.First(n) returns the offsets that acknowledge the first n delivered records, and the remaining
+// records in delivery order.
 func TestFirstOfAck(t *testing.T) {
 	a := testAck()
-	a.Next[0].Offset, a.Next[1].Offset = 20, 5 // the log continues after the last delivered record
+	a.Next[0].Offset, a.Next[1].Offset = 20, 5 // beyond the last delivered records, as after transaction markers
 	a.Runs = []group.Run{{At: 0, From: 7, Count: 2}, {At: 1, From: 0, Count: 3}, {At: 0, From: 12, Count: 1}}
 	back, err := group.ParseAck(nil, a.Token(nil))
 	if err != nil || !cmp.Equal(a, back) {
@@ -96,7 +97,8 @@ func TestFirstOfAck(t *testing.T) {
 	}
 }
 
-// Tokens from an older release stay valid, and a token without runs is still encoded in that format.
+// An ack token from the previous release stays valid. An ack without a delivery order (Runs) is still
+// encoded in that release's format.
 func TestAckOfTheLastRelease(t *testing.T) {
 	const token = "AQdiaWxsaW5nKWh0dHAuMDAwMDAwMDAtMDAwMC0wMDAwLTAwMDAtMDAwMDAwMDAwMDAxBwIBAgAAAAAAAAAAAAAAAAAAAwiAgICAgICAAgkAAAAAAAAAAAAAAAAAAAAAAAEmSfoHb24_6skltFLl9I_9"
 	a := testAck()
@@ -114,10 +116,10 @@ func TestAckFollows(t *testing.T) {
 		want                    bool
 	}{
 		{-1, 3, -1, true}, {0, 3, 0, true}, {3, 5, 3, true},
-		{0, 3, 3, false},                                            // an exact retry
+		{0, 3, 3, false},                                            // a retry of an ack that is already committed
 		{0, 3, 5, false},                                            // superseded by a later commit
-		{0, 5, 3, true},                                             // a larger page of the same records
-		{500, 3, 500, true}, {500, 3, 3, false}, {500, 3, 5, false}, // the topic was re-created
+		{0, 5, 3, true},                                             // goes beyond the committed offset
+		{500, 3, 500, true}, {500, 3, 3, false}, {500, 3, 5, false}, // a re-created topic restarts at 0
 	} {
 		n := group.Next{From: tt.from, Offset: tt.offset}
 		if got := n.Follows(tt.committed); got != tt.want {
@@ -126,7 +128,7 @@ func TestAckFollows(t *testing.T) {
 	}
 }
 
-// The largest token that a poll can return is within the size limit of the next poll.
+// The largest ack token that a poll can return is within MaxAck, so the client can send it back.
 func TestLargestAckFits(t *testing.T) {
 	a := group.Ack{Group: strings.Repeat("g", 249), MemberID: hostedID("1"), Generation: 1<<31 - 1}
 	for i := range int32(group.MaxAckPartitions) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// The assignors that hosted members support, under Kafka's names.
+// The partition assignors that the coordinator can run on behalf of HTTP consumers, under Kafka's names.
 const (
 	rangeAssignor       = "range"
 	roundRobinAssignor  = "roundrobin"
@@ -15,8 +15,8 @@ const (
 	stickyAssignor      = "sticky"
 )
 
-// Assignors returns the protocols that a hosted member supports, in order of preference. The list
-// overlaps with the default assignors of every Kafka client.
+// Assignors returns the assignors that an HTTP consumer (a hosted member) supports, in order of preference. The
+// list includes a default assignor of every Kafka client, so that both kinds of member can share a group.
 func Assignors() []string {
 	return []string{rangeAssignor, roundRobinAssignor, cooperativeAssignor, stickyAssignor}
 }
@@ -194,9 +194,9 @@ func ownersOf(list []*assignee, topics map[string]int32) map[TopicPartition]*ass
 	return owners
 }
 
-// withhold removes from each assignment the partitions that another member still owns. That member
-// revokes them when it sees its own assignment and rejoins, and the next generation assigns them to
-// the new owner (KIP-429).
+// withhold removes from each new assignment the partitions that another member still owns. The old owner
+// sees that they are missing from its own assignment, revokes them and rejoins. The next generation then
+// gives them to the new owner (cooperative rebalancing, KIP-429).
 func withhold(list []*assignee, owners map[TopicPartition]*assignee) {
 	for _, s := range list {
 		s.assigned = slices.DeleteFunc(s.assigned, func(tp TopicPartition) bool {

@@ -162,7 +162,7 @@ func checkShares(t *rapid.T, protocol string, wishes []wish, shares map[string][
 	}
 }
 
-// No client input causes a panic, and any input that decodes survives a round trip.
+// ParseSubscription never panics, and any input that it accepts survives encoding and decoding again.
 func FuzzSubscription(f *testing.F) {
 	sub := group.Subscription{Topics: []string{"t", "u"}, Owned: []group.TopicPartition{{Topic: "t", Partition: 3}}}
 	f.Add(sub.Append(nil))

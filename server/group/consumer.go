@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// ConsumerGroup is a group that uses the consumer protocol (KIP-848): members only send heartbeats, and
-// the group computes the assignment. Like Group, it is pure and not safe for concurrent use.
+// ConsumerGroup is a group that uses the consumer protocol (KIP-848): members only send heartbeats, and the
+// coordinator computes the assignment. It does no I/O, reads no clock, and is not safe for concurrent use.
 //
 // # Epochs
 //
@@ -17,47 +17,47 @@ import (
 //
 // # Reconciliation
 //
-// A member first revokes the partitions that are not in its target. It stays in its epoch, in state
-// unrevoked, until a heartbeat no longer lists them. It then gets each target partition once no other
-// member holds it, and is in state unreleased while it waits. A partition therefore never has two
-// owners. A member is removed if it does not revoke within its rebalance timeout, or if its session
+// A member first revokes the partitions that are not in its target assignment. It stays in its epoch, in
+// the state "unrevoked", until its heartbeat no longer lists them. It then gets each target partition once
+// no other member holds it, and is in the state "unreleased" while it waits. A partition therefore never
+// has two owners. A member is removed if it does not revoke within its rebalance timeout, or if its session
 // expires.
 //
 // # Log
 //
-// The changes of one Step are written by a single Store, in Kafka's format. Replies that depend on them
-// wait for Stored. After a failed write, the next Step writes the group's entire state.
+// Each call of Step returns at most one Store effect, with its changes as records in Kafka's format. Replies that
+// depend on them are held until the Stored event. After a failed write, the next Step writes the whole group.
 type ConsumerGroup struct {
 	id          string
 	cfg         Config
 	topics      Catalog
 	epoch       int32
 	hash        int64  // hash of the subscribed topics in this epoch; see hashTopics
-	hashVersion uint64 // catalog version from which hash was computed
+	hashVersion uint64 // Catalog.Version of the topic list from which hash was computed
 	hashStale   bool   // hash must be recomputed even if the catalog version is unchanged
 	targetEpoch int32  // group epoch for which the target assignment was computed
 	members     map[string]*consumerMember
 	static      map[string]string // instance id → member id
 	holders     map[PartitionID]string
 	regexes     map[string]*topicRegex
-	lastView    View                 // View in the most recent heartbeat
-	topicSets   map[string]*topicSet // resolved subscriptions, cached by the subscribed method
-	setsVersion uint64               // catalog version for which topicSets is valid
-	changed     int64                // when the group became empty
+	lastView    View                 // topic permissions of the member that sent the most recent heartbeat
+	topicSets   map[string]*topicSet // cache of the existing topics that each distinct subscription matches
+	setsVersion uint64               // Catalog.Version of the topic list for which topicSets is valid
+	changed     int64                // when the group became empty, in Unix milliseconds
 
 	dirty       dirtyGroup
-	removed     map[string]uint64 // member id → Seq of the Store with its tombstones; 0 if not issued yet
-	lastSeq     uint64            // Seq of the last Store issued
-	storedSeq   uint64            // all Stores up to this Seq have completed
-	waiting     []waitingReply    // sorted by Seq
+	removed     map[string]uint64 // removed member's id → sequence number of the write with its tombstones, or 0
+	lastSeq     uint64            // sequence number (Store.Seq) of the last log write requested
+	storedSeq   uint64            // all log writes up to this sequence number have completed
+	waiting     []waitingReply    // replies that wait for a log write, sorted by its sequence number
 	out         []Effect
-	stepReplies []Reply // replies of the current Step, which flush sends or adds to waiting
+	stepReplies []Reply // replies created by the current Step call; flush sends them or moves them to waiting
 }
 
-// dirtyGroup marks the group-level records that must be written.
+// dirtyGroup marks which of the group's own records (epoch, target epoch) have changed and must be written.
 type dirtyGroup struct{ epoch, target bool }
 
-// waitingReply is a reply that is sent once the Store numbered seq has completed.
+// waitingReply is a reply that is held back until the log write with sequence number seq has completed.
 type waitingReply struct {
 	seq   uint64
 	reply Reply
@@ -122,7 +122,7 @@ type ConsumerHeartbeat struct {
 	Assignor *string
 	// Owned lists the partitions that the member is still reading.
 	Owned []PartitionID
-	// Said is set if the request included Owned. It distinguishes an empty list from "unchanged".
+	// Said is set if the request included Owned, to distinguish "owns no partitions" from "unchanged".
 	Said bool
 }
 
@@ -139,7 +139,7 @@ func (e *ConsumerHeartbeat) full() bool {
 type Beat struct {
 	// Every is the heartbeat interval that the member must use.
 	Every time.Duration
-	// Assigned is the member's assignment, sorted. It is valid only if Told is set.
+	// Assigned is the member's assignment, sorted. Told is false if the response omits the assignment.
 	Assigned []PartitionID
 	Told     bool
 }
@@ -163,8 +163,8 @@ type consumerMember struct {
 	regex, assignor    string
 	cachedKey          string // cached result of subscriptionKey
 	view               View
-	hasView            bool   // this coordinator has received view in a heartbeat
-	matchKey           string // regexMatches.key at the last refresh, to detect changes
+	hasView            bool   // false after a coordinator failover, until a heartbeat sets view
+	matchKey           string // hash of the regex matches that the member's user could see when last checked
 
 	epoch, prevEpoch int32
 	state            memberState
@@ -173,11 +173,11 @@ type consumerMember struct {
 	target           map[PartitionID]struct{}
 
 	expires  int64 // session deadline in Unix milliseconds
-	revokeBy int64 // deadline for revoking partitions; 0 if there are none to revoke
+	revokeBy int64 // Unix milliseconds by which the member must revoke partitions; 0 if there are none
 	dirty    dirtyMember
 }
 
-// dirtyMember marks the records of a member that must be written.
+// dirtyMember marks which of a member's three log records have changed and must be written.
 type dirtyMember struct{ metadata, target, current bool }
 
 // samePartitions reports whether two assignments have the same partitions, ignoring their epochs.
@@ -185,8 +185,8 @@ func samePartitions(a, b map[PartitionID]int32) bool {
 	return maps.EqualFunc(a, b, func(int32, int32) bool { return true })
 }
 
-// Step applies an event at time now (Unix milliseconds) and returns the resulting effects. It first
-// acts on expired deadlines. The slice is valid until the next Step.
+// Step applies an event at time now (Unix milliseconds), after removing members whose deadlines have passed. It
+// returns the replies to send and the log writes to perform. The slice is valid until the next Step.
 func (g *ConsumerGroup) Step(now int64, ev Event) []Effect {
 	g.out, g.stepReplies = g.out[:0], g.stepReplies[:0]
 	g.tick(now)
@@ -273,7 +273,7 @@ func (g *ConsumerGroup) Leader() string { return "" }
 // Size returns the number of members.
 func (g *ConsumerGroup) Size() int { return len(g.members) }
 
-// EmptySince returns when the group became empty, on the clock that is passed to Step.
+// EmptySince returns when the last member left the group, in Unix milliseconds.
 func (g *ConsumerGroup) EmptySince() int64 { return g.changed }
 
 // Idle reports whether the group has no members, no waiting replies and no write in flight.

@@ -12,8 +12,8 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 )
 
-// reader is a client's own view of its membership. It keeps reading its assigned partitions until
-// it revokes them, regardless of the group's state.
+// reader is a simulated consumer. It keeps reading its assigned partitions until it revokes them itself,
+// even if the coordinator has removed it from the group.
 type reader struct {
 	id, instance string
 	epoch        int32
@@ -24,7 +24,7 @@ type reader struct {
 	asked        group.Token
 }
 
-// crowd simulates the clients of one group, with a log whose writes complete asynchronously.
+// crowd simulates one consumer group, its clients, and a coordinator log whose writes complete asynchronously.
 type crowd struct {
 	t       *rapid.T
 	topics  topics
@@ -32,9 +32,9 @@ type crowd struct {
 	cfg     group.Config
 	now     int64
 	token   group.Token
-	next    int // number of the next reader
+	next    int // counter for generating member ids
 	readers []*reader
-	stores  []group.Store // writes in flight, in order
+	stores  []group.Store // log writes in flight, oldest first
 	log     []group.LogRecord
 }
 
@@ -56,7 +56,7 @@ func (c *crowd) step(ev group.Event) {
 	}
 }
 
-// take handles a reply as a client would.
+// take updates the simulated consumer with a heartbeat response.
 func (r *reader) take(t *rapid.T, e *group.Reply) {
 	r.asked = 0
 	switch {
@@ -73,12 +73,12 @@ func (r *reader) take(t *rapid.T, e *group.Reply) {
 		r.full = false
 	case errors.Is(e.Err, group.ErrFencedEpoch), errors.Is(e.Err, group.ErrUnknownMember):
 		r.epoch, r.reads, r.told = 0, map[group.PartitionID]bool{}, nil
-	default: // the write failed
+	default: // the coordinator's log write failed, so resend all fields
 		r.full = true
 	}
 }
 
-// stop makes a client stop reading the partitions that it must revoke.
+// stop makes the consumer stop reading the partitions that are not in its latest assignment.
 func (r *reader) stop() {
 	for p := range r.reads {
 		if !r.told[p] {
@@ -107,7 +107,7 @@ func (c *crowd) check() {
 	md := c.g.Describe()
 	for _, r := range c.readers {
 		if !slices.ContainsFunc(md.Members, func(m group.Member) bool { return m.ID == r.id }) {
-			continue // it was removed, and its next heartbeat will fail
+			continue // the consumer was removed from the group, and its next heartbeat will fail
 		}
 		for p := range r.reads {
 			if by[p] != "" {
@@ -134,7 +134,7 @@ func (c *crowd) act() {
 	i := c.draw(len(c.readers), "reader")
 	r := c.readers[i]
 	switch c.draw(14, "kind") {
-	case 0: // it leaves, or its process exits without leaving
+	case 0: // the consumer leaves the group, or crashes without leaving
 		if c.draw(2, "says so") == 0 && r.epoch > 0 {
 			c.token++
 			c.step(group.ConsumerHeartbeat{Token: c.token, MemberID: r.id, Epoch: group.LeaveEpoch, Instance: r.instance})
@@ -157,7 +157,7 @@ func (c *crowd) act() {
 	case 4:
 		r.names, r.full = wishes[c.draw(len(wishes), "wish")], true
 	case 5:
-		if len(c.stores) > 0 { // a write fails
+		if len(c.stores) > 0 { // the oldest log write in flight fails
 			s := c.stores[0]
 			c.stores = c.stores[1:]
 			c.step(group.Stored{Seq: s.Seq, Err: errors.New("not written")})
@@ -173,7 +173,7 @@ func (c *crowd) act() {
 	}
 }
 
-// write completes the oldest write in flight.
+// write successfully completes the oldest log write in flight.
 func (c *crowd) write() {
 	if len(c.stores) > 0 {
 		s := c.stores[0]
@@ -196,7 +196,7 @@ func (c *crowd) failover() {
 	c.g = group.RestoreConsumerGroup(c.now, "g", replay(c.log), c.cfg, &c.topics)
 }
 
-// settle runs all clients and writes until the group stops changing.
+// settle lets all consumers send heartbeats and completes all log writes, until the group stops changing.
 func (c *crowd) settle() {
 	for range 40 {
 		for _, r := range c.readers {
@@ -228,9 +228,9 @@ func (c *crowd) settle() {
 	}
 }
 
-// Under any sequence of membership changes, clock ticks, topic changes, write failures and
-// failovers, two members never read the same partition at once. Once the disturbances stop, the
-// group settles and every subscribed partition is read.
+// Under any sequence of membership changes, clock ticks, topic changes, write failures and failovers, two
+// members never read the same partition at the same time. Once those events stop, the group becomes stable
+// and every subscribed partition has a consumer.
 func TestConsumerGroupProperties(t *testing.T) { rapid.Check(t, consumerProperties) }
 
 // FuzzConsumerGroup lets the fuzzer choose the sequence of events.
@@ -248,7 +248,7 @@ func consumerProperties(t *rapid.T) {
 	if len(c.readers) == 0 {
 		return
 	}
-	c.now += 60_000 // expires the members that exited without leaving
+	c.now += 60_000 // let the sessions of crashed members expire
 	c.settle()
 	if c.g.State() != group.Stable {
 		t.Fatalf("the group is %s", c.g.State())
@@ -273,7 +273,7 @@ func consumerProperties(t *rapid.T) {
 	}
 }
 
-// Replaying all written records restores the group that wrote them.
+// A group that is restored from its log records equals the group that wrote them.
 func TestConsumerGroupReplay(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := &crowd{t: t}
@@ -282,7 +282,7 @@ func TestConsumerGroupReplay(t *testing.T) {
 		for range rapid.IntRange(1, 80).Draw(t, "steps") {
 			c.act()
 		}
-		for range 3 { // the next step retries a failed write
+		for range 3 { // each Tick retries any log write that has failed
 			c.step(group.Tick{})
 			for len(c.stores) > 0 {
 				c.write()
@@ -305,7 +305,7 @@ func text(md *group.Metadata) string {
 	return s
 }
 
-// consumerRecords returns one record of each kind that a group of two members writes.
+// consumerRecords returns the log records that a ConsumerGroup writes when two members join.
 func consumerRecords() (list []group.LogRecord) {
 	var all topics
 	all.set("t", 2)
@@ -324,8 +324,8 @@ func consumerRecords() (list []group.LogRecord) {
 	return list
 }
 
-// The write of the last group epoch failed, but later writes succeeded. The next coordinator must
-// not continue with a group epoch below that of the assignment.
+// The log lacks the record of the latest group epoch because its write failed, but it has the target assignment
+// for that epoch. A coordinator that restores this log must not use a group epoch below the assignment's epoch.
 func TestConsumerGroupGoesPastItsAssignment(t *testing.T) {
 	const groupKey, currentKey = 3, 8 // record types of the group epoch and a member's current assignment
 	kind := func(r group.LogRecord) uint16 { return binary.BigEndian.Uint16(r.Key) }

@@ -8,7 +8,7 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 )
 
-// countedTopics is a catalog that counts lookups.
+// countedTopics is a fake group.Catalog that counts topic lookups.
 type countedTopics struct {
 	topics
 	lookups int
@@ -31,7 +31,8 @@ func (c *countedTopics) Each(visit func(group.CatalogTopic)) {
 	})
 }
 
-// gathers joins members to a group one by one, all subscribed to the same topics by regex.
+// gathers creates the given number of topics, and joins members to a group one by one, each with a regex
+// that matches all topics. It returns the catalog, which has counted the lookups.
 func gathers(t testing.TB, members, topics int) *countedTopics {
 	c := new(countedTopics)
 	for i := range topics {
@@ -61,8 +62,8 @@ func gathers(t testing.TB, members, topics int) *countedTopics {
 	return c
 }
 
-// The cost of a join does not grow with the other members' subscriptions, because topics are looked
-// up once for all members with the same subscription.
+// The number of topic lookups does not grow with the number of members, because members with the same
+// subscription share one lookup result.
 func TestMembersLookTopicsUpOnce(t *testing.T) {
 	few, many := gathers(t, 5, 100).lookups, gathers(t, 200, 100).lookups
 	if many != few || few > 1000 {

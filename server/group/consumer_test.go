@@ -14,10 +14,10 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 )
 
-// topics is a catalog.
+// topics is an in-memory group.Catalog: the set of topics that exist in the simulated cluster.
 type topics struct {
 	version uint64
-	last    byte // last topic id assigned
+	last    byte // first byte of the most recently created topic's id
 	all     map[string]group.CatalogTopic
 }
 
@@ -70,14 +70,15 @@ func (c *topics) name(id [16]byte) string {
 	return fmt.Sprintf("#%d", id[0])
 }
 
-// consumerWorld drives a ConsumerGroup from a trace. The commands:
+// consumerWorld drives a ConsumerGroup with the commands in a datadriven test file:
 //
 //	topics t=2 u=1                     create topics or set partition counts; 0 deletes
 //	beat id=a epoch=0 [names=(t,u)] [regex=x] [assignor=range] [own=(t:0,t:1)|-] [instance=i] [rebalance=20s]
 //	     [of=owner hidden=(t,u) rights=1]
 //	remove id=a                        removal by an administrator
-//	stored [fail] [seq=1]              result of the last Store, or of seq
-//	after 5s; restore                  a new coordinator, restored from the stored records
+//	stored [fail] [seq=1]              completes the last log write, or the one numbered seq
+//	after 5s                           advances the clock
+//	restore                            starts a new coordinator from the stored records
 //	commit id=a epoch=1 [of=(t:0)] [old]; fetch id=a epoch=1; subscribed t
 //	join; attend; sync; heartbeat      requests of the classic protocol
 //	describe
@@ -211,7 +212,7 @@ func (w *consumerWorld) named(s string) (list []group.TopicPartition) {
 	return list
 }
 
-// restore rebuilds the group by replaying the log.
+// restore simulates a coordinator failover: it rebuilds the group from the records written so far.
 func (w *consumerWorld) restore() {
 	w.g = group.RestoreConsumerGroup(w.now, "g", replay(w.log), w.cfg, &w.topics)
 }

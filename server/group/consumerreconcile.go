@@ -13,8 +13,8 @@ func (p PartitionID) Compare(o PartitionID) int {
 // reached reports whether the member has fully reached the target assignment of the given epoch.
 func (m *consumerMember) reached(epoch int32) bool { return m.state == reconciled && m.epoch == epoch }
 
-// reconcile moves a member toward its target assignment, as far as its own and other members'
-// revocations allow.
+// reconcile moves a member toward its target assignment. Progress stops while the member has yet to revoke
+// partitions, or while other members still hold partitions of its target.
 func (g *ConsumerGroup) reconcile(now int64, m *consumerMember, e *ConsumerHeartbeat) {
 	if m.reached(g.targetEpoch) {
 		return
@@ -53,9 +53,9 @@ func stillReads(owned []PartitionID, revoking map[PartitionID]int32) bool {
 	return false
 }
 
-// advance computes the next state of a member that has no revocation outstanding. If the member
-// must revoke more partitions, it moves to the given epoch. Otherwise it moves to the target's
-// epoch and gets the target partitions that no other member holds.
+// advance computes the next state of a member that has completed all revocations so far. If the member must
+// revoke more partitions, it moves to the epoch given as argument. Otherwise it moves to the epoch of the
+// target assignment, and gets those of its target partitions that no other member holds.
 func (g *ConsumerGroup) advance(m *consumerMember, epoch int32, e *ConsumerHeartbeat) {
 	keep, drop := make(map[PartitionID]int32), make(map[PartitionID]int32)
 	for p, since := range m.assigned {

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// takeChanges returns the records for all changes since the last Store, and clears the dirty flags.
+// takeChanges returns the log records for all changes since the last write, and clears the dirty flags.
 func (g *ConsumerGroup) takeChanges() (list []LogRecord) {
 	add := func(key, value []byte) { list = append(list, LogRecord{Key: key, Value: value}) }
 	for _, id := range slices.Sorted(maps.Keys(g.removed)) {
@@ -52,7 +52,7 @@ func (g *ConsumerGroup) takeChanges() (list []LogRecord) {
 // Keys returns the keys of all records that the log may hold for the group, which must have no members.
 func (g *ConsumerGroup) Keys() [][]byte {
 	list := [][]byte{consumerKey(keyConsumerGroup, g.id), consumerKey(keyConsumerTarget, g.id)}
-	for _, id := range slices.Sorted(maps.Keys(g.removed)) { // their tombstones may not have been written
+	for _, id := range slices.Sorted(maps.Keys(g.removed)) { // the tombstones of removed members may be unwritten
 		for _, kind := range []uint16{keyConsumerCurrent, keyConsumerTargetMember, keyConsumerMember} {
 			list = append(list, consumerKey(kind, g.id, id))
 		}

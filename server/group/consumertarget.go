@@ -10,7 +10,7 @@ import (
 // The assignors that a ConsumerGroup supports, under Kafka's names.
 const (
 	uniformAssignor = "uniform"
-	// rangeAssignor, in assign.go, is supported too.
+	// The other one is rangeAssignor, which is declared in assign.go.
 )
 
 // ServerAssignors returns the assignors that members may request. The first is the default.
@@ -114,7 +114,7 @@ func assignUniform(list []*assignee, topics map[string]int32) {
 	for _, n := range topics {
 		total += int(n)
 	}
-	base, extra := total/len(list), total%len(list) // extra members get one partition more than base
+	base, extra := total/len(list), total%len(list) // each member gets base partitions, and extra of them one more
 	taken := make(map[TopicPartition]bool, total)
 	quota := make(map[*assignee]int, len(list))
 	for _, s := range list {

@@ -12,11 +12,11 @@ import (
 // maxRegex is the maximum length of a topic regex, in bytes.
 const maxRegex = 8 << 10
 
-// topicRegex is a compiled subscription regex, with the topics that it matched at the group's last refresh.
+// topicRegex is a compiled subscription regex, with the names of the topics that it matched when last evaluated.
 type topicRegex struct {
 	re      *regexp.Regexp
 	topics  []string
-	visible map[string]regexMatches // the subset of topics that each user may see, keyed by View.Of
+	visible map[string]regexMatches // user (View.Of) → the matching topics that the user may see
 }
 
 // regex returns the cached regex for text, or compiles it. Errors wrap ErrInvalidRegex.
@@ -41,8 +41,8 @@ func (g *ConsumerGroup) regex(text string) (*topicRegex, error) {
 // firstEpoch is the group epoch before any member has joined.
 const firstEpoch = 1
 
-// refresh resolves the members' subscriptions again if bump is set or the catalog has changed. It
-// increments the group epoch if bump is set or the subscribed topics or their partitions have changed.
+// refresh recomputes which topics the members subscribe to, if bump is set or the cluster's topics have changed. It
+// increments the group epoch if bump is set, or if the subscribed topics or their partition counts have changed.
 func (g *ConsumerGroup) refresh(bump bool) {
 	version := g.topics.Version()
 	if !bump && !g.hashStale && version == g.hashVersion {
@@ -58,8 +58,8 @@ func (g *ConsumerGroup) refresh(bump bool) {
 	}
 }
 
-// resolveRegexes matches new regexes against the catalog, or all regexes if rematch is set. As in
-// Kafka, internal topics can match too.
+// resolveRegexes finds the topics that match the members' new regexes, or all of their regexes if rematch
+// is set. As in Kafka, internal topics can match too.
 func (g *ConsumerGroup) resolveRegexes(rematch bool) {
 	used := make(map[string]*topicRegex)
 	var match []*topicRegex
@@ -68,7 +68,7 @@ func (g *ConsumerGroup) resolveRegexes(rematch bool) {
 			continue
 		}
 		r, err := g.regex(m.regex)
-		if err != nil { // another release accepted this regex; treat it as matching nothing
+		if err != nil { // a different release stored this regex; treat it as matching nothing
 			r = &topicRegex{}
 		}
 		used[m.regex] = r

@@ -9,9 +9,9 @@ import (
 // only those topics; otherwise the member could be assigned partitions that it cannot read, and
 // they would go unconsumed. The zero View sees all topics.
 type View struct {
-	// Of identifies the user. Views with the same Of must see the same topics.
+	// Of identifies the user. Two Views with equal Of fields must allow the same topics.
 	Of string
-	// Version is the version of the cluster's ACLs. Results of Sees are cached until it changes.
+	// Version changes with the cluster's ACLs. Sees reports whether a topic is visible, and is cached per Version.
 	Version uint64
 	Sees    func(topic string) bool
 }
@@ -48,16 +48,16 @@ func (g *ConsumerGroup) visibleMatches(m *consumerMember) regexMatches {
 	if len(f.topics) < len(r.topics) {
 		f.key = string(h.Sum(nil))
 	}
-	if r.visible == nil || len(r.visible) > 2*len(g.members) { // limits the cache as users come and go
+	if r.visible == nil || len(r.visible) > 2*len(g.members) { // reset the cache, so that former users do not pile up
 		r.visible = make(map[string]regexMatches)
 	}
 	r.visible[v.Of] = f
 	return f
 }
 
-// guessView estimates the View of a member that has sent no heartbeat since the group was restored, so
-// that a coordinator failover moves no partitions. The estimate covers the topics in the member's
-// target, plus those visible in the most recent heartbeat, because most groups have a single user.
+// guessView estimates which topics a member may see, if it has sent no heartbeat since a coordinator failover.
+// The goal is that the failover moves no partitions. The estimate allows the topics in the member's target
+// assignment, plus those visible to the sender of the latest heartbeat, because most groups have a single user.
 func (g *ConsumerGroup) guessView(m *consumerMember) View {
 	last := g.lastView.Sees
 	if last == nil {
@@ -76,8 +76,8 @@ func (g *ConsumerGroup) guessView(m *consumerMember) View {
 	}}
 }
 
-// updateView records the View in a member's heartbeat. It reports whether the visible regex matches
-// of any member changed, which requires a new group epoch.
+// updateView records the topic permissions v that came with a member's heartbeat. It reports whether that
+// changes the topics that any member's regex subscribes to, which requires a new group epoch.
 func (g *ConsumerGroup) updateView(m *consumerMember, v View) (bump bool) {
 	changed := v.Version != g.lastView.Version
 	m.view, m.hasView, g.lastView = v, true, v

@@ -30,7 +30,7 @@
 //
 // # Offsets
 //
-// Committed offsets are kept separately (offsets.go). MayCommit validates a commit, and the
-// coordinator appends it to the groups' log. Each commit is kept with the log position of its
-// record, so a replay reaches the same state however it is split.
+// Committed offsets are kept outside the state machines (see offsets.go). MayCommit validates a commit, and the
+// coordinator appends it to __consumer_offsets (the "groups' log"). Each commit is kept with the offset of its
+// record in that log, and the highest offset wins, so the result does not depend on how a replay is batched.
 package group

@@ -6,12 +6,12 @@ import (
 	"strings"
 )
 
-// SignForTest returns a validly signed token with an arbitrary body.
+// SignForTest returns an ack token with a valid signature and an arbitrary body.
 func SignForTest(secret, body []byte) string {
 	return base64.RawURLEncoding.EncodeToString(append(append([]byte{}, body...), sign(secret, body)...))
 }
 
-// Text formats a record for a golden trace. name returns a topic's name.
+// Text formats the log record for the expected output of datadriven tests. name maps a topic id to its name.
 func (e *ConsumerEntry) Text(name func([16]byte) string) string {
 	m := &e.fields
 	parts := func(set map[PartitionID]int32) string {

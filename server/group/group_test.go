@@ -16,16 +16,16 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 )
 
-// world drives one group from a trace. The commands:
+// world drives a classic Group with the commands in a datadriven test file. t= identifies a request:
 //
-//	new delay=3s                            a group; delay is the initial one
+//	new delay=3s                            creates a group with this initial rebalance delay
 //	join t=1 [id=a] [new=a] [instance=i] [protocols=range,x] [session=10s] [rebalance=20s] [known] [skip]
 //	sync t=2 id=a gen=1 [a=…] [b=…]
 //	heartbeat t=3 id=a gen=1; leave t=4 id=a; commit id=a gen=1
 //	stored seq=1 [fail]; after 5s; restore
-//	attend t=5 id=1 [topics=t] [new] [instance=i]   hosted member h1
-//	led                                 computes the requested assignment: t has 4 partitions, u has 1
-//	reshare
+//	attend t=5 id=1 [topics=t] [new] [instance=i]   a poll by the HTTP consumer h1
+//	led                                     runs the assignor for an HTTP leader; topic t has 4 partitions, u has 1
+//	reshare                                 reports that the partitions of a subscribed topic have changed
 type world struct {
 	g     *group.Group
 	now   int64
@@ -194,9 +194,9 @@ func TestTraces(t *testing.T) {
 	})
 }
 
-// Under any sequence of requests and clock ticks, each request gets at most one reply, each
-// generation has one leader that is a member of it, assignments are returned only for the current
-// generation, and the group settles as time passes.
+// Under any sequence of requests and clock ticks, each request gets at most one reply, each generation has
+// exactly one of its members as leader, and assignments are returned only for the current generation. Once
+// the requests stop, the group settles.
 func TestProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g := group.New("g", group.Config{InitialDelay: time.Second})
@@ -255,7 +255,7 @@ func TestProperties(t *testing.T) {
 					j.MemberID = id
 				} else if member(g, id) {
 					delete(open, token)
-					continue // each id is issued only once
+					continue // the coordinator never generates an id that is already in use
 				}
 				step(j)
 			case 2:
@@ -302,7 +302,7 @@ func member(g *group.Group, id string) bool {
 	return slices.ContainsFunc(g.Describe().Members, func(m group.Member) bool { return m.ID == id })
 }
 
-// Records survive a round trip, and arbitrary bytes never cause a panic.
+// Parse never panics on arbitrary bytes, and the log records that it accepts survive encoding and decoding again.
 func FuzzParse(f *testing.F) {
 	md := &group.Metadata{Group: "g", Generation: 3, ProtocolType: "consumer", Protocol: "range", Leader: "a"}
 	md.Members = []group.Member{{ID: "a", Instance: "i", Session: time.Second, Subscription: []byte("s"), Assignment: []byte("x")}}

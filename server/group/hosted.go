@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// hostedToken marks the joins and syncs that the group performs on behalf of a hosted member. No
-// request waits for them, so their replies are dropped.
+// hostedToken is the request token of the joins and syncs that the group performs on behalf of an HTTP
+// consumer (a hosted member). No client waits for these requests, so their replies are dropped.
 const hostedToken Token = math.MaxUint64
 
-// hostedID matches the id of a hosted member. A Kafka client's member id ends with "-" and a UUID,
-// so it never matches.
+// hostedID matches the member id of an HTTP consumer (a hosted member). A Kafka client's member id ends
+// with "-" and a UUID, so it never matches.
 var hostedID = regexp.MustCompile(`^http\.[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$`)
 
-// HostedPrefix is the prefix of every hosted member's id. A UUID follows it.
+// HostedPrefix starts the member id of every HTTP consumer (a hosted member). A UUID follows it.
 const HostedPrefix = "http."
 
 // Hosted reports whether memberID belongs to a hosted member, that is, an HTTP consumer; see Attend.
@@ -31,32 +31,32 @@ func Hosted(memberID string) bool { return hostedID.MatchString(memberID) }
 type Attend struct {
 	Token    Token
 	MemberID string // must satisfy Hosted; an unknown id is added to the group
-	// New is set if the client had no id and MemberID was generated for it. Only then may it
-	// replace the member that holds Instance; otherwise it is fenced.
+	// New is set if the client sent no member id, so that MemberID was just generated. Only such a client may
+	// take over the static instance id Instance from another member; any other gets ErrFencedInstance.
 	New            bool
 	Instance       string
 	ClientID, Host string
 	// Session is both the member's session timeout and its rebalance timeout.
 	Session time.Duration
 	Topics  []string
-	// Renew only extends the session of an existing member, which keeps its topics and session
-	// timeout. An older coordinator ignores this field.
+	// Renew makes the poll a pure heartbeat: it extends an existing member's session, and leaves the member's
+	// topics and session timeout unchanged. A coordinator of an older release ignores this field.
 	Renew bool `json:",omitempty"`
 }
 
-// Reshare requests a rebalance because the subscribed topics' partitions have changed. It affects
-// only a group with a hosted leader, because a Kafka client that leads detects such changes itself.
+// Reshare requests a rebalance because the subscribed topics' partitions have changed. It affects only a group
+// whose leader is an HTTP consumer, because a Kafka client that is the leader detects such changes itself.
 type Reshare struct{}
 
-// Assign asks the caller to compute the assignments for a generation whose leader is a hosted
-// member. The caller passes the result to Step in a Led event.
+// Assign asks the caller of Step to compute the assignments, because the group leader is an HTTP consumer,
+// which cannot run an assignor. The caller passes the result to Step in a Led event.
 type Assign struct {
 	Generation int32
 	Protocol   string
 	Members    []Joined
 }
 
-// Led delivers the assignments that an Assign effect requested.
+// Led is the event that delivers the assignments computed for a group leader that is an HTTP consumer; see Assign.
 type Led struct {
 	Generation  int32
 	Assignments map[string][]byte
@@ -67,7 +67,7 @@ func (Reshare) event() {}
 func (Led) event()     {}
 func (Assign) effect() {}
 
-// onAttend handles a hosted member's poll: it returns the assignment, or makes the member (re)join.
+// onAttend handles an HTTP consumer's poll: it returns the assignment, or joins the group on the consumer's behalf.
 func (g *Group) onAttend(now int64, e *Attend) {
 	m := g.members[e.MemberID]
 	if e.Renew && m != nil {
@@ -99,7 +99,7 @@ func (g *Group) onAttend(now int64, e *Attend) {
 	g.reply(Reply{Token: e.Token, Err: err, MemberID: e.MemberID, Generation: -1})
 }
 
-// join returns the Join that the group performs on behalf of the hosted member.
+// join returns the JoinGroup request that the group performs on behalf of the polling HTTP consumer.
 func (e *Attend) join() Join {
 	return Join{
 		Token: hostedToken, MemberID: e.MemberID, NewID: e.MemberID, Instance: e.Instance, ClientID: e.ClientID, Host: e.Host,
@@ -108,8 +108,8 @@ func (e *Attend) join() Join {
 	}
 }
 
-// hostedProtocols returns all protocols that a hosted member supports. Restore needs them too,
-// because the log stores only the protocol that the generation selected.
+// hostedProtocols returns the JoinGroup protocols of an HTTP consumer: one per supported assignor. Restore
+// calls it too, because the log stores only the one protocol that the group selected.
 func hostedProtocols(subscription []byte) (list []Protocol) {
 	for _, name := range Assignors() {
 		list = append(list, Protocol{Name: name, Metadata: subscription})
@@ -117,8 +117,8 @@ func hostedProtocols(subscription []byte) (list []Protocol) {
 	return list
 }
 
-// checkAttend validates a poll. m is the member with the poll's id, or nil. owner is the id of the
-// member that holds the poll's instance id, or "".
+// checkAttend validates an HTTP consumer's poll. m is the member with the id e.MemberID, or nil. owner is
+// the id of the member that holds the static instance id e.Instance, or "".
 func (g *Group) checkAttend(e *Attend, m *member, owner string) error {
 	switch {
 	case !Hosted(e.MemberID) || m != nil && !m.hosted() || m == nil && e.Renew:
@@ -134,13 +134,13 @@ func (g *Group) checkAttend(e *Attend, m *member, owner string) error {
 	}
 	join := e.join()
 	if owner != "" {
-		join.MemberID = owner // owner is being replaced, so ignore its protocols
+		join.MemberID = owner // makes checkJoin ignore the protocols of the member being replaced
 	}
 	return g.checkJoin(&join)
 }
 
-// refreshHosted handles the poll of an existing hosted member, and rejoins or syncs on its behalf
-// if needed. It reports whether the member's assignment can be returned.
+// refreshHosted handles a poll by an HTTP consumer that is already a member, and rejoins or syncs on its
+// behalf if needed. It reports whether the member's assignment can be returned.
 func (g *Group) refreshHosted(now int64, m *member, e *Attend, join *Join) bool {
 	same := m.subscribed(e.Topics)
 	m.keepAlive(now)
@@ -191,8 +191,8 @@ func (m *member) topics() (list []string, ok bool) {
 	return list, true
 }
 
-// allHosted reports whether all members are hosted. Such a group skips the initial delay, because
-// rebalances are cheap for hosted members.
+// allHosted reports whether all members are HTTP consumers. Such a group skips the initial rebalance delay,
+// because rebalances are cheap for HTTP consumers.
 func (g *Group) allHosted() bool {
 	for _, m := range g.members {
 		if !m.hosted() {
@@ -202,17 +202,17 @@ func (g *Group) allHosted() bool {
 	return true
 }
 
-// ledByHosted reports whether the leader is a hosted member, whose assignments come from Assign.
+// ledByHosted reports whether the group leader is an HTTP consumer, for which the coordinator runs the assignor.
 func (g *Group) ledByHosted() bool { return Hosted(g.leader) }
 
-// onReshare starts a rebalance if the group is stable and its leader is a hosted member.
+// onReshare starts a rebalance if the group is stable and its leader is an HTTP consumer.
 func (g *Group) onReshare(now int64) {
 	if g.state == Stable && g.ledByHosted() {
 		g.rebalance(now)
 	}
 }
 
-// onLed submits the computed assignments as the hosted leader's Sync.
+// onLed submits the computed assignments as the SyncGroup request of a leader that is an HTTP consumer.
 func (g *Group) onLed(now int64, e *Led) {
 	if g.state != Completing || !g.ledByHosted() || e.Generation != g.generation {
 		return // the assignments are for a generation that has ended
@@ -220,8 +220,8 @@ func (g *Group) onLed(now int64, e *Led) {
 	g.onSync(now, &Sync{Token: hostedToken, MemberID: g.leader, Generation: e.Generation, Assignments: e.Assignments})
 }
 
-// syncHosted syncs on behalf of a hosted member when a generation starts. If the member is the
-// leader, it also requests the assignments.
+// syncHosted performs SyncGroup on behalf of an HTTP consumer when a generation starts. If that member is
+// the leader, it also emits an Assign effect, which asks the coordinator to compute the assignments.
 func (g *Group) syncHosted(m *member) {
 	m.join, m.sync, m.syncDeadline = 0, hostedToken, 0
 	if m.id != g.leader {

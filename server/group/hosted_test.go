@@ -9,7 +9,7 @@ import (
 
 const hostedForm = "http.00000000-0000-0000-0000-00000000000%s"
 
-// short abbreviates hosted member ids in traces as h1, h2, …
+// short abbreviates the member ids of HTTP consumers to h1, h2, … in test output.
 var short = strings.NewReplacer(fmt.Sprintf(hostedForm, ""), "h")
 
 func hostedID(number string) string { return fmt.Sprintf(hostedForm, number) }
@@ -21,7 +21,7 @@ func attendOf(t group.Token, arg func(key, def string) string, fresh bool) group
 	}
 }
 
-// said formats a member's metadata for a trace.
+// said formats a member's subscription metadata for test output.
 func said(metadata []byte) string {
 	s, err := group.ParseSubscription(metadata)
 	if err != nil {
@@ -30,7 +30,7 @@ func said(metadata []byte) string {
 	return fmt.Sprint(s.Topics)
 }
 
-// given formats an assignment for a trace.
+// given formats an encoded assignment for test output.
 func given(assignment []byte) string {
 	list, err := group.ParseAssignment(assignment)
 	if err != nil {

@@ -113,9 +113,9 @@ func (g *Group) add(now int64, e *Join, id string) {
 	g.parkJoin(now, m, e.Token)
 }
 
-// replace transfers a static member's entry to its restarted process (KIP-345). A stable group does
-// not rebalance unless the selected protocol or a hosted member's topics change. Other metadata
-// changes are ignored, because most assignors put the previous process's partitions there.
+// replace gives a static member's place in the group to its restarted process, under a new member id (KIP-345). A
+// stable group rebalances only if the selected protocol changes, or an HTTP consumer's topics do. Other changes to
+// the join metadata are ignored, because most assignors list the owned partitions there, which a restart changes.
 func (g *Group) replace(now int64, e *Join, old *member) {
 	for _, waiting := range []Token{old.join, old.sync} {
 		if waiting != 0 {
@@ -145,7 +145,7 @@ func (g *Group) replace(now int64, e *Join, old *member) {
 	case e.MaySkip:
 		r.SkipAssignment, r.Members = true, g.joinedMembers()
 	default:
-		r.Leader = leader // report the old id, so the client does not compute an assignment that is ignored
+		r.Leader = leader // name the old id as leader, so that the client does not compute an unused assignment
 	}
 	// Store the new id before replying, so that the next coordinator knows it after a failover.
 	m.idStoreSeq = g.store(g.metadata())
@@ -158,8 +158,8 @@ func (g *Group) update(m *member, e *Join) {
 	m.protocols = e.Protocols
 }
 
-// parkJoin holds a member's join until the rebalance completes. An earlier join that is still
-// waiting must have lost its connection, and is failed.
+// parkJoin holds a member's JoinGroup request until the rebalance completes. If an earlier request of that
+// member is still waiting, its connection must have been lost, so it fails with ErrRebalance.
 func (g *Group) parkJoin(now int64, m *member, t Token) {
 	if m.join != 0 {
 		g.reply(Reply{Token: m.join, Err: ErrRebalance, MemberID: m.id, Generation: -1})
@@ -171,7 +171,7 @@ func (g *Group) parkJoin(now int64, m *member, t Token) {
 	}
 }
 
-// rebalance starts a rebalance unless one is being prepared, and completes the join phase if possible.
+// rebalance enters the Preparing state unless the group is already in it, and ends the join phase if possible.
 func (g *Group) rebalance(now int64) {
 	if g.state != Preparing {
 		g.interruptSyncs(now)
@@ -247,7 +247,7 @@ func (g *Group) complete(now int64) {
 		}
 	}
 	if g.electLeader(); len(g.members) > 0 && g.members[g.leader].join == 0 {
-		g.joinDeadline = now + g.longestRebalance().Milliseconds() // wait for a member that can lead
+		g.joinDeadline = now + g.longestRebalance().Milliseconds() // no member has rejoined, so none can lead yet
 		return
 	}
 	g.generation = max(g.generation+1, 1)

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Metadata describes a group, both for storage in the groups' log and for admin tools.
+// Metadata describes a group, both for storage in __consumer_offsets and for admin tools.
 type Metadata struct {
 	Group                  string
 	State                  State // not stored; a restored group is Stable, or Empty without members
@@ -16,8 +16,8 @@ type Metadata struct {
 	Leader                 string
 	Changed                int64 // time of the last state change, in Unix milliseconds
 	Members                []Member
-	// Consumer is set for a ConsumerGroup. Generation is then the group epoch, Protocol is the
-	// assignor, and the members' subscriptions and assignments are encoded as in the classic protocol.
+	// Consumer is set only for a KIP-848 group (ConsumerGroup). Generation is then the group epoch, Protocol
+	// is the assignor, and the members' subscriptions and assignments are encoded as in the classic protocol.
 	Consumer *ConsumerDetails `json:",omitempty"`
 }
 

@@ -28,12 +28,12 @@ type Commit struct {
 	TopicID [16]byte `json:",omitzero"`
 }
 
-// Kept is a Commit together with the position of its record in the groups' log. Of two commits for
-// a partition, the one with the higher position wins.
+// Kept is a committed offset as the coordinator keeps it in memory. Place is the offset of the commit's own
+// record in __consumer_offsets. Of two commits for a partition, the one with the higher Place wins.
 type Kept struct {
 	Commit
 	Place int64
-	Since int64 // commit time on the clock that is passed to Step
+	Since int64 // commit time for offset expiry, in milliseconds on the coordinator's monotonic clock
 }
 
 // OffsetKey returns the key of an offset commit record, in Kafka's format.
@@ -55,8 +55,8 @@ func (c *Commit) Value() []byte {
 	return v.AppendTo(nil)
 }
 
-// Entry is a decoded record of the groups' log. If Metadata, Commit and Consumer are all nil, the
-// record is a tombstone.
+// Entry is a decoded record of __consumer_offsets. If Metadata, Commit and Consumer are all nil, the record
+// is a tombstone.
 type Entry struct {
 	Group string
 	// OfOffset is set for an offset commit record, as opposed to a group metadata record.
@@ -71,8 +71,8 @@ type Entry struct {
 // GroupKey returns the key of a classic group's metadata record.
 func GroupKey(group string) []byte { return groupKey(group) }
 
-// Parse decodes a record of the groups' log. ok is false for record types that this release does
-// not write; the caller should skip them. Errors wrap ErrCorrupt.
+// Parse decodes a record of __consumer_offsets. ok is false for record types that this release does not
+// write; the caller should skip them. Errors wrap ErrCorrupt.
 func Parse(key, value []byte) (e Entry, ok bool, err error) {
 	if len(key) < 2 {
 		return e, false, fmt.Errorf("%w: a key of %d bytes", ErrCorrupt, len(key))

@@ -2,9 +2,9 @@ package group
 
 import "fmt"
 
-// A group uses a single protocol while it has members. The functions below reject requests of the
-// other protocol. Once the group is empty, the coordinator converts it to the protocol of the next
-// member that joins.
+// While a group has members, it uses either the classic protocol or the consumer protocol (KIP-848). The
+// functions below reject requests of the protocol that is not in use. Once the group is empty, the
+// coordinator converts it to the protocol of the next member that joins.
 
 // rejectConsumerHeartbeat rejects a consumer protocol heartbeat that was sent to a classic group.
 func (g *Group) rejectConsumerHeartbeat(e *ConsumerHeartbeat) {
@@ -16,9 +16,9 @@ func (g *Group) rejectConsumerHeartbeat(e *ConsumerHeartbeat) {
 	g.reply(Reply{Token: e.Token, Err: err, MemberID: e.MemberID})
 }
 
-// rejectClassicJoin rejects a classic join that was sent to a consumer protocol group. If the group
-// is empty, the error is ErrUnknownMember, which makes clients rejoin without an id. They would
-// treat ErrInconsistentProtocol as fatal.
+// rejectClassicJoin rejects a classic JoinGroup that was sent to a consumer protocol (KIP-848) group. If
+// the group is empty, the error is ErrUnknownMember, which makes the client rejoin without a member id.
+// Clients would treat ErrInconsistentProtocol, the error for a non-empty group, as fatal.
 func (g *ConsumerGroup) rejectClassicJoin(t Token, member string) {
 	err := ErrUnknownMember
 	if len(g.members) > 0 {

@@ -23,8 +23,8 @@ type Subscription struct {
 	// Owned lists the partitions that the member keeps reading during a rebalance (since version 1,
 	// KIP-429).
 	Owned []TopicPartition
-	// Generation is the generation in which the member got Owned, or -1 if unknown (since version
-	// 2, KIP-792).
+	// Generation is the group generation in which the member was assigned the partitions in Owned, or -1 if
+	// unknown (since version 2, KIP-792).
 	Generation int32
 }
 

@@ -25,7 +25,7 @@ func (g *Group) onSync(now int64, e *Sync) {
 		g.replySync(e.Token, m)
 		return
 	}
-	if m.sync != 0 { // the earlier sync must have lost its connection
+	if m.sync != 0 { // the member's earlier SyncGroup request must have lost its connection
 		g.reply(Reply{Token: m.sync, Err: ErrRebalance})
 	}
 	m.sync = e.Token
@@ -49,8 +49,8 @@ func (g *Group) store(md *Metadata) (seq uint64) {
 	return g.lastSeq
 }
 
-// onStored handles the result of a write. It sends the stored assignment to the waiting members, or
-// starts a rebalance if the write failed.
+// onStored handles the result of writing the group's metadata to the log. It sends the stored assignment to
+// the members that wait in SyncGroup, or starts a rebalance if the write failed.
 func (g *Group) onStored(now int64, e *Stored) {
 	if r, waits := g.deferred[e.Seq]; waits {
 		delete(g.deferred, e.Seq)
@@ -88,8 +88,8 @@ func (g *Group) onStored(now int64, e *Stored) {
 	}
 }
 
-// idStored handles the result of writing a restarted static member's new id. If the write failed
-// for a hosted member, it starts a rebalance, which writes the id with the next generation.
+// idStored handles the result of writing a restarted static member's new member id to the log. If the write failed
+// and the member is an HTTP consumer, it starts a rebalance, which writes the id with the next generation.
 func (g *Group) idStored(now int64, e *Stored) {
 	for _, id := range g.order {
 		m := g.members[id]
