@@ -83,12 +83,13 @@ func (p *patience) insist(ctx context.Context, try func(context.Context) error) 
 	if !attempt() {
 		return err
 	}
-	since := time.Now()
+	since, interrupted := time.Now(), false
 	wait := func(context.Context) bool { // a pause may exceed the limit, so that one more attempt follows it
 		if time.Since(since) >= tellAfter {
 			p.tell.say(err, time.Now())
 		}
-		return retry.Sleep(ctx, max(pause, asked(err)))
+		interrupted = !retry.Sleep(ctx, max(pause, asked(err)))
+		return !interrupted
 	}
 	p.tell.waits()
 	finished := retry.Loop(ctx, p.limit, wait, func() bool {
@@ -106,7 +107,7 @@ func (p *patience) insist(ctx context.Context, try func(context.Context) error) 
 	switch waited := time.Since(since); {
 	case finished:
 		return err
-	case waited >= p.limit:
+	case waited >= p.limit && !interrupted:
 		return fmt.Errorf("%w\n%w after %v", err, errImpatient, waited.Round(time.Second))
 	}
 	return fmt.Errorf("interrupted while waiting (%w): %w", context.Cause(ctx), err)

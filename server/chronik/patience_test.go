@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -78,4 +79,23 @@ func TestPatience(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A pause can outlast the limit. An interrupt during it is still an interrupt, which ends "consume --follow" without an error.
+func TestInterruptDuringTheLastPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		api, err := client.New("127.0.0.1:1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer api.Close()
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer time.AfterFunc(3*time.Second, interrupt).Stop()
+		err = Retry{For: new(time.Second)}.patience(api, new(strings.Builder), false).insist(ctx, func(context.Context) error {
+			return &client.Problem{Status: 429, Retryable: true, RetryAfter: 5 * time.Second}
+		})
+		if !errors.Is(err, context.Canceled) || errors.Is(err, errImpatient) {
+			t.Errorf("got %v, want an interrupt", err)
+		}
+	})
 }
