@@ -11,10 +11,10 @@ import (
 	"testing"
 )
 
-// ask sends one request, with header pairs.
 // sharedConsole is built once, because New hashes every file.
 var sharedConsole = sync.OnceValue(New)
 
+// ask sends one request, with header pairs.
 func ask(t *testing.T, method, target string, header ...string) *httptest.ResponseRecorder {
 	t.Helper()
 	r := httptest.NewRequest(method, target, nil)

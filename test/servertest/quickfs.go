@@ -2,7 +2,10 @@ package servertest
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"os"
+	"path/filepath"
 	"sync"
 	"testing"
 
@@ -14,6 +17,8 @@ const (
 	// free, which leaves room above the reserve at which a node rejects appends.
 	memoryDir     = "/dev/shm"
 	minMemoryFree = 2 << 30
+	// dirFormat begins the name of a directory in memoryDir with the id of its process.
+	dirFormat = "chronik-test-%d-"
 	// minHole is the shortest run of zeros that QuickFS does not write.
 	minHole = 1 << 20
 )
@@ -26,7 +31,8 @@ func TempDir(t testing.TB) string {
 	if free, _, err := vfs.OS().Free(memoryDir); measured || err != nil || free < minMemoryFree {
 		return t.TempDir()
 	}
-	dir, err := os.MkdirTemp(memoryDir, "chronik-test-")
+	removeAbandoned(memoryDir)
+	dir, err := os.MkdirTemp(memoryDir, fmt.Sprintf(dirFormat, os.Getpid()))
 	if err != nil {
 		return t.TempDir()
 	}
@@ -36,6 +42,20 @@ func TempDir(t testing.TB) string {
 		}
 	})
 	return dir
+}
+
+// removeAbandoned frees the memory of tests that were killed before their cleanup.
+func removeAbandoned(parent string) {
+	entries, _ := os.ReadDir(parent)
+	for _, e := range entries {
+		var pid int
+		if _, err := fmt.Sscanf(e.Name(), dirFormat, &pid); err != nil {
+			continue
+		}
+		if _, err := os.Stat(fmt.Sprint("/proc/", pid)); errors.Is(err, os.ErrNotExist) {
+			_ = os.RemoveAll(filepath.Join(parent, e.Name()))
+		}
+	}
 }
 
 // QuickFS is the machine's file system without the work that only a power loss or a full disk

@@ -23,6 +23,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -86,6 +87,7 @@ type options struct {
 	dial      func(ctx context.Context, addr string) (net.Conn, error)
 	network   *Network
 	tuning    node.Tuning
+	lean      bool // see defaultOptions
 	memTable  int64
 	sessionMs int64 // 0: as in production
 	apiLimits func(*api.Limits)
@@ -109,14 +111,14 @@ func WithClock(now func() time.Time) Option { return func(o *options) { o.now = 
 // the disk.
 func WithFS(fs vfs.FS) Option {
 	return func(o *options) {
-		if o.fs = fs; o.cfg.JournalBytes == journalBytes {
+		if o.fs = fs; o.lean && o.cfg.JournalBytes == journalBytes {
 			o.cfg.JournalBytes = smallJournalBytes
 		}
 	}
 }
 
-// WithLargeMetadata gives the metadata log the memory that it has in production. A test needs
-// it to write more than 300 KB or 3,000 keys of metadata at once, or several megabytes in all.
+// WithLargeMetadata gives the metadata log the memory that it has in production. Only Chronik's own
+// tests need it, to write more than 300 KB or 3,000 keys of metadata at once, or several megabytes in all.
 func WithLargeMetadata() Option { return func(o *options) { o.memTable = 0 } }
 
 // WithMetadataFS wraps the machine's file system for the metadata log. It sees the
@@ -181,16 +183,7 @@ func Start(t testing.TB, opts ...Option) *Node {
 // prepare makes a node that does not run yet.
 func prepare(t testing.TB, opts ...Option) *Node {
 	t.Helper()
-	n := &Node{t: t, o: options{cfg: defaultConfig(), now: time.Now, log: t.Output(), sessionMs: longSessionMs}}
-	if _, measured := t.(*testing.B); !measured {
-		n.o.fs, n.o.metaFS, n.o.memTable = QuickFS(), QuickFS(), smallMemTable
-	} else {
-		n.o.fs = vfs.OS()
-	}
-	n.o.cfg.DataDir = TempDir(t) + "/data"
-	n.o.cfg.HTTP, n.o.cfg.Kafka, n.o.cfg.Peer = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
-	n.o.cfg.LogLevel = "warn"
-	n.o.cfg.JournalBytes = journalBytes
+	n := &Node{t: t, o: defaultOptions(t, inChronikModule())}
 	for _, opt := range opts {
 		opt(&n.o)
 	}
@@ -199,11 +192,36 @@ func prepare(t testing.TB, opts ...Option) *Node {
 	}
 	t.Cleanup(func() {
 		n.stop()
-		// Package testing keeps the cleanups of a finished test reachable, and with them n.
-		n.Broker, n.fs = nil, nil
-		n.setDisk(nil)
+		if n.o.lean { // package testing keeps the cleanups of a finished test reachable, and with them n
+			n.Broker, n.fs = nil, nil
+			n.setDisk(nil)
+		}
 	})
 	return n
+}
+
+// inChronikModule reports whether this is one of Chronik's own test binaries.
+func inChronikModule() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && info.Main.Path == "github.com/chroniklog/chronik"
+}
+
+// defaultOptions returns the options before any Option is applied. Chronik's own tests start
+// thousands of nodes, and get lean ones. Tests in other modules keep the production limits.
+func defaultOptions(t testing.TB, own bool) options {
+	o := options{cfg: defaultConfig(), now: time.Now, log: t.Output(), fs: vfs.OS()}
+	if _, measured := t.(*testing.B); !measured {
+		o.fs, o.lean = QuickFS(), own
+	}
+	if o.lean {
+		o.metaFS, o.memTable, o.sessionMs = QuickFS(), smallMemTable, longSessionMs
+		o.cfg.DataDir = TempDir(t) + "/data"
+	} else {
+		o.cfg.DataDir = t.TempDir() + "/data"
+	}
+	o.cfg.HTTP, o.cfg.Kafka, o.cfg.Peer = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
+	o.cfg.LogLevel, o.cfg.JournalBytes = "warn", journalBytes
+	return o
 }
 
 func (n *Node) start() {
@@ -250,7 +268,7 @@ func (n *Node) tryStartWithin(ctx context.Context) error {
 // tuning adds the kit's defaults to those of WithTuning.
 func (n *Node) tuning() node.Tuning {
 	t := n.o.tuning
-	t.MemTable = n.o.memTable
+	t.MemTable = cmp.Or(t.MemTable, n.o.memTable)
 	t.Controller = func(r *controller.Rules) {
 		r.SessionMs = cmp.Or(n.o.sessionMs, r.SessionMs)
 		if tune := n.o.tuning.Controller; tune != nil {
