@@ -52,9 +52,9 @@ WAITING := -parallel 8 -p $(shell expr $$(getconf _NPROCESSORS_ONLN) + 3)
 test: ## run unit tests and tests of whole nodes (needs only Go)
 	@$(TEST) $(WAITING) $(TESTED)
 
-# Packages that import test/long. Of test/servertest, only the tests that it affects run again.
+# Packages whose tests use test/long. Of test/servertest, only the tests that it affects run again.
 LONG       = $(filter-out ./test/servertest,$(sort $(patsubst %/,./%,$(dir $(shell \
-	grep -rl --include='*_test.go' 'chronik/test/long"' api kafka raft server storage test web)))))
+	grep -rl --include='*_test.go' -e 'chronik/test/long"' -e 'jsontest.Fuzz' api kafka raft server storage test web)))))
 LONG_TESTS := RestoreGoesOn|PushOutageOfAnHour|ReassignThereAndBack|Revocation|FullRegistryReachesNewNodeBySnapshot
 
 test-long: ## run the tests that "make test" skips or shortens, with all seeds and full loads
@@ -81,8 +81,8 @@ race: ## run concurrent code and selected node tests under the race detector (ne
 	$(RACE) -p 3 -parallel 4 $(CONCURRENT)
 	$(RACE) -parallel 4 -run '$(RACE_TESTS)' $(RACE_NODES)
 
-race-full: ## run all of "make test" under the race detector
-	@$(RACE) $(TESTED)
+race-full: ## run all of "make test" and "make test-long" under the race detector
+	@CHRONIK_TEST_LONG=1 $(RACE) $(TESTED)
 
 check-full: ## run .ci/run, then the long variant of each check (takes hours; needs root)
 	bash .ci/run
