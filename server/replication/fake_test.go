@@ -16,14 +16,15 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// tape is a log whose records are single bytes, each with an epoch. It implements Led and Followed.
+// tape is a fake partition log whose records are single bytes, each with a leader epoch. It can play the
+// leader (Led) or the follower (Followed).
 type tape struct {
 	mu       sync.Mutex
 	node     int32
 	epoch    int32 // the current leader epoch
 	leads    bool
 	records  []byte
-	epochs   []int32 // of each record
+	epochs   []int32 // the leader epoch of each record
 	start    int64
 	flushed  int64
 	hw       int64
@@ -31,13 +32,15 @@ type tape struct {
 	watchers map[int]func()
 	next     int
 	repaired []string
-	// On a leader, saved is the state at offset owed. On a follower, it is the adopted state.
+	// On a leader, saved is the state snapshot that a follower needs if its log ends below offset owed. On a
+	// follower, saved is the snapshot that it installed, and a negative owed makes the first TakeState fail.
 	owed  int64
 	saved string
 	// pace and rate throttle the follower.
 	pace *Pace
 	rate int64
-	// life is the Fetch.Life that the follower's positions must have.
+	// life, if not 0, is the log incarnation number that the follower's fetches must carry. Fetched rejects
+	// any other number with ErrOldLife, as a real leader does after the follower has left the ISR.
 	life uint64
 }
 
@@ -232,7 +235,7 @@ func (t *tape) snapshot() (records string, hw int64) {
 	return string(t.records), t.hw
 }
 
-// tapes are the leader's partitions.
+// tapes holds the leader's fake logs by partition. It implements Leaders.
 type tapes map[plog.ID]*tape
 
 func (m tapes) Led(id plog.ID) (Led, bool) {

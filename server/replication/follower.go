@@ -26,10 +26,10 @@ const (
 	// refusedRetry is the delay before a rejected position is resent. Rejections are usually brief,
 	// because metadata reaches the leader and the follower at different times.
 	refusedRetry = 50 * time.Millisecond
-	// While the disk is full, one paused partition requests batches every diskProbeRounds retry rounds.
-	// That detects free space, and learns of the leader's trims.
+	// While the disk is full, partitions are paused: they request no batches. Every diskProbeRounds retry rounds
+	// (refusedRetry apart), one of them is resumed, to detect free space and to learn of the leader's trims.
 	diskProbeRounds = 4
-	// maxRepairs limits the concurrent truncations and resets.
+	// maxRepairs limits how many repairs (log truncations, log resets, snapshot installs) run concurrently.
 	maxRepairs = 16
 )
 
@@ -43,11 +43,11 @@ type Followed interface {
 	// It may block until earlier batches are synced. After partition.ErrDiskFull, the Fetcher pauses the
 	// partition.
 	Follow(ctx context.Context, epoch int32, a partition.FetchAnswer, batches []byte) error
-	// Diverged truncates the log, given the leader's end d of the last epoch that both may share.
+	// Diverged truncates the log. d is the last epoch that both logs may share, with its end offset on the leader.
 	Diverged(ctx context.Context, epoch int32, d partition.EpochEnd) error
 	// Reset empties the log and restarts it at offset start.
 	Reset(ctx context.Context, epoch int32, start int64) error
-	// TakeState adopts the leader's saved state, which is durable on return.
+	// TakeState installs the leader's snapshot of the producers, idempotency keys and fence, and makes it durable.
 	TakeState(ctx context.Context, epoch int32, state []byte) error
 	// Watch calls fn, which must not block, whenever the position changes.
 	Watch(fn func()) (cancel func())
@@ -73,10 +73,10 @@ type Fetcher struct {
 	dropped  []plog.ID           // partitions to remove from the session
 	rejected []*fetchedPartition // partitions whose position is resent after refusedRetry
 	paused   []*fetchedPartition // partitions that request no batches because the disk is full, oldest first
-	rounds   int                 // counts the retry rounds
+	rounds   int                 // number of calls of Fetcher.retry so far
 	// disconnect closes the connection. It is set before the connection's goroutines start.
 	disconnect func()
-	broken     bool // disconnect was called; used only by Take, in simulators
+	broken     bool // disconnect was called; only Take reads it, when a simulator drives the Fetcher
 }
 
 // fetchedPartition is the state of one partition in a Fetcher. Fetcher.mu guards it.
@@ -85,14 +85,14 @@ type fetchedPartition struct {
 	followed  Followed
 	cancel    func()
 	queued    bool
-	repairing bool // a repair is running, so no batches are requested and responses are ignored
+	repairing bool // the log is being truncated or reset, or a snapshot installed; responses are ignored
 	rejected  bool // in Fetcher.rejected
 	paused    bool // in Fetcher.paused
 	// requested means that a request for batches is outstanding. Unrequested batches are dropped, because
 	// the log may have changed since the leader sent them.
 	requested bool
-	// appending is true while Follow runs. Changes during that time only set resend, so that one position
-	// reports them all afterward.
+	// appending is true while followed.Follow runs. A position change during that call is not queued, but sets
+	// resend, so that a single position is sent after the call.
 	appending, resend bool
 	// lastSent is the last position sent on this connection, or zero.
 	lastSent Position
@@ -272,7 +272,7 @@ func (f *Fetcher) send(ctx context.Context, conn peer.Conn) error {
 	}
 }
 
-// next appends the next message to dst, if there is one. m is reused.
+// next encodes the changed positions as a Fetch message and appends it to dst, if there are any. m is scratch space.
 func (f *Fetcher) next(dst []byte, m *Fetch) []byte {
 	m.BrokerEpoch = f.epoch()
 	if m.Positions = f.positions(m.Positions[:0]); len(m.Positions) == 0 {
@@ -281,7 +281,7 @@ func (f *Fetcher) next(dst []byte, m *Fetch) []byte {
 	return AppendFetch(dst, m)
 }
 
-// retryLater schedules a rejected position for the next retry round.
+// retryLater schedules the partition's position, which the leader rejected, to be resent after refusedRetry.
 func (f *Fetcher) retryLater(c *fetchedPartition) {
 	f.mu.Lock()
 	if !c.rejected && !c.removed {
@@ -298,7 +298,7 @@ func (f *Fetcher) needsRetry() bool {
 	return len(f.rejected)+len(f.paused) > 0
 }
 
-// retry runs one retry round: it queues the rejected positions, and sometimes resumes a paused partition.
+// retry queues the rejected positions again. Every diskProbeRounds calls, it also resumes one paused partition.
 func (f *Fetcher) retry() {
 	f.mu.Lock()
 	rejected := f.rejected
@@ -317,7 +317,7 @@ func (f *Fetcher) retry() {
 	}
 }
 
-// resume lets up to n paused partitions request batches again.
+// resume lets up to n of the partitions that were paused because the disk was full request batches again.
 func (f *Fetcher) resume(n int) {
 	f.mu.Lock()
 	n = min(n, len(f.paused))
@@ -366,10 +366,10 @@ func (f *Fetcher) positions(dst []Position) []Position {
 	return dst
 }
 
-// runner starts repairs; *sync.WaitGroup implements it.
+// runner runs repairs (such as log truncations) in the background; *sync.WaitGroup implements it.
 type runner interface{ Go(func()) }
 
-// receive handles responses until the connection fails. It starts repairs on wg.
+// receive handles the leader's responses until the connection fails. Log repairs, such as truncations, run on wg.
 func (f *Fetcher) receive(ctx context.Context, conn peer.Conn, wg runner) error {
 	for {
 		msg, err := conn.Receive()
@@ -463,7 +463,7 @@ func (f *Fetcher) follow(ctx context.Context, c *fetchedPartition, d *Data) erro
 	return nil
 }
 
-// repair runs fn without blocking the connection, and then queues the partition's new position.
+// repair runs fn (a log truncation, log reset or snapshot install) on wg, then queues the partition's new position.
 func (f *Fetcher) repair(ctx context.Context, c *fetchedPartition, wg runner, fn func() error) {
 	f.mu.Lock()
 	c.repairing, c.requested = true, false

@@ -6,8 +6,8 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// The leader makes an idle follower that has left the ISR resend its position, which it would not do by
-// itself.
+// When an idle follower has left the ISR, the leader makes it report its log position again. The follower
+// would not do that by itself, because it sends a position only when the position changes.
 func TestFollowerThatLeftIsAskedAnew(t *testing.T) {
 	p := newPair(t)
 	leader, follower := p.leads(0)
@@ -21,7 +21,8 @@ func TestFollowerThatLeftIsAskedAnew(t *testing.T) {
 	wait.Until(t, "it tells again", func() bool { return synced() == 3 })
 }
 
-// Positions of any kind that the follower sent before it saw the rejection are ignored.
+// A follower that left the ISR may have discarded its log, so the leader responds with CodeAgain. The
+// leader must ignore every position that the follower sent before it received that response.
 func TestPositionsFromBeforeTheQuestionDoNotCount(t *testing.T) {
 	leader := newTape(1)
 	leader.leads, leader.follower = true, -1
@@ -50,7 +51,7 @@ func TestPositionsFromBeforeTheQuestionDoNotCount(t *testing.T) {
 		return d.Code
 	}
 	take(2, true, 2)
-	if code := answer(); code != CodeOK { // "c" is in flight
+	if code := answer(); code != CodeOK { // the response carries record "c"
 		t.Fatal(code)
 	}
 	leader.life, leader.follower = 7, -1 // the follower left the ISR

@@ -6,18 +6,18 @@ import (
 )
 
 const (
-	// burstsPerSecond is into how many responses a second's worth of bytes is divided.
+	// burstsPerSecond sizes a throttled response: it may carry 1/burstsPerSecond of the bytes allowed per second.
 	burstsPerSecond = 4
-	// minBurstBytes is the smallest allowance at any rate, because batches cannot be split.
+	// minBurstBytes is the lowest size limit of a throttled response at any rate, because batches cannot be split.
 	minBurstBytes = 16 << 10
 	// maxThrottleWait is the longest wait before a throttled partition is checked again. By then the rate
 	// may have changed, or the follower may be in sync.
 	maxThrottleWait = time.Second
 )
 
-// Pace limits the bytes per second that a node sends to the new replicas of reassignments. It saves no
-// credit while idle: each send delays the next by its size divided by its rate. If partitions have
-// different rates, their total stays below the highest.
+// Pace limits the bytes per second that a node sends to the replicas that reassignments add. It saves no
+// credit while idle: each send delays the next by its size divided by its rate. If partitions are
+// throttled at different rates, their combined rate does not exceed the highest of them.
 type Pace struct {
 	now func() time.Time
 
@@ -52,13 +52,13 @@ func cost(n int, rate int64) time.Duration {
 	return time.Duration(float64(n) / float64(rate) * float64(time.Second))
 }
 
-// Throttled is a Led that can limit the rate for a follower, namely for a reassignment's new replica that
-// is not yet in sync. A rate of 0 means no limit.
+// Throttled is implemented by a led partition (Led) that limits the replication rate of a follower that a
+// reassignment has added and that is not in sync yet. A rate of 0 means no limit.
 type Throttled interface {
 	Throttle(follower int32) (p *Pace, bytesPerSecond int64)
 }
 
-// allowance is how much of a partition may be sent now.
+// allowance is how many bytes of a partition's batches the throttle lets the leader send to a follower now.
 type allowance struct {
 	maxBytes int
 	wait     time.Duration // if maxBytes is 0, when to try again
@@ -86,7 +86,7 @@ func (s *session) reserve(led Led, wants bool) allowance {
 	return r
 }
 
-// settle corrects the reservation after n bytes were read.
+// settle corrects the throttle's reservation of maxBytes to n, the number of bytes that were actually read.
 func (r *allowance) settle(n int) {
 	if r.pace != nil && r.maxBytes > 0 {
 		r.pace.Settle(n-r.maxBytes, r.rate)

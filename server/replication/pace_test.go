@@ -27,7 +27,7 @@ func TestPace(t *testing.T) {
 		wait  time.Duration
 	}{
 		{0, 500, 1000, 0},
-		{0, 1, 1000, 500 * time.Millisecond}, // the first bytes delay this send
+		{0, 1, 1000, 500 * time.Millisecond}, // the 500 bytes above take 500 ms at 1000 bytes/s
 		{499 * time.Millisecond, 1, 1000, time.Millisecond},
 		{time.Millisecond, 1000, 1000, 0},
 		{0, 1, 1 << 20, time.Second}, // the delay uses the earlier send's rate
@@ -40,13 +40,13 @@ func TestPace(t *testing.T) {
 			t.Errorf("step %d: wait %v, want %v", i, wait, s.wait)
 		}
 	}
-	p.Settle(-1000, 1000) // nothing was sent after all
+	p.Settle(-1000, 1000) // return the last reservation unused
 	if wait := p.Reserve(1, 1000); wait != 0 {
 		t.Errorf("after a reservation that was not used: wait %v", wait)
 	}
 }
 
-// For any sequence of requests, the bytes sent exceed the rate by at most one reservation.
+// For any sequence of Reserve and Settle calls, the bytes sent exceed rate × elapsed time by at most one reservation.
 func TestPaceHoldsItsRate(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const rate, most = 10_000, 5_000
@@ -69,14 +69,14 @@ func TestPaceHoldsItsRate(t *testing.T) {
 	})
 }
 
-// A reassignment's new replica is throttled, and gets the rest immediately when the throttle is removed.
+// A follower that a reassignment added is throttled, and gets the remaining records as soon as the throttle is removed.
 func TestThrottledFollower(t *testing.T) {
 	p := newPair(t)
 	leader, follower := p.leads(0)
 	free, copied := p.leads(1)
 	leader.pace, leader.rate = NewPace(time.Now), 128<<10
 	began := time.Now()
-	leader.append(0, strings.Repeat("x", 8<<20)) // takes longer at that rate than wait.Until waits
+	leader.append(0, strings.Repeat("x", 8<<20)) // at 128 KiB/s, this would outlast the timeout of wait.Until
 	free.append(0, strings.Repeat("y", 1<<20))
 	p.fetcher.Add(partitionID(0), follower)
 	p.fetcher.Add(partitionID(1), copied)

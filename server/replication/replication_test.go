@@ -61,7 +61,7 @@ func (p *pair) cut(down bool) {
 
 func partitionID(n int) plog.ID { return plog.ID{Topic: [16]byte{7}, Partition: int32(n)} }
 
-// leads makes a leader's tape that a follower's tape copies.
+// leads adds partition n to the leader node. It returns the leader's fake log and an empty one for the follower.
 func (p *pair) leads(n int) (leader, follower *tape) {
 	leader, follower = newTape(1), newTape(2)
 	leader.leads = true
@@ -69,8 +69,7 @@ func (p *pair) leads(n int) (leader, follower *tape) {
 	return leader, follower
 }
 
-// A record is on the follower before either disk has synced, and committed
-// only when both have.
+// A record reaches the follower before either node has synced it, and is committed only when both have synced it.
 func TestStagedRecordsTravelAndFlushCommits(t *testing.T) {
 	p := newPair(t)
 	leader, follower := p.leads(0)
@@ -140,7 +139,8 @@ func TestFollowerBelowTheStartResets(t *testing.T) {
 	})
 }
 
-// Metadata reaches the two sides at different times, so a rejected position is retried until they agree.
+// A new leader epoch reaches the leader and the follower at different times. The follower must resend its
+// rejected position until both have the same epoch.
 func TestEpochsThatDisagreeForAWhile(t *testing.T) {
 	p := newPair(t)
 	leader, follower := p.leads(0)
@@ -217,7 +217,7 @@ func TestNothingIsSentPastADivergence(t *testing.T) {
 			}
 		}
 	}
-	// The follower has "ab" of epoch 5, the leader "a" and then its own.
+	// The follower has "ab" from epoch 5, but the leader has only "a" from that epoch, so the logs diverge at offset 1.
 	ask(Position{ID: partitionID(0), LeaderEpoch: 6, Offset: 2, Flushed: 2, LastEpoch: 5, Wants: true})
 	receive(func(d *Data) bool { return d.Code == CodeDiverging })
 	leader.append(6, "XY")
@@ -234,8 +234,8 @@ func TestNothingIsSentPastADivergence(t *testing.T) {
 	receive(func(d *Data) bool { return d.ID == partitionID(0) && string(d.Batches) == "XY" })
 }
 
-// A follower does not repeat an outstanding request. If a later position supersedes an unsent rejection,
-// the request must stay outstanding, or both sides would wait forever.
+// A follower requests batches once and then waits. If the leader has queued a rejection of that request, but accepts a
+// newer position before sending it, the leader must still serve the request. Otherwise both sides would wait forever.
 func TestWishOutlivesRefusal(t *testing.T) {
 	leader := newTape(1)
 	leader.leads, leader.epoch = true, 9
@@ -244,7 +244,7 @@ func TestWishOutlivesRefusal(t *testing.T) {
 	defer s.close()
 	for _, p := range []Position{
 		{ID: partitionID(0), LeaderEpoch: 7, LastEpoch: -1, Wants: true}, // rejected, but the rejection is not sent yet
-		{ID: partitionID(0), LeaderEpoch: 9, LastEpoch: -1},              // metadata has reached it
+		{ID: partitionID(0), LeaderEpoch: 9, LastEpoch: -1},              // the follower has learned of epoch 9
 	} {
 		if err := s.handlePosition(1, &p); err != nil {
 			t.Fatal(err)
@@ -260,13 +260,13 @@ func TestWishOutlivesRefusal(t *testing.T) {
 	}
 }
 
-// A follower that needs the leader's saved state gets no batches before it has adopted that state. The
-// state is sent once, and again only after a failure.
+// A follower that needs the leader's state snapshot gets no batches before it has installed that snapshot.
+// The leader sends the snapshot once, and again only after a failure.
 func TestStateComesBeforeBatches(t *testing.T) {
 	for _, tc := range []struct {
 		name     string
-		saved    string // by the leader
-		owed     int64  // -1 for the follower: its first attempt fails
+		saved    string // the leader's snapshot; "" makes the first read of it fail
+		owed     int64  // -1 makes the follower's first attempt to install the snapshot fail
 		repaired string
 	}{
 		{"at once", "now", 0, "[state now at 0]"},
@@ -291,8 +291,8 @@ func TestStateComesBeforeBatches(t *testing.T) {
 	}
 }
 
-// Only requested batches, a changed position, and a high watermark that no batches have carried cause a
-// message.
+// Leader and follower send a message only for requested batches, a changed follower position, or a new
+// high watermark that was not already sent with batches.
 func TestMessagesAreFew(t *testing.T) {
 	leader, follower := newTape(1), newTape(2)
 	leader.leads = true
@@ -338,7 +338,7 @@ func TestMessagesAreFew(t *testing.T) {
 	leader.append(0, "a")
 	leader.sync()
 	down(ready(), 1)
-	up(1) // it has the batch, and asks for the next
+	up(1) // the follower reports the new batch and requests the next
 	follower.sync()
 	up(1)
 	follower.change(func() {})

@@ -15,7 +15,7 @@ import (
 // This file lets simulators run both sides of a connection step by step, without goroutines. It calls the
 // same code as Serve and Fetcher.Run.
 
-// RefusedRetry is how long a simulator should wait before it calls Again.
+// RefusedRetry is how long a simulator should wait before it calls Fetcher.Again to resend rejected positions.
 const RefusedRetry = refusedRetry
 
 // Feeder is the leader's side of one connection.
@@ -26,7 +26,7 @@ type Feeder struct {
 	list []*sessionPartition
 }
 
-// NewFeeder returns the leader's side of a new connection. It replaces Serve.
+// NewFeeder returns the leader's side of a new connection. Simulators use it instead of Serve.
 func NewFeeder(follower int32, leaders Leaders) *Feeder {
 	f := &Feeder{}
 	f.s = newSession(&f.out, follower, leaders)
@@ -82,7 +82,7 @@ func (s *sink) Receive() ([]byte, error) { return nil, io.EOF }
 
 func (s *sink) Close() error { return nil }
 
-// Begin starts a new connection. Use it instead of Run.
+// Begin resets the Fetcher for a new connection. Simulators call it instead of Run, and then call Next and Take.
 func (f *Fetcher) Begin() {
 	f.sleep = func(context.Context, time.Duration) bool { return true }
 	f.broken = false
@@ -111,7 +111,7 @@ func (f *Fetcher) Next() (list [][]byte) {
 	return list
 }
 
-// Refused reports whether rejected or paused partitions are waiting for Again.
+// Refused reports whether Again has work: positions that the leader rejected, or partitions paused by a full disk.
 func (f *Fetcher) Refused() bool { return f.needsRetry() }
 
 // Again queues the rejected positions for sending.
@@ -126,10 +126,10 @@ func (f *Fetcher) Take(ctx context.Context, msg []byte, repair Repairs) error {
 	return f.handleMessage(ctx, msg, repair)
 }
 
-// errDisconnected means that a failed repair has closed the connection.
+// errDisconnected means that the follower closed the connection after it failed to install the leader's snapshot.
 var errDisconnected = errors.New("the follower closed the connection")
 
-// Repairs schedules a truncation, a reset or the adoption of a saved state.
+// Repairs is a function that schedules a follower's log truncation, log reset or snapshot install.
 type Repairs func(func())
 
 // Go implements runner.

@@ -51,8 +51,8 @@ type Fetch struct {
 // Code is the leader's verdict on a position.
 type Code uint8
 
-// A follower repairs its log after CodeDiverging, CodeBelowStart and CodeState. After the other errors, it
-// resends its position until the leader accepts it or the metadata changes.
+// A follower truncates its log after CodeDiverging, resets it after CodeBelowStart, and installs a snapshot after
+// CodeState. After any other error, it resends its position until the leader accepts it or the metadata changes.
 const (
 	CodeOK Code = iota
 	// CodeDiverging means that the follower's log is not a prefix of the leader's. The logs diverge no
@@ -73,8 +73,8 @@ const (
 	CodeNotReplica
 	// CodeFailed means that the leader could not read its log.
 	CodeFailed
-	// CodeState means that Batches holds the leader's saved state. The follower adopts it before it
-	// continues, because it cannot derive that state from the remaining batches.
+	// CodeState means that Data.Batches holds the leader's snapshot of the producers, idempotency keys and fence. The
+	// follower installs it first, because it cannot derive that state from the batches that the leader still has.
 	CodeState
 
 	codes
@@ -96,7 +96,7 @@ type Data struct {
 	// Traced lists the appends in Batches that belong to sampled traces, at most partition.MaxTraced. An
 	// empty list takes no space on the wire.
 	Traced []partition.Traced
-	// Batches holds whole record batches from the position's Offset, or a saved state with CodeState.
+	// Batches holds whole record batches from the requested offset, or the leader's state snapshot if Code is CodeState.
 	// After decoding, it aliases the message.
 	Batches []byte
 }
@@ -104,7 +104,7 @@ type Data struct {
 // codeTraced is a flag in the encoded Code that says that Traced is present.
 const codeTraced = 0x80
 
-// An encoded position has one of these kinds.
+// The kind byte of an encoded Position tells whether Wants is set, Gone is set, or neither (a progress report).
 const (
 	kindWants byte = iota
 	kindGone

@@ -71,7 +71,7 @@ func TestDataRoundTrip(t *testing.T) {
 	}
 }
 
-// Every cut of a message is an error, never a shorter message.
+// Decoding a truncated message must fail with ErrMessage at every length, and never yield a shorter valid message.
 func TestCutMessages(t *testing.T) {
 	whole := AppendFetch(nil, exampleFetch())
 	for n := range whole {
