@@ -35,9 +35,9 @@ func (v *Verdict) Final() bool { return v.Duplicate || v.Err != nil || v.NeedKey
 
 func reject(err error, cites int64) Verdict { return Verdict{Err: err, Cites: cites} }
 
-// CheckRecord decides whether a record may be appended, without changing the state. now is the
-// earliest possible current time; entries that have expired by then are ignored. known is the
-// result of looking up the record's key in the log, or nil. Only key conditions use it.
+// CheckRecord decides whether a record may be appended, without changing the state. now is a lower bound of
+// the current time in Unix milliseconds; producers and idempotency keys that have expired by then are ignored.
+// known is the result of looking up the record's key in the log, or nil. Only key conditions use it.
 func (s *State) CheckRecord(now int64, a *RecordAppend, known *KnownKey) Verdict {
 	if err := s.checkLeaderAt(now, a.Pin); err != nil {
 		return reject(err, 0)
@@ -70,8 +70,8 @@ func (s *State) CheckRecord(now int64, a *RecordAppend, known *KnownKey) Verdict
 	return s.checkKey(&a.Cond, a.Key, known)
 }
 
-// CheckBatch is like CheckRecord for a batch that a client built. If the verdict is not final and
-// has Answer.Lines, only part of the batch is new; see KeepNew.
+// CheckBatch is like CheckRecord for a batch that a client built. If the verdict is not final and Answer.Lines is
+// set, the batch is a retried upload of which only some records are new; the caller drops the others with KeepNew.
 func (s *State) CheckBatch(now int64, a *BatchAppend) Verdict {
 	if err := s.checkLeaderAt(now, a.Pin); err != nil {
 		return reject(err, 0)
@@ -130,8 +130,8 @@ func (s *State) validRecord(a *RecordAppend) error {
 	return nil
 }
 
-// Size returns the size of a batch that holds only this record, for comparison with max.message.bytes. It
-// ignores the owner, whose bytes fit in the slack of the length estimates for the record and the header.
+// Size returns the size in bytes of a batch that holds only this record, for comparison with max.message.bytes. It
+// does not count a.Owner, because the estimates for the record and its idempotency header leave room for that.
 func (a *RecordAppend) Size() int {
 	size := record.HeaderLen + record.RecordSize(a.Key, a.Value, a.Headers)
 	if a.IdempotencyKey != "" {
@@ -144,7 +144,7 @@ func (s *State) validBatch(a *BatchAppend) error {
 	h := &a.Header
 	allowed := int16(knownAttributes)
 	if a.Upload != nil {
-		allowed |= MarkUpload // a retried batch may already carry the mark
+		allowed |= MarkUpload // a retried batch may already have the upload bits set
 	}
 	switch {
 	case a.Upload != nil && (a.Upload.count != h.Count || h.ProducerID >= 0):
@@ -193,7 +193,7 @@ func (s *State) checkCapacity(acks Acks) error {
 	return s.checkMinISR(acks)
 }
 
-// checkConditions checks expect_offset and fence.
+// checkConditions checks an append's fence token and expected offset (expect_offset) against the partition's.
 func (s *State) checkConditions(c *Conditions) Verdict {
 	if c.Fence != nil && *c.Fence != s.fence.token {
 		return reject(ErrFenced, s.fence.offset+1)
@@ -204,16 +204,16 @@ func (s *State) checkConditions(c *Conditions) Verdict {
 	return Verdict{}
 }
 
-// CheckFirst checks expect_offset and fence for the first record of a partition that does not exist yet.
+// CheckFirst checks the expected offset and the fence token against an empty partition, for one not created yet.
 func (c *Conditions) CheckFirst() error {
 	var empty State
 	v := empty.checkConditions(c)
 	return v.Err
 }
 
-// StageRecord assigns the next offset to a record that passed CheckRecord, and updates the
-// producer, idempotency and key state. now is the latest possible current time, and timestamp is
-// the record's stored timestamp.
+// StageRecord assigns the next offset to a record that passed CheckRecord, and updates the producer,
+// idempotency and key state. now is an upper bound of the current time in Unix milliseconds, and timestamp
+// is the record's stored timestamp.
 func (s *State) StageRecord(now int64, a *RecordAppend, timestamp int64) (offset int64) {
 	offset = s.end
 	s.end++
@@ -231,9 +231,9 @@ func (s *State) StageRecord(now int64, a *RecordAppend, timestamp int64) (offset
 	return offset
 }
 
-// StageBatch assigns offsets to a batch that passed CheckBatch, and returns its base offset. now is
-// the latest possible current time, and timestamp is the batch's largest stored timestamp. keys is
-// the result of HashKeys for the batch; it is needed only if IndexesKeys reports true.
+// StageBatch assigns offsets to a batch that passed CheckBatch, and returns its base offset. now is an
+// upper bound of the current time in Unix milliseconds, and timestamp is the batch's largest stored
+// timestamp. keys is the result of HashKeys for the batch; it is needed only if IndexesKeys reports true.
 func (s *State) StageBatch(now int64, h *record.Header, timestamp int64, keys []BatchKey) (base int64) {
 	base = s.end
 	s.end += int64(h.LastOffsetDelta) + 1
@@ -250,7 +250,7 @@ func (s *State) StageBatch(now int64, h *record.Header, timestamp int64, keys []
 	return base
 }
 
-// trackProducer updates the sequence window and the open transaction of the batch's producer.
+// trackProducer adds a batch to its producer's recent batches, and opens a transaction if the batch begins one.
 func (s *State) trackProducer(now int64, h *record.Header, b span) {
 	if h.ProducerID < 0 {
 		return

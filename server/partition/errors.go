@@ -47,8 +47,8 @@ var (
 	// ErrNotCompacted: a key condition or key lookup was used on a topic that is not compacted.
 	ErrNotCompacted = errors.New("topic is not compacted")
 
-	// ErrOffsetConflict: expect_offset is not the next offset; see
-	// OffsetConflictError.
+	// ErrOffsetConflict: the offset that the append expects (expect_offset) is not the partition's next
+	// offset; see OffsetConflictError.
 	ErrOffsetConflict = errors.New("offset conflict")
 	// ErrFenced: the request's fence token differs from the partition's.
 	ErrFenced = errors.New("fenced")
@@ -76,7 +76,7 @@ var (
 	// ErrStaleBrokerEpoch: the request comes from an older incarnation of the
 	// broker (KIP-903).
 	ErrStaleBrokerEpoch = errors.New("stale broker epoch")
-	// ErrOldLife: the fetch may describe a log that the follower has since discarded; see Fetch.Life.
+	// ErrOldLife: the fetch has an outdated Fetch.Life, so it may describe a log that the follower has since discarded.
 	ErrOldLife = errors.New("fetch from before the follower left")
 	// ErrNotReplica: the broker is not among the partition's replicas.
 	ErrNotReplica = errors.New("broker is not a replica of the partition")
@@ -89,8 +89,8 @@ var (
 type NotLeaderError struct {
 	Leader int32 // node id, or 0 if unknown
 	Epoch  int32 // leader epoch
-	// Resumed is how many times this node, as leader, has resumed after a Yield in this epoch. The
-	// sender needs it to build a valid Pin; see PinSince.
+	// Resumed counts how often this leader, in this epoch, has stopped appends for a leadership transfer (Yield)
+	// and then accepted them again. The sender passes it to PinSince, so that its next appends are accepted.
 	Resumed int32
 }
 
@@ -129,8 +129,8 @@ func (e *OffsetBeyondEndError) Error() string {
 // Is matches ErrOffsetBeyondEnd.
 func (e *OffsetBeyondEndError) Is(target error) bool { return target == ErrOffsetBeyondEnd }
 
-// ThrottledError is ErrThrottled with a retry delay: the estimated time to write half of the staged
-// data to disk, at the rate of recent commit cycles.
+// ThrottledError is ErrThrottled with a retry delay: the estimated time to write half of the partition's
+// unsynced data to disk, at the rate of recent syncs.
 type ThrottledError struct {
 	RetryAfter time.Duration
 }

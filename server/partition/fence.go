@@ -5,7 +5,7 @@ import "fmt"
 // MaxFenceToken is the maximum length of a fence token, in bytes.
 const MaxFenceToken = 255
 
-// fence is the partition's fence token, set by a control batch. An empty token means no fence.
+// fence is the partition's fencing token, set by a control batch; appends can require it. An empty token means none.
 type fence struct {
 	token  string
 	offset int64 // offset of the control record, or NoOffset if none was ever written

@@ -30,12 +30,12 @@ type FetchAnswer struct {
 	Diverging *EpochEnd
 	// Advanced is set if this fetch advanced the leader's high watermark.
 	Advanced bool
-	// Owed, if not 0, is the offset of a state snapshot that the follower must also fetch, because
-	// the records that the state derives from were trimmed or compacted away.
+	// Owed, if not 0, is the offset of the leader's state snapshot, which the follower must install first: the
+	// records from which it would derive the producers, idempotency keys and fence were trimmed or compacted away.
 	Owed int64
 	// Traced lists the appends in the batches that are sampled for tracing, at most MaxTraced.
 	Traced []Traced
-	// Life is set together with ErrOldLife. The follower must send it in its next Fetch.Life.
+	// Life is the log incarnation number that the follower's next Fetch.Life must echo. It is set only with ErrOldLife.
 	Life uint64
 }
 
@@ -60,7 +60,7 @@ func (s *State) CheckFetch(f *Fetch) error {
 // Fetched handles a follower's fetch on the leader: it checks for divergence, records the follower's
 // progress and advances the high watermark. lastEpoch is the epoch of the follower's last batch, or -1
 // if its log is empty. local is the end, in the leader's log, of the largest epoch not above lastEpoch.
-// ErrOldLife means that the follower must fetch again with the returned Life.
+// After ErrOldLife, the follower must fetch again and echo the log incarnation number in FetchAnswer.Life.
 func (s *State) Fetched(now int64, f *Fetch, lastEpoch int32, local EpochEnd) (FetchAnswer, error) {
 	if err := s.CheckFetch(f); err != nil {
 		return FetchAnswer{}, err
@@ -85,11 +85,11 @@ func (s *State) Fetched(now int64, f *Fetch, lastEpoch int32, local EpochEnd) (F
 	}
 	w := s.isr.follower(f.Node)
 	if lastEpoch < 0 && f.Offset > s.logStart && w.flushed == unknownOffset && !slices.Contains(s.Electable(), f.Node) {
-		// The follower's empty log starts at a previous leader's log start, so it lacks our records
-		// below that.
+		// The follower's log is empty and starts at an earlier leader's log start, which is above this leader's.
+		// It lacks the records in between, so it must reset its log.
 		return a, &OffsetTrimmedError{Offset: f.Offset, LogStart: s.logStart}
 	}
-	w.brokerEpoch = f.BrokerEpoch // a restarted follower counts with the offsets that it reports now, even if lower
+	w.brokerEpoch = f.BrokerEpoch // after a follower restart, its offsets may be lower than the recorded ones
 	w.fetched, w.flushed = f.Offset, min(f.Flushed, f.Offset)
 	w.updateLag(now, s.end)
 	a.Advanced = s.advanceLeaderHW()
@@ -135,9 +135,9 @@ func (s *State) advanceFollowerHW() (advanced bool) {
 	return true
 }
 
-// Truncated records that this follower's log was truncated or emptied and now ends at end. The
-// caller must already have rebuilt the derived state with Adopt. An emptied log may restart below
-// its old log start offset.
+// Truncated records that this follower's log was truncated or emptied and now ends at end. The caller must
+// already have rebuilt the producers, idempotency keys and fence, and passed them to Adopt. An emptied log
+// may restart below its old log start offset.
 func (s *State) Truncated(end int64) {
 	s.end = end
 	s.logStart = min(s.logStart, end)

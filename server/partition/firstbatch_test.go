@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// A new leader may receive later batches before the first one is retried. Clients treat a duplicate
-// as a success, so the first batch must be reported as out of order instead.
+// A new leader may receive a producer's later batches before the retry of its first batch, which was never stored.
+// Clients treat a duplicate as a success, so the retry must be rejected as out of order, not as a duplicate.
 func TestBatchBeforeTheFirstStoredOneIsNoDuplicate(t *testing.T) {
 	l := newTxnLog(t)
 	for seq := int32(1); seq <= 2*windowBatches; seq++ {

@@ -8,7 +8,7 @@ import "slices"
 // may still be truncated. An empty log has no such records.
 func (s *State) FollowerReadable() error {
 	following := s.role == RoleFollower && s.leader != 0 && slices.Contains(s.isr.committed, s.node)
-	// Derived state that is ahead of the log may omit transactions that are still open at the log end.
+	// While Ahead is true, the state is from a leader's snapshot that may omit transactions still open in this log.
 	if !following || s.Ahead() || !s.matched && s.end > s.logStart {
 		return s.notLeader()
 	}

@@ -15,8 +15,8 @@ import (
 // adapters can remove it with HideIdempotency.
 const IdempotencyHeader = "chronik-idempotency"
 
-// The header's value is a version byte, a 16-byte body hash, 8 bytes of big-endian Unix milliseconds,
-// and the key. In ownedVersion, the Owner precedes the key. Versions 2 and 4 are upload manifests.
+// An IdempotencyHeader value is a version byte, a 16-byte body hash, 8 bytes of big-endian Unix milliseconds, and the
+// key. With ownedVersion, the Owner precedes the key. Version bytes 2 and 4 denote upload manifests (upload.go).
 const (
 	idempotencyVersion = 1
 	ownedVersion       = 3
@@ -59,9 +59,9 @@ func idempotencyHeaderSize(key string) int {
 	return len(IdempotencyHeader) + idempotencyPrefix + len(key) + 2*binary.MaxVarintLen32
 }
 
-// Marked reports whether a stored batch holds IdempotencyHeader headers that a leader wrote. A
-// client's batch may have a header of the same name, for example one copied from another topic, but
-// it never has the mark.
+// Marked reports whether a stored batch has the MarkIdempotency attribute, which means that a leader wrote
+// its IdempotencyHeader headers. A client's batch may have a header of the same name, for example one
+// copied from another topic, but it never has the attribute.
 func Marked(h *record.Header) bool { return h.Attributes&markIdempotency != 0 }
 
 // HideIdempotency removes the leader's IdempotencyHeader, which precedes the client's headers, from
@@ -73,8 +73,8 @@ func HideIdempotency(h *record.Header, r *record.Record) {
 }
 
 // ImitatesIdempotency reports whether a record without an Idempotency-Key has a header named
-// IdempotencyHeader. It must not be stored in a marked batch, where a replay would take the
-// header for the leader's: a client could create entries for any key and owner.
+// IdempotencyHeader. Such a record must not be stored in a batch with the MarkIdempotency attribute. A replay
+// would trust the header as the leader's, so a client could forge idempotency entries for any key and user.
 func (a *RecordAppend) ImitatesIdempotency() bool {
 	return a.IdempotencyKey == "" && slices.ContainsFunc(a.Headers, func(h record.HeaderKV) bool { return h.Key == IdempotencyHeader })
 }
@@ -90,11 +90,11 @@ const MarkIdempotency int16 = markIdempotency
 // transactional, control, delete horizon.
 const knownAttributes = 0x7f
 
-// LineKey returns the Idempotency-Key for one line of an upload in the format of earlier releases,
-// which store a key per line instead of manifests.
+// LineKey returns the Idempotency-Key of one record (line) of a bulk upload, in the format of earlier
+// releases. They store one key per record, whereas this release stores one Manifest per batch.
 func LineKey(upload string, line int64) string { return upload + "#" + strconv.FormatInt(line, 10) }
 
-// uploadOf returns the upload's key if key has the form of a LineKey.
+// uploadOf returns the part before the "#" if key has the form "<upload key>#<line number>" that LineKey builds.
 func uploadOf(key string) (upload string, ok bool) {
 	i := len(key) - 1
 	for i > 0 && '0' <= key[i] && key[i] <= '9' {
@@ -109,11 +109,11 @@ func uploadOf(key string) (upload string, ok bool) {
 // idemEntry records one append that had an Idempotency-Key.
 type idemEntry struct {
 	key       string
-	owner     Owner // zero if the entry has no owner
+	owner     Owner // who sent the key; zero if unknown, and usually if anonymous (see entryOwner)
 	hash      [16]byte
 	offset    int64
 	timestamp int64
-	at        int64 // when the append was accepted, or later if the clock was uncertain
+	at        int64 // when the append was accepted, in Unix milliseconds; an upper bound if the clock was uncertain
 }
 
 // idempotency is the index of Idempotency-Keys: a queue of entries in log order, and a map from key
@@ -127,7 +127,7 @@ type idempotency struct {
 	max   int
 	ttl   int64 // milliseconds
 
-	byUpload map[ScopedKey]uint64 // entry number of each upload's newest LineKey
+	byUpload map[ScopedKey]uint64 // for each bulk upload with per-line keys (LineKey), its newest entry number
 	uploads  uploadIndex
 }
 
@@ -137,7 +137,7 @@ func newIdempotency(limit int, ttl int64) idempotency {
 
 func (x *idempotency) slot(n uint64) *idemEntry { return &x.queue[n&uint64(len(x.queue)-1)] }
 
-// get finds the unexpired entry of a key with the given stored owner.
+// get returns the entry for a key and owner, or nil if there is none or it has expired. k must be in stored form.
 func (x *idempotency) get(now int64, k ScopedKey) *idemEntry {
 	n, ok := x.find(k)
 	if !ok {
@@ -149,8 +149,8 @@ func (x *idempotency) get(now int64, k ScopedKey) *idemEntry {
 	return nil
 }
 
-// put adds e, and evicts the oldest entry if the index is full. It does not remove expired entries,
-// because the clock of an append may be wrong; expire does that.
+// put adds e, and evicts the oldest entry if the index is full. It leaves expired entries to expire,
+// because the time in e may come from a wrong clock.
 func (x *idempotency) put(e idemEntry) {
 	if x.tail-x.head == uint64(x.max) {
 		x.drop()
@@ -197,7 +197,7 @@ func (x *idempotency) grow() {
 	x.queue = bigger
 }
 
-// checkIdempotency checks whether a record's Idempotency-Key makes it a duplicate or a mismatch.
+// checkIdempotency checks whether a record's Idempotency-Key was used before, with the same body or another one.
 func (s *State) checkIdempotency(now int64, a *RecordAppend) Verdict {
 	e := s.idem.earlierAttempt(now, a)
 	if e == nil {
@@ -210,7 +210,7 @@ func (s *State) checkIdempotency(now int64, a *RecordAppend) Verdict {
 	return Verdict{Duplicate: true, Answer: s.duplicateResult(&b), Cites: e.offset + 1}
 }
 
-// Remembers reports whether any owner has an unexpired entry for the Idempotency-Key at now (Unix
+// Remembers reports whether any user has an unexpired entry for the Idempotency-Key at now (Unix
 // milliseconds), whether or not the entry's record is committed.
 func (s *State) Remembers(now int64, key string) bool { return s.idem.ofAnyOwner(now, key, nil) != nil }
 

@@ -18,7 +18,7 @@ type keyModel struct {
 	s      *State
 	log    []modelWrite
 	open   map[int64]*modelTxn
-	built  int64 // readers wait for this high watermark
+	built  int64 // reads are checked only once the high watermark has reached this offset, where the index began
 
 	scan     *KeyScan
 	scanFrom int64
@@ -49,7 +49,7 @@ func (m *keyModel) fail(format string, args ...any) {
 
 func (m *keyModel) key() []byte { return []byte{byte(m.random.IntN(8))} }
 
-// read returns the writes in an offset range that a committed read of the log would return now.
+// read calls add for each write in the offset range [from, below) that has not been aborted.
 func (m *keyModel) read(from, below int64, add func(*record.Header, int64, []BatchKey)) {
 	for i := range m.log {
 		if w := &m.log[i]; !w.aborted() && from <= w.h.BaseOffset && w.h.BaseOffset < below {
@@ -58,7 +58,8 @@ func (m *keyModel) read(from, below int64, add func(*record.Header, int64, []Bat
 	}
 }
 
-// last returns the key's last write that passes the filter, with NoOffset if there is none.
+// last returns the key's last write that is not aborted or trimmed and that counts accepts. If there is
+// none, the result has the offset NoOffset.
 func (m *keyModel) last(h KeyHash, counts func(*modelWrite) bool) *modelWrite {
 	for i := len(m.log) - 1; i >= 0; i-- {
 		if w := &m.log[i]; w.key.Hash == h && !w.aborted() && w.h.BaseOffset >= m.s.logStart && counts(w) {
@@ -98,7 +99,7 @@ func (m *keyModel) end(producer int64) {
 	}
 }
 
-// build starts a scan if the index needs one, or finishes the scan in progress.
+// build starts a log scan to fill the key index if the index needs one, or finishes the scan in progress.
 func (m *keyModel) build() {
 	if m.scan != nil {
 		m.read(0, m.scanFrom, m.scan.AddBatch)
@@ -129,7 +130,8 @@ func (m *keyModel) checkRead(h KeyHash, known *KnownKey) bool {
 	return ok
 }
 
-// checkCondition is checkRead for If-None-Match and If-Match.
+// checkCondition checks the verdicts for If-None-Match and If-Match on a key against the model. It returns
+// false if the index cannot decide without a search of the log.
 func (m *keyModel) checkCondition(key []byte, known *KnownKey) bool {
 	w := m.last(HashKey(key), func(*modelWrite) bool { return true })
 	current := NoOffset
@@ -211,8 +213,8 @@ func (m *keyModel) step() {
 	}
 }
 
-// Reads and conditions match the model in the presence of open, committed and aborted transactions,
-// with an index that is too small for all keys and is built at a random moment.
+// Key lookups and conditional writes give the same results as the model while transactions are open,
+// commit and abort. The key index is often too small for all keys, and is built at a random moment.
 func TestKeysBesideTransactionsMatchTheModel(t *testing.T) {
 	for seed := range uint64(180) {
 		m := &keyModel{t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 4)), open: map[int64]*modelTxn{}}

@@ -49,19 +49,19 @@ type KeyState struct {
 	Live   bool  // the value is not null
 }
 
-// keyWrite is an entry in the queue of staged writes.
+// keyWrite is an entry in keyIndex.pending: a non-transactional write of a key that is not committed yet.
 type keyWrite struct {
 	hash KeyHash
 	KeyState
 }
 
-// settledKey is a write that is visible to readers.
+// settledKey is a key's last write that is visible to readers, because it and its transaction, if any, are committed.
 type settledKey struct {
 	KeyState
 	at int64 // offset that made it visible: its own, or that of its commit marker
 }
 
-// keyRef is an entry in keyIndex.order, the eviction queue of the settled layer.
+// keyRef is an entry in keyIndex.order, the queue that decides which key is evicted next from keyIndex.settled.
 type keyRef struct {
 	hash KeyHash
 	at   int64
@@ -74,7 +74,7 @@ type KnownKey struct {
 	Offset int64
 	Live   bool
 
-	txns *txnWrites // the key's writes in undecided transactions; nil if they were not searched
+	txns *txnWrites // the key's writes in transactions that were not visible yet; nil if those were not searched
 }
 
 // keyIndex holds the last write of each key. A key's value is its visible write with the highest offset. A
@@ -90,8 +90,8 @@ type keyIndex struct {
 	needsScan bool // the log below floor has not been read into settled
 	max       int
 	floor     int64
-	below     int64 // high watermark up to which settled is current
-	minKnown  int64 // a KnownKey with a lower Below is stale: it may miss a commit that is not in settled
+	below     int64 // the high watermark up to which writes have been moved to settled
+	minKnown  int64 // a log lookup (KnownKey) made at a lower high watermark may miss a commit, so it is ignored
 	markerEnd int64 // offset after the last transaction marker
 	settled   map[KeyHash]settledKey
 	order     []keyRef // eviction queue of settled, sorted by at; may contain superseded entries
@@ -114,7 +114,7 @@ func (x *keyIndex) stage(h KeyHash, k KeyState, producer int64) {
 	x.pending = append(x.pending, keyWrite{h, k})
 }
 
-// settle moves the writes that are visible at high watermark hw to the settled layer, in log order.
+// settle moves the writes that high watermark hw makes visible to readers into x.settled, in log order.
 func (x *keyIndex) settle(hw int64) {
 	for len(x.txns.committed) > 0 && x.txns.committed[0].marker < hw {
 		t := x.txns.committed[0]
@@ -142,8 +142,8 @@ func (x *keyIndex) settlePlain(below int64) {
 	}
 }
 
-// add inserts a write into the settled layer and evicts keys over the limit. Writes must be added
-// in offset order.
+// add inserts a visible write into x.settled, and evicts the oldest keys if that exceeds x.max. Writes
+// must be added in offset order.
 func (x *keyIndex) add(h KeyHash, k KeyState) {
 	x.put(h, k, k.Offset)
 	x.shrink()
@@ -213,7 +213,7 @@ func (s *State) KeysNeedScan() bool { return s.keys.needsScan }
 type KeyScan struct {
 	x    keyIndex
 	view keyView
-	txns map[int64]*keyTxn // the partial transactions that the scan can complete, by first offset
+	txns map[int64]*keyTxn // by first offset: transactions whose early writes the index lacks and the scan collects
 }
 
 // NewKeyScan returns an empty scan. The caller feeds it batches from the start of the log.
@@ -238,8 +238,8 @@ func (k *KeyScan) Add(base, limit int64, keys []BatchKey) {
 	}
 }
 
-// AddBatch is like Add, but accepts any batch that was not aborted. It keeps the writes of
-// transactions that are not visible yet separate.
+// AddBatch is like Add, but accepts any batch that was not aborted. The writes of a transaction that is
+// not visible to readers yet are collected per transaction, apart from the visible keys.
 func (k *KeyScan) AddBatch(h *record.Header, limit int64, keys []BatchKey) {
 	hidden := k.view.hiddenTxn(h)
 	if hidden == nil {
@@ -271,7 +271,7 @@ func (s *State) MergeKeys(from int64, k *KeyScan) {
 		}
 	}
 	x.txns.shrink(x.max, s.end)
-	if x.minKnown > from { // a partial transaction committed during the scan
+	if x.minKnown > from { // a transaction whose keys the index lacked has committed, so the scan is outdated
 		return
 	}
 	if x.needsScan = false; x.floor != from {
@@ -280,7 +280,7 @@ func (s *State) MergeKeys(from int64, k *KeyScan) {
 	for h, found := range k.x.settled {
 		if newer, ok := x.settled[h]; !ok {
 			x.settled[h] = found
-		} else if newer.Offset < found.Offset { // a commit of an older write
+		} else if newer.Offset < found.Offset { // a transaction has since committed a write older than the scanned one
 			x.settled[h] = settledKey{found.KeyState, newer.at}
 		}
 	}
@@ -320,7 +320,7 @@ func (s *State) lookup(h KeyHash, known *KnownKey) (k KeyState, open, ok bool) {
 			return k, false, false
 		}
 	}
-	unknown := NoOffset // a transaction may have written the key below this offset
+	unknown := NoOffset // below this offset, some transaction may have a write of the key that is not in memory
 	for t := range s.keys.txns.all {
 		if w, found := t.lastWrite(h, known); !found {
 			unknown = max(unknown, t.floor)

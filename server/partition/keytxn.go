@@ -42,7 +42,7 @@ func (ts *keyTxns) all(yield func(*keyTxn) bool) {
 	}
 }
 
-// begin adds an open transaction whose writes are tracked from floor on.
+// begin adds an open transaction that began at offset first. Only its writes at or above offset floor are tracked.
 func (ts *keyTxns) begin(producer, first, floor int64) {
 	if ts.open == nil {
 		ts.open = make(map[int64]*keyTxn)
@@ -99,7 +99,7 @@ func (x *keyIndex) decide(producer, marker int64, commit bool) {
 // watermark. A write of the same key at a higher offset wins, as it does in compaction.
 func (x *keyIndex) settleTxn(t *keyTxn) {
 	x.txns.writes -= len(t.writes)
-	if t.partial() { // its keys are unknown, so any settled entry may be outdated
+	if t.partial() { // the index lacks some of the transaction's keys, so any entry in x.settled may be outdated
 		x.settled, x.order = make(map[KeyHash]settledKey), nil
 		x.floor, x.minKnown, x.needsScan = t.marker+1, t.marker+1, true
 		return
@@ -112,8 +112,8 @@ func (x *keyIndex) settleTxn(t *keyTxn) {
 	x.shrink()
 }
 
-// keyView lets a log scan determine which batches are visible. It is a copy, so the scan needs no
-// lock. The scan itself must skip aborted batches.
+// keyView tells a log scan which batches were visible to readers (committed, and not in an undecided transaction).
+// It is copied from the key index, so the scan needs no lock. The scan itself must skip aborted batches.
 type keyView struct {
 	below  int64              // high watermark at which the view was taken
 	hidden map[int64][]keyTxn // transactions that are not visible, by producer id; without their writes
@@ -144,7 +144,7 @@ func (v *keyView) hiddenTxn(h *record.Header) *keyTxn {
 	return &list[i]
 }
 
-// stable returns the offset below which the view hides no batch.
+// stable returns the offset below which every batch is visible in this view, like a last stable offset.
 func (v *keyView) stable() int64 {
 	stable := v.below
 	for list := range maps.Values(v.hidden) {
@@ -174,7 +174,7 @@ func (s *State) NewKeySearch(h KeyHash, condition bool) *KeySearch {
 	k := &KeySearch{view: x.view()}
 	open := &txnWrites{below: x.below, last: make(map[int64]KeyState)}
 	k.known = KnownKey{Below: x.below, Offset: NoOffset, txns: open}
-	if _, ok := s.LookupSettled(h, nil); ok { // only the ranges of partial transactions are needed
+	if _, ok := s.LookupSettled(h, nil); ok { // the index has the visible write; search only for transactional ones
 		k.known.Below, open.from = NoOffset, s.end
 	}
 	for t := range x.txns.all {

@@ -13,8 +13,8 @@ type KeyWindow struct {
 	view keyView // visibility of transactions during the last scan
 }
 
-// NewKeyWindow returns a window that tracks the wanted keys. Add also tracks the other keys that it
-// encounters, up to Limits.Keys in total.
+// NewKeyWindow returns an empty cache that tracks the wanted keys. KeyWindow.Add also tracks the other
+// keys that the log scan encounters, up to Limits.Keys in total.
 func (s *State) NewKeyWindow(wanted []KeyHash) *KeyWindow {
 	w := &KeyWindow{max: s.limits.Keys, last: make(map[KeyHash]KeyState, 2*len(wanted))}
 	for _, h := range wanted {
@@ -23,9 +23,9 @@ func (s *State) NewKeyWindow(wanted []KeyHash) *KeyWindow {
 	return w
 }
 
-// PrepareKeyWindow returns the offset range that must be passed to AddBatch to bring a window up to
-// date. A new window starts at from. A window that was scanned before resumes at the first
-// transaction that was not visible then, because that transaction may have committed since.
+// PrepareKeyWindow returns the offset range of the log that the caller must pass to w.AddBatch to bring
+// the key cache w up to date. A new cache starts at from. A cache that was filled before resumes at the
+// first transaction that was not visible then, because that transaction may have committed since.
 func (s *State) PrepareKeyWindow(w *KeyWindow, from int64) (start, below int64) {
 	if w.view.hidden == nil {
 		w.from = from
@@ -43,8 +43,8 @@ func (w *KeyWindow) AddBatch(h *record.Header, limit int64, keys []BatchKey) {
 	}
 }
 
-// FindFrom is like Find for a caller that needs the writes at or above from. It returns nil if the
-// window found no write of the key but starts above from, because the write may precede it.
+// FindFrom is like Find for a caller that needs the key's writes at or above offset from. It also returns nil if
+// no write was found but the scan began above from, because the write may lie in the part that was not scanned.
 func (w *KeyWindow) FindFrom(h KeyHash, from int64) *KnownKey {
 	known := w.Find(h)
 	if known != nil && known.Offset == NoOffset && from < w.from {
@@ -63,7 +63,7 @@ func (w *KeyWindow) Add(base, limit int64, keys []BatchKey) {
 	}
 }
 
-// Read records that all keys below the given offset have been passed to Add.
+// Read records that the log scan has passed all keys below the given offset to Add.
 func (w *KeyWindow) Read(below int64) { w.below = below }
 
 // Below returns the offset that was last passed to Read.

@@ -2,7 +2,7 @@ package partition
 
 import "github.com/chroniklog/chronik/storage/record"
 
-// LastMarkers returns the number of each producer's last transaction marker.
+// LastMarkers returns, by producer id, the TxnNumber of each producer's last commit or abort marker.
 func (s *State) LastMarkers() map[int64]record.TxnNumber {
 	numbers := map[int64]record.TxnNumber{}
 	for id, p := range s.producers.byID {

@@ -41,7 +41,7 @@ func (m *model) sequence(now int64, p ProducerSeq, count int32) (dup *modelAppen
 			continue
 		}
 		if len(last) == 0 && a.at <= now-day {
-			return nil, nil // expired
+			return nil, nil // the producer's state has expired
 		}
 		if len(last) > 0 && (a.producer.Epoch != last[0].producer.Epoch ||
 			last[len(last)-1].producer.Seq != int32((int64(a.producer.Seq)+int64(a.count))%(1<<31))) {
@@ -237,8 +237,8 @@ func leaderState(cfg Config, limits Limits) *State {
 	return s
 }
 
-// TestReplayEqualsStaging replays the log from any intermediate snapshot, and compares the derived
-// state with the one that staging produced.
+// TestReplayEqualsStaging checks that restoring any intermediate snapshot and replaying the log yields the
+// same producers, idempotency keys and fence as the leader had after it appended the batches.
 func TestReplayEqualsStaging(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := Config{MaxMessageBytes: 1 << 20, MinISR: 1, LogAppendTime: rapid.Bool().Draw(t, "append-time")}
@@ -281,7 +281,7 @@ func replay(t *rapid.T, s *State, log [][]byte, now int64) {
 	}
 }
 
-// derived prints a state's snapshot.
+// derived formats the log end, fence, producers and idempotency keys of s as lines of text, for comparison.
 func derived(s *State, now int64) []string {
 	sn := s.Snapshot(now)
 	out := []string{fmt.Sprintf("end %d fence %+v", sn.offset, sn.fence)}

@@ -2,8 +2,8 @@ package partition
 
 import "crypto/sha256"
 
-// Owner identifies the user who sent an Idempotency-Key. Each user has their own keys.
-// It is a hash of the principal, because Kafka consumers see the header that stores it.
+// Owner identifies the user who sent an Idempotency-Key, so that equal keys of different users do not collide.
+// It is a hash of the user's principal, because Kafka consumers can read the record header that stores it.
 //
 // The zero Owner means unknown: the request arrived at a node that does not scope keys by user yet,
 // so it may be any user's retry. Unknown and anonymous requests create entries without an owner. A
@@ -11,14 +11,14 @@ import "crypto/sha256"
 // gets an entry of its own.
 type Owner [16]byte
 
-// OwnerOf returns the Owner of a principal. The result is stored, so it must not change.
+// OwnerOf returns the Owner of a principal. The result is stored on disk, so the hash function must never change.
 func OwnerOf(principal string) Owner {
 	sum := sha256.Sum256([]byte(principal))
 	return Owner(sum[:len(Owner{})])
 }
 
-// Anonymous returns the Owner of an unauthenticated request. Unlike the zero Owner, it never
-// matches a user's entry.
+// Anonymous returns the Owner of an unauthenticated request. Unlike a request with the zero Owner (sender
+// unknown), an anonymous request is never treated as a retry of an authenticated user's request.
 func Anonymous() Owner { return Owner{len(Owner{}) - 1: 1} }
 
 // Unknown reports whether o is the zero Owner.
@@ -27,7 +27,7 @@ func (o Owner) Unknown() bool { return o == Owner{} }
 // isUser reports whether o is an authenticated user, rather than unknown or anonymous.
 func (o Owner) isUser() bool { return !o.Unknown() && o != Anonymous() }
 
-// stored returns the owner to record in entries that o creates: o for a user, otherwise zero.
+// stored returns the Owner to save in idempotency entries: o for an authenticated user, and otherwise zero.
 func (o Owner) stored() Owner {
 	if o.isUser() {
 		return o
@@ -50,12 +50,12 @@ type ScopedKey struct {
 	Key   string
 }
 
-// stored returns k in the form that the indexes use; see Owner.stored.
+// stored returns k as the idempotency indexes hold it: with a zero Owner unless the owner is an authenticated user.
 func (k ScopedKey) stored() ScopedKey { return ScopedKey{k.Owner.stored(), k.Key} }
 
-// entryOwner returns the owner to record in the append's idempotency entry. An anonymous key that looks
-// like a LineKey keeps the owner Anonymous. Without an owner, it would be mistaken for an upload line
-// written by an earlier release, and would change how the retry of a user's upload is routed.
+// entryOwner returns the Owner to save in the append's idempotency entry. That is zero for an anonymous request,
+// unless its key has the form "<key>#<number>" (LineKey). With a zero Owner, such an entry would be mistaken for a
+// line of a bulk upload by an earlier release, and would change how the retry of a user's upload is routed.
 func (a *RecordAppend) entryOwner() Owner {
 	if _, ok := uploadOf(a.IdempotencyKey); ok {
 		return a.Owner
@@ -63,14 +63,14 @@ func (a *RecordAppend) entryOwner() Owner {
 	return a.Owner.stored()
 }
 
-// keyOwners maps a key and its owner to an entry number. A key's first owner is in first and
-// further owners are in others, so the common case of one owner takes a single map slot.
+// keyOwners maps an Idempotency-Key and its Owner to an entry number in idempotency.queue. A key's first owner
+// is in first and further owners are in others, so the common case of one owner takes a single map slot.
 type keyOwners struct {
 	first  map[string]uint64
 	others map[string]map[Owner]uint64
 }
 
-// find returns the entry of a key with the given stored owner.
+// find returns the number of the queue entry for k, even if it has expired. k must come from ScopedKey.stored.
 func (x *idempotency) find(k ScopedKey) (n uint64, ok bool) {
 	if n, ok = x.byKey.first[k.Key]; ok && x.slot(n).owner == k.Owner {
 		return n, true
@@ -79,7 +79,7 @@ func (x *idempotency) find(k ScopedKey) (n uint64, ok bool) {
 	return n, ok
 }
 
-// index makes entry n the current one of its key and owner.
+// index makes queue entry n the entry that find returns for its key and owner.
 func (x *idempotency) index(n uint64) {
 	e, m := x.slot(n), &x.byKey
 	_, shared := m.others[e.key][e.owner]
@@ -99,7 +99,7 @@ func (x *idempotency) index(n uint64) {
 	m.others[e.key][e.owner] = n
 }
 
-// unindex removes entry n, unless a later one has replaced it.
+// unindex removes queue entry n from x.byKey, unless a later entry with the same key and owner has replaced it.
 func (x *idempotency) unindex(n uint64) {
 	e, m := x.slot(n), &x.byKey
 	if first, ok := m.first[e.key]; ok && first == n {
@@ -128,8 +128,8 @@ func (x *idempotency) ofAnyOwner(now int64, key string, hash *[16]byte) (newest 
 	return newest
 }
 
-// earlierAttempt returns the entry that makes the append a duplicate or a mismatch, or nil if the
-// append is new.
+// earlierAttempt returns the entry of an earlier append that used a's Idempotency-Key, or nil if a is new.
+// a is a duplicate if the entry has the same body hash, and must be rejected otherwise.
 func (x *idempotency) earlierAttempt(now int64, a *RecordAppend) *idemEntry {
 	own := x.get(now, ScopedKey{a.entryOwner(), a.IdempotencyKey})
 	if a.Owner.Unknown() && (own == nil || own.hash != a.BodyHash) {
@@ -158,7 +158,7 @@ func (a *RecordAppend) Attempt() Attempt {
 	return Attempt{ScopedKey{a.Owner, a.IdempotencyKey}, a.BodyHash}
 }
 
-// RemembersFor reports whether an append of k would be a duplicate or a mismatch here.
+// RemembersFor reports whether an append of k would be treated as a duplicate or fail with ErrIdempotencyMismatch.
 func (s *State) RemembersFor(now int64, k Attempt) bool {
 	return s.idem.earlierAttempt(now, &RecordAppend{IdempotencyKey: k.Key, Owner: k.Owner, BodyHash: k.BodyHash}) != nil
 }

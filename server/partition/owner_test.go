@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// sendKeyed appends a record with a key and returns "stored", "duplicate" or "mismatch".
+// sendKeyed appends a record with an Idempotency-Key and returns "stored", "duplicate" or "mismatch".
 func sendKeyed(s *State, owner Owner, key string, content byte) string {
 	a := RecordAppend{Acks: AcksLeader, Cond: NoConditions, IdempotencyKey: key, Owner: owner, BodyHash: [16]byte{content}}
 	switch v := s.CheckRecord(1000, &a, nil); {
@@ -30,7 +30,7 @@ func TestKeysAreScopedByOwner(t *testing.T) {
 		{"alice", "alice", "duplicate", "mismatch"},
 		{"alice", "bob", "stored", "stored"},
 		{"alice", "anonymous", "stored", "stored"},
-		{"alice", "unknown", "duplicate", "stored"}, // sent through a node that does not scope keys yet
+		{"alice", "unknown", "duplicate", "stored"}, // "unknown": a node that does not scope keys by user sent it
 		{"anonymous", "alice", "duplicate", "stored"},
 		{"anonymous", "anonymous", "duplicate", "mismatch"},
 		{"anonymous", "unknown", "duplicate", "mismatch"},
@@ -58,7 +58,7 @@ func TestKeysAreScopedByOwner(t *testing.T) {
 	}
 }
 
-// The index finds the newest entry of each key and owner among those that are not evicted.
+// The idempotency index returns the newest entry for each key and owner, unless the size limit has evicted it.
 func TestOwnerIndexAgainstAList(t *testing.T) {
 	const limit = 7
 	x, random := newIdempotency(limit, 1000), rand.New(rand.NewPCG(1, 2))
@@ -95,8 +95,8 @@ func TestUploadsAreScopedByOwner(t *testing.T) {
 			{alice, 1, []int64{0, 1}, []bool{false, false}},
 			{bob, 1, []int64{0}, []bool{false}},
 			{Anonymous(), 1, []int64{0, 1, 2}, []bool{false, false, false}},
-			{bob, 1, []int64{0, 1, 2, 3}, []bool{true, true, true, false}},  // may have been the anonymous client
-			{OwnerOf("User:carol"), 2, []int64{0, 1}, []bool{false, false}}, // not the anonymous client
+			{bob, 1, []int64{0, 1, 2, 3}, []bool{true, true, true, false}},  // lines 0-2 match the anonymous upload
+			{OwnerOf("User:carol"), 2, []int64{0, 1}, []bool{false, false}}, // digest differs from the anonymous upload's
 			{OwnerOf("User:carol"), 2, []int64{0, 1, 2}, []bool{true, true, false}},
 			{alice, 1, []int64{0, 3}, []bool{true, false}},
 		} {
@@ -118,7 +118,8 @@ func TestUploadsAreScopedByOwner(t *testing.T) {
 	}
 }
 
-// A line that two different uploads have in common, such as a CSV header, is not a duplicate.
+// A user's upload is not a retry of an anonymous upload with the same key if only some of their lines are
+// equal, such as a CSV header. None of its lines may be treated as a duplicate.
 func TestAnonymousUploadWithACommonLineIsNoAttempt(t *testing.T) {
 	l := newUploadLog(t, Limits{})
 	l.send("file", 1, NoConditions, 0)
@@ -139,7 +140,8 @@ func TestEvictedAnonymousUploadRejectsNoLineOfAUser(t *testing.T) {
 	}
 }
 
-// Only a line key from before the upgrade can be part of a user's upload.
+// Earlier releases stored each line of an upload under a key like "old#0", without an owner. Such a key counts
+// as part of any user's upload, but a key of the same form that an anonymous client sends now does not.
 func TestAnonymousKeyIsNoLineOfAUser(t *testing.T) {
 	l := newUploadLog(t, Limits{})
 	sendKeyed(l.State, Anonymous(), "new#0", 0)
@@ -155,7 +157,7 @@ func TestAnonymousKeyIsNoLineOfAUser(t *testing.T) {
 	}
 }
 
-// These are the stored encodings of an owner, which must stay readable.
+// These are an idempotency header and a snapshot that contain an Owner, as stored on disk. They must stay readable.
 const (
 	storedOwnedHeader   = "030700000000000000000000000000000000000000000003e8bd26178fddcf62e0002431f5a36fca0631"
 	storedOwnedSnapshot = "0406010000020131000600000000000000000000000000000000d00fd00f013110bd26178fddcf62e0002431f5a36fca06" +

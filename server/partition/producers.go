@@ -28,11 +28,11 @@ type producer struct {
 	id           int64
 	epoch        int16
 	n, head      uint8 // number of batches in window, and index of the oldest
-	origin       int32 // sequence where its gapless run of batches began; 0 after a snapshot restore
+	origin       int32 // its batches have had no gap since this sequence; 0 after a snapshot restore
 	window       [windowBatches]span
-	lastActive   int64            // time of its last batch or marker, or later if the clock was uncertain
+	lastActive   int64            // upper bound of the time of its last batch or marker, in Unix milliseconds
 	txnFirst     int64            // first offset of its open transaction, or NoOffset
-	markerNumber record.TxnNumber // number of its last transaction marker, or zero
+	markerNumber record.TxnNumber // the coordinator's number for its last commit or abort marker, or zero
 	markerEnd    int64            // offset after that marker
 	prev, next   *producer
 }
@@ -86,8 +86,8 @@ func (ps *producers) get(now, id int64) *producer {
 	return p
 }
 
-// put adds a batch to the producer's window, and reports whether that evicted the window's oldest batch. It
-// does not remove idle producers, because the clock of an append may be wrong; expire does that.
+// put adds a batch to the producer's window of recent batches, and reports whether that evicted the oldest
+// one. It leaves the removal of idle producers to expire, because now may come from a wrong clock.
 func (ps *producers) put(now int64, seq *ProducerSeq, s span) (p *producer, evicted bool) {
 	p = ps.markActive(now, seq.ID, seq.Epoch)
 	if p.n > 0 && seq.Seq != nextSequence(p.newest().seq, p.newest().count) {
@@ -106,8 +106,8 @@ func (ps *producers) append(now int64, seq *ProducerSeq, s span) {
 	}
 }
 
-// markActive returns a producer's state, creating it if needed, and makes it the most recently
-// used. A change of epoch clears its window.
+// markActive returns a producer's state, creating it if needed, and makes it the most recently used. If
+// the producer epoch has changed, it clears the producer's recent batches.
 func (ps *producers) markActive(now, id int64, epoch int16) *producer {
 	p := ps.byID[id]
 	if p == nil {
@@ -133,8 +133,8 @@ func (ps *producers) markActive(now, id int64, epoch int16) *producer {
 // evictTries is the maximum number of producers that one call of evict examines.
 const evictTries = 8
 
-// evict removes the longest-idle producer that is not pinned by a transaction. If all candidates
-// are pinned, it removes none, and the number of producers exceeds the limit.
+// evict removes the longest-idle producer that has no open or recently ended transaction. If it finds none
+// among evictTries producers, it removes nothing, and the number of producers exceeds the limit.
 func (ps *producers) evict(now int64) {
 	p := ps.root.next
 	for n := 0; n < evictTries && p != ps.root.prev; n++ {
@@ -170,8 +170,8 @@ func (p *producer) link(root *producer) {
 	root.prev.next, root.prev = p, p
 }
 
-// checkSequence validates count records starting at seq (KIP-98). An unknown producer may start at
-// any sequence, because its state may have expired, but it must not skip a rejected append.
+// checkSequence validates count records starting at seq (KIP-98). An unknown producer may start at any sequence,
+// because its state may have expired, but not after rejected, its earliest recently rejected append (or nil).
 func (s *State) checkSequence(now int64, seq *ProducerSeq, count int32, rejected *ProducerSeq) Verdict {
 	p := s.producers.get(now, seq.ID)
 	if p == nil {
@@ -208,7 +208,7 @@ func (s *State) checkSequence(now int64, seq *ProducerSeq, count int32, rejected
 	return reject(&SequenceGapError{Expected: expected, Got: seq.Seq, Retriable: seq.behind(rejected)}, cites)
 }
 
-// checkFirstSequence rejects an append that was pipelined behind a rejected one.
+// checkFirstSequence accepts any first sequence of a producer, unless it follows an append that was rejected.
 func checkFirstSequence(seq, rejected *ProducerSeq) Verdict {
 	if seq.behind(rejected) {
 		return reject(&SequenceGapError{Expected: rejected.Seq, Got: seq.Seq, Retriable: true}, 0)
@@ -216,7 +216,7 @@ func checkFirstSequence(seq, rejected *ProducerSeq) Verdict {
 	return Verdict{}
 }
 
-// behind reports whether s was pipelined behind a rejected append, which may be nil.
+// behind reports whether s is a later sequence than that of a rejected append. It is false if rejected is nil.
 func (s *ProducerSeq) behind(rejected *ProducerSeq) bool {
 	return rejected != nil && s.Seq != record.NoSequence && s.Follows(rejected)
 }

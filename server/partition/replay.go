@@ -11,8 +11,8 @@ import (
 // batch. Only control batches and batches marked as holding idempotency keys are decoded. A batch
 // that straddles the log start offset is replayed in full.
 //
-// Producers and uploads are stamped with now, the latest possible current time, because clients
-// control the record timestamps.
+// New producer and upload entries get the time now, an upper bound of the current time in Unix
+// milliseconds. Record timestamps are not used for that, because clients control them.
 func (s *State) Replay(now int64, batch []byte, h *record.Header, r *record.Reader, maxDecompressed int) error {
 	if next := h.NextOffset(); next > s.derivedEnd { // otherwise the snapshot already includes the batch
 		if err := s.replay(now, batch, h, r, maxDecompressed); err != nil {
@@ -43,13 +43,13 @@ func (s *State) replay(now int64, batch []byte, h *record.Header, r *record.Read
 // last remaining batch. It may also be below the snapshot's offset; see Ahead.
 func (s *State) Replayed(end int64) { s.end, s.derivedEnd = end, max(s.derivedEnd, end) }
 
-// Ahead reports whether the derived state extends beyond the log end. This happens on a follower
-// that received a snapshot because its leader no longer has the records behind that state. Replay
-// skips the batches below the snapshot's offset.
+// Ahead reports whether the derived state (producers, idempotency keys, fence) covers offsets beyond the
+// log end. This happens on a follower that installed its leader's snapshot and has not replicated that far
+// yet. Replay skips the batches below the snapshot's offset.
 func (s *State) Ahead() bool { return s.derivedEnd > s.end }
 
-// ForgetAhead discards all derived state if it extends beyond the log end. A new leader must do
-// this, because it lacks the records behind that state.
+// ForgetAhead discards the producers, idempotency keys and fence if they come from a snapshot beyond the
+// log end. A new leader must do this, because its log lacks records that the snapshot describes.
 func (s *State) ForgetAhead() {
 	if s.Ahead() {
 		s.clearDerived(s.end)

@@ -15,8 +15,8 @@ import (
 // version that can represent the state, so that older nodes can read it.
 const snapshotVersion = 4
 
-// Snapshot is a copy of the derived state. The caller takes it under the partition's lock and can
-// encode it without the lock.
+// Snapshot is a copy of the state derived from the log: producers, idempotency keys, upload manifests and
+// the fence. The caller takes it under the partition's lock and can encode it without the lock.
 type Snapshot struct {
 	offset    int64
 	fence     fence
@@ -33,13 +33,13 @@ func (sn *Snapshot) Empty() bool {
 	return len(sn.producers) == 0 && len(sn.idem) == 0 && len(sn.uploads.batches) == 0 && sn.fence.offset == NoOffset
 }
 
-// HasDerived reports whether there is any derived state to put in a snapshot.
+// HasDerived reports whether there is any producer, idempotency key, upload or fence to put in a snapshot.
 func (s *State) HasDerived() bool {
 	return len(s.producers.byID) > 0 || s.idem.head != s.idem.tail || len(s.idem.uploads.queue) > 0 || s.fence.offset != NoOffset
 }
 
-// Snapshot removes the entries that have expired at now, the earliest possible current time, and
-// returns a copy of the remaining derived state.
+// Snapshot removes the producers, idempotency keys and uploads that have expired at now, a lower bound of
+// the current time in Unix milliseconds. It returns a copy of the remaining ones and of the fence.
 func (s *State) Snapshot(now int64) *Snapshot {
 	s.producers.expire(now)
 	s.idem.expire(now)
@@ -137,7 +137,7 @@ func appendString(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// appendOwner appends the length of a stored owner, 0 if there is none, and its bytes.
+// appendOwner appends one length byte, which is 0 for the zero Owner, and then the owner's bytes.
 func appendOwner(b []byte, o Owner) []byte { return append(append(b, byte(o.size())), o[:o.size()]...) }
 
 // Restore replaces the derived state with an encoded snapshot. The snapshot's offset becomes the
@@ -154,7 +154,7 @@ func (s *State) Restore(b []byte) error {
 	return nil
 }
 
-// ResetDerived clears the derived state, for a log that restarts at offset or is replayed from there.
+// ResetDerived clears the producers, idempotency keys and fence, for a log that restarts or is replayed from offset.
 func (s *State) ResetDerived(offset int64) { s.clearDerived(offset) }
 
 func (s *State) restore(d *decoder) {

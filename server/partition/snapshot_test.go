@@ -45,7 +45,7 @@ func TestSnapshotLeavesOutWhatExpired(t *testing.T) {
 
 func TestRestoreRefusesDamage(t *testing.T) {
 	b := filled().Snapshot(8).Encode()
-	for n := range b { // every prefix
+	for n := range b {
 		s := New(1, DefaultConfig(), Limits{})
 		if err := s.Restore(b[:n]); !errors.Is(err, ErrSnapshot) {
 			t.Fatalf("prefix of %d bytes: %v", n, err)

@@ -257,7 +257,7 @@ func (tr *trace) refused() string {
 	return fmt.Sprintf("advanced=%v hw=%d\n", tr.s.ProposalFailed(tr.p), tr.s.HighWatermark())
 }
 
-// unanswered marks the outcome of the last proposal as unknown.
+// unanswered simulates an ISR proposal to which the controller has not responded, so its outcome is unknown.
 func (tr *trace) unanswered() string {
 	tr.s.ProposalStands(tr.p)
 	return fmt.Sprintf("in flight: %v\n", tr.s.Pending() != nil)

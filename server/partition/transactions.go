@@ -88,9 +88,9 @@ func (s *State) checkTransaction(a *BatchAppend) Verdict {
 	return Verdict{}
 }
 
-// Orphan returns an abort marker that must be written before a batch that passed CheckBatch, if the
-// producer left a transaction of an earlier epoch open here. No coordinator tracks that transaction
-// any more. ok is false if no marker is needed.
+// Orphan returns the abort marker to write before a, a batch that passed CheckBatch, if a's producer still
+// has an open transaction from an earlier producer epoch. No coordinator tracks that transaction any more,
+// so nothing else would end it. ok is false if no marker is needed.
 func (s *State) Orphan(a *BatchAppend) (m record.Marker, ok bool) {
 	p := s.producers.byID[a.Header.ProducerID]
 	if a.Transaction == nil || a.Transaction.Number == nil || p == nil || p.txnFirst == NoOffset || p.epoch >= a.Header.ProducerEpoch {

@@ -10,13 +10,13 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// txnLog is a leader's state with the batches that it has staged.
+// txnLog is a partition leader for transaction tests, together with the batches that it has appended.
 type txnLog struct {
 	t        *testing.T
 	s        *State
 	log      [][]byte
 	ends     int64 // number of commits and aborts that the coordinator has decided
-	confirms bool  // the coordinator confirms that every transaction is open
+	confirms bool  // if set, write simulates the coordinator's confirmation that the transaction is open
 }
 
 func newTxnLog(t *testing.T) *txnLog {
@@ -60,7 +60,8 @@ func (l *txnLog) stage(m record.Marker) {
 	l.keep(m.Batch(1), offset)
 }
 
-// mark checks and stages a marker. If number is 0, it uses the coordinator's next number.
+// mark appends a commit or abort marker if CheckMarker allows it. number is the marker's position among
+// the coordinator's decisions; 0 selects the next one.
 func (l *txnLog) mark(producer int64, epoch, txnEpoch int16, commit bool, number int64) Verdict {
 	l.t.Helper()
 	if number == 0 {
@@ -110,29 +111,29 @@ func TestProducersWithTransactions(t *testing.T) {
 	look(NoOffset, 1)
 }
 
-// Overlapping transactions: readers wait for the one that began first.
+// When transactions overlap, the last stable offset stays at the first offset of the oldest one that is still open.
 func TestLastStable(t *testing.T) {
 	l := newTxnLog(t)
-	l.write(1, 0, 0, false) // 0
-	l.write(2, 0, 0, false) // 1
+	l.write(1, 0, 0, false) // offset 0
+	l.write(2, 0, 0, false) // offset 1
 	l.stable(0)
-	l.mark(2, 0, 0, true, 0) // 2
+	l.mark(2, 0, 0, true, 0) // offset 2
 	l.stable(0)
 	if m := l.last(); m.First != 1 || m.Stable != 0 {
 		t.Fatalf("%+v", m)
 	}
-	l.write(2, 0, 1, false)   // 3
-	l.mark(1, 0, 0, false, 0) // 4
+	l.write(2, 0, 1, false)   // offset 3
+	l.mark(1, 0, 0, false, 0) // offset 4
 	l.stable(3)
 	if m := l.last(); m.First != 0 || m.Stable != 3 || m.Commit {
 		t.Fatalf("%+v", m)
 	}
-	l.mark(3, 5, 5, true, 0) // 5: marker of a transaction that wrote nothing here
+	l.mark(3, 5, 5, true, 0) // offset 5: marker of a transaction that wrote nothing to this partition
 	l.stable(3)
 	if m := l.last(); m.First != 5 {
 		t.Fatalf("%+v", m)
 	}
-	l.mark(2, 0, 0, true, 0) // 6
+	l.mark(2, 0, 0, true, 0) // offset 6
 	l.stable(7)
 	l.write(1, 0, 1, false)
 	l.s.SetLogStart(8)
@@ -153,7 +154,7 @@ func TestMarkerAboveTheWatermark(t *testing.T) {
 	l.stable(2)
 }
 
-// Late and repeated messages never affect the next transaction.
+// A delayed batch, coordinator confirmation or marker of an ended transaction must not affect the producer's next one.
 func TestLateMessages(t *testing.T) {
 	l := newTxnLog(t)
 	l.write(1, 0, 0, false)
@@ -164,7 +165,7 @@ func TestLateMessages(t *testing.T) {
 		t.Fatalf("a batch after its transaction's abort: %+v", v)
 	}
 	l.confirms = true
-	l.ends-- // the confirmation predates the abort
+	l.ends-- // simulate a confirmation that the coordinator gave before the abort
 	if v := l.write(1, 0, 1, false); !v.NeedCoordinator {
 		t.Fatalf("an old yes opens a transaction: %+v", v)
 	}
@@ -178,7 +179,7 @@ func TestLateMessages(t *testing.T) {
 			t.Fatalf("a late marker: %+v", v)
 		}
 	}
-	l.mark(1, 1, 0, false, 0) // a timeout fences the producer
+	l.mark(1, 1, 0, false, 0) // the coordinator aborts after a timeout, and bumps the producer epoch
 	if v := l.write(1, 0, 2, false); !errors.Is(v.Err, ErrStaleEpoch) {
 		t.Fatalf("a fenced producer: %+v", v)
 	}
@@ -194,8 +195,8 @@ func TestLateMessages(t *testing.T) {
 // and never becomes visible.
 func TestOrphan(t *testing.T) {
 	l := newTxnLog(t)
-	l.write(1, 0, 0, true) // 0
-	l.write(1, 1, 0, true) // 1 aborts it
+	l.write(1, 0, 0, true) // offset 0
+	l.write(1, 1, 0, true) // the new producer epoch aborts the open transaction with a marker at offset 1
 	if m, ok, _ := record.ParseMarker(l.log[1]); !ok || m.Commit || m.First != 0 {
 		t.Fatalf("%+v %v", m, ok)
 	}
@@ -205,12 +206,12 @@ func TestOrphan(t *testing.T) {
 
 	l = newTxnLog(t)
 	l.write(1, 0, 0, true)
-	l.mark(1, 3, 2, true, 0) // marker of a transaction that wrote nothing here
+	l.mark(1, 3, 2, true, 0) // commit marker of a later transaction, which wrote nothing to this partition
 	if m := l.last(); m.Commit || m.First != 0 {
 		t.Fatalf("an orphan was committed: %+v", m)
 	}
 
-	l.write(1, 3, 0, true) // 2
+	l.write(1, 3, 0, true) // offset 2
 	if m, ok := l.s.Abandoned(1, 0); ok {
 		t.Fatalf("the next transaction is taken for the one that was asked about: %+v", m)
 	}
@@ -240,7 +241,8 @@ func TestTransactionRefusals(t *testing.T) {
 	}
 }
 
-// A producer is not evicted while one of its requests may still be in flight.
+// The limit on tracked producers does not evict one whose transaction is open or has just ended, because a
+// delayed request of that producer may still arrive.
 func TestHeldProducers(t *testing.T) {
 	l := newTxnLog(t)
 	l.s.limits.Producers, l.s.producers.max = 3, 3
@@ -337,24 +339,24 @@ func TestKeysInTransactions(t *testing.T) {
 			t.Fatalf("%s was last written at %d, want %d", key, k.Offset, want)
 		}
 	}
-	write(record.NoProducerID, "a", "1") // 0
-	write(7, "a", "2")                   // 1
-	write(7, "b", "2")                   // 2
-	write(record.NoProducerID, "c", "1") // 3
+	write(record.NoProducerID, "a", "1") // offset 0
+	write(7, "a", "2")                   // offset 1
+	write(7, "b", "2")                   // offset 2
+	write(record.NoProducerID, "c", "1") // offset 3
 	sees("a", 0)
 	sees("b", NoOffset)
 	sees("c", 3)
 	if v := l.s.checkKey(&Conditions{ExpectOffset: NoOffset, IfKeyOffset: 0}, []byte("a"), nil); !errors.Is(v.Err, ErrKeyInTransaction) {
 		t.Fatalf("a condition on what may yet be aborted: %+v", v)
 	}
-	l.mark(7, 0, 0, false, 0) // 4
+	l.mark(7, 0, 0, false, 0) // abort marker at offset 4
 	sees("a", 0)
 	sees("b", NoOffset)
 	sees("c", 3)
 	if v := l.s.checkKey(&Conditions{ExpectOffset: NoOffset, IfKeyOffset: 0}, []byte("a"), nil); v.Final() {
 		t.Fatalf("%+v", v)
 	}
-	write(7, "a", "3") // 5
+	write(7, "a", "3") // offset 5
 	l.mark(7, 0, 0, true, 0)
 	sees("a", 5)
 

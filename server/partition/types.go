@@ -52,9 +52,9 @@ type ProducerSeq struct {
 // below every allowed timestamp, so it cannot be mistaken for a real one.
 const WithoutTimestamp int64 = math.MinInt64
 
-// RecordAppend is a request to append a single record, as opposed to a client-built batch. Records
-// without Producer that arrive in the same commit cycle share a batch. Key, Value and Headers are
-// copied before the call returns.
+// RecordAppend is a request to append a single record, as opposed to a client-built batch. Records without
+// Producer that arrive before the same group commit share a batch. Key, Value and Headers are copied
+// before the append call returns.
 type RecordAppend struct {
 	Key, Value []byte // nil is Kafka's null
 	Headers    []record.HeaderKV
@@ -82,12 +82,12 @@ type BatchAppend struct {
 	Cond   Conditions
 	// Transaction is set if the batch has the transactional attribute.
 	Transaction *Transaction
-	// Upload is set if the batch is part of an upload. The batch's last record then carries the
-	// manifest as its first header, named IdempotencyHeader.
+	// Upload is set if the batch is part of a bulk upload, a request with many records under one Idempotency-Key.
+	// The batch's last record then carries the encoded Manifest as its first header, named IdempotencyHeader.
 	Upload *Manifest
-	// Rejected is the producer's earliest append to this partition that this node rejected
-	// recently, or nil. It keeps a producer that has no sequence state here from starting after the
-	// rejected append. The leader sets this field; it is not forwarded between nodes.
+	// Rejected is the producer's earliest append to this partition that this node rejected recently, or nil. A
+	// producer without sequence state here may otherwise start at any sequence, so a later pipelined append
+	// could overtake the rejected one. The leader sets this field; it is not forwarded between nodes.
 	Rejected *ProducerSeq
 	Pin      Pin
 	Trace    *TraceContext // nil if the append is not sampled for tracing
@@ -104,8 +104,8 @@ type Pin int64
 // PinTo returns a Pin that allows only the given leader epoch.
 func PinTo(epoch int32) Pin { return Pin(uint32(epoch + 1)) }
 
-// PinSince returns a Pin that allows only the given leader epoch, and only while the leader has
-// resumed after a Yield at most resumed times in that epoch.
+// PinSince is like PinTo, but the append also fails if the leader has, more than resumed times in that
+// epoch, stopped appends for a leadership transfer (Yield) and then accepted them again (Resume).
 func PinSince(epoch, resumed int32) Pin { return Pin(resumed+1)<<32 | PinTo(epoch) }
 
 func (p Pin) allows(epoch, resumed int32) bool {
@@ -121,8 +121,8 @@ type Appended struct {
 	Duplicate   bool  // the append is a retry, and Offset is that of the original
 	LeaderEpoch int32
 	LogStart    int64
-	// Lines is set for an upload batch in which some lines are not new. It then replaces Offset,
-	// LastOffset and Duplicate.
+	// Lines holds per-record results for a batch of a bulk upload in which some records were stored before. If
+	// it is set, Offset, LastOffset and Duplicate must be ignored.
 	Lines *LineResults
 }
 
@@ -145,7 +145,7 @@ type Offsets struct {
 	LeaderEpoch   int32
 }
 
-// Cycle describes the commit cycle that made an append durable, for traces.
+// Cycle describes the commit cycle (the store's group commit) that made an append durable. It is used for tracing.
 type Cycle struct {
 	ID        uint64
 	Start     time.Time // when the cycle collected the staged appends

@@ -17,11 +17,11 @@ type pendingTxn struct {
 	producer int64
 	first    int64 // offset of its first record
 	marker   int64 // offset of its marker; NoOffset while it is open, or the constant shadowed
-	since    int64 // when it began, or later if the clock was uncertain
+	since    int64 // when it began, in Unix milliseconds; an upper bound if the clock was uncertain
 }
 
-// shadowed replaces the marker of a transaction that ended while an older one was open.
-// The older one holds back the last stable offset for longer, so the entry is not needed.
+// shadowed is the pendingTxn.marker of a transaction that ended while an older one was still open. The
+// older one holds back the last stable offset for longer, so the shadowed entry may be removed.
 const shadowed = NoOffset - 1
 
 // addPending appends a transaction that has begun. It removes the shadowed entries before

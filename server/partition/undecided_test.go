@@ -45,7 +45,7 @@ func TestWorkPerTransactionIsLogarithmic(t *testing.T) {
 	}
 }
 
-// replayTransaction replays a record of a producer's transaction and, with end, its marker.
+// replayTransaction replays one transactional record of a producer and, if end is set, a commit marker after it.
 func replayTransaction(tb testing.TB, s *State, producer int64, end bool) {
 	b := record.NewBuilder(record.CodecNone)
 	b.SetTransactional()
@@ -85,8 +85,8 @@ func TestEndedTransactionsDoNotPileUpBehindAnOpenOne(t *testing.T) {
 	}
 }
 
-// The last stable offset and the open transactions match a full history, with a high
-// watermark that lags by any amount.
+// LastStable and OpenTransactions must agree with a model that keeps every transaction, however far the
+// high watermark lags behind the log end.
 func TestLastStableMatchesTheModel(t *testing.T) {
 	for seed := range uint64(100) {
 		random := rand.New(rand.NewPCG(seed, 3))
@@ -140,7 +140,7 @@ func TestSnapshotWithImpossibleTransactionsIsRejected(t *testing.T) {
 	}
 }
 
-// BenchmarkReplayTransactions replays 300,000 transactions, about one snapshot interval.
+// BenchmarkReplayTransactions replays 300,000 transactions, about as many as a log holds between two snapshots.
 func BenchmarkReplayTransactions(b *testing.B) {
 	for b.Loop() {
 		s := New(1, DefaultConfig(), Limits{})

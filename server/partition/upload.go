@@ -30,24 +30,24 @@ const (
 // markUpload is a bit of the batch attributes that Kafka leaves unused.
 const markUpload = 1 << 13
 
-// MarkUpload holds the attribute bits that are set on a stored batch that has a manifest.
+// MarkUpload holds the attribute bits that are set on a stored batch of a bulk upload.
 const MarkUpload int16 = markUpload | markIdempotency
 
-// InUpload reports whether a stored batch has a manifest.
+// InUpload reports whether a stored batch is part of a bulk upload, and so has a Manifest in its last record.
 func InUpload(h *record.Header) bool { return h.Attributes&markUpload != 0 }
 
-// Layout is the topic's partitioning when an upload began. Retries use the same layout, so that
-// each line reaches the same partition.
+// Layout is the topic's partitioning when a bulk upload began. Retries use the same layout, so that each
+// record (line) of the upload reaches the same partition again.
 type Layout struct {
 	Partitions  int32
 	Partitioner record.Partitioner
 }
 
-// Manifest describes the records of one batch of an upload. It is immutable.
+// Manifest lists the line number and digest of each record in one batch of a bulk upload. It is immutable.
 type Manifest struct {
 	encoded     []byte
 	key, lines  []byte // subslices of encoded
-	owner       Owner  // zero if the upload has no owner
+	owner       Owner  // the user who sent the upload; zero if anonymous or unknown
 	layout      Layout
 	count       int32
 	timestamp   int64
@@ -149,12 +149,12 @@ func (b *ManifestBuilder) Build(k ScopedKey, layout Layout, timestamp int64) *Ma
 	return m
 }
 
-// LineResults holds the per-line results of an upload batch in which some lines were already stored.
+// LineResults holds the per-record results of a bulk upload's batch in which some records were already stored.
 type LineResults struct {
 	Spans []LineSpan // cover the records of the batch, in order
 }
 
-// LineSpan is the result of consecutive records of a batch.
+// LineSpan is the result that a run of consecutive records in an upload batch has in common.
 type LineSpan struct {
 	Index, Count int32 // index of the first record in the batch, and number of records
 	Err          error // if not nil, the records are rejected and the fields below are not set

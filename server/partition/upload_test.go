@@ -13,7 +13,7 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// uploadLog is a leader with the batches that it has stored.
+// uploadLog is a partition leader for tests of bulk uploads, together with the batches that it has stored.
 type uploadLog struct {
 	*State
 	t       *testing.T
@@ -26,8 +26,8 @@ func newUploadLog(t *testing.T, limits Limits) *uploadLog {
 	return &uploadLog{State: leaderState(DefaultConfig(), limits), t: t, now: 1000}
 }
 
-// send appends the lines as one batch, as a replica does, and returns the result of each.
-// A line's value is its number.
+// send appends one batch of an upload, as a replica does, and returns the result for each record. There is
+// one record per line number in lines, and its value is that number.
 func (l *uploadLog) send(key string, digest uint32, cond Conditions, lines ...int64) (each []LineSpan) {
 	l.t.Helper()
 	var mb ManifestBuilder
@@ -69,7 +69,8 @@ func (l *uploadLog) send(key string, digest uint32, cond Conditions, lines ...in
 	return each
 }
 
-// reopen rebuilds the derived state, either from a snapshot or from the log.
+// reopen simulates a restart: it rebuilds the deduplication state from a snapshot if snapshot is set, and
+// otherwise by replaying the log.
 func (l *uploadLog) reopen(snapshot bool) {
 	l.t.Helper()
 	from := New(1, DefaultConfig(), l.limits)
@@ -87,8 +88,8 @@ func (l *uploadLog) reopen(snapshot bool) {
 	l.Adopt(from)
 }
 
-// values returns the record values in the log. Each record must have its own header, and no other
-// header except the manifest.
+// values returns the record values in the log. It fails the test unless each record has exactly the header
+// "own" that send gave it, apart from the manifest header on the last record of a batch.
 func (l *uploadLog) values() (list []string) {
 	for _, batch := range l.batches {
 		var r record.Reader
@@ -106,7 +107,8 @@ func (l *uploadLog) values() (list []string) {
 	return list
 }
 
-// Batches of any boundaries and with any gaps behave like a map from line to offset.
+// However an upload's lines are split into batches, and whichever lines are skipped, each line is stored
+// once and a retry gets its original offset. A map from line to offset is the model.
 func TestUploadsAgainstAMap(t *testing.T) {
 	type stored struct {
 		offset, at int64
@@ -204,7 +206,7 @@ func TestConditionsApplyToNewLinesOnly(t *testing.T) {
 	}
 }
 
-// A snapshot of version 3, and the batch with a manifest that follows it.
+// These are the on-disk encodings of a version 3 snapshot and of the upload batch that follows it in the log.
 const (
 	storedSnapshot = "030801000000011c0203056372633332d00f016b01070000000007000000a902070000000201d00f01016b02d00fd00f"
 	storedBatch    = "00000000000000040000007d0000000002e656b29e60000000000100000000000003e800000000000003e8" +

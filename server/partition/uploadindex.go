@@ -10,11 +10,11 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// uploadBatchOverhead is the bytes that each indexed batch counts toward Limits.UploadBytes, in
-// addition to its manifest.
+// uploadBatchOverhead is the estimated memory, in bytes, that an indexed batch uses besides its encoded
+// manifest. It counts toward Limits.UploadBytes.
 const uploadBatchOverhead = 160
 
-// errLineEvicted rejects a line that may be a duplicate, but whose manifest has been evicted.
+// errLineEvicted rejects an uploaded record that may be a duplicate: the manifest that would tell has been evicted.
 var errLineEvicted = fmt.Errorf("%w: this part of the upload has left the deduplication window, so the line is not stored again",
 	ErrDuplicateSequence)
 
@@ -23,22 +23,22 @@ type uploadBatch struct {
 	*Manifest
 	base       int64
 	appendTime int64 // log append time of all its records; negative if they have their own timestamps
-	at         int64 // when it was accepted, or later if the clock was uncertain
+	at         int64 // when it was accepted, in Unix milliseconds; an upper bound if the clock was uncertain
 }
 
 func (b *uploadBatch) size() int { return len(b.encoded) + uploadBatchOverhead }
 
-// upload holds this partition's batches for one Idempotency-Key and owner.
+// upload holds this partition's batches of one bulk upload, which is identified by its Idempotency-Key and user.
 type upload struct {
 	batches []*uploadBatch // sorted by first line; ranges may overlap, because a retry fills gaps
-	widest  int64          // largest last-first of any batch; limits how far back a search looks
+	widest  int64          // widest line range (last minus first) of any batch; limits how far back find looks
 	evicted eviction
 }
 
-// eviction records that lines numbered lower than below may have been evicted before they expired.
+// eviction records that the size limit may have evicted an upload's lines with numbers less than eviction.below.
 type eviction struct {
 	below int64
-	at    int64 // acceptance time of the most recently evicted batch
+	at    int64 // when the most recently evicted batch was accepted, in Unix milliseconds
 }
 
 // uploadIndex holds the manifests of recent upload batches. It evicts the oldest first.
@@ -89,7 +89,7 @@ func (x *uploadIndex) drop() (*uploadBatch, *upload) {
 	return b, u
 }
 
-// expire removes the batches accepted at or before horizon from the front of the queue.
+// expire removes the batches accepted at or before horizon (Unix milliseconds) from the front of the queue.
 func (x *uploadIndex) expire(horizon int64) {
 	for len(x.queue) > 0 && x.queue[0].at <= horizon {
 		x.drop()
@@ -99,15 +99,15 @@ func (x *uploadIndex) expire(horizon int64) {
 	}
 }
 
-// storedLine is the location of a stored line. batch is nil if the line is not stored.
+// storedLine locates a record (line) that an earlier attempt of an upload stored. batch is nil if none did.
 type storedLine struct {
 	batch *uploadBatch
 	index int32
 	same  bool // the stored line's digest matches that of the retried line
 }
 
-// find looks up each line of m among the batches accepted after horizon. It returns
-// nil if it finds none.
+// find looks up each line of m among the batches accepted after horizon (Unix milliseconds). The result
+// has one element per record of m, or is nil if none of the lines is stored.
 func (u *upload) find(m *Manifest, horizon int64) (found []storedLine) {
 	var lines []int64
 	var digests []uint32
@@ -171,8 +171,8 @@ func (s *State) UploadLines(now int64, k ScopedKey, first int64) (set LineSet) {
 	return bytes.TrimRight(set, "\x00")
 }
 
-// lines looks up the lines of m in the given owner's upload. Lines numbered lower than below may
-// have been evicted.
+// lines looks up the lines of m in the given user's upload with the same key; see upload.find. The second
+// result is the line number under which lines may have been evicted, and so may be stored although not found.
 func (x *uploadIndex) lines(owner Owner, m *Manifest, horizon int64) (found []storedLine, below int64) {
 	u := x.byKey[ScopedKey{owner, string(m.key)}]
 	if u == nil {
@@ -184,9 +184,9 @@ func (x *uploadIndex) lines(owner Owner, m *Manifest, horizon int64) (found []st
 	return u.find(m, horizon), below
 }
 
-// earlierLines finds the lines of m that earlier attempts have stored. An ownerless upload with the
-// same key also counts as an earlier attempt, unless one of its lines differs from m's. Its evicted
-// lines cannot be compared, so they are ignored.
+// earlierLines finds the lines of m that earlier attempts have stored. For an authenticated user, an
+// anonymous upload with the same key also counts as an earlier attempt, unless one of its lines differs
+// from m's. Evicted lines of the anonymous upload cannot be compared, so they are ignored.
 func (x *uploadIndex) earlierLines(m *Manifest, horizon int64) (found []storedLine, below int64) {
 	found, below = x.lines(m.owner, m, horizon)
 	if !m.owner.isUser() {
@@ -207,8 +207,8 @@ func (x *uploadIndex) earlierLines(m *Manifest, horizon int64) (found []storedLi
 	return found, below
 }
 
-// checkUpload checks an upload batch for duplicates, line by line. known is false if all lines are
-// new. Otherwise the verdict has Answer.Lines, and is final unless some line must be appended.
+// checkUpload checks each record (line) of a bulk upload's batch for duplicates. known is false if all are
+// new. Otherwise the verdict has Answer.Lines, and is final unless some record must still be appended.
 func (s *State) checkUpload(now int64, a *BatchAppend) (v Verdict, known bool) {
 	m, horizon := a.Upload, now-s.idem.ttl
 	found, below := s.idem.uploads.earlierLines(m, horizon)
@@ -269,8 +269,8 @@ func (s *State) checkLine(c *Conditions, index int32, offset int64) Verdict {
 	return Verdict{}
 }
 
-// StageUpload indexes the manifest of the batch that StageBatch placed at base. now is the latest
-// possible current time. appendTime is the batch's log append time, or negative if it has none.
+// StageUpload indexes the manifest of the batch that StageBatch placed at offset base. now is an upper bound of
+// the current time in Unix milliseconds. appendTime is the batch's log append time, or negative if it has none.
 func (s *State) StageUpload(now int64, m *Manifest, base, appendTime int64) {
 	s.idem.uploads.put(&uploadBatch{Manifest: m, base: base, appendTime: appendTime, at: now}, s.limits.UploadBytes)
 }
@@ -299,11 +299,11 @@ func (s *State) replayUpload(now int64, batch []byte, h *record.Header, r *recor
 
 // UploadInfo describes what a partition has indexed for an upload.
 type UploadInfo struct {
-	// Layout is zero if this partition has no manifest of the upload for the requested owner. For a
-	// user, anonymous manifests do not count.
+	// Layout is the partitioning with which the upload began, or zero if this partition has no batch of the upload
+	// from the requested user. An anonymous upload with the same key does not count for an authenticated user.
 	Layout
-	// LineKeys is set if lines of this upload are stored with one key each (see LineKey).
-	// AnyLineKeys is set if that is true of any upload.
+	// LineKeys is set if records of this upload are stored with one Idempotency-Key each, as earlier releases
+	// did (see LineKey). AnyLineKeys is set if that is true of any upload on this partition.
 	LineKeys, AnyLineKeys bool
 }
 

@@ -37,8 +37,8 @@ func TestYield(t *testing.T) {
 	check("it leads after another", false)
 }
 
-// A pinned append is accepted only in its leader epoch, and not after a yield that its sender did
-// not know about.
+// An append with a Pin is accepted only in the pinned leader epoch. With PinSince, it is also rejected if
+// the leader has paused appends (Yield) and resumed more often than the sender knew.
 func TestPin(t *testing.T) {
 	s := New(1, DefaultConfig(), Limits{})
 	s.Apply(Leadership{Leader: 1, LeaderEpoch: 4, Replicas: []int32{1}, ISR: []int32{1}})
