@@ -60,7 +60,7 @@ func (r *Replica) tryRecord(a *partition.RecordAppend, known *partition.KnownKey
 	return p, nil
 }
 
-// stageRecord adds a validated record to the open batch. The caller holds mu.
+// stageRecord adds a validated record to the open batch, which collects records for the next sync. The caller holds mu.
 func (r *Replica) stageRecord(now moment, a *partition.RecordAppend, size int) *Pending {
 	k, alone := &r.pack, a.Producer != nil || a.ImitatesIdempotency()
 	if k.b != nil && (alone || k.b.Count() >= r.opts.PackRecords || !r.fits(a, size)) {
@@ -183,7 +183,7 @@ func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, keys []partitio
 	g := &gate{}
 	r.append(a.Batch, g)
 	p := r.pending(g, a.Acks, partition.Appended{Offset: base, LastOffset: r.st.End() - 1, Timestamp: appendTime, Lines: v.Answer.Lines})
-	r.unannounced = false // BeginBatch notifies the watchers
+	r.unannounced = false // BeginBatch notifies replication of this batch, so Seal need not
 	return p, r.setDirty(), nil
 }
 
@@ -217,7 +217,7 @@ func (r *Replica) tryMarker(now moment, m *record.Marker) (*Pending, bool, error
 	r.seal()
 	offset, g := r.stageMarker(now, m)
 	p := r.pending(g, partition.AcksAll, partition.Appended{Offset: offset, LastOffset: offset, Timestamp: now.wall})
-	r.unannounced = false // Mark notifies the watchers
+	r.unannounced = false // Mark notifies replication of this batch, so Seal need not
 	return p, r.setDirty(), nil
 }
 
@@ -299,8 +299,8 @@ func (r *Replica) beginFence(token string, expect *string) (*Pending, error) {
 	return p, nil
 }
 
-// pendingForVerdict returns the result of a request that appends nothing, such as a duplicate. The result
-// is withheld until the high watermark reaches v.Cites, so it never reveals uncommitted state.
+// pendingForVerdict returns the result of a request that appends nothing, such as a duplicate. The result is withheld
+// until the high watermark reaches v.Cites, the end of the records it depends on, so it reveals nothing uncommitted.
 func (r *Replica) pendingForVerdict(v *partition.Verdict, acks partition.Acks) (*Pending, error) {
 	switch {
 	case v.NeedKey:
@@ -316,7 +316,7 @@ func (r *Replica) pendingForVerdict(v *partition.Verdict, acks partition.Acks) (
 	return &Pending{res: v.Answer, err: v.Err, gate: g, atCommit: true, done: g.committedCh()}, nil
 }
 
-// pending returns the Pending of an append whose batch has the gate g.
+// pending returns the Pending of an append, which waits on g, its batch's gate, for the sync or commit that acks needs.
 func (r *Replica) pending(g *gate, acks partition.Acks, res partition.Appended) *Pending {
 	res.LeaderEpoch, res.LogStart = r.st.LeaderEpoch(), r.log.LogStart()
 	p := &Pending{res: res, appended: true}
@@ -355,7 +355,7 @@ func (r *Replica) Remembers(key string) bool {
 	return r.st.Remembers(now, key)
 }
 
-// RemembersFor reports whether an append of k would be a duplicate or a mismatch here.
+// RemembersFor reports whether an append of k would be a duplicate or fail with partition.ErrIdempotencyMismatch.
 func (r *Replica) RemembersFor(k partition.Attempt) bool {
 	now := r.earliest()
 	r.mu.Lock()
@@ -368,10 +368,10 @@ func (r *Replica) RemembersFor(k partition.Attempt) bool {
 // Store.Times and expire by its lower bound, so a wrong clock cannot expire them early.
 type moment struct {
 	wall, elapsed    int64
-	earliest, latest int64 // Store.Times; 0 if the append needs neither
+	earliest, latest int64 // bounds of the current Unix time from Store.Times; 0 unless requested
 }
 
-// moment reads the clocks. Set remembered if the append may record a producer or idempotency key.
+// moment reads the clocks. remembered also reads Store.Times, for an append that may add a producer or idempotency key.
 func (r *Replica) moment(remembered bool) moment {
 	now := r.opts.Now()
 	m := moment{wall: now.UnixMilli()}
@@ -386,16 +386,16 @@ func (r *Replica) moment(remembered bool) moment {
 	return m
 }
 
-// elapsedMs reads the monotonic clock.
+// elapsedMs reads the monotonic clock, in milliseconds since an arbitrary origin.
 func (r *Replica) elapsedMs() int64 { return r.moment(false).elapsed }
 
-// earliest returns the time against which producers and idempotency keys expire.
+// earliest returns a lower bound of the current time in Unix milliseconds, to expire producers and idempotency keys.
 func (r *Replica) earliest() int64 {
 	t, _ := r.store.Times()
 	return t
 }
 
-// latest returns the time with which new producers and idempotency keys are dated.
+// latest returns an upper bound of the current time in Unix milliseconds, to date new producers and idempotency keys.
 func (r *Replica) latest() int64 {
 	_, t := r.store.Times()
 	return t

@@ -104,7 +104,7 @@ func TestStagedBytesAreBounded(t *testing.T) {
 	if th.RetryAfter != 100*time.Millisecond {
 		t.Errorf("hint without a measured cycle: %v", th.RetryAfter)
 	}
-	b.log.cycle() // the fake reports about 9 kB in 1 ms
+	b.log.cycle() // the fake log reports that it synced about 9 kB in 1 ms
 	for err = nil; err == nil; {
 		_, err = b.r.BeginRecord(rec(value))
 	}
@@ -154,7 +154,7 @@ func TestWaitersAreBounded(t *testing.T) {
 	if !errors.Is(err, partition.ErrThrottled) || n != 5 {
 		t.Fatalf("after %d: %v", n, err)
 	}
-	// With acks=leader no request waits for the high watermark, so no gate is kept.
+	// With acks=leader no request waits for the high watermark, so the Waiters limit is never reached.
 	c := openBench(t, &fakeLog{}, func(o *Options) { o.Waiters = 4 })
 	c.r.BecomeLeader(1, 1, []int32{1, 2}, []int32{1, 2})
 	for range 20 {

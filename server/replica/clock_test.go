@@ -9,14 +9,15 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// Idempotency keys expire by the store's time, not by the wall clock, also in a snapshot.
+// Idempotency keys expire by the lower time bound from Store.Times, not by the wall clock. So a wall clock
+// that jumps ahead expires no key, not even when a snapshot is taken.
 func TestKeysOutliveAWrongClock(t *testing.T) {
 	const day = 24 * 60 * 60 * 1000
 	store := &fakeStore{earliest: 100 * day, latest: 100 * day}
 	b := lead(t, func(o *Options) { o.Store = store })
 	b.now.Store(100 * day)
 	first := b.put(idem("k", 1))
-	b.now.Add(3 * day) // the wall clock is wrong, and the store does not trust it
+	b.now.Add(3 * day) // the wall clock jumps ahead, but the store's lower time bound stays
 	store.latest += 3 * day
 	b.put(idem("other", 1))
 	if err := b.r.snapshot(t.Context()); err != nil {
@@ -31,7 +32,7 @@ func TestKeysOutliveAWrongClock(t *testing.T) {
 	}
 }
 
-// A yielding leader resumes on time, even if the wall clock jumps.
+// A leader that has paused appends for a leadership transfer (Yield) resumes on time, even if the wall clock jumps.
 func TestYieldGoesByTheMonotonicClock(t *testing.T) {
 	var passed atomic.Int64
 	b := lead(t, func(o *Options) { o.Monotonic = func() time.Duration { return time.Duration(passed.Load()) } })

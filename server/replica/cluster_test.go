@@ -36,7 +36,7 @@ type member struct {
 	r      *Replica // nil while the node is down
 	epoch  uint64   // the broker epoch
 	fenced bool
-	stated int64 // the offset of the saved state that it received in this session
+	stated int64 // offset of the last snapshot that the leader sent to this follower, or 0
 }
 
 func newCluster(t *rapid.T) *cluster {
@@ -69,7 +69,8 @@ func (c *cluster) start(m *member) {
 	r.Apply(c.meta)
 }
 
-// fence does what the controller does when a node is lost or registers again.
+// fence does what the controller does when a node is lost or registers again: it removes the node from the
+// ISR, unless it is the last member, and elects another leader if necessary.
 func (c *cluster) fence(m *member) {
 	l := c.meta
 	if len(l.ISR) > 1 {
@@ -112,7 +113,8 @@ func (c *cluster) restart(m *member) {
 	}
 }
 
-// decide plays the controller's response to the oldest proposal.
+// decide plays the controller: it applies or rejects the oldest ISR proposal. If lost is set, the leader
+// does not learn that its proposal was applied.
 func (c *cluster) decide(lost bool) {
 	if len(c.props) == 0 {
 		return
@@ -138,7 +140,8 @@ func (c *cluster) decide(lost bool) {
 	}
 }
 
-// acceptable is the controller's compare-and-set (KIP-497, KIP-903).
+// acceptable reports whether the controller would apply an ISR proposal: its leader, partition and broker
+// epochs must be current, and its members must be up (KIP-497, KIP-903).
 func (c *cluster) acceptable(p *partition.Proposal) bool {
 	if p.LeaderEpoch != c.meta.LeaderEpoch || p.PartitionEpoch != c.meta.PartitionEpoch || c.meta.Leader == 0 {
 		return false
@@ -165,7 +168,7 @@ func (c *cluster) append(m *member) {
 	}
 }
 
-// collect gathers the results of the appends that are done.
+// collect records the offsets of the appends that have been acknowledged, and fails if two share an offset.
 func (c *cluster) collect() {
 	for value, p := range c.open {
 		if !ready(p) {
@@ -183,7 +186,7 @@ func (c *cluster) collect() {
 	}
 }
 
-// fetch is one exchange of a follower with its leader.
+// fetch makes m fetch once from the node that it considers the leader, if both are up.
 func (c *cluster) fetch(m *member) {
 	if m.r == nil {
 		return
@@ -193,7 +196,7 @@ func (c *cluster) fetch(m *member) {
 	}
 }
 
-// exchange performs one fetch and its response, as a session of package replication does.
+// exchange performs one fetch of follower m from leader and applies the response, as package replication would.
 func exchange(t failer, leader *Replica, m *member) {
 	t.Helper()
 	pos, ok := m.r.Position()
@@ -236,7 +239,7 @@ func exchange(t failer, leader *Replica, m *member) {
 func (c *cluster) step() {
 	m := c.nodes[rapid.Int32Range(1, 3).Draw(c.t, "node")]
 	switch rapid.IntRange(0, 18).Draw(c.t, "step") {
-	case 16: // retention, up to the log's retention limit
+	case 16: // retention deletes some of the records that the replica allows it to delete
 		if hint := m.hint(c.t); m.r != nil && hint > 0 {
 			_ = m.log.Trim(context.Background(), rapid.Int64Range(1, hint).Draw(c.t, "trim"))
 		}
@@ -244,7 +247,7 @@ func (c *cluster) step() {
 		if c.compacts && m.hint(c.t) > 0 {
 			m.log.compact(func(n int) int { return rapid.IntRange(0, n-1).Draw(c.t, "compacted") })
 		}
-	case 18: // the disk is replaced
+	case 18: // a stopped node outside the ISR gets an empty disk
 		if m.r == nil && !slices.Contains(c.meta.ISR, m.id) {
 			m.log = &fakeLog{}
 		}
@@ -262,7 +265,7 @@ func (c *cluster) step() {
 		}
 	case 5:
 		c.decide(rapid.Bool().Draw(c.t, "answer lost"))
-	case 6: // the leader is paused while the others continue
+	case 6: // the controller fences a leader that is still running, as after a long pause
 		if m.id == c.meta.Leader && m.r != nil {
 			c.fence(m)
 			m.fenced = false
@@ -279,8 +282,8 @@ func (c *cluster) step() {
 	c.collect()
 }
 
-// hint returns the log's retention limit. It first saves a snapshot if that needs no waiting, because the
-// replica's own snapshots run in the background.
+// hint returns the offset up to which the replica lets retention and compaction remove records. That offset waits for a
+// snapshot, so hint first saves one if the whole log is committed, instead of relying on background snapshots.
 func (m *member) hint(t *rapid.T) int64 {
 	if m.r == nil {
 		return 0
@@ -311,9 +314,10 @@ func (c *cluster) heal() {
 	c.collect()
 }
 
-// TestAcknowledgedRecordsSurvive crashes, fences, pauses and elects at random.
+// TestAcknowledgedRecordsSurvive checks that no acknowledged record is lost under random crashes, fencing,
+// leader pauses and elections.
 func TestAcknowledgedRecordsSurvive(t *testing.T) {
-	for i := range 8 { // each has a hundred runs
+	for i := range 8 { // rapid.Check runs 100 cases per subtest
 		t.Run(fmt.Sprint(i), func(t *testing.T) { rapid.Check(t, liveAndHeal) })
 	}
 }
@@ -360,7 +364,7 @@ func (c *cluster) check() {
 		if m.r.st.Ahead() {
 			c.t.Fatalf("%d is in sync, and not as far as the state that it was given", m.id)
 		}
-		for offset, value := range c.acked { // the next leader must know them too
+		for offset, value := range c.acked { // any replica may become leader, so each must know every Idempotency-Key
 			if !m.r.st.Remembers(1, value) {
 				c.t.Fatalf("%d forgot %s, which was acknowledged at %d", m.id, value, offset)
 			}
@@ -371,7 +375,7 @@ func (c *cluster) check() {
 	}
 }
 
-// stored reads a whole log.
+// stored returns the record values in a log by offset. Unless the topic is compacted, an offset gap fails the test.
 func (c *cluster) stored(l *fakeLog) map[int64]string {
 	out := map[int64]string{}
 	next := l.StartOffset()
@@ -458,7 +462,7 @@ func TestMetadataWaitsWhileTheLogIsCut(t *testing.T) {
 	b.r.BecomeFollower(3, 2)
 	err := b.r.repair(3, func(context.Context) error {
 		b.r.BecomeLeader(4, 1, []int32{1}, []int32{1})
-		b.r.BecomeFollower(3, 2) // older: does not replace it
+		b.r.BecomeFollower(3, 2) // metadata with an older epoch must not replace the deferred epoch 4
 		if b.r.Role() != partition.RoleFollower {
 			t.Error("a leader's log is being cut")
 		}
@@ -472,8 +476,8 @@ func TestMetadataWaitsWhileTheLogIsCut(t *testing.T) {
 	}
 }
 
-// The follower keeps the state derived from the trimmed records, and Follow does not block while that
-// state is saved.
+// A follower that trims its log to the leader's log start still detects retries of the trimmed records.
+// Follow does not block while the snapshot with their idempotency keys is saved.
 func TestFollowerTrimsWithItsLeader(t *testing.T) {
 	l := openBench(t, &fakeLog{}, nil)
 	l.r.BecomeLeader(1, 1, []int32{1, 2}, []int32{1, 2})
@@ -506,13 +510,13 @@ func TestFollowerTrimsWithItsLeader(t *testing.T) {
 	for range 8 {
 		exchange()
 	}
-	l.log.start = 3 // trimmed, or retention
+	l.log.start = 3 // simulates a trim or retention on the leader
 	l.begin(idem("last", 1))
 	l.log.cycle()
 	exchange() // the follower learns the leader's start; its high watermark is below its log end
 	exchange()
 	exchange()
-	f.r.wg.Wait() // the snapshot is saved without a further response
+	f.r.wg.Wait() // the follower saves its snapshot and trims without another response from the leader
 	if start := f.log.StartOffset(); start != 3 || len(f.log.states) == 0 {
 		t.Fatalf("follower starts at %d with %d snapshots", start, len(f.log.states))
 	}

@@ -92,7 +92,7 @@ func TestConflictIsToldWhenCommitted(t *testing.T) {
 		t.Fatal("a conflict with what is staged only was told at once")
 	}
 	end := b.log.seal()
-	third := expect(0) // depends on the same sealed batch
+	third := expect(0) // conflicts with the first record, which is now being synced
 	b.log.sync(end)
 	b.wait(first)
 	for _, p := range []*Pending{second, third} {
@@ -122,7 +122,7 @@ func TestDepositionFailsWaiters(t *testing.T) {
 	b.fails(appended, partition.ErrOutcomeUnknown)
 	b.fails(client, partition.ErrOutcomeUnknown)
 	b.fails(leader, partition.ErrOutcomeUnknown)
-	b.fails(conflict, partition.ErrNotLeader) // nothing of it was appended
+	b.fails(conflict, partition.ErrNotLeader) // this request appended nothing, so its outcome is known
 	if _, err := appended.Wait(context.Background()); errors.Is(err, partition.ErrNotLeader) {
 		t.Errorf("an unknown outcome must not match a refusal: %v", err)
 	}
@@ -137,7 +137,7 @@ func TestDepositionFailsWaiters(t *testing.T) {
 	if b.log.EndOffset() != 4 || b.log.LastEpoch() != 1 {
 		t.Errorf("log ends at %d, epoch %d", b.log.EndOffset(), b.log.LastEpoch())
 	}
-	b.log.cycle() // no request completes twice
+	b.log.cycle() // the sync must not complete the failed requests a second time
 
 	b.r.BecomeLeader(3, 1, []int32{1}, []int32{1})
 	if r := b.put(rec("after")); r.Offset != 4 || r.LeaderEpoch != 3 {

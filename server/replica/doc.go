@@ -5,13 +5,11 @@
 //
 // # Appends
 //
-// One mutex guards a replica and is never held during I/O. BeginRecord encodes a
-// record directly into the open batch and attaches its Pending to that batch's gate.
-// BeginBatch stages a client's batch unchanged. At the start of a commit cycle the
-// store calls Seal, which closes the open batch and passes it to the log. After the
-// sync it calls Flushed, which advances the high watermark and opens the gates:
-// closing one channel wakes all requests that share a batch. There is no timer or
-// goroutine per partition or append.
+// One mutex guards a replica and is never held during I/O. BeginRecord encodes a record directly into the open batch,
+// and attaches its Pending to that batch's gate, which holds the channels on which requests wait. BeginBatch stages a
+// client's batch unchanged. At the start of a commit cycle the store calls Seal, which closes the open batch and passes
+// it to the log. After the sync it calls Flushed, which advances the high watermark and opens the gates: closing one
+// channel wakes all requests that share a batch. There is no timer or goroutine per partition or append.
 //
 // # Limits
 //
@@ -29,8 +27,8 @@
 //
 // # Log interfaces
 //
-// A Replica uses its log only through fullLog (log.go), which separates the log start
-// that clients see from the local start. Open adapts the released Log to it (released.go).
+// A Replica uses its log only through fullLog (log.go), which separates the log start that clients see from the
+// first offset stored on this node. Open adapts the smaller, exported Log interface to fullLog (released.go).
 //
 // # Leadership
 //

@@ -11,17 +11,18 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// fakeLog is a log in memory whose commit cycles the test drives.
+// fakeLog is an in-memory log. It syncs only when the test runs a commit cycle (group commit) by calling
+// cycle, or seal and then sync.
 type fakeLog struct {
 	mu      sync.Mutex
 	owner   plog.Owner
 	batches []fakeBatch
-	epochs  []fakeEpoch // the start of each epoch, unaffected by compaction
+	epochs  []fakeEpoch // the first offset of each leader epoch, unaffected by compaction
 	start   int64
 	end     int64
 	flushed int64
 	hw      int64
-	dirty   int // calls of MarkDirty since the last cycle
+	dirty   int // number of MarkDirty calls since the last call of seal
 	cycles  uint64
 	states  []fakeState
 	saveErr error
@@ -169,7 +170,8 @@ func (l *fakeLog) Trim(_ context.Context, before int64) error {
 	return nil
 }
 
-// compact removes one of the batches that end at or below the retention limit.
+// compact simulates compaction: of the n batches below the offset last passed to SetCommitted, it removes
+// the one whose index pick returns.
 func (l *fakeLog) compact(pick func(n int) int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -194,7 +196,7 @@ func (l *fakeLog) cut(to int64) {
 	if to >= l.end {
 		return
 	}
-	for _, b := range l.batches { // to the boundary of a batch
+	for _, b := range l.batches { // truncate only at a batch boundary
 		if b.h.BaseOffset < to && b.h.NextOffset() > to {
 			to = b.h.BaseOffset
 		}
@@ -214,7 +216,7 @@ func (l *fakeLog) Reset(_ context.Context, start int64) error {
 	return nil
 }
 
-// ReadCommitted does not filter: only package plog tracks aborted transactions.
+// ReadCommitted is the same as Read, because the fake log does not track aborted transactions.
 func (l *fakeLog) ReadCommitted(from, limit int64, maxBytes int) ([]byte, error) {
 	return l.Read(from, limit, maxBytes)
 }
@@ -259,7 +261,7 @@ func (l *fakeLog) Scan(_ context.Context, from int64, fn func([]byte, record.Hea
 	return nil
 }
 
-// seal begins a commit cycle and returns the end that it will sync.
+// seal begins a simulated commit cycle: the replica appends its open batch. It returns the log end, to pass to sync.
 func (l *fakeLog) seal() int64 {
 	l.mu.Lock()
 	l.dirty = 0
@@ -268,7 +270,7 @@ func (l *fakeLog) seal() int64 {
 	return l.EndOffset()
 }
 
-// sync ends a commit cycle that syncs up to end.
+// sync ends a simulated commit cycle: it marks the log as synced up to end, and reports that to the replica.
 func (l *fakeLog) sync(end int64) {
 	l.mu.Lock()
 	l.flushed = max(l.flushed, end)
@@ -278,10 +280,10 @@ func (l *fakeLog) sync(end int64) {
 	l.owner.Flushed(end, c)
 }
 
-// cycle is a whole commit cycle.
+// cycle simulates a whole commit cycle: the replica appends its open batch, and the entire log is synced.
 func (l *fakeLog) cycle() { l.sync(l.seal()) }
 
-// crash is the log as a restart finds it after power loss.
+// crash returns a copy of the log without its unsynced batches, as a restart would find it after a power loss.
 func (l *fakeLog) crash() *fakeLog {
 	l.mu.Lock()
 	defer l.mu.Unlock()

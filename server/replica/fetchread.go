@@ -7,9 +7,9 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// ReadWithAborted is a Read with partition.ReadCommitted that leaves the filtering to the
-// caller, as Kafka's Fetch does; see plog.Log.ReadWithAborted. A Log without that method
-// filters by itself, and the list is empty.
+// ReadWithAborted is like Read with partition.ReadCommitted, but lists the aborted transactions instead of
+// filtering out their batches, as Kafka's Fetch does. If the Log has no ReadWithAborted method, the log
+// filters the batches, and the list is empty.
 func (r *Replica) ReadWithAborted(from int64, maxBytes int) ([]byte, []plog.AbortedTransaction, partition.Offsets, error) {
 	return r.ReadWithAbortedContext(r.ctx, from, maxBytes)
 }
@@ -27,7 +27,7 @@ func (r *Replica) ReadWithAbortedContext(ctx context.Context, from int64, maxByt
 	return batches, aborted, offs, nil
 }
 
-// FenceOffset returns the offset of the last fence record, or partition.NoOffset.
+// FenceOffset returns the offset of the control record that last set the fence token, or partition.NoOffset.
 func (r *Replica) FenceOffset() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -35,7 +35,7 @@ func (r *Replica) FenceOffset() int64 {
 	return offset
 }
 
-// FollowersWith is partition.State.FollowersWith.
+// FollowersWith returns the in-sync followers that can serve a read at offset, the most caught-up first.
 func (r *Replica) FollowersWith(offset int64) []int32 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -50,7 +50,7 @@ func (r *Replica) FollowerOffsets() (_ partition.Offsets, ok bool) {
 	return r.offsets(), r.servesAsFollower()
 }
 
-// FollowerEpochEnd is LeaderEpochEnd on an in-sync follower.
+// FollowerEpochEnd serves OffsetForLeaderEpoch on an in-sync follower, as LeaderEpochEnd does on the leader.
 func (r *Replica) FollowerEpochEnd(epoch int32) (partition.EpochEnd, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -25,7 +25,7 @@ type Position struct {
 }
 
 // Position returns where this follower's log ends. ok is false if there is nothing to fetch: the replica
-// is closed or being repaired, this node is the leader, or there is no leader.
+// is closed, its log is being truncated or reset, this node is the leader, or there is no leader.
 func (r *Replica) Position() (p Position, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -74,8 +74,8 @@ func (r *Replica) Follow(ctx context.Context, epoch int32, a partition.FetchAnsw
 		r.snap.leaderStart = partition.EpochEnd{Epoch: epoch, End: a.LogStart}
 	}
 	if trim && (a.LogStart > r.st.HighWatermark() || r.snap.saved < a.LogStart && r.st.HasDerived()) {
-		// The trim needs a sync or a snapshot first, and an idle leader sends no further
-		// response. The background snapshot waits for the watermark, then trims.
+		// The trim must wait for a sync or a snapshot, and an idle leader will not repeat its log start. So leave
+		// the trim to the background snapshot, which first waits for the high watermark.
 		trim = false
 		r.snap.pendingTrim = a.LogStart
 		r.snapshotNow()
@@ -118,7 +118,7 @@ func (r *Replica) followBatch(ctx context.Context, epoch int32, batch []byte) er
 			return err
 		}
 		end := r.log.EndOffset()
-		if h.NextOffset() <= end { // a duplicate
+		if h.NextOffset() <= end { // the log already has this batch
 			r.mu.Unlock()
 			return nil
 		}
@@ -151,8 +151,8 @@ func (r *Replica) followBatch(ctx context.Context, epoch int32, batch []byte) er
 	}
 }
 
-// Diverged truncates the log to where it diverges from the leader's, given the leader's end d of the last
-// epoch that both may share. The follower then fetches from its new Position.
+// Diverged truncates the log to where it diverges from the leader's. d is the last epoch that both logs
+// may share, with its end offset on the leader. The follower then fetches from its new Position.
 func (r *Replica) Diverged(_ context.Context, epoch int32, d partition.EpochEnd) error {
 	return r.repair(epoch, func(ctx context.Context) error {
 		end := r.log.EndOffset()
@@ -184,9 +184,9 @@ func (r *Replica) Reset(_ context.Context, epoch int32, start int64) error {
 	})
 }
 
-// repair calls cut, which modifies the log, without the lock, and then rebuilds the derived state.
-// Metadata that arrives meanwhile is deferred, so a leader's log is never truncated. cut gets the
-// replica's context, so that only Close interrupts it, and a lost connection to the leader does not.
+// repair calls cut, which truncates or resets a follower's log, without the lock, and then rebuilds the producers,
+// idempotency keys and fence. Metadata that arrives meanwhile is deferred, so a leader's log is never truncated.
+// cut gets the replica's context, so that only Close interrupts it, and a lost connection to the leader does not.
 func (r *Replica) repair(epoch int32, cut func(context.Context) error) error {
 	r.mu.Lock()
 	if err := r.checkFollower(epoch); err != nil {
@@ -214,11 +214,11 @@ func (r *Replica) repair(epoch int32, cut func(context.Context) error) error {
 		r.st.Adopt(st)
 		r.st.Truncated(r.log.EndOffset())
 		r.st.SetLogStart(r.log.LogStart())
-		r.st.Flushed(r.log.FlushedOffset()) // no commit cycle reports the end of an emptied log
+		r.st.Flushed(r.log.FlushedOffset()) // the store does not call Flushed for a log that was reset
 		r.snap.saved, r.snap.bytesSince = saved, bytesSince
 		if end := r.log.EndOffset(); r.snap.retentionLimit > end {
-			// After an unclean election, the log can be truncated below the high watermark. The records
-			// that replace the lost ones are not committed yet, so lower the limit.
+			// After an unclean election, the log can be truncated below the high watermark. The records that replace
+			// the lost ones are not committed yet, so lower the offset up to which the log may compact and delete.
 			r.snap.retentionLimit, r.snap.stable = end, min(end, r.snap.stable)
 			r.log.SetCommitted(r.snap.retentionLimit, r.snap.stable)
 		}
@@ -250,9 +250,9 @@ func (r *Replica) epochEnd(epoch int32) partition.EpochEnd {
 	return partition.EpochEnd{Epoch: found, End: end}
 }
 
-// verifiableEpochEnd is epochEnd for a follower whose log ends at offset, in epoch. It returns -1 if
-// offset is at or below the local start and the first local record has another epoch. The records needed
-// to compare the logs are then gone, and the follower counts as diverged.
+// verifiableEpochEnd is like epochEnd, for a follower whose log ends at offset with a batch of the given
+// epoch. It returns epoch -1 if offset is at or below this log's first local record and that record has
+// another epoch. The records needed to compare the two logs are then gone, so the follower counts as diverged.
 func (r *Replica) verifiableEpochEnd(offset int64, epoch int32) partition.EpochEnd {
 	if start := r.log.LocalStart(); offset <= start {
 		first := r.log.EpochAt(start)
@@ -368,8 +368,8 @@ func (r *Replica) Staged(epoch int32, from int64, maxBytes int) ([]byte, partiti
 	return batches, a, nil
 }
 
-// checkBatchStart verifies that the batch containing the local start begins at from. If not, the log was
-// trimmed after Fetched, and a.LogStart is set to the offset that the follower must reset to.
+// checkBatchStart verifies that the batch that contains start, the first local offset, begins at from. If not, the
+// log was trimmed after the follower's position was accepted, and a.LogStart is set to the offset to reset it to.
 func checkBatchStart(batches []byte, from, start int64, a *partition.FetchAnswer) error {
 	first := start
 	if len(batches) > 0 {

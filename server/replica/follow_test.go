@@ -7,8 +7,8 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// The leader sends its high watermark with the last batch, before the follower has synced that batch. On
-// an idle partition no later response repeats it.
+// The leader sends its high watermark with the last batch, before the follower has synced that batch, and does
+// not repeat it on an idle partition. The follower must still advance to that high watermark after its sync.
 func TestFollowerReachesTheWatermarkThatItWasTold(t *testing.T) {
 	b := openBench(t, &fakeLog{}, nil)
 	b.r.BecomeFollower(3, 2)
@@ -25,8 +25,8 @@ func TestFollowerReachesTheWatermarkThatItWasTold(t *testing.T) {
 	}
 }
 
-// A new follower learns the leader's start together with the batch that contains it, before
-// that batch is synced. On an idle partition no later response repeats the start.
+// A new follower receives the leader's log start offset together with the batch that contains it, and the leader
+// does not repeat it on an idle partition. The follower must still trim to that offset once the batch is synced.
 func TestFollowerTrimsIntoABatchThatWasNotSyncedYet(t *testing.T) {
 	follower := func(t *testing.T) (b *bench, runBackground func()) {
 		var tasks []func()

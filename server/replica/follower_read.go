@@ -15,7 +15,7 @@ type FollowerRead struct {
 	Isolation partition.Isolation
 	// Stream permits a streamed result, as from Replica.Stream.
 	Stream bool
-	// ListAborted makes a ReadCommitted read work as Replica.ReadWithAborted does.
+	// ListAborted makes a ReadCommitted read list the aborted transactions instead of filtering out their batches.
 	ListAborted bool
 }
 
@@ -95,11 +95,11 @@ const LeaderOffsetsTTL = time.Second
 // leaderOffsets are the newest offsets that a leader has reported to any reader on this node.
 type leaderOffsets struct {
 	partition.Offsets
-	expires int64 // by elapsedMs
+	expires int64 // when the offsets become too old to use, in milliseconds on the monotonic clock (elapsedMs)
 }
 
-// NoteLeaderOffsets records offsets that the leader has just reported, and for which its TailKnown
-// succeeded. They also advance this follower's high watermark, ahead of replication.
+// NoteLeaderOffsets records offsets that the leader has just reported to a reader on this node. The leader's high
+// watermark must be current (TailKnown). It also advances this follower's, without waiting for replication.
 func (r *Replica) NoteLeaderOffsets(o partition.Offsets) {
 	expires := r.elapsedMs() + LeaderOffsetsTTL.Milliseconds()
 	r.mu.Lock()
@@ -119,9 +119,9 @@ func (r *Replica) NoteLeaderOffsets(o partition.Offsets) {
 	}
 }
 
-// CaughtUp reports whether this follower can serve a read in place of its leader. It must have all records
-// that are committed according to known and to the leader's last reported offsets, which must be younger
-// than LeaderOffsetsTTL. The result is the follower's offsets with the leader's log start.
+// CaughtUp reports whether this follower can serve a read in place of its leader. It must have every record that is
+// committed according to known, the leader's offsets as the request saw them, and to the last NoteLeaderOffsets, which
+// must be younger than LeaderOffsetsTTL. It returns the follower's offsets with the leader's log start.
 func (r *Replica) CaughtUp(known partition.Offsets) (partition.Offsets, bool) {
 	now := r.elapsedMs()
 	r.mu.Lock()
@@ -134,8 +134,8 @@ func (r *Replica) CaughtUp(known partition.Offsets) (partition.Offsets, bool) {
 	return own, ok
 }
 
-// FindTimeAsFollower is FindTime on a follower. It searches the offsets of a CaughtUp
-// result, and fails unless this replica's log starts where the leader's does.
+// FindTimeAsFollower is like FindTime on a follower. It searches within the offsets in, which CaughtUp
+// returned, and fails unless this replica's log starts where the leader's does.
 func (r *Replica) FindTimeAsFollower(ts int64, in partition.Offsets) (m plog.TimeMatch, ok bool, err error) {
 	return r.FindTimeAsFollowerContext(r.ctx, ts, in)
 }

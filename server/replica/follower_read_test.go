@@ -13,7 +13,7 @@ func followerIn(epoch, partitionEpoch int32, isr ...int32) partition.Leadership 
 	return partition.Leadership{Leader: 2, LeaderEpoch: epoch, PartitionEpoch: partitionEpoch, Replicas: []int32{1, 2}, ISR: isr}
 }
 
-// inSyncFollower follows in epoch 3. It has synced the offsets below 4, and knows a high watermark of 2.
+// inSyncFollower returns an ISR member in leader epoch 3 that has synced offsets 0 to 3 and has a high watermark of 2.
 func inSyncFollower(t *testing.T, change func(*Options)) *bench {
 	b := openBench(t, &fakeLog{}, change)
 	b.r.Apply(followerIn(3, 1, 1, 2))
@@ -22,7 +22,8 @@ func inSyncFollower(t *testing.T, change func(*Options)) *bench {
 	return b
 }
 
-// replicate delivers a response of the leader, with a batch at an offset unless that is nil.
+// replicate delivers a leader's response with high watermark hw to the follower, and syncs the log. If
+// batch is not nil, the response carries it at the given offset.
 func (b *bench) replicate(epoch int32, hw, offset int64, batch []byte) {
 	b.t.Helper()
 	if batch != nil {
@@ -34,7 +35,7 @@ func (b *bench) replicate(epoch int32, hw, offset int64, batch []byte) {
 	b.log.cycle()
 }
 
-// followerEnd returns the offset after the batches that a follower returns.
+// followerEnd reads from the follower at offset from, and returns the offset after the last batch that it got.
 func (b *bench) followerEnd(from int64, iso partition.Isolation) (int64, error) {
 	res, err := b.r.ReadAsFollower(FollowerRead{From: from, MaxBytes: 1 << 20, Isolation: iso})
 	for rest := res.Batches; len(rest) > 0 && err == nil; {

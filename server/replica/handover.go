@@ -11,12 +11,12 @@ import (
 )
 
 // A follower derives producers, idempotency keys and the fence from the batches that it copies. If the
-// leader's log was trimmed or compacted, some of those batches are gone, so the leader sends its last
-// saved state instead. That state covers every removed record (see updateRetentionLimit and trim) and only
-// committed ones. It takes effect when the follower's log reaches its offset.
+// leader's log was trimmed or compacted, some of those batches are gone, so the leader sends its last snapshot
+// (its saved state) instead. The snapshot covers every removed record (see updateRetentionLimit and trim) and
+// only committed ones. It takes effect when the follower's log reaches the snapshot's offset.
 
-// requiredState returns the offset of the saved state that a follower fetching at from needs, or 0 if the
-// batches suffice. last is the epoch of its last batch, or -1 if it has none. The caller holds mu.
+// requiredState returns the offset of the snapshot that a follower fetching at from must install, or 0 if the
+// batches suffice. last is the epoch of the follower's last batch, or -1 if it has none. The caller holds mu.
 func (r *Replica) requiredState(from int64, last int32) int64 {
 	saved := r.snap.saved
 	begins := last < 0 && from > 0 && saved >= from
@@ -27,11 +27,11 @@ func (r *Replica) requiredState(from int64, last int32) int64 {
 	return 0
 }
 
-// errNoState means that the leader has no readable saved state.
+// errNoState means that the leader has no readable state snapshot to send to a follower.
 var errNoState = errors.New("no saved state can be read")
 
-// SavedState returns the last saved state, for a follower that needs it. If no state is readable, it
-// starts a new snapshot and returns an error.
+// SavedState returns the last snapshot of the producers, idempotency keys and fence, for a follower that
+// needs it. If no snapshot is readable, it starts a new one and returns an error.
 func (r *Replica) SavedState() ([]byte, error) {
 	_, state, ok, err := r.log.LoadState(math.MaxInt64)
 	if err == nil && !ok {
@@ -46,8 +46,8 @@ func (r *Replica) SavedState() ([]byte, error) {
 	return state, nil
 }
 
-// TakeState adopts the leader's saved state, which is durable on return. A restart loses it only together
-// with the end of the log, and the follower then receives it again.
+// TakeState installs the leader's snapshot of the producers, idempotency keys and fence, and makes it durable. A
+// restart loses the snapshot only if it also loses the end of the log; the leader then sends the snapshot again.
 func (r *Replica) TakeState(_ context.Context, epoch int32, state []byte) error {
 	offset, err := r.stateOffset(state)
 	if err != nil {
@@ -64,27 +64,27 @@ func (r *Replica) TakeState(_ context.Context, epoch int32, state []byte) error 
 		return r.wrap("take the state of", err)
 	}
 	if offset < at {
-		return nil // the local log is already past that state
+		return nil // the local log is already past the snapshot's offset
 	}
 	r.opts.Logger.Info("taking the leader's saved state", "topic", r.opts.Topic,
 		"partition", r.opts.ID.Partition, "offset", offset, "log_end", at, "epoch", epoch)
-	// The state covers only committed records, so it stays valid if the leader changes during the save.
+	// The snapshot covers only committed records, so it stays valid if the leader changes during the save.
 	if err := r.log.SaveState(at, state); err != nil {
 		return r.wrap("take the state of", err)
 	}
 	return r.repair(epoch, func(context.Context) error { return nil })
 }
 
-// replaceLostState replaces a saved state that describes records lost in an unclean election. Neither a
-// follower nor a restart may use that state. The caller holds mu.
+// replaceLostState starts a new snapshot, because the saved one describes records that were lost in an unclean
+// election. The old one must not be sent to a follower or loaded after a restart. The caller holds mu.
 func (r *Replica) replaceLostState() {
 	r.snap.saved = 0
 	r.snapshotNow()
 }
 
-// checkTakenState runs before a follower appends a batch. Records of a later epoch at offsets that the
-// adopted state covers prove an unclean election, so the follower discards the state, as its leader has.
-// The caller holds mu.
+// checkTakenState runs before a follower appends a batch. If a snapshot from a leader covers the batch's
+// offsets, but the batch has records of a later epoch, there was an unclean election. The follower then
+// discards the snapshot, as its new leader has. The caller holds mu.
 func (r *Replica) checkTakenState(h *record.Header) {
 	if r.st.Ahead() && h.Count > 0 && h.LeaderEpoch > r.stateEpoch {
 		r.st.ForgetAhead()
@@ -92,7 +92,7 @@ func (r *Replica) checkTakenState(h *record.Header) {
 	}
 }
 
-// stateOffset returns the offset up to which a saved state covers the log.
+// stateOffset returns the offset up to which an encoded snapshot covers the log.
 func (r *Replica) stateOffset(state []byte) (int64, error) {
 	st := partition.New(r.opts.Node, partition.DefaultConfig(), r.opts.Limits)
 	if err := st.Restore(state); err != nil {
@@ -101,9 +101,8 @@ func (r *Replica) stateOffset(state []byte) (int64, error) {
 	return st.End(), nil
 }
 
-// truncate truncates the log. If a state adopted from a leader covers offsets beyond the new end, an
-// unclean election has lost committed records. The state is then invalid, so the log is emptied and copied
-// again.
+// truncate truncates the log. If a snapshot received from a leader covers offsets beyond the new end, an unclean
+// election has lost committed records. The snapshot is then invalid, so the log is emptied, to be copied again.
 func (r *Replica) truncate(ctx context.Context, to int64) error {
 	if err := r.log.Truncate(ctx, to); err != nil {
 		return err

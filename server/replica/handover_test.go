@@ -8,7 +8,8 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// handover is a leader whose derived state cannot be rebuilt from its log, and a new follower.
+// handover is a test fixture with a new follower and a leader that has a snapshot of its idempotency keys,
+// producer and fence. Tests remove records from the leader's log, so that the follower needs that snapshot.
 type handover struct {
 	t        *testing.T
 	leader   *bench
@@ -36,21 +37,21 @@ func newHandover(t *testing.T, change func(*Options)) *handover {
 	return h
 }
 
-// keyed is the i-th record, with an Idempotency-Key.
+// keyed returns an append whose record key and Idempotency-Key are both derived from i.
 func keyed(i int) partition.RecordAppend {
 	a := idem(fmt.Sprint("key", i), 1)
 	a.Key = fmt.Append(nil, i)
 	return a
 }
 
-// producing is a record of an idempotent producer.
+// producing returns an append of the idempotent producer id, with sequence number seq.
 func producing(id int64, seq int32) partition.RecordAppend {
 	a := rec("v")
 	a.Key, a.Producer = []byte("p"), &partition.ProducerSeq{ID: id, Seq: seq}
 	return a
 }
 
-// start opens the follower on what a crash left of its log.
+// start opens the follower on log, which is either empty or left over from a crash.
 func (h *handover) start(log *fakeLog) {
 	b := openBench(h.t, log, func(o *Options) { o.Node, o.Config = 2, h.leader.r.Config() })
 	b.r.BecomeFollower(1, 1)
@@ -93,7 +94,8 @@ func (h *handover) remembers() {
 	}
 }
 
-// The batches alone lack the state of trimmed or compacted records, so a retry would be appended twice.
+// A follower cannot derive the idempotency keys and producers of trimmed or compacted records from the batches. It
+// must get them from the leader's snapshot, or it would append a retry a second time once it is elected.
 func TestFollowerTakesOverWhatTheLogLacks(t *testing.T) {
 	remove := func(l *fakeLog, from, to int) { l.batches = append(l.batches[:from:from], l.batches[to:]...) }
 	for _, tc := range []struct {
@@ -122,7 +124,8 @@ func TestFollowerTakesOverWhatTheLogLacks(t *testing.T) {
 	}
 }
 
-// A follower that crashes at any step ends up with the same state.
+// A follower that crashes at any step while it copies the leader's snapshot and log still ends up with the
+// leader's idempotency keys, producers and fence.
 func TestTakingOverIsInterrupted(t *testing.T) {
 	for kill := range 20 {
 		for _, change := range []func(*Options){nil, compacted(10)} {
@@ -149,8 +152,8 @@ func TestTakingOverIsInterrupted(t *testing.T) {
 	}
 }
 
-// A log that starts inside a batch is copied from that batch's base offset, because a follower appends
-// only whole batches.
+// If the leader's log start offset is inside a batch, a follower copies from that batch's base offset,
+// because it can append only whole batches.
 func TestTrimmedIntoABatch(t *testing.T) {
 	l := lead(t, nil)
 	l.r.BecomeLeader(2, 2, []int32{1, 2}, []int32{1})
@@ -183,11 +186,12 @@ func TestTrimmedIntoABatch(t *testing.T) {
 	}
 }
 
-// After an unclean election, an adopted state that is ahead of the log is invalid.
+// A follower has installed its leader's snapshot, but has not copied the log up to the snapshot's offset.
+// If it wins an unclean election, it must discard the snapshot, which describes records that are now lost.
 func TestUncleanElectionForgetsTheState(t *testing.T) {
 	h := newHandover(t, nil)
 	_ = h.leader.log.Trim(t.Context(), 2)
-	for range 3 { // reset, state, a batch
+	for range 3 { // the follower resets its log, installs the snapshot, and copies the first batches
 		exchange(t, h.leader.r, h.follower)
 		h.follower.log.cycle()
 	}
@@ -200,7 +204,7 @@ func TestUncleanElectionForgetsTheState(t *testing.T) {
 		t.Errorf("a record that is not there is a duplicate: %+v", p)
 	}
 
-	// A follower that must truncate below such a state copies the whole log again.
+	// A follower that must truncate its log below the offset of an installed snapshot copies the whole log again.
 	h = newHandover(t, nil)
 	_ = h.leader.log.Trim(t.Context(), 2)
 	for range 4 {
@@ -216,18 +220,18 @@ func TestUncleanElectionForgetsTheState(t *testing.T) {
 	}
 }
 
-// The state of the lost records must not reach the new leader's followers, or return
-// after its restart: it would hide what is appended at those offsets.
+// After an unclean election, the new leader must overwrite a saved snapshot that describes lost records. If that
+// snapshot reached its followers or were loaded after a restart, the new records at those offsets would be ignored.
 func TestUncleanElectionReplacesTheSavedState(t *testing.T) {
 	h := newHandover(t, nil)
 	_ = h.leader.log.Trim(t.Context(), 2)
-	for range 3 { // reset, state, a batch
+	for range 3 { // the follower resets its log, installs the snapshot, and copies the first batches
 		exchange(t, h.leader.r, h.follower)
 		h.follower.log.cycle()
 	}
 	r := h.follower.r
 	r.BecomeLeader(2, 2, []int32{1, 2}, []int32{2})
-	r.wg.Wait() // for the snapshot
+	r.wg.Wait() // wait for the background snapshot
 	state, err := r.SavedState()
 	if err != nil {
 		t.Fatal(err)
@@ -237,12 +241,13 @@ func TestUncleanElectionReplacesTheSavedState(t *testing.T) {
 	}
 }
 
-// Another partial copy is elected. This one is a prefix of it, so it truncates nothing.
+// A follower has installed a snapshot beyond its log end, and another incomplete replica wins an unclean election.
+// The follower has nothing to truncate, so it must discard the snapshot when it receives a batch of the new epoch.
 func TestFollowerForgetsTheStateAfterAnUncleanElection(t *testing.T) {
 	for epoch, forgets := range map[int32]bool{1: false, 2: true} {
 		h := newHandover(t, nil)
 		_ = h.leader.log.Trim(t.Context(), 2)
-		for range 3 { // reset, state, a batch
+		for range 3 { // the follower resets its log, installs the snapshot, and copies the first batches
 			exchange(t, h.leader.r, h.follower)
 			h.follower.log.cycle()
 		}

@@ -6,8 +6,8 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// While a record is in flight to followers the next ones gather in one batch,
-// until the watermark moves.
+// While an earlier record waits for the followers, the leader collects new records in one batch. It writes
+// that batch when the high watermark advances.
 func TestRecordsGatherWhileOthersAreInFlight(t *testing.T) {
 	b := openBench(t, &fakeLog{}, nil)
 	b.r.BecomeLeader(1, 1, []int32{1, 2}, []int32{1, 2})
@@ -42,7 +42,8 @@ func TestRecordsGatherWhileOthersAreInFlight(t *testing.T) {
 	}
 }
 
-// Records are not held if they need no followers, or if the wait would be too long.
+// The leader normally delays writing a batch while earlier ones wait for the followers. Each of these
+// events must end that delay.
 func TestRecordsThatAreNotHeld(t *testing.T) {
 	leaderOnly := rec("leader only")
 	leaderOnly.Acks = partition.AcksLeader
@@ -70,7 +71,7 @@ func TestRecordsThatAreNotHeld(t *testing.T) {
 	}
 }
 
-// A leader without followers is paced by its own disk only.
+// A leader without followers never delays a batch: it requests the next sync even while one is in progress.
 func TestNothingIsHeldAlone(t *testing.T) {
 	b := lead(t, nil)
 	b.begin(rec("first"))

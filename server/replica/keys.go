@@ -22,7 +22,7 @@ const (
 // key lookups pays nothing for it.
 type keyBuild struct {
 	active   atomic.Bool   // mirrors State.IndexesKeys, for reading without the lock
-	from     int64         // the index covers appends from here on; a scan adds the earlier keys
+	from     int64         // the index tracks appends from this offset on; a log scan adds the earlier keys
 	building chan struct{} // non-nil while that scan runs, and closed when it ends
 	ready    bool
 	windows  keyWindows
@@ -53,8 +53,8 @@ func (r *Replica) Key(ctx context.Context, key []byte) (offset int64, live bool,
 	return found[0].Offset, found[0].Live, nil
 }
 
-// lookUp finds the last committed write of each key, using the index and the earlier scan results that
-// known returns. It calls find to scan the log for the remaining keys, and then tries again.
+// lookUp finds the last committed write of each key. It tries the key index, together with the function known, which
+// returns what earlier log scans found. It calls find to scan the log for the remaining keys, and then tries again.
 func (r *Replica) lookUp(
 	ctx context.Context, keys []partition.KeyHash, known func(partition.KeyHash) *partition.KnownKey,
 	find func(missing []partition.KeyHash) error,
@@ -179,12 +179,12 @@ func (r *Replica) checkIndexable() error {
 	return r.st.TailKnown()
 }
 
-// keyAdder collects the keys of a batch's records below the offset limit.
+// keyAdder receives the keys that scanKeys reads from each batch. It ignores records at or above the offset limit.
 type keyAdder interface {
 	AddBatch(h *record.Header, limit int64, keys []partition.BatchKey)
 }
 
-// scanKeys collects the keys between two offsets. The first batch may add keys from before from.
+// scanKeys reads the keys at offsets [from, limit) into a keyAdder. If from is inside a batch, it reads all of it.
 func (r *Replica) scanKeys(ctx context.Context, from, limit int64, to keyAdder) error {
 	var (
 		reader record.Reader
@@ -208,7 +208,7 @@ func (r *Replica) searchKey(ctx context.Context, key []byte, condition bool) (*p
 		return nil, err
 	}
 	r.mu.Lock()
-	if !r.st.IndexesKeys() { // dropped since the build; the caller tries again
+	if !r.st.IndexesKeys() { // the key index was dropped after buildKeys; the caller tries again
 		r.mu.Unlock()
 		return nil, nil
 	}
@@ -249,7 +249,7 @@ func (r *Replica) scan(ctx context.Context, from, limit int64, fn func(batch []b
 		}
 		batches, err := r.log.Read(ctx, from, end, scanBytes, true)
 		if err != nil {
-			if start := r.log.LocalStart(); start > from { // a trim overtook the scan
+			if start := r.log.LocalStart(); start > from { // the log was trimmed past from during the scan
 				from = start
 				continue
 			}

@@ -43,13 +43,13 @@ func TestKeysOfPlainTopics(t *testing.T) {
 	}
 }
 
-// TestKeysMatchTheModel writes and looks up random keys, with an index that
-// holds fewer of them than there are, and compares with a plain map.
+// TestKeysMatchTheModel writes and looks up random keys, and compares the results with a plain map. The
+// key index is too small for all keys, so some lookups must scan the log.
 func TestKeysMatchTheModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		b := lead(t, compacted(rapid.IntRange(2, 4).Draw(rt, "keys")))
 		ctx := context.Background()
-		staged, settled := map[string]int64{}, map[string]int64{} // last write; negative: a tombstone
+		staged, settled := map[string]int64{}, map[string]int64{} // each key's last offset, or -offset-1 for a tombstone
 		for range rapid.IntRange(1, 50).Draw(rt, "steps") {
 			key := fmt.Sprintf("k%d", rapid.IntRange(0, 7).Draw(rt, "key"))
 			switch rapid.IntRange(0, 5).Draw(rt, "what") {
@@ -85,8 +85,8 @@ func TestKeysMatchTheModel(t *testing.T) {
 			default:
 				b.write(rt, key, staged)
 			}
-			// A lookup waits until the records staged before the index was built are committed, so commit
-			// them.
+			// The first lookup builds the key index and blocks until all earlier records are committed. So commit
+			// after every step until the index exists.
 			if !b.r.keys.active.Load() {
 				b.log.cycle()
 				for k, v := range staged {
@@ -198,8 +198,8 @@ func TestColdKeyIsFoundInTheLog(t *testing.T) {
 	}
 }
 
-// TestCompareAndSwapOfOneKey counts up a key from many goroutines: every
-// success builds on the one before.
+// TestCompareAndSwapOfOneKey increments a counter from many goroutines with conditional writes to one key.
+// No increment may be lost or repeated.
 func TestCompareAndSwapOfOneKey(t *testing.T) {
 	d := openDisk(t, vfs.NewMem(), "data", 1, compacted(0))
 	defer d.close()
@@ -296,12 +296,13 @@ func TestIndexGoesWithThePolicy(t *testing.T) {
 	}
 }
 
-// The index treats the records of its initial scan as committed, so a lookup must wait until they are.
+// The key index is built by a log scan that includes uncommitted records, so a lookup must wait until the
+// high watermark has passed them.
 func TestFirstLookUpWaitsForTheWatermark(t *testing.T) {
 	b := lead(t, compacted(0))
 	v := "v"
 	b.put(kv("k", &v))
-	b.begin(kv("k", &v)) // staged
+	b.begin(kv("k", &v)) // not committed until the b.log.cycle call below
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if _, err := b.r.findKey(context.Background(), []byte("k")); err != nil { // builds the index

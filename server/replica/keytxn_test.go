@@ -33,7 +33,7 @@ func (k *keyTable) must(offset int64, err error) int64 {
 	return offset
 }
 
-// put writes a key if it was last written at match; NoOffset is no condition.
+// put writes a key on the condition that its last write is at offset match, or unconditionally if match is NoOffset.
 func (k *keyTable) put(key string, match int64) (int64, error) {
 	a := kv(key, &key)
 	a.Cond.IfKeyOffset = match
@@ -57,7 +57,7 @@ func (k *keyTable) end(producer int64, commit bool) {
 	k.must(k.wait(k.r.Mark(record.Marker{ProducerID: producer, Commit: commit, Number: record.TxnNumber{Offset: k.ends}})))
 }
 
-// has checks single look-ups and a listing.
+// has checks that both Key and KeysFrom return the wanted offset for each key.
 func (k *keyTable) has(want map[string]int64) {
 	k.t.Helper()
 	var keys [][]byte
@@ -78,7 +78,8 @@ func (k *keyTable) has(want map[string]int64) {
 	}
 }
 
-// Keys stay usable beside an open transaction, whether or not it fits in the index.
+// Key lookups and conditional writes keep working while a transaction is open, whether or not its keys fit
+// in the key index.
 func TestKeysBesideAnOpenTransaction(t *testing.T) {
 	for _, limit := range []int{2, 100} {
 		for _, restart := range []bool{false, true} {
@@ -96,7 +97,7 @@ func TestKeysBesideAnOpenTransaction(t *testing.T) {
 				for _, key := range []string{"t3", "a", "b", "c"} {
 					want[key] = k.must(k.put(key, partition.NoOffset))
 				}
-				delete(later, "t3") // overwritten
+				delete(later, "t3") // the non-transactional write of t3 is later, so it wins even after the commit
 				k.transact(2, "aborted")
 				k.transact(2, "a")
 				k.end(2, false)

@@ -9,21 +9,21 @@ import (
 )
 
 const (
-	// maxWindows is how many clients can list keys at different offsets of a partition without evicting
-	// each other's windows. Each window holds up to Limits.Keys keys.
+	// maxWindows is how many partition.KeyWindow caches a replica keeps, and so how many clients can list keys
+	// at different offsets without evicting each other's cache. Each cache holds up to Limits.Keys keys.
 	maxWindows = 2
-	// windowTTL is how long the windows are kept after their last use, at least; at most twice as long.
+	// windowTTL is the period of the timer that frees the key caches if no lookup has used them since its last run.
 	windowTTL = time.Minute
 )
 
-// keyWindows caches the scan results of KeysFrom. The replica's lock guards it.
+// keyWindows caches the last writes of keys that KeysFrom found by scanning the log. The replica's lock guards it.
 type keyWindows struct {
 	list  []*partition.KeyWindow // most recently updated first
-	used  bool                   // a lookup has used a window since the timer was set
+	used  bool                   // a lookup has found a key in list since timer was last set
 	timer *time.Timer            // runs expireWindows; nil if not set
 }
 
-// known returns the most recent information that any window has about a key, or nil.
+// known returns a key's last write according to the most up-to-date cached scan that covers it, or nil if none does.
 func (k *keyWindows) known(h partition.KeyHash, from int64) (newest *partition.KnownKey) {
 	for _, w := range k.list {
 		if known := w.FindFrom(h, from); known != nil && (newest == nil || known.Below > newest.Below) {
@@ -33,7 +33,7 @@ func (k *keyWindows) known(h partition.KeyHash, from int64) (newest *partition.K
 	return newest
 }
 
-// take removes and returns a window that contains the key, or returns nil.
+// take removes and returns a cached scan that covers the key, or returns nil if none does.
 func (k *keyWindows) take(h partition.KeyHash, from int64) *partition.KeyWindow {
 	i := slices.IndexFunc(k.list, func(w *partition.KeyWindow) bool { return w.FindFrom(h, from) != nil })
 	if i < 0 {
@@ -51,10 +51,10 @@ func (k *keyWindows) forget() {
 	*k = keyWindows{}
 }
 
-// KeysFrom is Key for many keys that were written at or after from. It serves a client that reads the log
-// from there and wants only each key's latest record. Keys that do not fit in the index are found by one
-// scan, which also caches the keys that follow them. For a key without a committed write at or after from,
-// the result is an arbitrary offset below from.
+// KeysFrom is like Key, for many keys that were written at or after offset from. It serves a client that
+// reads the log from there and wants only each key's latest record. Keys that do not fit in the index are
+// found by one log scan, which also caches the keys that follow them. For a key without a committed write
+// at or after from, the result is an arbitrary offset below from.
 func (r *Replica) KeysFrom(ctx context.Context, from int64, keys [][]byte) ([]partition.KeyState, error) {
 	hashes := make([]partition.KeyHash, len(keys))
 	for i, key := range keys {
@@ -69,11 +69,11 @@ func (r *Replica) KeysFrom(ctx context.Context, from int64, keys [][]byte) ([]pa
 	})
 }
 
-// readWindow scans the log to update the window that has the first missing key, or to create one for all
-// missing keys. During the scan, the window is not in the list, so it needs no lock.
+// readWindow scans the log to update the key cache (partition.KeyWindow) that has the first missing key, or to
+// create one for all missing keys. During the scan, the cache is not in r.keys.windows, so it needs no lock.
 func (r *Replica) readWindow(ctx context.Context, from int64, missing []partition.KeyHash) error {
 	r.mu.Lock()
-	if !r.st.IndexesKeys() { // dropped since the build; the caller tries again
+	if !r.st.IndexesKeys() { // the key index was dropped meanwhile; the caller tries again
 		r.mu.Unlock()
 		return nil
 	}
@@ -105,7 +105,7 @@ func (r *Replica) readWindow(ctx context.Context, from int64, missing []partitio
 	return nil
 }
 
-// expireWindows drops the windows unless they were used since the timer was set.
+// expireWindows frees the cached key scans, unless a lookup has used one since the timer was last set.
 func (r *Replica) expireWindows() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

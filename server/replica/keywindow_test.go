@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// A client that lists keys in log order looks up a few at a time. One scan serves as many keys as fit in a
-// window, even with concurrent writes.
+// A client that lists keys in log order looks up a few at a time. One log scan caches as many keys as
+// Limits.Keys allows, so that most lookups need no scan, even if keys are written in between.
 func TestListingKeysReadsTheLogSeldom(t *testing.T) {
 	const room, keys, asked = 50, 1000, 10
 	b := lead(t, compacted(room))
@@ -33,19 +33,20 @@ func TestListingKeysReadsTheLogSeldom(t *testing.T) {
 				t.Fatalf("key %d: %+v", want, k)
 			}
 		}
-		b.put(kv(fmt.Sprint("k", from), &v)) // it was listed
+		b.put(kv(fmt.Sprint("k", from), &v)) // overwrite a key that has already been listed
 	}
 	if reads := b.log.reads - before; reads > 2*keys/room {
 		t.Errorf("the log was read %d times", reads)
 	}
-	for want := range 2 { // the windows are kept for a while after their last use
+	for want := range 2 { // the first call keeps the recently used key caches, and the second frees them
 		if b.r.expireWindows(); (len(b.r.keys.windows.list) == 0) != (want == 1) {
 			t.Errorf("%d windows", len(b.r.keys.windows.list))
 		}
 	}
 }
 
-// Each new window evicts one that holds other keys of the same request.
+// KeysFrom must find all keys even if they are spread over more cached log scans than a replica keeps
+// (maxWindows), so that each new scan evicts one with other keys of the same request.
 func TestKeysThatSpanMoreWindowsThanAreKept(t *testing.T) {
 	const room, keys = 2, 20
 	b := lead(t, compacted(room))

@@ -11,8 +11,8 @@ import (
 // errDeposed fails the waiting appends of a replica that has lost leadership.
 var errDeposed = errors.New("the leader changed")
 
-// Apply applies the partition's metadata, unless it is older than the current one. It copies the slices in
-// l. During a repair of the log, it retains l instead and applies it afterward.
+// Apply applies the partition's leader and replica sets, unless l is older than the current metadata. It copies
+// the slices in l. While the log is being truncated or reset, it retains l instead and applies it afterward.
 func (r *Replica) Apply(l partition.Leadership) {
 	r.mu.Lock()
 	if r.repairing {
@@ -119,8 +119,8 @@ func (r *Replica) SetFullNodes(nodes []int32) {
 	r.st.SetFullNodes(nodes)
 }
 
-// repeatTrim applies a trim that an earlier leader made in epoch. It immediately hides the records below
-// start, except those of later epochs, and deletes them after a snapshot. The caller holds mu.
+// repeatTrim applies a log trim that an earlier leader made in epoch. It immediately hides the records below
+// start, except those of later epochs, and deletes them once a state snapshot is saved. The caller holds mu.
 func (r *Replica) repeatTrim(start int64, epoch int32) {
 	if _, end := r.log.EpochEnd(epoch); end >= 0 {
 		start = min(start, end)
@@ -131,8 +131,8 @@ func (r *Replica) repeatTrim(start int64, epoch int32) {
 	}
 }
 
-// proposeIfBlocked proposes an ISR change before the next Tick if commits wait for it. The caller holds
-// mu.
+// proposeIfBlocked proposes an ISR change now, instead of at the next Tick, if eligible replicas outside
+// the ISR (KIP-966) hold back the high watermark until the controller clears them. The caller holds mu.
 func (r *Replica) proposeIfBlocked() {
 	if r.st.BlockedByEligible() {
 		r.propose(r.elapsedMs())
@@ -145,7 +145,7 @@ func (r *Replica) propose(now int64) {
 	}
 }
 
-// Life returns the value that a follower's next fetch must carry in partition.Fetch.Life.
+// Life returns the log incarnation number that a follower must echo in partition.Fetch.Life, or 0 if any is accepted.
 func (r *Replica) Life(node int32) uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -171,21 +171,21 @@ func (r *Replica) PendingISR() *partition.Proposal {
 	return r.st.Pending()
 }
 
-// ProposalStands records that the controller has applied p or still may; see
-// partition.State.ProposalStands.
+// ProposalStands records that the controller has applied the ISR change p, or that the outcome is unknown.
+// The replicas that p adds then hold back the high watermark until new metadata arrives.
 func (r *Replica) ProposalStands(p *partition.Proposal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.st.ProposalStands(p)
 }
 
-// ProposalFailed records that p was rejected or never sent.
+// ProposalFailed records that the ISR change p was rejected by the controller or never sent.
 func (r *Replica) ProposalFailed(p *partition.Proposal) {
 	r.updateProposal(func() bool { return r.st.ProposalFailed(p) })
 }
 
-// Exclude removes the absent nodes that p would add to the ISR, and returns the remaining proposal, or nil
-// if no change remains; see partition.State.Exclude.
+// Exclude removes the absent (dead or re-registered) nodes that the ISR change p would add. It returns the
+// remaining proposal, or nil if no change remains; see partition.State.Exclude.
 func (r *Replica) Exclude(p *partition.Proposal, absent []int32) (left *partition.Proposal) {
 	r.updateProposal(func() (advanced bool) {
 		left, advanced = r.st.Exclude(p, absent)

@@ -7,9 +7,9 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// fullLog is everything that a Replica needs from its log. Unlike the released Log, it may
-// grow. Add a method here instead of testing for it with a type assertion. Methods without
-// a comment are those of plog.Log.
+// fullLog is everything that a Replica needs from its log. Unlike the exported Log interface, which must
+// stay compatible, it may gain methods. Add a method here instead of testing for it with a type assertion.
+// Methods without a comment are those of plog.Log.
 type fullLog interface {
 	// LogStart is the first offset that clients can read. Trim and retention advance it.
 	LogStart() int64
@@ -44,7 +44,7 @@ type fullLog interface {
 	remover
 }
 
-// fullStore is everything that a Replica needs from the store. Unlike the released Store, it may grow.
+// fullStore is everything that a Replica needs from the store. Unlike the exported Store, it may gain methods.
 type fullStore interface {
 	Store
 	exhaustible
@@ -61,8 +61,8 @@ type plogMethods interface {
 	remover
 }
 
-// localLog is the fullLog whose records are all on this node: its two starts are equal, and
-// its reads ignore the context.
+// localLog implements fullLog for a log whose records are all on this node: LogStart equals LocalStart,
+// and its reads ignore the context.
 type localLog struct{ plogMethods }
 
 func (l localLog) LogStart() int64   { return l.StartOffset() }

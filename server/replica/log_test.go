@@ -11,8 +11,8 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// tieredLog treats the records below localStart as remote: it counts their reads, and a
-// context can cancel them.
+// tieredLog simulates tiered storage: records below localStart count as remote. Reads of them are counted
+// in remoteReads, and fail if the context is done.
 type tieredLog struct {
 	fullLog
 	localStart  int64
@@ -55,7 +55,8 @@ func (l *tieredLog) Scan(ctx context.Context, from int64, fn func([]byte, record
 	return l.fullLog.Scan(ctx, from, fn)
 }
 
-// leadTiered opens a leader with offsets 2 to 9, of which 6 to 9 are local. Node 2 follows it.
+// leadTiered opens a leader whose log has offsets 2 to 9, of which 2 to 5 are in remote storage. Node 2 is
+// a follower outside the ISR.
 func leadTiered(t *testing.T) (*bench, *tieredLog) {
 	t.Helper()
 	b := lead(t, nil)
@@ -116,7 +117,8 @@ func TestRecoveryKeyScansAndReplicationUseTheLocalStart(t *testing.T) {
 	if _, a, err = b.r.Staged(2, 4, 1); !errors.Is(err, partition.ErrOffsetTrimmed) || a.LogStart != 6 {
 		t.Errorf("a lagging follower is reset to %d, want 6: %v", a.LogStart, err)
 	}
-	// A follower trims its log to the start in a successful response, so that must be the log start.
+	// A follower trims its log to a.LogStart, so a successful response must carry the log start (2), not the
+	// first local offset (6).
 	if batches, a, err := b.r.Staged(2, 6, 1); err != nil || len(batches) == 0 || a.LogStart != 2 {
 		t.Errorf("batches for a follower: %d bytes, %+v, %v", len(batches), a, err)
 	}

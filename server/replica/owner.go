@@ -10,12 +10,12 @@ import (
 
 var _ plog.Owner = (*Replica)(nil)
 
-// Seal passes the open batch to the log. The store calls it when a commit cycle starts.
+// Seal passes the open batch to the log. The store calls it at the start of each commit cycle (group commit).
 func (r *Replica) Seal() {
 	r.mu.Lock()
-	r.dirty = true // this cycle takes the batch, so seal must not request another
+	r.dirty = true // the current commit cycle writes the batch, so seal must not request another cycle
 	r.seal()
-	// On a follower, followBatch has already notified the watchers.
+	// Only a leader must notify replication of new batches here. On a follower, followBatch has done that.
 	announce := r.unannounced && r.st.Role() == partition.RoleLeader
 	r.dirty, r.unannounced = false, false
 	r.mu.Unlock()
@@ -24,8 +24,8 @@ func (r *Replica) Seal() {
 	}
 }
 
-// Flushed advances the high watermark and opens the gates. The store calls it when a commit cycle has
-// synced all offsets below end.
+// Flushed advances the high watermark and wakes the requests that wait for the sync or the commit. The
+// store calls it when a commit cycle (group commit) has synced all offsets below end.
 func (r *Replica) Flushed(end int64, c *plog.Cycle) {
 	cycle := &partition.Cycle{
 		ID: c.ID, Start: c.Start, SyncStart: c.SyncStart, End: c.End,
@@ -49,7 +49,7 @@ func (r *Replica) Flushed(end int64, c *plog.Cycle) {
 	}
 }
 
-// notifyAll notifies the subscribers and the watchers. The caller must not hold mu.
+// notifyAll notifies both readers (Subscribe) and replication (Watch) of a change. The caller must not hold mu.
 func (r *Replica) notifyAll() {
 	r.subs.notify()
 	r.watchers.notify()
@@ -66,7 +66,7 @@ func (r *Replica) afterAdvance(moved bool) wakeups {
 	}
 	r.st.SetLogStart(r.log.LogStart())
 	r.updateRetentionLimit()
-	r.snapshotIfDue() // covers the batches replayed by Open, even if nothing is appended
+	r.snapshotIfDue() // batches that Open replayed need a snapshot too, even if nothing more is appended
 	if r.batchHeld() {
 		r.releaseBatch()
 	}
@@ -74,8 +74,8 @@ func (r *Replica) afterAdvance(moved bool) wakeups {
 }
 
 // updateRetentionLimit sets the offset up to which the log may compact and delete. That is the high
-// watermark, but at most the last snapshot if there is derived state, which a restart must be able to
-// rebuild.
+// watermark, but at most the last snapshot's offset if there are producers, idempotency keys or a fence,
+// because a restart rebuilds those from the records after the snapshot.
 func (r *Replica) updateRetentionLimit() {
 	hw := r.st.HighWatermark()
 	if r.snap.saved < hw && r.st.HasDerived() {
@@ -83,18 +83,18 @@ func (r *Replica) updateRetentionLimit() {
 	}
 	stable := min(hw, r.st.LastStable())
 	if hw < r.snap.saved {
-		// The saved state, which may come from the leader, has forgotten the transactions that ended
-		// before its offset. This log may not have their markers yet, so compaction must not advance.
+		// The snapshot, which may come from the leader, omits the transactions that ended before its offset. This
+		// log may not have their markers yet, so compaction must not advance.
 		stable = r.snap.stable
 	}
-	// Never lower the limits. State that was derived after they were set comes from records above them.
+	// Never lower the limits: a producer or key that appeared after they were set comes from records above them.
 	if hw > r.snap.retentionLimit || stable > r.snap.stable {
 		r.snap.retentionLimit, r.snap.stable = max(hw, r.snap.retentionLimit), max(stable, r.snap.stable)
 		r.log.SetCommitted(r.snap.retentionLimit, r.snap.stable)
 	}
 }
 
-// snapshotIfDue starts a snapshot after SnapshotBytes, and otherwise sets the timer for the next one.
+// snapshotIfDue starts a snapshot if SnapshotBytes were appended since the last one, and otherwise sets a timer.
 func (r *Replica) snapshotIfDue() {
 	s := &r.snap
 	if s.running || r.down != nil || r.st.Ahead() {
@@ -124,7 +124,7 @@ func (r *Replica) Failed(err error) {
 // failWaiters fails all waiting requests with err.
 func (r *Replica) failWaiters(err error) wakeups {
 	woken := r.gates.fail(err)
-	if r.pack.b != nil { // the open batch keeps its records, and later waiters need a new gate
+	if r.pack.b != nil { // the open batch keeps its records; later requests must not wait on its failed gate
 		woken = append(woken, r.pack.gate.fail(err)...)
 		r.pack.gate = &gate{}
 	}
@@ -150,8 +150,8 @@ func (x *rate) add(n int64, took time.Duration) {
 	x.bytesPerSecond += (v - x.bytesPerSecond) / 8
 }
 
-// These limit the retry hint. A shorter one is below the scheduler's precision, and a longer one would
-// leave a recovered disk idle.
+// These limit ThrottledError.RetryAfter. A shorter delay is below the scheduler's precision, and a longer
+// one would leave a recovered disk idle.
 const (
 	minRetryAfter = time.Millisecond
 	maxRetryAfter = 5 * time.Second

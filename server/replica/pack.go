@@ -28,9 +28,9 @@ func (p *Builders) get(codec record.Codec) *record.Builder {
 
 func (p *Builders) put(b *record.Builder) { p.pool.Put(b) }
 
-// pack is the open batch, which collects single records for the next commit cycle. The records already
-// have offsets and are part of the partition's state, so the batch is always appended to the log, even if
-// leadership is lost.
+// pack is the open batch, which collects single records for the next commit cycle (group commit). The
+// records already have offsets and are part of the partition's state, so the batch is always appended to
+// the log, even if leadership is lost.
 type pack struct {
 	b                 *record.Builder // nil if no batch is open
 	base              int64
@@ -90,7 +90,7 @@ func (r *Replica) seal() {
 	p.gate = nil
 }
 
-// append appends a batch to the log and queues its gate. The batch must already be staged in r.st.
+// append appends a batch to the log and queues g, on which its requests wait. r.st must have assigned its offsets.
 func (r *Replica) append(batch []byte, g *gate) {
 	h, err := record.ParseHeader(batch)
 	if err != nil || h.NextOffset() > r.st.End() {
@@ -105,7 +105,7 @@ func (r *Replica) append(batch []byte, g *gate) {
 	r.gates.push(g)
 }
 
-// gateAt returns the gate that opens when the log reaches offset.
+// gateAt returns the gate on which a request can wait until the records below offset are synced or committed.
 func (r *Replica) gateAt(offset int64) *gate {
 	if r.pack.b != nil && offset > r.pack.base {
 		return r.pack.gate
@@ -113,16 +113,16 @@ func (r *Replica) gateAt(offset int64) *gate {
 	return r.gates.at(offset)
 }
 
-// setDirty records that a commit cycle is needed. It reports whether the caller must request one with
-// log.MarkDirty, preferably after releasing mu.
+// setDirty records that the log has new data for the store's next commit cycle (group commit). It reports
+// whether the caller must request that cycle with log.MarkDirty, preferably after releasing mu.
 func (r *Replica) setDirty() bool {
 	first := !r.dirty
 	r.dirty = true
 	return first
 }
 
-// maxHoldMs is how long readyToSeal holds the open batch while records keep arriving. It limits the
-// latency that holding adds when the followers are slow.
+// maxHoldMs is the longest time, in milliseconds, for which readyToSeal delays the write of the open batch
+// while records keep arriving. It limits the latency that this batching adds when the followers are slow.
 const maxHoldMs = 5
 
 // readyToSeal reports whether to request a commit cycle for the open batch now. Replication takes several
@@ -136,11 +136,11 @@ func (r *Replica) readyToSeal(now moment, acks partition.Acks) bool {
 	return r.pack.base <= r.st.HighWatermark() || now.elapsed-r.pack.opened.elapsed >= maxHoldMs
 }
 
-// batchHeld reports whether the open batch is waiting for the high watermark to advance.
+// batchHeld reports whether the open batch's write is delayed until the high watermark advances; see readyToSeal.
 func (r *Replica) batchHeld() bool { return r.pack.b != nil && !r.dirty }
 
-// releaseBatch requests a commit cycle for the held batch. Calling MarkDirty under mu is safe, because it
-// does not call the replica.
+// releaseBatch asks the store to write the open batch, whose write readyToSeal had delayed. Calling
+// MarkDirty under mu is safe, because it does not call the replica.
 func (r *Replica) releaseBatch() {
 	r.dirty = true
 	r.log.MarkDirty()

@@ -16,15 +16,15 @@ type Pending struct {
 	res      partition.Appended
 	err      error // if not nil, the result instead of res
 	gate     *gate // nil if the result was known immediately
-	atCommit bool  // done at the high watermark, instead of at the local sync
+	atCommit bool  // done is closed when the append is committed, not already when it is synced on this node
 	appended bool  // the request appended records; false for a duplicate or a rejection
 	// relayed means that another node provides the result: res and err are unset until done is closed.
 	relayed bool
 	done    <-chan struct{}
 }
 
-// Decision returns, without waiting, what Wait will return unless the wait itself fails.
-// Clients must not see it before then. It is zero for a Pending from NewRelayed.
+// Decision returns, without waiting, the result that Wait will return unless the wait itself fails. The result must not
+// be sent to a client before Wait returns. It is zero for an append forwarded to another node (NewRelayed).
 func (p *Pending) Decision() (partition.Appended, error) {
 	if p.relayed {
 		return partition.Appended{}, nil
@@ -47,8 +47,8 @@ func (p *Pending) Done() <-chan struct{} { return p.done }
 // state (a conflict, fence or sequence gap), is returned once that state is committed.
 //
 // If ctx is done first, or this node loses leadership or its disk, the error is
-// partition.ErrOutcomeUnknown. In the last two cases, a rejected request gets ErrNotLeader instead,
-// because it appended nothing.
+// partition.ErrOutcomeUnknown. The exception is a request that was waiting to be rejected: it appended
+// nothing, so a lost leadership or disk gives ErrNotLeader.
 func (p *Pending) Wait(ctx context.Context) (partition.Appended, error) {
 	select {
 	case <-p.done:
@@ -85,8 +85,8 @@ func (p *Pending) failure() error {
 	return p.gate.flushErr
 }
 
-// Cycle returns the commit cycle that synced the append on this node, or nil for acks=none and if nothing
-// was appended. Call it after Done is closed.
+// Cycle returns the commit cycle (the store's group commit) that synced the append on this node. It
+// returns nil for acks=none, or if nothing was appended. Call it after Done is closed.
 func (p *Pending) Cycle() *partition.Cycle {
 	if p.gate == nil || !p.appended {
 		return nil
@@ -118,7 +118,7 @@ var closedChan = func() chan struct{} {
 // gate blocks requests until an offset is synced on this node or committed. The replica's lock guards its
 // fields, but a waiter may read its result without the lock once its channel is closed.
 type gate struct {
-	end   int64 // the offset to reach
+	end   int64 // the requests wait for all offsets below end
 	bytes int64 // the size of the gate's batch, if it has one
 
 	flushed, committed  chan struct{} // created for the first waiter
@@ -160,8 +160,8 @@ func (w *wakeups) add(ch chan struct{}) {
 	}
 }
 
-// gates is a queue ordered by offset. It has a gate for each sealed batch, and for other offsets that
-// requests wait for. The gates in q[:synced] are flushed and wait only for the high watermark.
+// gates is the queue of waiting points, ordered by offset. It has a gate for each batch appended to the log, and for
+// other offsets that requests wait for. The gates in q[:synced] are flushed and wait only for the high watermark.
 type gates struct {
 	q      []*gate
 	synced int

@@ -15,7 +15,7 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// disk is a replica on a real store.
+// disk is a replica on a real plog.Store instead of a fakeLog.
 type disk struct {
 	tb    testing.TB
 	fs    vfs.FS
@@ -71,7 +71,8 @@ type ledger struct {
 	acked map[string]partition.Appended
 }
 
-// writer appends with Idempotency-Keys and a producer until stop is closed.
+// writer appends records until stop is closed or an append fails, and records each acknowledgment. Every
+// third record is from the idempotent producer pid, and the others have an Idempotency-Key.
 func (l *ledger) writer(r *Replica, name string, pid int64, stop <-chan struct{}) {
 	for n := int32(0); ; n++ {
 		select {
@@ -150,7 +151,8 @@ func powerLoss(t *testing.T, seed uint64) {
 	d.close()
 }
 
-// verify retries the acknowledged appends.
+// verify checks that the log has no gaps, and that each acknowledged append with an Idempotency-Key is at
+// its offset and is a duplicate when retried.
 func (d *disk) verify(known map[string]partition.Appended) {
 	d.tb.Helper()
 	b := &bench{tb: d.tb, t: d.tb, r: d.r}
@@ -167,7 +169,7 @@ func (d *disk) verify(known map[string]partition.Appended) {
 	}
 	for key, want := range known {
 		a := idem(key, 1)
-		if n := stored[want.Offset]; n == "" { // an idempotent producer's record; only its last five are remembered
+		if n := stored[want.Offset]; n == "" { // a producer's record: only its last five can be retried, so skip it
 			continue
 		} else if n != key {
 			d.tb.Fatalf("%s was answered with offset %d; there is %q", key, want.Offset, n)
@@ -211,9 +213,8 @@ func TestTrimAndReopen(t *testing.T) {
 	}
 }
 
-// BenchmarkAppendRecord64 is 64 goroutines that append records of 100 bytes to
-// one partition and wait for each, on a memory disk whose sync costs nothing,
-// and on the real one.
+// BenchmarkAppendRecord64 runs 64 goroutines that each append 100-byte records to one partition and wait for
+// every acknowledgment. It runs on an in-memory file system, whose syncs are free, and on the real disk.
 func BenchmarkAppendRecord64(b *testing.B) {
 	for _, c := range []struct {
 		name string
@@ -259,7 +260,8 @@ func benchmarkAppend(b *testing.B, fs vfs.FS, dir string) {
 	b.ReportMetric(float64(b.N)/float64(d.cycles()-before), "records/cycle")
 }
 
-// cycles returns the number of commit cycles so far.
+// cycles appends a record and returns the ID of the commit cycle (group commit) that synced it. The IDs
+// count up, so the difference between two results is the number of cycles in between.
 func (d *disk) cycles() uint64 {
 	p, err := d.r.BeginRecord(rec("last"))
 	if err != nil {
@@ -271,7 +273,7 @@ func (d *disk) cycles() uint64 {
 	return p.Cycle().ID
 }
 
-// BenchmarkBeginRecord is the path under the lock alone.
+// BenchmarkBeginRecord measures BeginRecord on a fake log, without I/O and without waiting for acknowledgments.
 func BenchmarkBeginRecord(b *testing.B) {
 	t := lead(b, func(o *Options) { o.StagedBytes = 1 << 40 })
 	value := make([]byte, 100)
@@ -289,8 +291,8 @@ func BenchmarkBeginRecord(b *testing.B) {
 	}
 }
 
-// A leader may have larger journal files than its follower, and take larger
-// batches from clients.
+// A follower must accept a batch (5 MiB) that is larger than its own journal files (4 MiB), because its
+// leader may be configured with larger ones.
 func TestFollowerWithASmallerJournal(t *testing.T) {
 	d := openDisk(t, vfs.NewMem(), "data", 1, nil)
 	defer d.close()
@@ -327,7 +329,7 @@ func TestCloseOfAnEmptiedLog(t *testing.T) {
 	}
 }
 
-// overtakenLog loses its first records just before they are scanned.
+// overtakenLog trims itself to start at the beginning of each Scan, as if retention ran concurrently.
 type overtakenLog struct {
 	Log
 	start int64
@@ -340,7 +342,7 @@ func (l overtakenLog) Scan(ctx context.Context, from int64, fn func([]byte, reco
 	return l.Log.Scan(ctx, from, fn)
 }
 
-// A partition is opened at its first use, while retention already runs on its log.
+// A replica is opened at its first use, so retention may trim the log while Open replays it. Open must still succeed.
 func TestOpenWhileRetentionTrims(t *testing.T) {
 	for _, start := range []int64{2, 3} {
 		fs := vfs.NewMem()

@@ -71,7 +71,7 @@ func TestNewLeaderDoesNotKnowItsTail(t *testing.T) {
 	if _, _, err := b.r.Read(1, 1, partition.ReadUncommitted); !errors.Is(err, partition.ErrOffsetNotAvailable) {
 		t.Errorf("read above the watermark: %v", err)
 	}
-	// An out-of-range error would reveal a high watermark below the acknowledged records.
+	// The new leader's high watermark may still be below acknowledged records, and an out-of-range error would reveal it.
 	if _, _, err := b.r.Read(5, 1, partition.ReadUncommitted); !errors.Is(err, partition.ErrOffsetNotAvailable) {
 		t.Errorf("read beyond the end: %v", err)
 	}
@@ -104,8 +104,8 @@ func TestListenersComeAndGo(t *testing.T) {
 	}
 }
 
-// Watchers are notified of every batch in a commit cycle, however it was sealed, but not of the leader's
-// sync.
+// The Watch callback, which wakes replication, runs once for each new batch, whichever call closed the
+// batch. The leader's own sync does not trigger it.
 func TestFollowersAreToldOfEveryBatch(t *testing.T) {
 	b := openBench(t, &fakeLog{}, nil)
 	b.r.BecomeLeader(1, 1, []int32{1, 2}, []int32{1, 2})

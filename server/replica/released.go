@@ -6,7 +6,7 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// This file adapts the released Log and Store interfaces for Open. OpenPlog needs no fallbacks.
+// This file adapts the exported Log and Store interfaces, which cannot gain methods, for Open. OpenPlog skips it.
 
 // These are the methods of *plog.Log and *plog.Store that a Log or Store may lack.
 type (
@@ -31,7 +31,7 @@ type (
 	exhaustible interface{ DiskExhausted() bool }
 )
 
-// adaptedLog is a Log with each optional method set to the log's own or to the fallback.
+// adaptedLog adds the optional methods to a Log. Each field is the log itself if it has them, or else a fallback.
 type adaptedLog struct {
 	Log
 	streamer
@@ -59,9 +59,9 @@ func methodsOr[T any](v any, fallback T) T {
 	return fallback
 }
 
-// fallbackLog describes a log that cannot stream, filters aborted batches itself, and never
-// removes a tombstone or transaction marker. If it does remove one, a lagging follower keeps the
-// deleted records, because the check in resync.go finds nothing.
+// fallbackLog supplies the optional methods for a Log that lacks them. It assumes that the log cannot stream,
+// filters aborted batches itself, and never removes a tombstone or transaction marker. If the log does remove
+// one, a lagging follower keeps the deleted records, because the leader cannot detect that (see resync.go).
 type fallbackLog struct{ Log }
 
 func (fallbackLog) Stream(int64, int64, int, bool) *plog.Stream { return nil }
@@ -80,8 +80,8 @@ func (f fallbackLog) FindTime(ts, limit int64) (m plog.TimeMatch, ok bool, err e
 	return m, ok, err
 }
 
-// purgedLocally stands in for LocalPurgedOffset with PurgedOffset, which must then count only
-// the tombstones and markers that the log itself has removed.
+// purgedLocally supplies LocalPurgedOffset for a log that has only PurgedOffset. That method must then
+// count only the tombstones and markers that the log's own compaction has removed.
 type purgedLocally func() int64
 
 func (f purgedLocally) LocalPurgedOffset() int64 { return f() }

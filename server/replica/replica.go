@@ -15,10 +15,10 @@ type Replica struct {
 	opts   Options // read-only after Open
 	log    fullLog
 	store  fullStore
-	began  time.Time       // when Open was called, by opts.Now
+	began  time.Time       // the result of opts.Now when the replica was opened
 	ctx    context.Context // canceled by Close; used where the caller passes no context
 	cancel context.CancelFunc
-	wg     sync.WaitGroup // running snapshots and repairs
+	wg     sync.WaitGroup // counts the running snapshots and log truncations or resets
 
 	mu          sync.Mutex // guards the fields below; never held during I/O
 	st          *partition.State
@@ -26,23 +26,23 @@ type Replica struct {
 	pack        pack
 	gates       gates
 	traced      traced
-	dirty       bool  // a commit cycle was requested and has not called Seal yet
-	unannounced bool  // watchers have not been notified of the last append
+	dirty       bool  // MarkDirty has asked the store for a commit cycle, which has not called Seal yet
+	unannounced bool  // replication (watchers) has not been notified of the last appended batch
 	staged      int64 // bytes appended to the log and not yet synced
 	rate        rate
-	yieldUntil  int64 // when a yielding leader accepts appends again, by elapsedMs
+	yieldUntil  int64 // when the pause of appends that Yield began ends, in monotonic milliseconds (elapsedMs)
 	snap        snapshots
 	keys        keyBuild
 	copies      map[int32]partialCopy // followers that are catching up, by node; see resync.go
-	// inheritedPurge is the log's PurgedOffset at the start of this leader epoch.
+	// inheritedPurge is the offset below which tombstones may have been missing when this leader epoch began.
 	inheritedPurge int64
-	// stateEpoch is the leader epoch in which this replica last took over a leader's saved state. If it
-	// never did, it is the first epoch passed to Apply, and negative before that.
+	// stateEpoch is the leader epoch in which this replica last installed a leader's snapshot (TakeState). If
+	// it never did, it is the first epoch passed to Apply, and negative before that.
 	stateEpoch int32
 
-	reported  leaderOffsets         // see follower_read.go
+	reported  leaderOffsets         // the offsets that the leader last reported, for follower reads
 	repairing bool                  // a follower's log is being truncated or reset
-	deferred  *partition.Leadership // metadata that arrived during the repair
+	deferred  *partition.Leadership // metadata that arrived while repairing was set, to be applied afterward
 
 	subs     listeners // notified of changes that consumers can see
 	watchers listeners // also notified of appends, for replication
@@ -51,8 +51,8 @@ type Replica struct {
 // Open loads the log's last snapshot, replays the batches after it, and becomes the log's owner. The
 // replica is neither leader nor follower until Apply is called.
 //
-// Open uses a fallback for each method of *plog.Log or *plog.Store that opts.Log or opts.Store lacks, so a
-// wrapper can disable the check for removed tombstones. Prefer OpenPlog.
+// Open uses a fallback for each method of *plog.Log or *plog.Store that opts.Log or opts.Store lacks. A wrapper
+// that hides methods can thus silently disable the check for followers that missed a tombstone. Prefer OpenPlog.
 func Open(ctx context.Context, opts Options) (*Replica, error) {
 	return open(ctx, adaptStore(opts.Store, opts.Now), adaptLog(opts.Log), opts)
 }
@@ -64,7 +64,7 @@ func OpenPlog(ctx context.Context, store *plog.Store, log *plog.Log, opts Option
 }
 
 func open(ctx context.Context, store fullStore, log fullLog, opts Options) (*Replica, error) {
-	opts.Log, opts.Store = nil, nil // the replica must use only the complete interfaces
+	opts.Log, opts.Store = nil, nil // the replica must use only r.log and r.store
 	opts.setDefaults()
 	r := &Replica{
 		opts:  opts,

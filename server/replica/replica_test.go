@@ -15,7 +15,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// failer is what testing.TB and rapid.T share.
+// failer has the methods that testing.TB and rapid.T share, so that test helpers work with both.
 type failer interface {
 	Helper()
 	Fatal(...any)
@@ -54,7 +54,7 @@ func openBench(t testing.TB, log *fakeLog, change func(*Options)) *bench {
 	return b
 }
 
-// lead opens a replica that is the only one and leads.
+// lead opens the leader of a partition that has no other replicas.
 func lead(t testing.TB, change func(*Options)) *bench {
 	b := openBench(t, &fakeLog{}, change)
 	b.r.BecomeLeader(1, 1, []int32{1}, []int32{1})
@@ -76,7 +76,7 @@ func (b *bench) begin(a partition.RecordAppend) *Pending {
 	return p
 }
 
-// put appends and commits.
+// put appends a record, syncs the log, and returns the acknowledged result.
 func (b *bench) put(a partition.RecordAppend) partition.Appended {
 	b.t.Helper()
 	p := b.begin(a)
@@ -115,7 +115,7 @@ func ready(p *Pending) bool {
 	}
 }
 
-// batch is a client's batch.
+// batch returns the append of a client-built batch with count records. change, if not nil, may modify the builder.
 func batch(t testing.TB, count int, change func(*record.Builder)) partition.BatchAppend {
 	b := record.NewBuilder(record.CodecNone)
 	for range count {
@@ -174,7 +174,7 @@ func TestRecordsOfOneCycleShareABatch(t *testing.T) {
 		t.Fatalf("answered before the sync, or told the log %d times", b.log.dirty)
 	}
 	end := b.log.seal()
-	p3 := b.begin(rec("three")) // arrives during the sync, so it belongs to the next cycle
+	p3 := b.begin(rec("three")) // arrives during the sync, so it must wait for the next one
 	b.log.sync(end)
 	if r := b.wait(p1); r.Offset != 0 || r.Timestamp != 1_000 || r.LeaderEpoch != 1 || r.Duplicate {
 		t.Errorf("first: %+v", r)
@@ -246,7 +246,7 @@ func TestAcks(t *testing.T) {
 	}
 }
 
-// The log has two batches, and the cycle syncs only the first.
+// A sync acknowledges only the batches that it covers, not a batch that was appended while it ran.
 func TestSyncAnswersWhatItHeldOnly(t *testing.T) {
 	b := lead(t, nil)
 	a := batch(t, 1, nil)

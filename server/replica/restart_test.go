@@ -11,7 +11,7 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// restart opens the log as power loss left it, and leads again.
+// restart simulates a power loss: it opens a new replica on the synced part of the log, as leader in the next epoch.
 func (b *bench) restart(change func(*Options)) *bench {
 	b.t.Helper()
 	again := openBench(b.tb, b.log.crash(), change)
@@ -32,7 +32,7 @@ func TestWindowsSurviveARestart(t *testing.T) {
 	}
 	b.log.cycle()
 	b.wait(p)
-	lost := b.begin(idem("unsynced", 1)) // sealed but not synced, so the record and its key are lost
+	lost := b.begin(idem("unsynced", 1)) // appended but never synced, so the restart loses the record and its key
 	b.log.seal()
 
 	b = b.restart(nil)
@@ -58,7 +58,7 @@ func TestWindowsSurviveARestart(t *testing.T) {
 	}
 }
 
-// hasSnapshot waits until the background snapshots are saved.
+// hasSnapshot waits for the background snapshots to finish, and fails the test unless there are atLeast snapshots.
 func (b *bench) hasSnapshot(atLeast int) {
 	b.t.Helper()
 	b.r.wg.Wait()
@@ -132,7 +132,7 @@ func TestSnapshotWaitsForTheWatermark(t *testing.T) {
 	}
 	b.hasSnapshot(1)
 
-	// Deposed before the watermark gets there: nothing is saved.
+	// If the leader loses leadership before the high watermark reaches a snapshot's offset, that snapshot is not saved.
 	b.begin(idem("l", 1))
 	b.log.cycle()
 	b.r.BecomeFollower(2, 2)
@@ -182,7 +182,8 @@ func TestTrim(t *testing.T) {
 	if _, err := b.r.Trim(ctx, 4); !errors.As(err, &beyond) || beyond.HighWatermark != 3 {
 		t.Errorf("trim beyond the watermark: %v", err)
 	}
-	// The key's snapshot needs the watermark to pass what is staged.
+	// Trim first saves a snapshot to preserve the Idempotency-Key, and that waits until the last record is
+	// committed. So run Trim in the background, and sync the log until it returns.
 	done := make(chan error)
 	go func() {
 		start, err := b.r.Trim(ctx, 2)
@@ -241,7 +242,7 @@ func TestSnapshotEndsWhereABatchEnds(t *testing.T) {
 	b := lead(t, nil)
 	b.begin(idem("a", 1))
 	b.log.seal()
-	b.begin(idem("b", 1)) // the batch is open when the snapshot is taken
+	b.begin(idem("b", 1)) // this record is still in the open batch when the snapshot starts
 	done := make(chan error)
 	go func() { done <- b.r.snapshot(context.Background()) }()
 	wait.Until(t, "the snapshot, not a cycle, to seal the batch", func() bool { return b.log.EndOffset() >= 2 })
@@ -255,8 +256,8 @@ func TestSnapshotEndsWhereABatchEnds(t *testing.T) {
 	}
 }
 
-// A follower's snapshot waits for the high watermark, and meanwhile its records are truncated. It must not
-// be saved when the high watermark later passes its offset.
+// A follower's log is truncated while a snapshot waits for the high watermark. The snapshot describes the
+// removed records, so it must not be saved when the high watermark later passes its offset.
 func TestSnapshotOfACutLogIsDropped(t *testing.T) {
 	b := openBench(t, &fakeLog{}, nil)
 	b.r.BecomeFollower(1, 2)
@@ -283,7 +284,8 @@ func TestSnapshotOfACutLogIsDropped(t *testing.T) {
 	}
 }
 
-// A follower repeats its leader's trim once the trimmed records are committed, because it may lead next.
+// A follower applies its leader's log trim once the trimmed records are committed, so that they do not
+// reappear if it is elected.
 func TestTrimmedAsTheLeader(t *testing.T) {
 	f, l := openNode(t, 1), openNode(t, 3)
 	defer f.close()

@@ -76,8 +76,8 @@ func (r *Replica) BeginRestore(ctx context.Context, epoch int32, start int64, st
 		}
 	}
 	if len(state) == 0 && start > 0 {
-		// Followers of a log that starts above 0 need a saved state, so save an empty one now. A later
-		// snapshot would wait for the high watermark, which in turn would wait for the followers.
+		// Followers of a log that starts above 0 need a snapshot from the leader, so save an empty one now. A
+		// later snapshot would wait for the high watermark, which in turn would wait for the followers.
 		st := partition.New(r.opts.Node, r.opts.Config, r.opts.Limits)
 		st.ResetDerived(start)
 		state = st.Snapshot(r.earliest()).Encode()

@@ -12,30 +12,30 @@ import (
 // log and copies the leader's again. Meanwhile the leader stops purging, or a large copy might never
 // finish.
 //
-// An offset gap may or may not hide a purged tombstone. The gaps that existed when this leader epoch began
-// therefore force a resync of a follower with older records, but not of one that started empty in this
-// epoch. They prove nothing about the tombstones around them. Within the epoch, only the leader's own
-// compaction counts.
+// A gap in this log's offsets may hide a tombstone that an earlier leader purged. So the gaps that existed
+// when this leader epoch began make a follower that ends below them start over, unless its log was empty
+// in this epoch. Such a gap does not prove that other tombstones below it are gone. Within the epoch, only
+// purges by this leader's own compaction make a follower start over.
 
-// errResync means that the follower may have missed a tombstone or marker that has been purged.
+// errResync means that the follower may have missed a tombstone or transaction marker that compaction has removed.
 var errResync = errors.New("the follower must copy the log again")
 
-// copyTimeoutMs is how long a follower that makes no progress can delay purging.
+// copyTimeoutMs is how long a follower that makes no progress can keep compaction from removing tombstones.
 const copyTimeoutMs = 60_000
 
 // partialCopy tracks a follower that is catching up in this leader epoch.
 type partialCopy struct {
 	brokerEpoch uint64
 	fromEmpty   bool // the follower got all of its records from this leader, in this epoch
-	// base is the leader's LocalPurgedOffset when the follower's log was empty. The follower needs no
-	// tombstone below it, because the records that those deleted were already gone.
+	// base is the offset below which the leader had removed tombstones (LocalPurgedOffset) when the follower's log was
+	// empty. The follower does not need those tombstones, because the records that they deleted were already gone.
 	base       int64
 	offset     int64 // the offset of the follower's last fetch
-	progressed int64 // when offset last changed, by elapsedMs
+	progressed int64 // when offset last changed, in milliseconds on the monotonic clock (elapsedMs)
 }
 
-// mayLackTombstone reports whether a follower whose log ends at offset may have missed a purged tombstone
-// or marker. The caller holds mu.
+// mayLackTombstone reports whether a follower whose log ends at offset may have missed a tombstone or
+// transaction marker that compaction has removed. The caller holds mu.
 func (r *Replica) mayLackTombstone(c partialCopy, offset int64) bool {
 	return r.log.LocalPurgedOffset() > max(offset, c.base) || !c.fromEmpty && r.inheritedPurge > offset
 }
@@ -96,7 +96,7 @@ func (r *Replica) MissedPurge(follower int32, from int64) bool {
 	return r.mayLackTombstone(r.copies[follower], from)
 }
 
-// holdPurge stops the log from purging what followers have yet to copy. The caller holds mu.
+// holdPurge keeps compaction from removing tombstones and markers that followers must still copy. The caller holds mu.
 func (r *Replica) holdPurge(now int64) {
 	limit := plog.NoPurgeLimit
 	for _, c := range r.copies {

@@ -21,7 +21,7 @@ type compactedNode struct {
 	t       *testing.T
 	m       member
 	log     *plog.Log
-	elapsed atomic.Int64 // the store's clock
+	elapsed atomic.Int64 // nanoseconds that have passed on the store's fake clock
 }
 
 func openCompacted(t *testing.T, node int32) *compactedNode {
@@ -53,7 +53,7 @@ func (n *compactedNode) open() {
 	n.must(err)
 	n.r, err = OpenPlog(n.t.Context(), n.store, n.log, Options{
 		Topic: "orders", ID: id, Node: n.m.id, Now: now,
-		Monotonic: func() time.Duration { return 0 }, // a copy never times out
+		Monotonic: func() time.Duration { return 0 }, // a stopped clock, so a slow follower never exceeds copyTimeoutMs
 		Config:    partition.Config{MaxMessageBytes: 1000, MinISR: 1, Compact: true},
 	})
 	n.must(err)
@@ -92,7 +92,7 @@ func (n *compactedNode) fill(prefix string) {
 	}
 }
 
-// compact runs passes that are further apart than the retention of tombstones.
+// compact runs a number of compaction passes, and advances the clock past the tombstone retention before each.
 func (n *compactedNode) compact(passes int) {
 	for range passes {
 		n.must(n.r.SaveSnapshot(n.t.Context()))
@@ -102,7 +102,8 @@ func (n *compactedNode) compact(passes int) {
 	}
 }
 
-// copyUpTo replicates until the log reaches an offset, and reports whether it started over.
+// copyUpTo replicates from leader until n's log reaches offset. It reports whether n had to discard
+// records and copy them again.
 func (n *compactedNode) copyUpTo(leader *compactedNode, offset int64) (startedOver bool) {
 	n.t.Helper()
 	wait.UntilState(n.t, "the follower reaches the offset", func() (bool, any) {
@@ -119,7 +120,7 @@ func (n *compactedNode) copyUpTo(leader *compactedNode, offset int64) (startedOv
 	return startedOver
 }
 
-// find reports whether the log has the text, and a tombstone or marker.
+// find reports whether the log contains text, and whether it contains any tombstone or transaction marker.
 func (n *compactedNode) find(text string) (found, deletion bool) {
 	var r record.Reader
 	n.must(n.log.Scan(n.t.Context(), 0, func(b []byte, h record.Header) error {
@@ -133,8 +134,9 @@ func (n *compactedNode) find(text string) (found, deletion bool) {
 	return found, deletion
 }
 
-// Node 2 has caught up from a compacted log, and so has gaps above a record and its deletion.
-// Node 3 copies the record from it. Then node 2 compacts for longer than deletions are kept.
+// A slow follower must never end up with a deleted record but without its tombstone or abort marker. Node 2 has
+// the record, its deletion, and later offset gaps from copying a compacted log. Node 3 copies only the record from
+// node 2. Then the leader compacts for longer than deletions are retained, and node 3 copies the rest.
 func TestDeletedRecordDoesNotOutliveASlowCopy(t *testing.T) {
 	const victim = "deleted value"
 	deletions := map[string]func(n *compactedNode){
@@ -163,7 +165,7 @@ func TestDeletedRecordDoesNotOutliveASlowCopy(t *testing.T) {
 				remove(n1)
 				n1.fill("b")
 				n2.copyUpTo(n1, n1.log.EndOffset())
-				n1.lead(2, n2) // without the proposal that adds node 2 to the ISR
+				n1.lead(2, n2) // the new epoch discards the pending proposal to add node 2 to the ISR
 				n1.put("counter", []byte("1"))
 				n1.put("counter", []byte("2"))
 				n1.fill("c")
@@ -204,7 +206,7 @@ func TestDeletedRecordDoesNotOutliveASlowCopy(t *testing.T) {
 	}
 }
 
-// gappedLog is a cleanedLog whose gaps are not from its own compaction.
+// gappedLog is a fake log whose offset gaps were copied from a leader; its own compaction has removed no tombstones.
 type gappedLog struct{ *cleanedLog }
 
 func (gappedLog) LocalPurgedOffset() int64 { return 0 }

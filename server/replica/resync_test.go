@@ -10,7 +10,8 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// cleanedLog is a fakeLog that records what limits its compaction.
+// cleanedLog is a fakeLog for compaction tests. The test sets purged, the offset below which tombstones
+// were removed. purgeLimit and stable record the limits that the replica sets for compaction.
 type cleanedLog struct {
 	*fakeLog
 	purged, purgeLimit, stable int64
@@ -81,7 +82,8 @@ func TestFollowerBehindARemovedTombstoneStartsOver(t *testing.T) {
 	}
 }
 
-// The leader's saved state shows the transaction as ended long before the follower has copied its marker.
+// A new follower installs the leader's snapshot, in which a transaction has ended, long before it copies
+// that transaction's abort marker. It must not allow compaction until it has the marker.
 func TestNewFollowerDoesNotCompactBeforeItHasTheMarkers(t *testing.T) {
 	compacted := func(node int32) func(*Options) {
 		return func(o *Options) {

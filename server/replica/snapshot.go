@@ -15,7 +15,7 @@ import (
 // new one. Replaying less than this is faster than saving.
 const minFinalSnapshotBytes = 1 << 20
 
-// snapshots tracks the snapshots of the derived state, and the deletions that wait for them.
+// snapshots tracks the snapshots of the producers, idempotency keys and fence, and the deletions that wait for them.
 type snapshots struct {
 	saved          int64 // the offset of the last saved snapshot
 	retentionLimit int64 // the high watermark last passed to log.SetCommitted
@@ -24,8 +24,8 @@ type snapshots struct {
 	running        bool  // snapshotAndTrim is running
 	pendingTrim    int64 // the offset to trim to after the next snapshot, or 0
 	timer          *time.Timer
-	// leaderStart is the last log start that a leader reported above this log's, with that
-	// leader's epoch. If this replica is elected before it has trimmed, it still serves from there.
+	// leaderStart is the last log start offset that a leader reported above this log's own, with that leader's epoch.
+	// If this replica is elected before it has trimmed its log, it still hides the records below that offset.
 	leaderStart partition.EpochEnd
 }
 
@@ -36,14 +36,14 @@ func (s *snapshots) stopTimer() {
 	}
 }
 
-// derive rebuilds the derived state from the last snapshot and the batches after it. It also returns the
-// snapshot's offset and the number of bytes replayed.
+// derive rebuilds the producers, idempotency keys and fence from the last snapshot and the batches after
+// it. It also returns the snapshot's offset and the number of bytes replayed.
 func (r *Replica) derive(ctx context.Context) (st *partition.State, saved, bytesSince int64, err error) {
 	for {
 		start := r.log.LocalStart()
 		st, saved, bytesSince, err = r.deriveFrom(ctx, start)
-		// Retention may overtake the scan. It removes nothing that the state depends on (see
-		// updateRetentionLimit), so retrying from the new start gives the same state.
+		// Retention may delete records before the replay has read them. It removes nothing that the state depends
+		// on (see updateRetentionLimit), so retrying from the new start gives the same state.
 		if !errors.Is(err, plog.ErrTrimmed) || r.log.LocalStart() <= start {
 			return st, saved, bytesSince, err
 		}
@@ -58,7 +58,7 @@ func (r *Replica) deriveFrom(ctx context.Context, start int64) (st *partition.St
 		return nil, 0, 0, fmt.Errorf("load state: %w", err)
 	}
 	if ok {
-		// A state adopted from a leader may cover offsets that this log has not reached yet.
+		// A snapshot received from a leader may cover offsets that this log has not reached yet.
 		if err = st.Restore(state); err == nil && st.End() < from {
 			err = fmt.Errorf("%w: snapshot of offset %d, saved as %d", partition.ErrSnapshot, st.End(), from)
 		}
@@ -93,7 +93,7 @@ func (r *Replica) snapshotNow() {
 	r.opts.Go(r.snapshotAndTrim)
 }
 
-// SaveSnapshot saves the derived state now if retention and compaction wait for it.
+// SaveSnapshot saves a snapshot now if the last one is outdated and so holds back retention and compaction.
 func (r *Replica) SaveSnapshot(ctx context.Context) error {
 	r.mu.Lock()
 	due := r.down == nil && r.snap.saved < r.st.End() && r.st.HasDerived()
@@ -111,7 +111,7 @@ func (r *Replica) SaveSnapshot(ctx context.Context) error {
 	return r.snapshot(ctx)
 }
 
-// timedSnapshot runs on the timer's goroutine.
+// timedSnapshot saves a snapshot when SnapshotInterval has elapsed. It runs on the timer's goroutine.
 func (r *Replica) timedSnapshot() {
 	r.mu.Lock()
 	r.snap.timer = nil
@@ -155,10 +155,10 @@ func (r *Replica) nextTrim(to *int64) bool {
 	return r.snap.running
 }
 
-// snapshot copies the derived state, waits until its offset is committed, and saves it.
+// snapshot copies the producers, idempotency keys and fence, waits until the log end is committed, and saves the copy.
 func (r *Replica) snapshot(ctx context.Context) error {
 	r.mu.Lock()
-	if r.st.Ahead() { // the state adopted from the leader is newer, and already saved
+	if r.st.Ahead() { // a snapshot received from the leader is newer, and already saved
 		r.mu.Unlock()
 		return nil
 	}

@@ -7,9 +7,9 @@ import (
 
 var errStalled = errors.New("the leader is shutting down, and its in-sync replicas have not confirmed the write")
 
-// FailUncommitted fails the appends below end that are synced here and wait for other replicas. They stay
-// in the log, so their outcome is unknown. It returns the log end; pass that to a later call to fail the
-// appends that have been waiting since this one.
+// FailUncommitted fails the appends below offset end that are synced here and wait for other replicas. They
+// stay in the log, so their outcome is unknown. It returns the current log end. Passing that as end to a later
+// call fails exactly the appends that were accepted before the first call and are still waiting.
 func (r *Replica) FailUncommitted(end int64) (logEnd int64) {
 	r.mu.Lock()
 	if r.down == nil && r.batchHeld() { // the open batch would not be written before the high watermark moves
@@ -22,7 +22,7 @@ func (r *Replica) FailUncommitted(end int64) (logEnd int64) {
 	return logEnd
 }
 
-// failUpTo fails the gates at or below end, which must be synced.
+// failUpTo fails the requests that wait for offsets up to end. The log must be synced up to end.
 func (x *gates) failUpTo(end int64, err error) (woken wakeups) {
 	n := 0
 	for ; n < len(x.q) && x.q[n].end <= end; n++ {

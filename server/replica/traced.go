@@ -14,8 +14,8 @@ type traced struct {
 	list  []partition.Traced
 }
 
-// noteTrace remembers a sampled append. It drops the committed entries, and the oldest beyond
-// partition.MaxTraced.
+// noteTrace records the trace context of the append at offset, if it has one, so that followers receive it. It
+// drops the entries of committed appends, and the oldest ones if there would be more than partition.MaxTraced.
 func (r *Replica) noteTrace(offset int64, c *partition.TraceContext) {
 	if c == nil {
 		return
@@ -31,7 +31,7 @@ func (r *Replica) noteTrace(offset int64, c *partition.TraceContext) {
 	t.list = append(slices.Delete(t.list, 0, drop), partition.Traced{Offset: offset, Context: *c})
 }
 
-// tracedFrom returns the sampled appends of an epoch at or after offset.
+// tracedFrom returns the appends with sampled traces at or after offset, or nil if they are from another epoch.
 func (r *Replica) tracedFrom(epoch int32, offset int64) []partition.Traced {
 	t := &r.traced
 	if len(t.list) == 0 || t.epoch != epoch {
@@ -44,7 +44,7 @@ func (r *Replica) tracedFrom(epoch int32, offset int64) []partition.Traced {
 	return slices.Clone(t.list[i:])
 }
 
-// tracedIn cuts list down to the appends that batches contain.
+// tracedIn returns the prefix of list whose offsets are below the end of batches.
 func tracedIn(list []partition.Traced, batches []byte) []partition.Traced {
 	if len(list) == 0 {
 		return nil

@@ -14,7 +14,8 @@ func tracedRec(n byte) partition.RecordAppend {
 	return a
 }
 
-// Sampled appends are sent with their batches until they are committed, and only in their own epoch.
+// The trace contexts of sampled appends are sent to followers with their batches, but only in the leader
+// epoch of the append, and at most partition.MaxTraced per response.
 func TestTracedAppendsTravel(t *testing.T) {
 	b := openBench(t, &fakeLog{}, nil)
 	b.r.BecomeLeader(1, 1, []int32{1, 2}, []int32{1, 2}) // node 2 never fetches: nothing is committed
@@ -59,7 +60,7 @@ func TestTracedAppendsTravel(t *testing.T) {
 
 func TestTracedAppendsAreForgotten(t *testing.T) {
 	b := lead(t, nil)
-	b.put(tracedRec(1)) // committed
+	b.put(tracedRec(1)) // this append is committed, so the next traced append drops its entry
 	b.begin(tracedRec(2))
 	if n := len(b.r.traced.list); n != 1 {
 		t.Errorf("%d appends are remembered", n)
@@ -67,7 +68,7 @@ func TestTracedAppendsAreForgotten(t *testing.T) {
 	b.log.cycle()
 }
 
-// Synced waits for the disk of a follower.
+// On a follower, the Pending that Synced returns is done only when the record is synced to the follower's own disk.
 func TestSynced(t *testing.T) {
 	leader := lead(t, nil)
 	leader.put(rec("x"))

@@ -56,7 +56,7 @@ func TestTrimmedFollowerOfAnUncleanLeaderCopiesAll(t *testing.T) {
 		put(f.r, fmt.Sprint("old-", i))
 	}
 	copies(f.r, &member{id: 3, r: l.r, epoch: 1})
-	f.r.BecomeLeader(1, 3, both, []int32{1}) // node 3 is down, and the proposal to add it is void
+	f.r.BecomeLeader(1, 3, both, []int32{1}) // node 3 is down; the new partition epoch discards the proposal to add it
 	for i := range 7 {
 		put(f.r, fmt.Sprint("lost-", i))
 	}
@@ -70,7 +70,7 @@ func TestTrimmedFollowerOfAnUncleanLeaderCopiesAll(t *testing.T) {
 	if hw := f.r.log.(localLog).plogMethods.(*plog.Log).HighWatermark(); hw > 3 {
 		t.Errorf("retention and compaction believe a watermark of %d, the log ends at 3", hw)
 	}
-	l.r.BecomeLeader(2, 5, both, []int32{3}) // the proposal to add the follower is void, so the leader continues alone
+	l.r.BecomeLeader(2, 5, both, []int32{3}) // discards the proposal to add node 1 to the ISR, so node 3 commits alone
 	acked := map[int64]string{}
 	for i := range 8 {
 		v := fmt.Sprint("new-", i)
@@ -85,8 +85,8 @@ func TestTrimmedFollowerOfAnUncleanLeaderCopiesAll(t *testing.T) {
 	}
 }
 
-// A former leader's last records differ from its successor's, which has since trimmed to exactly the
-// former leader's log end, inside a batch. The former leader must copy the log again from that batch.
+// A former leader's log has diverged from the new leader's. The new leader has since trimmed its log to exactly
+// the former leader's log end, which is inside a batch. The former leader must copy the log again from that batch.
 func TestFollowerPartedBelowTheStart(t *testing.T) {
 	f, l := openNode(t, 1), openNode(t, 3)
 	defer f.close()
@@ -112,7 +112,7 @@ func TestFollowerPartedBelowTheStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.r.BecomeFollower(2, 3)
-	// If it joined the ISR with its diverged records, it could be elected and serve them.
+	// The leader must reject this fetch. Otherwise node 1 could join the ISR, be elected, and serve its diverged records.
 	has := partition.Fetch{Node: 1, BrokerEpoch: 1, LeaderEpoch: 2, Offset: 4, Flushed: 4, Life: l.r.Life(1)}
 	if a, err := l.r.Fetched(has, 1); !errors.Is(err, partition.ErrOffsetTrimmed) {
 		t.Errorf("its last records count as those that were trimmed: %+v, %v", a, err)
@@ -125,8 +125,8 @@ func TestFollowerPartedBelowTheStart(t *testing.T) {
 	})
 }
 
-// A former leader has trimmed all its records, and its successor has the last of those offsets in an
-// earlier epoch. The former leader must be able to follow, although it has nothing to truncate.
+// A former leader has trimmed all its records. The new leader's record at the last of those offsets is from an earlier
+// epoch, so the logs count as diverged. The former leader must be able to follow, although it has nothing to truncate.
 func TestEmptiedFollowerOfAnotherEpoch(t *testing.T) {
 	f, l := openNode(t, 1), openNode(t, 3)
 	defer f.close()
@@ -155,7 +155,7 @@ func TestEmptiedFollowerOfAnotherEpoch(t *testing.T) {
 	f.r.BecomeFollower(1, 3)
 	put(l.r)
 	reaches(1)
-	l.r.BecomeLeader(1, 3, both, []int32{3}) // the proposal to add the follower is void
+	l.r.BecomeLeader(1, 3, both, []int32{3}) // discards the proposal to add node 1 to the ISR, so node 3 commits alone
 	put(l.r)
 	f.r.BecomeLeader(2, 4, both, []int32{1})
 	put(f.r)

@@ -9,7 +9,8 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// A partition may get no other write while a transaction waits for its marker.
+// A leader that paused appends with Yield must accept a transaction marker once the pause has expired.
+// Mark must notice the expiry itself, because the partition may get no other append.
 func TestLeaderThatWasNotReplacedAcceptsMarkersAgain(t *testing.T) {
 	var elapsed time.Duration
 	b := lead(t, func(o *Options) { o.Monotonic = func() time.Duration { return elapsed } })
