@@ -79,7 +79,7 @@ func TestClusterCommands(t *testing.T) {
 // With its majority lost, a cluster says what is unknown, and the nodes that are
 // left give out all they have: it is restored into a new one, groups included.
 func TestLostMajority(t *testing.T) {
-	c := servertest.StartCluster(t, 3)
+	c := servertest.StartCluster(t, 3, servertest.WithNetwork(new(servertest.Network)), servertest.WithLongSession())
 	t.Setenv("CHRONIK_SERVER", c.Nodes[0].URL)
 	must(t, "", "topic", "create", "t", "--partitions", "3", "--replication-factor", "3")
 	for p := range 3 {
@@ -90,8 +90,7 @@ func TestLostMajority(t *testing.T) {
 		s := status(t)
 		return s.UnderReplicatedPartitions == 0
 	})
-	c.Nodes[1].Kill()
-	c.Nodes[2].Kill()
+	c.Kill(c.Nodes[1:]...) // at the same moment, or the other two nodes would replace the first as a leader
 	wait.Until(t, "there is no controller", func() bool {
 		s := status(t)
 		return s.Controller == 0 && s.AsOf != nil

@@ -36,6 +36,9 @@ func WithNetwork(w *Network) Option {
 	}
 }
 
+// WithLongSession, after WithNetwork, keeps the controller from fencing a node that only waits for the CPU.
+func WithLongSession() Option { return func(o *options) { o.sessionMs = longSessionMs } }
+
 // CutOff ends the node's connections from and to the others, and lets no new
 // ones be made until Mend.
 func (w *Network) CutOff(n *Node) {

@@ -99,9 +99,17 @@ func (c *Cluster) Crash(seed uint64, nodes ...*Node) {
 	c.CrashLeaving(func(i int, disk *vfs.Mem) *vfs.Mem { return disk.Crash(seed + uint64(i)) }, nodes...)
 }
 
+// Kill kills nodes at the same moment, so that none of them reacts to the loss of another.
+// The cluster needs a Network.
+func (c *Cluster) Kill(nodes ...*Node) { killTogether(nodes, func(int, *Node) {}) }
+
 // CrashLeaving is Crash, but remains returns what is left of the disk of nodes[i]. If that
 // is the disk itself, only the process has died, and its writes are still unsynced.
 func (c *Cluster) CrashLeaving(remains func(i int, disk *vfs.Mem) *vfs.Mem, nodes ...*Node) {
+	killTogether(nodes, func(i int, n *Node) { n.setDisk(remains(i, n.Disk())) })
+}
+
+func killTogether(nodes []*Node, killed func(i int, n *Node)) {
 	for _, n := range nodes {
 		n.o.network.setCrashed(true, n.addresses())
 	}
@@ -109,7 +117,7 @@ func (c *Cluster) CrashLeaving(remains func(i int, disk *vfs.Mem) *vfs.Mem, node
 	for i, n := range nodes {
 		wg.Go(func() {
 			n.Kill()
-			n.setDisk(remains(i, n.Disk()))
+			killed(i, n)
 			n.o.network.setCrashed(false, n.addresses())
 		})
 	}
