@@ -168,10 +168,15 @@ func (f *Front) Page(ctx context.Context, l Listing) ([]*group.Metadata, error) 
 	return l.Cut(all), err // an older release ignores l
 }
 
+// upgradeReporter is the optional method of Cluster. Without it, OrderedAcks is false.
+type upgradeReporter interface{ Upgraded() bool }
+
+var _ upgradeReporter = (*server.Broker)(nil)
+
 // OrderedAcks reports whether every node can read acks that include the order of records.
 // The previous release cannot.
 func (f *Front) OrderedAcks() bool {
-	c, ok := f.Cluster.(interface{ Upgraded() bool })
+	c, ok := f.Cluster.(upgradeReporter)
 	return ok && c.Upgraded()
 }
 

@@ -29,9 +29,14 @@ type Store interface {
 	Commit(ctx context.Context, version uint64, changes []meta.EntryChange) error
 }
 
+// upgradeReporter is the optional method of Store. Without it, every node counts as upgraded.
+type upgradeReporter interface{ Upgraded() bool }
+
+var _ upgradeReporter = (*server.SchemaEntries)(nil)
+
 // upgraded reports whether every node can read what codec.Source.Legacy rules out.
 func (r *Registry) upgraded() bool {
-	store, ok := r.store.(interface{ Upgraded() bool })
+	store, ok := r.store.(upgradeReporter)
 	return !ok || store.Upgraded()
 }
 

@@ -34,6 +34,11 @@ type Cluster interface {
 	AwaitLeader(ctx context.Context) bool
 }
 
+// silenceReporter is the optional method of Cluster. Without it, requests are also sent to unresponsive nodes.
+type silenceReporter interface{ Silent(server.NodeID) bool }
+
+var _ silenceReporter = (*server.Broker)(nil)
+
 // Router routes requests of type Q, whose responses have type R. It has no state and may be copied.
 type Router[Q, R any] struct {
 	Topic   Topic
@@ -80,7 +85,7 @@ func (r Router[Q, R]) Send(ctx context.Context, node server.NodeID, q *Q, timeou
 }
 
 func (r Router[Q, R]) sendToPeer(ctx context.Context, node server.NodeID, q *Q) (response R, err error) {
-	if c, ok := r.Cluster.(interface{ Silent(server.NodeID) bool }); ok && c.Silent(node) {
+	if c, ok := r.Cluster.(silenceReporter); ok && c.Silent(node) {
 		return response, fmt.Errorf("%w: node %d does not respond to this node; retry at another node", forward.ErrUnreachable, node)
 	}
 	b, err := json.Marshal(q)
