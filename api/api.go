@@ -37,6 +37,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/chroniklog/chronik/api/internal/authz"
+	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/internal/write"
@@ -122,6 +123,8 @@ type Server struct {
 	decoded      *response.Memory // for large decoded records
 	security     Security         // nil: authentication is not enabled
 	authz        *authz.Authorizer
+	ledger       *quota.Ledger // nil: there are no quotas
+	ext          extensions
 }
 
 // errDraining is why a node that shuts down is not ready.
@@ -145,15 +148,16 @@ func newServer(d Deps) *Server {
 	}
 	return &Server{
 		broker: d.Broker, groups: d.Groups, transactions: d.Transactions, logger: d.Logger, now: now, limits: limits, tracer: d.Tracer,
-		writer: write.Writer{Broker: d.Broker, Timeout: limits.AppendTimeout, Now: now},
+		writer: write.Writer{Broker: write.Extend(d.Broker), Timeout: limits.AppendTimeout, Now: now},
 		reads: &read.Engine{
-			Broker: d.Broker, Now: now, Tracer: d.Tracer, Scans: read.NewScanLimiter(limits.MaxScans, limits.ScanWait, limits.ScanTime),
-			Merges:    read.MergePool{Bytes: int(max(limits.MaxInFlightBytes, read.MinMergePoolBytes))},
-			RestBytes: int(limits.MaxInFlightBytes / 4),
+			Broker: read.Extend(d.Broker), Now: now, Tracer: d.Tracer, RestBytes: int(limits.MaxInFlightBytes / 4),
+			Scans:  read.NewScanLimiter(limits.MaxScans, limits.ScanWait, limits.ScanTime),
+			Merges: read.MergePool{Bytes: int(max(limits.MaxInFlightBytes, read.MinMergePoolBytes))},
 		},
 		ready: d.Ready, version: d.Version, traceURL: optional(d.TraceURL), gather: d.Gatherer, specTag: specTag(),
 		security: d.Security, loadHistory: d.LoadHistory, queues: d.Queues, pushPolicy: d.PushPolicy, schemas: d.Schemas,
 		authz: authz.New(d.Security, topicExists, now), decoded: response.NewMemory(int(limits.MaxInFlightBytes / 2)),
+		ledger: quota.NewLedger(d.Security), ext: extensionsOf(&d),
 	}
 }
 

@@ -55,19 +55,13 @@ func (s *Server) electOne(ctx context.Context, topic string, e *gen.Election,
 	return gen.ElectLeaders200JSONResponse{Elected: 1}, nil
 }
 
-// electionPlanner is a Broker that can describe an unclean election.
-type electionPlanner interface {
-	PlanUnclean(ctx context.Context, topic string, p int32, leader server.NodeID) (server.UncleanPlan, error)
-}
-
 // planUnclean is the dry run of an unclean election.
 func (s *Server) planUnclean(ctx context.Context, topic string, p int32, leader server.NodeID,
 ) (gen.ElectLeadersResponseObject, error) {
-	planner, ok := s.broker.(electionPlanner)
-	if !ok {
+	if s.ext.elections == nil {
 		return nil, problem.InvalidField("dry_run", "is not supported by this node")
 	}
-	plan, err := planner.PlanUnclean(ctx, topic, p, leader)
+	plan, err := s.ext.elections.PlanUnclean(ctx, topic, p, leader)
 	if err != nil {
 		return nil, err
 	}

@@ -7,18 +7,12 @@ import (
 	"github.com/chroniklog/chronik/server"
 )
 
-// rackReporter is a Broker that knows the racks of the nodes.
-type rackReporter interface {
-	Racks() server.RackReport
-}
-
 // addRacks adds the racks to the description of a cluster that has any.
 func (s *Server) addRacks(out *gen.DescribeCluster200JSONResponse) {
-	reporter, ok := s.broker.(rackReporter)
-	if !ok {
+	if s.ext.racks == nil {
 		return
 	}
-	report := reporter.Racks()
+	report := s.ext.racks.Racks()
 	if len(report.Racks) == 0 {
 		return
 	}

@@ -12,16 +12,6 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// spreader is a Broker that can spread replicas over racks and nodes.
-type spreader interface {
-	PlanSpread(ctx context.Context) (server.SpreadPlan, error)
-	StartSpread(ctx context.Context, o server.SpreadOptions) (server.SpreadPlan, error)
-	SpreadStatus(ctx context.Context) (server.SpreadStatus, error)
-	StopSpread(ctx context.Context) (server.SpreadStatus, error)
-}
-
-var _ spreader = (*server.Broker)(nil)
-
 type spreadRequestJSON struct {
 	DryRun   bool   `json:"dry_run"`
 	Throttle *int64 `json:"throttle_bytes_per_second"`
@@ -74,11 +64,10 @@ type spreadNodeJSON struct {
 // withSpreader adapts a handler that needs the broker to be a spreader.
 func (s *Server) withSpreader(next func(spreader, http.ResponseWriter, *http.Request) error) http.HandlerFunc {
 	return handle(func(w http.ResponseWriter, r *http.Request) error {
-		b, ok := s.broker.(spreader)
-		if !ok {
+		if s.ext.spread == nil {
 			return problem.Errorf(problem.CodeNotFound, "this node does not support spreading replicas")
 		}
-		return next(b, w, r)
+		return next(s.ext.spread, w, r)
 	})
 }
 

@@ -31,18 +31,13 @@ type Groups interface {
 	Secret() []byte
 }
 
-// groupPager is implemented by Groups that can return a page without listing all groups.
-type groupPager interface {
-	Page(ctx context.Context, l coordinator.Listing) ([]*group.Metadata, error)
-}
-
 // visibleGroups lists the groups with a prefix that the caller may describe.
 func (s *Server) visibleGroups(ctx context.Context, prefix string) listing[*group.Metadata] {
 	return listing[*group.Metadata]{
 		fetch: func(after string, n int) (list []*group.Metadata, more bool, err error) {
 			l := coordinator.Listing{Prefix: prefix, After: after, Limit: n}
-			if p, ok := s.groups.(groupPager); ok {
-				list, err = p.Page(ctx, l)
+			if s.ext.pages != nil {
+				list, err = s.ext.pages.Page(ctx, l)
 			} else {
 				list, err = s.groups.List(ctx)
 				list = l.Cut(list)

@@ -77,23 +77,17 @@ func lagAt(o *partition.Offsets, committed int64) int64 {
 	return max(o.HighWatermark-max(committed, o.LogStart), 0)
 }
 
-// groupOverviews is implemented by Groups that can describe many groups in one call.
-type groupOverviews interface {
-	Overviews(ctx context.Context, ids []string) []coordinator.Overview
-}
-
 // addGroupLag adds the member count, topics and lag to listed groups. Each partition is looked up once, however
 // many groups consume it.
 func (s *Server) addGroupLag(ctx context.Context, list []gen.GroupSummary) {
-	groups, ok := s.groups.(groupOverviews)
-	if !ok {
+	if s.ext.overviews == nil {
 		return
 	}
 	ids, at := make([]string, len(list)), make(map[string]*gen.GroupSummary, len(list))
 	for i := range list {
 		ids[i], at[list[i].Group] = list[i].Group, &list[i]
 	}
-	overviews := groups.Overviews(ctx, ids)
+	overviews := s.ext.overviews.Overviews(ctx, ids)
 	topics := s.consumedOffsets(ctx, overviews)
 	for i := range overviews {
 		o, g := &overviews[i], at[overviews[i].Group]

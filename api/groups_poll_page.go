@@ -32,7 +32,7 @@ type groupPage struct {
 func (s *Server) newGroupPage(ctx context.Context, w http.ResponseWriter, p *pollParams, seat *coordinator.Seat) *groupPage {
 	setReadHeaders(w.Header())
 	who, opts := middleware.Identity(w), p.Options
-	g := &groupPage{s: s, p: p, seat: seat, client: readClient{s: s, who: who, account: quota.NewAccount(s.security, who, p.quotaClientID)}}
+	g := &groupPage{s: s, p: p, seat: seat, client: readClient{s: s, who: who, account: quota.NewAccount(s.ledger, who, p.quotaClientID)}}
 	g.scope, g.out = read.SeveralTopics, s.newResponse(w, response.JSON)
 	g.client.attach(&opts)
 	g.client.attachDecoder(ctx, &opts, p.value)
@@ -159,7 +159,7 @@ func (g *groupPage) finish() {
 	if g.hasRecords {
 		ack := group.Ack{Group: g.p.group, MemberID: g.p.member, Generation: g.seat.Generation}
 		ack.Next, ack.Runs = g.group.Delivered()
-		if o, ok := g.s.groups.(interface{ OrderedAcks() bool }); !ok || !o.OrderedAcks() {
+		if o := g.s.ext.acks; o == nil || !o.OrderedAcks() {
 			ack.Runs = nil
 		}
 		b = append(append(append(b, `,"ack":"`...), ack.Token(g.s.groups.Secret())...), '"')

@@ -16,13 +16,13 @@ import (
 
 // accountOf returns the quota account of a request.
 func (s *Server) accountOf(r *http.Request, who *auth.Identity) quota.Account {
-	return quota.NewAccount(s.security, who, quota.ClientID(r))
+	return quota.NewAccount(s.ledger, who, quota.ClientID(r))
 }
 
 // accountIn is accountOf for handlers that get only a context.
 func (s *Server) accountIn(ctx context.Context) quota.Account {
 	if c, ok := ctx.Value(identityKey{}).(*caller); ok {
-		return quota.NewAccount(s.security, c.who, c.client)
+		return quota.NewAccount(s.ledger, c.who, c.client)
 	}
 	return quota.Account{}
 }

@@ -90,8 +90,6 @@ func (l *limited) TakeTurn(who *auth.Identity, client, kind string) {
 	l.quotas.TakeTurn(who, client, kind)
 }
 
-var _ quota.Queue = (*security.Service)(nil)
-
 // quotaNode serves topic t to alice, who has one quota. It runs on synctest's clock.
 type quotaNode struct {
 	*logBroker
@@ -298,7 +296,7 @@ func TestUploadFarBeyondItsQuotaEnds(t *testing.T) {
 func TestChargingAllocatesNothing(t *testing.T) {
 	for _, kind := range []string{auth.ProducerByteRate, auth.ControllerMutationRate} {
 		l := &limited{quotas: quotaService(t, kind, 1e12)}
-		s, who := &Server{security: l}, &auth.Identity{Principal: "User:alice"}
+		s, who := &Server{ledger: quota.NewLedger(l)}, &auth.Identity{Principal: "User:alice"}
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", http.NoBody)
 		r.Header.Set(quota.ClientIDHeader, "app")
 		if n := testing.AllocsPerRun(100, func() {

@@ -72,14 +72,6 @@ func (p *writeRequest) release() {
 	}
 }
 
-// ownerAware is a Broker that scopes Idempotency-Keys and producer names by user.
-type ownerAware interface {
-	KeyOwner(user string) partition.Owner
-	ProducerIDFor(ctx context.Context, user, name string) (int64, error)
-}
-
-var _ ownerAware = (*server.Broker)(nil)
-
 // userOf is the principal that owns a caller's keys and ids, whichever credential was
 // used. It is empty for an anonymous caller.
 func userOf(who *auth.Identity) string {
@@ -294,8 +286,8 @@ func (p *writeRequest) readHeaders(s *Server, r *http.Request) error {
 			return problem.InvalidParameter("Idempotency-Key", "expected one value of 1 to %d bytes", partition.MaxIdempotencyKey)
 		}
 		p.IdempotencyKey = v[0]
-		if b, ok := s.broker.(ownerAware); ok {
-			p.Owner = b.KeyOwner(p.User)
+		if s.ext.owners != nil {
+			p.Owner = s.ext.owners.KeyOwner(p.User)
 		}
 	}
 	if err := p.readProducer(s, r); err != nil {
@@ -345,8 +337,8 @@ func (p *writeRequest) readProducer(s *Server, r *http.Request) error {
 		return partitionRequired("Producer-Seq", "sequence numbers are per partition")
 	}
 	p.seq, p.Producer = partition.ProducerSeq{Epoch: int16(e), Seq: int32(n)}, &p.seq
-	if b, ok := s.broker.(ownerAware); ok {
-		p.seq.ID, err = b.ProducerIDFor(r.Context(), p.User, id[0])
+	if s.ext.owners != nil {
+		p.seq.ID, err = s.ext.owners.ProducerIDFor(r.Context(), p.User, id[0])
 	} else {
 		p.seq.ID, err = s.broker.ProducerID(r.Context(), id[0])
 	}

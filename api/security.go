@@ -58,8 +58,8 @@ func (s *Server) securityState() gen.SecurityState {
 		Enforced: a.Policy.Enforced, Users: int32(len(a.Users())), Administrators: nonNil(a.Admins()), Refusals: []gen.Refusal{},
 		NodeId: new(int32(s.broker.Cluster().NodeID)),
 	}
-	if table, ok := s.security.(interface{ RefusalsDropped() int }); ok {
-		out.RefusalsDropped = new(int64(table.RefusalsDropped()))
+	if s.ext.denials != nil {
+		out.RefusalsDropped = new(int64(s.ext.denials.RefusalsDropped()))
 	}
 	if t, err := s.broker.Topic(server.AuditTopic); err == nil && !t.Internal {
 		out.Warnings = &[]string{

@@ -45,24 +45,16 @@ func (s *Server) ExchangeOIDCCode(
 	return gen.ExchangeOIDCCode201JSONResponse{Token: token, ExpiresAt: expires.UTC()}, nil
 }
 
-// sessionEnder is a Security that lets administrators revoke other users' sessions.
-type sessionEnder interface {
-	EndSessionsOf(ctx context.Context, who *auth.Identity, name string) error
-}
-
-var _ sessionEnder = (*security.Service)(nil)
-
 // deleteLogins implements DELETE /v1/logins/{user}.
 func (s *Server) deleteLogins(w http.ResponseWriter, r *http.Request) error {
-	ender, ok := s.security.(sessionEnder)
-	if !ok {
+	if s.ext.sessions == nil {
 		return problem.Errorf(problem.CodeNotFound, "this node does not support revoking other users' sessions")
 	}
 	name, err := request.PathParam(r, "user")
 	if err != nil {
 		return err
 	}
-	if err := ender.EndSessionsOf(r.Context(), identityOf(r.Context()), name); err != nil {
+	if err := s.ext.sessions.EndSessionsOf(r.Context(), identityOf(r.Context()), name); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusNoContent)

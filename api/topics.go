@@ -271,21 +271,13 @@ func (s *Server) describedTopicJSON(who *auth.Identity, t server.Topic) gen.Topi
 	return out
 }
 
-// topicMeasurer is a Broker that reports the size of many topics in one call.
-type topicMeasurer interface {
-	TopicStats(ctx context.Context, topics []server.Topic) []server.TopicStats
-}
-
-var _ topicMeasurer = (*server.Broker)(nil)
-
 // addStats sets the stats of out, the JSON form of topics. Like the partition list, which
 // has the same numbers, it requires only Describe on each topic.
 func (s *Server) addStats(ctx context.Context, topics []server.Topic, out []gen.Topic) {
-	m, ok := s.broker.(topicMeasurer)
-	if !ok {
+	if s.ext.stats == nil {
 		return
 	}
-	for i, stats := range m.TopicStats(ctx, topics) {
+	for i, stats := range s.ext.stats.TopicStats(ctx, topics) {
 		out[i].Stats = &gen.TopicStats{Records: stats.Records, Bytes: stats.Bytes, UnavailablePartitions: stats.Unavailable}
 	}
 }

@@ -17,14 +17,6 @@ import (
 	"github.com/chroniklog/chronik/server/txn"
 )
 
-// ownedTransactions are Transactions whose requests have owners; *transactions.Front is one.
-type ownedTransactions interface {
-	LookUp(ctx context.Context, l transactions.Lookup) (transactions.Description, error)
-	AbortSelected(ctx context.Context, l transactions.Lookup) error
-}
-
-var _ ownedTransactions = (*transactions.Front)(nil)
-
 // ownerParam selects whose transactions a request is about.
 const ownerParam = "owner"
 
@@ -74,8 +66,8 @@ func aTransactionalID(id string) auth.Resource {
 
 // lookUp describes what l selects, without authorization.
 func (s *Server) lookUp(ctx context.Context, l transactions.Lookup) (transactions.Description, error) {
-	if t, ok := s.transactions.(ownedTransactions); ok {
-		return t.LookUp(ctx, l)
+	if s.ext.transactions != nil {
+		return s.ext.transactions.LookUp(ctx, l)
 	}
 	if l.Exact {
 		return transactions.Description{}, fmt.Errorf("%w: %q", txn.ErrUnknownID, l.ID)
@@ -150,8 +142,8 @@ func (s *Server) abortTransaction(r *http.Request, who *auth.Identity) error {
 			return err
 		}
 	}
-	if t, ok := s.transactions.(ownedTransactions); ok {
-		return t.AbortSelected(ctx, l)
+	if s.ext.transactions != nil {
+		return s.ext.transactions.AbortSelected(ctx, l)
 	}
 	return s.transactions.Abort(ctx, l.ID)
 }

@@ -1,12 +1,14 @@
 package authz
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 )
 
@@ -31,8 +33,7 @@ func forbidden(detail string, reason auth.Reason, op auth.Operation, on auth.Res
 // RecordDenial is called with every error that is sent to a client, as a response or
 // within one. It records the error if it is a denial, and reports whether it was.
 func (z *Authorizer) RecordDenial(w http.ResponseWriter, r *http.Request, err error) bool {
-	audit := z.auditor()
-	if audit == nil {
+	if z.denials == nil {
 		return false
 	}
 	d := auth.Denial{Who: middleware.Identity(w), Protocol: protocolHTTP, Request: middleware.RouteName(w)}
@@ -52,8 +53,16 @@ func (z *Authorizer) RecordDenial(w http.ResponseWriter, r *http.Request, err er
 	if d.Who == nil {
 		d.Who = &auth.Identity{Principal: auth.Anonymous, Host: remoteAddr(r)}
 	}
-	audit.RecordDenial(d)
+	z.denials.RecordDenial(d)
 	return true
+}
+
+// RecordChange audits a change that ended with err, unless it has certainly not been applied.
+// detail must contain no secret.
+func (z *Authorizer) RecordChange(ctx context.Context, who *auth.Identity, detail string, err error) {
+	if z.changes != nil && who != nil && (err == nil || problem.OutcomeOf(err) == problem.Unknown || server.MayHaveWritten(ctx)) {
+		z.changes.RecordChange(who, detail, err != nil)
+	}
 }
 
 // anonymousReason is why a client that is not authenticated is denied.
@@ -64,17 +73,11 @@ func anonymousReason(r *http.Request) auth.Reason {
 	return auth.ReasonLogin
 }
 
-// auditor returns nil if the Security records no denials.
-func (z *Authorizer) auditor() auth.Auditor {
-	a, _ := z.security.(auth.Auditor)
-	return a
-}
-
 // previewer returns the auditor if this node serves requests that "security enforce" would
 // deny, else nil.
 func (z *Authorizer) previewer() auth.Auditor {
-	if a := z.auditor(); a != nil && a.Previewing() {
-		return a
+	if z.denials != nil && z.denials.Previewing() {
+		return z.denials
 	}
 	return nil
 }

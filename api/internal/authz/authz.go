@@ -16,10 +16,10 @@ import (
 
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/security"
 )
 
-// Security authenticates clients and evaluates ACLs; *security.Service implements it. It may also implement
-// auth.Auditor and loginPolicy.
+// Security authenticates clients and evaluates ACLs; *security.Service implements it.
 type Security interface {
 	quota.Limiter
 	HTTP(ctx context.Context, header string, from netip.Addr, state *tls.ConnectionState) (*auth.Identity, error)
@@ -31,28 +31,47 @@ type Security interface {
 	Accounts() *auth.Accounts
 }
 
+type loginPolicy interface{ LoginRequired() bool }
+
+type changeAuditor interface {
+	RecordChange(who *auth.Identity, detail string, outcomeUnknown bool)
+}
+
+var (
+	_ loginPolicy   = (*security.Service)(nil)
+	_ auth.Auditor  = (*security.Service)(nil)
+	_ changeAuditor = (*security.Service)(nil)
+)
+
 // Authorizer checks the permissions of HTTP requests and audits denials.
 type Authorizer struct {
 	security    Security // nil: everything is allowed
 	topicExists func(name string) bool
 	now         func() time.Time
+	ledger      *quota.Ledger // nil: there are no quotas
+
+	// The optional methods of security. A field is nil if its methods are missing.
+	login   loginPolicy   // if nil, only an enforced cluster requires a login
+	denials auth.Auditor  // if nil, denials are not recorded
+	changes changeAuditor // if nil, changes of queues are not recorded
 }
 
 // New returns an Authorizer. With a nil Security it allows everything.
-func New(security Security, topicExists func(name string) bool, now func() time.Time) *Authorizer {
-	return &Authorizer{security: security, topicExists: topicExists, now: now}
+func New(s Security, topicExists func(name string) bool, now func() time.Time) *Authorizer {
+	z := &Authorizer{security: s, topicExists: topicExists, now: now, ledger: quota.NewLedger(s)}
+	z.login, _ = s.(loginPolicy)
+	z.denials, _ = s.(auth.Auditor)
+	z.changes, _ = s.(changeAuditor)
+	return z
 }
 
 // Topic returns the resource of a topic.
 func Topic(name string) auth.Resource { return auth.Resource{Type: auth.Topic, Name: name} }
 
-// loginPolicy is implemented by a Security that may require a login in an open cluster.
-type loginPolicy interface{ LoginRequired() bool }
-
 // LoginRequired reports whether this node denies anonymous access.
 func (z *Authorizer) LoginRequired() bool {
-	if p, ok := z.security.(loginPolicy); ok {
-		return p.LoginRequired()
+	if z.login != nil {
+		return z.login.LoginRequired()
 	}
 	return z.security != nil && z.security.Accounts().Policy.Enforced
 }

@@ -137,7 +137,7 @@ func (z *Authorizer) Admit(w http.ResponseWriter, r *http.Request, a *Access) er
 	if a.handlerCharges {
 		return nil
 	}
-	return quota.NewAccount(z.security, who, quota.ClientID(r)).AdmitRequest(byteQuota(r, a))
+	return quota.NewAccount(z.ledger, who, quota.ClientID(r)).AdmitRequest(byteQuota(r, a))
 }
 
 // authorize checks the role and permission that a route requires, and returns the permission's resource.

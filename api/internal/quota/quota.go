@@ -15,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/security"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -30,7 +31,7 @@ const (
 
 // Account is the client that a request is charged to. The zero value has no quotas.
 type Account struct {
-	limiter Limiter
+	limiter *Ledger
 	who     *auth.Identity
 	client  string
 }
@@ -43,8 +44,32 @@ type Limiter interface {
 	Allowance(who *auth.Identity, clientID, kind string) int
 }
 
+// Queue is implemented by a Limiter that gives rejected requests a turn, so that Kafka clients and streams on the
+// same quota do not starve them.
+type Queue interface {
+	Queue(who *auth.Identity, clientID, kind string) time.Duration
+	TakeTurn(who *auth.Identity, clientID, kind string)
+}
+
+var _ Queue = (*security.Service)(nil)
+
+// Ledger is a Limiter with its optional methods.
+type Ledger struct {
+	Limiter
+	queue Queue // if nil, rejected requests get no turn
+}
+
+// NewLedger looks up the optional methods of l. It returns nil if l is nil.
+func NewLedger(l Limiter) *Ledger {
+	if l == nil {
+		return nil
+	}
+	queue, _ := l.(Queue)
+	return &Ledger{l, queue}
+}
+
 // NewAccount returns the account of a user and client id. It has no quotas if l or who is nil.
-func NewAccount(l Limiter, who *auth.Identity, clientID string) Account {
+func NewAccount(l *Ledger, who *auth.Identity, clientID string) Account {
 	if l == nil || who == nil {
 		return Account{}
 	}
@@ -70,25 +95,18 @@ func (a Account) Charge(kind string, n int) time.Duration {
 	return a.limiter.Throttle(a.who, a.client, kind, n)
 }
 
-// Queue is implemented by a Limiter that gives rejected requests a turn, so that Kafka clients and streams on the
-// same quota do not starve them.
-type Queue interface {
-	Queue(who *auth.Identity, clientID, kind string) time.Duration
-	TakeTurn(who *auth.Identity, clientID, kind string)
-}
-
 // Wait returns how long a request has to wait for a quota. A request that is then served must call TakeTurn.
 func (a Account) Wait(kind string) time.Duration {
-	if q, ok := a.limiter.(Queue); ok {
-		return q.Queue(a.who, a.client, kind)
+	if a.limiter != nil && a.limiter.queue != nil {
+		return a.limiter.queue.Queue(a.who, a.client, kind)
 	}
 	return a.Charge(kind, 0)
 }
 
 // TakeTurn uses up the turn that the Queue reserved for a waiting request.
 func (a Account) TakeTurn(kind string) {
-	if q, ok := a.limiter.(Queue); ok {
-		q.TakeTurn(a.who, a.client, kind)
+	if a.limiter != nil && a.limiter.queue != nil {
+		a.limiter.queue.TakeTurn(a.who, a.client, kind)
 	}
 }
 

@@ -2,21 +2,8 @@ package read
 
 import (
 	"bytes"
-	"context"
 	"sync"
-
-	"github.com/chroniklog/chronik/server"
 )
-
-// watcher is a Broker that reports which partition has changed. With any other, each signal
-// counts as a change of all partitions.
-type watcher interface {
-	Watch(topic string, p int32, changed func()) (cancel func(), err error)
-	ReadWatched(context.Context, server.ReadRequest) (res server.ReadResult, outdated bool, err error)
-	TopicsVersion() uint64
-}
-
-var _ watcher = (*server.Broker)(nil)
 
 // changeSet marks the partitions that a waiting reader must look at, by index in Reader.parts.
 //
@@ -98,7 +85,7 @@ func (r *Reader) subscribe() error {
 	}
 	for i := len(s.marked); i < len(r.parts); i++ {
 		s.add()
-		cancel, err := s.watch(r.engine.Broker, &r.parts[i], i)
+		cancel, err := s.watch(&r.engine.Broker, &r.parts[i], i)
 		if err != nil {
 			return err
 		}
@@ -107,9 +94,9 @@ func (r *Reader) subscribe() error {
 	return nil
 }
 
-func (s *subscription) watch(b Broker, ps *partitionState, index int) (cancel func(), err error) {
-	if w, ok := b.(watcher); ok {
-		return w.Watch(ps.topic.Name, ps.partition, func() {
+func (s *subscription) watch(b *ExtendedBroker, ps *partitionState, index int) (cancel func(), err error) {
+	if b.watcher != nil {
+		return b.watcher.Watch(ps.topic.Name, ps.partition, func() {
 			s.mark(index)
 			s.signal()
 		})

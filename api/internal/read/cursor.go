@@ -78,11 +78,6 @@ const (
 // castagnoli is never written after its initialization.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// cursorVersions is a Broker whose cluster may have nodes that reject version 2.
-type cursorVersions interface{ ExtendedCursors() bool }
-
-var _ cursorVersions = (*server.Broker)(nil)
-
 // AppendCursor appends the cursor that continues the read. A wide topic has none at its end.
 func (r *Reader) AppendCursor(dst []byte) []byte {
 	if r.timePos != nil && r.Remaining() == 0 {

@@ -66,7 +66,7 @@ type Quota interface {
 
 // Engine holds what the reads of one node share.
 type Engine struct {
-	Broker Broker
+	Broker ExtendedBroker
 	Now    func() time.Time
 	Tracer trace.Tracer // nil: tracing is off
 	Scans  *ScanLimiter

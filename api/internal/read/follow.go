@@ -48,7 +48,7 @@ func (r *Reader) Idle(ctx context.Context, interval time.Duration) (waited bool,
 			return true, err
 		}
 	}
-	if w, ok := r.engine.Broker.(watcher); ok {
+	if w := r.engine.Broker.watcher; w != nil {
 		version := w.TopicsVersion()
 		if version == f.topicsVersion {
 			return true, nil
@@ -116,11 +116,9 @@ func (r *Reader) nextChanged(ctx context.Context, to Sink) (index, n int, err er
 
 // readLog reads from the broker. Streams that follow a partition share their reads.
 func (r *Reader) readLog(ctx context.Context, req server.ReadRequest) (res server.ReadResult, err error) {
-	if r.follow != nil {
-		if w, ok := r.engine.Broker.(watcher); ok {
-			res, r.follow.outdated, err = w.ReadWatched(ctx, req)
-			return res, err
-		}
+	if w := r.engine.Broker.watcher; w != nil && r.follow != nil {
+		res, r.follow.outdated, err = w.ReadWatched(ctx, req)
+		return res, err
 	}
 	return r.engine.Broker.Read(ctx, req)
 }

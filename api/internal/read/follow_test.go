@@ -25,7 +25,7 @@ type watchedLogs struct {
 
 func newWatchedLogs(partitions int) (*watchedLogs, *Engine) {
 	l := &watchedLogs{batches: make([][][]byte, partitions), listeners: map[int32][]func(){}}
-	return l, &Engine{Broker: l, Now: time.Now, Scans: &ScanLimiter{}}
+	return l, &Engine{Broker: Extend(l), Now: time.Now, Scans: &ScanLimiter{}}
 }
 
 func (l *watchedLogs) write(p int32, value string) {

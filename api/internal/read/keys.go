@@ -172,16 +172,9 @@ func (p pushBack) Emit(_ string, _ int32, rec *record.Record) (int, bool) {
 	return 0, false
 }
 
-// keysFinder is a Broker that can look up many keys in one call.
-type keysFinder interface {
-	KeyOffsets(ctx context.Context, topic string, p int32, from int64, keys [][]byte) ([]partition.KeyState, error)
-}
-
-var _ keysFinder = (*server.Broker)(nil)
-
 // keyOffsets looks up keys that were found at or after ps.next in the key index.
 func (r *Reader) keyOffsets(ctx context.Context, ps *partitionState, keys [][]byte) ([]partition.KeyState, error) {
-	if b, ok := r.engine.Broker.(keysFinder); ok {
+	if b := r.engine.Broker.keys; b != nil {
 		if found, err := b.KeyOffsets(ctx, ps.topic.Name, ps.partition, ps.next, keys); !errors.Is(err, errors.ErrUnsupported) {
 			return found, err
 		}

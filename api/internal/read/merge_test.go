@@ -90,7 +90,7 @@ func (l *mergeLog) Read(_ context.Context, req server.ReadRequest) (server.ReadR
 }
 
 func (l *mergeLog) engine(poolBytes int) *Engine {
-	return &Engine{Broker: l, Now: time.Now, Scans: NewScanLimiter(1, time.Second, time.Hour), Merges: MergePool{Bytes: poolBytes}}
+	return &Engine{Broker: Extend(l), Now: time.Now, Scans: NewScanLimiter(1, time.Second, time.Hour), Merges: MergePool{Bytes: poolBytes}}
 }
 
 // mergeSink collects positions, and the most that the pool has held.

@@ -7,20 +7,12 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// offsetsLister is a Broker that gets the offsets of many partitions with one call per leader.
-type offsetsLister interface {
-	ListOffsets(ctx context.Context, list []server.PartitionOffsets, confirm bool)
-}
-
-var _ offsetsLister = (*server.Broker)(nil)
-
 // listOffsets returns one element per partition. It requests those that want accepts, or all if
 // want is nil. An element that is not Known needs a call of its own, which retries and returns
 // the error.
 func (r *Reader) listOffsets(ctx context.Context, confirm bool, want func(*partitionState) bool) []server.PartitionOffsets {
 	list := make([]server.PartitionOffsets, len(r.parts))
-	b, ok := r.engine.Broker.(offsetsLister)
-	if !ok || len(r.parts) == 1 {
+	if r.engine.Broker.offsets == nil || len(r.parts) == 1 {
 		return list
 	}
 	for i := range r.parts {
@@ -28,7 +20,7 @@ func (r *Reader) listOffsets(ctx context.Context, confirm bool, want func(*parti
 			list[i].Topic, list[i].Partition = ps.topic.Name, ps.partition
 		}
 	}
-	b.ListOffsets(ctx, list, confirm)
+	r.engine.Broker.offsets.ListOffsets(ctx, list, confirm)
 	return list
 }
 

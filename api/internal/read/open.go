@@ -87,8 +87,8 @@ func (r *Reader) seek(ctx context.Context) (err error) {
 	r.unpark(at)
 	newest := r.opts.Order == NewestFirst
 	if (r.opts.Keys || r.timePos != nil || newest) && (at == nil || at.extra == nil) {
-		b, ok := r.engine.Broker.(cursorVersions)
-		r.version1 = ok && !b.ExtendedCursors()
+		b := r.engine.Broker.cursors
+		r.version1 = b != nil && !b.ExtendedCursors()
 	}
 	if err := r.confirmAll(ctx); err != nil {
 		return err

@@ -28,7 +28,7 @@ func TestCanceledPageReadsNothing(t *testing.T) {
 	cancel()
 	log := &emptyLog{}
 	r := &Reader{
-		engine: &Engine{Broker: log, Now: time.Now, Scans: &ScanLimiter{}}, opts: DefaultOptions(), recordsLeft: 1, bytesLeft: 1,
+		engine: &Engine{Broker: Extend(log), Now: time.Now, Scans: &ScanLimiter{}}, opts: DefaultOptions(), recordsLeft: 1, bytesLeft: 1,
 		parts: []partitionState{{topicState: &topicState{}, end: NoLimit}},
 	}
 	if complete, err := r.fillPage(ctx, nil); !complete || err != nil || log.reads > 0 {
@@ -83,7 +83,7 @@ func TestHighestBeforeTakesFewLookups(t *testing.T) {
 		{"dense", append(dense, 7), 45},
 	} {
 		log := &timeList{times: tt.times}
-		r, last := &Reader{engine: &Engine{Broker: log}}, len(tt.times)-1
+		r, last := &Reader{engine: &Engine{Broker: Extend(log)}}, len(tt.times)-1
 		got, err := r.highestBefore(t.Context(), &partitionState{topicState: &topicState{}}, int64(last), tt.times[last])
 		if want := slices.Max(tt.times); err != nil || got != want || log.lookups > tt.most {
 			t.Errorf("%s: %d, %v after %d lookups; want %d after at most %d", tt.name, got, err, log.lookups, want, tt.most)

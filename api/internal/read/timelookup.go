@@ -11,13 +11,6 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// recordTimeFinder is a Broker whose lookups by time can skip control and aborted records.
-type recordTimeFinder interface {
-	RecordForTime(ctx context.Context, topic string, p int32, q server.TimeQuery) (offset, timestamp int64, ok bool, err error)
-}
-
-var _ recordTimeFinder = (*server.Broker)(nil)
-
 // CommittedSince finds a partition's first committed data record at or after the time ts.
 func (e *Engine) CommittedSince(ctx context.Context, topic string, p int32, ts int64) (offset, timestamp int64, ok bool, err error) {
 	return e.recordForTime(ctx, topic, p, server.TimeQuery{Timestamp: ts, Isolation: partition.ReadCommitted})
@@ -26,7 +19,7 @@ func (e *Engine) CommittedSince(ctx context.Context, topic string, p int32, ts i
 func (e *Engine) recordForTime(ctx context.Context, topic string, p int32, q server.TimeQuery) (
 	offset, timestamp int64, ok bool, err error,
 ) {
-	if b, can := e.Broker.(recordTimeFinder); can {
+	if b := e.Broker.recordTimes; b != nil {
 		if offset, timestamp, ok, err = b.RecordForTime(ctx, topic, p, q); !errors.Is(err, errors.ErrUnsupported) {
 			return offset, timestamp, ok, err
 		}

@@ -6,18 +6,10 @@ import (
 	"github.com/chroniklog/chronik/server"
 )
 
-// timeLister is a Broker that runs lookups by time with one call per leader.
-type timeLister interface {
-	ListRemoteTimes(ctx context.Context, list []server.TimeLookup)
-}
-
-var _ timeLister = (*server.Broker)(nil)
-
 // prefetchTimes prepares a call of firstSince in every partition, from the offset that from
 // returns. Each partition on another node would otherwise take several round trips.
 func (r *Reader) prefetchTimes(ctx context.Context, ts int64, from func(*partitionState) int64) {
-	b, ok := r.engine.Broker.(timeLister)
-	if !ok || len(r.parts) == 1 {
+	if r.engine.Broker.remoteTimes == nil || len(r.parts) == 1 {
 		return
 	}
 	var list []server.TimeLookup
@@ -33,7 +25,7 @@ func (r *Reader) prefetchTimes(ctx context.Context, ts int64, from func(*partiti
 	if len(list) == 0 {
 		return
 	}
-	b.ListRemoteTimes(ctx, list)
+	r.engine.Broker.remoteTimes.ListRemoteTimes(ctx, list)
 	for i := range list {
 		if list[i].Known {
 			parts[i].prefetched = &list[i]

@@ -48,7 +48,7 @@ func newPagedBroker(t *testing.T, partitions ...int32) *pagedBroker {
 }
 
 func (b *pagedBroker) engine() *Engine {
-	return &Engine{Broker: b, Now: func() time.Time { return b.now }, Scans: &ScanLimiter{}}
+	return &Engine{Broker: Extend(b), Now: func() time.Time { return b.now }, Scans: &ScanLimiter{}}
 }
 
 func (b *pagedBroker) log(topic string, p int32) *pagedLog {

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/timerpool"
-	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 )
 
@@ -97,19 +96,11 @@ func (r *Reader) await(
 	}
 }
 
-// leaderChecker is a Broker that knows when it may miss new records.
-type leaderChecker interface {
-	CutOff() bool
-	CheckLeader(ctx context.Context, topic string, p int32) error
-}
-
-var _ leaderChecker = (*server.Broker)(nil)
-
 // checkLeaders ends a wait at a node that is cut off, so that the client moves to another one.
 // A group member waits as long as one of its partitions can get records.
 func (r *Reader) checkLeaders(ctx context.Context) (err error) {
-	b, ok := r.engine.Broker.(leaderChecker)
-	if !ok || !b.CutOff() {
+	b := r.engine.Broker.leaders
+	if b == nil || !b.CutOff() {
 		return nil
 	}
 	failed := 0

@@ -79,8 +79,8 @@ func (t *Transaction) DiffersFrom(ctx context.Context, d *transactions.Descripti
 			return true
 		}
 	}
-	b, ok := t.w.Broker.(ownerAware)
-	for i := 0; ok && i < min(len(stored), comparedRecords); i++ {
+	b := t.w.Broker.owners
+	for i := 0; b != nil && i < min(len(stored), comparedRecords); i++ {
 		rec, at := &t.records[i], server.TransactionRecord{
 			Topic: stored[i].Topic, Partition: stored[i].Partition, Offset: stored[i].Offset,
 			ProducerID: d.Producer.ID, ProducerEpoch: d.Producer.Epoch,

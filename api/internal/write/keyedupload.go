@@ -1,7 +1,6 @@
 package write
 
 import (
-	"context"
 	"encoding/binary"
 	"hash/crc32"
 
@@ -20,13 +19,6 @@ const blockLines = 4096
 const maxManifestBytes = 24 << 10
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
-// uploadPlanner is a Broker that deduplicates uploads by manifests.
-type uploadPlanner interface {
-	PlanUpload(ctx context.Context, req server.UploadRequest) (*server.UploadPlan, error)
-}
-
-var _ uploadPlanner = (*server.Broker)(nil)
 
 // keyedUpload is the state of a Batcher whose request has an Idempotency-Key. Its lines are
 // batched like any others, and each batch gets a manifest by which the partition
@@ -90,7 +82,7 @@ func (b *Batcher) planUpload() {
 	u.planned = true
 	if u.plan != nil {
 		u.plan.Refresh(b.ctx)
-	} else if planner, ok := b.w.Broker.(uploadPlanner); ok {
+	} else if planner := b.w.Broker.uploads; planner != nil {
 		u.plan, u.err = planner.PlanUpload(b.ctx, server.UploadRequest{
 			Topic: req.Topic, Partition: req.Partition, Key: req.IdempotencyKey, User: req.User,
 			AwaitFormat: b.streaming && u.accepted == 1, AwaitLeaders: u.err == nil,

@@ -31,7 +31,7 @@ func (b *flakyPlanner) PlanUpload(_ context.Context, req server.UploadRequest) (
 // Planning is repeated once per chunk until it succeeds, and only the first try waits.
 func TestUploadPlansAgainAfterAnError(t *testing.T) {
 	b := &flakyPlanner{}
-	w := &Writer{Broker: b, Now: time.Now}
+	w := &Writer{Broker: Extend(b), Now: time.Now}
 	batcher := w.newBatcher(t.Context(), &Request{IdempotencyKey: "file", Partition: server.AnyPartition})
 	for chunk, want := range []error{server.ErrNoLeader, server.ErrNoLeader, nil, nil} {
 		b.err = want

@@ -335,7 +335,7 @@ func script(responses map[string][]error, moves ...server.Leader) (*scripted, *s
 }
 
 func newTestQueue(b Broker) *sendQueue {
-	return &sendQueue{w: &Writer{Broker: b, Timeout: 30 * time.Second}, topic: "t"}
+	return &sendQueue{w: &Writer{Broker: Extend(b), Timeout: 30 * time.Second}, topic: "t"}
 }
 
 // A leader that is not proven gets one append at a time, and a new leader gets none before

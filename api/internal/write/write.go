@@ -43,17 +43,36 @@ type Broker interface {
 	KeyOffset(ctx context.Context, topic string, p int32, key []byte) (offset int64, live bool, err error)
 }
 
-// ownerAware is a Broker that scopes Idempotency-Keys and transaction ids by user.
+// ExtendedBroker is a Broker with its optional methods. A field is nil if its methods are missing.
+type ExtendedBroker struct {
+	Broker
+	owners  ownerAware    // if nil, partitions are chosen without the user, and stored records are not compared
+	uploads uploadPlanner // if nil, uploads are not deduplicated by manifests
+}
+
 type ownerAware interface {
 	RecordDiffers(ctx context.Context, at server.TransactionRecord, same func(key, value []byte) bool) bool
 	ChoosePartitionFor(ctx context.Context, t server.Topic, key []byte, k partition.Attempt) (int32, error)
 }
 
-var _ ownerAware = (*server.Broker)(nil)
+type uploadPlanner interface {
+	PlanUpload(ctx context.Context, req server.UploadRequest) (*server.UploadPlan, error)
+}
+
+// This compiles only if *server.Broker has the methods of every field.
+func _(b *server.Broker) ExtendedBroker { return ExtendedBroker{b, b, b} }
+
+// Extend looks up the optional methods of b.
+func Extend(b Broker) ExtendedBroker {
+	e := ExtendedBroker{Broker: b}
+	e.owners, _ = b.(ownerAware)
+	e.uploads, _ = b.(uploadPlanner)
+	return e
+}
 
 // Writer appends records. All requests share one.
 type Writer struct {
-	Broker  Broker
+	Broker  ExtendedBroker
 	Timeout time.Duration // of one append, and of a whole body that is not streamed
 	Now     func() time.Time
 }
@@ -192,10 +211,8 @@ func (r *Request) LineKey() string {
 
 // ChoosePartition picks the partition of a record. hash is its BodyHash.
 func (w *Writer) ChoosePartition(ctx context.Context, r *Request, key []byte, idempotencyKey string, hash [16]byte) (int32, error) {
-	if idempotencyKey != "" {
-		if b, ok := w.Broker.(ownerAware); ok {
-			return b.ChoosePartitionFor(ctx, r.Topic, key, partition.Attempt{ScopedKey: r.scoped(idempotencyKey), BodyHash: hash})
-		}
+	if b := w.Broker.owners; b != nil && idempotencyKey != "" {
+		return b.ChoosePartitionFor(ctx, r.Topic, key, partition.Attempt{ScopedKey: r.scoped(idempotencyKey), BodyHash: hash})
 	}
 	return w.Broker.ChoosePartition(ctx, r.Topic, key, idempotencyKey)
 }

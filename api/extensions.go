@@ -1,0 +1,94 @@
+package api
+
+import (
+	"context"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/coordinator"
+	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/security"
+	"github.com/chroniklog/chronik/server/transactions"
+)
+
+// extensions holds the optional methods of Broker, Groups, Security and Transactions, which cannot join
+// those released interfaces. A field is nil if its methods are missing, so a wrapper must forward them.
+// Packages read, write, authz and quota look up the optional methods that they call.
+type extensions struct {
+	elections    electionPlanner   // if nil, the dry run of an unclean election is rejected
+	racks        rackReporter      // if nil, the description of the cluster has no racks
+	spread       spreader          // if nil, the spread routes respond with 404
+	stats        topicMeasurer     // if nil, topics have no stats
+	owners       ownerAware        // if nil, Idempotency-Keys and producer names are not scoped by user
+	pages        groupPager        // if nil, each page of groups is cut from the list of all groups
+	overviews    groupOverviews    // if nil, listed groups have no member count, topics or lag
+	acks         ackOrderer        // if nil, ack tokens omit the order of records
+	sessions     sessionEnder      // if nil, administrators cannot revoke other users' sessions
+	denials      denialCounter     // if nil, the security state omits the number of dropped denials
+	transactions ownedTransactions // if nil, transactions cannot be selected by owner
+}
+
+type electionPlanner interface {
+	PlanUnclean(ctx context.Context, topic string, p int32, leader server.NodeID) (server.UncleanPlan, error)
+}
+
+type rackReporter interface{ Racks() server.RackReport }
+
+type spreader interface {
+	PlanSpread(ctx context.Context) (server.SpreadPlan, error)
+	StartSpread(ctx context.Context, o server.SpreadOptions) (server.SpreadPlan, error)
+	SpreadStatus(ctx context.Context) (server.SpreadStatus, error)
+	StopSpread(ctx context.Context) (server.SpreadStatus, error)
+}
+
+type topicMeasurer interface {
+	TopicStats(ctx context.Context, topics []server.Topic) []server.TopicStats
+}
+
+type ownerAware interface {
+	KeyOwner(user string) partition.Owner
+	ProducerIDFor(ctx context.Context, user, name string) (int64, error)
+}
+
+type groupPager interface {
+	Page(ctx context.Context, l coordinator.Listing) ([]*group.Metadata, error)
+}
+
+type groupOverviews interface {
+	Overviews(ctx context.Context, ids []string) []coordinator.Overview
+}
+
+type ackOrderer interface{ OrderedAcks() bool }
+
+type sessionEnder interface {
+	EndSessionsOf(ctx context.Context, who *auth.Identity, name string) error
+}
+
+type denialCounter interface{ RefusalsDropped() int }
+
+type ownedTransactions interface {
+	LookUp(ctx context.Context, l transactions.Lookup) (transactions.Description, error)
+	AbortSelected(ctx context.Context, l transactions.Lookup) error
+}
+
+// This compiles only if the node's types have every optional method. The literal has no keys, so that a
+// new field must be added to it.
+func _(b *server.Broker, g *coordinator.Front, s *security.Service, t *transactions.Front) extensions {
+	return extensions{b, b, b, b, b, g, g, g, s, s, t}
+}
+
+func extensionsOf(d *Deps) (e extensions) {
+	e.elections, _ = d.Broker.(electionPlanner)
+	e.racks, _ = d.Broker.(rackReporter)
+	e.spread, _ = d.Broker.(spreader)
+	e.stats, _ = d.Broker.(topicMeasurer)
+	e.owners, _ = d.Broker.(ownerAware)
+	e.pages, _ = d.Groups.(groupPager)
+	e.overviews, _ = d.Groups.(groupOverviews)
+	e.acks, _ = d.Groups.(ackOrderer)
+	e.sessions, _ = d.Security.(sessionEnder)
+	e.denials, _ = d.Security.(denialCounter)
+	e.transactions, _ = d.Transactions.(ownedTransactions)
+	return e
+}
