@@ -34,12 +34,10 @@ func parsePattern(kind, name string, p *gen.PatternType) (out auth.Pattern, err 
 func aclJSON(a auth.ACL) gen.ACL {
 	out := gen.ACL{
 		Principal: a.Principal, Operation: a.Operation.String(), Type: a.Type.String(), Name: a.Name, Pattern: patternJSON(a.Kind),
+		Deny: optional(a.Deny),
 	}
 	if a.Host != "*" {
 		out.Host = &a.Host
-	}
-	if a.Deny {
-		out.Deny = &a.Deny
 	}
 	return out
 }
@@ -103,10 +101,7 @@ func (s *Server) CreateACL(ctx context.Context, req gen.CreateACLRequestObject) 
 	if b.Host != nil {
 		rule.Host = *b.Host
 	}
-	if err := s.security.AddACL(ctx, identityOf(ctx), rule); err != nil {
-		return nil, err
-	}
-	return gen.CreateACL201JSONResponse(aclJSON(rule)), nil
+	return gen.CreateACL201JSONResponse(aclJSON(rule)), s.security.AddACL(ctx, identityOf(ctx), rule)
 }
 
 // DeleteACLs implements DELETE /v1/acls.

@@ -139,10 +139,7 @@ func (s *Server) BeginRestore(
 	s.redactSecurity(ctx, &m)
 	m.Entries = queue.PrepareRestore(m.Entries, push.NewSecret)
 	resumed, err := s.beginRestore(ctx, body.BackupId, m)
-	if err != nil {
-		return nil, err
-	}
-	return gen.BeginRestore200JSONResponse{Resumed: resumed}, nil
+	return gen.BeginRestore200JSONResponse{Resumed: resumed}, err
 }
 
 // beginRestore restores users and ACLs only if the caller is still an administrator when the change is applied.

@@ -55,19 +55,13 @@ func (s *Server) DrainNode(
 		return nil, err
 	}
 	n, err := s.broker.DrainNode(ctx, req.Node, deref(body.Replicas), throttle)
-	if err != nil {
-		return nil, err
-	}
-	return gen.DrainNode202JSONResponse(nodeJSON(ctx, n)), nil
+	return gen.DrainNode202JSONResponse(nodeJSON(ctx, n)), err
 }
 
 // EndDrain implements DELETE /v1/cluster/nodes/{node}/drain.
 func (s *Server) EndDrain(ctx context.Context, req gen.EndDrainRequestObject) (gen.EndDrainResponseObject, error) {
 	n, err := s.broker.EndDrain(ctx, req.Node)
-	if err != nil {
-		return nil, err
-	}
-	return gen.EndDrain200JSONResponse(nodeJSON(ctx, n)), nil
+	return gen.EndDrain200JSONResponse(nodeJSON(ctx, n)), err
 }
 
 // RemoveNode implements DELETE /v1/cluster/nodes/{node}.
@@ -100,10 +94,7 @@ func (s *Server) ReassignPartition(
 		return nil, err
 	}
 	info, err := s.broker.ReassignThrottled(ctx, req.Topic, req.Partition, req.Body.Replicas, throttle)
-	if err != nil {
-		return nil, err
-	}
-	return gen.ReassignPartition202JSONResponse(partitionJSON(info)), nil
+	return gen.ReassignPartition202JSONResponse(partitionJSON(info)), err
 }
 
 // CancelReassignment implements DELETE …/partitions/{partition}/replicas.
@@ -111,10 +102,7 @@ func (s *Server) CancelReassignment(
 	ctx context.Context, req gen.CancelReassignmentRequestObject,
 ) (gen.CancelReassignmentResponseObject, error) {
 	info, err := s.broker.CancelReassign(ctx, req.Topic, req.Partition)
-	if err != nil {
-		return nil, err
-	}
-	return gen.CancelReassignment200JSONResponse(partitionJSON(info)), nil
+	return gen.CancelReassignment200JSONResponse(partitionJSON(info)), err
 }
 
 // minThrottle is the minimum in openapi.yaml. A batch can have a megabyte, which takes 17 minutes at this rate.
@@ -138,10 +126,7 @@ func nodeJSON(ctx context.Context, n server.NodeInfo) gen.Node {
 	kafka := server.Via{Name: via.Name, First: true} // the Kafka listeners may have other names
 	out := gen.Node{
 		Id: n.ID, Http: n.HTTPFor(via), Kafka: n.KafkaFor(kafka), Peer: n.Peer, Alive: n.Alive, Draining: &n.Draining, Voter: &n.Voter,
-		Leaders: new(int32(n.Leaders)), Replicas: new(int32(n.Replicas)), Reassigning: new(int32(n.Leaving)),
-	}
-	if n.Rack != "" {
-		out.Rack = &n.Rack
+		Leaders: new(int32(n.Leaders)), Replicas: new(int32(n.Replicas)), Reassigning: new(int32(n.Leaving)), Rack: optional(n.Rack),
 	}
 	if !n.Alive {
 		out.DownSince = optionalTime(n.DownSince)

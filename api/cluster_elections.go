@@ -23,10 +23,7 @@ func (s *Server) ElectLeaders(
 		return s.electOne(ctx, topic, &e)
 	}
 	n, err := s.broker.ElectPreferred(ctx, topic)
-	if err != nil {
-		return nil, err
-	}
-	return gen.ElectLeaders200JSONResponse{Elected: int32(n)}, nil
+	return gen.ElectLeaders200JSONResponse{Elected: int32(n)}, err
 }
 
 // electOne elects the leader of one partition.
@@ -49,10 +46,7 @@ func (s *Server) electOne(ctx context.Context, topic string, e *gen.Election,
 	} else {
 		err = s.broker.ElectLeader(ctx, topic, *e.Partition)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return gen.ElectLeaders200JSONResponse{Elected: 1}, nil
+	return gen.ElectLeaders200JSONResponse{Elected: 1}, err
 }
 
 // planUnclean is the dry run of an unclean election.

@@ -95,12 +95,7 @@ func (s *Server) startSpread(b spreader, w http.ResponseWriter, r *http.Request)
 	if err != nil {
 		return err
 	}
-	text, err := json.Marshal(s.spreadPlanJSON(ctx, plan))
-	if err != nil {
-		return err
-	}
-	response.WriteSmall(w, http.StatusAccepted, "", append(text, '\n'))
-	return nil
+	return response.WriteJSONStatus(w, http.StatusAccepted, "", s.spreadPlanJSON(ctx, plan))
 }
 
 func (r spreadRequestJSON) options() (server.SpreadOptions, error) {

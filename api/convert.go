@@ -12,12 +12,13 @@ func deref[T any](p *T) (v T) {
 	return v
 }
 
-// optional returns nil for "", so that the field is omitted.
-func optional(s string) *string {
-	if s == "" {
+// optional returns nil for the zero value, so that the field is omitted.
+func optional[T comparable](v T) *T {
+	var zero T
+	if v == zero {
 		return nil
 	}
-	return &s
+	return &v
 }
 
 // optionalTime returns t in UTC, or nil for the zero time.

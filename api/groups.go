@@ -133,14 +133,11 @@ func (s *Server) describeGroup(ctx context.Context, id string) (coordinator.Desc
 func memberJSON(md *group.Metadata, m *group.Member) gen.GroupMember {
 	out := gen.GroupMember{
 		Member: m.ID, Protocol: gen.Kafka, ClientId: m.ClientID, Host: strings.TrimPrefix(m.Host, "/"),
-		Leader: m.ID == md.Leader, SessionMs: m.Session.Milliseconds(),
+		Leader: m.ID == md.Leader, SessionMs: m.Session.Milliseconds(), Instance: optional(m.Instance),
 		Topics: []string{}, Assignment: []gen.TopicPartition{},
 	}
 	if group.Hosted(m.ID) {
 		out.Protocol = gen.Http
-	}
-	if m.Instance != "" {
-		out.Instance = &m.Instance
 	}
 	if sub, err := group.ParseSubscription(m.Subscription); err == nil && len(sub.Topics) > 0 {
 		out.Topics = sub.Topics

@@ -164,7 +164,7 @@ func (p *pollParams) setMember(s *Server, b *pollBody) error {
 		return problem.InvalidField("instance", "expected 1 to %d bytes without control characters", maxGroupID)
 	}
 	if p.newMember {
-		p.member = newMemberID()
+		p.member = group.HostedPrefix + uuid.NewString()
 	} else if !group.Hosted(p.member) {
 		return problem.InvalidField("member", "expected the member from the previous response, got %s; omit it to join as a new member",
 			problem.Quote(p.member))
@@ -192,11 +192,6 @@ func (p *pollParams) setMember(s *Server, b *pollBody) error {
 	}
 	p.ackPartitions, ack.Next, p.unacked = ack.Next, done, rest
 	return nil
-}
-
-// newMemberID returns a random id.
-func newMemberID() string {
-	return group.HostedPrefix + uuid.NewString()
 }
 
 // clientID is the product name in User-Agent, which tools show as the member's client id.

@@ -64,10 +64,8 @@ func (s *Server) checks() []Check {
 		list = s.ready()
 	}
 	draining := Check{Name: "serving"}
-	select {
-	case <-s.broker.Draining():
+	if s.reads.Draining() {
 		draining.Err = errDraining
-	default:
 	}
 	return append(list, draining)
 }

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -77,8 +76,10 @@ func (s *Server) getKey(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	for range keyReadTries {
-		offset, live, err := s.keyOffset(r.Context(), t.Name, p, key)
-		if err != nil {
+		offset, live, err := s.broker.KeyOffset(r.Context(), t.Name, p, key)
+		if errors.Is(err, server.ErrUnknownKey) {
+			live = false
+		} else if err != nil {
 			return err
 		}
 		if !live && t.Partitions > 1 {
@@ -102,20 +103,6 @@ func (s *Server) getKey(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	return problem.Errorf(problem.CodeConflict, "the key is being overwritten faster than it can be read; retry")
-}
-
-// keyOffset is the offset of a key's live value, NoOffset when it has none.
-func (s *Server) keyOffset(ctx context.Context, topic string, p int32, key []byte) (
-	offset int64, live bool, err error,
-) {
-	offset, live, err = s.broker.KeyOffset(ctx, topic, p, key)
-	if errors.Is(err, server.ErrUnknownKey) {
-		live, err = false, nil
-	}
-	if !live {
-		offset = partition.NoOffset
-	}
-	return offset, live, err
 }
 
 // putKey writes a key's value under the conditions of If-Match and If-None-Match. It responds

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -147,13 +146,4 @@ func (s *Server) redriveQueue(w http.ResponseWriter, r *http.Request, name strin
 	return response.WriteJSON(w, struct {
 		Redriven int64 `json:"redriven"`
 	}{n})
-}
-
-// writeCreated is response.WriteJSON with status 201.
-func writeCreated(w http.ResponseWriter, location string, v any) error {
-	b, err := json.Marshal(v)
-	if err == nil {
-		response.WriteSmall(w, http.StatusCreated, location, append(b, '\n'))
-	}
-	return err
 }

@@ -75,7 +75,7 @@ func (s *Server) changeQueue(w http.ResponseWriter, r *http.Request, c *settings
 		w.Header().Set("Cache-Control", "no-store")
 	}
 	if created {
-		return writeCreated(w, "/v1/queues/"+url.PathEscape(q.Name), out)
+		return response.WriteJSONStatus(w, http.StatusCreated, "/v1/queues/"+url.PathEscape(q.Name), out)
 	}
 	return response.WriteJSON(w, out)
 }
@@ -132,13 +132,6 @@ func (s *Server) knownAccounts() *auth.Accounts {
 	return s.security.Accounts()
 }
 
-func pushURL(s *queue.Settings) string {
-	if s.Push == nil {
-		return ""
-	}
-	return s.Push.URL
-}
-
 // authorizeSettings checks the permissions for a change of settings. current is nil for a new queue.
 func (s *Server) authorizeSettings(who *auth.Identity, current, next *queue.Settings) error {
 	before := deref(current)
@@ -190,7 +183,7 @@ func (s *Server) prepareQueue(
 			missing = append(missing, topic)
 		}
 	}
-	if u := pushURL(after); u != "" && u != pushURL(&before) { // an endpoint that is no longer allowed must not prevent a pause
+	if u := deref(after.Push).URL; u != "" && u != deref(before.Push).URL { // an endpoint that is no longer allowed must not prevent a pause
 		if s.pushPolicy == nil {
 			return problem.InvalidField("push.url", "this node does not deliver webhooks")
 		}

@@ -92,7 +92,7 @@ func (s *Server) queueJSON(who *auth.Identity, q *queue.Queue, status *queue.Sta
 	if p := set.Push; p != nil {
 		out.Push = &pushJSON{
 			URL: p.URL, Concurrency: p.Concurrency, TimeoutMs: p.Timeout.Milliseconds(), HasAuthorization: p.Authorization != "",
-			Owner: p.Owner, Error: status.Push.Error, ErrorSince: timeOrZero(status.Push.Since), Probing: status.Push.Probing,
+			Owner: p.Owner, Error: status.Push.Error, ErrorSince: deref(unixTime(status.Push.Since)), Probing: status.Push.Probing,
 			Value: pushValue(p),
 		}
 	}
@@ -118,7 +118,7 @@ func visibleFailure(text string, hidden func(topic string) bool) string {
 
 func (q *queueJSON) addPartition(p *queue.PartitionStatus, now int64) {
 	out := queuePartitionJSON{
-		Topic: p.Topic, Partition: p.Index, Unavailable: p.Unavailable, LastFailure: p.LastFailure, LastFailureAt: timeOrZero(p.LastFailureAt),
+		Topic: p.Topic, Partition: p.Index, Unavailable: p.Unavailable, LastFailure: p.LastFailure, LastFailureAt: deref(unixTime(p.LastFailureAt)),
 	}
 	if p.Unavailable {
 		q.Incomplete, q.Partitions = true, append(q.Partitions, out)
@@ -165,12 +165,4 @@ func millisOf(list []time.Duration) []int64 {
 		out[i] = d.Milliseconds()
 	}
 	return out
-}
-
-// timeOrZero converts Unix milliseconds, of which 0 means none.
-func timeOrZero(ms int64) time.Time {
-	if ms == 0 {
-		return time.Time{}
-	}
-	return time.UnixMilli(ms).UTC()
 }

@@ -24,12 +24,9 @@ func (s *Server) DescribeOIDCLogin(
 	ctx context.Context, _ gen.DescribeOIDCLoginRequestObject,
 ) (gen.DescribeOIDCLoginResponseObject, error) {
 	p, err := s.security.LoginPage(ctx)
-	if err != nil {
-		return nil, err
-	}
 	return gen.DescribeOIDCLogin200JSONResponse{
 		AuthorizationEndpoint: p.AuthorizationEndpoint, ClientId: p.ClientID, Scope: strings.Join(p.Scopes, " "),
-	}, nil
+	}, err
 }
 
 // ExchangeOIDCCode implements POST /v1/login/oidc.
@@ -39,10 +36,7 @@ func (s *Server) ExchangeOIDCCode(
 	token, expires, err := s.security.ExchangeCode(ctx, security.Code{
 		Code: req.Body.Code, Verifier: req.Body.CodeVerifier, RedirectURI: req.Body.RedirectUri,
 	})
-	if err != nil {
-		return nil, err
-	}
-	return gen.ExchangeOIDCCode201JSONResponse{Token: token, ExpiresAt: expires.UTC()}, nil
+	return gen.ExchangeOIDCCode201JSONResponse{Token: token, ExpiresAt: expires.UTC()}, err
 }
 
 // deleteLogins implements DELETE /v1/logins/{user}.
@@ -76,10 +70,7 @@ func (s *Server) WhoAmI(ctx context.Context, _ gen.WhoAmIRequestObject) (gen.Who
 // LogIn implements POST /v1/login.
 func (s *Server) LogIn(ctx context.Context, _ gen.LogInRequestObject) (gen.LogInResponseObject, error) {
 	token, expires, err := s.security.Session(identityOf(ctx))
-	if err != nil {
-		return nil, err
-	}
-	return gen.LogIn201JSONResponse{Token: token, ExpiresAt: expires.UTC()}, nil
+	return gen.LogIn201JSONResponse{Token: token, ExpiresAt: expires.UTC()}, err
 }
 
 // LogOutEverywhere implements DELETE /v1/login.

@@ -81,12 +81,9 @@ func (s *Server) CreateTopic(
 		t, err = s.broker.CreateTopic(ctx, spec)
 		return t.Partitions, err
 	})
-	if err != nil {
-		return nil, err
-	}
 	return gen.CreateTopic201JSONResponse{
 		Body: topicJSON(t), Headers: gen.CreateTopic201ResponseHeaders{Location: new(topicPath(t.Name))},
-	}, nil
+	}, err
 }
 
 // EnsureTopic implements PUT /v1/topics/{topic}.
@@ -209,15 +206,13 @@ func (s *Server) DeleteTopic(
 	ctx context.Context, req gen.DeleteTopicRequestObject,
 ) (gen.DeleteTopicResponseObject, error) {
 	t, _ := s.broker.Topic(req.Topic) // DeleteTopic reports an unknown topic
-	if err := s.mutate(ctx, t.Partitions, func() (int32, error) { return t.Partitions, s.broker.DeleteTopic(ctx, req.Topic) }); err != nil {
-		return nil, err
-	}
-	return gen.DeleteTopic204Response{}, nil
+	err := s.mutate(ctx, t.Partitions, func() (int32, error) { return t.Partitions, s.broker.DeleteTopic(ctx, req.Topic) })
+	return gen.DeleteTopic204Response{}, err
 }
 
 // topicSpec validates the optional fields of a body and builds a spec from them.
 func topicSpec(name string, partitions, replication *int32, configs *gen.Configs) (server.TopicSpec, error) {
-	spec := server.TopicSpec{Name: name}
+	spec := server.TopicSpec{Name: name, Configs: deref(configs)}
 	if partitions != nil {
 		if *partitions < 1 {
 			return spec, problem.InvalidField("partitions", "expected 1 or more, got %d", *partitions)
@@ -230,9 +225,6 @@ func topicSpec(name string, partitions, replication *int32, configs *gen.Configs
 				math.MaxInt16, *replication)
 		}
 		spec.ReplicationFactor = int16(*replication)
-	}
-	if configs != nil {
-		spec.Configs = *configs
 	}
 	return spec, nil
 }
@@ -255,9 +247,7 @@ func (s *Server) describedTopicJSON(who *auth.Identity, t server.Topic) gen.Topi
 		if s.authz.May(who, auth.Write, authz.Topic(t.Name)) { // a writer needs these, and can find them out by writing
 			l := s.broker.TopicLimits(t)
 			out.WriteRules = &gen.WriteRules{Partitioner: string(l.Partitioner), MaxMessageBytes: int64(l.MaxMessageBytes), Compacted: l.Compacted}
-			if l.Validation.Enabled() {
-				out.WriteRules.Validated = new(true)
-			}
+			out.WriteRules.Validated = optional(l.Validation.Enabled())
 		}
 		return out
 	}

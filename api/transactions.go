@@ -69,10 +69,7 @@ func newTransactionStatusJSON(t *transactions.Told) (*transactionStatusJSON, err
 func newTransactionJSON(d *transactions.Description) transactionJSON {
 	out := transactionJSON{
 		ID: d.ID, State: d.State.String(), ProducerID: d.Producer.ID, Epoch: d.Producer.Epoch,
-		TimeoutMs: d.Timeout.Milliseconds(), Changed: d.Changed, Coordinator: d.Coordinator,
-	}
-	if d.Started != 0 {
-		out.Started = &d.Started
+		TimeoutMs: d.Timeout.Milliseconds(), Started: optional(d.Started), Changed: d.Changed, Coordinator: d.Coordinator,
 	}
 	for _, p := range d.Partitions {
 		out.Partitions = append(out.Partitions, transactionPartitionJSON{p.Topic, p.Partition})

@@ -54,10 +54,7 @@ func (s *Server) CreateUser(ctx context.Context, req gen.CreateUserRequestObject
 	generated, err := s.security.CreateUser(ctx, identityOf(ctx), security.UserSpec{
 		Name: req.User, Roles: deref(body.Roles), Password: deref(body.Password), NoPassword: deref(body.NoPassword),
 	})
-	if err != nil {
-		return nil, err
-	}
-	return gen.CreateUser201JSONResponse{Name: req.User, Roles: nonNil(deref(body.Roles)), Password: optional(generated)}, nil
+	return gen.CreateUser201JSONResponse{Name: req.User, Roles: nonNil(deref(body.Roles)), Password: optional(generated)}, err
 }
 
 // AlterUser implements PATCH /v1/users/{user}.

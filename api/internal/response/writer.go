@@ -165,11 +165,14 @@ func WriteSmall(w http.ResponseWriter, status int, location string, body []byte)
 }
 
 // WriteJSON responds with 200 and v as JSON. If v cannot be encoded, it writes nothing.
-func WriteJSON(w http.ResponseWriter, v any) error {
+func WriteJSON(w http.ResponseWriter, v any) error { return WriteJSONStatus(w, http.StatusOK, "", v) }
+
+// WriteJSONStatus is WriteJSON with a status, and with a Location header unless location is empty.
+func WriteJSONStatus(w http.ResponseWriter, status int, location string, v any) error {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return err
 	}
-	WriteSmall(w, http.StatusOK, "", append(b, '\n'))
+	WriteSmall(w, status, location, append(b, '\n'))
 	return nil
 }
