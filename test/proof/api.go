@@ -29,7 +29,7 @@ func API(t testing.TB, d api.Deps) http.Handler {
 	if d.Security == nil {
 		d.Security = Open()
 	}
-	d.Security = &httpJudge{Security: d.Security, book: book}
+	d.Security = &httpJudge{Security: d.Security, auditor: auditor{d.Security}, book: book}
 	broker := &httpBroker{
 		judged: judged{d.Broker, book}, judgedRecords: judgedRecords{d.Broker, book.as("Broker")}, httpRest: httpRest{d.Broker},
 	}
@@ -67,6 +67,7 @@ func (nothing) Await(context.Context, uint64) error         { return nil }
 // httpJudge notes what the API asks.
 type httpJudge struct {
 	api.Security
+	auditor
 	book *Book
 }
 

@@ -17,7 +17,7 @@ import (
 // told when requests begin and end.
 func Kafka(t testing.TB, o *kafka.Options) *Book {
 	book := New(t)
-	o.Security = &kafkaJudge{Security: o.Security, book: book}
+	o.Security = (&kafkaJudge{Security: o.Security, auditor: auditor{o.Security}, book: book}).withSCRAM()
 	o.Broker = &kafkaBroker{judged: judged{o.Broker, book}, kafkaRest: kafkaRest{o.Broker}}
 	o.Logs = &kafkaLogs{judgedRecords: judgedRecords{o.Logs, book.as("Logs")}, logsRest: logsRest{o.Logs}, book: book}
 	if o.Followers != nil {
@@ -36,6 +36,7 @@ func Kafka(t testing.TB, o *kafka.Options) *Book {
 // verdict would be no proof for a request: it is asked anew each time.
 type kafkaJudge struct {
 	kafka.Security
+	auditor
 	book *Book
 }
 
