@@ -100,9 +100,7 @@ func (s *Server) resetPartitions(body *gen.OffsetReset) ([]int32, server.Topic, 
 		}
 		return all, t, nil
 	}
-	list := slices.Clone(*body.Partitions)
-	slices.Sort(list)
-	list = slices.Compact(list)
+	list := slices.Compact(slices.Sorted(slices.Values(*body.Partitions)))
 	for _, p := range list {
 		if p < 0 || p >= t.Partitions {
 			return nil, t, problem.InvalidField("partitions", "topic %s has partitions 0 to %d, not %d", t.Name, t.Partitions-1, p)

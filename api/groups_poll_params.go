@@ -100,9 +100,10 @@ func (s *Server) parsePoll(w http.ResponseWriter, r *http.Request) (*pollParams,
 
 // set validates the body and applies it to the defaults.
 func (p *pollParams) set(s *Server, b *pollBody) error {
-	if err := p.setTopics(b.Topics); err != nil {
-		return err
+	if len(b.Topics) == 0 || len(b.Topics) > read.MaxTopics {
+		return problem.InvalidField("topics", "expected 1 to %d topic names, got %d", read.MaxTopics, len(b.Topics))
 	}
+	p.topics = slices.Compact(slices.Sorted(slices.Values(b.Topics)))
 	waitMs, sessionMs := p.Wait.Milliseconds(), p.session.Milliseconds()
 	for _, n := range []struct {
 		name      string
@@ -147,14 +148,6 @@ func (p *pollParams) set(s *Server, b *pollBody) error {
 		p.Time = at.UnixMilli()
 	}
 	return p.setMember(s, b)
-}
-
-func (p *pollParams) setTopics(topics []string) error {
-	if len(topics) == 0 || len(topics) > read.MaxTopics {
-		return problem.InvalidField("topics", "expected 1 to %d topic names, got %d", read.MaxTopics, len(topics))
-	}
-	p.topics = slices.Compact(slices.Sorted(slices.Values(topics)))
-	return nil
 }
 
 // setMember sets the member, and checks that the ack belongs to it.

@@ -48,14 +48,11 @@ func (s *Server) DescribePartition(
 	ctx context.Context, req gen.DescribePartitionRequestObject,
 ) (gen.DescribePartitionResponseObject, error) {
 	info, err := s.partition(ctx, req.Topic, req.Partition)
-	if err != nil {
-		return nil, err
-	}
 	start, hw := offsetHeaders(info)
 	return gen.DescribePartition200JSONResponse{
 		Body:    partitionJSON(info),
 		Headers: gen.DescribePartition200ResponseHeaders{LogStartOffset: start, LogHighWatermark: hw},
-	}, nil
+	}, err
 }
 
 // HeadPartition implements HEAD …/partitions/{partition}.
@@ -63,13 +60,10 @@ func (s *Server) HeadPartition(
 	ctx context.Context, req gen.HeadPartitionRequestObject,
 ) (gen.HeadPartitionResponseObject, error) {
 	info, err := s.partition(ctx, req.Topic, req.Partition)
-	if err != nil {
-		return nil, err
-	}
 	start, hw := offsetHeaders(info)
 	return gen.HeadPartition200Response{
 		Headers: gen.HeadPartition200ResponseHeaders{LogStartOffset: start, LogHighWatermark: hw},
-	}, nil
+	}, err
 }
 
 func (s *Server) partition(ctx context.Context, topic string, p int32) (server.PartitionInfo, error) {
