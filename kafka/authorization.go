@@ -19,7 +19,7 @@ import (
 // authorize each part of a request against it. A type without an operation is denied.
 type permissions [auth.UserResource + 1]auth.Operation
 
-// policy says how an API's permissions apply.
+// policy selects the access rule of a Kafka API. The default, byPermissions, checks the API's permissions table.
 type policy int8
 
 const (
@@ -32,30 +32,30 @@ const (
 	beforeLogin
 	// administrators requires the admin role.
 	administrators
-	// secured is byPermissions for security data. It requires the permission even in an open cluster.
+	// secured is byPermissions for APIs that expose security data. It applies even if authentication is not enforced.
 	secured
 )
 
-// client is the authentication state of a connection. It exists only with a Security.
+// client is the authentication state of a connection. It is nil if Options.Security is not set.
 type client struct {
 	security Security
-	audit    auth.Auditor // nil if the Security does not record denials
-	rejected string       // the API of the request that the reader rejected, for the audit log
+	audit    auth.Auditor // nil if denied requests are not audited
+	rejected string       // API name of the request that caused the connection to close, for the audit log
 	addr     netip.Addr
 	tls      *tls.ConnectionState // nil on a plaintext connection
 	login    login
 	state    atomic.Pointer[authState] // nil until the client has authenticated
-	// changed wakes a waiting request when the security data has changed.
+	// changed wakes a waiting request when the security data (users, tokens, ACLs) has changed.
 	changed     chan struct{}
 	drained     chan struct{} // closed when the connection starts to drain
-	member      atomic.Bool   // set by a group heartbeat or a share request
+	member      atomic.Bool   // the client is a group member: it sent a heartbeat or a share request
 	pausedUntil atomic.Int64  // when throttling ends, in Unix nanoseconds
 	// The reader and the writer goroutine each cache their last authorization decision.
 	readerDecision, writerDecision decision
 }
 
-// authState is a client's identity as of one version of the security data. It is immutable, so
-// a cached decision is valid as long as the pointer is the same.
+// authState is a client's identity as of one version of the security data (users, tokens, ACLs). It is immutable,
+// so a cached authorization decision is valid as long as the client's authState pointer is the same.
 type authState struct {
 	who      *auth.Identity
 	version  uint64
@@ -121,8 +121,7 @@ func (c *call) allowedAny(op auth.Operation, on auth.ResourceType) bool {
 // maxCachedName is the length of the longest resource name whose decision is cached. All topic names fit.
 const maxCachedName = 256
 
-// allowed reports whether the client may perform an operation. Without a Security, everything
-// is allowed.
+// allowed reports whether the client may perform an operation. If Options.Security is not set, everything is allowed.
 func (c *call) allowed(op auth.Operation, on auth.Resource) bool {
 	p := c.frame.c.client
 	if p == nil {
@@ -152,7 +151,7 @@ func (c *call) canDescribe(topic string) bool {
 	return ok
 }
 
-// allowedQuietly is like allowed, but for filtering lists, whose resources the request does not name.
+// allowedQuietly is like allowed, but bypasses the decision cache. It filters the resources in list responses.
 func (c *call) allowedQuietly(op auth.Operation, on auth.Resource) bool {
 	p := c.frame.c.client
 	if p == nil {
@@ -217,7 +216,7 @@ func (c *call) authorizeCreation(topic string) error {
 	return nil
 }
 
-// authorizeValueSchema authorizes a new value of chronik.value.schema, which reveals the subject to the topic's users.
+// authorizeValueSchema checks that the client may set the topic config chronik.value.schema to a schema subject.
 func (c *call) authorizeValueSchema(subject string) error {
 	if subject == "" {
 		return nil
@@ -248,8 +247,8 @@ func (c *call) topicByID(id server.TopicID) (server.Topic, error) {
 	return server.Topic{}, fmt.Errorf("%w: id %x", server.ErrUnknownTopic, id)
 }
 
-// operationsOmitted is the value of an AuthorizedOperations field that was not requested, or
-// that is unknown because there is no Security.
+// operationsOmitted is the value of a response's AuthorizedOperations field if the client did not request
+// that field, or if Options.Security is not set.
 const operationsOmitted = math.MinInt32
 
 // operations lists the operations that can be reported for each type of resource.
@@ -290,7 +289,7 @@ func (c *call) administrator() (*auth.Identity, error) {
 	return nil, c.deny(&permissionError{who: who, op: auth.Alter, on: auth.TheCluster(), admin: true})
 }
 
-// identity returns the client's identity, or nil if it is not authenticated or there is no Security.
+// identity returns the client's identity, or nil if the client is not authenticated or Options.Security is not set.
 func (c *call) identity() *auth.Identity {
 	if p := c.frame.c.client; p != nil {
 		if state, err := p.current(); err == nil {

@@ -53,7 +53,7 @@ func handleConsumerHeartbeat(ctx context.Context, c *call, out *output) error {
 	return nil
 }
 
-// view returns a filter for the topics that the client may describe. It follows later ACL changes.
+// view returns a filter that accepts the topics that the client may describe. The filter reflects later ACL changes.
 func (c *call) view() group.View {
 	p := c.frame.c.client
 	if p == nil {
@@ -68,7 +68,7 @@ func (c *call) view() group.View {
 		Of:      strings.Join(append([]string{who.Principal, who.Token, who.Host.String()}, who.Roles...), "\x00"),
 		Version: state.version,
 		Sees: func(topic string) bool {
-			// A revoked user keeps its last roles, and so its assignment, until its session times out.
+			// A revoked user is checked with its last known roles, so it keeps its assignment until its session expires.
 			if by := p.security.Current(who); by != nil {
 				who = by
 			}
@@ -151,8 +151,8 @@ func eachTopicID(list []group.PartitionID, visit func(id [16]byte, partitions []
 	}
 }
 
-// hiddenTopics is Kafka's message for a group with topics that the client may not describe.
-// The denial's own text would name one of them.
+// hiddenTopics is Kafka's error message for a group with topics that the client may not describe. It
+// replaces the text of the permission error, which would reveal a topic's name.
 const hiddenTopics = "The group has described topic(s) that the client is not authorized to describe."
 
 // describeConsumerGroups handles ConsumerGroupDescribe.
@@ -218,7 +218,7 @@ func (k *Listener) authorizeMembers(call *call, md *group.Metadata) (err error) 
 	return err
 }
 
-// consumerMember is the MemberType of a member that uses the consumer protocol, as all described ones do.
+// consumerMember is the MemberType for the consumer protocol (KIP-848), which every described member uses.
 const consumerMember int8 = 1
 
 func (k *Listener) describeConsumerMember(from *group.Member) kmsg.ConsumerGroupDescribeResponseGroupMember {

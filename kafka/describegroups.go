@@ -30,7 +30,7 @@ func (k *Listener) deleteGroups(ctx context.Context, call *call, req *kmsg.Delet
 	return resp
 }
 
-// describeGroups handles DescribeGroups. An unknown group has the state Dead, and from version 6 an error.
+// describeGroups handles DescribeGroups. An unknown group is reported as Dead; version 6 and later also set an error.
 func (k *Listener) describeGroups(ctx context.Context, call *call, req *kmsg.DescribeGroupsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeGroupsResponse()
 	for _, id := range req.Groups {

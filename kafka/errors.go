@@ -27,9 +27,9 @@ type mapping struct {
 	code     int16
 }
 
-// sentinels maps every exported Err variable of the packages that the listener uses. A test
-// parses their sources and fails if one is missing. The first match wins, so an unknown outcome
-// must precede its causes, and a specific sentinel must precede any sentinel that it wraps.
+// sentinels maps every exported Err variable of the packages that the listener uses to a Kafka error code.
+// A test parses their sources and fails if one is missing. The first match wins, so ErrOutcomeUnknown must
+// precede the errors that can cause it, and a specific sentinel must precede any sentinel that it wraps.
 //
 // An error without a Kafka equivalent gets a code that makes clients react correctly. A
 // temporary condition gets a retriable code: NOT_LEADER_OR_FOLLOWER if the client must refresh
@@ -66,7 +66,7 @@ var sentinels = [...]mapping{
 
 	{queue.ErrUnknownQueue, codeUnknownGroup},
 	{queue.ErrInvalidSettings, codeInvalidRequest},
-	{queue.ErrNameInUse, codeUnknownGroup}, // as for any group of another type
+	{queue.ErrNameInUse, codeUnknownGroup}, // the same code as for any group of the wrong type
 	{queue.ErrTooManyQueues, codeGroupFull},
 	{queue.ErrNotUpgraded, codeUnsupportedVersion},
 	{queue.ErrNotSubscribed, codeUnknownTopic},
@@ -149,7 +149,7 @@ var sentinels = [...]mapping{
 
 	{record.ErrTooLarge, codeMessageTooLarge},
 	{record.ErrCodec, codeUnsupportedCompression},
-	// The checksum is valid for these two errors, so a retry cannot succeed.
+	// The next two errors occur despite a valid checksum, so they get a code that clients do not retry.
 	{record.ErrDecompress, codeInvalidRecord},
 	{record.ErrRecord, codeInvalidRecord},
 	{record.ErrShort, codeCorruptMessage},

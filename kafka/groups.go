@@ -18,7 +18,7 @@ import (
 // Groups coordinates consumer groups. *coordinator.Coordinator implements it.
 type Groups interface {
 	Find(ctx context.Context, id string) (server.NodeID, error)
-	// Home returns the partition of coordinator.Topic that stores a group's offsets.
+	// Home returns the partition of __consumer_offsets that stores a group's offsets.
 	Home(ctx context.Context, id string) (int32, error)
 	Join(ctx context.Context, id string, j group.Join) (group.Reply, error)
 	Sync(ctx context.Context, id string, e group.Sync) (group.Reply, error)

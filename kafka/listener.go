@@ -31,8 +31,8 @@ type Options struct {
 	Groups Groups
 	// Transactions coordinates transactions. If nil, their APIs are not supported.
 	Transactions Transactions
-	// Admissions lets TxnOffsetCommit report a fenced producer even if the group rejects
-	// its member, too. If nil, the group's error is returned.
+	// Admissions lets TxnOffsetCommit check whether the producer is fenced when the group has rejected the
+	// committing member, and report the fencing instead. If nil, the group's error is returned.
 	Admissions Admissions
 	// Schemas validates records. If nil, topics that require validation reject them.
 	Schemas *schema.Registry
@@ -77,8 +77,8 @@ type Limits struct {
 	FetchBytes int
 	// Idle is how long a connection may send nothing before it is closed. Default 10 minutes.
 	Idle time.Duration
-	// Rest is how long a busy connection keeps its read buffer and writer goroutine after a
-	// request. Other connections release them immediately. Default 1 s.
+	// Rest is how long a connection with frequent requests keeps its read buffer and writer goroutine while
+	// it waits for the next request. Other connections release them immediately. Default 1 s.
 	Rest time.Duration
 	// Transfer is the time allowed for receiving a request or sending a response, plus one second
 	// for each MiB. Default 30 s.
@@ -142,14 +142,14 @@ type Listener struct {
 
 	shareSessions *shareSessions
 
-	keys []kmsg.ApiVersionsResponseApiKey // precomputed for ApiVersions, which every connection sends
+	keys []kmsg.ApiVersionsResponseApiKey // supported API versions, precomputed for ApiVersions responses
 
 	mu       sync.Mutex
 	sockets  []net.Listener
 	conns    map[*conn]struct{}
 	accepted uint64
 	closed   bool
-	// securityStale is set if security data has changed since recheckClients last began a pass.
+	// securityStale is set if users, tokens or ACLs have changed since recheckClients last listed the connections.
 	securityStale, rechecking bool
 	unwatch                   func()
 	// lastSlowCheck is when closeSlowConns last checked the connections.

@@ -12,7 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// Limits for clients that have not authenticated yet. Limits.Login limits their time.
+// Limits on the size and number of a client's requests before it has authenticated. Limits.Login limits the time.
 const (
 	loginBytes    = 64 << 10 // the maximum size of a request
 	loginRequests = 20
@@ -32,7 +32,7 @@ type login struct {
 	expires         time.Time // when that authentication expires; zero means never
 }
 
-// loginResponse is the response to a SASL request. The reader prepares it and the writer sends it.
+// loginResponse is the response to a SASL request. The reader goroutine prepares it, and the writer goroutine sends it.
 type loginResponse struct {
 	resp  kmsg.Response
 	raw   []byte // used instead of resp for a message without a Kafka header
@@ -165,7 +165,7 @@ func (c *conn) authenticate(message []byte) (reply []byte, lifetime time.Duratio
 	if l.activeMechanism != "" && l.activeMechanism != l.mechanism {
 		return nil, 0, errOtherMechanism
 	}
-	// Read the version first, so that client.current detects changes made during the exchange.
+	// Read the security data's version first, so that client.current detects changes made during the exchange.
 	version, began := p.security.Version(), time.Now()
 	next := &authState{version: version, loggedIn: true}
 	c.whileConnected(func(ctx context.Context) {
@@ -191,8 +191,8 @@ func (c *conn) authenticate(message []byte) (reply []byte, lifetime time.Duratio
 	return reply, lifetime, nil
 }
 
-// whileConnected calls fn with a context that is canceled if the client disconnects, so that no work is
-// wasted on authenticating it. fn blocks the reader, so a separate goroutine watches the connection.
+// whileConnected calls fn with a context that is canceled if the client disconnects, so that no work is wasted on
+// its authentication. fn blocks the reader goroutine, so a separate goroutine watches the connection.
 func (c *conn) whileConnected(fn func(ctx context.Context)) {
 	ctx, cancel := context.WithCancelCause(c.ctx)
 	defer cancel(nil)

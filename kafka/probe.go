@@ -10,25 +10,25 @@ import (
 // socket while its connection is throttled. When they time out, it closes the connection and
 // resends them on a new one, so storing the old requests would duplicate their records.
 //
-// Reading does not detect the close in time: the FIN is queued behind the requests, possibly
-// still on the client's machine. Writing does, because a closed socket replies to data with a
-// reset. The only data that can be written is the start of the response, and its first byte is
-// known in advance: the high byte of the length is zero below 16 MiB.
+// Reading does not detect the close in time: the FIN is queued behind the requests, possibly still on the
+// client's machine. Writing does, because a closed socket replies to data with a TCP reset. So the node
+// probes the connection by sending the first byte of the response early. That byte is known in advance: it
+// is the high byte of the response's length, which is zero below 16 MiB.
 
 const (
-	// maxProbedEntries limits the topics and partitions of a probed request, so that its response
-	// stays far below 16 MiB.
+	// maxProbedEntries is the most topics and partitions that a Produce request may have for conn.probe to
+	// be used. It keeps the response far below 16 MiB, so that the first byte of its length is zero.
 	maxProbedEntries = 10_000
-	// probe waits two round trips for a reset, clamped to these limits. The wait is short because
-	// a client that closes the connection during it is not detected.
+	// conn.probe waits two round trips for a TCP reset, clamped to these limits. The wait is short because
+	// a client that closes the connection during the wait is not detected.
 	minProbeWait = time.Millisecond
 	maxProbeWait = 500 * time.Millisecond
 	// assumedRoundTrip is used if the operating system does not report a round-trip time.
 	assumedRoundTrip = 5 * time.Millisecond
 )
 
-// probe sends the first byte of the response to a call that is not queued yet, and fails if
-// the client has closed the connection. Only the reader calls it.
+// probe detects whether the client has closed the connection, by sending the first byte of a Produce response
+// early and waiting for a TCP reset. The reader goroutine calls it before it queues call for the writer.
 func (c *conn) probe(call *call) error {
 	c.pending.Wait() // earlier responses must be sent first
 	if err := c.nc.SetWriteDeadline(time.Now().Add(c.transferTime(1))); err != nil {
@@ -51,7 +51,7 @@ func (c *conn) probe(call *call) error {
 	return c.nc.SetWriteDeadline(time.Time{})
 }
 
-// skipProbe removes the byte that probe has sent from a finished Produce response.
+// skipProbe removes the first byte of an encoded Produce response, because conn.probe has already sent that byte.
 func (o *output) skipProbe() error {
 	if o.buf[0] != 0 {
 		return fmt.Errorf("%w: a Produce response of %d bytes is too large after a probe", errAborted, len(o.buf))

@@ -19,14 +19,14 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// produce is a Produce request in progress. The connection's reader dispatches its batches to
-// their partitions in order, and the writer waits for the results.
+// produce is a Produce request in progress. The connection's reader goroutine dispatches the batches to
+// their partitions in order, and its writer goroutine waits for the results.
 type produce struct {
 	acks    partition.Acks
 	timeout time.Duration
 	topics  []produceTopic
 	txn     string // the producer's transactional id
-	probed  bool   // the first byte of the response has been sent
+	probed  bool   // conn.probe has already sent the first byte of the response
 }
 
 type produceTopic struct {
@@ -42,7 +42,7 @@ type producePart struct {
 	cost     int  // bytes charged to the quota
 	unstored bool // the append failed or was a duplicate, so cost is refunded
 	err      error
-	invalid  error       // a schema validation error; the batch then succeeds only as a duplicate
+	invalid  error       // schema validation error; if set, the batch succeeds only if it is already stored
 	code     int16       // the Kafka error code for err
 	keyless  []int32     // indexes of the records that lack a required key
 	end      func(error) // ends the batch's trace span; nil if there is none
@@ -58,8 +58,8 @@ var (
 	errUnknownID = fmt.Errorf("%w: id", server.ErrUnknownTopic)
 )
 
-// Each topic and partition entry of a request takes memory and appears in the response. A request may have
-// as many entries as batch headers fit into it, plus extraEntries, but no more than maxProduceEntries.
+// Each topic and partition entry of a Produce request takes memory, so their number is limited: to the request's
+// size divided by the size of a batch header, plus extraEntries, and to at most maxProduceEntries.
 const (
 	extraEntries      = 100
 	maxProduceEntries = 100_000
@@ -76,8 +76,8 @@ const (
 	produceTopicIDs = 13
 )
 
-// beginProduce parses a Produce request and starts appending each batch, without waiting for
-// the disk. It runs in the reader, so pipelined batches reach their partition in request order.
+// beginProduce parses a Produce request and starts appending each batch, without waiting for the disk. It
+// runs in the connection's reader goroutine, so pipelined batches reach their partition in request order.
 func beginProduce(c *conn, call *call, body []byte) error {
 	p := &produce{}
 	call.produce = p
@@ -116,13 +116,13 @@ func beginProduce(c *conn, call *call, body []byte) error {
 	}
 	a := &appender{c: c, call: call, p: p, requestErr: requestErr, expires: time.Now().Add(p.timeout)}
 	walkProduce(&r, call.version, a.topic, a.batch)
-	// Charge the quota here in the reader, so that pipelined requests cannot get ahead of it.
+	// Charge the quota before the next request is read, so that pipelined requests cannot bypass throttling.
 	call.pauseReads(max(call.addUsage(producerByteRate, a.cost), call.addUsage(requestRate, 1)))
 	return nil
 }
 
-// walkProduce parses the topics of a Produce request, and calls topic and batch for each entry.
-// The records that it passes to batch alias the frame.
+// walkProduce parses the topics of a Produce request. It calls topic for each topic and batch for each
+// partition. The records that it passes to batch point into the request's buffer.
 func walkProduce(r *reader, version int16, topic func(*produceTopic), batch func(*produceTopic, int32, []byte)) {
 	compact := version >= produceFlexible
 	for range r.count(compact, 3) {
@@ -244,7 +244,7 @@ func (a *appender) batch(_ *produceTopic, index int32, records []byte) {
 	t.parts = append(t.parts, part)
 }
 
-// noteRejected reports a rejected batch to the rejectionTracker. The client must have write permission.
+// noteRejected reports a rejected batch to the rejectionTracker, if any. Call it only if the client may write.
 func (a *appender) noteRejected(t *produceTopic, index int32, records []byte, cause error) {
 	tracker := a.c.k.ext.rejections
 	if h, err := record.ParseHeader(records); tracker != nil && err == nil {
@@ -293,9 +293,9 @@ func (a *appender) begin(ctx context.Context, topic string, part *producePart, r
 	}
 	h, err := a.validate(records)
 	if errors.Is(err, schema.ErrInvalidRecord) && h.ProducerID >= 0 && a.p.acks != partition.AcksNone {
-		// This may be a retry of a batch that was stored before the schema changed. If it were
-		// rejected, the producer might reuse the sequence number and lose its next batch. So append
-		// it with an impossible condition: a duplicate succeeds, and a new batch fails.
+		// This may be a retry of a batch that was stored before the schema changed. If the retry were
+		// rejected, the producer might reuse the sequence number and lose its next batch. So append with an
+		// expected offset that can never match: a duplicate still succeeds, and a new batch fails.
 		part.invalid, cond.ExpectOffset = err, server.MaxOffset
 	} else if err != nil {
 		return nil, err
@@ -317,8 +317,8 @@ func (a *appender) begin(ctx context.Context, topic string, part *producePart, r
 	}
 }
 
-// cause returns the batch's schema validation error if err shows that the batch is not a
-// duplicate. Otherwise it returns err.
+// cause returns the error to report for the batch. A batch that failed schema validation is appended only to detect a
+// retry, so if the append's err shows that it is no duplicate, cause returns the validation error instead.
 func (p *producePart) cause(err error) error {
 	if p.invalid == nil {
 		return err

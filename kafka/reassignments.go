@@ -35,7 +35,7 @@ func (k *Listener) reassign(ctx context.Context, call *call, req *kmsg.AlterPart
 	return resp
 }
 
-// reassignOne starts or cancels the reassignment of one partition. fixed forbids a new replication factor.
+// reassignOne starts or cancels one partition's reassignment. If fixed is set, the replication factor must not change.
 func (k *Listener) reassignOne(ctx context.Context, topic string,
 	want *kmsg.AlterPartitionAssignmentsRequestTopicPartition, fixed bool,
 ) (code int16, text *string) {
@@ -88,7 +88,7 @@ func (k *Listener) listReassignments(_ context.Context, call *call, req *kmsg.Li
 	return resp
 }
 
-// listReassigned adds a topic's ongoing reassignments to resp. A nil wanted selects all partitions.
+// listReassigned adds a topic's ongoing reassignments to resp. If wanted is nil, it includes all partitions.
 func (k *Listener) listReassigned(resp *kmsg.ListPartitionReassignmentsResponse, topic string, wanted []int32) {
 	infos, err := k.broker.PartitionStates(topic)
 	if err != nil {

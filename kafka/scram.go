@@ -96,8 +96,8 @@ type SCRAMChange struct {
 	Salt, Salted []byte
 }
 
-// SCRAMAlterer is an optional extension of Credentials. It applies all changes that one
-// request makes to a user together, with the errors of SetSCRAM and DeleteSCRAM.
+// SCRAMAlterer is an optional extension of Credentials. AlterSCRAM applies all of a request's changes to
+// one user together. It returns the same errors as SetSCRAM and DeleteSCRAM.
 type SCRAMAlterer interface {
 	AlterSCRAM(ctx context.Context, who *auth.Identity, user string, changes []SCRAMChange) error
 }

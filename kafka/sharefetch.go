@@ -23,14 +23,14 @@ const (
 )
 
 const (
-	// shareRetryPause is the longest wait of a ShareFetch in which a partition has failed. Clients
-	// send the next request at once, so an immediate response would make them spin.
+	// shareRetryPause is the longest time that a ShareFetch waits for records once one of its partitions has
+	// failed. Clients send the next request immediately, so responding without any wait would make them spin.
 	shareRetryPause = 250 * time.Millisecond
-	// shareLoadGrace limits how long partitions that are loading their state may delay the
-	// others. The limit is a quarter of the lock duration if that is shorter.
+	// shareLoadGrace limits how long a ShareFetch waits for partitions that are still loading their
+	// delivery state. The limit is a quarter of the record lock duration if that is shorter.
 	shareLoadGrace = 250 * time.Millisecond
-	// maxShareLinger limits the wait for MinBytes once records are locked. The limit is a quarter
-	// of the lock duration if that is shorter.
+	// maxShareLinger limits how long a ShareFetch keeps waiting for MinBytes once it has locked records.
+	// The limit is a quarter of the record lock duration if that is shorter.
 	maxShareLinger = 5 * time.Second
 )
 
@@ -38,13 +38,13 @@ const (
 type shareResult struct {
 	sharePart
 	position int  // the partition's index in shareSession.parts
-	added    bool // this request added it to the session, so the response must list it
+	added    bool // this request added the partition to the session, so the response must list it
 	name     string
 	err      *shareError
 	data     [][]byte // record batches in offset order; read-only
 	size     int
 	runs     []queue.Run
-	// unchanged is false if the partition must be read in the next pass.
+	// unchanged is false if the partition may have new records, so that the next shareFetch.pass must read it.
 	unchanged atomic.Bool
 }
 
@@ -58,13 +58,13 @@ type shareFetch struct {
 	results []shareResult
 	err     *shareError // the top-level error of the response
 
-	wake chan struct{} // signals that another pass is needed
+	wake chan struct{} // signals that a partition has changed and must be read again
 
 	lock     time.Duration
 	lockedAt time.Time // when the first record was locked
 	maxBytes int
 	deadline time.Time // when the response must be sent
-	reserved int64     // bytes held in memory.responses
+	reserved int64     // bytes reserved from the listener's memory pool for responses
 	bytes    int
 	records  int
 }
@@ -159,9 +159,9 @@ func (f *shareFetch) run(ctx context.Context) error {
 	return nil
 }
 
-// awaitAcks waits for the acknowledgements. If that takes half of the lock duration, it unlocks the records
-// of the response, whose locks would otherwise expire before the client has had time to process them.
-// It does the same as soon as the session closes.
+// awaitAcks waits until the request's acknowledgements are durable. If half of the lock duration passes
+// first, it unlocks the fetched records and removes them from the response, because their locks could
+// expire before the client has processed them. It does the same as soon as the share session closes.
 func (f *shareFetch) awaitAcks(ctx context.Context, endFetch func()) {
 	if len(f.acks.parts) == 0 {
 		return
@@ -186,7 +186,7 @@ func (f *shareFetch) awaitAcks(ctx context.Context, endFetch func()) {
 
 func loadGrace(lock time.Duration) time.Duration { return min(lock/4, shareLoadGrace) }
 
-// collect locks records until the response is due. Closing the session interrupts its waits with an error.
+// collect locks records until the response has enough or the deadline passes. It fails if the session closes.
 func (f *shareFetch) collect(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -197,7 +197,7 @@ func (f *shareFetch) collect(ctx context.Context) error {
 	f.wake = make(chan struct{}, 1)
 	defer f.watch(ctx)()
 	for {
-		// The first of these passes finds what arrived before the watches began.
+		// Read before sleeping, to find records that arrived before f.watch was called.
 		if err := f.pass(ctx); err != nil || f.due() {
 			return err
 		}
@@ -224,7 +224,7 @@ func (f *shareFetch) waitAtMost(d time.Duration) {
 	}
 }
 
-// readAgain marks a partition as changed and requests another pass.
+// readAgain marks a partition as changed, and wakes the fetch so that it reads the partition again.
 func (f *shareFetch) readAgain(r *shareResult) {
 	r.unchanged.Store(false)
 	select {
@@ -246,7 +246,7 @@ func (f *shareFetch) watch(ctx context.Context) (cancel func()) {
 		r.unchanged.Store(false)
 		cancel, err := f.k.queues.Leader.Watch(ctx, f.session.partition(r.sharePart), func() { f.readAgain(r) })
 		if err != nil {
-			f.waitAtMost(shareRetryPause) // the next pass reports the cause
+			f.waitAtMost(shareRetryPause) // the next read of the partition reports the cause
 			continue
 		}
 		cancels = append(cancels, cancel)
@@ -279,8 +279,8 @@ func (f *shareFetch) sleep(ctx context.Context) error {
 	return nil
 }
 
-// pass reserves memory and reads the partitions that may have changed. It then keeps only the
-// memory that the locked records need.
+// pass reserves response memory and reads each partition that may have changed, locking its records. It
+// then releases the memory that the locked records do not need.
 func (f *shareFetch) pass(ctx context.Context) error {
 	if err := f.reserve(ctx); err != nil {
 		return err
@@ -298,7 +298,7 @@ func (f *shareFetch) pass(ctx context.Context) error {
 		f.reserved = need
 		return nil
 	}
-	// The last batch exceeded the reservation. Release it first: waiting while holding memory could deadlock.
+	// The records exceed the reserved memory. Release it before acquiring more: waiting while holding it could deadlock.
 	f.k.memory.responses.Release(f.reserved)
 	f.reserved = 0
 	if err := f.k.acquireMemory(ctx, f.k.memory.responses, need); err != nil {
@@ -308,7 +308,7 @@ func (f *shareFetch) pass(ctx context.Context) error {
 	return nil
 }
 
-// reserve takes memory for MaxBytes if that is free, and otherwise less.
+// reserve reserves response memory for the fetch's byte limit, or a smaller amount if that much is not free.
 func (f *shareFetch) reserve(ctx context.Context) error {
 	want := min(int64(f.maxBytes), f.k.limits.InFlightBytes)
 	switch {
@@ -355,7 +355,7 @@ func (f *shareFetch) read(ctx context.Context, r *shareResult) {
 		f.fail(ctx, r, shareErrorOf(err))
 	case len(found.Runs) == 0:
 	case len(r.data) > 0 && !follows(found.Data, r.data[len(r.data)-1]):
-		// Earlier records were released during the wait for MinBytes, but clients need ascending batches.
+		// Records at lower offsets became available during the wait, but a response's batches must be in offset order.
 		f.returnRecords(ctx, r.sharePart, found.Runs)
 		f.waitAtMost(0)
 	default:
@@ -376,7 +376,7 @@ func (f *shareFetch) read(ctx context.Context, r *shareResult) {
 	}
 }
 
-// splitRuns cuts the runs into ranges of at least batchSize records, at the starts of record batches.
+// splitRuns splits the ranges of locked offsets at record batch boundaries, into ranges of at least batchSize records.
 func splitRuns(found queue.Batches, batchSize int64) (runs []queue.Run) {
 	rest := found.Data
 	for _, run := range found.Runs {
@@ -402,7 +402,7 @@ func follows(later, earlier []byte) bool {
 	return err == nil && h.BaseOffset >= endOf(earlier, 0)
 }
 
-// fail sets the error of a partition, and drops the records that earlier passes locked in it.
+// fail sets a partition's error in the response, and unlocks the records that this fetch has already locked in it.
 func (f *shareFetch) fail(ctx context.Context, r *shareResult, err *shareError) {
 	f.waitAtMost(shareRetryPause)
 	switch err.code {
@@ -449,7 +449,7 @@ func (f *shareFetch) returnRecords(ctx context.Context, p sharePart, runs []queu
 	_, _ = f.k.queues.Leader.Acknowledge(ctx, f.session.partition(p), f.session.holder, acks)
 }
 
-// reportIsolation is like fetch.reportIsolation for a share consumer.
+// reportIsolation periodically turns empty results into NOT_LEADER_OR_FOLLOWER while the node is isolated.
 func (f *shareFetch) reportIsolation() {
 	if f.k.followers == nil || !f.call.frame.c.isolation.due(f.k.followers.Isolated(), f.call.received) {
 		return

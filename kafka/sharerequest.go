@@ -26,8 +26,8 @@ func shareRecordAPIs() []api {
 // maxShareMemberID is Kafka's limit, the length of a UUID.
 const maxShareMemberID = 36
 
-// shareError is an error of a share request or one of its partitions, as the client receives it.
-// Nil is success.
+// shareError is the error code and message in the response to a share request, or to one of its partitions.
+// A nil *shareError means success.
 type shareError struct {
 	code    int16
 	message *string
@@ -73,7 +73,7 @@ func (c *call) shareKey(group, member *string) (shareKey, *shareError) {
 		return shareKey{}, shareErrorf(codeInvalidRequest, "the member id must have 1 to %d characters", maxShareMemberID)
 	}
 	if p := c.frame.c.client; p != nil {
-		p.member.Store(true) // shortens throttling, which could otherwise let the member's locks expire
+		p.member.Store(true) // group members get shorter throttle pauses, so that their record locks do not expire
 	}
 	return shareKey{principal: c.principal(), group: *group, member: *member}, nil
 }
@@ -87,8 +87,8 @@ func (c *call) shareTopic(p sharePart) (server.Topic, *shareError) {
 	return t, shareErrorOf(err)
 }
 
-// shareLeader is the CurrentLeader of a partition's response. As in Kafka, it is zero unless the
-// error is about leadership.
+// shareLeader returns the CurrentLeader field for a partition in a share response. As in Kafka, it is zero
+// unless one of errs is a leadership error.
 func (k *Listener) shareLeader(p sharePart, errs ...*shareError) leader {
 	for _, e := range errs {
 		if e != nil && (e.code == codeNotLeader || e.code == codeFencedLeaderEpoch) {
@@ -96,13 +96,13 @@ func (k *Listener) shareLeader(p sharePart, errs ...*shareError) leader {
 			if l := k.leaderFor(t.Name, p.index, e.code); l.id != k.broker.Cluster().NodeID {
 				return l
 			}
-			return leader{id: -1, epoch: -1} // a client that is given a leader does not refresh its metadata
+			return leader{id: -1, epoch: -1} // name no leader, so that the client refreshes its metadata
 		}
 	}
 	return leader{}
 }
 
-// lockDuration is the lock duration of a share group.
+// lockDuration returns how long a share group's records stay locked to the member that fetched them.
 func (k *Listener) lockDuration(group string) time.Duration {
 	if q, ok := k.queues.Catalog.Lookup(group); ok {
 		return q.Settings.Lock

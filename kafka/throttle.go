@@ -18,10 +18,10 @@ const (
 	requestRate            = "request_rate"
 )
 
-// A client over a quota gets its response immediately, with a throttle time, and its connection
-// is not read until that time has passed (KIP-219). The client cannot send heartbeats
-// meanwhile, so the limit is lower for the connections of group members. It is higher for
-// Produce, which only throttling can slow down because a quota never rejects it.
+// These limit how long a connection is throttled. A client over a quota gets its response immediately, and
+// its connection is then not read for the throttle time (KIP-219). The limit is lower for group members,
+// which cannot send heartbeats meanwhile. It is higher for Produce: quotas never reject a Produce request,
+// so only throttling can slow a producer down.
 const (
 	maxThrottle        = 30 * time.Second
 	maxMemberThrottle  = 2 * time.Second
@@ -62,20 +62,20 @@ func (c *call) charge(kind string, n int) time.Duration {
 	return wait
 }
 
-// farOverQuota reports whether the client must wait longer than maxMemberThrottle. Not every
-// connection is paused for that long, so throttling alone would not enforce the quota.
+// farOverQuota reports whether the client needs longer than maxMemberThrottle to get back within a quota.
+// Group members are never paused for that long, so throttling alone would not enforce the quota.
 func (c *call) farOverQuota(kind string) bool { return c.charge(kind, 0) > maxMemberThrottle }
 
-// mutate runs change, which creates or deletes about expected partitions, and charges the count that change
-// returns to the mutation quota. From API version strict, a client over the quota gets errMutationQuota instead.
+// mutate runs change, which creates or deletes about expected partitions, and charges the count that change returns to
+// the mutation quota. If the request's version is at least strict, a client over the quota gets errMutationQuota.
 func (c *call) mutate(strict int16, expected int32, change func() (int32, error)) error {
 	if c.charge(controllerMutationRate, 0) > 0 && c.version >= strict {
 		c.rejected = true
 		return errMutationQuota
 	}
 	c.served = true
-	// Charge in advance, so that concurrent requests see the usage. expected is not validated
-	// yet, so charge at most one second's allowance: more would only prolong their waits.
+	// Charge in advance, so that concurrent requests see the usage. The expected count is not validated
+	// yet, so charge at most one second's quota: more would only make those requests wait longer.
 	expected = max(expected, 1)
 	reserved := c.allowance(controllerMutationRate, int(expected)-1) + 1
 	c.addUsage(controllerMutationRate, reserved)
@@ -137,9 +137,9 @@ func (p *client) pauseReads(wait time.Duration, produce bool) int32 {
 	return int32(max(wait.Milliseconds(), 1))
 }
 
-// awaitOverdraft delays a connection's first Produce request while the client is far over its quota.
-// Otherwise a client could bypass the quota by reconnecting after each timeout. The wait precedes
-// reading the request, so it holds no memory, but has to use the client id of the previous request.
+// awaitOverdraft delays a connection's first Produce request while the client is far over its quota. Otherwise a
+// client could bypass the quota by reconnecting after each timeout. The request is not read yet, so it holds no
+// memory during the wait, but the quota must be looked up with the client id of the previous request.
 func (c *conn) awaitOverdraft() error {
 	state, err := c.client.current()
 	if err != nil {

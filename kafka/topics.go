@@ -13,7 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
-// Errors in topic requests that the listener reports in its own terms.
+// Errors that the listener itself detects in topic requests. requestCode maps them to Kafka error codes.
 var (
 	errDuplicateTopic      = errors.New("the request names the topic twice")
 	errAssignment          = errors.New("the assignment must list consecutive partitions from 0, each with replicas")
@@ -65,7 +65,7 @@ func (k *Listener) createTopics(ctx context.Context, call *call, req *kmsg.Creat
 	for i := range req.Topics {
 		name := req.Topics[i].Topic
 		if names[name] == 0 {
-			continue // a duplicate that already has its result
+			continue // the request repeats this name, and the response already has a result for it
 		}
 		result := kmsg.NewCreateTopicsResponseTopic()
 		result.Topic = name
