@@ -24,8 +24,8 @@ const (
 	opLeave    = "leave"
 	opTransfer = "transfer"
 
-	// adminTimeout limits one attempt on the controller. adminRetryInterval is the wait before a change is
-	// proposed again, because raft drops it while another change is pending.
+	// adminTimeout limits one request to the controller. adminRetryInterval is the wait before a membership
+	// change is proposed again, because raft drops such a proposal while another change is pending.
 	adminTimeout       = 10 * time.Second
 	adminRetryInterval = 500 * time.Millisecond
 )
@@ -65,7 +65,7 @@ func (n *Node) TransferController(ctx context.Context, node NodeID) error {
 	}
 }
 
-// runAtController executes a request on the controller, locally or remotely, and retries if that changes.
+// runAtController executes a request on the controller, locally or remotely. It retries if the controller changes.
 func (n *Node) runAtController(ctx context.Context, a adminRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, n.opts.ProposeTimeout)
 	defer cancel()
@@ -143,7 +143,7 @@ func (n *Node) handleAdmin(ctx context.Context, a adminRequest) error {
 	}
 }
 
-// proposeChange proposes the next step of a request. done is true if no step remains.
+// proposeChange proposes the next raft configuration change for a join or leave request. done means that none remains.
 func (n *Node) proposeChange(c *Core, a adminRequest) (done bool, err error) {
 	st := c.State()
 	if st.Role != etcd.StateLeader {
@@ -190,10 +190,10 @@ func (n *Node) proposeChange(c *Core, a adminRequest) (done bool, err error) {
 	return false, c.ProposeConf(cc)
 }
 
-// findDuplicate returns an active member that has the same node id as the joining member m, or the zero
-// Member. A duplicate runs on another directory or on a copy. A node that lost its disk or changed its
-// address has none, because its previous incarnation is inactive. known is false while this node has not been
-// the controller long enough to decide.
+// findDuplicate returns an active member with the same node id as the joining member m, or the zero Member.
+// Such a member is a second process, running on another data directory or on a copy. A node that merely
+// lost its disk or changed its address has no duplicate, because its old member entry is inactive. known is
+// false while this node has not been the controller long enough to know which members are inactive.
 func (n *Node) findDuplicate(m meta.Member) (duplicate meta.Member, known bool) {
 	known = true
 	if m == n.self() {

@@ -15,7 +15,7 @@ import (
 	"github.com/chroniklog/chronik/raft/wire"
 )
 
-// id returns the current identity, which the caller must not modify.
+// id returns the node's current identity (node id, raft id, cluster and known members). The caller must not modify it.
 func (n *Node) id() *identity { return n.ident.Load() }
 
 // loadOrCreateIdentity reads the directory's identity file, or creates one in a new directory.
@@ -166,7 +166,7 @@ func (n *Node) self() meta.Member {
 	return meta.Member{RaftID: n.id().raftID, Node: n.opts.NodeID, Addr: n.opts.Addr}
 }
 
-// createLog creates a log that starts from seed, and launches the node on it.
+// createLog creates the metadata log with seed as its initial state, and starts the raft node on that log.
 func (n *Node) createLog(seed Seed) error {
 	n.opts.Logger.Info("creating metadata log", "dir", n.opts.Dir, "raft_id", n.id().raftID,
 		"voters", len(seed.Members))
@@ -177,15 +177,15 @@ func (n *Node) createLog(seed Seed) error {
 	return n.launch(d)
 }
 
-// corruptDir holds the most recently abandoned corrupt log.
+// corruptDir is the subdirectory to which a corrupt metadata log is moved. It keeps only the most recent one.
 const corruptDir = "corrupt"
 
 // abandonTimeoutTicks is how long a node with a corrupt log looks for a controller with a
 // quorum before its start fails.
 const abandonTimeoutTicks = 10 * electionTicks
 
-// abandonStableTicks is how long the controller must keep its majority before a corrupt log is abandoned. It
-// is longer than the controller takes to notice that a voter is down.
+// abandonStableTicks is how long the controller must keep a majority without this node before this node
+// discards its corrupt log. It is longer than the controller takes to notice that a voter is down.
 const abandonStableTicks = 4 * electionTicks
 
 // abandonLog moves a corrupt log aside if the other voters form a healthy majority. It also assigns a new
@@ -198,8 +198,8 @@ func (n *Node) abandonLog(ctx context.Context, cause error) error {
 	}
 	n.opts.Logger.Error("metadata log is abandoned; entering the cluster anew", "error", cause)
 	old := n.id()
-	// Save the new id first. A crash after this leaves a log of another raft id, which counts as corrupt
-	// again. The reverse order could leave the old id with an empty log.
+	// Save the new raft id before moving the log. A crash in between leaves a log that belongs to another raft id,
+	// which the next start treats as corrupt again. The reverse order could leave the old id with an empty log.
 	if err := n.newIdentity(identity{node: old.node, cluster: old.cluster, members: old.members}); err != nil {
 		return err
 	}
@@ -261,7 +261,7 @@ func (n *Node) awaitOtherMajority(ctx context.Context) bool {
 	return false
 }
 
-// probeOtherMajority queries the peers once and evaluates hasOtherMajority.
+// probeOtherMajority queries the peers once, and reports whether a controller has a majority without this node.
 func (n *Node) probeOtherMajority(ctx context.Context, peers map[NodeID]string) bool {
 	responses, _ := n.queryPeers(ctx, peers)
 	return n.hasOtherMajority(responses)

@@ -26,13 +26,13 @@ type helloResponse struct {
 	Self    meta.Member `json:"self"`
 	List    string      `json:"list,omitempty"`
 	Cluster string      `json:"cluster,omitempty"`
-	// Version is the node's Options.Version. Releases up to 4fbd93f2 omit it.
+	// Version is the newest metadata command version that the node supports. Releases up to commit 4fbd93f2 omit it.
 	Version byte `json:"version,omitempty"`
 	// Empty is true if the node has no log and is also looking for its cluster.
 	Empty bool `json:"empty,omitempty"`
-	// Expects is the Options.ClusterID of an empty node. Such a node never helps to create a cluster.
+	// Expects is the --cluster-id of a node without a log. A node that sets it never helps to create a new cluster.
 	Expects string `json:"expects,omitempty"`
-	// View is the hash of the seed that an empty node computed after all of its peers responded.
+	// View is a hash of the initial cluster state (Seed) that a node without a log computed once all peers responded.
 	View    string        `json:"view,omitempty"`
 	Members []meta.Member `json:"members,omitempty"`
 	Leader  NodeID        `json:"leader,omitempty"`
@@ -62,8 +62,8 @@ func hashPeers(peers map[NodeID]string) string {
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }
 
-// hashSeed returns a fingerprint of a seed whose members are sorted by node id. For a seed without a version,
-// it equals the hash that older releases compute.
+// hashSeed returns a fingerprint of a new cluster's initial state, whose members must be sorted by node id.
+// If seed.Version is 0, the result equals the hash that older releases compute.
 func hashSeed(seed Seed) string {
 	h := sha256.New()
 	for _, m := range seed.Members {
@@ -159,8 +159,8 @@ func (n *Node) queryPeers(
 }
 
 // bootstrap runs at the first start with --peers. It creates the cluster once every listed node reports
-// that it has no log, the same peer list and the same seed. If a peer already belongs to the cluster,
-// this node joins it instead.
+// that it has no log, the same peer list and the same initial cluster state (Seed). If a peer already
+// belongs to the cluster, this node joins that cluster instead.
 func (n *Node) bootstrap() {
 	var logged time.Time
 	for n.ctx.Err() == nil {
@@ -188,9 +188,9 @@ func (n *Node) bootstrap() {
 	}
 }
 
-// findOwnCluster reports whether a peer already runs this node's cluster, for example because this node lost
-// its directory. A cluster that does not list this node is a different one that occupies a peer's address,
-// which results in ErrForeign.
+// findOwnCluster reports whether a peer already runs this node's cluster, for example because this node
+// lost its data directory. It returns ErrForeign if a peer's address is used by a different cluster, that
+// is, by a node with an unexpected id or by a cluster that does not list this node.
 func (n *Node) findOwnCluster(responses map[NodeID]helloResponse) (bool, error) {
 	found := false
 	for id, g := range responses {
@@ -209,10 +209,10 @@ func (n *Node) findOwnCluster(responses map[NodeID]helloResponse) (bool, error) 
 	return found, nil
 }
 
-// setWaiting stores the error that Waiting returns.
+// setWaiting records why the node has not found or joined its cluster yet. Node.Waiting returns this error.
 func (n *Node) setWaiting(err error) { n.waiting.Store(&err) }
 
-// buildSeed builds the seed from the responses, and reports whether all peers computed the same seed.
+// buildSeed builds a new cluster's initial state from the peers' responses, and reports whether all computed the same.
 func (n *Node) buildSeed(
 	responses map[NodeID]helloResponse, errs map[NodeID]error,
 ) (seed Seed, agreed bool, reason string) {
@@ -266,10 +266,10 @@ func (n *Node) joinCluster() {
 	n.ensureMembership()
 }
 
-// ensureMembership sends join requests until the local image lists this node at its current address.
+// ensureMembership sends join requests until the local metadata lists this node at its current address.
 //
-// It gives up if another process stays active under the same node id for duplicateTicks. A previous
-// incarnation of this node counts as active for a shorter time than that.
+// It gives up if another process stays active under the same node id for duplicateTicks. That is longer
+// than the controller takes to notice that this node's own previous process has stopped.
 func (n *Node) ensureMembership() {
 	var logged, takenSince time.Time
 	for n.ctx.Err() == nil {
@@ -344,9 +344,9 @@ func (n *Node) requestJoin() error {
 	return err
 }
 
-// learnMembers passes a peer's member list to the transport while the local image has none, because the
-// node cannot even vote without addresses. It holds the image lock so that it cannot overwrite a newer
-// list from the event loop.
+// learnMembers passes a peer's member list to the transport while the local metadata has no members,
+// because the node cannot even vote without their addresses. It holds the metadata lock (through View), so
+// that it cannot overwrite a newer list from the event loop.
 func (n *Node) learnMembers(g helloResponse) {
 	if len(g.Members) == 0 {
 		return

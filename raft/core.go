@@ -27,8 +27,8 @@ const (
 	maxInflightMessages = 256
 	maxInflightBytes    = 16 << 20
 	maxUncommittedBytes = 16 << 20
-	// maxCommittedBytes limits the entries that one Process call applies. The resulting key changes can be
-	// larger, and are split into several transactions.
+	// maxCommittedBytes limits the size of the entries that one Process call applies. The resulting writes
+	// to the key-value store can be larger, and are then split into several transactions.
 	maxCommittedBytes = 1 << 20
 )
 
@@ -45,9 +45,9 @@ type Core struct {
 	conf    *pb.ConfState
 	image   *meta.Image
 	logged  appliedLog
-	// onRead receives the results of readIndex.
+	// onRead receives the results of raft ReadIndex requests.
 	onRead func(etcd.ReadState)
-	// campaignIn is the number of ticks until the election that Gone scheduled, or 0 if none is.
+	// campaignIn counts the ticks until an early election after the leader's process exited (see Gone); 0 means none.
 	campaignIn int
 	// pendingErr is a fatal error that Step detected. The next Process call returns it.
 	pendingErr error
@@ -62,9 +62,9 @@ type CoreConfig struct {
 	Storage Storage
 	Fence   Fence
 	// Send receives the messages for other members. It must not block or call the core. A MsgSnap carries the
-	// result of Storage.Snapshot, and the storage is still at that position.
+	// result of Storage.Snapshot; during the call, the storage is still at that snapshot's log position.
 	Send func([]*pb.Message)
-	// Lock is held while the image changes. It may be nil if no other goroutine reads the image.
+	// Lock is held while the applied metadata (Core.Image) changes. It may be nil if no other goroutine reads it.
 	Lock sync.Locker
 	// OnApply receives the events of applied entries, in order, once they are durable. It must
 	// not block or call the core.
@@ -106,7 +106,7 @@ func NewCore(cfg CoreConfig) (*Core, error) {
 	if err != nil {
 		return nil, fmt.Errorf("load metadata: %w", err)
 	}
-	// Save skips changes of only the commit index, but every applied entry is known to be committed.
+	// The stored commit index may lag: Storage.Save skips updates of it alone. Every applied entry is committed.
 	b.Hard.Commit = new(max(b.Hard.GetCommit(), b.Applied.Index))
 	if b.Hard.GetCommit() > cfg.Storage.LastIndex() {
 		return nil, fmt.Errorf("%w: commit %d is beyond the last entry %d", ErrCorrupt,
@@ -170,7 +170,7 @@ func (c *Core) Step(m *pb.Message) {
 	if c.err != nil || c.pendingErr != nil || m.GetTo() != c.cfg.ID {
 		return
 	}
-	// The commit index in a heartbeat never exceeds what this member has acknowledged.
+	// A heartbeat's commit index never exceeds what this member has acknowledged, so a shorter log has lost entries.
 	if last := c.cfg.Storage.LastIndex(); m.GetType() == pb.MsgHeartbeat && m.GetCommit() > last {
 		c.pendingErr = fmt.Errorf("%w: this node acknowledged entry %d, but its log ends at %d: the data directory is an older copy, "+
 			"or the disk lost synced writes; start this node with --join and an empty data directory", ErrCorrupt, m.GetCommit(), last)
@@ -248,6 +248,6 @@ func (c *Core) State() State {
 	}
 }
 
-// Image returns the applied state. Other goroutines may read it only while they hold CoreConfig.Lock.
-// Installing a snapshot replaces its contents.
+// Image returns the applied cluster metadata. Other goroutines may read it only while they hold
+// CoreConfig.Lock. Installing a snapshot replaces its contents.
 func (c *Core) Image() *meta.Image { return c.image }

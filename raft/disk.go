@@ -16,7 +16,7 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// Disk is the Storage of a real node: two stores and a fence in one directory.
+// Disk is the on-disk Storage: two key-value stores (raft log and applied state) and a fence file in one directory.
 //
 //	log/       m = raft id of the owner
 //	           h = hard state, last entry, transaction count
@@ -27,9 +27,9 @@ import (
 //	fence      see fenceFile
 //	snap/      snapshots being received
 //
-// Only the entries after the position in s, up to the last entry in h, are valid. Truncating the log at
-// either end is therefore one small transaction, and the stale keys are deleted later. Installing a snapshot
-// fills a new state directory, and then points s to it in one log transaction.
+// Only the entries between the positions in the keys s and h are valid. Truncating the log at either end is
+// therefore one small transaction, and the stale entries are deleted later. Installing a snapshot fills a
+// new state directory, and then switches key s to that directory in one transaction.
 type Disk struct {
 	files   vfs.FS
 	dir     string
@@ -72,13 +72,13 @@ type diskOptions struct {
 	Dir     string
 	RaftID  uint64 // raft id that the log must belong to
 	Logger  *slog.Logger
-	MinFree int64 // kv.Options.MinFree
-	Ballast int64 // kv.Options.Ballast
+	MinFree int64 // free disk space in bytes below which writes are rejected
+	Ballast int64 // size in bytes of the ballast file, which reserves disk space
 
-	MemTable int64 // kv.Options.MemTable
+	MemTable int64 // memtable size of the stores in bytes; 0 selects the default
 }
 
-// recordVersion is the first byte of the records in both stores.
+// recordVersion is the format version in the first byte of the records in the log store and the state store.
 const recordVersion = 1
 
 var (
@@ -100,7 +100,7 @@ const (
 var errFresh = errors.New("no metadata log yet")
 
 // openDisk opens a log that createDisk created. It returns errFresh if there is none, and ErrCorrupt if the
-// log is inconsistent or contradicts the fence.
+// log is inconsistent or lacks writes that the fence file records as durable.
 func openDisk(o diskOptions) (*Disk, error) {
 	d := newDisk(o)
 	fenced, err := fenceExists(d.files, d.dir)
@@ -200,8 +200,8 @@ func (d *Disk) corrupt(format string, args ...any) error {
 	return fmt.Errorf("%w: %s: %s", ErrCorrupt, d.dir, fmt.Sprintf(format, args...))
 }
 
-// createDisk creates a log that starts from seed, replacing the remains of an interrupted attempt. It must
-// not be called on a log that openDisk can open.
+// createDisk creates a log whose initial state is seed, replacing the remains of an interrupted attempt. It
+// must not be called on a log that openDisk can open.
 func createDisk(o diskOptions, seed Seed) (*Disk, error) {
 	d := newDisk(o)
 	if err := d.create(seed); err != nil {
@@ -302,7 +302,7 @@ func (d *Disk) CheckSpace(n int) error {
 	return translateStoreError(errors.Join(d.log.CheckSpace(n)))
 }
 
-// Close closes both stores and the fence.
+// Close closes the log store, the state store and the fence file.
 func (d *Disk) Close() error {
 	var errs []error
 	if d.log != nil {
@@ -318,7 +318,7 @@ func (d *Disk) Close() error {
 	return errors.Join(errs...)
 }
 
-// readHeads reads the records h and s (see Disk). fresh is true if the log was never written.
+// readHeads loads the hard state and the log's first and last positions. fresh is true if the log was never written.
 func (d *Disk) readHeads() (fresh bool, err error) {
 	h, err := d.log.Get(keyHard)
 	if errors.Is(err, kv.ErrNotFound) {

@@ -11,7 +11,7 @@ import (
 	"github.com/chroniklog/chronik/raft/wire"
 )
 
-// This file implements Options.ClusterID.
+// This file implements Options.ClusterID (--cluster-id), which restricts a node to one existing, expected cluster.
 
 // checkExpected fails if the directory belongs to a different cluster than Options.ClusterID.
 func (n *Node) checkExpected() error {
@@ -26,12 +26,12 @@ func (n *Node) checkExpected() error {
 // Options.ClusterID. The fallback makes other clusters reject this node before it has any data.
 func (n *Node) handshakeClusterID(known string) string { return cmp.Or(known, n.opts.ClusterID) }
 
-// rejoin starts a node without a log in the expected cluster. It creates the log only after a
-// member has responded, so an attempt with wrong flags leaves nothing behind.
+// rejoin makes a node that has no log join the cluster named by --cluster-id. It creates the log only after
+// a member has responded, so an attempt with wrong flags leaves nothing behind.
 func (n *Node) rejoin() {
 	peers := n.opts.Peers
 	if n.opts.Join != "" {
-		peers = map[NodeID]string{0: n.opts.Join} // its node id is unknown
+		peers = map[NodeID]string{0: n.opts.Join} // key 0, because the id of the node at --join is unknown
 	}
 	var logged time.Time
 	for n.ctx.Err() == nil {
@@ -52,8 +52,8 @@ func (n *Node) rejoin() {
 	}
 }
 
-// findExpected queries the peers once, and returns nil if one is a member of the expected cluster. ErrForeign
-// is final. Other errors are worth a retry, because a peer may still start with its data.
+// findExpected queries the peers once, and returns nil if one of them belongs to the cluster named by --cluster-id.
+// ErrForeign is permanent. Other errors are worth a retry, because a peer may still start with its data.
 func (n *Node) findExpected(peers map[NodeID]string) error {
 	want := n.opts.ClusterID
 	responses, errs := n.queryPeers(n.ctx, peers)

@@ -17,9 +17,9 @@ import (
 // that is harmless. A follower that forgets a live leader cannot win a vote while the others still hear from
 // that leader, and the next heartbeat corrects it.
 
-// graceTicks is the delay between noticing that the leader is down and campaigning. It gives the other voters
-// time to notice too, because they grant no vote until they do. Each successive voter waits graceTicks
-// longer, so that the first wins before the second campaigns.
+// graceTicks is the delay between noticing that the leader is down and campaigning. It gives the other
+// voters time to notice too, because they grant no vote until they do. In the order of their raft ids, each
+// voter waits graceTicks longer than the previous one, so that the first wins before the second campaigns.
 const graceTicks = 2
 
 // Gone reports that a member's process seems to have exited. If it was the leader, this member forgets it and
@@ -37,8 +37,8 @@ func (c *Core) Gone(id uint64) {
 	}
 }
 
-// tickCampaign counts down to the election that Gone scheduled. It cancels the election if a leader appears
-// or this member stops being a follower.
+// tickCampaign counts down to the early election that Gone scheduled when the leader's process exited. It
+// cancels the election if a leader appears or this member stops being a follower.
 func (c *Core) tickCampaign() {
 	if c.campaignIn == 0 {
 		return

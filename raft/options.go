@@ -25,8 +25,8 @@ const (
 	DefaultProposeTimeout = 30 * time.Second
 )
 
-// Capacities of the node's queues. When a queue is full, proposals are rejected and messages are dropped,
-// which is safe because raft resends them.
+// Capacities of the node's queues. When they are full, proposals are rejected and incoming raft messages
+// are dropped. Dropping is safe because raft resends messages.
 const (
 	maxProposals = 4096
 	maxInbox     = 1024
@@ -46,8 +46,8 @@ type Options struct {
 	// ClusterID, if set, is the existing cluster that this node belongs to. The node then never creates a
 	// cluster, joins a different one or opens the log of a different one.
 	ClusterID string
-	// Version is the newest command version that this node advertises. If all initial voters advertise one, a
-	// new cluster starts with the lowest. Zero advertises none, like an older release.
+	// Version is the newest format version of metadata commands that this node supports. A new cluster starts with the
+	// lowest Version of its initial voters, if all of them set one. Zero advertises none, like an older release.
 	Version byte
 	// Transport connects to the other nodes. It may be nil for a sole voter. The node closes it.
 	Transport Transport
@@ -63,11 +63,12 @@ type Options struct {
 	// Metrics, if not nil, receives the node's measurements.
 	Metrics *Metrics
 
-	// FS holds the fence and identity files. Nil means the operating system's file system.
+	// FS is the file system for the files outside the key-value stores. Nil means the operating system's.
 	FS vfs.FS
-	// MinFree and Ballast are in bytes. Zero selects the default, and a negative value disables them.
+	// MinFree is the free disk space below which writes are rejected, and Ballast the size of a file that
+	// reserves disk space. Both are in bytes. Zero selects the default, and a negative value disables them.
 	MinFree, Ballast int64
-	// MemTable is passed to kv.Options.MemTable. Only tests set it.
+	// MemTable is the memtable size of the key-value stores in bytes. Only tests set it.
 	MemTable int64
 	// Tick is the length of a tick. Zero means TickInterval.
 	Tick time.Duration
@@ -81,8 +82,7 @@ type Options struct {
 type Metrics struct {
 	// Round receives the duration of one Core.Process call: save, sync, send and apply.
 	Round func(took time.Duration)
-	// Proposed receives the duration of one Propose call. answered is true if the command was applied or
-	// rejected by the state machine.
+	// Proposed receives the duration of one Propose call. answered means that the state machine applied or rejected it.
 	Proposed func(took time.Duration, answered bool)
 	// Installed is meant to count installed snapshots, but the node does not call it.
 	Installed func()

@@ -123,7 +123,7 @@ func (n *Node) Propose(ctx context.Context, cmd meta.Command) (meta.Result, erro
 	r, err := n.proposeWithRetry(ctx, req, cmd)
 	n.opts.Metrics.Proposed(time.Since(began), err == nil || r.Code != 0)
 	if err != nil && r.Code != 0 {
-		return r, err // a rejection already describes its subject
+		return r, err // the state machine's error already has enough context
 	}
 	if err != nil {
 		return r, fmt.Errorf("propose %T: %w", cmd, err)
@@ -159,7 +159,7 @@ const retryPause = 50 * time.Millisecond
 // elections, so when it expires a majority of the voters is probably down.
 const leaderlessTimeout = 5 * time.Second
 
-// awaitRetry waits for a status change or for retryPause. It returns an error if ctx is done or the node has stopped.
+// awaitRetry waits until changed is closed or retryPause has passed. It fails if ctx is done or the node has stopped.
 func (n *Node) awaitRetry(ctx context.Context, changed <-chan struct{}) error {
 	select {
 	case <-time.After(retryPause):
@@ -184,7 +184,7 @@ func (n *Node) proposeWithRetry(ctx context.Context, req meta.Request, cmd meta.
 			return meta.Result{}, n.noController()
 		}
 		if raw == nil && s.leader != 0 {
-			// Encode only once a leader is known: before that, the image may be too stale to supply Seq.
+			// Encode only once a leader is known. Before that, the local metadata may be too stale for deduplication by Seq.
 			req.Seq = n.seq.Load()
 			n.View(func(m *meta.Image) { req.Version = m.Version() })
 			if req.Version < meta.Needs(cmd) {

@@ -18,10 +18,10 @@ var ErrStranded = errors.New("the metadata quorum is lost")
 // relocation is a change of a member's address that is not in the log yet.
 type relocation struct{ oldAddr, newAddr string }
 
-// recordNewAddr overrides the address of a member that reports a different one than the log has. The override
-// is needed to elect a controller, or to reach a controller that has itself moved. In all other cases the
-// claim is ignored: the log will carry the new address, and the claim may come from a process that runs on a
-// copy of the member's directory.
+// recordNewAddr handles a member that reports a different address than the metadata log has. It overrides
+// the logged address only if that is needed to elect a controller, or to reach a controller that has itself
+// moved. Otherwise it ignores the report: the log will carry the new address, and the report may come from
+// a process that runs on a copy of the member's data directory.
 func (n *Node) recordNewAddr(m meta.Member) {
 	if s := n.Status(); m.Addr == "" || s.Leader != 0 && (s.leader != m.RaftID || n.controllerReachable()) {
 		return
@@ -55,7 +55,7 @@ func (n *Node) respondsAtAddr(m meta.Member) bool {
 	return err == nil && g.Self == m
 }
 
-// withCurrentAddrs applies the address overrides to members. Only the event loop may call it.
+// withCurrentAddrs returns members with the new addresses that are not in the log yet. Only the event loop may call it.
 func (n *Node) withCurrentAddrs(members []meta.Member) []meta.Member {
 	if len(n.membership.moved) == 0 {
 		return members

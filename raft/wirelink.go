@@ -115,8 +115,8 @@ func (l *link) dial(class wire.Class) (c *wire.Conn, ended <-chan struct{}) {
 		l.t.logger.Info("the node can be reached again", "node", l.member.Node, "addr", l.member.Addr)
 	}
 	closed := make(chan struct{})
-	// The peer never writes to this connection. The read only detects that it has closed, which would
-	// otherwise cost the next message.
+	// The peer never writes to this connection. The read only detects when the peer closes it, so that the
+	// next message is not lost on a dead connection.
 	l.t.group.Go(func() {
 		defer context.AfterFunc(l.ctx, func() { _ = c.Close() })()
 		_, _ = c.Read(0)

@@ -27,9 +27,9 @@ const (
 	maxWireMessage = 4 << 20
 )
 
-// WireTransport implements Transport on a wire.Endpoint. Each member has one connection for votes, heartbeats
-// and acknowledgments, and one for entries. Snapshots and calls use further connections. The endpoint is
-// shared with other traffic classes, so its creator must close it, after the node.
+// WireTransport implements Transport on a wire.Endpoint. Each member has one connection for votes,
+// heartbeats and acknowledgments, and one for entries. Snapshots and RPCs use further connections. The
+// endpoint also carries traffic other than raft's, so its creator must close it, after closing the node.
 type WireTransport struct {
 	ep     *wire.Endpoint
 	logger *slog.Logger
@@ -117,7 +117,7 @@ func (t *WireTransport) Call(ctx context.Context, addr string, request []byte) (
 	return t.caller.Call(ctx, addr, request)
 }
 
-// Close implements Transport. The endpoint stays open, but rejects this transport's traffic classes.
+// Close implements Transport. The endpoint stays open for other traffic, but rejects raft's connections.
 func (t *WireTransport) Close() error {
 	for _, c := range []wire.Class{wire.ClassControl, wire.ClassBulk, wire.ClassSnapshot, wire.ClassCall} {
 		t.ep.Handle(c, nil)
