@@ -2,11 +2,9 @@ package coordinator
 
 import "github.com/chroniklog/chronik/server/group"
 
-// Expire forgets the offsets that no member has committed for
-// Options.OffsetRetention, of groups that have had no members for so long, and
-// groups that then hold nothing (KIP-211). It works on the shards that are
-// open, waits for the writes, and is called by the coordinator itself from
-// time to time.
+// Expire deletes the offsets that were committed more than Options.OffsetRetention ago, in groups that have been empty
+// for at least that long. It also deletes the groups that have no offsets left (KIP-211). It covers the partitions of
+// __consumer_offsets that this node has loaded, and waits for its writes. The coordinator calls it periodically.
 func (c *Coordinator) Expire() {
 	for _, s := range c.shards.Loaded() {
 		if before, ok := s.OldBefore(c.o.OffsetRetention); ok {
@@ -15,7 +13,7 @@ func (c *Coordinator) Expire() {
 	}
 }
 
-// expire forgets what is older than before, by the steady clock.
+// expire deletes the offsets and empty groups that predate before, a time in milliseconds on the monotonic clock.
 func (s *shard) expire(before int64) {
 	s.mu.Lock()
 	var ids []string
@@ -30,15 +28,15 @@ func (s *shard) expire(before int64) {
 			drop, all := e.expired(before)
 			return drop, all, nil
 		})
-		if err != nil { // it is tried again
+		if err != nil { // the next call of Expire retries
 			s.c.o.Logger.Info("offsets were not expired", "group", id, "error", err)
 			return
 		}
 	}
 }
 
-// expired are the group's old offsets; all says that nothing else is left of
-// it.
+// expired returns the group's offsets that were committed before the cutoff, if the group has been empty since
+// before the cutoff too. all reports that no other offsets remain, so that the group itself can be deleted.
 func (e *entry) expired(before int64) (drop []group.TopicPartition, all bool) {
 	if e.g.State() != group.Empty || e.g.EmptySince() >= before || !e.idle() {
 		return nil, false

@@ -10,14 +10,14 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// shard is the groups of one partition in one leader epoch.
+// shard holds the groups of one partition of __consumer_offsets while this node leads it in one leader epoch.
 type shard struct {
 	*shards.Log
 	c *Coordinator
 
 	mu     sync.Mutex
 	groups map[string]*entry
-	acking map[acker]chan struct{} // closed when the ack is committed
+	acking map[acker]chan struct{} // HTTP members whose ack is being committed; closed when that ends
 	tokens group.Token
 	prune  pruning
 
@@ -25,24 +25,24 @@ type shard struct {
 	markers   markerReader
 }
 
-// entry is one group with its offsets and who waits for an answer.
+// entry holds one group, its committed offsets, and the requests that wait for a reply from the group.
 type entry struct {
 	g       machine
 	offsets map[group.TopicPartition]group.Kept
 	waiting map[group.Token]chan group.Reply
-	writes  int                          // under way
-	commits map[group.TopicPartition]int // offsets that are being written
-	// promised counts the open transactions that have committed an offset.
+	writes  int                          // number of the group's log writes in flight
+	commits map[group.TopicPartition]int // number of offset commits in flight, per partition
+	// promised counts, per partition, the open transactions that include an offset commit of this group.
 	promised map[group.TopicPartition]int
 
-	settled chan struct{} // closed when nothing is under way; nil: nobody waits
-	changed chan struct{} // closed when the group is not what stood says; nil: nobody watches
+	settled chan struct{} // closed when no log write is in flight; nil if no caller is waiting
+	changed chan struct{} // closed when the group changes; nil if no caller is watching
 	stood   standing
-	// rebalances counts the generations that were begun here.
+	// rebalances counts the group's rebalances since this node loaded it, for metrics.
 	rebalances uint64
-	counted    int32 // the generation that rebalances has counted last
-	// What was shared out in the generation sharedIn, by topic, where a hosted
-	// member led.
+	counted    int32 // the last generation that is included in rebalances
+	// shared holds each topic's partition count as of the assignment for generation sharedIn. It is used to detect new
+	// partitions when the group's leader is an HTTP member, for which the coordinator computes the assignment.
 	shared   map[string]int32
 	sharedIn int32
 }
@@ -54,14 +54,14 @@ func newShard(c *Coordinator, l *shards.Log) *shard {
 	}
 }
 
-// Settle implements shards.State.
+// Settle implements shards.State. It waits until the current holder of s.mu, if any, has released it.
 func (s *shard) Settle() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 }
 
-// entry finds a group; with create, one that does not exist is made. Called with
-// mu held.
+// entry returns the group with the given id. If the group does not exist and create is set, it creates the
+// group. The caller holds s.mu.
 func (s *shard) entry(id string, create bool) (*entry, error) {
 	e := s.groups[id]
 	switch {
@@ -80,7 +80,7 @@ func (s *shard) entry(id string, create bool) (*entry, error) {
 	return e, nil
 }
 
-// wrote counts a write that has ended. Called with mu held.
+// wrote records that one of the group's log writes has finished. The caller holds shard.mu.
 func (e *entry) wrote() {
 	if e.writes--; e.writes == 0 && e.settled != nil {
 		close(e.settled)
@@ -88,13 +88,13 @@ func (e *entry) wrote() {
 	}
 }
 
-// idle: nothing is to come of what was begun. Only such a group may be forgotten,
-// for what a transaction has committed has to find it when that commits.
+// idle reports whether the group has no members, writes in flight, waiting requests or offsets in open transactions.
+// Only an idle group may be removed, because a transaction that commits later must still find the group.
 func (e *entry) idle() bool {
 	return e.writes == 0 && len(e.promised) == 0 && len(e.waiting) == 0 && e.g.Idle()
 }
 
-// machine is a group of either protocol.
+// machine is the state machine of a group, for either the classic protocol or the consumer protocol (KIP-848).
 type machine interface {
 	ID() string
 	Step(now int64, ev group.Event) []group.Effect
@@ -126,16 +126,16 @@ func (s *shard) Replay() shards.Replay {
 	return &replayed{s: s, metadata: map[string]*group.Metadata{}, consumers: map[string]*group.ConsumerLog{}}
 }
 
-// replayed is what a replay has found. Nobody else sees the shard yet.
+// replayed accumulates the groups while a shard's log is replayed. The shard serves no requests yet.
 type replayed struct {
 	s         *shard
 	metadata  map[string]*group.Metadata
 	consumers map[string]*group.ConsumerLog
-	latest    int64 // time of the log so far, by the wall clocks that wrote it
+	latest    int64 // highest plausible record timestamp so far, in Unix milliseconds
 }
 
-// since is when by the steady clock something became what the record at hand
-// tells. It is no older than the records before it, whatever clock dated it.
+// since converts a wall clock time in the current record to the steady (monotonic) clock. The result is never
+// earlier than the preceding records, even if the clock of the node that wrote this record was behind.
 func (r *replayed) since(wall int64) int64 { return r.s.Opened.Steady(max(wall, r.latest)) }
 
 // Batch implements shards.Replay.
@@ -154,7 +154,7 @@ func (r *replayed) Batch(b []byte, h *record.Header, reader *record.Reader) erro
 }
 
 func (r *replayed) record(h *record.Header, rec *record.Record) error {
-	if opened := &r.s.Opened; rec.Timestamp <= opened.At+opened.Ahead { // else it says nothing
+	if opened := &r.s.Opened; rec.Timestamp <= opened.At+opened.Ahead { // ignore timestamps in the future
 		r.latest = max(r.latest, rec.Timestamp)
 	}
 	e, ok, err := group.Parse(rec.Key, rec.Value)
@@ -194,7 +194,7 @@ func (r *replayed) record(h *record.Header, rec *record.Record) error {
 	return nil
 }
 
-// group is the entry of a group that has offsets.
+// group returns the entry for a group whose offsets are being replayed, and creates the entry if necessary.
 func (r *replayed) group(id string) *entry {
 	held := r.s.groups[id]
 	if held == nil {
@@ -204,7 +204,7 @@ func (r *replayed) group(id string) *entry {
 	return held
 }
 
-// Finish makes the groups; one without members and offsets is none.
+// Finish implements shards.Replay. It restores the groups, and drops those with neither stored state nor offsets.
 func (r *replayed) Finish() {
 	now := r.s.c.steady()
 	put := func(id string, g machine) {
@@ -228,5 +228,5 @@ func (r *replayed) Finish() {
 		return len(e.offsets) == 0 && len(e.promised) == 0 && r.metadata[id] == nil && r.consumers[id] == nil
 	})
 	r.s.markers.enabled = true
-	r.s.readMarkers() // those that were committed during the replay
+	r.s.readMarkers() // apply the transaction markers that were committed during the replay
 }
