@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// onConsumerHeartbeat handles a heartbeat, which adds a member, reconciles it or removes it.
+// onConsumerHeartbeat handles a heartbeat, which adds a member, moves it toward its target assignment, or removes it.
 func (g *ConsumerGroup) onConsumerHeartbeat(now int64, e *ConsumerHeartbeat) {
 	if e.Epoch == LeaveEpoch || e.Epoch == LeaveStaticEpoch {
 		g.onConsumerLeave(now, e)

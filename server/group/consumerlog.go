@@ -214,7 +214,7 @@ func eachTag(v *kbin.Reader, visit func(tag uint32, b *kbin.Reader)) {
 	}
 }
 
-// ConsumerLog accumulates the state of one ConsumerGroup during a replay of the groups' log.
+// ConsumerLog accumulates the state of one ConsumerGroup during a replay of __consumer_offsets.
 type ConsumerLog struct {
 	epoch, targetEpoch int32
 	hash               int64
@@ -262,9 +262,9 @@ func (l *ConsumerLog) Take(e *ConsumerEntry, at int64) {
 // RestoreConsumerGroup rebuilds a group from its replayed log. Each member gets a full session
 // timeout, starting at now, to contact the new coordinator.
 //
-// The log has gaps if a write failed and a later one succeeded. If a member's or the target's epoch
-// is then ahead of the group epoch, the group epoch is raised above it. A partition may also have
-// two owners; the later one loses it, which is safe because it was never sent that assignment.
+// The log has gaps if a write failed and a later one succeeded. If a member's epoch or the target assignment's
+// epoch is then ahead of the group epoch, the group epoch is raised above it. A partition may also have two
+// owners. The member that got it later loses it, which is safe because that member was never sent the assignment.
 func RestoreConsumerGroup(now int64, id string, l *ConsumerLog, cfg Config, topics Catalog) *ConsumerGroup {
 	g := NewConsumerGroup(id, cfg, topics)
 	g.epoch, g.targetEpoch, g.hash, g.changed = l.epoch, l.targetEpoch, l.hash, l.changed
@@ -321,8 +321,8 @@ func (g *ConsumerGroup) restoreOwnership(m *consumerMember) {
 	}
 }
 
-// onStored sends the replies that waited for a Store. If the write failed, it fails them instead
-// and marks the group's entire state to be written again.
+// onStored handles the result of a log write, and sends the replies that waited for that write. If the
+// write failed, it fails those replies instead and marks the group's entire state to be written again.
 func (g *ConsumerGroup) onStored(e *Stored) {
 	if e.Err == nil {
 		g.storedSeq = max(g.storedSeq, e.Seq)
@@ -352,8 +352,8 @@ func (g *ConsumerGroup) onStored(e *Stored) {
 	})
 }
 
-// flush issues a Store for the changes of this Step, and delays the Step's replies until all writes
-// in flight have completed.
+// flush ends a Step call. It requests a log write (a Store effect) for the group's changes, and delays the
+// call's replies until all writes in flight have completed.
 func (g *ConsumerGroup) flush() {
 	records := g.takeChanges()
 	if len(records) > 0 {

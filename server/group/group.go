@@ -14,12 +14,12 @@ type member struct {
 	session, rebalance time.Duration
 	protocols          []Protocol
 	assignment         []byte
-	join, sync         Token // its Join and Sync requests that await a reply; 0 if none
+	join, sync         Token // the member's Join and Sync requests that await a reply; 0 if none
 	expires            int64 // session deadline in Unix milliseconds; ignored while a request is waiting
-	isNew              bool  // has not been part of a generation yet
-	syncDeadline       int64 // deadline for its Sync in Unix milliseconds; 0 once it has synced
-	// idStoreSeq is the Seq of the in-flight Store that persists a restarted static member's new
-	// id, or 0 if there is none.
+	isNew              bool  // the member has not been part of a generation yet
+	syncDeadline       int64 // when the member must send SyncGroup, in Unix milliseconds; 0 once it has
+	// idStoreSeq is the sequence number of the in-flight log write that persists a restarted static
+	// member's new id, or 0 if there is none.
 	idStoreSeq uint64
 }
 
@@ -56,17 +56,17 @@ type Group struct {
 	order        []string          // member ids, oldest first; makes the choice of leader deterministic
 	static       map[string]string // instance id → member id
 	pending      map[string]int64  // member id that was issued but has not joined yet → its expiry time
-	changed      int64             // when the current state was entered
+	changed      int64             // when the current state was entered, in Unix milliseconds
 
-	joinDeadline int64 // deadline of the Preparing state
-	initial      bool  // Preparing began from Empty, so the group waits InitialDelay for more members
+	joinDeadline int64 // when the join phase of the rebalance ends, in Unix milliseconds
+	initial      bool  // the group was empty before this rebalance, so it waits InitialDelay for more members
 	delayLeft    time.Duration
-	memberAdded  bool // a member was added since the current wait began
-	// storing is the Seq of the in-flight Store of the leader's assignment, or 0. That assignment
-	// is in pendingAssignment. deferred holds the join replies that wait for a Store, by its Seq.
+	memberAdded  bool // a member has joined during the current InitialDelay wait
+	// storing is the sequence number of the in-flight log write of the leader's assignment (pendingAssignment),
+	// or 0. deferred holds the join replies that wait for a log write, by that write's sequence number.
 	storing           uint64
 	pendingAssignment map[string][]byte
-	lastSeq           uint64 // Seq of the last Store
+	lastSeq           uint64 // sequence number of the last log write requested
 	deferred          map[uint64]Reply
 
 	out []Effect
@@ -132,11 +132,11 @@ func (g *Group) ID() string { return g.id }
 // Size returns the number of members.
 func (g *Group) Size() int { return len(g.members) }
 
-// EmptySince returns when the group entered its current state, on the clock that is passed to Step.
+// EmptySince returns when the group entered its current state, in Unix milliseconds. Use it for an Empty group.
 func (g *Group) EmptySince() int64 { return g.changed }
 
-// Idle reports whether the group has no members, no issued member ids and no assignment being
-// written. An idle group can be rebuilt from its log.
+// Idle reports whether the group has no members, no member ids that were issued but have not joined yet,
+// and no assignment being written. An idle group can be rebuilt from its log.
 func (g *Group) Idle() bool { return g.state == Empty && len(g.pending) == 0 && g.storing == 0 }
 
 // Deadline returns when the group next needs a Tick, in Unix milliseconds, or 0 if it needs none.
@@ -151,7 +151,7 @@ func (g *Group) Deadline() (at int64) {
 	}
 	for _, m := range g.members {
 		if m.sync != 0 {
-			continue // it waits for the leader, whose own deadline limits the wait
+			continue // the member waits for the leader's assignment, and the leader's own deadline limits that wait
 		}
 		if m.join == 0 {
 			note(m.expires)
@@ -266,7 +266,7 @@ type Claim struct {
 	MemberID, Instance string
 	Generation         int32
 	Partitions         []TopicPartition
-	// Old is set if the request's version predates the consumer protocol.
+	// Old is set if the request's API version predates the consumer group protocol of KIP-848.
 	Old bool
 	// Transactional marks a TxnOffsetCommit. Its producer is fenced by its transactional
 	// ID, so it need not name a member, and it may commit during a rebalance.

@@ -29,11 +29,11 @@ type Commit struct {
 }
 
 // Kept is a committed offset as the coordinator keeps it in memory. Place is the offset of the commit's own
-// record in __consumer_offsets. Of two commits for a partition, the one with the higher Place wins.
+// record in __consumer_offsets. Of two commits for the same partition, the one with the higher Place is current.
 type Kept struct {
 	Commit
 	Place int64
-	Since int64 // commit time for offset expiry, in milliseconds on the coordinator's monotonic clock
+	Since int64 // commit time in Unix milliseconds, on a clock that never jumps; used to expire the offset
 }
 
 // OffsetKey returns the key of an offset commit record, in Kafka's format.

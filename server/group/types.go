@@ -51,7 +51,7 @@ var (
 	ErrInvalidRegex = errors.New("invalid topic regex")
 	// ErrMetadataTooLarge: OFFSET_METADATA_TOO_LARGE.
 	ErrMetadataTooLarge = errors.New("offset metadata is too large")
-	// ErrCorrupt: a record in the groups' log, a subscription or an assignment cannot be decoded.
+	// ErrCorrupt: a record in __consumer_offsets, a subscription or an assignment cannot be decoded.
 	ErrCorrupt = errors.New("corrupt group record")
 )
 
@@ -60,8 +60,8 @@ type Config struct {
 	// InitialDelay is how long an empty group waits for more members after the first one joins.
 	// Default 3 s; a negative value disables the delay.
 	InitialDelay time.Duration
-	// MinSession and MaxSession limit the session timeouts of classic members. Default 6 s and 30
-	// min. Hosted (HTTP) members may always use the default range, which the HTTP API documents.
+	// MinSession and MaxSession limit the session timeouts in the classic protocol. Default 6 s and 30 min.
+	// Members that join through the HTTP API may always use the default range, because that API documents it.
 	MinSession, MaxSession time.Duration
 	// MaxMembers is the maximum number of members. Default 10,000.
 	MaxMembers int
@@ -167,7 +167,7 @@ type Leave struct {
 	MemberID, Instance string
 }
 
-// Stored reports the result of the Store effect with the same Seq.
+// Stored reports the result of the log write that the Store effect with the same Seq requested.
 type Stored struct {
 	Seq uint64
 	Err error
@@ -197,10 +197,10 @@ type Reply struct {
 	Leader                 string
 	ProtocolType, Protocol string
 	Members                []Joined // for the leader only
-	// SkipAssignment is set for a restarted static leader whose previous assignment is still valid.
-	// The leader only has to watch for changes that require a new one (KIP-814).
+	// SkipAssignment is set for a restarted static leader whose previous assignment is still valid. The
+	// leader need not compute an assignment, and only watches for changes that require a new one (KIP-814).
 	SkipAssignment bool
-	// Assignment is set in the reply to a Sync or an Attend, as are ProtocolType and Protocol.
+	// Assignment, ProtocolType and Protocol are set in the reply to a Sync or to an Attend (an HTTP member's request).
 	Assignment []byte
 	// Beat is set in the reply to a ConsumerHeartbeat. Generation is then the member's epoch.
 	Beat *Beat
@@ -212,7 +212,7 @@ type Joined struct {
 	Metadata           []byte
 }
 
-// Store requests a write to the groups' log: Metadata for a Group, or Records for a ConsumerGroup. The
+// Store requests a write to __consumer_offsets: Metadata for a classic Group, or Records for a ConsumerGroup. The
 // caller must perform the writes in order, and report each result in a Stored event with the same Seq.
 type Store struct {
 	Seq      uint64
@@ -220,7 +220,7 @@ type Store struct {
 	Records  []LogRecord
 }
 
-// LogRecord is a record of the groups' log. A nil Value is a tombstone.
+// LogRecord is a record of __consumer_offsets. A nil Value is a tombstone.
 type LogRecord struct{ Key, Value []byte }
 
 func (Reply) effect() {}
