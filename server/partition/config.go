@@ -45,13 +45,13 @@ type Limits struct {
 	IdempotencyKeys int
 	// IdempotencyTTL is how long an Idempotency-Key is kept. Default 24 h.
 	IdempotencyTTL time.Duration
-	// UploadBytes limits the total size of the upload manifests in memory; the oldest is evicted
-	// first. A line takes about 5 bytes, and a batch about 180 bytes plus its key. The default, 24
-	// MiB, keeps a snapshot small enough to send to a follower.
+	// UploadBytes limits the memory for the manifests that record where the lines of an HTTP upload were stored;
+	// the oldest is evicted first. A manifest takes about 5 bytes per line, and 180 bytes plus the key per batch.
+	// The default, 24 MiB, keeps a snapshot of the partition's state small enough to send to a follower.
 	UploadBytes int
-	// Keys is the maximum number of a compacted topic's keys in the in-memory index; other keys are
-	// looked up in the log. While a client lists keys, up to twice as many more are cached
-	// temporarily (see KeyWindow). Default 200,000 (about 12 MiB).
+	// Keys is the maximum number of a compacted topic's keys in the in-memory index; other keys are looked
+	// up in the log. While a client lists the topic's keys, a temporary cache holds up to 2 × Keys more.
+	// Default 200,000 (about 12 MiB).
 	Keys int
 	// FollowerLag is how long a follower may lag behind the log's end before
 	// the leader proposes to remove it from the ISR. Default 10 s.

@@ -10,14 +10,14 @@ const unknownOffset int64 = -1
 // follower is the leader's view of another replica's progress.
 type follower struct {
 	node        int32
-	brokerEpoch uint64 // broker epoch in its last fetch
-	fetched     int64  // its log end offset
-	flushed     int64  // end of the synced part of its log, or unknownOffset before its first fetch
-	incarnation uint64 // value that its fetches must carry in Fetch.Life; 0 accepts any value
-	registered  uint64 // latest broker epoch for which Registered started a new incarnation
+	brokerEpoch uint64 // broker epoch in the follower's last fetch
+	fetched     int64  // the follower's log end offset
+	flushed     int64  // end of the synced part of the follower's log, or unknownOffset before its first fetch
+	incarnation uint64 // number that the follower's fetches must echo, to prove they are not stale; 0 accepts any
+	registered  uint64 // newest broker epoch for which State.Registered has demanded a new fetch
 
-	// While behind is set, the follower has not yet synced up to target, which was the leader's log
-	// end offset at time since. Its lag is measured from that time.
+	// While behind is set, the follower has not yet synced up to offset target, which was the leader's log
+	// end offset at time since (Unix milliseconds). The follower's lag is measured from that time.
 	behind        bool
 	since, target int64
 }
@@ -38,12 +38,12 @@ func (f *follower) updateLag(now, end int64) {
 type isrState struct {
 	replicas     []int32
 	committed    []int32
-	eligible     []int32   // electable although outside the ISR; the high watermark waits while there are any
+	eligible     []int32   // replicas outside the ISR that may be elected; they block the high watermark
 	full         []int32   // nodes whose disks are full
 	proposal     *Proposal // the ISR change in flight, or nil
-	maybeApplied bool      // the controller has applied proposal, or may still apply it
+	maybeApplied bool      // the controller has applied the ISR change in flight, or may still apply it
 	followers    []follower
-	incarnations uint64 // last log incarnation number assigned; see Fetch.Life
+	incarnations uint64 // counter for the numbers that followers must echo to prove that a fetch is not stale
 }
 
 // Proposal is an ISR change that the leader requests from the controller (AlterPartition). The
@@ -56,9 +56,9 @@ type Proposal struct {
 	MinISR int32
 }
 
-// Member is a replica in a proposed ISR, with the broker epoch from its fetches. The controller
-// rejects a broker epoch that is no longer registered (KIP-903). The leader's own BrokerEpoch is
-// 0; the caller sends it separately.
+// Member is a replica in a proposed ISR, with the broker epoch from its fetches. The controller rejects a
+// broker epoch that is no longer registered (KIP-903). In the leader's own entry BrokerEpoch is 0, because
+// the caller sends the leader's broker epoch separately.
 type Member struct {
 	Node        int32
 	BrokerEpoch uint64
@@ -83,8 +83,8 @@ func (i *isrState) inMaximalISR(node int32) bool {
 	return slices.Contains(i.committed, node) || i.proposal.has(node)
 }
 
-// Electable returns, in a new slice, the other nodes that could be elected to succeed this leader:
-// the maximal ISR and the eligible replicas.
+// Electable returns, in a new slice, the other nodes that could be elected to succeed this leader: those in
+// the committed or proposed ISR, and the eligible leader replicas (KIP-966).
 func (s *State) Electable() (nodes []int32) {
 	for _, n := range s.isr.replicas {
 		if n != s.node && (s.isr.inMaximalISR(n) || slices.Contains(s.isr.eligible, n)) {
@@ -102,9 +102,9 @@ type Leadership struct {
 	Leader                      int32 // node id, or 0 if there is no leader
 	LeaderEpoch, PartitionEpoch int32
 	Replicas, ISR               []int32
-	Eligible                    []int32 // electable although not in the ISR (KIP-966)
-	// Trims lists the log trims that this replica may have missed. Each deletes the records below
-	// End whose leader epoch is at most Epoch.
+	Eligible                    []int32 // replicas outside the ISR that may still be elected (KIP-966)
+	// Trims lists the deletions of the log's oldest records that this replica may have missed. Each deletes
+	// the records below offset End whose leader epoch is at most Epoch.
 	Trims []EpochEnd
 }
 
@@ -181,8 +181,8 @@ func (s *State) resetLeavers(isr []int32) {
 	}
 }
 
-// nextIncarnation returns a new log incarnation number for a follower (see Fetch.Life). At the
-// start of a leader epoch it returns 0, because the epoch check already rejects older fetches.
+// nextIncarnation returns a new number that a follower must echo in Fetch.Life, which invalidates its fetches in
+// flight. When a leader epoch begins it returns 0 (accept any), because the epoch check already rejects older fetches.
 func (s *State) nextIncarnation(epochBegins bool) uint64 {
 	if epochBegins || s.mutation.OldProgress {
 		return 0
@@ -201,8 +201,8 @@ func (s *State) Registered(node int32, epoch uint64) {
 	}
 }
 
-// Life returns the value that a follower's next fetch must carry in Fetch.Life, or 0 if any value
-// is accepted.
+// Life returns the number that a follower's fetches must echo in Fetch.Life, or 0 if any is accepted. The leader
+// changes the number when the follower may have discarded its log, to reject fetches that describe the old log.
 func (s *State) Life(node int32) uint64 {
 	if f := s.isr.follower(node); f != nil {
 		return f.incarnation
@@ -210,9 +210,9 @@ func (s *State) Life(node int32) uint64 {
 	return 0
 }
 
-// advanceLeaderHW raises the high watermark to the lowest flushed offset in the maximal ISR, and
-// reports whether it moved. It does nothing while the committed ISR is smaller than MinISR or a
-// replica outside the ISR is eligible for election.
+// advanceLeaderHW raises the high watermark to the lowest synced offset of the replicas in the committed or
+// proposed ISR, and reports whether it moved. It does nothing while the committed ISR is smaller than
+// MinISR or a replica outside the ISR is eligible for election.
 func (s *State) advanceLeaderHW() bool {
 	if s.role != RoleLeader || (len(s.isr.committed) < s.cfg.MinISR || len(s.isr.eligible) > 0) && !s.mutation.NoMinISR {
 		return false
@@ -287,14 +287,14 @@ func (s *State) Propose(now int64) *Proposal {
 
 func (s *State) setProposal(p *Proposal) { s.isr.proposal, s.isr.maybeApplied = p, false }
 
-// BlockedByEligible reports whether the ISR is large enough to commit, but eligible replicas still
-// block the high watermark. A proposal is then needed to clear them.
+// BlockedByEligible reports whether the ISR is large enough to commit, but the high watermark is still blocked because
+// replicas outside the ISR are eligible for election (KIP-966). An ISR proposal makes the controller clear them.
 func (s *State) BlockedByEligible() bool {
 	return len(s.isr.eligible) > 0 && len(s.isr.committed) >= s.cfg.MinISR
 }
 
-// fullLagMs replaces Limits.FollowerLag for a follower whose disk is full. That follower is about
-// to stop replicating, and writes should not wait for it.
+// fullLagMs is the lag, in milliseconds, after which a follower with a full disk is removed from the ISR. It replaces
+// Limits.FollowerLag, because that follower is about to stop replicating, and writes should not wait for it.
 const fullLagMs = 250
 
 // SetFullNodes sets the nodes whose disks are full. It retains the slice.
@@ -313,15 +313,14 @@ func (s *State) belongsInISR(now int64, f *follower, member bool) bool {
 	return f.flushed != unknownOffset && f.flushed >= needs
 }
 
-// Exclude removes the absent replicas from p, the proposal in flight, unless they are already in
-// the committed ISR. Absent replicas are those that the controller considers dead or knows under
-// another broker epoch. It would reject the whole proposal, so one dead follower of an idle
-// partition, which never lags, could keep live followers out of the ISR. Exclude returns the
+// Exclude removes the absent replicas from p, the ISR change in flight, unless they are already in the
+// committed ISR. absent lists the nodes that the controller considers dead or knows under another broker
+// epoch. The controller rejects any proposal that adds such a node. On an idle partition a dead follower
+// never lags, so it would be proposed forever and keep live followers out of the ISR. Exclude returns the
 // proposal to send instead, or nil if no change remains, and whether the high watermark advanced.
 //
-// If p may already have been applied (see ProposalStands), it stays in flight, and the result
-// proposes the committed ISR unchanged. The controller always accepts that, after which a delayed p
-// can no longer be applied.
+// If the controller may already have applied p (see ProposalStands), p stays in flight, and Exclude returns a proposal
+// of the unchanged committed ISR. The controller always accepts that one, and afterwards rejects a delayed p.
 func (s *State) Exclude(p *Proposal, absent []int32) (remaining *Proposal, advanced bool) {
 	if p == nil || s.isr.proposal != p {
 		return nil, false
@@ -354,17 +353,17 @@ func (s *State) Exclude(p *Proposal, absent []int32) (remaining *Proposal, advan
 // Pending returns the ISR change in flight, or nil. The caller resends it until the outcome is known.
 func (s *State) Pending() *Proposal { return s.isr.proposal }
 
-// ProposalStands records that p was applied or that its outcome is unknown. The replicas that p
-// adds then hold back the high watermark until new metadata arrives, even if a retry of p is
-// rejected, because the first attempt may have succeeded.
+// ProposalStands records that the controller applied the ISR change p, or that the outcome is unknown. The
+// high watermark then waits for the replicas that p adds until new metadata arrives, even if a retry of p
+// is rejected, because the first attempt may have succeeded.
 func (s *State) ProposalStands(p *Proposal) {
 	if p != nil && s.isr.proposal == p {
 		s.isr.maybeApplied = true
 	}
 }
 
-// ProposalFailed records that p was rejected or never sent. It drops p, unless ProposalStands was
-// called for an earlier attempt. It reports whether the high watermark advanced.
+// ProposalFailed records that the ISR change p was rejected or never sent. It drops p, unless an earlier
+// attempt may have succeeded (see ProposalStands). It reports whether the high watermark advanced.
 func (s *State) ProposalFailed(p *Proposal) (advanced bool) {
 	if p == nil || s.isr.proposal != p || s.isr.maybeApplied && !s.mutation.DoubtIsNo {
 		return false
@@ -373,8 +372,8 @@ func (s *State) ProposalFailed(p *Proposal) (advanced bool) {
 	return s.advanceLeaderHW()
 }
 
-// Missing returns how many offsets of this leader's log, counted from start, a replica lacks, and
-// how many there are in total. A replica that has not fetched yet lacks all of them.
+// Missing returns how many offsets a replica still has to fetch, and how many this leader's log has, both
+// counted from offset start. A replica that has not fetched yet lacks all of them.
 func (s *State) Missing(node int32, start int64) (missing, total int64) {
 	total = max(s.end-start, 0)
 	f := s.isr.follower(node)

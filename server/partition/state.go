@@ -30,18 +30,18 @@ type State struct {
 	leaderEpoch    int32
 	partitionEpoch int32
 	epochStart     int64  // log end when this node became leader
-	yielding       bool   // appends are rejected until Resume; see Yield
-	yieldWindow    window // interval set by Yield(from, until)
-	resumed        int32  // number of resumes after a Yield in this leader epoch
+	yielding       bool   // the leader rejects appends because it is handing over its leadership
+	yieldWindow    window // period in which the leader temporarily rejects records; see Yield
+	resumed        int32  // how often a handover was abandoned and appends resumed in this leader epoch
 
 	logStart int64
 	hw       int64
 	leaderHW int64 // on a follower: the highest high watermark that the leader sent in this epoch
 	matched  bool  // on a follower: this epoch's leader has confirmed that our log is a prefix of its own
 	flushed  int64 // end of the records that are synced on this node
-	end      int64 // end of the log on this node, including staged records
-	// derivedEnd is the offset up to which the derived state reflects the log. It exceeds end only on a
-	// follower that received its leader's snapshot and has not yet replicated the log that far.
+	end      int64 // end of the log on this node, including records that are not synced yet
+	// derivedEnd is the offset up to which the state derived from records (producers, transactions, keys) is current.
+	// It exceeds end only on a follower that installed its leader's snapshot and has not replicated the log that far.
 	derivedEnd int64
 
 	isr       isrState
@@ -51,7 +51,7 @@ type State struct {
 	fence     fence
 	keys      keyIndex
 
-	mutation Mutation // zero except in tests
+	mutation Mutation // disables safety checks to verify that tests notice; zero in production
 }
 
 // New returns the state of an empty partition on the given node.
@@ -61,7 +61,7 @@ func New(node int32, cfg Config, limits Limits) *State {
 	return s
 }
 
-// clearDerived discards all derived state and sets the log end offset to end.
+// clearDerived discards the state derived from records (producers, transactions, keys) and sets the log end offset.
 func (s *State) clearDerived(end int64) {
 	s.producers = newProducers(s.limits.Producers, s.limits.ProducerIdle.Milliseconds())
 	s.undecided = nil
@@ -126,7 +126,7 @@ func (s *State) ReadEnd(from int64) (int64, error) {
 		return 0, s.notLeader()
 	case from < s.logStart:
 		return 0, &OffsetTrimmedError{Offset: from, LogStart: s.logStart}
-	case from > s.hw && s.hw < s.epochStart: // checked first: the next error would expose a stale s.hw
+	case from > s.hw && s.hw < s.epochStart: // checked first, because the next error would expose a stale high watermark
 		return 0, ErrOffsetNotAvailable
 	case from > s.end: // a leader's log contains every committed record, so from is out of range
 		return 0, &OffsetBeyondEndError{Offset: from, HighWatermark: s.hw}
@@ -157,8 +157,8 @@ func (s *State) notLeader() error {
 // Yield makes this leader reject new appends, so that it can finish those in flight before it hands over
 // leadership. This lasts until the leadership changes or Resume is called.
 //
-// Yield(from, until) rejects records and batches only between these times (Unix milliseconds). It needs no
-// Resume, and does not affect Yielding, pins or transaction markers. Any other number of arguments panics.
+// Yield(from, until) rejects clients' records only between these two times (Unix milliseconds), and needs no Resume. It
+// does not block transaction markers, set Yielding or invalidate a Pin. Any other number of arguments panics.
 func (s *State) Yield(times ...int64) {
 	switch len(times) {
 	case 0:
@@ -173,9 +173,9 @@ func (s *State) Yield(times ...int64) {
 // window is a half-open interval of Unix milliseconds.
 type window struct{ from, until int64 }
 
-// Resume makes a leader that yielded, but was not replaced, accept appends again. Appends with an
-// earlier PinSince are rejected for the rest of the epoch, because an append that was sent ahead of
-// them may have been rejected during the yield.
+// Resume makes the leader accept appends again after an abandoned leadership handover (see Yield). Appends whose
+// PinSince condition predates the handover are rejected for the rest of the epoch. They could otherwise be stored
+// out of order, because an append that was sent ahead of them may have been rejected during the handover.
 func (s *State) Resume() {
 	s.yieldWindow = window{}
 	if s.yielding {
@@ -184,10 +184,10 @@ func (s *State) Resume() {
 	}
 }
 
-// Yielding reports whether this leader is rejecting appends because Yield() was called.
+// Yielding reports whether this leader is rejecting appends in order to hand over its leadership; see Yield.
 func (s *State) Yielding() bool { return s.yielding }
 
-// checkLeaderAt is like checkLeader, but also rejects appends during a Yield(from, until) interval.
+// checkLeaderAt is like checkLeader, but also fails while appends are paused by Yield(from, until).
 func (s *State) checkLeaderAt(now int64, pin Pin) error {
 	if s.yieldWindow.from <= now && now < s.yieldWindow.until {
 		return s.notLeader()
@@ -195,8 +195,8 @@ func (s *State) checkLeaderAt(now int64, pin Pin) error {
 	return s.checkLeader(pin)
 }
 
-// checkLeader returns NotLeaderError unless this node is the leader, is not yielding and satisfies
-// pin. A yielding leader names no leader in the error, so the sender waits to learn the next one.
+// checkLeader returns NotLeaderError unless this node is the leader, in the epoch that pin requires, and is not
+// handing over its leadership. During a handover the error names no leader, so the sender waits for the next one.
 func (s *State) checkLeader(pin Pin) error {
 	if s.role != RoleLeader || !pin.allows(s.leaderEpoch, s.resumed) || s.yielding {
 		return s.notLeader()
