@@ -61,12 +61,12 @@ type Options struct {
 	Logger    *slog.Logger     // nil discards log messages
 	Config    partition.Config // zero means partition.DefaultConfig
 	Limits    partition.Limits
-	Builders  *Builders // shared by a node's replicas; nil creates a private pool
+	Builders  *Builders // pool of batch builders that a node's replicas share; nil creates a private one
 	// OnProposal receives the ISR changes that this leader proposes. It is called under the replica's
 	// lock, so it must not block or call the replica.
 	OnProposal func(*partition.Proposal)
-	// Go runs fn asynchronously and must not block. fn saves a snapshot, and may wait until the high
-	// watermark reaches the log end. The default starts a goroutine; simulators replace it.
+	// Go runs fn asynchronously and must not block. fn saves a snapshot of the partition's state, and may wait
+	// until the high watermark reaches the log end. The default starts a goroutine; simulators replace it.
 	Go func(fn func())
 	// Mutation disables safety checks, to verify that tests detect their absence.
 	Mutation partition.Mutation
@@ -78,11 +78,11 @@ type Options struct {
 	StagedBytes int64
 	// Waiters limits the batches that wait for an acknowledgment. The default is 65,536.
 	Waiters int
-	// SnapshotBytes is how many appended bytes trigger a snapshot of the derived state, and so limits how
-	// much a restart must replay. The default is 64 MiB.
+	// SnapshotBytes is how many appended bytes trigger a snapshot of the state derived from the log (producers,
+	// transactions, idempotency keys). It limits how much a restart must replay. The default is 64 MiB.
 	SnapshotBytes int64
-	// SnapshotInterval is the longest time that a change to the derived state goes without a snapshot.
-	// Retention and compaction wait for that snapshot. The default is 5 minutes.
+	// SnapshotInterval is the longest time between a change to the state derived from the log and the next
+	// snapshot of that state. Retention and compaction wait for the snapshot. The default is 5 minutes.
 	SnapshotInterval time.Duration
 	// MaxDecompressed limits the decompressed size of a batch. The default is 256 MiB.
 	MaxDecompressed int

@@ -21,8 +21,8 @@ func (r *Replica) offsets() partition.Offsets {
 	return r.st.Offsets()
 }
 
-// localStart returns the first offset that followers can copy from this replica. logStart is the
-// state's log start, which is ahead of the log's while a trim is pending (see repeatTrim).
+// localStart returns the first offset that followers can fetch from this replica. logStart is the start offset that
+// readers see. It can be ahead of the stored log's start while trimmed records await deletion (see repeatTrim).
 func (r *Replica) localStart(logStart int64) int64 { return max(logStart, r.log.LocalStart()) }
 
 // TailKnown returns nil if this node is the leader and its high watermark is up to date. Otherwise it
@@ -39,13 +39,13 @@ func (r *Replica) TailKnown() error {
 // are replaced by batches without records.
 //
 // The errors are partition.ErrNotLeader, ErrOffsetTrimmed, ErrOffsetBeyondEnd, ErrOffsetNotAvailable,
-// ErrClosed at the end of a closed replica, and the log's own.
+// ErrClosed if the replica is closed and has no more records to read, and storage errors.
 func (r *Replica) Read(from int64, maxBytes int, iso partition.Isolation) ([]byte, partition.Offsets, error) {
 	return r.ReadContext(r.ctx, from, maxBytes, iso)
 }
 
-// ReadContext is Read with a context. Like the other methods that end in Context, it completes a
-// read of records on this node even if ctx is done.
+// ReadContext is like Read, but takes a context. As with the other methods whose names end in Context, a
+// read of records that are stored on this node completes even if ctx is done.
 func (r *Replica) ReadContext(ctx context.Context, from int64, maxBytes int, iso partition.Isolation) ([]byte, partition.Offsets, error) {
 	limit, offs, err := r.readable(from, iso)
 	if err != nil || from >= limit {
@@ -58,7 +58,7 @@ func (r *Replica) ReadContext(ctx context.Context, from int64, maxBytes int, iso
 	return batches, offs, nil
 }
 
-// readError reports a failed read as an OffsetTrimmedError if a trim has overtaken it.
+// readError converts the error of a failed read. It returns OffsetTrimmedError if the log start has moved past from.
 func (r *Replica) readError(from int64, err error) error {
 	if start := r.log.LogStart(); start > from {
 		return &partition.OffsetTrimmedError{Offset: from, LogStart: start}
@@ -81,8 +81,8 @@ func (r *Replica) readable(from int64, iso partition.Isolation) (limit int64, of
 	return limit, offs, err
 }
 
-// Stream is Read for a caller that sends the batches on unchanged: it reads a large range from disk while
-// it is being sent. If the stream is nil, call Read, which returns the batches or the error.
+// Stream is like Read, for a caller that forwards the batches unchanged: a large range is read from disk
+// while it is being sent. If the stream is nil, call Read, which returns the batches or the error.
 func (r *Replica) Stream(from int64, maxBytes int, iso partition.Isolation) (*plog.Stream, partition.Offsets) {
 	return r.StreamContext(r.ctx, from, maxBytes, iso)
 }
@@ -104,7 +104,7 @@ func (r *Replica) OffsetForTime(ts int64) (offset, timestamp int64, ok bool, err
 	return m.Offset, m.Timestamp, ok, err
 }
 
-// FindTime is OffsetForTime that also reports the kind of the record.
+// FindTime is like OffsetForTime, but also reports whether the record is known to be non-transactional data.
 func (r *Replica) FindTime(ts int64) (m plog.TimeMatch, ok bool, err error) {
 	return r.FindTimeContext(r.ctx, ts)
 }
@@ -156,8 +156,8 @@ func (r *Replica) Trim(ctx context.Context, before int64) (logStart int64, err e
 	return r.Offsets().LogStart, nil
 }
 
-// Trimmed repeats the leader's trim on a follower, so that the records below start do not reappear if it
-// is elected. It first waits until the follower's high watermark has reached start.
+// Trimmed deletes the records below start on a follower after the leader has deleted them, so that they do not
+// reappear if the follower is elected. It first waits until the follower's high watermark has reached start.
 func (r *Replica) Trimmed(ctx context.Context, start int64) error {
 	changed := make(chan struct{}, 1)
 	cancel := r.Watch(func() { wake.Signal(changed) })
@@ -186,7 +186,7 @@ func (r *Replica) Trimmed(ctx context.Context, start int64) error {
 	}
 }
 
-// trim removes the records below before, after saving a snapshot of the state derived from them.
+// trim removes the records below offset before. It first saves a snapshot of the partition state derived from them.
 func (r *Replica) trim(ctx context.Context, before int64) error {
 	r.mu.Lock()
 	save := r.st.HasDerived() && r.snap.saved < before
@@ -217,7 +217,7 @@ func (r *Replica) LeaderEpochEnd(epoch int32) (partition.EpochEnd, error) {
 	return r.epochEndForReader(epoch), nil
 }
 
-// epochEndForReader is LeaderEpochEnd in any role, with mu held.
+// epochEndForReader implements LeaderEpochEnd without checking that this node is the leader. The caller holds r.mu.
 func (r *Replica) epochEndForReader(epoch int32) partition.EpochEnd {
 	current, last := r.st.LeaderEpoch(), r.log.LastEpoch()
 	switch {
@@ -264,8 +264,8 @@ func (r *Replica) ActiveProducers() ([]partition.ActiveProducer, error) {
 	return r.st.ActiveProducers(r.earliest()), nil
 }
 
-// Expiries is plog.Log.Expiries.
+// Expiries lists the deletions that time-based retention may make by the time until (Unix milliseconds).
 func (r *Replica) Expiries(until int64) []plog.Expiry { return r.log.Expiries(until) }
 
-// Rewrites is plog.Log.Rewrites.
+// Rewrites returns the number of segments that compaction has replaced since the log was opened.
 func (r *Replica) Rewrites() uint64 { return r.log.Rewrites() }

@@ -48,8 +48,8 @@ func (l *listeners) remove(s *listener) {
 	l.n.Store(int32(last))
 }
 
-// notify calls every listener. Call it after the change, without the replica's lock. No change is missed:
-// a listener added earlier is called, and one added later sees the new state.
+// notify calls every listener. Call it after changing the replica, without holding the replica's lock. No change
+// is missed: a listener that was added earlier is called, and one that is added later sees the new state.
 func (l *listeners) notify() {
 	if l.n.Load() == 0 {
 		return
@@ -68,7 +68,7 @@ func (r *Replica) Subscribe(ch chan<- struct{}) (cancel func()) {
 	return r.subs.add(func() { wake.Signal(ch) })
 }
 
-// Watch serves replication. It calls fn whenever subscribers are signaled, a batch is appended, or a
-// follower's log is synced. fn must not block or call the replica. cancel unregisters it, and may be
-// called more than once.
+// Watch registers fn for replication. fn is called on the same events as Subscribe, and also when a batch
+// is appended or a follower's log is synced. fn must not block or call the replica. cancel unregisters fn,
+// and may be called more than once.
 func (r *Replica) Watch(fn func()) (cancel func()) { return r.watchers.add(fn) }
