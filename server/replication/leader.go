@@ -18,43 +18,43 @@ import (
 const (
 	// maxResponseBytes is the size at which a message is sent without adding more partitions.
 	maxResponseBytes = 8 << 20
-	// maxPartitionBytes limits the batches sent for one position, unless a single batch is larger.
+	// maxPartitionBytes limits the batches in one response for a partition, unless a single batch is larger.
 	maxPartitionBytes = 1 << 20
-	// maxStateBytes limits a saved state sent to a follower. A partition's own limits keep it far smaller.
+	// maxStateBytes limits a state snapshot sent to a follower. A partition's own limits keep it far smaller.
 	maxStateBytes = 64 << 20
 	// maxSessionPartitions limits the partitions of one connection.
 	maxSessionPartitions = 1 << 20
-	// watermarkInterval is the minimum time between two messages that carry only high watermarks. Readers
-	// at the follower wait for them, so the first is sent immediately. Under load, most are sent with the
-	// next batches instead.
+	// watermarkInterval is the minimum time between two messages that carry only high watermarks. After a
+	// quiet period an update is sent immediately, because consumers that read from the follower wait for
+	// it. Under load, most updates travel with the next batches instead.
 	watermarkInterval = 2 * time.Millisecond
 )
 
-// Led is a partition that this node leads, as a follower's session uses it.
+// Led is a partition that this node leads. It has the methods that are needed to serve a follower's fetches.
 type Led interface {
-	// Fetched records a follower's position, and reports whether its log is a prefix of the leader's.
+	// Fetched records a follower's fetch position, and reports whether the follower's log is a prefix of the leader's.
 	Fetched(f partition.Fetch, lastEpoch int32) (partition.FetchAnswer, error)
 	// Staged returns whole batches from offset from, including unsynced ones, with the high watermark and
 	// log start. It returns no batches if maxBytes is 0, and partition.ErrNotLeader unless this node leads
 	// in the given epoch.
 	Staged(epoch int32, from int64, maxBytes int) ([]byte, partition.FetchAnswer, error)
-	// Life returns the partition.Fetch.Life that a follower's next position must have, or 0 for any.
+	// Life returns the number that a follower's fetches must carry to prove that they are not stale, or 0 for any.
 	Life(follower int32) uint64
-	// SavedState returns the saved state that a follower needs if Fetched set FetchAnswer.Owed.
+	// SavedState returns a snapshot of the partition's state, for a follower that cannot derive it from the log.
 	SavedState() ([]byte, error)
-	// Watch calls fn, which must not block, whenever a batch is staged or the high watermark, log start or
-	// leadership changes.
+	// Watch calls fn, which must not block, whenever a batch is appended or the high watermark, log start
+	// or leadership changes.
 	Watch(fn func()) (cancel func())
 }
 
-// purging is a Led whose compaction may remove tombstones between Fetched and Staged.
+// purging is implemented by a Led whose compaction may remove tombstones between the calls to Fetched and Staged.
 type purging interface {
-	// MissedPurge reports whether the batches just read at from may lack a tombstone or marker that the
-	// follower needs.
+	// MissedPurge reports whether compaction may have removed a tombstone or transaction marker that the
+	// follower needs from the batches that were just read at offset from.
 	MissedPurge(follower int32, from int64) bool
 }
 
-var _ purging = (*replica.Replica)(nil) // the broker and the simulator embed it in their Led
+var _ purging = (*replica.Replica)(nil) // the broker's and the simulator's Led types embed a Replica
 
 // Leaders looks up the partitions that this node leads.
 type Leaders interface {
@@ -83,9 +83,9 @@ func Serve(ctx context.Context, conn peer.Conn, follower int32, leaders Leaders)
 
 // Sessions serves each follower on its newest connection only. The zero value is ready to use.
 //
-// An old connection may still hold unread positions. Processing them after newer ones would move the
+// An old connection may still hold unread fetch positions. Processing them after newer ones would move the
 // follower's progress backward, and on an idle partition nothing would correct that. So the old session
-// ends before the new one reads its first position.
+// ends before the new one reads its first message.
 type Sessions struct {
 	mu   sync.Mutex
 	last map[int32]*activeSession // by follower
@@ -134,8 +134,8 @@ type session struct {
 
 	mu        sync.Mutex
 	parts     map[plog.ID]*sessionPartition
-	ready     []*sessionPartition // partitions for the sender to check, each at most once
-	delayed   []*sessionPartition // partitions whose new high watermark waits for timer
+	ready     []*sessionPartition // partitions that may have a response to send, each listed once
+	delayed   []*sessionPartition // partitions whose new high watermark is sent when the timer fires
 	timer     *time.Timer
 	lastFired time.Time // when timer last fired
 }
@@ -156,24 +156,24 @@ type sessionPartition struct {
 	led    Led
 	cancel func()
 	queued bool
-	// accepted means that the follower's log was a prefix of the leader's at its last position. Otherwise
-	// no batches are sent, because appending them would hide the divergence.
+	// accepted means that the follower's log was a prefix of the leader's at its last fetch. Otherwise no
+	// batches are sent, because appending them would hide the divergence.
 	accepted bool
-	// wants means that the follower has requested batches and has received neither batches nor a
-	// rejection. It does not repeat the request, so a later progress report must not clear wants.
+	// wants means that the follower has requested batches and has received neither batches nor a rejection. The
+	// follower does not repeat the request, so a later message that only reports its progress must not clear wants.
 	wants        bool
 	rejection    *Data
 	sentHW       int64
-	delayed      bool // in session.delayed
+	delayed      bool // the partition is listed in session.delayed
 	watermarkDue bool // send the high watermark even if there are no batches
 	removed      bool
 	stopThrottle func() // stops the timer that runs while the partition is throttled
-	// stateNeeded is the offset of the saved state that the follower needs before it gets batches.
-	// stateSent is the offset of the last state sent to it.
+	// stateNeeded is the offset of the snapshot of the partition's state that the follower must install
+	// before it gets batches, or 0. stateSent is the offset of the last snapshot sent to the follower.
 	stateNeeded, stateSent int64
-	// lifeSent is the partition.Fetch.Life for which the follower's last request was rejected. It is
-	// copied to lifeAcked at the next request. A follower has at most one request outstanding, so that
-	// request was sent after the rejection arrived, whereas progress reports before it may be older.
+	// When a follower may have discarded its log, the leader picks a new number (partition.Fetch.Life) and rejects
+	// fetches without it. lifeSent is that number as of the last rejection. It becomes lifeAcked, which fetches carry,
+	// at the follower's next request for batches: unlike a progress report, that request must follow the rejection.
 	lifeSent, lifeAcked uint64
 }
 
@@ -191,7 +191,7 @@ func (s *session) receive() error {
 	}
 }
 
-// handleFetch decodes a message into f, which is reused, and handles its positions.
+// handleFetch decodes a follower's message into f, which is reused, and handles each partition's fetch position.
 func (s *session) handleFetch(msg []byte, f *Fetch) error {
 	if err := DecodeFetch(msg, f); err != nil {
 		return err
@@ -204,7 +204,7 @@ func (s *session) handleFetch(msg []byte, f *Fetch) error {
 	return nil
 }
 
-// handlePosition reports a position to the partition, stores it, and schedules the response.
+// handlePosition reports a follower's fetch position to the partition, stores it, and schedules the response.
 func (s *session) handlePosition(brokerEpoch uint64, p *Position) error {
 	if p.Gone {
 		s.remove(p.ID)
@@ -216,11 +216,11 @@ func (s *session) handlePosition(brokerEpoch uint64, p *Position) error {
 	}
 	rejection, stateNeeded, stale := s.checkPosition(pl, brokerEpoch, p)
 	if stale && !p.Wants {
-		return nil // ignore the report; the follower's next request gets the rejection
+		return nil // ignore a stale progress report; the follower's next request for batches is rejected
 	}
 	s.mu.Lock()
 	if p.LeaderEpoch != pl.LeaderEpoch || rejection != nil {
-		pl.stateSent = 0 // the follower may have discarded the state, or will empty its log
+		pl.stateSent = 0 // the follower may have discarded the state snapshot, or will empty its log
 	}
 	if p.LeaderEpoch != pl.LeaderEpoch {
 		pl.sentHW = -1 // resend the high watermark in the new epoch
@@ -229,7 +229,7 @@ func (s *session) handlePosition(brokerEpoch uint64, p *Position) error {
 	pl.Position, pl.rejection, pl.accepted = *p, rejection, rejection == nil
 	pl.wants = p.Wants || pl.wants
 	respond := pl.wants
-	if !respond { // a response is in flight, after which the follower requests again
+	if !respond { // no request is outstanding; the follower sends one when the response in flight arrives
 		pl.rejection = nil
 	}
 	s.mu.Unlock()
@@ -271,9 +271,9 @@ func (s *session) bind(id plog.ID) (*sessionPartition, error) {
 	return pl, nil
 }
 
-// checkPosition passes a position to the partition. If the position is invalid, it returns the rejection
-// to send instead of batches. Otherwise it returns the offset of the saved state that the follower needs,
-// if any. stale means that the position may describe a log that the follower has since discarded.
+// checkPosition passes a follower's fetch position to the partition. If the position is invalid, it returns the
+// rejection to send instead of batches. Otherwise it returns the offset of the state snapshot that the follower
+// needs, if any. stale means that the position may describe a log that the follower has since discarded.
 func (s *session) checkPosition(pl *sessionPartition, brokerEpoch uint64, p *Position) (rejection *Data, stateNeeded int64, stale bool) {
 	led := pl.led // no lock is needed: only this goroutine writes pl.led
 	if led == nil {
@@ -372,7 +372,7 @@ func (s *session) releaseWatermarks() {
 	}
 }
 
-// enqueue makes the sender check a partition.
+// enqueue queues a partition, so that the sending goroutine checks whether it has a response for the follower.
 func (s *session) enqueue(pl *sessionPartition) {
 	s.mu.Lock()
 	if !pl.queued && !pl.removed {
@@ -444,8 +444,8 @@ func (s *session) send(ctx context.Context) error {
 	}
 }
 
-// sendReady responds for the queued partitions. It returns the message buffer and the list of those
-// partitions, which the caller passes back for reuse.
+// sendReady sends the responses for the queued partitions. It returns the message buffer and the list of
+// those partitions, which the caller passes back for reuse.
 func (s *session) sendReady(msg []byte, spare []*sessionPartition) ([]byte, []*sessionPartition, error) {
 	s.mu.Lock()
 	batch := s.ready
@@ -512,8 +512,8 @@ func (s *session) appendResponse(msg []byte, pl *sessionPartition) ([]byte, erro
 	return shrink(msg), err
 }
 
-// rejectOldLife rejects an accepted request if the follower has since left the ISR. That makes the
-// follower resend its position, which it would not do on an idle partition. The caller holds session.mu.
+// rejectOldLife rejects a waiting request if the follower has since left the ISR or registered again. That makes the
+// follower resend its fetch position, which it would not do on an idle partition. The caller holds session.mu.
 func (s *session) rejectOldLife(pl *sessionPartition) *Data {
 	if pl.led == nil {
 		return nil
@@ -526,8 +526,8 @@ func (s *session) rejectOldLife(pl *sessionPartition) *Data {
 	return &Data{ID: pl.ID, LeaderEpoch: pl.LeaderEpoch, Code: CodeAgain}
 }
 
-// stateResponse reads the saved state that a follower needs. If that fails, the follower retries, and gets
-// no batches until it has the state.
+// stateResponse returns a response with the snapshot of the partition's state that a follower needs. If
+// reading the snapshot fails, the follower retries, and gets no batches until it has the snapshot.
 func (s *session) stateResponse(pl *sessionPartition, led Led, p *Position) *Data {
 	d := &Data{ID: p.ID, LeaderEpoch: p.LeaderEpoch, Code: CodeState}
 	var err error
@@ -540,8 +540,8 @@ func (s *session) stateResponse(pl *sessionPartition, led Led, p *Position) *Dat
 	return d
 }
 
-// readBatches reads up to maxBytes of batches at a position. ok reports whether the response has batches
-// or an error to send, and not just a high watermark.
+// readBatches reads up to maxBytes of batches at a follower's fetch position. ok reports whether the
+// response has batches or an error to send, and not just a high watermark.
 func (s *session) readBatches(led Led, p *Position, wants bool, maxBytes int) (d Data, ok bool) {
 	batches, a, err := led.Staged(p.LeaderEpoch, p.Offset, maxBytes)
 	d = Data{ID: p.ID, LeaderEpoch: p.LeaderEpoch, HighWatermark: max(a.HighWatermark, 0), LogStart: a.LogStart}
@@ -552,14 +552,14 @@ func (s *session) readBatches(led Led, p *Position, wants bool, maxBytes int) (d
 		return d, wants
 	}
 	if l, ok := led.(purging); ok && len(batches) > 0 && l.MissedPurge(s.follower, p.Offset) {
-		d.Code = CodeAgain // Fetched then makes the follower copy the log again
+		d.Code = CodeAgain // the follower retries, and is then told to replicate the log again
 		return d, true
 	}
 	d.Batches, d.Traced = batches, a.Traced
 	return d, len(batches) > 0
 }
 
-// markSent records a response. The request stays outstanding if the position has changed meanwhile.
+// markSent records that response d is being sent. If the follower's position is no longer p, its request stays open.
 func (s *session) markSent(pl *sessionPartition, p *Position, d *Data) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
