@@ -88,7 +88,7 @@ func (s *Service) insertUser(ctx context.Context, az *changeAuth, u *auth.User) 
 	return s.put(ctx, az, auth.UserSpace, u.Name, u, 0)
 }
 
-// alterUser applies change to a stored user. It fails if the user was modified after az's snapshot.
+// alterUser applies change to a stored user. It fails if the user was modified after the caller was authorized (az).
 func (s *Service) alterUser(ctx context.Context, az *changeAuth, name string, change func(*auth.User) error) error {
 	if az.User(name) == nil {
 		return fmt.Errorf("%w: user %.64q does not exist", ErrUnknownUser, name)
@@ -107,7 +107,7 @@ func (s *Service) alterUser(ctx context.Context, az *changeAuth, name string, ch
 	return s.put(ctx, az, auth.UserSpace, name, u, version)
 }
 
-// SetRoles replaces a user's roles. Only the holder of the secret file may demote the last administrator.
+// SetRoles replaces a user's roles. Only a caller with the cluster's secret file may demote the last administrator.
 func (s *Service) SetRoles(ctx context.Context, who *auth.Identity, name string, roles []string) error {
 	return s.change(ctx, who, fmt.Sprintf("giving %.64q the roles %q", name, roles), func(az *changeAuth) error {
 		err := az.requireAdmin()
@@ -154,7 +154,7 @@ func (s *Service) SetPassword(ctx context.Context, who *auth.Identity, name stri
 	return generated, nil
 }
 
-// SetVerifier is SetVerifiers for one mechanism.
+// SetVerifier is like SetVerifiers, but sets the user's SCRAM credential for a single mechanism.
 func (s *Service) SetVerifier(ctx context.Context, who *auth.Identity, name string, m auth.Mechanism, v *auth.Verifier) error {
 	return s.SetVerifiers(ctx, who, name, map[auth.Mechanism]*auth.Verifier{m: v})
 }
@@ -187,9 +187,9 @@ func (s *Service) DeleteUser(ctx context.Context, who *auth.Identity, name strin
 	})
 }
 
-// removeTokens deletes the tokens of a user who does not exist. It drops az's preconditions, because callers
-// may just have deleted their own account. It stops if the name is re-created, because insertUser has then
-// removed the old tokens.
+// removeTokens deletes the tokens of a user who does not exist. Its writes do not require that the caller
+// is still authorized, because callers may just have deleted their own account. It stops if a user of that
+// name is created meanwhile, because insertUser has then removed the old tokens.
 func (s *Service) removeTokens(ctx context.Context, az *changeAuth, owner string) error {
 	orphaned := *az
 	orphaned.audited = true
@@ -256,8 +256,8 @@ func (s *Service) makeRoomForToken(ctx context.Context, az *changeAuth, owner st
 	return nil
 }
 
-// CreateToken creates an API token, which cannot be retrieved later. Users may create tokens for themselves,
-// and administrators for any user. A caller who authenticated with a token may not create one.
+// CreateToken creates an API token, whose secret cannot be retrieved later. Users may create tokens for
+// themselves, and administrators for any user. A caller who authenticated with a token may not create one.
 func (s *Service) CreateToken(ctx context.Context, who *auth.Identity, spec TokenSpec) (token string, t *auth.Token, err error) {
 	if spec.Owner == "" {
 		spec.Owner = who.User()
@@ -285,8 +285,8 @@ func (s *Service) CreateToken(ctx context.Context, who *auth.Identity, spec Toke
 	return token, t, nil
 }
 
-// prepareTokenOwner checks that owner exists and has room for another token. It makes the change conditional
-// on the owner's entry, so that a later user of the same name cannot inherit the token.
+// prepareTokenOwner checks that owner exists and is below the token limit. It makes the token's creation
+// fail if the owner changes meanwhile, so that a later user of the same name cannot inherit the token.
 func (s *Service) prepareTokenOwner(ctx context.Context, az *changeAuth, owner string) error {
 	if az.User(owner) == nil {
 		return fmt.Errorf("%w: user %.64q does not exist", ErrUnknownUser, owner)
@@ -432,7 +432,7 @@ func (s *Service) alterPolicy(ctx context.Context, az *changeAuth, change func(*
 }
 
 // Enforce turns the enforcement of authentication on or off for the cluster. Turning it on requires that an
-// administrator exists, or else only the secret file could turn it off again.
+// administrator exists; otherwise only a caller with the cluster's secret file could turn it off again.
 func (s *Service) Enforce(ctx context.Context, who *auth.Identity, enforced bool) error {
 	what := map[bool]string{true: "closing the cluster", false: "opening the cluster"}[enforced]
 	return s.change(ctx, who, what, func(az *changeAuth) error {
