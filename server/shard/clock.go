@@ -2,18 +2,17 @@ package shard
 
 import "time"
 
-// Clock is two clocks, both in Unix milliseconds. The wall clock may jump: it is
-// written to logs and shown to users. The steady one starts with it and then goes
-// by the monotonic clock: sessions, timeouts and ages go by it, so that nobody is
-// thrown out, and nothing forgotten, because a clock was set.
+// Clock provides two clocks, both in Unix milliseconds. The wall clock may jump; its times are written to logs and
+// shown to users. The steady clock starts at the wall clock's time and then advances monotonically. Sessions, timeouts
+// and ages use the steady clock, so that setting the system time does not expire members or stored state.
 type Clock struct {
 	now       func() time.Time
 	monotonic func() time.Duration
-	began     int64 // the wall clock's time when the monotonic one was 0
+	began     int64 // wall time in Unix milliseconds at which monotonic returned 0
 }
 
-// NewClock starts the steady clock. A nil monotonic is made of now, which has such
-// a reading if it is time.Now.
+// NewClock returns a Clock whose steady clock starts at the current wall time. If monotonic is nil, it is
+// the time elapsed according to now, which is monotonic if now is time.Now.
 func NewClock(now func() time.Time, monotonic func() time.Duration) *Clock {
 	if monotonic == nil {
 		began := now()
@@ -22,37 +21,35 @@ func NewClock(now func() time.Time, monotonic func() time.Duration) *Clock {
 	return &Clock{now: now, monotonic: monotonic, began: now().UnixMilli() - monotonic().Milliseconds()}
 }
 
-// Wall is the wall clock.
+// Wall returns the wall clock's time in Unix milliseconds. It may jump.
 func (c *Clock) Wall() int64 { return c.now().UnixMilli() }
 
-// Steady is the steady clock.
+// Steady returns the time in Unix milliseconds on a clock that started at the wall time and never jumps.
 func (c *Clock) Steady() int64 { return c.began + c.monotonic().Milliseconds() }
 
-// Read reads both.
+// Read returns the current time on both the steady (monotonic) clock and the wall clock.
 func (c *Clock) Read() Reading {
 	at := c.Steady()
 	return Reading{At: at, Ahead: c.Wall() - at}
 }
 
-// Reading is both clocks at one moment.
+// Reading holds the times of the steady (monotonic) clock and the wall clock at one moment.
 type Reading struct {
-	At    int64 // by the steady clock
-	Ahead int64 // of the wall clock, then
+	At    int64 // time on the steady clock, in Unix milliseconds
+	Ahead int64 // milliseconds by which the wall clock was ahead of the steady clock
 }
 
-// Steady is when by the steady clock something was that the log has a time of.
-// It was not in the future.
+// Steady converts a wall clock timestamp from a log record to the steady (monotonic) clock. The result is
+// capped at the time of the reading, because the record cannot have been written later.
 func (r Reading) Steady(wall int64) int64 { return min(wall-r.Ahead, r.At) }
 
-// believeAfter is how long after its first look at the wall clock a shard looks
-// again before it takes something for old: what stood in the log was dated by
-// that first look alone.
+// believeAfter is how long a shard must have been open before it expires old state. The ages of replayed records
+// rest on a single reading of the wall clock, so this delay leaves time for a wrong clock to be corrected.
 const believeAfter = time.Hour
 
-// OldBefore is the time, by the steady clock, before which something is older
-// than age. Where the wall clock was ahead when the log was read, and has been
-// set right since, what the log told is as much younger. ok is false until the
-// wall clock may be believed.
+// OldBefore returns the cutoff for expiry: state from before this time on the steady (monotonic) clock is older
+// than age. If the wall clock has been set back since the log was opened, the replayed records looked too old, so
+// the cutoff moves back by the same amount. ok is false until the log has been open for believeAfter.
 func (l *Log) OldBefore(age time.Duration) (before int64, ok bool) {
 	now := l.host.o.Clock.Read()
 	before = now.At - age.Milliseconds() - max(l.Opened.Ahead-now.Ahead, 0)
