@@ -11,7 +11,7 @@ import (
 	"github.com/chroniklog/chronik/storage/journal"
 )
 
-// part is the range of one log's batches that a cycle writes.
+// A part is the range of one log's batches that a commit cycle writes.
 type part struct {
 	log     *Log
 	owner   Owner
@@ -20,10 +20,10 @@ type part struct {
 	bytes   int64
 	batches int
 	direct  bool // written directly to the segments, bypassing the journal
-	locked  bool // the log's io is held, for a direct write
+	locked  bool // the commit cycle holds the log's file lock (Log.io) for a direct write
 }
 
-// enqueue queues a log for the next cycle.
+// enqueue queues a log with new batches for the next commit cycle.
 func (s *Store) enqueue(l *Log) {
 	s.queueMu.Lock()
 	s.queue = append(s.queue, l)
@@ -38,8 +38,8 @@ func (s *Store) wake() {
 	}
 }
 
-// runCommitter runs commit cycles until the store is closed. There is no timer: logs that
-// become dirty during a cycle form the next one, which starts as soon as the sync has returned.
+// runCommitter runs commit cycles until the store is closed. There is no timer: logs that get new batches during
+// a cycle are written by the next one, which starts as soon as the current cycle's sync has returned.
 func (s *Store) runCommitter() {
 	defer s.committer.Done()
 	for {
@@ -54,9 +54,9 @@ func (s *Store) runCommitter() {
 			s.failOwners(err)
 			return
 		}
-		// Yield so that the producers that the last cycle woke can stage their next batches:
-		// one cycle for all of them is cheaper than two smaller ones. This returns immediately
-		// if no goroutine is runnable.
+		// Yield so that the producers that the last commit cycle acknowledged can append their next
+		// batches: one cycle for all of them is cheaper than two smaller ones. Gosched returns immediately
+		// if no other goroutine is runnable.
 		runtime.Gosched()
 		s.opts.Staging.Lock()
 		s.turns.Add(1)
@@ -73,9 +73,9 @@ func (s *Store) runCommitter() {
 	}
 }
 
-// Turns returns a counter that grows whenever the committer begins or ends a cycle or
-// retries on a full disk, and whether a cycle is running. If busy stays true and n does not
-// change for a long time, the committer is stuck in a write, a sync or an Owner method.
+// Turns lets a watchdog detect a stuck commit goroutine. n grows whenever a commit cycle begins, ends or
+// retries on a full disk, and busy reports whether a cycle is running. If busy stays true and n does not
+// change for a long time, the goroutine is stuck in a write, a sync or an Owner method.
 func (s *Store) Turns() (n uint64, busy bool) {
 	n = s.turns.Load()
 	return n, n%2 == 1
@@ -87,18 +87,18 @@ func (s *Store) hasWork() bool {
 	return len(s.queue) > 0 || len(s.ops) > 0
 }
 
-// cycle runs one commit cycle. It applies the queued operations in order, collects the batches of the
-// dirty logs, and makes both durable. Small parts go through the journal; see direct.go for large ones.
+// cycle runs one commit cycle. It applies the queued operations in order, collects the logs' new batches, and makes
+// both durable. Batches go through the journal, unless a log has enough of them to write directly to its segments.
 func (s *Store) cycle() error { return s.complete(s.gather()) }
 
-// activeCycle is the state of a cycle between gather and complete.
+// activeCycle is the state of a commit cycle that has collected its work (gather) but is not yet durable (complete).
 type activeCycle struct {
 	Cycle
 	ops []*op
 	err error
 }
 
-// gather applies the queued operations, collects the cycle's frames and writes its direct parts.
+// gather begins a commit cycle: it applies the queued operations, collects the batches and starts the direct writes.
 func (s *Store) gather() *activeCycle {
 	u := &activeCycle{Cycle: Cycle{Start: s.opts.Now()}}
 	var logs []*Log
@@ -147,13 +147,13 @@ func (s *Store) deferredCheckpoint() error {
 	return nil
 }
 
-// syncTornLogs writes and syncs the logs in s.torn, for which Open had no disk space.
+// syncTornLogs syncs the logs whose last direct write a crash interrupted, and that Open had no disk space to repair.
 func (s *Store) syncTornLogs() error {
 	for len(s.torn) > 0 {
 		l := s.torn[0]
 		locked := l.io.TryLock()
 		if !locked && !s.lockedForCycle(l) {
-			time.Sleep(time.Millisecond) // a reader or a maintenance pass holds io
+			time.Sleep(time.Millisecond) // a reader or background maintenance holds the log's file lock
 			continue
 		}
 		err := l.flushAndSync()
@@ -168,15 +168,15 @@ func (s *Store) syncTornLogs() error {
 	return nil
 }
 
-// lockedForCycle reports whether a queued operation holds the log's io lock. The lock is then held
-// until that operation's cycle ends, so the committer may write the log's files without taking it.
+// lockedForCycle reports whether a queued operation, such as a trim, holds the log's file lock (Log.io). The lock then
+// stays held until that operation's commit cycle ends, so the commit goroutine may write the files without it.
 func (s *Store) lockedForCycle(l *Log) bool {
 	s.queueMu.Lock()
 	defer s.queueMu.Unlock()
 	return slices.ContainsFunc(s.ops, func(o *op) bool { return o.log == l && o.unlock })
 }
 
-// complete makes a gathered cycle durable and notifies its owners and operations.
+// complete makes the work that gather collected durable, and notifies the logs' owners and the waiting operations.
 func (s *Store) complete(u *activeCycle) error {
 	if u.err == nil {
 		u.err = s.run(&u.Cycle)
@@ -193,7 +193,7 @@ func (s *Store) complete(u *activeCycle) error {
 	return nil
 }
 
-// run writes and syncs the cycle.
+// run writes and syncs the commit cycle's data, and records its timing in c.
 func (s *Store) run(c *Cycle) error {
 	if len(s.frames) == 0 {
 		s.releaseParts()
@@ -218,7 +218,7 @@ func (s *Store) takeQueue() ([]*Log, []*op) {
 	return logs, ops
 }
 
-// take calls the owner's Seal and adds the log's staged batches to the cycle.
+// take lets the log's owner append its buffered batches (Seal), and adds the log's new batches to the commit cycle.
 func (s *Store) take(l *Log, c *Cycle) {
 	l.dirty.Store(false) // before Seal, so that a later MarkDirty queues the log again
 	l.mu.Lock()
@@ -247,7 +247,7 @@ func (s *Store) take(l *Log, c *Cycle) {
 	s.parts = append(s.parts, p)
 }
 
-// addData adds a data frame for each batch from offset from on, and returns their number. Under l.mu.
+// addData adds a journal frame for each batch at or after offset from, and returns their count. The caller holds l.mu.
 func (s *Store) addData(l *Log, from int64) int {
 	q := l.tail.batches()[l.tail.from(from):]
 	for i := range q {
@@ -256,7 +256,7 @@ func (s *Store) addData(l *Log, from int64) int {
 	return len(q)
 }
 
-// addFrame adds a frame for l to the cycle and returns the LSN that it assigned.
+// addFrame adds a journal frame for l to the commit cycle, and returns the frame's log sequence number (LSN).
 func (s *Store) addFrame(l *Log, f journal.Frame) uint64 {
 	f.Topic, f.Partition, f.Incarnation = l.id.Topic, l.id.Partition, l.incarnation
 	f.LSN = s.lsn
@@ -265,8 +265,8 @@ func (s *Store) addFrame(l *Log, f journal.Frame) uint64 {
 	return f.LSN
 }
 
-// writeJournal writes and syncs the cycle's frames. On a full disk it retries until there
-// is space. Meanwhile nothing is acknowledged, but reads continue.
+// writeJournal writes and syncs the commit cycle's journal frames. On a full disk it retries until there is
+// space. Meanwhile nothing is acknowledged, but reads continue.
 func (s *Store) writeJournal() error {
 	for stalled := false; ; stalled = true {
 		err := s.journal.Write(s.frames)
@@ -282,11 +282,11 @@ func (s *Store) writeJournal() error {
 		if err := cmp.Or(s.emptyJournal(), s.awaitSpace(err)); err != nil {
 			return err
 		}
-		s.turns.Add(2) // waiting for space does not count as being stuck; see Turns
+		s.turns.Add(2) // count as progress, so that waiting for disk space does not look like a hang
 	}
 }
 
-// finish advances the flushed offsets and notifies the owners and operations that the cycle is durable.
+// finish runs once a commit cycle is durable. It advances the flushed offsets, and notifies owners and operations.
 func (s *Store) finish(c *Cycle, ops []*op) {
 	s.opts.pause("between")
 	for i := range s.parts {
@@ -312,8 +312,8 @@ func (s *Store) finish(c *Cycle, ops []*op) {
 	}
 }
 
-// account updates the store's counters after a cycle, evicts old batches from the tails,
-// and wakes the background writer if it has work.
+// account updates the store's counters after a commit cycle, evicts old batches from the logs' in-memory
+// caches, and wakes the background writer if it has work.
 func (s *Store) account() {
 	written := int64(0)
 	s.evictMu.Lock()
@@ -350,22 +350,21 @@ func (s *Store) account() {
 	}
 }
 
-// Direct writes. A large part of a cycle is written straight to the log's segments, which are synced
-// in parallel with the journal. The journal gets one small frame per segment, an extent, with the
-// written range. So the journal still orders all changes: an extent supersedes its log's earlier
-// data frames, whose batches were written to the segment with it, and later frames are replayed on
-// top of it. A log can therefore switch between journaled and direct writes in any cycle.
+// Direct writes: if a log has many bytes in one commit cycle, its batches bypass the journal and go straight to
+// its segments, which are synced in parallel with the journal. The journal gets only an extent per segment: a
+// small frame that names the written range. So the journal still orders all changes. An extent supersedes the
+// log's earlier data frames, because the direct write also stored their batches, and later frames are replayed on
+// top of the extent. A log can therefore switch between journaled and direct writes in any cycle.
 
-// maxDirect limits the number of logs that one cycle writes directly. Each needs its own
-// sync, and more than a few syncs cost more than writing the bytes twice.
+// maxDirect limits the number of logs that one commit cycle writes directly to their segments, bypassing
+// the journal. Each needs its own sync, and more than a few syncs cost more than writing the bytes twice.
 const maxDirect = 4
 
-// wantsDirect reports whether a part is large enough to justify its own sync. A journal sync
-// is faster at any size, because it overwrites existing blocks while a segment has to grow:
-// 1.2 to 1.3 ms against 1.6 to 1.9 ms for 512 KiB to 1 MiB on ext4 (BenchmarkCrossover). But
-// journaled bytes are written twice. Sustained throughput at 1 MiB per cycle was 650 MB/s
-// journaled and 930 MB/s direct (a plain append and sync reaches 690 MB/s); at 400 KiB it
-// was 390 and 260 MB/s. The default threshold lies between these sizes.
+// wantsDirect reports whether a log's batches in this commit cycle are large enough to bypass the journal. A journal
+// sync is faster at any size, because it overwrites existing blocks while a segment has to grow: 1.2 to 1.3 ms against
+// 1.6 to 1.9 ms for 512 KiB to 1 MiB on ext4 (BenchmarkCrossover). But journaled bytes are written twice. Sustained
+// throughput at 1 MiB per cycle was 650 MB/s journaled and 930 MB/s direct (a plain append and sync reaches 690 MB/s);
+// at 400 KiB it was 390 and 260 MB/s. The default of Options.DirectBytes lies between these sizes.
 func (s *Store) wantsDirect(p *part) bool {
 	return s.opts.DirectBytes >= 0 && p.bytes >= s.opts.DirectBytes && p.bytes > 0 && s.directs < maxDirect
 }

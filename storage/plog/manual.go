@@ -7,21 +7,21 @@ import (
 	"slices"
 )
 
-// A store that is opened with Options.Manual starts no goroutines. Instead a simulator runs
-// the steps of the committer and the background writer from one goroutine, in a deterministic
-// order. Truncate, Reset, Trim and Delete run the cycles that they wait for themselves.
+// A store that is opened with Options.Manual starts no goroutines. Instead a simulator runs the commit
+// cycles and the background writer's steps from one goroutine, in a deterministic order. Truncate, Reset,
+// Trim and Delete run commit cycles themselves until their change is durable.
 
-// manualState is the committer's state in a store with Options.Manual.
+// manualState tracks the commit cycles of a store that a simulator drives step by step (Options.Manual).
 type manualState struct {
 	cycle *activeCycle // the cycle between StartCycle and EndCycle, or nil
-	ended bool         // the committer has stopped after an error
+	ended bool         // an error has occurred, so no more commit cycles run
 }
 
-// Pending reports whether StartCycle would start a cycle.
+// Pending reports whether StartCycle would start a commit cycle.
 func (s *Store) Pending() bool { return s.manual.cycle == nil && !s.manual.ended && s.hasWork() }
 
-// StartCycle runs a commit cycle up to its sync. It calls the owners' Seal, and later
-// appends go into the next cycle. It reports whether it started a cycle.
+// StartCycle runs a commit cycle up to, but not including, its sync, and reports whether it started one. It
+// calls Owner.Seal to collect the buffered batches; later appends go into the next cycle.
 func (s *Store) StartCycle() bool {
 	if !s.Pending() {
 		return false
@@ -35,7 +35,7 @@ func (s *Store) StartCycle() bool {
 	return true
 }
 
-// EndCycle syncs the cycle that StartCycle began and notifies the owners.
+// EndCycle syncs the commit cycle that StartCycle began, and notifies the logs' owners.
 func (s *Store) EndCycle() {
 	u := s.manual.cycle
 	if u == nil {
@@ -51,8 +51,8 @@ func (s *Store) EndCycle() {
 	}
 }
 
-// Background runs one step of the background writer, if it has work. It does nothing during
-// a cycle with direct writes, because the step would block until the caller ends that cycle.
+// Background runs one step of the background writer, if it has work. It does nothing during a commit cycle
+// that writes directly to segments, because the step would block on that cycle's file locks until EndCycle.
 func (s *Store) Background() {
 	if s.manual.cycle != nil && s.directs > 0 {
 		return
@@ -78,15 +78,15 @@ func (s *Store) Background() {
 	}
 }
 
-// endDirect ends the current cycle of a Manual store if it has direct writes. Such a
-// cycle holds io locks, and the only goroutine would deadlock waiting for one of them.
+// endDirect ends the current commit cycle of a store with Options.Manual if the cycle writes directly to segments. Such
+// a cycle holds the logs' file locks, and the simulator's only goroutine would deadlock waiting for one.
 func (s *Store) endDirect() {
 	if s.opts.Manual && s.manual.cycle != nil && s.directs > 0 {
 		s.EndCycle()
 	}
 }
 
-// lockFiles takes the log's io lock. The committer and the background writer must not use it.
+// lockFiles takes the log's file lock (Log.io). The commit goroutine and the background writer must not call it.
 func (l *Log) lockFiles() {
 	l.s.endDirect()
 	l.io.Lock()
@@ -101,7 +101,7 @@ func (s *Store) await(ctx context.Context, o *op) error {
 	return o.wait(ctx)
 }
 
-// sortLogs sorts logs by ID and incarnation, which makes a Manual store deterministic.
+// sortLogs sorts logs by ID and incarnation, so that simulations (Options.Manual) process them in a fixed order.
 func sortLogs(logs []*Log) []*Log {
 	slices.SortFunc(logs, func(a, b *Log) int {
 		return cmp.Or(compareIDs(a.id, b.id), cmp.Compare(a.incarnation, b.incarnation))

@@ -10,16 +10,16 @@ import (
 	"github.com/chroniklog/chronik/storage/journal"
 )
 
-// op is a trim, truncation, reset or deletion of a log. The committer applies it at the start
-// of a cycle, before the log's appends, and its journal frame becomes durable with that cycle.
+// op is a trim, truncation, reset or deletion of a log. It is applied at the start of a commit cycle,
+// before the log's appends, and its journal frame becomes durable with that cycle.
 type op struct {
 	log  *Log
 	kind journal.Kind
 	arg  int64
-	// apply runs under Log.mu. It returns false if nothing changed, and then no frame is written.
+	// apply changes the log, with Log.mu held. It returns false if nothing changed; no journal frame is then written.
 	apply func() (bool, error)
 	err   error // the error that apply returned
-	// unlock and unlockStates make finish release Log.io and Log.stateMu, which the submitter has locked.
+	// If unlock or unlockStates is set, the submitter has locked Log.io or Log.stateMu, and finish unlocks it.
 	unlock, unlockStates bool
 	done                 chan error // buffered; receives the result once
 }
@@ -42,7 +42,7 @@ func newOp(l *Log, kind journal.Kind, arg int64, apply func() (bool, error)) *op
 	return &op{log: l, kind: kind, arg: arg, apply: apply, done: make(chan error, 1)}
 }
 
-// submit hands an operation to the committer.
+// submit queues an operation for the next commit cycle, or fails it if the store has stopped.
 func (s *Store) submit(o *op) {
 	s.queueMu.Lock()
 	if s.opsErr != nil {
@@ -56,7 +56,7 @@ func (s *Store) submit(o *op) {
 	s.wake()
 }
 
-// apply runs an operation and adds its frame.
+// apply runs an operation and, if it changed the log, adds its journal frame to the commit cycle.
 func (s *Store) apply(o *op) {
 	o.log.mu.Lock()
 	changed, err := o.apply()
@@ -86,7 +86,7 @@ func (l *Log) Trim(ctx context.Context, before int64) error {
 	return l.wrap("trim", l.doLocked(ctx, l.trimOp(before, nil)))
 }
 
-// trimOp returns the operation for Trim. If dropped is not nil, it receives the amount removed.
+// trimOp returns the operation for Trim. If dropped is not nil, it is called with the segments and bytes removed.
 func (l *Log) trimOp(before int64, dropped func(segments int, bytes int64)) *op {
 	return newOp(l, journal.Trim, before, func() (bool, error) {
 		switch {
@@ -105,10 +105,10 @@ func (l *Log) trimOp(before int64, dropped func(segments int, bytes int64)) *op 
 	})
 }
 
-// Truncate cuts the log back to offset to, or to the start of the batch that contains it,
-// including staged batches. If that batch begins below the log's start, the log becomes empty
-// at its start. The truncation is durable on return, and before any later append. Truncate
-// does nothing if the log ends at or below to. It can return ErrTrimmed or ErrCorrupt.
+// Truncate cuts the log back to offset to, or to the start of the batch that contains that offset. It also
+// removes batches that are not yet durable. If that batch begins below the log's start offset, the log becomes
+// empty at its start offset. The truncation is durable on return, and before any later append. Truncate does
+// nothing if the log already ends at or below that offset. It can return ErrTrimmed or ErrCorrupt.
 func (l *Log) Truncate(ctx context.Context, to int64) error {
 	l.stateMu.Lock() // keeps SaveState from saving a snapshot of the truncated range
 	l.lockFiles()
@@ -173,9 +173,9 @@ func (l *Log) resetOp(start int64) *op {
 	})
 }
 
-// dropAllStates removes the snapshots of a log that is being reset. It removes the
-// records first, because a trimmed or compacted log is incomplete without a snapshot. If
-// a crash leaves snapshots of an empty log, recovery removes them. Under stateMu.
+// dropAllStates removes the state snapshots (see SaveState) of a log that is being reset. It removes the
+// log's records first, because a trimmed or compacted log is incomplete without a snapshot. If a crash
+// leaves snapshots of an empty log, recovery removes them. The caller holds l.stateMu.
 func (l *Log) dropAllStates(ctx context.Context) error {
 	l.mu.Lock()
 	saved := len(l.states) > 0
@@ -189,8 +189,8 @@ func (l *Log) dropAllStates(ctx context.Context) error {
 	return l.dropStates(-1)
 }
 
-// doLocked submits an operation and waits for it. The caller holds io, which keeps the log's
-// files unchanged until the operation is durable. The operation releases io when it finishes.
+// doLocked submits an operation and waits for it. The caller holds the file lock l.io, which keeps the
+// log's files unchanged until the operation is durable. The operation releases l.io when it finishes.
 func (l *Log) doLocked(ctx context.Context, o *op) error {
 	o.unlock = true
 	l.s.submit(o)
@@ -214,9 +214,9 @@ func (s *Store) Delete(ctx context.Context, id ID) error {
 	if err := s.await(ctx, o); err != nil || corrupt { // a corrupt log's files are kept
 		return l.wrap("delete", err)
 	}
-	// A re-created log may have the same incarnation and would load these snapshots, so
-	// remove them now. They are removed last, because a trimmed or compacted log that
-	// survives a crash is incomplete without them. Recovery removes any that a crash leaves.
+	// Remove the state snapshots now, because a re-created log with the same incarnation number would load
+	// them. They must outlive the records, because a trimmed or compacted log that survives a crash is
+	// incomplete without them. Recovery removes any snapshots that a crash leaves behind.
 	return l.wrap("delete", l.removeStates(states))
 }
 
@@ -240,8 +240,8 @@ func (l *Log) wrap(what string, err error) error {
 	return fmt.Errorf("%s log %s: %w", what, l.id, err)
 }
 
-// The functions below change the log's state, for both operations and replay. The caller
-// holds mu and, except for remove, io.
+// The functions below change the log's in-memory state, both for live operations and during journal replay.
+// The caller holds l.mu and, except when it calls remove, the file lock l.io.
 
 func (l *Log) trimTo(before int64) (segments int, bytes int64) {
 	l.start.Store(before)

@@ -16,7 +16,7 @@ type Options struct {
 	FS     vfs.FS // default vfs.OS()
 	Dir    string // data directory; created if it is missing
 	Logger *slog.Logger
-	// Now is the wall clock, used for retention and for the times in Cycle.
+	// Now is the wall clock, used for retention and for the timestamps of commit cycles.
 	Now func() time.Time
 	// Monotonic is a clock that never jumps; its origin is arbitrary. Retention trusts it
 	// more than Now. Default: the time since Open.
@@ -32,15 +32,15 @@ type Options struct {
 	// WriteBehindBytes is how many journaled bytes may accumulate before the background
 	// writer writes them to segments. Default MaxUnwritten/8.
 	WriteBehindBytes int64
-	// CheckpointBytes is how many bytes of journal and direct writes trigger a checkpoint,
-	// which limits how much recovery reads. Default 2 × JournalFileBytes.
+	// CheckpointBytes is how many bytes written to the journal or directly to segments trigger a
+	// checkpoint. It limits how much recovery has to read. Default 2 × JournalFileBytes.
 	CheckpointBytes int64
-	// DirectBytes is the size from which a log's batches in one cycle bypass the journal and
-	// are written directly to its segment. Default 512 KiB; negative disables direct writes.
+	// DirectBytes is the size from which a log's batches in one commit cycle bypass the journal and are
+	// written directly to the log's segment. Default 512 KiB; negative disables direct writes.
 	DirectBytes int64
-	// TailBytes is the memory budget for the recent batches of all logs. Default 64 MiB.
+	// TailBytes is the memory budget for caching the most recent batches of all logs. Default 64 MiB.
 	TailBytes int64
-	// AbortMarkers is the minimum number of recent abort markers that a log keeps in memory.
+	// AbortMarkers is the minimum number of recent transaction abort markers that a log keeps in memory.
 	// Older ones are read from segments. Default 32,768. Tests lower it.
 	AbortMarkers int
 	// MaxOpenFiles limits the number of open segment and index files. Default 1024.
@@ -50,8 +50,8 @@ type Options struct {
 	ReserveBytes   int64
 	reserveDefault bool
 
-	// MaintenanceInterval is the time between passes of retention, compaction and scrubbing.
-	// Default 30 s. If it is negative, they run only when Maintain is called.
+	// MaintenanceInterval is the time between runs of retention, compaction and scrubbing (checksum
+	// verification). Default 30 s. If it is negative, they run only when Maintain is called.
 	MaintenanceInterval time.Duration
 	// CompactionMemory limits the key map of one compaction pass, in bytes. Default 64 MiB.
 	CompactionMemory int64
@@ -69,36 +69,35 @@ type Options struct {
 	OnCorrupt func(ID, error)
 	Metrics   *Metrics
 
-	treeFiles int // see defaultTreeFiles; tests set it
-	// garbageBytes is the size of the files that compaction may replace before it requests a
-	// checkpoint, which removes them. Tests set it.
+	treeFiles int // file count from which one file system sync replaces per-file syncs; tests set it
+	// garbageBytes is how many bytes of replaced segment files compaction may accumulate before it requests
+	// a checkpoint, which deletes those files. Tests set it.
 	garbageBytes int64
 	// spacePause is the time between retries on a full disk. Tests shorten it.
 	spacePause time.Duration
 	// pause is a test hook, called at points where other goroutines may interleave.
 	pause func(where string)
 
-	// Staging, if set, delays the start of a cycle while it is locked. A caller holds it to
-	// get the batches of many clients into one cycle.
+	// Staging, if set, delays the start of a commit cycle while it is locked. A caller holds it to get the
+	// batches of many clients into one cycle.
 	Staging sync.Locker
 
 	// NoSync skips every sync. It exists to prove that the crash tests detect missing syncs.
 	NoSync bool
 	// Manual makes the store start no goroutines, for simulators; see StartCycle.
 	Manual bool
-	// Room is called by a Manual store when the disk is full, where a normal store would
-	// wait. It must free disk space.
+	// Room is called when the disk is full and Manual is set, instead of waiting for space. It must free disk space.
 	Room func()
 }
 
 // Metrics are callbacks for the store's events. Nil funcs are skipped; none may block.
 type Metrics struct {
 	Cycle      func(*Cycle)                          // a commit cycle ended
-	Backlog    func(bytes int64)                     // bytes not yet in segments, after each cycle
-	Journal    func(files int, bytes int64)          // live journal, after each checkpoint
+	Backlog    func(bytes int64)                     // bytes not yet in segments, after each commit cycle
+	Journal    func(files int, bytes int64)          // size of the journal files in use, after each checkpoint
 	Checkpoint func(took time.Duration, bytes int64) // bytes is the size of the checkpoint file
-	Retained   func(segments int, bytes int64)       // removed by retention
-	Compacted  func(before, after int64)             // bytes of the segments that a pass rewrote
+	Retained   func(segments int, bytes int64)       // retention removed these segments
+	Compacted  func(before, after int64)             // size in bytes of the segments that a compaction rewrote
 	Scrubbed   func(bytes int64)
 	Corrupt    func()
 }
@@ -151,8 +150,8 @@ func (o *Options) sizes() {
 // Config is the part of a topic's configuration that applies to its logs. The zero value
 // keeps everything, in segments of 1 GiB.
 type Config struct {
-	SegmentBytes int64         // a segment is sealed before it exceeds this; 0: 1 GiB
-	SegmentAge   time.Duration // maintenance seals a segment of that age; 0: never
+	SegmentBytes int64         // maximum size of a segment; 0 means 1 GiB
+	SegmentAge   time.Duration // age at which the active segment is sealed; 0 means never
 	// Delete enables retention (cleanup.policy=delete). It removes records that are older than
 	// Retention, and the oldest records in excess of RetentionBytes. A limit of 0 or less is disabled.
 	Delete         bool
@@ -180,7 +179,7 @@ func (c *Config) sealAge() time.Duration {
 	return c.SegmentAge
 }
 
-const maxSegmentBytes = 1<<32 - 1<<20 // positions in an index are 32 bits
+const maxSegmentBytes = 1<<32 - 1<<20 // a segment's index stores byte positions in 32 bits
 
 func (c *Config) segmentBytes() int64 {
 	if c.SegmentBytes <= 0 {

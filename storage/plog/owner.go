@@ -19,7 +19,7 @@ func (id ID) String() string {
 	return hex.EncodeToString(id.Topic[:]) + "/" + strconv.Itoa(int(id.Partition))
 }
 
-// Cycle describes one commit cycle. All batches that were staged at its start are durable at its end.
+// Cycle describes one commit cycle (a group commit). All batches appended before its start are durable at its end.
 type Cycle struct {
 	ID        uint64
 	Start     time.Time // when the cycle began to collect batches
@@ -27,13 +27,13 @@ type Cycle struct {
 	End       time.Time // when the sync returned
 	Bytes     int64
 	Batches   int
-	Journal   bool // at least one log was written through the journal instead of directly
+	Journal   bool // at least one log's batches went through the journal, not directly to segments
 }
 
 // Owner is the partition that appends to a log. Its methods are called from the commit
 // goroutine, and must not block or call back into the Store.
 type Owner interface {
-	// Seal is called when a cycle starts. The owner must append its buffered batches now.
+	// Seal is called when a commit cycle starts. The owner must append its buffered batches now.
 	Seal()
 	// Flushed is called when all offsets below end are durable.
 	Flushed(end int64, c *Cycle)

@@ -13,8 +13,8 @@ const spaceCheckBytes = 8 << 20
 // Options.MaxUnwritten. Callers should then delay appends.
 func (s *Store) Backlogged() bool { return s.unwritten.Load() >= s.opts.MaxUnwritten }
 
-// DiskFull reports whether appends must be rejected because the free disk space has dropped
-// to the reserve. While the disk is full, it rechecks the space at most five times a second.
+// DiskFull reports whether appends must be rejected because the free disk space has dropped to the reserved
+// amount (see Free). While the disk is full, it rechecks the space at most five times a second.
 func (s *Store) DiskFull() bool {
 	if !s.diskFull.Load() {
 		return false
@@ -35,9 +35,9 @@ func (s *Store) DiskFull() bool {
 	return s.diskFull.Load()
 }
 
-// DiskExhausted reports whether replicated records must be rejected too: an eighth of the
-// reserve is used up, and the rest is kept for the metadata log. With equal disks, leaders
-// therefore stop before their followers. The condition clears together with DiskFull.
+// DiskExhausted reports whether the disk is so full that even records replicated from a leader must be rejected:
+// an eighth of Options.ReserveBytes is used up, and the rest is kept for the metadata log. DiskFull becomes true
+// earlier, so with equal disks leaders stop before their followers. Both conditions clear together.
 func (s *Store) DiskExhausted() bool { return s.DiskFull() && s.exhausted.Load() }
 
 // Free returns the free disk space and the part of it that is reserved: Options.ReserveBytes, the
@@ -123,15 +123,15 @@ func (s *Store) awaitSpace(cause error) error {
 	}
 }
 
-// journalStall returns a channel that is closed while the committer waits for journal space.
+// journalStall returns a channel that is in the closed state while a commit cycle waits for disk space for the journal.
 func (s *Store) journalStall() <-chan struct{} {
 	s.spaceMu.Lock()
 	defer s.spaceMu.Unlock()
 	return s.journalStalled
 }
 
-// beginJournalStall makes the background writer and readers stop waiting for io locks,
-// which may be held until the stalled cycle ends.
+// beginJournalStall signals that a commit cycle is waiting for disk space. The background writer and
+// readers then stop waiting for the logs' file locks, which may be held until that cycle ends.
 func (s *Store) beginJournalStall() {
 	s.spaceMu.Lock()
 	defer s.spaceMu.Unlock()
@@ -142,8 +142,8 @@ func (s *Store) beginJournalStall() {
 	}
 }
 
-// emptyJournal makes the background writer move everything to segments, so that journal files can be
-// recycled. The writer skips the logs that this cycle's operations have locked, so they are written here.
+// emptyJournal makes the background writer move all batches to segments, so that journal files can be recycled. The
+// writer skips logs that are locked by this commit cycle's operations, so emptyJournal writes those logs itself.
 func (s *Store) emptyJournal() error {
 	for _, o := range s.cycleOps {
 		if !o.unlock {
@@ -159,7 +159,7 @@ func (s *Store) emptyJournal() error {
 	return nil
 }
 
-// endJournalStall reverses beginJournalStall.
+// endJournalStall signals that the commit cycle is no longer waiting for disk space.
 func (s *Store) endJournalStall() {
 	s.spaceMu.Lock()
 	s.journalStalled = make(chan struct{})
@@ -208,5 +208,5 @@ func (s *Store) wakeReservers() {
 	s.spaceMu.Unlock()
 }
 
-// releaseTailCost subtracts the cost of dropped batches from the memory used by the tails.
+// releaseTailCost subtracts cost bytes from the memory that is counted for the logs' caches of recent batches.
 func (s *Store) releaseTailCost(cost int64) { s.tailCost.Add(-cost) }

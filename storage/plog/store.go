@@ -26,54 +26,54 @@ type Store struct {
 	segFiles *segment.Files
 	tree     vfs.Tree // syncs all segments with one call; nil if the file system cannot
 
-	journaled      atomic.Uint64 // frames below this LSN are durable
+	journaled      atomic.Uint64 // journal frames below this log sequence number (LSN) are durable
 	lastFileNumber atomic.Uint64 // highest file number assigned so far
 	unwritten      atomic.Int64  // bytes not yet in segments
-	tailCost       atomic.Int64  // memory used by the tails of all logs; see cost
+	tailCost       atomic.Int64  // bytes of memory used by all logs' caches of recent batches
 	replayBytes    atomic.Int64  // bytes that recovery would have to read
 	clock          clock
-	arrivalsDirty  atomic.Bool // arrival times of late records changed and need a checkpoint
-	omitLate       atomic.Bool // see PersistArrivalTimes
-	savePurged     atomic.Bool // see PersistPurgedOffsets
-	// nextWriteBehind is the value of unwritten at which writeBehind is worth running again.
+	arrivalsDirty  atomic.Bool // a segment's Late time has changed and is not in a checkpoint yet
+	omitLate       atomic.Bool // checkpoints omit the segments' Late times; see PersistArrivalTimes
+	savePurged     atomic.Bool // checkpoints record each log's PurgedOffset; see PersistPurgedOffsets
+	// nextWriteBehind is the value of unwritten at which the background writer should next write batches to segments.
 	nextWriteBehind atomic.Int64
 	diskFull        atomic.Bool
-	exhausted       atomic.Bool // see DiskExhausted
+	exhausted       atomic.Bool // the disk is too full even for replicated records; see DiskExhausted
 	aborted         atomic.Bool
-	// journalFull is set when the committer has run out of journal space. The background
-	// writer then writes everything to segments, so that journal files can be recycled.
+	// journalFull is set when a commit cycle has run out of disk space for the journal. The background
+	// writer then writes all batches to segments, so that journal files can be recycled.
 	journalFull atomic.Bool
 
 	mu       sync.RWMutex // guards logs and replaced
 	logs     map[ID]*Log
-	replaced map[*Log]struct{} // older incarnations that are being deleted
+	replaced map[*Log]struct{} // logs that Create has replaced and that are still being deleted
 
 	queueMu    sync.Mutex // guards the fields below
-	queue      []*Log     // dirty logs
+	queue      []*Log     // logs with new batches for the next commit cycle
 	ops        []*op
 	opsErr     error // once set, new operations fail with this error
 	spareQueue []*Log
 	wakeup     chan struct{} // capacity 1; signals that queue or ops has work
 
-	// These fields belong to the committer.
-	lsn      uint64 // LSN of the next frame
+	// These fields belong to the goroutine that runs the commit cycles.
+	lsn      uint64 // log sequence number of the next journal frame
 	frames   []journal.Frame
 	parts    []part
-	cycleOps []*op // operations of the current cycle
-	directs  int   // number of parts that are written directly
-	// needsCheckpoint is set if the disk was too full for Open's checkpoint, which must precede the first
-	// cycle. The logs in torn had a torn extent, and must be synced to segments before that checkpoint.
+	cycleOps []*op // trims, truncations, resets and deletions in the current commit cycle
+	directs  int   // number of logs that the current commit cycle writes directly to segments
+	// needsCheckpoint is set if the disk was too full for Open's checkpoint, which must precede the first commit cycle.
+	// torn lists the logs whose last direct write a crash interrupted; they must be synced before that checkpoint.
 	needsCheckpoint bool
 	torn            []*Log
-	sinceSpaceCheck int64 // bytes written since the committer last checked the free space
-	// turns is odd while a cycle runs; see Turns.
+	sinceSpaceCheck int64 // bytes written since a commit cycle last checked the free disk space
+	// turns counts the starts and ends of commit cycles, so it is odd while one runs; see Turns.
 	turns atomic.Uint64
 
 	manual manualState // used only with Options.Manual
 
 	// These fields belong to the background writer.
 	seq        uint64 // sequence number of the last checkpoint
-	nextCopy   int    // the checkpoint copy (0 or 1) to overwrite first
+	nextCopy   int    // which of the checkpoint's two copies (0 or 1) to overwrite first
 	writerWake chan struct{}
 
 	requestMu      sync.Mutex // guards requests and requestsClosed
@@ -85,13 +85,13 @@ type Store struct {
 
 	trashMu      sync.Mutex // guards the fields below
 	garbage      []string   // files that no log references any more
-	emptying     bool       // a checkpoint has taken trash and is still removing it
+	emptying     bool       // a checkpoint has taken the list of garbage files and is still deleting them
 	toQuarantine []logKey   // corrupt logs that were deleted or replaced
 
 	spaceMu        sync.Mutex // guards the fields below
 	lastSpaceCheck time.Duration
 	spaceChanged   chan struct{} // closed to wake Reserve calls; nil if none is waiting
-	journalStalled chan struct{} // closed while the committer waits for journal space
+	journalStalled chan struct{} // in the closed state while a commit cycle waits for disk space
 
 	maint maintenance
 
@@ -111,10 +111,10 @@ type Store struct {
 // clients. Replicated batches may be larger, because the leader may have larger journal files.
 func (s *Store) MaxBatchBytes() int { return s.journal.MaxPayload() }
 
-// Create returns the log with the given id, creating it if necessary. It does no I/O: files are created
-// on the first write. incarnation increases each time the replica is re-created. A log with an older
-// incarnation is deleted first, or quarantined if it is corrupt. Create returns ErrStaleIncarnation if
-// the store has a newer one, and ErrCorrupt if the log is corrupt and must be replaced by a newer one.
+// Create returns the log with the given id, creating it if necessary. It does no I/O: files are created on the
+// first write. incarnation is a number that increases each time the replica is re-created. An existing log with a
+// lower number is deleted first, or quarantined if it is corrupt. Create returns ErrStaleIncarnation if the
+// existing log has a higher number, and ErrCorrupt if it has the same number and is corrupt.
 func (s *Store) Create(id ID, cfg Config, incarnation uint32) (*Log, error) {
 	if err := s.failure(); err != nil {
 		return nil, err
@@ -192,7 +192,7 @@ func (s *Store) Size() (bytes int64) {
 	return bytes
 }
 
-// allLogs returns the current logs, including replaced incarnations that are being deleted.
+// allLogs returns the current logs, and also those that Create has replaced and that are still being deleted.
 func (s *Store) allLogs() []*Log {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -205,7 +205,7 @@ func (s *Store) allLogs() []*Log {
 	return all
 }
 
-// drop removes a deleted log from the store. A newer incarnation with the same ID stays.
+// drop removes a deleted log from the store. If a newer log with the same ID has replaced it, the newer log stays.
 func (s *Store) drop(l *Log) {
 	s.mu.Lock()
 	if s.logs[l.id] == l {
@@ -293,7 +293,7 @@ func (s *Store) close(ctx context.Context) error {
 	close(s.stopping)
 	s.stop()
 	s.committer.Wait()
-	s.rejectOps(ErrClosed) // first, because queued operations hold locks that the writer may wait for
+	s.rejectOps(ErrClosed) // before wg.Wait: queued operations hold locks that the background writer may wait for
 	s.wg.Wait()
 	defer s.maint.lockAll()() // waits for running Maintain and Scrub calls
 	var err error

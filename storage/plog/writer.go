@@ -58,7 +58,7 @@ func (s *Store) requestCheckpoint(ctx context.Context, r request) error {
 	}
 }
 
-// takeRequests removes and returns the queued requests. If last is set, later requests are rejected.
+// takeRequests removes and returns the queued checkpoint requests. If last is set, later requests are rejected.
 func (s *Store) takeRequests(last bool) []request {
 	s.requestMu.Lock()
 	defer s.requestMu.Unlock()
@@ -128,7 +128,7 @@ func (s *Store) writerStep(ctx context.Context) error {
 	}
 	s.evict()
 	if isDiskFull(err) {
-		s.setDiskFull(true, 0) // before the requesters see the error
+		s.setDiskFull(true, 0) // set before the callers that requested the checkpoint see the error
 	}
 	for _, r := range requests {
 		r.done <- err
@@ -139,5 +139,5 @@ func (s *Store) writerStep(ctx context.Context) error {
 	return err
 }
 
-// isDiskFull reports whether err is a write that ran out of space. It is false for every failed sync.
+// isDiskFull reports whether err comes from a write that ran out of space. A failed sync never counts as a full disk.
 func isDiskFull(err error) bool { return vfs.IsFull(err) }
