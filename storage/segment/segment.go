@@ -14,33 +14,32 @@ import (
 type Segment struct {
 	Header
 	Name   string // path of the file
-	End    Mark   // of what is written; the file may go on with what nobody wants
-	Synced Mark   // of what is durable
-	Known  Mark   // of what recovery would know to be there
-	// FirstLSN is that of the first batch after Synced; 0: there is none, or
-	// it has no journal frame (yet).
+	End    Mark   // end of the written batches; the file may have leftover bytes after it
+	Synced Mark   // end of the batches that are synced to disk
+	Known  Mark   // end of the batches that recovery would know about, from a checkpoint or the journal
+	// FirstLSN is the journal sequence number of the first batch after Synced. It is 0 if there is no such
+	// batch, or if that batch has no journal frame.
 	FirstLSN uint64
-	// SyncedPages is Index.Pages when Synced was End.
+	// SyncedPages is the number of pages that the index file had at the segment's last sync.
 	SyncedPages int
-	Named       bool // the file's name is durable
-	Sealed      bool // nothing will be appended
-	Sparse      bool // compacted: offsets may be left out
-	// CleanedAt is when the segment was first compacted, Unix milliseconds, 0:
-	// never.
+	Named       bool // the file's directory entry is synced to disk
+	Sealed      bool // the segment accepts no more batches
+	Sparse      bool // the segment was compacted, so its offsets may have gaps
+	// CleanedAt is when the segment was first compacted, in Unix milliseconds, or 0 if it never was.
 	CleanedAt  int64
-	Tombstones bool // it may hold some, as of then; and markers of transactions
-	Aborts     bool // it may hold abort markers
-	// Created is when the segment was begun, Unix milliseconds.
+	Tombstones bool // compaction may have left tombstones or transaction markers in the segment
+	Aborts     bool // the segment may contain transaction abort markers
+	// Created is when the segment was started, in Unix milliseconds.
 	Created int64
-	// Late is when records came last that were past their retention already, Unix
-	// milliseconds; 0: never.
+	// Late is the last time, in Unix milliseconds, that the segment received records whose timestamps were already past
+	// the retention period, or 0 if it never did. Retention keeps the segment for a full period after this time.
 	Late     int64
-	Reserved int64 // disk space is preallocated up to here
+	Reserved int64 // byte position up to which disk space is preallocated
 	Index    Index
-	Scrubbed int64 // when a scrub read it last, Unix milliseconds
+	Scrubbed int64 // when the segment's checksums were last verified, in Unix milliseconds
 }
 
-// Blank tells whether nothing was ever written to the segment.
+// Blank reports whether nothing was ever written to the segment.
 func (s *Segment) Blank() bool { return s.End == Start(s.Base) }
 
 // Batch is a record batch to write.
@@ -49,14 +48,14 @@ type Batch struct {
 	Base int64
 	Next int64
 	Ts   int64  // highest timestamp
-	LSN  uint64 // for the log; not looked at here
-	Late int64  // likewise
-	// Aborts: it is an abort marker; likewise.
+	LSN  uint64 // journal sequence number; used only by the caller
+	Late int64  // arrival time for Segment.Late, or 0; used only by the caller
+	// Aborts is set if the batch is a transaction abort marker. Only the caller uses it.
 	Aborts bool
 }
 
-// Room tells whether a batch may be appended to a segment that should not
-// exceed size bytes. An empty segment takes any batch.
+// Room reports whether batch b may be appended at position m without the segment exceeding size bytes or
+// its 32-bit range of offsets. An empty segment accepts any batch.
 func (s *Segment) Room(m Mark, b *Batch, size int64) bool {
 	if m.Pos == HeaderBytes {
 		return true
@@ -64,23 +63,22 @@ func (s *Segment) Room(m Mark, b *Batch, size int64) bool {
 	return m.Pos+int64(len(b.B)) <= size && b.Next-s.Base <= 1<<32-1
 }
 
-// gatherBytes is how much is gathered from small batches for one write; larger
-// batches are written from where they are.
+// Batches smaller than largeBytes are copied into a buffer, which is written once it holds gatherBytes.
+// Larger batches are written without a copy.
 const (
 	gatherBytes = 512 << 10
 	largeBytes  = 64 << 10
 )
 
-// gather holds the buffers of writes under way.
+// gather pools the buffers in which Write combines small batches.
 var gather = sync.Pool{New: func() any {
 	b := make([]byte, 0, gatherBytes+largeBytes)
 	return &b
 }}
 
-// Write writes batches at the segment's end, without a sync, and returns the
-// end and the index after them; the segment itself is not changed. The caller
-// sees to it that nobody else writes, that Index.Ready is set, and that the
-// batches follow End.
+// Write writes batches at the segment's end, without a sync, and returns the new end and index. It does not
+// modify s. The caller must ensure that there is no concurrent write, that Index.Ready is set, and that the
+// batches' offsets follow End.
 func (s *Segment) Write(files *Files, batches []Batch) (Mark, Index, error) {
 	m, x := s.End, s.Index
 	f, err := s.handle(files)
@@ -89,7 +87,7 @@ func (s *Segment) Write(files *Files, batches []Batch) (Mark, Index, error) {
 	}
 	defer f.Release()
 	w := writer{f: f, at: m.Pos, buf: gather.Get().(*[]byte)}
-	*w.buf = (*w.buf)[:0] // a write that failed may have left something
+	*w.buf = (*w.buf)[:0] // a failed write may have left bytes in the pooled buffer
 	defer gather.Put(w.buf)
 	for i := range batches {
 		b := &batches[i]
@@ -107,7 +105,7 @@ func (s *Segment) Write(files *Files, batches []Batch) (Mark, Index, error) {
 	return m, x, nil
 }
 
-// note adds the batch at m to an index of the segment.
+// note adds an entry for the batch at m to index x, if the previous entry is at least IndexBytes before it.
 func (s *Segment) note(files *Files, x *Index, m Mark) error {
 	if !x.wants(m) {
 		return nil
@@ -115,8 +113,8 @@ func (s *Segment) note(files *Files, x *Index, m Mark) error {
 	return x.with(files, func(w func() (io.WriterAt, error)) error { return x.add(s.Base, m, w) })
 }
 
-// open opens the index file for writing, making it if need be: its name is
-// nobody else's.
+// open opens the index file for writing, and creates it if necessary. No other index uses the same file
+// name, so an existing file belongs to this index.
 func (x *Index) open(files *Files) (*Handle, error) { return openOrCreate(files, x.Name) }
 
 func openOrCreate(files *Files, name string) (*Handle, error) {
@@ -127,7 +125,7 @@ func openOrCreate(files *Files, name string) (*Handle, error) {
 	return f, err
 }
 
-// handle opens the file. An empty segment gets its file, or its header again.
+// handle opens the segment's file. For an empty segment, it creates the file if necessary and rewrites the header.
 func (s *Segment) handle(files *Files) (*Handle, error) {
 	if s.End.Pos > HeaderBytes {
 		return files.Get(s.Name)
@@ -185,8 +183,8 @@ func (s *Segment) TruncateFile(files *Files) error {
 	return f.Truncate(s.End.Pos)
 }
 
-// Seal ends a segment: it cuts off what the file has beyond End and writes the
-// last page of the index, which it returns. The segment must be synced then.
+// Seal finishes a segment: it truncates the file at End, writes the last page of the index, and returns the
+// updated index. The caller must sync the segment afterwards.
 func (s *Segment) Seal(files *Files) (Index, error) {
 	if err := s.TruncateFile(files); err != nil {
 		return s.Index, err
@@ -203,7 +201,7 @@ func (s *Segment) flushIndex(files *Files, x *Index) error {
 	return x.with(files, func(w func() (io.WriterAt, error)) error { return x.flush(s.Base, true, w) })
 }
 
-// with lets do open the index file if it wants to, and releases it.
+// with calls do with a function that opens the index file on first use, and releases the file when do returns.
 func (x *Index) with(files *Files, do func(w func() (io.WriterAt, error)) error) error {
 	var h *Handle
 	err := do(func() (io.WriterAt, error) {
@@ -220,8 +218,8 @@ func (x *Index) with(files *Files, do func(w func() (io.WriterAt, error)) error)
 	return err
 }
 
-// Reserve makes sure that there is disk space for more bytes after End, in
-// steps, and returns up to where.
+// Reserve ensures that disk space is preallocated for more bytes after End. If it has to allocate, it adds
+// step extra bytes. It returns the byte position up to which space is preallocated.
 func (s *Segment) Reserve(files *Files, more, step int64) (int64, error) {
 	if s.End.Pos+more <= s.Reserved {
 		return s.Reserved, nil
@@ -235,7 +233,7 @@ func (s *Segment) Reserve(files *Files, more, step int64) (int64, error) {
 	return to, f.Preallocate(to)
 }
 
-// Sync makes what is written durable, but not the file's name.
+// Sync makes the segment's contents durable. It does not sync the file's directory entry.
 func (s *Segment) Sync(files *Files) error {
 	f, err := s.handle(files)
 	if err != nil {
@@ -245,7 +243,7 @@ func (s *Segment) Sync(files *Files) error {
 	return f.Sync()
 }
 
-// Check compares the file's header and size with what the segment should be.
+// Check returns ErrCorrupt if the segment's file cannot be opened, has the wrong header or is shorter than End.
 func (s *Segment) Check(files *Files) error {
 	f, err := files.Get(s.Name)
 	if err != nil {
@@ -273,7 +271,7 @@ func (s *Segment) Check(files *Files) error {
 	return nil
 }
 
-// Walk walks the segment from a mark to its end; see the function Walk.
+// Walk verifies each batch from position from to the segment's end, and calls fn for it; see the function Walk.
 func (s *Segment) Walk(files *Files, from Mark, fn func(at Mark, h *record.Header, batch []byte) error) (Mark, error) {
 	f, err := files.Get(s.Name)
 	if err != nil {
