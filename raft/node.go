@@ -312,6 +312,9 @@ func (n *Node) onApply(index uint64, events []meta.Event) {
 		case meta.MembersChanged, meta.ImageReplaced, meta.ClusterInfoSet:
 			n.membersChanged()
 		}
+		if _, installed := e.(meta.ImageReplaced); installed && n.opts.Metrics.Installed != nil {
+			n.opts.Metrics.Installed()
+		}
 	}
 	if n.opts.OnApply != nil {
 		n.opts.OnApply(index, events)

@@ -84,15 +84,13 @@ type Metrics struct {
 	Round func(took time.Duration)
 	// Proposed receives the duration of one Propose call. answered means that the state machine applied or rejected it.
 	Proposed func(took time.Duration, answered bool)
-	// Installed is meant to count installed snapshots, but the node does not call it.
+	// Installed, if not nil, is called for each snapshot that the node has installed.
 	Installed func()
 }
 
 func (o *Options) defaults() error {
 	if o.Metrics == nil {
-		o.Metrics = &Metrics{
-			Round: func(time.Duration) {}, Proposed: func(time.Duration, bool) {}, Installed: func() {},
-		}
+		o.Metrics = &Metrics{Round: func(time.Duration) {}, Proposed: func(time.Duration, bool) {}}
 	}
 	switch {
 	case o.Dir == "":

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -95,6 +96,9 @@ func TestClusterReturnBySnapshot(t *testing.T) {
 	if !strings.Contains(log.String(), "installed metadata snapshot") {
 		t.Fatal("the node did not return by a snapshot")
 	}
+	wait.Until(t, "the snapshot is counted", func() bool {
+		return regexp.MustCompile(`(?m)^chronik_raft_snapshots_installed_total [1-9]`).Match(call(t, gone, "GET /metrics", "").body)
+	})
 	inSyncAgain(t, c, append(names, "before")...)
 	call(t, gone, "GET /v1/topics/topic-07", "").want(t, http.StatusNotFound)
 	for _, n := range c.Nodes {
