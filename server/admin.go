@@ -188,7 +188,7 @@ func (b *Broker) State() telemetry.State { return b.replicas.State() }
 func (b *Broker) LogSizes() (list []LogSize) { return b.replicas.LogSizes() }
 
 // DiskSpace returns the total and free bytes of the data directory's volume.
-func (b *Broker) DiskSpace() (total, free int64, err error) { return b.replicas.DiskSpace() }
+func (b *Broker) DiskSpace() (total, free int64, err error) { return b.store.Volume() }
 
 // Corrupt is the store's callback for a log whose synced data is unreadable.
 func (b *Broker) Corrupt(id plog.ID, _ error) { b.replicas.Corrupt(id) }

@@ -17,6 +17,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/nodes"
 	"github.com/chroniklog/chronik/server/internal/producerids"
 	"github.com/chroniklog/chronik/server/internal/restore"
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/internal/spreader"
 	"github.com/chroniklog/chronik/server/internal/topicadmin"
 	"github.com/chroniklog/chronik/server/internal/topicmeta"
@@ -125,7 +126,7 @@ func (b *Broker) Start(ctx context.Context, m Metadata, store *plog.Store) error
 		return fmt.Errorf("start broker: %w", err)
 	}
 	b.entries.Start()
-	b.wg.Go(b.orphanLoop)
+	b.wg.Go(func() { retry.Every(b.ctx, b.o.Tuning.OrphanInterval, func() { b.AbortOrphans(b.ctx) }) })
 	b.wg.Go(b.nodes.KeepRegistered)
 	b.wg.Go(b.nodes.KeepRackPublished)
 	b.wg.Go(func() { b.topicMeta.RunOriginReview(b.ctx, b.cache.DescribeAll) })

@@ -40,7 +40,7 @@
 //	internal/producerids   allocates producer ids, and maps producer names to them
 //	internal/watch         notifies a partition's readers of changes, and shares their reads
 //	internal/confirm       shares one leadership check between concurrent requests
-//	internal/wake          wakes a goroutine without blocking
+//	internal/wake          wakes a goroutine without blocking, and waits for that
 //
 // # State machines and their runtimes
 //

@@ -75,9 +75,11 @@ func callLeaderOf[Q, A any](
 		a, err = m.There(ctx, leader, domain.LogID(e.Topic.ID, p), q)
 		return a, b.replicas.RemoteError(e, p, err)
 	}
-	ctx, done := b.startForwardedCall(ctx, e, p)
+	ctx, end := telemetry.StartForward(ctx, b.o.Tracer, e.Topic.Name, p)
 	a, err = m.There(ctx, leader, domain.LogID(e.Topic.ID, p), q)
-	return a, done(err)
+	err = b.replicas.RemoteError(e, p, err)
+	end(spanError(err))
+	return a, err
 }
 
 // callLeaderWithRetry is callLeader for a read-only method. During a failover, it waits up to
@@ -118,17 +120,6 @@ func (b *Broker) startForwardedAppend(ctx context.Context, e *hosted.TopicEntry,
 		}
 		err = b.replicas.RemoteError(e, p, err)
 		end(err)
-		return err
-	}
-}
-
-// startForwardedCall starts the span of any other forwarded request. done ends it and
-// translates the error.
-func (b *Broker) startForwardedCall(ctx context.Context, e *hosted.TopicEntry, p int32) (out context.Context, done func(error) error) {
-	ctx, end := telemetry.StartForward(ctx, b.o.Tracer, e.Topic.Name, p)
-	return ctx, func(err error) error {
-		err = b.replicas.RemoteError(e, p, err)
-		end(spanError(err))
 		return err
 	}
 }

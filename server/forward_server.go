@@ -106,7 +106,7 @@ func (l *Local) OffsetForTime(ctx context.Context, id plog.ID, ts int64) (offset
 	var m plog.TimeMatch
 	if err == nil {
 		m, ok, err = rep.FindTimeContext(ctx, ts)
-		err = l.wrapError("offset for time in", e, p, err)
+		err = l.b.wrapError("offset for time in", e, p.Number, err)
 	}
 	end(err)
 	return m.Offset, m.Timestamp, ok, err
@@ -125,7 +125,7 @@ func (l *Local) SetFence(ctx context.Context, id plog.ID, token string, expect *
 	rep, err := l.b.replicas.Open(e, p)
 	if err == nil {
 		offset, err = rep.SetFence(ctx, token, expect)
-		err = l.wrapError("set fence of", e, p, l.b.confirmRejection(ctx, e, rep, err))
+		err = l.b.wrapError("set fence of", e, p.Number, l.b.confirmRejection(ctx, e, rep, err))
 	}
 	end(err)
 	return offset, err
@@ -141,7 +141,7 @@ func (l *Local) KeyOffset(ctx context.Context, id plog.ID, key []byte) (offset i
 	rep, err := l.b.replicas.Open(e, p)
 	if err == nil {
 		offset, live, err = rep.Key(ctx, key)
-		err = l.wrapError("key in", e, p, err)
+		err = l.b.wrapError("key in", e, p.Number, err)
 	}
 	if err == nil && offset < 0 {
 		err = fmt.Errorf("%w in %s/%d", ErrUnknownKey, e.Topic.Name, p.Number)
@@ -160,18 +160,18 @@ func (l *Local) KeyOffsets(ctx context.Context, id plog.ID, k forward.Keys) (fou
 	rep, err := l.b.replicas.Open(e, p)
 	if err == nil {
 		found, err = rep.KeysFrom(ctx, k.From, k.Keys)
-		err = l.wrapError("keys in", e, p, err)
+		err = l.b.wrapError("keys in", e, p.Number, err)
 	}
 	end(err)
 	return found, err
 }
 
 // wrapError adds the operation and the partition to an error. It returns nil for nil.
-func (l *Local) wrapError(op string, e *hosted.TopicEntry, p *hosted.PartitionEntry, err error) error {
+func (b *Broker) wrapError(op string, e *hosted.TopicEntry, p int32, err error) error {
 	if err == nil {
 		return nil
 	}
-	return l.b.replicas.Explain(e, p.Number, fmt.Errorf("%s %s/%d: %w", op, e.Topic.Name, p.Number, err))
+	return b.replicas.Explain(e, p, fmt.Errorf("%s %s/%d: %w", op, e.Topic.Name, p, err))
 }
 
 // Confirm implements forward.Local.

@@ -95,9 +95,7 @@ func (b *Broker) Subscribe(topic string, p int32, ch chan<- struct{}) (cancel fu
 		}
 		return rep.Subscribe(ch), nil
 	}
-	ctx, cancel := context.WithCancel(b.drained)
-	b.wg.Go(func() { b.watchRemote(ctx, e, part, ch) })
-	return cancel, nil
+	return b.subscribeTo(watchTarget{}, e, part, ch), nil
 }
 
 // watchRemote long-polls a partition's leader and signals ch after each response.

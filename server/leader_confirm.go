@@ -103,8 +103,7 @@ func (l *Local) Confirmed(ctx context.Context, id plog.ID) (partition.Offsets, e
 		return b.confirmLeadership(ctx, e, rep)
 	})
 	if err != nil {
-		err = fmt.Errorf("confirm the leader of %s/%d: %w", e.Topic.Name, p.Number, err)
-		return partition.Offsets{}, b.replicas.Explain(e, p.Number, err)
+		return partition.Offsets{}, b.wrapError("confirm the leader of", e, p.Number, err)
 	}
 	return b.offsets(e, p)
 }

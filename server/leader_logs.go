@@ -65,7 +65,7 @@ func (b *Broker) fetch(ctx context.Context, e *hosted.TopicEntry, part *hosted.P
 	}
 	res.Batches, res.Aborted, res.Offsets, err = rep.ReadWithAbortedContext(ctx, req.Offset, req.MaxBytes)
 	if err = b.confirmRejection(ctx, e, rep, err); err != nil {
-		return ReadResult{}, b.replicas.Explain(e, req.Partition, fmt.Errorf("read %s/%d: %w", req.Topic, req.Partition, err))
+		return ReadResult{}, b.wrapError("read", e, req.Partition, err)
 	}
 	b.o.Metrics.Read.Add(float64(len(res.Batches)))
 	return res, nil
@@ -108,19 +108,26 @@ func callLocalByName[Q, A any](ctx context.Context, b *Broker, topic string, p i
 	return callLocal(ctx, b, e, p, m, q)
 }
 
+// callReplica calls f with this node's replica of a partition. op names the operation in f's errors.
+func callReplica[A any](b *Broker, topic string, p int32, op string, f func(*replica.Replica) (A, error)) (zero A, _ error) {
+	e, rep, err := b.open(topic, p)
+	if err != nil {
+		return zero, err
+	}
+	a, err := f(rep)
+	if err != nil {
+		return zero, b.wrapError(op, e, p, err)
+	}
+	return a, nil
+}
+
 // LeaderEpochEnd returns the offset at which a leader epoch ended. Consumers use it to detect
 // truncation after a change of leader (KIP-320). The result has epoch -1 if the partition has
 // not reached that epoch.
 func (l *LedLogs) LeaderEpochEnd(topic string, p, epoch int32) (partition.EpochEnd, error) {
-	e, rep, err := l.b.open(topic, p)
-	if err != nil {
-		return partition.EpochEnd{}, err
-	}
-	end, err := rep.LeaderEpochEnd(epoch)
-	if err != nil {
-		return partition.EpochEnd{}, l.b.replicas.Explain(e, p, fmt.Errorf("epoch end of %s/%d: %w", topic, p, err))
-	}
-	return end, nil
+	return callReplica(l.b, topic, p, "epoch end of", func(r *replica.Replica) (partition.EpochEnd, error) {
+		return r.LeaderEpochEnd(epoch)
+	})
 }
 
 // EpochAt returns the leader epoch in which the record at an offset was appended, or -1 if
@@ -174,28 +181,16 @@ func (l *LedLogs) MaxTimestamp(topic string, p int32) (offset, timestamp int64, 
 
 // Mark is replica.Replica.Mark for a partition that this node leads.
 func (l *LedLogs) Mark(_ context.Context, topic string, p int32, m record.Marker) (*replica.Pending, error) {
-	e, rep, err := l.b.open(topic, p)
-	if err != nil {
-		return nil, err
-	}
-	pending, err := rep.Mark(m)
-	if err != nil {
-		return nil, l.b.replicas.Explain(e, p, fmt.Errorf("end a transaction in %s/%d: %w", topic, p, err))
-	}
-	return pending, nil
+	return callReplica(l.b, topic, p, "end a transaction in", func(r *replica.Replica) (*replica.Pending, error) {
+		return r.Mark(m)
+	})
 }
 
 // OpenTransactions lists a partition's oldest open transactions.
 func (l *LedLogs) OpenTransactions(topic string, p int32, limit int) ([]partition.OpenTransaction, error) {
-	e, rep, err := l.b.open(topic, p)
-	if err != nil {
-		return nil, err
-	}
-	list, err := rep.OpenTransactions(limit)
-	if err != nil {
-		return nil, l.b.replicas.Explain(e, p, fmt.Errorf("transactions of %s/%d: %w", topic, p, err))
-	}
-	return list, nil
+	return callReplica(l.b, topic, p, "transactions of", func(r *replica.Replica) ([]partition.OpenTransaction, error) {
+		return r.OpenTransactions(limit)
+	})
 }
 
 // Abandon aborts a producer's open transaction in a partition, without its coordinator. It is
@@ -207,7 +202,7 @@ func (l *LedLogs) Abandon(ctx context.Context, topic string, p int32, producer i
 	}
 	list, err := rep.OpenTransactions(math.MaxInt)
 	if err != nil {
-		return l.b.replicas.Explain(e, p, fmt.Errorf("abort in %s/%d: %w", topic, p, err))
+		return l.b.wrapError("abort in", e, p, err)
 	}
 	for _, t := range list {
 		if t.ProducerID != producer {
@@ -224,15 +219,7 @@ func (l *LedLogs) Abandon(ctx context.Context, topic string, p int32, producer i
 
 // ActiveProducers lists the idempotent producers whose state a partition keeps.
 func (l *LedLogs) ActiveProducers(topic string, p int32) ([]partition.ActiveProducer, error) {
-	e, rep, err := l.b.open(topic, p)
-	if err != nil {
-		return nil, err
-	}
-	list, err := rep.ActiveProducers()
-	if err != nil {
-		return nil, l.b.replicas.Explain(e, p, fmt.Errorf("producers of %s/%d: %w", topic, p, err))
-	}
-	return list, nil
+	return callReplica(l.b, topic, p, "producers of", (*replica.Replica).ActiveProducers)
 }
 
 // Expiries returns what retention.ms may delete from a partition up to a time in Unix milliseconds.

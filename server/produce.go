@@ -267,7 +267,7 @@ func (b *Broker) appendFailed(span *telemetry.Append, e *hosted.TopicEntry, p in
 		b.o.Metrics.Rejected.WithLabelValues("disk_full").Inc()
 	}
 	e.Partitions[p].NoteResumed(err)
-	err = b.replicas.Explain(e, p, fmt.Errorf("append %s/%d: %w", e.Topic.Name, p, err))
+	err = b.wrapError("append", e, p, err)
 	if span != nil {
 		span.Fail(err)
 	}

@@ -196,9 +196,8 @@ func (b *Broker) noteRejected(log plog.ID, topic string, seq partition.ProducerS
 	if log.Topic == (TopicID{}) {
 		key = keys[1]
 	}
-	var gap *partition.SequenceGapError
-	switch {
-	case errors.As(cause, &gap):
+	switch gap, isGap := errors.AsType[*partition.SequenceGapError](cause); {
+	case isGap:
 		if gap.Retriable {
 			r.note(now, key, seq)
 		}

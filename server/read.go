@@ -128,7 +128,7 @@ func (b *Broker) readOnce(ctx context.Context, e *hosted.TopicEntry, rep *replic
 	}
 	batches, offsets, err := rep.ReadContext(ctx, req.Offset, req.MaxBytes, req.Isolation)
 	if err = b.confirmRejection(ctx, e, rep, err); err != nil {
-		return ReadResult{}, b.replicas.Explain(e, req.Partition, fmt.Errorf("read %s/%d: %w", req.Topic, req.Partition, err))
+		return ReadResult{}, b.wrapError("read", e, req.Partition, err)
 	}
 	b.o.Metrics.Read.Add(float64(len(batches)))
 	return ReadResult{TopicID: e.Topic.ID, Batches: batches, Offsets: offsets}, nil
@@ -154,8 +154,7 @@ func (b *Broker) offsets(e *hosted.TopicEntry, part *hosted.PartitionEntry) (par
 		return partition.Offsets{}, err
 	}
 	if err := rep.TailKnown(); err != nil {
-		p := part.Number
-		return partition.Offsets{}, b.replicas.Explain(e, p, fmt.Errorf("offsets of %s/%d: %w", e.Topic.Name, p, err))
+		return partition.Offsets{}, b.wrapError("offsets of", e, part.Number, err)
 	}
 	return rep.Offsets(), nil
 }

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/domain"
@@ -164,13 +163,7 @@ func (l *LedLogs) FollowerOffsets(topic string, p int32, rack string) (_ partiti
 
 // FollowerEpochEnd is LeaderEpochEnd for the log of a follower, which may end before the leader's.
 func (l *LedLogs) FollowerEpochEnd(topic string, p, epoch int32) (partition.EpochEnd, error) {
-	e, rep, err := l.b.open(topic, p)
-	if err != nil {
-		return partition.EpochEnd{}, err
-	}
-	end, err := rep.FollowerEpochEnd(epoch)
-	if err != nil {
-		return partition.EpochEnd{}, l.b.replicas.Explain(e, p, fmt.Errorf("epoch end of %s/%d: %w", topic, p, err))
-	}
-	return end, nil
+	return callReplica(l.b, topic, p, "epoch end of", func(r *replica.Replica) (partition.EpochEnd, error) {
+		return r.FollowerEpochEnd(epoch)
+	})
 }

@@ -61,8 +61,8 @@ func (b *Broker) RecordForTime(ctx context.Context, topic string, p int32, q Tim
 			return 0, 0, false, fmt.Errorf("record for time in %s/%d: %w", topic, p, err)
 		}
 		res, err := b.Read(ctx, req)
-		if start, trimmed := logStartOf(err); trimmed && start > req.Offset {
-			req.Offset = start
+		if trimmed, ok := errors.AsType[*OffsetTrimmedError](err); ok && trimmed.LogStart > req.Offset {
+			req.Offset = trimmed.LogStart
 			continue
 		}
 		if errors.Is(err, partition.ErrOffsetBeyondEnd) {
@@ -125,19 +125,6 @@ func (b *Broker) timeFollower(e *hosted.TopicEntry, part *hosted.PartitionEntry,
 	rep := b.replicas.InSyncFollower(part)
 	in, ok := caughtUp(rep, q.Known)
 	return rep, in, ok && !e.Limits.EverCompacted()
-}
-
-// logStartOf returns the log start offset that a trimmed-offset error carries.
-func logStartOf(err error) (int64, bool) {
-	var explained *OffsetTrimmedError
-	var plain *partition.OffsetTrimmedError
-	switch {
-	case errors.As(err, &explained):
-		return explained.LogStart, true
-	case errors.As(err, &plain):
-		return plain.LogStart, true
-	}
-	return 0, false
 }
 
 // scanTimes returns the first data record of batches at or after the offset from

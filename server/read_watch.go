@@ -14,12 +14,6 @@ import (
 // after a whole interval without listeners, so that consecutive long polls reuse it.
 const watchInterval = time.Second
 
-// watchSource signals the changes of a partition.
-type watchSource struct {
-	target watchTarget
-	cancel func()
-}
-
 // watchTarget is what a watch subscribes to. The watch subscribes again when it changes, because
 // a long poll of an unreachable leader reports neither its replacement nor the topic's deletion.
 type watchTarget struct {
@@ -39,43 +33,35 @@ func (b *Broker) Watch(topic string, p int32, changed func()) (cancel func(), er
 	return part.WatchState().Listen(changed, func() {
 		// Subscribe before returning: the caller reads next, and must be notified of what it misses.
 		changes := make(chan struct{}, 1)
-		source := b.subscribeTo(b.currentTarget(e, part), e, part, changes)
-		b.wg.Go(func() { b.runWatch(e, part, source, changes) })
+		target := b.currentTarget(e, part)
+		unsubscribe := b.subscribeTo(target, e, part, changes)
+		b.wg.Go(func() { b.runWatch(e, part, target, unsubscribe, changes) })
 	}), nil
 }
 
+// currentTarget selects this node's replica if its high watermark follows the leader's.
 func (b *Broker) currentTarget(e *hosted.TopicEntry, part *hosted.PartitionEntry) watchTarget {
-	if rep := b.currentReplica(e, part); rep != nil {
-		return watchTarget{replica: rep}
+	// A follower that has lost the controller would not learn that it has left the ISR.
+	if s := part.State(); s.Leader == b.o.Node || b.replicas.InSync(s) && !b.nodes.Isolated() {
+		if rep, err := b.replicas.Open(e, part); err == nil { // otherwise a read reports the error
+			return watchTarget{replica: rep}
+		}
 	}
 	return watchTarget{leaderEpoch: part.State().LeaderEpoch, deleted: b.cache.TopicByID(e.Topic.ID) == nil}
 }
 
-// currentReplica returns this node's replica if its high watermark follows the leader's, or nil.
-func (b *Broker) currentReplica(e *hosted.TopicEntry, part *hosted.PartitionEntry) *replica.Replica {
-	// A follower that has lost the controller would not learn that it has left the ISR.
-	if s := part.State(); s.Leader != b.o.Node && (!b.replicas.InSync(s) || b.nodes.Isolated()) {
-		return nil
-	}
-	rep, err := b.replicas.Open(e, part)
-	if err != nil {
-		return nil // a read reports the error
-	}
-	return rep
-}
-
-func (b *Broker) subscribeTo(target watchTarget, e *hosted.TopicEntry, part *hosted.PartitionEntry, changes chan<- struct{}) watchSource {
+func (b *Broker) subscribeTo(target watchTarget, e *hosted.TopicEntry, part *hosted.PartitionEntry, changes chan<- struct{}) (cancel func()) {
 	if target.replica != nil {
-		return watchSource{target, target.replica.Subscribe(changes)}
+		return target.replica.Subscribe(changes)
 	}
 	ctx, cancel := context.WithCancel(b.drained)
 	b.wg.Go(func() { b.watchRemote(ctx, e, part, changes) })
-	return watchSource{target, cancel}
+	return cancel
 }
 
 // runWatch notifies the listeners, so that a commit cycle does not wait for thousands of them.
-func (b *Broker) runWatch(e *hosted.TopicEntry, part *hosted.PartitionEntry, source watchSource, changes chan struct{}) {
-	defer func() { source.cancel() }()
+func (b *Broker) runWatch(e *hosted.TopicEntry, part *hosted.PartitionEntry, target watchTarget, unsubscribe func(), changes chan struct{}) {
+	defer func() { unsubscribe() }()
 	w, tick := part.WatchState(), time.NewTicker(watchInterval)
 	defer tick.Stop()
 	for {
@@ -92,9 +78,9 @@ func (b *Broker) runWatch(e *hosted.TopicEntry, part *hosted.PartitionEntry, sou
 		case <-b.draining:
 			return
 		}
-		if target := b.currentTarget(e, part); target != source.target {
-			source.cancel()
-			source = b.subscribeTo(target, e, part, changes)
+		if next := b.currentTarget(e, part); next != target {
+			unsubscribe()
+			target, unsubscribe = next, b.subscribeTo(next, e, part, changes)
 			wake.Signal(changes)
 		}
 	}

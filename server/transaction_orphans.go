@@ -37,19 +37,6 @@ type orphanChecks struct {
 	checked map[plog.ID]int32
 }
 
-func (b *Broker) orphanLoop() {
-	t := time.NewTicker(b.o.Tuning.OrphanInterval)
-	defer t.Stop()
-	for {
-		select {
-		case <-t.C:
-			b.AbortOrphans(b.ctx)
-		case <-b.ctx.Done():
-			return
-		}
-	}
-}
-
 // AbortOrphans aborts the open transactions that no coordinator knows, in the
 // partitions that this node leads. The broker calls it every minute.
 func (b *Broker) AbortOrphans(ctx context.Context) {

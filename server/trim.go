@@ -39,10 +39,10 @@ func (l *Local) Trim(ctx context.Context, id plog.ID, before int64) (logStart in
 		if err != nil && !LeaderMoved(err) && !dependsOnLogState(err) { // only these are rejected before anything is deleted
 			err = fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 		}
-		err = l.wrapError("trim", e, p, l.b.confirmRejection(ctx, e, rep, err))
+		err = l.b.wrapError("trim", e, p.Number, l.b.confirmRejection(ctx, e, rep, err))
 	}
 	if err == nil {
-		err = l.wrapError("trim the other replicas of", e, p, l.b.trimFollowers(ctx, e, p, logStart))
+		err = l.b.wrapError("trim the other replicas of", e, p.Number, l.b.trimFollowers(ctx, e, p, logStart))
 	}
 	end(err)
 	return logStart, err

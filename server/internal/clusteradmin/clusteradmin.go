@@ -3,7 +3,6 @@
 package clusteradmin
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -94,23 +93,18 @@ type NodeLoad struct {
 func (a *Admin) Load(ctx context.Context) []NodeLoad {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	var all []NodeLoad
-	fenced := make(map[domain.NodeID]bool)
-	a.meta.View(func(img *meta.Image) {
-		for _, n := range img.Brokers() {
-			all = append(all, NodeLoad{Node: n.ID})
-			fenced[n.ID] = n.Fenced
-		}
-	})
-	slices.SortFunc(all, func(x, y NodeLoad) int { return cmp.Compare(x.Node, y.Node) })
+	var brokers []meta.Broker
+	a.meta.View(func(img *meta.Image) { brokers = img.Brokers() })
+	all := make([]NodeLoad, len(brokers))
 	var wg sync.WaitGroup
-	for i := range all {
+	for i, broker := range brokers {
 		n := &all[i]
+		n.Node = broker.ID
 		if n.Node == a.o.Node {
 			n.Load, n.Answered = a.replicas.LocalLoad(), true
 			continue
 		}
-		if a.nodes.Peers == nil || fenced[n.Node] {
+		if a.nodes.Peers == nil || broker.Fenced {
 			continue
 		}
 		wg.Go(func() {

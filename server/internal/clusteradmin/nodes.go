@@ -122,7 +122,7 @@ func (a *Admin) moveReplicas(ctx context.Context, id domain.NodeID, throttle int
 func (a *Admin) RemoveNode(ctx context.Context, id domain.NodeID) error {
 	op := fmt.Sprintf("remove node %d", id)
 	_, err := a.Node(id)
-	switch {
+	switch group := a.meta.Status(); {
 	case err == nil:
 		_, err := a.ProposeInChunks(ctx, &meta.RemoveBroker{ID: id})
 		if errors.Is(err, meta.ErrConflict) { // it is alive, or has replicas
@@ -131,7 +131,7 @@ func (a *Admin) RemoveNode(ctx context.Context, id domain.NodeID) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", op, err)
 		}
-	case !a.member(id):
+	case !slices.Contains(group.Voters, id) && !slices.Contains(group.Learners, id):
 		return fmt.Errorf("%s: %w", op, err)
 	}
 	if err := a.forgetNodeConfigs(ctx, id); err != nil {
@@ -147,12 +147,6 @@ func (a *Admin) RemoveNode(ctx context.Context, id domain.NodeID) error {
 		return fmt.Errorf("%s: %w", op, err)
 	}
 	return nil
-}
-
-// member reports whether a node belongs to the metadata group.
-func (a *Admin) member(id domain.NodeID) bool {
-	s := a.meta.Status()
-	return slices.Contains(s.Voters, id) || slices.Contains(s.Learners, id)
 }
 
 // MoveController makes a node the controller, and returns once this node sees the change. It

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/wake"
 	"github.com/chroniklog/chronik/server/partition"
 )
 
@@ -32,12 +33,10 @@ func (q *Rounds) Join(ctx context.Context, confirm func() error) error {
 	round := q.next
 	if round != nil {
 		q.mu.Unlock()
-		select {
-		case <-round.done:
-			return round.err
-		case <-ctx.Done():
+		if !wake.Wait(ctx, round.done) {
 			return fmt.Errorf("%w: %w", partition.ErrOffsetNotAvailable, context.Cause(ctx))
 		}
+		return round.err
 	}
 	round = &confirmRound{done: make(chan struct{})}
 	if before := q.running; before != nil {

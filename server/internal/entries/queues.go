@@ -61,8 +61,7 @@ func (q *Queues) applied(events []meta.Event) {
 
 // Get returns the entry of a queue from this node's metadata.
 func (q *Queues) Get(name string) (e domain.Entry, ok bool) {
-	q.meta.View(func(img *meta.Image) { e, ok = img.Entry(metalog.QueueSpace, name) })
-	return e, ok
+	return q.meta.Entry(metalog.QueueSpace, name)
 }
 
 // List returns all entries from this node's metadata.
@@ -125,14 +124,7 @@ func (q *Queues) Set(ctx context.Context, name string, value []byte, version, gu
 	if guard != 0 {
 		cmd.While = []meta.EntryAt{{Space: metalog.QueueGuardSpace, Key: metalog.QueueGuardSpace, Version: guard}}
 	}
-	res, err := q.meta.Propose(ctx, cmd)
-	if err != nil {
-		return 0, err
-	}
-	if err := q.meta.AwaitIndex(ctx, res.Index); err != nil {
-		return 0, fmt.Errorf("%w: %w", domain.ErrOutcomeUnknown, err)
-	}
-	return res.Index, nil
+	return q.meta.Commit(ctx, cmd)
 }
 
 // AwaitVisible waits until every live node has applied the change with this index.

@@ -111,14 +111,11 @@ func (s *Schemas) Commit(ctx context.Context, version uint64, changes []meta.Ent
 	if s.meta.RestoreInProgress() {
 		return fmt.Errorf("%w: a backup is being restored; retry when the restore has finished", domain.ErrUnavailable)
 	}
-	res, err := s.meta.Propose(ctx, &meta.SetEntries{Space: metalog.SchemaSpace, Changes: changes, While: []meta.EntryAt{
+	index, err := s.meta.Commit(ctx, &meta.SetEntries{Space: metalog.SchemaSpace, Changes: changes, While: []meta.EntryAt{
 		{Space: metalog.SchemaSpace, Key: metalog.SchemaStateKey, Version: version}, {Space: metalog.RestoreSpace, Key: metalog.RestoreKey},
 	}})
 	if err != nil {
 		return err
 	}
-	if err := s.meta.AwaitIndex(ctx, res.Index); err != nil {
-		return fmt.Errorf("%w: %w", domain.ErrOutcomeUnknown, err)
-	}
-	return s.nodes.AwaitAllNodes(ctx, res.Index)
+	return s.nodes.AwaitAllNodes(ctx, index)
 }

@@ -2,6 +2,7 @@ package hosted
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"sort"
 	"strings"
@@ -57,8 +58,12 @@ func (d *Cache) Partition(name string, p int32) (*TopicEntry, *PartitionEntry, e
 	return e, part, err
 }
 
-// list returns at most limit topics, by name, after the given one.
-func (d *Cache) list(prefix, after string, limit int) (list []*TopicEntry, more bool) {
+// maxListed limits one page of DescribeTopics.
+const maxListed = 10_000
+
+// DescribeTopics describes at most limit topics whose names have the prefix and sort after the given name.
+func (d *Cache) DescribeTopics(prefix, after string, limit int) (list []domain.Topic, more bool) {
+	list, limit = []domain.Topic{}, min(max(limit, 0), maxListed)
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	from := sort.SearchStrings(d.names, prefix)
@@ -72,7 +77,7 @@ func (d *Cache) list(prefix, after string, limit int) (list []*TopicEntry, more 
 		if len(list) == limit {
 			return list, true
 		}
-		list = append(list, d.byName[name])
+		list = append(list, d.byName[name].Topic)
 	}
 	return list, false
 }
@@ -81,11 +86,7 @@ func (d *Cache) list(prefix, after string, limit int) (list []*TopicEntry, more 
 func (d *Cache) All() []*TopicEntry {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	list := make([]*TopicEntry, 0, len(d.byID))
-	for _, e := range d.byID {
-		list = append(list, e)
-	}
-	return list
+	return slices.AppendSeq(make([]*TopicEntry, 0, len(d.byID)), maps.Values(d.byID))
 }
 
 // apply replaces and removes topics atomically. It returns the removed entries.
@@ -130,11 +131,7 @@ type recentDeletions struct {
 func (d *Cache) noteDeleted(gone []domain.TopicID, now time.Time) {
 	d.deleted.mu.Lock()
 	defer d.deleted.mu.Unlock()
-	for name, at := range d.deleted.at {
-		if now.Sub(at) >= recentDeletionTTL {
-			delete(d.deleted.at, name)
-		}
-	}
+	maps.DeleteFunc(d.deleted.at, func(_ string, at time.Time) bool { return now.Sub(at) >= recentDeletionTTL })
 	for _, id := range gone {
 		if e := d.TopicByID(id); e != nil {
 			d.deleted.at[e.Topic.Name] = now
@@ -186,19 +183,6 @@ func (d *Cache) CurrentVersion() uint64 {
 	defer d.mu.RUnlock()
 	return d.version
 }
-
-// DescribeTopics describes at most limit topics whose names have the prefix and sort after the given name.
-func (d *Cache) DescribeTopics(prefix, after string, limit int) (list []domain.Topic, more bool) {
-	entries, more := d.list(prefix, after, min(max(limit, 0), maxListed))
-	list = make([]domain.Topic, len(entries))
-	for i, e := range entries {
-		list[i] = e.Topic
-	}
-	return list, more
-}
-
-// maxListed limits one page of DescribeTopics.
-const maxListed = 10_000
 
 // DescribeAll describes every topic, in no order.
 func (d *Cache) DescribeAll() (list []domain.Topic) {

@@ -30,16 +30,16 @@ func TestCacheList(t *testing.T) {
 		{"", "", 0, "", true},
 	}
 	for _, tt := range tests {
-		list, more := d.list(tt.prefix, tt.after, tt.limit)
+		list, more := d.DescribeTopics(tt.prefix, tt.after, tt.limit)
 		got := ""
 		for i, e := range list {
 			if i > 0 {
 				got += " "
 			}
-			got += e.Topic.Name
+			got += e.Name
 		}
 		if got != tt.want || more != tt.more {
-			t.Errorf("list(%q, %q, %d) = %q, %v; want %q, %v", tt.prefix, tt.after, tt.limit, got, more, tt.want, tt.more)
+			t.Errorf("DescribeTopics(%q, %q, %d) = %q, %v; want %q, %v", tt.prefix, tt.after, tt.limit, got, more, tt.want, tt.more)
 		}
 	}
 }
@@ -64,7 +64,7 @@ func TestCacheNameReuse(t *testing.T) {
 	if _, err := d.Topic("t"); !errors.Is(err, domain.ErrUnknownTopic) {
 		t.Errorf("after removal: %v", err)
 	}
-	if list, _ := d.list("", "", 10); len(list) != 0 {
+	if list, _ := d.DescribeTopics("", "", 10); len(list) != 0 {
 		t.Errorf("list has %d", len(list))
 	}
 }

@@ -22,19 +22,17 @@ func (h *Replicas) DescribeConfigs(t domain.Topic) []domain.ConfigEntry {
 	defaults := h.nodes.WithDefaults(nil, t.Internal)
 	list := make([]domain.ConfigEntry, len(entries))
 	for i, e := range entries {
-		list[i] = domain.ConfigEntry{Name: e.Name, Value: e.Value, Default: e.Default, IsDefault: !e.Set}
-		if value, ok := defaults[e.Name]; ok {
-			list[i].Default = value
-			if !e.Set {
-				list[i].Value = value
-			}
-		}
+		value, overridden := defaults[e.Name]
 		if e.Name == "min.insync.replicas" && h.o.MinInsync > 0 {
-			list[i].Default = strconv.Itoa(h.defaultMinISR(int(t.ReplicationFactor)))
+			value, overridden = strconv.Itoa(h.defaultMinISR(int(t.ReplicationFactor))), true
+		}
+		if overridden {
+			e.Default = value
 			if !e.Set {
-				list[i].Value = list[i].Default
+				e.Value = value
 			}
 		}
+		list[i] = domain.ConfigEntry{Name: e.Name, Value: e.Value, Default: e.Default, IsDefault: !e.Set}
 	}
 	return list
 }

@@ -28,8 +28,8 @@ func (p *PartitionEntry) NoteAccepted(epoch int32) {
 
 // NoteResumed records the resume count that a leader reports when it rejects an append.
 func (p *PartitionEntry) NoteResumed(err error) {
-	var by *partition.NotLeaderError
-	if !errors.As(err, &by) || by.Resumed == 0 {
+	by, ok := errors.AsType[*partition.NotLeaderError](err)
+	if !ok || by.Resumed == 0 {
 		return
 	}
 	next := int64(by.Epoch)<<32 | int64(by.Resumed)

@@ -11,13 +11,12 @@ import (
 
 // Explain adds to a partition's error what only the node knows: the leader's address, or why the replica closed.
 func (h *Replicas) Explain(e *TopicEntry, p int32, err error) error {
-	var notLeader *partition.NotLeaderError
-	switch {
+	switch notLeader, isNotLeader := errors.AsType[*partition.NotLeaderError](err); {
 	case errors.Is(err, domain.ErrOutcomeUnknown): // the errors below say that nothing was applied
-	case errors.As(err, &notLeader) && notLeader.Leader == 0 && notLeader.Resumed > 0:
+	case isNotLeader && notLeader.Leader == 0 && notLeader.Resumed > 0:
 		// Keep notLeader in the chain, because the sender of the append needs its resume count.
 		return fmt.Errorf("%s/%d: %w: %w", e.Topic.Name, p, domain.ErrNoLeader, notLeader)
-	case errors.As(err, &notLeader):
+	case isNotLeader:
 		if info := h.partitionInfo(e, e.Partitions[p]); len(info.WaitingFor) > 0 {
 			return fmt.Errorf("%s/%d: %w: node %d has restarted and must compare its log with those on nodes %v; "+
 				"start them, or run an unclean election", e.Topic.Name, p, domain.ErrNoLeader, info.Leader, info.WaitingFor)

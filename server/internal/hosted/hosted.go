@@ -65,7 +65,7 @@ func New(ctx context.Context, o *domain.Options, log *metalog.Log, ns *nodes.Set
 	return &Replicas{
 		o: o, meta: log, nodes: ns, topicMeta: m, leadership: local, cache: newCache(), ctx: ctx,
 		builders: new(replica.Builders), replicates: telemetry.NewReplicates(o.Tracer), pace: replication.NewPace(o.Now),
-		pending: newPendingChanges(), removals: newRemovalQueue(),
+		pending: newPendingChanges(), removals: removalQueue{wake: make(chan struct{}, 1)},
 		roles: newPartitionQueue(), isr: newPartitionQueue(), checks: newPartitionQueue(),
 	}
 }

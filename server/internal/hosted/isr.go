@@ -90,7 +90,11 @@ func (h *Replicas) proposeISR(e *TopicEntry, p *PartitionEntry) {
 	switch {
 	case err == nil:
 		r.ProposalStands(proposal) // until the cache reflects it
-		h.countISR(len(isr), len(cmd.ISR))
+		if len(cmd.ISR) < len(isr) {
+			h.o.Metrics.ISRShrunk.Inc()
+		} else {
+			h.o.Metrics.ISRGrown.Inc()
+		}
 		h.o.Logger.Info("in-sync replicas changed", "topic", e.Topic.Name, "partition", p.Number,
 			"isr", cmd.ISR, "epoch", cmd.LeaderEpoch)
 		return

@@ -2,7 +2,6 @@ package hosted
 
 import (
 	"cmp"
-	"context"
 	"maps"
 	"slices"
 	"sync"
@@ -366,9 +365,7 @@ func (h *Replicas) demote(c *comparison, successor domain.NodeID, successorEpoch
 	check.mu.Lock()
 	check.ended = int64(c.state.LeaderEpoch) + 1 // it may be applied even if it times out
 	check.mu.Unlock()
-	ctx, cancel := context.WithTimeout(h.ctx, roleRequestTimeout)
-	defer cancel()
-	if err := h.meta.ProposeAndAwait(ctx, "demote a replica", cmd); err != nil {
+	if err := h.propose("demote a replica", cmd); err != nil {
 		h.o.Logger.Debug("a replica was not demoted yet", "topic", c.entry.Topic.Name, "partition", c.part.Number, "error", err)
 		return false
 	}

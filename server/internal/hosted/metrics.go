@@ -37,16 +37,12 @@ func (h *Replicas) State() telemetry.State {
 	})
 	s.OfflinePartitions += h.CountWaiting()
 	h.scans.add(&s, h.o.Now, func(s *telemetry.State) {
-		h.observeRacks(s)
+		r := h.nodes.Racks()
+		s.UnderSpread, s.OneRack, s.RaftNeedsOneRack = r.UnderSpreadPartitions, r.OneRackPartitions, r.QuorumNeedsOneRack
 		s.LogBytes = h.store.Size()
 		h.observeLed(s)
 	})
 	return s
-}
-
-func (h *Replicas) observeRacks(s *telemetry.State) {
-	r := h.nodes.Racks()
-	s.UnderSpread, s.OneRack, s.RaftNeedsOneRack = r.UnderSpreadPartitions, r.OneRackPartitions, r.QuorumNeedsOneRack
 }
 
 // scanReuseFactor is how long later scrapes reuse the result of a scan of all partitions, as a
@@ -135,23 +131,6 @@ func keepWorst(worst map[domain.NodeID]*telemetry.Lag, l *partition.Lag) {
 	w.Behind = max(w.Behind, time.Duration(l.Ms)*time.Millisecond)
 }
 
-func (h *Replicas) countISR(from, to int) {
-	if to < from {
-		h.o.Metrics.ISRShrunk.Inc()
-	} else {
-		h.o.Metrics.ISRGrown.Inc()
-	}
-}
-
-// countElection counts an election of this node. failover means that the previous leader is down or absent.
-func (h *Replicas) countElection(failover bool) {
-	if failover {
-		h.o.Metrics.Elected.Failover.Inc()
-	} else {
-		h.o.Metrics.Elected.Handover.Inc()
-	}
-}
-
 // LogSize is the log of a partition on this node.
 type LogSize struct {
 	Topic     string
@@ -179,9 +158,6 @@ func (h *Replicas) LogSizes() (list []LogSize) {
 	}
 	return list
 }
-
-// DiskSpace returns the total and free bytes of the data directory's volume.
-func (h *Replicas) DiskSpace() (total, free int64, err error) { return h.store.Volume() }
 
 // LocalLoad returns this node's counters.
 func (h *Replicas) LocalLoad() telemetry.Load {

@@ -40,7 +40,7 @@ func (h *Replicas) openReplica(e *TopicEntry, p *PartitionEntry) (*replica.Repli
 		return nil, h.GoneError(e)
 	}
 	state := p.State()
-	if !slices.Contains(state.Replicas, h.o.Node) {
+	if !h.Assigned(state) {
 		return nil, h.LeaderError(state.Leader)
 	}
 	if p.corrupt.Load() {
@@ -205,31 +205,24 @@ const recoveryBytes = 1 << 20
 
 // recoverPartitions opens, in the background, the replicas whose first request would wait for a long replay.
 func (h *Replicas) recoverPartitions() {
-	var opens []func() error
+	due := newPartitionQueue()
 	for _, e := range h.cache.All() {
 		for _, p := range e.Partitions {
 			log, ok := h.store.Log(domain.LogID(e.Topic.ID, p.Number))
-			if !ok || !h.Assigned(p.State()) || log.BytesAfterState() < recoveryBytes {
-				continue
+			if ok && h.Assigned(p.State()) && log.BytesAfterState() >= recoveryBytes {
+				h.recovering.Add(1)
+				due.add(e, p)
 			}
-			opens = append(opens, func() error {
-				// One broken partition must not keep the node unready. Its requests try again.
-				defer h.recovering.Add(-1)
-				if _, err := h.Open(e, p); err != nil && h.ctx.Err() == nil {
-					h.o.Logger.Warn("partition recovery failed", "topic", e.Topic.Name, "partition", p.Number, "error", err)
-				}
-				return nil
-			})
 		}
 	}
-	h.recovering.Store(int64(len(opens)))
 	h.wg.Go(func() {
-		var g errgroup.Group
-		g.SetLimit(rolesParallel)
-		for _, open := range opens {
-			g.Go(open)
-		}
-		_ = g.Wait() // errors are logged
+		due.process(func(e *TopicEntry, p *PartitionEntry) {
+			// One broken partition must not keep the node unready. Its requests try again.
+			defer h.recovering.Add(-1)
+			if _, err := h.Open(e, p); err != nil && h.ctx.Err() == nil {
+				h.o.Logger.Warn("partition recovery failed", "topic", e.Topic.Name, "partition", p.Number, "error", err)
+			}
+		})
 	})
 }
 

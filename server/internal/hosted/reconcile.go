@@ -87,13 +87,8 @@ func (t *pendingChanges) take() metadataChanges {
 
 // reconciler keeps the cache up to date with the image until Close.
 func (h *Replicas) reconciler() {
-	for {
-		select {
-		case <-h.pending.wake:
-			h.reconcile(h.pending.take())
-		case <-h.ctx.Done():
-			return
-		}
+	for wake.Wait(h.ctx, h.pending.wake) {
+		h.reconcile(h.pending.take())
 	}
 }
 
@@ -205,7 +200,11 @@ func (h *Replicas) updatePartition(e *TopicEntry, p *PartitionEntry, s *meta.Par
 	}
 	h.logLeadership(e.Topic.Name, p.Number, was, s)
 	if s.Leader == h.o.Node && was.Leader != s.Leader {
-		h.countElection(was.Leader == 0 || h.meta.Fenced(was.Leader))
+		if was.Leader == 0 || h.meta.Fenced(was.Leader) {
+			h.o.Metrics.Elected.Failover.Inc()
+		} else {
+			h.o.Metrics.Elected.Handover.Inc()
+		}
 	}
 	fresh := *s // a copy, so that it does not keep the clone of the whole topic alive
 	p.check.noteState(h.o.Node, was, s)

@@ -23,8 +23,6 @@ type removalQueue struct {
 	wake   chan struct{}
 }
 
-func newRemovalQueue() removalQueue { return removalQueue{wake: make(chan struct{}, 1)} }
-
 func (q *removalQueue) add(e *TopicEntry) {
 	q.mu.Lock()
 	q.queued = append(q.queued, e)
@@ -43,17 +41,12 @@ func (q *removalQueue) take() []*TopicEntry {
 // removalLoop removes the logs of deleted topics until Close. At the next start, reconcileLogs
 // removes those that it did not get to.
 func (h *Replicas) removalLoop() {
-	for {
-		select {
-		case <-h.removals.wake:
-			for _, e := range h.removals.take() {
-				if err := h.removeTopicLogs(e); err != nil && h.ctx.Err() == nil {
-					h.o.Logger.Error("removing the logs of a deleted topic failed; the next start tries again",
-						"topic", e.Topic.Name, "error", err)
-				}
+	for wake.Wait(h.ctx, h.removals.wake) {
+		for _, e := range h.removals.take() {
+			if err := h.removeTopicLogs(e); err != nil && h.ctx.Err() == nil {
+				h.o.Logger.Error("removing the logs of a deleted topic failed; the next start tries again",
+					"topic", e.Topic.Name, "error", err)
 			}
-		case <-h.ctx.Done():
-			return
 		}
 	}
 }

@@ -83,18 +83,13 @@ func (h *Replicas) requeueAfter(delay time.Duration, q *partitionQueue, e *Topic
 // roleLoop applies the roles of the queued partitions until Close. One round finishes before
 // the next starts, so the role changes of a partition never run concurrently.
 func (h *Replicas) roleLoop() {
-	for {
-		select {
-		case <-h.roles.wake:
-			h.roles.process(func(e *TopicEntry, p *PartitionEntry) {
-				if err := h.applyRole(e, p); err != nil && h.ctx.Err() == nil {
-					h.o.Logger.Warn("a replica can't take its role yet", "topic", e.Topic.Name, "partition", p.Number, "error", err)
-					h.requeueAfter(roleRetryDelay, &h.roles, e, p)
-				}
-			})
-		case <-h.ctx.Done():
-			return
-		}
+	for wake.Wait(h.ctx, h.roles.wake) {
+		h.roles.process(func(e *TopicEntry, p *PartitionEntry) {
+			if err := h.applyRole(e, p); err != nil && h.ctx.Err() == nil {
+				h.o.Logger.Warn("a replica can't take its role yet", "topic", e.Topic.Name, "partition", p.Number, "error", err)
+				h.requeueAfter(roleRetryDelay, &h.roles, e, p)
+			}
+		})
 	}
 }
 
@@ -241,6 +236,13 @@ func (h *Replicas) LeaderFor(id plog.ID) (replication.Led, bool) {
 // roleRequestTimeout limits one metadata request during a role change, because the role
 // changes of other partitions wait for it.
 const roleRequestTimeout = 2 * time.Second
+
+// propose is ProposeAndAwait for background work, limited to roleRequestTimeout.
+func (h *Replicas) propose(op string, cmd meta.Command) error {
+	ctx, cancel := context.WithTimeout(h.ctx, roleRequestTimeout)
+	defer cancel()
+	return h.meta.ProposeAndAwait(ctx, op, cmd)
+}
 
 // Corrupt is the store's callback for a log whose synced data is unreadable. It does not block. If the partition has
 // other replicas, this one leaves the ISR and is replicated again from the leader. reconcileLogs reports the logs

@@ -3,7 +3,6 @@ package hosted
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"encoding/json"
 	"slices"
 	"strconv"
@@ -38,14 +37,10 @@ func (h *Replicas) publishWaiting(list []waitingPartition) bool {
 		})
 		cmd.Value, _ = json.Marshal(list[:min(len(list), maxWaiting)]) // never fails for this type
 	}
-	var stored meta.Entry
-	h.meta.View(func(img *meta.Image) { stored, _ = img.Entry(cmd.Space, cmd.Key) })
-	if bytes.Equal(stored.Value, cmd.Value) {
+	if stored, _ := h.meta.Entry(cmd.Space, cmd.Key); bytes.Equal(stored.Value, cmd.Value) {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(h.ctx, roleRequestTimeout)
-	defer cancel()
-	if err := h.meta.ProposeAndAwait(ctx, "list the waiting partitions", cmd); err != nil {
+	if err := h.propose("list the waiting partitions", cmd); err != nil {
 		h.o.Logger.Debug("the waiting partitions were not listed yet", "error", err)
 		return false
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metalog"
+	"github.com/chroniklog/chronik/server/internal/wake"
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
@@ -51,9 +52,7 @@ func (h *Replicas) FinishAppends(ctx context.Context, ids []plog.ID) {
 		}
 	}
 	for _, done := range inFlight {
-		select {
-		case <-done:
-		case <-ctx.Done():
+		if !wake.Wait(ctx, done) {
 			return
 		}
 	}

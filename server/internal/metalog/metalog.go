@@ -17,7 +17,6 @@ import (
 type Log struct {
 	Metadata
 	o        *domain.Options
-	history  history // nil if Metadata keeps none
 	progress progress
 
 	applied     atomic.Uint64          // the index of the last entry that was passed to Applied
@@ -38,17 +37,14 @@ func New(o *domain.Options) *Log {
 }
 
 // Open connects the Log to the metadata.
-func (l *Log) Open(m Metadata) {
-	l.Metadata = m
-	l.history, _ = m.(history)
-}
+func (l *Log) Open(m Metadata) { l.Metadata = m }
 
 // History visits the commands that this node's log still has, oldest first.
 func (l *Log) History(ctx context.Context, visit func(meta.Request, meta.Command)) error {
-	if l.history == nil {
-		return nil
+	if h, ok := l.Metadata.(history); ok {
+		return h.History(ctx, visit)
 	}
-	return l.history.History(ctx, visit)
+	return nil
 }
 
 // Metadata is the broker's view of the metadata log; *raft.Node implements it.
@@ -65,6 +61,12 @@ type Metadata interface {
 	// Ready is closed once a leader is known and the image has caught up.
 	Ready() <-chan struct{}
 	Members
+}
+
+// Entry finds an entry in this node's metadata.
+func (l *Log) Entry(space, key string) (e meta.Entry, ok bool) {
+	l.View(func(img *meta.Image) { e, ok = img.Entry(space, key) })
+	return e, ok
 }
 
 // Counts returns the number of topics and partitions in the cluster.

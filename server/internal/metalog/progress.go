@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/chroniklog/chronik/server/internal/wake"
 )
 
 // progress is how far the node's cache of topics has followed the metadata log.
@@ -49,9 +51,7 @@ func (l *Log) AwaitCondition(ctx context.Context, cond func() bool) error {
 		if cond() {
 			return nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !wake.Wait(ctx, changed) {
 			return context.Cause(ctx)
 		}
 	}
@@ -63,11 +63,9 @@ const FailoverPause = 50 * time.Millisecond
 
 // AwaitChange waits until the cache changes, for at most FailoverPause. It returns false if ctx is done.
 func (l *Log) AwaitChange(ctx context.Context) bool {
-	t := time.NewTimer(FailoverPause)
-	defer t.Stop()
 	select {
 	case <-l.Changed():
-	case <-t.C:
+	case <-time.After(FailoverPause):
 	case <-ctx.Done():
 	}
 	return ctx.Err() == nil

@@ -15,9 +15,22 @@ import (
 )
 
 // Propose sends a command to the metadata log and waits until it is applied, on this node or on the controller. Its
-// errors pass through Translate.
+// errors pass through Translate. The command counts as a write of the request unless it is the broker's bookkeeping,
+// which clients cannot observe.
 func (l *Log) Propose(ctx context.Context, cmd meta.Command) (meta.Result, error) {
-	res, err := l.proposeTracked(ctx, cmd)
+	bookkeeping := false
+	switch cmd := cmd.(type) {
+	case *meta.AllocateProducerIDs, *meta.MapProducer:
+		bookkeeping = true
+	case *meta.CreateTopic:
+		bookkeeping = cmd.Internal
+	case *meta.SetEntry:
+		bookkeeping = cmd.Space == OriginSpace || cmd.Space == LayoutsSpace || cmd.Space == BarrierSpace || cmd.Space == CompactedSpace
+	}
+	if bookkeeping {
+		ctx = outcome.Ignore(ctx)
+	}
+	res, err := outcome.Propose(ctx, l.Metadata, cmd)
 	return res, Translate(err)
 }
 
@@ -46,14 +59,22 @@ func Translate(err error) error {
 	return err
 }
 
-// ProposeAndAwait proposes a command and waits until the cache reflects it.
-func (l *Log) ProposeAndAwait(ctx context.Context, op string, cmd meta.Command) error {
+// Commit proposes a command, and returns its index once the cache reflects it.
+func (l *Log) Commit(ctx context.Context, cmd meta.Command) (index uint64, err error) {
 	res, err := l.Propose(ctx, cmd)
 	if err != nil {
-		return fmt.Errorf("%s: %w", op, err)
+		return 0, err
 	}
 	if err := l.AwaitIndex(ctx, res.Index); err != nil {
-		return fmt.Errorf("%s: %w: %w", op, domain.ErrOutcomeUnknown, err)
+		return 0, fmt.Errorf("%w: %w", domain.ErrOutcomeUnknown, err)
+	}
+	return res.Index, nil
+}
+
+// ProposeAndAwait is Commit with the operation op named in its errors.
+func (l *Log) ProposeAndAwait(ctx context.Context, op string, cmd meta.Command) error {
+	if _, err := l.Commit(ctx, cmd); err != nil {
+		return fmt.Errorf("%s: %w", op, err)
 	}
 	return nil
 }
@@ -62,24 +83,6 @@ func (l *Log) ProposeAndAwait(ctx context.Context, op string, cmd meta.Command) 
 // Without a controller that a majority confirms, it returns ErrUnavailable after a few seconds.
 func (l *Log) AwaitCommitted(ctx context.Context) error {
 	return Translate(raft.AwaitCommitted(ctx, l.Metadata))
-}
-
-// proposeTracked proposes a command. It counts as a write of the request unless it is
-// the broker's bookkeeping, which clients cannot observe.
-func (l *Log) proposeTracked(ctx context.Context, cmd meta.Command) (meta.Result, error) {
-	bookkeeping := false
-	switch cmd := cmd.(type) {
-	case *meta.AllocateProducerIDs, *meta.MapProducer:
-		bookkeeping = true
-	case *meta.CreateTopic:
-		bookkeeping = cmd.Internal
-	case *meta.SetEntry:
-		bookkeeping = cmd.Space == OriginSpace || cmd.Space == LayoutsSpace || cmd.Space == BarrierSpace || cmd.Space == CompactedSpace
-	}
-	if bookkeeping {
-		ctx = outcome.Ignore(ctx)
-	}
-	return outcome.Propose(ctx, l.Metadata, cmd)
 }
 
 // Applied receives the events of each applied entry, in order.

@@ -37,12 +37,7 @@ func (ns *Set) publishListeners(ctx context.Context) error {
 	} else {
 		cmd.Delete = true
 	}
-	var there string
-	ns.meta.View(func(img *meta.Image) {
-		e, _ := img.Entry(metalog.ListenersSpace, cmd.Key)
-		there = string(e.Value)
-	})
-	if there == string(cmd.Value) {
+	if stored, _ := ns.meta.Entry(cmd.Space, cmd.Key); string(stored.Value) == string(cmd.Value) {
 		return nil
 	}
 	_, err := ns.meta.Propose(ctx, cmd)
@@ -100,8 +95,9 @@ type address struct {
 	PackedHTTP PackedListeners // listeners.HTTP
 }
 
-// of returns the address of a node, and calls find on a cache miss.
-func (a *addressCache) of(id domain.NodeID, find func(domain.NodeID) address) address {
+// AddressOf returns a node's addresses from the cache, and reads them from the metadata on a miss.
+func (ns *Set) AddressOf(id domain.NodeID) address {
+	a := &ns.addresses
 	a.mu.RLock()
 	addr, ok := a.known[id]
 	age := a.generation
@@ -109,7 +105,7 @@ func (a *addressCache) of(id domain.NodeID, find func(domain.NodeID) address) ad
 	if ok {
 		return addr
 	}
-	addr = find(id)
+	addr = ns.NodeAddress(id)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.generation == age { // otherwise addr may predate the change that cleared the cache
@@ -152,9 +148,6 @@ func (ns *Set) NodeAddress(id domain.NodeID) (addr address) {
 	})
 	return addr
 }
-
-// AddressOf returns a node's addresses from the cache.
-func (ns *Set) AddressOf(id domain.NodeID) address { return ns.addresses.of(id, ns.NodeAddress) }
 
 // ServesKafka reports whether a node is alive and has an address for the clients of a listener.
 func (ns *Set) ServesKafka(id domain.NodeID, via domain.Via) (yes bool) {

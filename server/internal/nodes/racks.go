@@ -10,6 +10,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/format"
 	"github.com/chroniklog/chronik/server/internal/metalog"
 	"github.com/chroniklog/chronik/server/internal/retry"
+	"github.com/chroniklog/chronik/server/internal/wake"
 )
 
 // Rack returns a node's rack from the metadata, or "" if it has none or is unknown.
@@ -97,9 +98,7 @@ func (ns *Set) KeepRackPublished() {
 			retry.Sleep(ns.drained, registerPause)
 			continue
 		}
-		select {
-		case <-ns.rackDue:
-		case <-ns.drained.Done():
+		if !wake.Wait(ns.drained, ns.rackDue) {
 			return
 		}
 	}

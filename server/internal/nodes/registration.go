@@ -55,13 +55,8 @@ const registerPause = time.Second
 // membership in the metadata group. Without a new registration, the controller would ignore this process's
 // heartbeats forever.
 func (ns *Set) KeepRegistered() {
-	ns.checkRegistration() // it may have been replaced since Register
-	for {
-		select {
-		case <-ns.replaced:
-		case <-ns.drained.Done():
-			return
-		}
+	wake.Signal(ns.replaced) // it may have been replaced since Register
+	for wake.Wait(ns.drained, ns.replaced) {
 		var n meta.Broker
 		known := false
 		ns.meta.View(func(img *meta.Image) { n, known = img.Broker(ns.o.Node) })
@@ -76,14 +71,11 @@ func (ns *Set) KeepRegistered() {
 		}
 		if err != nil {
 			ns.o.Logger.Error("registering anew failed; it is tried again", "error", err)
-			ns.checkRegistration()
+			wake.Signal(ns.replaced)
 		}
 		retry.Sleep(ns.drained, registerPause)
 	}
 }
-
-// checkRegistration wakes KeepRegistered without blocking.
-func (ns *Set) checkRegistration() { wake.Signal(ns.replaced) }
 
 // Applied receives the events of each applied entry of the metadata log. It does not block.
 func (ns *Set) Applied(events []meta.Event) {
@@ -95,10 +87,10 @@ func (ns *Set) Applied(events []meta.Event) {
 		switch e := event.(type) {
 		case meta.BrokerChanged:
 			if e.New.ID == ns.o.Node && e.New.Incarnation != ns.o.Incarnation {
-				ns.checkRegistration()
+				wake.Signal(ns.replaced)
 			}
 		case meta.ImageReplaced:
-			ns.checkRegistration()
+			wake.Signal(ns.replaced)
 		}
 	}
 }
@@ -115,15 +107,10 @@ func (ns *Set) AwaitRegistered(ctx context.Context, assignment ...[]domain.NodeI
 	starting := func(id domain.NodeID) bool {
 		return slices.Contains(ns.meta.MemberIDs(), id) && !slices.Contains(ns.meta.Registered(), id)
 	}
-	for _, id := range distinct(assignment) {
+	ids := slices.Concat(assignment...)
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
 		for starting(id) && ns.AwaitLeader(ctx) {
 		}
 	}
-}
-
-// distinct lists the nodes of an assignment, each once.
-func distinct(assignment [][]domain.NodeID) []domain.NodeID {
-	ids := slices.Concat(assignment...)
-	slices.Sort(ids)
-	return slices.Compact(ids)
 }

@@ -27,7 +27,11 @@ type Allocator struct {
 	o    *domain.Options
 	meta *metalog.Log
 	disk Disk
-	pids pidBlock
+
+	mu        sync.Mutex
+	next, end int64 // the unused ids of the block that this node allocated
+	// stale is set if a restore may have brought back ids that are in this block.
+	stale atomic.Bool
 }
 
 // New returns an Allocator.
@@ -44,20 +48,12 @@ const (
 	MaxProducerName = meta.MaxProducerName
 )
 
-// pidBlock hands out producer ids from the block that this node allocated.
-type pidBlock struct {
-	mu        sync.Mutex
-	next, end int64
-	// stale is set if a restore may have brought back ids that are in this block.
-	stale atomic.Bool
-}
-
 // Applied marks the block as stale if the events show that its ids may be in use elsewhere.
 func (a *Allocator) Applied(events []meta.Event) {
 	for _, e := range events {
 		switch e.(type) {
 		case meta.ProducersRestored, meta.ImageReplaced:
-			a.pids.stale.Store(true)
+			a.stale.Store(true)
 		}
 	}
 }
@@ -65,18 +61,17 @@ func (a *Allocator) Applied(events []meta.Event) {
 // Allocate returns a producer id that has never been used in the cluster (Kafka's
 // InitProducerId without a transactional id). The epoch of a new id is 0.
 func (a *Allocator) Allocate(ctx context.Context) (id int64, epoch int16, err error) {
-	p := &a.pids
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.stale.Swap(false) || p.next == p.end {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.stale.Swap(false) || a.next == a.end {
 		res, err := a.meta.Propose(ctx, &meta.AllocateProducerIDs{Count: pidBlockSize})
 		if err != nil {
 			return 0, 0, fmt.Errorf("allocate producer ids: %w", err)
 		}
-		p.next, p.end = res.Value, res.Value+pidBlockSize
+		a.next, a.end = res.Value, res.Value+pidBlockSize
 	}
-	p.next++
-	return p.next - 1, 0, nil
+	a.next++
+	return a.next - 1, 0, nil
 }
 
 // ForName maps the name of a user's HTTP producer to its producer id. user is empty for an anonymous caller.

@@ -173,45 +173,40 @@ func (rs *Restorer) receiver(e *hosted.TopicEntry, p *hosted.PartitionEntry) (*f
 	return rs.nodes.Peers.Leader(s.ISR[0]), nil
 }
 
-// restoredReplica is a replica that receives a backup's records, and the current epoch, which has no leader.
-type restoredReplica struct {
-	*replica.Replica
-	epoch int32
-}
-
-// restored opens this node's replica of a partition that is being restored here.
-func (rs *Restorer) restored(id plog.ID) (e *hosted.TopicEntry, r restoredReplica, err error) {
+// restored opens this node's replica of a partition that is being restored here. The epoch, which has no leader, is
+// the current one.
+func (rs *Restorer) restored(id plog.ID) (e *hosted.TopicEntry, rep *replica.Replica, epoch int32, err error) {
 	e, p, err := rs.cache.PartitionByID(id)
 	if err != nil {
-		return nil, r, err
+		return nil, nil, 0, err
 	}
 	s := p.State()
 	if s.Leader != 0 || !s.Lost || len(s.ISR) != 1 || s.ISR[0] != rs.o.Node {
-		return nil, r, fmt.Errorf("%w: %s/%d is not being restored on this node", domain.ErrNotRestoring, e.Topic.Name, p.Number)
+		return nil, nil, 0, fmt.Errorf("%w: %s/%d is not being restored on this node", domain.ErrNotRestoring, e.Topic.Name, p.Number)
 	}
 	if err := rs.replicas.CheckDiskSpace(); err != nil {
-		return nil, r, fmt.Errorf("restore %s/%d: %w", e.Topic.Name, p.Number, err)
+		return nil, nil, 0, fmt.Errorf("restore %s/%d: %w", e.Topic.Name, p.Number, err)
 	}
-	rep, err := rs.replicas.Open(e, p)
-	return e, restoredReplica{Replica: rep, epoch: s.LeaderEpoch}, err
+	rep, err = rs.replicas.Open(e, p)
+	return e, rep, s.LeaderEpoch, err
 }
 
 // BeginLocal is BeginPartition on the node that receives the records.
 func (rs *Restorer) BeginLocal(ctx context.Context, id plog.ID, start int64, state []byte) (end int64, err error) {
-	e, r, err := rs.restored(id)
+	e, r, epoch, err := rs.restored(id)
 	if err != nil {
 		return 0, err
 	}
 	if err := rs.checkRestoredState(ctx, state); err != nil { // an older node forwards it unchecked
 		return 0, err
 	}
-	end, err = r.BeginRestore(ctx, r.epoch, start, state)
+	end, err = r.BeginRestore(ctx, epoch, start, state)
 	return end, rs.replicas.Explain(e, id.Partition, err)
 }
 
 // AppendLocal is Append on the node that receives the records.
 func (rs *Restorer) AppendLocal(ctx context.Context, id plog.ID, batches []byte) (end int64, err error) {
-	e, r, err := rs.restored(id)
+	e, r, epoch, err := rs.restored(id)
 	if err != nil {
 		return 0, err
 	}
@@ -228,6 +223,6 @@ func (rs *Restorer) AppendLocal(ctx context.Context, id plog.ID, batches []byte)
 	if err := rs.checkRestoredBatches(ctx, batches); err != nil { // an older node forwards them unchecked
 		return 0, err
 	}
-	end, err = r.Restore(ctx, r.epoch, batches)
+	end, err = r.Restore(ctx, epoch, batches)
 	return end, rs.replicas.Explain(e, id.Partition, err)
 }

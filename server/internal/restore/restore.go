@@ -119,11 +119,9 @@ func (rs *Restorer) checkPeersSecured(ctx context.Context, entries []domain.Entr
 		return err
 	}
 	var policy auth.Policy
-	rs.meta.View(func(img *meta.Image) {
-		if e, ok := img.Entry(auth.PolicySpace, auth.PolicyKey); ok {
-			_ = json.Unmarshal(e.Value, &policy) // an unreadable policy counts as not secured
-		}
-	})
+	if e, ok := rs.meta.Entry(auth.PolicySpace, auth.PolicyKey); ok {
+		_ = json.Unmarshal(e.Value, &policy) // an unreadable policy counts as not secured
+	}
 	if policy.Peers != auth.PeersSecured {
 		return fmt.Errorf("%w: the backup has users, but this cluster's nodes use plaintext between them until it has a user: "+
 			"run chronik user create NAME --role admin with the secret file, then restore", domain.ErrNodeState)
@@ -148,9 +146,8 @@ func (rs *Restorer) markRestore(ctx context.Context, id string, while []meta.Ent
 		if more {
 			names = append(names, "…")
 		}
-		if e, ok := img.Entry(metalog.RestoreSpace, metalog.RestoreKey); ok {
-			mark = string(e.Value)
-		}
+		e, _ := img.Entry(metalog.RestoreSpace, metalog.RestoreKey)
+		mark = string(e.Value)
 	})
 	switch {
 	case mark == id:

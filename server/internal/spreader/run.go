@@ -51,10 +51,7 @@ func (sp *Spreader) Run(ctx context.Context) {
 		}
 		switch {
 		case r.version == 0:
-			select {
-			case <-sp.due:
-			case <-ctx.Done():
-			}
+			wake.Wait(ctx, sp.due)
 		case !controller:
 			retry.Sleep(ctx, spreadRetry)
 		default:

@@ -86,7 +86,7 @@ func (sp *Spreader) readSpreadState() (s spreadState) {
 
 // obstacles counts the nodes that are down and the skipped partitions, except for those whose
 // move is making progress.
-func (s *spreadState) obstacles() int {
+func (s spreadState) obstacles() int {
 	n := len(s.plan.Skipped) - s.active
 	for _, node := range s.cluster.Nodes {
 		if node.Excluded == spread.Down {
@@ -102,8 +102,7 @@ func (sp *Spreader) Plan(ctx context.Context) (domain.SpreadPlan, error) {
 	if err := sp.prepareSpread(ctx); err != nil {
 		return domain.SpreadPlan{}, fmt.Errorf("plan the spread: %w", err)
 	}
-	s := sp.readSpreadState()
-	return s.describePlan(), nil
+	return sp.readSpreadState().describePlan(), nil
 }
 
 // prepareSpread waits until this node knows all racks and all committed changes.
@@ -172,8 +171,7 @@ func (sp *Spreader) Stop(ctx context.Context) (domain.SpreadStatus, error) {
 	if err != nil {
 		return domain.SpreadStatus{}, fmt.Errorf("stop the spread: %w", err)
 	}
-	s := sp.readSpreadState()
-	return s.describe(), nil
+	return sp.readSpreadState().describe(), nil
 }
 
 // Status returns the progress of the running spread, and what is left to move.
@@ -181,11 +179,10 @@ func (sp *Spreader) Status(ctx context.Context) (domain.SpreadStatus, error) {
 	if err := sp.meta.AwaitCommitted(ctx); err != nil {
 		return domain.SpreadStatus{}, fmt.Errorf("describe the spread: %w", err)
 	}
-	s := sp.readSpreadState()
-	return s.describe(), nil
+	return sp.readSpreadState().describe(), nil
 }
 
-func (s *spreadState) describe() domain.SpreadStatus {
+func (s spreadState) describe() domain.SpreadStatus {
 	status := domain.SpreadStatus{Moving: s.moving, Remaining: s.describePlan()}
 	if r := s.request; r.version != 0 {
 		status.Running, status.StartedAt, status.Planned = true, time.UnixMilli(r.StartedMs).UTC(), r.Planned
@@ -194,7 +191,7 @@ func (s *spreadState) describe() domain.SpreadStatus {
 	return status
 }
 
-func (s *spreadState) describePlan() (p domain.SpreadPlan) {
+func (s spreadState) describePlan() (p domain.SpreadPlan) {
 	for _, m := range s.plan.Moves {
 		p.Moves = append(p.Moves, domain.SpreadMove{Topic: m.Topic, Partition: m.Number, From: slices.Clone(m.Replicas), To: m.To, Reason: m.Reason})
 	}

@@ -1,6 +1,7 @@
 package topicadmin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,10 +42,7 @@ func (a *Admin) AssignWhenRegistered(ctx context.Context, spec domain.TopicSpec)
 
 // assign decides how many partitions a topic gets and which nodes hold them.
 func (a *Admin) assign(spec domain.TopicSpec) ([][]domain.NodeID, error) {
-	n := spec.Partitions
-	if n == 0 {
-		n = a.o.Partitions
-	}
+	n := cmp.Or(spec.Partitions, a.o.Partitions)
 	if len(spec.Assignment) > 0 {
 		if spec.Partitions > 0 && int(spec.Partitions) != len(spec.Assignment) {
 			return nil, fmt.Errorf("%w: %d partitions, but the assignment has %d",
@@ -59,10 +57,7 @@ func (a *Admin) assign(spec domain.TopicSpec) ([][]domain.NodeID, error) {
 	if len(spec.Assignment) > 0 {
 		return spec.Assignment, checkAssignment(spec.Assignment, brokers)
 	}
-	rf := int(spec.ReplicationFactor)
-	if rf == 0 {
-		rf = int(a.o.Replication)
-	}
+	rf := int(cmp.Or(spec.ReplicationFactor, a.o.Replication))
 	if rf == 0 {
 		// Voters count even if they are still starting. A joining node does not, because it may be
 		// unreachable. The replication factor is raised once it has registered.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/chroniklog/chronik/raft/meta"
@@ -129,15 +130,7 @@ func (a *Admin) createTopic(ctx context.Context, spec domain.TopicSpec, internal
 func (a *Admin) awaitLeaders(ctx context.Context, find func() *hosted.TopicEntry) error {
 	err := a.meta.AwaitCondition(ctx, func() bool {
 		e := find()
-		if e == nil {
-			return false
-		}
-		for _, p := range e.Partitions {
-			if p.State().Leader == 0 {
-				return false
-			}
-		}
-		return true
+		return e != nil && !slices.ContainsFunc(e.Partitions, func(p *hosted.PartitionEntry) bool { return p.State().Leader == 0 })
 	})
 	if err != nil {
 		return fmt.Errorf("%w: the topic has no leader yet: %w", domain.ErrOutcomeUnknown, err)
@@ -183,8 +176,7 @@ func (a *Admin) AlterConfigs(ctx context.Context, name string, configs map[strin
 		return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
 	}
 	values, _ := topicconfig.Parse(next, int32(e.Topic.ReplicationFactor)) // fails only for a newer release's values
-	rehashes := values.Partitioner != e.Values.Partitioner
-	if rehashes {
+	if values.Partitioner != e.Values.Partitioner {
 		if err := a.topicMeta.StoreLayout(ctx, e.Topic.ID, e.Values.Partitioner); err != nil {
 			return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
 		}
@@ -210,14 +202,11 @@ func (a *Admin) AlterConfigs(ctx context.Context, name string, configs map[strin
 
 // proposeForAllNodes is ProposeAndAwait for the caches of all live nodes.
 func (a *Admin) proposeForAllNodes(ctx context.Context, op string, cmd meta.Command) error {
-	res, err := a.meta.Propose(ctx, cmd)
+	index, err := a.meta.Commit(ctx, cmd)
 	if err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
-	if err = a.meta.AwaitIndex(ctx, res.Index); err == nil {
-		err = a.nodes.AwaitAllNodes(ctx, res.Index)
-	}
-	if err != nil {
+	if err := a.nodes.AwaitAllNodes(ctx, index); err != nil {
 		return fmt.Errorf("%s: %w: %w", op, domain.ErrOutcomeUnknown, err)
 	}
 	return nil

@@ -52,17 +52,15 @@ func (m *Store) FormerLayouts(t *meta.Topic) (former Layouts) {
 	if grown {
 		former.Counts = append(former.Counts, t.Born)
 	}
-	m.meta.View(func(img *meta.Image) {
-		e, _ := img.Entry(metalog.LayoutsSpace, hex.EncodeToString(t.ID[:]))
-		for word := range strings.SplitSeq(string(e.Value), ",") {
-			switch count, err := strconv.ParseInt(word, 10, 32); {
-			case err != nil && word != "":
-				former.Partitioners = append(former.Partitioners, record.Partitioner(word))
-			case grown && t.Born < int32(count) && int32(count) < n:
-				former.Counts = append(former.Counts, int32(count))
-			}
+	e, _ := m.meta.Entry(metalog.LayoutsSpace, hex.EncodeToString(t.ID[:]))
+	for word := range strings.SplitSeq(string(e.Value), ",") {
+		switch count, err := strconv.ParseInt(word, 10, 32); {
+		case err != nil && word != "":
+			former.Partitioners = append(former.Partitioners, record.Partitioner(word))
+		case grown && t.Born < int32(count) && int32(count) < n:
+			former.Counts = append(former.Counts, int32(count))
 		}
-	})
+	}
 	return former
 }
 
@@ -70,11 +68,9 @@ func (m *Store) FormerLayouts(t *meta.Topic) (former Layouts) {
 func (m *Store) StoreLayout(ctx context.Context, id domain.TopicID, word string) error {
 	cmd := &meta.SetEntry{Space: metalog.LayoutsSpace, Key: hex.EncodeToString(id[:]), Check: true}
 	var words []string
-	m.meta.View(func(img *meta.Image) {
-		if e, ok := img.Entry(cmd.Space, cmd.Key); ok {
-			words, cmd.IfVersion = strings.Split(string(e.Value), ","), e.Version
-		}
-	})
+	if e, ok := m.meta.Entry(cmd.Space, cmd.Key); ok {
+		words, cmd.IfVersion = strings.Split(string(e.Value), ","), e.Version
+	}
 	if slices.Contains(words, word) {
 		return nil
 	}

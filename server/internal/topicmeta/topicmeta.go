@@ -24,8 +24,8 @@ func New(o *domain.Options, log *metalog.Log) *Store {
 }
 
 // WasCompacted reports whether a topic's cleanup.policy has ever changed to or from compact.
-func (m *Store) WasCompacted(id domain.TopicID) (found bool) {
-	m.meta.View(func(img *meta.Image) { _, found = img.Entry(metalog.CompactedSpace, hex.EncodeToString(id[:])) })
+func (m *Store) WasCompacted(id domain.TopicID) bool {
+	_, found := m.meta.Entry(metalog.CompactedSpace, hex.EncodeToString(id[:]))
 	return found
 }
 

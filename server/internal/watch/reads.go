@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/wake"
 )
 
 const (
@@ -85,12 +86,7 @@ func (r *sharedRead) wait(ctx context.Context) bool {
 		return true
 	default:
 	}
-	select {
-	case <-r.done:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return wake.Wait(ctx, r.done)
 }
 
 // join finds a read to share, or adds one that the caller must finish. It returns nil to a sole reader.
