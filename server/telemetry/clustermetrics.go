@@ -24,9 +24,6 @@ func labelled(name, help, label, value string) prometheus.Counter {
 // clusterMetrics makes what is counted of partitions, replication and the
 // controller.
 func (m *Metrics) clusterMetrics() {
-	counter := func(name, help string) prometheus.Counter {
-		return prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
-	}
 	const elections = "chronik_leader_elections_total"
 	const electionsHelp = "Partition leader elections won by this node, by cause: failover (the previous leader " +
 		"is down, or there was none) or handover (a drain, or the return of the preferred leader)."
@@ -36,18 +33,15 @@ func (m *Metrics) clusterMetrics() {
 	const changesHelp = "ISR changes that this node proposed as leader, by change: shrink or grow."
 	m.ISRShrunk = labelled(changes, changesHelp, "change", "shrink")
 	m.ISRGrown = labelled(changes, changesHelp, "change", "grow")
-	m.ReplicaSent = counter("chronik_replication_sent_bytes_total", "Bytes of batches sent to followers.")
-	m.ReplicaReceived = counter("chronik_replication_received_bytes_total", "Bytes of batches received from leaders.")
-	m.Diverged = counter("chronik_replication_truncations_total",
+	m.ReplicaSent = newCounter("chronik_replication_sent_bytes_total", "Bytes of batches sent to followers.")
+	m.ReplicaReceived = newCounter("chronik_replication_received_bytes_total", "Bytes of batches received from leaders.")
+	m.Diverged = newCounter("chronik_replication_truncations_total",
 		"Times that a follower truncated its log after comparing epochs with its leader.")
-	m.ControllerTerms = counter("chronik_controller_terms_total", "Times that this node became the controller.")
-	m.Fenced = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "chronik_brokers_fenced_total",
-		Help: "Nodes that this node fenced as controller, by cause: silent (no heartbeat) or refused (connection refused).",
-	}, []string{"cause"})
-	m.Probe = prometheus.NewHistogram(prometheus.HistogramOpts{
-		Name: "chronik_disk_probe_seconds", Help: "Latency of a small write with fsync, twice a second.", Buckets: Buckets(),
-	})
+	m.ControllerTerms = newCounter("chronik_controller_terms_total", "Times that this node became the controller.")
+	m.Fenced = newCounterVec("chronik_brokers_fenced_total",
+		"Nodes that this node fenced as controller, by cause: silent (no heartbeat) or refused (connection refused).",
+		"cause", "silent", "refused")
+	m.Probe = newTimeHistogram("chronik_disk_probe_seconds", "Latency of a small write with fsync, twice a second.")
 }
 
 // metadata is what the metadata log reports.
@@ -60,28 +54,14 @@ type metadata struct {
 
 func newMetadata() metadata {
 	return metadata{
-		round: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "chronik_raft_round_seconds",
-			Help: "Duration of one round of the metadata log: save, sync, send, apply.", Buckets: Buckets(),
-		}),
-		propose: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name:    "chronik_raft_propose_seconds",
-			Help:    "Time from proposing a metadata command on this node to its result, including rejections.",
-			Buckets: Buckets(),
-		}),
-		failed: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "chronik_raft_propose_failures_total",
-			Help: "Metadata commands that got no result: no controller, no majority, or a timeout.",
-		}),
-		snapshots: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "chronik_raft_snapshots_installed_total",
-			Help: "Metadata snapshots that this node installed because it was too far behind.",
-		}),
+		round: newTimeHistogram("chronik_raft_round_seconds", "Duration of one round of the metadata log: save, sync, send, apply."),
+		propose: newTimeHistogram("chronik_raft_propose_seconds",
+			"Time from proposing a metadata command on this node to its result, including rejections."),
+		failed: newCounter("chronik_raft_propose_failures_total",
+			"Metadata commands that got no result: no controller, no majority, or a timeout."),
+		snapshots: newCounter("chronik_raft_snapshots_installed_total",
+			"Metadata snapshots that this node installed because it was too far behind."),
 	}
-}
-
-func (d *metadata) register(r prometheus.Registerer) {
-	r.MustRegister(d.round, d.propose, d.failed, d.snapshots)
 }
 
 // Raft is what a raft.Node reports to.

@@ -20,18 +20,11 @@ type SpanCounters struct {
 }
 
 func newSpanCounters() SpanCounters {
-	c := SpanCounters{
-		Delivered: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "chronik_trace_spans_delivered_total", Help: "Spans accepted by the trace collector.",
-		}),
-		Lost: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "chronik_trace_spans_lost_total", Help: "Spans that did not reach the trace collector, by reason.",
-		}, []string{"reason"}),
+	return SpanCounters{
+		Delivered: newCounter("chronik_trace_spans_delivered_total", "Spans accepted by the trace collector."),
+		Lost: newCounterVec("chronik_trace_spans_lost_total", "Spans that did not reach the trace collector, by reason.",
+			"reason", queueFull, notDelivered),
 	}
-	for _, reason := range [...]string{queueFull, notDelivered} {
-		c.Lost.WithLabelValues(reason)
-	}
-	return c
 }
 
 // Reasons of lost spans.

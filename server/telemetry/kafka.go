@@ -21,8 +21,7 @@ func StartFetch(ctx context.Context, tracer trace.Tracer, client string) (out co
 	}
 	span.SetAttributes(attrSystem.String(ServiceName), attrOperation.String(operationReceive),
 		attrOperationType.String(operationReceive), attrClientID.String(client))
-	ctx = traced
-	return ctx, func() { span.End() }
+	return traced, func() { span.End() }
 }
 
 // Produced is a batch that a Kafka client sends. Nothing in it has been judged.

@@ -17,10 +17,7 @@ const traceKey = "trace_id"
 // trace_id and span_id, repeats of a fault are left out beyond a rate, and r
 // gets a counter of lines by level.
 func WithCounts(l *slog.Logger, r prometheus.Registerer) *slog.Logger {
-	lines := prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "chronik_log_lines_total",
-		Help: "Log lines by level, including those dropped by rate limiting.",
-	}, []string{"level"})
+	lines := newCounterVec("chronik_log_lines_total", "Log lines by level, including those dropped by rate limiting.", "level")
 	r.MustRegister(lines)
 	h := &lineHandler{Handler: l.Handler(), repeats: &repeats{said: make(map[string]*repeat)}}
 	for i, level := range [...]slog.Level{slog.LevelDebug, slog.LevelInfo, slog.LevelWarn, slog.LevelError} {

@@ -84,24 +84,15 @@ func NewRegistry(version string) *prometheus.Registry {
 // NewMetrics makes and registers the counters.
 func NewMetrics(r prometheus.Registerer) *Metrics {
 	m := &Metrics{
-		Records: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "chronik_append_records_total", Help: "Records accepted for append.",
-		}, []string{"kind"}),
-		Bytes: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "chronik_append_bytes_total", Help: "Bytes of records and batches accepted for append.",
-		}, []string{"kind"}),
-		Read: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "chronik_read_bytes_total", Help: "Bytes of batches returned to consumers.",
-		}),
-		FollowerRead: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "chronik_follower_read_bytes_total", Help: "Bytes of batches read for consumers from follower replicas on this node.",
-		}),
-		ForwardedRead: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "chronik_forwarded_read_bytes_total", Help: "Bytes of batches read for consumers from leaders on other nodes.",
-		}),
-		Rejected: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "chronik_append_rejections_total", Help: "Appends rejected before they started, by reason.",
-		}, []string{"reason"}),
+		Records: newCounterVec("chronik_append_records_total", "Records accepted for append.", "kind"),
+		Bytes:   newCounterVec("chronik_append_bytes_total", "Bytes of records and batches accepted for append.", "kind"),
+		Read:    newCounter("chronik_read_bytes_total", "Bytes of batches returned to consumers."),
+		FollowerRead: newCounter("chronik_follower_read_bytes_total",
+			"Bytes of batches read for consumers from follower replicas on this node."),
+		ForwardedRead: newCounter("chronik_forwarded_read_bytes_total",
+			"Bytes of batches read for consumers from leaders on other nodes."),
+		Rejected: newCounterVec("chronik_append_rejections_total", "Appends rejected before they started, by reason.",
+			"reason", "throttled", "disk_full"),
 		cycleBytes: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "chronik_commit_cycle_bytes", Help: "Bytes that one commit cycle synced.",
 			Buckets: prometheus.ExponentialBuckets(256, 4, 10),
@@ -117,21 +108,32 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 	}
 	m.storeMetrics()
 	m.clusterMetrics()
-	// 0 from the start: an increase from nothing is none to Prometheus.
-	for _, reason := range [...]string{"throttled", "disk_full"} {
-		m.Rejected.WithLabelValues(reason)
-	}
-	for _, cause := range [...]string{"silent", "refused"} {
-		m.Fenced.WithLabelValues(cause)
-	}
 	m.Spans = newSpanCounters()
 	m.metadata = newMetadata()
 	r.MustRegister(m.Records, m.Bytes, m.Read, m.Rejected, m.cycleBytes, m.cycleBatches, m.cycleTime,
 		m.syncDirect, m.syncJournal, m.backlog, m.journal, m.retained, m.compacted, m.scrubbed, m.corrupt, m.checkpoint,
 		m.Elected.Failover, m.Elected.Handover, m.ISRShrunk, m.ISRGrown, m.ReplicaSent, m.ReplicaReceived, m.Diverged,
 		m.ControllerTerms, m.Fenced, m.Probe, m.Spans.Delivered, m.Spans.Lost, m.FollowerRead, m.ForwardedRead)
-	m.metadata.register(r)
+	r.MustRegister(m.metadata.round, m.metadata.propose, m.metadata.failed, m.metadata.snapshots)
 	return m
+}
+
+func newCounter(name, help string) prometheus.Counter {
+	return prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
+}
+
+// newCounterVec returns counters with one label. Those of the given values start at 0, because Prometheus
+// does not count the first sample of a series as an increase.
+func newCounterVec(name, help, label string, values ...string) *prometheus.CounterVec {
+	vec := prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{label})
+	for _, value := range values {
+		vec.WithLabelValues(value)
+	}
+	return vec
+}
+
+func newTimeHistogram(name, help string) prometheus.Histogram {
+	return prometheus.NewHistogram(prometheus.HistogramOpts{Name: name, Help: help, Buckets: Buckets()})
 }
 
 // newSync makes the histogram of the syncs of one way.
@@ -146,18 +148,13 @@ func (m *Metrics) storeMetrics() {
 	gauge := func(name, help string) prometheus.Gauge {
 		return prometheus.NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
 	}
-	counter := func(name, help string) prometheus.Counter {
-		return prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
-	}
 	m.backlog = gauge("chronik_store_backlog_bytes", "Bytes on disk in the journal but not yet in segments.")
 	m.journal = gauge("chronik_store_journal_bytes", "Bytes of journal files that a recovery would read.")
-	m.retained = counter("chronik_store_retention_bytes_total", "Bytes of segments that retention removed.")
-	m.compacted = counter("chronik_store_compaction_bytes_total", "Bytes that compaction saved.")
-	m.scrubbed = counter("chronik_store_scrubbed_bytes_total", "Bytes of sealed segments whose checksums were verified.")
-	m.corrupt = counter("chronik_store_corrupt_total", "Corruptions found. Each is a lost or damaged replica.")
-	m.checkpoint = prometheus.NewHistogram(prometheus.HistogramOpts{
-		Name: "chronik_store_checkpoint_seconds", Help: "Duration of a checkpoint.", Buckets: Buckets(),
-	})
+	m.retained = newCounter("chronik_store_retention_bytes_total", "Bytes of segments that retention removed.")
+	m.compacted = newCounter("chronik_store_compaction_bytes_total", "Bytes that compaction saved.")
+	m.scrubbed = newCounter("chronik_store_scrubbed_bytes_total", "Bytes of sealed segments whose checksums were verified.")
+	m.corrupt = newCounter("chronik_store_corrupt_total", "Corruptions found. Each is a lost or damaged replica.")
+	m.checkpoint = newTimeHistogram("chronik_store_checkpoint_seconds", "Duration of a checkpoint.")
 }
 
 // Store is what a plog.Store reports to.
