@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/chroniklog/chronik/server"
 )
@@ -216,3 +217,13 @@ func (c *Catalog) Changed() <-chan struct{} {
 	defer c.notesMu.Unlock()
 	return c.changed
 }
+
+// Available reports whether every node of the cluster supports queues. It does not wait for that.
+func (c *Catalog) Available() bool {
+	noWait, cancel := context.WithCancel(context.Background())
+	cancel()
+	return c.entries.Allowed(noWait)
+}
+
+// Now reads the clock by which this node's queues run.
+func (c *Catalog) Now() time.Time { return c.o.Now() }

@@ -1,6 +1,11 @@
 package queue
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/queue/internal/statelog"
+)
 
 // Errors of this package. They are wrapped with a text that says what to do.
 var (
@@ -23,3 +28,12 @@ var (
 	// ErrBeyondRetention means that retention may delete a record before its delay ends.
 	ErrBeyondRetention = errors.New("the record would expire first")
 )
+
+// ForwardedErrors returns the errors of queues that other nodes recognize. Lower codes belong
+// to the broker and the group coordinator.
+func ForwardedErrors() forward.Errors {
+	return forward.Errors{
+		128: statelog.ErrFenced, 129: ErrUnknownQueue, 130: ErrNotSubscribed, 131: ErrInvalidReceipt, 132: ErrLockExpired,
+		133: ErrNotUpgraded,
+	}
+}

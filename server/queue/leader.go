@@ -108,9 +108,7 @@ func (l *Leader) enter(ctx context.Context, id Partition) (*ledPartition, error)
 		select {
 		case <-p.loaded:
 		default:
-			select {
-			case <-p.loaded:
-			case <-ctx.Done():
+			if !wake.Wait(ctx, p.loaded) {
 				return nil, fmt.Errorf("%s: %w: %w", p, shard.ErrLoading, context.Cause(ctx))
 			}
 		}
@@ -125,10 +123,8 @@ func (l *Leader) enter(ctx context.Context, id Partition) (*ledPartition, error)
 
 // partition returns the runtime of a partition, which may still be loading.
 func (l *Leader) partition(ctx context.Context, id Partition) (*ledPartition, error) {
-	if _, ok := l.catalog.Lookup(id.Queue); !ok {
-		if _, err := l.catalog.Get(ctx, id.Queue); err != nil {
-			return nil, err
-		}
+	if _, err := l.catalog.Get(ctx, id.Queue); err != nil {
+		return nil, err
 	}
 	_, current, err := l.leadershipOf(id)
 	if err != nil {

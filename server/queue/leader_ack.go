@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/chroniklog/chronik/server/internal/wake"
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 	"github.com/chroniklog/chronik/server/shard"
 )
@@ -121,9 +122,7 @@ func (a *PendingAcks) Wait(ctx context.Context) ([]error, error) {
 		}
 		ended := p.letterWait()
 		p.leave()
-		select {
-		case <-ended:
-		case <-ctx.Done():
+		if !wake.Wait(ctx, ended) {
 			return nil, fmt.Errorf("write a dead letter of %s: %w: %w", p, shard.ErrUnavailable, context.Cause(ctx))
 		}
 	}

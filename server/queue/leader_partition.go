@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/wake"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 	"github.com/chroniklog/chronik/server/queue/internal/statelog"
@@ -262,12 +263,10 @@ func (r *writeRound) wait(ctx context.Context) error {
 	if r == nil {
 		return nil
 	}
-	select {
-	case <-r.done:
-		return r.err
-	case <-ctx.Done():
+	if !wake.Wait(ctx, r.done) {
 		return fmt.Errorf("store the queue's state: %w: %w", shard.ErrUnavailable, context.Cause(ctx))
 	}
+	return r.err
 }
 
 // currentRound returns the round that makes all changes so far durable, or nil if they are.

@@ -72,18 +72,6 @@ type ledSummary struct {
 	unavailable int64
 }
 
-func (s *ledSummary) add(p *PartitionStatus) {
-	s.Waiting += p.Waiting
-	s.Locked += p.Locked
-	s.Delayed += p.Delayed
-	s.Dead += p.Dead
-	s.Expired += p.Expired
-	if p.Oldest != 0 && (s.Oldest == 0 || p.Oldest < s.Oldest) {
-		s.Oldest = p.Oldest
-	}
-	s.blocked[p.Blocked]++
-}
-
 func (c *Collector) summarize(queues []*Queue) []ledSummary {
 	ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
 	defer cancel()
@@ -103,7 +91,8 @@ func (c *Collector) summarize(queues []*Queue) []ledSummary {
 				if err != nil {
 					sums[i].unavailable++
 				} else {
-					sums[i].add(&status)
+					sums[i].Counts = sumCounts(sums[i].Counts, status.Counts)
+					sums[i].blocked[status.Blocked]++
 				}
 				return nil
 			})

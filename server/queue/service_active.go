@@ -34,7 +34,11 @@ func (s *Service) use(name string, id ID) *activeQueue {
 	a := s.active[id]
 	if a == nil {
 		ctx, cancel := context.WithCancel(s.ctx)
-		a = &activeQueue{ready: newReadySet(ctx, s, name, id), receivers: newReceivers(ctx, s, name, id), cancel: cancel}
+		a = &activeQueue{
+			ready:     &readySet{ctx: ctx, s: s, name: name, id: id},
+			receivers: &receivers{ctx: ctx, s: s, name: name, id: id},
+			cancel:    cancel,
+		}
 		s.active[id] = a
 	}
 	a.users++

@@ -68,10 +68,6 @@ type watchedPartition struct {
 	signals uint64
 }
 
-func newReadySet(ctx context.Context, s *Service, name string, id ID) *readySet {
-	return &readySet{ctx: ctx, s: s, name: name, id: id}
-}
-
 func (r *readySet) refreshIfUsed() {
 	r.mu.Lock()
 	used := r.queue != nil

@@ -50,10 +50,6 @@ type candidate struct {
 	wasIdle, hadFailed bool
 }
 
-func newReceivers(ctx context.Context, s *Service, name string, id ID) *receivers {
-	return &receivers{ctx: ctx, s: s, name: name, id: id}
-}
-
 func (r *receivers) refreshIfWaiting() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
