@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"sync"
+
+	"github.com/chroniklog/chronik/server/internal/wake"
 )
 
 const (
@@ -59,12 +61,10 @@ func (b *batcher[K, Q, R]) do(ctx context.Context, to K, request Q) (none R, err
 	if !running {
 		return none, ErrUnavailable
 	}
-	select {
-	case <-x.done:
-		return x.response, x.err
-	case <-ctx.Done():
+	if !wake.Wait(ctx, x.done) {
 		return none, fmt.Errorf("%w: %w", ErrUnavailable, context.Cause(ctx))
 	}
+	return x.response, x.err
 }
 
 // drain sends batches until the queue is empty.

@@ -181,15 +181,11 @@ const agreeing = 10 * time.Second
 
 // agreed waits for that, and is ErrUnsupported if it does not come.
 func (c *Coordinator) agreed(ctx context.Context) error {
-	t := time.NewTicker(10 * time.Millisecond)
-	defer t.Stop()
 	for !c.o.Ready() {
 		if c.clock.Steady()-c.began > agreeing.Milliseconds() {
 			return c.unsupported(ctx)
 		}
-		select {
-		case <-t.C:
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 10*time.Millisecond) {
 			return fmt.Errorf("%w: %w", ErrUnsupported, context.Cause(ctx))
 		}
 	}

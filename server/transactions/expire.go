@@ -20,7 +20,7 @@ func (c *Coordinator) Expire() {
 		if !idsOK || !requestsOK {
 			continue
 		}
-		for _, names := range slices.Collect(slices.Chunk(s.unused(ids), sweepSteps)) {
+		for names := range slices.Chunk(s.unused(ids), sweepSteps) {
 			if err := s.expire(names, ids); err != nil { // it is tried again
 				c.o.Logger.Info("transactional ids were not expired", "partition", s.Partition, "error", err)
 				return
@@ -63,9 +63,7 @@ func (s *shard) expire(ids []string, before int64) error {
 		w.items = append(w.items, item{key: txn.Key(id), apply: func(txn.Number, *write) {
 			delete(s.ids, id)
 			s.counts[e.t.State]--
-			if i := slices.Index(s.own, e); i >= 0 {
-				s.own = slices.Delete(s.own, i, i+1)
-			}
+			s.own = slices.DeleteFunc(s.own, func(other *entry) bool { return other == e })
 		}})
 	}
 	return w.write()

@@ -94,11 +94,10 @@ func (s *shard) mark(t *txn.Txn) {
 
 // rest waits before something is tried again; false if the shard is gone.
 func (s *shard) rest(pause *time.Duration) bool {
-	t := time.NewTimer(*pause)
-	defer t.Stop()
+	over := time.After(*pause)
 	*pause = min(2**pause, mostPause)
 	select {
-	case <-t.C:
+	case <-over:
 		return true
 	case <-s.Gone():
 	case <-s.c.shards.Context().Done():

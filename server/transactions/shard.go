@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/wake"
 	shards "github.com/chroniklog/chronik/server/shard"
 	"github.com/chroniklog/chronik/server/txn"
 	"github.com/chroniklog/chronik/storage/record"
@@ -275,12 +276,10 @@ func (s *shard) await(ctx context.Context, w *write) error {
 	if w == nil {
 		return nil
 	}
-	select {
-	case <-w.done:
-		return w.err
-	case <-ctx.Done():
+	if !wake.Wait(ctx, w.done) {
 		return fmt.Errorf("%w: %w", ErrUnavailable, context.Cause(ctx))
 	}
+	return w.err
 }
 
 // confirm is nil if this node has led the partition, in the shard's epoch, after it

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/wake"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/txn"
 )
@@ -100,10 +101,5 @@ func (e *stalledError) Unwrap() error { return e.cause }
 func (e *stalledError) await(ctx context.Context, deadline time.Time) bool {
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	select {
-	case <-e.shrunk:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return wake.Wait(ctx, e.shrunk)
 }
