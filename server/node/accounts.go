@@ -108,12 +108,7 @@ func (n *Node) checkAccounts(now *auth.Accounts) error {
 
 // lenient tells whether this node serves who has not logged in, in an open
 // cluster: nobody else can reach it, or that was accepted.
-func (n *Node) lenient() bool {
-	if n.cfg.Insecure {
-		return true
-	}
-	return n.cfg.Private()
-}
+func (n *Node) lenient() bool { return n.cfg.Insecure || n.cfg.Private() }
 
 // follow carries changes of the policy to connections and to the data directory.
 func (n *Node) follow(a *accounts) {

@@ -114,10 +114,8 @@ func (a *auditor) write(e security.Event) error {
 	defer cancel()
 	for {
 		err := a.append(ctx, value)
-		if err == nil || errors.Is(err, server.ErrTopicExists) { // a client's: it stays that
-			return err
-		}
-		if !retry.Sleep(ctx, auditPause) {
+		// ErrTopicExists is permanent: a client has created the topic.
+		if err == nil || errors.Is(err, server.ErrTopicExists) || !retry.Sleep(ctx, auditPause) {
 			return err
 		}
 	}

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"errors"
 	"net"
 
@@ -53,17 +52,4 @@ func byName(all []*entrance) map[string]string {
 		}
 	}
 	return m
-}
-
-// requestsOf gives the context of the HTTP requests that come in by a listener.
-func requestsOf(all []*entrance) func(net.Listener) context.Context {
-	return func(l net.Listener) context.Context {
-		ctx := context.Background()
-		for _, e := range all {
-			if e.front == l {
-				return server.WithVia(ctx, e.via)
-			}
-		}
-		return ctx
-	}
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/chroniklog/chronik/api"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/config"
 )
 
@@ -39,7 +40,12 @@ func (w *webServer) baseContext(l net.Listener) context.Context {
 	if w.registry != nil && w.registry.front == l {
 		return context.WithValue(context.Background(), registryKey{}, true)
 	}
-	return requestsOf(w.entrances)(l)
+	for _, e := range w.entrances {
+		if e.front == l {
+			return server.WithVia(context.Background(), e.via)
+		}
+	}
+	return context.Background()
 }
 
 // mount moves a request to the address of --schema-registry under the registry's path.

@@ -163,7 +163,9 @@ func Start(ctx context.Context, cfg config.Config, o Options) (*Node, error) {
 		registry: registry,
 	}
 	if err := n.start(ctx); err != nil {
-		return nil, errors.Join(err, n.abandon())
+		ctx, cancel := context.WithTimeout(context.Background(), n.cfg.ShutdownTimeout)
+		defer cancel()
+		return nil, errors.Join(err, n.Abort(ctx))
 	}
 	return n, nil
 }

@@ -31,21 +31,13 @@ const (
 	mostReserve  = 1 << 30
 )
 
-// reserve is the free space at which appends are refused.
-func (n *Node) reserve() (int64, error) {
-	_, total, err := n.o.FS.Free(n.dir.path)
-	if err != nil {
-		return 0, fmt.Errorf("read the free disk space: %w", err)
-	}
-	return min(max(total/reserveShare, leastReserve), mostReserve), nil
-}
-
 // openStore opens the logs.
 func (n *Node) openStore(ctx context.Context) error {
-	reserve, err := n.reserve()
+	_, total, err := n.o.FS.Free(n.dir.path)
 	if err != nil {
-		return err
+		return fmt.Errorf("read the free disk space: %w", err)
 	}
+	reserve := min(max(total/reserveShare, leastReserve), mostReserve) // appends are rejected below this much free space
 	n.store, err = plog.Open(ctx, plog.Options{
 		FS: n.o.FS, Dir: path.Join(n.dir.path, logsDir), Logger: n.log.With("part", "store"), Now: n.o.Now,
 		JournalFileBytes: int64(n.cfg.JournalBytes), MaxUnwritten: int64(n.cfg.MaxUnwrittenBytes),
@@ -81,10 +73,10 @@ func (n *Node) enterCluster(ctx context.Context) error {
 			err = res.Err()
 		}
 		// A conflict means that another node was faster.
-		if err != nil && !errors.Is(err, meta.ErrConflict) {
-			return fmt.Errorf("name the cluster: %w", err)
+		if err == nil || errors.Is(err, meta.ErrConflict) {
+			err = n.raft.Await(ctx, res.Index)
 		}
-		if err := n.raft.Await(ctx, res.Index); err != nil {
+		if err != nil {
 			return fmt.Errorf("name the cluster: %w", err)
 		}
 		id = n.clusterID()

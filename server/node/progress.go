@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -130,10 +131,7 @@ func (p *progress) close() {
 // watchProgress begins to look at what every acknowledgement needs: the
 // metadata's driver, which ticks all the time, and the cycles of the logs.
 func (n *Node) watchProgress() {
-	limit := stallTime
-	if n.o.StallTime > 0 {
-		limit = n.o.StallTime
-	}
+	limit := cmp.Or(max(n.o.StallTime, 0), stallTime)
 	n.progress = newProgress(limit, n.o.Now, n.log.With("part", "progress"))
 	n.progress.add("metadata", n.raft.Turns)
 	n.progress.add("commit", n.store.Turns)
