@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -36,9 +37,7 @@ type replicaCopy struct {
 
 func (l *logTaking) observeCopy(batch []byte, h *record.Header) error {
 	if c := &l.copy; h.Transactional() && h.Control() {
-		if c.oldest == 0 {
-			c.oldest = h.MaxTimestamp
-		}
+		c.oldest = cmp.Or(c.oldest, h.MaxTimestamp)
 		c.newest = h.MaxTimestamp
 	}
 	return l.producers.apply(batch, h)

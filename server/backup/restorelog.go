@@ -26,12 +26,8 @@ type logRestoring struct {
 
 // run restores the partition, from where an earlier attempt has come to.
 func (l *logRestoring) run(ctx context.Context) error {
-	led, err := l.led(ctx)
-	if err != nil {
+	if led, err := l.led(ctx); led || err != nil {
 		return err
-	}
-	if led {
-		return nil
 	}
 	return l.fill(ctx)
 }
