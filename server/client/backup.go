@@ -49,16 +49,14 @@ type ProducerBackup struct {
 }
 
 // Backup asks for the metadata to back up.
-func (c *Client) Backup(ctx context.Context) (b ClusterBackup, err error) {
-	err = c.Call(ctx, http.MethodGet, Path("cluster", "backup"), nil, &b)
-	return b, err
+func (c *Client) Backup(ctx context.Context) (ClusterBackup, error) {
+	return callFor[ClusterBackup](ctx, c, http.MethodGet, Path("cluster", "backup"), nil)
 }
 
 // KnownBackup asks for the metadata as the node knows it, which needs no
 // controller.
-func (c *Client) KnownBackup(ctx context.Context) (b ClusterBackup, err error) {
-	err = c.Call(ctx, http.MethodGet, Path("cluster", "backup", "known"), nil, &b)
-	return b, err
+func (c *Client) KnownBackup(ctx context.Context) (ClusterBackup, error) {
+	return callFor[ClusterBackup](ctx, c, http.MethodGet, Path("cluster", "backup", "known"), nil)
 }
 
 // KnownState is a node's own metadata. Releases up to 227633b leave Applied and
@@ -70,9 +68,8 @@ type KnownState struct {
 }
 
 // KnownState is KnownBackup with the index of the metadata and the internal topics.
-func (c *Client) KnownState(ctx context.Context) (s KnownState, err error) {
-	err = c.Call(ctx, http.MethodGet, Path("cluster", "backup", "known"), nil, &s)
-	return s, err
+func (c *Client) KnownState(ctx context.Context) (KnownState, error) {
+	return callFor[KnownState](ctx, c, http.MethodGet, Path("cluster", "backup", "known"), nil)
 }
 
 // Copy is a node's own copy of a partition, or a part of it.
@@ -227,7 +224,6 @@ func (c *Client) GroupOffsets(ctx context.Context, group string) ([]GroupOffset,
 }
 
 // Partition describes one partition.
-func (c *Client) Partition(ctx context.Context, topic string, partition int32) (p Partition, err error) {
-	err = c.Call(ctx, http.MethodGet, Path("topics", topic, "partitions", strconv.Itoa(int(partition))), nil, &p)
-	return p, err
+func (c *Client) Partition(ctx context.Context, topic string, partition int32) (Partition, error) {
+	return callFor[Partition](ctx, c, http.MethodGet, Path("topics", topic, "partitions", strconv.Itoa(int(partition))), nil)
 }

@@ -91,6 +91,12 @@ func (c *Client) Call(ctx context.Context, method, path string, in, out any) err
 	return c.call(ctx, method, path, contentType, in, out)
 }
 
+// callFor is Call for a response of type T.
+func callFor[T any](ctx context.Context, c *Client, method, path string, in any) (out T, err error) {
+	err = c.Call(ctx, method, path, in, &out)
+	return out, err
+}
+
 func (c *Client) call(ctx context.Context, method, path, contentType string, in, out any) error {
 	header := http.Header{}
 	if in != nil {

@@ -74,36 +74,28 @@ type Node struct {
 
 // Cluster asks the node what it knows of the cluster.
 func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
-	var s Cluster
-	err := c.Call(ctx, http.MethodGet, Path("cluster"), nil, &s)
-	return s, err
+	return callFor[Cluster](ctx, c, http.MethodGet, Path("cluster"), nil)
 }
 
 // Node describes one member.
 func (c *Client) Node(ctx context.Context, id int32) (Node, error) {
-	var n Node
-	err := c.Call(ctx, http.MethodGet, nodePath(id), nil, &n)
-	return n, err
+	return callFor[Node](ctx, c, http.MethodGet, nodePath(id), nil)
 }
 
 // Drain moves leadership away from a node and, with replicas, its replicas
 // too, each node sending at most throttle bytes per second for that, 0: as fast
 // as it goes. It returns when that is under way; see Node.
 func (c *Client) Drain(ctx context.Context, id int32, replicas bool, throttle int64) (Node, error) {
-	var n Node
 	body := struct {
 		Replicas bool  `json:"replicas"`
 		Throttle int64 `json:"throttle_bytes_per_second,omitempty"`
 	}{replicas, throttle}
-	err := c.Call(ctx, http.MethodPost, nodePath(id)+"/drain", body, &n)
-	return n, err
+	return callFor[Node](ctx, c, http.MethodPost, nodePath(id)+"/drain", body)
 }
 
 // EndDrain lets a node lead again.
 func (c *Client) EndDrain(ctx context.Context, id int32) (Node, error) {
-	var n Node
-	err := c.Call(ctx, http.MethodDelete, nodePath(id)+"/drain", nil, &n)
-	return n, err
+	return callFor[Node](ctx, c, http.MethodDelete, nodePath(id)+"/drain", nil)
 }
 
 // RemoveNode forgets a node that is stopped and holds nothing.
@@ -119,12 +111,10 @@ type Controller struct {
 
 // MoveController makes a node the controller.
 func (c *Client) MoveController(ctx context.Context, id int32) (Controller, error) {
-	var s Controller
 	body := struct {
 		Node int32 `json:"node"`
 	}{id}
-	err := c.Call(ctx, http.MethodPost, Path("cluster", "controller"), body, &s)
-	return s, err
+	return callFor[Controller](ctx, c, http.MethodPost, Path("cluster", "controller"), body)
 }
 
 func nodePath(id int32) string { return Path("cluster", "nodes", strconv.Itoa(int(id))) }

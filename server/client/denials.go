@@ -118,7 +118,6 @@ type ACLAnswer struct {
 }
 
 // CheckACL is Allowed, with an address, roles, and the reason for a denial.
-func (c *Client) CheckACL(ctx context.Context, q ACLQuestion) (a ACLAnswer, err error) {
-	err = c.Call(ctx, http.MethodPost, Path("acls", "check"), q, &a)
-	return a, err
+func (c *Client) CheckACL(ctx context.Context, q ACLQuestion) (ACLAnswer, error) {
+	return callFor[ACLAnswer](ctx, c, http.MethodPost, Path("acls", "check"), q)
 }

@@ -69,9 +69,8 @@ func (c *Client) Groups(ctx context.Context, prefix string, each func(GroupSumma
 }
 
 // Group describes a group.
-func (c *Client) Group(ctx context.Context, group string) (g Group, err error) {
-	err = c.Call(ctx, http.MethodGet, Path("groups", group), nil, &g)
-	return g, err
+func (c *Client) Group(ctx context.Context, group string) (Group, error) {
+	return callFor[Group](ctx, c, http.MethodGet, Path("groups", group), nil)
 }
 
 // DeleteGroup deletes a group that has no members.
@@ -141,11 +140,10 @@ func NewMember() string {
 }
 
 // Poll reads as a member of a group.
-func (c *Client) Poll(ctx context.Context, group string, p Poll) (page GroupPage, err error) {
+func (c *Client) Poll(ctx context.Context, group string, p Poll) (GroupPage, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(p.WaitMs)*time.Millisecond+time.Minute)
 	defer cancel()
-	err = c.Call(ctx, http.MethodPost, Path("groups", group, "poll"), p, &page)
-	return page, err
+	return callFor[GroupPage](ctx, c, http.MethodPost, Path("groups", group, "poll"), p)
 }
 
 // GroupRecord is a record as a poll gives it.

@@ -146,10 +146,7 @@ func (s *Stream) Flush() error {
 // broken waits for the reason of a failed write.
 func (s *Stream) broken() error {
 	<-s.done
-	if s.failure != nil {
-		return s.failure
-	}
-	return ErrStreamEnded
+	return cmp.Or(s.failure, ErrStreamEnded)
 }
 
 // Sent is how many records were queued, Acknowledged how many of them were

@@ -127,9 +127,8 @@ func (c *Client) Queues(ctx context.Context, prefix string, each func(Queue) err
 }
 
 // Queue describes a queue and its partitions.
-func (c *Client) Queue(ctx context.Context, name string) (q Queue, err error) {
-	err = c.Call(ctx, http.MethodGet, Path("queues", name), nil, &q)
-	return q, err
+func (c *Client) Queue(ctx context.Context, name string) (Queue, error) {
+	return callFor[Queue](ctx, c, http.MethodGet, Path("queues", name), nil)
 }
 
 // CreateQueue creates a queue. If it exists, nothing changes and the error is a [*Problem] with the code queue_exists.
@@ -140,9 +139,8 @@ func (c *Client) CreateQueue(ctx context.Context, name string, spec QueueSpec) (
 }
 
 // AlterQueue changes the settings that are set in spec.
-func (c *Client) AlterQueue(ctx context.Context, name string, spec QueueSpec) (q Queue, err error) {
-	err = c.Call(ctx, http.MethodPatch, Path("queues", name), spec, &q)
-	return q, err
+func (c *Client) AlterQueue(ctx context.Context, name string, spec QueueSpec) (Queue, error) {
+	return callFor[Queue](ctx, c, http.MethodPatch, Path("queues", name), spec)
 }
 
 // DeleteQueue deletes a queue and its delivery state. Its topics and dead letters remain.

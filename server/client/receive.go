@@ -85,11 +85,10 @@ type AckResult struct {
 
 // Receive locks records of a queue and returns them. It is not retried, because the records of a lost response stay
 // locked until their lock expires. After an error, call [Client.Turn], and send the request's Acks again.
-func (c *Client) Receive(ctx context.Context, queue string, r Receive) (got Received, err error) {
+func (c *Client) Receive(ctx context.Context, queue string, r Receive) (Received, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(r.WaitMs)*time.Millisecond+time.Minute)
 	defer cancel()
-	err = c.Call(ctx, http.MethodPost, Path("queues", queue, "receive"), r, &got)
-	return got, err
+	return callFor[Received](ctx, c, http.MethodPost, Path("queues", queue, "receive"), r)
 }
 
 // Ack applies acknowledgments and returns the result of each. They are safe to send twice, so those that fail because a

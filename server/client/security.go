@@ -17,9 +17,8 @@ type Login struct {
 }
 
 // WhoAmI asks who the credentials are taken for.
-func (c *Client) WhoAmI(ctx context.Context) (l Login, err error) {
-	err = c.Call(ctx, http.MethodGet, Path("login"), nil, &l)
-	return l, err
+func (c *Client) WhoAmI(ctx context.Context) (Login, error) {
+	return callFor[Login](ctx, c, http.MethodGet, Path("login"), nil)
 }
 
 // LogIn makes a login of a password: a bearer token for some hours.
@@ -96,9 +95,8 @@ func (c *Client) Users(ctx context.Context) ([]User, error) {
 }
 
 // User describes one.
-func (c *Client) User(ctx context.Context, name string) (u User, err error) {
-	err = c.Call(ctx, http.MethodGet, Path("users", name), nil, &u)
-	return u, err
+func (c *Client) User(ctx context.Context, name string) (User, error) {
+	return callFor[User](ctx, c, http.MethodGet, Path("users", name), nil)
 }
 
 // DeleteUser removes a user with his tokens.
@@ -145,9 +143,8 @@ type NewToken struct {
 }
 
 // CreateToken makes a token.
-func (c *Client) CreateToken(ctx context.Context, spec TokenSpec) (t NewToken, err error) {
-	err = c.Call(ctx, http.MethodPost, Path("tokens"), spec, &t)
-	return t, err
+func (c *Client) CreateToken(ctx context.Context, spec TokenSpec) (NewToken, error) {
+	return callFor[NewToken](ctx, c, http.MethodPost, Path("tokens"), spec)
 }
 
 // Tokens lists one's own tokens; an administrator sees all.
@@ -190,9 +187,8 @@ func (f ACLFilter) path() string {
 }
 
 // AddACL adds a rule and returns it as it is stored.
-func (c *Client) AddACL(ctx context.Context, rule ACL) (stored ACL, err error) {
-	err = c.Call(ctx, http.MethodPost, Path("acls"), rule, &stored)
-	return stored, err
+func (c *Client) AddACL(ctx context.Context, rule ACL) (ACL, error) {
+	return callFor[ACL](ctx, c, http.MethodPost, Path("acls"), rule)
 }
 
 // ACLs lists rules.
@@ -295,13 +291,17 @@ type Refusal struct {
 }
 
 // Security asks for the state.
-func (c *Client) Security(ctx context.Context) (s Security, err error) {
-	err = c.Call(ctx, http.MethodGet, Path("security"), nil, &s)
-	return s, err
+func (c *Client) Security(ctx context.Context) (Security, error) {
+	return callFor[Security](ctx, c, http.MethodGet, Path("security"), nil)
 }
 
 // Enforce closes the cluster to those who have not logged in, or opens it.
-func (c *Client) Enforce(ctx context.Context, enforced bool) (s Security, err error) {
-	err = c.Call(ctx, http.MethodPut, Path("security"), map[string]bool{"enforced": enforced}, &s)
-	return s, err
+func (c *Client) Enforce(ctx context.Context, enforced bool) (Security, error) {
+	return callFor[Security](ctx, c, http.MethodPut, Path("security"), map[string]bool{"enforced": enforced})
+}
+
+// LogOutUser ends all logins of a stored user, or of an identity provider's user
+// (oidc:NAME). It requires the admin role.
+func (c *Client) LogOutUser(ctx context.Context, name string) error {
+	return c.Call(ctx, http.MethodDelete, Path("logins", name), nil, nil)
 }

@@ -68,30 +68,22 @@ type SpreadStatus struct {
 
 // PlanSpread returns what StartSpread would move, and changes nothing.
 func (c *Client) PlanSpread(ctx context.Context) (SpreadPlan, error) {
-	var plan SpreadPlan
-	err := c.Call(ctx, http.MethodPost, Path("cluster", "spread"), map[string]bool{"dry_run": true}, &plan)
-	return plan, err
+	return callFor[SpreadPlan](ctx, c, http.MethodPost, Path("cluster", "spread"), map[string]bool{"dry_run": true})
 }
 
 // StartSpread has the controller spread replicas across racks, and balance replicas and
 // leaders across nodes. It returns without waiting for the moves; see SpreadStatus. If a
 // spread is running, it changes that one's options.
 func (c *Client) StartSpread(ctx context.Context, o SpreadOptions) (SpreadPlan, error) {
-	var plan SpreadPlan
-	err := c.Call(ctx, http.MethodPost, Path("cluster", "spread"), o, &plan)
-	return plan, err
+	return callFor[SpreadPlan](ctx, c, http.MethodPost, Path("cluster", "spread"), o)
 }
 
 // SpreadStatus returns the progress of the running spread, and what is left to move.
 func (c *Client) SpreadStatus(ctx context.Context) (SpreadStatus, error) {
-	var status SpreadStatus
-	err := c.Call(ctx, http.MethodGet, Path("cluster", "spread"), nil, &status)
-	return status, err
+	return callFor[SpreadStatus](ctx, c, http.MethodGet, Path("cluster", "spread"), nil)
 }
 
 // StopSpread stops the running spread, if there is one. The moves in flight continue.
 func (c *Client) StopSpread(ctx context.Context) (SpreadStatus, error) {
-	var status SpreadStatus
-	err := c.Call(ctx, http.MethodDelete, Path("cluster", "spread"), nil, &status)
-	return status, err
+	return callFor[SpreadStatus](ctx, c, http.MethodDelete, Path("cluster", "spread"), nil)
 }

@@ -108,47 +108,37 @@ func (c *Client) Partitions(ctx context.Context, topic string) ([]Partition, err
 
 // CreateTopic makes a new topic.
 func (c *Client) CreateTopic(ctx context.Context, spec TopicSpec) (Topic, error) {
-	var t Topic
-	err := c.Call(ctx, http.MethodPost, Path("topics"), spec, &t)
-	return t, err
+	return callFor[Topic](ctx, c, http.MethodPost, Path("topics"), spec)
 }
 
 // EnsureTopic makes a topic unless it exists.
 func (c *Client) EnsureTopic(ctx context.Context, spec TopicSpec) (Topic, error) {
-	var t Topic
 	name := spec.Name
 	spec.Name = ""
-	err := c.Call(ctx, http.MethodPut, Path("topics", name), spec, &t)
-	return t, err
+	return callFor[Topic](ctx, c, http.MethodPut, Path("topics", name), spec)
 }
 
 // Topic describes one topic.
 func (c *Client) Topic(ctx context.Context, name string) (Topic, error) {
-	var t Topic
-	err := c.Call(ctx, http.MethodGet, Path("topics", name), nil, &t)
-	return t, err
+	return callFor[Topic](ctx, c, http.MethodGet, Path("topics", name), nil)
 }
 
 // AlterTopic sets configs; a nil value returns a config to its default.
 func (c *Client) AlterTopic(ctx context.Context, name string, configs map[string]*string) (Topic, error) {
-	var t Topic
 	patch := struct {
 		Configs map[string]*string `json:"configs"`
 	}{configs}
-	err := c.Call(ctx, http.MethodPatch, Path("topics", name), patch, &t)
-	return t, err
+	return callFor[Topic](ctx, c, http.MethodPatch, Path("topics", name), patch)
 }
 
 // AddPartitions raises the number of partitions to count. A compacted topic
 // refuses without force, since keys then move.
 func (c *Client) AddPartitions(ctx context.Context, name string, count int32, force bool) (Topic, error) {
-	var t Topic
 	raise := struct {
 		Count int32 `json:"count"`
 		Force bool  `json:"force,omitempty"`
 	}{count, force}
-	err := c.Call(ctx, http.MethodPost, Path("topics", name, "partitions"), raise, &t)
-	return t, err
+	return callFor[Topic](ctx, c, http.MethodPost, Path("topics", name, "partitions"), raise)
 }
 
 // DeleteTopic removes a topic and its records.

@@ -57,9 +57,8 @@ func (c *Client) Transaction(ctx context.Context, id string) (t Transaction, err
 }
 
 // TransactionOf describes an HTTP transaction of owner. With an empty owner it is Transaction.
-func (c *Client) TransactionOf(ctx context.Context, owner, id string) (t Transaction, err error) {
-	err = c.Call(ctx, http.MethodGet, transactionPath(owner, id), nil, &t)
-	return t, err
+func (c *Client) TransactionOf(ctx context.Context, owner, id string) (Transaction, error) {
+	return callFor[Transaction](ctx, c, http.MethodGet, transactionPath(owner, id), nil)
 }
 
 // AbortTransaction aborts what a transactional id has open, and fences its producer.
