@@ -128,5 +128,5 @@ func (l *Leader) HTTPFor(v Via) string {
 	if addr, ok := l.listeners.Lookup(v.Name); ok {
 		return addr
 	}
-	return v.Select(nil, l.HTTP)
+	return domain.SelectAddress(v, nil, l.HTTP)
 }

@@ -13,107 +13,108 @@ import (
 	"github.com/chroniklog/chronik/server/internal/restore"
 )
 
-// The broker's arguments and results. They are defined and documented in internal packages.
+// The broker's arguments and results. Their fields and methods are documented where they are defined,
+// for example by "go doc github.com/chroniklog/chronik/server/internal/domain.TopicSpec".
 type (
-	NodeLoad             = clusteradmin.NodeLoad
-	ReplicaLog           = clusteradmin.ReplicaLog
-	UncleanPlan          = clusteradmin.UncleanPlan
-	ClusterInfo          = domain.ClusterInfo
-	ConfigEntry          = domain.ConfigEntry
-	Entry                = domain.Entry
-	Growth               = domain.Growth
-	Listeners            = domain.Listeners
-	Mutation             = domain.Mutation
-	NodeID               = domain.NodeID
-	NodeInfo             = domain.NodeInfo
-	NotLeaderError       = domain.NotLeaderError
-	OffsetBeyondEndError = domain.OffsetBeyondEndError
-	OffsetTrimmedError   = domain.OffsetTrimmedError
-	Options              = domain.Options
-	PartitionInfo        = domain.PartitionInfo
-	ReadRequest          = domain.ReadRequest
-	ReadResult           = domain.ReadResult
-	SpreadMove           = domain.SpreadMove
-	SpreadNode           = domain.SpreadNode
-	SpreadOptions        = domain.SpreadOptions
-	SpreadPlan           = domain.SpreadPlan
-	SpreadSkip           = domain.SpreadSkip
-	SpreadStatus         = domain.SpreadStatus
-	TLSMode              = domain.TLSMode
-	ThrottledError       = domain.ThrottledError
-	TimestampError       = domain.TimestampError
-	Topic                = domain.Topic
-	TopicID              = domain.TopicID
-	TopicLimits          = domain.TopicLimits
-	TopicSpec            = domain.TopicSpec
-	Tuning               = domain.Tuning
-	Via                  = domain.Via
-	QueueEntries         = entries.Queues
-	SchemaEntries        = entries.Schemas
-	LogSize              = hosted.LogSize
-	TopicStats           = hosted.TopicStats
-	Members              = metalog.Members
-	Metadata             = metalog.Metadata
-	Peers                = nodes.Peers
-	RackInfo             = nodes.RackInfo
-	RackReport           = nodes.RackReport
-	BackupMetadata       = restore.BackupMetadata
-	BackupTopic          = restore.BackupTopic
-	Copy                 = restore.Copy
-	LocalData            = restore.LocalData
-	Producer             = restore.Producer
+	NodeLoad             = clusteradmin.NodeLoad       // the counters of one node
+	ReplicaLog           = clusteradmin.ReplicaLog     // one replica in an UncleanPlan
+	UncleanPlan          = clusteradmin.UncleanPlan    // what an unclean election would do
+	ClusterInfo          = domain.ClusterInfo          // the cluster as this node knows it
+	ConfigEntry          = domain.ConfigEntry          // one topic config as described to a client
+	Entry                = domain.Entry                // a named value of the metadata
+	Growth               = domain.Growth               // a request to add partitions to a topic
+	Listeners            = domain.Listeners            // the advertised addresses of a node's named listeners
+	Mutation             = domain.Mutation             // disables safeguards, to check that tests then fail
+	NodeID               = domain.NodeID               // a node's --node-id, at least 1
+	NodeInfo             = domain.NodeInfo             // a member of the cluster
+	NotLeaderError       = domain.NotLeaderError       // ErrNotLeader with the last known leader
+	OffsetBeyondEndError = domain.OffsetBeyondEndError // ErrOffsetBeyondEnd with the high watermark
+	OffsetTrimmedError   = domain.OffsetTrimmedError   // ErrOffsetTrimmed with the log's start
+	Options              = domain.Options              // the arguments of New; Node, Now, Logger and Metrics are required
+	PartitionInfo        = domain.PartitionInfo        // one partition's metadata, and its offsets if this node knows them
+	ReadRequest          = domain.ReadRequest          // a request for whole batches from Offset on
+	ReadResult           = domain.ReadResult           // the result of a read
+	SpreadMove           = domain.SpreadMove           // the reassignment of one partition
+	SpreadNode           = domain.SpreadNode           // a node's share before and after a plan
+	SpreadOptions        = domain.SpreadOptions        // how fast a spread moves replicas
+	SpreadPlan           = domain.SpreadPlan           // what a spread would change now
+	SpreadSkip           = domain.SpreadSkip           // why a spread leaves a partition as it is
+	SpreadStatus         = domain.SpreadStatus         // the progress of a spread
+	TLSMode              = domain.TLSMode              // whether an address serves TLS and plaintext
+	ThrottledError       = domain.ThrottledError       // ErrThrottled with the time to wait before a retry
+	TimestampError       = domain.TimestampError       // a timestamp too far from the broker's clock (KIP-937)
+	Topic                = domain.Topic                // a topic as clients see it
+	TopicID              = domain.TopicID              // a topic's UUID, which also names its files
+	TopicLimits          = domain.TopicLimits          // what a topic accepts
+	TopicSpec            = domain.TopicSpec            // a topic to create; zero fields take the defaults
+	Tuning               = domain.Tuning               // internal limits, for tests
+	Via                  = domain.Via                  // the listener that a client connected to
+	QueueEntries         = entries.Queues              // access to the entries of QueueSpace
+	SchemaEntries        = entries.Schemas             // access to the entries of SchemaSpace
+	LogSize              = hosted.LogSize              // the log of a partition on this node
+	TopicStats           = hosted.TopicStats           // the size of a topic, summed over the leaders of its partitions
+	Members              = metalog.Members             // changes the membership of the metadata group
+	Metadata             = metalog.Metadata            // the broker's view of the metadata log
+	Peers                = nodes.Peers                 // the connections to other nodes; nil on a single node
+	RackInfo             = nodes.RackInfo              // one rack of a RackReport
+	RackReport           = nodes.RackReport            // how well the cluster would survive the loss of a rack
+	BackupMetadata       = restore.BackupMetadata      // the cluster metadata in a backup
+	BackupTopic          = restore.BackupTopic         // the metadata of a topic in a backup
+	Copy                 = restore.Copy                // offsets and batches of this node's replica
+	LocalData            = restore.LocalData           // reads a node's own metadata and logs, without a started broker
+	Producer             = restore.Producer            // the name and id of an HTTP producer
 )
 
 // Limits, names and defaults.
 const (
-	AuditTopic         = domain.AuditTopic
-	DefaultSpreadMoves = domain.DefaultSpreadMoves
-	FailoverTime       = domain.FailoverTime
-	HTTPSListener      = domain.HTTPSListener
-	MaxOffset          = domain.MaxOffset
-	MaxSpreadMoves     = domain.MaxSpreadMoves
-	MaxTopicName       = domain.MaxTopicName
-	TLSOnly            = domain.TLSOnly
-	TLSOptional        = domain.TLSOptional
-	TLSRemote          = domain.TLSRemote
-	TLSUnknown         = domain.TLSUnknown
-	QueueSpace         = metalog.QueueSpace
-	SchemaSpace        = metalog.SchemaSpace
-	AllNodes           = nodes.AllNodes
-	MaxProducerName    = producerids.MaxProducerName
-	MaxBackupID        = restore.MaxBackupID
+	AuditTopic         = domain.AuditTopic           // the topic of security events
+	DefaultSpreadMoves = domain.DefaultSpreadMoves   // concurrent moves of a spread, by default
+	FailoverTime       = domain.FailoverTime         // how long a request waits for a partition's next leader
+	HTTPSListener      = domain.HTTPSListener        // the name of an HTTP listener whose clients always use TLS
+	MaxOffset          = domain.MaxOffset            // the largest offset that clients may send
+	MaxSpreadMoves     = domain.MaxSpreadMoves       // concurrent moves of a spread, at most
+	MaxTopicName       = domain.MaxTopicName         // Kafka's limit for the length of a topic name
+	TLSOnly            = domain.TLSOnly              // serves no plaintext
+	TLSOptional        = domain.TLSOptional          // serves TLS and plaintext to every client
+	TLSRemote          = domain.TLSRemote            // serves plaintext only over loopback
+	TLSUnknown         = domain.TLSUnknown           // the mode of a node without TLS, or of a release that publishes none
+	QueueSpace         = metalog.QueueSpace          // the metadata entries that define queues
+	SchemaSpace        = metalog.SchemaSpace         // the metadata entries of the schema registry
+	AllNodes           = nodes.AllNodes              // selects the configs that apply to every node
+	MaxProducerName    = producerids.MaxProducerName // the longest name of an HTTP producer, in bytes
+	MaxBackupID        = restore.MaxBackupID         // the maximum length of a backup's id, in bytes
 )
 
 // The errors of the broker. An adapter maps each one to its protocol with errors.Is.
 var (
-	ErrUnknownTopic       = domain.ErrUnknownTopic
-	ErrUnknownPartition   = domain.ErrUnknownPartition
-	ErrTopicExists        = domain.ErrTopicExists
-	ErrInvalidTopic       = domain.ErrInvalidTopic
-	ErrReservedTopic      = domain.ErrReservedTopic
-	ErrInvalidConfig      = domain.ErrInvalidConfig
-	ErrInvalidPartitions  = domain.ErrInvalidPartitions
-	ErrInvalidReplication = domain.ErrInvalidReplication
-	ErrNotEnoughBrokers   = domain.ErrNotEnoughBrokers
-	ErrOffsetTrimmed      = domain.ErrOffsetTrimmed
-	ErrOffsetBeyondEnd    = domain.ErrOffsetBeyondEnd
-	ErrNotLeader          = domain.ErrNotLeader
-	ErrNoLeader           = domain.ErrNoLeader
-	ErrNotCompacted       = domain.ErrNotCompacted
-	ErrUnknownKey         = domain.ErrUnknownKey
-	ErrShuttingDown       = domain.ErrShuttingDown
-	ErrDiskFull           = domain.ErrDiskFull
-	ErrThrottled          = domain.ErrThrottled
-	ErrOutcomeUnknown     = domain.ErrOutcomeUnknown
-	ErrTransactional      = domain.ErrTransactional
-	ErrUnavailable        = domain.ErrUnavailable
-	ErrTooLarge           = domain.ErrTooLarge
-	ErrUnknownNode        = domain.ErrUnknownNode
-	ErrNodeState          = domain.ErrNodeState
-	ErrNotEmpty           = domain.ErrNotEmpty
-	ErrNotRestoring       = domain.ErrNotRestoring
-	ErrNotAdmitted        = domain.ErrNotAdmitted
-	ErrInvalidProducer    = domain.ErrInvalidProducer
+	ErrUnknownTopic       = domain.ErrUnknownTopic       // no topic has that name (or id)
+	ErrUnknownPartition   = domain.ErrUnknownPartition   // the topic has no partition of that number
+	ErrTopicExists        = domain.ErrTopicExists        // the name is taken
+	ErrInvalidTopic       = domain.ErrInvalidTopic       // the name breaks Kafka's rule
+	ErrReservedTopic      = domain.ErrReservedTopic      // the topic or its name is reserved for the broker
+	ErrInvalidConfig      = domain.ErrInvalidConfig      // an unknown topic config or a value out of its range
+	ErrInvalidPartitions  = domain.ErrInvalidPartitions  // the partition count is not allowed
+	ErrInvalidReplication = domain.ErrInvalidReplication // the replication factor or assignment is invalid
+	ErrNotEnoughBrokers   = domain.ErrNotEnoughBrokers   // fewer nodes than the replication factor; retryable
+	ErrOffsetTrimmed      = domain.ErrOffsetTrimmed      // the offset is below the log's start; see OffsetTrimmedError
+	ErrOffsetBeyondEnd    = domain.ErrOffsetBeyondEnd    // the offset is above the log's end; see OffsetBeyondEndError
+	ErrNotLeader          = domain.ErrNotLeader          // another node leads the partition; see NotLeaderError
+	ErrNoLeader           = domain.ErrNoLeader           // the partition has no leader now; retryable
+	ErrNotCompacted       = domain.ErrNotCompacted       // the operation needs a topic with cleanup.policy=compact
+	ErrUnknownKey         = domain.ErrUnknownKey         // the compacted topic holds no live value for the key
+	ErrShuttingDown       = domain.ErrShuttingDown       // the node is shutting down; retryable on another node
+	ErrDiskFull           = domain.ErrDiskFull           // the disk is almost full; retryable once space is freed
+	ErrThrottled          = domain.ErrThrottled          // too much is in flight; retryable, see ThrottledError
+	ErrOutcomeUnknown     = domain.ErrOutcomeUnknown     // the request may have been applied, or may still be
+	ErrTransactional      = domain.ErrTransactional      // only the coordinator may write transactional and control batches
+	ErrUnavailable        = domain.ErrUnavailable        // no controller, or the metadata has not caught up; retryable
+	ErrTooLarge           = domain.ErrTooLarge           // the record or batch is above the topic's max.message.bytes
+	ErrUnknownNode        = domain.ErrUnknownNode        // no member of the cluster has that id
+	ErrNodeState          = domain.ErrNodeState          // the node's state does not allow the operation
+	ErrNotEmpty           = domain.ErrNotEmpty           // a restore needs a cluster without topics
+	ErrNotRestoring       = domain.ErrNotRestoring       // the partition, or the cluster, is not being restored
+	ErrNotAdmitted        = domain.ErrNotAdmitted        // the coordinator did not confirm that the transaction is open
+	ErrInvalidProducer    = domain.ErrInvalidProducer    // a producer name that is empty or too long
 )
 
 // LeaderMoved reports whether an error was caused by a change of leader.

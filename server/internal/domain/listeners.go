@@ -54,9 +54,9 @@ const (
 	TLSOnly TLSMode = "only"
 )
 
-// Select selects a node's address for the clients of this listener, or "" if there is none.
+// SelectAddress selects a node's address for the clients of listener v, or "" if there is none.
 // first is the address of the node's first listener.
-func (v Via) Select(byName map[string]string, first string) string {
+func SelectAddress(v Via, byName map[string]string, first string) string {
 	if addr, ok := byName[v.Name]; ok || v.Name != "" && !v.First {
 		return addr
 	}
@@ -64,7 +64,7 @@ func (v Via) Select(byName map[string]string, first string) string {
 }
 
 // KafkaFor returns the node's Kafka address for the clients of a listener, or "" if it has none.
-func (n *NodeInfo) KafkaFor(v Via) string { return v.Select(n.Listeners.Kafka, n.Kafka) }
+func (n *NodeInfo) KafkaFor(v Via) string { return SelectAddress(v, n.Listeners.Kafka, n.Kafka) }
 
 // HTTPFor is KafkaFor for the HTTP API.
-func (n *NodeInfo) HTTPFor(v Via) string { return v.Select(n.Listeners.HTTP, n.HTTP) }
+func (n *NodeInfo) HTTPFor(v Via) string { return SelectAddress(v, n.Listeners.HTTP, n.HTTP) }

@@ -154,7 +154,7 @@ func (ns *Set) ServesKafka(id domain.NodeID, via domain.Via) (yes bool) {
 	listeners := ns.AddressOf(id).Listeners
 	ns.meta.View(func(img *meta.Image) {
 		n, ok := img.Broker(id)
-		yes = ok && n.Live() && via.Select(listeners.Kafka, n.Kafka) != ""
+		yes = ok && n.Live() && domain.SelectAddress(via, listeners.Kafka, n.Kafka) != ""
 	})
 	return yes
 }
