@@ -60,8 +60,8 @@ func (f *aclFilter) matches(a auth.ACL) bool {
 		(f.permission == kmsg.ACLPermissionTypeAny || f.permission == permission(a))
 }
 
-// matchesName compares the filter's name and pattern type with p. With the pattern type Match,
-// it also accepts the wildcard and prefixed patterns that apply to the name.
+// matchesName reports whether an ACL's pattern p has the filter's name and pattern type. A filter of the type Match
+// also accepts a wildcard or prefixed pattern that covers the filter's name.
 func (f *aclFilter) matchesName(p auth.Pattern) bool {
 	switch {
 	case f.patternType != auth.AnyPattern && f.patternType != auth.Match && f.patternType != p.Kind:
@@ -83,7 +83,6 @@ func permission(a auth.ACL) kmsg.ACLPermissionType {
 	return kmsg.ACLPermissionTypeAllow
 }
 
-// describeACLs handles DescribeAcls.
 func (k *Listener) describeACLs(_ context.Context, call *call, req *kmsg.DescribeACLsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeACLsResponse()
 	f := aclFilter{

@@ -31,9 +31,8 @@ type api struct {
 	key      int16
 	name     string // the API's name in the Kafka protocol
 	min, max int16
-	// advertised is the lowest version in the ApiVersions response. It equals min except for
-	// Produce, because librdkafka assumes that a broker without version 0 supports no compression
-	// (KAFKA-18659).
+	// advertised is the lowest version that ApiVersions reports. It equals min, except that Produce advertises 0.
+	// Otherwise librdkafka would assume that the broker supports no compression (KAFKA-18659).
 	advertised int16
 	// flexible is the lowest version with tagged fields (KIP-482). It is filled in by table().
 	flexible int16
@@ -52,8 +51,8 @@ type api struct {
 	share bool
 }
 
-// table lists the APIs that a listener supports and advertises, sorted by key. The group and
-// transaction APIs need a coordinator, and the SASL and token APIs need a Security.
+// table lists the APIs that a listener supports, sorted by key. The group and transaction APIs are included only if
+// groups is set. The SASL and delegation token APIs are included only if security is set.
 func table(groups, security bool) []api {
 	list := slices.Concat(recordAPIs(), shareRecordAPIs(), adminAPIs())
 	if groups {

@@ -20,15 +20,15 @@ func handleApiVersions(_ context.Context, c *call, out *output) error {
 	k := c.frame.c.k
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.Version = c.version
-	// Clients cache this response, so the list of APIs must not change while the node runs.
-	// Transactions are therefore advertised even before all nodes support them.
+	// Clients cache this response, so the list of APIs must not change while the node runs. During a rolling upgrade,
+	// the node therefore advertises the transaction APIs before they work.
 	resp.ApiKeys = k.keys
 	for _, f := range k.features() {
 		if f.level > 0 {
 			final := kmsg.NewApiVersionsResponseFinalizedFeature()
 			final.Name, final.MinVersionLevel, final.MaxVersionLevel = f.name, f.level, f.level
 			resp.FinalizedFeatures = append(resp.FinalizedFeatures, final)
-			resp.FinalizedFeaturesEpoch = int64(len(resp.FinalizedFeatures)) // this count never decreases
+			resp.FinalizedFeaturesEpoch = int64(len(resp.FinalizedFeatures)) // a count that only grows
 		}
 		if c.version >= zeroFeatureLevelVersion {
 			supported := kmsg.NewApiVersionsResponseSupportedFeature()

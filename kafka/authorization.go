@@ -15,8 +15,8 @@ import (
 	"github.com/chroniklog/chronik/server/schema"
 )
 
-// permissions holds the operation that an API requires on each type of resource. Handlers
-// authorize each part of a request against it. A type without an operation is denied.
+// permissions holds the operation that an API requires on each type of resource. Handlers check each topic, group or
+// other resource in a request against this table. If a type has no operation, access is denied.
 type permissions [auth.UserResource + 1]auth.Operation
 
 // policy selects the access rule of a Kafka API. The default, byPermissions, checks the API's permissions table.
@@ -24,7 +24,7 @@ type policy int8
 
 const (
 	byPermissions policy = iota
-	// clusterOrResource accepts the permission on the cluster for any topic or group.
+	// clusterOrResource requires the permission either on the topic or group itself, or on the cluster.
 	clusterOrResource
 	// anyLogin requires authentication, but no permission.
 	anyLogin
@@ -32,7 +32,7 @@ const (
 	beforeLogin
 	// administrators requires the admin role.
 	administrators
-	// secured is byPermissions for APIs that expose security data. It applies even if authentication is not enforced.
+	// secured is like byPermissions, but is checked even if enforcement is off, as these APIs expose security data.
 	secured
 )
 
@@ -54,8 +54,8 @@ type client struct {
 	readerDecision, writerDecision decision
 }
 
-// authState is a client's identity as of one version of the security data (users, tokens, ACLs). It is immutable,
-// so a cached authorization decision is valid as long as the client's authState pointer is the same.
+// authState is a client's identity. It is immutable: when users, tokens or ACLs change, the client gets a new
+// authState. A cached authorization decision is therefore valid as long as the client has the same pointer.
 type authState struct {
 	who      *auth.Identity
 	version  uint64
@@ -188,8 +188,8 @@ func (c *call) checkPermission(allowed func(auth.Operation, auth.Resource) bool,
 		c.api.policy == clusterOrResource && on != auth.Cluster && allowed(c.api.permissions[auth.Cluster], auth.TheCluster())
 }
 
-// authorize checks the API's permission on a resource. If the client lacks it, authorize records
-// the denial and returns a *permissionError. Call it only if the client will receive that error.
+// authorize checks that the client has the API's permission on a resource, and returns a *permissionError if not. It
+// also writes the denial to the audit log, so use it only if the client will receive that error.
 func (c *call) authorize(on auth.ResourceType, name string) error {
 	op, resource := c.api.permissions[on], auth.Resource{Type: on, Name: name}
 	if !c.hasPermission(on, name) {
@@ -201,7 +201,6 @@ func (c *call) authorize(on auth.ResourceType, name string) error {
 	return nil
 }
 
-// authorizeCluster calls authorize for the cluster resource.
 func (c *call) authorizeCluster() error { return c.authorize(auth.Cluster, auth.ClusterName) }
 
 // authorizeCreation checks that the client may create a topic, regardless of the API's permissions.
@@ -231,8 +230,8 @@ func (c *call) authorizeValueSchema(subject string) error {
 	return nil
 }
 
-// topicByID finds and authorizes a topic by id. A topic that the client may not describe gets
-// the same error as an unknown id.
+// topicByID finds a topic by id and checks the API's permission on it. To hide a topic that the client may not
+// describe, it returns the same error as for an unknown id.
 func (c *call) topicByID(id server.TopicID) (server.Topic, error) {
 	t, err := c.frame.c.k.broker.TopicByID(id)
 	if err != nil {
@@ -279,8 +278,7 @@ func (c *call) operations(include bool, on auth.Resource) (bits int32) {
 	return bits
 }
 
-// administrator returns the client's identity if it has the admin role, and otherwise records
-// a denial.
+// administrator returns the client's identity if it has the admin role. Otherwise it records and returns a denial.
 func (c *call) administrator() (*auth.Identity, error) {
 	who := c.identity()
 	if who != nil && who.Admin() {

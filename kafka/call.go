@@ -81,7 +81,8 @@ func (c *conn) receive(f *frame) (*call, error) {
 	return call, nil
 }
 
-// plain turns a function that returns a kmsg.Response into a handlerFunc, which sets the throttle time and encodes it.
+// plain wraps a function that returns a kmsg.Response in a handlerFunc. The wrapper sets the response's throttle time
+// and encodes the response.
 func plain[R kmsg.Request](handle func(*Listener, context.Context, *call, R) kmsg.Response) handlerFunc {
 	return func(ctx context.Context, c *call, out *output) error {
 		resp := handle(c.frame.c.k, ctx, c, c.req.(R))
@@ -108,8 +109,8 @@ const allocateTimeout = 30 * time.Second
 // maxTimeout is the upper limit for timeouts that clients specify.
 const maxTimeout = 5 * time.Minute
 
-// seenSet detects duplicate entries in a request. Handlers skip duplicates if a small entry has
-// a large result, so that a client cannot inflate the response by repeating the entry.
+// seenSet detects duplicate entries in a request. A small entry can have a large result, so a client could inflate the
+// response by repeating the entry. Handlers skip duplicates to prevent that.
 type seenSet[K comparable] map[K]struct{}
 
 func (o seenSet[K]) repeats(k K) bool {

@@ -10,11 +10,9 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// endpointBrokers is the only endpoint type that DescribeCluster supports, because controllers
-// have no separate listener.
+// endpointBrokers is the only endpoint type that DescribeCluster supports: controllers have no separate listener.
 const endpointBrokers = 1
 
-// describeCluster handles DescribeCluster.
 func (k *Listener) describeCluster(ctx context.Context, call *call, req *kmsg.DescribeClusterRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeClusterResponse()
 	info := k.broker.Cluster()
@@ -41,8 +39,7 @@ func (k *Listener) describeCluster(ctx context.Context, call *call, req *kmsg.De
 // maxDescribedPartitions limits the number of partitions in one DescribeTopicPartitions response.
 const maxDescribedPartitions = 2000
 
-// describeTopicPartitions handles DescribeTopicPartitions (KIP-966). It returns one page of
-// topics, sorted by name.
+// describeTopicPartitions handles DescribeTopicPartitions (KIP-966). It returns one page of topics, sorted by name.
 func (k *Listener) describeTopicPartitions(ctx context.Context, call *call, req *kmsg.DescribeTopicPartitionsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeTopicPartitionsResponse()
 	view := k.viewCluster(ctx, call, codeListenerNotFound)

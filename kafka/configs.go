@@ -72,7 +72,6 @@ func sourceOf(layers []configLayer, name string) kmsg.ConfigSource {
 	return kmsg.ConfigSourceDefaultConfig
 }
 
-// describeConfigs handles DescribeConfigs.
 func (k *Listener) describeConfigs(_ context.Context, call *call, req *kmsg.DescribeConfigsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeConfigsResponse()
 	type resource struct {
@@ -180,7 +179,6 @@ func addLayers(c *configDescription, layers []configLayer, e *topicconfig.Entry)
 	addSynonym(c, e.Node, e.Default, kmsg.ConfigSourceDefaultConfig)
 }
 
-// topicConfigs describes a topic's configs.
 func (k *Listener) topicConfigs(t server.Topic) []configDescription {
 	details := topicconfig.Describe(nil, int32(t.ReplicationFactor))
 	entries, layers := k.broker.DescribeConfigs(t), k.layers()
@@ -219,8 +217,8 @@ func (k *Listener) clusterDefaultConfigs() (list []configDescription) {
 	return list
 }
 
-// dynamicNodeConfigs lists the node configs that are not flags: the defaults of topic configs,
-// under their node-level names, and the configs that only nodes have.
+// dynamicNodeConfigs lists the node configs that are not set by flags. Some apply only to nodes. The others are the
+// defaults of topic configs, under their node-level names (such as log.retention.ms for retention.ms).
 func dynamicNodeConfigs() []topicconfig.Entry {
 	list := topicconfig.NodeOnly()
 	for _, e := range topicconfig.Describe(nil, 1) {

@@ -16,8 +16,8 @@ import (
 	"github.com/chroniklog/chronik/server"
 )
 
-// conn is a client connection. Its reader goroutine adds requests to queue, and its writer goroutine
-// responds to them. Both exit before run returns. An idle connection has no writer and no read buffer.
+// conn is a client connection. A reader goroutine adds requests to queue, and a writer goroutine responds to them. Both
+// exit before run returns. To save memory, an idle connection has no writer goroutine and no read buffer.
 type conn struct {
 	k       *Listener
 	nc      net.Conn
@@ -145,7 +145,7 @@ func (c *conn) abort() {
 // read queues requests until the connection must close, and returns the reason.
 func (c *conn) read() error {
 	if c.client != nil {
-		_, _ = c.client.current() // a client that needs no SASL is exempt from the login deadline
+		_, _ = c.client.current() // identify a client that needs no SASL, which lifts its login deadline
 	}
 	for {
 		call, err := c.next()
@@ -210,8 +210,8 @@ func (c *conn) awaitRequest() error {
 	return c.readWithin(c.k.limits.Idle)
 }
 
-// awaitByte waits up to Limits.Idle for input. It returns the read buffer to the pool while it
-// waits, except for the first Limits.Rest on a busy connection.
+// awaitByte waits up to Limits.Idle for input. To save memory, it returns the read buffer to the pool while it waits. A
+// busy connection first waits for Limits.Rest with its buffer, since another request is likely to follow.
 func (c *conn) awaitByte() error {
 	left := c.k.limits.Idle
 	if c.busy.Load() {
@@ -236,7 +236,6 @@ func (c *conn) awaitByte() error {
 	return err
 }
 
-// next reads the next request.
 func (c *conn) next() (*call, error) {
 	if c.client != nil && c.client.login.raw {
 		return c.readRawSASL()
@@ -275,7 +274,7 @@ func (c *conn) write() {
 	}
 }
 
-// stopWriting reports whether the writer goroutine may exit. If it does, the reader starts another for the next call.
+// stopWriting reports whether the writer goroutine may exit. The reader starts a new writer for the next request.
 func (c *conn) stopWriting() bool {
 	c.writing.Store(false)
 	return len(c.queue) == 0 || !c.writing.CompareAndSwap(false, true)
@@ -326,8 +325,8 @@ func (c *conn) execute(call *call) error {
 	return c.send(out, call.produce != nil && call.produce.probed)
 }
 
-// reserveResponse reserves memory for a response whose handler has not done so. Responses of up
-// to maxKeptBuffer bytes are too small to be worth counting.
+// reserveResponse reserves memory for a response, unless the handler has already done that. Responses of up to
+// maxKeptBuffer bytes are too small to be worth counting.
 func (c *conn) reserveResponse(out *output) error {
 	size := min(int64(len(out.buf)), c.k.limits.InFlightBytes)
 	if out.reserved > 0 || size <= maxKeptBuffer {
@@ -364,7 +363,7 @@ func (c *conn) send(out *output, probed bool) error {
 func (c *conn) writePlain(parts *net.Buffers, end time.Time) error {
 	for {
 		now := time.Now()
-		step := now.Add(transferGrace) // use short deadlines, to update c.out.moved regularly
+		step := now.Add(transferGrace) // write in short steps, so that closeSlowConns sees the progress
 		if step.After(end) {
 			step = end
 		}
@@ -384,8 +383,8 @@ func (c *conn) writePlain(parts *net.Buffers, end time.Time) error {
 	}
 }
 
-// writeTLS writes a response to a TLS connection. A write that times out breaks the connection
-// permanently, so one deadline covers the whole response, and progress is recorded after each piece.
+// writeTLS writes a response to a TLS connection. Unlike writePlain, it sets one deadline for the whole response,
+// because a TLS connection is unusable after a write has timed out. It records its progress after each piece.
 func (c *conn) writeTLS(tlsConn *tls.Conn, out *output, end time.Time) error {
 	if err := tlsConn.SetWriteDeadline(end); err != nil {
 		return err
@@ -405,7 +404,7 @@ func (c *conn) writeTLS(tlsConn *tls.Conn, out *output, end time.Time) error {
 	if inner, ok := tlsConn.NetConn().(retirableConn); ok && inner.Retired() {
 		c.drain() // The node will soon close this connection. Do it now, not in the middle of a later request.
 	}
-	return tlsConn.SetWriteDeadline(time.Time{}) // Clear the deadline: a Read also writes, on a TLS key update.
+	return tlsConn.SetWriteDeadline(time.Time{}) // An old deadline would fail a Read that replies to a TLS key update.
 }
 
 // retirableConn is a connection that can report that the node will close it soon.

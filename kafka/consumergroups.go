@@ -14,8 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 )
 
-// handleConsumerHeartbeat handles ConsumerGroupHeartbeat (KIP-848). It responds once the group
-// state in the response has been stored.
+// handleConsumerHeartbeat handles ConsumerGroupHeartbeat (KIP-848). It responds once the group's state is stored.
 func handleConsumerHeartbeat(ctx context.Context, c *call, out *output) error {
 	req := c.req.(*kmsg.ConsumerGroupHeartbeatRequest)
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
@@ -68,7 +67,7 @@ func (c *call) view() group.View {
 		Of:      strings.Join(append([]string{who.Principal, who.Token, who.Host.String()}, who.Roles...), "\x00"),
 		Version: state.version,
 		Sees: func(topic string) bool {
-			// A revoked user is checked with its last known roles, so it keeps its assignment until its session expires.
+			// A revoked user keeps its last known roles here. Its member thus stays assigned until its session expires.
 			if by := p.security.Current(who); by != nil {
 				who = by
 			}
@@ -86,8 +85,7 @@ func (c *call) authorizeSubscription(req *kmsg.ConsumerGroupHeartbeatRequest) er
 	return err
 }
 
-// clientMemberIDs is the first version of ConsumerGroupHeartbeat in which clients generate
-// their own member ids (KIP-1082).
+// clientMemberIDs is the first version of ConsumerGroupHeartbeat in which clients generate member ids (KIP-1082).
 const clientMemberIDs = 1
 
 // consumerHeartbeatFault returns the reason why a heartbeat is invalid, or "" if it is valid.
@@ -151,11 +149,10 @@ func eachTopicID(list []group.PartitionID, visit func(id [16]byte, partitions []
 	}
 }
 
-// hiddenTopics is Kafka's error message for a group with topics that the client may not describe. It
-// replaces the text of the permission error, which would reveal a topic's name.
+// hiddenTopics is Kafka's error message for a group that reads topics that the client may not describe. The usual
+// message of a permission error would reveal a topic's name.
 const hiddenTopics = "The group has described topic(s) that the client is not authorized to describe."
 
-// describeConsumerGroups handles ConsumerGroupDescribe.
 func (k *Listener) describeConsumerGroups(ctx context.Context, call *call, req *kmsg.ConsumerGroupDescribeRequest) kmsg.Response {
 	resp := kmsg.NewPtrConsumerGroupDescribeResponse()
 	for _, id := range req.Groups {

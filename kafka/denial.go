@@ -36,12 +36,12 @@ func (p *client) recordFailedLogin(ctx context.Context, err error) {
 	}
 }
 
-// previewing reports whether the node is in preview mode: it does not enforce authorization yet, but
-// records in the audit log the requests that it would deny after the command "security enforce".
+// previewing reports whether the node is in preview mode. In this mode, the node does not enforce authorization yet. It
+// only writes to the audit log which requests it would deny once an operator runs "security enforce".
 func (p *client) previewing() bool { return p != nil && p.audit != nil && p.audit.Previewing() }
 
-// deny records a denial that the client is about to receive, and returns it. Consecutive denials of
-// the same operation and resource, such as one for each partition of a topic, are recorded once.
+// deny writes a denial to the audit log, and returns it as the error for the client. A request can get the same denial
+// many times in a row, such as once for each partition of a topic. Only the first is recorded.
 func (c *call) deny(r *permissionError) error {
 	if last := c.denied; r.who == nil || last != nil && last.op == r.op && last.on == r.on {
 		return r // If r.who is nil, the credentials were revoked, and recordEnd records that instead.
@@ -55,8 +55,8 @@ func (c *call) deny(r *permissionError) error {
 	return r
 }
 
-// changeResult returns err, the result of an operation on users, tokens, ACLs or quotas. The Security
-// authorizes these operations itself, so if err is a denial, it is recorded in the audit log here.
+// changeResult writes err to the audit log if it is a denial, and returns err unchanged. Use it for operations on
+// users, tokens, ACLs or quotas: the Security authorizes those itself, so the listener has not recorded the denial.
 func (c *call) changeResult(err error) error {
 	if errors.Is(err, ErrForbidden) || errors.Is(err, ErrTokenRequest) ||
 		errors.Is(err, ErrTokenForbidden) || errors.Is(err, ErrTokenOwner) {
@@ -86,8 +86,8 @@ func (c *call) preview(reason auth.Reason, op auth.Operation, on auth.Resource) 
 	}
 }
 
-// previewAnonymous records an anonymous request for which no other denial was recorded. Once
-// authorization is enforced, anonymous clients can use only the APIs that precede authentication.
+// previewAnonymous records an anonymous client's request in preview mode, because the node will deny such requests once
+// it enforces authorization. It does nothing if the request already has an entry in the audit log.
 func (c *call) previewAnonymous() {
 	if c.recorded || c.api.policy == beforeLogin || !c.frame.c.client.previewing() {
 		return

@@ -51,8 +51,8 @@ func (g *auditedGuard) AllowedAny(who *auth.Identity, op auth.Operation, on auth
 	return g.lenient.Load() || g.guard.AllowedAny(who, op, on)
 }
 
-// For every API, a denied request is recorded in the audit log exactly once, and a permitted one is not recorded. A
-// node that does not enforce ACLs yet records the requests that it would deny or filter, and all anonymous requests.
+// For every API, the audit log records a denied request exactly once, and does not record a permitted one. A node that
+// does not enforce ACLs yet records each request that it would deny or filter, and each anonymous request.
 func TestEveryKeyRecordsItsDenials(t *testing.T) {
 	t.Parallel()
 	g := &auditedGuard{guard: newGuard()}
@@ -70,8 +70,8 @@ func TestEveryKeyRecordsItsDenials(t *testing.T) {
 			}
 			var refused bool
 			send := func(user string, lenient bool, rights ...auth.ACL) []auth.Denial {
-				// Use a new connection, because the transaction coordinator closes one that is
-				// older than the last one it saw.
+				// Use a new connection. Once a producer has used a newer connection, its requests on an older one make
+				// the node close that older connection.
 				r := b.raw(t)
 				if user != "" {
 					r.login(user)

@@ -13,7 +13,6 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 )
 
-// deleteGroups handles DeleteGroups.
 func (k *Listener) deleteGroups(ctx context.Context, call *call, req *kmsg.DeleteGroupsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDeleteGroupsResponse()
 	for _, id := range req.Groups {

@@ -14,7 +14,7 @@ import (
 func (k *Listener) describeLogDirs(_ context.Context, call *call, req *kmsg.DescribeLogDirsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeLogDirsResponse()
 	if call.authorizeCluster() != nil {
-		return resp // empty, not an error: clients query all nodes and merge the results
+		return resp // a denied client gets an empty list, not an error: clients merge the lists of all nodes
 	}
 	dir := kmsg.NewDescribeLogDirsResponseDir()
 	dir.Dir = k.setting("log.dirs")

@@ -15,9 +15,9 @@ import (
 // metadataTopic is Kafka's name for the metadata log.
 const metadataTopic = "__cluster_metadata"
 
-// describeQuorum handles DescribeQuorum (KIP-595, KIP-836), which reports the replication progress of the
-// metadata log. Any node can respond, because it queries the controller. Last fetch times are not tracked, so
-// the response has the current time for a member that is in contact with the controller, and no time for others.
+// describeQuorum handles DescribeQuorum (KIP-595, KIP-836), which reports the replication progress of the metadata log.
+// Any node can respond, because it queries the controller. The controller does not track when a member last fetched. A
+// member that is in contact with it is reported as having fetched just now, and others get no time.
 func (k *Listener) describeQuorum(ctx context.Context, call *call, req *kmsg.DescribeQuorumRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeQuorumResponse()
 	var quorum raft.Quorum

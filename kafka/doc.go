@@ -6,47 +6,43 @@
 //
 // # Supported APIs
 //
-// apis.go is the table of API keys, their versions and their handlers. The
-// ApiVersions response and the table in docs/KAFKA.md are generated from it, and
-// nothing else is advertised. As in Kafka, an unknown key or version closes the
-// connection. The exception is ApiVersions, which responds in version 0 with
-// UNSUPPORTED_VERSION and the table.
+// apis.go has the table of API keys, their versions and their handlers. The ApiVersions response and the table in
+// docs/KAFKA.md are generated from it. As in Kafka, a request with an unknown key or version closes the connection. The
+// exception is ApiVersions: the node responds in version 0 with UNSUPPORTED_VERSION and the supported versions.
 //
 // # Connections
 //
-// A busy connection has two goroutines. The reader reads frames, checking their
-// size before it allocates, and dispatches produce requests in order without
-// waiting for the disk. The writer executes all other requests and sends the
-// responses strictly in request order. Requests in flight are limited by count and
-// bytes per connection, and by bytes across all connections. At a limit, the
-// reader pauses. A client that disconnects cancels its waiting fetch.
+// A busy connection has two goroutines. The reader reads requests, and checks each one's size before it allocates
+// memory. It passes the batches of Produce requests to their partitions in order, without waiting for the disk. The
+// writer executes all other requests, and sends all responses in request order.
+//
+// Each connection limits the number and total size of its requests in flight. Another size limit applies to all
+// connections together. At a limit, the reader pauses. If a client disconnects, its waiting fetch is canceled.
 //
 // # Fetching from followers
 //
-// A Fetch that names a rack may be redirected by the leader to an in-sync follower
-// in that rack, which then serves it (KIP-392, fetchrack.go). Only leaders serve
-// other requests for a partition.
+// If a Fetch request names a rack, the leader may redirect the consumer to an in-sync follower in that rack (KIP-392,
+// fetchrack.go). All other requests for a partition are served only by its leader.
 //
 // # Share consumers
 //
-// ShareFetch and ShareAcknowledge lock and acknowledge records at the queue's leader
-// (package server/queue). The listener holds only the share sessions
-// (sharesession.go). A session owns its locks, and closes with its connection.
+// ShareFetch locks records and ShareAcknowledge acknowledges them. Package server/queue keeps the state of the records,
+// and the listener keeps only the share sessions (sharesession.go). A session closes with its connection, which
+// releases the records that the session has locked.
 //
 // # Authentication and authorization
 //
-// With a Security (security.go), clients authenticate first. The reader does this,
-// so a request pipelined behind the SASL exchange waits for it. Unauthenticated
-// connections get tight limits on memory, time and requests. Each row of the table
-// names the permission that the API needs, and its handler calls call.authorize for
-// each part of a request. The principal and the last decision are cached until
-// Security's version changes. Waiting fetches are then authorized again, and
-// connections whose credentials were revoked are closed. throttle.go delays
-// clients that exceed a quota.
+// If the listener has a Security (security.go), clients must authenticate first. The reader goroutine runs the SASL
+// exchange, so a request that is pipelined behind the exchange waits for it. An unauthenticated connection has tight
+// limits on memory, time and requests.
+//
+// Each row of the API table names the permissions that the API needs. The API's handler calls call.authorize for each
+// resource in a request. A connection caches its client's identity and its last authorization decision until users,
+// tokens or ACLs change. After such a change, the listener authorizes waiting fetches again, and closes the connections
+// whose credentials were revoked. throttle.go delays clients that exceed a quota.
 //
 // # Errors
 //
-// errors.go maps the sentinel errors of the broker and the layers below it to
-// Kafka's error codes. An error in one partition is reported for that partition
-// only, and the rest of the request continues.
+// errors.go maps the sentinel errors of the broker and the layers below it to Kafka's error codes. An error in one
+// partition is reported for that partition only, and the rest of the request continues.
 package kafka

@@ -27,9 +27,9 @@ type mapping struct {
 	code     int16
 }
 
-// sentinels maps every exported Err variable of the packages that the listener uses to a Kafka error code.
-// A test parses their sources and fails if one is missing. The first match wins, so ErrOutcomeUnknown must
-// precede the errors that can cause it, and a specific sentinel must precede any sentinel that it wraps.
+// sentinels maps errors to Kafka error codes. It must list every exported Err variable of the packages that the
+// listener uses, and a test checks that. The first match wins. An error that wraps another, as ErrOutcomeUnknown wraps
+// its cause, must therefore come before the wrapped one.
 //
 // An error without a Kafka equivalent gets a code that makes clients react correctly. A
 // temporary condition gets a retriable code: NOT_LEADER_OR_FOLLOWER if the client must refresh
@@ -149,7 +149,7 @@ var sentinels = [...]mapping{
 
 	{record.ErrTooLarge, codeMessageTooLarge},
 	{record.ErrCodec, codeUnsupportedCompression},
-	// The next two errors occur despite a valid checksum, so they get a code that clients do not retry.
+	// The next two errors mean that the producer built a bad batch, as its checksum is valid. A retry cannot help.
 	{record.ErrDecompress, codeInvalidRecord},
 	{record.ErrRecord, codeInvalidRecord},
 	{record.ErrShort, codeCorruptMessage},
@@ -227,8 +227,8 @@ func codeOf(err error) int16 {
 	if _, ok := errors.AsType[*server.TimestampError](err); ok {
 		return codeInvalidTimestamp
 	}
-	// Avoid OUT_OF_ORDER_SEQUENCE_NUMBER for a gap that a retry can close. That code can make
-	// librdkafka start a new producer epoch and resend batches that are already stored.
+	// If the producer's retry will close a sequence gap, return a retriable code. OUT_OF_ORDER_SEQUENCE_NUMBER could
+	// make librdkafka start a new producer epoch and resend batches that are already stored.
 	if gap, ok := errors.AsType[*partition.SequenceGapError](err); ok && gap.Retriable {
 		return codeNotEnoughReplicas
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// extensions holds optional methods of the Broker, Logs and Security. Adding them to those public
-// interfaces would break existing implementations. A field is nil if the implementation lacks the methods,
-// so wrappers must forward them. extensions_test.go asserts that the node's own types have them all.
+// extensions holds optional methods of the Broker, Logs and Security. They are separate because adding methods to those
+// public interfaces would break existing implementations. A field is nil if the implementation lacks the method, so a
+// wrapper must forward these methods. extensions_test.go checks that the node's own types have them.
 type extensions struct {
 	configs    configChecker    // if nil, validate-only requests do not check that older nodes can read a config
 	rejections rejectionTracker // if nil, a producer's later batches can overtake a rejected one

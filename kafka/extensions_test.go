@@ -7,9 +7,9 @@ import (
 	"github.com/chroniklog/chronik/server/security"
 )
 
-// The listener finds these optional interfaces by type assertion, so a changed method signature
-// would silently disable a feature. The declarations below make it a compile error instead. The
-// node's Security embeds *security.Service, and package node makes the same check for SCRAMAlterer.
+// The listener finds these optional interfaces by type assertion, so a changed method signature would silently disable
+// a feature. The declarations below make it a compile error instead. *security.Service stands in for the node's
+// Security, which embeds it. SCRAMAlterer is checked in package node.
 var (
 	_ configChecker    = (*server.Broker)(nil)
 	_ rejectionTracker = (*server.LedLogs)(nil)

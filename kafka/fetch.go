@@ -15,8 +15,8 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// minFetchMemory is the amount of response memory that a fetch waits for when memory is scarce.
-// If the first batch is larger, the fetch then waits for the size of that batch.
+// minFetchMemory is how many bytes a fetch reserves for its response when memory is scarce. If the first batch that the
+// fetch reads is larger, it reserves the size of that batch instead.
 const minFetchMemory = 1 << 20
 
 // The first versions of Fetch that have each feature.
@@ -57,8 +57,8 @@ type fetchResult struct {
 	aborted   []plog.AbortedTransaction
 	diverging *partition.EpochEnd
 	leader    leader
-	// preferred is the node that the consumer should fetch from next, or 0 for none. redirected
-	// is set if this node, as the leader, is sending the consumer to that follower.
+	// preferred is the node that the consumer should fetch from next, or 0 for none. redirected is set if this node is
+	// the leader and preferred is a follower.
 	preferred  server.NodeID
 	redirected bool
 }
@@ -152,7 +152,7 @@ func handleFetch(ctx context.Context, c *call, out *output) error {
 	f.releaseUnused()
 	c.frame.c.redirects.note(f.context.parts, f.results)
 	out.reserved, f.reserved = f.reserved, 0
-	c.throttleTime = c.addUsage(consumerByteRate, f.bytes) // charged only now, because the fetch may have waited
+	c.throttleTime = c.addUsage(consumerByteRate, f.bytes) // the size is known only after the wait
 	f.throttled = c.throttle()
 	if f.bytes > 0 {
 		c.span = f.trace(ctx, c.clientID)
@@ -241,8 +241,8 @@ func (f *fetch) ready() bool {
 	return f.availableBytes() >= f.targetBytes
 }
 
-// countAvailable records how much data each partition has. A partition whose records did not
-// all fit counts as full, that is, as its maxBytes.
+// countAvailable records in f.progress how many bytes each partition has for this fetch. If a partition has more
+// records than were read, it counts as having reached its limit, maxBytes.
 func (f *fetch) countAvailable() {
 	f.targetBytes = min(f.minBytes, int(f.reserved))
 	f.progress = make([]fetchProgress, len(f.results))
@@ -267,12 +267,12 @@ func (f *fetch) availableBytes() (n int) {
 	return n
 }
 
-// shouldGather reports whether enough data may have arrived to build the response. It reads only the records
-// appended since f.progress was updated, so that a waiting fetch does not reread all records for each new one.
+// shouldGather reports whether enough data may have arrived to build the response. It reads only the records that
+// f.progress has not counted yet. Otherwise a waiting fetch would reread all its records after every append.
 func (f *fetch) shouldGather(ctx context.Context) (bool, error) {
 	have := f.availableBytes()
 	if have == 0 {
-		return true, nil // no records were counted yet, so a full read rereads nothing
+		return true, nil // gather is just as cheap, because there are no earlier records to reread
 	}
 	if err := f.acquire(ctx, minFetchMemory); err != nil {
 		return false, err
@@ -339,8 +339,8 @@ func (f *fetch) readAll(ctx context.Context) {
 	}
 }
 
-// acquire reserves memory for the response: maxBytes if that much is free, and otherwise only minimum,
-// for which it may wait. A client that reads its responses slowly therefore does not block the others.
+// acquire reserves memory for the response. It takes maxBytes if that much is free. Otherwise it waits for only minimum
+// bytes, so that this fetch can proceed even while slow clients hold most of the memory.
 func (f *fetch) acquire(ctx context.Context, minimum int64) error {
 	f.release()
 	want := min(max(int64(f.maxBytes), minimum), f.k.limits.InFlightBytes)
@@ -481,8 +481,9 @@ func (k *Listener) checkLeaderEpoch(topic string, p, known int32) int16 {
 	return codeUnknownLeaderEpoch
 }
 
-// diverging returns the point at which the client's log diverges from this one, or nil. The logs diverge
-// if the epoch of the client's last record is unknown here or ends before its fetch offset (KIP-595).
+// diverging returns the point at which the client's log diverges from this one, or nil if it does not (KIP-595). It
+// looks up the leader epoch of the last record that the client fetched. The logs diverge if this log lacks that epoch,
+// or if the epoch ends here before the client's fetch offset.
 func diverging(epochEnd func(topic string, p, epoch int32) (partition.EpochEnd, error), topic string, p *fetchPart,
 ) (*partition.EpochEnd, int16) {
 	end, err := epochEnd(topic, p.index, p.lastEpoch)

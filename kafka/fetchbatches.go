@@ -10,20 +10,20 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// As in Kafka, a Fetch response contains the stored batches and transaction markers. But a log can
-// also hold empty batches: replication and restores use them to fill the gaps left by compaction, and
-// earlier releases left one at the end of an idle compacted log. Kafka rarely sends empty batches, and
-// clients mishandle them: KafkaJS and librdkafka advance their position only on records, and kafka-go
-// panics or starts over. Responses therefore omit empty batches. If nothing else is readable, the
-// response has a record.Placeholder batch instead, which advances the client's position past them.
+// This file removes empty batches from Fetch responses, because clients mishandle them. KafkaJS and librdkafka advance
+// their position only when they see a record, and kafka-go panics or starts over. If a read finds nothing but empty
+// batches, the response has a record.Placeholder instead, which moves the client past them.
+//
+// Kafka rarely sends empty batches, but a Chronik log can hold them. Replication and restores write them to fill the
+// gaps left by compaction, and earlier releases left one at the end of an idle compacted log.
 
-// fromKafkaGo reports whether the client is kafka-go's Reader, which uses Fetch version 10 and, unlike Sarama
-// and Java, sends no leader epoch in it. That client ignores the list of aborted transactions and delivers
-// control records as messages, so its responses also omit aborted batches and Chronik's fence control records.
+// fromKafkaGo reports whether the client is kafka-go's Reader. That client would deliver aborted batches and Chronik's
+// fence control records to the application, so its responses must omit both. It is recognized by sending Fetch version
+// 10 without a leader epoch. Sarama and Java clients do send an epoch in that version.
 func (f *fetch) fromKafkaGo(p *fetchPart) bool { return f.version == 10 && p.currentEpoch < 0 }
 
-// fetchWithoutPlaceholders is the Fetch version that kafka-python 2.0.2 uses. That client would deliver
-// a placeholder as a message, but it skips empty batches if the response also contains a record.
+// fetchWithoutPlaceholders is the Fetch version of kafka-python 2.0.2, which would deliver a record.Placeholder as a
+// message. This version gets empty batches instead, which that client skips if the response also has a record.
 const fetchWithoutPlaceholders = 4
 
 // maxSkippingReads limits how often one partition is read in search of a batch that can be sent.
@@ -111,9 +111,9 @@ func (s *selection) choose(h *record.Header, batch []byte) (last int64, send boo
 	case h.Count > h.LastOffsetDelta, h.BaseOffset >= s.from && h.NextOffset() < s.end:
 		return h.LastOffset(), true
 	}
-	// Compaction has removed records from this batch, and it is the first or the last readable one. The first
-	// batch is skipped if it has no record at or after the fetch offset. The last batch is shortened to its
-	// last record, so that the client fetches again and gets a placeholder for the remaining offsets.
+	// Compaction has removed records from this batch, so the offset range in its header may extend past its last
+	// record. Skip the batch if it has no record at or after the fetch offset. If it is the last readable batch, end
+	// its range at its last record. The client then fetches again, and gets a placeholder for the remaining offsets.
 	last = lastRecord(h, batch)
 	if h.NextOffset() < s.end {
 		return h.LastOffset(), last >= s.from
@@ -148,9 +148,9 @@ func lastRecord(h *record.Header, batch []byte) (offset int64) {
 
 // placeholder returns a batch that advances the client's position, currently from, past the omitted batches.
 //
-// For kafka-go, the placeholder's record is at from-1. That client skips records below its fetch
-// offset and continues after their batch, so it delivers no message. After aborted batches it
-// gets the usual placeholder, because it delivers transaction markers as messages anyway.
+// kafka-go would deliver the placeholder's record as a message. To avoid that, the record is put at from-1: kafka-go
+// skips records below its fetch offset, and continues after their batch. This is not done after aborted batches,
+// because kafka-go delivers transaction markers as messages anyway.
 func (s *selection) placeholder(from int64) []byte {
 	last := s.next - 1
 	if s.kafkaGo && !s.skippedAborted {

@@ -5,10 +5,10 @@ import "time"
 // isolationPeriod is how often a node that is cut off from the cluster makes a consumer refresh its metadata.
 const isolationPeriod = 3 * time.Second
 
-// A leader that is cut off from the cluster does not learn that it was replaced. Its empty responses
-// give a consumer no reason to look for the new leader until its metadata expires, so the node
-// periodically returns NOT_LEADER_OR_FOLLOWER to force a refresh. If the cluster has no controller
-// at all, the node may still be the leader, so records and most empty results are sent as usual.
+// A leader that is cut off from the cluster does not learn that it was replaced. Its consumers would keep getting empty
+// responses until their metadata expires. To make them look for a new leader sooner, the node periodically returns
+// NOT_LEADER_OR_FOLLOWER. It serves fetches as usual in between, because it may still be the leader: the node also
+// appears cut off when the whole cluster has no controller.
 
 // isolation tracks how long a connection has been fetching from a node that is cut off from the cluster.
 type isolation struct{ since time.Time }
@@ -27,8 +27,9 @@ func (i *isolation) due(isolated bool, now time.Time) bool {
 	return false
 }
 
-// reportIsolation replaces empty results with NOT_LEADER_OR_FOLLOWER once per isolationPeriod while the node
-// is cut off from the cluster. It names no leader, because a client would then skip the metadata refresh.
+// reportIsolation makes the consumer refresh its metadata while this node is cut off from the cluster. Once per
+// isolationPeriod, it replaces empty results with NOT_LEADER_OR_FOLLOWER. The error has no leader hint, because a
+// client that gets a hint skips the refresh.
 func (f *fetch) reportIsolation() {
 	if f.k.followers == nil || !f.call.frame.c.isolation.due(f.k.followers.Isolated(), f.call.received) {
 		return

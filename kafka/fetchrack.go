@@ -23,8 +23,7 @@ type Followers interface {
 
 var _ Followers = (*server.LedLogs)(nil)
 
-// rackOf returns the consumer's rack, or "" if only leaders may serve the request. Whitespace
-// is trimmed, as it is from the racks of nodes.
+// rackOf returns the consumer's rack, trimmed like the racks of nodes, or "" if only leaders may serve the request.
 func (f *fetch) rackOf(req *kmsg.FetchRequest) string {
 	if f.replica || f.k.followers == nil {
 		return ""
@@ -42,9 +41,9 @@ func (f *fetch) redirect(ctx context.Context, topic string, p *fetchPart, r *fet
 	return r.redirected
 }
 
-// returnToLeader adds the leader as the preferred replica to a NOT_LEADER_OR_FOLLOWER error.
-// After the error alone, franz-go and older versions of librdkafka only refresh their metadata,
-// and stay with the follower for minutes if the leader has not changed.
+// returnToLeader sends a consumer back to the leader when this follower returns NOT_LEADER_OR_FOLLOWER. It names the
+// leader as the preferred replica, because the error alone is not enough. franz-go and older versions of librdkafka
+// would refresh their metadata, find the same leader as before, and keep using the follower for minutes.
 func (f *fetch) returnToLeader(topic string, p *fetchPart, r *fetchResult) {
 	if f.rack != "" && r.code == codeNotLeader {
 		r.preferred = f.k.followers.OtherLeader(topic, p.index)
@@ -63,8 +62,8 @@ func (f *fetch) readFollower(ctx context.Context, topic string, p *fetchPart, r 
 	}
 	r.offsets = offsets
 	if p.offset > offsets.LogEnd {
-		// Only the leader knows whether the offset is out of range. The fetch waits, as for any
-		// offset above the high watermark, and the response then sends the consumer to the leader.
+		// The offset is beyond this follower's log, and only the leader knows whether it is out of range. Let the fetch
+		// wait as usual for new records. If none arrive, the response sends the consumer to the leader.
 		r.preferred = f.k.followers.OtherLeader(topic, p.index)
 		return true, nil
 	}

@@ -31,9 +31,9 @@ type rackNode struct {
 	rack string
 }
 
-// twoRacks is a cluster of four nodes in two racks: leader and twin are in one, follower and
-// spare in the other. Topics have replicas on all but spare. Neither leader nor follower is the
-// controller, so a network partition between the two affects only replication.
+// twoRacks is a cluster of four nodes. The nodes leader and twin are in one rack, and follower and spare in the other.
+// Topics have replicas on all nodes but spare. Neither leader nor follower is the controller, so cutting the network
+// between the two affects only replication.
 type twoRacks struct {
 	*servertest.Cluster
 	network                       *servertest.Network

@@ -9,9 +9,9 @@ const (
 	maxRedirects = 1024
 )
 
-// redirects remembers the partitions for which a connection was redirected to a follower, to
-// break redirect loops: kafka-python and aiokafka return to the leader immediately if their
-// metadata lacks the follower, and do not refresh it. The zero value is ready to use.
+// redirects remembers for which partitions the leader has redirected a connection to a follower. It is used to break
+// redirect loops. If the follower is missing from their metadata, kafka-python and aiokafka return to the leader
+// immediately, without refreshing the metadata. The zero value is ready to use.
 type redirects struct {
 	last map[fetchKey]lastRedirect
 }
@@ -21,9 +21,9 @@ type lastRedirect struct {
 	returned time.Time // when the consumer fetched that offset from the leader again; zero until then
 }
 
-// paused reports whether redirects are suspended for a partition, so that the leader must serve
-// it. The pause begins when the consumer returns at the same offset, however much later. now is
-// the request's arrival time, so the result does not change while the request waits.
+// paused reports whether the leader must serve a partition itself, because the consumer has ignored a redirect. That is
+// assumed if the consumer fetches the same offset from the leader again, no matter how much later. The pause then lasts
+// for redirectPause. now is the request's arrival time, so a waiting request always gets the same result.
 func (rs *redirects) paused(p *fetchPart, now time.Time) bool {
 	last, ok := rs.last[p.fetchKey]
 	if ok && last.returned.IsZero() && last.offset == p.offset {
@@ -33,8 +33,8 @@ func (rs *redirects) paused(p *fetchPart, now time.Time) bool {
 	return !last.returned.IsZero() && now.Sub(last.returned) < redirectPause
 }
 
-// note records the redirects of a response. It keeps all of them, even beyond maxRedirects, so
-// that paused recognizes them in the next request.
+// note remembers the redirects in a response, so that paused can recognize them in the next request. If there are more
+// than maxRedirects, it forgets those of earlier responses, but never those of this response.
 func (rs *redirects) note(parts []*fetchPart, results []fetchResult) {
 	reset := rs.last == nil || len(rs.last) > maxRedirects
 	for i, p := range parts {

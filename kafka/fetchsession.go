@@ -211,8 +211,7 @@ func (n *session) update(req *kmsg.FetchRequest) {
 	n.parts = kept
 }
 
-// resize updates the total number of partitions after n has changed, and reports whether the
-// total is within allSessionParts.
+// resize updates the total partition count after n has changed, and reports whether it is within allSessionParts.
 func (s *sessions) resize(n *session) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// A node may learn of a new topic between two batches of one producer. If it rejected the first batch
-// for the unknown topic, the second gets a retriable error, so that the batches are stored in order.
+// A node may reject a producer's first batch because it does not know the topic yet, and learn of the topic before the
+// second batch arrives. The second batch then gets a retriable error, so that the batches are stored in order.
 func TestBatchBehindOneForAnUnknownTopicIsRetried(t *testing.T) {
 	t.Parallel()
 	b := startWith(t, bare)

@@ -20,17 +20,17 @@ type frame struct {
 // allocated, because its size limit depends on the API.
 const peekBytes = 4
 
-// The memory that a request may need, as a multiple of its size on the wire. decodingFactor
-// applies during decoding, when kmsg allocates an array of structs for any count up to the
-// number of remaining bytes. decodedFactor applies afterwards, when all elements are known to
-// exist. Neither applies to Produce requests, which are not decoded into structs.
+// These factors estimate the memory that a request needs, as a multiple of its size on the wire. decodingFactor applies
+// during decoding. It is high because kmsg allocates an array before it reads the elements, and a request can claim one
+// element per remaining byte. decodedFactor applies afterwards, when the elements are known to exist. Neither applies
+// to Produce requests, which kmsg does not decode.
 const (
 	decodingFactor = 100
 	decodedFactor  = 16
 )
 
-// largeFrame is the size in bytes from which a frame must also reserve memory in the smaller pool
-// memory.large. This keeps large frames from using up the pool memory.requests while they are being received.
+// largeFrame is the size in bytes from which a frame counts as large. While such a frame is being received, it also
+// reserves memory in the half-sized pool memory.large. Large uploads thus cannot fill the pool memory.requests.
 const largeFrame = 1 << 20
 
 // readFrame waits for the next request, checks its size and reads it.
@@ -87,7 +87,7 @@ func (c *conn) readFrame() (*frame, error) {
 	return f, nil
 }
 
-// reject records for the audit log which API's request caused the connection to close, and returns err.
+// reject returns err, which closes the connection. It saves the name of the rejected API for the audit log.
 func (c *conn) reject(key int16, err error) error {
 	if a := c.k.find(key); a != nil {
 		c.client.rejected = a.name
@@ -145,7 +145,7 @@ func (f *frame) read(size int) error {
 	return nil
 }
 
-// decode reserves worst-case memory for decoding the frame, calls fn, and then releases what the result cannot need.
+// decode calls fn, which decodes the frame. It reserves memory for the worst case first, and releases the excess after.
 func (f *frame) decode(fn func() error) error {
 	l := f.c.k
 	limit := min(int64(len(f.b))*decodingFactor, l.limits.InFlightBytes)

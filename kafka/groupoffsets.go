@@ -12,8 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 )
 
-// commitMemberEpochs is the first version of OffsetCommit whose generation field may hold the
-// member epoch of the consumer protocol.
+// commitMemberEpochs is the first version of OffsetCommit whose generation field may hold a member epoch (KIP-848).
 const commitMemberEpochs = 9
 
 // offsetTopicIDs is the first version of OffsetCommit and OffsetFetch that identifies topics by id.
@@ -75,8 +74,8 @@ func (k *Listener) offsetCommit(ctx context.Context, call *call, req *kmsg.Offse
 	return resp
 }
 
-// reachesCoordinator reports whether a group-level error replaces a partition's error code. A
-// partition that is unknown or not authorized keeps its own code.
+// reachesCoordinator reports whether an error for the whole group should overwrite a partition's error code in a commit
+// response. A partition that is unknown or not authorized keeps its own code.
 func reachesCoordinator(code int16) bool { return code == codeNone || code == codeMetadataTooLarge }
 
 // commitOf validates a partition's offset and adds it to commits, or returns an error code.
@@ -158,7 +157,7 @@ func (k *Listener) fetchGroup(ctx context.Context, call *call, want *kmsg.Offset
 		who.MemberID, who.Generation = *want.MemberID, want.MemberEpoch
 	}
 	var all map[group.TopicPartition]group.Commit
-	var undecided map[group.TopicPartition]bool // read before the offsets, in case a transaction commits meanwhile
+	var undecided map[group.TopicPartition]bool // read before the offsets, to not miss a concurrent commit
 	err := call.authorize(auth.Group, want.Group)
 	if err == nil && stable {
 		undecided, err = k.groups.Undecided(ctx, want.Group)
@@ -250,7 +249,6 @@ func offsetOf(all map[group.TopicPartition]group.Commit, tp group.TopicPartition
 	return p
 }
 
-// offsetDelete handles OffsetDelete.
 func (k *Listener) offsetDelete(ctx context.Context, call *call, req *kmsg.OffsetDeleteRequest) kmsg.Response {
 	resp := kmsg.NewPtrOffsetDeleteResponse()
 	if err := call.authorize(auth.Group, req.Group); err != nil {

@@ -37,7 +37,6 @@ type Groups interface {
 
 var _ Groups = (*coordinator.Coordinator)(nil)
 
-// groupAPIs lists the APIs for consumer groups.
 func groupAPIs() []api {
 	return []api{
 		{key: 10, name: "FindCoordinator", min: 0, max: 6, handle: plain((*Listener).findCoordinator),
@@ -74,7 +73,6 @@ func groupAPIs() []api {
 // findTimeout limits a coordinator lookup, which may have to create the coordinator's topic.
 const findTimeout = allocateTimeout
 
-// findCoordinator handles FindCoordinator.
 func (k *Listener) findCoordinator(ctx context.Context, call *call, req *kmsg.FindCoordinatorRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
@@ -228,7 +226,6 @@ func (k *Listener) syncGroup(ctx context.Context, call *call, req *kmsg.SyncGrou
 	return resp
 }
 
-// heartbeat handles Heartbeat.
 func (k *Listener) heartbeat(ctx context.Context, call *call, req *kmsg.HeartbeatRequest) kmsg.Response {
 	err := call.authorize(auth.Group, req.Group)
 	if err == nil {

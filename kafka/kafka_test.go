@@ -63,8 +63,8 @@ func startWith(t *testing.T, set func(*kafka.Options), opts ...servertest.Option
 		o.Security = s.Security
 		b.listener = kafka.New(o)
 	} else {
-		// Package proof verifies that every request is authorized, which needs a Security. Use
-		// one that allows everything to anonymous clients.
+		// Package proof verifies that the listener authorizes every request. That works only with a Security, so
+		// default to one that allows everything to anonymous clients.
 		if o.Security == nil {
 			g := newGuard()
 			g.open = true

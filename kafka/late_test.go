@@ -69,8 +69,8 @@ func (r *raw) readOn(topic string, from, end int64, maxBytes int32) map[int64]st
 	return got
 }
 
-// A record whose timestamp is already older than retention.ms when it is produced is
-// acknowledged, so it must stay readable, even after the next retention check.
+// A producer may write a record whose timestamp is already older than retention.ms. The node acknowledges that record,
+// so it must stay readable, even after the next retention check.
 func TestLateRecordsStay(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{}, maintained())

@@ -31,8 +31,8 @@ type Options struct {
 	Groups Groups
 	// Transactions coordinates transactions. If nil, their APIs are not supported.
 	Transactions Transactions
-	// Admissions lets TxnOffsetCommit check whether the producer is fenced when the group has rejected the
-	// committing member, and report the fencing instead. If nil, the group's error is returned.
+	// Admissions checks whether a transactional producer is fenced. When a group rejects the member in a
+	// TxnOffsetCommit, a fenced producer gets the fencing error instead. If nil, it gets the group's error.
 	Admissions Admissions
 	// Schemas validates records. If nil, topics that require validation reject them.
 	Schemas *schema.Registry
@@ -72,13 +72,13 @@ type Limits struct {
 	ConnBytes int64
 	// ConnRequests is how many requests a connection can queue before reading pauses. Default 32.
 	ConnRequests int
-	// FetchBytes limits the size of a Fetch response. The default is an eighth of InFlightBytes,
-	// but between 16 and 32 MiB, because larger responses cost clients less per byte.
+	// FetchBytes limits the size of a Fetch response. The default is an eighth of InFlightBytes, clamped to between 16
+	// and 32 MiB. It is this high because large responses cost clients less per byte.
 	FetchBytes int
 	// Idle is how long a connection may send nothing before it is closed. Default 10 minutes.
 	Idle time.Duration
-	// Rest is how long a connection with frequent requests keeps its read buffer and writer goroutine while
-	// it waits for the next request. Other connections release them immediately. Default 1 s.
+	// Rest is how long a busy connection keeps its read buffer and writer goroutine after a request. A connection is
+	// busy if its requests are less than Rest apart. Others release both immediately. Default 1 s.
 	Rest time.Duration
 	// Transfer is the time allowed for receiving a request or sending a response, plus one second
 	// for each MiB. Default 30 s.
@@ -87,8 +87,8 @@ type Limits struct {
 	FetchSessions int
 	// ShareSessions limits the share consumers that fetch from the node. Default 10,000.
 	ShareSessions int
-	// Login is the time allowed for authentication, if it is required. The default of 30 s allows
-	// for all clients reconnecting at once after a restart.
+	// Login is how long a client has to authenticate, if it must. The default of 30 s is long enough even when all
+	// clients reconnect together after a restart.
 	Login time.Duration
 }
 
@@ -186,8 +186,7 @@ func New(o Options) *Listener {
 // returns ErrClosed. It may be called concurrently for several listeners.
 func (k *Listener) Serve(l net.Listener) error { return k.ServeVia(l, server.Via{}) }
 
-// ServeVia is like Serve for a named listener. Its clients receive the addresses that nodes
-// advertise for that name.
+// ServeVia is like Serve for a named listener. Its clients receive the addresses that nodes advertise for that name.
 func (k *Listener) ServeVia(l net.Listener, via server.Via) error {
 	k.mu.Lock()
 	if k.closed {

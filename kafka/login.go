@@ -49,7 +49,6 @@ var (
 	errOtherUser      = errors.New("re-authentication must use the same user")
 )
 
-// loginAPIs lists the SASL APIs.
 func loginAPIs() []api {
 	return []api{
 		{key: keyHandshake, name: "SaslHandshake", min: 0, max: 1, policy: beforeLogin,
@@ -67,8 +66,8 @@ func beforeLoginKey(key int16) bool {
 	return key == keyHandshake || key == keyAuthenticate || key == keyApiVersions
 }
 
-// checkExpiry returns errRevoked if the API requires authentication and the SASL session has expired.
-// Unlike a revocation, expiry does not change the security data, so client.current does not detect it.
+// checkExpiry returns errRevoked if the client's SASL session has expired and the API requires authentication.
+// client.current cannot detect this, because it rechecks a client only after users, tokens or ACLs have changed.
 func (p *client) checkExpiry(key int16) error {
 	if l := &p.login; !l.expires.IsZero() && !beforeLoginKey(key) && time.Now().After(l.expires) {
 		return errRevoked
@@ -76,8 +75,8 @@ func (p *client) checkExpiry(key int16) error {
 	return nil
 }
 
-// admit checks, before a request's body is read, whether the client may use the API in its authentication
-// state. It returns the request's size limit, which is lower for APIs that need no authentication.
+// admit checks whether the client is authenticated as far as the API requires. It runs before the request's body is
+// read, and returns the size limit for that body. The limit is lower for APIs that need no authentication.
 func (p *client) admit(key int16, limit int) (int, error) {
 	early := beforeLoginKey(key)
 	if early {
@@ -137,8 +136,8 @@ func beginAuthenticate(c *conn, call *call, body []byte) error {
 	call.login = &loginResponse{resp: resp}
 	reply, lifetime, err := c.authenticate(req.SASLAuthBytes)
 	if errors.Is(err, auth.ErrRetryLogin) {
-		// Java clients give up on any error code in this response, but reconnect after a
-		// closed connection.
+		// Close the connection without a response, which makes a Java client reconnect. Any error code in the response
+		// would make it give up.
 		return errLogin
 	}
 	resp.SASLAuthBytes, resp.SessionLifetimeMillis = reply, lifetime.Milliseconds()
@@ -191,8 +190,8 @@ func (c *conn) authenticate(message []byte) (reply []byte, lifetime time.Duratio
 	return reply, lifetime, nil
 }
 
-// whileConnected calls fn with a context that is canceled if the client disconnects, so that no work is wasted on
-// its authentication. fn blocks the reader goroutine, so a separate goroutine watches the connection.
+// whileConnected calls fn with a context that is canceled if the client disconnects. This avoids authenticating a
+// client that has gone. fn blocks the reader goroutine, so a separate goroutine watches for the disconnect.
 func (c *conn) whileConnected(fn func(ctx context.Context)) {
 	ctx, cancel := context.WithCancelCause(c.ctx)
 	defer cancel(nil)

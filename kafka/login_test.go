@@ -16,8 +16,8 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// SASL authentication works as in Kafka. A request out of order, a wrong password, or reauthentication as
-// a different user closes the connection, after a response with Kafka's error code where there is one.
+// SASL authentication works as in Kafka. The node closes the connection after a request out of order, a wrong password,
+// or reauthentication as a different user. If Kafka has an error code for the case, the node sends it first.
 func TestLogin(t *testing.T) {
 	t.Parallel()
 	g := newGuard()

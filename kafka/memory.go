@@ -52,8 +52,8 @@ func (t *transfer) tooSlow(now time.Time) bool {
 	return began != 0 && now.UnixNano()-began > int64(due)
 }
 
-// acquireMemory acquires n bytes from a memory pool. While it waits, it closes the connections of
-// slow clients: they are tolerated only as long as no other request needs the memory that they hold.
+// acquireMemory acquires n bytes from a memory pool. If it has to wait, it closes the connections of slow clients to
+// free their memory. Slow clients are thus tolerated only while there is enough memory for all requests.
 func (k *Listener) acquireMemory(ctx context.Context, from *semaphore.Weighted, n int64) error {
 	if from.TryAcquire(n) {
 		return nil

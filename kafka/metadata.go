@@ -98,7 +98,7 @@ func (k *Listener) resolve(ctx context.Context, call *call, want *kmsg.MetadataR
 	if err := call.authorizeCreation(*want.Topic); err != nil {
 		return server.Topic{}, err
 	}
-	// Metadata has no error code for this quota. Clients retry after LEADER_NOT_AVAILABLE.
+	// Metadata cannot report an exceeded quota. findTopic sends LEADER_NOT_AVAILABLE instead, which clients retry.
 	if call.farOverQuota(controllerMutationRate) {
 		return server.Topic{}, errMutationQuota
 	}

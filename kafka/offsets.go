@@ -31,7 +31,6 @@ type position struct {
 // noPosition returns the result that means that no record matches.
 func noPosition() position { return position{offset: -1, timestamp: -1, epoch: -1} }
 
-// listOffsets handles ListOffsets.
 func (k *Listener) listOffsets(ctx context.Context, call *call, req *kmsg.ListOffsetsRequest) kmsg.Response {
 	if req.Version >= 10 && req.TimeoutMillis > 0 {
 		var cancel context.CancelFunc
@@ -103,7 +102,7 @@ func (k *Listener) listOffset(req *kmsg.ListOffsetsRequest, topic string,
 	return found, code
 }
 
-// seek returns the position for a real or special timestamp.
+// seek returns the position for the requested timestamp, which may be a special value such as timeLatest.
 func (k *Listener) seek(topic string, want *kmsg.ListOffsetsRequestTopicPartition,
 	isolation partition.Isolation,
 ) (position, error) {

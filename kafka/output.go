@@ -13,8 +13,8 @@ import (
 // maxKeptBuffer is the capacity of the largest buffer that an output keeps when it returns to the pool.
 const maxKeptBuffer = 64 << 10
 
-// output is a response under construction. It consists of encoded bytes, and references to record batches
-// that belong between them and are not copied. Outputs are pooled, so an idle connection holds none.
+// output is a response under construction. buf holds the encoded fields. To avoid copying record batches, splices
+// refers to them and says where in buf they belong. Outputs are pooled, so an idle connection holds none.
 type output struct {
 	buf        []byte
 	splices    []splice
@@ -82,15 +82,16 @@ func (o *output) buffers() *net.Buffers {
 	return &parts
 }
 
-// The maximum sizes of one write to the socket, in bytes. Each write to a TLS connection costs at least one TLS
-// record and one system call. Writes of streamed batches should fit in the CPU cache, yet wake the client rarely.
+// The maximum sizes of one write to the socket, in bytes. tlsPieceSize is large enough to spread the fixed cost of a
+// TLS write: at least one TLS record and one system call. streamPieceSize applies to batches streamed from the log. It
+// is small enough to fit in the CPU cache, and large enough not to wake the client too often.
 const (
 	tlsPieceSize    = 64 << 10
 	streamPieceSize = 512 << 10
 )
 
-// pieces calls write with consecutive pieces of the response, each of at most limit bytes. It
-// copies small parts to combine them, and passes full pieces without copying.
+// pieces calls write with consecutive pieces of the response, each of at most limit bytes. Small parts of the response
+// are copied together into one piece. A part that fills a whole piece is not copied.
 func (o *output) pieces(limit int, write func([]byte) error) error {
 	o.piece = slices.Grow(o.piece[:0], limit)
 	o.pieceSize = limit

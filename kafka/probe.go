@@ -6,21 +6,20 @@ import (
 	"time"
 )
 
-// A client that pipelines Produce requests and ignores throttle_time_ms leaves them in the
-// socket while its connection is throttled. When they time out, it closes the connection and
-// resends them on a new one, so storing the old requests would duplicate their records.
+// This file keeps throttling from duplicating records. While a connection is throttled, pipelined Produce requests wait
+// unread in its socket. A client that ignores throttle_time_ms may time out, close the connection and resend them on a
+// new one. The node must then drop the old requests.
 //
-// Reading does not detect the close in time: the FIN is queued behind the requests, possibly still on the
-// client's machine. Writing does, because a closed socket replies to data with a TCP reset. So the node
-// probes the connection by sending the first byte of the response early. That byte is known in advance: it
-// is the high byte of the response's length, which is zero below 16 MiB.
+// Reading does not reveal the close in time, because the client's FIN is queued behind the requests. Writing does,
+// because a closed socket replies with a TCP reset. So the node probes the connection by sending the response's first
+// byte early. That byte is the high byte of the response's length, so it is zero for any response below 16 MiB.
 
 const (
-	// maxProbedEntries is the most topics and partitions that a Produce request may have for conn.probe to
-	// be used. It keeps the response far below 16 MiB, so that the first byte of its length is zero.
+	// maxProbedEntries is the most topics and partitions in a Produce request that conn.probe is used for. The probe
+	// sends a zero as the first byte of the response's length, so the response must stay below 16 MiB.
 	maxProbedEntries = 10_000
-	// conn.probe waits two round trips for a TCP reset, clamped to these limits. The wait is short because
-	// a client that closes the connection during the wait is not detected.
+	// conn.probe waits two round trips for a TCP reset, clamped to these limits. The wait must be short: if the client
+	// closes the connection after it has received the probe, no reset comes and the close goes unnoticed.
 	minProbeWait = time.Millisecond
 	maxProbeWait = 500 * time.Millisecond
 	// assumedRoundTrip is used if the operating system does not report a round-trip time.

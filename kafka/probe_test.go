@@ -27,8 +27,8 @@ func (g gatedGuard) Throttle(who *auth.Identity, client, kind string, n int) tim
 	return wait
 }
 
-// Pipelined Produce requests that a quota has delayed are stored if the client is still connected or uses
-// acks=0. Otherwise they are dropped, because the disconnected client will retry them and cause duplicates.
+// A client may disconnect while a quota delays its pipelined Produce requests. The node then drops them, because the
+// client will resend them. It does store them if the client is still connected, or uses acks=0 and so never retries.
 func TestDelayedProduceIsDroppedIfItsClientHasGone(t *testing.T) {
 	t.Parallel()
 	const requests = 4

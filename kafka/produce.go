@@ -58,8 +58,8 @@ var (
 	errUnknownID = fmt.Errorf("%w: id", server.ErrUnknownTopic)
 )
 
-// Each topic and partition entry of a Produce request takes memory, so their number is limited: to the request's
-// size divided by the size of a batch header, plus extraEntries, and to at most maxProduceEntries.
+// These limit the number of topic and partition entries in a Produce request, because each entry takes memory. A
+// request may have one entry for each batch header that would fit in it, plus extraEntries, up to maxProduceEntries.
 const (
 	extraEntries      = 100
 	maxProduceEntries = 100_000
@@ -244,7 +244,8 @@ func (a *appender) batch(_ *produceTopic, index int32, records []byte) {
 	t.parts = append(t.parts, part)
 }
 
-// noteRejected reports a rejected batch to the rejectionTracker, if any. Call it only if the client may write.
+// noteRejected reports a rejected batch, so that the producer's later batches cannot be stored ahead of its retry. The
+// caller must have checked that the client may write to the topic.
 func (a *appender) noteRejected(t *produceTopic, index int32, records []byte, cause error) {
 	tracker := a.c.k.ext.rejections
 	if h, err := record.ParseHeader(records); tracker != nil && err == nil {
@@ -293,9 +294,9 @@ func (a *appender) begin(ctx context.Context, topic string, part *producePart, r
 	}
 	h, err := a.validate(records)
 	if errors.Is(err, schema.ErrInvalidRecord) && h.ProducerID >= 0 && a.p.acks != partition.AcksNone {
-		// This may be a retry of a batch that was stored before the schema changed. If the retry were
-		// rejected, the producer might reuse the sequence number and lose its next batch. So append with an
-		// expected offset that can never match: a duplicate still succeeds, and a new batch fails.
+		// The batch violates the schema, but it may be a retry of a batch that was stored before the schema changed.
+		// Such a retry must succeed, or the producer might reuse its sequence number and lose the next batch. So let
+		// the partition decide: with an expected offset that never matches, only a duplicate succeeds.
 		part.invalid, cond.ExpectOffset = err, server.MaxOffset
 	} else if err != nil {
 		return nil, err
@@ -317,8 +318,9 @@ func (a *appender) begin(ctx context.Context, topic string, part *producePart, r
 	}
 }
 
-// cause returns the error to report for the batch. A batch that failed schema validation is appended only to detect a
-// retry, so if the append's err shows that it is no duplicate, cause returns the validation error instead.
+// cause returns the error to report for a batch whose append returned err. Usually that is err itself. However, a batch
+// that failed schema validation is passed to the partition only to find out whether it is a duplicate. If err shows
+// that it is not, cause returns the validation error.
 func (p *producePart) cause(err error) error {
 	if p.invalid == nil {
 		return err
@@ -383,8 +385,8 @@ func (a *appender) validate(records []byte) (record.Header, error) {
 	return valid, err
 }
 
-// handleProduce waits for the result of each batch and writes the response. With acks=0 there is
-// no response, so an error closes the connection, which is the only way to notify the client.
+// handleProduce waits for the result of each batch and writes the response. A request with acks=0 gets no response. If
+// it has a rejected batch, the connection is closed, because that is the only way to notify the client.
 func handleProduce(ctx context.Context, c *call, out *output) error {
 	p := c.produce
 	k := c.frame.c.k

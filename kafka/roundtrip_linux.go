@@ -8,8 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// roundTrip returns the minimum round-trip time that the kernel has measured on a socket. The
-// average would include delayed acknowledgements.
+// roundTrip returns the minimum round-trip time measured on a socket. The average would be inflated by delayed ACKs.
 func roundTrip(socket net.Conn) time.Duration {
 	rtt := assumedRoundTrip
 	sc, ok := socket.(syscall.Conn)

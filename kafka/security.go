@@ -77,8 +77,8 @@ type Credentials interface {
 }
 
 // Quotas limits the request and byte rates of clients. kind is producer_byte_rate, consumer_byte_rate,
-// controller_mutation_rate or request_rate. In a quota, an empty user or client id means that the quota
-// does not depend on it, and DefaultEntity stands for all that have no quota of their own.
+// controller_mutation_rate or request_rate. A quota is set for a user, a client id, or both; an unused name is empty.
+// The name DefaultEntity stands for every user or client id that has no quota of its own.
 type Quotas interface {
 	// Allowance returns the client's limit per second, or 0 if there is no limit.
 	Allowance(who *auth.Identity, clientID, kind string) int
@@ -94,8 +94,8 @@ type Quotas interface {
 // DefaultEntity is the user or client id of a default quota, which applies to those that have no quota of their own.
 const DefaultEntity = "<default>"
 
-// Delegation is a delegation token. A program authenticates as its owner with SCRAM, using the token's id as
-// the user name and its base64-encoded HMAC as the password. Owner, Requester and Renewers are user names.
+// Delegation is a delegation token, with which a program can authenticate as the token's owner. The program uses SCRAM,
+// with the token's id as the user name and its base64-encoded HMAC as the password.
 type Delegation = struct {
 	ID, Owner, Requester        string
 	Renewers                    []string

@@ -22,9 +22,9 @@ const (
 )
 
 const (
-	// maxAckRanges limits the acknowledged ranges per request and partition. No partition has more locked records.
+	// maxAckRanges limits the offset ranges in one partition's acknowledgement. A partition never locks more records.
 	maxAckRanges = 100_000
-	// ackTimeout limits the wait for acknowledgements to become durable. Clients wait 30 s for a response.
+	// ackTimeout limits the wait for acknowledgements to become durable. It is below the clients' timeout of 30 s.
 	ackTimeout = 10 * time.Second
 )
 
@@ -112,8 +112,8 @@ func (a *shareAcks) wait(ctx context.Context) {
 	}
 }
 
-// decodeAcks validates a partition's batches and converts them to ranges with one action each.
-// Its cost depends on the size of the request, not on the offsets.
+// decodeAcks validates a partition's acknowledgement batches and converts them to offset ranges with one action each.
+// It never iterates over a range, so a small request with a huge range is cheap.
 func decodeAcks(batches []ackBatch, renews bool) ([]queue.Ack, *shareError) {
 	var acks []queue.Ack
 	previous := int64(-1)

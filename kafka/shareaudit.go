@@ -11,8 +11,8 @@ import (
 	"github.com/chroniklog/chronik/server/queue"
 )
 
-// audited runs a change of a queue and records it in the audit log. It records nothing if
-// change returns an empty detail, or fails before anything can have been written.
+// audited calls change, which modifies a queue, and writes the returned detail to the audit log unless it is empty. A
+// failed change is recorded only if it may still have taken effect.
 func (c *call) audited(ctx context.Context, change func(context.Context) (detail string, err error)) error {
 	who := c.identityOrAnonymous() // read first: the credentials may be revoked during the change
 	ctx = server.TrackWrites(ctx)

@@ -18,9 +18,9 @@ import (
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
-// shareConfig defines one of Kafka's share group configs. When a Kafka client sets it, its text
-// is stored in queue.Settings.KafkaConfigs. Some configs also have a field in queue.Settings,
-// which takes precedence because the HTTP API changes only the field.
+// shareConfig defines one of Kafka's share group configs. The value that a Kafka client sets is stored as text in
+// queue.Settings.KafkaConfigs. Some configs also have their own field in queue.Settings. If the two disagree, the field
+// wins, because the HTTP API updates only the field.
 type shareConfig struct {
 	name, initial, doc string
 	kind               kmsg.ConfigType
@@ -141,8 +141,7 @@ func parseStart(value string) (queue.Start, error) {
 	return queue.Start{Age: age, Latest: age == 0}, nil
 }
 
-// formatStart formats s as a value of share.auto.offset.reset. A timestamp, which only the HTTP
-// API can set, is shown in RFC 3339.
+// formatStart formats s as a value of share.auto.offset.reset. A timestamp, which only HTTP can set, is in RFC 3339.
 func formatStart(s queue.Start) string {
 	switch {
 	case s.Latest:
@@ -222,7 +221,6 @@ func (k *Listener) shareSettings(name string) (queue.Settings, error) {
 	return queue.KafkaDefaults(), nil
 }
 
-// groupConfigs describes the configs of a group.
 func (k *Listener) groupConfigs(name string) (list []configDescription, err error) {
 	s, err := k.shareSettings(name)
 	if err != nil {
@@ -252,8 +250,8 @@ func setShareConfigs(s *queue.Settings) map[string]string {
 	return values
 }
 
-// groupTarget returns the configTarget of a share group. Setting a config before the group
-// exists creates a queue without topics, which stores the config until the first member joins.
+// groupTarget returns the configTarget of a share group. A client may set configs before the group exists. That creates
+// the group's queue without any topics, to store the configs until the first member joins.
 func (k *Listener) groupTarget(call *call, name string) (*configTarget, error) {
 	s, err := k.shareSettings(name)
 	if err != nil {

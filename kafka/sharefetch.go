@@ -23,8 +23,8 @@ const (
 )
 
 const (
-	// shareRetryPause is the longest time that a ShareFetch waits for records once one of its partitions has
-	// failed. Clients send the next request immediately, so responding without any wait would make them spin.
+	// shareRetryPause is how long a ShareFetch may still wait for records after one of its partitions has failed.
+	// Without this wait, the client would get the error at once and retry in a tight loop.
 	shareRetryPause = 250 * time.Millisecond
 	// shareLoadGrace limits how long a ShareFetch waits for partitions that are still loading their
 	// delivery state. The limit is a quarter of the record lock duration if that is shorter.
@@ -69,8 +69,9 @@ type shareFetch struct {
 	records  int
 }
 
-// handleShareFetch applies the request's acknowledgements, and locks records while those are being synced. It
-// responds when the acknowledgements are durable, and either MinBytes are locked or MaxWaitMillis has passed.
+// handleShareFetch handles ShareFetch. It applies the request's acknowledgements, and locks new records while the
+// acknowledgements are written to disk. It waits until MinBytes are locked or MaxWaitMillis has passed, and responds
+// once the acknowledgements are durable.
 func handleShareFetch(ctx context.Context, c *call, out *output) error {
 	f := &shareFetch{k: c.frame.c.k, call: c, req: c.req.(*kmsg.ShareFetchRequest)}
 	f.waitAtMost(min(time.Duration(f.req.MaxWaitMillis)*time.Millisecond, f.k.limits.Idle/2))
@@ -159,9 +160,9 @@ func (f *shareFetch) run(ctx context.Context) error {
 	return nil
 }
 
-// awaitAcks waits until the request's acknowledgements are durable. If half of the lock duration passes
-// first, it unlocks the fetched records and removes them from the response, because their locks could
-// expire before the client has processed them. It does the same as soon as the share session closes.
+// awaitAcks waits until the request's acknowledgements are durable. Meanwhile, the locks on the newly fetched records
+// are running out. If half of the lock duration passes, the client may have too little time left to process them, so
+// awaitAcks unlocks them and removes them from the response. It also does so if the share session closes.
 func (f *shareFetch) awaitAcks(ctx context.Context, endFetch func()) {
 	if len(f.acks.parts) == 0 {
 		return
@@ -327,8 +328,8 @@ func (f *shareFetch) reserve(ctx context.Context) error {
 	return nil
 }
 
-// read authorizes a partition and locks records in it. Once ctx is done, it locks records only
-// if the partition's state is already loaded and the response is still empty.
+// read authorizes a partition and locks records in it. ctx limits the wait for the partition's state to load. After ctx
+// is done, read still locks records if the state is already loaded and the response has no records yet.
 func (f *shareFetch) read(ctx context.Context, r *shareResult) {
 	t, denied := f.call.shareTopic(r.sharePart)
 	if denied != nil {
@@ -412,8 +413,8 @@ func (f *shareFetch) fail(ctx context.Context, r *shareResult, err *shareError) 
 		}
 	case codeTopicForbidden, codeUnknownTopic, codeUnknownTopicID, codeStorageError, codeCorruptMessage, codeUnknown:
 	default:
-		// The delivery state is being loaded or cannot be reached. The Java consumer throws on any
-		// code that is not listed above, so the partition is reported as having no more records.
+		// The partition's delivery state is loading or unreachable. Report no error, only a lack of further records,
+		// because the Java consumer throws an exception on any code that is not listed above.
 		return
 	}
 	f.drop(ctx, r)

@@ -521,8 +521,8 @@ func TestShareFetchWaits(t *testing.T) {
 	during(m.waiting(), j.Broker.Drain, "")
 }
 
-// A waiting ShareFetch does not acquire a released record whose offset is below those that it already
-// holds, because the batches of its response would be out of order. The next ShareFetch gets that record.
+// The batches of a ShareFetch response must be in offset order. A waiting request that already holds records therefore
+// does not acquire a lower offset that is released meanwhile. The next ShareFetch gets that record.
 func TestShareFetchKeepsBatchesInOrder(t *testing.T) {
 	t.Parallel()
 	j := startJobs(t, 1)

@@ -8,8 +8,8 @@ import (
 	"slices"
 )
 
-// encode writes the response by hand, so that the record batches are not copied. Versions 1 and 2
-// have the same fields.
+// encode writes the response without kmsg, to avoid copying the record batches. The response has the same fields in
+// versions 1 and 2.
 func (f *shareFetch) encode(ctx context.Context, out *output, throttleMillis int32) {
 	w := writer{b: out.buf, compact: true}
 	w.int32(throttleMillis)
@@ -56,7 +56,7 @@ func (f *shareFetch) reported() (topics [][]*shareResult) {
 	for _, p := range f.acks.parts {
 		list = append(list, &shareResult{sharePart: p.sharePart})
 	}
-	// A partition with a fetch result and acknowledgements is listed twice. The stable sort keeps the fetch result.
+	// list has a partition twice if it has a fetch result and acknowledgements. Keep the first entry, the result.
 	slices.SortStableFunc(list, func(a, b *shareResult) int {
 		return cmp.Or(bytes.Compare(a.topic[:], b.topic[:]), cmp.Compare(a.index, b.index))
 	})

@@ -116,8 +116,9 @@ func settingsOrDefaults(current *queue.Settings) queue.Settings {
 // errPushQueue means that a Kafka client tried to add a topic to a queue with push delivery.
 var errPushQueue = errors.New("a Kafka client cannot add topics to a push queue")
 
-// authorizeNewTopic checks that the client may add a topic to a queue that forwards records. Push queues
-// are denied. A dead-letter topic requires Write permission, and the client becomes its DeadLetterOwner.
+// authorizeNewTopic checks that the client may add a topic to a queue, which may forward that topic's records
+// elsewhere. A queue with push delivery is always denied. If the queue has a dead-letter topic, the client needs Write
+// permission on that topic, and is stored in s as the DeadLetterOwner.
 func (c *call) authorizeNewTopic(name string, s *queue.Settings, topic string) error {
 	if s.Push != nil {
 		c.denyOther(errPushQueue.Error())
@@ -129,7 +130,7 @@ func (c *call) authorizeNewTopic(name string, s *queue.Settings, topic string) e
 	if err := c.require(auth.Write, auth.Resource{Type: auth.Topic, Name: s.DeadLetterTopic}); err != nil {
 		return fmt.Errorf("add %q to queue %q, which has a dead-letter topic: %w", topic, name, err)
 	}
-	// Records are written to the dead-letter topic only as long as the owner keeps this permission.
+	// Remember the client as the owner. The queue writes dead letters only while its owner has the Write permission.
 	var accounts *auth.Accounts
 	if source := c.frame.c.k.ext.accounts; source != nil {
 		accounts = source.Accounts()
@@ -175,8 +176,8 @@ func (c *call) groupOfShareKey(key string) (string, error) {
 	return parts[1], nil
 }
 
-// shareGroupError returns the code and message for an error about a whole share group. Clients treat timeouts
-// and partition errors as fatal at the group level, so those become the retriable COORDINATOR_NOT_AVAILABLE.
+// shareGroupError returns the code and message for an error about a whole share group. Clients would treat a timeout
+// or a partition's error code as fatal, so these become the retriable COORDINATOR_NOT_AVAILABLE.
 func shareGroupError(err error) (int16, *string) {
 	code := requestCode(err)
 	switch code {
@@ -196,7 +197,6 @@ func shareState(empty bool) string {
 	return group.Stable.String()
 }
 
-// describeShareGroups handles ShareGroupDescribe.
 func (k *Listener) describeShareGroups(ctx context.Context, call *call, req *kmsg.ShareGroupDescribeRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
 	defer cancel()

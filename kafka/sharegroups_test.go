@@ -224,8 +224,8 @@ func TestShareConfigsBeforeTheFirstMember(t *testing.T) {
 	}
 }
 
-// A member needs more than the Describe permission to add a topic to a share group's queue, because the
-// queue passes the topic's records on to its consumers, its dead-letter topic or its push endpoint.
+// Adding a topic to a share group's queue exposes the topic's records to the queue's consumers, dead-letter topic or
+// push endpoint. A member therefore needs more than the Describe permission to add a topic.
 func TestShareMembersCannotDivertRecords(t *testing.T) {
 	t.Parallel()
 	g := &auditedGuard{guard: newGuard()}

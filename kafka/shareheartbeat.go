@@ -19,8 +19,8 @@ import (
 // maxMemberText limits the length of each string stored for a member: its id, client id, rack and topics.
 const maxMemberText = 255
 
-// shareMembers holds the members of the share groups that this node coordinates. There is no timer:
-// sessions expire on the next access, including those of groups that have moved to another node.
+// shareMembers holds the members of the share groups that this node coordinates. No timer expires their sessions.
+// Instead, each access removes expired members, even from groups that another node now coordinates.
 type shareMembers struct {
 	now    func() time.Time
 	mu     sync.Mutex
@@ -51,7 +51,6 @@ func (s *shareMembers) empty(name string) bool {
 	return s.groups.Empty(s.now(), name)
 }
 
-// shareHeartbeat handles ShareGroupHeartbeat.
 func (k *Listener) shareHeartbeat(ctx context.Context, call *call, req *kmsg.ShareGroupHeartbeatRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
 	defer cancel()
@@ -157,8 +156,8 @@ func (k *Listener) assignableTopics(call *call, names []string) (list []membersh
 	return list
 }
 
-// missingTopics returns the topics to add to queue q, which may be nil. It skips topics that the client
-// may not read. As in Kafka, the member is still assigned those topics, and its fetches report the denial.
+// missingTopics returns the topics that must be added to queue q, which may be nil. It omits topics that the client may
+// not read. As in Kafka, those are still assigned to the member, which gets an authorization error when it fetches.
 func (c *call) missingTopics(q *queue.Queue, topics []membership.Topic) (names []string) {
 	for _, t := range topics {
 		present := q != nil && slices.Contains(q.Settings.Topics, t.Name)

@@ -15,8 +15,8 @@ import (
 	"github.com/chroniklog/chronik/server/queue"
 )
 
-// describeShareOffsets handles DescribeShareGroupOffsets. The partitions' leaders have the offsets,
-// so any node can respond. As in Kafka, an unknown group has no offsets.
+// describeShareOffsets handles DescribeShareGroupOffsets. Any node can respond, because the offsets come from the
+// partitions' leaders, not from the group's coordinator. As in Kafka, an unknown group has no offsets.
 func (k *Listener) describeShareOffsets(ctx context.Context, call *call, req *kmsg.DescribeShareGroupOffsetsRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
 	defer cancel()
@@ -197,7 +197,7 @@ func (k *Listener) deleteShareOffsets(ctx context.Context, call *call, req *kmsg
 		t.Topic = req.Topics[i].Topic
 		topic, err := k.authorizedTopic(call, t.Topic)
 		switch reads := slices.Contains(q.Settings.Topics, t.Topic); {
-		case reads && errors.Is(err, server.ErrUnknownTopic): // a deleted topic still counts toward the queue's limit
+		case reads && errors.Is(err, server.ErrUnknownTopic): // remove a deleted topic too: it counts toward MaxTopics
 			err = nil
 		case !reads && err == nil:
 			err = fmt.Errorf("%w: the share group has no offsets for it", server.ErrUnknownTopic)

@@ -54,7 +54,8 @@ func (s *shareSession) partition(p sharePart) queue.Partition {
 
 func (s *shareSession) isClosed() bool { return s.ctx.Err() != nil }
 
-// advance reports whether a request's epoch is the expected or the final one, and increments an expected epoch.
+// advance reports whether a request's epoch is valid, which means that it equals s.epoch or shareFinalEpoch. If it
+// equals s.epoch, advance increments s.epoch for the next request.
 func (s *shareSession) advance(epoch int32) bool {
 	if epoch != s.epoch {
 		return epoch == shareFinalEpoch
@@ -82,7 +83,6 @@ func (s *shareSession) update(add, forget []sharePart) (added map[sharePart]bool
 	return added
 }
 
-// shareSessions are the share sessions of a listener.
 type shareSessions struct {
 	limit int
 	// release unlocks the records that a closed session holds in a partition.
@@ -139,7 +139,7 @@ func (all *shareSessions) fetch(key shareKey, u shareUpdate) (*shareSession, []s
 	all.parts += len(s.parts)
 	if len(s.parts) > sessionParts || all.parts > allSessionParts {
 		all.remove(s)
-		if len(s.locked) > 0 { // A session with locks is not new, so this overwrites no earlier value of ended.
+		if len(s.locked) > 0 { // If ended is already set, s was just created and has no locks.
 			ended = s
 		}
 		return nil, nil, shareErrorf(codeShareSessionLimit,
@@ -233,8 +233,9 @@ func (all *shareSessions) unlockRecords(s *shareSession) {
 	}
 }
 
-// beginFetch keeps the session's records locked until end is called, even if the session closes. Releasing a
-// record counts as a delivery attempt, so the fetch must first give back the records that it will not send.
+// beginFetch keeps the session's records locked until end is called, even if the session closes. A closing session
+// releases its records, which counts as a failed delivery of each. The delay lets the fetch first unlock the records
+// that it has not sent, so that no delivery is counted for them.
 func (all *shareSessions) beginFetch(s *shareSession) (end func()) {
 	s.fetches.Add(1)
 	return sync.OnceFunc(func() {
@@ -258,8 +259,7 @@ func (all *shareSessions) close(s *shareSession) {
 	all.unlockRecords(s)
 }
 
-// disconnect closes the sessions of a connection. That also releases the records of a response
-// that could not be sent.
+// disconnect closes a connection's sessions. This releases their records, including any in an unsent response.
 func (all *shareSessions) disconnect(c *conn) {
 	var ended []*shareSession
 	all.mu.Lock()
@@ -272,8 +272,8 @@ func (all *shareSessions) disconnect(c *conn) {
 	}
 }
 
-// releaseShared releases the records of a closed session, which counts as a failed delivery. During
-// shutdown it leaves them to the next leader, so that a restart does not use up delivery attempts.
+// releaseShared releases the records of a closed session, which counts as a failed delivery of each. It does nothing
+// while the node shuts down, so that a restart uses up no delivery attempts. The next leader takes over the records.
 func (k *Listener) releaseShared(p queue.Partition, holder string) {
 	select {
 	case <-k.broker.Draining():

@@ -18,10 +18,9 @@ const (
 	requestRate            = "request_rate"
 )
 
-// These limit how long a connection is throttled. A client over a quota gets its response immediately, and
-// its connection is then not read for the throttle time (KIP-219). The limit is lower for group members,
-// which cannot send heartbeats meanwhile. It is higher for Produce: quotas never reject a Produce request,
-// so only throttling can slow a producer down.
+// These limit how long a connection is throttled. A client over a quota gets its response immediately, and the node
+// then stops reading its connection for a while (KIP-219). Group members get a short pause, because they cannot send
+// heartbeats during it. Producers get a long one: a quota never rejects Produce, so only the pause slows them down.
 const (
 	maxThrottle        = 30 * time.Second
 	maxMemberThrottle  = 2 * time.Second
@@ -62,20 +61,21 @@ func (c *call) charge(kind string, n int) time.Duration {
 	return wait
 }
 
-// farOverQuota reports whether the client needs longer than maxMemberThrottle to get back within a quota.
-// Group members are never paused for that long, so throttling alone would not enforce the quota.
+// farOverQuota reports whether the client needs longer than maxMemberThrottle to get back within a quota. Callers then
+// withhold the requested work, because a group member's short pause would not be enough to enforce the quota.
 func (c *call) farOverQuota(kind string) bool { return c.charge(kind, 0) > maxMemberThrottle }
 
-// mutate runs change, which creates or deletes about expected partitions, and charges the count that change returns to
-// the mutation quota. If the request's version is at least strict, a client over the quota gets errMutationQuota.
+// mutate runs change, which creates or deletes partitions, and charges them to the mutation quota. expected is an
+// estimate of their number, and change returns the actual number. strict is the first API version that can report an
+// exceeded quota. From that version on, a client over the quota gets errMutationQuota, and change is not run.
 func (c *call) mutate(strict int16, expected int32, change func() (int32, error)) error {
 	if c.charge(controllerMutationRate, 0) > 0 && c.version >= strict {
 		c.rejected = true
 		return errMutationQuota
 	}
 	c.served = true
-	// Charge in advance, so that concurrent requests see the usage. The expected count is not validated
-	// yet, so charge at most one second's quota: more would only make those requests wait longer.
+	// Charge the estimate now, so that concurrent requests see the usage, and correct it afterwards. The estimate may
+	// come from an invalid request, so cap it at one second's quota to avoid delaying those requests needlessly.
 	expected = max(expected, 1)
 	reserved := c.allowance(controllerMutationRate, int(expected)-1) + 1
 	c.addUsage(controllerMutationRate, reserved)
@@ -105,8 +105,8 @@ func (c *call) allowance(kind string, limit int) int {
 	return limit
 }
 
-// throttle charges the request to the request quota, unless another quota has rejected all of it.
-// It then pauses reads if necessary, and returns the response's throttle time in milliseconds.
+// throttle applies the quotas at the end of a request, and returns the response's throttle time in milliseconds. It
+// pauses reads for that time. The request counts toward request_rate, unless another quota has rejected all of it.
 func (c *call) throttle() int32 {
 	if c.served || !c.rejected {
 		c.charge(requestRate, 1)
@@ -137,9 +137,9 @@ func (p *client) pauseReads(wait time.Duration, produce bool) int32 {
 	return int32(max(wait.Milliseconds(), 1))
 }
 
-// awaitOverdraft delays a connection's first Produce request while the client is far over its quota. Otherwise a
-// client could bypass the quota by reconnecting after each timeout. The request is not read yet, so it holds no
-// memory during the wait, but the quota must be looked up with the client id of the previous request.
+// awaitOverdraft delays a connection's first Produce request while the client is far over its quota. Otherwise a client
+// could escape throttling by reconnecting. The wait comes before the request is read, so that the request holds no
+// memory. Its client id is thus not known yet, and the quota is looked up with that of the previous request.
 func (c *conn) awaitOverdraft() error {
 	state, err := c.client.current()
 	if err != nil {

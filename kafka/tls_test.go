@@ -17,8 +17,8 @@ import (
 	"github.com/chroniklog/chronik/server/secret"
 )
 
-// retired is a net.Listener whose connections report Retired, meaning that the node will close
-// them soon, once now is set.
+// retired is a net.Listener whose connections implement Retired. Once the flag now is set, that method returns true,
+// which means that the node will close the connection soon.
 type retired struct {
 	net.Listener
 	now *atomic.Bool
@@ -97,8 +97,8 @@ func TestSlowReaderOverTLS(t *testing.T) {
 	secured.ask(kmsg.NewPtrApiVersionsRequest())
 }
 
-// A TLS connection that is retired because its certificates are no longer valid is closed after
-// a response, not between a request and its response.
+// The node closes a TLS connection whose certificates are no longer valid. It does so right after a response, never
+// between a request and its response.
 func TestRetiredConnectionEndsBehindAnAnswer(t *testing.T) {
 	t.Parallel()
 	b := startFake(t, nil, kafka.Limits{})

@@ -202,7 +202,6 @@ func (k *Listener) deleteTopic(ctx context.Context, call *call, result *kmsg.Del
 	return call.mutate(deleteStrict, t.Partitions, func() (int32, error) { return t.Partitions, k.broker.DeleteTopic(ctx, t.Name) })
 }
 
-// createPartitions handles CreatePartitions.
 func (k *Listener) createPartitions(ctx context.Context, call *call, req *kmsg.CreatePartitionsRequest) kmsg.Response {
 	ctx, cancel := withRequestTimeout(ctx, req.TimeoutMillis)
 	defer cancel()

@@ -27,8 +27,8 @@ func (first firstVersions) code(version int16, err error) int16 {
 	return code
 }
 
-// coordinatorErrorCode is codeOf, except that a failure of the coordinator's own log makes the
-// client look up the coordinator again.
+// coordinatorErrorCode is like codeOf, for errors from a coordinator. If the coordinator could not write to its own
+// log, it returns a code that makes the client look up the coordinator again.
 func coordinatorErrorCode(err error) int16 {
 	if errors.Is(err, transactions.ErrUnsupported) { // The client then calls FindCoordinator, which reports the cause.
 		return codeCoordinatorNotAvailable

@@ -12,8 +12,8 @@ import (
 	"github.com/chroniklog/chronik/server/txn"
 )
 
-// This test covers the codes of errors that occur only after a coordinator failure or a race, and
-// are hard to provoke with a client. TestTransactionCodes in kafka/compat covers the other errors.
+// Some errors occur only after a coordinator failure or in a race, so a client can hardly provoke them. This test
+// checks their error codes directly. TestTransactionCodes in kafka/compat covers the other errors.
 func TestCodesOfCoordinatorFailures(t *testing.T) {
 	for i, tt := range []struct {
 		code    func(int16, error) int16

@@ -53,7 +53,7 @@ const (
 	transactionLevel = 2
 )
 
-// transactionAPIs lists the transaction APIs. They are advertised at once, but work only when all nodes support them.
+// transactionAPIs lists the transaction APIs. They are always advertised, but work only once all nodes support them.
 func transactionAPIs() []api {
 	list := []api{
 		{key: 24, name: "AddPartitionsToTxn", min: 0, max: 3, handle: closing((*Listener).addPartitionsToTxn),
@@ -94,8 +94,8 @@ func closing[R kmsg.Request](handle func(*Listener, context.Context, *call, R) (
 	}
 }
 
-// staleConnError returns an error that closes the connection if the producer has since used a newer
-// one, and otherwise nil. The request gets no response, because the client may have abandoned it.
+// staleConnError returns an error if err says that the producer has moved to a newer connection, and otherwise nil.
+// That error closes the old connection without a response, because the client may have abandoned the request.
 func staleConnError(err error) error {
 	if errors.Is(err, txn.ErrOldConnection) {
 		return fmt.Errorf("%w: %w", errAborted, err)
@@ -258,8 +258,8 @@ func (k *Listener) commitInTransaction(ctx context.Context, call *call, req *kms
 	return resp
 }
 
-// commitOffsets adds offsets to a producer's transaction. If both the producer epoch and the group membership are
-// stale, it returns the producer's error, as Kafka does, because the application must then stop rather than retry.
+// commitOffsets adds offsets to a producer's transaction. If the group rejects the member, it also checks whether the
+// producer is fenced. As in Kafka, that error takes precedence, because the application must then stop, not retry.
 func (k *Listener) commitOffsets(ctx context.Context, req *kmsg.TxnOffsetCommitRequest, commits map[group.TopicPartition]group.Commit,
 ) error {
 	if !k.transactionsReady() {
@@ -439,8 +439,8 @@ func transactionStates() []txn.State {
 	return []txn.State{txn.Empty, txn.Ongoing, txn.PrepareCommit, txn.PrepareAbort, txn.CompleteCommit, txn.CompleteAbort, txn.Dead}
 }
 
-// produceCode is codeOf for Produce. It replaces the errors of the transaction coordinator, because clients
-// treat PRODUCER_FENCED as fatal in a Produce response and do not expect coordinator errors there.
+// produceCode is like codeOf, for Produce responses. It maps the transaction coordinator's errors to other codes. In a
+// Produce response, clients do not expect coordinator errors, and treat PRODUCER_FENCED as fatal.
 func produceCode(version int16, err error) int16 {
 	switch {
 	case errors.Is(err, txn.ErrAbortable), errors.Is(err, txn.ErrInvalidState):

@@ -13,8 +13,8 @@ const (
 	featureUnsafeDowngrade = 3
 )
 
-// updateFeatures handles UpdateFeatures. No feature level can be changed, so it accepts
-// only the current one. As in Kafka, one invalid update fails the whole request.
+// updateFeatures handles UpdateFeatures. Feature levels cannot be changed, so an update is valid only if it names the
+// current level. As in Kafka, one invalid update fails the whole request.
 func (k *Listener) updateFeatures(_ context.Context, call *call, req *kmsg.UpdateFeaturesRequest) kmsg.Response {
 	resp := kmsg.NewPtrUpdateFeaturesResponse()
 	if err := call.authorizeCluster(); err != nil {
