@@ -9,9 +9,9 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// read_committed consumers must not see aborted records. Each abort marker names the
-// range that it aborts. The newest markers, and all that are not in a segment yet, are
-// kept in memory. Older ones are read from their segments and cached.
+// This file tracks aborted transactions, whose records read_committed consumers must not see. Each abort
+// marker names the offset range that it aborts. A log keeps its newest markers in memory, including all
+// that are not in a segment yet. It reads older markers from their segments and caches them.
 
 // abortedTxn is a producer's aborted transaction, from offset first to its abort marker at offset marker.
 // stable is the last stable offset after the marker: all transactions that began below it had ended.
@@ -37,11 +37,10 @@ type aborts struct {
 	cached int                     // number of markers in cache
 }
 
-// add records a marker. Markers are evicted only by evict.
 func (x *aborts) add(a abortedTxn) { x.recent = append(x.recent, a) }
 
-// evict drops the markers whose offsets are below stored, but keeps at least the newest limit markers. It
-// does nothing until half of the list can be dropped, which keeps the amortized cost per marker constant.
+// evict frees memory by dropping the markers below the offset stored, but keeps at least the newest
+// limit markers. Dropping copies the list, so evict waits until more than half of the list can go.
 func (x *aborts) evict(stored int64, limit int) {
 	if len(x.recent) <= 2*limit {
 		return
@@ -53,9 +52,9 @@ func (x *aborts) evict(stored int64, limit int) {
 	}
 }
 
-// addAbort records an abort marker that was just appended. The marker stays in memory until it is both in a
-// segment, from which it can be read back, and durable, because a direct write can be undone until then.
-// Options.MaxUnwritten limits the number of such markers. The caller holds l.mu.
+// addAbort records an abort marker that was just appended, and evicts old markers from memory. A marker may be
+// evicted only if it can be read back from a segment. It must also be durable, because until then its write to
+// the segment may be undone. Options.MaxUnwritten limits how many markers must stay. The caller holds l.mu.
 func (l *Log) addAbort(a abortedTxn) {
 	l.aborts.add(a)
 	l.aborts.evict(min(l.written(), l.flushed.Load()), l.s.opts.AbortMarkers)
@@ -181,7 +180,6 @@ func (f abortIndex) lookup(h *record.Header) (a abortedTxn, ok bool) {
 	return after[0], true
 }
 
-// aborted reports whether a data batch belongs to an aborted transaction.
 func (f abortIndex) aborted(h *record.Header) bool {
 	_, ok := f.lookup(h)
 	return ok

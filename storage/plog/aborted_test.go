@@ -108,8 +108,8 @@ func (s *script) step() {
 	}
 }
 
-// committed returns the values that ReadCommitted yields, by offset, between the offset from and the last stable
-// offset. It fails the test unless client-side filtering, as in a Kafka client, yields the same values.
+// committed returns the values that ReadCommitted yields in [from, last stable offset), by offset. It also reads
+// the range as a Kafka client would, dropping aborted records itself, and fails the test if the results differ.
 func (s *script) committed(from int64, maxBytes int) map[int64]string {
 	s.t.Helper()
 	got, start := map[int64]string{}, from

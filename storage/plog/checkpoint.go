@@ -14,8 +14,8 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// The checkpoint is one file for all logs. Its two copies are overwritten one after the other,
-// so one is always intact. A journal file is recycled only after neither copy needs it.
+// One checkpoint describes all logs. It is stored twice, in two files that are overwritten one after the
+// other, so one is always intact. A journal file is recycled only after neither checkpoint file needs it.
 const (
 	checkpointMagic   = "CHRNCKPT"
 	checkpointVersion = 4 // the newest version that this release reads
@@ -62,7 +62,7 @@ type logEntry struct {
 	segs []*segment.Segment // the segments that Segs describes; not encoded
 }
 
-// markKnown runs once c is durable. It advances each segment's Known position, up to which recovery would find data.
+// markKnown advances each segment's Known position, the end of the data that recovery would find. c must be durable.
 func (c *checkpoint) markKnown() {
 	for i := range c.Logs {
 		e := &c.Logs[i]
@@ -140,8 +140,8 @@ func (s *Store) checkpoint(flush, closed bool) error {
 
 // capture builds a checkpoint of all logs. minLSN is the oldest journal sequence number that any log must replay.
 func (s *Store) capture() (c checkpoint, minLSN uint64) {
-	// Read the journal's position before listing the logs. A log that is created after the listing has only
-	// later journal frames, which recovery replays anyway, so that log needs no entry.
+	// Read the journal's position before listing the logs. A log that is created after the listing gets no
+	// entry. That is safe: all its journal frames come after this position, so recovery replays them.
 	minLSN = s.journaled.Load()
 	c = checkpoint{Store: s.id, LSN: minLSN, Clock: s.clock.storeTime.Load()}
 	for _, l := range s.allLogs() {
@@ -167,18 +167,18 @@ func (s *Store) capture() (c checkpoint, minLSN uint64) {
 	return c, minLSN
 }
 
-// PersistArrivalTimes sets whether checkpoints record the arrival times of records that arrived already past their
-// retention. That needs checkpoint version 2. If it is off, such records expire by their timestamps after a restart.
-// The default is true. Open records no arrival times, so it is enough to call this before the first Create.
+// PersistArrivalTimes sets whether checkpoints store arrival times, which needs checkpoint version 2. The default
+// is true. A record that arrives already past its retention ages from its arrival time. If that time is not
+// stored, the record ages from its timestamp after a restart. It is enough to call this before the first Create.
 func (s *Store) PersistArrivalTimes(persist bool) {
 	if omitted := s.omitLate.Swap(!persist); omitted == persist {
 		s.arrivalsDirty.Store(true) // the next retention pass rewrites the checkpoint
 	}
 }
 
-// Values of logEntry.Broken for a log whose deletion is in progress. Such a log needs an entry because its
-// files may be removed at any time: recovery must not replay its earlier journal frames, even if the frame
-// that records the deletion was lost.
+// Values of logEntry.Broken for a log that is being deleted. Such a log's files may be removed at any
+// time, so recovery must not replay its journal frames. A crash can lose the frame that records the
+// deletion, so the checkpoint has to record the deletion too.
 const (
 	deletedText        = "deleted"
 	deletedCorruptText = "deleted; it was corrupt"
@@ -393,9 +393,9 @@ func (s *Store) readCheckpoint(copy int) ([]byte, error) {
 	return b, nil
 }
 
-// loadCheckpoint reads the newer intact checkpoint file and rewrites both files. The previous process may
-// have exited on a failed sync, leaving the data only in the page cache. needsCheckpoint is true if the disk
-// was too full for the rewrite, and the caller must write a new checkpoint soon.
+// loadCheckpoint returns the newer of the intact checkpoint files. It also writes that checkpoint to
+// both files again, because after a failed sync it may exist only in the page cache. If the disk is
+// too full for that, needsCheckpoint is true and the caller must write a new checkpoint soon.
 func (s *Store) loadCheckpoint() (c checkpoint, needsCheckpoint bool, err error) {
 	found := 0
 	var errs []error

@@ -53,8 +53,8 @@ func TestChangeMeanwhile(t *testing.T) {
 	}
 }
 
-// When the process is killed, a checkpoint may be only in the page cache. The files that
-// the previous checkpoint needs must be kept until the new one is durable.
+// After a process kill, the newest checkpoint may be only in the page cache. A power loss would then bring back
+// the previous checkpoint. So the files that the previous one needs must stay until the new one is durable.
 func TestCheckpointThatWasNotSynced(t *testing.T) {
 	fs := vfs.NewMem()
 	faults := vfs.NewFault(fs)

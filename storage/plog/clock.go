@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// clock measures the age of records, tombstones and segments, in Unix milliseconds. A temporarily wrong
-// wall clock must neither delete data early nor stop retention, so the store keeps its own time and saves
-// it in checkpoints. The store time pauses while the wall clock is behind it, and catches up at no more
-// than twice the monotonic clock's rate while the wall clock is ahead. At startup it may jump ahead by up
-// to a day, because the downtime is unknown. A wall clock that has run for a day without a jump is trusted.
+// clock measures the age of records, tombstones and segments, in Unix milliseconds. Its purpose is that a
+// temporarily wrong wall clock neither deletes data early nor stops retention. For that it keeps a second
+// time, the store time, which is saved in checkpoints. Events are stamped with the later of wall time and
+// store time. Expiry is checked against the earlier one. So a wrong wall clock can only make data live longer.
 //
-// Events are stamped with the later of the two times, and expiry is checked against the
-// earlier. So a wrong clock can only make data live longer.
+// The store time follows the wall clock cautiously. It pauses while the wall clock is behind. While the wall
+// clock is ahead, the store time catches up at no more than double speed. At startup it may jump ahead by up to a
+// day, to allow for downtime. Once the wall clock has run for a day without a jump, the store time is set to it.
 type clock struct {
 	wall      func() time.Time
 	monotonic func() time.Duration
@@ -33,9 +33,9 @@ type clock struct {
 const (
 	// maxOpenAdvance is how far the store time may jump ahead at startup to match the wall clock.
 	maxOpenAdvance = 24 * time.Hour
-	// startupGrace is how long after startup the lower bound from Store.Times ignores the jump at startup.
+	// startupGrace is how long after startup Store.Times leaves the downtime out of its lower bound.
 	startupGrace = time.Hour
-	// steadyTime is how long the wall clock must run without a jump to be trusted.
+	// steadyTime is how long the wall clock must run without a jump before the store time is set to it.
 	steadyTime = 24 * time.Hour
 	// maxSlew is the largest drift of the wall clock that does not count as a jump.
 	maxSlew = time.Minute
@@ -59,7 +59,7 @@ func (c *clock) read() (earliest, latest int64) {
 		}
 	}
 	switch {
-	case own == 0, at-c.steadySince >= steadyTime: // a new directory, or a trusted wall clock
+	case own == 0, at-c.steadySince >= steadyTime: // a new directory, or a day without a wall clock jump
 		own = wall
 	case !c.started:
 		own = min(max(wall, own), own+maxOpenAdvance.Milliseconds())
@@ -87,8 +87,8 @@ func (c *clock) latest() int64 {
 }
 
 // Times returns a lower and an upper bound of the current time, in Unix milliseconds. To keep an item for a
-// minimum duration, stamp it with latest and expire it by earliest. For the first hour after startup,
-// earliest excludes the downtime, because the wall clock may have been wrong at boot and be corrected soon.
+// minimum duration, stamp it with latest and check its expiry against earliest. The wall clock may be wrong
+// right after a boot. So for the first hour, earliest does not count the time during which the store was closed.
 func (s *Store) Times() (earliest, latest int64) {
 	earliest, latest = s.clock.read()
 	if up := s.clock.monotonic() - s.clock.opened; up < startupGrace {

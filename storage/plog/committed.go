@@ -10,9 +10,9 @@ type AbortedTransaction struct{ ProducerID, FirstOffset, MarkerOffset int64 }
 // the aborted transactions that have a batch or their marker in the result, in the order
 // in which they first appear there.
 //
-// Kafka clients need exactly this list. They skip a listed producer's batches until they see its marker, so
-// listing another transaction, whose marker compaction may have removed, would hide committed records. The
-// order matters because KafkaJS takes at most one entry from the list per record.
+// The list must have no extra entries. A Kafka client skips a listed producer's batches until it sees the abort
+// marker. If compaction has removed the marker of an extra entry, the client would skip committed records too.
+// The order matters for KafkaJS, which does not sort the list and takes at most one entry from it per record.
 func (l *Log) ReadWithAborted(from, limit int64, maxBytes int) ([]byte, []AbortedTransaction, error) {
 	b, f, err := l.readStable(from, limit, maxBytes)
 	if err != nil || len(f) == 0 {
@@ -36,9 +36,9 @@ func (l *Log) ReadWithAborted(from, limit int64, maxBytes int) ([]byte, []Aborte
 	return b, list, nil
 }
 
-// ReadCommitted is Read with a limit at or below the last stable offset, for readers that
-// know nothing of transactions. Batches without records replace the aborted ones, and
-// abort markers read as commit markers, because nothing is left for them to abort.
+// ReadCommitted is Read for readers that know nothing of transactions. limit must not exceed the last
+// stable offset. Aborted batches are replaced by empty ones. Abort markers then have nothing left to
+// abort, so they are returned as commit markers.
 func (l *Log) ReadCommitted(from, limit int64, maxBytes int) ([]byte, error) {
 	b, f, err := l.readStable(from, limit, maxBytes)
 	if err != nil || len(f) == 0 {
@@ -60,7 +60,6 @@ func (l *Log) ReadCommitted(from, limit int64, maxBytes int) ([]byte, error) {
 	return out, nil
 }
 
-// asCommit turns an abort marker into a commit marker.
 func asCommit(h *record.Header, b []byte) []byte {
 	m, _, _ := record.ParseMarker(b) // cannot fail: the caller has already parsed the marker with abortedBy
 	m.Commit = true
@@ -69,9 +68,9 @@ func asCommit(h *record.Header, b []byte) []byte {
 	return b
 }
 
-// readStable reads batches, then the abort markers that apply to them. It starts over if
-// a truncation, a trim or compaction may have removed a marker between the two steps,
-// because aborted batches would then appear committed.
+// readStable reads batches, and then looks up the abort markers that apply to them. A truncation, a
+// trim or compaction may remove a marker between these two steps. Aborted batches would then appear
+// committed, so readStable starts over if that may have happened.
 func (l *Log) readStable(from, limit int64, maxBytes int) ([]byte, abortIndex, error) {
 	for {
 		before := l.version()
@@ -120,7 +119,6 @@ func (l *Log) version() logVersion {
 	return logVersion{gen: l.gen, rewrites: l.rewrites, hasAborts: l.hasAborts}
 }
 
-// eachBatch calls fn for each of the whole batches in b.
 func eachBatch(b []byte, fn func(h *record.Header, batch []byte)) (err error) {
 	var h record.Header
 	for ; len(b) > 0; b = b[h.Size():] {

@@ -9,22 +9,22 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// Compaction keeps the last record of each key in the sealed segments below the high watermark
-// and the last stable offset. A pass maps the keys written since the previous pass, as many as
-// fit in memory, to their last offsets. It then rewrites the segments up to that point without
-// the superseded records. Offsets do not change, and control batches and records without a key
-// are kept. Records of aborted transactions are removed. Records of committed transactions
-// become non-transactional, so their markers are no longer needed and expire like tombstones.
+// Compaction keeps only the last record of each key. It works on the sealed segments below both the high
+// watermark and the last stable offset. A pass first maps each newly written key to its last offset, for
+// as many keys as fit in memory. It then rewrites the segments up to the last mapped offset, without the
+// superseded records. Offsets do not change. Control batches and records without a key are kept.
 //
-// Tombstones and markers in the last readable batch do not expire until another
-// batch follows. Many Kafka clients advance only by records, and could not reach the
-// end of the log otherwise. Kafka gets the same by never cleaning the active segment.
+// Records of aborted transactions are removed, and records of committed ones become non-transactional.
+// Transaction markers are then no longer needed, so they expire like tombstones.
+//
+// Tombstones and markers in the last readable batch do not expire until another batch follows. Many Kafka clients
+// advance only when they receive a record, so without that batch they would never reach the end of the log.
 //
 // New segments are durable before they replace the old ones, and the old files are kept
 // until a checkpoint lists the new ones. So a crash leaves one complete set or the other.
 
-// compactAll compacts the logs that are due. On a quiet node, overdue records may still
-// be only in the journal, so it first writes a checkpoint if necessary.
+// compactAll compacts the logs that are due. Compaction works only on segments, but on a quiet node overdue
+// records may still be only in the journal. compactAll then first writes a checkpoint, which moves them.
 func (s *Store) compactAll(ctx context.Context, now int64) error {
 	if slices.ContainsFunc(s.allLogs(), func(l *Log) bool { return l.compactionOverdue(now) }) {
 		if err := s.Checkpoint(ctx); err != nil {
@@ -80,7 +80,7 @@ type compaction struct {
 	from      int64             // first offset that is not compacted yet
 	aborts    abortIndex        // aborted transactions that overlap the segment being read
 	keys      keyMap
-	upto      int64 // the key map covers the records from the offset from up to this offset
+	upto      int64 // keys covers the offsets [from, upto)
 	// before and after are the total sizes of the rewritten segments, in bytes.
 	before, after int64
 	garbage       int64 // bytes of replaced segment files that stay on disk until the next checkpoint
@@ -214,7 +214,6 @@ func (c *compaction) mapKeys(ctx context.Context) error {
 	return nil
 }
 
-// loadAborts sets c.aborts to the aborted transactions that overlap a segment.
 func (c *compaction) loadAborts(view *segment.Segment) error {
 	list, err := c.l.abortedIn(view.Base, view.End.Next)
 	c.aborts = newAbortIndex(list)
@@ -308,8 +307,8 @@ func (c *compaction) sameExpiry(group []segment.Segment, seg *segment.Segment) b
 	return true
 }
 
-// cleanedAt returns the time, in Unix milliseconds, from which a segment's tombstones count toward DeleteRetention. It
-// returns 0 if the segment was never fully compacted, and -1 if it was and has no tombstones.
+// cleanedAt returns when the DeleteRetention period of a segment's tombstones began, in Unix milliseconds.
+// It returns 0 if the segment was never fully compacted, and -1 for a compacted segment without tombstones.
 func (c *compaction) cleanedAt(seg *segment.Segment) int64 {
 	if seg.CleanedAt > 0 && !seg.Tombstones {
 		return -1
@@ -383,9 +382,11 @@ func (c *compaction) markCleaned(view *segment.Segment, probe *rewriter, cleaned
 	}
 }
 
-// swap replaces the segments in group with w's new segment, even if a trim has dropped some of them: their
-// range will count as compacted, so its superseded records must go, or they could outlive their tombstones.
-// swap returns false if all the segments were trimmed, or the log was truncated or deleted.
+// swap replaces the segments in group with w's new segment. It returns false and changes nothing if
+// all of them were trimmed, or if the log was truncated or deleted.
+//
+// If a trim has dropped only some of them, swap must still replace the rest. Their offsets count as
+// compacted after this pass, so a superseded record left there could outlive the tombstone that deletes it.
 func (c *compaction) swap(group []segment.Segment, w *rewriter) bool {
 	l, seg := c.l, w.seg
 	l.lockFiles()

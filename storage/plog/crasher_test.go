@@ -213,9 +213,9 @@ func (c *crasher) abort(s *Store) {
 	s.Abort()
 }
 
-// scheduleImage arranges to copy the disk, as a power loss would leave it, after the given number of events
-// (disk calls and pause hooks). The returned function returns that copy. If the events have not all happened
-// yet, it makes the copy immediately if now is true, and otherwise returns nil.
+// scheduleImage arranges to copy the disk, as a power loss would leave it, after the given number of
+// events (disk calls and pause hooks). Call the returned function to get the copy. If the copy is not
+// due yet, that function returns nil, unless its argument now forces an immediate copy.
 func (c *crasher) scheduleImage(events int64) func(now bool) *vfs.Mem {
 	images, seed, disk := make(chan *vfs.Mem, 1), c.rng.Uint64(), c.fs
 	take := func() {
@@ -275,9 +275,9 @@ func (c *crasher) append(m *modelLog, batches, size int) {
 	}
 }
 
-// nextBatch returns records of about size bytes in total. If a crash or truncation has discarded batches, it
-// usually imitates the next of them instead, with the same sizes and timestamps but different values.
-// Recovery then cannot tell leftover bytes from new ones by their size.
+// nextBatch returns records of about size bytes in total. After a crash or truncation has discarded batches,
+// it usually returns a lookalike of the next discarded batch: the same sizes and timestamps, but different
+// values. This checks that recovery does not mistake leftover bytes for a new batch of the same size.
 func (c *crasher) nextBatch(m *modelLog, size int) []record.Record {
 	if len(m.discarded) > 0 && c.rng.IntN(16) > 0 {
 		var r record.Reader

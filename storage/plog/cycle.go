@@ -23,7 +23,6 @@ type part struct {
 	locked  bool // the commit cycle holds the log's file lock (Log.io) for a direct write
 }
 
-// enqueue queues a log with new batches for the next commit cycle.
 func (s *Store) enqueue(l *Log) {
 	s.queueMu.Lock()
 	s.queue = append(s.queue, l)
@@ -54,9 +53,8 @@ func (s *Store) runCommitter() {
 			s.failOwners(err)
 			return
 		}
-		// Yield so that the producers that the last commit cycle acknowledged can append their next
-		// batches: one cycle for all of them is cheaper than two smaller ones. Gosched returns immediately
-		// if no other goroutine is runnable.
+		// Let the producers that the last commit cycle acknowledged append their next batches first. One cycle for
+		// all of them is cheaper than two smaller ones. Gosched returns at once if no other goroutine is runnable.
 		runtime.Gosched()
 		s.opts.Staging.Lock()
 		s.turns.Add(1)
@@ -147,7 +145,8 @@ func (s *Store) deferredCheckpoint() error {
 	return nil
 }
 
-// syncTornLogs syncs the logs whose last direct write a crash interrupted, and that Open had no disk space to repair.
+// syncTornLogs syncs the logs in s.torn. A crash interrupted their last write to a segment, and the
+// disk was too full for Open to repair them.
 func (s *Store) syncTornLogs() error {
 	for len(s.torn) > 0 {
 		l := s.torn[0]
@@ -168,8 +167,8 @@ func (s *Store) syncTornLogs() error {
 	return nil
 }
 
-// lockedForCycle reports whether a queued operation, such as a trim, holds the log's file lock (Log.io). The lock then
-// stays held until that operation's commit cycle ends, so the commit goroutine may write the files without it.
+// lockedForCycle reports whether a queued operation, such as a trim, holds the log's file lock (Log.io). That
+// operation only waits for the commit goroutine. So the commit goroutine may write the log's files without the lock.
 func (s *Store) lockedForCycle(l *Log) bool {
 	s.queueMu.Lock()
 	defer s.queueMu.Unlock()
@@ -350,21 +349,25 @@ func (s *Store) account() {
 	}
 }
 
-// Direct writes: if a log has many bytes in one commit cycle, its batches bypass the journal and go straight to
-// its segments, which are synced in parallel with the journal. The journal gets only an extent per segment: a
-// small frame that names the written range. So the journal still orders all changes. An extent supersedes the
-// log's earlier data frames, because the direct write also stored their batches, and later frames are replayed on
-// top of the extent. A log can therefore switch between journaled and direct writes in any cycle.
+// Direct writes: if a log has many bytes in one commit cycle, its batches bypass the journal and go
+// straight to its segments. The journal gets only an extent, a small frame that names the written range of
+// a segment. So the journal still orders all changes. The segments are synced in parallel with the journal.
+//
+// A log can switch between journaled and direct writes in any cycle. A direct write first stores the log's earlier
+// journaled batches in the segments, so its extent covers them too. Recovery replays later frames on top of it.
 
 // maxDirect limits the number of logs that one commit cycle writes directly to their segments, bypassing
 // the journal. Each needs its own sync, and more than a few syncs cost more than writing the bytes twice.
 const maxDirect = 4
 
-// wantsDirect reports whether a log's batches in this commit cycle are large enough to bypass the journal. A journal
-// sync is faster at any size, because it overwrites existing blocks while a segment has to grow: 1.2 to 1.3 ms against
-// 1.6 to 1.9 ms for 512 KiB to 1 MiB on ext4 (BenchmarkCrossover). But journaled bytes are written twice. Sustained
-// throughput at 1 MiB per cycle was 650 MB/s journaled and 930 MB/s direct (a plain append and sync reaches 690 MB/s);
-// at 400 KiB it was 390 and 260 MB/s. The default of Options.DirectBytes lies between these sizes.
+// wantsDirect reports whether a log's batches in this commit cycle are large enough to bypass the journal.
+//
+// The journal has the lower latency, because it overwrites existing blocks while a segment has to grow. On ext4,
+// syncing 512 KiB to 1 MiB took 1.2 to 1.3 ms in the journal and 1.6 to 1.9 ms in a segment (BenchmarkCrossover).
+//
+// But journaled bytes are written twice, which costs throughput. At 1 MiB per cycle, the journal
+// reached 650 MB/s, direct writes 930, and a plain append and sync 690. At 400 KiB, the journal reached
+// 390 MB/s and direct writes 260. The default of Options.DirectBytes lies between these two sizes.
 func (s *Store) wantsDirect(p *part) bool {
 	return s.opts.DirectBytes >= 0 && p.bytes >= s.opts.DirectBytes && p.bytes > 0 && s.directs < maxDirect
 }

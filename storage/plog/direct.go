@@ -15,8 +15,8 @@ import (
 // Preallocation reduces fragmentation and detects a full disk before the write.
 const reserveStep = 4 << 20
 
-// writeDirect writes the batches of the commit cycle's direct-write logs to their segments, and adds an extent (a
-// journal frame with the written range) for each. If the disk is full, a log's batches go to the journal instead.
+// writeDirect writes the batches of the logs that bypass the journal in this commit cycle to their segments. It
+// records each written range in a journal frame (an extent). On a full disk, it journals the batches instead.
 func (s *Store) writeDirect() error {
 	for i := range s.parts {
 		p := &s.parts[i]
@@ -68,9 +68,9 @@ func (l *Log) writeDirect(p *part) error {
 	return err
 }
 
-// undoDirect rolls back a direct write that ran out of space. Its batches now go through
-// the journal, and the segments must not be ahead of the journal. n is the number of
-// segments before the write, and saved is the state of the last one at that time.
+// undoDirect rolls back a direct write to the segments that ran out of space. The batches will be journaled
+// instead, and a journaled batch must not be in a segment before it is durable. n is the number of segments
+// before the write. last is the last of those segments, and saved is its state before the write.
 func (l *Log) undoDirect(n int, last *segment.Segment, saved segment.Segment) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -99,7 +99,7 @@ func (s *Store) fallBackToJournal(p *part) {
 	p.log.io.Unlock()
 }
 
-// addExtents adds an extent, a journal frame with a byte range, for each segment with data unknown to recovery.
+// addExtents journals the range of each segment that recovery would not find yet. Such a frame is called an extent.
 func (s *Store) addExtents(l *Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

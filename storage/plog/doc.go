@@ -3,63 +3,58 @@
 //
 // # Lifecycle of a log
 //
-// Open recovers every log in the directory. Create returns an existing or new log
-// without any I/O, and idle logs use no goroutine, timer, buffer or open file. The
-// partition registers as the log's Owner and appends under its own lock. The commit
-// goroutine notifies it when the appended data is on disk.
+// Open recovers every log in the directory. Create returns an existing or new log without any I/O.
+// Idle logs use no goroutine, timer, buffer or open file. A partition registers as its log's Owner,
+// appends under its own lock, and is notified when the appended data is on disk.
 //
 // # The commit cycle
 //
-// One goroutine, the committer, runs cycles back to back while there is data to
-// write. It calls the owners of dirty logs to append, collects their batches, makes
-// them durable and notifies the owners. There is no timer: data that arrives during a
-// sync forms the next cycle. Small writes of any number of logs go through the shared
-// journal, with one write and one sync. Each journal entry is a frame with a log
-// sequence number (LSN). A large write goes directly to the log's segments and leaves
-// only an extent, a frame with the written range (direct.go). Truncations, trims,
-// resets and deletions are journal frames too.
+// One goroutine, the committer, runs commit cycles (group commits). Each cycle collects the new
+// batches of all logs, makes them durable and notifies the logs' owners. There is no timer: data that
+// arrives during a sync forms the next cycle.
+//
+// Small writes go to the journal, a write-ahead log that all logs share, so a cycle needs only one
+// write and one sync. A journal entry is called a frame, and has a log sequence number (LSN).
+// Truncations, trims, resets and deletions are frames too. A large write goes directly to the log's
+// segments (direct.go). The journal then gets only an extent, a frame that names the written range.
 //
 // # Background work
 //
-// A background writer moves journaled bytes from memory to segments (flush.go) and
-// writes checkpoints (checkpoint.go). For a checkpoint it syncs the segments and
-// records, in one file for all logs, how far each log is durable and where its
-// replay starts. It then recycles journal files that no log needs, and removes
-// files that no checkpoint references. Maintenance runs retention, compaction and
-// scrubbing concurrently (maintain.go). Ages are measured with the store's own
-// clock (clock.go).
+// A background writer moves journaled bytes from memory to segments (flush.go). It also syncs the
+// segments and writes checkpoints (checkpoint.go). A checkpoint records how far each log is durable in
+// segments, and where its journal replay starts. After a checkpoint, the writer recycles the journal
+// files that no log needs and removes obsolete files. Retention, compaction and scrubbing run
+// concurrently (maintain.go). They measure ages with the store's own clock (clock.go).
 //
 // # Invariants
 //
 //   - Durable bytes are never overwritten: a truncation seals the segment that it
 //     cuts. A frame can therefore be replayed any number of times.
-//   - Discarded bytes never reappear. Those past the end of a segment are durably
-//     erased before an extent covers their position (stale.go).
+//   - Discarded batches never reappear. If a segment's file still has some past the segment's end, they
+//     are durably erased before the next direct write (stale.go).
 //   - Files have unique numbers, so no name is used twice.
-//   - A log's recovery LSN is exact. Frames below it are in the durable segments.
-//     Later frames are not, except those whose replay changes nothing.
-//   - Compaction leaves holes, which are offsets without a batch. Segments span
-//     them, and Read reports a hole that no batch follows, so every reader reaches
-//     the end of the log.
+//   - A log's replay starts at exactly the right LSN. Its durable segments reflect all earlier frames.
+//     They reflect a later frame only if replaying that frame changes nothing.
+//   - Every reader can reach the end of the log, although compaction leaves holes (offsets without a
+//     batch). If no batch follows a hole, Read returns empty batches that span it.
 //   - A file is removed, or a journal file recycled, only after both copies of a
 //     checkpoint that does not need it are durable.
-//   - Recovery removes nothing until it has checked everything. Unreadable data is
-//     torn only if no later cycle follows it. Otherwise it is corrupt, and is kept.
-//   - After any failed sync, nothing more is acknowledged and the process exits.
-//     Linux marks the pages as clean, so another sync would succeed without
-//     writing them. Recovery therefore rewrites the data whose sync may have failed:
-//     the checkpoint, and the last cycle with its direct writes. Earlier data was
-//     synced successfully, or no later cycle would exist.
-//   - A log is marked corrupt only on proof of corruption. A full disk or a read
-//     error fails the start, or the operation waits for it to pass.
+//   - Recovery removes nothing until it has checked everything. Unreadable data counts as a torn write
+//     only in the last cycle. In an earlier cycle it is corruption, and the data is kept.
+//   - After a failed sync, nothing more is acknowledged and the process exits. A retry would be unsafe:
+//     Linux marks the unwritten pages as clean, so a second sync succeeds without writing them.
+//   - Recovery rewrites all data whose sync may have failed: the checkpoint, and the last cycle with its
+//     direct writes. Earlier cycles are safe, because a cycle starts only after a successful sync.
+//   - A log is marked corrupt only on proof of corruption. A full disk or a read error is no proof:
+//     Open fails, or the affected operation waits until the problem is gone.
 //
 // # Locks
 //
-// The lock order is: an owner's lock, Store.mu, then a log's stateMu, io and mu.
-// All other locks are leaves. io serializes changes to a log's files and may be held
-// during I/O. mu guards the log's fields and is never held during I/O or while
-// waiting for the committer. The committer never waits for io: if that lock is
-// taken, it writes to the journal instead. A goroutine that holds io until a cycle
-// ends may have to wait for journal space. The background writer skips such logs,
-// because it has to free that space.
+// The lock order is: an owner's lock, Store.mu, Log.stateMu, Log.io, Log.mu. All other locks are
+// leaves. Log.io serializes changes to a log's files, and may be held during I/O. Log.mu guards the
+// log's fields. It is never held during I/O or while waiting for the committer.
+//
+// The committer never waits for Log.io. If that lock is taken, it uses the journal instead of a direct
+// write. An operation such as a trim holds Log.io until its cycle ends, and that cycle may be waiting for
+// journal space. The background writer has to free that space, so it skips locked logs during such a wait.
 package plog

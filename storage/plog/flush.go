@@ -15,8 +15,8 @@ const flushers = 8
 // smaller write would take about as long, so it is better to wait for more data.
 const minWriteBehind = 32 << 10
 
-// writeBehind writes journaled batches from memory to segments, without a sync. It skips logs with few such bytes,
-// unless the store's total has reached half of Options.MaxUnwritten, the limit at which producers block.
+// writeBehind writes journaled batches from memory to segments, without a sync. It normally skips logs with little
+// to write. Once half of Options.MaxUnwritten is in use, it writes all logs, because producers block at that limit.
 func (s *Store) writeBehind() error {
 	minBytes := int64(minWriteBehind)
 	if s.unwritten.Load() >= s.opts.MaxUnwritten/2 || s.opts.WriteBehindBytes < minWriteBehind {
@@ -27,15 +27,15 @@ func (s *Store) writeBehind() error {
 	return err
 }
 
-// needsWriteBehind reports whether enough bytes are pending to run writeBehind. The bytes
-// that its last run skipped do not trigger another run by themselves.
+// needsWriteBehind reports whether enough bytes are waiting in memory to run writeBehind. That function skips
+// small logs, so their bytes remain. nextWriteBehind keeps those bytes from triggering one run after another.
 func (s *Store) needsWriteBehind() bool {
 	return s.unwritten.Load() >= max(s.opts.WriteBehindBytes, s.nextWriteBehind.Load())
 }
 
-// writeBack writes the log's journaled batches to segments if they total at least minBytes. It skips the log
-// if l.io is locked while a commit cycle waits for journal space. Waiting could deadlock: the lock may be
-// held until that cycle ends, and the cycle needs the space that the caller, the background writer, frees.
+// writeBack writes the log's journaled batches to segments if they total at least minBytes. The background writer
+// calls it. While a commit cycle waits for journal space, writeBack skips a locked log to avoid a deadlock. The
+// lock may be held until that cycle ends, and the cycle cannot end until the background writer frees space.
 func (l *Log) writeBack(minBytes int64) error {
 	l.mu.Lock()
 	idle := l.unusable != nil || l.pending < minBytes
@@ -52,9 +52,9 @@ func (l *Log) writeBack(minBytes int64) error {
 	return err
 }
 
-// defaultTreeFiles is the number of files from which one sync of the whole file system
-// beats one sync per file. For 10,000 small files on ext4 it took 0.2 to 0.8 s against
-// 0.8 to 1.9 s, and delayed the journal's syncs less.
+// defaultTreeFiles is the file count from which one sync of the whole file system is faster than one
+// sync per file. For 10,000 small files on ext4, the single sync took 0.2 to 0.8 s and the separate
+// syncs 0.8 to 1.9 s. The single sync also delayed the journal's syncs less.
 const defaultTreeFiles = 128
 
 // flushAll writes all journaled batches to segments and syncs them.
@@ -119,7 +119,6 @@ func (l *Log) unsyncedMarks() unsynced {
 	return u
 }
 
-// sync syncs the files one by one.
 func (u *unsynced) sync() error {
 	for i := range u.copies {
 		if err := u.log.s.syncSeg(&u.copies[i]); err != nil {

@@ -67,7 +67,6 @@ func (s *Store) loadFormat() error {
 	return nil
 }
 
-// initDir initializes a new data directory.
 func (s *Store) initDir(name string) error {
 	fsys, dir := s.opts.FS, s.opts.Dir
 	for n := range shards { // a new directory has no log files, because FORMAT is written before any of them
@@ -144,7 +143,6 @@ func (s *Store) writeFile(name string, b []byte) error {
 	return s.failOnSyncError(vfs.SyncFailed(path.Dir(name), fsys.SyncDir(path.Dir(name))))
 }
 
-// sync makes a file durable.
 func (s *Store) sync(f vfs.File, name string) error {
 	if s.opts.NoSync {
 		return nil

@@ -123,10 +123,11 @@ func (l *Log) MarkDirty() {
 // maxBatch is the size limit of a batch in bytes. No node accepts a larger one from a client.
 const maxBatch = 1 << 30
 
-// Append adds a batch to the end of the log, in memory. Read sees it immediately, and the commit cycle that
-// MarkDirty triggers writes it. h must be the batch's header, its base offset must be EndOffset, and its size
-// at most 1 GiB. A batch above Store.MaxBatchBytes needs a journal file of its own. The log takes ownership
-// of batch. Calls must not overlap, which the owner's lock ensures.
+// Append adds a batch to the end of the log, in memory, and takes ownership of it. Read sees the batch
+// immediately. Call MarkDirty to have it written to disk. Calls of Append must not overlap.
+//
+// h must be the batch's header. The batch must start at EndOffset and must not exceed 1 GiB. A batch
+// that is larger than Store.MaxBatchBytes gets a journal file of its own.
 func (l *Log) Append(batch []byte, h record.Header) {
 	if len(batch) > maxBatch || h.Size() != len(batch) {
 		panic(fmt.Sprintf("plog: log %s: batch of %d bytes, header says %d, limit is %d",
@@ -201,7 +202,6 @@ func (l *Log) LastEpoch() int32 {
 	return -1
 }
 
-// checkUsable returns an error if the log is deleted or corrupt.
 func (l *Log) checkUsable() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -28,7 +28,6 @@ func (u *maintenance) lockAll() (release func()) {
 	}
 }
 
-// startMaintenance starts one goroutine for each periodic maintenance task.
 func (s *Store) startMaintenance(ctx context.Context) {
 	if s.opts.MaintenanceInterval < 0 {
 		return

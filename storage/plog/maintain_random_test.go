@@ -35,8 +35,9 @@ type put struct {
 	epoch      int32
 	control    bool
 	ts, came   int64
-	// gone means that the record may be missing even if it is the last one with its key: compaction removed it, and an
-	// unclean truncation (below the high watermark) then removed the newer record that had replaced it.
+	// gone means that the record may be missing even if it is the last one with its key. This happens in
+	// two steps. Compaction removes the record in favor of a newer one. A truncation below the high
+	// watermark then removes the newer one.
 	gone bool
 }
 

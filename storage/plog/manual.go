@@ -51,8 +51,8 @@ func (s *Store) EndCycle() {
 	}
 }
 
-// Background runs one step of the background writer, if it has work. It does nothing during a commit cycle
-// that writes directly to segments, because the step would block on that cycle's file locks until EndCycle.
+// Background runs one step of the background writer, if it has work. It does nothing while a commit cycle
+// writes directly to segments. Such a cycle holds file locks until EndCycle, so the step would block.
 func (s *Store) Background() {
 	if s.manual.cycle != nil && s.directs > 0 {
 		return
@@ -78,8 +78,8 @@ func (s *Store) Background() {
 	}
 }
 
-// endDirect ends the current commit cycle of a store with Options.Manual if the cycle writes directly to segments. Such
-// a cycle holds the logs' file locks, and the simulator's only goroutine would deadlock waiting for one.
+// endDirect prevents a deadlock in simulations (Options.Manual), which have only one goroutine. A commit cycle
+// that writes directly to segments holds file locks. endDirect ends such a cycle, so that the caller can take one.
 func (s *Store) endDirect() {
 	if s.opts.Manual && s.manual.cycle != nil && s.directs > 0 {
 		s.EndCycle()

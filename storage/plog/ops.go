@@ -105,10 +105,10 @@ func (l *Log) trimOp(before int64, dropped func(segments int, bytes int64)) *op 
 	})
 }
 
-// Truncate cuts the log back to offset to, or to the start of the batch that contains that offset. It also
-// removes batches that are not yet durable. If that batch begins below the log's start offset, the log becomes
-// empty at its start offset. The truncation is durable on return, and before any later append. Truncate does
-// nothing if the log already ends at or below that offset. It can return ErrTrimmed or ErrCorrupt.
+// Truncate removes the batch that contains the offset to and all later batches, whether durable or not.
+// It does nothing if the log already ends at or below that offset. If the first removed batch begins
+// below the log's start offset, the log becomes empty at its start offset. The truncation is durable
+// when Truncate returns, and before any later append. Truncate can return ErrTrimmed or ErrCorrupt.
 func (l *Log) Truncate(ctx context.Context, to int64) error {
 	l.stateMu.Lock() // keeps SaveState from saving a snapshot of the truncated range
 	l.lockFiles()
@@ -132,8 +132,8 @@ func (l *Log) Truncate(ctx context.Context, to int64) error {
 			return false, nil
 		}
 		if start := l.start.Load(); l.cutEnd(to, c) < start {
-			// The log's start is inside the removed batch. Journal this as a reset to that start,
-			// because the log may have a different start when the frame is replayed.
+			// The log's start offset is inside the removed batch, so the log becomes empty there. Journal a reset,
+			// which names that offset. A replayed truncation might find a different start offset.
 			o.kind, o.arg = journal.Reset, start
 			l.resetTo(start)
 			return true, nil
@@ -173,9 +173,9 @@ func (l *Log) resetOp(start int64) *op {
 	})
 }
 
-// dropAllStates removes the state snapshots (see SaveState) of a log that is being reset. It removes the
-// log's records first, because a trimmed or compacted log is incomplete without a snapshot. If a crash
-// leaves snapshots of an empty log, recovery removes them. The caller holds l.stateMu.
+// dropAllStates removes the state snapshots (see SaveState) of a log that is being reset. It empties the log
+// first. Otherwise a crash could leave records without a snapshot, and the state cannot be rebuilt from a trimmed
+// or compacted log. Snapshots of an empty log are harmless: recovery removes them. The caller holds l.stateMu.
 func (l *Log) dropAllStates(ctx context.Context) error {
 	l.mu.Lock()
 	saved := len(l.states) > 0
@@ -214,13 +214,12 @@ func (s *Store) Delete(ctx context.Context, id ID) error {
 	if err := s.await(ctx, o); err != nil || corrupt { // a corrupt log's files are kept
 		return l.wrap("delete", err)
 	}
-	// Remove the state snapshots now, because a re-created log with the same incarnation number would load
-	// them. They must outlive the records, because a trimmed or compacted log that survives a crash is
-	// incomplete without them. Recovery removes any snapshots that a crash leaves behind.
+	// Remove the state snapshots now, or a re-created log with the same incarnation number would load them.
+	// Removing them before the deletion was durable would be unsafe: a trimmed or compacted log could survive
+	// a crash without the snapshot that it needs. If a crash leaves snapshots behind, recovery removes them.
 	return l.wrap("delete", l.removeStates(states))
 }
 
-// deletion returns the operation that deletes l.
 func (s *Store) deletion(l *Log) *op {
 	return newOp(l, journal.Delete, 0, func() (bool, error) {
 		if errors.Is(l.unusable, ErrDeleted) {
@@ -232,7 +231,6 @@ func (s *Store) deletion(l *Log) *op {
 	})
 }
 
-// wrap adds the operation and the log's ID to a non-nil error.
 func (l *Log) wrap(what string, err error) error {
 	if err == nil {
 		return nil
@@ -240,8 +238,8 @@ func (l *Log) wrap(what string, err error) error {
 	return fmt.Errorf("%s log %s: %w", what, l.id, err)
 }
 
-// The functions below change the log's in-memory state, both for live operations and during journal replay.
-// The caller holds l.mu and, except when it calls remove, the file lock l.io.
+// The functions below change the log's in-memory state, both for live operations and during journal
+// replay. The caller holds l.mu. All of them except remove also need the file lock l.io.
 
 func (l *Log) trimTo(before int64) (segments int, bytes int64) {
 	l.start.Store(before)

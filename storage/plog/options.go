@@ -18,8 +18,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Now is the wall clock, used for retention and for the timestamps of commit cycles.
 	Now func() time.Time
-	// Monotonic is a clock that never jumps; its origin is arbitrary. Retention trusts it
-	// more than Now. Default: the time since Open.
+	// Monotonic is a clock that never jumps; its origin is arbitrary. Retention uses it to detect jumps of
+	// Now. Default: the time since Open.
 	Monotonic func() time.Duration
 	// Random generates the store's id. Default crypto/rand.
 	Random io.Reader
@@ -32,8 +32,8 @@ type Options struct {
 	// WriteBehindBytes is how many journaled bytes may accumulate before the background
 	// writer writes them to segments. Default MaxUnwritten/8.
 	WriteBehindBytes int64
-	// CheckpointBytes is how many bytes written to the journal or directly to segments trigger a
-	// checkpoint. It limits how much recovery has to read. Default 2 × JournalFileBytes.
+	// CheckpointBytes limits how much recovery has to read. A checkpoint is taken each time this many
+	// bytes have been written, to the journal or directly to segments. Default 2 × JournalFileBytes.
 	CheckpointBytes int64
 	// DirectBytes is the size from which a log's batches in one commit cycle bypass the journal and are
 	// written directly to the log's segment. Default 512 KiB; negative disables direct writes.

@@ -58,8 +58,8 @@ func (p *pauser) isFull(part float64) func() bool {
 	}
 }
 
-// arm schedules the callback take. The parameter in is the number of events (disk calls and pause hooks) to
-// wait for. The callback runs on the goroutine that causes the last of them.
+// arm schedules the callback take to run after a number of events (disk calls and pause hooks), given
+// by the parameter in. The callback runs on the goroutine that causes the last of these events.
 func (p *pauser) arm(in int64, take func()) {
 	p.mu.Lock()
 	p.at, p.take = p.events.Load()+in, take

@@ -14,13 +14,13 @@ const NoPurgeLimit int64 = math.MaxInt64
 // removed, here or in the log that this one was replicated from. A follower whose log
 // ends below it cannot resume from this log, because it would miss those deletions.
 //
-// It is only an upper bound, because every appended batch with gaps raises it.
-// Tombstones below it may still exist, together with the records that they delete.
+// The offset is only an upper bound: an appended batch with offset gaps raises it, although the gaps need not
+// have been tombstones. So tombstones below it may still exist, together with the records that they delete.
 func (l *Log) PurgedOffset() int64 { return l.purged.Load() }
 
-// LocalPurgedOffset is the offset after the last tombstone or transaction marker that
-// this log's own compaction has removed since the store was opened. Gaps in appended
-// batches do not count. No tombstone or marker below it has records left to delete.
+// LocalPurgedOffset is the offset after the last tombstone or transaction marker that this log's own
+// compaction has removed since Open. Unlike PurgedOffset, it ignores offset gaps in appended batches.
+// Below this offset, the log no longer has any record that a tombstone deleted or a marker aborted.
 func (l *Log) LocalPurgedOffset() int64 { return l.localPurged.Load() }
 
 // LimitPurge makes compaction keep the tombstones and markers from offset on, because a
@@ -28,12 +28,13 @@ func (l *Log) LocalPurgedOffset() int64 { return l.localPurged.Load() }
 func (l *Log) LimitPurge(offset int64) { l.purgeLimit.Store(offset) }
 
 // PersistPurgedOffsets sets whether checkpoints record each log's PurgedOffset, which needs checkpoint
-// version 4. If it is off, a restart estimates that offset as the end of the last segment with offset gaps.
-// The default is true only if the checkpoint that Open found has version 4.
+// version 4. If they do not, recovery estimates the offset as the end of the last segment with offset
+// gaps. The setting starts as true if Open found a checkpoint of version 4, and as false otherwise.
 func (s *Store) PersistPurgedOffsets(persist bool) { s.savePurged.Store(persist) }
 
-// omitPurged adapts an entry to checkpoint versions that lack the Purged field. If Purged is above the compacted range,
-// it marks the last segment that starts below Purged as Sparse, from which estimatePurged can estimate it.
+// omitPurged prepares an entry for checkpoint versions that lack the Purged field. Recovery then estimates
+// Purged from the last Sparse segment (see estimatePurged). If Purged is above the compacted range,
+// omitPurged marks the last segment that starts below Purged as Sparse, so that the estimate is high enough.
 func (e *logEntry) omitPurged() {
 	if e.Purged > e.Cleaned {
 		for i, seg := range slices.Backward(e.Segs) {
@@ -46,8 +47,9 @@ func (e *logEntry) omitPurged() {
 	e.Purged = e.Cleaned
 }
 
-// estimatePurged sets Purged, which old checkpoint versions lack, to the end of the last segment with offset gaps. The
-// estimate is capped at the high watermark, so that it never makes an in-sync follower discard its log.
+// estimatePurged fills in Purged for old checkpoint versions, using the end of the last segment with
+// offset gaps. A follower that ends below Purged must discard its log. To spare in-sync followers, the
+// estimate never exceeds the high watermark.
 func (e *logEntry) estimatePurged() {
 	for _, seg := range e.Segs {
 		if seg.Sparse {

@@ -14,16 +14,16 @@ import (
 // slicePool recycles the slices in which Read collects batches from memory.
 var slicePool = sync.Pool{New: func() any { return new([][]byte) }}
 
-// Read returns whole batches, concatenated. It starts with the batch that contains from (and may
-// begin before it), or with the next batch if compaction has left a hole there. It returns only
-// batches that end at or below limit: as many as fit in maxBytes, but at least one if there is any.
+// Read returns whole batches, concatenated. The first is the batch that contains the offset from, so it may
+// begin earlier. If compaction has left a hole at that offset, Read starts with the next batch. It returns
+// only batches that end at or below limit: as many as fit in maxBytes, but at least one if there is any.
 //
-// If no such batch follows a hole, Read returns empty batches that span the hole from offset from on,
-// with the original leader epochs. So a reader that continues after each last batch always advances.
-// The result is empty only at limit, at a batch that ends after limit, and at the log's end.
+// If no such batch follows a hole, Read returns empty batches that span the rest of the hole, so that
+// the reader still advances. They carry the original leader epochs. The result is empty only if the
+// read starts at limit, at the log's end, or in a batch that ends after limit.
 //
-// The result may be shared and must not be modified. Read can return ErrTrimmed,
-// ErrBeyondEnd, ErrCorrupt or ErrDeleted.
+// The result may be shared and must not be modified. Read can return ErrTrimmed, ErrBeyondEnd,
+// ErrCorrupt or ErrDeleted.
 func (l *Log) Read(from, limit int64, maxBytes int) ([]byte, error) {
 	list := slicePool.Get().(*[][]byte)
 	defer slicePool.Put(list)

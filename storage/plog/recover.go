@@ -17,8 +17,9 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// recovery rebuilds the logs from the checkpoint and then replays the journal. Unreadable data is a harmless torn write
-// if it belongs to the last commit cycle, and corruption otherwise, so that is decided only after the replay.
+// recovery rebuilds the logs from the checkpoint and then replays the journal. Unreadable data in the
+// last commit cycle is a harmless torn write. In an earlier cycle it is corruption. Which cycle is the
+// last is known only after the replay, so recovery decides then.
 type recovery struct {
 	s               *Store
 	c               *checkpoint
@@ -43,8 +44,8 @@ type recoveringLog struct {
 	broken error
 	// deleting is set if the log was being deleted when the checkpoint was written.
 	deleting bool
-	// badExtent is the error from reading the segment range that a direct write recorded in the journal (an extent). If
-	// that write was in the last commit cycle, a crash interrupted it; otherwise the log is corrupt.
+	// badExtent is set if the journal records a direct write to a segment, but the written range is unreadable.
+	// In the last commit cycle, this means that a crash interrupted the write. Otherwise the log is corrupt.
 	badExtent      error
 	badExtentCycle uint64
 	applied        []appliedExtent // the directly written ranges that were replayed for the commit cycle appliedCycle
@@ -157,7 +158,6 @@ func (r *recovery) list() error {
 	return nil
 }
 
-// replay applies a frame of the journal.
 func (r *recovery) replay(f *journal.Frame) error {
 	key := logKey{ID{Topic: f.Topic, Partition: f.Partition}, f.Incarnation}
 	l := r.logs[key]
@@ -193,7 +193,6 @@ func (r *recovery) replay(f *journal.Frame) error {
 	return nil
 }
 
-// remove deletes a log during recovery.
 func (r *recovery) remove(l *recoveringLog) {
 	if l.broken != nil && !errors.Is(l.broken, ErrDeleted) {
 		l.unusable = l.broken
@@ -453,8 +452,9 @@ func (r *recovery) finishLog(l *recoveringLog, lastCycle uint64) error {
 	l.markStale()
 	l.stateDirDirty = true // the previous process may have removed snapshots without a sync
 	if l.badExtent != nil {
-		// The last direct write was torn. Once later commit cycles follow it, another recovery would mistake it for
-		// corruption. So sync the log, and request a checkpoint that makes replay start after that write.
+		// A crash interrupted the last direct write. That is harmless only in the last commit cycle: once more
+		// cycles follow, another recovery would report it as corruption. So sync the log, and request a
+		// checkpoint that makes replay start after that write.
 		r.needsCheckpoint = true
 		err := l.flushAndSync()
 		if isDiskFull(err) { // the committer retries; the log is readable meanwhile
@@ -498,7 +498,6 @@ func (r *recovery) checkSegments(l *recoveringLog) error {
 	return nil
 }
 
-// sortedKeys returns the keys of the recovered logs, sorted by ID and then by incarnation.
 func (r *recovery) sortedKeys() []logKey {
 	return slices.SortedFunc(maps.Keys(r.logs), compareLogKeys)
 }
@@ -533,8 +532,8 @@ func (r *recovery) install() {
 	}
 }
 
-// sweep schedules the removal of files that no log references, which the previous process left behind. They are removed
-// only after the next checkpoint, because until then another recovery could need them. A corrupt log keeps its files.
+// sweep schedules the removal of leftover files that no log references. Until the next checkpoint, another
+// recovery could still need them, so they are removed only after it. A corrupt log keeps its files.
 func (r *recovery) sweep() {
 	known := map[string]bool{}
 	broken := map[logKey]bool{}

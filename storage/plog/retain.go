@@ -7,11 +7,13 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// Retention removes whole segments from the start of a log: those whose newest record is older than
-// Config.Retention, and the oldest ones in excess of Config.RetentionBytes. A late record, one that arrives
-// already past its retention (a mirrored one, for example), ages from its arrival instead. So an acknowledged
-// write does not vanish a minute later. Retention stays below the high watermark and removes only segment
-// data that recovery knows of. If other data is due, it writes a checkpoint first.
+// Retention removes whole segments from the start of a log. A segment goes if its newest record is
+// older than Config.Retention, or if the rest of the log still has Config.RetentionBytes. Retention
+// stays below the high watermark. It removes a segment only if a checkpoint or the journal lists all
+// of that segment's data, and writes a checkpoint first if necessary.
+//
+// A record is late if it arrives already past its retention, as a mirrored record may. A late record ages
+// from its arrival instead of its timestamp, so that an acknowledged write does not vanish a minute later.
 
 // retainAll applies retention, and seals segments by age.
 func (s *Store) retainAll(ctx context.Context, now int64) error {
@@ -109,8 +111,9 @@ func (l *Log) isLate(maxTs, now int64) bool {
 	return l.cfg.Retention > 0 && maxTs < now-l.cfg.Retention.Milliseconds()
 }
 
-// claim sets the configuration of a recovered log. Replayed batches have lost their arrival times, so those
-// that are already past their retention are treated as having arrived now. The caller holds l.mu.
+// claim sets the configuration of a recovered log. A batch that arrives already past its retention
+// ages from its arrival, but the journal does not store arrival times. So claim treats replayed
+// batches that are past their retention as having arrived now. The caller holds l.mu.
 func (l *Log) claim(cfg Config) {
 	l.cfg, l.claimed = cfg, true
 	now := l.s.clock.latest()

@@ -9,8 +9,7 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// rewriter copies batches to a new segment, without the records that
-// compaction drops.
+// rewriter copies batches to a new segment, without the records that compaction drops.
 type rewriter struct {
 	c              *compaction
 	seg            *segment.Segment
@@ -81,9 +80,8 @@ func (w *rewriter) compactBatch(h *record.Header, b []byte) ([]byte, error) {
 	return out, nil
 }
 
-// marker returns the transaction marker b, or nil if it has expired. Compaction makes committed records
-// non-transactional, but a consumer that read them before that still needs their marker. So markers are kept
-// for as long as tombstones.
+// marker returns the transaction marker b, or nil if it has expired. Compacted records no longer need their marker.
+// But a consumer that read them before compaction still waits for it, so markers are kept as long as tombstones.
 func (w *rewriter) marker(h *record.Header, b []byte) []byte {
 	if !w.dropTombstones {
 		w.tombstones = true
@@ -94,8 +92,8 @@ func (w *rewriter) marker(h *record.Header, b []byte) []byte {
 	return nil
 }
 
-// emptyBatch returns the replacement for a batch that has lost all its records: nil, or
-// an empty batch if it is the log's last.
+// emptyBatch returns the replacement for a batch that has lost all its records. That is nil, except
+// for the log's last batch, which becomes an empty batch.
 func (w *rewriter) emptyBatch(h *record.Header) []byte {
 	if h.NextOffset() != w.c.end {
 		return nil
@@ -132,7 +130,6 @@ func (w *rewriter) filter(h *record.Header, b []byte) ([]byte, error) {
 	return w.rebuild(h, b)
 }
 
-// keeps reports whether a record survives compaction.
 func (w *rewriter) keeps(rec *record.Record) bool {
 	if rec.Key == nil || rec.Offset >= w.c.upto {
 		return true
@@ -187,7 +184,6 @@ func (w *rewriter) rebuild(h *record.Header, b []byte) ([]byte, error) {
 	return out, w.reader.Err()
 }
 
-// flush writes the buffered batches to the new segment.
 func (w *rewriter) flush() error {
 	if len(w.todo) == 0 {
 		return nil
@@ -219,8 +215,8 @@ func (w *rewriter) complete(last *segment.Segment) error {
 		return err
 	}
 	w.seg.Index, w.seg.Sealed, w.seg.Named = index, true, true
-	// Set Known, the end that recovery would find, right away: until a checkpoint lists the new segment,
-	// recovery finds the old segments, which are equivalent.
+	// Known is the end of the data that recovery would find. It can be set before a checkpoint lists the
+	// new segment, because until then recovery finds the old segments, which cover the same offsets.
 	w.seg.Synced, w.seg.Known, w.seg.SyncedPages = w.seg.End, w.seg.End, index.Pages
 	return nil
 }

@@ -29,9 +29,9 @@ func (l *Log) synced() int64 {
 	return l.written()
 }
 
-// recoveryLSN returns the journal sequence number (LSN) at which the log's replay must begin: that of the
-// first frame that its durable segments do not reflect. It never exceeds the journal's durable end, because
-// later LSNs may be reassigned after a crash. The caller holds l.mu.
+// recoveryLSN returns the journal sequence number (LSN) at which recovery must start to replay this log.
+// That is the LSN of the log's first frame that is not yet durable in segments. The result never exceeds the
+// journal's durable end, because a crash may cause later LSNs to be assigned again. The caller holds l.mu.
 func (l *Log) recoveryLSN() uint64 {
 	lsn := l.s.journaled.Load()
 	if l.directLSN != 0 {
@@ -419,8 +419,9 @@ func (l *Log) planCut(to int64) (*cutPoint, error) {
 // errFound stops a walk or scan early.
 var errFound = errors.New("found")
 
-// cutSegs drops everything after the cut point. It seals the segment that it cuts, so that the discarded bytes are
-// never overwritten: recovery may still replay a direct write that refers to them. The caller holds l.io and l.mu.
+// cutSegs drops everything after the cut point. It seals the segment that it cuts, so that the
+// discarded bytes are never overwritten. Recovery may still have to read those bytes, when it replays
+// the journal frame that recorded their write. The caller holds l.io and l.mu.
 func (l *Log) cutSegs(c *cutPoint) {
 	if c == nil {
 		return

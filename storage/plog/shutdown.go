@@ -17,8 +17,8 @@ const (
 	maxShutdownBytes = 64 << 20
 )
 
-// shutdownRecord holds the end offsets of logs at a clean shutdown. Its file never has to be removed: it
-// carries the ID of the process that wrote it, so it cannot be mistaken for the record of a later process.
+// shutdownRecord holds the end offsets of logs at a clean shutdown. It names the process that wrote it.
+// So an old record cannot be mistaken for that of a later process, and its file never has to be removed.
 type shutdownRecord struct {
 	Process string `json:"process"`
 	// Ends has the end offsets by topic id and partition.

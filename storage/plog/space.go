@@ -35,9 +35,10 @@ func (s *Store) DiskFull() bool {
 	return s.diskFull.Load()
 }
 
-// DiskExhausted reports whether the disk is so full that even records replicated from a leader must be rejected:
-// an eighth of Options.ReserveBytes is used up, and the rest is kept for the metadata log. DiskFull becomes true
-// earlier, so with equal disks leaders stop before their followers. Both conditions clear together.
+// DiskExhausted reports whether the disk is so full that even records replicated from a leader must be
+// rejected. This happens once an eighth of Options.ReserveBytes is used up. The rest is kept for the
+// metadata log. DiskFull becomes true earlier, so with equal disks a leader stops accepting records
+// before its followers do. DiskFull and DiskExhausted become false together.
 func (s *Store) DiskExhausted() bool { return s.DiskFull() && s.exhausted.Load() }
 
 // Free returns the free disk space and the part of it that is reserved: Options.ReserveBytes, the
@@ -101,7 +102,6 @@ func (s *Store) setDiskFull(full bool, free int64) {
 	s.wakeReservers()
 }
 
-// noteDiskFull logs a write that ran out of space and marks the disk as full.
 func (s *Store) noteDiskFull(err error) {
 	s.opts.Logger.Warn("no space on disk", "error", err)
 	s.setDiskFull(true, 0)
@@ -123,7 +123,7 @@ func (s *Store) awaitSpace(cause error) error {
 	}
 }
 
-// journalStall returns a channel that is in the closed state while a commit cycle waits for disk space for the journal.
+// journalStall returns a channel that is closed if a commit cycle is waiting for disk space, or when one starts to.
 func (s *Store) journalStall() <-chan struct{} {
 	s.spaceMu.Lock()
 	defer s.spaceMu.Unlock()
@@ -142,8 +142,8 @@ func (s *Store) beginJournalStall() {
 	}
 }
 
-// emptyJournal makes the background writer move all batches to segments, so that journal files can be recycled. The
-// writer skips logs that are locked by this commit cycle's operations, so emptyJournal writes those logs itself.
+// emptyJournal frees journal files for reuse, by making the background writer move all batches to segments. That
+// writer cannot write the logs that this commit cycle's operations have locked, so emptyJournal writes them itself.
 func (s *Store) emptyJournal() error {
 	for _, o := range s.cycleOps {
 		if !o.unlock {

@@ -9,13 +9,13 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// After a recovery or a truncation, offsets are assigned again. The files of the active segment may
-// still hold the discarded batches and their index pages past its end. These stale bytes have valid
-// checksums, and overwriting them does not help until the next sync: a power loss would bring them back.
+// A recovery or a truncation can discard batches, whose offsets are then assigned again. The active segment's files
+// may still hold those batches and their index pages, past the segment's end. Such stale bytes look valid, because
+// their checksums are correct. Overwriting them is not enough: a power loss before the next sync brings them back.
 
-// markStale notes that the active segment's file may have discarded (stale) bytes past the segment's end. The
-// file size cannot rule that out, because the previous process may have truncated the file without a sync.
-// The caller holds l.io and l.mu.
+// markStale notes that the active segment's file may have discarded (stale) bytes past the segment's
+// end. It does not check the file's size: a truncation of the file that was never synced can be undone
+// by a power loss. The caller holds l.io and l.mu.
 func (l *Log) markStale() {
 	n := len(l.segs)
 	if n == 0 || l.segs[n-1].Sealed {
@@ -28,9 +28,11 @@ func (l *Log) markStale() {
 	}
 }
 
-// eraseStale durably removes discarded (stale) bytes from the segment files. It must precede a direct write: that
-// write's journal frame can become durable before its batches do, and recovery would then accept the stale bytes.
-// Journaled writes need no such step, because a checkpoint lists them only after their sync. The caller holds l.io.
+// eraseStale durably removes discarded (stale) batches from the end of the segment file. The caller holds l.io.
+//
+// It must run before a write that bypasses the journal. The journal records only the range of such a write, and
+// that record can become durable before the data does. Recovery would then take the stale batches in that range
+// for the new ones. Journaled batches are safe, because a checkpoint lists them only after the segment's sync.
 func (l *Log) eraseStale(last *segment.Segment) error {
 	if !l.stale {
 		return nil
@@ -53,8 +55,8 @@ func (l *Log) eraseStale(last *segment.Segment) error {
 	return nil
 }
 
-// hasStalePages reports whether an index file may extend past its valid pages. Indexes
-// are never synced, so such a file must be replaced instead of overwritten.
+// hasStalePages reports whether an index file may have outdated pages after its valid ones. Such a file must be
+// replaced. Overwriting is not enough: indexes are never synced, so a power loss could bring the old pages back.
 func (l *Log) hasStalePages(x *segment.Index) bool {
 	info, err := l.s.opts.FS.Stat(x.Name)
 	if err != nil {

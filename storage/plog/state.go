@@ -24,7 +24,6 @@ type stateRef struct {
 	number uint64
 }
 
-// encodeState returns the content of a snapshot file.
 func encodeState(f fileName, state []byte) []byte {
 	b := make([]byte, stateHeader, stateHeader+len(state))
 	copy(b, stateMagic)
@@ -94,7 +93,6 @@ func (l *Log) SaveState(offset int64, state []byte) error {
 	return l.wrap("save state of", err)
 }
 
-// checkState returns an error if a snapshot at offset cannot be saved.
 func (l *Log) checkState(offset int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -166,7 +164,6 @@ func (l *Log) removeStates(dropped []stateRef) error {
 	return err
 }
 
-// splitStates separates the snapshots at or below offset from those above it.
 func splitStates(states []stateRef, offset int64) (below, above []stateRef) {
 	for _, ref := range states {
 		if ref.offset <= offset {

@@ -61,8 +61,8 @@ type Store struct {
 	parts    []part
 	cycleOps []*op // trims, truncations, resets and deletions in the current commit cycle
 	directs  int   // number of logs that the current commit cycle writes directly to segments
-	// needsCheckpoint is set if the disk was too full for Open's checkpoint, which must precede the first commit cycle.
-	// torn lists the logs whose last direct write a crash interrupted; they must be synced before that checkpoint.
+	// needsCheckpoint is set if the disk was too full for Open to write a checkpoint. The first commit cycle then
+	// writes it. Before that, it syncs the logs in torn, whose last write to a segment was interrupted by a crash.
 	needsCheckpoint bool
 	torn            []*Log
 	sinceSpaceCheck int64 // bytes written since a commit cycle last checked the free disk space
@@ -111,10 +111,12 @@ type Store struct {
 // clients. Replicated batches may be larger, because the leader may have larger journal files.
 func (s *Store) MaxBatchBytes() int { return s.journal.MaxPayload() }
 
-// Create returns the log with the given id, creating it if necessary. It does no I/O: files are created on the
-// first write. incarnation is a number that increases each time the replica is re-created. An existing log with a
-// lower number is deleted first, or quarantined if it is corrupt. Create returns ErrStaleIncarnation if the
-// existing log has a higher number, and ErrCorrupt if it has the same number and is corrupt.
+// Create returns the log with the given id, creating it if necessary. It does no I/O: files are
+// created on the first write.
+//
+// incarnation increases each time the replica is re-created. An existing log with a lower incarnation
+// is deleted first, or quarantined if it is corrupt. If the existing log has a higher one, Create
+// returns ErrStaleIncarnation. If it has the same one and is corrupt, Create returns ErrCorrupt.
 func (s *Store) Create(id ID, cfg Config, incarnation uint32) (*Log, error) {
 	if err := s.failure(); err != nil {
 		return nil, err

@@ -16,9 +16,9 @@ type Stream struct {
 	gen  uint64
 }
 
-// Stream returns a stream of the batches that Read would return, or ReadCommitted if committed is
-// set. It returns nil if the caller should use those methods instead: when streaming has no
-// advantage, or the range may have aborted or empty batches, which cannot be filtered from a stream.
+// Stream returns a stream of the batches that Read would return, or that ReadCommitted would if committed is set.
+// If it returns nil, the caller must use those methods instead. It returns nil if streaming has no advantage. It
+// also does so if the range may have aborted or empty batches, because a stream cannot filter them out.
 func (l *Log) Stream(from, limit int64, maxBytes int, committed bool) *Stream {
 	l.mu.Lock()
 	holes := l.cfg.Compact || from < l.purged.Load()

@@ -85,15 +85,14 @@ func (t *tail) bytesFrom(offset int64) (n int64) {
 	return n
 }
 
-// cachedRef is an entry in the eviction queue. It stands for a log's in-memory batches below the offset upto
-// that no earlier entry covers.
+// cachedRef is an entry in the eviction queue. It stands for the in-memory batches of one log, from
+// the end of that log's previous entry up to the offset upto.
 type cachedRef struct {
 	log  *Log
 	upto int64
 	cost int64 // memory use of those batches in bytes, when the entry was created
 }
 
-// refQueue is a FIFO queue of cachedRefs.
 type refQueue struct {
 	q    []cachedRef
 	head int
@@ -128,13 +127,12 @@ func (r *refQueue) pop() {
 // maxPinned limits how many queue entries one call of evict skips because their batches are not in a segment yet.
 const maxPinned = 64
 
-// evict drops the oldest in-memory batches of all logs until they fit Options.TailBytes. Batches that are not
-// yet in a segment must stay, so their entry moves to the back of the queue. Otherwise a few bytes of a quiet
-// log, which stay unwritten until the next checkpoint, would block the eviction of newer batches.
+// evict drops the oldest in-memory batches of all logs until they fit Options.TailBytes. A batch that
+// is not in a segment yet must stay, and on a quiet log that can last until the next checkpoint. Its
+// entry moves to the back of the queue, so that it does not block the eviction of newer batches.
 //
-// Trims and deletions remove batches from memory but leave their queue entries. To keep the queue from
-// growing without limit, evict drops such empty entries from its front, and also evicts while the entries'
-// total cost exceeds twice Options.TailBytes.
+// evict also limits the queue itself, because trims and deletions free batches but leave their entries behind. It
+// drops such entries from the front, and keeps evicting while all entries add up to over twice Options.TailBytes.
 func (s *Store) evict() {
 	s.evictMu.Lock()
 	defer s.evictMu.Unlock()

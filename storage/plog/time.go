@@ -174,9 +174,9 @@ type newestRecord struct {
 	offset, timestamp int64
 }
 
-// newestInFirst handles a log whose start offset lies inside a segment or an in-memory batch: it finds the
-// untrimmed record with the highest timestamp there, resuming from the result cached in l.newest. rest is the
-// end offset of that segment or batch, or the log's start offset if there is none.
+// newestInFirst finds the untrimmed record with the highest timestamp in the log's first segment or in-memory
+// batch, if that is partly trimmed. It caches its progress in l.newest. rest is the offset from which the caller
+// must search on: the end of that segment or batch, or the log's start offset if nothing is partly trimmed.
 func (l *Log) newestInFirst(limit int64) (n newestRecord, rest int64, err error) {
 	l.mu.Lock()
 	start := l.start.Load()

@@ -68,7 +68,6 @@ func (s *Store) takeRequests(last bool) []request {
 	return list
 }
 
-// runWriter is the background writer's main loop.
 func (s *Store) runWriter(ctx context.Context) {
 	defer s.wg.Done()
 	defer func() {
@@ -101,7 +100,6 @@ func (s *Store) runWriter(ctx context.Context) {
 	}
 }
 
-// writerStep runs one iteration of the background writer.
 func (s *Store) writerStep(ctx context.Context) error {
 	if s.diskFull.Load() && s.hasTrash() { // free disk space first
 		if err := s.checkpoint(false, false); err != nil {
