@@ -299,8 +299,8 @@ func (r *Replica) beginFence(token string, expect *string) (*Pending, error) {
 	return p, nil
 }
 
-// pendingForVerdict returns the result of a request that appends nothing, such as a duplicate. The result is withheld
-// until the high watermark reaches v.Cites, the end of the records it depends on, so it reveals nothing uncommitted.
+// pendingForVerdict returns the result of a request that appends nothing, such as a duplicate. That result may
+// depend on uncommitted records, which end at offset v.Cites. The Pending then waits until they are committed.
 func (r *Replica) pendingForVerdict(v *partition.Verdict, acks partition.Acks) (*Pending, error) {
 	switch {
 	case v.NeedKey:
@@ -316,7 +316,7 @@ func (r *Replica) pendingForVerdict(v *partition.Verdict, acks partition.Acks) (
 	return &Pending{res: v.Answer, err: v.Err, gate: g, atCommit: true, done: g.committedCh()}, nil
 }
 
-// pending returns the Pending of an append, which waits on g, its batch's gate, for the sync or commit that acks needs.
+// pending returns the Pending of an append whose batch has gate g. acks selects whether it waits for sync or commit.
 func (r *Replica) pending(g *gate, acks partition.Acks, res partition.Appended) *Pending {
 	res.LeaderEpoch, res.LogStart = r.st.LeaderEpoch(), r.log.LogStart()
 	p := &Pending{res: res, appended: true}
@@ -346,8 +346,8 @@ func (r *Replica) checkLimits(size int) error {
 	return nil
 }
 
-// Remembers reports whether this partition remembers the Idempotency-Key. After a topic has gained
-// partitions, the broker checks a key's earlier partition before it routes the key to the new one.
+// Remembers reports whether this partition remembers the Idempotency-Key. Adding partitions to a topic can
+// route a retry to a different partition, so the broker first looks for the key in the original one.
 func (r *Replica) Remembers(key string) bool {
 	now := r.earliest()
 	r.mu.Lock()
@@ -363,15 +363,16 @@ func (r *Replica) RemembersFor(k partition.Attempt) bool {
 	return r.st.RemembersFor(now, k)
 }
 
-// moment is one reading of the clocks, in milliseconds. Timestamps use the wall clock, which can jump, and
-// durations use the monotonic one. Producers and idempotency keys are dated with the upper bound of
-// Store.Times and expire by its lower bound, so a wrong clock cannot expire them early.
+// moment is one reading of the clocks, in milliseconds.
 type moment struct {
-	wall, elapsed    int64
-	earliest, latest int64 // bounds of the current Unix time from Store.Times; 0 unless requested
+	// wall is the wall clock, for record timestamps; it can jump. elapsed is the monotonic clock, for durations.
+	wall, elapsed int64
+	// The true Unix time is between earliest and latest; both are 0 unless requested. Producers and idempotency keys
+	// are stamped with latest, and their age is measured with earliest. So a wrong clock cannot expire them early.
+	earliest, latest int64
 }
 
-// moment reads the clocks. remembered also reads Store.Times, for an append that may add a producer or idempotency key.
+// moment reads the clocks. Set remembered for an append with a producer or idempotency key, to also read Store.Times.
 func (r *Replica) moment(remembered bool) moment {
 	now := r.opts.Now()
 	m := moment{wall: now.UnixMilli()}

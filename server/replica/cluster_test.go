@@ -282,8 +282,8 @@ func (c *cluster) step() {
 	c.collect()
 }
 
-// hint returns the offset up to which the replica lets retention and compaction remove records. That offset waits for a
-// snapshot, so hint first saves one if the whole log is committed, instead of relying on background snapshots.
+// hint returns the offset up to which the replica lets retention and compaction remove records. That offset
+// advances only with a snapshot. So if the whole log is committed, hint first saves one.
 func (m *member) hint(t *rapid.T) int64 {
 	if m.r == nil {
 		return 0

@@ -1,29 +1,30 @@
-// Package replica runs one partition on one node. A Replica owns a partition.State
-// and a log. It accepts appends, and acknowledges them when they are synced or the
-// high watermark has passed them. A commit cycle is the store's group commit: it writes
-// and syncs the new batches of all logs. A batch is staged until that sync is done.
+// Package replica runs one partition on one node. A Replica owns a partition.State and a log. It accepts
+// appends, and acknowledges them when they are synced or the high watermark has passed them.
+//
+// The store writes and syncs the new batches of all logs together. One such group commit is called a commit
+// cycle. A batch is staged from its append until its sync.
 //
 // # Appends
 //
-// One mutex guards a replica and is never held during I/O. BeginRecord encodes a record directly into the open batch,
-// and attaches its Pending to that batch's gate, which holds the channels on which requests wait. BeginBatch stages a
-// client's batch unchanged. At the start of a commit cycle the store calls Seal, which closes the open batch and passes
-// it to the log. After the sync it calls Flushed, which advances the high watermark and opens the gates: closing one
-// channel wakes all requests that share a batch. There is no timer or goroutine per partition or append.
+// BeginRecord encodes a record directly into the open batch, which collects records for the next commit cycle.
+// BeginBatch stages a client's batch unchanged. Both return a Pending, which waits on the batch's gate. A gate
+// holds channels that all requests of a batch share, so closing one channel wakes them all.
+//
+// At the start of a commit cycle, the store calls Seal, which passes the open batch to the log. After the sync,
+// the store calls Flushed, which advances the high watermark and wakes the waiting requests. No timer or
+// goroutine is needed per partition or append. One mutex guards a replica, and is never held during I/O.
 //
 // # Limits
 //
-// Staged bytes that are not yet on disk, waiting gates, the open batch and the
-// store's backlog are limited. At a limit, appends fail immediately with
-// partition.ThrottledError, whose retry hint is based on the disk's measured rate.
+// There are limits on staged bytes, waiting batches and the store's backlog. At a limit, appends fail
+// immediately with partition.ThrottledError, whose retry hint is based on the disk's measured rate.
 //
 // # Derived state
 //
-// The derived state is what replaying the log yields: producers, idempotency keys and
-// the fence. A snapshot of it is saved next to the log every SnapshotBytes, after
-// SnapshotInterval, before a trim and on Close, once the high watermark has passed its
-// offset. Retention and compaction stop at the last snapshot, so they cannot remove
-// records that a restart needs to rebuild the state.
+// The derived state is what replaying the log yields: producers, idempotency keys and the fence. The replica
+// saves a snapshot of it every SnapshotBytes, after SnapshotInterval, before a trim and on Close. Each snapshot
+// first waits until the records that it covers are committed. Retention and compaction stop at the last
+// snapshot, because a restart rebuilds the state from the records after it.
 //
 // # Log interfaces
 //
@@ -32,6 +33,6 @@
 //
 // # Leadership
 //
-// Apply (or BecomeLeader, BecomeFollower) takes metadata changes. A replica that
-// loses leadership fails all waiting appends, and their outcome is unknown.
+// Apply (or BecomeLeader, BecomeFollower) takes metadata changes. A replica that loses leadership fails all
+// waiting appends, and their outcome is unknown.
 package replica

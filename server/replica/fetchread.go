@@ -7,9 +7,8 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// ReadWithAborted is like Read with partition.ReadCommitted, but lists the aborted transactions instead of
-// filtering out their batches, as Kafka's Fetch does. If the Log has no ReadWithAborted method, the log
-// filters the batches, and the list is empty.
+// ReadWithAborted is like Read with partition.ReadCommitted, but works as Kafka's Fetch does: it keeps aborted
+// batches, and lists their transactions. A Log without a ReadWithAborted method filters them out and lists none.
 func (r *Replica) ReadWithAborted(from int64, maxBytes int) ([]byte, []plog.AbortedTransaction, partition.Offsets, error) {
 	return r.ReadWithAbortedContext(r.ctx, from, maxBytes)
 }

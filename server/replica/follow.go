@@ -39,9 +39,9 @@ func (r *Replica) Position() (p Position, ok bool) {
 }
 
 // Follow appends the leader's batches, which it may retain, and adopts the leader's high watermark and log
-// start. It blocks while too many bytes are unsynced. It fails with partition.ErrStaleLeaderEpoch,
-// ErrUnknownLeaderEpoch, ErrGap or the error of a corrupt batch; the batches before the failing one stay
-// appended. With ErrDiskFull no batch is appended, but the log is still trimmed.
+// start. It blocks while too many bytes are unsynced. If a batch fails, those before it stay appended. The
+// error is then partition.ErrStaleLeaderEpoch, ErrUnknownLeaderEpoch, ErrGap or that of a corrupt batch. With
+// ErrDiskFull no batch is appended, but the log is still trimmed to the leader's log start.
 func (r *Replica) Follow(ctx context.Context, epoch int32, a partition.FetchAnswer, batches []byte) error {
 	if len(batches) > 0 && r.store.DiskExhausted() {
 		return cmp.Or(r.Follow(ctx, epoch, a, nil), r.wrap("follow", partition.ErrDiskFull))
@@ -74,8 +74,8 @@ func (r *Replica) Follow(ctx context.Context, epoch int32, a partition.FetchAnsw
 		r.snap.leaderStart = partition.EpochEnd{Epoch: epoch, End: a.LogStart}
 	}
 	if trim && (a.LogStart > r.st.HighWatermark() || r.snap.saved < a.LogStart && r.st.HasDerived()) {
-		// The trim must wait for a sync or a snapshot, and an idle leader will not repeat its log start. So leave
-		// the trim to the background snapshot, which first waits for the high watermark.
+		// The records to trim are not yet committed here, or not yet covered by a snapshot. An idle leader will not send
+		// its log start again, so schedule the trim: it runs after a background snapshot, which waits for the commit.
 		trim = false
 		r.snap.pendingTrim = a.LogStart
 		r.snapshotNow()
@@ -184,9 +184,9 @@ func (r *Replica) Reset(_ context.Context, epoch int32, start int64) error {
 	})
 }
 
-// repair calls cut, which truncates or resets a follower's log, without the lock, and then rebuilds the producers,
-// idempotency keys and fence. Metadata that arrives meanwhile is deferred, so a leader's log is never truncated.
-// cut gets the replica's context, so that only Close interrupts it, and a lost connection to the leader does not.
+// repair truncates or resets a follower's log by calling cut, and then rebuilds the producers, idempotency keys
+// and fence. Meanwhile Apply defers new metadata, so that the replica cannot become leader during a truncation.
+// cut runs without the lock and gets the replica's own context, so only Close can interrupt it.
 func (r *Replica) repair(epoch int32, cut func(context.Context) error) error {
 	r.mu.Lock()
 	if err := r.checkFollower(epoch); err != nil {
@@ -239,8 +239,7 @@ func (r *Replica) repair(epoch int32, cut func(context.Context) error) error {
 	return nil
 }
 
-// epochEnd returns the log's largest epoch that is at most epoch, and its end offset. For an epoch after
-// the log's last, such as that of a new leader without appends, it returns the last epoch.
+// epochEnd returns the log's largest epoch that is at most epoch, and the offset at which that epoch ends.
 func (r *Replica) epochEnd(epoch int32) partition.EpochEnd {
 	last := r.log.LastEpoch()
 	if last < 0 || epoch > last {
@@ -250,9 +249,9 @@ func (r *Replica) epochEnd(epoch int32) partition.EpochEnd {
 	return partition.EpochEnd{Epoch: found, End: end}
 }
 
-// verifiableEpochEnd is like epochEnd, for a follower whose log ends at offset with a batch of the given
-// epoch. It returns epoch -1 if offset is at or below this log's first local record and that record has
-// another epoch. The records needed to compare the two logs are then gone, so the follower counts as diverged.
+// verifiableEpochEnd is epochEnd for a follower whose log ends at offset, with a last batch of the given epoch. If
+// this leader no longer stores that batch, it can compare the epoch only with that of its own first record. If the
+// two differ, the logs cannot be shown to match. The result is then epoch -1, so the follower counts as diverged.
 func (r *Replica) verifiableEpochEnd(offset int64, epoch int32) partition.EpochEnd {
 	if start := r.log.LocalStart(); offset <= start {
 		first := r.log.EpochAt(start)
@@ -352,8 +351,7 @@ func (r *Replica) Staged(epoch int32, from int64, maxBytes int) ([]byte, partiti
 	case max(from, start) >= end || maxBytes <= 0:
 		return nil, a, nil
 	}
-	// If the log starts inside a batch, send that whole batch. Fetched has checked that the follower's log
-	// ends at its base offset.
+	// This log may start inside a batch. Then send that whole batch: Fetched made the follower fetch from its base offset.
 	batches, err := r.log.Read(r.ctx, max(from, start), end, maxBytes, false)
 	if err == nil && from < start {
 		err = checkBatchStart(batches, from, start, &a)
@@ -368,8 +366,8 @@ func (r *Replica) Staged(epoch int32, from int64, maxBytes int) ([]byte, partiti
 	return batches, a, nil
 }
 
-// checkBatchStart verifies that the batch that contains start, the first local offset, begins at from. If not, the
-// log was trimmed after the follower's position was accepted, and a.LogStart is set to the offset to reset it to.
+// checkBatchStart checks a read for a follower whose log ends at from, below this log's start. The first batch must
+// begin exactly at from. Otherwise a trim has overtaken the follower, which must restart its log at a.LogStart.
 func checkBatchStart(batches []byte, from, start int64, a *partition.FetchAnswer) error {
 	first := start
 	if len(batches) > 0 {

@@ -87,9 +87,9 @@ func (r *Replica) readBelow(ctx context.Context, limit int64, q FollowerRead) (r
 	return res, err
 }
 
-// LeaderOffsetsTTL is how long a follower relies on the offsets that its leader has reported.
-// A follower that is cut off notices nothing, so this limits how long a running read continues
-// without the leader. New requests always get the offsets from the leader.
+// LeaderOffsetsTTL is how long a follower relies on the offsets that its leader has reported. A follower cannot
+// tell that it is cut off from its leader, so this limit keeps it from serving a long-running read indefinitely.
+// A new request always gets fresh offsets from the leader.
 const LeaderOffsetsTTL = time.Second
 
 // leaderOffsets are the newest offsets that a leader has reported to any reader on this node.
@@ -98,8 +98,8 @@ type leaderOffsets struct {
 	expires int64 // when the offsets become too old to use, in milliseconds on the monotonic clock (elapsedMs)
 }
 
-// NoteLeaderOffsets records offsets that the leader has just reported to a reader on this node. The leader's high
-// watermark must be current (TailKnown). It also advances this follower's, without waiting for replication.
+// NoteLeaderOffsets records offsets that the leader has just reported to a reader on this node, and advances
+// this follower's high watermark accordingly. The offsets must come from a leader on which TailKnown succeeds.
 func (r *Replica) NoteLeaderOffsets(o partition.Offsets) {
 	expires := r.elapsedMs() + LeaderOffsetsTTL.Milliseconds()
 	r.mu.Lock()
@@ -119,9 +119,9 @@ func (r *Replica) NoteLeaderOffsets(o partition.Offsets) {
 	}
 }
 
-// CaughtUp reports whether this follower can serve a read in place of its leader. It must have every record that is
-// committed according to known, the leader's offsets as the request saw them, and to the last NoteLeaderOffsets, which
-// must be younger than LeaderOffsetsTTL. It returns the follower's offsets with the leader's log start.
+// CaughtUp reports whether this follower can serve a read in place of its leader, and returns its offsets with the
+// leader's log start. known holds the leader's offsets as the reader saw them. The follower must have reached that
+// high watermark, and also the one last passed to NoteLeaderOffsets. That call must be within LeaderOffsetsTTL.
 func (r *Replica) CaughtUp(known partition.Offsets) (partition.Offsets, bool) {
 	now := r.elapsedMs()
 	r.mu.Lock()
@@ -134,8 +134,8 @@ func (r *Replica) CaughtUp(known partition.Offsets) (partition.Offsets, bool) {
 	return own, ok
 }
 
-// FindTimeAsFollower is like FindTime on a follower. It searches within the offsets in, which CaughtUp
-// returned, and fails unless this replica's log starts where the leader's does.
+// FindTimeAsFollower is like FindTime on a follower. The argument in, a result of CaughtUp, gives the offsets
+// to search. The search fails unless this replica's log starts where the leader's does.
 func (r *Replica) FindTimeAsFollower(ts int64, in partition.Offsets) (m plog.TimeMatch, ok bool, err error) {
 	return r.FindTimeAsFollowerContext(r.ctx, ts, in)
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// A follower derives producers, idempotency keys and the fence from the batches that it copies. If the
-// leader's log was trimmed or compacted, some of those batches are gone, so the leader sends its last snapshot
-// (its saved state) instead. The snapshot covers every removed record (see updateRetentionLimit and trim) and
-// only committed ones. It takes effect when the follower's log reaches the snapshot's offset.
+// A follower derives producers, idempotency keys and the fence from the batches that it copies. If the leader's
+// log was trimmed or compacted, some of those batches are gone. The leader then sends its last snapshot of that
+// state. The snapshot always covers the removed records (see updateRetentionLimit and trim), and no uncommitted
+// ones. The follower resumes deriving the state when its log reaches the snapshot's offset.
 
 // requiredState returns the offset of the snapshot that a follower fetching at from must install, or 0 if the
 // batches suffice. last is the epoch of the follower's last batch, or -1 if it has none. The caller holds mu.
@@ -27,7 +27,6 @@ func (r *Replica) requiredState(from int64, last int32) int64 {
 	return 0
 }
 
-// errNoState means that the leader has no readable state snapshot to send to a follower.
 var errNoState = errors.New("no saved state can be read")
 
 // SavedState returns the last snapshot of the producers, idempotency keys and fence, for a follower that
@@ -82,9 +81,9 @@ func (r *Replica) replaceLostState() {
 	r.snapshotNow()
 }
 
-// checkTakenState runs before a follower appends a batch. If a snapshot from a leader covers the batch's
-// offsets, but the batch has records of a later epoch, there was an unclean election. The follower then
-// discards the snapshot, as its new leader has. The caller holds mu.
+// checkTakenState discards a snapshot received from a leader if the next batch, h, shows that it is invalid.
+// That is so if the snapshot covers the batch's offsets, but the batch is from a later epoch. An unclean
+// election has then replaced the records that the snapshot describes. The caller holds mu.
 func (r *Replica) checkTakenState(h *record.Header) {
 	if r.st.Ahead() && h.Count > 0 && h.LeaderEpoch > r.stateEpoch {
 		r.st.ForgetAhead()
@@ -118,9 +117,9 @@ func (r *Replica) truncate(ctx context.Context, to int64) error {
 	return r.log.Reset(ctx, 0)
 }
 
-// fillHoles fills the offset gaps that compaction has left, starting at from, with empty batches, because
-// a follower appends only contiguous batches. Each filler has the epoch of the batch after it. If batches
-// is empty, the gap extends to end and has the epoch last.
+// fillHoles inserts empty batches into the offset gaps that compaction has left, because a follower appends
+// only contiguous batches. The result starts at offset from. Each inserted batch has the epoch of the batch
+// after it. If batches is empty, the result fills the gap up to offset end, and its epoch is the argument last.
 func fillHoles(batches []byte, from, end int64, last int32) ([]byte, error) {
 	next, whole := from, true
 	for rest := batches; len(rest) > 0; {

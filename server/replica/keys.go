@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// keyAttempts limits how often a lookup restarts because the index evicted keys during its log scan.
+	// keyAttempts limits the retries of a key lookup. A retry is needed if the key index evicts keys during a log scan.
 	keyAttempts = 8
 	// scanBytes is how much of the log is read at once.
 	scanBytes = 1 << 20
@@ -28,8 +28,7 @@ type keyBuild struct {
 	windows  keyWindows
 }
 
-// drop invalidates the index, for example when leadership is lost. A scan that is still running sees that
-// building has changed, and discards its result.
+// drop invalidates the key index, for example when leadership is lost. A running scan then discards its result.
 func (k *keyBuild) drop() {
 	k.active.Store(false)
 	k.ready, k.building = false, nil
@@ -53,8 +52,8 @@ func (r *Replica) Key(ctx context.Context, key []byte) (offset int64, live bool,
 	return found[0].Offset, found[0].Live, nil
 }
 
-// lookUp finds the last committed write of each key. It tries the key index, together with the function known, which
-// returns what earlier log scans found. It calls find to scan the log for the remaining keys, and then tries again.
+// lookUp finds the last committed write of each key. It consults the key index, and calls known for the results of
+// earlier log scans. If keys are still missing, it calls find to scan the log for them, and then tries again.
 func (r *Replica) lookUp(
 	ctx context.Context, keys []partition.KeyHash, known func(partition.KeyHash) *partition.KnownKey,
 	find func(missing []partition.KeyHash) error,
@@ -93,8 +92,8 @@ func (r *Replica) lookUp(
 	return nil, &partition.ThrottledError{RetryAfter: time.Second}
 }
 
-// awaitKeyIndex waits until the key index is built and the high watermark has reached keys.from. The index
-// treats all records below that offset as committed.
+// awaitKeyIndex waits until the key index is built and safe to read. The index treats all records below
+// keys.from as committed, so the high watermark must first reach that offset.
 func (r *Replica) awaitKeyIndex(ctx context.Context) error {
 	if err := r.buildKeys(ctx); err != nil {
 		return err
@@ -239,8 +238,8 @@ func (r *Replica) searchKey(ctx context.Context, key []byte, condition bool) (*p
 	return search.Known(), nil
 }
 
-// scan calls fn for each batch that overlaps the offsets from to limit, even above the high watermark. It
-// omits the records of aborted transactions, but not those of open ones.
+// scan calls fn for each batch that overlaps the offsets [from, limit), even above the high watermark. It omits
+// the records of aborted transactions, but not those of open ones.
 func (r *Replica) scan(ctx context.Context, from, limit int64, fn func(batch []byte, h *record.Header) error) error {
 	end := r.log.EndOffset()
 	for from = max(from, r.log.LocalStart()); from < limit; {
@@ -279,7 +278,6 @@ func (r *Replica) scan(ctx context.Context, from, limit int64, fn func(batch []b
 	return nil
 }
 
-// hashKeys hashes the keys of a client batch.
 func (r *Replica) hashKeys(batch []byte) ([]partition.BatchKey, error) {
 	var reader record.Reader
 	keys, err := partition.HashKeys(nil, &reader, batch, r.opts.MaxDecompressed)

@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	// maxWindows is how many partition.KeyWindow caches a replica keeps, and so how many clients can list keys
-	// at different offsets without evicting each other's cache. Each cache holds up to Limits.Keys keys.
+	// maxWindows is how many key caches (partition.KeyWindow) a replica keeps. That many clients can list keys at
+	// different offsets without evicting each other's cache. Each cache holds up to Limits.Keys keys.
 	maxWindows = 2
-	// windowTTL is the period of the timer that frees the key caches if no lookup has used them since its last run.
+	// windowTTL is how often a timer checks the key caches. It frees them if no lookup has used them since its last check.
 	windowTTL = time.Minute
 )
 
@@ -51,10 +51,9 @@ func (k *keyWindows) forget() {
 	*k = keyWindows{}
 }
 
-// KeysFrom is like Key, for many keys that were written at or after offset from. It serves a client that
-// reads the log from there and wants only each key's latest record. Keys that do not fit in the index are
-// found by one log scan, which also caches the keys that follow them. For a key without a committed write
-// at or after from, the result is an arbitrary offset below from.
+// KeysFrom is like Key for many keys. It serves a client that reads the log from offset from, and wants only each
+// key's latest record. Keys that are not in the key index cost one log scan, which also caches the keys that come
+// next in the log. A key without a committed write at or after from gets an arbitrary offset below from.
 func (r *Replica) KeysFrom(ctx context.Context, from int64, keys [][]byte) ([]partition.KeyState, error) {
 	hashes := make([]partition.KeyHash, len(keys))
 	for i, key := range keys {
@@ -69,8 +68,8 @@ func (r *Replica) KeysFrom(ctx context.Context, from int64, keys [][]byte) ([]pa
 	})
 }
 
-// readWindow scans the log to update the key cache (partition.KeyWindow) that has the first missing key, or to
-// create one for all missing keys. During the scan, the cache is not in r.keys.windows, so it needs no lock.
+// readWindow scans the log for missing keys, and caches the result. It updates the cache that covers the first missing
+// key, or else creates one. The scan needs no lock, because that cache is taken out of r.keys.windows meanwhile.
 func (r *Replica) readWindow(ctx context.Context, from int64, missing []partition.KeyHash) error {
 	r.mu.Lock()
 	if !r.st.IndexesKeys() { // the key index was dropped meanwhile; the caller tries again

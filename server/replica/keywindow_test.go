@@ -45,8 +45,8 @@ func TestListingKeysReadsTheLogSeldom(t *testing.T) {
 	}
 }
 
-// KeysFrom must find all keys even if they are spread over more cached log scans than a replica keeps
-// (maxWindows), so that each new scan evicts one with other keys of the same request.
+// KeysFrom must find all keys even if it needs more log scans than a replica caches (maxWindows). Each new scan
+// then evicts one that holds other keys of the same call.
 func TestKeysThatSpanMoreWindowsThanAreKept(t *testing.T) {
 	const room, keys = 2, 20
 	b := lead(t, compacted(room))

@@ -119,8 +119,8 @@ func (r *Replica) SetFullNodes(nodes []int32) {
 	r.st.SetFullNodes(nodes)
 }
 
-// repeatTrim applies a log trim that an earlier leader made in epoch. It immediately hides the records below
-// start, except those of later epochs, and deletes them once a state snapshot is saved. The caller holds mu.
+// repeatTrim makes a new leader apply a trim that the leader of an earlier epoch made. It hides the records below
+// start immediately, and deletes them after the next snapshot. Records of later epochs stay. The caller holds mu.
 func (r *Replica) repeatTrim(start int64, epoch int32) {
 	if _, end := r.log.EpochEnd(epoch); end >= 0 {
 		start = min(start, end)
@@ -131,8 +131,8 @@ func (r *Replica) repeatTrim(start int64, epoch int32) {
 	}
 }
 
-// proposeIfBlocked proposes an ISR change now, instead of at the next Tick, if eligible replicas outside
-// the ISR (KIP-966) hold back the high watermark until the controller clears them. The caller holds mu.
+// proposeIfBlocked proposes an ISR change without waiting for Tick if replicas outside the ISR are still eligible for
+// election (KIP-966). They block the high watermark until a proposal ends their eligibility. The caller holds mu.
 func (r *Replica) proposeIfBlocked() {
 	if r.st.BlockedByEligible() {
 		r.propose(r.elapsedMs())
@@ -145,7 +145,7 @@ func (r *Replica) propose(now int64) {
 	}
 }
 
-// Life returns the log incarnation number that a follower must echo in partition.Fetch.Life, or 0 if any is accepted.
+// Life returns the number that a follower's fetches must carry to prove that they are not stale, or 0 for any.
 func (r *Replica) Life(node int32) uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -184,8 +184,8 @@ func (r *Replica) ProposalFailed(p *partition.Proposal) {
 	r.updateProposal(func() bool { return r.st.ProposalFailed(p) })
 }
 
-// Exclude removes the absent (dead or re-registered) nodes that the ISR change p would add. It returns the
-// remaining proposal, or nil if no change remains; see partition.State.Exclude.
+// Exclude changes the ISR proposal p so that it adds none of the absent nodes, which are dead or have registered
+// again. It returns the remaining proposal, or nil if no change remains; see partition.State.Exclude.
 func (r *Replica) Exclude(p *partition.Proposal, absent []int32) (left *partition.Proposal) {
 	r.updateProposal(func() (advanced bool) {
 		left, advanced = r.st.Exclude(p, absent)
@@ -229,8 +229,8 @@ func (r *Replica) Lags(dst []partition.Lag) []partition.Lag {
 	return r.st.Lags(dst, now)
 }
 
-// Yield prepares a leadership transfer. Appends fail with partition.ErrNotLeader until hold has elapsed or
-// the metadata names the next leader. The channel is closed when the appends accepted earlier are
+// Yield pauses appends to prepare a leadership transfer. They fail with partition.ErrNotLeader until hold has
+// elapsed or the metadata names the next leader. The returned channel is closed when all earlier appends are
 // committed, or when this leader can no longer commit them.
 func (r *Replica) Yield(hold time.Duration) <-chan struct{} {
 	r.mu.Lock()

@@ -65,8 +65,8 @@ type Options struct {
 	// OnProposal receives the ISR changes that this leader proposes. It is called under the replica's
 	// lock, so it must not block or call the replica.
 	OnProposal func(*partition.Proposal)
-	// Go runs fn asynchronously and must not block. fn saves a snapshot of the partition's state, and may wait
-	// until the high watermark reaches the log end. The default starts a goroutine; simulators replace it.
+	// Go starts fn, a background snapshot, and must not block. fn may wait until the high watermark reaches the
+	// log end. The default starts a goroutine; simulators replace it.
 	Go func(fn func())
 	// Mutation disables safety checks, to verify that tests detect their absence.
 	Mutation partition.Mutation

@@ -73,9 +73,9 @@ func (r *Replica) afterAdvance(moved bool) wakeups {
 	return r.gates.commit(r.st.HighWatermark())
 }
 
-// updateRetentionLimit sets the offset up to which the log may compact and delete. That is the high
-// watermark, but at most the last snapshot's offset if there are producers, idempotency keys or a fence,
-// because a restart rebuilds those from the records after the snapshot.
+// updateRetentionLimit sets the offset up to which the log may compact and delete, normally the high watermark.
+// If there are producers, idempotency keys or a fence, a restart rebuilds them from the records after the last
+// snapshot. Those records must stay, so the limit is then at most the snapshot's offset.
 func (r *Replica) updateRetentionLimit() {
 	hw := r.st.HighWatermark()
 	if r.snap.saved < hw && r.st.HasDerived() {
@@ -83,11 +83,11 @@ func (r *Replica) updateRetentionLimit() {
 	}
 	stable := min(hw, r.st.LastStable())
 	if hw < r.snap.saved {
-		// The snapshot, which may come from the leader, omits the transactions that ended before its offset. This
-		// log may not have their markers yet, so compaction must not advance.
+		// The snapshot is ahead of the high watermark, as one from the leader can be. It may count a transaction as
+		// ended although this log does not have its commit or abort marker yet. So compaction must not advance.
 		stable = r.snap.stable
 	}
-	// Never lower the limits: a producer or key that appeared after they were set comes from records above them.
+	// The limits never need lowering: a producer or key that is newer than they are has no records below them.
 	if hw > r.snap.retentionLimit || stable > r.snap.stable {
 		r.snap.retentionLimit, r.snap.stable = max(hw, r.snap.retentionLimit), max(stable, r.snap.stable)
 		r.log.SetCommitted(r.snap.retentionLimit, r.snap.stable)
@@ -121,7 +121,6 @@ func (r *Replica) Failed(err error) {
 	r.notifyAll()
 }
 
-// failWaiters fails all waiting requests with err.
 func (r *Replica) failWaiters(err error) wakeups {
 	woken := r.gates.fail(err)
 	if r.pack.b != nil { // the open batch keeps its records; later requests must not wait on its failed gate

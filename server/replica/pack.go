@@ -50,7 +50,6 @@ func (p *pack) count() int {
 	return p.b.Count()
 }
 
-// size returns the size of the open batch in bytes.
 func (p *pack) size() int {
 	if p.b == nil {
 		return 0
@@ -121,14 +120,13 @@ func (r *Replica) setDirty() bool {
 	return first
 }
 
-// maxHoldMs is the longest time, in milliseconds, for which readyToSeal delays the write of the open batch
-// while records keep arriving. It limits the latency that this batching adds when the followers are slow.
+// maxHoldMs limits the latency that batching adds when followers are slow. Once the open batch is this many
+// milliseconds old, the next record triggers its write; see readyToSeal.
 const maxHoldMs = 5
 
-// readyToSeal reports whether to request a commit cycle for the open batch now. Replication takes several
-// times as long as a local sync. Sealing at the speed of the local disk would produce many small batches,
-// each of which costs every replica a sync and messages. So while earlier batches are uncommitted, an
-// acks=all batch is held until the high watermark advances. On an idle partition, a record never waits.
+// readyToSeal reports whether to write the open batch now. An acks=all batch waits while earlier batches are
+// uncommitted, so that it collects more records. Replication is several times slower than a local sync. Writing
+// after every local sync would thus produce many small batches, and each costs every replica a sync and messages.
 func (r *Replica) readyToSeal(now moment, acks partition.Acks) bool {
 	if acks != partition.AcksAll || r.pack.b == nil || len(r.st.ISR()) < 2 {
 		return true

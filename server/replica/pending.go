@@ -16,15 +16,15 @@ type Pending struct {
 	res      partition.Appended
 	err      error // if not nil, the result instead of res
 	gate     *gate // nil if the result was known immediately
-	atCommit bool  // done is closed when the append is committed, not already when it is synced on this node
+	atCommit bool  // done waits for the commit, and not only for the local sync
 	appended bool  // the request appended records; false for a duplicate or a rejection
 	// relayed means that another node provides the result: res and err are unset until done is closed.
 	relayed bool
 	done    <-chan struct{}
 }
 
-// Decision returns, without waiting, the result that Wait will return unless the wait itself fails. The result must not
-// be sent to a client before Wait returns. It is zero for an append forwarded to another node (NewRelayed).
+// Decision previews the result of Wait without blocking. Wait can still fail, so do not send the preview to a
+// client. The preview is zero for an append that was forwarded to another node (NewRelayed).
 func (p *Pending) Decision() (partition.Appended, error) {
 	if p.relayed {
 		return partition.Appended{}, nil
@@ -42,13 +42,12 @@ func (p *Pending) LeaderEpoch() int32 { return p.res.LeaderEpoch }
 // Done returns a channel that is closed when Wait no longer blocks.
 func (p *Pending) Done() <-chan struct{} { return p.done }
 
-// Wait returns the result: immediately for acks=none, after the local sync for acks=leader, and when the
-// high watermark passes the append for acks=all. A duplicate, or an error that depends on the partition's
-// state (a conflict, fence or sequence gap), is returned once that state is committed.
+// Wait returns the result: immediately for acks=none, after the local sync for acks=leader, and when the high
+// watermark passes the append for acks=all. Earlier records can cause a duplicate or a rejection (a conflict,
+// fence or sequence gap). Such a result is returned once those records are committed.
 //
-// If ctx is done first, or this node loses leadership or its disk, the error is
-// partition.ErrOutcomeUnknown. The exception is a request that was waiting to be rejected: it appended
-// nothing, so a lost leadership or disk gives ErrNotLeader.
+// If ctx is done first, or this node loses leadership or its disk, the error is partition.ErrOutcomeUnknown. A
+// request that was going to be rejected has appended nothing, so it gets ErrNotLeader in the last two cases.
 func (p *Pending) Wait(ctx context.Context) (partition.Appended, error) {
 	select {
 	case <-p.done:
@@ -160,8 +159,8 @@ func (w *wakeups) add(ch chan struct{}) {
 	}
 }
 
-// gates is the queue of waiting points, ordered by offset. It has a gate for each batch appended to the log, and for
-// other offsets that requests wait for. The gates in q[:synced] are flushed and wait only for the high watermark.
+// gates is a queue of gates, ordered by offset. Each appended batch adds one, and so does a request that waits
+// for an offset beyond the last gate. The gates in q[:synced] are synced, and wait only for the high watermark.
 type gates struct {
 	q      []*gate
 	synced int

@@ -21,8 +21,8 @@ func (r *Replica) offsets() partition.Offsets {
 	return r.st.Offsets()
 }
 
-// localStart returns the first offset that followers can fetch from this replica. logStart is the start offset that
-// readers see. It can be ahead of the stored log's start while trimmed records await deletion (see repeatTrim).
+// localStart returns the first offset that followers can fetch. That is the first stored offset, or logStart if
+// it is higher. logStart is the start that readers see, and is higher while trimmed records await deletion.
 func (r *Replica) localStart(logStart int64) int64 { return max(logStart, r.log.LocalStart()) }
 
 // TailKnown returns nil if this node is the leader and its high watermark is up to date. Otherwise it
@@ -129,9 +129,9 @@ func (r *Replica) FindTimeContext(ctx context.Context, ts int64) (m plog.TimeMat
 	return m, ok, nil
 }
 
-// Trim deletes the records below before, or all committed records for NoOffset, and returns the new log
-// start once the deletion is durable. Only whole segments are removed from disk, and the first remaining
-// batch may begin below the log start.
+// Trim deletes the records below offset before, or all committed records if before is NoOffset. It returns the
+// new log start once the deletion is durable. Only whole segments are removed from disk, and the first
+// remaining batch may begin below the log start.
 func (r *Replica) Trim(ctx context.Context, before int64) (logStart int64, err error) {
 	r.mu.Lock()
 	offs := r.offsets()

@@ -71,7 +71,7 @@ func TestNewLeaderDoesNotKnowItsTail(t *testing.T) {
 	if _, _, err := b.r.Read(1, 1, partition.ReadUncommitted); !errors.Is(err, partition.ErrOffsetNotAvailable) {
 		t.Errorf("read above the watermark: %v", err)
 	}
-	// The new leader's high watermark may still be below acknowledged records, and an out-of-range error would reveal it.
+	// A new leader's high watermark may be stale, so the error must not report it as the end of the log.
 	if _, _, err := b.r.Read(5, 1, partition.ReadUncommitted); !errors.Is(err, partition.ErrOffsetNotAvailable) {
 		t.Errorf("read beyond the end: %v", err)
 	}

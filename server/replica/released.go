@@ -59,9 +59,9 @@ func methodsOr[T any](v any, fallback T) T {
 	return fallback
 }
 
-// fallbackLog supplies the optional methods for a Log that lacks them. It assumes that the log cannot stream,
-// filters aborted batches itself, and never removes a tombstone or transaction marker. If the log does remove
-// one, a lagging follower keeps the deleted records, because the leader cannot detect that (see resync.go).
+// fallbackLog supplies the optional methods for a Log that lacks them. It assumes that the log never removes a
+// tombstone or transaction marker. If the log does, the leader cannot detect that a lagging follower has missed
+// one. That follower then keeps the deleted records (see resync.go).
 type fallbackLog struct{ Log }
 
 func (fallbackLog) Stream(int64, int64, int, bool) *plog.Stream { return nil }
@@ -80,8 +80,8 @@ func (f fallbackLog) FindTime(ts, limit int64) (m plog.TimeMatch, ok bool, err e
 	return m, ok, err
 }
 
-// purgedLocally supplies LocalPurgedOffset for a log that has only PurgedOffset. That method must then
-// count only the tombstones and markers that the log's own compaction has removed.
+// purgedLocally uses PurgedOffset as the LocalPurgedOffset of a log that lacks the latter. This is correct only
+// if PurgedOffset counts just the tombstones and markers that the log's own compaction has removed.
 type purgedLocally func() int64
 
 func (f purgedLocally) LocalPurgedOffset() int64 { return f() }

@@ -34,7 +34,7 @@ type Replica struct {
 	snap        snapshots
 	keys        keyBuild
 	copies      map[int32]partialCopy // followers that are catching up, by node; see resync.go
-	// inheritedPurge is the offset below which tombstones may have been missing when this leader epoch began.
+	// inheritedPurge is log.PurgedOffset at the start of this leader epoch. Tombstones below it may be gone.
 	inheritedPurge int64
 	// stateEpoch is the leader epoch in which this replica last installed a leader's snapshot (TakeState). If
 	// it never did, it is the first epoch passed to Apply, and negative before that.
@@ -51,8 +51,9 @@ type Replica struct {
 // Open loads the log's last snapshot, replays the batches after it, and becomes the log's owner. The
 // replica is neither leader nor follower until Apply is called.
 //
-// Open uses a fallback for each method of *plog.Log or *plog.Store that opts.Log or opts.Store lacks. A wrapper
-// that hides methods can thus silently disable the check for followers that missed a tombstone. Prefer OpenPlog.
+// Prefer OpenPlog. Open also accepts a log or store that lacks some methods of *plog.Log or *plog.Store, and
+// silently uses fallbacks for them. Without PurgedOffset, for example, a leader cannot detect that compaction
+// has removed a tombstone before a follower copied it.
 func Open(ctx context.Context, opts Options) (*Replica, error) {
 	return open(ctx, adaptStore(opts.Store, opts.Now), adaptLog(opts.Log), opts)
 }
@@ -86,9 +87,9 @@ func open(ctx context.Context, store fullStore, log fullLog, opts Options) (*Rep
 	return r, nil
 }
 
-// Close rejects new appends, waits until the accepted ones are synced, saves a snapshot if that spares the
-// next Open a long replay, and fails the appends that still wait for other replicas. The log stays open.
-// If ctx is done first, Close finishes without waiting and returns ctx's error.
+// Close shuts the replica down, but leaves its log open. It rejects new appends, and waits until the accepted
+// ones are synced. It saves a snapshot if that spares the next Open a long replay. Appends that still wait for
+// other replicas then fail. If ctx is done first, Close stops waiting and returns ctx's error.
 func (r *Replica) Close(ctx context.Context) error {
 	r.mu.Lock()
 	if r.down != nil {
@@ -157,7 +158,6 @@ func (r *Replica) Config() partition.Config {
 	return r.st.Config()
 }
 
-// wrap adds the operation and the partition to an error.
 func (r *Replica) wrap(op string, err error) error {
 	return fmt.Errorf("%s %s/%d: %w", op, r.opts.Topic, r.opts.ID.Partition, err)
 }

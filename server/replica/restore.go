@@ -59,10 +59,10 @@ func (r *Replica) checkLeader() error {
 	return r.st.Leading(r.st.LeaderEpoch())
 }
 
-// BeginRestore prepares an empty log to receive a backup's batches from offset start, and adopts the
-// backup's state, which may be nil. It returns the log end. If it is called again after an interruption,
-// it keeps the log, and the restore resumes at that end. The partition must be in the given epoch and have
-// no leader, or the error is partition.ErrStaleLeaderEpoch or ErrUnknownLeaderEpoch.
+// BeginRestore prepares an empty log to receive a backup's batches from offset start, and installs the backup's
+// state, which may be nil. It returns the log end. A repeated call keeps the log, so an interrupted restore can
+// resume there. The partition must be in the given epoch and have no leader. Otherwise the error is
+// partition.ErrStaleLeaderEpoch or ErrUnknownLeaderEpoch.
 func (r *Replica) BeginRestore(ctx context.Context, epoch int32, start int64, state []byte) (end int64, err error) {
 	if end, err = r.restoreEnd(epoch); err != nil {
 		return 0, err
@@ -76,8 +76,8 @@ func (r *Replica) BeginRestore(ctx context.Context, epoch int32, start int64, st
 		}
 	}
 	if len(state) == 0 && start > 0 {
-		// Followers of a log that starts above 0 need a snapshot from the leader, so save an empty one now. A
-		// later snapshot would wait for the high watermark, which in turn would wait for the followers.
+		// Followers cannot copy a log that starts above 0 without a snapshot, so save an empty one now. Saving it
+		// later would deadlock: a snapshot waits for the high watermark, which waits for the followers.
 		st := partition.New(r.opts.Node, r.opts.Config, r.opts.Limits)
 		st.ResetDerived(start)
 		state = st.Snapshot(r.earliest()).Encode()

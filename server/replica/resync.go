@@ -7,15 +7,13 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// Compaction removes (purges) tombstones and transaction markers after delete.retention.ms. A follower
-// whose log ends before a purged one would keep the deleted or aborted records forever, so it empties its
-// log and copies the leader's again. Meanwhile the leader stops purging, or a large copy might never
-// finish.
+// Compaction removes (purges) tombstones and transaction markers after delete.retention.ms. A follower that has
+// not copied one by then would keep the deleted or aborted records forever. So it empties its log and starts
+// over. The leader does not purge what that follower has yet to copy, or a large copy might never finish.
 //
-// A gap in this log's offsets may hide a tombstone that an earlier leader purged. So the gaps that existed
-// when this leader epoch began make a follower that ends below them start over, unless its log was empty
-// in this epoch. Such a gap does not prove that other tombstones below it are gone. Within the epoch, only
-// purges by this leader's own compaction make a follower start over.
+// An earlier leader may also have purged tombstones, which shows here only as gaps in the offsets. So a
+// follower also starts over if its log ends below a gap that existed when this leader epoch began. A follower
+// whose log was empty in this epoch is exempt, because all its records come from this leader.
 
 // errResync means that the follower may have missed a tombstone or transaction marker that compaction has removed.
 var errResync = errors.New("the follower must copy the log again")
@@ -27,8 +25,8 @@ const copyTimeoutMs = 60_000
 type partialCopy struct {
 	brokerEpoch uint64
 	fromEmpty   bool // the follower got all of its records from this leader, in this epoch
-	// base is the offset below which the leader had removed tombstones (LocalPurgedOffset) when the follower's log was
-	// empty. The follower does not need those tombstones, because the records that they deleted were already gone.
+	// base is the leader's LocalPurgedOffset at the time when the follower's log was empty. The follower needs no
+	// tombstone below base, because it never received the records that those tombstones deleted.
 	base       int64
 	offset     int64 // the offset of the follower's last fetch
 	progressed int64 // when offset last changed, in milliseconds on the monotonic clock (elapsedMs)
@@ -85,8 +83,8 @@ func (r *Replica) resync(f *partition.Fetch, a partition.FetchAnswer) (partition
 	return a, &partition.OffsetTrimmedError{Offset: f.Offset, LogStart: first}
 }
 
-// MissedPurge reports whether the batches just read at from may lack a tombstone or marker that the
-// follower needs. The check in Fetched is not enough, because compaction can run after it.
+// MissedPurge reports whether compaction may have removed a tombstone or marker that the follower needs from the
+// batches just read at offset from. Fetched checks this too, but compaction can run between Fetched and the read.
 func (r *Replica) MissedPurge(follower int32, from int64) bool {
 	if r.log.PurgedOffset() <= from {
 		return false

@@ -134,9 +134,11 @@ func (n *compactedNode) find(text string) (found, deletion bool) {
 	return found, deletion
 }
 
-// A slow follower must never end up with a deleted record but without its tombstone or abort marker. Node 2 has
-// the record, its deletion, and later offset gaps from copying a compacted log. Node 3 copies only the record from
-// node 2. Then the leader compacts for longer than deletions are retained, and node 3 copies the rest.
+// A slow follower must never end up with a deleted record but without its tombstone or abort marker.
+//
+// Node 2 has the record and its deletion. After them, its log has offset gaps, because it copied a compacted
+// log. Node 3 copies from node 2, and stops between the record and the deletion. The leader then compacts until
+// the deletion has expired. Finally, node 3 copies the rest.
 func TestDeletedRecordDoesNotOutliveASlowCopy(t *testing.T) {
 	const victim = "deleted value"
 	deletions := map[string]func(n *compactedNode){

@@ -82,8 +82,8 @@ func TestFollowerBehindARemovedTombstoneStartsOver(t *testing.T) {
 	}
 }
 
-// A new follower installs the leader's snapshot, in which a transaction has ended, long before it copies
-// that transaction's abort marker. It must not allow compaction until it has the marker.
+// A new follower installs the leader's snapshot long before it has copied the log. The snapshot may count a transaction
+// as ended whose abort marker the follower lacks. The follower must not compact until it has the marker.
 func TestNewFollowerDoesNotCompactBeforeItHasTheMarkers(t *testing.T) {
 	compacted := func(node int32) func(*Options) {
 		return func(o *Options) {

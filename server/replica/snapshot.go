@@ -24,8 +24,8 @@ type snapshots struct {
 	running        bool  // snapshotAndTrim is running
 	pendingTrim    int64 // the offset to trim to after the next snapshot, or 0
 	timer          *time.Timer
-	// leaderStart is the last log start offset that a leader reported above this log's own, with that leader's epoch.
-	// If this replica is elected before it has trimmed its log, it still hides the records below that offset.
+	// leaderStart is the last trim that this follower learned of: the leader's log start offset and epoch. If this
+	// replica is elected before it has trimmed its own log, it still hides the records below that offset.
 	leaderStart partition.EpochEnd
 }
 
@@ -197,8 +197,7 @@ func (r *Replica) save(offset int64, state []byte) error {
 	return nil
 }
 
-// finalSnapshot saves the state during Close, if the whole log is committed and that spares the next Open
-// a long replay.
+// finalSnapshot saves a snapshot during Close, if the whole log is committed and replaying it would be slow.
 func (r *Replica) finalSnapshot() error {
 	r.mu.Lock()
 	if r.st.HighWatermark() < r.st.End() || r.snap.bytesSince < minFinalSnapshotBytes || r.st.Ahead() {

@@ -7,9 +7,9 @@ import (
 
 var errStalled = errors.New("the leader is shutting down, and its in-sync replicas have not confirmed the write")
 
-// FailUncommitted fails the appends below offset end that are synced here and wait for other replicas. They
-// stay in the log, so their outcome is unknown. It returns the current log end. Passing that as end to a later
-// call fails exactly the appends that were accepted before the first call and are still waiting.
+// FailUncommitted fails the appends below offset end that are synced here but still wait for other replicas.
+// They stay in the log, so their outcome is unknown. It returns the current log end. Call it periodically with
+// its previous result, to fail the appends that have waited for a whole period.
 func (r *Replica) FailUncommitted(end int64) (logEnd int64) {
 	r.mu.Lock()
 	if r.down == nil && r.batchHeld() { // the open batch would not be written before the high watermark moves

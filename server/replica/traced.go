@@ -14,8 +14,8 @@ type traced struct {
 	list  []partition.Traced
 }
 
-// noteTrace records the trace context of the append at offset, if it has one, so that followers receive it. It
-// drops the entries of committed appends, and the oldest ones if there would be more than partition.MaxTraced.
+// noteTrace remembers the trace context of the append at offset, if it has one, to send it to followers. It
+// forgets the contexts of committed appends, and keeps at most the newest partition.MaxTraced.
 func (r *Replica) noteTrace(offset int64, c *partition.TraceContext) {
 	if c == nil {
 		return

@@ -125,8 +125,8 @@ func TestFollowerPartedBelowTheStart(t *testing.T) {
 	})
 }
 
-// A former leader has trimmed all its records. The new leader's record at the last of those offsets is from an earlier
-// epoch, so the logs count as diverged. The former leader must be able to follow, although it has nothing to truncate.
+// A former leader has trimmed all its records. Its last record had a later epoch than the new leader's record at
+// that offset, so the logs have diverged. It must still be able to follow, although it has nothing to truncate.
 func TestEmptiedFollowerOfAnotherEpoch(t *testing.T) {
 	f, l := openNode(t, 1), openNode(t, 3)
 	defer f.close()

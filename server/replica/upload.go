@@ -6,9 +6,8 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// keepNew removes the records that the partition already has from a bulk upload's batch, and returns the
-// keys of the others. It decodes the batch under mu, which is rare: only a retried batch that partly
-// overlaps an earlier attempt needs it.
+// keepNew filters a bulk upload's batch down to the records that the partition does not have yet, and returns their
+// keys. Decoding the batch under mu is acceptable, because only a retry that partly overlaps stored records needs it.
 func (r *Replica) keepNew(a *partition.BatchAppend, lines *partition.LineResults) ([]partition.BatchKey, error) {
 	if err := a.KeepNew(lines, r.opts.MaxDecompressed); err != nil || !r.st.IndexesKeys() {
 		return nil, err
