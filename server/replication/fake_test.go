@@ -32,8 +32,8 @@ type tape struct {
 	watchers map[int]func()
 	next     int
 	repaired []string
-	// On a leader, saved is the state snapshot that a follower needs if its log ends below offset owed. On a
-	// follower, saved is the snapshot that it installed, and a negative owed makes the first TakeState fail.
+	// On a leader, saved is its state snapshot. A follower needs that snapshot if its log ends below offset owed.
+	// On a follower, saved is the snapshot that it installed, and a negative owed makes the first TakeState fail.
 	owed  int64
 	saved string
 	// pace and rate throttle the follower.

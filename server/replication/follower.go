@@ -26,8 +26,9 @@ const (
 	// refusedRetry is the delay before a rejected position is resent. Rejections are usually brief,
 	// because metadata reaches the leader and the follower at different times.
 	refusedRetry = 50 * time.Millisecond
-	// While the disk is full, partitions are paused: they request no batches. Every diskProbeRounds retry rounds
-	// (refusedRetry apart), one of them is resumed, to detect free space and to learn of the leader's trims.
+	// diskProbeRounds is the number of retry rounds (refusedRetry apart) between two probes of a full disk. While
+	// the disk is full, partitions stop requesting batches. A probe resumes one of them, to find out whether there
+	// is space again and whether the leader has trimmed its log.
 	diskProbeRounds = 4
 	// maxRepairs limits how many repairs (log truncations, log resets, snapshot installs) run concurrently.
 	maxRepairs = 16
@@ -91,8 +92,8 @@ type fetchedPartition struct {
 	// requested means that a request for batches is outstanding. Unrequested batches are dropped, because
 	// the log may have changed since the leader sent them.
 	requested bool
-	// appending is true while followed.Follow runs. A position change during that call is not queued, but sets
-	// resend, so that a single position is sent after the call.
+	// appending is true while followed.Follow runs. That call may change the position several times. Each change
+	// only sets resend, so that the position is sent once, after the call.
 	appending, resend bool
 	// lastSent is the last position sent on this connection, or zero.
 	lastSent Position

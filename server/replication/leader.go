@@ -24,9 +24,9 @@ const (
 	maxStateBytes = 64 << 20
 	// maxSessionPartitions limits the partitions of one connection.
 	maxSessionPartitions = 1 << 20
-	// watermarkInterval is the minimum time between two messages that carry only high watermarks. After a
-	// quiet period an update is sent immediately, because consumers that read from the follower wait for
-	// it. Under load, most updates travel with the next batches instead.
+	// watermarkInterval is the minimum time between two messages that carry only high watermarks. After a quiet
+	// period, a new high watermark is sent immediately, because consumers on the follower wait for it. Under load,
+	// it usually travels with the next batches instead.
 	watermarkInterval = 2 * time.Millisecond
 )
 
@@ -84,8 +84,8 @@ func Serve(ctx context.Context, conn peer.Conn, follower int32, leaders Leaders)
 // Sessions serves each follower on its newest connection only. The zero value is ready to use.
 //
 // An old connection may still hold unread fetch positions. Processing them after newer ones would move the
-// follower's progress backward, and on an idle partition nothing would correct that. So the old session
-// ends before the new one reads its first message.
+// follower's progress backward, and on an idle partition nothing would correct that. So the old session ends
+// before the new one reads its first message.
 type Sessions struct {
 	mu   sync.Mutex
 	last map[int32]*activeSession // by follower
@@ -156,11 +156,11 @@ type sessionPartition struct {
 	led    Led
 	cancel func()
 	queued bool
-	// accepted means that the follower's log was a prefix of the leader's at its last fetch. Otherwise no
-	// batches are sent, because appending them would hide the divergence.
+	// accepted means that the follower's log was a prefix of the leader's at its last fetch. Only then are batches
+	// sent, because appending them to a diverged log would hide the divergence.
 	accepted bool
-	// wants means that the follower has requested batches and has received neither batches nor a rejection. The
-	// follower does not repeat the request, so a later message that only reports its progress must not clear wants.
+	// wants means that the follower's request for batches has no response yet. The follower does not repeat the
+	// request, so a later message that only reports its progress must not clear wants.
 	wants        bool
 	rejection    *Data
 	sentHW       int64
@@ -171,9 +171,10 @@ type sessionPartition struct {
 	// stateNeeded is the offset of the snapshot of the partition's state that the follower must install
 	// before it gets batches, or 0. stateSent is the offset of the last snapshot sent to the follower.
 	stateNeeded, stateSent int64
-	// When a follower may have discarded its log, the leader picks a new number (partition.Fetch.Life) and rejects
-	// fetches without it. lifeSent is that number as of the last rejection. It becomes lifeAcked, which fetches carry,
-	// at the follower's next request for batches: unlike a progress report, that request must follow the rejection.
+	// These fields filter out fetches that describe a log that the follower may have discarded since. In that case
+	// the partition picks a new number (Led.Life), and rejects fetches without it. The number is not on the wire,
+	// so the session attaches lifeAcked to each fetch. Sending a rejection stores the new number in lifeSent. The
+	// follower's next request for batches proves that it has seen the rejection, and copies lifeSent to lifeAcked.
 	lifeSent, lifeAcked uint64
 }
 
@@ -216,7 +217,7 @@ func (s *session) handlePosition(brokerEpoch uint64, p *Position) error {
 	}
 	rejection, stateNeeded, stale := s.checkPosition(pl, brokerEpoch, p)
 	if stale && !p.Wants {
-		return nil // ignore a stale progress report; the follower's next request for batches is rejected
+		return nil // ignore a stale progress report; the rejection waits for the next request for batches
 	}
 	s.mu.Lock()
 	if p.LeaderEpoch != pl.LeaderEpoch || rejection != nil {
@@ -512,8 +513,8 @@ func (s *session) appendResponse(msg []byte, pl *sessionPartition) ([]byte, erro
 	return shrink(msg), err
 }
 
-// rejectOldLife rejects a waiting request if the follower has since left the ISR or registered again. That makes the
-// follower resend its fetch position, which it would not do on an idle partition. The caller holds session.mu.
+// rejectOldLife rejects a waiting request if the follower has since left the ISR or registered again. The leader then
+// needs a fresh fetch position, and an idle follower sends one only after a rejection. The caller holds session.mu.
 func (s *session) rejectOldLife(pl *sessionPartition) *Data {
 	if pl.led == nil {
 		return nil
@@ -552,14 +553,14 @@ func (s *session) readBatches(led Led, p *Position, wants bool, maxBytes int) (d
 		return d, wants
 	}
 	if l, ok := led.(purging); ok && len(batches) > 0 && l.MissedPurge(s.follower, p.Offset) {
-		d.Code = CodeAgain // the follower retries, and is then told to replicate the log again
+		d.Code = CodeAgain // the follower resends its position, and Fetched then makes it copy the log again
 		return d, true
 	}
 	d.Batches, d.Traced = batches, a.Traced
 	return d, len(batches) > 0
 }
 
-// markSent records that response d is being sent. If the follower's position is no longer p, its request stays open.
+// markSent records that d, the response to position p, is being sent. A request from a newer position stays open.
 func (s *session) markSent(pl *sessionPartition, p *Position, d *Data) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

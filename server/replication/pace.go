@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// burstsPerSecond sizes a throttled response: it may carry 1/burstsPerSecond of the bytes allowed per second.
+	// burstsPerSecond limits a throttled response to the allowed bytes per second divided by this number.
 	burstsPerSecond = 4
 	// minBurstBytes is the lowest size limit of a throttled response at any rate, because batches cannot be split.
 	minBurstBytes = 16 << 10
@@ -15,9 +15,9 @@ const (
 	maxThrottleWait = time.Second
 )
 
-// Pace limits the bytes per second that a node sends to the replicas that reassignments add. It saves no
-// credit while idle: each send delays the next by its size divided by its rate. If partitions are
-// throttled at different rates, their combined rate does not exceed the highest of them.
+// Pace limits the bytes per second that a node sends to new replicas during reassignments. Each send delays the
+// next by its size divided by its rate, and idle time earns no credit. Partitions that share a Pace may have
+// different rates. Together they then stay within the highest of those rates.
 type Pace struct {
 	now func() time.Time
 
@@ -52,13 +52,13 @@ func cost(n int, rate int64) time.Duration {
 	return time.Duration(float64(n) / float64(rate) * float64(time.Second))
 }
 
-// Throttled is implemented by a led partition (Led) that limits the replication rate of a follower that a
-// reassignment has added and that is not in sync yet. A rate of 0 means no limit.
+// Throttled is implemented by a Led that limits the replication rate of some followers. The limit applies to a
+// follower that a reassignment has added, until it is in sync. A rate of 0 means no limit.
 type Throttled interface {
 	Throttle(follower int32) (p *Pace, bytesPerSecond int64)
 }
 
-// allowance is how many bytes of a partition's batches the throttle lets the leader send to a follower now.
+// allowance is how many bytes of one partition the leader may send to a follower now.
 type allowance struct {
 	maxBytes int
 	wait     time.Duration // if maxBytes is 0, when to try again

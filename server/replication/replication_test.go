@@ -234,8 +234,8 @@ func TestNothingIsSentPastADivergence(t *testing.T) {
 	receive(func(d *Data) bool { return d.ID == partitionID(0) && string(d.Batches) == "XY" })
 }
 
-// A follower requests batches once and then waits. If the leader has queued a rejection of that request, but accepts a
-// newer position before sending it, the leader must still serve the request. Otherwise both sides would wait forever.
+// A follower requests batches once and then waits. Here the leader queues a rejection, but accepts a newer
+// position before sending it. The leader must still serve the request, or both sides would wait forever.
 func TestWishOutlivesRefusal(t *testing.T) {
 	leader := newTape(1)
 	leader.leads, leader.epoch = true, 9

@@ -80,8 +80,8 @@ const (
 	codes
 )
 
-// CodeAgain makes the follower resend its position, because the last one may describe a log that it has
-// since discarded. It shares CodeUnknownEpoch's value, to which followers react in the same way.
+// CodeAgain makes the follower resend its position. The leader uses it when the last position may describe a log
+// that the follower has since discarded. It has the value of CodeUnknownEpoch, which causes the same reaction.
 const CodeAgain = CodeUnknownEpoch
 
 // Data is the leader's response for one partition.
@@ -211,8 +211,8 @@ func DecodeData(b []byte, x *Data) (rest []byte, err error) {
 	return d.Rest(), d.Err(ErrMessage)
 }
 
-// minPosition is the smallest size of an encoded position. It limits the count that a message can claim,
-// before any memory is allocated.
+// minPosition is the smallest size of an encoded position. DecodeFetch uses it to reject a position count that
+// cannot fit in the message, before it allocates memory.
 const minPosition = 16 + 4 + 1
 
 func appendID(dst []byte, id plog.ID) []byte {
