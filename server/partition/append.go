@@ -19,8 +19,8 @@ type Verdict struct {
 	Answer    Appended
 	// Err, if not nil, is the reason why the append is rejected.
 	Err error
-	// Cites is the offset that the high watermark must reach before the duplicate or the error is
-	// returned to the client. Zero means that it can be returned immediately.
+	// Cites delays the response until the records that justify it are committed. The caller must not return
+	// the duplicate or the error before the high watermark reaches this offset. Zero means no delay.
 	Cites int64
 	// NeedKey is set if the append has a condition on a key that is not in memory. The caller must
 	// look the key up in the log and repeat the check with the result.
@@ -70,8 +70,8 @@ func (s *State) CheckRecord(now int64, a *RecordAppend, known *KnownKey) Verdict
 	return s.checkKey(&a.Cond, a.Key, known)
 }
 
-// CheckBatch is like CheckRecord for a batch that a client built. If the verdict is not final and Answer.Lines is
-// set, the batch is a retried upload of which only some records are new; the caller drops the others with KeepNew.
+// CheckBatch is like CheckRecord for a batch that a client built. A retried bulk upload may mix new and already stored
+// records. The verdict is then not final and has Answer.Lines, and the caller must call a.KeepNew before staging.
 func (s *State) CheckBatch(now int64, a *BatchAppend) Verdict {
 	if err := s.checkLeaderAt(now, a.Pin); err != nil {
 		return reject(err, 0)
@@ -130,8 +130,8 @@ func (s *State) validRecord(a *RecordAppend) error {
 	return nil
 }
 
-// Size returns the size in bytes of a batch that holds only this record, for comparison with max.message.bytes. It
-// does not count a.Owner, because the estimates for the record and its idempotency header leave room for that.
+// Size estimates the bytes of a batch that holds only this record, for comparison with max.message.bytes. The
+// sizes added below are upper bounds. Their slack covers the 16 bytes of a.Owner, so those are not added.
 func (a *RecordAppend) Size() int {
 	size := record.HeaderLen + record.RecordSize(a.Key, a.Value, a.Headers)
 	if a.IdempotencyKey != "" {
@@ -184,8 +184,8 @@ func (s *State) checkMinISR(acks Acks) error {
 	return nil
 }
 
-// checkCapacity rejects an append that could not be acknowledged because the ISR is too small, or
-// that would grow the key index past its limit while the high watermark is stalled.
+// checkCapacity throttles an append if the key index already holds its maximum of uncommitted writes. It
+// also rejects an acks=all append if the ISR is too small.
 func (s *State) checkCapacity(acks Acks) error {
 	if len(s.keys.pending) >= s.keys.max && s.keys.pending[0].Offset >= s.hw {
 		return &ThrottledError{RetryAfter: time.Second}
@@ -204,7 +204,7 @@ func (s *State) checkConditions(c *Conditions) Verdict {
 	return Verdict{}
 }
 
-// CheckFirst checks the expected offset and the fence token against an empty partition, for one not created yet.
+// CheckFirst checks c for an append to a partition that does not exist yet, by treating that partition as empty.
 func (c *Conditions) CheckFirst() error {
 	var empty State
 	v := empty.checkConditions(c)

@@ -12,12 +12,10 @@ type Config struct {
 	// MaxMessageBytes is the maximum size of a stored record batch (max.message.bytes). It
 	// therefore also limits a single record plus its overhead.
 	MaxMessageBytes int
-	// LogAppendTime replaces the clients' timestamps by the broker's
-	// (message.timestamp.type).
+	// LogAppendTime replaces the clients' timestamps by the broker's (message.timestamp.type).
 	LogAppendTime bool
-	// Compression is the codec for batches that the partition builds from single records. It is
-	// compression.type, where "producer" and "uncompressed" mean none. The partition does not
-	// recompress batches that a client built.
+	// Compression (compression.type) is the codec for batches that the partition builds from single records.
+	// The values "producer" and "uncompressed" mean none. Batches that a client built are never recompressed.
 	Compression record.Codec
 	// MinISR is min.insync.replicas.
 	MinISR int
@@ -45,9 +43,9 @@ type Limits struct {
 	IdempotencyKeys int
 	// IdempotencyTTL is how long an Idempotency-Key is kept. Default 24 h.
 	IdempotencyTTL time.Duration
-	// UploadBytes limits the memory for the manifests that record where the lines of an HTTP upload were stored;
-	// the oldest is evicted first. A manifest takes about 5 bytes per line, and 180 bytes plus the key per batch.
-	// The default, 24 MiB, keeps a snapshot of the partition's state small enough to send to a follower.
+	// UploadBytes limits the memory for deduplicating bulk uploads. Each uploaded batch has a Manifest of about
+	// 180 bytes, plus its Idempotency-Key, plus 5 bytes per record. The oldest manifest is evicted first. The
+	// default, 24 MiB, keeps a snapshot of the partition's state small enough to send to a follower.
 	UploadBytes int
 	// Keys is the maximum number of a compacted topic's keys in the in-memory index; other keys are looked
 	// up in the log. While a client lists the topic's keys, a temporary cache holds up to 2 × Keys more.

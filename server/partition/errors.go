@@ -11,8 +11,7 @@ import (
 var (
 	// ErrNotLeader: this node does not lead the partition; see NotLeaderError.
 	ErrNotLeader = errors.New("not the leader of the partition")
-	// ErrNotEnoughReplicas: the append has acks=all, but the committed ISR is smaller than
-	// min.insync.replicas. Retryable.
+	// ErrNotEnoughReplicas: acks=all was requested, but the ISR is smaller than min.insync.replicas. Retryable.
 	ErrNotEnoughReplicas = errors.New("not enough in-sync replicas")
 	// ErrOutcomeUnknown: the wait ended before the result was known. The append may have been
 	// applied, or may still be. Retry with an idempotency key or a producer sequence.
@@ -39,8 +38,7 @@ var (
 	// ErrInTransaction: the append is not transactional, but its producer has an open transaction
 	// on this partition (INVALID_TXN_STATE).
 	ErrInTransaction = errors.New("the producer has an open transaction on this partition")
-	// ErrKeyInTransaction: the append has a condition on a key that an open transaction has
-	// written. Retryable.
+	// ErrKeyInTransaction: the append has a condition on a key that an open transaction has written. Retryable.
 	ErrKeyInTransaction = errors.New("an open transaction has written the key")
 	// ErrInvalidAppend: an argument is invalid or out of range; the error text names it.
 	ErrInvalidAppend = errors.New("invalid append")
@@ -52,11 +50,9 @@ var (
 	ErrOffsetConflict = errors.New("offset conflict")
 	// ErrFenced: the request's fence token differs from the partition's.
 	ErrFenced = errors.New("fenced")
-	// ErrKeyPrecondition: the key's last offset is not the expected one; see
-	// KeyPreconditionError.
+	// ErrKeyPrecondition: the key's last offset is not the expected one; see KeyPreconditionError.
 	ErrKeyPrecondition = errors.New("key precondition failed")
-	// ErrSequenceGap: the producer's sequence is not the next one; see
-	// SequenceGapError (KIP-98: OUT_OF_ORDER_SEQUENCE_NUMBER).
+	// ErrSequenceGap: the producer's sequence is not the next one (OUT_OF_ORDER_SEQUENCE_NUMBER); see SequenceGapError.
 	ErrSequenceGap = errors.New("sequence gap")
 	// ErrDuplicateSequence: the sequence was already appended, but its offset is unknown, because
 	// it is older than the producer's last 5 batches or was sent with different batch boundaries.
@@ -66,17 +62,14 @@ var (
 	// ErrIdempotencyMismatch: the Idempotency-Key was already used with a different body.
 	ErrIdempotencyMismatch = errors.New("idempotency key was used with another body")
 
-	// ErrStaleLeaderEpoch: a replica's request carries an older leader epoch
-	// than the partition's (FENCED_LEADER_EPOCH).
+	// ErrStaleLeaderEpoch: a replica's request has an older leader epoch than the partition's (FENCED_LEADER_EPOCH).
 	ErrStaleLeaderEpoch = errors.New("stale leader epoch")
-	// ErrUnknownLeaderEpoch: the request carries a newer leader epoch; this
-	// node has not caught up with the metadata (UNKNOWN_LEADER_EPOCH).
-	// Retryable.
+	// ErrUnknownLeaderEpoch: the request carries a newer leader epoch; this node has not caught up with the
+	// metadata (UNKNOWN_LEADER_EPOCH). Retryable.
 	ErrUnknownLeaderEpoch = errors.New("unknown leader epoch")
-	// ErrStaleBrokerEpoch: the request comes from an older incarnation of the
-	// broker (KIP-903).
+	// ErrStaleBrokerEpoch: the request comes from an older incarnation of the broker (KIP-903).
 	ErrStaleBrokerEpoch = errors.New("stale broker epoch")
-	// ErrOldLife: the fetch has an outdated Fetch.Life, so it may describe a log that the follower has since discarded.
+	// ErrOldLife: the follower may have discarded its log since it sent this fetch; see Fetch.Life.
 	ErrOldLife = errors.New("fetch from before the follower left")
 	// ErrNotReplica: the broker is not among the partition's replicas.
 	ErrNotReplica = errors.New("broker is not a replica of the partition")
@@ -89,8 +82,8 @@ var (
 type NotLeaderError struct {
 	Leader int32 // node id, or 0 if unknown
 	Epoch  int32 // leader epoch
-	// Resumed counts how often this leader, in this epoch, has stopped appends for a leadership transfer (Yield)
-	// and then accepted them again. The sender passes it to PinSince, so that its next appends are accepted.
+	// Resumed counts the leadership transfers that the leader began and then abandoned in this epoch (see Resume).
+	// The node that sent the append must pass this count to PinSince, or its next appends are rejected too.
 	Resumed int32
 }
 
@@ -129,8 +122,8 @@ func (e *OffsetBeyondEndError) Error() string {
 // Is matches ErrOffsetBeyondEnd.
 func (e *OffsetBeyondEndError) Is(target error) bool { return target == ErrOffsetBeyondEnd }
 
-// ThrottledError is ErrThrottled with a retry delay: the estimated time to write half of the partition's
-// unsynced data to disk, at the rate of recent syncs.
+// ThrottledError is ErrThrottled with a retry delay. If the disk is the bottleneck, the delay estimates how
+// long it takes to sync half of the pending data.
 type ThrottledError struct {
 	RetryAfter time.Duration
 }
@@ -172,7 +165,7 @@ func (e *KeyPreconditionError) Is(target error) bool { return target == ErrKeyPr
 // SequenceGapError is ErrSequenceGap with the expected and the received sequence number.
 type SequenceGapError struct {
 	Expected, Got int32
-	// Retriable is set if this node rejected an earlier append, whose retry will close the gap.
+	// Retriable is set if the gap exists because this node rejected an earlier append. Retrying that append closes it.
 	Retriable bool
 }
 

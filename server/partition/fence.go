@@ -11,8 +11,7 @@ type fence struct {
 	offset int64 // offset of the control record, or NoOffset if none was ever written
 }
 
-// CheckFence decides whether the fence token may be set to token. If expect is not nil, it must
-// equal the current token.
+// CheckFence decides whether the fence token may be set to token. A non-nil expect must equal the current token.
 func (s *State) CheckFence(token string, expect *string) Verdict {
 	if s.role != RoleLeader {
 		return reject(s.notLeader(), 0)

@@ -9,9 +9,9 @@ type Fetch struct {
 	LeaderEpoch int32
 	Offset      int64 // the follower's log end offset, where the fetch starts
 	Flushed     int64 // end of the synced part of the follower's log
-	// Life echoes the log incarnation number that the leader last sent to this follower. A follower
-	// that left the ISR or was reassigned may have discarded its log. The leader then picks a new
-	// number, so that it can reject fetches that still describe the old log.
+	// Life lets the leader reject a delayed fetch that describes a log which the follower has since
+	// discarded. The leader picks a new number whenever that may have happened: when the follower leaves
+	// the ISR or is reassigned. The follower echoes the last number that it received in FetchAnswer.Life.
 	Life uint64
 }
 
@@ -30,12 +30,12 @@ type FetchAnswer struct {
 	Diverging *EpochEnd
 	// Advanced is set if this fetch advanced the leader's high watermark.
 	Advanced bool
-	// Owed, if not 0, is the offset of the leader's state snapshot, which the follower must install first: the
-	// records from which it would derive the producers, idempotency keys and fence were trimmed or compacted away.
+	// Owed, if not 0, is the offset of a state snapshot that the follower must first get from the leader. The follower
+	// cannot derive its producers, idempotency keys and fence from the log, which was trimmed or compacted.
 	Owed int64
 	// Traced lists the appends in the batches that are sampled for tracing, at most MaxTraced.
 	Traced []Traced
-	// Life is the log incarnation number that the follower's next Fetch.Life must echo. It is set only with ErrOldLife.
+	// Life is set only with ErrOldLife. The follower must fetch again and send this number in Fetch.Life.
 	Life uint64
 }
 
@@ -57,10 +57,10 @@ func (s *State) CheckFetch(f *Fetch) error {
 	return nil
 }
 
-// Fetched handles a follower's fetch on the leader: it checks for divergence, records the follower's
-// progress and advances the high watermark. lastEpoch is the epoch of the follower's last batch, or -1
-// if its log is empty. local is the end, in the leader's log, of the largest epoch not above lastEpoch.
-// After ErrOldLife, the follower must fetch again and echo the log incarnation number in FetchAnswer.Life.
+// Fetched handles a follower's fetch on the leader: it checks for divergence, records the follower's progress
+// and advances the high watermark. lastEpoch is the epoch of the follower's last batch, or -1 if its log is
+// empty. local is where that epoch ends in the leader's log; if the leader lacks that epoch, it is the end of
+// the closest earlier one. After ErrOldLife, the follower must fetch again with the number in FetchAnswer.Life.
 func (s *State) Fetched(now int64, f *Fetch, lastEpoch int32, local EpochEnd) (FetchAnswer, error) {
 	if err := s.CheckFetch(f); err != nil {
 		return FetchAnswer{}, err
@@ -102,10 +102,9 @@ func diverges(f *Fetch, lastEpoch int32, local EpochEnd) bool {
 	return lastEpoch >= 0 && (local.Epoch < lastEpoch || local.End < f.Offset)
 }
 
-// TruncateTo returns the offset to which a follower truncates after a Diverging response d. local
-// is the end, in the follower's log, of the largest epoch not above d.Epoch, and end is the
-// follower's log end offset. The result never exceeds end and does not depend on the high watermark
-// (KIP-101, KIP-279). The follower then fetches from that offset with its new last epoch.
+// TruncateTo returns the offset to which a follower truncates its log after the leader reported the divergence d.
+// local is where d.Epoch, or else the closest earlier epoch, ends in the follower's log. end is the follower's log
+// end offset. The result never exceeds end and does not depend on the high watermark (KIP-101, KIP-279).
 func TruncateTo(d EpochEnd, local EpochEnd, end int64) int64 {
 	if local.Epoch < d.Epoch {
 		// The follower has no records of d.Epoch, so d.End does not show where the logs diverge.
@@ -114,9 +113,9 @@ func TruncateTo(d EpochEnd, local EpochEnd, end int64) int64 {
 	return min(d.End, local.End, end)
 }
 
-// Followed applies the leader's fetch response on a follower, and reports whether the high
-// watermark advanced. The leader's high watermark is kept so that later syncs can advance toward
-// it, because the leader of an idle partition does not send it again.
+// Followed applies the leader's fetch response on a follower, and reports whether the high watermark advanced.
+// The follower's high watermark cannot pass its synced offset, so it may have to catch up after a later sync.
+// The leader's value is saved for that purpose, because the leader of an idle partition does not send it again.
 func (s *State) Followed(a *FetchAnswer) (advanced bool) {
 	if s.role != RoleFollower {
 		return false

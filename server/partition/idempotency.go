@@ -23,8 +23,7 @@ const (
 	idempotencyPrefix  = 1 + 16 + 8
 )
 
-// AppendIdempotency appends the value of IdempotencyHeader for an append
-// accepted at time now.
+// AppendIdempotency appends the value of IdempotencyHeader for an append accepted at time now.
 func AppendIdempotency(dst []byte, now int64, a *RecordAppend) []byte {
 	version, owner := byte(idempotencyVersion), a.entryOwner()
 	if !owner.Unknown() {
@@ -59,9 +58,8 @@ func idempotencyHeaderSize(key string) int {
 	return len(IdempotencyHeader) + idempotencyPrefix + len(key) + 2*binary.MaxVarintLen32
 }
 
-// Marked reports whether a stored batch has the MarkIdempotency attribute, which means that a leader wrote
-// its IdempotencyHeader headers. A client's batch may have a header of the same name, for example one
-// copied from another topic, but it never has the attribute.
+// Marked reports whether the IdempotencyHeader headers in a stored batch were written by a leader, and so can
+// be trusted. A client may send a header of the same name, but it cannot set the MarkIdempotency attribute.
 func Marked(h *record.Header) bool { return h.Attributes&markIdempotency != 0 }
 
 // HideIdempotency removes the leader's IdempotencyHeader, which precedes the client's headers, from
@@ -86,8 +84,7 @@ const markIdempotency = 1 << 14
 // in the batch has IdempotencyHeader.
 const MarkIdempotency int16 = markIdempotency
 
-// knownAttributes are the bits that a client may set: codec, timestamp type,
-// transactional, control, delete horizon.
+// knownAttributes are the bits that a client may set: codec, timestamp type, transactional, control, delete horizon.
 const knownAttributes = 0x7f
 
 // LineKey returns the Idempotency-Key of one record (line) of a bulk upload, in the format of earlier
@@ -149,8 +146,8 @@ func (x *idempotency) get(now int64, k ScopedKey) *idemEntry {
 	return nil
 }
 
-// put adds e, and evicts the oldest entry if the index is full. It leaves expired entries to expire,
-// because the time in e may come from a wrong clock.
+// put adds e, and evicts the oldest entry if the index is full. It does not remove expired entries, because
+// the only time available here is e.at, which may come from a wrong clock.
 func (x *idempotency) put(e idemEntry) {
 	if x.tail-x.head == uint64(x.max) {
 		x.drop()
@@ -214,8 +211,8 @@ func (s *State) checkIdempotency(now int64, a *RecordAppend) Verdict {
 // milliseconds), whether or not the entry's record is committed.
 func (s *State) Remembers(now int64, key string) bool { return s.idem.ofAnyOwner(now, key, nil) != nil }
 
-// IdempotencyWindow returns how far back from now (Unix milliseconds) retries are still detected.
-// This is Limits.IdempotencyTTL, or less if size limits have evicted keys.
+// IdempotencyWindow returns how far back from now (Unix milliseconds) retries are still detected. This is
+// Limits.IdempotencyTTL, or less if size limits have evicted keys.
 func (s *State) IdempotencyWindow(now int64) time.Duration {
 	x := &s.idem
 	window := x.ttl

@@ -14,7 +14,7 @@ type follower struct {
 	fetched     int64  // the follower's log end offset
 	flushed     int64  // end of the synced part of the follower's log, or unknownOffset before its first fetch
 	incarnation uint64 // number that the follower's fetches must echo, to prove they are not stale; 0 accepts any
-	registered  uint64 // newest broker epoch for which State.Registered has demanded a new fetch
+	registered  uint64 // newest broker epoch for which State.Registered has changed incarnation
 
 	// While behind is set, the follower has not yet synced up to offset target, which was the leader's log
 	// end offset at time since (Unix milliseconds). The follower's lag is measured from that time.
@@ -56,9 +56,9 @@ type Proposal struct {
 	MinISR int32
 }
 
-// Member is a replica in a proposed ISR, with the broker epoch from its fetches. The controller rejects a
-// broker epoch that is no longer registered (KIP-903). In the leader's own entry BrokerEpoch is 0, because
-// the caller sends the leader's broker epoch separately.
+// Member is a replica in a proposed ISR. For a follower, BrokerEpoch comes from its last fetch, and the
+// controller rejects the proposal if the follower has registered again since (KIP-903). For the leader,
+// BrokerEpoch is 0, because the request to the controller has a separate field for it.
 type Member struct {
 	Node        int32
 	BrokerEpoch uint64
@@ -113,9 +113,9 @@ func (l *Leadership) OlderThan(m *Leadership) bool {
 	return l.LeaderEpoch < m.LeaderEpoch || l.LeaderEpoch == m.LeaderEpoch && l.PartitionEpoch < m.PartitionEpoch
 }
 
-// Apply updates the state from cluster metadata, and ignores metadata with older epochs. It reports
-// whether the role, leader or leader epoch changed. If so, the caller must fail all requests that wait
-// on the previous leadership, unless this node is still the leader. The slices in l are copied.
+// Apply updates the state from cluster metadata, and ignores metadata with older epochs. It reports whether
+// the role, leader or leader epoch changed. If this node has lost the leadership, the caller must fail the
+// requests that still wait on it. The slices in l are copied.
 func (s *State) Apply(l Leadership) (changed bool) {
 	if l.OlderThan(&Leadership{LeaderEpoch: s.leaderEpoch, PartitionEpoch: s.partitionEpoch}) {
 		return false
@@ -149,8 +149,7 @@ func (s *State) Apply(l Leadership) (changed bool) {
 	return changed
 }
 
-// lead matches the tracked followers to the replica set and advances the high watermark. begin is
-// set when a new leadership starts.
+// lead updates the leader's list of followers and its high watermark. begin is set when a new leadership starts.
 func (s *State) lead(begin bool) {
 	if begin {
 		s.ForgetAhead()
@@ -181,8 +180,8 @@ func (s *State) resetLeavers(isr []int32) {
 	}
 }
 
-// nextIncarnation returns a new number that a follower must echo in Fetch.Life, which invalidates its fetches in
-// flight. When a leader epoch begins it returns 0 (accept any), because the epoch check already rejects older fetches.
+// nextIncarnation returns a new number for a follower to echo in Fetch.Life, which invalidates its fetches in flight.
+// At the start of a leader epoch it returns 0 (accept any fetch), because older fetches have a stale epoch anyway.
 func (s *State) nextIncarnation(epochBegins bool) uint64 {
 	if epochBegins || s.mutation.OldProgress {
 		return 0
@@ -191,9 +190,9 @@ func (s *State) nextIncarnation(epochBegins bool) uint64 {
 	return s.isr.incarnations
 }
 
-// Registered records a follower's registered broker epoch. If the follower last fetched with an
-// older epoch, it must fetch again, because the controller rejects proposals with the old epoch.
-// Its recorded progress is kept until that fetch.
+// Registered tells the leader that a follower has registered with the controller under a new broker epoch.
+// The leader takes the broker epochs for its ISR proposals from fetches, and the controller rejects
+// outdated ones. So the follower is forced to send a new fetch. Its recorded progress is kept until then.
 func (s *State) Registered(node int32, epoch uint64) {
 	f := s.isr.follower(node)
 	if f != nil && f.flushed != unknownOffset && f.brokerEpoch < epoch && f.registered < epoch {
@@ -287,8 +286,8 @@ func (s *State) Propose(now int64) *Proposal {
 
 func (s *State) setProposal(p *Proposal) { s.isr.proposal, s.isr.maybeApplied = p, false }
 
-// BlockedByEligible reports whether the ISR is large enough to commit, but the high watermark is still blocked because
-// replicas outside the ISR are eligible for election (KIP-966). An ISR proposal makes the controller clear them.
+// BlockedByEligible reports whether only the eligible leader replicas (KIP-966) keep the high watermark from advancing.
+// The ISR is then large enough again, so any ISR proposal makes the controller clear the list of eligible replicas.
 func (s *State) BlockedByEligible() bool {
 	return len(s.isr.eligible) > 0 && len(s.isr.committed) >= s.cfg.MinISR
 }
@@ -313,14 +312,14 @@ func (s *State) belongsInISR(now int64, f *follower, member bool) bool {
 	return f.flushed != unknownOffset && f.flushed >= needs
 }
 
-// Exclude removes the absent replicas from p, the ISR change in flight, unless they are already in the
-// committed ISR. absent lists the nodes that the controller considers dead or knows under another broker
-// epoch. The controller rejects any proposal that adds such a node. On an idle partition a dead follower
-// never lags, so it would be proposed forever and keep live followers out of the ISR. Exclude returns the
-// proposal to send instead, or nil if no change remains, and whether the high watermark advanced.
+// Exclude keeps dead followers from blocking p, the ISR change in flight. absent lists the nodes that the
+// controller considers dead or knows under another broker epoch. The controller rejects any proposal that
+// adds such a node. On an idle partition a dead follower never lags, so every proposal would add it, and no
+// live follower could join. Exclude therefore returns a proposal that adds no absent node, or nil if no
+// change remains. It also reports whether the high watermark advanced.
 //
-// If the controller may already have applied p (see ProposalStands), p stays in flight, and Exclude returns a proposal
-// of the unchanged committed ISR. The controller always accepts that one, and afterwards rejects a delayed p.
+// If the controller may already have applied p (see ProposalStands), p cannot be withdrawn. Exclude then returns a
+// proposal of the unchanged ISR. Applying it raises the partition epoch, so a delayed p can no longer succeed.
 func (s *State) Exclude(p *Proposal, absent []int32) (remaining *Proposal, advanced bool) {
 	if p == nil || s.isr.proposal != p {
 		return nil, false
@@ -353,9 +352,9 @@ func (s *State) Exclude(p *Proposal, absent []int32) (remaining *Proposal, advan
 // Pending returns the ISR change in flight, or nil. The caller resends it until the outcome is known.
 func (s *State) Pending() *Proposal { return s.isr.proposal }
 
-// ProposalStands records that the controller applied the ISR change p, or that the outcome is unknown. The
-// high watermark then waits for the replicas that p adds until new metadata arrives, even if a retry of p
-// is rejected, because the first attempt may have succeeded.
+// ProposalStands records that the controller has applied the ISR change p, or may have. Until new metadata
+// arrives, the high watermark then waits for the replicas that p adds. A rejected retry of p does not end
+// that wait, because the first attempt may have succeeded.
 func (s *State) ProposalStands(p *Proposal) {
 	if p != nil && s.isr.proposal == p {
 		s.isr.maybeApplied = true

@@ -58,8 +58,8 @@ func (m *keyModel) read(from, below int64, add func(*record.Header, int64, []Bat
 	}
 }
 
-// last returns the key's last write that is not aborted or trimmed and that counts accepts. If there is
-// none, the result has the offset NoOffset.
+// last returns the key's last write for which the filter counts returns true. It skips aborted and trimmed
+// writes. If no write remains, the result has the offset NoOffset.
 func (m *keyModel) last(h KeyHash, counts func(*modelWrite) bool) *modelWrite {
 	for i := len(m.log) - 1; i >= 0; i-- {
 		if w := &m.log[i]; w.key.Hash == h && !w.aborted() && w.h.BaseOffset >= m.s.logStart && counts(w) {

@@ -6,8 +6,7 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// KeyHash identifies a record key by the first 16 bytes of its SHA-256. A cryptographic hash keeps
-// clients from crafting collisions.
+// KeyHash is the first 16 bytes of a record key's SHA-256. The hash is cryptographic to prevent crafted collisions.
 type KeyHash [16]byte
 
 // HashKey hashes a record key.
@@ -77,14 +76,14 @@ type KnownKey struct {
 	txns *txnWrites // the key's writes in transactions that were not visible yet; nil if those were not searched
 }
 
-// keyIndex holds the last write of each key. A key's value is its visible write with the highest offset. A
-// plain (non-transactional) write is visible once it is below the high watermark, and a transactional write
-// once its commit marker is. The last stable offset is not used, so an open transaction does not affect
-// keys that it did not write.
+// keyIndex holds the last write of each key in a compacted topic. A key's value is its visible write with
+// the highest offset. A non-transactional write becomes visible when the high watermark passes it. A
+// transactional write becomes visible when the high watermark passes its commit marker. The last stable
+// offset is not used, so an open transaction does not affect keys that it did not write.
 //
-// The index has three layers of at most about max keys each: settled holds visible writes, staged holds
-// plain writes above the high watermark, and txns holds transactional writes that are not visible yet.
-// settled covers every write that became visible at or above floor. Older writes may be only in the log.
+// The index has three parts, each limited to about max keys. Visible writes are in settled. Writes that are
+// not visible yet are in txns if they are transactional, and otherwise in staged. A write that became
+// visible below the offset floor may be missing from settled, and must then be looked up in the log.
 type keyIndex struct {
 	active    bool
 	needsScan bool // the log below floor has not been read into settled
@@ -204,16 +203,16 @@ func (s *State) ActivateKeys() (from int64) {
 	return s.keys.floor
 }
 
-// KeysNeedScan reports whether the index needs a KeyScan. It does after ActivateKeys, and after the
-// commit of a transaction whose keys it did not hold. Lookups are correct without the scan, but
-// most of them then have to search the log.
+// KeysNeedScan reports whether the caller should fill the index from the log with a KeyScan. That is the
+// case after ActivateKeys, and after a transaction commits whose keys were not all in memory. Lookups are
+// correct without the scan, but most of them then have to search the log.
 func (s *State) KeysNeedScan() bool { return s.keys.needsScan }
 
 // KeyScan collects the last writes of keys from a read of the log.
 type KeyScan struct {
 	x    keyIndex
 	view keyView
-	txns map[int64]*keyTxn // by first offset: transactions whose early writes the index lacks and the scan collects
+	txns map[int64]*keyTxn // transactions whose early writes are missing from the index, by first offset
 }
 
 // NewKeyScan returns an empty scan. The caller feeds it batches from the start of the log.
@@ -254,9 +253,9 @@ func (k *KeyScan) AddBatch(h *record.Header, limit int64, keys []BatchKey) {
 	}
 }
 
-// MergeKeys merges a scan of the log below from, the offset that ActivateKeys returned, into the
-// index. Newer writes in the index take precedence. The scan's visible keys are ignored if the
-// index has since been dropped or has already evicted newer keys.
+// MergeKeys adds the result of a log scan to the key index. The scan must cover the log below from, the
+// offset that ActivateKeys returned. Newer writes in the index take precedence. If the index was reset or
+// has evicted keys in the meantime, the scanned values may be outdated, so they are ignored.
 func (s *State) MergeKeys(from int64, k *KeyScan) {
 	x := &s.keys
 	if !x.active {

@@ -13,9 +13,9 @@ type keyTxn struct {
 	producer int64
 	first    int64 // offset of its first record
 	marker   int64 // offset of its commit marker, or NoOffset while it is open
-	// floor is the offset from which the writes map is complete. It is above first if the
-	// transaction began before the index was activated or exceeded the size limit. Its earlier
-	// writes are then only in the log, and the transaction is called partial.
+	// The writes map holds all of the transaction's writes from offset floor on; earlier ones are only in
+	// the log. If there are earlier ones, the transaction is called partial. That happens if it began
+	// before the key index was activated, or if its writes were dropped to save memory.
 	floor  int64
 	writes map[KeyHash]KeyState
 }
@@ -112,8 +112,9 @@ func (x *keyIndex) settleTxn(t *keyTxn) {
 	x.shrink()
 }
 
-// keyView tells a log scan which batches were visible to readers (committed, and not in an undecided transaction).
-// It is copied from the key index, so the scan needs no lock. The scan itself must skip aborted batches.
+// keyView records which batches were visible to readers at one moment: those below the high watermark and
+// not in an undecided transaction. It is a copy, so a log scan can use it without a lock. The view does not
+// track aborted batches, so the scan must skip them itself.
 type keyView struct {
 	below  int64              // high watermark at which the view was taken
 	hidden map[int64][]keyTxn // transactions that are not visible, by producer id; without their writes
@@ -155,7 +156,7 @@ func (v *keyView) stable() int64 {
 	return stable
 }
 
-// txnWrites holds the writes of one key by transactions that were not visible when the search began.
+// txnWrites holds the writes of one key that a KeySearch found in transactions that were not visible yet.
 type txnWrites struct {
 	from, below int64              // the range of the log that was read
 	last        map[int64]KeyState // each transaction's last write, keyed by its first offset

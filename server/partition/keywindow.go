@@ -2,8 +2,9 @@ package partition
 
 import "github.com/chroniklog/chronik/storage/record"
 
-// KeyWindow caches the last writes of keys that are adjacent in the log, including keys that the index has
-// evicted. A client that lists keys requests them in log order, so one log scan serves many of its lookups.
+// KeyWindow is a cache that speeds up listing a compacted topic's keys when the key index cannot hold them
+// all. A listing looks keys up in log order. The cache holds the last writes of a run of keys that are
+// neighbors in the log, so one log scan serves many lookups.
 type KeyWindow struct {
 	max   int
 	below int64 // the log has been scanned up to this offset
@@ -23,9 +24,9 @@ func (s *State) NewKeyWindow(wanted []KeyHash) *KeyWindow {
 	return w
 }
 
-// PrepareKeyWindow returns the offset range of the log that the caller must pass to w.AddBatch to bring
-// the key cache w up to date. A new cache starts at from. A cache that was filled before resumes at the
-// first transaction that was not visible then, because that transaction may have committed since.
+// PrepareKeyWindow returns the range of offsets that the caller must scan and pass to w.AddBatch to update the
+// cache w. The first scan starts at from. A later scan starts at the oldest transaction that was not visible during
+// the previous scan, because it may have committed since. If there was none, it starts where that scan ended.
 func (s *State) PrepareKeyWindow(w *KeyWindow, from int64) (start, below int64) {
 	if w.view.hidden == nil {
 		w.from = from
@@ -69,8 +70,7 @@ func (w *KeyWindow) Read(below int64) { w.below = below }
 // Below returns the offset that was last passed to Read.
 func (w *KeyWindow) Below() int64 { return w.below }
 
-// Find returns a key's last write in the form that LookupSettled takes, or nil if the window does
-// not track the key.
+// Find returns a key's last write, to be passed to LookupSettled, or nil if w does not track the key.
 func (w *KeyWindow) Find(h KeyHash) *KnownKey {
 	k, ok := w.last[h]
 	if !ok {

@@ -7,11 +7,9 @@ type Mutation struct {
 	NoMinISR bool
 	// NoTruncation treats every follower's log as a prefix of the leader's.
 	NoTruncation bool
-	// CommittedISR advances the high watermark without waiting for replicas that an in-flight
-	// proposal would add to the ISR.
+	// CommittedISR advances the high watermark without waiting for replicas that a pending ISR change would add.
 	CommittedISR bool
-	// DoubtIsNo drops an ISR proposal when its retry is rejected, even though the outcome of the
-	// first attempt is unknown.
+	// DoubtIsNo drops an ISR proposal when its retry is rejected, although the first attempt may have succeeded.
 	DoubtIsNo bool
 	// OldProgress keeps the recorded progress of a follower that left the ISR.
 	OldProgress bool

@@ -3,12 +3,12 @@ package partition
 import "crypto/sha256"
 
 // Owner identifies the user who sent an Idempotency-Key, so that equal keys of different users do not collide.
-// It is a hash of the user's principal, because Kafka consumers can read the record header that stores it.
+// It is stored in a record header that Kafka consumers can read, so it holds a hash instead of the user's name.
 //
-// The zero Owner means unknown: the request arrived at a node that does not scope keys by user yet,
-// so it may be any user's retry. Unknown and anonymous requests create entries without an owner. A
-// user's request counts as a retry of such an entry only if the content is the same; otherwise it
-// gets an entry of its own.
+// The zero Owner means that the user is unknown, because the request came through a node that does not
+// scope keys by user yet. Such a request may be any user's retry. The keys of unknown and anonymous users
+// are saved without an owner. If an authenticated user sends such a key, the request counts as a retry only
+// if its body is the same. Otherwise it counts as a new append.
 type Owner [16]byte
 
 // OwnerOf returns the Owner of a principal. The result is stored on disk, so the hash function must never change.
@@ -43,8 +43,8 @@ func (o Owner) size() int {
 	return 0
 }
 
-// ScopedKey is an Idempotency-Key and its owner. The partition is chosen by Key alone, so that
-// attempts with and without an owner reach the same partition.
+// ScopedKey is an Idempotency-Key and its owner. The owner does not affect which partition a request goes
+// to, because a retry must reach the same partition even if its owner is unknown.
 type ScopedKey struct {
 	Owner Owner
 	Key   string
@@ -53,9 +53,9 @@ type ScopedKey struct {
 // stored returns k as the idempotency indexes hold it: with a zero Owner unless the owner is an authenticated user.
 func (k ScopedKey) stored() ScopedKey { return ScopedKey{k.Owner.stored(), k.Key} }
 
-// entryOwner returns the Owner to save in the append's idempotency entry. That is zero for an anonymous request,
-// unless its key has the form "<key>#<number>" (LineKey). With a zero Owner, such an entry would be mistaken for a
-// line of a bulk upload by an earlier release, and would change how the retry of a user's upload is routed.
+// entryOwner returns the Owner to save with the append's Idempotency-Key. An anonymous key is normally saved
+// without an owner. The exception is a key like "name#12", which looks like a line of an earlier release's bulk
+// upload (see LineKey). Without an owner, that key would be mistaken for a line of any user's upload called "name".
 func (a *RecordAppend) entryOwner() Owner {
 	if _, ok := uploadOf(a.IdempotencyKey); ok {
 		return a.Owner

@@ -118,8 +118,8 @@ func TestUploadsAreScopedByOwner(t *testing.T) {
 	}
 }
 
-// A user's upload is not a retry of an anonymous upload with the same key if only some of their lines are
-// equal, such as a CSV header. None of its lines may be treated as a duplicate.
+// A user's upload and an anonymous upload have the same key and share some lines, such as a CSV header. Their
+// other lines differ, so the user's upload is not a retry, and none of its lines may count as a duplicate.
 func TestAnonymousUploadWithACommonLineIsNoAttempt(t *testing.T) {
 	l := newUploadLog(t, Limits{})
 	l.send("file", 1, NoConditions, 0)
@@ -140,8 +140,8 @@ func TestEvictedAnonymousUploadRejectsNoLineOfAUser(t *testing.T) {
 	}
 }
 
-// Earlier releases stored each line of an upload under a key like "old#0", without an owner. Such a key counts
-// as part of any user's upload, but a key of the same form that an anonymous client sends now does not.
+// Earlier releases stored each line of an upload under a key like "old#0", without an owner. Such a key may
+// belong to any user's upload. An anonymous client's new key of the same form must not be mistaken for one.
 func TestAnonymousKeyIsNoLineOfAUser(t *testing.T) {
 	l := newUploadLog(t, Limits{})
 	sendKeyed(l.State, Anonymous(), "new#0", 0)

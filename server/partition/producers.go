@@ -28,7 +28,7 @@ type producer struct {
 	id           int64
 	epoch        int16
 	n, head      uint8 // number of batches in window, and index of the oldest
-	origin       int32 // its batches have had no gap since this sequence; 0 after a snapshot restore
+	origin       int32 // first sequence of its current run of gapless batches; 0 after a snapshot restore
 	window       [windowBatches]span
 	lastActive   int64            // upper bound of the time of its last batch or marker, in Unix milliseconds
 	txnFirst     int64            // first offset of its open transaction, or NoOffset
@@ -51,8 +51,8 @@ func (p *producer) push(s span) {
 	p.head = (p.head + 1) % windowBatches
 }
 
-// wasAppended reports whether the sequence expected-behind was appended. A producer may start at
-// any sequence, so sequences before its first batch may never have arrived.
+// wasAppended reports whether the producer has appended the sequence number (expected - behind). A producer
+// may start at any sequence, so a sequence below the expected one is not necessarily a duplicate.
 func (p *producer) wasAppended(expected, behind int32) bool {
 	origin := p.origin
 	if p.n < windowBatches {
@@ -87,7 +87,7 @@ func (ps *producers) get(now, id int64) *producer {
 }
 
 // put adds a batch to the producer's window of recent batches, and reports whether that evicted the oldest
-// one. It leaves the removal of idle producers to expire, because now may come from a wrong clock.
+// batch. It does not remove idle producers, because now may come from a wrong clock.
 func (ps *producers) put(now int64, seq *ProducerSeq, s span) (p *producer, evicted bool) {
 	p = ps.markActive(now, seq.ID, seq.Epoch)
 	if p.n > 0 && seq.Seq != nextSequence(p.newest().seq, p.newest().count) {
@@ -170,8 +170,9 @@ func (p *producer) link(root *producer) {
 	root.prev.next, root.prev = p, p
 }
 
-// checkSequence validates count records starting at seq (KIP-98). An unknown producer may start at any sequence,
-// because its state may have expired, but not after rejected, its earliest recently rejected append (or nil).
+// checkSequence validates count records starting at seq (KIP-98). An unknown producer may start at any
+// sequence, because its state may have expired. However, it must not skip an append that this node has
+// recently rejected. The argument rejected is the earliest such append, or nil.
 func (s *State) checkSequence(now int64, seq *ProducerSeq, count int32, rejected *ProducerSeq) Verdict {
 	p := s.producers.get(now, seq.ID)
 	if p == nil {

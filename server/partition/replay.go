@@ -11,8 +11,8 @@ import (
 // batch. Only control batches and batches marked as holding idempotency keys are decoded. A batch
 // that straddles the log start offset is replayed in full.
 //
-// New producer and upload entries get the time now, an upper bound of the current time in Unix
-// milliseconds. Record timestamps are not used for that, because clients control them.
+// now is an upper bound of the current time in Unix milliseconds. Replayed producers and uploads expire
+// relative to now, and not to their record timestamps, because clients control those.
 func (s *State) Replay(now int64, batch []byte, h *record.Header, r *record.Reader, maxDecompressed int) error {
 	if next := h.NextOffset(); next > s.derivedEnd { // otherwise the snapshot already includes the batch
 		if err := s.replay(now, batch, h, r, maxDecompressed); err != nil {

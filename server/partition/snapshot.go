@@ -108,9 +108,8 @@ func (sn *Snapshot) version() byte {
 	return 1
 }
 
-// appendTransaction encodes the producer's open transaction and last marker. Ended transactions
-// need no entry: a snapshot is kept only after the high watermark has passed its offset, and
-// therefore their markers.
+// appendTransaction encodes the producer's open transaction and last marker. Ended transactions are not encoded. A
+// snapshot is saved only after the high watermark has passed it, and by then they no longer affect readers.
 func (p *producer) appendTransaction(b []byte) []byte {
 	b = binary.AppendVarint(b, p.txnFirst)
 	b = binary.AppendVarint(b, int64(p.markerNumber.Epoch))
@@ -154,7 +153,7 @@ func (s *State) Restore(b []byte) error {
 	return nil
 }
 
-// ResetDerived clears the producers, idempotency keys and fence, for a log that restarts or is replayed from offset.
+// ResetDerived clears the producers, idempotency keys and fence, and sets the log end offset to offset.
 func (s *State) ResetDerived(offset int64) { s.clearDerived(offset) }
 
 func (s *State) restore(d *decoder) {

@@ -126,7 +126,7 @@ func (s *State) ReadEnd(from int64) (int64, error) {
 		return 0, s.notLeader()
 	case from < s.logStart:
 		return 0, &OffsetTrimmedError{Offset: from, LogStart: s.logStart}
-	case from > s.hw && s.hw < s.epochStart: // checked first, because the next error would expose a stale high watermark
+	case from > s.hw && s.hw < s.epochStart: // a new leader's high watermark may be stale, so do not report it
 		return 0, ErrOffsetNotAvailable
 	case from > s.end: // a leader's log contains every committed record, so from is out of range
 		return 0, &OffsetBeyondEndError{Offset: from, HighWatermark: s.hw}
@@ -157,8 +157,9 @@ func (s *State) notLeader() error {
 // Yield makes this leader reject new appends, so that it can finish those in flight before it hands over
 // leadership. This lasts until the leadership changes or Resume is called.
 //
-// Yield(from, until) rejects clients' records only between these two times (Unix milliseconds), and needs no Resume. It
-// does not block transaction markers, set Yielding or invalidate a Pin. Any other number of arguments panics.
+// Yield(from, until) is a weaker form that rejects clients' records only between two times (Unix
+// milliseconds). It needs no Resume, does not block transaction markers, and leaves Yielding false and
+// every Pin valid. Any other number of arguments panics.
 func (s *State) Yield(times ...int64) {
 	switch len(times) {
 	case 0:
@@ -173,9 +174,9 @@ func (s *State) Yield(times ...int64) {
 // window is a half-open interval of Unix milliseconds.
 type window struct{ from, until int64 }
 
-// Resume makes the leader accept appends again after an abandoned leadership handover (see Yield). Appends whose
-// PinSince condition predates the handover are rejected for the rest of the epoch. They could otherwise be stored
-// out of order, because an append that was sent ahead of them may have been rejected during the handover.
+// Resume makes the leader accept appends again after an abandoned leadership handover (see Yield). An append
+// that was rejected during the handover must not be overtaken by one that was pipelined behind it. Resume
+// therefore increments s.resumed, which invalidates every Pin that PinSince created with the old count.
 func (s *State) Resume() {
 	s.yieldWindow = window{}
 	if s.yielding {
@@ -195,8 +196,8 @@ func (s *State) checkLeaderAt(now int64, pin Pin) error {
 	return s.checkLeader(pin)
 }
 
-// checkLeader returns NotLeaderError unless this node is the leader, in the epoch that pin requires, and is not
-// handing over its leadership. During a handover the error names no leader, so the sender waits for the next one.
+// checkLeader returns NotLeaderError unless this node is the leader, pin allows the append, and no leadership handover
+// is in progress. During a handover the error names no leader, which makes the caller wait for the next leader.
 func (s *State) checkLeader(pin Pin) error {
 	if s.role != RoleLeader || !pin.allows(s.leaderEpoch, s.resumed) || s.yielding {
 		return s.notLeader()

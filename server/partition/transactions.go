@@ -10,9 +10,9 @@ import (
 // Transaction identifies the transaction that a batch belongs to.
 type Transaction struct {
 	ID string // the producer's transactional id
-	// Number is nil until the coordinator confirms that the transaction is open and includes this
-	// partition. It is then the number of the last commit or abort that the coordinator had decided
-	// at that time, which lets the partition detect a stale confirmation.
+	// Number is nil until the coordinator confirms that the transaction is open and includes this partition.
+	// The coordinator numbers its commit and abort decisions, and confirms with the latest number. If the
+	// partition has a marker of this producer with a higher number, the confirmation is stale.
 	Number *record.TxnNumber
 	// Fresh is set if the producer uses a new epoch for each transaction (KIP-890). The
 	// transaction's first batch on this partition must then have sequence 0.
@@ -88,9 +88,9 @@ func (s *State) checkTransaction(a *BatchAppend) Verdict {
 	return Verdict{}
 }
 
-// Orphan returns the abort marker to write before a, a batch that passed CheckBatch, if a's producer still
-// has an open transaction from an earlier producer epoch. No coordinator tracks that transaction any more,
-// so nothing else would end it. ok is false if no marker is needed.
+// Orphan returns an abort marker if the producer of batch a has left a transaction open in an earlier producer
+// epoch. No coordinator tracks that transaction any more, so nothing else would end it. The caller writes the
+// marker before the batch, which must have passed CheckBatch. ok is false if no marker is needed.
 func (s *State) Orphan(a *BatchAppend) (m record.Marker, ok bool) {
 	p := s.producers.byID[a.Header.ProducerID]
 	if a.Transaction == nil || a.Transaction.Number == nil || p == nil || p.txnFirst == NoOffset || p.epoch >= a.Header.ProducerEpoch {

@@ -85,27 +85,26 @@ type BatchAppend struct {
 	// Upload is set if the batch is part of a bulk upload, a request with many records under one Idempotency-Key.
 	// The batch's last record then carries the encoded Manifest as its first header, named IdempotencyHeader.
 	Upload *Manifest
-	// Rejected is the producer's earliest append to this partition that this node rejected recently, or nil. A
-	// producer without sequence state here may otherwise start at any sequence, so a later pipelined append
-	// could overtake the rejected one. The leader sets this field; it is not forwarded between nodes.
+	// Rejected keeps a pipelined append from overtaking a rejected one. That could happen to a producer that
+	// the partition does not know yet, because it may start at any sequence. The field holds the producer's
+	// earliest recently rejected append, or nil. The leader sets it; it is not forwarded between nodes.
 	Rejected *ProducerSeq
 	Pin      Pin
 	Trace    *TraceContext // nil if the append is not sampled for tracing
 }
 
 // Pin restricts an append to one leader epoch; in any other epoch the append fails with NotLeaderError. The
-// zero Pin allows every epoch. Pins keep pipelined appends in order: if a leader rejects one append, a
-// later one must not be accepted by the next leader, or by the same leader after Yield and Resume.
+// zero Pin allows every epoch. Pins keep pipelined appends in order. If a leader rejects one append, the next
+// leader must not accept a later one. Neither must the same leader after an abandoned leadership transfer.
 //
-// The low 32 bits hold the epoch plus one. The high 32 bits hold the leader's resume count, as known to the
-// sender, plus one; they are 0 if the sender does not track that count.
+// The low 32 bits hold the epoch plus one. The high 32 bits hold PinSince's resumed plus one, or 0 for PinTo.
 type Pin int64
 
 // PinTo returns a Pin that allows only the given leader epoch.
 func PinTo(epoch int32) Pin { return Pin(uint32(epoch + 1)) }
 
-// PinSince is like PinTo, but the append also fails if the leader has, more than resumed times in that
-// epoch, stopped appends for a leadership transfer (Yield) and then accepted them again (Resume).
+// PinSince is like PinTo, but the Pin also becomes invalid when the leader abandons a leadership transfer (see
+// Resume). resumed is the number of abandoned transfers in this epoch that the caller already knows of.
 func PinSince(epoch, resumed int32) Pin { return Pin(resumed+1)<<32 | PinTo(epoch) }
 
 func (p Pin) allows(epoch, resumed int32) bool {

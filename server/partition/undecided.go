@@ -7,9 +7,9 @@ import (
 
 // pendingTxn is a transaction that holds back the last stable offset, or did so until recently.
 //
-// State.undecided is sorted by first offset and has two parts. The first part holds ended transactions,
-// with markers in ascending order; each is removed once the high watermark passes its marker. The
-// second part starts at the oldest open transaction and holds only open and shadowed transactions.
+// State.undecided lists them by first offset, in two parts. The first part holds ended transactions, with markers
+// in ascending order. Each is removed once the high watermark passes its marker. The second part starts at the
+// oldest open transaction. A transaction that ends while in the second part is marked as shadowed (see below).
 //
 // The functions below return how many entries they visited, so that tests can check that the amortized
 // work per transaction is logarithmic.

@@ -183,8 +183,7 @@ func (r *LineResults) add(sp LineSpan) {
 	r.Spans = append(r.Spans, sp)
 }
 
-// KeepNew reduces a batch of an upload to the records that are new according to
-// results, which CheckBatch returned for it.
+// KeepNew removes the duplicate and rejected records from a batch of an upload. results comes from CheckBatch.
 func (a *BatchAppend) KeepNew(results *LineResults, maxDecompressed int) error {
 	var reader record.Reader
 	if _, err := reader.Reset(a.Batch, maxDecompressed); err != nil {

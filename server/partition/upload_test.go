@@ -107,8 +107,8 @@ func (l *uploadLog) values() (list []string) {
 	return list
 }
 
-// However an upload's lines are split into batches, and whichever lines are skipped, each line is stored
-// once and a retry gets its original offset. A map from line to offset is the model.
+// Each line of an upload is stored once, and a retry gets the line's original offset. This must hold for
+// any split into batches, and when attempts skip lines. The model is a map from line to offset.
 func TestUploadsAgainstAMap(t *testing.T) {
 	type stored struct {
 		offset, at int64

@@ -35,7 +35,7 @@ type upload struct {
 	evicted eviction
 }
 
-// eviction records that the size limit may have evicted an upload's lines with numbers less than eviction.below.
+// eviction records which lines of an upload the index may have forgotten because of its size limit.
 type eviction struct {
 	below int64
 	at    int64 // when the most recently evicted batch was accepted, in Unix milliseconds
@@ -171,8 +171,8 @@ func (s *State) UploadLines(now int64, k ScopedKey, first int64) (set LineSet) {
 	return bytes.TrimRight(set, "\x00")
 }
 
-// lines looks up the lines of m in the given user's upload with the same key; see upload.find. The second
-// result is the line number under which lines may have been evicted, and so may be stored although not found.
+// lines looks up the lines of m in owner's upload with the same key; see upload.find. The index may have
+// forgotten lines with numbers less than below, so such a line may be in the log even if it is not found.
 func (x *uploadIndex) lines(owner Owner, m *Manifest, horizon int64) (found []storedLine, below int64) {
 	u := x.byKey[ScopedKey{owner, string(m.key)}]
 	if u == nil {
@@ -184,9 +184,9 @@ func (x *uploadIndex) lines(owner Owner, m *Manifest, horizon int64) (found []st
 	return u.find(m, horizon), below
 }
 
-// earlierLines finds the lines of m that earlier attempts have stored. For an authenticated user, an
-// anonymous upload with the same key also counts as an earlier attempt, unless one of its lines differs
-// from m's. Evicted lines of the anonymous upload cannot be compared, so they are ignored.
+// earlierLines finds the lines of m that earlier attempts have stored. An authenticated user's earlier attempt
+// may have been saved without an owner. So an ownerless upload with the same key also counts, unless one of its
+// lines differs from m's. Evicted lines of that upload cannot be compared, so they are ignored.
 func (x *uploadIndex) earlierLines(m *Manifest, horizon int64) (found []storedLine, below int64) {
 	found, below = x.lines(m.owner, m, horizon)
 	if !m.owner.isUser() {
@@ -275,8 +275,8 @@ func (s *State) StageUpload(now int64, m *Manifest, base, appendTime int64) {
 	s.idem.uploads.put(&uploadBatch{Manifest: m, base: base, appendTime: appendTime, at: now}, s.limits.UploadBytes)
 }
 
-// replayUpload indexes the manifest of a stored batch. Compaction may have removed the manifest,
-// but only if a snapshot already contains it.
+// replayUpload indexes the manifest of a stored batch. A missing manifest is not an error: compaction
+// removes one only after it was saved in a snapshot.
 func (s *State) replayUpload(now int64, batch []byte, h *record.Header, r *record.Reader, maxDecompressed int) error {
 	if _, err := r.Reset(batch, maxDecompressed); err != nil {
 		return err

@@ -37,8 +37,8 @@ func TestYield(t *testing.T) {
 	check("it leads after another", false)
 }
 
-// An append with a Pin is accepted only in the pinned leader epoch. With PinSince, it is also rejected if
-// the leader has paused appends (Yield) and resumed more often than the sender knew.
+// An append with a Pin is accepted only in the pinned leader epoch. A Pin from PinSince also becomes
+// invalid when the leader pauses appends (Yield) and then accepts them again (Resume).
 func TestPin(t *testing.T) {
 	s := New(1, DefaultConfig(), Limits{})
 	s.Apply(Leadership{Leader: 1, LeaderEpoch: 4, Replicas: []int32{1}, ISR: []int32{1}})
