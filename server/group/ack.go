@@ -45,10 +45,10 @@ type Next struct {
 	From, Offset int64
 }
 
-// Follows reports whether n.Offset should be committed, given the currently committed offset at (-1 if
-// none). That is the case if nothing was committed since the records were delivered (at == n.From), or if
-// n.Offset is beyond at. Any other ack is a stale retry, which must not move the committed offset back. In
-// the first case, n.Offset may be below n.From, as when a re-created topic is read from its start.
+// Follows reports whether n.Offset should replace at, the currently committed offset (-1 if none). An ack
+// may always move the committed offset forward. It may move it back only if nothing was committed since its
+// records were delivered (at == n.From), so that a stale retry has no effect. Moving back is needed when,
+// for example, a re-created topic is read from its start.
 func (n *Next) Follows(at int64) bool { return at == n.From || n.Offset > at }
 
 // Ack is the content of the ack token that an HTTP consumer receives with each poll. By sending the token back,
@@ -68,9 +68,9 @@ type Run struct {
 	Count int64
 }
 
-// First acknowledges only the first n delivered records. done holds the offsets to commit for them, and
-// rest lists the other records in delivery order. ok is false if fewer than n were delivered. If the order
-// is unknown (no Runs), nothing is acknowledged, because redelivering records is safer than losing them.
+// First splits the ack, so that a consumer can acknowledge only the first n delivered records. done holds the offsets
+// to commit, and rest lists the other records in delivery order. ok is false if fewer than n were delivered. If the
+// delivery order is unknown (no Runs), done is empty, because redelivering records is safer than losing them.
 func (a *Ack) First(n int64) (done []Next, rest []Run, ok bool) {
 	if len(a.Runs) == 0 {
 		return nil, nil, true

@@ -15,8 +15,8 @@ const (
 	stickyAssignor      = "sticky"
 )
 
-// Assignors returns the assignors that an HTTP consumer (a hosted member) supports, in order of preference. The
-// list includes a default assignor of every Kafka client, so that both kinds of member can share a group.
+// Assignors returns the assignors that an HTTP consumer supports, in order of preference. Every Kafka
+// client supports at least one of them by default, so Kafka and HTTP consumers can share a group.
 func Assignors() []string {
 	return []string{rangeAssignor, roundRobinAssignor, cooperativeAssignor, stickyAssignor}
 }

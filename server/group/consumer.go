@@ -11,22 +11,21 @@ import (
 //
 // # Epochs
 //
-// The group epoch increases when the members, their subscriptions or the subscribed topics change. The
-// next heartbeat from any member then computes a new target assignment. A member's epoch is that of the
-// target it has reached. The member sends it with heartbeats, offset commits and offset fetches.
+// The group epoch increases when the members, their subscriptions or the subscribed topics change. The next heartbeat
+// then makes the coordinator compute a target assignment for the new epoch. Each member also has an epoch, which shows
+// the target that it has reached. It sends that epoch with heartbeats, offset commits and offset fetches.
 //
 // # Reconciliation
 //
-// A member first revokes the partitions that are not in its target assignment. It stays in its epoch, in
-// the state "unrevoked", until its heartbeat no longer lists them. It then gets each target partition once
-// no other member holds it, and is in the state "unreleased" while it waits. A partition therefore never
-// has two owners. A member is removed if it does not revoke within its rebalance timeout, or if its session
-// expires.
+// A member moves to its target assignment in two steps, so that a partition never has two owners. First it
+// revokes the partitions that it loses; it is "unrevoked" until its heartbeat no longer lists them. Then it
+// gets each new partition once no other member holds it; it is "unreleased" while it waits. A member is
+// removed if it does not revoke within its rebalance timeout, or if its session expires.
 //
 // # Log
 //
-// Each call of Step returns at most one Store effect, with its changes as records in Kafka's format. Replies that
-// depend on them are held until the Stored event. After a failed write, the next Step writes the whole group.
+// Each call of Step returns at most one Store effect, which holds the group's changes as records in Kafka's format.
+// Replies wait until a Stored event confirms the write. After a failed write, the next Step writes the whole group.
 type ConsumerGroup struct {
 	id          string
 	cfg         Config
@@ -46,7 +45,7 @@ type ConsumerGroup struct {
 	changed     int64                // when the group became empty, in Unix milliseconds
 
 	dirty       dirtyGroup
-	removed     map[string]uint64 // removed member's id → sequence number of the write with its tombstones, or 0
+	removed     map[string]uint64 // removed member's id → Store.Seq of its tombstones; 0 if not yet requested
 	lastSeq     uint64            // sequence number (Store.Seq) of the last log write requested
 	storedSeq   uint64            // all log writes up to this sequence number have completed
 	waiting     []waitingReply    // replies that wait for a log write, sorted by its sequence number
@@ -73,8 +72,7 @@ func NewConsumerGroup(id string, cfg Config, topics Catalog) *ConsumerGroup {
 	}
 }
 
-// PartitionID identifies a partition by topic id, so that a re-created topic with the same name
-// does not match.
+// PartitionID identifies a partition by topic id, so that a re-created topic with the same name does not match.
 type PartitionID struct {
 	Topic     [16]byte
 	Partition int32
@@ -128,8 +126,7 @@ type ConsumerHeartbeat struct {
 
 func (ConsumerHeartbeat) event() {}
 
-// full reports whether the heartbeat has all fields. The reply to such a heartbeat always includes
-// the assignment.
+// full reports whether the heartbeat has all fields. The reply to such a heartbeat always includes the assignment.
 func (e *ConsumerHeartbeat) full() bool {
 	return e.Epoch == 0 || e.Rebalance >= 0 && (e.Names != nil || e.Regex != nil) && e.Said
 }
@@ -164,7 +161,7 @@ type consumerMember struct {
 	cachedKey          string // cached result of subscriptionKey
 	view               View
 	hasView            bool   // false after a coordinator failover, until a heartbeat sets view
-	matchKey           string // hash of the regex matches that the member's user could see when last checked
+	matchKey           string // hash of the visible topics that regex matched at the last check; see updateView
 
 	epoch, prevEpoch int32
 	state            memberState

@@ -87,7 +87,7 @@ func (r *reader) stop() {
 	}
 }
 
-// beat sends a client's heartbeat. The reply to an earlier, unanswered heartbeat is lost.
+// beat sends a client's heartbeat. If its previous heartbeat still awaits a reply, the client never sees that reply.
 func (c *crowd) beat(r *reader) {
 	c.token++
 	r.asked = c.token
@@ -324,8 +324,8 @@ func consumerRecords() (list []group.LogRecord) {
 	return list
 }
 
-// The log lacks the record of the latest group epoch because its write failed, but it has the target assignment
-// for that epoch. A coordinator that restores this log must not use a group epoch below the assignment's epoch.
+// The write of the latest group epoch failed, but the write of that epoch's target assignment succeeded. A
+// coordinator that restores this log must raise the group epoch to at least the assignment's epoch.
 func TestConsumerGroupGoesPastItsAssignment(t *testing.T) {
 	const groupKey, currentKey = 3, 8 // record types of the group epoch and a member's current assignment
 	kind := func(r group.LogRecord) uint16 { return binary.BigEndian.Uint16(r.Key) }

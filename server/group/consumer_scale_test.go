@@ -31,8 +31,8 @@ func (c *countedTopics) Each(visit func(group.CatalogTopic)) {
 	})
 }
 
-// gathers creates the given number of topics, and joins members to a group one by one, each with a regex
-// that matches all topics. It returns the catalog, which has counted the lookups.
+// gathers creates topics and then adds members to a group one by one. Each member's regex matches all
+// topics. It returns the topic catalog, which counts how often the group looked a topic up.
 func gathers(t testing.TB, members, topics int) *countedTopics {
 	c := new(countedTopics)
 	for i := range topics {

@@ -64,8 +64,8 @@ func (g *ConsumerGroup) findMember(e *ConsumerHeartbeat) (*consumerMember, error
 	return m, nil
 }
 
-// checkHeartbeat validates a heartbeat's regex and epoch. A member that lost a response still sends
-// its previous epoch, which is accepted if it owns no partition outside its current assignment.
+// checkHeartbeat validates a heartbeat's regex and epoch. A member that missed a response still sends its
+// previous epoch. That epoch is accepted if the member owns no partition outside its current assignment.
 func (g *ConsumerGroup) checkHeartbeat(m *consumerMember, e *ConsumerHeartbeat) error {
 	if e.Regex != nil && *e.Regex != "" {
 		if _, err := g.regex(*e.Regex); err != nil {
@@ -180,8 +180,7 @@ func (g *ConsumerGroup) onConsumerLeave(now int64, e *ConsumerHeartbeat) {
 	g.reply(Reply{Token: e.Token, MemberID: e.MemberID, Generation: e.Epoch, Beat: &Beat{}})
 }
 
-// onRemove removes a member at an administrator's request. The member finds out when its next
-// heartbeat fails.
+// onRemove removes a member at an administrator's request. The member finds out when its next heartbeat fails.
 func (g *ConsumerGroup) onRemove(now int64, e *Leave) {
 	id := cmp.Or(e.MemberID, g.static[e.Instance])
 	m := g.members[id]
@@ -200,8 +199,7 @@ func (g *ConsumerGroup) onRemove(now int64, e *Leave) {
 	g.reply(Reply{Token: e.Token, MemberID: id})
 }
 
-// remove deletes a member, releases its partitions and bumps the group epoch, so that the
-// partitions are reassigned.
+// remove deletes a member, releases its partitions and bumps the group epoch, so that the partitions are reassigned.
 func (g *ConsumerGroup) remove(now int64, m *consumerMember) {
 	g.unregister(m)
 	g.release(m, m.assigned)

@@ -180,8 +180,7 @@ func (e *ConsumerEntry) read(v *kbin.Reader) {
 	eachTag(v, func(uint32, *kbin.Reader) {})
 }
 
-// readParts decodes partitions and the epoch in which each was assigned, which is 0 if the record
-// does not store it.
+// readParts decodes partitions and the epoch in which each was assigned, or 0 if the record does not store it.
 func readParts(v *kbin.Reader) map[PartitionID]int32 {
 	parts := make(map[PartitionID]int32)
 	for range v.CompactArrayLen() {
@@ -262,9 +261,10 @@ func (l *ConsumerLog) Take(e *ConsumerEntry, at int64) {
 // RestoreConsumerGroup rebuilds a group from its replayed log. Each member gets a full session
 // timeout, starting at now, to contact the new coordinator.
 //
-// The log has gaps if a write failed and a later one succeeded. If a member's epoch or the target assignment's
-// epoch is then ahead of the group epoch, the group epoch is raised above it. A partition may also have two
-// owners. The member that got it later loses it, which is safe because that member was never sent the assignment.
+// If one write failed and a later one succeeded, the log is inconsistent, and two repairs may be needed.
+// First, the group epoch may be lower than the epoch of a member or of the target assignment. It is then
+// raised above both. Second, a partition may have two owners. The member that got it later loses it, which
+// is safe because that member was never sent the assignment.
 func RestoreConsumerGroup(now int64, id string, l *ConsumerLog, cfg Config, topics Catalog) *ConsumerGroup {
 	g := NewConsumerGroup(id, cfg, topics)
 	g.epoch, g.targetEpoch, g.hash, g.changed = l.epoch, l.targetEpoch, l.hash, l.changed

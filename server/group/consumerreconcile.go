@@ -53,9 +53,9 @@ func stillReads(owned []PartitionID, revoking map[PartitionID]int32) bool {
 	return false
 }
 
-// advance computes the next state of a member that has completed all revocations so far. If the member must
-// revoke more partitions, it moves to the epoch given as argument. Otherwise it moves to the epoch of the
-// target assignment, and gets those of its target partitions that no other member holds.
+// advance takes a member one step toward its target assignment, once it has no revocation pending. If it
+// must give up more partitions, it becomes unrevoked, in the given epoch. Otherwise it moves to
+// g.targetEpoch, and gets each target partition that no other member holds.
 func (g *ConsumerGroup) advance(m *consumerMember, epoch int32, e *ConsumerHeartbeat) {
 	keep, drop := make(map[PartitionID]int32), make(map[PartitionID]int32)
 	for p, since := range m.assigned {
@@ -125,8 +125,8 @@ func (g *ConsumerGroup) MayCommit(_ int64, c *Claim) error {
 	return nil
 }
 
-// MayFetch validates an offset fetch. A member must send its current epoch. A non-member
-// (generation -1, no id) may always fetch.
+// MayFetch validates an offset fetch. A member must send its current epoch. A non-member (generation -1, no
+// id) may always fetch.
 func (g *ConsumerGroup) MayFetch(c *Claim) error {
 	if c.Generation < 0 && c.MemberID == "" {
 		return nil

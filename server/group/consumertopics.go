@@ -41,8 +41,8 @@ func (g *ConsumerGroup) regex(text string) (*topicRegex, error) {
 // firstEpoch is the group epoch before any member has joined.
 const firstEpoch = 1
 
-// refresh recomputes which topics the members subscribe to, if bump is set or the cluster's topics have changed. It
-// increments the group epoch if bump is set, or if the subscribed topics or their partition counts have changed.
+// refresh starts a new group epoch if the subscribed topics or their partition counts have changed. bump
+// forces a new epoch; the caller sets it after a change of the members or their subscriptions.
 func (g *ConsumerGroup) refresh(bump bool) {
 	version := g.topics.Version()
 	if !bump && !g.hashStale && version == g.hashVersion {
@@ -58,7 +58,7 @@ func (g *ConsumerGroup) refresh(bump bool) {
 	}
 }
 
-// resolveRegexes finds the topics that match the members' new regexes, or all of their regexes if rematch
+// resolveRegexes finds the topics that match each member's regex. It reuses earlier results unless rematch
 // is set. As in Kafka, internal topics can match too.
 func (g *ConsumerGroup) resolveRegexes(rematch bool) {
 	used := make(map[string]*topicRegex)

@@ -11,7 +11,8 @@ import (
 type View struct {
 	// Of identifies the user. Two Views with equal Of fields must allow the same topics.
 	Of string
-	// Version changes with the cluster's ACLs. Sees reports whether a topic is visible, and is cached per Version.
+	// Version changes with the cluster's ACLs. Sees reports whether the user may see a topic. The group
+	// caches the results of Sees until Version changes.
 	Version uint64
 	Sees    func(topic string) bool
 }
@@ -55,9 +56,10 @@ func (g *ConsumerGroup) visibleMatches(m *consumerMember) regexMatches {
 	return f
 }
 
-// guessView estimates which topics a member may see, if it has sent no heartbeat since a coordinator failover.
-// The goal is that the failover moves no partitions. The estimate allows the topics in the member's target
-// assignment, plus those visible to the sender of the latest heartbeat, because most groups have a single user.
+// guessView guesses which topics a member may see. Permissions arrive with heartbeats and are not stored,
+// so they are unknown right after a coordinator failover. The guess allows the topics in the member's
+// target assignment, so that no partitions move. It also allows the topics that the last heartbeat's sender
+// may see, because the members of a group usually belong to one user.
 func (g *ConsumerGroup) guessView(m *consumerMember) View {
 	last := g.lastView.Sees
 	if last == nil {

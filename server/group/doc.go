@@ -1,9 +1,7 @@
-// Package group holds the state machines of consumer groups: members, generation,
-// group leader and assignments. Group implements the classic protocol, which the
-// sections below describe, and ConsumerGroup the consumer protocol (KIP-848). Both
-// are pure. Time, member ids and write results are inputs, and replies and write
-// requests are outputs, so simulators and golden traces run the production code.
-// Package coordinator runs them on a node.
+// Package group holds the state machines of consumer groups. Group implements the classic protocol, which
+// the sections below describe. ConsumerGroup implements the consumer protocol (KIP-848). Both are pure, so
+// simulators and golden traces run the production code. Their inputs include the time, member ids and write
+// results; their outputs are replies and write requests. Package coordinator runs them on a node.
 //
 //	g := group.New("billing", group.Config{})
 //	for _, e := range g.Step(now, group.Join{Token: 1, NewID: "c-1", …}) {
@@ -17,20 +15,18 @@
 //	  ▲                 ▲  │                               │                                   │
 //	  └──no members─────┘  └──────────join, leave, expiry of a member, other protocols─────────┘
 //
-// A join waits in Preparing until every member has rejoined or the rebalance times
-// out, which removes the missing members. A sync waits in Completing for the
-// leader's assignment. An assignment is returned only after it is stored, so a new
-// coordinator finds the same generation.
+// A join waits in Preparing until every member has rejoined. If the rebalance times out first, the missing
+// members are removed. A sync waits in Completing for the leader's assignment. An assignment is returned
+// only after it is stored, so a new coordinator finds the same generation.
 //
 // # Time
 //
-// The group tracks all its deadlines; call Step with a Tick at Deadline. The tick
-// removes members whose session has expired, new members that never rejoin with
-// their id (KIP-394), and members that do not sync.
+// The caller must call Step with a Tick at the time that Deadline returns. The tick removes members whose
+// session has expired, new members that never rejoin with their id (KIP-394), and members that do not sync.
 //
 // # Offsets
 //
-// Committed offsets are kept outside the state machines (see offsets.go). MayCommit validates a commit, and the
-// coordinator appends it to __consumer_offsets (the "groups' log"). Each commit is kept with the offset of its
-// record in that log, and the highest offset wins, so the result does not depend on how a replay is batched.
+// Committed offsets are kept outside the state machines (see offsets.go). MayCommit validates a commit, and
+// the coordinator appends it to __consumer_offsets (the "groups' log"). Of two commits for a partition, the
+// one later in that log wins, regardless of the order in which the coordinator applies them.
 package group

@@ -62,12 +62,11 @@ type Group struct {
 	initial      bool  // the group was empty before this rebalance, so it waits InitialDelay for more members
 	delayLeft    time.Duration
 	memberAdded  bool // a member has joined during the current InitialDelay wait
-	// storing is the sequence number of the in-flight log write of the leader's assignment (pendingAssignment),
-	// or 0. deferred holds the join replies that wait for a log write, by that write's sequence number.
+	// storing is the sequence number of the log write that is saving pendingAssignment, the leader's assignment, or 0.
 	storing           uint64
 	pendingAssignment map[string][]byte
-	lastSeq           uint64 // sequence number of the last log write requested
-	deferred          map[uint64]Reply
+	lastSeq           uint64           // sequence number of the last log write requested
+	deferred          map[uint64]Reply // join replies that wait for a log write, by its sequence number
 
 	out []Effect
 }
@@ -268,8 +267,8 @@ type Claim struct {
 	Partitions         []TopicPartition
 	// Old is set if the request's API version predates the consumer group protocol of KIP-848.
 	Old bool
-	// Transactional marks a TxnOffsetCommit. Its producer is fenced by its transactional
-	// ID, so it need not name a member, and it may commit during a rebalance.
+	// Transactional marks a TxnOffsetCommit. Such a commit need not name a member, because its
+	// transactional id already fences outdated producers. It is also allowed during a rebalance.
 	Transactional bool
 }
 

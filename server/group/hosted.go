@@ -21,10 +21,10 @@ const HostedPrefix = "http."
 // Hosted reports whether memberID belongs to a hosted member, that is, an HTTP consumer; see Attend.
 func Hosted(memberID string) bool { return hostedID.MatchString(memberID) }
 
-// Attend is a poll by a hosted member: an HTTP consumer that does not speak Kafka's group protocol.
-// The group joins, syncs and, if needed, leads on its behalf. Each poll names the member's topics
-// and also counts as a heartbeat. The reply holds the member's assignment, or ErrRebalance if there
-// is none yet; the member then polls again after the group has changed.
+// Attend is a poll by a hosted member: an HTTP consumer, which does not speak Kafka's group protocol. The
+// coordinator performs JoinGroup and SyncGroup on the member's behalf. Each poll names the member's topics
+// and also counts as a heartbeat. The reply holds the member's assignment, or ErrRebalance if there is none
+// yet. After ErrRebalance, the member polls again once the group has changed.
 //
 // A hosted member joins the next generation only when it polls. Until then, it may still process
 // the records that it has read and commit them in the old generation.
@@ -108,8 +108,8 @@ func (e *Attend) join() Join {
 	}
 }
 
-// hostedProtocols returns the JoinGroup protocols of an HTTP consumer: one per supported assignor. Restore
-// calls it too, because the log stores only the one protocol that the group selected.
+// hostedProtocols returns the JoinGroup protocols of an HTTP consumer: one per supported assignor. The log stores
+// only the protocol that the group selected, so Restore also uses this function to rebuild the full list.
 func hostedProtocols(subscription []byte) (list []Protocol) {
 	for _, name := range Assignors() {
 		list = append(list, Protocol{Name: name, Metadata: subscription})

@@ -114,8 +114,8 @@ func (g *Group) add(now int64, e *Join, id string) {
 }
 
 // replace gives a static member's place in the group to its restarted process, under a new member id (KIP-345). A
-// stable group rebalances only if the selected protocol changes, or an HTTP consumer's topics do. Other changes to
-// the join metadata are ignored, because most assignors list the owned partitions there, which a restart changes.
+// stable group rebalances only if it must switch protocols, or if the member is an HTTP consumer with different topics.
+// A Kafka client's join metadata is not compared: it usually lists the owned partitions, so it differs after a restart.
 func (g *Group) replace(now int64, e *Join, old *member) {
 	for _, waiting := range []Token{old.join, old.sync} {
 		if waiting != 0 {

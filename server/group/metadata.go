@@ -21,8 +21,7 @@ type Metadata struct {
 	Consumer *ConsumerDetails `json:",omitempty"`
 }
 
-// Shared reports whether the members' assignments are valid. In a classic group, they are valid
-// only while the group is stable.
+// Shared reports whether the members' assignments are valid. In a classic group, that requires the Stable state.
 func (md *Metadata) Shared() bool { return md.State == Stable || md.Consumer != nil }
 
 // Member describes a group member in Metadata.

@@ -43,8 +43,7 @@ func OffsetKey(group string, tp TopicPartition) []byte {
 	return key.AppendTo(nil)
 }
 
-// Value returns the value of the commit's record in Kafka's format: version 4 if it has a topic id,
-// and otherwise version 3.
+// Value encodes the commit as a record value in Kafka's format: version 4 if it has a topic id, otherwise version 3.
 func (c *Commit) Value() []byte {
 	v := kmsg.NewOffsetCommitValue()
 	v.Version, v.TopicID = 3, c.TopicID
@@ -55,8 +54,7 @@ func (c *Commit) Value() []byte {
 	return v.AppendTo(nil)
 }
 
-// Entry is a decoded record of __consumer_offsets. If Metadata, Commit and Consumer are all nil, the record
-// is a tombstone.
+// Entry is a decoded record of __consumer_offsets. It is a tombstone if Metadata, Commit and Consumer are all nil.
 type Entry struct {
 	Group string
 	// OfOffset is set for an offset commit record, as opposed to a group metadata record.

@@ -16,9 +16,9 @@ func (g *Group) rejectConsumerHeartbeat(e *ConsumerHeartbeat) {
 	g.reply(Reply{Token: e.Token, Err: err, MemberID: e.MemberID})
 }
 
-// rejectClassicJoin rejects a classic JoinGroup that was sent to a consumer protocol (KIP-848) group. If
-// the group is empty, the error is ErrUnknownMember, which makes the client rejoin without a member id.
-// Clients would treat ErrInconsistentProtocol, the error for a non-empty group, as fatal.
+// rejectClassicJoin rejects a classic JoinGroup that was sent to a consumer protocol (KIP-848) group. Clients
+// treat ErrInconsistentProtocol as fatal, so it is returned only if the group has members. An empty group can
+// switch protocols, so it returns ErrUnknownMember, which makes the client rejoin without a member id.
 func (g *ConsumerGroup) rejectClassicJoin(t Token, member string) {
 	err := ErrUnknownMember
 	if len(g.members) > 0 {

@@ -20,8 +20,7 @@ const (
 // Subscription is the metadata that a consumer sends when it joins: Kafka's ConsumerProtocolSubscription.
 type Subscription struct {
 	Topics []string
-	// Owned lists the partitions that the member keeps reading during a rebalance (since version 1,
-	// KIP-429).
+	// Owned lists the partitions that the member keeps reading during a rebalance (since version 1, KIP-429).
 	Owned []TopicPartition
 	// Generation is the group generation in which the member was assigned the partitions in Owned, or -1 if
 	// unknown (since version 2, KIP-792).

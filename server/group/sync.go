@@ -88,8 +88,8 @@ func (g *Group) onStored(now int64, e *Stored) {
 	}
 }
 
-// idStored handles the result of writing a restarted static member's new member id to the log. If the write failed
-// and the member is an HTTP consumer, it starts a rebalance, which writes the id with the next generation.
+// idStored handles the result of writing a restarted static member's new member id to the log. If the write
+// failed for an HTTP consumer, the group rebalances, so that the id is written again with the next generation.
 func (g *Group) idStored(now int64, e *Stored) {
 	for _, id := range g.order {
 		m := g.members[id]

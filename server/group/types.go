@@ -16,11 +16,9 @@ var (
 	ErrIllegalGeneration = errors.New("the group has rebalanced to another generation")
 	// ErrRebalance: REBALANCE_IN_PROGRESS; the member must rejoin.
 	ErrRebalance = errors.New("the group is rebalancing")
-	// ErrInconsistentProtocol: INCONSISTENT_GROUP_PROTOCOL; no protocol is
-	// common to all members.
+	// ErrInconsistentProtocol: INCONSISTENT_GROUP_PROTOCOL; no protocol is common to all members.
 	ErrInconsistentProtocol = errors.New("the group's members have no protocol in common")
-	// ErrFencedInstance: FENCED_INSTANCE_ID; another member uses the static
-	// instance id (KIP-345).
+	// ErrFencedInstance: FENCED_INSTANCE_ID; another member uses the static instance id (KIP-345).
 	ErrFencedInstance = errors.New("fenced by another member with the same instance id")
 	// ErrInvalidSession: INVALID_SESSION_TIMEOUT.
 	ErrInvalidSession = errors.New("session timeout is out of range")
@@ -42,8 +40,7 @@ var (
 	// ErrOldRequest: UNSUPPORTED_VERSION; a member that uses the consumer protocol must commit with
 	// a request version that supports that protocol.
 	ErrOldRequest = errors.New("the request version does not support the consumer protocol")
-	// ErrUnreleasedInstance: UNRELEASED_INSTANCE_ID; another member holds the
-	// static instance id and has not left.
+	// ErrUnreleasedInstance: UNRELEASED_INSTANCE_ID; another member holds the static instance id and has not left.
 	ErrUnreleasedInstance = errors.New("another member holds the instance id")
 	// ErrUnsupportedAssignor: UNSUPPORTED_ASSIGNOR.
 	ErrUnsupportedAssignor = errors.New("unknown assignor")
@@ -197,8 +194,8 @@ type Reply struct {
 	Leader                 string
 	ProtocolType, Protocol string
 	Members                []Joined // for the leader only
-	// SkipAssignment is set for a restarted static leader whose previous assignment is still valid. The
-	// leader need not compute an assignment, and only watches for changes that require a new one (KIP-814).
+	// SkipAssignment tells a restarted static leader not to compute an assignment, because the current one
+	// is still valid (KIP-814). The leader must still watch the subscribed topics for changes.
 	SkipAssignment bool
 	// Assignment, ProtocolType and Protocol are set in the reply to a Sync or to an Attend (an HTTP member's request).
 	Assignment []byte
