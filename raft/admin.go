@@ -30,9 +30,8 @@ const (
 	adminRetryInterval = 500 * time.Millisecond
 )
 
-// RemoveNode removes a node from the metadata group, and works on any node. A controller transfers its
-// leadership before it is removed. Removing the only voter fails with ErrLastVoter, and removing a node that
-// is not a member succeeds.
+// RemoveNode removes a node from the metadata group. It can be called on any node. A controller that is to be removed
+// first transfers its leadership. Removing the only voter fails with ErrLastVoter. Removing a non-member succeeds.
 func (n *Node) RemoveNode(ctx context.Context, node NodeID) error {
 	if err := n.runAtController(ctx, adminRequest{Op: opLeave, Node: node}); err != nil {
 		return fmt.Errorf("remove node %d: %w", node, err)
@@ -190,10 +189,10 @@ func (n *Node) proposeChange(c *Core, a adminRequest) (done bool, err error) {
 	return false, c.ProposeConf(cc)
 }
 
-// findDuplicate returns an active member with the same node id as the joining member m, or the zero Member.
-// Such a member is a second process, running on another data directory or on a copy. A node that merely
-// lost its disk or changed its address has no duplicate, because its old member entry is inactive. known is
-// false while this node has not been the controller long enough to know which members are inactive.
+// findDuplicate looks for another running process that uses the node id of the joining member m. It returns
+// that process's member entry, or the zero Member. Inactive entries do not count, because a node leaves one
+// behind when it loses its disk or changes its address. known is false if this node became the controller
+// too recently to tell whether an entry is inactive.
 func (n *Node) findDuplicate(m meta.Member) (duplicate meta.Member, known bool) {
 	known = true
 	if m == n.self() {
@@ -211,7 +210,6 @@ func (n *Node) findDuplicate(m meta.Member) (duplicate meta.Member, known bool) 
 	return meta.Member{}, known
 }
 
-// transfer starts a leadership transfer to the voter with the given node id.
 func (n *Node) transfer(c *Core, node NodeID) error {
 	st := c.State()
 	if st.Role != etcd.StateLeader {

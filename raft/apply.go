@@ -9,8 +9,8 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// Limits on the bytes and keys that one transaction writes to the store of applied metadata. A command's
-// changes are never split across transactions, so the last command in a transaction may exceed the limits.
+// A transaction on the store of applied metadata ends once it has this many bytes or keys. Its last command
+// may exceed these limits, because one command's changes are never split across transactions.
 const (
 	applyBytes = 256 << 10
 	applyKeys  = 2_000

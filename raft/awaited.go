@@ -16,9 +16,9 @@ const maxAwaited = 10
 // Viewer gives read access to the metadata. It is a *Node, or one of the public interfaces that wrap a Node.
 type Viewer interface{ View(func(*meta.Image)) }
 
-// AwaitedNodes lists, for an error message, the nodes that keep the cluster from enabling this release's
-// format version. It queries the live nodes directly, which takes up to a second, because only the
-// controller receives their heartbeats and the controller may itself run an older release.
+// AwaitedNodes returns text for an error message: which nodes keep the cluster from enabling this release's
+// format version, and why. It queries each live node for its version, which takes up to a second. Heartbeats also
+// carry the version, but only the controller receives them, and the controller may itself run an older release.
 func AwaitedNodes(ctx context.Context, log Viewer) string {
 	reasons, live := map[NodeID]string{}, map[NodeID]string{}
 	log.View(func(img *meta.Image) {

@@ -87,9 +87,9 @@ func (n *Node) boot(ctx context.Context) error {
 	return n.createLog(Seed{Members: []meta.Member{n.self()}, Version: n.opts.Version})
 }
 
-// checkSameCluster fails if --peers or --join reach a node of another cluster and none of this directory's
-// cluster. Otherwise the node would silently ignore the flags. A foreign node is tolerated if a node of the
-// right cluster also responds, because another process may have taken over a port.
+// checkSameCluster fails if --peers or --join point to a different cluster than the one in the data
+// directory. Without this check, the node would silently ignore those flags. One response from the right
+// cluster is enough to pass, because an unrelated process may have taken over another node's port.
 func (n *Node) checkSameCluster(ctx context.Context) error {
 	if n.opts.Transport == nil {
 		return nil
@@ -161,7 +161,6 @@ func nonMembers(peers map[NodeID]string, members []meta.Member) (out []NodeID) {
 	return out
 }
 
-// self returns this node's member record.
 func (n *Node) self() meta.Member {
 	return meta.Member{RaftID: n.id().raftID, Node: n.opts.NodeID, Addr: n.opts.Addr}
 }
@@ -180,17 +179,16 @@ func (n *Node) createLog(seed Seed) error {
 // corruptDir is the subdirectory to which a corrupt metadata log is moved. It keeps only the most recent one.
 const corruptDir = "corrupt"
 
-// abandonTimeoutTicks is how long a node with a corrupt log looks for a controller with a
-// quorum before its start fails.
+// abandonTimeoutTicks is how long a node with a corrupt log looks for a healthy majority before its start fails.
 const abandonTimeoutTicks = 10 * electionTicks
 
-// abandonStableTicks is how long the controller must keep a majority without this node before this node
-// discards its corrupt log. It is longer than the controller takes to notice that a voter is down.
+// abandonStableTicks is how long the other voters must keep a majority before this node discards its
+// corrupt log. The wait gives the controller time to notice if one of those voters has just gone down.
 const abandonStableTicks = 4 * electionTicks
 
-// abandonLog moves a corrupt log aside if the other voters form a healthy majority. It also assigns a new
-// raft id, because under the old one the node could contradict a vote or acknowledgment that it has lost.
-// Without such a majority, it changes nothing and returns an error that wraps cause.
+// abandonLog moves a corrupt log aside, so that the node can rejoin with an empty one. The node gets a new raft
+// id, because under the old id it could contradict a vote or acknowledgment that it has forgotten. If the other
+// voters do not form a healthy majority, abandonLog changes nothing and returns an error that wraps cause.
 func (n *Node) abandonLog(ctx context.Context, cause error) error {
 	if !n.awaitOtherMajority(ctx) {
 		return fmt.Errorf("%w; this node is needed for a majority, or no controller is reachable: restore the directory, "+
@@ -198,8 +196,8 @@ func (n *Node) abandonLog(ctx context.Context, cause error) error {
 	}
 	n.opts.Logger.Error("metadata log is abandoned; entering the cluster anew", "error", cause)
 	old := n.id()
-	// Save the new raft id before moving the log. A crash in between leaves a log that belongs to another raft id,
-	// which the next start treats as corrupt again. The reverse order could leave the old id with an empty log.
+	// Save the new raft id before moving the log, so that a crash cannot leave the old id with an empty log. After
+	// a crash between the two steps, the next start finds a log of another raft id and treats it as corrupt again.
 	if err := n.newIdentity(identity{node: old.node, cluster: old.cluster, members: old.members}); err != nil {
 		return err
 	}
@@ -232,8 +230,7 @@ func (n *Node) moveAside() error {
 	return errors.Join(n.opts.FS.SyncDir(dir), n.opts.FS.SyncDir(n.opts.Dir))
 }
 
-// awaitOtherMajority polls the peers, and reports whether a controller had a majority without this
-// node for abandonStableTicks.
+// awaitOtherMajority reports whether a controller keeps a majority without this node for abandonStableTicks.
 func (n *Node) awaitOtherMajority(ctx context.Context) bool {
 	peers := map[NodeID]string{}
 	for _, m := range n.id().members {
@@ -261,14 +258,12 @@ func (n *Node) awaitOtherMajority(ctx context.Context) bool {
 	return false
 }
 
-// probeOtherMajority queries the peers once, and reports whether a controller has a majority without this node.
 func (n *Node) probeOtherMajority(ctx context.Context, peers map[NodeID]string) bool {
 	responses, _ := n.queryPeers(ctx, peers)
 	return n.hasOtherMajority(responses)
 }
 
-// hasOtherMajority reports whether one of the responses is from a controller that is in contact with a
-// majority of the voters, not counting this node.
+// hasOtherMajority reports whether a responding controller hears from a majority of voters, not counting this node.
 func (n *Node) hasOtherMajority(responses map[NodeID]helloResponse) bool {
 	for _, g := range responses {
 		others := slices.DeleteFunc(g.Active, func(id uint64) bool { return id == n.id().raftID })

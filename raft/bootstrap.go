@@ -32,7 +32,7 @@ type helloResponse struct {
 	Empty bool `json:"empty,omitempty"`
 	// Expects is the --cluster-id of a node without a log. A node that sets it never helps to create a new cluster.
 	Expects string `json:"expects,omitempty"`
-	// View is a hash of the initial cluster state (Seed) that a node without a log computed once all peers responded.
+	// View is a hash of the initial cluster state (Seed). A node without a log sets it once all peers have responded.
 	View    string        `json:"view,omitempty"`
 	Members []meta.Member `json:"members,omitempty"`
 	Leader  NodeID        `json:"leader,omitempty"`
@@ -75,7 +75,6 @@ func hashSeed(seed Seed) string {
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }
 
-// handleHello responds to a helloRequest.
 func (n *Node) handleHello(g helloRequest) helloResponse {
 	out := helloResponse{Self: n.self(), List: hashPeers(n.opts.Peers), Version: n.opts.Version}
 	if !n.launched.Load() {
@@ -158,9 +157,8 @@ func (n *Node) queryPeers(
 	return responded, errs
 }
 
-// bootstrap runs at the first start with --peers. It creates the cluster once every listed node reports
-// that it has no log, the same peer list and the same initial cluster state (Seed). If a peer already
-// belongs to the cluster, this node joins that cluster instead.
+// bootstrap creates the cluster at the first start with --peers. It waits until all listed nodes have no log, and
+// agree on the peer list and the initial state (Seed). If a peer already runs the cluster, this node joins instead.
 func (n *Node) bootstrap() {
 	var logged time.Time
 	for n.ctx.Err() == nil {
@@ -189,8 +187,8 @@ func (n *Node) bootstrap() {
 }
 
 // findOwnCluster reports whether a peer already runs this node's cluster, for example because this node
-// lost its data directory. It returns ErrForeign if a peer's address is used by a different cluster, that
-// is, by a node with an unexpected id or by a cluster that does not list this node.
+// lost its data directory. It returns ErrForeign if a peer belongs to a different cluster. Such a peer has
+// another node id than --peers says, or does not list this node as a member.
 func (n *Node) findOwnCluster(responses map[NodeID]helloResponse) (bool, error) {
 	found := false
 	for id, g := range responses {
@@ -212,7 +210,7 @@ func (n *Node) findOwnCluster(responses map[NodeID]helloResponse) (bool, error) 
 // setWaiting records why the node has not found or joined its cluster yet. Node.Waiting returns this error.
 func (n *Node) setWaiting(err error) { n.waiting.Store(&err) }
 
-// buildSeed builds a new cluster's initial state from the peers' responses, and reports whether all computed the same.
+// buildSeed builds a new cluster's initial state from the peers' responses. agreed means that all peers built the same.
 func (n *Node) buildSeed(
 	responses map[NodeID]helloResponse, errs map[NodeID]error,
 ) (seed Seed, agreed bool, reason string) {
@@ -268,8 +266,8 @@ func (n *Node) joinCluster() {
 
 // ensureMembership sends join requests until the local metadata lists this node at its current address.
 //
-// It gives up if another process stays active under the same node id for duplicateTicks. That is longer
-// than the controller takes to notice that this node's own previous process has stopped.
+// It gives up if another process stays active under the same node id for duplicateTicks. The delay is
+// needed after a restart, when the controller briefly still counts this node's previous process as active.
 func (n *Node) ensureMembership() {
 	var logged, takenSince time.Time
 	for n.ctx.Err() == nil {
@@ -344,9 +342,9 @@ func (n *Node) requestJoin() error {
 	return err
 }
 
-// learnMembers passes a peer's member list to the transport while the local metadata has no members,
-// because the node cannot even vote without their addresses. It holds the metadata lock (through View), so
-// that it cannot overwrite a newer list from the event loop.
+// learnMembers gives the transport a peer's member list, if the local metadata has no members yet. Without
+// their addresses, this node could not even vote. View holds the metadata lock during the update, so the
+// peer's list cannot overwrite a newer one from the event loop.
 func (n *Node) learnMembers(g helloResponse) {
 	if len(g.Members) == 0 {
 		return
@@ -376,7 +374,6 @@ func (n *Node) contactAddrs() []string {
 	return out
 }
 
-// sleep waits for d, or until ctx is done.
 func sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-time.After(d):

@@ -15,8 +15,8 @@ import (
 
 // Timeouts in ticks. The caller of Core.Tick decides how long a tick is; Node uses TickInterval.
 const (
-	// Heartbeats and their responses are half of an idle group's messages, so they are not sent on every
-	// tick. Five still fit into the shortest election timeout.
+	// The leader sends a heartbeat only on every second tick, because heartbeats and their responses are half
+	// of an idle cluster's messages. Five heartbeats still fit into the shortest election timeout.
 	heartbeatTicks = 2
 	electionTicks  = 10 // etcd raft randomizes the timeout to between 10 and 19
 )
@@ -47,7 +47,7 @@ type Core struct {
 	logged  appliedLog
 	// onRead receives the results of raft ReadIndex requests.
 	onRead func(etcd.ReadState)
-	// campaignIn counts the ticks until an early election after the leader's process exited (see Gone); 0 means none.
+	// campaignIn is the number of ticks until an early election, or 0. Gone sets it when the leader's process exits.
 	campaignIn int
 	// pendingErr is a fatal error that Step detected. The next Process call returns it.
 	pendingErr error
@@ -62,7 +62,7 @@ type CoreConfig struct {
 	Storage Storage
 	Fence   Fence
 	// Send receives the messages for other members. It must not block or call the core. A MsgSnap carries the
-	// result of Storage.Snapshot; during the call, the storage is still at that snapshot's log position.
+	// result of Storage.Snapshot. The storage does not change while Send runs.
 	Send func([]*pb.Message)
 	// Lock is held while the applied metadata (Core.Image) changes. It may be nil if no other goroutine reads it.
 	Lock sync.Locker
@@ -75,8 +75,7 @@ type CoreConfig struct {
 	// CompactEvery is the number of applied entries that triggers a log compaction. CompactKeep is the number
 	// of entries that a compaction keeps for lagging followers.
 	CompactEvery, CompactKeep uint64
-	// Hook, if set, is called before each step of Process. If it returns an error, the core stops at that
-	// step, which simulates a crash.
+	// Hook, if set, runs before each step of Process. An error from it stops the core there, which simulates a crash.
 	Hook func(Stage) error
 }
 
@@ -106,7 +105,7 @@ func NewCore(cfg CoreConfig) (*Core, error) {
 	if err != nil {
 		return nil, fmt.Errorf("load metadata: %w", err)
 	}
-	// The stored commit index may lag: Storage.Save skips updates of it alone. Every applied entry is committed.
+	// The stored commit index may be stale, because a change to it alone is not saved. Applied entries are committed.
 	b.Hard.Commit = new(max(b.Hard.GetCommit(), b.Applied.Index))
 	if b.Hard.GetCommit() > cfg.Storage.LastIndex() {
 		return nil, fmt.Errorf("%w: commit %d is beyond the last entry %d", ErrCorrupt,
@@ -170,7 +169,7 @@ func (c *Core) Step(m *pb.Message) {
 	if c.err != nil || c.pendingErr != nil || m.GetTo() != c.cfg.ID {
 		return
 	}
-	// A heartbeat's commit index never exceeds what this member has acknowledged, so a shorter log has lost entries.
+	// This member has acknowledged all entries up to a heartbeat's commit index. A shorter log has thus lost entries.
 	if last := c.cfg.Storage.LastIndex(); m.GetType() == pb.MsgHeartbeat && m.GetCommit() > last {
 		c.pendingErr = fmt.Errorf("%w: this node acknowledged entry %d, but its log ends at %d: the data directory is an older copy, "+
 			"or the disk lost synced writes; start this node with --join and an empty data directory", ErrCorrupt, m.GetCommit(), last)
@@ -184,9 +183,9 @@ func (c *Core) Step(m *pb.Message) {
 // Campaign starts an election immediately.
 func (c *Core) Campaign() error { return c.rn.Campaign() }
 
-// Propose proposes an encoded command. It fails if this member is not the leader, or if raft drops the
-// proposal, for example because too much is uncommitted. Otherwise the result goes to OnResult. If the leader
-// changes first, the command may or may not be applied later.
+// Propose proposes an encoded command, whose result later goes to OnResult. It fails if this member is not
+// the leader, or if raft drops the proposal, for example because too many entries are uncommitted. If the
+// leader changes before the result arrives, the command may or may not be applied.
 func (c *Core) Propose(cmd []byte) error {
 	if c.err != nil {
 		return c.err

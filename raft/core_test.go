@@ -339,8 +339,8 @@ func TestCrashAtEachStage(t *testing.T) {
 	}
 }
 
-// Before a message is sent, the term, vote or entries that it depends on are recorded in the Fence, the
-// durable record of how far the log has been written.
+// A message is sent only after the term, vote and entries that it depends on are durable. The test checks
+// this through the Fence, which records how far the log has been synced.
 func TestPromisesAreFenced(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 3)
 	s := newSimulation(t, 3, 1, 2, 3)

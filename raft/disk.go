@@ -27,9 +27,9 @@ import (
 //	fence      see fenceFile
 //	snap/      snapshots being received
 //
-// Only the entries between the positions in the keys s and h are valid. Truncating the log at either end is
-// therefore one small transaction, and the stale entries are deleted later. Installing a snapshot fills a
-// new state directory, and then switches key s to that directory in one transaction.
+// The keys s and h say where the log starts and ends, and entries outside that range are ignored. Truncating the
+// log at either end therefore takes one small transaction, and the stale entries are deleted later. Installing a
+// snapshot fills a new state directory, and then points key s to that directory in one transaction.
 type Disk struct {
 	files   vfs.FS
 	dir     string
@@ -126,8 +126,8 @@ func newDisk(o diskOptions) *Disk {
 	return d
 }
 
-// checkUnfenced returns the error for a directory without a fence file: errFresh, or ErrCorrupt if it has a
-// log, because the fence file is always created before the log.
+// checkUnfenced returns the error for a directory without a fence file. Normally that is errFresh. If the
+// directory has a log, it is ErrCorrupt, because the fence file is always created before the log.
 func (d *Disk) checkUnfenced() error {
 	names, err := d.files.ReadDir(d.dir)
 	if err != nil {
@@ -185,7 +185,6 @@ func (d *Disk) openKV(name string, ballast int64) (*kv.DB, error) {
 	return db, translateStoreError(err)
 }
 
-// translateStoreError wraps package kv's ErrCorrupt and ErrDiskFull in this package's sentinels.
 func translateStoreError(err error) error {
 	switch {
 	case errors.Is(err, kv.ErrCorrupt):

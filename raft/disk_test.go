@@ -28,8 +28,8 @@ func testSeed() Seed {
 	return Seed{Members: []meta.Member{{RaftID: testRaftID, Node: 1, Addr: "a"}, {RaftID: 78, Node: 2, Addr: "b"}}}
 }
 
-// testMinFree returns the MinFree option for tests. Except in long test runs, it turns off the free space
-// check, and with it the costly preallocation of files.
+// testMinFree returns the MinFree option for tests. In short test runs, it turns off the free space check.
+// That also turns off the costly preallocation of files.
 func testMinFree() int64 { return long.Size[int64](-1, 0) }
 
 func diskOpts(dir string) diskOptions {
@@ -103,7 +103,7 @@ func copyDir(t testing.TB, from string) string {
 }
 
 // copyFile copies a file up to its first chunk of zeros, because the rest of a preallocated Badger file is empty.
-// Only long test runs extend the copy to its full size, because Badger reads the whole file when it opens.
+// Long test runs also extend the copy to its full size. Short runs skip that, because Badger would read all of it.
 func copyFile(from, to string) error {
 	in, err := os.Open(from)
 	if err != nil {

@@ -143,9 +143,9 @@ func (d *Disk) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	return out, nil
 }
 
-// Save implements Storage. Entries that do not fit into one transaction are split across several. A crash
-// between them leaves a consistent log, because every transaction also stores the last index and the hard
-// state (term, vote and commit index), and the hard state only moves forward.
+// Save implements Storage. Entries that do not fit into one transaction are split across several. Each
+// transaction also stores the log's last index and the new hard state, so a crash between them leaves a
+// consistent log. Storing the hard state before the remaining entries is safe, because it only moves forward.
 func (d *Disk) Save(entries []*pb.Entry, hard *pb.HardState) error {
 	if len(entries) > 0 {
 		if first := entries[0].GetIndex(); first <= d.start.Index || first > d.last.Index+1 {
@@ -211,8 +211,8 @@ func (d *Disk) Compact(index uint64) error {
 	return d.dropBelow(from, index)
 }
 
-// dropBelow deletes the log entries up to and including index, in transactions of limited size. The scan
-// starts at the key from, so that it can skip Badger's tombstones from earlier deletions.
+// dropBelow deletes the log entries up to and including index, in transactions of limited size. from is the
+// first key to scan. Passing it avoids a scan over the tombstones that earlier deletions left in Badger.
 func (d *Disk) dropBelow(from []byte, index uint64) error {
 	var keys [][]byte
 	s := d.log.Snapshot()

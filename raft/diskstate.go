@@ -15,8 +15,8 @@ import (
 	"github.com/chroniklog/chronik/storage/kv"
 )
 
-// stateDigest counts the keys of the applied state and sums the hashes of its key-value pairs, to detect a
-// missing key. Badger's own checksums cannot do that, because they only cover the values that it returns.
+// stateDigest detects a missing key in the applied state. It holds the number of keys and the sum of the hashes of
+// all key-value pairs. Badger's own checksums are not enough, because they cover only the values that still exist.
 type stateDigest struct{ keys, sum uint64 }
 
 func (t *stateDigest) add(k, v []byte) { t.keys++; t.sum += pairHash(k, v) }

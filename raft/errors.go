@@ -26,13 +26,11 @@ var (
 	ErrLastVoter = errors.New("the last voter can't be removed")
 	// ErrNodeIDTaken means that another running process uses this node id.
 	ErrNodeIDTaken = errors.New("node id is taken")
-	// ErrForeign means that the data directory, or a node in --peers or --join, belongs to a
-	// different cluster than expected.
+	// ErrForeign means that the data directory, or a node in --peers or --join, belongs to an unexpected cluster.
 	ErrForeign = errors.New("cluster mismatch")
 )
 
-// NotControllerError is ErrNotController with the controller's node id, 0 if
-// none is known.
+// NotControllerError is ErrNotController with the controller's node id, which is 0 if no controller is known.
 type NotControllerError struct{ Leader meta.NodeID }
 
 func (e *NotControllerError) Error() string {

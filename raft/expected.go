@@ -22,8 +22,8 @@ func (n *Node) checkExpected() error {
 	return nil
 }
 
-// handshakeClusterID returns the cluster id to send in handshakes: known (from the log) if set, otherwise
-// Options.ClusterID. The fallback makes other clusters reject this node before it has any data.
+// handshakeClusterID returns the cluster id to send in handshakes. known is the id that the node has learned, if
+// any. Until then Options.ClusterID is sent, so that other clusters reject this node even while it has no data.
 func (n *Node) handshakeClusterID(known string) string { return cmp.Or(known, n.opts.ClusterID) }
 
 // rejoin makes a node that has no log join the cluster named by --cluster-id. It creates the log only after

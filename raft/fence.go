@@ -48,10 +48,11 @@ func createFence(files vfs.FS, dir string) error {
 	return files.SyncDir(dir)
 }
 
-// openFence opens the fence file and returns the newest log position (Mark) in it, or the zero Mark if
-// there is none. It rewrites and syncs that Mark, because the previous process may have failed to sync it,
-// and the next Write overwrites the file's only other Mark. It returns fs.ErrNotExist if the file is
-// missing, and ErrCorrupt if neither of the file's two slots is valid.
+// openFence opens the fence file and returns the newest log position (Mark) in it, or the zero Mark if there is
+// none. It returns fs.ErrNotExist if the file is missing, and ErrCorrupt if neither of its two slots is valid.
+//
+// It also rewrites and syncs the newest Mark, in case the previous process failed to sync it. Otherwise a
+// crash during the next Write, which overwrites the other slot, could leave no valid Mark.
 func openFence(files vfs.FS, dir string) (*fenceFile, Mark, error) {
 	name := path.Join(dir, fenceName)
 	f, err := files.Open(name)

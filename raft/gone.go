@@ -12,18 +12,18 @@ import (
 	"github.com/chroniklog/chronik/raft/wire"
 )
 
-// Followers can detect that the leader's process has exited without waiting for an election timeout: its
-// connections close and its address refuses new ones. This can be wrong (an address change, a firewall), but
-// that is harmless. A follower that forgets a live leader cannot win a vote while the others still hear from
-// that leader, and the next heartbeat corrects it.
+// A follower need not wait for an election timeout when the leader's process exits. It notices the exit
+// because the leader's connections close and its address refuses new ones. A false alarm, caused by a
+// firewall or an address change, is harmless. The follower cannot win an election while the other voters
+// still hear from the leader, and it follows the leader again at the next heartbeat.
 
-// graceTicks is the delay between noticing that the leader is down and campaigning. It gives the other
-// voters time to notice too, because they grant no vote until they do. In the order of their raft ids, each
-// voter waits graceTicks longer than the previous one, so that the first wins before the second campaigns.
+// graceTicks is how long a follower waits to campaign after it notices that the leader is down. The other
+// voters need that time, because they grant no vote until they have noticed too. To avoid split votes, the
+// voters take turns in the order of their raft ids, graceTicks apart.
 const graceTicks = 2
 
-// Gone reports that a member's process seems to have exited. If it was the leader, this member forgets it and
-// schedules an early election. Voters campaign in the order of their raft ids.
+// Gone notifies the core that the process of member id seems to have exited. If id is the leader, the core
+// forgets that leader and schedules an early election. Voters campaign in the order of their raft ids.
 func (c *Core) Gone(id uint64) {
 	st := c.rn.BasicStatus()
 	if c.err != nil || st.Lead != id || st.RaftState != etcd.StateFollower {

@@ -23,8 +23,8 @@ type identity struct {
 	raftID  uint64
 	node    NodeID
 	cluster string
-	// members is the last known member list. A node whose log is corrupt asks these members whether they have
-	// a healthy majority without it, in which case it can discard the log and rejoin.
+	// members is the last known member list. If the log is corrupt, the node uses this list to find its
+	// peers. It discards the log and rejoins only if those peers have a healthy majority without it.
 	members []meta.Member
 }
 

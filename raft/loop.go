@@ -110,7 +110,6 @@ func (n *Node) dropSnapshots() {
 	n.membership.snapshotFiles = n.membership.snapshotFiles[:0]
 }
 
-// propose passes a proposal to the core, or rejects it if the disk is too full.
 func (n *Node) propose(p *proposal) {
 	if err := n.disk.CheckSpace(int(max(n.opts.MinFree, 0)) + len(p.cmd)); err != nil {
 		n.waiters.reject(p, err)

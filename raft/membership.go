@@ -45,8 +45,7 @@ func (m *membership) isActive(id uint64) bool {
 	return ok && m.ticks-at <= inactiveTicks
 }
 
-// canDetectInactive reports whether this node has been the controller long enough to conclude
-// that a silent member is down.
+// canDetectInactive reports whether this node has been the controller long enough to treat a silent member as down.
 func (m *membership) canDetectInactive() bool {
 	return m.lastActive != nil && m.ticks-m.leaderSince > inactiveTicks
 }
@@ -136,8 +135,8 @@ func (n *Node) reconcileVoters() {
 }
 
 // nextVoterChange returns the promotions, demotions and removals to propose next, or nil. They take effect
-// together, by joint consensus. A voter set that survives the loss of any one rack is only replaced by
-// another such set, so the changes cannot oscillate.
+// together, by joint consensus. Once the voters can survive the loss of any one rack, later changes keep
+// that property. This rule keeps successive changes from undoing each other.
 func nextVoterChange(voters, learners []candidate, controller uint64) []*pb.ConfChangeSingle {
 	if changes := promote(voters, learners); changes != nil {
 		return changes
@@ -156,14 +155,14 @@ type candidate struct {
 	active     bool // heard from recently
 	ready      bool // active and caught up
 	catchingUp bool // not ready, but active or not yet known to be down
-	// rackPending is true if racks are in use and the node has not reported its rack, or lack of one, yet.
+	// rackPending is true if racks are in use and the node has not yet reported whether it has one.
 	rackPending bool
 }
 
-// promote decides which learners become voters. A node that lost its log rejoins as a learner with a new
-// raft id; once caught up, that learner replaces the node's old voter. Otherwise the number of voters is
-// kept odd, because two voters are less available than one. No voters are added if a set that survives the
-// loss of any one rack would lose that property.
+// promote decides which caught-up learners become voters. A node that lost its log has priority: it rejoins
+// as a learner with a new raft id, and that learner replaces the node's old voter. Other learners are
+// promoted only to reach an odd number of voters, because two voters, for example, are less available than
+// one. If the voters can survive the loss of any one rack, promote adds no voters that would break this.
 func promote(voters, learners []candidate) []*pb.ConfChangeSingle {
 	order := func(a, b candidate) int { return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.id, b.id)) }
 	slices.SortFunc(voters, order)
@@ -235,10 +234,10 @@ func leastCrowded(learners, voters []candidate) candidate {
 	return slices.MinFunc(learners, func(a, b candidate) int { return cmp.Compare(rackmates(a, voters), rackmates(b, voters)) })
 }
 
-// spreadVoters reduces the number of voters in a rack whose loss would cost the quorum. It swaps one of
-// them for a learner whose rack has at least two voters fewer. Without such a learner, it demotes two of
-// them if the voters span at least three racks: 1+1+1 voters survive the loss of any rack, but 3+1+1 do
-// not. For safety, it does nothing until all voters are caught up. It never demotes the controller.
+// spreadVoters takes voters out of a rack whose loss would leave no majority. It prefers to swap one of them for
+// a learner from a rack with at least two fewer voters. If there is no such learner and the voters span three or
+// more racks, it demotes two voters instead. For example, 3+1+1 voters per rack become 1+1+1, which survive the
+// loss of any rack. It does nothing until all voters are caught up, and never demotes the controller.
 func spreadVoters(voters, learners []candidate, controller uint64) []*pb.ConfChangeSingle {
 	unsettled := func(c candidate) bool { return !c.ready || c.rackPending }
 	surplus := slices.DeleteFunc(slices.Clone(voters), func(v candidate) bool { return v.id == controller || !holdsQuorum(v, voters) })
@@ -258,9 +257,9 @@ func spreadVoters(voters, learners []candidate, controller uint64) []*pb.ConfCha
 	return []*pb.ConfChangeSingle{demotion, confChange(pb.ConfChangeAddLearnerNode, surplus[len(surplus)-2].id)}
 }
 
-// demote turns one voter into a learner if the number of voters is even, as after a removal. Two voters need both to be
-// up for any change, even to remove one of them, whereas a single voter works without its learner. demote prefers a
-// voter that is down or lagging, then one in the rack with the most voters. It never picks the controller.
+// demote turns one voter into a learner if the number of voters is even, as after a removal. This matters most with
+// two voters: both must be up to commit anything, whereas a single voter does not need its learner. demote prefers
+// a voter that is down or lagging, then one in the rack with the most voters. It never picks the controller.
 func demote(voters []candidate, controller uint64) []*pb.ConfChangeSingle {
 	if len(voters)%2 != 0 {
 		return nil
@@ -291,8 +290,8 @@ func confChange(t pb.ConfChangeType, id uint64) *pb.ConfChangeSingle {
 	return &pb.ConfChangeSingle{Type: t.Enum(), NodeId: new(id)}
 }
 
-// joinChange returns the configuration change that adds m as a learner and removes any other learner with its node
-// id. If m is already a member, the change only updates its address, or is nil if the address is unchanged.
+// joinChange returns the configuration change that adds m as a learner. The change also removes older learners with
+// m's node id. If m is already a member, the change only updates its address, and is nil if the address is the same.
 func joinChange(m meta.Member, present []meta.Member, conf *pb.ConfState) *pb.ConfChangeV2 {
 	i := slices.IndexFunc(present, func(p meta.Member) bool { return p.RaftID == m.RaftID })
 	cc := &pb.ConfChangeV2{Context: encodeMembers([]meta.Member{m})}
@@ -334,9 +333,9 @@ func leaveChange(node NodeID, present []meta.Member, conf *pb.ConfState) (*pb.Co
 	return cc, nil
 }
 
-// addReplacement extends the removal cc with the promotion of a caught-up learner, if an even number of voters
-// would remain. Otherwise two voters, which tolerate no failure, could be left until the next periodic check. wait
-// is true if no learner is caught up yet but one is catching up; the caller should then postpone the removal.
+// addReplacement keeps the number of voters odd when cc removes a voter. It adds the promotion of a
+// caught-up learner to cc. Without that, three voters would drop to two for a while, and two voters tolerate
+// no failure. If wait is true, a learner is still catching up, and the caller should postpone the removal.
 func addReplacement(cc *pb.ConfChangeV2, voters, learners []candidate) (change *pb.ConfChangeV2, wait bool) {
 	stays := func(m candidate) bool {
 		return !slices.ContainsFunc(cc.Changes, func(c *pb.ConfChangeSingle) bool { return c.GetNodeId() == m.id })

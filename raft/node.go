@@ -24,7 +24,7 @@ type Node struct {
 	// imageMu guards image. Only the event loop (Node.run) writes to the image.
 	imageMu sync.RWMutex
 	image   *meta.Image
-	seq     atomic.Uint64 // copy of image.Seq(), which Propose reads without imageMu to fill in meta.Request.Seq
+	seq     atomic.Uint64 // copy of image.Seq(), so that Propose can read it without taking imageMu
 
 	// Once the event loop has started, only it may use core and disk.
 	core *Core
@@ -43,12 +43,11 @@ type Node struct {
 	unreachableLeader atomic.Uint64 // raft id of the leader if sending to it failed
 	membersUpdated    broadcast
 	ready             chan struct{}
-	// The channel refused receives the error with which the cluster permanently rejected this node. The field
-	// waiting holds the reason why the node has not joined yet.
+	// refused and waiting say why this node has not joined its cluster; see the methods Refused and Waiting.
 	refused chan error
 	waiting atomic.Pointer[error]
-	// launched is true once the log is open. Until then, seedHash is a hash of the initial voters with which
-	// this node would create the cluster. Nodes compare these hashes to agree on the initial voters.
+	// launched is true once the log is open. Before that, the nodes of a new cluster must agree on its
+	// initial state (Seed). They do so by comparing hashes of it, and seedHash is this node's hash.
 	launched   atomic.Bool
 	seedHash   atomic.Pointer[string]
 	snapshotMu sync.Mutex // held while a snapshot is being received
@@ -73,8 +72,8 @@ type Status struct {
 	Voters, Learners []NodeID
 	// Changing is true during joint consensus, when a majority of the old voters is also required.
 	Changing bool
-	// Alone is the time at which this node lost contact with the controller. It is zero while a controller is
-	// known, and until the first controller is known.
+	// Alone is the time at which this node lost contact with the controller. It is zero if the node knows a
+	// controller now, or has not known one since it started.
 	Alone  time.Time
 	State  string // "booting", "StateFollower", "StateLeader", …
 	RaftID uint64
@@ -85,9 +84,8 @@ type Status struct {
 // Controller reports whether this node is the controller, that is, the raft leader.
 func (s Status) Controller() bool { return s.leader != 0 && s.leader == s.RaftID }
 
-// Open starts a node. For a sole voter or an existing member it opens the log, which can fail with ErrCorrupt
-// or ErrDiskFull. If the node must first find its cluster, Open returns immediately and the search continues
-// in the background; see Ready.
+// Open starts a node. A sole voter or an existing member opens its log here, which can fail with ErrCorrupt
+// or ErrDiskFull. Any other node must first find its cluster, and does so in the background; see Ready.
 func Open(ctx context.Context, o Options) (*Node, error) {
 	if err := o.defaults(); err != nil {
 		return nil, err
@@ -190,9 +188,9 @@ func (n *Node) View(f func(*meta.Image)) {
 // Status returns the node's state as of the last iteration of the event loop.
 func (n *Node) Status() Status { return *n.status.Load() }
 
-// Turns returns the number of event loop iterations so far. A healthy loop iterates at least once per
-// tick. busy is false when the loop is not expected to run: before the log is open, and after the
-// node has closed or failed.
+// Turns returns the number of event loop iterations so far, so that a caller can detect a stuck loop. A
+// healthy loop iterates at least once per tick. busy is false if the loop is not expected to run: the log
+// is not open yet, or the node has closed or failed.
 func (n *Node) Turns() (turns uint64, busy bool) {
 	return n.turns.Load(), n.launched.Load() && n.ctx.Err() == nil
 }

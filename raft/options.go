@@ -46,8 +46,8 @@ type Options struct {
 	// ClusterID, if set, is the existing cluster that this node belongs to. The node then never creates a
 	// cluster, joins a different one or opens the log of a different one.
 	ClusterID string
-	// Version is the newest format version of metadata commands that this node supports. A new cluster starts with the
-	// lowest Version of its initial voters, if all of them set one. Zero advertises none, like an older release.
+	// Version is the newest format version of metadata commands that this node supports. Zero advertises no
+	// version, as older releases do. A new cluster starts with the lowest Version among its initial voters.
 	Version byte
 	// Transport connects to the other nodes. It may be nil for a sole voter. The node closes it.
 	Transport Transport
@@ -82,7 +82,7 @@ type Options struct {
 type Metrics struct {
 	// Round receives the duration of one Core.Process call: save, sync, send and apply.
 	Round func(took time.Duration)
-	// Proposed receives the duration of one Propose call. answered means that the state machine applied or rejected it.
+	// Proposed receives the duration of a Propose call, and whether the state machine processed the command.
 	Proposed func(took time.Duration, answered bool)
 	// Installed, if not nil, is called for each snapshot that the node has installed.
 	Installed func()

@@ -103,11 +103,13 @@ func (w *waiters) failAll(err error) {
 	}
 }
 
-// Propose submits a command to the controller, from any node, and returns its result once the controller has
-// applied it durably. Use Await to wait until this node has applied it too. The error of a rejected command
-// wraps a sentinel of package meta. After ErrNoController, ErrBusy, ErrDiskFull, ErrClosed or
-// meta.ErrNotAgreed, the command was not applied. After ErrOutcomeUnknown, it may have been applied or may be
-// later. Propose retries with the same request id until ctx is done or Options.ProposeTimeout expires.
+// Propose submits a command to the controller, and can be called on any node. It returns the result once the
+// controller has applied the command durably. Use Await to wait until this node has applied it too. Propose
+// retries with the same request id until ctx is done or Options.ProposeTimeout expires.
+//
+// If the state machine rejects the command, the error wraps a sentinel of package meta. After ErrNoController,
+// ErrBusy, ErrDiskFull, ErrClosed or meta.ErrNotAgreed, the command was not applied. After ErrOutcomeUnknown, it
+// may have been applied, or may still be applied later.
 func (n *Node) Propose(ctx context.Context, cmd meta.Command) (meta.Result, error) {
 	req := meta.Request{TimeMs: n.opts.Now().UnixMilli()}
 	if _, err := rand.Read(req.ID[:]); err != nil {
@@ -184,7 +186,8 @@ func (n *Node) proposeWithRetry(ctx context.Context, req meta.Request, cmd meta.
 			return meta.Result{}, n.noController()
 		}
 		if raw == nil && s.leader != 0 {
-			// Encode only once a leader is known. Before that, the local metadata may be too stale for deduplication by Seq.
+			// Seq shows how old the request is, and a request that is too old to deduplicate is rejected. So set
+			// Seq only once a leader is known. Before that, the local value may be far behind.
 			req.Seq = n.seq.Load()
 			n.View(func(m *meta.Image) { req.Version = m.Version() })
 			if req.Version < meta.Needs(cmd) {
@@ -202,8 +205,8 @@ func (n *Node) proposeWithRetry(ctx context.Context, req meta.Request, cmd meta.
 		case errors.Is(err, errUncertain):
 			sent = true
 		case !errors.Is(err, errNotLeader) && !errors.Is(err, errDropped):
-			// Requests are deduplicated, so a rejection by the state machine also covers earlier attempts,
-			// unless the request has left the deduplication window.
+			// If an earlier attempt had been applied, deduplication would have returned its result. So a
+			// rejection by the state machine is definite, unless the request is too old to deduplicate.
 			if sent && (r.Code == 0 || errors.Is(err, meta.ErrRequestExpired)) {
 				return r, fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 			}

@@ -9,7 +9,7 @@ import (
 )
 
 // After Propose and Await return on a follower, the follower's metadata includes the command's effect.
-// Otherwise a broker that has just registered could act on its old epochs.
+// Otherwise a node that has just registered could still act on the metadata from before its registration.
 func TestAwaitShowsResult(t *testing.T) { inVirtualTime(t, testAwaitShowsResult) }
 
 func testAwaitShowsResult(t *testing.T) {
@@ -38,8 +38,8 @@ func testAwaitShowsResult(t *testing.T) {
 	}
 }
 
-// Propose rejects a command that the previous release cannot read, until the cluster has recorded that all
-// nodes support the command's format version.
+// Propose rejects a command in a format that the previous release cannot read. It accepts the command once
+// the cluster has recorded that every node supports that format.
 func TestConditionsNeedAgreement(t *testing.T) { inVirtualTime(t, testConditionsNeedAgreement) }
 
 func testConditionsNeedAgreement(t *testing.T) {

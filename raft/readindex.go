@@ -47,8 +47,8 @@ type Log interface {
 // AwaitCommitted waits until log has applied everything that was committed before the call. It
 // waits through an election, and returns ErrNoController if no majority confirms a controller.
 //
-// ReadIndex is an optional method of log, because the public interfaces that wrap a Node do not have it. Without
-// it, AwaitCommitted trusts the commit index that the controller reports, with no confirmation by a majority.
+// AwaitCommitted uses log's ReadIndex method if there is one. The public interfaces that wrap a Node lack that
+// method. For those, AwaitCommitted trusts the controller's commit index without confirmation by a majority.
 func AwaitCommitted(ctx context.Context, log Log) error {
 	limited, cancel := context.WithTimeout(ctx, leaderlessTimeout)
 	defer cancel()

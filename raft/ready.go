@@ -14,10 +14,10 @@ import (
 // HasReady reports whether Process has work to do.
 func (c *Core) HasReady() bool { return c.err == nil && (c.pendingErr != nil || c.rn.HasReady()) }
 
-// Process handles one etcd raft Ready, in the order that raft's safety requires. New entries and hard state
-// are synced, and their position is recorded in the Fence, before any message that depends on them is sent.
-// Committed entries are applied durably before raft counts them as applied. Any error is fatal: the
-// contents of the disk are then unknown, and the process must exit.
+// Process handles one etcd raft Ready, in the order that raft's safety requires. First it syncs new entries
+// and hard state, and records their position in the Fence. Only then does it send messages. Committed
+// entries are applied durably before raft counts them as applied. Any error is fatal: the contents of the
+// disk are then unknown, and the process must exit.
 func (c *Core) Process() error {
 	switch {
 	case c.err != nil:
@@ -118,8 +118,8 @@ func (c *Core) emit(events []meta.Event) {
 	}
 }
 
-// compact deletes old entries once enough have accumulated. To avoid sending a snapshot, a leader keeps the entries
-// that its slowest active follower needs, until the log reaches four times the length that triggers compaction.
+// compact deletes old entries once enough have accumulated. A leader keeps the entries that an active follower still
+// needs, to avoid sending it a snapshot. It stops doing so once the log is four times its usual maximum length.
 func (c *Core) compact() error {
 	first := c.cfg.Storage.FirstIndex()
 	if c.applied.Index < first+c.cfg.CompactEvery+c.cfg.CompactKeep {

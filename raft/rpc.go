@@ -11,8 +11,8 @@ import (
 	"github.com/chroniklog/chronik/raft/wire"
 )
 
-// The first byte of a request between nodes selects the method. A node that is not the controller never forwards a
-// request that needs the controller; it responds with outcomeNotLeader. The comments show "request → response".
+// The first byte of a request between nodes selects the method. Only the controller serves methods other than
+// methodHello. Other nodes respond with outcomeNotLeader instead of forwarding. The comments show "request → response".
 const (
 	methodHello   = 'h' // JSON helloRequest → JSON helloResponse
 	methodPropose = 'p' // encoded command → outcome, meta.Result
@@ -121,8 +121,7 @@ func (n *Node) Answer(ctx context.Context, request []byte) ([]byte, error) {
 	return nil, fmt.Errorf("unknown method %q; upgrade this node", request[0])
 }
 
-// proposeForwarded proposes a command that another node forwarded. It fails unless
-// this node is the controller.
+// proposeForwarded proposes a command that another node forwarded. It fails unless this node is the controller.
 func (n *Node) proposeForwarded(ctx context.Context, raw []byte) (meta.Result, error) {
 	if _, _, err := meta.Decode(raw); err != nil {
 		return meta.Result{}, err

@@ -5,14 +5,15 @@ import (
 	"sync"
 )
 
-// generations lets EndStalled cancel old calls only. Calls that start between two EndStalled calls share a context.
+// generations groups the waiting Propose and Await calls by age, so that EndStalled can cancel only the old
+// ones. All calls that start between two runs of EndStalled share one context.
 type generations struct {
 	mu                      sync.Mutex
 	current                 context.Context // context for new calls; created on demand by join
 	endCurrent, endPrevious context.CancelFunc
 }
 
-// join returns the context for a call that starts now. The second EndStalled call from now cancels that context.
+// join returns the context for a call that starts now. That context survives one run of EndStalled, but not two.
 func (g *generations) join() context.Context {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -22,8 +23,8 @@ func (g *generations) join() context.Context {
 	return g.current
 }
 
-// EndStalled cancels the Propose and Await calls that have been waiting since before the previous EndStalled call.
-// They fail as if they had timed out. Shutdown calls it periodically, so that stuck calls cannot block the exit.
+// EndStalled keeps stuck Propose and Await calls from blocking a shutdown. Run it periodically while shutting down.
+// Each run cancels the calls that were already waiting at the previous run. They fail as if they had timed out.
 func (n *Node) EndStalled() {
 	g := &n.calls
 	g.mu.Lock()

@@ -18,10 +18,10 @@ var ErrStranded = errors.New("the metadata quorum is lost")
 // relocation is a change of a member's address that is not in the log yet.
 type relocation struct{ oldAddr, newAddr string }
 
-// recordNewAddr handles a member that reports a different address than the metadata log has. It overrides
-// the logged address only if that is needed to elect a controller, or to reach a controller that has itself
-// moved. Otherwise it ignores the report: the log will carry the new address, and the report may come from
-// a process that runs on a copy of the member's data directory.
+// recordNewAddr handles a member that reports a different address than the metadata log has. Normally the
+// report is ignored, because it may come from a process that runs on a copy of the member's data directory.
+// A member that really moved registers its address through the controller. The reported address is used
+// right away only if there is no controller, or if the member is the controller and is unreachable.
 func (n *Node) recordNewAddr(m meta.Member) {
 	if s := n.Status(); m.Addr == "" || s.Leader != 0 && (s.leader != m.RaftID || n.controllerReachable()) {
 		return
@@ -46,10 +46,10 @@ func (n *Node) recordNewAddr(m meta.Member) {
 	})
 }
 
-// respondsAtAddr reports whether m still responds at m.Addr. If so, a process that claims its identity at
-// another address runs on a copy of its directory, and must not replace m during an election.
+// respondsAtAddr reports whether m still responds at m.Addr. If it does, m has not moved. Any other process
+// that claims to be m then runs on a copy of m's data directory, and must not take m's place.
 func (n *Node) respondsAtAddr(m meta.Member) bool {
-	ctx, cancel := context.WithTimeout(n.ctx, probeTimeout/2) // a peer's helloRequest may be waiting for this check
+	ctx, cancel := context.WithTimeout(n.ctx, probeTimeout/2) // a peer may be waiting for this node, up to probeTimeout
 	defer cancel()
 	g, err := n.sendHello(ctx, m.Addr, meta.Member{}) // anonymous, so the peer does not probe this node in turn
 	return err == nil && g.Self == m
@@ -120,8 +120,8 @@ func (n *Node) discoverPeers() {
 	}
 }
 
-// checkStranded returns ErrStranded if so many voters responded with a new raft id, and thus have lost their
-// logs, that no known voter set can reach a majority.
+// checkStranded returns ErrStranded if too many voters have lost their logs for a majority ever to form
+// again. A voter that has lost its log is recognized by the new raft id in its response.
 func (n *Node) checkStranded(responses []helloResponse) error {
 	own := helloResponse{Self: n.self(), Leader: n.Status().Leader, Electors: n.Status().voters}
 	n.View(func(m *meta.Image) { own.Members = m.Members() })

@@ -58,8 +58,8 @@ func testMembersThatMoved(t *testing.T) {
 	}
 }
 
-// A node was down while the other members changed their addresses. When it receives messages from the
-// controller but cannot reach it at the old address, it looks up the new one.
+// The other members change their addresses while one node is down. After its restart, that node receives
+// the controller's messages but cannot reply to the old address. It must then look up the new one.
 func TestMemberHearsFromAMovedController(t *testing.T) {
 	inVirtualTime(t, testMemberHearsFromAMovedController)
 }

@@ -9,8 +9,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// Transport carries messages between nodes. Its methods are safe for concurrent use, and
-// only Call and Close block.
+// Transport carries messages between nodes. Its methods are safe for concurrent use, and only Call and Close block.
 type Transport interface {
 	// Start begins delivering the messages that are addressed to self to the handler h. It may be called again
 	// with the same handler, to change the node's raft id.

@@ -87,7 +87,6 @@ func (l *link) run(class wire.Class, queue chan *pb.Message) {
 	}
 }
 
-// handleSendFailure reports the member as unreachable, drops the queued messages and waits for linkPause.
 func (l *link) handleSendFailure(queue chan *pb.Message) {
 	l.t.h.Unreachable(l.member.RaftID)
 	for range cap(queue) {

@@ -18,18 +18,17 @@ import (
 // ErrUnreachable means that the request of a Call was not sent.
 var ErrUnreachable = wire.ErrUnreachable
 
-// Capacities of one member's outgoing queues, in messages. etcd raft also limits the bytes in
-// flight (maxInflightBytes).
+// Capacities of one member's outgoing queues, in messages. etcd raft also limits the bytes (maxInflightBytes).
 const (
 	controlQueue = 256
 	bulkQueue    = 512
-	// maxWireMessage limits a received message. A single entry may make one larger than maxMessageBytes.
+	// maxWireMessage limits a received message. One large entry can make a message exceed maxMessageBytes.
 	maxWireMessage = 4 << 20
 )
 
-// WireTransport implements Transport on a wire.Endpoint. Each member has one connection for votes,
-// heartbeats and acknowledgments, and one for entries. Snapshots and RPCs use further connections. The
-// endpoint also carries traffic other than raft's, so its creator must close it, after closing the node.
+// WireTransport implements Transport on a wire.Endpoint. Each member has one connection for votes, heartbeats
+// and acknowledgments, and one for entries. Snapshots and RPCs use further connections. The transport does
+// not close the endpoint, which also carries other traffic. The caller must do that after closing the node.
 type WireTransport struct {
 	ep     *wire.Endpoint
 	logger *slog.Logger
@@ -45,8 +44,7 @@ type WireTransport struct {
 	group sync.WaitGroup
 }
 
-// NewWireTransport returns a transport on ep, which may already be serving. Incoming raft connections
-// are rejected until Start.
+// NewWireTransport returns a transport on ep, which may already be serving. It rejects raft connections until Start.
 func NewWireTransport(ep *wire.Endpoint, logger *slog.Logger) *WireTransport {
 	logger = cmp.Or(logger, slog.New(slog.DiscardHandler))
 	t := &WireTransport{ep: ep, logger: logger, caller: ep.NewCaller(wire.ClassCall), members: map[uint64]*link{}}
