@@ -2,17 +2,17 @@ package http1
 
 import "context"
 
-// Await lets the event loop serve other connections until done is closed. It may return earlier, so the
-// caller must still wait for done afterwards. Call it on the handler's goroutine, with the request's context
-// or one derived from it.
+// Await lets the request's event loop serve other connections while the handler waits for done to be
+// closed. Await may return early, so the handler must still wait for done afterwards. Call it on the
+// handler's goroutine, with the request's context or one derived from it.
 func Await(ctx context.Context, done <-chan struct{}) {
 	if c, ok := ctx.Value(loopKey{}).(*loopConn); ok {
 		c.await(done)
 	}
 }
 
-// Leave moves the request's connection off the event loop to its own goroutine, where it is watched for a
-// client disconnect. A handler calls it before slow work, under the same rules as Await.
+// Leave moves the request's connection off the event loop to its own goroutine, where a client disconnect is detected.
+// Call it before slow work, on the handler's goroutine and with the request's context or one derived from it.
 func Leave(ctx context.Context) {
 	if c, ok := ctx.Value(loopKey{}).(*loopConn); ok {
 		c.leave()

@@ -22,9 +22,9 @@ const (
 	partialTimeout = time.Second
 	// lingerTime is how long the client has to read the last response before the connection is closed.
 	lingerTime = 500 * time.Millisecond
-	// minRequestBytes is how many bytes must follow a request to count as the start of another one, as in net/http.
+	// As in net/http, fewer than minRequestBytes between a request and EOF are ignored rather than parsed as a request.
 	minRequestBytes = 4
-	// deadlineSlack is how early the idle deadline may fire, so that it need not be reset on each request.
+	// An idle connection may time out up to deadlineSlack early. That saves setting a new deadline on each request.
 	deadlineSlack = 5 * time.Second
 )
 
@@ -52,7 +52,7 @@ type conn struct {
 	cancel   context.CancelFunc
 	watch    watch
 	loop     *loopConn // the connection's state on an event loop; nil while it has its own goroutine
-	leftLoop bool      // the connection has left its event loop, so its coroutine must end after this request
+	leftLoop bool      // the connection just left its event loop; serveRequests returns after this request
 	recent   int       // requests in the current second
 	busyRate int       // requests per second at which the connection moves to an event loop
 
@@ -148,9 +148,9 @@ func (c *conn) setReadTimeout(d time.Duration) {
 	_ = c.SetReadDeadline(c.readDeadline) // fails only on a closed connection, and then the next read fails too
 }
 
-// serveRequests serves requests until the connection closes, needs net/http, or has to change goroutines. If
-// it needs net/http, handoff is the connection to pass on. moves is true if the connection is busy enough to
-// join an event loop, or has left one and must continue outside that loop's coroutine.
+// serveRequests serves requests until the connection closes, needs net/http, or must change goroutines. If
+// it needs net/http, handoff is the connection to pass on. moves is true if it must change goroutines:
+// either it is busy enough to join an event loop, or it has just left one.
 func (c *conn) serveRequests() (handoff net.Conn, moves bool) {
 	for {
 		payload, size, v := c.head.read(c.buf, c.l.Mine)
@@ -236,7 +236,7 @@ func (c *conn) readMore(size int) error {
 	if room := min(max(size, 2*len(c.buf)), maxRequestBytes); cap(c.buf) < room {
 		c.buf = append(make([]byte, 0, room), c.buf...)
 	}
-	if !c.midRequest { // set the deadline once, or a trickling client could evade net/http's timeouts
+	if !c.midRequest { // one deadline per request, so that a slow client cannot postpone the handoff to net/http
 		c.midRequest = true
 		c.setReadTimeout(partialTimeout)
 	}
@@ -356,8 +356,8 @@ func (c *conn) flushLast() {
 	}
 }
 
-// linger discards what the client still sends. Closing a socket with unread input
-// resets it, which drops the part of the response that the client has not read yet.
+// linger half-closes c and briefly discards its input, so that the client can read the last response. Closing
+// a socket with unread input would reset the connection, and the client could lose part of that response.
 func linger(c net.Conn) {
 	half, ok := c.(interface{ CloseWrite() error })
 	if !ok || half.CloseWrite() != nil {

@@ -26,12 +26,12 @@ var errHTTP2 = fmt.Errorf("%w", errFramingLost)
 // maxLineBytes limits a buffered line. It exceeds net/http's default limit for all headers together.
 const maxLineBytes = 2 << 20
 
-// framing tracks request boundaries in the bytes that net/http reads. It detects ambiguous framing, which
-// net/http would resolve silently, hiding it from handlers. It does not check what net/http rejects itself:
-// conflicting lengths, a space before a colon, unknown encodings and malformed chunks.
+// framing tracks where each request ends in the bytes that net/http reads, to detect ambiguous framing. A
+// handler cannot detect that, because net/http resolves the ambiguity silently. framing does not check what
+// net/http rejects itself: conflicting lengths, a space before a colon, unknown encodings and malformed chunks.
 type framing struct {
 	heads int64 // number of complete, unambiguous request heads
-	err   error // framing error in request number heads+1; tracking stops once it is set
+	err   error // the first framing error, which belongs to request number heads+1; it stops the tracking
 
 	at   lineKind
 	line []byte // the start of a line that spans several reads
@@ -137,8 +137,8 @@ func (h *framedHead) add(line []byte) {
 	chunked, hasLength := bytes.EqualFold(name, []byte("Transfer-Encoding")), bytes.EqualFold(name, []byte("Content-Length"))
 	switch {
 	case isFolded(line):
-		// A proxy that does not unfold lines would see a different value, or an extra header. A line with the
-		// header's name but no colon is harmless: it may continue a list of names, as in a CORS preflight.
+		// A proxy that does not unfold lines could read a different length, or take a folded "Content-Length:" for a
+		// header. Without a colon, such a name is harmless: it may continue a list of names, as in a CORS preflight.
 		hidden := (chunked || hasLength) && bytes.IndexByte(line, ':') >= 0
 		h.lenient, h.foldedLength = true, h.foldedLength || h.afterLength || hidden
 		return

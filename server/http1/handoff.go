@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// returnAfter is how many consecutive requests must qualify for the fast path (Options.Mine) before net/http gives
-	// a connection back. If the requests prove too large for the fast path, one handoff per 64 requests is cheap.
+	// A connection returns from net/http to the fast path after returnAfter consecutive requests that Options.Mine
+	// selects. Those may still be too large for the fast path, so a high number keeps the connection from bouncing.
 	returnAfter = 64
-	// A connection that has not needed net/http for rareHandoffInterval goes back to the fast path after one request.
-	// Such a connection mostly writes records or is idle, and an idle one uses less memory on the fast path.
+	// A connection that rarely needs net/http returns to the fast path after just one request, because it uses less
+	// memory there when idle. "Rarely" means that it had stayed on the fast path for at least rareHandoffInterval.
 	rareHandoffInterval = time.Second
 )
 
@@ -72,7 +72,7 @@ type handoffConn struct {
 	buffered []byte // input that the fast path read before the handoff
 	framing  framing
 
-	faulty       atomic.Pointer[framing] // points to the field framing once that has an error and no longer changes
+	faulty       atomic.Pointer[framing] // nil until a framing error; then &framing, which no longer changes
 	served       atomic.Int64
 	fastStreak   atomic.Int64 // number of consecutive requests that qualified for the fast path (Options.Mine)
 	lastWasPost  atomic.Bool
@@ -119,8 +119,8 @@ func (h *handoffConn) checkRequest(r *http.Request) error {
 func (h *handoffConn) onIdle() {
 	served := h.served.Add(1)
 	if f := h.faulty.Load(); f != nil && served > f.heads && !errors.Is(f.err, errHTTP2) {
-		// The request with the framing error was served without "Connection: close", so close here. That
-		// happens if net/http responds without the handler (OPTIONS *), or if the error was in a trailer.
+		// The request just served had a framing error, so close the connection. Normally the handler in Configure
+		// arranges that. But net/http skips the handler for "OPTIONS *", and an error in a trailer is found too late.
 		h.lastServed.Store(true)
 		_ = h.Close()
 		return
@@ -128,8 +128,8 @@ func (h *handoffConn) onIdle() {
 	h.shouldReturn.Store(served == 1 && h.returnEarly || h.fastStreak.Load() >= returnAfter)
 }
 
-// Read passes input to net/http and tracks its framing. To return the connection to the fast path, it reports
-// EOF. It does so only when net/http has responded to all that it read, so no buffered input is lost.
+// Read passes input to net/http and tracks its framing. Read is also where a connection returns to the fast path,
+// and net/http then sees EOF. That happens only when net/http has served all that it has read, so no input is lost.
 func (h *handoffConn) Read(p []byte) (n int, err error) {
 	if h.shouldReturn.Swap(false) && len(h.buffered) == 0 && h.framing.atBoundary(h.served.Load()) && !h.ended.Swap(true) {
 		c := newConn(h.l, h.Conn)

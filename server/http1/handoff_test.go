@@ -116,8 +116,8 @@ func TestConnectionsComeBack(t *testing.T) {
 	}
 }
 
-// A client that sends its request head byte by byte is disconnected only partialTimeout later than it would
-// be by net/http alone.
+// A client that sends its request head byte by byte still hits net/http's header timeout. The fast path
+// delays that by at most partialTimeout.
 func TestTrickleEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newVisitor(t)

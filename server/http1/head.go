@@ -95,8 +95,8 @@ func parseLength(value string) (int64, bool) {
 	return n, err == nil && n <= maxRequestBytes
 }
 
-// slowPathHeaders send a request to net/http. They change how the request is read or responded to, or a
-// handler modifies them, which would corrupt the cached head.
+// A request with one of the slowPathHeaders goes to net/http. Some of them change how a request is read or
+// responded to. Handlers modify the others, which would corrupt the parsed headers that the fast path reuses.
 var slowPathHeaders = map[string]bool{
 	"Content-Encoding": true, "Expect": true, "Http2-Settings": true, "If-Match": true, "If-None-Match": true,
 	"Pragma": true, "Te": true, "Trailer": true, "Transfer-Encoding": true, "Upgrade": true,

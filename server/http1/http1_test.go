@@ -74,8 +74,8 @@ func (h held) Accept() (net.Conn, error) {
 	return &holder{c}, nil
 }
 
-// server starts a test server on l. If own is set, the fast path serves paths that start with /mine; otherwise net/http
-// serves everything. If l has the type held, connections move to an event loop whenever possible.
+// server starts a test server on l. If own is set, the fast path serves paths that start with /mine. Otherwise
+// net/http serves everything. If l is of type held, connections move to an event loop whenever possible.
 func server(t testing.TB, l net.Listener, own bool) {
 	s := &http.Server{Handler: http.HandlerFunc(echo), ErrorLog: slog.NewLogLogger(slog.DiscardHandler, 0)}
 	var lane *Listener

@@ -32,9 +32,9 @@ type Options struct {
 	FirstTimeout, IdleTimeout, AnswerTimeout time.Duration
 }
 
-// Holder is a connection wrapper whose inner connection can be replaced, which an event loop needs to take
-// over the socket. Outer wrappers must expose it through a NetConn method. After Close, Hold must close the
-// connection that it is given.
+// Holder is a connection wrapper whose inner connection can be replaced. An event loop uses it to take over
+// the socket. Any wrapper around a Holder must expose it through a NetConn method. If the Holder is already
+// closed, Hold must close the connection that it is given.
 type Holder interface {
 	net.Conn
 	Held() net.Conn
@@ -170,8 +170,8 @@ func (l *Listener) start(c *conn, timeout time.Duration) {
 	})
 }
 
-// dispatch acts on the results of conn.serveRequests. It moves a busy connection to an event loop, keeps
-// serving one that has left its loop, or else unregisters the connection and passes any handoff to net/http.
+// dispatch acts on the results of conn.serveRequests. If moves is set, a busy connection joins an event loop, and any
+// other is served on this goroutine. When serving ends, c is unregistered, and handoff, if set, goes to net/http.
 func (l *Listener) dispatch(c *conn, handoff net.Conn, moves bool) {
 	for moves {
 		if c.recent >= c.busyRate {

@@ -19,8 +19,8 @@ const (
 	maxEvents = 128
 	// awaitSlice is how long the loop blocks on one request in Await before it serves the others.
 	awaitSlice = time.Millisecond
-	// A request that waits in Await is moved off the event loop after overtakenTimeout if a later request has
-	// finished waiting before it, and after awaitTimeout in any case.
+	// A request that waits in Await for too long is moved off the event loop. The limit is awaitTimeout, or
+	// only overtakenTimeout if a later request has already finished waiting.
 	overtakenTimeout = 50 * time.Millisecond
 	awaitTimeout     = time.Second
 	// watchdogInterval is the time between checks for a handler that blocks the loop; see rescue.
@@ -29,9 +29,9 @@ const (
 	idleInterval = time.Second
 )
 
-// loop is an epoll event loop that serves busy connections on one goroutine. In each round it reads the
-// pending requests, runs each handler until it returns or calls Await, waits for the awaited events (usually
-// one fsync for all), and sends the responses. That is cheaper than two goroutine wakeups per request.
+// loop is an epoll event loop that serves busy connections on one goroutine, which saves two goroutine wakeups
+// per request. In each round it reads the pending requests, and runs each handler until it returns or calls
+// Await. It then waits for the events that the handlers await, usually one shared fsync, and sends the responses.
 //
 // Each connection runs conn.serveRequests as a coroutine, which yields in Await and before each read. Before
 // it blocks on anything else, the connection detaches from the loop and continues on its own goroutine.
@@ -46,7 +46,7 @@ type loop struct {
 	runnable  []*loopConn // ready to be resumed
 	unread    []*loopConn // connections that may have more input, which edge-triggered epoll will not report again
 	waiting   []*loopConn // suspended in Await
-	polled    bool        // the method poll has run since the last call of the method await
+	polled    bool        // poll ran more recently than await; the loop alternates between the two
 	staging   bool        // the loop holds Options.Staging
 	now       time.Time   // time of the last poll
 	lastSweep time.Time   // time of the last check for idle connections
@@ -54,9 +54,9 @@ type loop struct {
 	timer     *time.Timer
 	blockMs   int // how long epoll_wait may block a thread, in milliseconds
 
-	// For the watchdog (rescue): serving is the running connection, and suspect the one at the previous check.
+	// serving is the connection being served now. suspect is the one that the watchdog (rescue) saw at its last check.
 	serving, suspect atomic.Pointer[loopConn]
-	between          *loopConn // sentinel that the field serving holds after one connection yields, until the next runs
+	between          *loopConn // placeholder stored in serving while the loop switches between connections
 	watchdog         *time.Timer
 }
 
@@ -253,8 +253,8 @@ func (x *loop) releaseStaging() {
 	}
 }
 
-// rescue is the watchdog. If the same connection is running at two consecutive checks, its handler is assumed
-// to be blocked. The handler keeps the current goroutine, and the loop moves to a new one.
+// rescue is the watchdog that keeps a blocked handler from stalling the loop. A handler counts as blocked if two
+// consecutive checks find its connection being served. The handler keeps its goroutine, and the loop gets a new one.
 func (x *loop) rescue() {
 	c := x.serving.Load()
 	if c == nil {
@@ -264,7 +264,7 @@ func (x *loop) rescue() {
 		x.watchdog.Reset(watchdogInterval)
 		return
 	}
-	// Hold l.mu, which c needs to finish, so that the WaitGroup l.work stays above zero until work.Go below.
+	// Holding l.mu keeps c from finishing. Otherwise the WaitGroup l.work could reach zero before work.Go below.
 	x.l.mu.Lock()
 	defer x.l.mu.Unlock()
 	if x.serving.CompareAndSwap(c, nil) {
@@ -274,8 +274,8 @@ func (x *loop) rescue() {
 	}
 }
 
-// await waits briefly for the oldest request that is suspended in Await; one fsync usually completes them all. It then
-// makes completed requests runnable, and moves those that have waited too long off the event loop.
+// await resumes the requests in Await that are done, and moves those that have waited too long off the event
+// loop. It first blocks briefly on the oldest request only, because one fsync usually completes all of them.
 func (x *loop) await() {
 	x.polled = false
 	if first := x.waiting[0].done; !isClosed(first) {
@@ -379,8 +379,8 @@ func (x *loop) park() (n int) {
 	return n
 }
 
-// sweepIdle returns the connections without a request since its previous run. It also lowers each connection's
-// threshold for joining an event loop (busyRate). It runs at most once per idleInterval. The caller holds x.mu.
+// sweepIdle runs at most once per idleInterval, and returns the connections that had no request since the last run.
+// It also lowers the request rate that each connection needs to rejoin a loop (busyRate). The caller holds x.mu.
 func (x *loop) sweepIdle() (list []*loopConn) {
 	if x.now.Sub(x.lastSweep) < idleInterval {
 		return nil

@@ -5,11 +5,9 @@ import (
 	"net/http"
 )
 
-// HTTP/1.0, which nginx uses for upstream requests by default, has no chunked encoding: a
-// streamed response ends where its connection does. A normal close after a failure would
-// make a truncated response look complete. So SO_LINGER is zero from the first write until
-// the response is complete. Any close in between is a TCP reset, including the one that the
-// kernel performs when the process is killed.
+// This file lets an HTTP/1.0 client, such as nginx by default, detect a truncated response. HTTP/1.0 has no chunked
+// encoding, so a normal close would make a truncated response look complete. SO_LINGER is therefore zero from the
+// first write until the response is complete. Any close in between sends a TCP reset, even if the process is killed.
 
 // States of handoffConn.resetState.
 const (
@@ -18,7 +16,7 @@ const (
 	resetting              // closing the socket resets the connection
 )
 
-// serve calls the handler. For HTTP/1.0, it ensures that a partly sent response ends with a TCP reset, as on a panic.
+// serve calls the handler. If an HTTP/1.0 response stays incomplete, as after a panic, it ends with a TCP reset.
 func (h *handoffConn) serve(handler http.Handler, w http.ResponseWriter, r *http.Request) {
 	if h == nil || r.ProtoAtLeast(1, 1) {
 		handler.ServeHTTP(w, r)
