@@ -27,7 +27,6 @@ type Accounts struct {
 	versions map[entryKey]uint64
 }
 
-// entryKey identifies a metadata entry.
 type entryKey struct{ space, key string }
 
 // Entry is a key-value entry of the cluster's metadata. Space is its key namespace, one of those in Spaces.
@@ -196,9 +195,9 @@ func (a *Accounts) Logouts() iter.Seq2[string, *Logout] { return maps.All(a.logo
 // FirstSessionEpoch is the SessionEpoch of a user without a stored logout.
 const FirstSessionEpoch = 1
 
-// SessionEpoch returns the Identity.Epoch for a new session of an OIDC user. Each logout of that user
-// increases the result, which revokes all sessions with a lower epoch. Clients that authenticate directly
-// with a JWT or a certificate have epoch 0 and are not affected.
+// SessionEpoch returns the Identity.Epoch to give a new session of an OIDC user. The epoch grows each time
+// that user logs out, and a session with a lower epoch counts as revoked. A logout does not affect clients
+// that authenticate directly with a JWT or a certificate; those have epoch 0.
 func (a *Accounts) SessionEpoch(principal string) uint64 {
 	return FirstSessionEpoch + a.Version(LogoutSpace, principal)
 }

@@ -37,7 +37,7 @@ type Denial struct {
 	Detail    string // free-form explanation; must not contain secrets
 	// Served is set if the node served the request anyway, because authentication is not enforced.
 	Served bool
-	// Repeat is set if the same request already reported such a denial. Only the last-seen time is then updated.
+	// Repeat is set if the request already reported a denial of this kind, so this one must not be counted.
 	Repeat bool
 }
 
@@ -59,8 +59,7 @@ func (r *Rules) Permits(who *Identity, op Operation, on Resource) bool {
 		op == IdempotentWrite && on.Type == Cluster && r.AllowedAny(who, Write, Topic)
 }
 
-// Explain returns why Allowed is false: ReasonScope, ReasonACL, or ReasonDenyACL with the
-// rule that denies the operation.
+// Explain returns why Allowed is false: ReasonScope, ReasonACL, or ReasonDenyACL along with that deny ACL.
 func (r *Rules) Explain(who *Identity, op Operation, on Resource) (Reason, ACL) {
 	if !who.inScope(op, on) {
 		return ReasonScope, ACL{}
@@ -84,8 +83,7 @@ func (r *Rules) Explain(who *Identity, op Operation, on Resource) (Reason, ACL) 
 // maxWord is the longest name, in bytes, that ShellWord prints. No valid topic or user name is longer.
 const maxWord = 300
 
-// ShellWord quotes s as one shell word. It returns the placeholder NAME if s is too long or contains
-// unprintable characters.
+// ShellWord quotes s as one shell word. If s is too long or not printable, it returns the placeholder NAME.
 func ShellWord(s string) string {
 	if !printable(s) {
 		return "NAME"
@@ -111,8 +109,8 @@ func PrincipalArgument(principal string) string {
 	return principal
 }
 
-// AllowCommand returns the command that grants one permission. A name that the command line would parse as a
-// pattern becomes the placeholder NAME, so that the command never grants more than that permission.
+// AllowCommand returns the "chronik acl allow" command that grants one permission. The command line treats *
+// as a wildcard, so a name with * could grant too much. Such a name is replaced by the placeholder NAME.
 func AllowCommand(principal string, op Operation, on Resource) string {
 	resource := strings.ToLower(on.Type.String())
 	if on.Type == TransactionalID {

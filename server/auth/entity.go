@@ -51,8 +51,8 @@ type Token struct {
 	ExpiresMs   int64        `json:"expires_ms,omitempty"` // Unix milliseconds; 0 if the token never expires
 }
 
-// Logout records that an OIDC user's sessions were revoked. It revokes the sessions that were created before
-// its metadata entry was written. That is decided by entry versions, not by clocks; see Accounts.SessionEpoch.
+// Logout is a metadata entry that revokes all sessions that an OIDC user created before it was written.
+// Entry versions, not clocks, determine which sessions came before; see Accounts.SessionEpoch.
 type Logout struct {
 	// KeepUntilMs is when the entry may be deleted (Unix milliseconds). The revoked sessions have expired by then.
 	KeepUntilMs int64 `json:"keep_until_ms"`
@@ -60,7 +60,7 @@ type Logout struct {
 
 // Policy holds the cluster-wide security settings.
 type Policy struct {
-	// Enforced denies all access to unauthenticated clients. A cluster without it is called "open".
+	// Enforced is set if unauthenticated clients are denied all access. Otherwise the cluster is called "open".
 	Enforced bool       `json:"enforced"`
 	Peers    PeerPolicy `json:"peers,omitempty"`
 }
@@ -77,8 +77,8 @@ const (
 
 // Quota holds the per-second limits of a user or client ID. Each node applies them separately.
 type Quota struct {
-	// User and ClientID select the clients that the quota applies to. An empty field is not part of the
-	// selection, and DefaultEntity matches every name that has no quota of its own.
+	// User and ClientID select the clients that the quota applies to. An empty field is ignored. The value
+	// DefaultEntity matches every name that has no quota of its own.
 	User     string             `json:"user,omitempty"`
 	ClientID string             `json:"client_id,omitempty"`
 	Limits   map[string]float64 `json:"limits"`
@@ -136,7 +136,6 @@ func hashKey(parts ...string) string {
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }
 
-// maxName limits the length of a user name.
 const maxName = 64
 
 // CheckUser returns ErrInvalid if name is not valid for a new user.

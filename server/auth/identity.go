@@ -21,11 +21,12 @@ type Identity struct {
 	Principal string
 	// Roles are the user's role names, without the "Role:" prefix.
 	Roles []string
-	// Token is the ID of the token that the client authenticated with, if any. A non-empty Scope restricts
-	// it: an operation must be both in the scope and allowed for the user.
+	// Token is the ID of the token that the client authenticated with, if any. If Scope is not empty, the token
+	// may perform only those of the user's permitted operations that Scope lists.
 	Token string
 	Scope []Grant
-	// Epoch is User.Epoch (for OIDC, Accounts.SessionEpoch) at login. A session with an outdated epoch is revoked.
+	// Epoch is the value that User.Epoch (for an OIDC user, Accounts.SessionEpoch) had at login. Once that
+	// value grows, the session counts as revoked.
 	Epoch uint64
 	// External is set if an identity provider or a client certificate identified the user. The cluster does
 	// not store such users.
@@ -34,11 +35,11 @@ type Identity struct {
 	ExpiresMs int64
 	// Host is the client's IP address.
 	Host netip.Addr
-	// Trusted reports whether the node still accepts the client's certificate, or the key that signed its
-	// session token or proved access to the secret file. It is nil for passwords, API tokens and JWTs.
+	// Trusted reports whether the node still accepts the certificate or key behind this identity. The key is
+	// the one that verified a session token or a secret file login. Trusted is nil for all other logins.
 	Trusted func() bool `json:"-"`
-	// Tally deduplicates the would-be denials of one HTTP request while authentication is not enforced. It is
-	// set only on a per-request copy of the identity.
+	// Tally is used while authentication is not enforced, to record what one HTTP request would have been denied.
+	// It prevents counting the same denial twice. Only a per-request copy of the identity has a Tally.
 	Tally *Tally `json:"-"`
 }
 

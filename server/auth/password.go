@@ -105,13 +105,13 @@ func (v *Verifier) Proves(m Mechanism, password string) bool {
 type Credentials struct {
 	SHA256 *Verifier `json:"scram_sha_256,omitempty"`
 	SHA512 *Verifier `json:"scram_sha_512,omitempty"`
-	// Digest is the SHA-256 of a generated password, which is too random to guess and so needs no slow hash.
-	// It is nil for a user-chosen password, because an attacker could crack it faster than the verifiers.
+	// Digest is the SHA-256 of a generated password. Such a password is too random to guess, so a fast hash is
+	// safe. Digest is nil for a user-chosen password, because a fast hash would make that password easy to crack.
 	Digest []byte `json:"digest,omitempty"`
-	// Latest is the SCRAM mechanism that a Kafka client last set on its own. The other mechanism's verifier may
-	// belong to an older password, so the Prove method ignores it. If Latest is 0, both verifiers are valid.
+	// Latest is set when a Kafka client changes the password for only one SCRAM mechanism, and names that
+	// mechanism. Prove then ignores the other verifier, which may belong to an older password.
 	Latest Mechanism `json:"latest,omitempty"`
-	// Retained keeps the verifier of the Latest mechanism after its deletion, for HTTP and SASL PLAIN logins only.
+	// Retained is the Latest mechanism's verifier, if a client has deleted it. HTTP and SASL PLAIN logins still use it.
 	Retained *Verifier `json:"retained,omitempty"`
 }
 
@@ -172,7 +172,6 @@ func newCredentials(password string, salt []byte, iterations int) (*Credentials,
 	return &Credentials{SHA256: a, SHA512: b}, nil
 }
 
-// minPasswordLength is the minimum length of a user-chosen password.
 const minPasswordLength = 12
 
 // CheckPassword returns ErrWeakPassword if a user-chosen password is not acceptable.
@@ -204,8 +203,8 @@ func (c *Credentials) Verifier(m Mechanism) *Verifier {
 	return c.SHA256
 }
 
-// Quick checks a generated password against c.Digest, which avoids a slow key derivation. proved is the
-// result. known is false if c has no digest, and the caller must then call Prove instead.
+// Quick checks password against c.Digest, which avoids a slow key derivation. If known is true, proved reports
+// whether the password is correct. known is false if c has no digest; the caller must then call Prove.
 func (c *Credentials) Quick(password string) (proved, known bool) {
 	if c == nil || c.Digest == nil {
 		return false, c == nil
@@ -231,8 +230,8 @@ func (c *Credentials) Prove(password string) bool {
 	return !samePassword && c.SHA512 != nil && c.SHA512.Proves(SCRAMSHA512, password)
 }
 
-// Pretended returns fake credentials for a user who does not exist, so that a login does not reveal which
-// users do. They take as long to check as real ones, are stable for a name, and match no password.
+// Pretended returns fake credentials for an unknown user, so that a login does not reveal which users exist.
+// The credentials match no password, but take as long to check as real ones. A name always gets the same ones.
 func Pretended(secret []byte, name string) *Credentials {
 	seed := SCRAMSHA512.mac(secret, "pretended user", "\x00", name)
 	v := func(m Mechanism) *Verifier {

@@ -2,8 +2,8 @@ package auth
 
 import "strings"
 
-// NameText formats a pattern's name in the command line's syntax: a final * marks a prefix, and \* is a *
-// that is part of the name. Backslashes directly before a * are doubled.
+// NameText formats a pattern's name in the command line's syntax. There, a final * marks a prefix, and a *
+// inside the name is escaped as \*. Backslashes directly before a * are doubled.
 func NameText(name string, kind PatternType) string {
 	if kind != Prefixed && name == wildcard {
 		return name

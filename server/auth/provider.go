@@ -9,9 +9,9 @@ import (
 // ProviderPrefix begins the names of an identity provider's users and groups.
 const ProviderPrefix = "oidc:"
 
-// GroupsOmittedRole is given to a user whose JWT omits the group list. The user may be in any group, so the
-// deny ACLs of all the identity provider's groups apply. The name does not start with ProviderPrefix, so it
-// cannot collide with a real group.
+// GroupsOmittedRole marks a user whose JWT omits the group list. Such a user may be in any of the identity
+// provider's groups, so every deny ACL for one of those groups applies to the user. This role cannot collide
+// with a real group, because it does not start with ProviderPrefix.
 const GroupsOmittedRole = "oidc-groups-omitted"
 
 // ErrRetryLogin marks a login that failed before the credentials could be checked. They

@@ -38,8 +38,7 @@ func (p Pattern) matches(r Resource) bool {
 	return p.Name == r.Name || p.Name == wildcard
 }
 
-// ACL allows or denies a principal an operation, from a host, on the resources
-// of a pattern.
+// ACL allows or denies one operation on the resources that match Pattern, for one principal and host.
 type ACL struct {
 	Pattern
 	// Principal is User:NAME, Role:NAME, or User:* for all authenticated clients.
@@ -135,9 +134,9 @@ func NewRules(acls []ACL) *Rules {
 	return out
 }
 
-// Allowed reports whether who may perform an operation on a resource. The operation must be within any token
-// scope. Beyond that, administrators may do everything, and other clients need a matching allow ACL and no
-// matching deny ACL.
+// Allowed reports whether who may perform an operation on a resource. If who uses a token with a scope, the
+// scope must cover the operation. Administrators need nothing more. Other clients also need a matching allow
+// ACL, and must not match a deny ACL.
 func (r *Rules) Allowed(who *Identity, op Operation, on Resource) bool {
 	if !who.inScope(op, on) {
 		return false
@@ -186,8 +185,8 @@ func isInternalTopic(on Resource) bool {
 // AllowedAny reports whether who may perform an operation on at least one resource name of a type. It
 // considers only the ACLs, so no resource with that name has to exist.
 func (r *Rules) AllowedAny(who *Identity, op Operation, on ResourceType) bool {
-	// Two name patterns that overlap are always nested: one contains the other. So it is enough to test one
-	// sample name from each pattern of the token's scope here, and one from each ACL below.
+	// Look for one name that is allowed. If two patterns overlap, one always contains the other. So it is enough
+	// to try one sample name per pattern: first for the patterns of the token's scope, then for those of the ACLs.
 	for _, g := range who.Scope {
 		if g.Pattern.Type == on && r.Allowed(who, op, Resource{Type: on, Name: g.Pattern.sampleName()}) {
 			return true
@@ -208,7 +207,7 @@ func (r *Rules) AllowedAny(who *Identity, op Operation, on ResourceType) bool {
 	return false
 }
 
-// sampleName returns the name that matches the pattern and is least likely to match a narrower deny ACL.
+// sampleName returns a resource name that matches p, chosen so that a narrower deny ACL is unlikely to match it.
 func (p Pattern) sampleName() string {
 	switch {
 	case p.Kind == Prefixed:

@@ -128,7 +128,7 @@ func TestWhoMayWhat(t *testing.T) {
 }
 
 // A producer needs Write on at least one topic to get a producer ID. AllowedAny must find such a topic even if
-// the token's scope covers only some topics, whether the token belongs to an ordinary user or an administrator.
+// the producer uses a token whose scope covers only some topics. This also holds for an administrator's token.
 func TestAllowedAnyByToken(t *testing.T) {
 	t.Parallel()
 	rules := NewRules([]ACL{{Pattern: Pattern{Topic, "orders", Prefixed}, Principal: "User:alice", Host: "*", Operation: Write}})

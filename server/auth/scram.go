@@ -98,8 +98,8 @@ func (e *Exchange) Final(message []byte) (response []byte, err error) {
 	if len(fields) < 2 || fields[0] != "c="+base64.StdEncoding.EncodeToString([]byte(e.gs2Header)) {
 		return nil, fmt.Errorf("%w: the final message does not match the first message", ErrSASL)
 	}
-	// Checking the nonce prevents the replay of a captured login. librdkafka before 2.6.1 sends its own nonce
-	// again in front of the combined one.
+	// Checking the nonce prevents the replay of a captured login. The second form is for librdkafka before
+	// 2.6.1, which sends the client nonce twice.
 	if fields[1] != "r="+e.nonce && fields[1] != "r="+e.clientNonce+e.nonce {
 		return nil, fmt.Errorf("%w: the nonce does not match", ErrSASL)
 	}

@@ -43,8 +43,8 @@ func TestSCRAM(t *testing.T) {
 	if err != nil || string(answer) != "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=" {
 		t.Errorf("answered %s, %v", answer, err)
 	}
-	// A repeated client nonce, as old librdkafka sends it, passes the nonce check. The login then fails only
-	// because the proof was computed for the unmodified message.
+	// Old librdkafka versions send the client nonce twice, and the nonce check must accept that. This login still
+	// fails, with ErrCredentials, because the test changes the message without recomputing its proof.
 	if _, err := begin().Final([]byte(strings.Replace(final, "r=", "r="+theirs, 1))); !errors.Is(err, ErrCredentials) {
 		t.Errorf("old librdkafka's nonce: %v", err)
 	}

@@ -11,8 +11,8 @@ type DenialKind struct {
 	protocol, token, request, detail string
 }
 
-// Kind returns the denial's kind. It ignores details that do not affect how to fix the denial: the
-// permission that an anonymous client lacks, and the names of the resources that a list omits.
+// Kind returns the key under which d is grouped. The key omits details that do not change the fix. An anonymous
+// client must log in, whichever permission it lacks. A filtered list is one problem, whichever names it omits.
 func (d *Denial) Kind() DenialKind {
 	k := DenialKind{served: d.Served, protocol: d.Protocol, reason: ReasonLogin}
 	if !d.Who.Known() {
