@@ -44,8 +44,8 @@ func (s *Service) RecordChange(who *auth.Identity, detail string, outcomeUnknown
 	s.audit(e)
 }
 
-// Rate limits, per auditWindow, on the audit events that any client can trigger, such as failed logins and
-// denials. They are needed because the audit log keeps every event for months.
+// Any client can trigger audit events, such as failed logins and denials, and the audit log keeps them for
+// months. These constants limit how many such events are written per auditWindow.
 const (
 	auditWindow = time.Minute
 	// maxCallerEvents limits the distinct events of one kind from one caller.
@@ -56,9 +56,9 @@ const (
 	maxPoolCallers = 500
 )
 
-// eventSource identifies the caller whose rate limit an audit event counts against. It holds the principal,
-// or the address for an unauthenticated client, which could claim any name. All callers beyond the first
-// maxPoolCallers share the zero eventSource.
+// eventSource identifies a caller for the rate limits on audit events. An authenticated caller is identified by
+// its principal. An unauthenticated caller could claim any name, so it is identified by its address. Once a pool
+// tracks maxPoolCallers callers, all further callers share the zero eventSource.
 type eventSource struct {
 	kind      string
 	principal string
@@ -118,8 +118,7 @@ func (l *eventLimiter) admit(e *Event, now time.Time) bool {
 	return l.authenticated.admit(e, eventSource{kind: e.Event, principal: e.Principal})
 }
 
-// close ends the current rate limit window if auditWindow has elapsed or force is set. It then returns one
-// summary event for each caller whose events were suppressed in that window.
+// close ends the window once auditWindow has elapsed, or if force is set. It returns suppressed counts by caller.
 func (l *eventLimiter) close(now time.Time, force bool) (summaries []Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -30,9 +30,9 @@ func (s *Service) Anonymous(from netip.Addr) *auth.Identity {
 	return who
 }
 
-// Allowed reports whether an operation is allowed on this node. Token scopes always apply. ACLs apply if a
-// login is required, and always to the audit log. Allowed has no side effects, so a caller that returns a
-// denial to a client must call RecordDenial.
+// Allowed reports whether an operation is allowed on this node. A token's scope is always checked. ACLs are
+// checked only if a login is required or the resource is the audit log. Allowed does not record denials, so a
+// caller that rejects a request must call RecordDenial.
 func (s *Service) Allowed(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
 	return s.allows(s.accounts.Load(), who, op, on)
 }

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// A quota for the client ID <default> gives each client ID its own bucket, and clients can invent any number of IDs.
-	// These constants limit such buckets per user and in total. Beyond a limit, a user's new IDs share one bucket.
+	// A quota for the client ID <default> gives each client ID its own bucket. Clients can invent any number of IDs,
+	// so these buckets are limited per user and in total. Beyond either limit, a user's new IDs share one bucket.
 	maxUserBuckets = 10_000
 	maxBuckets     = 100_000
 
@@ -20,8 +20,8 @@ const (
 	maxWait = time.Hour
 )
 
-// bucket is a leaky bucket that holds one second's worth of its rate. A client has to wait while the bucket
-// overflows, so a request of any size is admitted and delays only the requests after it.
+// bucket is a leaky bucket that holds one second's worth of its rate. A client has to wait only while the bucket
+// overflows. A large request is therefore still admitted, and the requests after it are delayed.
 type bucket struct {
 	level, rate float64
 	at          time.Time
@@ -46,11 +46,12 @@ func (b *bucket) use(n, rate float64, now time.Time) time.Duration {
 	return time.Duration(min((b.level-rate)/rate, maxWait.Seconds()) * float64(time.Second))
 }
 
-// queue returns the retry delay for a client whose over-quota requests are rejected instead of delayed.
-// Such a client could starve, because delayed clients refill the bucket as soon as it stops overflowing. So
-// queue reserves a time, b.turn, at which the current overflow will have drained; one request is then
-// admitted regardless of later usage. The next reservation includes that request's usage, which preserves
-// the rate. The result is the time until b.turn, or until the overflow ends if that is sooner.
+// queue returns the retry delay for an over-quota request that is rejected instead of delayed.
+//
+// A rejected client could starve, because delayed clients refill the bucket as soon as it stops overflowing.
+// To prevent that, queue reserves the time at which the current overflow will have drained (b.turn). At that
+// time one request is admitted, even if other clients have refilled the bucket. The rate still holds, because
+// the admitted request is charged too and so pushes back the next reservation.
 func (b *bucket) queue(rate float64, now time.Time) time.Duration {
 	wait := b.use(0, rate, now)
 	if wait == 0 {
@@ -65,7 +66,7 @@ func (b *bucket) queue(rate float64, now time.Time) time.Duration {
 	return max(min(wait, b.turn.Sub(now)), 0)
 }
 
-// takeTurn records that a request was admitted. It clears the reservation made by queue if that was due.
+// takeTurn records that a request was admitted. It clears b.turn if that time has come or the overflow has ended.
 func (b *bucket) takeTurn(rate float64, now time.Time) {
 	if b.use(0, rate, now) == 0 || !b.turn.After(now) {
 		b.turn = time.Time{}
@@ -148,8 +149,8 @@ func (b *buckets) find(who quotaEntity, create bool, now time.Time) *bucket {
 	return found
 }
 
-// full reports whether a new bucket for who would exceed maxUserBuckets or maxBuckets. Only quotas for the client
-// ID <default> are subject to these limits, because clients cannot invent the names that other quotas apply to.
+// full reports whether a new bucket for who would exceed maxUserBuckets or maxBuckets. These limits apply only to
+// quotas for the client ID <default>. With any other quota, a client cannot get more buckets by inventing IDs.
 func (b *buckets) full(who quotaEntity) bool {
 	return who.anyID && (b.created[who.creator] >= maxUserBuckets || len(b.all) >= maxBuckets)
 }

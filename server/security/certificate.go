@@ -43,8 +43,7 @@ func (s *Service) certificateIdentity(from netip.Addr, state *tls.ConnectionStat
 	return who
 }
 
-// unauthenticated returns ErrUnauthenticated. If the client presented a certificate that identifies no user,
-// the error explains why.
+// unauthenticated returns ErrUnauthenticated. If the client's certificate identifies no user, the error says why.
 func (s *Service) unauthenticated(state *tls.ConnectionState) error {
 	if s.o.Certificate != nil && state != nil && len(state.PeerCertificates) > 0 {
 		if _, err := s.o.Certificate(state); err != nil {

@@ -20,8 +20,7 @@ func random(n int) []byte {
 	return b
 }
 
-// newCredentials derives credentials from the chosen password. If chosen is empty, it generates a password
-// and returns that too.
+// newCredentials derives credentials from the chosen password, or from a generated one if chosen is empty.
 func newCredentials(chosen string) (c *auth.Credentials, generated string, err error) {
 	salt := random(24)
 	if chosen != "" {
@@ -37,8 +36,7 @@ func newCredentials(chosen string) (c *auth.Credentials, generated string, err e
 type UserSpec struct {
 	Name  string
 	Roles []string
-	// If Password is empty, one is generated. With NoPassword, the user has no password and can authenticate
-	// only with tokens.
+	// If Password is empty, one is generated. With NoPassword, the user has none and can log in only with tokens.
 	Password   string
 	NoPassword bool
 }
@@ -76,7 +74,6 @@ func (s *Service) newUser(name string) *auth.User {
 	return &auth.User{Name: name, CreatedMs: now, ChangedMs: now, Epoch: uint64(now)}
 }
 
-// insertUser stores a new user.
 func (s *Service) insertUser(ctx context.Context, az *changeAuth, u *auth.User) error {
 	if err := s.securePeers(ctx, az); err != nil {
 		return err
@@ -88,7 +85,7 @@ func (s *Service) insertUser(ctx context.Context, az *changeAuth, u *auth.User) 
 	return s.put(ctx, az, auth.UserSpace, u.Name, u, 0)
 }
 
-// alterUser applies change to a stored user. It fails if the user was modified after the caller was authorized (az).
+// alterUser applies change to a stored user. It fails if that user was modified after az.Accounts was read.
 func (s *Service) alterUser(ctx context.Context, az *changeAuth, name string, change func(*auth.User) error) error {
 	if az.User(name) == nil {
 		return fmt.Errorf("%w: user %.64q does not exist", ErrUnknownUser, name)
@@ -125,11 +122,10 @@ func (s *Service) SetRoles(ctx context.Context, who *auth.Identity, name string,
 }
 
 // PasswordSpec describes a password change. If New is empty, a password is generated. Non-administrators must
-// give the Old password, so that an unattended session is not enough to change it.
+// give the Old password, so that a stranger at an unattended session cannot take over the account.
 type PasswordSpec struct{ Old, New string }
 
-// SetPassword changes a user's password and revokes the user's sessions. It returns the password if it
-// generated one.
+// SetPassword changes a user's password and revokes the user's sessions. A generated password is returned.
 func (s *Service) SetPassword(ctx context.Context, who *auth.Identity, name string, p PasswordSpec) (generated string, err error) {
 	err = s.change(ctx, who, fmt.Sprintf("changing the password of %.64q", name), func(az *changeAuth) error {
 		own := az.who.User() == name && az.who.Token == "" && !az.who.External
@@ -187,9 +183,9 @@ func (s *Service) DeleteUser(ctx context.Context, who *auth.Identity, name strin
 	})
 }
 
-// removeTokens deletes the tokens of a user who does not exist. Its writes do not require that the caller
-// is still authorized, because callers may just have deleted their own account. It stops if a user of that
-// name is created meanwhile, because insertUser has then removed the old tokens.
+// removeTokens deletes the tokens of a deleted user. The caller may have just deleted its own account, so the
+// writes do not depend on the caller's credentials. They depend only on owner not existing. If owner is
+// re-created meanwhile, removeTokens stops, because insertUser has already removed the old tokens.
 func (s *Service) removeTokens(ctx context.Context, az *changeAuth, owner string) error {
 	orphaned := *az
 	orphaned.audited = true
@@ -227,8 +223,8 @@ const Never time.Duration = -1
 // maxTokens limits the tokens per user, because every node keeps all tokens in memory.
 const maxTokens = 1000
 
-// makeRoomForToken returns an error if owner has maxTokens unexpired tokens. If the limit is reached only
-// because of expired tokens, it deletes those.
+// makeRoomForToken makes sure that owner may have one more token. If owner is at maxTokens, it deletes the
+// expired tokens. It returns an error if owner has maxTokens unexpired ones.
 func (s *Service) makeRoomForToken(ctx context.Context, az *changeAuth, owner string) error {
 	now, expired, left := s.o.Now().UnixMilli(), []string(nil), 0
 	for _, t := range az.Tokens() {
@@ -285,8 +281,8 @@ func (s *Service) CreateToken(ctx context.Context, who *auth.Identity, spec Toke
 	return token, t, nil
 }
 
-// prepareTokenOwner checks that owner exists and is below the token limit. It makes the token's creation
-// fail if the owner changes meanwhile, so that a later user of the same name cannot inherit the token.
+// prepareTokenOwner checks that owner exists and may have another token. It also makes az depend on the owner's
+// entry. Otherwise, if the owner were deleted and re-created meanwhile, the new user would get the token.
 func (s *Service) prepareTokenOwner(ctx context.Context, az *changeAuth, owner string) error {
 	if az.User(owner) == nil {
 		return fmt.Errorf("%w: user %.64q does not exist", ErrUnknownUser, owner)

@@ -11,9 +11,9 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// changeAuth is the authorization for one change: the caller's current identity, and the versions of the
-// metadata entries that the decision was based on. The change is applied only if those entries are unchanged.
-// So two administrators cannot delete each other, and an in-flight change fails if its caller is deleted.
+// changeAuth is the authorization for one change to the security data. It records which metadata entries the
+// permission check relied on. The change is applied only if those entries are still unchanged. For example, if
+// two administrators delete each other concurrently, the second deletion fails because its caller is gone.
 type changeAuth struct {
 	*auth.Accounts // the security data that the caller's permissions were checked against
 	who            *auth.Identity
@@ -29,9 +29,9 @@ var errRevoked = fmt.Errorf("%w, or was revoked", ErrExpired)
 // maxChangeAttempts limits the attempts of a change that conflicts with concurrent changes.
 const maxChangeAttempts = 10
 
-// change runs do, a change to the security data, on behalf of who. It then waits for the other nodes to
-// apply the result. do must check permissions against the changeAuth that it receives. If a concurrent
-// change makes that changeAuth stale, do runs again with a new one, so do must be safe to retry.
+// change makes a change to the security data on behalf of who, and waits for the other nodes to apply it.
+// The function do checks permissions against its changeAuth argument and then writes. If a write conflicts
+// with a concurrent change, do is called again with a fresh changeAuth, so do must be safe to retry.
 func (s *Service) change(ctx context.Context, who *auth.Identity, action string, do func(*changeAuth) error) error {
 	az := &changeAuth{action: action}
 	var err error
@@ -49,8 +49,8 @@ func (s *Service) change(ctx context.Context, who *auth.Identity, action string,
 	return fmt.Errorf("%w: too many concurrent changes; retry: %w", meta.ErrConflict, err)
 }
 
-// refreshAuth catches up with the metadata log and checks that the caller's credentials are still valid. It
-// resets az.preconditions to the metadata entries (user, token or logout) that could revoke those credentials.
+// refreshAuth catches up with the metadata log and checks that the caller's credentials are still valid. It also
+// resets az.preconditions, so that later writes fail if the caller's user, token or logout entry changes.
 func (s *Service) refreshAuth(ctx context.Context, az *changeAuth, who *auth.Identity) (err error) {
 	if err = s.Fresh(ctx); err != nil {
 		return err
@@ -95,8 +95,9 @@ func (az *changeAuth) requireAdmin() error {
 	return nil
 }
 
-// protectLastAdmin returns an error if name is the last administrator, unless the caller authenticated with the
-// secret file. It also ensures that the change conflicts with a concurrent removal of all other administrators.
+// protectLastAdmin returns an error if name is the last administrator. A caller with the secret file is exempt.
+// If other administrators exist, the change is made to depend on one of them, so that concurrent changes cannot
+// remove them all. If the caller is one of them, refreshAuth has already added that dependency.
 func (az *changeAuth) protectLastAdmin(name string) error {
 	if az.who.Principal == auth.RootPrincipal {
 		return nil
@@ -113,9 +114,10 @@ func (az *changeAuth) protectLastAdmin(name string) error {
 	return nil
 }
 
-// AsAdmin checks that who is an administrator and then calls do, which writes security data to the metadata
-// log itself. The argument of do lists entry versions: do must pass them as meta.SetEntry.While, and return
-// meta.ErrOvertaken if one of them has changed. do must be safe to retry.
+// AsAdmin lets another package write security data, as restoring a backup does. It checks that who is an
+// administrator, and then calls do to write to the metadata log. The argument while lists the entries that this
+// check relied on. do must pass them as meta.SetEntry.While, and return meta.ErrOvertaken if one has changed.
+// do is then called again, so it must be safe to retry.
 func (s *Service) AsAdmin(ctx context.Context, who *auth.Identity, what string, do func(while []meta.EntryAt) error) error {
 	return s.change(ctx, who, what, func(az *changeAuth) error {
 		err := az.requireAdmin()

@@ -67,8 +67,8 @@ func TestLastAdministratorStays(t *testing.T) {
 		if err := leave(s, ctx, alice, "alice"); !errors.Is(err, auth.ErrInvalid) {
 			t.Errorf("%s: %v", name, err)
 		}
-		// An administrator from the OIDC provider must not remove carol, who concurrently becomes the last
-		// administrator stored in the cluster.
+		// An OIDC administrator removes carol. Meanwhile, carol becomes the only administrator stored in the
+		// cluster, so the removal must fail.
 		s.login(t, "carol")
 		provider := &auth.Identity{Principal: "User:oidc:dave", Roles: []string{auth.AdminRole}, External: true}
 		s.meanwhile(t, func() error {
@@ -220,8 +220,8 @@ func TestTokensStayWithTheirOwner(t *testing.T) {
 	if _, _, err := s.CreateToken(ctx, alice, TokenSpec{}); !errors.Is(err, ErrExpired) || len(s.Accounts().Tokens()) != 0 {
 		t.Errorf("a user's token for the next of his name: %v", err)
 	}
-	// When users delete their own account, their tokens are deleted too, although their credentials are
-	// already invalid at that step.
+	// A user deletes their own account. The user's tokens must be deleted too, although deleting the account
+	// has already revoked the caller's credentials.
 	s.user(t, "root", auth.AdminRole)
 	bob := s.login(t, "bob", auth.AdminRole)
 	for range 2 {

@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 )
 
-// Connection remembers the Authorization header with which an HTTP connection last sent a correct user-chosen
-// password. Requests that repeat the header skip the delay after failed logins, so an attacker at the same address
-// cannot slow the connection down. The zero value is ready to use, and a nil Connection remembers nothing.
+// Connection keeps an attacker's failed logins from delaying an authenticated HTTP connection at the same address.
+// It remembers the last Authorization header that had a correct user-chosen password. Requests that repeat this
+// header are not delayed. The zero value is ready to use, and a nil Connection remembers nothing.
 type Connection struct {
 	header atomic.Pointer[[]byte]
 }
@@ -25,8 +25,8 @@ func connectionOf(ctx context.Context) *Connection {
 	return c
 }
 
-// repeats reports whether header is the last Authorization header accepted on this connection. Any other header
-// makes the connection forget that one, because a proxy may send an attacker's guesses over the same connection.
+// repeats reports whether header is the last Authorization header accepted on this connection. If not, it forgets
+// the accepted header. A proxy may send an attacker's guesses over this connection, and those must all be delayed.
 func (c *Connection) repeats(header string) bool {
 	if c == nil {
 		return false

@@ -35,7 +35,7 @@ type DelegationSpec struct {
 }
 
 // requirePasswordAuth returns an error if the caller is anonymous, is an external user, or authenticated with
-// a token. Such callers may not manage delegation tokens, so a token cannot create or renew tokens.
+// a token. Such callers may not manage delegation tokens. In particular, a token cannot create or renew tokens.
 func (az *changeAuth) requirePasswordAuth() error {
 	if !az.who.Known() || az.who.Token != "" || az.who.External {
 		return errPasswordRequired
@@ -124,9 +124,9 @@ func (s *Service) delegations() (list []Delegation, versions []uint64) {
 	return list, versions
 }
 
-// Delegations returns the unexpired delegation tokens that the caller may renew or describe, plus those of
-// users on whom the caller has the DescribeTokens permission. If owners is not empty, only the tokens of
-// those users are returned. The error may be ErrUnauthenticated.
+// Delegations returns the unexpired delegation tokens that the caller may see. The caller may see a token if it
+// may renew the token, has Describe on the token, or has DescribeTokens on the token's owner. If owners is not
+// empty, only the tokens of those users are returned. The error may be ErrUnauthenticated.
 func (s *Service) Delegations(ctx context.Context, who *auth.Identity, owners []string) ([]Delegation, error) {
 	var az changeAuth
 	err := s.refreshAuth(ctx, &az, who)

@@ -37,8 +37,8 @@ func (s *Service) Previewing() bool {
 	return !s.loginRequired(a) && a.Populated()
 }
 
-// maxDeniedName limits the stored bytes of a resource name. It exceeds the longest name that auth.ShellWord
-// prints, so a suggested command never contains a truncated name.
+// maxDeniedName is the length in bytes to which a denial's resource name is truncated. A truncated name never
+// appears in a suggested command, because auth.ShellWord replaces a name this long with a placeholder.
 const maxDeniedName = 320
 
 // RecordDenial implements auth.Auditor. It adds the denial to the list that Refusals returns. Unless the
@@ -48,7 +48,7 @@ func (s *Service) RecordDenial(d auth.Denial) {
 	d.Detail = d.Detail[:min(len(d.Detail), maxDeniedName)]
 	switch {
 	case d.Reason == auth.ReasonFiltered && (!d.Who.Known() || isInternalTopic(d.Resource)):
-		return // anonymous clients are reported anyway, and hiding internal topics from a list is harmless
+		return // an anonymous client gets a ReasonLogin denial anyway, and hiding internal topics is harmless
 	case !d.Who.Known() && d.Reason != auth.ReasonCredentials:
 		d.Reason = auth.ReasonLogin // the client must log in; granting a permission would not help
 	}
@@ -153,8 +153,9 @@ func (r *Refusal) explainPermission(rules *auth.Rules, who *auth.Identity) bool 
 	return true
 }
 
-// explainOmissions reports whether list responses may still hide a resource from who for lack of an allow ACL. It
-// sets r.Advice, and r.Resource.Name to an example. Resources hidden by a deny ACL or a token scope do not count.
+// explainOmissions reports whether list responses may still hide a resource from who because no ACL allows it.
+// If so, it sets r.Advice and, if it knows such a resource, r.Resource.Name. It ignores resources that a deny
+// ACL or a token's scope hides.
 func (r *Refusal) explainOmissions(rules *auth.Rules, who *auth.Identity, omitted *omittedNames) bool {
 	if r.Protocol == "kafka" && r.Resource.Type == auth.Group && rules.Allowed(who, auth.Describe, auth.TheCluster()) {
 		return false // with Describe on the cluster, ListGroups returns every group

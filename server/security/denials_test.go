@@ -172,7 +172,7 @@ func TestOnlyAppliedChangesAreAudited(t *testing.T) {
 }
 
 // All denials of one anonymous client are merged into one entry of Refusals, because the fix is always to
-// log in. They therefore cannot evict the entries of other clients.
+// log in. An anonymous client therefore cannot evict the entries of other clients.
 func TestAnonymousResourcesShareARow(t *testing.T) {
 	t.Parallel()
 	s := start(t)

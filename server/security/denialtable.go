@@ -51,9 +51,9 @@ type principalRows struct {
 	rows  int
 }
 
-// denialTable holds the latest denied requests. A client that exceeds maxClientRows loses its own oldest
-// row. When the table is full, the principal with the most rows loses one. A noisy client therefore cannot
-// evict the denials of others. The zero value is ready to use.
+// denialTable holds the latest denied requests, and keeps a noisy client from evicting those of others. A client
+// that exceeds maxClientRows loses its own oldest row. When the whole table is full, the principal with the
+// most rows loses one. The zero value is ready to use.
 type denialTable struct {
 	mu         sync.Mutex
 	principals map[string]*principalRows
@@ -100,8 +100,8 @@ func (t *denialTable) add(d *auth.Denial, now time.Time) {
 	t.rows++
 }
 
-// largest chooses the client to evict a row from: the principal with the most rows, and the address with
-// the most rows among a sample of that principal's addresses.
+// largest chooses the client to evict a row from. It takes the principal with the most rows, samples that
+// principal's addresses, and picks the sampled address with the most rows.
 func (t *denialTable) largest() (principal string, host netip.Addr) {
 	var most *principalRows
 	for name, p := range t.principals {

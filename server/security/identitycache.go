@@ -44,8 +44,7 @@ func (c *identityCache) get(key identityKey, version uint64, now time.Time) *aut
 	return who
 }
 
-// put caches an identity. The whole cache is cleared when the version changes, when it is full, and after
-// loginCacheTTL.
+// put caches an identity. It first clears a cache that is full, has an older version, or is loginCacheTTL old.
 func (c *identityCache) put(key identityKey, version uint64, who *auth.Identity, now time.Time) {
 	if len(key.header) > maxHeaderBytes {
 		return

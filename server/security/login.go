@@ -37,7 +37,8 @@ func (s *Service) HTTP(ctx context.Context, header string, from netip.Addr, stat
 	if who != nil && repeated {
 		return who, nil
 	}
-	// Skip the cache while failed logins delay this client, because a fast success would reveal a correct guess.
+	// Use the cached login only if this client is not being delayed for failed logins. Otherwise an attacker
+	// could recognize a correct guess by the fast response, without waiting for the delay.
 	if who != nil && !s.passwords.throttled(throttleKey{who.User(), sourceOf(from)}) {
 		conn.accept(header)
 		return who, nil
@@ -61,7 +62,7 @@ func (s *Service) HTTP(ctx context.Context, header string, from netip.Addr, stat
 		// credentials may be meant for another service, such as a proxy.
 		if anonymous := s.Anonymous(from); anonymous != nil {
 			if errors.Is(err, auth.ErrCredentials) && hasPassword(header) {
-				s.identities.put(key, version, anonymous, now) // or every request would be delayed as a failed login
+				s.identities.put(key, version, anonymous, now) // uncached, each request would wait as a failed login
 			}
 			return anonymous, nil
 		}
@@ -82,8 +83,8 @@ func (s *Service) usedChosenPassword(who *auth.Identity) bool {
 // isGenerated reports whether c belongs to a generated password or a token, which cannot be guessed.
 func isGenerated(c *auth.Credentials) bool { return c != nil && c.Digest != nil }
 
-// hasPassword reports whether an Authorization header carries a password or an API token. Their validity
-// depends only on the stored users and tokens, so a rejection can be cached until those change.
+// hasPassword reports whether an Authorization header carries a password or an API token. The rejection of such
+// a header can be cached, because it stays wrong until the stored users or tokens change.
 func hasPassword(header string) bool {
 	scheme, value, _ := strings.Cut(header, " ")
 	return strings.EqualFold(scheme, "basic") || strings.HasPrefix(strings.TrimSpace(value), auth.TokenPrefix)

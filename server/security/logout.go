@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// logoutRetention is how long the logout of an OIDC user is stored. It must outlast the sessions that the
-	// logout revokes, so it exceeds providerSessionTime by far more than any clock skew between nodes.
+	// logoutRetention is how long an OIDC user's logout is stored. Revoked sessions must expire before the logout is
+	// deleted. It is therefore much longer than a session (providerSessionTime), to allow for clock skew.
 	logoutRetention = 24 * time.Hour
 	// maxLogouts limits the number of users with a stored logout.
 	maxLogouts = 10_000

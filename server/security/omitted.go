@@ -11,8 +11,8 @@ const (
 	nameOverhead    = 16
 )
 
-// omittedNames records the resources that are filtered out of a client's list responses. For names beyond
-// maxOmittedBytes, it keeps only their common prefix.
+// omittedNames records the resources that are filtered out of a client's list responses. Once names has reached
+// maxOmittedBytes, overflow is set, and only the common prefix of all further names is kept.
 type omittedNames struct {
 	names    []string // sorted
 	bytes    int

@@ -37,9 +37,9 @@ func (s *Service) passwordID(name, password string, c *auth.Credentials) passwor
 	return passwordID(h.Sum(nil))
 }
 
-// passwordChecker throttles logins and checks user-chosen passwords. A check is a key derivation (PBKDF2)
-// that takes milliseconds, so only a few run concurrently, and logins with the same password share one. The
-// newest waiting login goes first, because clients that have waited long have probably timed out.
+// passwordChecker throttles logins and checks user-chosen passwords. Each check is a key derivation (PBKDF2) that
+// takes milliseconds, so only a few run at a time. Concurrent logins with the same name and password share one check.
+// The newest waiting login goes first, because clients that have waited long have probably timed out.
 type passwordChecker struct {
 	now func() time.Time
 
@@ -71,8 +71,9 @@ func (l *passwordChecker) verifyThrottled(ctx context.Context, id passwordID, ke
 	return l.attempt(ctx, key, id, func(guessing bool) (bool, error) { return l.verify(ctx, id, guessing, derive) })
 }
 
-// verify reports whether the password identified by id is correct. derive performs the slow check, and is skipped
-// if a success is cached or another login is checking the same password. guessing lowers the check's priority.
+// verify reports whether the password identified by id is correct. It calls derive, the slow check, unless a
+// success is cached or another login is already checking that password. If guessing is set, the check has to
+// wait behind the checks of other logins.
 func (l *passwordChecker) verify(ctx context.Context, id passwordID, guessing bool, derive func() bool) (bool, error) {
 	for {
 		l.mu.Lock()

@@ -12,18 +12,18 @@ import (
 const (
 	// propagationTimeout is how long a change to the security data waits for the live nodes to apply it.
 	propagationTimeout = 5 * time.Second
-	// confirmTimeout limits each confirmation request to a live node, so that waiting stops soon if it is fenced.
+	// confirmTimeout limits one Options.Confirm call to a live node. Between calls, awaitNode checks for fencing.
 	confirmTimeout = time.Second
-	// fencedConfirmTimeout limits the single confirmation request to a fenced node. While a node's machine is
-	// unreachable, every change to the security data takes this long.
+	// fencedConfirmTimeout limits the Options.Confirm call to a fenced node, which is not retried. It is short
+	// because every change to the security data waits this long while that node is unreachable.
 	fencedConfirmTimeout = 300 * time.Millisecond
 )
 
 type unconfirmedKey struct{}
 
-// OnUnconfirmed returns a context for methods that change security data, such as CreateUser. If the change
-// is committed but some nodes do not confirm that they applied it, report is called with their IDs in
-// ascending order. report runs on the caller's goroutine, before the method returns successfully.
+// OnUnconfirmed lets a caller learn which nodes did not confirm that they applied a committed change. Pass the
+// returned context to a method that changes security data, such as CreateUser. If there are such nodes, the
+// method calls report with their sorted IDs, on the caller's goroutine, and then returns success.
 func OnUnconfirmed(ctx context.Context, report func(nodes []raft.NodeID)) context.Context {
 	return context.WithValue(ctx, unconfirmedKey{}, report)
 }
@@ -60,8 +60,7 @@ func (s *Service) awaitPropagation(ctx context.Context, index uint64) {
 	}
 }
 
-// awaitNode polls node until it has applied index, it is fenced, or ctx is done. It reports whether the node
-// applied index.
+// awaitNode reports whether node has applied index. It polls until the node has, is fenced, or ctx is done.
 func (s *Service) awaitNode(ctx context.Context, node raft.NodeID, index uint64) bool {
 	for {
 		alive, limit := false, fencedConfirmTimeout

@@ -53,7 +53,6 @@ func providerError(err error) error {
 	return err
 }
 
-// jwt authenticates a JWT that the identity provider has signed.
 func (s *Service) jwt(ctx context.Context, token string, from netip.Addr) (*auth.Identity, error) {
 	if s.o.Provider == nil {
 		return nil, auth.ErrCredentials
@@ -79,8 +78,7 @@ func (s *Service) LoginPage(ctx context.Context) (Page, error) {
 	return p, providerError(err)
 }
 
-// ExchangeCode redeems an authorization code at the identity provider and returns a session token that every
-// node accepts.
+// ExchangeCode redeems an authorization code at the identity provider and returns a cluster-wide session token.
 func (s *Service) ExchangeCode(ctx context.Context, c Code) (token string, expires time.Time, err error) {
 	if s.o.Provider == nil {
 		return "", expires, ErrNoProvider
@@ -114,7 +112,6 @@ func parseOAuthBearer(message []byte) (token, authzID string, err error) {
 	return token, strings.TrimPrefix(authzID, "a="), nil
 }
 
-// authenticateOAuthBearer authenticates a Kafka client by the JWT in its SASL message.
 func (s *Service) authenticateOAuthBearer(ctx context.Context, message []byte, from netip.Addr) (*auth.Identity, error) {
 	token, authzID, err := parseOAuthBearer(message)
 	if err != nil {

@@ -44,9 +44,9 @@ func (s *Service) Throttle(who *auth.Identity, clientID, kind string, n int) tim
 	return s.usage.use(entity, float64(n), rate, s.o.Now())
 }
 
-// Queue returns the retry delay for a request that is rejected, instead of delayed, when over quota. It
-// reserves a time at which the retry is admitted, so other clients' later usage does not extend the wait,
-// as it does with Throttle. A caller that serves the request must call TakeTurn.
+// Queue returns the retry delay for an over-quota request that is rejected instead of delayed. Unlike Throttle,
+// it reserves a time at which the retry is admitted. Later usage by other clients therefore cannot extend the
+// wait. A caller that serves the request must call TakeTurn.
 func (s *Service) Queue(who *auth.Identity, clientID, kind string) time.Duration {
 	rate, entity := s.quota(who, clientID, kind)
 	if rate == 0 {

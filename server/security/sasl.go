@@ -41,8 +41,8 @@ func (s *Service) SASL(mechanism string, from netip.Addr) *Exchange {
 	return &Exchange{s: s, from: from, mechanism: m, jwt: strings.EqualFold(mechanism, oauthBearer)}
 }
 
-// Lifetime returns how long a successful login is valid, or 0 if it lasts until it is revoked. Only a JWT
-// login has a lifetime, because Service.Expire does not track the expiry of JWTs.
+// Lifetime returns the time until the client must authenticate again, or 0 for no limit. Only a JWT login has a
+// limit. The expiry of other credentials is detected by Service.Expire, which does not track JWTs.
 func (e *Exchange) Lifetime() time.Duration {
 	if !e.jwt || e.who == nil {
 		return 0
@@ -78,7 +78,8 @@ func (e *Exchange) Next(ctx context.Context, message []byte) (response []byte, w
 		return response, nil, err
 	}
 	response, err = e.scram.Final(message)
-	// Delay the final response, not the first: a client could start many exchanges before its first failure.
+	// The delay against password guessing comes before this final SCRAM response. If it came before the first
+	// response, an attacker could avoid it by starting many exchanges before any of them fails.
 	if err := e.delayResult(ctx, err == nil && e.who != nil); err != nil {
 		return nil, nil, fmt.Errorf("log in: %w", err)
 	}

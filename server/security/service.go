@@ -1,11 +1,9 @@
 // Package security authenticates clients against the users and tokens in the cluster's metadata, and lets
-// administrators change them. The HTTP and Kafka servers both call it. Package auth makes the authorization
-// decisions.
+// administrators change them. The HTTP and Kafka servers both call it. Package auth evaluates the ACLs.
 //
 // The security data (users, tokens, ACLs and quotas) is an immutable snapshot that each change replaces, so
-// checks take no lock. In an "open" cluster, which does not enforce authentication, an unauthenticated
-// client may do everything except read or change security data. Once authentication is enforced, it may do
-// nothing.
+// checks take no lock. In an "open" cluster, which does not enforce authentication, an unauthenticated client may
+// do everything except read or change security data. Once authentication is enforced, it may do nothing.
 package security
 
 import (
@@ -61,11 +59,11 @@ type Options struct {
 	Metadata Metadata
 	Now      func() time.Time
 	Logger   *slog.Logger
-	// Keys returns the keys derived from the node's secret files for a purpose (label), such as "login". The first key
-	// signs, and all keys verify. Keys is nil without a secret file; creating the first administrator needs one.
+	// Keys derives keys from the node's secret files. label names their purpose, such as "login". The first key signs,
+	// and all keys verify. Keys is nil if the node has no secret file; it then cannot create the first administrator.
 	Keys func(label string) [][]byte
 	// SecurePeers switches the connections between nodes to TLS before the first user is stored, or returns ErrNotReady.
-	// It calls set to store the PeerPolicy of each phase of the switch. Nil means that no switch is needed.
+	// The switch has phases, and SecurePeers calls set to store each one. The field is nil if no switch is needed.
 	SecurePeers func(ctx context.Context, set func(auth.PeerPolicy) error) error
 	// Confirm returns nil if the given node has applied the metadata log up to index. It does not retry. The
 	// field is nil if this is the only node.
@@ -92,7 +90,7 @@ type Service struct {
 	passwords        *passwordChecker
 	denials          denialTable
 	identities       identityCache
-	chosenIdentities identityCache // logins with user-chosen passwords; bypassed after a failed login
+	chosenIdentities identityCache // caches logins with user-chosen passwords; skipped after a failed login
 	usage            buckets
 	limiter          eventLimiter
 	version          atomic.Uint64
@@ -205,8 +203,8 @@ func (s *Service) Accounts() *auth.Accounts { return s.accounts.Load() }
 // Version returns a counter that increases whenever earlier authentication results may have become invalid.
 func (s *Service) Version() uint64 { return s.version.Load() }
 
-// Expire runs the Watch callbacks if a token or an accepted client certificate has expired since the
-// previous call. It also writes the counts of rate-limited audit events to the audit log when they are due.
+// Expire must be called periodically. It runs the Watch callbacks if a token or an accepted client certificate has
+// expired since the previous call. About once a minute, it also audits how many events the rate limits dropped.
 func (s *Service) Expire() {
 	s.auditSuppressed(false)
 	now := s.o.Now().UnixMilli()

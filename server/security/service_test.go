@@ -106,7 +106,7 @@ func start(t testing.TB) *setup {
 	return s
 }
 
-// agreeOn records that all nodes support this release's metadata format, which changes to security data require.
+// agreeOn enables this release's metadata format. Until it is enabled, the security data cannot be changed.
 func (s *setup) agreeOn(t testing.TB) {
 	t.Helper()
 	if _, err := s.log.Propose(t.Context(), meta.AgreeOn(meta.CommandVersion())); err != nil {
@@ -461,8 +461,8 @@ func testDerivations(t *testing.T) {
 	}
 }
 
-// After a wrong password, further attempts for that user name wait behind other users' logins. They do not
-// lock out the real user, who may have the same address as the attacker.
+// After a wrong password, the next attempt for that user name gets a lower priority than other users' logins.
+// Guesses must still not lock out the real user, who may have the same address as the attacker.
 func TestGuessesLockNobodyOut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -42,7 +42,6 @@ func (s *Service) Session(who *auth.Identity) (token string, expires time.Time, 
 	return s.signSession(sessionClaims{User: who.User(), Epoch: who.Epoch}, SessionTime)
 }
 
-// authenticateSession verifies a session token and returns its user.
 func (s *Service) authenticateSession(token string, from netip.Addr) (*auth.Identity, error) {
 	claims, mac, _ := strings.Cut(strings.TrimPrefix(token, sessionPrefix), ".")
 	sum, err := base64.RawURLEncoding.DecodeString(mac)

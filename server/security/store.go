@@ -45,7 +45,7 @@ func (s *Service) set(ctx context.Context, az *changeAuth, cmd *meta.SetEntry) e
 	if err == nil {
 		az.index = res.Index
 		err = s.o.Metadata.Await(ctx, res.Index)
-		if noop { // for a no-op, make the other nodes confirm the last real change instead
+		if noop { // nothing changed, so the other nodes only need to confirm the last real change
 			az.index = s.accounts.Load().Index
 		}
 	}
@@ -75,8 +75,8 @@ func (s *Service) auditChange(az *changeAuth, err error) {
 }
 
 const (
-	// formatTimeout is how long a change waits for a new or just upgraded cluster to enable this release's
-	// metadata format. The controller enables it once all nodes have reported support for it in their heartbeats.
+	// formatTimeout limits the wait in awaitFormat. A new or just upgraded cluster needs a moment to enable this
+	// release's metadata format, because the controller first waits for every node to report support for it.
 	formatTimeout = 10 * time.Second
 	// lookPause is the polling interval while waiting for other nodes.
 	lookPause = 20 * time.Millisecond

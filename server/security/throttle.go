@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	// guessPause is how long the next login attempt waits after a wrong password. There is no exponential
-	// backoff, because behind a load balancer an attacker has the same address as the real user.
+	// guessPause is how long the next login attempt waits after a wrong password. It does not grow with more
+	// failures. Behind a load balancer the real user has the attacker's address, and would be locked out.
 	guessPause = time.Second
 	// maxTurnWait limits how long a login waits behind other attempts for the same user and address, so that an
-	// attacker cannot lock the user out. Even with guessPause added, it is below some Kafka clients' 10s timeout.
+	// attacker cannot lock the user out. Some Kafka clients time out after 10s; this plus guessPause must be less.
 	maxTurnWait = 8 * time.Second
 	// wrongPasswordTTL is how long a rejected password is remembered.
 	wrongPasswordTTL   = 8 * time.Second
@@ -30,7 +30,7 @@ type throttleKey struct {
 	from netip.Addr
 }
 
-// newThrottleKey copies the name, so that the key does not retain a message that contains a password.
+// newThrottleKey copies name, which may be a substring of a login message, so that the key retains no password.
 func newThrottleKey(name string, from netip.Addr) throttleKey {
 	return throttleKey{strings.Clone(name[:min(len(name), maxThrottledName)]), sourceOf(from)}
 }
@@ -48,9 +48,9 @@ type wrongPassword struct {
 	id passwordID
 }
 
-// throttle slows password guessing. Login attempts with the same user name and address run one at a time
-// (they take turns), and a wrong password delays the next attempt. The wait comes before the password
-// check, even if the result is cached, so a client that disconnects early learns nothing about its guess.
+// throttle slows password guessing. Login attempts with the same user name and address take turns, and a wrong
+// password delays the next attempt. That attempt waits before its password is checked, even if the result is
+// cached. An attacker who disconnects during the wait therefore learns nothing about the guess.
 type throttle struct {
 	queues      map[throttleKey]*attemptQueue // only keys with attempts in flight
 	pausedUntil map[throttleKey]time.Time     // earliest start of the next attempt
@@ -70,8 +70,9 @@ func (l *passwordChecker) throttled(key throttleKey) bool {
 	return l.queues[key] != nil || l.now().Before(l.pausedUntil[key])
 }
 
-// attempt runs check, a password check, after earlier logins with the same key and after any delay for a wrong
-// password. guessing tells check whether there was such a delay. id is zero for SCRAM, which hides the password.
+// attempt calls check, which tests a password, once earlier logins with the same key have finished. If the previous
+// password was wrong, attempt first waits out the rest of guessPause, and then calls check with guessing set.
+// id identifies the password. It is zero for SCRAM, where the server never sees the password.
 func (l *passwordChecker) attempt(ctx context.Context, key throttleKey, id passwordID, check func(guessing bool) (bool, error)) (bool, error) {
 	began, own := time.Now(), wrongPassword{key, id} // not l.now, because sleep uses the real clock
 	wait, retry := l.retryDelay(own)
@@ -86,7 +87,8 @@ func (l *passwordChecker) attempt(ctx context.Context, key throttleKey, id passw
 		}
 		leave()
 	}
-	// Reject a known wrong password outside the queue, so that clients with an old password do not delay others.
+	// This password was recently found wrong. Reject it without taking a turn, so that a client that keeps
+	// retrying an outdated password does not delay other logins.
 	return false, sleep(ctx, wait-time.Since(began))
 }
 
@@ -96,8 +98,8 @@ func (l *passwordChecker) delayResult(ctx context.Context, who throttleKey, id p
 	return err
 }
 
-// retryDelay reports whether the same wrong password was rejected recently. If so, wait is what remains of the
-// guessPause since that rejection, and the password is remembered for another wrongPasswordTTL after the wait.
+// retryDelay reports whether p repeats a recently rejected password. If so, the caller must reject it again after
+// wait, which keeps the rejections guessPause apart. Each repeat extends how long the password is remembered.
 func (l *passwordChecker) retryDelay(p wrongPassword) (wait time.Duration, retry bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -153,7 +155,8 @@ func (l *passwordChecker) awaitTurn(ctx context.Context, key throttleKey) (leave
 }
 
 // takeTurn waits out any delay from an earlier wrong password, and calls check. Unless check succeeds, the next
-// attempt is delayed. That includes a canceled check, because its slowness showed that the password is not cached.
+// attempt is delayed. A canceled check counts as a failure too. The correct password is usually cached and
+// accepted immediately, so an attacker could treat a slow check as a wrong guess and cancel it.
 func (l *passwordChecker) takeTurn(ctx context.Context, p wrongPassword, check func(guessing bool) (bool, error)) (bool, error) {
 	guessing, err := l.pause(ctx, p.throttleKey)
 	if err != nil {

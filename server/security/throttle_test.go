@@ -52,8 +52,8 @@ func (s *setup) timeLogin(ctx context.Context, t *testing.T, how, user, password
 	return time.Since(began)
 }
 
-// flood starts n concurrent logins that cycle through the given number of wrong passwords, and returns once all
-// are blocked or done. The returned function waits for all rejections and returns their latencies, sorted.
+// flood starts n concurrent logins, which cycle through the given number of wrong passwords. It returns once every
+// login is blocked or done. The returned function waits for all rejections and returns their latencies, sorted.
 func (s *setup) flood(t *testing.T, how, user string, n, passwords int) (wait func() []time.Duration) {
 	began, rejected := time.Now(), make([]time.Duration, n)
 	var wg sync.WaitGroup
@@ -99,8 +99,8 @@ func TestAbandonedAttemptsRevealOneResultPerPause(t *testing.T) {
 	})
 }
 
-// A login that is canceled while it waits for the slow password check counts as a failed attempt. A cached correct
-// password would have been accepted immediately, so the wait has told the client that its guess is wrong.
+// A login that is canceled during the slow password check counts as a failed attempt. The correct password is
+// cached and accepted immediately, so the slowness alone tells an attacker that the guess is wrong.
 func TestAbandonedDerivationCountsAsAFailure(t *testing.T) {
 	withBob(t, []string{"HTTP", "PLAIN"}, func(t *testing.T, s *setup, how string) {
 		s.passwords.free = 0

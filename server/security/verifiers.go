@@ -10,16 +10,16 @@ import (
 	"github.com/chroniklog/chronik/server/internal/format"
 )
 
-// pairWindow is the time within which two requests, one for each SCRAM mechanism, count as setting one password.
-// Apache Kafka accepts only one mechanism per user in a request, so tools set a password with a pair of requests.
+// Apache Kafka accepts only one SCRAM mechanism per user in a request, so tools set a password with two requests,
+// one per mechanism. pairWindow is the longest time between two requests that count as such a pair.
 const pairWindow = 5 * time.Minute
 
 // SetVerifiers applies one AlterUserScramCredentials request to a user, and creates the user if necessary. A
 // nil verifier deletes the verifier of that mechanism.
 //
-// A user has one password, so a new verifier replaces the verifiers of both mechanisms. The exception is a
-// request that adds the second mechanism within pairWindow of the first: both verifiers are then kept.
-// Clients send salted hashes, so the node cannot check whether two verifiers belong to the same password.
+// A user has one password, so setting just one verifier deletes the other one. The exception is a request
+// that adds the second mechanism within pairWindow of the first. Both verifiers are then kept, on the assumption
+// that they belong to one password. The node cannot check that, because clients send only salted hashes.
 func (s *Service) SetVerifiers(ctx context.Context, who *auth.Identity, name string, changes map[auth.Mechanism]*auth.Verifier) error {
 	return s.change(ctx, who, fmt.Sprintf("changing the password of %.64q", name), func(az *changeAuth) error {
 		if err := az.requireAdmin(); err != nil {
