@@ -56,8 +56,9 @@ func findPackage(m *apidiff.Module, path string) *types.Package {
 
 // undoMoves gives each type that moved behind an alias its released package and name again.
 // Otherwise apidiff reports the move and every use of the type, and ignores its fields and methods.
-// An alias of another released type is left alone: merging two types can break a type switch.
+// Released types that were merged into one are left alone, because that can break a type switch.
 func undoMoves(before, after *apidiff.Module) {
+	aliases := map[*types.Named][]*types.TypeName{}
 	for _, old := range before.Packages {
 		current := findPackage(after, old.Path())
 		if current == nil {
@@ -74,8 +75,13 @@ func undoMoves(before, after *apidiff.Module) {
 				continue
 			}
 			if home := findPackage(before, target.Obj().Pkg().Path()); home == nil || home.Scope().Lookup(target.Obj().Name()) == nil {
-				*target.Obj() = *types.NewTypeName(is.Pos(), current, name, target)
+				aliases[target] = append(aliases[target], is)
 			}
+		}
+	}
+	for target, names := range aliases {
+		if len(names) == 1 {
+			*target.Obj() = *types.NewTypeName(names[0].Pos(), names[0].Pkg(), names[0].Name(), target)
 		}
 	}
 }
