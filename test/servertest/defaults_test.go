@@ -26,11 +26,12 @@ func TestAbandonedDirectoriesAreRemoved(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("needs /proc")
 	}
+	const dirFormat = "chronik-test-7-%d-"
 	parent := t.TempDir()
 	kept := map[string]bool{
 		fmt.Sprintf(dirFormat+"1", os.Getpid()): true,
 		fmt.Sprintf(dirFormat+"1", 1<<30):       false, // above the largest process id
-		"chronik-test-1073741824":               true,
+		"chronik-test-8-1073741824-1":           true,  // of another namespace
 		"other":                                 true,
 	}
 	for name := range kept {
@@ -38,7 +39,7 @@ func TestAbandonedDirectoriesAreRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	removeAbandoned(parent)
+	removeAbandoned(parent, dirFormat)
 	for name, want := range kept {
 		if _, err := os.Stat(filepath.Join(parent, name)); (err == nil) != want {
 			t.Errorf("%s: %v, want kept = %v", name, err, want)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 
@@ -17,8 +18,6 @@ const (
 	// free, which leaves room above the reserve at which a node rejects appends.
 	memoryDir     = "/dev/shm"
 	minMemoryFree = 2 << 30
-	// dirFormat begins the name of a directory in memoryDir with the id of its process.
-	dirFormat = "chronik-test-%d-"
 	// minHole is the shortest run of zeros that QuickFS does not write.
 	minHole = 1 << 20
 )
@@ -31,8 +30,13 @@ func TempDir(t testing.TB) string {
 	if free, _, err := vfs.OS().Free(memoryDir); measured || err != nil || free < minMemoryFree {
 		return t.TempDir()
 	}
-	removeAbandoned(memoryDir)
-	dir, err := os.MkdirTemp(memoryDir, fmt.Sprintf(dirFormat, os.Getpid()))
+	namespace, err := os.Readlink("/proc/self/ns/pid") // containers can share memoryDir, but not process ids
+	if err != nil {
+		return t.TempDir()
+	}
+	format := "chronik-test-" + strings.Trim(namespace, "pid:[]") + "-%d-"
+	removeAbandoned(memoryDir, format)
+	dir, err := os.MkdirTemp(memoryDir, fmt.Sprintf(format, os.Getpid()))
 	if err != nil {
 		return t.TempDir()
 	}
@@ -44,12 +48,13 @@ func TempDir(t testing.TB) string {
 	return dir
 }
 
-// removeAbandoned frees the memory of tests that were killed before their cleanup.
-func removeAbandoned(parent string) {
+// removeAbandoned frees the memory of tests that were killed before their cleanup. format
+// finds the process id in the name of a directory.
+func removeAbandoned(parent, format string) {
 	entries, _ := os.ReadDir(parent)
 	for _, e := range entries {
 		var pid int
-		if _, err := fmt.Sscanf(e.Name(), dirFormat, &pid); err != nil {
+		if _, err := fmt.Sscanf(e.Name(), format, &pid); err != nil {
 			continue
 		}
 		if _, err := os.Stat(fmt.Sprint("/proc/", pid)); errors.Is(err, os.ErrNotExist) {
