@@ -63,23 +63,20 @@ const maxListed = 10_000
 
 // DescribeTopics describes at most limit topics whose names have the prefix and sort after the given name.
 func (d *Cache) DescribeTopics(prefix, after string, limit int) (list []domain.Topic, more bool) {
-	list, limit = []domain.Topic{}, min(max(limit, 0), maxListed)
+	limit = min(max(limit, 0), maxListed)
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	from := sort.SearchStrings(d.names, prefix)
 	if after != "" {
 		from = max(from, sort.Search(len(d.names), func(i int) bool { return d.names[i] > after }))
 	}
-	for _, name := range d.names[from:] {
-		if !strings.HasPrefix(name, prefix) {
-			break
-		}
-		if len(list) == limit {
-			return list, true
-		}
-		list = append(list, d.byName[name].Topic)
+	names := d.names[from:]
+	matches := sort.Search(len(names), func(i int) bool { return !strings.HasPrefix(names[i], prefix) })
+	list = make([]domain.Topic, min(matches, limit))
+	for i := range list {
+		list[i] = d.byName[names[i]].Topic
 	}
-	return list, false
+	return list, matches > limit
 }
 
 // All returns every topic in no order.
