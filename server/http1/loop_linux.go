@@ -67,7 +67,7 @@ type loopConn struct {
 	conn     *conn
 	holder   Holder
 	ctx      loopContext
-	mu       sync.Mutex // guards fd against a concurrent Close; only the serving goroutine changes fd
+	mu       sync.Mutex // held to change fd, and by Close, which may read fd on any goroutine
 	fd       int
 
 	next    func() (struct{}, bool)

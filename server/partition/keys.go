@@ -141,8 +141,8 @@ func (x *keyIndex) settlePlain(below int64) {
 	}
 }
 
-// add inserts a visible write into x.settled, and evicts the oldest keys if that exceeds x.max. Writes
-// must be added in offset order.
+// add inserts a write into x.settled once the high watermark has passed it, or its commit marker. If x.settled
+// then has more than x.max keys, the oldest are evicted. Writes must be added in offset order.
 func (x *keyIndex) add(h KeyHash, k KeyState) {
 	x.put(h, k, k.Offset)
 	x.shrink()
