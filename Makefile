@@ -58,8 +58,8 @@ LONG       = $(filter-out ./test/servertest,$(sort $(patsubst %/,./%,$(dir $(she
 LONG_TESTS := RestoreGoesOn|PushOutageOfAnHour|ReassignThereAndBack|Revocation|FullRegistryReachesNewNodeBySnapshot
 
 test-long: ## run the tests that "make test" skips or shortens, with all seeds and full loads
-	CHRONIK_TEST_LONG=1 $(TEST) $(WAITING) $(LONG)
-	CHRONIK_TEST_LONG=1 $(TEST) -parallel 8 -run '^Test($(LONG_TESTS))$$' ./test/servertest
+	export CHRONIK_TEST_LONG=1; $(TEST) -parallel 8 -run '^Test($(LONG_TESTS))$$' ./test/servertest & \
+	$(TEST) $(WAITING) $(LONG); status=$$?; wait $$! && exit $$status
 
 test-docs: ## run the commands of the runbooks and security guides against real processes (needs curl, kcat, ss)
 	CHRONIK_TEST_DOCS=1 $(TEST) -count=1 -parallel 4 -run '^Test(Runbook|SecurityPage)$$' ./server/chronik

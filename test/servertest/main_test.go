@@ -1,6 +1,7 @@
 package servertest
 
 import (
+	"flag"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
@@ -16,11 +17,16 @@ func TestMain(m *testing.M) {
 	// Every node leaves about 20 MB of garbage, so the default would collect after a few starts.
 	debug.SetGCPercent(300)
 	debug.SetMemoryLimit(2 << 30)
+	// Function parallel adapts to the machine, so -parallel need not. -parallel 1 and -short (as in "make race") keep their limit.
+	flag.Parse()
+	if limit := flag.Lookup("test.parallel").Value; limit.String() != "1" && !testing.Short() {
+		_ = limit.Set(maxParallel) // it is a number
+	}
 	goleak.VerifyTestMain(m)
 }
 
-// minParallel tests may run at once however busy the process is.
-const minParallel = 3
+// minParallel tests may run at once however busy the process is, and maxParallel if it is idle.
+const minParallel, maxParallel = 3, "32"
 
 var (
 	admission    sync.Mutex // held by the test that starts next
