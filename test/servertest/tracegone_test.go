@@ -72,6 +72,10 @@ func TestClientLeavesNoErrorBehind(t *testing.T) {
 	time.Sleep(300 * time.Millisecond) // so that they wait, most of them; none may fail whenever it is left
 	leave()
 	wg.Wait()
+	// A handler that has not yet noticed the disconnect would be interrupted by the shutdown, which is an error.
+	for _, n := range []*Node{leader, front} {
+		wait.Until(t, "no request is in flight", func() bool { return inFlight(t, n) == 0 })
+	}
 	exportSpans(c)
 	seen := map[string]bool{}
 	for _, s := range receiver.Spans() {
