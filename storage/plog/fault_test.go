@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -209,6 +210,43 @@ func TestReserve(t *testing.T) {
 	ck.pass(time.Second)
 	if err := s.Reserve(context.Background(), 1); err != nil {
 		t.Fatalf("after retention made room: %v", err)
+	}
+}
+
+// sizedFS reports a disk of any size without storing that much.
+type sizedFS struct {
+	vfs.FS
+	total int64
+	free  atomic.Int64
+}
+
+func (fs *sizedFS) Free(string) (free, total int64, err error) { return fs.free.Load(), fs.total, nil }
+
+// Followers may use an eighth of the reserve, also where the default reserve is capped at 5% of the disk.
+func TestDiskExhausted(t *testing.T) {
+	for _, tc := range []struct {
+		name                      string
+		total, configured, usable int64
+	}{
+		{"default on a large disk", 100 << 30, 0, 128 << 20},
+		{"default on a small disk", 1600 << 20, 0, 10 << 20},
+		{"configured on a small disk", 1600 << 20, 400 << 20, 50 << 20},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			fs := &sizedFS{FS: vfs.NewMem(), total: tc.total}
+			fs.free.Store(tc.total)
+			o := testOptions(t, fs)
+			o.ReserveBytes = tc.configured
+			s := openStore(t, o)
+			_, reserve := s.Free()
+			for _, used := range []int64{tc.usable, tc.usable + 1} {
+				fs.free.Store(reserve - used)
+				s.checkSpace()
+				if full, exhausted := s.DiskFull(), s.DiskExhausted(); !full || exhausted != (used > tc.usable) {
+					t.Errorf("with %d bytes of the reserve used: full %t, exhausted %t", used, full, exhausted)
+				}
+			}
+		})
 	}
 }
 

@@ -44,7 +44,7 @@ func (s *Store) DiskExhausted() bool { return s.DiskFull() && s.exhausted.Load()
 // Free returns the free disk space and the part of it that is reserved: Options.ReserveBytes, the
 // bytes not yet in segments, and one more journal file. Both are 0 if the free space is unknown.
 func (s *Store) Free() (free, reserve int64) {
-	free, reserve, err := s.free()
+	free, reserve, _, err := s.free()
 	if err != nil {
 		s.opts.Logger.Warn("free disk space is unknown", "error", err)
 	}
@@ -57,16 +57,17 @@ func (s *Store) Volume() (total, free int64, err error) {
 	return total, free, err
 }
 
-func (s *Store) free() (free, reserve int64, err error) {
+// free also returns base, the part of the reserve that comes from Options.ReserveBytes.
+func (s *Store) free() (free, reserve, base int64, err error) {
 	free, total, err := s.opts.FS.Free(s.opts.Dir)
 	if err != nil {
-		return 0, 0, err
+		return 0, 0, 0, err
 	}
-	reserve = max(s.opts.ReserveBytes, 0)
+	base = max(s.opts.ReserveBytes, 0)
 	if s.opts.reserveDefault {
-		reserve = min(reserve, total/20)
+		base = min(base, total/20)
 	}
-	return free, reserve + s.unwritten.Load() + s.journal.FileBytes(), nil
+	return free, base + s.unwritten.Load() + s.journal.FileBytes(), base, nil
 }
 
 // checkSpace compares the free space with the reserve and updates the disk-full state. To avoid
@@ -75,12 +76,12 @@ func (s *Store) checkSpace() {
 	if s.opts.ReserveBytes < 0 && !s.diskFull.Load() {
 		return
 	}
-	free, reserve, err := s.free()
+	free, reserve, base, err := s.free()
 	if err != nil {
 		s.opts.Logger.Warn("free disk space is unknown", "error", err)
 		return
 	}
-	if free < reserve-max(s.opts.ReserveBytes, 0)/8 && s.opts.ReserveBytes > 0 {
+	if free < reserve-base/8 && s.opts.ReserveBytes > 0 {
 		s.exhausted.Store(true)
 	}
 	if s.diskFull.Load() {
