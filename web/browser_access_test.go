@@ -244,34 +244,32 @@ func (s *secured) looks() {
 		"access/quotas": {"New quota"}, "access/state": {"Disable enforcement"}, "account": {"Change password"},
 	}
 	s.manage("users")
-	each := func(look func(name string)) {
-		for view, buttons := range pages {
-			s.show(view)
-			s.await(`document.querySelector("[data-user]")`)
-			s.awaitLoaded()
-			look(view)
-			for _, button := range buttons {
-				s.press(button)
-				s.await(`document.querySelector("dialog[open]")`)
-				look(view + " " + button)
-			}
-		}
-	}
-	defer s.do(chromedp.EmulateViewport(1280, 900))
-	for _, screen := range []struct {
-		width int64
-		theme string // for axe; empty: it has judged this
-	}{{1280, "light"}, {768, ""}, {375, "dark"}} {
-		s.do(chromedp.EmulateViewport(screen.width, 900))
-		s.do(chromedp.Evaluate[chromedp.Void](fmt.Sprintf(`localStorage.setItem("chronik.theme", %q)`, screen.theme)))
-		each(func(name string) {
+	check := func(name string) {
+		for _, screen := range []struct {
+			width int64
+			theme string // empty: check only the layout
+		}{{1280, "light"}, {768, ""}, {375, "dark"}} {
+			s.resize(screen.width)
 			if screen.theme != "" {
+				s.setTheme(screen.theme)
 				s.judge(screen.theme + " " + name)
 			}
 			s.fits(name, screen.width)
-		})
+		}
 	}
-	s.do(chromedp.Evaluate[chromedp.Void](`localStorage.removeItem("chronik.theme")`))
+	defer s.do(chromedp.EmulateViewport(1280, 900))
+	for view, buttons := range pages {
+		s.show(view)
+		s.await(`document.querySelector("[data-user]")`)
+		s.awaitLoaded()
+		check(view)
+		for _, button := range buttons {
+			s.press(button)
+			s.await(`document.querySelector("dialog[open]")`)
+			check(view + " " + button)
+		}
+	}
+	s.setTheme("auto")
 	s.leave()
 	s.show("topics")
 	s.await(`document.querySelector(".enter")`)
@@ -301,44 +299,33 @@ func (s *secured) little() {
 			s.t.Errorf("the console caused a denial: %+v", r)
 		}
 	}
-	for _, width := range []int64{1280, 375} {
-		s.do(chromedp.EmulateViewport(width, 900))
-		for view, text := range map[string]string{
-			"": "Nodes up", "topics": "known", "topics/known": refused, "topics/known/partitions": "node",
-			"topics/known/configs": refused, "topics/known/consumers": "No consumer group", "topics/hidden": refused,
-			"topics/read?partition=0&open=0&offset=0": "Copy link",
-			"groups": "No consumer groups", "groups/billing": refused, "transactions": "No open transactions", "nodes": "Voters",
-			"account":      "Your API tokens",
-			"access/users": refused, "access/state": refused, "topics/known?tail=1": refused,
-		} {
-			s.show(view)
-			s.awaitText(text)
-			s.awaitLoaded()
-			if width > 375 {
-				s.judge("little " + view)
-			}
-			s.fits("little "+strings.ReplaceAll(view, "?", " "), width)
-		}
+	for view, text := range map[string]string{
+		"": "Nodes up", "topics": "known", "topics/known": refused, "topics/known/partitions": "node",
+		"topics/known/configs": refused, "topics/known/consumers": "No consumer group", "topics/hidden": refused,
+		"topics/read?partition=0&open=0&offset=0": "Copy link",
+		"groups": "No consumer groups", "groups/billing": refused, "transactions": "No open transactions", "nodes": "Voters",
+		"account":      "Your API tokens",
+		"access/users": refused, "access/state": refused, "topics/known?tail=1": refused,
+	} {
+		s.resize(375)
+		s.show(view)
+		s.awaitText(text)
+		s.awaitLoaded()
+		s.fits("little "+view, 375)
+		s.resize(1280)
+		s.fits("little "+view, 1280)
+		s.judge("little " + view)
 	}
 	s.leave()
 }
 
-// fits fails if the page is wider than the screen, or its bar higher than it needs.
+// fits is checkLayout, and also requires room for the user's name.
 func (s *secured) fits(name string, width int64) {
 	s.t.Helper()
-	if w := value[int64](s.tab, `document.documentElement.scrollWidth`); w > width {
-		s.t.Errorf("%q is %d wide on %d", name, w, width)
-	}
-	if out := value[[]string](s.tab, outside); len(out) > 0 {
-		s.t.Errorf("%q on %d: outside of the dialog: %q", name, width, out)
-	}
-	if h := value[int](s.tab, `document.querySelector("header.top").clientHeight`); h > 60 && width > 700 || h > 90 {
-		s.t.Errorf("%q on %d: the bar is %d high", name, width, h)
-	}
+	s.checkLayout(name, width)
 	if user := value[int](s.tab, `document.querySelector("[data-user]").clientWidth`); user < 50 {
 		s.t.Errorf("%q on %d: the user's name has %d", name, width, user)
 	}
-	s.shot(fmt.Sprint(width, " ", strings.ReplaceAll(name, "/", " ")))
 }
 
 // opened opens the cluster: a login is offered, not asked for, but by what is about

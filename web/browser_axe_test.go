@@ -54,64 +54,67 @@ var dialogs = map[string]string{
 	"topics/values?open=0&offset=0&partition=0": "Replay",
 }
 
-// each calls look with the name of every view and dialog while it is shown.
-func (s *site) each(look func(name string)) {
-	s.t.Helper()
+// everyView loads each view and dialog once, on a phone, and checks it on ever larger screens.
+func (s *site) everyView() {
 	s.expect("404", "400")
+	phone := chromedp.EmulateViewport(375, 720, chromedp.EmulateMobile)
 	for view, text := range views {
+		s.do(phone)
 		s.show(view)
 		s.awaitText(text)
-		look(view)
+		s.checkScreens(view)
 	}
 	for view, button := range dialogs {
+		s.do(phone)
 		s.show(view)
 		s.press(button)
 		s.await(`document.querySelector("dialog[open]")`)
-		look(view + " " + button)
+		s.checkScreens(view + " " + button)
 	}
 }
 
-// accessible has axe-core judge every view, light and dark, dialogs too.
-func (s *site) accessible() {
-	for _, theme := range []string{"auto", "dark"} {
-		s.show("")
-		s.do(chromedp.Evaluate[chromedp.Void](fmt.Sprintf(`localStorage.setItem("chronik.theme", %q)`, theme)))
-		s.each(func(name string) { s.judge(theme + " " + name) })
+// checkScreens checks the page's layout on a phone and a tablet, and its accessibility on a desktop in both themes.
+func (s *site) checkScreens(name string) {
+	s.t.Helper()
+	s.checkLayout(name, 375)
+	s.resize(768)
+	s.checkLayout(name, 768)
+	s.resize(1280)
+	s.judge(name)
+	s.setTheme("dark")
+	s.runAxe("dark "+name, `runOnly: ["color-contrast", "link-in-text-block"]`) // a theme changes only colors
+	s.setTheme("auto")
+}
+
+// checkLayout fails if the page is wider than the screen, if a dialog's content is outside of it,
+// or if the top bar wraps on a tablet.
+func (p *tab) checkLayout(name string, width int64) {
+	p.t.Helper()
+	if w := value[int64](p, `document.documentElement.scrollWidth`); w > width {
+		p.t.Errorf("%q is %d wide on %d", name, w, width)
 	}
-	s.do(chromedp.Evaluate[chromedp.Void](`localStorage.removeItem("chronik.theme")`))
+	if out := value[[]string](p, outside); len(out) > 0 {
+		p.t.Errorf("%q on %d: outside of the dialog: %q", name, width, out)
+	}
+	if h := value[int](p, `document.querySelector("header.top").clientHeight`); h > 60 && width > 700 || h > 90 {
+		p.t.Errorf("%q on %d: the bar is %d high", name, width, h)
+	}
+	p.shot(fmt.Sprint(width, " ", strings.NewReplacer("/", " ", "?", " ").Replace(name)))
 }
 
-// narrow looks at every view and dialog on a telephone's screen: nothing may be
-// wider, and nothing in a dialog beside it.
-func (s *site) narrow() {
-	const width = 375
-	s.do(chromedp.EmulateViewport(width, 720, chromedp.EmulateMobile))
-	defer s.do(chromedp.EmulateViewport(1280, 900))
-	s.each(func(name string) {
-		if w := value[int](s.tab, `document.documentElement.scrollWidth`); w > width {
-			s.t.Errorf("%q is %d wide", name, w)
-		}
-		if out := value[[]string](s.tab, outside); len(out) > 0 {
-			s.t.Errorf("%q: outside of the dialog: %q", name, out)
-		}
-		s.shot("narrow " + strings.NewReplacer("/", " ", "?", " ").Replace(name))
-	})
+// resize changes the screen's width, and waits for a whole frame so that resize observers have run.
+func (p *tab) resize(width int64) {
+	p.t.Helper()
+	p.do(chromedp.EmulateViewport(width, 900))
+	p.await(fmt.Sprint("innerWidth === ", width))
+	p.do(chromedp.Evaluate[chromedp.Void](`new Promise((done) => requestAnimationFrame(() => setTimeout(done)))`, chromedp.EvalAwaitPromise))
 }
 
-// medium looks at every view on a tablet: nothing is wider, and the frame's bar
-// is one line.
-func (s *site) medium() {
-	const width = 768
-	s.do(chromedp.EmulateViewport(width, 1024))
-	defer s.do(chromedp.EmulateViewport(1280, 900))
-	s.each(func(name string) {
-		if w := value[int](s.tab, `document.documentElement.scrollWidth`); w > width {
-			s.t.Errorf("%q is %d wide", name, w)
-		}
-		if h := value[int](s.tab, `document.querySelector("header.top").clientHeight`); h > 60 {
-			s.t.Errorf("%q: the bar is %d high", name, h)
-		}
-	})
+// setTheme applies and stores a theme. It also works while a dialog covers the theme button.
+func (p *tab) setTheme(theme string) {
+	p.t.Helper()
+	p.do(chromedp.Evaluate[chromedp.Void](
+		fmt.Sprintf(`import("/assets/ui/theme.js").then((m) => m.applyTheme(%q))`, theme), chromedp.EvalAwaitPromise))
 }
 
 // unfolded opens the menus on a telephone: what they show fits, works, and goes away.
@@ -198,11 +201,19 @@ const outside = `(() => {
 // judge fails for each violation on the page as it is.
 func (p *tab) judge(what string) {
 	p.t.Helper()
-	p.do(chromedp.Evaluate[chromedp.Void](axe + "; void 0"))
+	p.runAxe(what, "")
+}
+
+// runAxe is judge with additional fields for the options of axe.run.
+func (p *tab) runAxe(what, options string) {
+	p.t.Helper()
+	if !value[bool](p, `"axe" in window`) {
+		p.do(chromedp.Evaluate[chromedp.Void](axe + "; void 0"))
+	}
 	ctx, cancel := p.within()
 	defer cancel()
 	found, err := chromedp.Run(ctx, chromedp.Evaluate[[]violation](
-		`axe.run().then((r) => r.violations)`, chromedp.EvalAwaitPromise))
+		`axe.run({resultTypes: ["violations"], `+options+`}).then((r) => r.violations)`, chromedp.EvalAwaitPromise))
 	if err != nil {
 		p.t.Fatalf("%s: %v", what, err)
 	}

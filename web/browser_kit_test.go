@@ -3,7 +3,9 @@ package web_test
 import (
 	"context"
 	"encoding/json"
+	"flag"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,8 +17,12 @@ import (
 	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/cdproto/log"
+	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
+
+	"github.com/chroniklog/chronik/api"
+	"github.com/chroniklog/chronik/test/servertest"
 )
 
 // browserEnv turns the tests in a browser on: 1, or the path of a Chromium.
@@ -61,7 +67,8 @@ type tab struct {
 func openTab(t *testing.T, base string) *tab {
 	t.Helper()
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(browser(t)),
-		chromedp.WindowSize(1280, 900), chromedp.IgnoreCertErrors) // nodes have a CA of their own
+		chromedp.WindowSize(1280, 900), chromedp.IgnoreCertErrors, // nodes have a CA of their own
+		chromedp.Flag("enable-features", "NetworkServiceInProcess2")) // requests cost less without a second process
 	if os.Geteuid() == 0 {
 		options = append(options, chromedp.NoSandbox) // Chromium has none for root
 	}
@@ -73,8 +80,36 @@ func openTab(t *testing.T, base string) *tab {
 	if err := chromedp.Listen(ctx, p.complaint); err != nil {
 		t.Fatal(err)
 	}
-	p.do(chromedp.EmulateViewport(1280, 900))
+	p.do(chromedp.EmulateViewport(1280, 900), chromedp.Func(disableNetworkEvents))
 	return p
+}
+
+// disableNetworkEvents saves several events per request. Failed requests still appear in the page's log.
+func disableNetworkEvents(ctx context.Context, t *chromedp.Target) error {
+	_, err := cdp.Call(ctx, t, network.Disable, cdp.Empty{})
+	return err
+}
+
+// withCachedAssets lets the browser reuse the console's scripts without revalidation, which takes a
+// hundred requests per page load. Tests that load few pages keep the production headers.
+func withCachedAssets() servertest.Option {
+	return servertest.WithAPIDeps(func(d *api.Deps) { d.Console = cachedAssets{d.Console} })
+}
+
+type cachedAssets struct{ api.Console }
+
+func (c cachedAssets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if strings.HasPrefix(r.URL.Path, "/assets/") {
+		w = cacheableResponse{w}
+	}
+	c.Console.ServeHTTP(w, r)
+}
+
+type cacheableResponse struct{ http.ResponseWriter }
+
+func (w cacheableResponse) WriteHeader(status int) {
+	w.Header().Set("Cache-Control", "max-age=3600")
+	w.ResponseWriter.WriteHeader(status)
 }
 
 // complaint hears what goes wrong in the page.
@@ -272,10 +307,12 @@ func (p *tab) strike(key string) {
 	}))
 }
 
-// shot keeps a picture of the page among the test's artifacts.
+// shot saves a screenshot among the test's artifacts, if "go test -artifacts" keeps them.
 func (p *tab) shot(name string) {
 	p.t.Helper()
-	p.shotTo(filepath.Join(p.t.ArtifactDir(), name+".png"))
+	if flag.Lookup("test.artifacts").Value.String() == "true" {
+		p.shotTo(filepath.Join(p.t.ArtifactDir(), name+".png"))
+	}
 }
 
 // shotTo keeps it in a file.

@@ -20,7 +20,7 @@ import (
 func TestBrowserLogin(t *testing.T) {
 	t.Parallel()
 	browser(t) // skip before a node is started
-	n := servertest.Start(t, servertest.WithSecret(t), servertest.WithEnforced())
+	n := servertest.Start(t, servertest.WithSecret(t), servertest.WithEnforced(), withCachedAssets())
 	s := &secured{tab: openTab(t, n.URL), node: n, admin: n.Administrator()}
 	for _, step := range []struct {
 		name string

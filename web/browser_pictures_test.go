@@ -40,6 +40,7 @@ func (s *site) pictures() {
 			s.write(topic.name, 0, from, min(from+1000, topic.records))
 		}
 	}
+	s.show("")
 	defer s.do(chromedp.EmulateViewport(1280, 900))
 	const record = `document.querySelector("[data-trace]")`
 	for _, p := range []struct {
@@ -63,8 +64,7 @@ func (s *site) pictures() {
 		{"phone-dark", "", `document.querySelector("[data-node]")`, 375, 720, "dark"},
 	} {
 		s.do(chromedp.EmulateViewport(p.width, p.height))
-		s.show("")
-		s.do(chromedp.Evaluate[chromedp.Void](fmt.Sprintf(`localStorage.setItem("chronik.theme", %q)`, p.theme)))
+		s.setTheme(p.theme)
 		s.show(p.view)
 		s.await(p.ready)
 		s.awaitText("Theme: " + p.theme)

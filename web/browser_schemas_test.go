@@ -22,7 +22,7 @@ func TestBrowserSchemas(t *testing.T) {
 	browser(t) // skip before a node is started
 	endpoint := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(endpoint.Close)
-	n := servertest.Start(t, servertest.WithSecret(t), servertest.WithEnforced(),
+	n := servertest.Start(t, servertest.WithSecret(t), servertest.WithEnforced(), withCachedAssets(),
 		servertest.WithConfig(func(c *config.Config) { c.PushAllow = []string{endpoint.Listener.Addr().String()} }))
 	s := &schemaSite{&secured{tab: openTab(t, n.URL), node: n, admin: n.Administrator()}}
 	s.expect("401", "403", "404", "409", "422")

@@ -21,7 +21,7 @@ import (
 func TestBrowser(t *testing.T) {
 	t.Parallel()
 	browser(t) // skip before a cluster is started
-	c := servertest.StartCluster(t, 3)
+	c := servertest.StartCluster(t, 3, withCachedAssets())
 	s := &site{tab: openTab(t, c.Nodes[0].URL), cluster: c}
 	for _, step := range []struct {
 		name string
@@ -69,11 +69,9 @@ func TestBrowser(t *testing.T) {
 		{"kcat", (*site).kcat},
 		{"pictures", (*site).pictures},
 		{"dark", (*site).dark},
-		{"narrow", (*site).narrow},
-		{"medium", (*site).medium},
 		{"unfolded", (*site).unfolded},
 		{"long", (*site).long},
-		{"accessible", (*site).accessible},
+		{"every view", (*site).everyView},
 		{"tail", (*site).tail},
 		{"busy tail", (*site).busyTail},
 		{"curl of the tail", (*site).curlTail},
