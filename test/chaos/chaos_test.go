@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -16,7 +17,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if name := os.Getenv(mutantEnv); name != "" {
+	if name, ok := strings.CutPrefix(filepath.Base(os.Args[0]), mutantPrefix); ok {
 		os.Exit(runMutant(name))
 	}
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {

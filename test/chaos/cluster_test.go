@@ -14,6 +14,7 @@ import (
 // TestVictims kills a node of each kind, again and again, under load.
 // CHAOS_ROUNDS says how often; "make chaos-reference" does it 20 times.
 func TestVictims(t *testing.T) {
+	t.Parallel()
 	s, rounds := os.Getenv("CHAOS_ROUNDS"), 0
 	if s == "" {
 		t.Skip("part of make chaos-reference; TestNemeses has two")
@@ -33,6 +34,7 @@ func TestVictims(t *testing.T) {
 // CHAOS_ONLY, parts of names with commas between them, chooses among them.
 // Without CHAOS_TIME a leader and a controller are killed, once.
 func TestNemeses(t *testing.T) {
+	t.Parallel()
 	s := os.Getenv("CHAOS_TIME")
 	if s == "" {
 		each := []Nemesis{Kill(LeaderOf), Kill(Controls)}

@@ -22,9 +22,9 @@ import (
 	"github.com/chroniklog/chronik/server/telemetry"
 )
 
-// mutantEnv has this test's own binary be a node without one of its
-// safeguards. The real binary has no way to be one.
-const mutantEnv = "CHRONIK_TEST_MUTANT"
+// The test binary runs as a node without one safeguard if its name is mutantPrefix followed by
+// a mutation. The real binary has no such mode.
+const mutantPrefix = "chronik-mutant-"
 
 // The mutations.
 const (
@@ -70,6 +70,7 @@ func TestMutants(t *testing.T) {
 	if os.Getenv("CHAOS_TIME") == "" {
 		t.Skip("part of make chaos")
 	}
+	t.Parallel()
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -90,8 +91,12 @@ func TestMutants(t *testing.T) {
 			if err := CanTrace(); err != nil && m.traces {
 				t.Skip(err)
 			}
-			t.Setenv(mutantEnv, m.name)
-			c := startClusterOf(t, self, 3, "")
+			t.Parallel()
+			bin := filepath.Join(t.TempDir(), mutantPrefix+m.name)
+			if err := os.Symlink(self, bin); err != nil {
+				t.Fatal(err)
+			}
+			c := startClusterOf(t, bin, 3, "")
 			ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 			defer cancel()
 			createTopic(t, c.Members[0].URL, `{"name":"t","replication_factor":3}`)

@@ -15,6 +15,7 @@ import (
 // killed: of the topics, of the group, of the transactions. With CHAOS_TIME, which
 // "make chaos" sets, every nemesis strikes until it is over.
 func TestOrders(t *testing.T) {
+	t.Parallel()
 	duration, nemeses := 5*time.Second, []Nemesis{Kill(LeaderOf)}
 	if s := os.Getenv("CHAOS_TIME"); s != "" {
 		var err error
