@@ -20,7 +20,7 @@ const imageUser = 65532
 // imageProgram builds the image's program, which needs no libraries.
 func imageProgram(t *testing.T, bin string) {
 	t.Helper()
-	build := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-o", bin, ".")
+	build := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", bin, ".")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
