@@ -43,6 +43,7 @@ func TestFetchFromFollower(t *testing.T) {
 			commands[lib.name] = lib.build(t)
 		}
 	}
+	t.Parallel()
 	listen, err := loopback.New().Addresses(3) // they stay the same across a restart
 	if err != nil {
 		t.Fatal(err)

@@ -24,6 +24,7 @@ func (k kcat) do(stdin string, args ...string) string {
 func TestKcat(t *testing.T) {
 	wanted(t)
 	need(t, "kcat", "kcat (Debian's package of that name)")
+	t.Parallel()
 	k := kcat{t: t, addr: start(t, 1, 3)}
 	t.Run("codecs", func(t *testing.T) {
 		for codec, name := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"encoding/base64"
 	"fmt"
 	"net"
 	"os"
@@ -56,8 +57,7 @@ func startKafka(t *testing.T, lib string, properties ...string) string {
 		t.Fatal(err)
 	}
 	java := java(lib, "512m")
-	id := command{only: true}.must(t, "java", append(java, "kafka.tools.StorageTool", "random-uuid")...)
-	id = strings.TrimSpace(id[strings.LastIndex(strings.TrimSpace(id), "\n")+1:])
+	id := base64.RawURLEncoding.EncodeToString([]byte("apache-kafka-ref")) // any 16 bytes
 	command{}.must(t, "java", append(java, "kafka.tools.StorageTool", "format", "--standalone", "-t", id, "-c", file)...)
 
 	broker := launch(t, dir, append(java, "kafka.Kafka", file)...)

@@ -88,6 +88,7 @@ func TestSchemaRegistryClients(t *testing.T) {
 	interpreter := pythonWith(t, "schemas-python", "drivers/python/schemas-requirements.txt")
 	python := schemaDriver{interpreter, "-B", "drivers/python/schemas_driver.py"}
 	javaScript := schemaDriver(nodeDriver(t, "schemas-js"))
+	t.Parallel()
 	clients := []schemaClient{
 		{name: "python", write: python.write, read: python.read}, // first, so that a default serializer creates the subjects
 		{name: "javascript", write: javaScript.write, read: javaScript.read},

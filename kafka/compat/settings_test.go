@@ -20,9 +20,8 @@ import (
 
 // Versions of the clients whose settings docs/SECURITY.md has.
 const (
-	kafkaPython = "kafka-python==3.0.13"
-	kafkaJS     = "kafkajs@2.2.4"
-	sarama      = "github.com/IBM/sarama@v1.62.0"
+	kafkaJS = "kafkajs@2.2.4"
+	sarama  = "github.com/IBM/sarama@v1.62.0"
 )
 
 // securedNode is a node that wants logins, with three records in the topic orders.
@@ -66,6 +65,7 @@ func securedNode(t *testing.T) (n *servertest.Node, dir, password string) {
 // docs/SECURITY.md has for clients, as they are but for address and password.
 func TestDocumentedSettings(t *testing.T) {
 	wanted(t)
+	lib, python := jars(t), pythonWith(t, "drivers-python", pythonPins)
 	page, err := os.ReadFile("../../docs/SECURITY.md")
 	if err != nil {
 		t.Fatal(err)
@@ -96,14 +96,12 @@ func TestDocumentedSettings(t *testing.T) {
 	}
 
 	t.Run("Java", func(t *testing.T) {
-		lib := jars(t)
 		write(t, "client.properties", settings(t, "properties"))
-		reads(t, command{dir: dir, limit: 3 * time.Minute}.must(t, "java", "-cp", lib+"/*",
+		reads(t, command{dir: dir, limit: 3 * time.Minute}.must(t, "java", append(java(lib, "256m"),
 			"org.apache.kafka.tools.consumer.ConsoleConsumer", "--bootstrap-server", n.Kafka, "--command-config", "client.properties",
-			"--topic", "orders", "--from-beginning", "--max-messages", "3", "--timeout-ms", "60000"))
+			"--topic", "orders", "--from-beginning", "--max-messages", "3", "--timeout-ms", "60000")...))
 	})
 	t.Run("quotas", func(t *testing.T) {
-		lib := jars(t)
 		write(t, "client.properties", settings(t, "properties"))
 		quotas, err := os.ReadFile("../../docs/QUOTAS.md")
 		if err != nil {
@@ -116,7 +114,8 @@ func TestDocumentedSettings(t *testing.T) {
 		}
 		line = strings.NewReplacer("node1:9092", n.Kafka, "\\\n", "").Replace(line)
 		configs := func(args ...string) string {
-			return command{dir: dir, limit: 3 * time.Minute}.must(t, "java", append([]string{"-cp", lib + "/*", "kafka.admin.ConfigCommand"}, args...)...)
+			program := append(java(lib, "256m"), "kafka.admin.ConfigCommand")
+			return command{dir: dir, limit: 3 * time.Minute}.must(t, "java", append(program, args...)...)
 		}
 		configs(strings.Fields(line)...)
 		got := configs("--bootstrap-server", n.Kafka, "--command-config", "client.properties", "--describe", "--entity-type", "users")
@@ -196,16 +195,12 @@ func main() {
 		reads(t, c.must(t, "go", "run", ".", filepath.Join(dir, "ca.crt"), password))
 	})
 	t.Run("kafka-python", func(t *testing.T) {
-		need(t, "python3", "Python (python3, python3-venv)")
-		venv := workDir(t, "python")
-		command{limit: 3 * time.Minute}.must(t, "python3", "-m", "venv", venv)
-		command{limit: 3 * time.Minute}.must(t, filepath.Join(venv, "bin/pip"), "install", "-q", kafkaPython)
 		write(t, "read.py", settings(t, "python")+`
 for _ in range(3):
     print(next(consumer).value.decode())
 consumer.close()
 `)
-		reads(t, command{dir: dir, limit: 3 * time.Minute}.must(t, filepath.Join(venv, "bin/python"), "read.py"))
+		reads(t, command{dir: dir, limit: 3 * time.Minute}.must(t, python, "read.py"))
 	})
 	t.Run("kafkajs", func(t *testing.T) {
 		need(t, "npm", "Node.js (npm)")
