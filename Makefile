@@ -92,13 +92,17 @@ check-full: ## run .ci/run, then the long variant of each check (takes hours; ne
 	CHRONIK_COMMANDS=10 $(MAKE) chaos
 	$(MAKE) alerts TOOL_FLAGS=--source
 
-fuzz: ## run each fuzz target for FUZZTIME (10s)
-	@bin=$$(mktemp -d) && trap 'rm -rf "$$bin"' EXIT && cache=$$(go env GOCACHE)/fuzz/chronik && \
-	grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n 1 dirname | sort -u | while read -r dir; do \
-	go test -c -vet=off $(GUIDED) -o "$$bin/fuzz.test" "$$dir" >/dev/null || exit 1; \
-	for name in $$(sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\).*/\1/p' "$$dir"/*_test.go); do echo "== $$dir $$name"; \
-	(cd "$$dir" && "$$bin/fuzz.test" -test.run '^$$' -test.fuzz "^$$name$$" -test.fuzztime $(FUZZTIME) -test.parallel 2 \
-	-test.fuzzcachedir "$$cache/$$dir") || exit 1; done; done
+FUZZED = $(sort $(patsubst %/,%,$(dir $(shell grep -rl --include='*_test.go' '^func Fuzz' api kafka raft server storage test web))))
+
+fuzz: ## run each fuzz target for FUZZTIME (10s); "make fuzz/DIR" runs those of one package
+	@$(MAKE) --no-print-directory $(FUZZED:%=fuzz/%)
+
+fuzz/%:
+	@tmp=$$(mktemp -d) && trap 'rm -rf "$$tmp"' EXIT && cache=$$(go env GOCACHE)/fuzz/chronik/$* && cd $* && \
+	$(TOOLGC) go test -c -vet=off -ldflags=-w $(GUIDED) -o "$$tmp/fuzz.test" && \
+	for name in $$(sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\).*/\1/p' ./*_test.go); do echo "== $* $$name"; \
+	"$$tmp/fuzz.test" -test.run '^$$' -test.fuzz "^$$name$$" -test.fuzztime $(FUZZTIME) -test.parallel 2 \
+	-test.fuzzcachedir "$$cache" >"$$tmp/output" 2>&1 || { cat "$$tmp/output"; exit 1; }; done
 
 soak: ## crash the storage engine at random moments for SOAKTIME (10s)
 	$(TEST) -run '^TestSoak$$' -v -timeout 0 -parallel 4 ./storage/plog -soak $(SOAKTIME)
@@ -224,7 +228,7 @@ COMPAT ?= short
 # librdkafka's tests mostly wait; the other suites need the processors.
 compat: ## run third-party Kafka clients and their test suites (needs npm, python3, a C++ compiler, kcat, jq, a JDK, Maven)
 	CHRONIK_COMPAT=$(COMPAT) $(TEST) -count=1 -timeout 3h -parallel 8 -v -run '^TestLibrdkafka$$' ./kafka/compat
-	CHRONIK_COMPAT=$(COMPAT) $(TEST) -count=1 -timeout 3h -parallel 2 -v -skip '^TestLibrdkafka$$' ./kafka/compat
+	CHRONIK_COMPAT=$(COMPAT) $(TEST) -count=1 -timeout 3h -parallel 3 -v -skip '^TestLibrdkafka$$' ./kafka/compat
 
 compat-full: ## run "make compat" including the slow tests
 	$(MAKE) compat COMPAT=full
