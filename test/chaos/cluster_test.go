@@ -29,6 +29,10 @@ func TestVictims(t *testing.T) {
 	}
 }
 
+// minFaults is how many faults a scenario injects even if CHAOS_TIME is over, so that a busy
+// machine does not test less. An idle one injects that many in 30 seconds.
+const minFaults = 11
+
 // TestNemeses lets nemeses strike, in random order, until CHAOS_TIME is over:
 // "make chaos" takes five minutes. Every minute a fresh cluster takes over.
 // CHAOS_ONLY, parts of names with commas between them, chooses among them.
@@ -50,21 +54,25 @@ func TestNemeses(t *testing.T) {
 	seed, end := seedFromEnv(t), time.Now().Add(duration)
 	all := available(t)
 	d := deck{all: chosen(all, os.Getenv("CHAOS_ONLY"))}
-	for i := uint64(0); time.Now().Before(end); i++ {
+	faults := 0
+	finished := func() bool { return faults >= minFaults && time.Now().After(end) }
+	for i := uint64(0); !finished(); i++ {
+		before := faults
 		fresh := time.Now().Add(time.Minute)
 		t.Run(fmt.Sprintf("cluster-%d", i+1), func(t *testing.T) {
 			disk := ""
 			if slices.ContainsFunc(d.all, func(n Nemesis) bool { return n.Name == FullDisk().Name }) {
 				disk = mount(t, "tmpfs")
 			}
-			suffer(t, seed+i, disk, func(s *Scene, _ int) (n Nemesis, more bool) {
-				if now := time.Now(); now.After(end) || now.After(fresh) {
+			suffer(t, seed+i, disk, func(s *Scene, round int) (n Nemesis, more bool) {
+				if finished() || round > 0 && time.Now().After(fresh) {
 					return n, false
 				}
+				faults++
 				return d.next(s), true
 			})
 		})
-		if t.Failed() {
+		if t.Failed() || faults == before { // a skipped subtest injects none
 			return
 		}
 	}

@@ -16,8 +16,9 @@ import (
 // "make chaos" sets, every nemesis strikes until it is over.
 func TestOrders(t *testing.T) {
 	t.Parallel()
-	duration, nemeses := 5*time.Second, []Nemesis{Kill(LeaderOf)}
+	duration, rounds, nemeses := 5*time.Second, 3, []Nemesis{Kill(LeaderOf)}
 	if s := os.Getenv("CHAOS_TIME"); s != "" {
+		rounds = minFaults
 		var err error
 		if duration, err = time.ParseDuration(s); err != nil {
 			t.Fatalf("CHAOS_TIME: %v", err)
@@ -34,7 +35,7 @@ func TestOrders(t *testing.T) {
 	s := &Scene{Cluster: c, Random: rand.New(rand.NewPCG(seed, 0)), Topics: ordersTopics()}
 	led := []string{ordersTopic, paidTopic, mailTopic, "__consumer_offsets", "__transaction_state"}
 	d := deck{all: nemeses}
-	for round, end := 0, time.Now().Add(duration); round < 3 || time.Now().Before(end); round++ {
+	for round, end := 0, time.Now().Add(duration); round < rounds || time.Now().Before(end); round++ {
 		if err := s.wait(t.Context(), 200*time.Millisecond, time.Second); err != nil {
 			t.Fatal(err)
 		}
