@@ -6,7 +6,7 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// This file adapts the exported Log and Store interfaces, which cannot gain methods, for Open. OpenPlog skips it.
+// The released Log and Store interfaces cannot gain methods, so Open adapts them to fullLog and fullStore here.
 
 // These are the methods of *plog.Log and *plog.Store that a Log or Store may lack.
 type (

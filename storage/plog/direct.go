@@ -99,7 +99,7 @@ func (s *Store) fallBackToJournal(p *part) {
 	p.log.io.Unlock()
 }
 
-// addExtents journals the range of each segment that recovery would not find yet. Such a frame is called an extent.
+// addExtents writes an extent frame to the journal for each segment that has grown, so that recovery finds the new bytes.
 func (s *Store) addExtents(l *Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -37,8 +37,8 @@ func (s *Store) DiskFull() bool {
 
 // DiskExhausted reports whether the disk is so full that even records replicated from a leader must be
 // rejected. This happens once an eighth of Options.ReserveBytes is used up. The rest is kept for the
-// metadata log. DiskFull becomes true earlier, so with equal disks a leader stops accepting records
-// before its followers do. DiskFull and DiskExhausted become false together.
+// metadata log. DiskFull becomes true earlier, so with equal disks a leader stops before its followers
+// do, unless more than that eighth is in flight. DiskFull and DiskExhausted become false together.
 func (s *Store) DiskExhausted() bool { return s.DiskFull() && s.exhausted.Load() }
 
 // Free returns the free disk space and the part of it that is reserved: Options.ReserveBytes, the
