@@ -130,6 +130,10 @@ func (s *site) await(ctx context.Context, end int64) {
 func mirror(ctx context.Context, t *testing.T, lib, settings, target string) (stop func()) {
 	t.Helper()
 	dir := t.TempDir()
+	// These change only the timing. By default MirrorMaker scans all jars twice, and the translation
+	// of the last offset can wait a minute for the next flush.
+	settings += fmt.Sprintf("plugin.discovery = service_load\n%[1]s.plugin.discovery = service_load\n"+
+		"%[1]s.offset.flush.interval.ms = 2000\n", target)
 	if err := os.WriteFile(filepath.Join(dir, "mm2.properties"), []byte(settings), 0o644); err != nil {
 		t.Fatal(err)
 	}
