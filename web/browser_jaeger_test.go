@@ -66,12 +66,13 @@ func TestBrowserJaeger(t *testing.T) {
 	p.do(chromedp.Evaluate[chromedp.Void](`document.querySelector("[data-trace]").target = ""`)) // the same tab
 	landing, landed := p.within()
 	defer landed()
-	resp, err := chromedp.RunResponse(landing, chromedp.Click("[data-trace]"))
-	if err != nil {
+	// RunResponse waits for the page to load. It returns no response, because network events are disabled.
+	if _, err := chromedp.RunResponse(landing, chromedp.Click("[data-trace]")); err != nil {
 		t.Fatal(err)
 	}
-	if want := "http://" + jaeger + "/trace/" + trace; resp.URL != want || resp.Status != http.StatusOK {
-		t.Fatalf("landed on %s (%d), want %s", resp.URL, resp.Status, want)
+	address, status := value[string](p, `location.href`), value[int](p, `performance.getEntriesByType("navigation")[0].responseStatus`)
+	if want := "http://" + jaeger + "/trace/" + trace; address != want || status != http.StatusOK {
+		t.Fatalf("landed on %s (%d), want %s", address, status, want)
 	}
 	// What a person sees there: the spans, once they have come, as a tree, and
 	// what each one tells.
