@@ -233,7 +233,7 @@ compat: ## run third-party Kafka clients and their test suites (needs npm, pytho
 compat-full: ## run "make compat" including the slow tests
 	$(MAKE) compat COMPAT=full
 
-chaos: ## run all fault scenarios with real processes; two inject random faults for CHAOS_TIME (5m) each
+chaos: ## run all fault scenarios with real processes; two inject random faults for at least CHAOS_TIME (5m) each
 	@mkdir -p bin
 	CHAOS_TIME=$${CHAOS_TIME:-5m} $(TEST) -count=1 -timeout 3h -v -artifacts -outputdir $(CURDIR)/bin \
 	-parallel 3 ./test/chaos

@@ -29,12 +29,8 @@ func TestVictims(t *testing.T) {
 	}
 }
 
-// minFaults is how many faults a scenario injects even if CHAOS_TIME is over, so that a busy
-// machine does not test less. An idle one injects that many in 30 seconds.
-const minFaults = 11
-
-// TestNemeses lets nemeses strike, in random order, until CHAOS_TIME is over:
-// "make chaos" takes five minutes. Every minute a fresh cluster takes over.
+// TestNemeses injects faults in random order until CHAOS_TIME is over, and each kind at least once
+// however busy the machine is. Every minute a fresh cluster takes over.
 // CHAOS_ONLY, parts of names with commas between them, chooses among them.
 // Without CHAOS_TIME a leader and a controller are killed, once.
 func TestNemeses(t *testing.T) {
@@ -54,8 +50,11 @@ func TestNemeses(t *testing.T) {
 	seed, end := seedFromEnv(t), time.Now().Add(duration)
 	all := available(t)
 	d := deck{all: chosen(all, os.Getenv("CHAOS_ONLY"))}
+	if len(d.all) == 0 {
+		t.Fatalf("CHAOS_ONLY=%s matches no fault that is available here", os.Getenv("CHAOS_ONLY"))
+	}
 	faults := 0
-	finished := func() bool { return faults >= minFaults && time.Now().After(end) }
+	finished := func() bool { return faults >= len(d.all) && time.Now().After(end) }
 	for i := uint64(0); !finished(); i++ {
 		before := faults
 		fresh := time.Now().Add(time.Minute)
@@ -72,7 +71,7 @@ func TestNemeses(t *testing.T) {
 				return d.next(s), true
 			})
 		})
-		if t.Failed() || faults == before { // a skipped subtest injects none
+		if t.Failed() || faults == before && time.Now().After(end) { // skipped and filtered subtests inject none
 			return
 		}
 	}

@@ -36,7 +36,7 @@
 //
 // # Running the tests
 //
-// "go test" runs a short version, and "make chaos" runs the long one for CHAOS_TIME.
+// "go test" runs a short version, and "make chaos" runs the long one for at least CHAOS_TIME.
 // State is wiped between clusters. The seed is logged, and CHRONIK_CHAOS_SEED repeats
 // its fault schedule. CHAOS_ONLY selects nemeses, CHAOS_KEEP names a place to keep the
 // data directories, and CHRONIK_CHAOS sets how long TestKill kills a single node.

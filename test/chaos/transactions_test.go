@@ -13,12 +13,11 @@ import (
 
 // TestOrders moves orders from topic to topic, exactly once, while nodes that lead are
 // killed: of the topics, of the group, of the transactions. With CHAOS_TIME, which
-// "make chaos" sets, every nemesis strikes until it is over.
+// "make chaos" sets, it injects faults until that time is over, and each kind at least once.
 func TestOrders(t *testing.T) {
 	t.Parallel()
-	duration, rounds, nemeses := 5*time.Second, 3, []Nemesis{Kill(LeaderOf)}
+	duration, nemeses := 5*time.Second, []Nemesis{Kill(LeaderOf)}
 	if s := os.Getenv("CHAOS_TIME"); s != "" {
-		rounds = minFaults
 		var err error
 		if duration, err = time.ParseDuration(s); err != nil {
 			t.Fatalf("CHAOS_TIME: %v", err)
@@ -35,7 +34,7 @@ func TestOrders(t *testing.T) {
 	s := &Scene{Cluster: c, Random: rand.New(rand.NewPCG(seed, 0)), Topics: ordersTopics()}
 	led := []string{ordersTopic, paidTopic, mailTopic, "__consumer_offsets", "__transaction_state"}
 	d := deck{all: nemeses}
-	for round, end := 0, time.Now().Add(duration); round < rounds || time.Now().Before(end); round++ {
+	for round, end := 0, time.Now().Add(duration); round < max(3, len(nemeses)) || time.Now().Before(end); round++ {
 		if err := s.wait(t.Context(), 200*time.Millisecond, time.Second); err != nil {
 			t.Fatal(err)
 		}
