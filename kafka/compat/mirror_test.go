@@ -155,7 +155,8 @@ func mirror(ctx context.Context, t *testing.T, lib, settings, target string) (st
 }
 
 // TestMoveFromKafka goes the way that docs/MIGRATING.md describes, there and back,
-// with its settings: committed records are copied once, aborted ones never, and groups go on where they were.
+// with its settings and a shorter flush interval: committed records are copied once, aborted ones never,
+// and groups resume where they were.
 func TestMoveFromKafka(t *testing.T) {
 	wanted(t)
 	need(t, "kcat", "kcat (Debian's package of that name)")
