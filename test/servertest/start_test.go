@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/storage/vfs"
@@ -58,10 +59,15 @@ func TestRestartWithManyPartitions(t *testing.T) {
 	}
 	n.Kill()
 	before := syncs()
+	// A checkpoint syncs every segment in the background. It must neither delay the start nor be counted.
+	checkpoint := disk.Add(vfs.Rule{Op: vfs.OpSync, Glob: "*.seg", Block: true})
+	defer checkpoint.Remove()
+	defer time.AfterFunc(endTimeout, checkpoint.Remove).Stop() // a start that waits for it fails instead of hanging
 	n.Restart()
 	if got := syncs() - before; got == 0 || got > partitions/10 {
 		t.Errorf("the restart took %d syncs", got)
 	}
+	checkpoint.Remove()
 	list, err := n.Broker.Partitions(t.Context(), "many")
 	if err != nil {
 		t.Fatal(err)
