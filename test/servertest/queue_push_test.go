@@ -348,6 +348,9 @@ func TestPushOutageOfAnHour(t *testing.T) {
 					n.Restart()
 				}
 				pushAwait(t, n, "the error", func(q pushQueue) bool {
+					if q.Push.Error == "" && q.Delayed > 0 && q.Locked == 0 { // a restart keeps the delays, but not the error
+						clock.skip(10 * time.Second)
+					}
 					return pushFails(tc.name)(q) && q.Push.Probing == (tc.records > 2) && q.Locked == 0
 				})
 				failed := pushMetric(t, n, `chronik_queue_push_requests_total{queue="q",result="failed"}`)
