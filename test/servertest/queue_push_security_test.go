@@ -1,11 +1,14 @@
 package servertest
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,6 +35,44 @@ func TestPushDeniesTheClustersListeners(t *testing.T) {
 	}
 }
 
+// Acquiring can block, and then returns records that were written after the permission check.
+func TestPushAuthorizesAfterAcquiring(t *testing.T) {
+	parallel(t)
+	var armed, blocked atomic.Bool
+	blocking, resume := context.WithCancel(t.Context())
+	defer resume()
+	now := func() time.Time { // the clock is the only hook inside the leader
+		if armed.Load() && strings.Contains(string(debug.Stack()), "(*Leader).Acquire(") {
+			armed.Store(false)
+			blocked.Store(true)
+			<-blocking.Done()
+		}
+		return time.Now()
+	}
+	e := newPushEndpoint(t).listen()
+	n := Start(t, pushAllow(e.addr), WithSecret(t), WithClock(now))
+	admin := "Authorization: " + n.Administrator()
+	create(t, n, `{"name":"t"}`)
+	pushCreate(t, n, e, `"paused":true,"dead_letter_topic":null,`, "")
+	produce(t, n, "t", "private")
+	armed.Store(true)
+	_, _, err := n.Node().Queues().Configure(t.Context(), "q", func(current *queue.Settings) (queue.Settings, error) {
+		current.Paused = false
+		return *current, nil
+	})
+	n.must(err)
+	wait.Until(t, "the dispatcher acquires the record", blocked.Load)
+	n.must(n.Node().Security().Enforce(t.Context(), &auth.Identity{Principal: auth.RootPrincipal}, true))
+	resume()
+
+	q := pushAwait(t, n, "the denial", func(q pushQueue) bool { return pushFails("has no owner")(q) && q.Locked == 0 }, admin)
+	if q.Waiting != 1 || len(e.requests()) != 0 {
+		t.Fatalf("%+v after %d requests", q, len(e.requests()))
+	}
+	pushPatch(t, n, `{"push":{"concurrency":1}}`, admin)
+	wait.Until(t, "the record is delivered for the new owner", func() bool { return len(e.requests()) == 1 })
+}
+
 func TestPushRunsAsItsOwner(t *testing.T) {
 	parallel(t)
 	e, clock := newPushEndpoint(t).listen(), new(pushClock)
@@ -55,7 +96,8 @@ func TestPushRunsAsItsOwner(t *testing.T) {
 		t.Helper()
 		sent := len(e.requests())
 		produce(t, n, "t", reason, admin)
-		if q := pushAwait(t, n, reason, pushFails(reason), admin); q.Waiting != 1 || len(e.requests()) != sent {
+		stopped := func(q pushQueue) bool { return pushFails(reason)(q) && q.Locked == 0 }
+		if q := pushAwait(t, n, reason, stopped, admin); q.Waiting != 1 || len(e.requests()) != sent {
 			t.Fatalf("%s: %+v after %d requests", reason, q, len(e.requests())-sent)
 		}
 		restore()

@@ -188,6 +188,15 @@ func (d *dispatcher) authorize() {
 	}
 }
 
+// stillAuthorized authorizes the owner again if users or permissions have changed.
+func (d *dispatcher) stillAuthorized() bool {
+	if d.securityVersion != d.s.o.Security.Version() {
+		d.authorize()
+		d.stale.Store(true) // the partitions depend on the result
+	}
+	return d.owner != nil
+}
+
 // pause pauses the queue after a 410, unless its URL has changed. After an error, the next refresh retries.
 func (d *dispatcher) pause(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
@@ -243,7 +252,8 @@ func (d *dispatcher) dispatch(running, requests context.Context) {
 		}
 		d.partitions.markReady(p)
 		// The leader finds a queue by name, so these records may already belong to a newer version.
-		if q, _ := d.s.o.Queues.Lookup(d.queue.Name); q != d.queue {
+		// They may also have been written after the owner lost a permission.
+		if q, _ := d.s.o.Queues.Lookup(d.queue.Name); q != d.queue || !d.stillAuthorized() {
 			for i := range deliveries {
 				d.queueAck(ticketOf(p, &deliveries[i]), queue.Outcome{Action: queue.Return})
 			}
