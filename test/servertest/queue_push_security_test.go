@@ -70,7 +70,9 @@ func TestPushAuthorizesAfterAcquiring(t *testing.T) {
 		t.Fatalf("%+v after %d requests", q, len(e.requests()))
 	}
 	pushPatch(t, n, `{"push":{"concurrency":1}}`, admin)
-	wait.Until(t, "the record is delivered for the new owner", func() bool { return len(e.requests()) == 1 })
+	if got := e.await(1)[0].Get("Log-Delivery"); got != "1" {
+		t.Errorf("the first request for the new owner is delivery %s", got)
+	}
 }
 
 func TestPushRunsAsItsOwner(t *testing.T) {
@@ -120,7 +122,6 @@ func TestPushRunsAsItsOwner(t *testing.T) {
 	n.must(err)
 	setOwner("Authorization: Bearer " + token)
 	clock.skip(2 * time.Hour)
-	pushAwait(t, n, "the token's expiry", pushFails("expired"), admin)
 	stopsUntil("expired", func() { setOwner(alice) })
 
 	n.must(s.DeleteUser(ctx, root, "alice"))

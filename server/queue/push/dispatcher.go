@@ -188,9 +188,10 @@ func (d *dispatcher) authorize() {
 	}
 }
 
-// stillAuthorized authorizes the owner again if users or permissions have changed.
+// stillAuthorized authorizes the owner again if users or permissions have changed, or the owner's token has expired.
 func (d *dispatcher) stillAuthorized() bool {
-	if d.securityVersion != d.s.o.Security.Version() {
+	expired := d.owner.Token != "" && d.s.o.Security.Current(d.owner) == nil // the version changes only at the next sweep
+	if expired || d.securityVersion != d.s.o.Security.Version() {
 		d.authorize()
 		d.stale.Store(true) // the partitions depend on the result
 	}
