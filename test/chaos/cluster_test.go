@@ -55,8 +55,8 @@ func TestNemeses(t *testing.T) {
 	}
 	faults := 0
 	finished := func() bool { return faults >= len(d.all) && time.Now().After(end) }
-	for i := uint64(0); !finished(); i++ {
-		before := faults
+	// A subtest that is skipped or filtered out injects no fault, so their number needs a limit.
+	for i := uint64(0); !finished() && i < uint64(faults)+100; i++ {
 		fresh := time.Now().Add(time.Minute)
 		t.Run(fmt.Sprintf("cluster-%d", i+1), func(t *testing.T) {
 			disk := ""
@@ -71,7 +71,7 @@ func TestNemeses(t *testing.T) {
 				return d.next(s), true
 			})
 		})
-		if t.Failed() || faults == before && time.Now().After(end) { // skipped and filtered subtests inject none
+		if t.Failed() {
 			return
 		}
 	}
