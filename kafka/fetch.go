@@ -395,6 +395,12 @@ func (f *fetch) read(ctx context.Context, p *fetchPart, r *fetchResult, left int
 			err = f.readLeader(ctx, name, p, r, left)
 		}
 	}
+	// The read can block, and then returns records that were written after a revocation.
+	if code := f.authorize(p, name); code != codeNone {
+		r.drop()
+		*r = fetchResult{code: code, leader: leader{id: -1, epoch: -1}}
+		return
+	}
 	if err != nil {
 		*r = fetchResult{code: codeOf(err)}
 	}

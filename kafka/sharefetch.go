@@ -148,6 +148,7 @@ func (f *shareFetch) run(ctx context.Context) error {
 			f.dropAll(ctx)
 			return err
 		}
+		f.reauthorize(ctx)
 		f.reportIsolation()
 	}
 	f.awaitAcks(ctx, endFetch)
@@ -158,6 +159,26 @@ func (f *shareFetch) run(ctx context.Context) error {
 		f.k.shareSessions.close(f.session)
 	}
 	return nil
+}
+
+// reauthorize checks the permissions again once records are locked. The waits for memory and for a partition's delivery
+// state follow the first check, so the records may have been written after a revocation.
+func (f *shareFetch) reauthorize(ctx context.Context) {
+	if f.bytes == 0 || f.err != nil || f.call.frame.c.client == nil {
+		return
+	}
+	if f.err = shareErrorOf(f.call.authorize(auth.Group, f.session.key.group)); f.err != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, loadGrace(f.lock))
+	defer cancel()
+	for i := range f.results {
+		if r := &f.results[i]; r.size > 0 {
+			if _, denied := f.call.shareTopic(r.sharePart); denied != nil {
+				f.fail(ctx, r, denied)
+			}
+		}
+	}
 }
 
 // awaitAcks waits until the request's acknowledgements are durable. Meanwhile, the locks on the newly fetched records
