@@ -236,7 +236,7 @@ func (s *secured) clear(name string) {
 	})()`, name)))
 }
 
-// looks judges each new page and dialog: accessible, light and dark, and no wider
+// looks checks each new page and dialog: accessible, light and dark, and no wider
 // than a telephone; on a tablet the bar is one line.
 func (s *secured) looks() {
 	pages := map[string][]string{
@@ -252,7 +252,7 @@ func (s *secured) looks() {
 			s.resize(screen.width)
 			if screen.theme != "" {
 				s.setTheme(screen.theme)
-				s.judge(screen.theme + " " + name)
+				s.checkAccessibility(screen.theme + " " + name)
 			}
 			s.fits(name, screen.width)
 		}
@@ -273,7 +273,7 @@ func (s *secured) looks() {
 	s.leave()
 	s.show("topics")
 	s.await(`document.querySelector(".enter")`)
-	s.judge("login")
+	s.checkAccessibility("login")
 }
 
 // little looks at each view as one who may describe a topic and read another, and
@@ -314,7 +314,7 @@ func (s *secured) little() {
 		s.fits("little "+view, 375)
 		s.resize(1280)
 		s.fits("little "+view, 1280)
-		s.judge("little " + view)
+		s.checkAccessibility("little " + view)
 	}
 	s.leave()
 }

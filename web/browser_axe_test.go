@@ -80,7 +80,7 @@ func (s *site) checkScreens(name string) {
 	s.resize(768)
 	s.checkLayout(name, 768)
 	s.resize(1280)
-	s.judge(name)
+	s.checkAccessibility(name)
 	s.setTheme("dark")
 	s.runAxe("dark "+name, `runOnly: ["color-contrast", "link-in-text-block"]`) // a theme changes only colors
 	s.setTheme("auto")
@@ -133,7 +133,7 @@ func (s *site) unfolded() {
 			s.t.Errorf("beside the screen: %q", out)
 		}
 		s.shot("narrow " + menu)
-		s.judge("unfolded " + menu)
+		s.checkAccessibility("unfolded " + menu)
 		s.do(chromedp.KeyEvent(kb.Escape))
 		s.await(sheet + `.offsetParent === null && document.activeElement === ` + sheet + `.previousElementSibling`)
 	}
@@ -198,13 +198,13 @@ const outside = `(() => {
 	}).map((e) => e.outerHTML.slice(0, 200));
 })()`
 
-// judge fails for each violation on the page as it is.
-func (p *tab) judge(what string) {
+// checkAccessibility fails for each violation on the page as it is.
+func (p *tab) checkAccessibility(what string) {
 	p.t.Helper()
 	p.runAxe(what, "")
 }
 
-// runAxe is judge with additional fields for the options of axe.run.
+// runAxe is checkAccessibility with additional fields for the options of axe.run.
 func (p *tab) runAxe(what, options string) {
 	p.t.Helper()
 	if !value[bool](p, `"axe" in window`) {

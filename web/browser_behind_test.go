@@ -26,7 +26,7 @@ func (s *site) behind() {
 				/893\b.*no active consumers/s.test(first.innerText);
 		})()`, hourAgo+7))
 	})
-	s.judge("behind")
+	s.checkAccessibility("behind")
 }
 
 // standing has a reader that gets records, but does not come past them: the group leads to
@@ -40,7 +40,7 @@ func (s *site) standing() {
 	s.task(effort{clicks: 2}, func() {
 		s.press("postmen")
 		s.await(`document.querySelector("[data-standing]")?.innerText.includes("mail / 0, offset 12")`)
-		s.judge("standing")
+		s.checkAccessibility("standing")
 		s.press("the next record")
 		s.await(`document.querySelector("[data-record='0/12'] .details")`)
 	})

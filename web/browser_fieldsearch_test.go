@@ -176,7 +176,7 @@ func (s *site) fieldSearchForm() {
 	})
 	const lost = `json.status == "lost" || json.parcel.status == "lost"`
 	expression(lost)
-	s.judge("field search")
+	s.checkAccessibility("field search")
 	s.do(chromedp.Reload()) // the link has the input and the expression
 	s.awaitRows("0/0", "0/0", 1)
 	expression(lost)

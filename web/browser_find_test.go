@@ -162,7 +162,7 @@ func (s *site) returned() {
 		s.press("Replay dead letters")
 		s.await(`document.querySelector("[data-back=origin]")?.innerText.includes("70")`)
 		s.awaitText("Skipped (no original topic header): 1")
-		s.judge("sent back")
+		s.checkAccessibility("sent back")
 		s.press("Replay")
 		s.awaitText("70 of 70 records were written")
 	})

@@ -82,11 +82,11 @@ func TestBrowserJaeger(t *testing.T) {
 	}
 	p.do(chromedp.Click(`[data-span="append"] summary`, chromedp.NodeVisible))
 	p.await(`document.querySelector('[data-span="append"] dl').innerText.includes("messaging.destination.name")`)
-	p.judge("Jaeger's page of a trace")
+	p.checkAccessibility("Jaeger's page of a trace")
 	p.shot("jaeger trace")
 	p.do(chromedp.Navigate("http://" + jaeger + "/"))
 	p.await(fmt.Sprintf(`document.querySelector('main a[href="trace/%s"]')`, trace))
-	p.judge("Jaeger's list of traces")
+	p.checkAccessibility("Jaeger's list of traces")
 	p.do(chromedp.Navigate("http://" + jaeger + "/trace/no%20id"))
 	p.awaitText("no id is no trace id")
 }

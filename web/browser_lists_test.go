@@ -101,7 +101,7 @@ func (s *site) topicList() {
 	s.do(chromedp.KeyEvent(kb.Enter)) // the header has kept the focus
 	order("sort-c,sort-a,sort-b", "Records", "ascending")
 	s.await(`location.hash === "#/topics?q=sort-&sort=records&order=asc"`)
-	s.judge("sorted topics")
+	s.checkAccessibility("sorted topics")
 	s.do(chromedp.Reload())
 	order("sort-c,sort-a,sort-b", "Records", "ascending")
 	s.do(chromedp.SendKeys("[data-search]", "a"))

@@ -205,11 +205,11 @@ func (s *secured) rights() {
 	s.press("orders")
 	s.await(`document.querySelector("[data-refused]")?.innerText.includes("chronik acl allow carol read topic:orders")`)
 	s.await(`document.querySelectorAll("[data-lacking=true]").length === 3`)
-	s.judge("refused")
+	s.checkAccessibility("refused")
 	s.press("Write a record")
 	s.await(`document.querySelector("dialog")?.innerText.includes("chronik acl allow carol write topic:orders")`)
 	s.shot("lacking")
-	s.judge("lacking")
+	s.checkAccessibility("lacking")
 	_, refusal := s.as(carol, "POST", "/v1/topics/orders/records", `"x"`)
 	var problem struct{ Detail string }
 	s.decode(refusal, &problem)
@@ -275,7 +275,7 @@ func (s *secured) half() {
 		s.decode(s.call("PUT", "/v1/users/ivan/password", `{}`), &made)
 		s.awaitText("Your session has expired")
 		s.await(`document.elementFromPoint(640, 450).closest("dialog.over")`)
-		s.judge("half")
+		s.checkAccessibility("half")
 		s.shot("half")
 		if next.user == "ivan" {
 			next.header = basic("ivan", made.Password)

@@ -81,7 +81,7 @@ func (s *site) expressions() {
 	kind("q")
 	s.fill("q", "custom")
 	s.await(`document.querySelector("#fields").innerText.includes("json.customer.id")`)
-	s.judge("fields")
+	s.checkAccessibility("fields")
 	s.strike("ArrowDown")
 	s.strike("Enter")
 	s.await(`document.querySelector("[name=q]").value === 'json.customer.id == ""'`)
@@ -107,7 +107,7 @@ func (s *site) expressions() {
 	kind("q")
 	s.fill("q", "json.totl == 5\r")
 	s.awaitText("could not be evaluated for any record", "json has no totl")
-	s.judge("a wrong name")
+	s.checkAccessibility("a wrong name")
 
 	// What is shown is what is exported, and what the commands find.
 	s.show("topics/sales?where=json.customer.id+%3D%3D+%22c8%22+%26%26+offset+%3C+1000")

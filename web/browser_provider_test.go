@@ -26,7 +26,7 @@ func TestBrowserProvider(t *testing.T) {
 		p.expect("401", "403")
 		p.show("account")
 		p.await(`document.querySelector("[data-provider]")`)
-		p.judge("a provider")
+		p.checkAccessibility("a provider")
 		p.shot("provider " + client)
 		p.do(chromedp.Click("[data-provider]"))
 		p.awaitAway(`!location.search && document.querySelector("[data-account], .enter .notice")`)

@@ -51,12 +51,12 @@ func TestBrowserQueues(t *testing.T) {
 
 	s.show("queues")
 	cells("[data-queue=workers]", "active", "2", "0", "0", "1", "0", "jobs")
-	s.judge("queues")
+	s.checkAccessibility("queues")
 	s.shot("queues")
 
 	s.press("workers")
 	cells("[data-dead-letter]", "bad "+markup, "jobs / 0, offset 0", "1", markup)
-	s.judge("queue")
+	s.checkAccessibility("queue")
 	s.shot("queue")
 
 	s.press("Pause")

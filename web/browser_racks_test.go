@@ -39,12 +39,12 @@ func TestBrowserRacks(t *testing.T) {
 		want("[data-quorum-rack] strong", "The metadata quorum depends on rack "+markup)
 	}
 	want("[data-rack-row] > *", markup, "1, 2", "1, 2", "lost", "b", "3", "3", "survives")
-	s.judge("racks")
+	s.checkAccessibility("racks")
 	s.shot("racks")
 
 	s.show("topics/t/partitions")
 	want("[data-partition='0'] [data-racks]", markup+", "+markup+" too few racks")
 	want("[data-racks] .badge", "too few racks")
-	s.judge("racks of partitions")
+	s.checkAccessibility("racks of partitions")
 	s.shot("racks-of-partitions")
 }

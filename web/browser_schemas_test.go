@@ -115,7 +115,7 @@ func (s *schemaSite) registerVersions() {
 	s.paste("[name=schema]", orderSchema(`,{"name":"currency","type":"string"}`))
 	s.press("Register")
 	s.await(`document.querySelector("[data-incompatible] li")?.innerText.includes("currency")`)
-	s.judge("incompatible")
+	s.checkAccessibility("incompatible")
 	s.shot("incompatible")
 	s.paste("[name=schema]", orderSchema(`,{"name":"currency","type":"string","default":"EUR"}`))
 	s.awaitAll("[data-incompatible]")
@@ -337,7 +337,7 @@ func (s *schemaSite) screens() {
 			if screen.dialog != "" {
 				s.openDialog(screen.dialog)
 			}
-			s.judge(theme + " " + screen.name)
+			s.checkAccessibility(theme + " " + screen.name)
 			s.fits(screen.name, width)
 		}
 	}

@@ -111,6 +111,6 @@ func (s *site) crammed() {
 		s.show("")
 		s.awaitText("Node 1 has no disk space left", "since ", "work for all others", "Free disk space")
 		s.await(`document.querySelector("[data-card] a").href.endsWith("#chronikdiskfull")`)
-		s.judge("full disk")
+		s.checkAccessibility("full disk")
 	})
 }

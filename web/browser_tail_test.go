@@ -213,7 +213,7 @@ func (s *site) tailThroughFailover() {
 	})()`, victim))
 	s.await(fmt.Sprintf(`document.querySelector("[data-trouble='again/0']")?.textContent.includes("node %d")`, victim))
 	s.await(`/Reads\s+fail for \d+ partition.*Writes\s+fail for \d+ partition/s.test(document.querySelector("[data-card]").innerText)`)
-	s.judge("a node is down")
+	s.checkAccessibility("a node is down")
 	// What has a leader can still be read.
 	s.expect("503")
 	s.show("topics/single")
@@ -241,7 +241,7 @@ func (s *site) leaderless(dead int) {
 	s.await(`document.querySelector("[data-leaderless]").innerText.match(/last saw them \(\d{4}-/)`)
 	s.await(`document.querySelector('[data-tile="Controller"].bad') && !document.querySelector(".tile.good")`)
 	s.shot("leaderless")
-	s.judge("leaderless")
+	s.checkAccessibility("leaderless")
 }
 
 // writeOne writes a record to one of three partitions and returns its place.

@@ -57,7 +57,7 @@ func (s *site) transactions() {
 	s.show("transactions")
 	s.awaitText("No open transactions", "commits consumer offsets", "curl --json")
 	s.shot("no transactions")
-	s.judge("no transactions")
+	s.checkAccessibility("no transactions")
 
 	first, second := s.begin(hung, "paid"), s.begin("a-shop", "paid")
 	s.show("")
@@ -74,7 +74,7 @@ func (s *site) transactions() {
 
 	s.show("topics/paid/partitions")
 	s.await(`document.querySelector("[data-held]")?.innerText.includes("partition 0 at offset 0, and in 1 more")`)
-	s.judge("held up")
+	s.checkAccessibility("held up")
 	s.press("open transaction")
 	s.awaitTransactions(hung, "a-shop")
 	s.later(2)
@@ -115,7 +115,7 @@ func (s *site) requested() {
 	s.call("POST", "/v1/transactions", `{"id":"order-4711","produce":[{"topic":"paid","partition":1,"value":"of a request"}]}`)
 	s.show("transactions/order-4711")
 	s.await(`document.querySelector("[data-request=committed]")`)
-	s.judge("request")
+	s.checkAccessibility("request")
 	s.do(chromedp.Click("[data-request] a"))
 	s.await(`document.querySelector("[data-record].open, [data-record] .details")?.innerText.includes("of a request")`)
 }
@@ -126,7 +126,7 @@ func (s *site) abort(id string) {
 	s.t.Helper()
 	for _, theme := range []string{"dark", "light"} {
 		s.do(chromedp.Evaluate[chromedp.Void](fmt.Sprintf(`document.documentElement.dataset.theme = %q; void 0`, theme)))
-		s.judge("hanging, " + theme)
+		s.checkAccessibility("hanging, " + theme)
 	}
 	s.do(chromedp.EmulateViewport(375, 720, chromedp.EmulateMobile))
 	if w := value[int](s.tab, `document.documentElement.scrollWidth`); w > 375 {
@@ -136,7 +136,7 @@ func (s *site) abort(id string) {
 	s.do(chromedp.EmulateViewport(1280, 900))
 	s.press("Abort")
 	s.await(`document.querySelector("dialog button.danger").disabled`)
-	s.judge("abort")
+	s.checkAccessibility("abort")
 	s.do(chromedp.SendKeys("dialog input", id))
 	s.press("Abort transaction")
 	s.await(`!document.querySelector("dialog")`)

@@ -28,7 +28,7 @@ func (s *site) sorted() {
 	s.press("Lag")
 	order("1302")
 	s.await(`location.hash === "#/groups/slow?sort=lag" && document.querySelector("[aria-sort=descending]")`)
-	s.judge("sorted")
+	s.checkAccessibility("sorted")
 	s.do(chromedp.Reload())
 	order("1302")
 	s.press("Lag ▾")

@@ -114,7 +114,7 @@ func (s *site) columns() {
 	s.do(chromedp.Evaluate[chromedp.Void](`document.querySelector("a.json").click()`))
 	s.await(`[...document.querySelectorAll("td.field")].some((e) => e.innerText === "12345678901234567890")`)
 	s.await(`location.hash === "#/topics/fields?cols=id&open=0"`)
-	s.judge("columns")
+	s.checkAccessibility("columns")
 	s.unfold("more")
 	s.fill("cols", "id, customer.name\r")
 	s.await(`[...document.querySelectorAll("td.field")].map((e) => e.innerText).join() === "–,–,12345678901234567890,Ada"`)
