@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/domain"
@@ -14,9 +15,24 @@ import (
 	"github.com/chroniklog/chronik/server/internal/nodes"
 )
 
+// catchUpTimeout limits catchUp, which delays the error of a request on an isolated node.
+const catchUpTimeout = time.Second
+
+// catchUp waits until this node has applied all committed metadata. Another node can be ready before this one
+// sees its registration, and would then get no replicas.
+func (a *Admin) catchUp(ctx context.Context) {
+	if !a.meta.HasController() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	_ = a.meta.AwaitCommitted(ctx) // an assignment from older metadata is uneven, but valid
+}
+
 // AssignWhenRegistered assigns a new topic's replicas. If there are too few nodes because some
 // have not registered yet, it waits up to RegistrationTimeout.
 func (a *Admin) AssignWhenRegistered(ctx context.Context, spec domain.TopicSpec) ([][]domain.NodeID, error) {
+	a.catchUp(ctx)
 	a.nodes.AwaitRegistered(ctx, spec.Assignment...)
 	if len(spec.Assignment) == 0 {
 		a.nodes.AwaitRacks(ctx)

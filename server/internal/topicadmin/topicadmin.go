@@ -236,6 +236,7 @@ func (a *Admin) AddPartitions(ctx context.Context, name string, g domain.Growth)
 	if err := a.disk.CheckDiskSpace(); err != nil {
 		return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
 	}
+	a.catchUp(ctx)
 	a.nodes.AwaitRegistered(ctx, g.Assignment...)
 	a.nodes.AwaitRacks(ctx)
 	assignments, err := a.PlaceMore(e.Topic, g)
