@@ -10,7 +10,6 @@ import (
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/read"
-	"github.com/chroniklog/chronik/api/internal/timerpool"
 	"github.com/chroniklog/chronik/server/auth"
 )
 
@@ -39,8 +38,8 @@ func (s *Server) readAccountOf(r *http.Request, who *auth.Identity) quota.Accoun
 // meanwhile. It returns early at shutdown. rebalanced, which may be nil, ends the wait with
 // read.ErrRebalanced.
 func (s *Server) pause(ctx context.Context, l *authz.Lease, wait time.Duration, rebalanced <-chan struct{}) error {
-	t := timerpool.Get(time.Second)
-	defer timerpool.Put(t)
+	t := time.NewTimer(time.Second)
+	defer t.Stop()
 	for ; wait > 0; wait -= time.Second {
 		t.Reset(min(wait, time.Second))
 		select {

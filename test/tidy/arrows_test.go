@@ -65,7 +65,7 @@ var arrows = []arrow{
 
 	// Adapters turn a protocol into calls of the broker; they never meet.
 	{"api/client", nil},
-	{"api/internal/read", []string{"api/internal/cpuload", "api/internal/timerpool", "server/...", "storage/..."}},
+	{"api/internal/read", []string{"api/internal/cpuload", "server/...", "storage/..."}},
 	{"api/...", []string{"api/...", "server/...", "raft/...", "storage/..."}},
 	{"kafka/...", []string{"kafka/...", "server/...", "raft/...", "storage/..."}},
 	{"web", nil},

@@ -65,6 +65,7 @@ type Reader struct {
 	trace   *telemetry.Receive // set during readPartition, if the request is sampled
 
 	changes *subscription // nil until the first wait
+	timer   *time.Timer   // reused by every wait for records
 	follow  *following    // nil until a live stream is idle
 	encoder Encoder       // see ShareEncoding
 }

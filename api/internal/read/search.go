@@ -11,7 +11,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chroniklog/chronik/api/internal/cpuload"
-	"github.com/chroniklog/chronik/api/internal/timerpool"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -120,8 +119,8 @@ func (r *Reader) Start(ctx context.Context) error {
 // admit waits until another scan may be open, and then for its first slot.
 func (s *searchState) admit(ctx context.Context) error {
 	scans := s.engine.Scans
-	t := timerpool.Get(scans.slotWait)
-	defer timerpool.Put(t)
+	t := time.NewTimer(scans.slotWait)
+	defer t.Stop()
 	if err := s.enter(ctx, scans.open, nil, t.C, ErrTooManyOpenScans); err != nil {
 		return err
 	}
@@ -151,7 +150,11 @@ func (s *searchState) enter(
 	case sem <- struct{}{}:
 	case <-handover:
 	case <-timeout:
-		return &Error{Err: full}
+		select {
+		case sem <- struct{}{}: // both were ready
+		default:
+			return &Error{Err: full}
+		}
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	case <-s.engine.Broker.Draining():
@@ -166,8 +169,8 @@ func (s *searchState) resume(ctx context.Context) bool {
 	if s == nil || !s.isScan || s.hasSlot {
 		return true
 	}
-	t := timerpool.Get(min(resumeWait, s.engine.Scans.slotWait))
-	defer timerpool.Put(t)
+	t := time.NewTimer(min(resumeWait, s.engine.Scans.slotWait))
+	defer t.Stop()
 	return s.acquire(ctx, t.C, s.engine.Scans.handover) == nil
 }
 
@@ -234,8 +237,8 @@ func (s *searchState) run(ctx context.Context, work func() (int, error)) (int, e
 	if !s.cpuPressure(end) {
 		return n, err
 	}
-	t := timerpool.Get(min(4*end.Sub(start), maxYield))
-	defer timerpool.Put(t)
+	t := time.NewTimer(min(4*end.Sub(start), maxYield))
+	defer t.Stop()
 	select {
 	case <-t.C:
 	case <-ctx.Done():

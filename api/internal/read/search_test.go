@@ -61,3 +61,18 @@ func TestPausedScansAreLimited(t *testing.T) {
 		start(opts, nil)
 	})
 }
+
+// On a busy node, the timer can fire before the scan has tried to take a slot.
+func TestFreeSlotIsTakenAfterTheTimeout(t *testing.T) {
+	l, opts := rangeLog(4), mergeOptions(OldestFirst, NoLimit)
+	opts.Query = search.Query{HasKey: true, Key: []byte("k")}
+	e := l.engine(64 << 20)
+	e.Scans = NewScanLimiter(1, 0, time.Second)
+	for range 32 { // select chooses at random between ready channels
+		r := l.open(t, e, opts)
+		if err := r.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		r.Close()
+	}
+}

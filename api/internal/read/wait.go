@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/chroniklog/chronik/api/internal/timerpool"
 	"github.com/chroniklog/chronik/server/auth"
 )
 
@@ -78,8 +77,12 @@ func (r *Reader) await(
 	if err := r.subscribe(); err != nil {
 		return false, err
 	}
-	t := timerpool.Get(timeout)
-	defer timerpool.Put(t)
+	if r.timer == nil {
+		r.timer = time.NewTimer(timeout)
+	} else {
+		r.timer.Reset(timeout)
+	}
+	defer r.timer.Stop()
 	for {
 		if ok, err := readable(ctx); ok || err != nil {
 			return ok, err
@@ -90,7 +93,7 @@ func (r *Reader) await(
 		if err := r.checkLeaders(ctx); err != nil {
 			return false, err
 		}
-		if woken, err := r.sleep(ctx, t.C, rebalanced); !woken {
+		if woken, err := r.sleep(ctx, r.timer.C, rebalanced); !woken {
 			return false, err
 		}
 	}

@@ -1,4 +1,5 @@
 // Package timerpool recycles timers, for waits on hot paths that rarely time out.
+// Code that is tested with testing/synctest cannot use it, because a timer must stay in its bubble.
 package timerpool
 
 import (
