@@ -77,6 +77,9 @@ func (s *Server) getKey(w http.ResponseWriter, r *http.Request) error {
 	}
 	for range keyReadTries {
 		offset, live, err := s.broker.KeyOffset(r.Context(), t.Name, p, key)
+		if denied := middleware.Reauthorize(w, r); denied != nil {
+			return denied
+		}
 		if errors.Is(err, server.ErrUnknownKey) {
 			live = false
 		} else if err != nil {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -123,7 +124,7 @@ func (s *Server) readRecord(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	offsets, err := s.fetchRecord(r.Context(), t, number, offset, &one)
-	if err != nil {
+	if err = cmp.Or(middleware.Reauthorize(w, r), err); err != nil {
 		return err
 	}
 	if !one.found {

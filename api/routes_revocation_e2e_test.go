@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"compress/gzip"
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -13,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chroniklog/chronik/api"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/test/servertest"
 	"github.com/chroniklog/chronik/test/wait"
@@ -266,5 +269,53 @@ func TestRejectionDoesNotWaitForAnExpectedBody(t *testing.T) {
 		"\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n")
 	if status, body := h.response(); status != http.StatusBadRequest {
 		t.Errorf("%d %s", status, body)
+	}
+}
+
+// revokingBroker calls the next function in revoke, if there is one, during a read or a key lookup.
+type revokingBroker struct {
+	api.Broker
+	revoke <-chan func()
+}
+
+func (b revokingBroker) revokeOnce() {
+	select {
+	case revoke := <-b.revoke:
+		revoke()
+	default:
+	}
+}
+
+func (b revokingBroker) KeyOffset(ctx context.Context, topic string, p int32, key []byte) (int64, bool, error) {
+	b.revokeOnce()
+	return b.Broker.KeyOffset(ctx, topic, p, key)
+}
+
+func (b revokingBroker) Read(ctx context.Context, req server.ReadRequest) (server.ReadResult, error) {
+	b.revokeOnce()
+	return b.Broker.Read(ctx, req)
+}
+
+// A read can wait for a leader, and then returns records that were written after the request was authorized.
+func TestRevocationsDuringARead(t *testing.T) {
+	t.Parallel()
+	revoke := make(chan func(), 1)
+	n := servertest.Start(t, servertest.WithSecret(t), servertest.WithEnforced(),
+		servertest.WithAPIDeps(func(d *api.Deps) { d.Broker = revokingBroker{d.Broker, revoke} }))
+	admin, alice := header{"Authorization", n.Administrator()}, header{"Authorization", n.Login("alice")}
+	call(t, n, "PUT /v1/topics/t", []byte(`{"partitions":1,"configs":{"cleanup.policy":"compact"}}`), asJSON, admin).want(201)
+	call(t, n, "PUT /v1/topics/t/keys/k", []byte("classified"), admin).want(201)
+	for _, path := range []string{
+		"keys/k", "keys", "partitions/0/records/0", "partitions/0/records?offset=0", "records?from=earliest", "records?order=newest",
+	} {
+		call(t, n, "POST /v1/acls", []byte(`{"principal":"User:alice","operation":"read","type":"topic","name":"t"}`), asJSON, admin)
+		call(t, n, "GET /v1/topics/t/"+path, nil, alice).want(200)
+		revoke <- func() { call(t, n, "DELETE /v1/acls?principal=User:alice", nil, admin) }
+		if a := call(t, n, "GET /v1/topics/t/"+path, nil, alice); a.StatusCode != http.StatusForbidden {
+			t.Errorf("%s: %s: %s", path, a.Status, a.body)
+		}
+		if len(revoke) > 0 {
+			t.Fatalf("%s did not read the log", path)
+		}
 	}
 }

@@ -18,6 +18,15 @@ func SetRecheck(w http.ResponseWriter, check *Recheck, version uint64) {
 	}
 }
 
+// Reauthorize runs the request's Recheck, if it has one. A handler calls it after a read that may
+// have waited, because the result can include data that was written after a revocation.
+func Reauthorize(w http.ResponseWriter, r *http.Request) (err error) {
+	if resp := of(w); resp != nil && resp.rechecked.check != nil {
+		_, err = (*resp.rechecked.check)(w, r, resp.rechecked.version)
+	}
+	return err
+}
+
 // recheckedBody runs a Recheck after each read, including the one that finds the end. So however
 // much of the body a handler reads, the last check comes after its last wait for the client.
 type recheckedBody struct {
