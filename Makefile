@@ -42,9 +42,12 @@ cluster: build ## run three nodes on 127.0.0.1:8081 to 8083, with merged logs an
 cluster-stop: ## stop the three nodes
 	@./deploy/cluster down
 
+# Packages that only "make test-long" tests: the command line, the Go clients and the model.
+LONG_ONLY := ./server/chronik ./server/client ./api/client ./test/servertest/internal/model
+
 # The longest packages start first. test/chaos and kafka/compat have their own targets.
-TESTED = ./test/servertest ./test/servertest/internal/model ./api ./kafka ./server/chronik ./raft ./storage/plog ./server/http1 ./server/transactions ./storage/kv \
-	$(filter-out %/test/chaos %/kafka/compat,$(shell go list -e -find ./...))
+TESTED = ./test/servertest ./api ./kafka ./raft ./storage/plog ./server/http1 ./server/transactions ./storage/kv \
+	$(filter-out $(addprefix %,$(LONG_ONLY:.%=%) /test/chaos /kafka/compat),$(shell go list -e -find ./...))
 
 # Tests of whole nodes mostly wait: more of them at once than there are processors.
 WAITING := -parallel 8 -p $(shell expr $$(getconf _NPROCESSORS_ONLN) + 3)
@@ -52,14 +55,14 @@ WAITING := -parallel 8 -p $(shell expr $$(getconf _NPROCESSORS_ONLN) + 3)
 test: ## run unit tests and tests of whole nodes (needs only Go)
 	@$(TEST) $(WAITING) $(TESTED)
 
-# Packages whose tests use test/long. Of test/servertest, only the tests that it affects run again.
+# Packages whose tests use test/long. Of test/servertest, only the test functions that call it run again.
 LONG       = $(filter-out ./test/servertest,$(sort $(patsubst %/,./%,$(dir $(shell \
 	grep -rl --include='*_test.go' -e 'chronik/test/long"' -e 'jsontest.Fuzz' api kafka raft server storage test web)))))
-LONG_TESTS := RestoreGoesOn|PushOutageOfAnHour|ReassignThereAndBack|Revocation|FullRegistryReachesNewNodeBySnapshot
+LONG_TESTS = $(shell awk -F'[ ()]' '/^func / {name = $$2} /long\.(Only|Size|Enabled)[()]/ {print name}' test/servertest/*_test.go | paste -sd'|' -)
 
-test-long: ## run the tests that "make test" skips or shortens, with all seeds and full loads
-	export CHRONIK_TEST_LONG=1; $(TEST) -parallel 8 -run '^Test($(LONG_TESTS))$$' ./test/servertest & \
-	$(TEST) $(WAITING) $(LONG); status=$$?; wait $$! && exit $$status
+test-long: ## test the command line, the Go clients, and all that "make test" skips or shortens
+	export CHRONIK_TEST_LONG=1; $(TEST) -parallel 8 -run '^($(LONG_TESTS))$$' ./test/servertest & \
+	$(TEST) $(WAITING) $(LONG_ONLY) $(LONG); status=$$?; wait $$! && exit $$status
 
 test-docs: ## run the commands of the runbooks and security guides against real processes (needs curl, kcat, ss)
 	CHRONIK_TEST_DOCS=1 $(TEST) -count=1 -parallel 4 -run '^Test(Runbook|SecurityPage)$$' ./server/chronik
@@ -82,7 +85,7 @@ race: ## run concurrent code and selected node tests under the race detector (ne
 	$(RACE) -parallel 4 -run '$(RACE_TESTS)' $(RACE_NODES)
 
 race-full: ## run all of "make test" and "make test-long" under the race detector
-	@CHRONIK_TEST_LONG=1 $(RACE) $(TESTED)
+	@CHRONIK_TEST_LONG=1 $(RACE) $(TESTED) $(LONG_ONLY)
 
 check-full: ## run .ci/run, then the long variant of each check (takes hours; needs root)
 	bash .ci/run

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// shell runs the guides' commands in this process, so that "make test" needs neither curl nor jq.
+// shell runs the guides' commands in this process, so that the tests need neither curl nor jq.
 // It supports variables, pipelines and "> file", and fails on anything else.
 type shell struct {
 	t            *testing.T

@@ -300,13 +300,11 @@ func sameMemory(t *testing.T, m *backup.Manifest, c *Cluster) {
 // A restoration that was interrupted goes on, also when the nodes have been
 // killed meanwhile; another backup is refused.
 func TestRestoreGoesOn(t *testing.T) {
+	long.Only(t)
 	parallel(t)
 	a, b := Start(t), StartCluster(t, 3, WithConfig(func(c *config.Config) { c.AutoCreateTopics = false }))
 	create(t, a, `{"name":"t","partitions":6}`)
-	big := strings.Repeat("0123456789", 2_000)
-	if long.Enabled() { // a partition then takes two requests, and the restore stops between them
-		big = strings.Repeat(big, 25)
-	}
+	big := strings.Repeat("0123456789", 50_000) // a partition takes two requests, and the restore stops between them
 	for i := range 60 {
 		produce(t, a, fmt.Sprintf("t?partition=%d", i%6), big+fmt.Sprint(i))
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -49,6 +50,7 @@ func startWithLearner(t *testing.T) (c *diskCluster, learner, controller *Node) 
 }
 
 func TestNodeThatCannotConnectToTheControllerIsNotReady(t *testing.T) {
+	long.Only(t)
 	parallel(t)
 	c, faulty, controller := startWithLearner(t)
 	faulty.o.network.CutOneWay(faulty, controller)
@@ -62,6 +64,7 @@ func TestNodeThatCannotConnectToTheControllerIsNotReady(t *testing.T) {
 
 // The controller still hears the learner's heartbeats.
 func TestLearnerThatGetsNoMetadataLosesItsPartitions(t *testing.T) {
+	long.Only(t)
 	parallel(t)
 	c, faulty, controller := startWithLearner(t)
 	faulty.o.network.CutOneWay(controller, faulty)

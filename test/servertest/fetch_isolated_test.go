@@ -8,11 +8,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
 // The consumer still reaches the old leader, and its metadata does not expire during the test.
 func TestConsumerLeavesALeaderThatIsCutOff(t *testing.T) {
+	long.Only(t)
 	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil, fenceSilentNodes)
 	old, survivor := c.Nodes[0], c.Nodes[1]

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -33,6 +34,7 @@ func (r *reader) times() (values int, twice []string) {
 // replays its log, members keep their partitions and what they committed, and
 // a member that comes later gets its share.
 func TestConsumerGroupCoordinatorFails(t *testing.T) {
+	long.Only(t)
 	parallel(t)
 	c := StartCluster(t, 3)
 	fill(t, c.Nodes[0], 4, 3)

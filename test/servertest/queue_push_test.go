@@ -324,15 +324,13 @@ func TestPushGivesUpOnRejectedRecordsAfterADay(t *testing.T) {
 }
 
 func TestPushOutageOfAnHour(t *testing.T) {
+	long.Only(t)
 	parallel(t)
-	for i, tc := range []struct {
+	for _, tc := range []struct {
 		name            string
 		records, status int // status 0: connections are refused
 	}{{"refused", 200, 0}, {"500", 2, 500}, {"refused", 1, 0}, {"500", 200, 500}, {"503", 200, 503}} {
 		t.Run(fmt.Sprint(tc.name, " ", tc.records), func(t *testing.T) {
-			if i >= 2 {
-				long.Only(t)
-			}
 			parallel(t)
 			e, clock := newPushEndpoint(t), new(pushClock)
 			if tc.status != 0 {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -45,6 +46,7 @@ func wantQuorumWarning(t *testing.T, n *Node, want bool) {
 }
 
 func TestNodeWithoutARackIsARackOfItsOwn(t *testing.T) {
+	long.Only(t)
 	parallel(t)
 	c := StartCluster(t, 3, WithRacks("a", "a", ""))
 	c.AwaitRacks()

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -148,6 +149,7 @@ func awaitSpread(t *testing.T, n *Node) (s server.SpreadStatus) {
 // A node joins in a new rack. It becomes a voter and gets a replica of every partition,
 // although the controller fails and the spread is stopped and started again.
 func TestSpreadOntoANewRack(t *testing.T) {
+	long.Only(t)
 	parallel(t)
 	c := StartCluster(t, 3, WithRacks("a", "a", "b", "c"))
 	const count = 8

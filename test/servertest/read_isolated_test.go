@@ -15,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -64,6 +65,7 @@ func wantStreamError(t *testing.T, result func() (int, string)) {
 }
 
 func TestReadsLeaveALeaderThatIsCutOff(t *testing.T) {
+	long.Only(t)
 	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, map[string]string{"cleanup.policy": "compact"}, fenceSilentNodes)
 	old, survivor := c.Nodes[0], c.Nodes[1]

@@ -21,6 +21,7 @@ import (
 	"github.com/chroniklog/chronik/server/node"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -412,6 +413,7 @@ func closeConnectionsAt(t *testing.T, addr string) (release func()) {
 // Node 3 has copied the stale log and leads, because it is preferred. The late replica's
 // address refuses no connection, so it is still in the ISR when node 3 has caught up.
 func TestLateReplicaReplacesTheSuccessorOfAStaleLeader(t *testing.T) {
+	long.Only(t)
 	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{3, 1, 2}, nil, undetectedStaleDisk())
 	stale, late, lagging := c.Nodes[0], c.Nodes[1], c.Nodes[2]
