@@ -1,12 +1,14 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/topicadmin"
 	"github.com/chroniklog/chronik/server/partition"
 )
 
@@ -305,3 +307,23 @@ func TestCompactionIsRemembered(t *testing.T) {
 		}
 	}
 }
+
+// A topic that a concurrent request has just created must not count against the limit twice.
+func TestConcurrentCreationAtThePartitionLimit(t *testing.T) {
+	b := newBroker(t, func(o *Options) { o.MaxPartitions = 1 })
+	racing := topicadmin.New(&b.o, b.meta, b.cache, nil, interruptedNodes{b.nodes, func() {
+		mustCreate(t, b, TopicSpec{Name: "t", Partitions: 1})
+	}}, nil)
+	topic, created, err := racing.EnsureTopic(t.Context(), TopicSpec{Name: "t", Partitions: 1})
+	if err != nil || created || topic.Name != "t" {
+		t.Errorf("got %+v, created %t, %v", topic, created, err)
+	}
+}
+
+// interruptedNodes calls a function just before replicas are placed.
+type interruptedNodes struct {
+	topicadmin.Nodes
+	interrupt func()
+}
+
+func (n interruptedNodes) AwaitRacks(context.Context) { n.interrupt() }

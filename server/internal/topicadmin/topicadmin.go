@@ -85,6 +85,12 @@ func (a *Admin) createTopic(ctx context.Context, spec domain.TopicSpec, internal
 	}
 	assignment, err := a.AssignWhenRegistered(ctx, spec)
 	if err != nil {
+		// If a concurrent request has created the topic, its partitions were counted twice against the limit.
+		a.meta.View(func(img *meta.Image) {
+			if _, exists := img.Topic(spec.Name); exists {
+				err = domain.ErrTopicExists
+			}
+		})
 		return domain.Topic{}, err
 	}
 	rf := int32(len(assignment[0]))
@@ -215,6 +221,7 @@ func (a *Admin) proposeForAllNodes(ctx context.Context, op string, cmd meta.Comm
 // AddPartitions raises a topic's partition count. For a compacted topic this maps keys away
 // from their latest values, so it requires g.Force.
 func (a *Admin) AddPartitions(ctx context.Context, name string, g domain.Growth) (domain.Topic, error) {
+	a.catchUp(ctx)
 	e, err := a.cache.Topic(name)
 	if err != nil {
 		return domain.Topic{}, err
@@ -236,7 +243,6 @@ func (a *Admin) AddPartitions(ctx context.Context, name string, g domain.Growth)
 	if err := a.disk.CheckDiskSpace(); err != nil {
 		return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
 	}
-	a.catchUp(ctx)
 	a.nodes.AwaitRegistered(ctx, g.Assignment...)
 	a.nodes.AwaitRacks(ctx)
 	assignments, err := a.PlaceMore(e.Topic, g)
