@@ -155,7 +155,7 @@ func (rc *receiver) group() auth.Resource {
 }
 
 // authorize checks the permissions again if the security data has changed. A denial is final,
-// although a lease reports it only once.
+// even if the permission is granted again.
 func (rc *receiver) authorize() error {
 	if rc.revoked == nil {
 		rc.revoked = rc.Authorize(rc.group())

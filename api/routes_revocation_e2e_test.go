@@ -319,3 +319,44 @@ func TestRevocationsDuringARead(t *testing.T) {
 		}
 	}
 }
+
+// A poll continues with its other partitions after one has failed, so a denial must apply to each of them.
+func TestRevocationsDuringAPoll(t *testing.T) {
+	t.Parallel()
+	revoke := make(chan func(), 1)
+	n := servertest.Start(t, servertest.WithSecret(t), servertest.WithEnforced(),
+		servertest.WithAPIDeps(func(d *api.Deps) { d.Broker = revokingBroker{d.Broker, revoke} }))
+	admin := header{"Authorization", n.Administrator()}
+	call(t, n, "PUT /v1/topics/t", []byte(`{"partitions":3}`), asJSON, admin).want(201)
+	for p := range 3 {
+		call(t, n, fmt.Sprintf("POST /v1/topics/t/partitions/%d/records", p), []byte("classified"), admin).want(201)
+	}
+	for _, denied := range []string{"topic", "group"} {
+		for _, redelivery := range []bool{false, true} {
+			name := fmt.Sprint(denied, "-", redelivery) // of the user and the group
+			user := header{"Authorization", n.Login(name)}
+			acl := func(kind string, deny bool) {
+				body := fmt.Appendf(nil, `{"principal":"User:%s","operation":"read","type":%q,"name":"*","deny":%t}`, name, kind, deny)
+				call(t, n, "POST /v1/acls", body, asJSON, admin)
+			}
+			acl("topic", false)
+			acl("group", false)
+			poll := func(fields string) answer {
+				return call(t, n, "POST /v1/groups/"+name+"/poll", []byte(`{"topics":["t"],"from":"earliest","wait_ms":20000`+fields+`}`), asJSON, user)
+			}
+			fields := ""
+			if redelivery {
+				var first struct{ Member string }
+				poll("").want(200).decode(&first)
+				fields = fmt.Sprintf(`,"member":%q`, first.Member)
+			}
+			revoke <- func() { acl(denied, true) }
+			if a := poll(fields); a.StatusCode != http.StatusForbidden {
+				t.Errorf("%s: %s: %s", name, a.Status, a.body)
+			}
+			if len(revoke) > 0 {
+				t.Fatalf("%s: the poll did not read the log", name)
+			}
+		}
+	}
+}

@@ -13,12 +13,13 @@ type Lease struct {
 	Who     *auth.Identity // nil: authentication is not enabled
 	Op      auth.Operation
 	On      auth.Resource
-	version uint64 // of the security data at the last check
+	version uint64 // of the security data at the last successful check
 
 	previewed time.Time // when previewStream last recorded it
 }
 
-// Check returns an error if the permission or the credentials are no longer valid.
+// Check returns an error if the permission or the credentials are no longer valid. It repeats
+// the error on every call, because a caller may continue with another partition.
 func (l *Lease) Check(z *Authorizer) error {
 	if z.security == nil || l.Who == nil {
 		return nil
@@ -32,10 +33,11 @@ func (l *Lease) Check(z *Authorizer) error {
 	if now == nil {
 		return credentialsEnded()
 	}
-	l.Who, l.version, l.previewed = now, version, time.Time{}
+	l.Who, l.previewed = now, time.Time{}
 	if !z.security.Allowed(now, l.Op, l.On) {
 		return z.Forbid(now, l.Op, l.On)
 	}
+	l.version = version
 	z.previewStream(l)
 	return nil
 }

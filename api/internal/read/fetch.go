@@ -41,7 +41,7 @@ func (r *Reader) fetch(ctx context.Context, ps *partitionState, maxBytes int) ([
 		if res.TopicID != ps.topic.ID {
 			return nil, &Error{Err: ErrTopicRecreated, Topic: ps.topic.Name}
 		}
-		if err := r.authorize(auth.Topic, ps.topic.Name); err != nil {
+		if err := r.authorizeRead(ps.topic.Name); err != nil {
 			return nil, err
 		}
 		gap := ps.next > wanted && (!ps.autoReset || ps.reportGap)
@@ -91,6 +91,14 @@ func (ps *partitionState) reset(err error, clamp bool) bool {
 		return true
 	}
 	return false
+}
+
+// authorizeRead checks all permissions that this read needs for a topic's records.
+func (r *Reader) authorizeRead(topic string) error {
+	if err := r.authorize(auth.Topic, topic); err != nil || r.group == nil {
+		return err
+	}
+	return r.authorize(auth.Group, r.group.id)
 }
 
 func (r *Reader) authorize(kind auth.ResourceType, name string) error {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -131,7 +130,7 @@ func (r *Reader) cachedRest(ctx context.Context, ps *partitionState) (*batchRest
 		r.engine.rests.remove(rest)
 		return nil, nil // the fetch reports the cause
 	}
-	return rest, r.authorize(auth.Topic, ps.topic.Name)
+	return rest, r.authorizeRead(ps.topic.Name)
 }
 
 // deliverRest is decode for cached records.
