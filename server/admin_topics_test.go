@@ -311,9 +311,9 @@ func TestCompactionIsRemembered(t *testing.T) {
 // A topic that a concurrent request has just created must not count against the limit twice.
 func TestConcurrentCreationAtThePartitionLimit(t *testing.T) {
 	b := newBroker(t, func(o *Options) { o.MaxPartitions = 1 })
-	racing := topicadmin.New(&b.o, b.meta, b.cache, nil, interruptedNodes{b.nodes, func() {
+	racing := topicadmin.New(&b.o, b.meta, b.cache, b.topicMeta, interruptedNodes{b.nodes, func() {
 		mustCreate(t, b, TopicSpec{Name: "t", Partitions: 1})
-	}}, nil)
+	}}, b.replicas)
 	topic, created, err := racing.EnsureTopic(t.Context(), TopicSpec{Name: "t", Partitions: 1})
 	if err != nil || created || topic.Name != "t" {
 		t.Errorf("got %+v, created %t, %v", topic, created, err)

@@ -66,7 +66,7 @@ func (a *Admin) assign(spec domain.TopicSpec) ([][]domain.NodeID, error) {
 		}
 		n = int32(len(spec.Assignment))
 	}
-	if err := a.checkPartitions(0, n); err != nil {
+	if err := a.checkPartitions(spec.Name, 0, n); err != nil {
 		return nil, err
 	}
 	brokers := a.meta.Registered()

@@ -31,14 +31,21 @@ func (a *Admin) CheckConfigsAllowed(ctx context.Context, configs map[string]stri
 }
 
 // checkPartitions validates a change of a topic's partition count.
-func (a *Admin) checkPartitions(from, to int32) error {
+func (a *Admin) checkPartitions(name string, from, to int32) error {
 	switch {
 	case to < 1 || to > meta.MaxPartitions:
 		return fmt.Errorf("%w: %d: expected 1 to %d", domain.ErrInvalidPartitions, to, meta.MaxPartitions)
 	case to < from:
 		return fmt.Errorf("%w: the topic has %d partitions, and the count cannot be reduced to %d", domain.ErrInvalidPartitions, from, to)
 	}
-	if _, total := a.meta.Counts(); a.o.MaxPartitions > 0 && total+int(to-from) > a.o.MaxPartitions {
+	var total int
+	a.meta.View(func(img *meta.Image) {
+		_, total = img.Counts()
+		if t, ok := img.Topic(name); ok { // a concurrent request may have created or grown it
+			from = int32(len(t.Partitions))
+		}
+	})
+	if a.o.MaxPartitions > 0 && total+int(to-from) > a.o.MaxPartitions {
 		return fmt.Errorf("%w: %d more would exceed --max-partitions=%d (there are %d)",
 			domain.ErrInvalidPartitions, to-from, a.o.MaxPartitions, total)
 	}

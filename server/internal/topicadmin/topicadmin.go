@@ -85,12 +85,6 @@ func (a *Admin) createTopic(ctx context.Context, spec domain.TopicSpec, internal
 	}
 	assignment, err := a.AssignWhenRegistered(ctx, spec)
 	if err != nil {
-		// If a concurrent request has created the topic, its partitions were counted twice against the limit.
-		a.meta.View(func(img *meta.Image) {
-			if _, exists := img.Topic(spec.Name); exists {
-				err = domain.ErrTopicExists
-			}
-		})
 		return domain.Topic{}, err
 	}
 	rf := int32(len(assignment[0]))
@@ -221,7 +215,9 @@ func (a *Admin) proposeForAllNodes(ctx context.Context, op string, cmd meta.Comm
 // AddPartitions raises a topic's partition count. For a compacted topic this maps keys away
 // from their latest values, so it requires g.Force.
 func (a *Admin) AddPartitions(ctx context.Context, name string, g domain.Growth) (domain.Topic, error) {
-	a.catchUp(ctx)
+	if e, err := a.cache.Topic(name); err == nil && g.Total > e.Topic.Partitions {
+		a.catchUp(ctx) // first, because a wait after reading the count would cause more conflicts
+	}
 	e, err := a.cache.Topic(name)
 	if err != nil {
 		return domain.Topic{}, err
@@ -230,7 +226,7 @@ func (a *Admin) AddPartitions(ctx context.Context, name string, g domain.Growth)
 	if e.Topic.Internal { // its keys would map to other partitions
 		return domain.Topic{}, fmt.Errorf("%s: %w", op, domain.ErrReservedTopic)
 	}
-	if err := a.checkPartitions(e.Topic.Partitions, g.Total); err != nil {
+	if err := a.checkPartitions(name, e.Topic.Partitions, g.Total); err != nil {
 		return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
 	}
 	if g.Total == e.Topic.Partitions {
