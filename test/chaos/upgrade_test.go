@@ -422,5 +422,18 @@ func TestUpgradeToUsers(t *testing.T) {
 			t.Errorf("%s: promises broken:\n%s\n%s", load.Topic, strings.Join(faults, "\n"), c.Logs())
 		}
 	}
+
+	// A stopping node audits the counts of suppressed events. If all nodes stopped at once, a replica could miss that record.
+	for _, m := range c.Members {
+		if err := c.StopNode(ctx, m); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.StartNode(ctx, m); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.Healthy(ctx, "t", "open", "secured", "__audit"); err != nil {
+			t.Fatal(err)
+		}
+	}
 	expectEqualLogs(ctx, t, c)
 }
