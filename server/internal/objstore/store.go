@@ -1,0 +1,196 @@
+// Package objstore reads and writes objects below a prefix of an S3 bucket, or in a directory.
+//
+// A backend makes single requests. Store adds timeouts and retries, resumes interrupted
+// downloads, and splits large uploads into parts. An object becomes visible whole or not at
+// all. Callers never write different content to one key, so every request is safe to retry.
+//
+// Errors say what to fix, and contain no credentials.
+package objstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"github.com/chroniklog/chronik/server/internal/retry"
+	"github.com/chroniklog/chronik/server/internal/storeurl"
+)
+
+// ErrUnavailable is matched by the errors that a retry may resolve.
+var ErrUnavailable = errors.New("the object store is unavailable")
+
+// Object is an entry of a listing. Key is relative to the store's prefix.
+type Object struct {
+	Key  string
+	Size int64
+}
+
+// backend makes one attempt per call. Long calls report their progress to the request.
+type backend interface {
+	put(r *request, key string, data []byte) error
+	// get also returns the length of the body. A negative length selects the rest of the object.
+	get(r *request, key string, offset, length int64) (io.ReadCloser, int64, error)
+	list(r *request, prefix, after string, limit int) ([]Object, error)
+	delete(r *request, key string) error
+	beginMultipart(r *request, key string) (multipart, error)
+	close()
+}
+
+// multipart is an object that is written in parts, one at a time and in order.
+type multipart interface {
+	addPart(r *request, data []byte) error
+	complete(r *request) error
+	abort(r *request) error
+}
+
+const (
+	idleTimeout  = 30 * time.Second
+	retryTimeout = time.Minute
+	// firstRetryTimeout applies until a request has succeeded, because the URL is then probably wrong.
+	firstRetryTimeout = 3 * time.Second
+	cleanupTimeout    = 5 * time.Second
+
+	minBackoff = 20 * time.Millisecond
+	maxBackoff = 5 * time.Second
+)
+
+// Store is safe for concurrent use.
+type Store struct {
+	url       storeurl.URL
+	backend   backend
+	partBytes int
+	reached   atomic.Bool
+}
+
+// Open validates the URL and reads static credentials. It makes no request.
+func Open(url string) (*Store, error) {
+	u, err := storeurl.Parse(url)
+	if err != nil {
+		return nil, err
+	}
+	s := &Store{url: u, partBytes: partBytes}
+	if u.Dir != "" {
+		s.backend = directory(u.Dir)
+	} else if s.backend, err = openBucket(u); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// Close closes idle connections.
+func (s *Store) Close() { s.backend.close() }
+
+// String returns the store's URL without parameters.
+func (s *Store) String() string { return s.url.String() }
+
+// Put writes an object in one request.
+func (s *Store) Put(ctx context.Context, key string, data []byte) error {
+	return s.wrap("write", key, s.do(ctx, func(r *request) error { return s.backend.put(r, key, data) }))
+}
+
+// Delete succeeds even if the object does not exist.
+func (s *Store) Delete(ctx context.Context, key string) error {
+	err := s.do(ctx, func(r *request) error { return s.backend.delete(r, key) })
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return s.wrap("delete", key, err)
+}
+
+// List returns the first limit objects whose keys begin with prefix and sort after the given key.
+func (s *Store) List(ctx context.Context, prefix, after string, limit int) (objects []Object, err error) {
+	err = s.do(ctx, func(r *request) (err error) {
+		objects, err = s.backend.list(r, prefix, after, limit)
+		return err
+	})
+	return objects, s.wrap("list", prefix, err)
+}
+
+func (s *Store) wrap(op, key string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s %s/%s: %w", op, s, key, err)
+}
+
+// do retries a call whose request ends when it returns.
+func (s *Store) do(ctx context.Context, call func(*request) error) error {
+	return s.retry(ctx, func() error {
+		r := newRequest(ctx)
+		defer r.end()
+		return r.explain(call(r))
+	})
+}
+
+// retry repeats attempt while the store is unavailable, with exponential backoff and jitter.
+func (s *Store) retry(ctx context.Context, attempt func() error) (err error) {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	failed := func() bool {
+		previous := err
+		if err = attempt(); err == nil {
+			s.reached.Store(true)
+		} else if ctx.Err() != nil {
+			err = cmp.Or(previous, err) // it says more than a deadline does
+		}
+		return errors.Is(err, ErrUnavailable)
+	}
+	if !failed() {
+		return err
+	}
+	timeout, backoff := firstRetryTimeout, minBackoff
+	if s.reached.Load() {
+		timeout = retryTimeout
+	}
+	retry.Loop(ctx, timeout, func(ctx context.Context) bool {
+		backoff = min(2*backoff, maxBackoff)
+		return retry.Sleep(ctx, backoff/2+rand.N(backoff/2))
+	}, failed)
+	return err
+}
+
+// CleanupContext returns a short-lived context for removing what an operation has left, even if ctx is done.
+func CleanupContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+}
+
+var errIdle = fmt.Errorf("%w: the request timed out; check the endpoint and the network", ErrUnavailable)
+
+// request is the context of one attempt. It is canceled after idleTimeout without progress,
+// so a slow transfer succeeds and a stalled one does not.
+type request struct {
+	context.Context
+	cancel context.CancelCauseFunc
+	idle   *time.Timer
+}
+
+func newRequest(ctx context.Context) *request {
+	ctx, cancel := context.WithCancelCause(ctx)
+	return &request{ctx, cancel, time.AfterFunc(idleTimeout, func() { cancel(errIdle) })}
+}
+
+func (r *request) progress() { r.idle.Reset(idleTimeout) }
+
+func (r *request) end() {
+	r.idle.Stop()
+	r.cancel(nil)
+}
+
+// explain replaces the error of a canceled request with the reason.
+func (r *request) explain(err error) error {
+	switch cause := context.Cause(r); {
+	case err == nil || cause == nil:
+		return err
+	case errors.Is(cause, context.DeadlineExceeded):
+		return errIdle
+	default:
+		return cause
+	}
+}
