@@ -2308,6 +2308,62 @@ paths:
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
+  /v1/cluster/backup/keys:
+    get:
+      operationId: getBackupKeys
+      tags: [cluster]
+      summary: Get the encryption keys of a backup
+      description: >-
+        Derives the key for the webhook secrets in one backup from the node's secret file, so that an administrator can
+        back up to an object store and restore without that file. Used by `chronik cluster backup` and
+        `chronik cluster restore`. Returns 404 if the node has no secret file.
+      parameters:
+        - name: backup_id
+          in: query
+          required: true
+          description: The `id` in the backup's manifest.
+          schema: {type: string, minLength: 1, maxLength: 128}
+          example: 5f0c2a9e7b1d4c38a6e0f4b2d9c17e53
+      responses:
+        '200':
+          description: The keys.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/BackupKeys'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/storage/check:
+    post:
+      operationId: checkStorage
+      tags: [cluster]
+      summary: Test the object store from every node
+      description: >-
+        Each node writes, reads, lists and deletes a few small objects in its `--object-store`, and checks that it shares
+        that store with the node that responds. The request has no fields, and takes at most 40 seconds. Returns 409
+        `object_store_not_configured` if no node has a store.
+      responses:
+        '200':
+          description: The results. If the check failed on any node, `ok` is false.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/StorageCheck'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
   /v1/cluster/restore:
     post:
       operationId: beginRestore
@@ -5833,6 +5889,37 @@ components:
           description: >-
             For a restore, the initial leader epoch of each partition. It must be higher than the epoch of the
             partition's batches.
+    BackupKeys:
+      type: object
+      required: [keys]
+      properties:
+        keys:
+          type: array
+          description: The key from the current secret file and, during a rotation, that from the previous one.
+          items: {$ref: '#/components/schemas/BackupKey'}
+    BackupKey:
+      type: object
+      required: [fingerprint, key]
+      properties:
+        fingerprint: {type: string, description: "Identifies the secret file's CA, as `chronik secret check` shows it."}
+        key: {type: string, contentEncoding: base64, description: An AES-256 key.}
+    StorageCheck:
+      type: object
+      required: [ok, nodes]
+      properties:
+        ok: {type: boolean, description: Whether the check passed on every node.}
+        nodes:
+          type: array
+          items: {$ref: '#/components/schemas/NodeStorageCheck'}
+    NodeStorageCheck:
+      type: object
+      required: [id, ok, duration_ms]
+      properties:
+        id: {type: integer, format: int32, description: The node's ID.}
+        ok: {type: boolean}
+        store: {type: string, description: The store's URL without parameters. Absent if the node has none or did not respond.}
+        duration_ms: {type: integer, format: int64, description: How long the check took. 0 if it could not start.}
+        error: {type: string, description: What failed and what to fix. Absent if the check passed.}
     EntryBackup:
       type: object
       additionalProperties: false
@@ -7009,6 +7096,7 @@ components:
         - node_state
         - cluster_not_empty
         - not_restoring
+        - object_store_not_configured
         - offset_trimmed
         - offset_conflict
         - fenced
@@ -7513,6 +7601,12 @@ components:
       retryable: false
       outcome: not_applied
       description: A backup can be restored only into a cluster without topics. Start a new cluster.
+    object_store_not_configured:
+      title: No object store is configured
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: Start the nodes with `--object-store`.
     not_restoring:
       title: No restore is in progress
       status: 409

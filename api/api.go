@@ -7,7 +7,7 @@
 // router.go and package middleware.
 //
 // Handlers are in files named by resource: topics, partitions, records, batches, keys, groups, queues,
-// transactions, cluster, backup, sessions, users, tokens, acls, quotas, security and health. The exported methods of
+// transactions, cluster, backup, storage, sessions, users, tokens, acls, quotas, security and health. The exported methods of
 // Server implement the strict server of package gen, which is frozen. All other handlers are plain HTTP handlers.
 //
 // The packages under internal/ do the work:
@@ -28,6 +28,7 @@
 package api
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"net/http"
@@ -42,6 +43,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/server/schema"
+	"github.com/chroniklog/chronik/server/secret"
 )
 
 // Deps is what the API is built from. Broker, Groups, Logger, Registry and Gatherer
@@ -85,6 +87,10 @@ type Deps struct {
 	PushPolicy PushPolicy
 	// Schemas is the schema registry. Nil: there is none.
 	Schemas *schema.Registry
+	// CheckStore tests the object store from every node. Nil: there is no store.
+	CheckStore func(context.Context) []StoreCheck
+	// BackupKeys derives a backup's keys from the secret file, the current one first. Nil: there are none.
+	BackupKeys func(backupID string) []secret.BackupKey
 }
 
 // Console serves pages.
@@ -114,6 +120,8 @@ type Server struct {
 	tracer       trace.Tracer // nil: tracing is off
 	ready        func() []Check
 	loadHistory  func() []LoadSample
+	checkStore   func(context.Context) []StoreCheck
+	backupKeys   func(backupID string) []secret.BackupKey
 	version      string
 	traceURL     *string // nil: none
 	gather       prometheus.Gatherer
@@ -157,7 +165,7 @@ func newServer(d Deps) *Server {
 		ready: d.Ready, version: d.Version, traceURL: optional(d.TraceURL), gather: d.Gatherer, specTag: specTag(),
 		security: d.Security, loadHistory: d.LoadHistory, queues: d.Queues, pushPolicy: d.PushPolicy, schemas: d.Schemas,
 		authz: authz.New(d.Security, topicExists, now), decoded: response.NewMemory(int(limits.MaxInFlightBytes / 2)),
-		ledger: quota.NewLedger(d.Security), ext: extensionsOf(&d),
+		ledger: quota.NewLedger(d.Security), ext: extensionsOf(&d), checkStore: d.CheckStore, backupKeys: d.BackupKeys,
 	}
 }
 

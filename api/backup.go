@@ -20,6 +20,7 @@ import (
 	"github.com/chroniklog/chronik/server/queue/push"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/schema"
+	"github.com/chroniklog/chronik/server/secret"
 )
 
 // backups implements "chronik cluster backup" and "chronik cluster restore".
@@ -68,6 +69,20 @@ func (s *Server) knownCluster(ctx context.Context, data LocalData) gen.ClusterBa
 	out := clusterBackup(&m)
 	out.AppliedIndex, out.InternalTopics = new(int64(m.Applied)), new(topicBackups(m.Internal))
 	return out
+}
+
+// getBackupKeys implements GET /v1/cluster/backup/keys.
+func (s *Server) getBackupKeys(w http.ResponseWriter, r *http.Request) error {
+	id := r.URL.Query().Get("backup_id")
+	if !request.IsPlainText(id, server.MaxBackupID) {
+		return problem.InvalidParameter("backup_id", "expected 1 to %d bytes of UTF-8 without control characters", server.MaxBackupID)
+	}
+	keys := []secret.BackupKey{}
+	if s.backupKeys != nil {
+		keys = append(keys, s.backupKeys(id)...)
+	}
+	w.Header().Set("Cache-Control", cacheNever)
+	return response.WriteJSON(w, map[string][]secret.BackupKey{"keys": keys})
 }
 
 // prepareBackup removes the security data and webhook secrets that the caller may not see, and pauses push queues.

@@ -155,6 +155,7 @@ func (s *Server) routes() []route {
 
 		{"GET /v1/cluster/backup", g.BackupCluster, admin, noInput},
 		{"GET " + knownPath, g.KnownCluster, admin, noInput},
+		{"GET " + backupKeysPath, handle(s.getBackupKeys), admin.Strictly(), params("backup_id")},
 		{"GET " + partition + "/backup", handle(s.getBackupPoint), admin, raw},
 		{"GET " + copyPattern, s.getCopy(s.broker), admin, raw},
 		{"POST /v1/cluster/restore", g.BeginRestore, admin, jsonBody[gen.ClusterRestore]().upTo(maxMetadataBytes)},
@@ -163,6 +164,8 @@ func (s *Server) routes() []route {
 		{"PUT " + partition + "/restore", handle(s.putRestore), admin, restores},
 		{"POST " + partition + "/restore", handle(s.postRestore), admin, restores},
 		{"DELETE " + partition + "/restore", handle(s.deleteRestore), admin, raw},
+
+		{"POST /v1/storage/check", handle(s.checkStorage), admin, optionalBody[struct{}]()},
 
 		{"GET /v1/login", g.WhoAmI, anyUser, noInput},
 		{"POST /v1/login", g.LogIn, ownAccount, noInput},

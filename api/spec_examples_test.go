@@ -59,6 +59,7 @@ func operations(t *testing.T, file string) map[string]map[string]described {
 func TestExamplesWork(t *testing.T) {
 	n := servertest.Start(t, servertest.WithSecret(t), servertest.WithConfig(func(c *config.Config) {
 		c.OIDCIssuer, c.OIDCAudience = oidctest.New(t).URL, "chronik"
+		c.ObjectStore = "file://" + t.TempDir()
 	}))
 	n.Client.Transport = &loggedIn{n.Client.Transport, n.Administrator()}
 	tryAll(t, n, operations(t, "../openapi.yaml"))
@@ -201,6 +202,9 @@ func fill(path string, op described) string {
 	}
 	if op.OperationID == "getSubjectVersionByMetadata" {
 		path += "?key=owner&value=sales"
+	}
+	if op.OperationID == "getBackupKeys" {
+		path += "?backup_id=5f0c2a9e7b1d4c38a6e0f4b2d9c17e53"
 	}
 	if op.OperationID == "readTopics" {
 		path += "?topics=greetings"

@@ -96,11 +96,12 @@ type LocalData interface {
 
 // The routes that NewLocal serves.
 const (
-	knownPath   = "/v1/cluster/backup/known"
-	copyPattern = "/v1/topics/{topic}/partitions/{partition}/copy"
+	knownPath      = "/v1/cluster/backup/known"
+	backupKeysPath = "/v1/cluster/backup/keys"
+	copyPattern    = "/v1/topics/{topic}/partitions/{partition}/copy"
 )
 
-// NewLocal returns the handler of a node that waits for a controller. It has only the two read-only routes of
+// NewLocal returns the handler of a node that waits for a controller. It has only the read-only routes of
 // "chronik cluster backup --copies", with the same checks as in New. d needs no Broker, Groups or Gatherer.
 func NewLocal(d Deps, data LocalData) http.Handler {
 	s := newServer(d)
@@ -112,7 +113,8 @@ func NewLocal(d Deps, data LocalData) http.Handler {
 		"GET " + knownPath: handle(func(w http.ResponseWriter, r *http.Request) error {
 			return response.WriteJSON(w, s.knownCluster(r.Context(), data))
 		}),
-		"GET " + copyPattern: s.getCopy(data),
+		"GET " + copyPattern:    s.getCopy(data),
+		"GET " + backupKeysPath: handle(s.getBackupKeys),
 	}
 	for _, rt := range s.routes() {
 		if rt.handler = handlers[rt.name]; rt.handler != nil {
@@ -129,5 +131,5 @@ func readsLocalData(r *http.Request) bool {
 	}
 	rest, ok := strings.CutPrefix(r.URL.Path, "/v1/topics/")
 	parts := strings.Split(rest, "/")
-	return r.URL.Path == knownPath || ok && len(parts) == 4 && parts[1] == "partitions" && parts[3] == "copy"
+	return r.URL.Path == knownPath || r.URL.Path == backupKeysPath || ok && len(parts) == 4 && parts[1] == "partitions" && parts[3] == "copy"
 }

@@ -125,6 +125,12 @@
 //	internal/suggest     finds the closest known name for a misspelled one
 //	internal/textinput   normalizes lists and files as people type and save them
 //
+// Object storage:
+//
+//	internal/storeurl    parses the URL of a store
+//	internal/objstore    objects in S3 or a directory
+//	internal/storecheck  tests the store from every node
+//
 // Clients of the HTTP API:
 //
 //	client               the recommended Go client, which the command line uses

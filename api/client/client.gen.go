@@ -102,6 +102,7 @@ const (
 	NotReady                    ErrorCode = "not_ready"
 	NotRestoring                ErrorCode = "not_restoring"
 	NotUpgraded                 ErrorCode = "not_upgraded"
+	ObjectStoreNotConfigured    ErrorCode = "object_store_not_configured"
 	OffsetBeyondEnd             ErrorCode = "offset_beyond_end"
 	OffsetConflict              ErrorCode = "offset_conflict"
 	OffsetNotAvailable          ErrorCode = "offset_not_available"
@@ -278,6 +279,8 @@ func (e ErrorCode) Valid() bool {
 	case NotRestoring:
 		return true
 	case NotUpgraded:
+		return true
+	case ObjectStoreNotConfigured:
 		return true
 	case OffsetBeyondEnd:
 		return true
@@ -1550,6 +1553,21 @@ type Assigned struct {
 	Topic     string `json:"topic"`
 }
 
+// BackupKey defines model for BackupKey.
+type BackupKey struct {
+	// Fingerprint Identifies the secret file's CA, as `chronik secret check` shows it.
+	Fingerprint string `json:"fingerprint"`
+
+	// Key An AES-256 key.
+	Key []byte `json:"key"`
+}
+
+// BackupKeys defines model for BackupKeys.
+type BackupKeys struct {
+	// Keys The key from the current secret file and, during a rotation, that from the previous one.
+	Keys []BackupKey `json:"keys"`
+}
+
 // Batch defines model for Batch.
 type Batch struct {
 	Records []BatchRecord `json:"records"`
@@ -2312,6 +2330,22 @@ type NodeLoad struct {
 
 	// ReadBytes The size of the batches returned to readers, in bytes.
 	ReadBytes *int64 `json:"read_bytes,omitempty"`
+}
+
+// NodeStorageCheck defines model for NodeStorageCheck.
+type NodeStorageCheck struct {
+	// DurationMs How long the check took. 0 if it could not start.
+	DurationMs int64 `json:"duration_ms"`
+
+	// Error What failed and what to fix. Absent if the check passed.
+	Error *string `json:"error,omitempty"`
+
+	// Id The node's ID.
+	Id int32 `json:"id"`
+	Ok bool  `json:"ok"`
+
+	// Store The store's URL without parameters. Absent if the node has none or did not respond.
+	Store *string `json:"store,omitempty"`
 }
 
 // OIDCCode defines model for OIDCCode.
@@ -3298,6 +3332,14 @@ type SpreadStatus struct {
 
 	// ThrottleBytesPerSecond The maximum rate, in bytes per second, at which each node sends data to new replicas until they are in sync. Unlimited by default. In-sync replicas are never throttled. All partitions being moved share a node's rate, and if their throttles differ, the highest applies. To change the rate, repeat the request with a new value. The rate must exceed the partitions' write rate, or the new replicas never catch up.
 	ThrottleBytesPerSecond *Throttle `json:"throttle_bytes_per_second,omitempty"`
+}
+
+// StorageCheck defines model for StorageCheck.
+type StorageCheck struct {
+	Nodes []NodeStorageCheck `json:"nodes"`
+
+	// Ok Whether the check passed on every node.
+	Ok bool `json:"ok"`
 }
 
 // Throttle The maximum rate, in bytes per second, at which each node sends data to new replicas until they are in sync. Unlimited by default. In-sync replicas are never throttled. All partitions being moved share a node's rate, and if their throttles differ, the highest applies. To change the rate, repeat the request with a new value. The rate must exceed the partitions' write rate, or the new replicas never catch up.

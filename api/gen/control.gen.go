@@ -84,6 +84,7 @@ const (
 	NotReady                    ErrorCode = "not_ready"
 	NotRestoring                ErrorCode = "not_restoring"
 	NotUpgraded                 ErrorCode = "not_upgraded"
+	ObjectStoreNotConfigured    ErrorCode = "object_store_not_configured"
 	OffsetBeyondEnd             ErrorCode = "offset_beyond_end"
 	OffsetConflict              ErrorCode = "offset_conflict"
 	OffsetNotAvailable          ErrorCode = "offset_not_available"
@@ -260,6 +261,8 @@ func (e ErrorCode) Valid() bool {
 	case NotRestoring:
 		return true
 	case NotUpgraded:
+		return true
+	case ObjectStoreNotConfigured:
 		return true
 	case OffsetBeyondEnd:
 		return true

@@ -107,6 +107,8 @@ type Storage struct {
 	CompactionBytes        Bytes         `name:"compaction-bytes" env:"CHRONIK_COMPACTION_BYTES" default:"0" help:"Memory for the keys of one compaction pass. 0 means 1/16 of the memory limit, at most 64MiB."`
 	MaxOpenFiles           int           `name:"max-open-files" env:"CHRONIK_MAX_OPEN_FILES" default:"1024" help:"Maximum number of open segment files."`
 	RetentionCheckInterval time.Duration `name:"retention-check-interval" env:"CHRONIK_RETENTION_CHECK_INTERVAL" default:"1m" help:"How often retention and compaction check for work."`
+
+	ObjectStore string `name:"object-store" env:"CHRONIK_OBJECT_STORE" placeholder:"URL" help:"Object store that \"chronik storage check\" tests from this node: s3://BUCKET/PREFIX?region=R&credentials=env, or file:///DIR. The node uploads no records to it."`
 }
 
 // Logging is the node's own log, written to stderr.

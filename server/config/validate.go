@@ -15,6 +15,7 @@ import (
 	"unicode"
 
 	"github.com/chroniklog/chronik/server/internal/allowlist"
+	"github.com/chroniklog/chronik/server/internal/storeurl"
 )
 
 // ErrInvalid marks a configuration that Validate refuses; its text names the
@@ -271,6 +272,9 @@ func (c *Config) validateStorage() error {
 		orOpen("compaction-bytes", c.CompactionBytes, leastSize, 1<<40),
 		between("max-open-files", c.MaxOpenFiles, 16, 1_000_000),
 		between("retention-check-interval", c.RetentionCheckInterval, 10*time.Millisecond, 24*time.Hour),
+	}
+	if _, err := storeurl.Parse(c.ObjectStore); c.ObjectStore != "" && err != nil {
+		faults = append(faults, invalid("object-store", "%v", err))
 	}
 	if c.MaxUnwrittenBytes != 0 && c.MaxUnwrittenBytes < c.MaxBatchBytes {
 		faults = append(faults, invalid("max-unwritten-bytes", "%s is less than the maximum batch size (--max-batch-bytes %s)",

@@ -208,7 +208,7 @@ var (
 var table = []row{
 	&readMethod, &Offsets, &OffsetForTime, &Trim, &SetFence, &KeyOffset, &await, &visible, &confirm, &groups, &transactions,
 	&Confirmed, &Remembers, &yield, &trimmed, &KeyOffsets, &describeLogs, &moving, &load, &Point, &beginRestore, &restore,
-	&DescribeUpload, &UploadLines, &RemembersFor, &logStats, &listOffsets, &listTimes, &queues, &queueState,
+	&DescribeUpload, &UploadLines, &RemembersFor, &logStats, &listOffsets, &listTimes, &queues, &queueState, &checkStore,
 }
 
 type row interface {

@@ -118,6 +118,7 @@ func TestWire(t *testing.T) {
 		func() { _, _ = c.ListTimes(ctx, []TimeQuery{{ID: someID, Timestamp: 7, From: 3, Isolation: 1}, {}}) },
 		func() { _, _ = c.Queues(ctx, []byte("receive")) },
 		func() { _, _ = c.QueueState(ctx, []byte("open")) },
+		func() { _, _ = c.CheckStore(ctx, []byte("probe")) },
 	}
 	for _, call := range calls {
 		call()
@@ -153,6 +154,10 @@ func (someGroups) ServeQueues(_ context.Context, request []byte) ([]byte, error)
 
 func (someGroups) ServeQueueState(_ context.Context, request []byte) ([]byte, error) {
 	return append([]byte("state "), request...), nil
+}
+
+func (someGroups) ServeStoreCheck(_ context.Context, request []byte) ([]byte, error) {
+	return append([]byte("found "), request...), nil
 }
 
 func (l *leader) Trimmed(ctx context.Context, id plog.ID, start int64) error {

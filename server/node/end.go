@@ -77,6 +77,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	note("kafka", n.kafka.shutdown(ctx))
 	note("http", n.web.shutdown(ctx))
 	n.closeQueues()
+	defer n.objects.close()
 	n.txns.Close() // requests that were being carried out have ended
 	n.flushAudit()
 	n.auditor.close(ctx) // nobody is left to cause events, and the broker still takes them
@@ -196,6 +197,7 @@ func (n *Node) Abort(ctx context.Context) error {
 		errs = append(errs, n.kafka.close())
 	}
 	n.closeQueues()
+	defer n.objects.close()
 	if n.txns != nil {
 		n.txns.Close()
 	}

@@ -62,7 +62,7 @@ func (l *localAPI) open() error {
 	}
 	l.security, l.provider = security.New(o), provider
 	deps := api.Deps{
-		Logger: n.log, Now: n.o.Now, AllowedHosts: n.allowedHosts(), AllowedOrigins: n.cfg.AllowedOrigins,
+		Logger: n.log, Now: n.o.Now, AllowedHosts: n.allowedHosts(), AllowedOrigins: n.cfg.AllowedOrigins, BackupKeys: n.backupKeys,
 		Registry: prometheus.NewRegistry(), // the full API registers the same metrics later
 	}
 	if n.secured != nil {

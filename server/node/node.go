@@ -145,6 +145,7 @@ type Node struct {
 	queues   *queue.Service
 	schemas  *schema.Registry
 	push     pushDelivery
+	objects  objectStorage
 	progress *progress
 	history  *loadHistory
 	ready    atomic.Bool
@@ -194,6 +195,9 @@ func (n *Node) start(ctx context.Context) error {
 		Node: n.cfg.NodeID, Version: n.o.Version, Logger: n.log, Metrics: n.metrics,
 	})
 	if err != nil {
+		return err
+	}
+	if err := n.openObjectStore(); err != nil {
 		return err
 	}
 	if err := n.openSecret(); err != nil {
@@ -275,7 +279,8 @@ func (n *Node) open(ctx context.Context) error {
 	n.openTransactions()
 	n.openSchemas()
 	n.openQueues()
-	n.peers.run(n.broker.Local(), coordinators{n.groups, n.txns, n.queues})
+	n.openStoreChecker()
+	n.peers.run(n.broker.Local(), coordinators{n.groups, n.txns, n.queues, n.objects.checker})
 	if err := n.broker.Start(ctx, n.raft, n.store); err != nil {
 		return err
 	}

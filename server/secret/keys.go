@@ -103,6 +103,18 @@ func (k *Keys) Derive(label string) []byte {
 	return key
 }
 
+// BackupKey encrypts the secrets in one backup.
+type BackupKey struct {
+	Fingerprint string `json:"fingerprint"` // of the CA, so that operators can find the secret file
+	Key         []byte `json:"key"`
+}
+
+// BackupKey derives the key of a backup. Ids are random, so a former administrator
+// has no key for later backups. The label is part of the backup format.
+func (k *Keys) BackupKey(backupID string) BackupKey {
+	return BackupKey{Fingerprint: Fingerprint(k.ca), Key: k.Derive("backup " + backupID)}
+}
+
 // CA is the certificate that the private key signs with.
 func (k *Keys) CA() *x509.Certificate { return k.ca }
 

@@ -41,10 +41,14 @@ var arrows = []arrow{
 	{"server/client", []string{"server/internal/retry", "server/internal/textinput", "storage/record"}},
 	{"server/loadgen", nil},
 	{"server/backup", []string{ // and the stored formats
-		"server/auth", "server/client", "server/internal/format", "server/internal/retry", "server/partition",
-		"server/queue/staterecord", "server/txn", "storage/record",
+		"server/auth", "server/client", "server/internal/format", "server/internal/objstore", "server/internal/retry",
+		"server/internal/storeurl", "server/partition", "server/queue/staterecord", "server/secret", "server/txn", "storage/record",
 	}},
-	{"server/config", []string{"server/internal/allowlist", "server/internal/duration", "server/internal/suggest", "server/internal/textinput"}},
+	{"server/config", []string{
+		"server/internal/allowlist", "server/internal/duration", "server/internal/storeurl", "server/internal/suggest",
+		"server/internal/textinput",
+	}},
+	{"server/internal/objstore", []string{"server/internal/retry", "server/internal/storeurl", "server/internal/textinput"}},
 
 	// Wiring and commands stand on top of everything.
 	{"server/chronik", []string{"server/...", "api/...", "kafka/...", "web", "storage/record"}},
@@ -99,6 +103,7 @@ var owned = map[string]string{
 	"github.com/dgraph-io/badger": "storage/kv",
 	"go.etcd.io/raft":             "raft test/sim",
 	"github.com/alecthomas/kong":  "server/chronik server/config",
+	"github.com/minio/minio-go":   "server/internal/objstore",
 	"cel.dev/cel-go":              "server/search",
 }
 

@@ -116,6 +116,8 @@ const (
 	CodeOutcomeUnknown       = "outcome_unknown"
 	CodeStoreFailed          = "store_failed"
 	CodeDiskFull             = "disk_full"
+
+	CodeObjectStoreNotConfigured = "object_store_not_configured"
 )
 
 // InternalDetail replaces the text of an internal error, which is not shown to clients.
@@ -210,6 +212,7 @@ var Table = [...]Row{
 	permanent(409, CodeNodeState, "The node's state does not allow this operation"),
 	permanent(409, CodeClusterNotEmpty, "The cluster is not empty"),
 	permanent(409, CodeNotRestoring, "No restore is in progress"),
+	permanent(409, CodeObjectStoreNotConfigured, "No object store is configured"),
 	temporary(409, CodeConflict, "The request conflicts with a concurrent change", 0),
 	permanent(409, CodeFencedGeneration, "The group has rebalanced"),
 	permanent(409, CodeFencedInstance, "The member was fenced by another process with the same instance id"),

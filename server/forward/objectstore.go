@@ -1,0 +1,19 @@
+package forward
+
+import (
+	"context"
+
+	"github.com/chroniklog/chronik/storage/plog"
+)
+
+// StoreChecker is a Groups that also tests the node's object store. It encodes its requests and responses itself.
+type StoreChecker interface {
+	ServeStoreCheck(ctx context.Context, request []byte) (response []byte, err error)
+}
+
+var checkStore = Method[[]byte, []byte]{112, ErrUnreachable, blob, blob, onGroups(StoreChecker.ServeStoreCheck), false}
+
+// CheckStore calls the node's StoreChecker.ServeStoreCheck.
+func (c *Client) CheckStore(ctx context.Context, request []byte) ([]byte, error) {
+	return checkStore.There(ctx, c, plog.ID{}, request)
+}

@@ -1,0 +1,60 @@
+package node
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/chroniklog/chronik/api"
+	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/objstore"
+	"github.com/chroniklog/chronik/server/internal/storecheck"
+	"github.com/chroniklog/chronik/server/secret"
+)
+
+// objectStorage is the node's access to --object-store.
+type objectStorage struct {
+	store   *objstore.Store // nil without the flag
+	checker *storecheck.Checker
+}
+
+// openObjectStore makes no request, so a node starts while its store is unavailable.
+func (n *Node) openObjectStore() (err error) {
+	if n.cfg.ObjectStore == "" {
+		return nil
+	}
+	if n.objects.store, err = objstore.Open(n.cfg.ObjectStore); err != nil {
+		return fmt.Errorf("--object-store: %w", err)
+	}
+	return nil
+}
+
+func (n *Node) openStoreChecker() {
+	n.objects.checker = storecheck.New(n.cfg.NodeID, n.objects.store, peerMethod{n.peers.cluster, (*forward.Client).CheckStore})
+}
+
+func (o *objectStorage) close() {
+	if o.store != nil {
+		o.store.Close()
+	}
+}
+
+func (n *Node) checkObjectStore(ctx context.Context) (results []api.StoreCheck) {
+	for _, r := range n.objects.checker.Check(ctx, n.broker.Cluster().Nodes) {
+		results = append(results, api.StoreCheck(r))
+	}
+	return results
+}
+
+// ServeStoreCheck implements forward.StoreChecker.
+func (c coordinators) ServeStoreCheck(ctx context.Context, request []byte) ([]byte, error) {
+	return c.storeChecker.Serve(ctx, request)
+}
+
+func (n *Node) backupKeys(backupID string) (keys []secret.BackupKey) {
+	if n.secured != nil {
+		for _, k := range n.secured.keeper.Keys() {
+			keys = append(keys, k.BackupKey(backupID))
+		}
+	}
+	return keys
+}
