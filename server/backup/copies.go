@@ -11,7 +11,7 @@ import (
 // TakeCopies backs up what some nodes have of a cluster that has lost its
 // majority: of each partition the copy that goes furthest, and the metadata of
 // the node that knows most. Each client asks one node.
-func TakeCopies(ctx context.Context, nodes []*client.Client, dir string, o Options) (*Manifest, error) {
+func TakeCopies(ctx context.Context, nodes []*client.Client, dir string, o Options) (_ *Manifest, err error) {
 	var known client.KnownState
 	best := 0
 	for i, c := range nodes {
@@ -23,12 +23,16 @@ func TakeCopies(ctx context.Context, nodes []*client.Client, dir string, o Optio
 			best, known = i, s
 		}
 	}
-	t, err := begin(nodes[best], dir, o)
+	t, err := begin(ctx, nodes[best], dir, o)
 	if err != nil {
 		return nil, err
 	}
+	defer t.close(ctx, &err)
 	t.copies = true
 	t.merge(known.ClusterBackup, known.InternalTopics)
+	if err := t.findKey(ctx); err != nil {
+		return nil, err
+	}
 	for _, phase := range phases() { // the order matters if the nodes still accept writes
 		err := t.each(ctx, t.logsOf(phase), func(ctx context.Context, l *logTaking) error { return l.readCopy(ctx, nodes) })
 		if err != nil {

@@ -1,6 +1,6 @@
 // Package backup copies a running cluster's topics, records and group offsets to a
-// directory, verifies such a directory, and restores it into an empty cluster. It
-// uses the HTTP API of any node.
+// directory or an object store, verifies such a backup, and restores it into an empty
+// cluster. It uses the HTTP API of any node.
 //
 //	m, err := backup.Take(ctx, client, dir, backup.Options{…})
 //	m, err := backup.Verify(ctx, dir, backup.Options{…})   // offline
@@ -54,6 +54,9 @@
 // The state may be from an offset before the end, in which case the later batches
 // are replayed. The last topics of the manifest may hold the delivery state of queues
 // (queueStateTopic) and transaction ids (idsTopic).
+//
+// An object store has the same files below the URL's prefix (upload.go). There, the
+// webhook secrets of a secured cluster are encrypted (secrets.go).
 //
 // # Restoring
 //

@@ -12,11 +12,11 @@ import (
 	"io/fs"
 	"maps"
 	"os"
-	"path"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
+
+	"github.com/chroniklog/chronik/server/internal/objstore"
 )
 
 const writeBuffer = 256 << 10
@@ -29,6 +29,8 @@ type sumWriter struct {
 	w    *bufio.Writer
 	sum  hash.Hash
 	n    int64
+	// object, if set, is written instead of a file. It cannot be suspended or read.
+	object *objstore.Upload
 }
 
 func createFile(dir, name string) (*sumWriter, error) {
@@ -51,7 +53,7 @@ func (s *sumWriter) suspend() error {
 }
 
 func (s *sumWriter) resume() error {
-	if s.f != nil {
+	if s.f != nil || s.object != nil {
 		return nil
 	}
 	f, err := os.OpenFile(s.path, os.O_WRONLY|os.O_APPEND, 0)
@@ -67,6 +69,9 @@ func (s *sumWriter) Write(b []byte) (int, error) {
 	}
 	s.sum.Write(b)
 	s.n += int64(len(b))
+	if s.object != nil {
+		return s.object.Write(b)
+	}
 	return s.w.Write(b)
 }
 
@@ -75,9 +80,13 @@ func (s *sumWriter) restart() error {
 	if err := s.resume(); err != nil {
 		return err
 	}
-	s.w.Reset(s.f)
 	s.sum.Reset()
 	s.n = 0
+	if s.object != nil {
+		s.object.Abort()
+		return nil
+	}
+	s.w.Reset(s.f)
 	if err := s.f.Truncate(0); err != nil {
 		return err
 	}
@@ -87,6 +96,10 @@ func (s *sumWriter) restart() error {
 
 // finish makes the file durable and closes it.
 func (s *sumWriter) finish() (sum string, err error) {
+	sum = hex.EncodeToString(s.sum.Sum(nil))
+	if s.object != nil {
+		return sum, s.object.Commit()
+	}
 	if err := s.resume(); err != nil {
 		return "", err
 	}
@@ -95,7 +108,7 @@ func (s *sumWriter) finish() (sum string, err error) {
 	if err == nil {
 		err = s.f.Sync()
 	}
-	return hex.EncodeToString(s.sum.Sum(nil)), errors.Join(err, s.f.Close())
+	return sum, errors.Join(err, s.f.Close())
 }
 
 // writeFile writes a small file.
@@ -133,47 +146,35 @@ func removeFile(dir, name string) error {
 	return err
 }
 
-// writeSums ends a backup: what it names is on disk already.
-func writeSums(dir string, sums map[string]string) error {
+func formatSums(sums map[string]string) []byte {
 	var b bytes.Buffer
 	for _, name := range slices.Sorted(maps.Keys(sums)) {
 		fmt.Fprintf(&b, "%s  %s\n", sums[name], name)
 	}
+	return b.Bytes()
+}
+
+// writeSums ends a backup: what it names is on disk already.
+func writeSums(dir string, sums map[string]string) error {
 	const unfinished = sumsFile + ".tmp"
-	if _, err := writeFile(dir, unfinished, b.Bytes()); err != nil {
+	if _, err := writeFile(dir, unfinished, formatSums(sums)); err != nil {
 		return err
 	}
-	if err := syncDir(filepath.Join(dir, logsDir)); err != nil {
+	if err := objstore.SyncDir(filepath.Join(dir, logsDir)); err != nil {
 		return err
 	}
 	if err := os.Rename(filepath.Join(dir, unfinished), filepath.Join(dir, sumsFile)); err != nil {
 		return err
 	}
-	return syncDir(dir)
-}
-
-func syncDir(dir string) error {
-	if runtime.GOOS == "windows" { // it has no such thing
-		return nil
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return objstore.SyncDir(dir)
 }
 
 // readSums reads the sums of a finished backup.
-func readSums(root *os.Root) (map[string]string, error) {
-	text, err := readSmall(root, sumsFile)
+func readSums(src source) (map[string]string, error) {
+	text, err := readSmall(src, sumsFile)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		if _, merr := root.Stat(manifestFile); merr != nil {
-			if _, lerr := root.Stat(logsDir); lerr != nil {
-				return nil, fmt.Errorf("%w: the directory has neither %s nor %s", ErrForeign, sumsFile, manifestFile)
-			}
-		}
-		return nil, fmt.Errorf("%w: %s, which is written last, is missing", ErrUnfinished, sumsFile)
+		return nil, explainMissingSums(src)
 	case err != nil:
 		return nil, err
 	}
@@ -188,49 +189,15 @@ func readSums(root *os.Root) (map[string]string, error) {
 	return sums, nil
 }
 
-// openFile opens a file of the backup. What is no regular file is refused: a
-// pipe would be waited for, a device never ends.
-func openFile(root *os.Root, name string) (*os.File, error) {
-	info, err := root.Lstat(name)
+func explainMissingSums(src source) error {
+	names, err := src.list(maxTransient)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%w: %s is not a regular file", ErrCorrupt, name)
-	}
-	return root.Open(name)
-}
-
-// readSmall reads a whole file, bounded.
-func readSmall(root *os.Root, name string) ([]byte, error) {
-	f, err := openFile(root, name)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxManifest+1))
-	if err == nil && len(text) > maxManifest {
-		err = fmt.Errorf("%w: %s has more than %d bytes", ErrCorrupt, name, maxManifest)
-	}
-	return text, err
-}
-
-// present lists the files that there are, below the root, in order.
-func present(root *os.Root) (names []string, err error) {
-	for _, dir := range []string{".", logsDir} {
-		list, err := fs.ReadDir(root.FS(), dir)
-		if errors.Is(err, fs.ErrNotExist) {
-			err = fmt.Errorf("%w: %s is missing", ErrCorrupt, dir)
-		}
-		if err != nil {
-			return nil, err
-		}
-		for _, e := range list {
-			if name := path.Join(dir, e.Name()); name != logsDir || !e.IsDir() {
-				names = append(names, name)
-			}
+	for _, name := range names {
+		if top, _, _ := strings.Cut(name, "/"); top == manifestFile || top == logsDir || strings.HasPrefix(name, claimPrefix) {
+			return fmt.Errorf("%w: %s, which is written last, is missing", ErrUnfinished, sumsFile)
 		}
 	}
-	slices.Sort(names)
-	return names, nil
+	return fmt.Errorf("%w: the directory has neither %s nor %s", ErrForeign, sumsFile, manifestFile)
 }

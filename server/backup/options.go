@@ -25,8 +25,15 @@ type Options struct {
 	// Replication, when not 0, is the replication factor of every topic that is
 	// restored, and min.insync.replicas at most that.
 	Replication int16
-	// Warn is called at the end of a restore, once for each setting that differs from the backup's or needs attention.
+	// Warn is called at the end of a backup or restore, once for each setting that has changed or needs attention.
 	Warn func(string)
+	// SecretFile is the secret file of the cluster that is or was backed up. It encrypts and decrypts
+	// the webhook secrets of a backup in an object store. If it is empty, the node provides the key.
+	SecretFile string
+	// VerifyProgress is like Progress, for the verification that precedes a restore.
+	VerifyProgress func(Progress)
+	// UploadProgress reports the Bytes of the staged files that a backup to an object store has uploaded.
+	UploadProgress func(Progress)
 }
 
 // Progress is how far the work has come.

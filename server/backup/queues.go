@@ -7,7 +7,6 @@ import (
 	"io"
 	"maps"
 	"net/http"
-	"os"
 	"slices"
 
 	"github.com/chroniklog/chronik/server/client"
@@ -126,14 +125,14 @@ func (t *taking) skipState(key staterecord.Key, err error) {
 }
 
 // verifyQueueState checks that the delivery state in a backup can be loaded.
-func verifyQueueState(root *os.Root, m *Manifest) error {
+func verifyQueueState(src source, m *Manifest) error {
 	id := m.queueStateID()
 	for _, l := range m.Logs {
 		if l.TopicID != id || l.Bytes == 0 {
 			continue
 		}
 		states := staterecord.Table{}
-		err := eachBatch(root, l.file(), io.Discard, func(batch []byte, _ record.Header) error { return replayStates(states, batch) })
+		err := eachBatch(src, l.file(), io.Discard, func(batch []byte, _ record.Header) error { return replayStates(states, batch) })
 		for _, state := range states {
 			if err == nil {
 				err = state.Truncate(maxOffset) // only decodes the pages

@@ -13,7 +13,7 @@ import (
 
 func TestUnreadableQueueState(t *testing.T) {
 	dir := t.TempDir()
-	taken, err := begin(nil, dir, Options{Now: time.Now})
+	taken, err := begin(t.Context(), nil, dir, Options{Now: time.Now})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func TestUnreadableQueueState(t *testing.T) {
 	if err := l.finish(l.write(b.Build(nil), 1)); err != nil {
 		t.Fatal(err)
 	}
-	if err := verifyQueueState(root, taken.m); !errors.Is(err, ErrCorrupt) {
+	if err := verifyQueueState(dirSource{root}, taken.m); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("verification: %v", err)
 	}
 }

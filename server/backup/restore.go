@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 	"sync"
@@ -23,30 +22,33 @@ var ErrTooFewNodes = errors.New("the cluster has too few nodes")
 // restoring is a backup that is being restored.
 type restoring struct {
 	c     *client.Client
-	root  *os.Root
+	src   source
 	m     *Manifest
 	o     Options
 	meter *meter
+	sums  map[string]string
+	// undecrypted maps the queues whose secrets had no key to the fingerprint of the secret file that has it.
+	undecrypted map[string]string
 }
 
-// Restore checks a backup and restores it into an empty cluster, or goes on
+// Restore checks the backup in a directory or under a URL, and restores it into an empty cluster, or goes on
 // where an earlier attempt was interrupted. It returns when every partition is
 // led and every live replica is in sync. Errors are those of Verify, before
 // anything is written; ErrTooFewNodes; ErrNewer; problems of the cluster,
 // cluster_not_empty among them.
 func Restore(ctx context.Context, c *client.Client, dir string, o Options) (*Manifest, error) {
-	root, err := os.OpenRoot(dir)
+	src, err := openSource(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
-	defer root.Close()
-	quiet := o
-	quiet.Progress = nil
-	m, err := verify(ctx, root, quiet)
+	defer src.close()
+	verifying := o
+	verifying.Progress = o.VerifyProgress
+	m, sums, err := verify(ctx, src, verifying)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", dir, err)
+		return nil, fmt.Errorf("%s: %w", src, err)
 	}
-	r := &restoring{c: c, root: root, m: m, o: o}
+	r := &restoring{c: c, src: src, sums: sums, m: m, o: o}
 	for i := range m.Cluster.Topics {
 		if t := &m.Cluster.Topics[i]; t.ID == m.idsTopicID() {
 			t.Name = transactionsTopic
@@ -54,7 +56,8 @@ func Restore(ctx context.Context, c *client.Client, dir string, o Options) (*Man
 	}
 	r.meter = newMeter(&r.o, len(m.withoutInternal().Logs))
 	for _, step := range []func(context.Context) error{
-		r.fits, r.checkRelease, r.checkQueueSupport, r.begin, r.topics, r.logs, r.inSync, r.trims, r.groups, r.warn,
+		r.fits, r.checkRelease, r.checkQueueSupport, r.decryptSecrets,
+		r.begin, r.topics, r.logs, r.inSync, r.trims, r.groups, r.warn,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, err
@@ -178,7 +181,7 @@ func (r *restoring) logs(ctx context.Context) error {
 					return context.Cause(ctx)
 				}
 				if err := l.run(ctx); err != nil {
-					return fmt.Errorf("restore %s/%d: %w", l.topic, l.log.Partition, err)
+					return fmt.Errorf("restore %s/%d: %w", l.topic, l.log.Partition, r.m.locate(l.log, err))
 				}
 				l.progress(1, 0, 0)
 				return nil

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +15,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/storeurl"
+	"github.com/chroniklog/chronik/server/secret"
 )
 
 // taking is a backup that is being taken.
@@ -23,6 +26,10 @@ type taking struct {
 	o     Options
 	m     *Manifest
 	meter *meter
+
+	uploader  *uploader         // nil unless the backup goes to an object store; dir is then its staging directory
+	key       *secret.BackupKey // for webhook secrets; nil until one is needed
+	plaintext bool              // a key is needed, but the cluster has no secret file
 
 	topics []*topicTaking          // all that were seen, in that order
 	byName map[string]*topicTaking // the newest of each name
@@ -40,13 +47,14 @@ type topicTaking struct {
 	logs     []*logTaking
 }
 
-// Take backs a cluster up into dir, which is made or empty, and returns what it
-// holds.
-func Take(ctx context.Context, c *client.Client, dir string, o Options) (*Manifest, error) {
-	t, err := begin(c, dir, o)
+// Take backs up a cluster into dir, which is a directory or the URL of an object store.
+// It must be new or empty.
+func Take(ctx context.Context, c *client.Client, dir string, o Options) (_ *Manifest, err error) {
+	t, err := begin(ctx, c, dir, o)
 	if err != nil {
 		return nil, err
 	}
+	defer t.close(ctx, &err)
 	if err := t.findCut(ctx); err != nil {
 		return nil, err
 	}
@@ -82,6 +90,9 @@ func (t *taking) complete(ctx context.Context, groups []Group, aborted map[decis
 		}
 	}
 	t.keep(groups, t.current())
+	if err := t.encryptSecrets(ctx); err != nil {
+		return nil, err
+	}
 	if err := t.keepQueueState(ctx); err != nil {
 		return nil, err
 	}
@@ -92,14 +103,11 @@ func (t *taking) complete(ctx context.Context, groups []Group, aborted map[decis
 		return nil, err
 	}
 	t.m.Ended = t.o.Now().UTC()
-	return t.m.withoutInternal(), t.write()
+	return t.m.withoutInternal(), t.write(ctx)
 }
 
 // begin makes a backup without anything in it.
-func begin(c *client.Client, dir string, o Options) (*taking, error) {
-	if err := prepareDir(dir); err != nil {
-		return nil, err
-	}
+func begin(ctx context.Context, c *client.Client, dir string, o Options) (_ *taking, err error) {
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // never fails (crypto/rand since Go 1.24)
 	t := &taking{
@@ -110,7 +118,30 @@ func begin(c *client.Client, dir string, o Options) (*taking, error) {
 		},
 	}
 	t.meter = newMeter(&t.o, 0)
+	if storeurl.IsURL(dir) {
+		if t.uploader, err = openUploader(ctx, dir, t.m.ID); err != nil {
+			return nil, err
+		}
+		t.dir = t.uploader.staging
+	}
+	if err := prepareDir(t.dir); err != nil {
+		t.close(ctx, &err)
+		return nil, err
+	}
 	return t, nil
+}
+
+// close cleans up after a backup to an object store, and adds advice to its error.
+func (t *taking) close(ctx context.Context, err *error) {
+	if t.uploader == nil {
+		return
+	}
+	if e, ok := errors.AsType[*fs.PathError](*err); ok && strings.HasPrefix(e.Path, t.dir) {
+		*err = fmt.Errorf("%w; TMPDIR selects the directory for temporary files", *err)
+	}
+	if left := t.uploader.close(ctx); left != nil {
+		*err = errors.Join(*err, left)
+	}
 }
 
 // refresh reads the metadata again and adds new topics and partitions.
@@ -341,7 +372,7 @@ func (t *taking) keep(groups []Group, before []client.TopicBackup) {
 }
 
 // write writes the manifest, then the sums.
-func (t *taking) write() error {
+func (t *taking) write(ctx context.Context) error {
 	text, err := json.MarshalIndent(t.m, "", "\t")
 	if err != nil {
 		return fmt.Errorf("encode the manifest: %w", err)
@@ -357,5 +388,8 @@ func (t *taking) write() error {
 		return err
 	}
 	t.summed(manifestFile, sum)
+	if t.uploader != nil {
+		return t.uploader.publish(ctx, t.m, t.sums, &t.o)
+	}
 	return writeSums(t.dir, t.sums)
 }

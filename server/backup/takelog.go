@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -77,7 +78,7 @@ func (l *logTaking) scan(fn func([]byte, *record.Header) error) error {
 		return err
 	}
 	defer root.Close()
-	return eachBatch(root, l.file(), io.Discard, func(b []byte, h record.Header) error { return fn(b, &h) })
+	return eachBatch(dirSource{root}, l.file(), io.Discard, func(b []byte, h record.Header) error { return fn(b, &h) })
 }
 
 // discard removes the file.
@@ -150,6 +151,10 @@ func (l *logTaking) pin(ctx context.Context) error {
 
 // take reads the remaining records and completes the file.
 func (l *logTaking) take(ctx context.Context) (err error) {
+	if u := l.t.uploader; u != nil && l.out == nil && l.temp == "" {
+		l.out = &sumWriter{object: u.create(ctx, l.file()), sum: sha256.New()}
+		defer l.out.object.Abort()
+	}
 	if !l.pinned {
 		err = l.pin(ctx)
 	}

@@ -100,7 +100,7 @@ func offsetsOf(t *testing.T, l *logTaking) map[int64]bool {
 	}
 	defer root.Close()
 	have := map[int64]bool{}
-	err = eachBatch(root, l.log.file(), sha256.New(), func(_ []byte, h record.Header) error {
+	err = eachBatch(dirSource{root}, l.log.file(), sha256.New(), func(_ []byte, h record.Header) error {
 		have[h.BaseOffset] = true
 		return nil
 	})

@@ -9,58 +9,61 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"slices"
+	"strconv"
+	"strings"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
 // maxBatch bounds a batch in a backup: larger than any that a node takes.
 const maxBatch = 64 << 20
 
-// Verify checks a backup without a cluster: every file is there, no other, each
-// has its sum, and each log is what the manifest says. Errors: ErrForeign,
-// ErrUnfinished, ErrNewer, ErrCorrupt.
+// Verify checks a backup in a directory or under a URL, without a cluster: it has exactly the
+// manifest's files, each matches its checksum, and each log matches the manifest. Errors:
+// ErrForeign, ErrUnfinished, ErrNewer, ErrCorrupt.
 func Verify(ctx context.Context, dir string, o Options) (*Manifest, error) {
-	root, err := os.OpenRoot(dir)
+	src, err := openSource(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
-	defer root.Close()
-	m, err := verify(ctx, root, o)
+	defer src.close()
+	m, _, err := verify(ctx, src, o)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", dir, err)
+		return nil, fmt.Errorf("%s: %w", src, err)
 	}
 	return m.withoutInternal(), nil
 }
 
-func verify(ctx context.Context, root *os.Root, o Options) (*Manifest, error) {
-	sums, err := readSums(root)
+// verify also returns the checksums, by file name.
+func verify(ctx context.Context, src source, o Options) (*Manifest, map[string]string, error) {
+	sums, err := readSums(src)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	text, err := readSmall(root, manifestFile)
+	text, err := readSmall(src, manifestFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w: %w", ErrForeign, err)
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	// A newer release may sum up differently: its version comes first.
 	m, err := parseManifest(text)
 	if errors.Is(err, ErrNewer) || errors.Is(err, ErrForeign) {
-		return nil, err
+		return nil, nil, err
 	}
 	if sum := sha256.Sum256(text); hex.EncodeToString(sum[:]) != sums[manifestFile] {
-		return nil, fmt.Errorf("%w: %s does not match its checksum", ErrCorrupt, manifestFile)
+		return nil, nil, fmt.Errorf("%w: %s does not match its checksum", ErrCorrupt, manifestFile)
 	}
 	if err == nil {
-		err = complete(root, m, sums)
+		err = complete(src, m, sums)
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	meter := newMeter(&o, len(m.Logs))
 	g, ctx := errgroup.WithContext(ctx)
@@ -70,17 +73,30 @@ func verify(ctx context.Context, root *os.Root, o Options) (*Manifest, error) {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			return verifyLog(ctx, root, &m.Logs[i], sums, meter)
+			return m.locate(&m.Logs[i], verifyLog(ctx, src, &m.Logs[i], sums, meter))
 		})
 	}
 	if err := g.Wait(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return m, verifyQueueState(root, m)
+	return m, sums, verifyQueueState(src, m)
+}
+
+// locate adds the partition and offsets of a log to an error about a corrupt or missing file.
+func (m *Manifest) locate(l *Log, err error) error {
+	if !errors.Is(err, ErrCorrupt) && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	topic := m.Cluster.Topics[slices.IndexFunc(m.Cluster.Topics, func(t client.TopicBackup) bool { return t.ID == l.TopicID })]
+	offsets := "no records"
+	if l.End > l.Start {
+		offsets = fmt.Sprintf("offsets %d to %d", l.Start, l.End-1)
+	}
+	return fmt.Errorf("%w (topic %q, partition %d, %s)", err, topic.Name, l.Partition, offsets)
 }
 
 // complete holds the files that are there against the manifest and the sums.
-func complete(root *os.Root, m *Manifest, sums map[string]string) error {
+func complete(src source, m *Manifest, sums map[string]string) error {
 	want := append(m.files(), manifestFile)
 	for _, name := range want {
 		if sums[name] == "" {
@@ -90,32 +106,33 @@ func complete(root *os.Root, m *Manifest, sums map[string]string) error {
 	if len(sums) != len(want) {
 		return fmt.Errorf("%w: %s lists %d files, but the backup has %d", ErrCorrupt, sumsFile, len(sums), len(want))
 	}
-	have, err := present(root)
+	have, err := src.list(len(want) + maxTransient)
 	if err != nil {
 		return err
 	}
-	want = append(want, sumsFile)
+	slices.Sort(have)
 	for _, name := range have { // sums has what is wanted, and nothing else
-		if name != sumsFile && sums[name] == "" {
-			return fmt.Errorf("%w: %s is not part of the backup", ErrCorrupt, name)
+		if name != sumsFile && name != logsDir && !transient(name) && sums[name] == "" {
+			return fmt.Errorf("%w: %s is not part of the backup", ErrCorrupt, strings.Trim(strconv.Quote(name), `"`))
 		}
 	}
-	for _, name := range want {
-		if _, found := slices.BinarySearch(have, name); !found {
-			return fmt.Errorf("%w: %s is missing", ErrCorrupt, name)
+	for _, l := range m.Logs {
+		for _, name := range []string{l.file(), l.stateFile()} {
+			if _, found := slices.BinarySearch(have, name); !found && sums[name] != "" {
+				return m.locate(&l, fmt.Errorf("%w: %s is missing", ErrCorrupt, name))
+			}
 		}
 	}
 	return nil
 }
 
 // verifyLog reads a partition's files through.
-func verifyLog(ctx context.Context, root *os.Root, l *Log, sums map[string]string, meter *meter) error {
+func verifyLog(ctx context.Context, src source, l *Log, sums map[string]string, meter *meter) error {
 	var seen Log
 	seen.First = l.First
 	next := l.First
 	if l.Bytes > 0 {
-		sum := sha256.New()
-		err := eachBatch(root, l.file(), sum, func(b []byte, h record.Header) error {
+		err := readLog(src, l, sums, func(b []byte, h record.Header) error {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
@@ -135,43 +152,54 @@ func verifyLog(ctx context.Context, root *os.Root, l *Log, sums map[string]strin
 		if err != nil {
 			return err
 		}
-		if hex.EncodeToString(sum.Sum(nil)) != sums[l.file()] {
-			return fmt.Errorf("%w: %s does not match its checksum", ErrCorrupt, l.file())
-		}
 	}
 	if seen.Records != l.Records || seen.Bytes != l.Bytes {
 		return fmt.Errorf("%w: %s has %d records in %d bytes, not %d in %d", ErrCorrupt, l.file(),
 			seen.Records, seen.Bytes, l.Records, l.Bytes)
 	}
-	if l.StateBytes > 0 {
-		state, err := readState(root, l)
-		if err != nil {
-			return err
-		}
-		if sum := sha256.Sum256(state); hex.EncodeToString(sum[:]) != sums[l.stateFile()] {
-			return fmt.Errorf("%w: %s does not match its checksum", ErrCorrupt, l.stateFile())
-		}
+	if _, err := readState(src, l, sums); err != nil {
+		return err
 	}
 	meter.add(1, 0, 0)
 	return nil
 }
 
 // readState reads what a partition's leader remembered, nil if that is nothing.
-func readState(root *os.Root, l *Log) ([]byte, error) {
+func readState(src source, l *Log, sums map[string]string) ([]byte, error) {
 	if l.StateBytes == 0 {
 		return nil, nil
 	}
-	state, err := readSmall(root, l.stateFile())
+	state, err := readSmall(src, l.stateFile())
 	if err == nil && int64(len(state)) != l.StateBytes {
 		err = fmt.Errorf("%w: %s has %d bytes, not %d", ErrCorrupt, l.stateFile(), len(state), l.StateBytes)
+	}
+	if sum := sha256.Sum256(state); err == nil {
+		err = checkSum(l.stateFile(), sum[:], sums)
 	}
 	return state, err
 }
 
+// readLog is eachBatch with the file's checksum. A restore uses it too, because a file that
+// was truncated after its verification would otherwise look like a compacted log.
+func readLog(src source, l *Log, sums map[string]string, fn func(batch []byte, h record.Header) error) error {
+	sum := sha256.New()
+	if err := eachBatch(src, l.file(), sum, fn); err != nil {
+		return err
+	}
+	return checkSum(l.file(), sum.Sum(nil), sums)
+}
+
+func checkSum(name string, sum []byte, sums map[string]string) error {
+	if hex.EncodeToString(sum) != sums[name] {
+		return fmt.Errorf("%w: %s does not match its checksum", ErrCorrupt, name)
+	}
+	return nil
+}
+
 // eachBatch reads a log's batches one after the other, checks their CRC, and
 // adds all bytes to sum. The batch is read-only and valid until fn returns.
-func eachBatch(root *os.Root, name string, sum io.Writer, fn func(batch []byte, h record.Header) error) error {
-	f, err := openFile(root, name)
+func eachBatch(src source, name string, sum io.Writer, fn func(batch []byte, h record.Header) error) error {
+	f, err := src.open(name)
 	if err != nil {
 		return err
 	}
@@ -199,6 +227,8 @@ func eachBatch(root *os.Root, name string, sum io.Writer, fn func(batch []byte, 
 		buf = slices.Grow(buf[:0], h.Size())[:h.Size()]
 		if _, err = io.ReadFull(r, buf); err == nil {
 			err = record.CheckCRC(buf)
+		} else if !errors.Is(err, io.ErrUnexpectedEOF) { // a failed read says nothing about the file
+			return err
 		}
 		if err != nil {
 			return corrupt(err)

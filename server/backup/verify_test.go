@@ -155,7 +155,7 @@ func TestVerifyDirectories(t *testing.T) {
 		"a directory": {func(dir string) error {
 			return errors.Join(os.Remove(name(dir)), os.Mkdir(name(dir), 0o700))
 		}, ErrCorrupt, "not a regular file"},
-		"logs gone":  {func(dir string) error { return os.RemoveAll(dir + "/logs") }, ErrCorrupt, "logs is missing"},
+		"logs gone":  {func(dir string) error { return os.RemoveAll(dir + "/logs") }, ErrCorrupt, `-0.log is missing (topic "a", partition 0, offsets 0 to 1)`},
 		"sums gone":  {func(dir string) error { return os.Remove(dir + "/" + sumsFile) }, ErrUnfinished, sumsFile},
 		"sums empty": {sums(func(string) string { return "" }), ErrCorrupt, manifestFile},
 		"sums climb": {sums(func(s string) string { return s + sumOf(nil) + "  ../x\n" }), ErrCorrupt, "lists 3 files"},

@@ -85,7 +85,11 @@ func (r *restoring) warnQueues() {
 			continue
 		}
 		r.warnf("queue %q is paused, so that a trial restore does not call its endpoint; resume it with: %s --resume", e.Key, alter)
-		if q.Settings.Push.Secret == "" {
+		if fingerprint, ok := r.undecrypted[e.Key]; ok {
+			r.warnf("queue %q: its webhook secret and authorization were not restored, because they are encrypted with the secret "+
+				"file that has the CA %.64q; set them with %s before you resume it, or restore into a new cluster with "+
+				"--backup-secret-file", e.Key, fingerprint, alter)
+		} else if q.Settings.Push.Secret == "" {
 			r.warnf("queue %q: the backup has neither its webhook secret nor its authorization; "+
 				"set them with %s before you resume it", e.Key, alter)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // during has something happen once, when the first batch has been read.
@@ -33,7 +34,14 @@ func large(t *testing.T, n *Node, target string, records int) {
 // A log whose start moves while it is read is backed up from where it starts
 // then, be that beyond the end that was taken. A group that was before the start goes
 // on from there, and retries of what is gone are known.
-func TestBackupOfTrimmedLog(t *testing.T) {
+func TestBackupOfTrimmedLog(t *testing.T) { backUpTrimmedLog(t, TempDir(t)+"/backup") }
+
+func TestUploadOfTrimmedLog(t *testing.T) {
+	long.Only(t)
+	backUpTrimmedLog(t, "file://"+TempDir(t))
+}
+
+func backUpTrimmedLog(t *testing.T, dir string) {
 	parallel(t)
 	a, b := Start(t), Start(t)
 	create(t, a, `{"name":"part","configs":{"cleanup.policy":"delete"}}`)
@@ -50,7 +58,6 @@ func TestBackupOfTrimmedLog(t *testing.T) {
 		call(t, a, "DELETE /v1/topics/whole/partitions/0/records?before=31", "").want(t, http.StatusNoContent)
 	})
 	o.Parallel = 1
-	dir := TempDir(t) + "/backup"
 	m, err := backup.Take(t.Context(), checked(t, a), dir, o)
 	if err != nil {
 		t.Fatal(err)

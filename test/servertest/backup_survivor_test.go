@@ -61,11 +61,12 @@ func TestRestartedSurvivorExportsItsCopies(t *testing.T) {
 	for header, want := range map[string]string{"": "unauthenticated", "Basic cmVhZGVyOm5v": "invalid_credentials", user: "forbidden"} {
 		_, known := connect(url, header).KnownBackup(ctx)
 		_, copied := connect(url, header).Copy(ctx, "pay", 0, 0)
-		if problem(known) != want || problem(copied) != want {
-			t.Errorf("want %s, got %v and %v", want, known, copied)
+		keys := connect(url, header).Call(ctx, http.MethodGet, "/v1/cluster/backup/keys?backup_id=id", nil, nil)
+		if problem(known) != want || problem(copied) != want || problem(keys) != want {
+			t.Errorf("want %s, got %v, %v and %v", want, known, copied, keys)
 		}
 	}
-	dir := TempDir(t)
+	dir := "file://" + TempDir(t)
 	m, err := backup.TakeCopies(ctx, []*client.Client{connect(url, admin)}, dir, backupOptions())
 	if err != nil || len(m.Skipped) > 0 {
 		t.Fatalf("%+v: %v", m, err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/backup"
 	apiclient "github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/test/s3test"
 	"github.com/chroniklog/chronik/test/servertest"
 )
 
@@ -18,18 +19,23 @@ import (
 const restoredBackups = 2
 
 type savedBackup struct {
-	dir          string
+	number       int
+	location     string
 	began, ended time.Time
 }
 
 // backups are taken under load and during faults. One may fail; one that succeeds must be right.
 func backups(w *worker) {
-	root := servertest.TempDir(w.t)
+	root, store := servertest.TempDir(w.t), s3test.Start(w.t)
+	store.Intercept(s3test.Flaky(w.plan.seed, 8))
 	for i := 0; w.next(1500); i++ {
-		b := savedBackup{dir: filepath.Join(root, fmt.Sprint(i)), began: time.Now()}
+		b := savedBackup{number: i, location: filepath.Join(root, fmt.Sprint(i)), began: time.Now()}
+		if len(w.backups)%2 == 0 {
+			b.location = store.URL(fmt.Sprint(i))
+		}
 		changes := w.retentionChanges.Load()
 		ctx, cancel := context.WithTimeout(w.active, requestTimeout)
-		_, err := backup.Take(ctx, w.cluster.api(w.anyNode()), b.dir, backup.Options{Release: "test", Now: w.clock.now})
+		_, err := backup.Take(ctx, w.cluster.api(w.anyNode()), b.location, backup.Options{Release: "test", Now: w.clock.now})
 		cancel()
 		b.ended = time.Now()
 		// A backup must be read within delete.retention.ms.
@@ -52,11 +58,11 @@ func (c *client) api(node int32) *apiclient.Client {
 // before the backup began, whole transactions only, and what makes retries safe.
 func (r *run) verifyBackups() {
 	for _, b := range r.backups[max(0, len(r.backups)-restoredBackups):] {
-		where := "restored backup " + filepath.Base(b.dir)
+		where := fmt.Sprint("restored backup ", b.number)
 		r.note("verify %s", where)
-		n := servertest.Start(r.t, r.nodeOptions("restored-"+filepath.Base(b.dir)), r.smallLimits())
+		n := servertest.Start(r.t, r.nodeOptions(fmt.Sprint("restored-", b.number)), r.smallLimits())
 		c := newClient(r, []string{strings.TrimPrefix(n.URL, "http://")}, []string{n.Kafka}, new(net.Dialer).DialContext)
-		if _, err := backup.Restore(r.ctx, c.api(1), b.dir, backup.Options{Now: r.clock.now, Replication: 1}); err != nil {
+		if _, err := backup.Restore(r.ctx, c.api(1), b.location, backup.Options{Now: r.clock.now, Replication: 1}); err != nil {
 			r.violate("%s: %v", where, err)
 			return
 		}
