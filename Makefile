@@ -24,7 +24,7 @@ TEST   := $(TOOLGC) $(GOTEST) -vet=off -exec 'env -u GOGC'
 .DEFAULT_GOAL := help
 .PHONY: help build run cluster cluster-stop test race fuzz soak lint alerts gen clients realrun sim model browser browser-jaeger
 .PHONY: bench bench-cluster bench-failover bench-tracing bench-accounts bench-kafka jaeger jaeger-stop jaeger-test trace-demo demo
-.PHONY: api-check check-full cross docs lint-scripts race-full test-docs test-long test-proxies
+.PHONY: api-check check-full cross docs lint-scripts race-full test-docs test-long test-proxies test-s3
 .PHONY: compat compat-full chaos chaos-reference upgrade test-root helm tools release release-check check-clean clean
 
 help: ## list the targets
@@ -70,13 +70,17 @@ test-docs: ## run the commands of the runbooks and security guides against real 
 test-proxies: ## run documented requests, streams and uploads through nginx and HAProxy (needs both)
 	CHRONIK_TEST_PROXIES=1 $(TEST) -count=1 -run '^TestProxies' ./server/chronik
 
+test-s3: ## back up to and restore from SeaweedFS and MinIO (needs both, or micromamba)
+	minio=$$(./deploy/tool minio) && weed=$$(./deploy/tool weed) && \
+	CHRONIK_TEST_MINIO=$$minio CHRONIK_TEST_WEED=$$weed $(TEST) -count=1 -run '^TestS3Servers$$' ./server/chronik
+
 # All tests of packages that use goroutines or locks, and a selection of those that start whole nodes.
 RACE       := CGO_ENABLED=1 $(TEST) -race -short -timeout 15m
 RACE_NODES := ./test/servertest ./api ./kafka ./server/chronik
 RACE_TESTS := ThroughFailover|ThroughKill|ThroughAnyNode|GroupAtRandom|SharePartitions|SharesPartitions|LeaderLost|UnderLoad|$\
 	ExactlyOnceOverHTTP|YearsLater|ReassignThrottled|WhileWritten|LongPoll|Shutdown|TakenAway|UsersOverHTTP|SearchPlaces|$\
 	ReleasedData|ZeroRetention|ResponseWaits|UploadStream|KeyedUpload|ShareAQueue|PushFailover|PushFollowsSettings|$\
-	DecodedReads|SchemaValidation|SchemaIDsThroughKills
+	DecodedReads|SchemaValidation|SchemaIDsThroughKills|BackupToObjectStore
 CONCURRENT  = $(filter-out $(RACE_NODES),$(sort $(patsubst %/,./%,$(dir $(shell \
 	grep -rlE --include='*.go' --exclude='*_test.go' --exclude-dir=drivers '/?sync(/[a-z]+)?"$$|^[[:space:]]+go ' api kafka raft server storage)))))
 

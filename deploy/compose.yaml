@@ -1,4 +1,4 @@
-# Three nodes, Jaeger, Prometheus and Grafana on this machine:
+# Three nodes, an S3 server, Jaeger, Prometheus and Grafana on this machine:
 #
 #   docker compose -f deploy/compose.yaml up --build
 #
@@ -8,6 +8,12 @@
 #   docker compose -f deploy/compose.yaml exec chronik-1 /chronik user create alice --role admin
 #   docker compose -f deploy/compose.yaml cp chronik-1:/secret/ca.crt .
 #   curl --cacert ca.crt -u alice -d hello https://localhost:8081/v1/topics/greetings/records
+#
+# Test the S3 server from every node, and back up to it:
+#
+#   docker compose -f deploy/compose.yaml exec chronik-1 /chronik storage check
+#   docker compose -f deploy/compose.yaml exec chronik-1 /chronik cluster backup \
+#     's3://chronik/monday?endpoint=http://s3:8333&credentials=env'
 #
 # Each node has two listeners per protocol. Containers in this network use
 # chronik-1:8080 and chronik-1:9092, and programs on the host use localhost:8081 and
@@ -19,6 +25,11 @@
 # no authentication. Everything is published on 127.0.0.1 only.
 name: chronik
 
+# For trials only. The S3 server's port is not published.
+x-s3-key: &s3-key
+  AWS_ACCESS_KEY_ID: trial-key-id
+  AWS_SECRET_ACCESS_KEY: trial-secret-key
+
 x-node: &node
   image: chronik:local
   # Only the service "secret" builds the image: concurrent builds of one tag conflict.
@@ -29,8 +40,12 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
+  # A backup to an object store keeps compacted topics here until it uploads them.
+  tmpfs: ["/tmp:mode=1777"]
   ulimits: {nofile: 65536}
   environment: &environment
+    <<: *s3-key
+    CHRONIK_OBJECT_STORE: s3://chronik/cluster?endpoint=http://s3:8333&credentials=env
     CHRONIK_PEERS: 1@chronik-1:7070,2@chronik-2:7070,3@chronik-3:7070
     CHRONIK_ALLOWED_HOSTS: chronik-1,chronik-2,chronik-3
     # Inside the containers, commands such as "chronik user" also authenticate with this file.
@@ -90,6 +105,21 @@ services:
     ports: ["127.0.0.1:8083:8081", "127.0.0.1:9093:9094"]
     volumes: ["data-3:/data", "secret:/secret:ro"]
 
+  s3:
+    image: chrislusf/seaweedfs:4.18
+    restart: unless-stopped
+    environment: *s3-key
+    # The server has no option to create a bucket.
+    entrypoint: [sh, -c]
+    command:
+      - |
+        until echo 's3.bucket.list' | weed shell -master=127.0.0.1:9333 -filer=127.0.0.1:8888 | grep -q chronik; do
+          sleep 1
+          echo 's3.bucket.create -name chronik' | weed shell -master=127.0.0.1:9333 -filer=127.0.0.1:8888
+        done &
+        exec weed server -s3 -dir=/data -ip=127.0.0.1 -s3.ip.bind=0.0.0.0 -s3.port.iceberg=0 -master.peers=none \
+          -master.volumeSizeLimitMB=256 -volume.max=0 -volume.preStopSeconds=0
+    volumes: ["s3:/data"]
   jaeger:
     image: jaegertracing/jaeger:2.13.0
     restart: unless-stopped
@@ -112,4 +142,4 @@ services:
     volumes: ["./grafana/provisioning:/etc/grafana/provisioning:ro", "./grafana/chronik.json:/dashboards/chronik.json:ro",
               "grafana:/var/lib/grafana"]
 
-volumes: {secret: {}, data-1: {}, data-2: {}, data-3: {}, metrics: {}, grafana: {}}
+volumes: {secret: {}, data-1: {}, data-2: {}, data-3: {}, s3: {}, metrics: {}, grafana: {}}

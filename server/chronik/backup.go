@@ -15,8 +15,8 @@ import (
 // ClusterBackupCmd backs a cluster up.
 type ClusterBackupCmd struct {
 	Remote   `embed:""`
-	Dir      string `arg:"" help:"New or empty directory for the backup. With --verify, the backup to check."`
-	Parallel int    `name:"parallel" default:"4" help:"Number of partitions to read in parallel. Each uses 8 MiB of memory."`
+	Dir      string `arg:"" name:"location" help:"New or empty directory, or s3:// or file:// URL, for the backup. With --verify, the backup to check."`
+	Parallel int    `name:"parallel" default:"4" help:"Number of partitions to read in parallel. Each uses 8 MiB of buffers, or 40 MiB with a URL."`
 	Copies   bool   `name:"copies" help:"After quorum loss, back up the local replicas of the nodes in --server."`
 	Verify   bool   `name:"verify" help:"Verify every file, checksum and batch of an existing backup. Does not contact a cluster."`
 }
@@ -34,6 +34,7 @@ Examples:
 
     chronik cluster backup /backup/2026-11-25
     chronik cluster backup /backup/2026-11-25 --verify
+    chronik cluster backup 's3://backups/2026-11-25?region=eu-central-1&credentials=env'
     chronik cluster backup /backup/rescued --copies --server http://10.0.0.7:8080,http://10.0.0.8:8080
     tar -C /backup -czf - 2026-11-25 | ssh vault 'cat > chronik.tgz'`
 }
@@ -44,7 +45,11 @@ func (c ClusterBackupCmd) Run(ctx context.Context, streams Streams) error {
 		return usagef("--parallel is %d: use 1 to 64", c.Parallel)
 	}
 	shown := newBackupProgress(streams.Err)
-	o := backup.Options{Parallel: c.Parallel, Progress: shown.show, Release: buildVersion(), Now: time.Now}
+	var warnings []string
+	o := backup.Options{
+		Parallel: c.Parallel, Progress: shown.show, UploadProgress: shown.showUpload, Release: buildVersion(), Now: time.Now,
+		Warn: func(w string) { warnings = append(warnings, w) },
+	}
 	if c.Verify {
 		m, err := backup.Verify(ctx, c.Dir, o)
 		shown.clear()
@@ -54,6 +59,9 @@ func (c ClusterBackupCmd) Run(ctx context.Context, streams Streams) error {
 	if err != nil {
 		return err
 	}
+	if way.by == bySecret { // otherwise the file may be another cluster's
+		o.SecretFile = c.SecretFile
+	}
 	var m *backup.Manifest
 	if c.Copies {
 		m, err = takeCopies(ctx, way, c.Dir, o)
@@ -61,7 +69,7 @@ func (c ClusterBackupCmd) Run(ctx context.Context, streams Streams) error {
 		m, err = take(ctx, way, c.Dir, o)
 	}
 	shown.clear()
-	return reportBackup(c.Remote, streams, m, nil, err, "has")
+	return reportBackup(c.Remote, streams, m, warnings, err, "has")
 }
 
 func take(ctx context.Context, way *way, dir string, o backup.Options) (*backup.Manifest, error) {
@@ -90,9 +98,11 @@ func takeCopies(ctx context.Context, way *way, dir string, o backup.Options) (*b
 // ClusterRestoreCmd restores a backup.
 type ClusterRestoreCmd struct {
 	Remote      `embed:""`
-	Dir         string `arg:"" help:"Directory of the backup."`
+	Dir         string `arg:"" name:"location" help:"Directory, or s3:// or file:// URL, of the backup."`
 	Parallel    int    `name:"parallel" default:"4" help:"Number of partitions to restore in parallel. Each uses 8 MiB of memory."`
 	Replication int16  `name:"replication-factor" help:"Replication factor for every topic. 0 keeps each topic's original value."`
+
+	BackupSecretFile string `name:"backup-secret-file" placeholder:"FILE" help:"Secret file of the cluster that was backed up, if the new nodes have another. It decrypts webhook secrets."`
 }
 
 // Help shows examples.
@@ -105,6 +115,7 @@ it is interrupted, run the same command again to resume.
 Examples:
 
     chronik cluster restore /backup/2026-11-25 --server http://10.0.0.7:8080
+    chronik cluster restore 's3://backups/2026-11-25?region=eu-central-1&credentials=env'
     chronik cluster restore /backup/2026-11-25 --replication-factor 1    # into a single node`
 }
 
@@ -124,7 +135,8 @@ func (c ClusterRestoreCmd) Run(ctx context.Context, streams Streams) error {
 	shown := newBackupProgress(streams.Err)
 	var warnings []string
 	m, err := backup.Restore(ctx, api, c.Dir, backup.Options{
-		Parallel: c.Parallel, Progress: shown.show, Replication: c.Replication,
+		Parallel: c.Parallel, Progress: shown.show, VerifyProgress: shown.showVerify,
+		Replication: c.Replication, SecretFile: c.BackupSecretFile,
 		Warn: func(w string) { warnings = append(warnings, w) },
 	})
 	shown.clear()
@@ -134,7 +146,7 @@ func (c ClusterRestoreCmd) Run(ctx context.Context, streams Streams) error {
 // reportBackup tells what a backup has.
 func reportBackup(r Remote, streams Streams, m *backup.Manifest, warnings []string, err error, verb string) error {
 	if err != nil {
-		return err
+		return invalidURLAsUsage(err)
 	}
 	for _, s := range m.Skipped {
 		fmt.Fprintf(streams.Err, "not in the backup: %s\n", s)
@@ -177,7 +189,22 @@ func newBackupProgress(out io.Writer) *backupProgress {
 	return &backupProgress{out: out, terminal: isTerminal(out), shown: time.Now()}
 }
 
-func (p *backupProgress) show(now backup.Progress) {
+func (p *backupProgress) show(now backup.Progress) { p.showPartitions("", now) }
+
+func (p *backupProgress) showVerify(now backup.Progress) { p.showPartitions("verifying: ", now) }
+
+func (p *backupProgress) showPartitions(phase string, now backup.Progress) {
+	p.print(func() string {
+		return fmt.Sprintf("%s%d of %d partition(s), %d record(s), %.1f MB", phase, now.Done, now.Partitions, now.Records, float64(now.Bytes)/1e6)
+	})
+}
+
+func (p *backupProgress) showUpload(now backup.Progress) {
+	p.print(func() string { return fmt.Sprintf("uploading the remaining files: %.1f MB", float64(now.Bytes)/1e6) })
+}
+
+// print formats the line only when one is due, because progress is reported for every batch.
+func (p *backupProgress) print(line func() string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	every, form := drainLines, "%s\n"
@@ -188,8 +215,7 @@ func (p *backupProgress) show(now backup.Progress) {
 		return
 	}
 	p.shown = time.Now()
-	fmt.Fprintf(p.out, form, fmt.Sprintf("%d of %d partition(s), %d record(s), %.1f MB",
-		now.Done, now.Partitions, now.Records, float64(now.Bytes)/1e6))
+	fmt.Fprintf(p.out, form, line())
 }
 
 func (p *backupProgress) clear() {

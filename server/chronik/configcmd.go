@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/server/internal/objstore"
 	"github.com/chroniklog/chronik/server/oidc"
 	"github.com/chroniklog/chronik/server/secret"
 )
@@ -70,6 +71,10 @@ func (c ConfigCheckCmd) Run(streams Streams) error {
 		fmt.Fprintf(streams.Err, "warning: no secret, TLS or identity provider file was checked: %v\n", err)
 	} else if err := c.checkFiles(); err != nil {
 		return err
+	}
+	// This may be another machine or environment, so missing credentials are not an error.
+	if err := checkFile("--object-store", c.ObjectStore, objstore.Open); err != nil {
+		fmt.Fprintf(streams.Err, "warning: a node would not start here: %v\n", err)
 	}
 	if err := errors.Join(c.Warnings()...); err != nil {
 		return fmt.Errorf("a node would ignore part of the configuration: %w", err)

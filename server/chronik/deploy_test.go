@@ -114,7 +114,7 @@ func TestComposeFile(t *testing.T) {
 	}
 	nodes := 0
 	for name, s := range file.Services {
-		if s.Image == "" || len(s.Ports) == 0 && name != "secret" {
+		if s.Image == "" || len(s.Ports) == 0 && name != "secret" && name != "s3" {
 			t.Errorf("%s: %+v", name, s)
 		}
 		for _, p := range s.Ports {

@@ -1,0 +1,110 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/objstore"
+	"github.com/chroniklog/chronik/server/internal/storeurl"
+)
+
+// StorageCmd groups the commands for object stores.
+type StorageCmd struct {
+	Check StorageCheckCmd `cmd:"" help:"Test that an object store is reachable and compatible."`
+}
+
+// StorageCheckCmd tests an object store.
+type StorageCheckCmd struct {
+	Remote `embed:""`
+	URL    *string `arg:"" optional:"" help:"Store to test from this machine. Without it, every node tests its --object-store."`
+}
+
+// Help shows examples.
+func (StorageCheckCmd) Help() string {
+	return `Writes, reads, lists and deletes a few small objects. Exits with 1 if that fails.
+See docs/OBJECT-STORAGE.md.
+
+Examples:
+
+    chronik storage check 's3://backups/chronik?region=eu-central-1&credentials=env'
+    chronik storage check file:///mnt/backup
+    chronik storage check`
+}
+
+// storeCheck is one result of POST /v1/storage/check. ID is 0 for a check from this machine.
+type storeCheck struct {
+	ID         int32  `json:"id,omitempty"`
+	OK         bool   `json:"ok"`
+	Store      string `json:"store,omitempty"`
+	DurationMs int64  `json:"duration_ms"`
+	Error      string `json:"error,omitempty"`
+}
+
+const storeCheckTimeout = time.Minute
+
+// Run tests the store.
+func (c StorageCheckCmd) Run(ctx context.Context, streams Streams) error {
+	if c.URL == nil {
+		return c.checkNodes(ctx, streams)
+	}
+	store, err := objstore.Open(*c.URL)
+	if err != nil {
+		return invalidURLAsUsage(err)
+	}
+	defer store.Close()
+	ctx, cancel := context.WithTimeoutCause(ctx, storeCheckTimeout, errors.New("the check did not finish within a minute"))
+	defer cancel()
+	began := time.Now()
+	err = store.Check(ctx)
+	result := storeCheck{OK: err == nil, Store: store.String(), DurationMs: time.Since(began).Milliseconds()}
+	if err != nil {
+		result.Error = err.Error()
+	}
+	if c.JSON() {
+		return cmp.Or(err, writeJSON(streams.Out, result))
+	}
+	if err == nil {
+		_, err = fmt.Fprintf(streams.Out, "%s passed the check in %d ms\n", store, result.DurationMs)
+	}
+	return err
+}
+
+func (c StorageCheckCmd) checkNodes(ctx context.Context, streams Streams) error {
+	api, err := c.client(ctx, streams)
+	if err != nil {
+		return err
+	}
+	defer api.Close()
+	var result struct {
+		OK    bool         `json:"ok"`
+		Nodes []storeCheck `json:"nodes"`
+	}
+	if err := api.Call(ctx, http.MethodPost, client.Path("storage", "check"), nil, &result); err != nil {
+		return err
+	}
+	if c.JSON() {
+		err = writeJSON(streams.Out, result)
+	} else {
+		var rows [][]any
+		for _, n := range result.Nodes {
+			rows = append(rows, []any{n.ID, cmp.Or(n.Store, "-"), cmp.Or(n.Error, fmt.Sprintf("passed in %d ms", n.DurationMs))})
+		}
+		err = writeTable(streams.Out, "NODE\tSTORE\tRESULT", rows)
+	}
+	if err == nil && !result.OK {
+		return errors.New("the check failed on at least one node")
+	}
+	return err
+}
+
+func invalidURLAsUsage(err error) error {
+	if errors.Is(err, storeurl.ErrInvalid) {
+		return usageError{err}
+	}
+	return err
+}

@@ -1,0 +1,148 @@
+package main
+
+import (
+	"encoding/hex"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/test/loopback"
+	"github.com/chroniklog/chronik/test/s3test"
+	"github.com/chroniklog/chronik/test/servertest"
+	"github.com/chroniklog/chronik/test/wait"
+)
+
+// backUpAndRestore checks a store, backs up a node with about megabytes of records to it, and restores them.
+func backUpAndRestore(t *testing.T, url string, megabytes int) {
+	n := servertest.Start(t, servertest.WithConfig(func(c *config.Config) { c.ObjectStore = url }))
+	t.Setenv("CHRONIK_SERVER", n.URL)
+	for _, args := range [][]string{{"storage", "check", url}, {"storage", "check"}} {
+		if out := must(t, "", args...); !strings.Contains(out, "passed") {
+			t.Errorf("%v: %s", args, out)
+		}
+	}
+	var lines strings.Builder
+	random, value := rand.NewChaCha8([32]byte{}), make([]byte, 250_000)
+	for range 2 * megabytes {
+		_, _ = random.Read(value)
+		lines.WriteString(hex.EncodeToString(value) + "\n")
+	}
+	must(t, lines.String(), "produce", "large")
+	must(t, "a\nb\n", "produce", "small")
+	must(t, "", "consume", "small", "--group", "g", "--limit", "1")
+
+	restored, staging := servertest.Start(t), t.TempDir()
+	t.Setenv("TMPDIR", staging)
+	refused(t, "not a backup", "cluster", "backup", url, "--verify")
+	must(t, "", "cluster", "backup", url)
+	refused(t, "use a new prefix", "cluster", "backup", url)
+	if left, _ := os.ReadDir(staging); len(left) > 0 {
+		t.Errorf("temporary files remain: %v", left)
+	}
+	n.Kill()
+	must(t, "", "cluster", "backup", url, "--verify")
+
+	t.Setenv("CHRONIK_SERVER", restored.URL)
+	refused(t, "object_store_not_configured", "storage", "check")
+	must(t, "", "cluster", "restore", url)
+	if got := must(t, "", "consume", "large"); got != lines.String() {
+		t.Errorf("the restored records differ: %d bytes, want %d", len(got), lines.Len())
+	}
+	if got := must(t, "", "consume", "small", "--group", "g", "--limit", "1"); got != "b\n" {
+		t.Errorf("the group resumed with %q", got)
+	}
+}
+
+func TestStorageCommands(t *testing.T) { backUpAndRestore(t, "file://"+t.TempDir()+"/backup", 1) }
+
+func TestStoreURLWithKeyIsNotRepeated(t *testing.T) {
+	const url = "s3://id:HIDDEN@backups?region=r&credentials=env"
+	for _, args := range [][]string{
+		{"storage", "check", url}, {"cluster", "backup", url}, {"cluster", "backup", url, "--verify"}, {"cluster", "restore", url},
+		{"config", "print", "--object-store", url},
+	} {
+		got := chronik(t, "", args...)
+		if got.code != exitUsage || !strings.Contains(got.err, "credentials=env") || strings.Contains(got.out+got.err, "HIDDEN") {
+			t.Errorf("%v: %+v", args, got)
+		}
+	}
+}
+
+func TestS3Servers(t *testing.T) {
+	for name, arguments := range map[string]func(host string, ports []string) []string{
+		"MINIO": func(host string, ports []string) []string {
+			return []string{"server", "--address", net.JoinHostPort(host, ports[0]), "data"}
+		},
+		"WEED": func(host string, ports []string) []string {
+			args := []string{
+				"server", "-s3", "-dir=.", "-ip=" + host, "-master.peers=none", "-master.volumeSizeLimitMB=64", "-volume.max=32",
+				"-s3.port.iceberg=0", "-s3.localSocket=s3.sock", "-filer.localSocket=filer.sock",
+			}
+			for i, part := range []string{"s3", "master", "volume", "filer"} {
+				args = append(args, "-"+part+".port="+ports[2*i], "-"+part+".port.grpc="+ports[2*i+1])
+			}
+			return args
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			program := os.Getenv("CHRONIK_TEST_" + name)
+			if program == "" {
+				t.Skip("needs an S3 server: make test-s3")
+			}
+			url := fmt.Sprintf("s3://%s/März 1+2/b?endpoint=http://%s&credentials=env", s3test.Bucket, startS3(t, program, arguments))
+			backUpAndRestore(t, url, 36) // three parts
+			refused(t, `no bucket "missing"`, "storage", "check", strings.Replace(url, s3test.Bucket, "missing", 1))
+			t.Setenv("AWS_SECRET_ACCESS_KEY", "mistaken")
+			refused(t, "the secret access key is wrong", "storage", "check", url)
+			t.Setenv("AWS_ACCESS_KEY_ID", "mistaken")
+			refused(t, "does not know the access key ID", "cluster", "backup", url, "--verify")
+		})
+	}
+}
+
+// startS3 starts a server with an empty bucket, puts its key into the environment, and returns its address.
+func startS3(t *testing.T, program string, arguments func(host string, ports []string) []string) string {
+	addresses, err := loopback.New().Addresses(8)
+	if err != nil {
+		t.Fatal(err)
+	}
+	host, ports := "", slices.Clone(addresses)
+	for i, address := range addresses {
+		host, ports[i], _ = net.SplitHostPort(address)
+	}
+	t.Setenv("AWS_ACCESS_KEY_ID", s3test.AccessKey)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", s3test.SecretKey)
+	t.Setenv("AWS_SESSION_TOKEN", "")
+	var log strings.Builder
+	cmd := exec.CommandContext(t.Context(), program, arguments(host, ports)...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = t.TempDir(), &log, &log
+	cmd.Env = append(os.Environ(), "HOME="+cmd.Dir, "TMPDIR="+cmd.Dir, "MINIO_UPDATE=off", "MINIO_BROWSER=off",
+		"MINIO_ROOT_USER="+s3test.AccessKey, "MINIO_ROOT_PASSWORD="+s3test.SecretKey)
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if _ = cmd.Wait(); t.Failed() {
+			t.Log(log.String())
+		}
+	})
+	admin, err := minio.New(addresses[0], &minio.Options{Creds: credentials.NewEnvAWS(), Region: "us-east-1", MaxRetries: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	wait.Until(t, "the server to store an object", func() bool {
+		_ = admin.MakeBucket(t.Context(), s3test.Bucket, minio.MakeBucketOptions{}) // an earlier attempt may have created it
+		_, err := admin.PutObject(t.Context(), s3test.Bucket, "ready", strings.NewReader("x"), 1, minio.PutObjectOptions{})
+		return err == nil
+	})
+	return addresses[0]
+}
