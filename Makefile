@@ -42,27 +42,27 @@ cluster: build ## run three nodes on 127.0.0.1:8081 to 8083, with merged logs an
 cluster-stop: ## stop the three nodes
 	@./deploy/cluster down
 
-# Packages that only "make test-long" tests: the command line, the Go clients and the model.
-LONG_ONLY := ./server/chronik ./server/client ./api/client ./test/servertest/internal/model
+# Packages that only "make test-long" tests completely, and the tests of test/servertest that "make test" runs too.
+LONG_ONLY  := ./test/servertest ./server/chronik ./server/client ./api/client ./test/servertest/internal/model
+CORE_TESTS := ^Test(Cluster|DefaultReplicationFactor|Reference)
 
 # The longest packages start first. test/chaos and kafka/compat have their own targets.
-TESTED = ./test/servertest ./api ./kafka ./raft ./storage/plog ./server/http1 ./server/transactions ./storage/kv \
+TESTED = ./api ./kafka ./raft ./storage/plog ./server/http1 ./server/transactions ./storage/kv \
 	$(filter-out $(addprefix %,$(LONG_ONLY:.%=%) /test/chaos /kafka/compat),$(shell go list -e -find ./...))
 
 # Tests of whole nodes mostly wait: more of them at once than there are processors.
 WAITING := -parallel 8 -p $(shell expr $$(getconf _NPROCESSORS_ONLN) + 3)
 
 test: ## run unit tests and tests of whole nodes (needs only Go)
-	@$(TEST) $(WAITING) $(TESTED)
+	@$(TEST) -run '$(CORE_TESTS)' ./test/servertest & \
+	$(TEST) $(WAITING) $(TESTED); status=$$?; wait $$! && exit $$status
 
-# Packages whose tests use test/long. Of test/servertest, only the test functions that call it run again.
-LONG       = $(filter-out ./test/servertest,$(sort $(patsubst %/,./%,$(dir $(shell \
-	grep -rl --include='*_test.go' -e 'chronik/test/long"' -e 'jsontest.Fuzz' api kafka raft server storage test web)))))
-LONG_TESTS = $(shell awk -F'[ ()]' '/^func / {name = $$2} /long\.(Only|Size|Enabled)[()]/ {print name}' test/servertest/*_test.go | paste -sd'|' -)
+# Packages whose tests use test/long.
+LONG = $(sort $(patsubst %/,./%,$(dir $(shell \
+	grep -rl --include='*_test.go' -e 'chronik/test/long"' -e 'jsontest.Fuzz' api kafka raft server storage test web))))
 
-test-long: ## test the command line, the Go clients, and all that "make test" skips or shortens
-	export CHRONIK_TEST_LONG=1; $(TEST) -parallel 8 -run '^($(LONG_TESTS))$$' ./test/servertest & \
-	$(TEST) $(WAITING) $(LONG_ONLY) $(LONG); status=$$?; wait $$! && exit $$status
+test-long: ## test all cluster scenarios, the command line, the Go clients, and all that "make test" skips or shortens
+	CHRONIK_TEST_LONG=1 $(TEST) $(WAITING) $(LONG_ONLY) $(LONG)
 
 test-docs: ## run the commands of the runbooks and security guides against real processes (needs curl, kcat, ss)
 	CHRONIK_TEST_DOCS=1 $(TEST) -count=1 -parallel 4 -run '^Test(Runbook|SecurityPage)$$' ./server/chronik
