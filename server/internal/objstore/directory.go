@@ -98,6 +98,9 @@ func (d directory) children(dir string) (keys []string, err error) {
 		return nil, nil
 	}
 	for _, e := range entries {
+		if e.Name() == "lost+found" { // at the root of a file system, and readable only by root
+			continue
+		}
 		if e.IsDir() {
 			keys = append(keys, dir+e.Name()+"/")
 		} else if !strings.HasPrefix(e.Name(), tempPrefix) {

@@ -61,6 +61,14 @@ func TestErrorsNameTheFixWithoutCredentials(t *testing.T) {
 	}
 }
 
+func TestWebServerAsEndpoint(t *testing.T) {
+	server := s3test.Start(t)
+	server.Intercept(func(w http.ResponseWriter, _ *http.Request, _ http.Handler) { fmt.Fprint(w, "<html></html>") })
+	if _, err := open(t, server.URL("")).Get(t.Context(), "key"); !strings.Contains(fmt.Sprint(err), "is an S3 endpoint") {
+		t.Error(err)
+	}
+}
+
 func TestTLSMistakes(t *testing.T) {
 	t.Parallel()
 	server, secured := s3test.Start(t), httptest.NewTLSServer(http.NotFoundHandler())
@@ -88,7 +96,9 @@ func TestOnlyTheEndpointIsContacted(t *testing.T) {
 	} {
 		s := open(t, "s3://backups?credentials=env&"+query)
 		transport := s.backend.(*bucket).transport
-		transport.DialContext = func(_ context.Context, _, address string) (net.Conn, error) { return nil, errors.New("dial " + address) }
+		transport.DialContext = func(_ context.Context, _, address string) (net.Conn, error) {
+			return nil, errors.New("dial " + address)
+		}
 		if err := putOnce(t, s); transport.Proxy != nil || !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v", query, err)
 		}

@@ -50,6 +50,9 @@ func (b *bucket) explainResponse(e minio.ErrorResponse, permission string) error
 	if e.XMLName.Local != "" {
 		response = b.credentials.redact(fmt.Sprintf("%d %s", e.StatusCode, e.Code)) + " (" + b.credentials.redact(e.Message) + ")"
 	}
+	if e.StatusCode == 0 && e.XMLName.Local == "" { // the client has rejected the request or the response
+		return fmt.Errorf("%s: check the bucket name, and that %s is an S3 endpoint", b.credentials.redact(e.Message), b.url.Host)
+	}
 	switch e.Code {
 	case minio.NoSuchKey:
 		if permission == "s3:GetObject" || permission == "s3:DeleteObject" {

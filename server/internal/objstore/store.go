@@ -54,6 +54,7 @@ const (
 	retryTimeout = time.Minute
 	// firstRetryTimeout applies until a request has succeeded, because the URL is then probably wrong.
 	firstRetryTimeout = 3 * time.Second
+	createGrace       = 2 * time.Second
 	cleanupTimeout    = 5 * time.Second
 
 	minBackoff = 20 * time.Millisecond
@@ -91,7 +92,7 @@ func (s *Store) String() string { return s.url.String() }
 
 // Put writes an object in one request.
 func (s *Store) Put(ctx context.Context, key string, data []byte) error {
-	return s.wrap("write", key, s.do(ctx, func(r *request) error { return s.backend.put(r, key, data) }))
+	return s.wrap("write", key, s.create(ctx, func(r *request) error { return s.backend.put(r, key, data) }))
 }
 
 // Delete succeeds even if the object does not exist.
@@ -124,6 +125,20 @@ func (s *Store) do(ctx context.Context, call func(*request) error) error {
 	return s.retry(ctx, func() error {
 		r := newRequest(ctx)
 		defer r.end()
+		return r.explain(call(r))
+	})
+}
+
+// create is do for a call that creates something. A request in flight outlives ctx by createGrace,
+// because the store would otherwise execute it after the caller has cleaned up.
+func (s *Store) create(ctx context.Context, call func(*request) error) error {
+	return s.retry(ctx, func() error {
+		r := newRequest(context.WithoutCancel(ctx))
+		defer r.end()
+		defer context.AfterFunc(ctx, func() {
+			retry.Sleep(r, createGrace)
+			r.cancel(context.Cause(ctx))
+		})()
 		return r.explain(call(r))
 	})
 }

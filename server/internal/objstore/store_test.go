@@ -205,6 +205,22 @@ func TestTimeouts(t *testing.T) {
 	}
 }
 
+func TestCanceledWriteMayFinish(t *testing.T) {
+	for takes, want := range map[time.Duration]error{createGrace / 2: nil, 2 * createGrace: context.Canceled} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithCancel(t.Context())
+			err := new(Store).create(ctx, func(r *request) error {
+				cancel()
+				time.Sleep(takes)
+				return r.Err()
+			})
+			if !errors.Is(err, want) {
+				t.Errorf("a write of %v: %v", takes, err)
+			}
+		})
+	}
+}
+
 func TestCheckRejectsIncompatibleStores(t *testing.T) {
 	without := func(parameter string) s3test.Interceptor {
 		return func(w http.ResponseWriter, r *http.Request, store http.Handler) {

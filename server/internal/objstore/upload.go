@@ -85,7 +85,7 @@ func (u *Upload) begin() error {
 	if u.multipart != nil {
 		return nil
 	}
-	return u.store.do(u.ctx, func(r *request) (err error) {
+	return u.store.create(u.ctx, func(r *request) (err error) {
 		u.multipart, err = u.store.backend.beginMultipart(r, u.key)
 		return err
 	})
@@ -102,7 +102,7 @@ func (u *Upload) Commit() error {
 		err = u.sender.Wait()
 	}
 	if err == nil {
-		err = u.store.do(u.ctx, u.multipart.complete)
+		err = u.store.create(u.ctx, u.multipart.complete)
 	}
 	if err == nil {
 		u.multipart = nil

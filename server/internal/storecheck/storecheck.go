@@ -5,7 +5,6 @@
 package storecheck
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -25,7 +24,7 @@ import (
 const (
 	probeTimeout = 5 * time.Second
 	checkTimeout = 15 * time.Second
-	peerTimeout  = 30 * time.Second
+	peerTimeout  = 25 * time.Second
 )
 
 // maxChecks limits the checks that one node runs at a time.
@@ -89,8 +88,7 @@ func (c *Checker) writeProbe(ctx context.Context) (key string, err error) {
 	if c.store == nil {
 		return "", nil
 	}
-	// A canceled write could still succeed, and would then not be deleted.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	key = objstore.CheckPrefix + rand.Text()
 	if err := c.store.Put(ctx, key, []byte(key)); err != nil {
@@ -107,8 +105,8 @@ func (c *Checker) checkPeer(ctx context.Context, n domain.NodeInfo, req request)
 	defer cancel()
 	payload, _ := json.Marshal(req) // none of its types can fail
 	response, err := c.peers.Send(ctx, n.ID, payload)
-	if err = cmp.Or(err, json.Unmarshal(response, &r)); err != nil {
-		return Result{Node: n.ID, Error: fmt.Sprintf("the node is unreachable, or runs an earlier release (%v)", err)}
+	if err != nil || json.Unmarshal(response, &r) != nil {
+		return Result{Node: n.ID, Error: "the node is unreachable, or runs an earlier release: see chronik cluster status"}
 	}
 	return r
 }

@@ -60,13 +60,13 @@ const (
 )
 
 var (
-	urlStart   = regexp.MustCompile(`^(?i)([a-z][a-z0-9+.-]+://|(s3|file):/)`)
+	urlLike    = regexp.MustCompile(`(?i)^([a-z][a-z0-9+.-]+://|s3:|file:)|[?&](credentials|endpoint|region)=`)
 	bucketName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{1,61}[a-z0-9]$`)
 	regionName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 )
 
 // IsURL reports whether text is meant as a URL rather than a path, even if it is invalid.
-func IsURL(text string) bool { return urlStart.MatchString(unquote(text)) }
+func IsURL(text string) bool { return urlLike.MatchString(unquote(text)) }
 
 // unquote removes the quotes that a shell needs around a URL, and that an environment file may pass on.
 func unquote(text string) string {
@@ -106,7 +106,7 @@ func parse(text string) (URL, error) {
 		return URL{}, errors.New("it is malformed: expected s3://BUCKET/PREFIX?PARAMETERS or file:///DIR, with %25 for % and %23 for #")
 	case !utf8.ValidString(u.Path) || strings.ContainsFunc(u.Path, unicode.IsControl):
 		return URL{}, errors.New("the path must be UTF-8 without control characters")
-	case u.Scheme == "s3":
+	case u.Scheme == "s3" && u.Opaque == "":
 		return parseS3(u)
 	case u.Scheme != "file":
 		return URL{}, errors.New("it must begin with s3:// or file://; for an S3-compatible service, " +
@@ -121,7 +121,7 @@ func parse(text string) (URL, error) {
 
 func parseS3(u *url.URL) (URL, error) {
 	out := URL{Bucket: u.Host}
-	if !bucketName.MatchString(out.Bucket) {
+	if !bucketName.MatchString(out.Bucket) || strings.Contains(out.Bucket, "..") {
 		return out, errors.New("s3:// must be followed by a bucket name of 3 to 63 lowercase letters, digits, dots and hyphens; " +
 			"the server's address belongs in endpoint=https://HOST:PORT")
 	}
@@ -203,6 +203,9 @@ func (u *URL) setEndpoint(endpoint, region string) error {
 	if err != nil || e.Scheme != "http" && e.Scheme != "https" || e.Hostname() == "" || e.User != nil ||
 		strings.Trim(e.Path, "/")+e.RawQuery+e.Fragment != "" {
 		return errors.New("endpoint must be https://HOST or http://HOST with an optional port, and without a path or credentials")
+	}
+	if port, err := strconv.ParseUint(cmp.Or(e.Port(), "1"), 10, 16); err != nil || port == 0 {
+		return errors.New("the endpoint's port must be 1 to 65535")
 	}
 	defaultPort := ":80"
 	if u.TLS = e.Scheme == "https"; u.TLS {
