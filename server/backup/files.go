@@ -199,5 +199,5 @@ func explainMissingSums(src source) error {
 			return fmt.Errorf("%w: %s, which is written last, is missing", ErrUnfinished, sumsFile)
 		}
 	}
-	return fmt.Errorf("%w: the directory has neither %s nor %s", ErrForeign, sumsFile, manifestFile)
+	return fmt.Errorf("%w: the directory has neither %s nor %s; name the exact directory or prefix of one backup", ErrForeign, sumsFile, manifestFile)
 }

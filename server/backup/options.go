@@ -25,11 +25,14 @@ type Options struct {
 	// Replication, when not 0, is the replication factor of every topic that is
 	// restored, and min.insync.replicas at most that.
 	Replication int16
-	// Warn is called at the end of a backup or restore, once for each setting that has changed or needs attention.
+	// Warn is called once for each thing that has changed or needs attention, and never concurrently.
 	Warn func(string)
-	// SecretFile is the secret file of the cluster that is or was backed up. It encrypts and decrypts
-	// the webhook secrets of a backup in an object store. If it is empty, the node provides the key.
+	// SecretFile, which is optional, is the secret file of the cluster that the client connects to. It
+	// provides the key for the webhook secrets in an object store, which nodes of earlier releases cannot.
 	SecretFile string
+	// BackupSecretFile is the secret file of the cluster that was backed up. If it is set, a restore
+	// fails unless it decrypts the webhook secrets.
+	BackupSecretFile string
 	// VerifyProgress is like Progress, for the verification that precedes a restore.
 	VerifyProgress func(Progress)
 	// UploadProgress reports the Bytes of the staged files that a backup to an object store has uploaded.

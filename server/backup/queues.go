@@ -132,7 +132,14 @@ func verifyQueueState(src source, m *Manifest) error {
 			continue
 		}
 		states := staterecord.Table{}
-		err := eachBatch(src, l.file(), io.Discard, func(batch []byte, _ record.Header) error { return replayStates(states, batch) })
+		var err error // of decoding, as opposed to reading
+		readErr := eachBatch(src, l.file(), io.Discard, func(batch []byte, _ record.Header) error {
+			err = replayStates(states, batch)
+			return err
+		})
+		if err == nil && readErr != nil {
+			return readErr
+		}
 		for _, state := range states {
 			if err == nil {
 				err = state.Truncate(maxOffset) // only decodes the pages

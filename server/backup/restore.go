@@ -26,7 +26,6 @@ type restoring struct {
 	m     *Manifest
 	o     Options
 	meter *meter
-	sums  map[string]string
 	// undecrypted maps the queues whose secrets had no key to the fingerprint of the secret file that has it.
 	undecrypted map[string]string
 }
@@ -42,13 +41,14 @@ func Restore(ctx context.Context, c *client.Client, dir string, o Options) (*Man
 		return nil, err
 	}
 	defer src.close()
+	src = newStableSource(src)
 	verifying := o
 	verifying.Progress = o.VerifyProgress
-	m, sums, err := verify(ctx, src, verifying)
+	m, err := verify(ctx, src, verifying)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", src, err)
 	}
-	r := &restoring{c: c, src: src, sums: sums, m: m, o: o}
+	r := &restoring{c: c, src: src, m: m, o: o}
 	for i := range m.Cluster.Topics {
 		if t := &m.Cluster.Topics[i]; t.ID == m.idsTopicID() {
 			t.Name = transactionsTopic

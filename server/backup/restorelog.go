@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"fmt"
+	"io"
 	"math"
 
 	"github.com/chroniklog/chronik/storage/record"
@@ -43,7 +44,7 @@ func (l *logRestoring) led(ctx context.Context) (led bool, err error) {
 
 // fill gives the partition its records and has it led.
 func (l *logRestoring) fill(ctx context.Context) error {
-	state, err := readState(l.r.src, l.log, l.r.sums)
+	state, err := readState(l.r.src, l.log)
 	if err != nil {
 		return err
 	}
@@ -61,7 +62,7 @@ func (l *logRestoring) fill(ctx context.Context) error {
 	l.packed = l.next
 	epoch := int32(0)
 	if l.log.Bytes > 0 {
-		err = readLog(l.r.src, l.log, l.r.sums, func(b []byte, h record.Header) error {
+		err = eachBatch(l.r.src, l.log.file(), io.Discard, func(b []byte, h record.Header) error {
 			epoch = h.LeaderEpoch
 			if h.NextOffset() > since {
 				if err := open.apply(b, &h); err != nil {

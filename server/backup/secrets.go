@@ -212,14 +212,17 @@ func (r *restoring) decryptSecrets(ctx context.Context) error {
 		if r.undecrypted == nil {
 			r.undecrypted = map[string]string{}
 			// The node may have no secret file, or be open and let a client restore that is not an administrator.
-			keys, err = backupKeys(ctx, r.c, r.o.SecretFile, r.m.ID)
+			keys, err = backupKeys(ctx, r.c, r.o.BackupSecretFile, r.m.ID)
+			if code(err) == "not_found" && r.o.SecretFile != "" {
+				keys, err = backupKeys(ctx, r.c, r.o.SecretFile, r.m.ID)
+			}
 			if err != nil && !slices.Contains([]string{"not_found", "unauthenticated", "forbidden"}, code(err)) {
 				return err
 			}
 		}
-		if fingerprint, ok := q.decrypt(keys); !ok && r.o.SecretFile != "" {
+		if fingerprint, ok := q.decrypt(keys); !ok && r.o.BackupSecretFile != "" {
 			return fmt.Errorf("%s does not decrypt the secrets of queue %q, which need the secret file with the CA %.64q: "+
-				"name that file, or none to restore without them", r.o.SecretFile, e.Key, fingerprint)
+				"name that file, or none to restore without them", r.o.BackupSecretFile, e.Key, fingerprint)
 		} else if !ok {
 			r.undecrypted[e.Key] = fingerprint
 		}

@@ -76,12 +76,18 @@ func (s storeSource) close() { s.store.Close() }
 
 func (s storeSource) open(name string) (io.ReadCloser, error) { return s.store.Get(s.ctx, name) }
 
+// list omits what else is below the prefix, which may be other backups.
 func (s storeSource) list(limit int) (names []string, err error) {
-	objects, err := s.store.List(s.ctx, "", "", limit)
-	for _, o := range objects {
-		names = append(names, o.Key)
+	for _, prefix := range []string{logsDir + "/", manifestFile, claimPrefix} {
+		objects, err := s.store.List(s.ctx, prefix, "", limit)
+		if err != nil {
+			return nil, err
+		}
+		for _, o := range objects {
+			names = append(names, o.Key)
+		}
 	}
-	return names, err
+	return names, nil
 }
 
 // readSmall reads a whole file of at most maxManifest bytes.

@@ -335,6 +335,12 @@ func (l *logTaking) trimmed(ctx context.Context, end int64) error {
 	if err != nil {
 		return err
 	}
+	if warn := l.t.o.Warn; warn != nil && start >= end && !l.quiet {
+		l.t.mu.Lock()
+		warn(fmt.Sprintf("%s/%d: retention or a trim deleted the records below offset %d before the backup had read them",
+			l.topic, l.log.Partition, end))
+		l.t.mu.Unlock()
+	}
 	l.progress(0, -l.log.Records, -l.log.Bytes)
 	l.log.Records, l.log.Bytes = 0, 0
 	l.log.Start = min(max(start, l.log.Start), end)

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,8 @@ const (
 	// parallelDeletes is higher than Options.Parallel because a deletion needs no buffer.
 	parallelDeletes = 16
 )
+
+var errNotListed = errors.New("does not list all the data that it acknowledged: test it with chronik storage check")
 
 // transient reports whether a file is a claim or belongs to a storage check. Either stays
 // behind if its writer is killed or may not delete, which must not invalidate a backup.
@@ -115,14 +118,28 @@ func (u *uploader) publish(ctx context.Context, m *Manifest, sums map[string]str
 	if sizes[manifestFile] == 0 || slices.ContainsFunc(m.Logs, func(l Log) bool {
 		return sizes[l.file()] != l.Bytes || sizes[l.stateFile()] != l.StateBytes
 	}) {
-		return fmt.Errorf("%s does not list all the data that it acknowledged: test it with chronik storage check", u.store)
+		return fmt.Errorf("%s %w", u.store, errNotListed)
 	}
 	if err := forEach(ctx, obsolete, parallelDeletes, u.store.Delete); err != nil {
 		return err
 	}
-	u.sealed = true
-	if err := u.store.Put(ctx, sumsFile, formatSums(sums)); err != nil {
+	return u.seal(ctx, formatSums(sums))
+}
+
+// seal writes sumsFile. The backup is kept unless that is known to have failed.
+func (u *uploader) seal(ctx context.Context, sums []byte) error {
+	u.written[sumsFile] = true
+	err := u.store.Put(ctx, sumsFile, sums)
+	if errors.Is(err, objstore.ErrUnavailable) {
+		u.sealed = true
 		return fmt.Errorf("%w; the backup may be complete: check it with --verify", err)
+	}
+	found, listErr := u.store.List(ctx, sumsFile, "", 1)
+	switch u.sealed = listErr != nil || slices.Contains(found, objstore.Object{Key: sumsFile, Size: int64(len(sums))}); {
+	case listErr != nil:
+		return fmt.Errorf("%w; the backup may be complete: check it with --verify", cmp.Or(err, listErr))
+	case !u.sealed:
+		return cmp.Or(err, fmt.Errorf("%s %w", u.store, errNotListed))
 	}
 	return nil
 }

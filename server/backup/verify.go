@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -31,39 +32,38 @@ func Verify(ctx context.Context, dir string, o Options) (*Manifest, error) {
 		return nil, err
 	}
 	defer src.close()
-	m, _, err := verify(ctx, src, o)
+	m, err := verify(ctx, src, o)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", src, err)
 	}
 	return m.withoutInternal(), nil
 }
 
-// verify also returns the checksums, by file name.
-func verify(ctx context.Context, src source, o Options) (*Manifest, map[string]string, error) {
+func verify(ctx context.Context, src source, o Options) (*Manifest, error) {
 	sums, err := readSums(src)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	text, err := readSmall(src, manifestFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w: %w", ErrForeign, err)
 	}
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	// A newer release may sum up differently: its version comes first.
 	m, err := parseManifest(text)
 	if errors.Is(err, ErrNewer) || errors.Is(err, ErrForeign) {
-		return nil, nil, err
+		return nil, err
 	}
 	if sum := sha256.Sum256(text); hex.EncodeToString(sum[:]) != sums[manifestFile] {
-		return nil, nil, fmt.Errorf("%w: %s does not match its checksum", ErrCorrupt, manifestFile)
+		return nil, fmt.Errorf("%w: %s does not match its checksum", ErrCorrupt, manifestFile)
 	}
 	if err == nil {
 		err = complete(src, m, sums)
 	}
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	meter := newMeter(&o, len(m.Logs))
 	g, ctx := errgroup.WithContext(ctx)
@@ -77,9 +77,9 @@ func verify(ctx context.Context, src source, o Options) (*Manifest, map[string]s
 		})
 	}
 	if err := g.Wait(); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	return m, sums, verifyQueueState(src, m)
+	return m, verifyQueueState(src, m)
 }
 
 // locate adds the partition and offsets of a log to an error about a corrupt or missing file.
@@ -132,7 +132,8 @@ func verifyLog(ctx context.Context, src source, l *Log, sums map[string]string, 
 	seen.First = l.First
 	next := l.First
 	if l.Bytes > 0 {
-		err := readLog(src, l, sums, func(b []byte, h record.Header) error {
+		sum := sha256.New()
+		err := eachBatch(src, l.file(), sum, func(b []byte, h record.Header) error {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
@@ -149,7 +150,7 @@ func verifyLog(ctx context.Context, src source, l *Log, sums map[string]string, 
 			meter.add(0, int64(h.Count), int64(len(b)))
 			return nil
 		})
-		if err != nil {
+		if err := cmp.Or(err, checkSum(l.file(), sum.Sum(nil), sums)); err != nil {
 			return err
 		}
 	}
@@ -157,15 +158,19 @@ func verifyLog(ctx context.Context, src source, l *Log, sums map[string]string, 
 		return fmt.Errorf("%w: %s has %d records in %d bytes, not %d in %d", ErrCorrupt, l.file(),
 			seen.Records, seen.Bytes, l.Records, l.Bytes)
 	}
-	if _, err := readState(src, l, sums); err != nil {
-		return err
+	if l.StateBytes > 0 {
+		state, err := readState(src, l)
+		sum := sha256.Sum256(state)
+		if err := cmp.Or(err, checkSum(l.stateFile(), sum[:], sums)); err != nil {
+			return err
+		}
 	}
 	meter.add(1, 0, 0)
 	return nil
 }
 
 // readState reads what a partition's leader remembered, nil if that is nothing.
-func readState(src source, l *Log, sums map[string]string) ([]byte, error) {
+func readState(src source, l *Log) ([]byte, error) {
 	if l.StateBytes == 0 {
 		return nil, nil
 	}
@@ -173,20 +178,7 @@ func readState(src source, l *Log, sums map[string]string) ([]byte, error) {
 	if err == nil && int64(len(state)) != l.StateBytes {
 		err = fmt.Errorf("%w: %s has %d bytes, not %d", ErrCorrupt, l.stateFile(), len(state), l.StateBytes)
 	}
-	if sum := sha256.Sum256(state); err == nil {
-		err = checkSum(l.stateFile(), sum[:], sums)
-	}
 	return state, err
-}
-
-// readLog is eachBatch with the file's checksum. A restore uses it too, because a file that
-// was truncated after its verification would otherwise look like a compacted log.
-func readLog(src source, l *Log, sums map[string]string, fn func(batch []byte, h record.Header) error) error {
-	sum := sha256.New()
-	if err := eachBatch(src, l.file(), sum, fn); err != nil {
-		return err
-	}
-	return checkSum(l.file(), sum.Sum(nil), sums)
 }
 
 func checkSum(name string, sum []byte, sums map[string]string) error {

@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os/signal"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/chroniklog/chronik/server/backup"
@@ -16,7 +18,7 @@ import (
 type ClusterBackupCmd struct {
 	Remote   `embed:""`
 	Dir      string `arg:"" name:"location" help:"New or empty directory, or s3:// or file:// URL, for the backup. With --verify, the backup to check."`
-	Parallel int    `name:"parallel" default:"4" help:"Number of partitions to read in parallel. Each uses 8 MiB of buffers, or 40 MiB with a URL."`
+	Parallel int    `name:"parallel" default:"4" help:"Number of partitions to read in parallel. Each uses 8 MiB of buffers. With a URL, allow 100 MiB of memory for each."`
 	Copies   bool   `name:"copies" help:"After quorum loss, back up the local replicas of the nodes in --server."`
 	Verify   bool   `name:"verify" help:"Verify every file, checksum and batch of an existing backup. Does not contact a cluster."`
 }
@@ -59,8 +61,11 @@ func (c ClusterBackupCmd) Run(ctx context.Context, streams Streams) error {
 	if err != nil {
 		return err
 	}
-	if way.by == bySecret { // otherwise the file may be another cluster's
-		o.SecretFile = c.SecretFile
+	o.SecretFile = c.authenticatingSecretFile()
+	if !signal.Ignored(syscall.SIGHUP) { // clean up if the terminal closes, but keep running under nohup
+		var stop context.CancelFunc
+		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
+		defer stop()
 	}
 	var m *backup.Manifest
 	if c.Copies {
@@ -70,6 +75,14 @@ func (c ClusterBackupCmd) Run(ctx context.Context, streams Streams) error {
 	}
 	shown.clear()
 	return reportBackup(c.Remote, streams, m, warnings, err, "has")
+}
+
+// authenticatingSecretFile returns --secret-file if it is the credential. Otherwise it may be another cluster's.
+func (r Remote) authenticatingSecretFile() string {
+	if by, _ := r.credential(); by != bySecret {
+		return ""
+	}
+	return r.SecretFile
 }
 
 func take(ctx context.Context, way *way, dir string, o backup.Options) (*backup.Manifest, error) {
@@ -136,7 +149,7 @@ func (c ClusterRestoreCmd) Run(ctx context.Context, streams Streams) error {
 	var warnings []string
 	m, err := backup.Restore(ctx, api, c.Dir, backup.Options{
 		Parallel: c.Parallel, Progress: shown.show, VerifyProgress: shown.showVerify,
-		Replication: c.Replication, SecretFile: c.BackupSecretFile,
+		Replication: c.Replication, SecretFile: c.authenticatingSecretFile(), BackupSecretFile: c.BackupSecretFile,
 		Warn: func(w string) { warnings = append(warnings, w) },
 	})
 	shown.clear()

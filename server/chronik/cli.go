@@ -99,7 +99,7 @@ func runWith(ctx context.Context, args []string, streams Streams, parsers parser
 	parser := parsers(streams)
 	kctx, err := parser.Parse(canonical(args))
 	if err != nil {
-		return complain(streams, parseFailure(err, parser.Model.Node, args, parsers))
+		return complain(streams, hideStoreURLs(parseFailure(err, parser.Model.Node, args, parsers), args))
 	}
 	strange := strangers(os.Environ(), parser.Model)
 	target := kctx.Selected().Target.Addr().Interface()
@@ -120,7 +120,7 @@ func runWith(ctx context.Context, args []string, streams Streams, parsers parser
 		}
 	}
 	unconfirmed.warn(streams.Err)
-	code = complain(streams, err)
+	code = complain(streams, hideStoreURLs(err, args))
 	if far, ok := target.(interface{ advise(error) string }); ok && err != nil {
 		if advice := far.advise(err); advice != "" {
 			fmt.Fprintln(streams.Err, advice)

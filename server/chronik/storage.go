@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/chroniklog/chronik/server/client"
@@ -105,6 +106,23 @@ func (c StorageCheckCmd) checkNodes(ctx context.Context, streams Streams) error 
 func invalidURLAsUsage(err error) error {
 	if errors.Is(err, storeurl.ErrInvalid) {
 		return usageError{err}
+	}
+	return err
+}
+
+// hideStoreURLs removes invalid S3 URLs from a usage error that repeats its arguments, because they may contain a key.
+func hideStoreURLs(err error, args []string) error {
+	if !errors.As(err, new(usageError)) {
+		return err
+	}
+	for _, arg := range args {
+		if strings.HasPrefix(arg, "-") {
+			_, arg, _ = strings.Cut(arg, "=")
+		}
+		_, invalid := storeurl.Parse(arg)
+		if invalid != nil && strings.Contains(strings.ToLower(arg), "s3:") && strings.ContainsAny(arg, "@=") {
+			err = usagef("%s", strings.ReplaceAll(err.Error(), arg, "URL"))
+		}
 	}
 	return err
 }

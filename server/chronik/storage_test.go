@@ -68,10 +68,10 @@ func TestStoreURLWithKeyIsNotRepeated(t *testing.T) {
 	const url = "s3://id:HIDDEN@backups?region=r&credentials=env"
 	for _, args := range [][]string{
 		{"storage", "check", url}, {"cluster", "backup", url}, {"cluster", "backup", url, "--verify"}, {"cluster", "restore", url},
-		{"config", "print", "--object-store", url},
+		{"config", "print", "--object-store", url}, {"storage", url}, {"cluster", "backup", "verify", url},
 	} {
 		got := chronik(t, "", args...)
-		if got.code != exitUsage || !strings.Contains(got.err, "credentials=env") || strings.Contains(got.out+got.err, "HIDDEN") {
+		if got.code != exitUsage || !strings.Contains(got.err, "URL") || strings.Contains(got.out+got.err, "HIDDEN") {
 			t.Errorf("%v: %+v", args, got)
 		}
 	}

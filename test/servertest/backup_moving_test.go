@@ -12,7 +12,6 @@ import (
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/config"
-	"github.com/chroniklog/chronik/test/long"
 )
 
 // during has something happen once, when the first batch has been read.
@@ -37,7 +36,6 @@ func large(t *testing.T, n *Node, target string, records int) {
 func TestBackupOfTrimmedLog(t *testing.T) { backUpTrimmedLog(t, TempDir(t)+"/backup") }
 
 func TestUploadOfTrimmedLog(t *testing.T) {
-	long.Only(t)
 	backUpTrimmedLog(t, "file://"+TempDir(t))
 }
 
@@ -57,10 +55,11 @@ func backUpTrimmedLog(t *testing.T, dir string) {
 		call(t, a, "DELETE /v1/topics/part/partitions/0/records?before=25", "").want(t, http.StatusNoContent)
 		call(t, a, "DELETE /v1/topics/whole/partitions/0/records?before=31", "").want(t, http.StatusNoContent)
 	})
-	o.Parallel = 1
+	var warnings []string
+	o.Parallel, o.Warn = 1, func(w string) { warnings = append(warnings, w) }
 	m, err := backup.Take(t.Context(), checked(t, a), dir, o)
-	if err != nil {
-		t.Fatal(err)
+	if err != nil || len(warnings) != 1 || !strings.HasPrefix(warnings[0], "whole/0: retention or a trim") {
+		t.Fatal(err, warnings)
 	}
 	for i, want := range []backup.Log{{Start: 25, End: 30, Records: 5}, {Start: 30, End: 30}} {
 		if l := m.Logs[i]; l.Start != want.Start || l.End != want.End || l.Records != want.Records || l.First != l.Start {

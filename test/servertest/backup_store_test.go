@@ -80,15 +80,18 @@ func TestBackupToObjectStore(t *testing.T) {
 			"allow s3:PutObject": deny,
 			"does not list all":  func(http.ResponseWriter, *http.Request, http.Handler) {},
 		} {
-			on(s, http.MethodPut, plainLog, handle)
-			if _, err := take(s.URL("b")); !strings.Contains(fmt.Sprint(err), want) || len(s.Objects()) > 0 {
-				t.Errorf("%v, and %d objects; want %q", err, len(s.Objects()), want)
+			for _, key := range []string{plainLog, "SHA256SUMS"} {
+				on(s, http.MethodPut, key, handle)
+				if _, err := take(s.URL("b")); !strings.Contains(fmt.Sprint(err), want) || len(s.Objects()) > 0 {
+					t.Errorf("%v, and %d objects; want %q", err, len(s.Objects()), want)
+				}
 			}
 		}
 		on(s, http.MethodDelete, "", deny)
 		mustTake(t, s.URL("b"))
+		mustTake(t, s.URL("b/nested"))
 		if _, err := backup.Verify(t.Context(), s.URL("b"), backupOptions()); err != nil {
-			t.Errorf("without the permission to delete: %v", err)
+			t.Errorf("without the permission to delete, and with another backup below it: %v", err)
 		}
 	})
 
@@ -161,7 +164,7 @@ func TestRestoresEncryptedSecrets(t *testing.T) {
 	parallel(t)
 	dir, n := TempDir(t), Start(t, WithSecret(t))
 	unpack(t, "testdata/storebackup-v1.tar.gz", dir)
-	o := backup.Options{SecretFile: dir + "/chronik.secret"}
+	o := backup.Options{BackupSecretFile: dir + "/chronik.secret"}
 	if _, err := backup.Restore(t.Context(), adminClient(t, n), "file://"+dir+"/backup", o); err != nil {
 		t.Fatal(err)
 	}
@@ -216,11 +219,11 @@ func TestWebhookSecretsInObjectStore(t *testing.T) {
 		"without the old file": {WithSecret(t), "", false},
 	} {
 		restored, warnings := Start(t, c.nodes), ""
-		api, o := adminClient(t, restored), backup.Options{SecretFile: wrongFile, Warn: func(w string) { warnings += w }}
+		api, o := adminClient(t, restored), backup.Options{BackupSecretFile: wrongFile, Warn: func(w string) { warnings += w }}
 		if _, err := backup.Restore(t.Context(), api, s.URL(""), o); !strings.Contains(fmt.Sprint(err), "does not decrypt") {
 			t.Fatalf("%s: with a wrong file: %v", name, err)
 		}
-		o.SecretFile = c.file
+		o.BackupSecretFile = c.file
 		if _, err := backup.Restore(t.Context(), api, s.URL(""), o); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
