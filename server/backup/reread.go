@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -9,6 +10,8 @@ import (
 )
 
 const rereadBlock = 1 << 20
+
+var errChanged = errors.New("has changed since it was verified, or was damaged in transit; run the restore again")
 
 // stableSource returns only the bytes that the first complete read of a file returned.
 //
@@ -66,7 +69,7 @@ func (f *stableFile) fill() error {
 	}
 	sum := blockSum{uint32(n), crc32.ChecksumIEEE(f.block.Bytes())}
 	if f.want != nil && f.want[len(f.seen)] != sum {
-		return fmt.Errorf("%w: %s has changed since it was verified, or was damaged in transit; run the restore again", ErrCorrupt, f.name)
+		return fmt.Errorf("%s %w", f.name, errChanged)
 	}
 	if f.seen = append(f.seen, sum); err == io.EOF {
 		f.source.mu.Lock()

@@ -59,7 +59,9 @@ func (d dirSource) list(int) (names []string, err error) {
 			return nil, err
 		}
 		for _, e := range entries {
-			names = append(names, path.Join(dir, e.Name()))
+			if dir == logsDir || e.Name() == logsDir || !e.IsDir() { // other directories may be other backups
+				names = append(names, path.Join(dir, e.Name()))
+			}
 		}
 	}
 	return names, nil

@@ -126,22 +126,25 @@ func (u *uploader) publish(ctx context.Context, m *Manifest, sums map[string]str
 	return u.seal(ctx, formatSums(sums))
 }
 
-// seal writes sumsFile. The backup is kept unless that is known to have failed.
+// seal writes sumsFile. The backup is kept unless the store has rejected that and lacks the file.
 func (u *uploader) seal(ctx context.Context, sums []byte) error {
 	u.written[sumsFile] = true
 	err := u.store.Put(ctx, sumsFile, sums)
-	if errors.Is(err, objstore.ErrUnavailable) {
-		u.sealed = true
-		return fmt.Errorf("%w; the backup may be complete: check it with --verify", err)
+	rejected := err != nil && ctx.Err() == nil && !errors.Is(err, objstore.ErrUnavailable)
+	if err != nil || ctx.Err() != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = objstore.CleanupContext(ctx)
+		defer cancel()
 	}
 	found, listErr := u.store.List(ctx, sumsFile, "", 1)
-	switch u.sealed = listErr != nil || slices.Contains(found, objstore.Object{Key: sumsFile, Size: int64(len(sums))}); {
-	case listErr != nil:
-		return fmt.Errorf("%w; the backup may be complete: check it with --verify", cmp.Or(err, listErr))
+	listed := slices.Contains(found, objstore.Object{Key: sumsFile, Size: int64(len(sums))})
+	switch u.sealed = listed || listErr != nil || !rejected; {
+	case listed:
+		return nil
 	case !u.sealed:
-		return cmp.Or(err, fmt.Errorf("%s %w", u.store, errNotListed))
+		return err
 	}
-	return nil
+	return fmt.Errorf("%w; the backup may be complete: check it with --verify", cmp.Or(err, listErr, fmt.Errorf("%s %w", u.store, errNotListed)))
 }
 
 func (u *uploader) uploadFile(ctx context.Context, name string, meter *meter) error {

@@ -84,7 +84,7 @@ func verify(ctx context.Context, src source, o Options) (*Manifest, error) {
 
 // locate adds the partition and offsets of a log to an error about a corrupt or missing file.
 func (m *Manifest) locate(l *Log, err error) error {
-	if !errors.Is(err, ErrCorrupt) && !errors.Is(err, fs.ErrNotExist) {
+	if !errors.Is(err, ErrCorrupt) && !errors.Is(err, errChanged) && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	topic := m.Cluster.Topics[slices.IndexFunc(m.Cluster.Topics, func(t client.TopicBackup) bool { return t.ID == l.TopicID })]

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -110,9 +111,12 @@ func invalidURLAsUsage(err error) error {
 	return err
 }
 
-// hideStoreURLs removes invalid S3 URLs from a usage error that repeats its arguments, because they may contain a key.
+// hideStoreURLs removes invalid store URLs from a usage error that repeats its arguments, because they may contain a key.
 func hideStoreURLs(err error, args []string) error {
-	if !errors.As(err, new(usageError)) {
+	takesURL := func(arg string) bool {
+		return slices.Contains([]string{"storage", "backup", "restore"}, arg) || strings.Contains(strings.ToLower(arg), "s3:")
+	}
+	if !errors.As(err, new(usageError)) || !slices.ContainsFunc(args, takesURL) {
 		return err
 	}
 	for _, arg := range args {
@@ -120,8 +124,8 @@ func hideStoreURLs(err error, args []string) error {
 			_, arg, _ = strings.Cut(arg, "=")
 		}
 		_, invalid := storeurl.Parse(arg)
-		if invalid != nil && strings.Contains(strings.ToLower(arg), "s3:") && strings.ContainsAny(arg, "@=") {
-			err = usagef("%s", strings.ReplaceAll(err.Error(), arg, "URL"))
+		if invalid != nil && storeurl.IsURL(arg) && strings.ContainsAny(arg, "@=") {
+			err = usagef("%s", strings.ReplaceAll(err.Error(), strings.Trim(arg, "\"' \t\r\n"), "URL"))
 		}
 	}
 	return err

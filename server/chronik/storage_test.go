@@ -69,6 +69,7 @@ func TestStoreURLWithKeyIsNotRepeated(t *testing.T) {
 	for _, args := range [][]string{
 		{"storage", "check", url}, {"cluster", "backup", url}, {"cluster", "backup", url, "--verify"}, {"cluster", "restore", url},
 		{"config", "print", "--object-store", url}, {"storage", url}, {"cluster", "backup", "verify", url},
+		{"storage", "check", "a", "http://id:HIDDEN@store.test"}, {"cluster", "backup", "a", "--parallel", `"` + url + `"`},
 	} {
 		got := chronik(t, "", args...)
 		if got.code != exitUsage || !strings.Contains(got.err, "URL") || strings.Contains(got.out+got.err, "HIDDEN") {

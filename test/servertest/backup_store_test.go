@@ -65,7 +65,8 @@ func TestBackupToObjectStore(t *testing.T) {
 			t.Errorf("a second backup: %v", err)
 		}
 		for key, data := range s.Objects() {
-			if err := errors.Join(os.MkdirAll(downloaded+"/logs", 0o700), os.WriteFile(downloaded+"/"+key, data, 0o600)); err != nil {
+			if err := errors.Join(os.MkdirAll(downloaded+"/logs", 0o700), os.MkdirAll(downloaded+"/lost+found", 0o700),
+				os.WriteFile(downloaded+"/"+key, data, 0o600)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -74,17 +75,23 @@ func TestBackupToObjectStore(t *testing.T) {
 		}
 	})
 
-	t.Run("a failure leaves nothing", func(t *testing.T) {
+	t.Run("cleanup", func(t *testing.T) {
 		s := s3test.Start(t)
-		for want, handle := range map[string]s3test.Interceptor{
-			"allow s3:PutObject": deny,
-			"does not list all":  func(http.ResponseWriter, *http.Request, http.Handler) {},
+		drop := func(http.ResponseWriter, *http.Request, http.Handler) {}
+		for _, c := range []struct {
+			key    string
+			handle s3test.Interceptor
+			want   string
+			kept   bool
+		}{
+			{plainLog, deny, "allow s3:PutObject", false},
+			{plainLog, drop, "does not list all", false},
+			{"SHA256SUMS", deny, "allow s3:PutObject", false},
+			{"SHA256SUMS", drop, "may be complete", true}, // the listing may be stale
 		} {
-			for _, key := range []string{plainLog, "SHA256SUMS"} {
-				on(s, http.MethodPut, key, handle)
-				if _, err := take(s.URL("b")); !strings.Contains(fmt.Sprint(err), want) || len(s.Objects()) > 0 {
-					t.Errorf("%v, and %d objects; want %q", err, len(s.Objects()), want)
-				}
+			on(s, http.MethodPut, c.key, c.handle)
+			if _, err := take(s.URL("a")); !strings.Contains(fmt.Sprint(err), c.want) || len(s.Objects()) > 0 != c.kept {
+				t.Errorf("%+v: %v, and %d objects", c, err, len(s.Objects()))
 			}
 		}
 		on(s, http.MethodDelete, "", deny)
@@ -116,9 +123,9 @@ func TestBackupToObjectStore(t *testing.T) {
 		s, restored := s3test.Start(t), Start(t)
 		mustTake(t, s.URL(""))
 		whole := s.Objects()[plainLog]
-		wantLocated := func(damage string) {
+		wantLocated := func(damage, want string) {
 			_, err := backup.Restore(t.Context(), checked(t, restored), s.URL(""), backupOptions())
-			if !errors.Is(err, backup.ErrCorrupt) || !strings.Contains(err.Error(), `topic "plain", partition 0, offsets 0 to 2`) {
+			if !strings.Contains(fmt.Sprint(err), want) || !strings.Contains(err.Error(), `topic "plain", partition 0, offsets 0 to 2`) {
 				t.Errorf("%s: %v", damage, err)
 			}
 		}
@@ -126,7 +133,7 @@ func TestBackupToObjectStore(t *testing.T) {
 			"missing": nil, "truncated": whole[:len(whole)-1], "changed": bytes.Replace(whole, []byte("value"), []byte("VALUE"), 1),
 		} {
 			s.Set(plainLog, data)
-			wantLocated(damage)
+			wantLocated(damage, "is corrupt")
 		}
 		s.Set(plainLog, whole)
 		var reads atomic.Int32
@@ -136,7 +143,7 @@ func TestBackupToObjectStore(t *testing.T) {
 			}
 			store.ServeHTTP(w, r)
 		})
-		wantLocated("cut to one batch after the verification")
+		wantLocated("cut to one batch after the verification", "has changed")
 		s.Set("SHA256SUMS", nil)
 		if _, err := backup.Verify(t.Context(), s.URL(""), backupOptions()); !errors.Is(err, backup.ErrUnfinished) {
 			t.Errorf("without checksums: %v", err)

@@ -5,16 +5,19 @@
 package storecheck
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/objstore"
 	"github.com/chroniklog/chronik/server/internal/route"
@@ -105,10 +108,13 @@ func (c *Checker) checkPeer(ctx context.Context, n domain.NodeInfo, req request)
 	defer cancel()
 	payload, _ := json.Marshal(req) // none of its types can fail
 	response, err := c.peers.Send(ctx, n.ID, payload)
-	if err != nil || json.Unmarshal(response, &r) != nil {
-		return Result{Node: n.ID, Error: "the node is unreachable, or runs an earlier release: see chronik cluster status"}
+	switch err = cmp.Or(err, json.Unmarshal(response, &r)); {
+	case err == nil:
+		return r
+	case strings.Contains(err.Error(), "unknown method"): // the error has no code
+		return Result{Node: n.ID, Error: "the node runs an earlier release: upgrade it"}
 	}
-	return r
+	return Result{Node: n.ID, Error: "the node is unreachable: " + strings.TrimPrefix(err.Error(), forward.ErrUnreachable.Error()+": ")}
 }
 
 // Serve executes another node's request.

@@ -62,6 +62,7 @@ func TestErrorsNameTheFixAndQuoteNothing(t *testing.T) {
 		"backups/a?credentials=env":                "begin with s3://",
 		"s3://a..b":                                "bucket name",
 		valid + "&endpoint=http://store:99999":     "65535",
+		"s3//backups":                              "begin with s3://",
 		"gs://backups":                             "s3:// or file://",
 		"file://mnt/backup":                        "three slashes",
 		"file:///mnt?HIDDEN":                       "no parameters",
@@ -74,7 +75,7 @@ func TestErrorsNameTheFixAndQuoteNothing(t *testing.T) {
 }
 
 func TestPathsAreNotURLs(t *testing.T) {
-	for _, path := range []string{"", "backups/monday", "backup-12:30", "C://backups", "./s3://x", "s3"} {
+	for _, path := range []string{"", "backups/monday", "backup-12:30", "C://backups", "./s3://x", "/a&region=eu", "s3"} {
 		if IsURL(path) {
 			t.Errorf("%q is taken for a URL", path)
 		}
