@@ -18,7 +18,7 @@ import (
 type ClusterBackupCmd struct {
 	Remote   `embed:""`
 	Dir      string `arg:"" name:"location" help:"New or empty directory, or s3:// or file:// URL, for the backup. With --verify, the backup to check."`
-	Parallel int    `name:"parallel" default:"4" help:"Number of partitions to read in parallel. Each uses 8 MiB of buffers. With a URL, allow 100 MiB of memory for each."`
+	Parallel int    `name:"parallel" default:"4" help:"Number of partitions to read in parallel. Each uses 8 MiB of buffers. With a URL, allow 128 MiB of memory for each."`
 	Copies   bool   `name:"copies" help:"After quorum loss, back up the local replicas of the nodes in --server."`
 	Verify   bool   `name:"verify" help:"Verify every file, checksum and batch of an existing backup. Does not contact a cluster."`
 }
