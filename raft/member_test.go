@@ -83,15 +83,15 @@ func testRemoveAndTransfer(t *testing.T) {
 		s := c.any().Status()
 		return !slices.Contains(s.Voters, next) && s.Leader != 0 && s.Leader != next
 	})
-	propose(t, c.nodes[c.leader()].Node, register(lead))
+	controller := c.nodes[c.leader()] // the removed node may never learn that its removal was committed
+	propose(t, controller.Node, register(lead))
 	c.nodes[next] = removed
 	c.stop(next)
 
 	// The removed node does not rejoin when it restarts with its old directory.
 	c.mustStart(next, maps.Clone(c.addrs), "")
-	other := c.any()
 	time.Sleep(200 * time.Millisecond)
-	if s := other.Status(); slices.Contains(s.Learners, next) || slices.Contains(s.Voters, next) {
+	if s := controller.Status(); slices.Contains(s.Learners, next) || slices.Contains(s.Voters, next) {
 		t.Errorf("the removed node came back: %+v", s)
 	}
 }
