@@ -30,8 +30,8 @@ type restoring struct {
 	undecrypted map[string]string
 }
 
-// Restore checks the backup in a directory or under a URL, and restores it into an empty cluster, or goes on
-// where an earlier attempt was interrupted. It returns when every partition is
+// Restore checks the backup in a directory or under a URL, and restores it into an empty cluster, or resumes
+// an interrupted restore. It returns when every partition is
 // led and every live replica is in sync. Errors are those of Verify, before
 // anything is written; ErrTooFewNodes; ErrNewer; problems of the cluster,
 // cluster_not_empty among them.
@@ -140,6 +140,10 @@ const producerGap = 1 << 32
 func (r *restoring) begin(ctx context.Context) error {
 	cluster := r.m.Cluster
 	cluster.NextProducer += producerGap
+	var err error
+	if cluster.Entries, err = r.entriesToRestore(ctx); err != nil {
+		return err
+	}
 	return again(ctx, func() error {
 		_, err := r.c.BeginRestore(ctx, r.m.ID, cluster)
 		return err

@@ -230,3 +230,28 @@ func (r *restoring) decryptSecrets(ctx context.Context) error {
 	}
 	return nil
 }
+
+// entriesToRestore omits each queue without a key that an interrupted restore has already
+// created, because that attempt may have had the key.
+func (r *restoring) entriesToRestore(ctx context.Context) ([]client.EntryBackup, error) {
+	if len(r.undecrypted) == 0 {
+		return r.m.Cluster.Entries, nil
+	}
+	var current client.ClusterBackup
+	if err := again(ctx, func() (err error) { current, err = r.c.Backup(ctx); return err }); err != nil {
+		return nil, err
+	}
+	undecryptedID := func(e client.EntryBackup) string {
+		if _, ok := r.undecrypted[e.Key]; !ok || e.Space != queueSpace {
+			return ""
+		}
+		q, _ := decodePushQueue(&e) // an unreadable queue has no id
+		return string(q.queue["id"])
+	}
+	created := map[string]bool{}
+	for _, e := range current.Entries {
+		id := undecryptedID(e)
+		created[id] = id != ""
+	}
+	return slices.DeleteFunc(slices.Clone(r.m.Cluster.Entries), func(e client.EntryBackup) bool { return created[undecryptedID(e)] }), nil
+}

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"strings"
 
 	"github.com/chroniklog/chronik/server/internal/objstore"
 	"github.com/chroniklog/chronik/server/internal/storeurl"
@@ -59,8 +60,9 @@ func (d dirSource) list(int) (names []string, err error) {
 			return nil, err
 		}
 		for _, e := range entries {
-			if dir == logsDir || e.Name() == logsDir || !e.IsDir() { // other directories may be other backups
-				names = append(names, path.Join(dir, e.Name()))
+			name := path.Join(dir, e.Name())
+			if ext := path.Ext(name); !e.IsDir() || name == logsDir || ext == ".log" || ext == ".state" { // other directories may be other backups
+				names = append(names, name)
 			}
 		}
 	}
@@ -81,12 +83,20 @@ func (s storeSource) open(name string) (io.ReadCloser, error) { return s.store.G
 // list omits what else is below the prefix, which may be other backups.
 func (s storeSource) list(limit int) (names []string, err error) {
 	for _, prefix := range []string{logsDir + "/", manifestFile, claimPrefix} {
-		objects, err := s.store.List(s.ctx, prefix, "", limit)
-		if err != nil {
-			return nil, err
-		}
-		for _, o := range objects {
-			names = append(names, o.Key)
+		for after := ""; len(names) < limit; {
+			objects, err := s.store.List(s.ctx, prefix, after, limit)
+			if err != nil {
+				return nil, err
+			}
+			for _, o := range objects {
+				if !strings.Contains(strings.TrimPrefix(o.Key, prefix), "/") {
+					names = append(names, o.Key)
+				}
+			}
+			if len(objects) < limit || objects[limit-1].Key <= after { // the store may ignore start-after
+				break
+			}
+			after = objects[limit-1].Key
 		}
 	}
 	return names, nil

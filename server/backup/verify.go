@@ -23,7 +23,7 @@ import (
 // maxBatch bounds a batch in a backup: larger than any that a node takes.
 const maxBatch = 64 << 20
 
-// Verify checks a backup in a directory or under a URL, without a cluster: it has exactly the
+// Verify checks a backup in a directory or under a URL, without a cluster: it has all of the
 // manifest's files, each matches its checksum, and each log matches the manifest. Errors:
 // ErrForeign, ErrUnfinished, ErrNewer, ErrCorrupt.
 func Verify(ctx context.Context, dir string, o Options) (*Manifest, error) {

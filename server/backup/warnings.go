@@ -86,7 +86,7 @@ func (r *restoring) warnQueues() {
 		}
 		r.warnf("queue %q is paused, so that a trial restore does not call its endpoint; resume it with: %s --resume", e.Key, alter)
 		if fingerprint, ok := r.undecrypted[e.Key]; ok {
-			r.warnf("queue %q: its webhook secret and authorization were not restored, because they are encrypted with the secret "+
+			r.warnf("queue %q: its webhook secret and authorization were not restored by this run, because they are encrypted with the secret "+
 				"file that has the CA %.64q; set them with %s before you resume it, or restore into a new cluster with "+
 				"--backup-secret-file", e.Key, fingerprint, alter)
 		} else if q.Settings.Push.Secret == "" {

@@ -2,6 +2,7 @@ package servertest
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -97,6 +98,9 @@ func TestBackupToObjectStore(t *testing.T) {
 		on(s, http.MethodDelete, "", deny)
 		mustTake(t, s.URL("b"))
 		mustTake(t, s.URL("b/nested"))
+		for i := range 1100 { // more than one listing returns, and before the logs
+			s.Set(fmt.Sprint("b/logs/0/", i), []byte("x"))
+		}
 		if _, err := backup.Verify(t.Context(), s.URL("b"), backupOptions()); err != nil {
 			t.Errorf("without the permission to delete, and with another backup below it: %v", err)
 		}
@@ -196,8 +200,11 @@ func TestWebhookSecretsInObjectStore(t *testing.T) {
 	call(t, n, "PATCH /v1/queues/hook", `{"push":{"rotate_secret":true}}`, jsonType).want(t, http.StatusOK)
 	original, _ := n.Node().Queues().Lookup("hook")
 	want := original.Settings.Push
-	if _, err := backup.Take(t.Context(), adminClient(t, n), s.URL(""), backupOptions()); err != nil {
-		t.Fatal(err)
+	var uploaded atomic.Int64
+	o := backupOptions()
+	o.UploadProgress = func(p backup.Progress) { uploaded.Store(p.Bytes) }
+	if _, err := backup.Take(t.Context(), adminClient(t, n), s.URL(""), o); err != nil || uploaded.Load() == 0 {
+		t.Fatal(err, uploaded.Load())
 	}
 	var stored backup.Manifest
 	if err := json.Unmarshal(s.Objects()["manifest.json"], &stored); err != nil || stored.Queues() != 1 {
@@ -211,6 +218,22 @@ func TestWebhookSecretsInObjectStore(t *testing.T) {
 		}
 	}
 	call(t, n, "GET /v1/cluster/backup/keys?backup_id="+stored.ID, "", "Authorization: "+n.Login("bob")).want(t, http.StatusForbidden)
+
+	resumed := Start(t, WithSecret(t))
+	admin := adminClient(t, resumed)
+	interrupted, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	var verifying atomic.Bool
+	first := during(backup.Options{BackupSecretFile: secretFile, VerifyProgress: func(backup.Progress) { verifying.Store(true) }}, interrupt)
+	if _, err := backup.Restore(interrupted, admin, s.URL(""), first); err == nil || !verifying.Load() {
+		t.Fatalf("an interrupted restore: %v; its verification reported progress: %v", err, verifying.Load())
+	}
+	if _, err := backup.Restore(t.Context(), admin, s.URL(""), backupOptions()); err != nil {
+		t.Fatal(err)
+	}
+	if q, _ := resumed.Node().Queues().Lookup("hook"); *q.Settings.Push != *want {
+		t.Errorf("resumed without the key: %+v", q.Settings.Push)
+	}
 
 	wrongFile := filepath.Join(t.TempDir(), "wrong.secret")
 	if err := secret.New(wrongFile, stored.Began); err != nil {

@@ -60,7 +60,7 @@ const (
 )
 
 var (
-	urlLike    = regexp.MustCompile(`(?i)^([a-z][a-z0-9+.-]+://|(s3|file)(:|//)|[^/.].*[?&](credentials|endpoint|region)=)`)
+	urlLike    = regexp.MustCompile(`(?i)^([a-z][a-z0-9+.-]+://|s3:|file:/|(s3|file)//|[^/.].*[?&](credentials|endpoint|region)=)`)
 	bucketName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{1,61}[a-z0-9]$`)
 	regionName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 )

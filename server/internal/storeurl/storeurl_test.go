@@ -75,7 +75,7 @@ func TestErrorsNameTheFixAndQuoteNothing(t *testing.T) {
 }
 
 func TestPathsAreNotURLs(t *testing.T) {
-	for _, path := range []string{"", "backups/monday", "backup-12:30", "C://backups", "./s3://x", "/a&region=eu", "s3"} {
+	for _, path := range []string{"", "backups/monday", "backup-12:30", "C://backups", "./s3://x", "file:monday", "/a&region=eu", "s3"} {
 		if IsURL(path) {
 			t.Errorf("%q is taken for a URL", path)
 		}
