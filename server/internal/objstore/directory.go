@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 // directory is the backend of file URLs. Each object is a file that only its owner can read.
@@ -23,12 +24,15 @@ func (d directory) path(key string) (string, error) {
 	return filepath.Join(string(d), local), err
 }
 
-func (d directory) put(r *request, key string, data []byte) error {
+func (d directory) put(r *request, key string, parts [][]byte) error {
 	f, err := d.beginMultipart(r, key)
 	if err != nil {
 		return err
 	}
-	if err = f.addPart(r, data); err == nil {
+	for ; err == nil && len(parts) > 0; parts = parts[1:] {
+		err = f.addPart(r, parts[0])
+	}
+	if err == nil {
 		err = f.complete(r)
 	}
 	if err != nil {
@@ -74,7 +78,7 @@ func (d directory) list(r *request, prefix, after string, limit int) (objects []
 			switch isDir := strings.HasSuffix(key, "/"); {
 			case r.Err() != nil:
 				return r.Err()
-			case isDir && (strings.HasPrefix(key, prefix) || strings.HasPrefix(prefix, key)):
+			case isDir && strings.HasPrefix(key, prefix) && (key > after || strings.HasPrefix(after, key)):
 				err = walk(key)
 			case !isDir && strings.HasPrefix(key, prefix) && key > after:
 				info, err := os.Lstat(filepath.Join(string(d), key))
@@ -87,14 +91,14 @@ func (d directory) list(r *request, prefix, after string, limit int) (objects []
 		}
 		return err
 	}
-	err = walk("")
+	err = walk(prefix[:strings.LastIndex(prefix, "/")+1])
 	return objects, err
 }
 
 // children returns the keys in a directory. Subdirectories end with a slash, which gives them S3's order.
 func (d directory) children(dir string) (keys []string, err error) {
 	entries, err := os.ReadDir(filepath.Join(string(d), dir))
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) || dir != "" && errors.Is(err, syscall.ENOTDIR) {
 		return nil, nil
 	}
 	for _, e := range entries {
@@ -119,22 +123,29 @@ func (d directory) delete(_ *request, key string) error {
 	if err != nil {
 		return err
 	}
-	return SyncDir(filepath.Dir(path))
+	dir := filepath.Dir(path)
+	for depth := strings.Count(key, "/"); depth > 0 && syscall.Rmdir(dir) == nil; depth-- { // only an empty one
+		dir = filepath.Dir(dir)
+	}
+	return SyncDir(dir)
 }
 
 func (d directory) beginMultipart(_ *request, key string) (multipart, error) {
 	path, err := d.path(key)
-	if err == nil {
-		err = createDir(filepath.Dir(path))
-	}
 	if err != nil {
 		return nil, err
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), tempPrefix)
-	if err != nil {
-		return nil, err
+	for attempt := 1; ; attempt++ { // a concurrent delete may remove the directory while it is empty
+		var f *os.File
+		if err = createDir(filepath.Dir(path)); err == nil {
+			f, err = os.CreateTemp(filepath.Dir(path), tempPrefix)
+		}
+		if err == nil {
+			return tempFile{f, path}, nil
+		} else if !errors.Is(err, fs.ErrNotExist) || attempt == 10 {
+			return nil, err
+		}
 	}
-	return tempFile{f, path}, nil
 }
 
 func (directory) close() {}
@@ -148,6 +159,9 @@ type tempFile struct {
 
 func (t tempFile) addPart(r *request, data []byte) error {
 	r.idle.Stop()
+	if err := r.throttle(len(data)); err != nil {
+		return err
+	}
 	_, err := t.file.Write(data)
 	return err
 }

@@ -21,6 +21,18 @@ func (s *Store) GetRange(ctx context.Context, key string, offset, length int64) 
 	return d, nil
 }
 
+// ReadRange is GetRange into memory.
+func (s *Store) ReadRange(ctx context.Context, key string, offset, length int64) ([]byte, error) {
+	body, err := s.GetRange(ctx, key, offset, length)
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	data := make([]byte, length)
+	_, err = io.ReadFull(body, data)
+	return data, err
+}
+
 type download struct {
 	ctx          context.Context
 	store        *Store
@@ -33,7 +45,7 @@ type download struct {
 
 func (d *download) open() error {
 	r := newRequest(d.ctx)
-	body, length, err := d.store.backend.get(r, d.key, d.offset, d.left)
+	body, length, err := d.store.backend.get(r, d.store.dir+d.key, d.offset, d.left)
 	if err != nil {
 		defer r.end()
 		return r.explain(err)

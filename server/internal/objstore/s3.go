@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -65,18 +67,28 @@ func (b *bucket) RoundTrip(req *http.Request) (*http.Response, error) {
 
 func (b *bucket) close() { b.transport.CloseIdleConnections() }
 
-func (b *bucket) put(r *request, key string, data []byte) error {
-	body := &requestBody{request: r, data: data}
+func (b *bucket) put(r *request, key string, parts [][]byte) error {
+	body := &requestBody{request: r, data: slices.Clone(parts)}
 	defer body.release()
-	_, err := b.client.PutObject(r, b.url.Bucket, b.url.Prefix+key, body, int64(len(data)), contentMD5(data), "",
+	_, err := b.client.PutObject(r, b.url.Bucket, b.url.Prefix+key, body, totalBytes(parts), contentMD5(parts...), "",
 		minio.PutObjectOptions{DisableContentSha256: true})
 	return b.explain(err, "s3:PutObject")
 }
 
 // contentMD5 lets the store reject a damaged upload. It is the one checksum that all stores support.
-func contentMD5(data []byte) string {
-	sum := md5.Sum(data)
-	return base64.StdEncoding.EncodeToString(sum[:])
+func contentMD5(parts ...[]byte) string {
+	sum := md5.New()
+	for _, part := range parts {
+		sum.Write(part)
+	}
+	return base64.StdEncoding.EncodeToString(sum.Sum(nil))
+}
+
+func totalBytes(parts [][]byte) (n int64) {
+	for _, part := range parts {
+		n += int64(len(part))
+	}
+	return n
 }
 
 // requestBody reports progress. The transport may still read it after the response, so it is
@@ -84,19 +96,18 @@ func contentMD5(data []byte) string {
 type requestBody struct {
 	request *request
 	mu      sync.Mutex
-	data    []byte
+	data    net.Buffers
 }
 
 func (b *requestBody) Read(p []byte) (int, error) {
 	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(b.data) == 0 {
-		return 0, io.EOF
+	n, err := b.data.Read(p)
+	b.mu.Unlock()
+	if n == 0 {
+		return 0, err
 	}
-	b.request.progress()
-	n := copy(p, b.data)
-	b.data = b.data[n:]
-	return n, nil
+	defer b.request.progress()
+	return n, b.request.throttle(n)
 }
 
 func (b *requestBody) release() {
@@ -163,7 +174,7 @@ type multipartUpload struct {
 func (m *multipartUpload) key() string { return m.url.Prefix + m.object.Key }
 
 func (m *multipartUpload) addPart(r *request, data []byte) error {
-	body, number := &requestBody{request: r, data: data}, len(m.parts)+1
+	body, number := &requestBody{request: r, data: net.Buffers{data}}, len(m.parts)+1
 	defer body.release()
 	part, err := m.client.PutObjectPart(r, m.url.Bucket, m.key(), m.id, number, body, int64(len(data)),
 		minio.PutObjectPartOptions{Md5Base64: contentMD5(data), DisableContentSha256: true})

@@ -20,7 +20,7 @@ import (
 func putOnce(t *testing.T, s *Store) error {
 	r := newRequest(t.Context())
 	defer r.end()
-	return s.backend.put(r, "key", []byte("data"))
+	return s.backend.put(r, "key", [][]byte{[]byte("data")})
 }
 
 func TestErrorsNameTheFixWithoutCredentials(t *testing.T) {

@@ -15,8 +15,11 @@ import (
 	"io"
 	"io/fs"
 	"math/rand/v2"
+	"strings"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/time/rate"
 
 	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/internal/storeurl"
@@ -33,7 +36,7 @@ type Object struct {
 
 // backend makes one attempt per call. Long calls report their progress to the request.
 type backend interface {
-	put(r *request, key string, data []byte) error
+	put(r *request, key string, parts [][]byte) error
 	// get also returns the length of the body. A negative length selects the rest of the object.
 	get(r *request, key string, offset, length int64) (io.ReadCloser, int64, error)
 	list(r *request, prefix, after string, limit int) ([]Object, error)
@@ -59,6 +62,9 @@ const (
 
 	minBackoff = 20 * time.Millisecond
 	maxBackoff = 5 * time.Second
+
+	// walkKeys is several pages, because each listing of a directory reads all of its names.
+	walkKeys = 20 * maxPageKeys
 )
 
 // Store is safe for concurrent use.
@@ -66,7 +72,8 @@ type Store struct {
 	url       storeurl.URL
 	backend   backend
 	partBytes int
-	reached   atomic.Bool
+	reached   *atomic.Bool
+	dir       string // below the URL's prefix; empty, or ends with a slash
 }
 
 // Open validates the URL and reads static credentials. It makes no request.
@@ -75,7 +82,7 @@ func Open(url string) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{url: u, partBytes: partBytes}
+	s := &Store{url: u, partBytes: partBytes, reached: new(atomic.Bool)}
 	if u.Dir != "" {
 		s.backend = directory(u.Dir)
 	} else if s.backend, err = openBucket(u); err != nil {
@@ -88,16 +95,23 @@ func Open(url string) (*Store, error) {
 func (s *Store) Close() { s.backend.close() }
 
 // String returns the store's URL without parameters.
-func (s *Store) String() string { return s.url.String() }
+func (s *Store) String() string { return s.url.String() + strings.TrimSuffix("/"+s.dir, "/") }
 
-// Put writes an object in one request.
-func (s *Store) Put(ctx context.Context, key string, data []byte) error {
-	return s.wrap("write", key, s.create(ctx, func(r *request) error { return s.backend.put(r, key, data) }))
+// Sub returns the store of a directory in s. They share their connections.
+func (s *Store) Sub(dir string) *Store {
+	sub := *s
+	sub.dir += dir + "/"
+	return &sub
+}
+
+// Put writes the concatenated parts as an object, in one request.
+func (s *Store) Put(ctx context.Context, key string, parts ...[]byte) error {
+	return s.wrap("write", key, s.create(ctx, func(r *request) error { return s.backend.put(r, s.dir+key, parts) }))
 }
 
 // Delete succeeds even if the object does not exist.
 func (s *Store) Delete(ctx context.Context, key string) error {
-	err := s.do(ctx, func(r *request) error { return s.backend.delete(r, key) })
+	err := s.do(ctx, func(r *request) error { return s.backend.delete(r, s.dir+key) })
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -106,11 +120,39 @@ func (s *Store) Delete(ctx context.Context, key string) error {
 
 // List returns the first limit objects whose keys begin with prefix and sort after the given key.
 func (s *Store) List(ctx context.Context, prefix, after string, limit int) (objects []Object, err error) {
+	if after != "" {
+		after = s.dir + after
+	}
 	err = s.do(ctx, func(r *request) (err error) {
-		objects, err = s.backend.list(r, prefix, after, limit)
+		objects, err = s.backend.list(r, s.dir+prefix, after, limit)
 		return err
 	})
+	for i := range objects {
+		objects[i].Key = strings.TrimPrefix(objects[i].Key, s.dir)
+	}
 	return objects, s.wrap("list", prefix, err)
+}
+
+// Walk is List without a limit. It stops at the first error of visit, and returns that.
+func (s *Store) Walk(ctx context.Context, prefix, after string, visit func(Object) error) error {
+	for {
+		objects, err := s.List(ctx, prefix, after, walkKeys)
+		if err != nil {
+			return err
+		}
+		for _, o := range objects {
+			if o.Key <= after {
+				return s.wrap("list", prefix, errors.New("the listing is not sorted: test the store with chronik storage check"))
+			}
+			if err := visit(o); err != nil {
+				return err
+			}
+			after = o.Key
+		}
+		if len(objects) < walkKeys {
+			return nil
+		}
+	}
 }
 
 func (s *Store) wrap(op, key string, err error) error {
@@ -182,13 +224,14 @@ var errIdle = fmt.Errorf("%w: the request timed out; check the endpoint and the 
 // so a slow transfer succeeds and a stalled one does not.
 type request struct {
 	context.Context
-	cancel context.CancelCauseFunc
-	idle   *time.Timer
+	cancel    context.CancelCauseFunc
+	idle      *time.Timer
+	bandwidth *rate.Limiter // nil if uploads are not limited
 }
 
 func newRequest(ctx context.Context) *request {
 	ctx, cancel := context.WithCancelCause(ctx)
-	return &request{ctx, cancel, time.AfterFunc(idleTimeout, func() { cancel(errIdle) })}
+	return &request{Context: ctx, cancel: cancel, idle: time.AfterFunc(idleTimeout, func() { cancel(errIdle) })}
 }
 
 func (r *request) progress() { r.idle.Reset(idleTimeout) }

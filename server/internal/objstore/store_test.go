@@ -196,7 +196,7 @@ func TestTimeouts(t *testing.T) {
 		}, 5 * idleTimeout, nil},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s, began := &Store{}, time.Now()
+			s, began := &Store{reached: new(atomic.Bool)}, time.Now()
 			s.reached.Store(c.reached)
 			if err := s.do(t.Context(), c.call); !errors.Is(err, c.want) || time.Since(began).Round(time.Second) != c.took {
 				t.Errorf("%s: %v after %v", name, err, time.Since(began))
@@ -209,7 +209,7 @@ func TestCanceledWriteMayFinish(t *testing.T) {
 	for takes, want := range map[time.Duration]error{createGrace / 2: nil, 2 * createGrace: context.Canceled} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
-			err := new(Store).create(ctx, func(r *request) error {
+			err := (&Store{reached: new(atomic.Bool)}).create(ctx, func(r *request) error {
 				cancel()
 				time.Sleep(takes)
 				return r.Err()

@@ -86,7 +86,7 @@ func (u *Upload) begin() error {
 		return nil
 	}
 	return u.store.create(u.ctx, func(r *request) (err error) {
-		u.multipart, err = u.store.backend.beginMultipart(r, u.key)
+		u.multipart, err = u.store.backend.beginMultipart(r, u.store.dir+u.key)
 		return err
 	})
 }
