@@ -100,6 +100,9 @@ func (l *Log) planCompaction(now int64) *compaction {
 		l: l, cfg: l.cfg, now: now, gen: l.gen, start: l.start.Load(), end: l.end.Load(), hw: min(l.hw.Load(), l.stable.Load()),
 		from: max(l.cleaned, l.start.Load()), purge: l.purgeLimit.Load(), sparedSeg: l.sparedSeg,
 	}
+	if l.purgePauses.Load() > 0 {
+		c.purge = 0
+	}
 	young := now - l.cfg.MinCompactionLag.Milliseconds()
 	var clean, dirty int64
 	overdue := false

@@ -22,7 +22,8 @@ type Log struct {
 	hw, stable          atomic.Int64
 	purged, localPurged atomic.Int64
 	// purgeLimit is the offset from which compaction must keep tombstones and transaction markers; see LimitPurge.
-	purgeLimit atomic.Int64
+	purgeLimit  atomic.Int64
+	purgePauses atomic.Int32 // see PausePurge
 
 	// io serializes changes to the log's files: by the background writer, direct writes,
 	// truncation, retention and compaction. It is taken before mu.

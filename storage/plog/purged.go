@@ -27,6 +27,12 @@ func (l *Log) LocalPurgedOffset() int64 { return l.localPurged.Load() }
 // follower has yet to replicate them. It applies from the next pass on and is not persisted.
 func (l *Log) LimitPurge(offset int64) { l.purgeLimit.Store(offset) }
 
+// PausePurge makes compaction keep all tombstones and markers, from its next pass until resume is called.
+func (l *Log) PausePurge() (resume func()) {
+	l.purgePauses.Add(1)
+	return func() { l.purgePauses.Add(-1) }
+}
+
 // PersistPurgedOffsets sets whether checkpoints record each log's PurgedOffset, which needs checkpoint
 // version 4. If they do not, recovery estimates the offset as the end of the last segment with offset
 // gaps. The setting starts as true if Open found a checkpoint of version 4, and as false otherwise.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/chroniklog/chronik/storage/record"
@@ -233,6 +234,28 @@ func (l *Log) Size() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.size()
+}
+
+// SizeBetween estimates the bytes of the offsets [from, to) without reading them. It assumes
+// that the records of a segment have equal sizes.
+func (l *Log) SizeBetween(from, to int64) (size int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	written := l.start.Load()
+	from = max(from, written)
+	add := func(base, next, bytes int64) {
+		if n := min(to, next) - max(from, base); n > 0 {
+			size += int64(float64(bytes) * float64(n) / float64(next-base))
+		}
+	}
+	for _, s := range slices.Backward(l.segs) {
+		if written = max(written, s.End.Next); s.End.Next <= from {
+			break
+		}
+		add(s.Base, s.End.Next, s.End.Pos)
+	}
+	add(written, l.end.Load(), l.pending)
+	return size
 }
 
 func (l *Log) size() int64 {

@@ -197,11 +197,16 @@ type content struct {
 	last       map[string]int64 // offset of each key's last record
 }
 
-func (w *world) read(p int32, log *plog.Log, start int64) (c content, err error) {
-	c = content{start: start, end: log.EndOffset(), stored: map[int64]string{}, times: map[string]int{}, last: map[string]int64{}}
-	if c.batches, err = readAll(log, start); err != nil {
-		return c, err
+func (w *world) read(p int32, log *plog.Log, start int64) (content, error) {
+	batches, err := readAll(log, start)
+	if err != nil {
+		return content{}, err
 	}
+	return w.decode(p, batches, start, log.EndOffset())
+}
+
+func (w *world) decode(p int32, batches []byte, start, end int64) (c content, err error) {
+	c = content{batches: batches, start: start, end: end, stored: map[int64]string{}, times: map[string]int{}, last: map[string]int64{}}
 	next := start
 	err = eachRecord(c.batches, func(rec *record.Record, control bool) {
 		if rec.Offset < start {

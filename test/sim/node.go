@@ -187,6 +187,9 @@ func (n *node) start() {
 	n.every(60*time.Millisecond, n.writeBehind)
 	n.every(pick(n.w, n.w.profile.maintenance...), n.maintain)
 	n.after(0, n.register)
+	if n.w.o.Observer != nil {
+		n.every(300*time.Millisecond, n.observe)
+	}
 	if n.w.o.Transactors > 0 {
 		n.every(500*time.Millisecond, n.orphans)
 	}

@@ -25,6 +25,8 @@ type Options struct {
 	Mutation Mutation
 	// Trace is told every event; nil: nobody.
 	Trace io.Writer
+	// Observer is optional.
+	Observer Observer
 }
 
 func (o *Options) setDefaults() {

@@ -1,0 +1,59 @@
+// Package logobject defines the objects that hold a partition's records in an object store. It
+// is pure. FORMAT.md gives the layout.
+//
+// Objects are immutable and form chains: a key has the checksum of the chain before the object,
+// and the checksum after it. So one Link identifies all the batches up to an offset, and a
+// listing is enough to find their objects. Uploads of a deposed leader, records that an unclean
+// election discarded, and other copies of a compacted log are different chains, which cannot mix.
+package logobject
+
+import (
+	"fmt"
+	"hash/crc32"
+	"strconv"
+	"strings"
+)
+
+// Root is the directory of all log objects of a cluster.
+const Root = "logs/"
+
+// Dir returns the directory of a partition's objects. topicID is a UUID.
+func Dir(topicID string, partition int32) string {
+	return fmt.Sprintf("%s%s/%06d/", Root, topicID, partition)
+}
+
+// Link identifies the end of a chain.
+type Link struct {
+	Next int64  `json:"next"` // the offset after its last batch
+	Sum  uint32 `json:"sum"`  // of all its batches
+}
+
+// Sum continues the checksum of a chain. Unlike the CRC of a batch, it covers offsets and epochs.
+func Sum(sum uint32, batches []byte) uint32 { return crc32.Update(sum, crc32.IEEETable, batches) }
+
+// Key describes an object. The zero Key stands for an empty chain.
+type Key struct {
+	Link
+	First     int64
+	ParentSum uint32 // Sum of the chain that ends at First; 0 in a chain's first object
+	Epoch     int32  // the leader epoch of the last batch
+	// MaxTimestamp and Bytes are those of the whole chain up to Next.
+	MaxTimestamp, Bytes int64
+}
+
+func (k Key) parent() Link { return Link{k.First, k.ParentSum} }
+
+// String returns the object's name within Dir. Names sort by Next.
+func (k Key) String() string {
+	return fmt.Sprintf("%019d-%019d-%010d-%019d-%019d-%010d-%010d", k.Next, k.First, k.Epoch, k.MaxTimestamp, k.Bytes, k.ParentSum, k.Sum)
+}
+
+// ParseKey accepts only what Key.String returns.
+func ParseKey(name string) (k Key, ok bool) {
+	var n [7]int64
+	for i, field := range strings.SplitN(name, "-", len(n)) {
+		n[i], _ = strconv.ParseInt(field, 10, 64) // the comparison below rejects it
+	}
+	k = Key{Link{n[0], uint32(n[6])}, n[1], uint32(n[5]), int32(n[2]), n[3], n[4]}
+	return k, k.First < k.Next && k.String() == name
+}

@@ -1,0 +1,104 @@
+package logobject
+
+import (
+	"fmt"
+	"math"
+	"slices"
+)
+
+// Ref selects the records of a chain from Start on.
+type Ref struct {
+	Head  Link  `json:"head"`
+	Start int64 `json:"start"`
+}
+
+// Empty reports whether r needs no object.
+func (r Ref) Empty() bool { return r.Head.Next <= r.Start }
+
+// Listing has the objects of one partition.
+type Listing struct {
+	keys []Key
+	// longest has the object that leads furthest back from each link. A retried upload may
+	// have split the same batches differently, so several objects can end at one link.
+	longest map[Link]reach
+}
+
+type reach struct {
+	index int   // in keys
+	first int64 // of the oldest object that it leads to
+}
+
+// NewListing indexes keys, which must be in the order of their names.
+func NewListing(keys []Key) *Listing {
+	l := &Listing{keys: keys, longest: make(map[Link]reach, len(keys))}
+	for i, k := range keys {
+		if first := l.First(k.parent()); first < l.First(k.Link) {
+			l.longest[k.Link] = reach{i, first}
+		}
+	}
+	return l
+}
+
+// First returns the offset from which the chain that ends at head is complete.
+func (l *Listing) First(head Link) int64 {
+	if r, ok := l.longest[head]; ok {
+		return r.first
+	}
+	return head.Next
+}
+
+// Check returns an error that names the missing offsets unless r can be read.
+func (l *Listing) Check(r Ref) error {
+	to := l.First(r.Head)
+	if to <= r.Start {
+		return nil
+	}
+	from := r.Start
+	for _, k := range l.keys {
+		if k.Next < to {
+			from = max(from, k.Next)
+		}
+	}
+	return fmt.Errorf("the object with offsets %d to %d is missing", from, to-1)
+}
+
+// Resolve returns the objects of r in offset order, or the error of Check.
+func (l *Listing) Resolve(r Ref) (chain []Key, err error) {
+	if err := l.Check(r); err != nil {
+		return nil, err
+	}
+	for at := r.Head; at.Next > r.Start; {
+		k := l.keys[l.longest[at].index]
+		chain, at = append(chain, k), k.parent()
+	}
+	slices.Reverse(chain)
+	return chain, nil
+}
+
+// Unused returns the objects that no ref needs.
+//
+// A listing may be incomplete, and the objects before a gap would then look unused. So all objects
+// between a ref's start and a gap in its chain are kept.
+func (l *Listing) Unused(refs []Ref) (unused []Key) {
+	needed := map[Link]int64{} // from which offset on
+	need := func(link Link, start int64) {
+		if known, ok := needed[link]; link.Next > start && (!ok || start < known) {
+			needed[link] = start
+		}
+	}
+	gapFrom, gapTo := int64(math.MaxInt64), int64(0)
+	for _, r := range refs {
+		need(r.Head, r.Start)
+		if first := l.First(r.Head); first > r.Start {
+			gapFrom, gapTo = min(gapFrom, r.Start), max(gapTo, first)
+		}
+	}
+	for _, k := range slices.Backward(l.keys) {
+		if start, ok := needed[k.Link]; ok {
+			need(k.parent(), start)
+		} else if k.Next <= gapFrom || k.Next > gapTo {
+			unused = append(unused, k)
+		}
+	}
+	return unused
+}

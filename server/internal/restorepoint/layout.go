@@ -1,0 +1,161 @@
+// Package restorepoint lists, reads and writes the restore points in a cluster's directory of an
+// object store. Package backup creates and restores their content, and package continuous
+// schedules them. ../logobject/FORMAT.md gives the layout.
+package restorepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/chroniklog/chronik/server/internal/logobject"
+	"github.com/chroniklog/chronik/server/internal/objstore"
+)
+
+const (
+	formatKey  = "FORMAT"
+	formatText = "chronik tier 1\n"
+
+	pointDir    = "points/"
+	pointSuffix = ".json.gz"
+	// DataDir has one object for each point, named by its ID.
+	DataDir = "point-data/"
+
+	// TimeLayout shows a point's time exactly, so that it can be given to --at.
+	TimeLayout = "2006-01-02T15:04:05.000Z"
+	keyLayout  = "20060102T150405.000Z"
+
+	// maxDirectories limits the search for clusters below a prefix.
+	maxDirectories = 10_000
+)
+
+// ErrNoFormat means that no controller has initialized the directory.
+var ErrNoFormat = errors.New("the cluster's FORMAT object is missing: give all nodes the same --object-store; " +
+	"a directory must be on a shared file system")
+
+// WriteFormat initializes a cluster's directory.
+func WriteFormat(ctx context.Context, store *objstore.Store) error {
+	return store.Put(ctx, formatKey, []byte(formatText))
+}
+
+// CheckFormat returns nil if this release can use a cluster's directory.
+func CheckFormat(ctx context.Context, store *objstore.Store) error {
+	body, err := store.Get(ctx, formatKey)
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s: %w", store, ErrNoFormat)
+	} else if err != nil {
+		return err
+	}
+	defer body.Close()
+	text, err := io.ReadAll(io.LimitReader(body, 64))
+	if err == nil && strings.TrimSpace(string(text)) != strings.TrimSpace(formatText) {
+		err = fmt.Errorf("%s/%s is %q, but this release reads %q: upgrade it, or delete the object if it is damaged", store, formatKey, text, formatText)
+	}
+	return err
+}
+
+// ID names a restore point. Numbers have no gaps and give the order, because clocks can be wrong.
+type ID struct {
+	Number int64     `json:"number"`
+	Time   time.Time `json:"time"` // in UTC and whole milliseconds; the point has nothing from later
+}
+
+func (id ID) String() string { return fmt.Sprintf("%010d-%s", id.Number, id.Time.Format(keyLayout)) }
+
+// Key names the object with the Point. It is written last and deleted first.
+func (id ID) Key() string { return pointDir + id.String() + pointSuffix }
+
+// DataKey names the object with the point's files.
+func (id ID) DataKey() string { return DataDir + id.String() }
+
+// ParseID accepts only what ID.String returns.
+func ParseID(name string) (id ID, ok bool) {
+	number, at, _ := strings.Cut(name, "-")
+	id.Number, _ = strconv.ParseInt(number, 10, 64) // the comparison below rejects it
+	id.Time, _ = time.Parse(keyLayout, at)
+	return id, id.String() == name
+}
+
+// Lister is implemented by *objstore.Store.
+type Lister interface {
+	Walk(ctx context.Context, prefix, after string, visit func(objstore.Object) error) error
+}
+
+// List returns a cluster's points, the oldest first.
+func List(ctx context.Context, store Lister) (ids []ID, err error) {
+	err = store.Walk(ctx, pointDir, "", func(o objstore.Object) error {
+		if id, _ := ParseID(strings.TrimSuffix(strings.TrimPrefix(o.Key, pointDir), pointSuffix)); id.Key() == o.Key {
+			ids = append(ids, id)
+		}
+		return nil
+	})
+	return ids, err
+}
+
+// ListLog returns the objects in a logobject.Dir and their sizes.
+func ListLog(ctx context.Context, store Lister, dir string) (keys []logobject.Key, sizes map[logobject.Key]int64, err error) {
+	sizes = map[logobject.Key]int64{}
+	err = store.Walk(ctx, dir, "", func(o objstore.Object) error {
+		if k, ok := logobject.ParseKey(strings.TrimPrefix(o.Key, dir)); ok {
+			keys, sizes[k] = append(keys, k), o.Size
+		}
+		return nil
+	})
+	return keys, sizes, err
+}
+
+// Cluster is the directory of a cluster that has restore points.
+type Cluster struct {
+	ID     string // empty if the URL names the directory itself
+	Store  *objstore.Store
+	Points []ID
+}
+
+// Clusters finds the clusters below a store's prefix, or only the given one.
+func Clusters(ctx context.Context, store *objstore.Store, only string) (found []Cluster, err error) {
+	add := func(id string, dir *objstore.Store) error {
+		points, err := List(ctx, dir)
+		if len(points) > 0 {
+			found = append(found, Cluster{id, dir, points})
+		}
+		return err
+	}
+	if only != "" {
+		id, err := uuid.Parse(strings.TrimSpace(only))
+		if err != nil {
+			return nil, errors.New("--cluster is not a cluster id: copy one from chronik storage points URL")
+		}
+		if !strings.HasSuffix(store.String(), "/"+id.String()) {
+			store = store.Sub(id.String())
+		}
+		err = add(id.String(), store)
+		return found, err
+	}
+	if err := add("", store); err != nil || len(found) > 0 {
+		return found, err
+	}
+	after := ""
+	for range maxDirectories {
+		next, err := store.List(ctx, "", after, 1)
+		if err != nil || len(next) == 0 {
+			return found, err
+		}
+		name, _, isDir := strings.Cut(next[0].Key, "/")
+		if after = next[0].Key; isDir {
+			after = max(after, name+"/~") // skips the directory
+		}
+		if isDir && uuid.Validate(name) == nil && next[0].Key < after {
+			if err := add(name, store.Sub(name)); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return nil, fmt.Errorf("%s has more than %d entries: name the cluster with --cluster", store, maxDirectories)
+}

@@ -1,0 +1,36 @@
+package restorepoint
+
+import "github.com/chroniklog/chronik/server/internal/logobject"
+
+// UploadKind selects the records that a leader uploads.
+type UploadKind string
+
+const (
+	// FullObjects is the backlog, which is uploaded before the ends of a point are chosen.
+	FullObjects UploadKind = "full"
+	// Compacted is everything below the last stable offset, as a new copy if that saves space.
+	Compacted UploadKind = "compacted"
+	// UpToBoundary is everything below Upload.Boundary.
+	UpToBoundary UploadKind = "boundary"
+)
+
+// Upload is what a point needs from a partition's leader. Its JSON form is sent between nodes.
+type Upload struct {
+	Kind     UploadKind `json:"kind"`
+	Boundary int64      `json:"boundary,omitempty"`
+	// With UpToBoundary, the log must still have the records that it had below End in LeaderEpoch.
+	End         int64 `json:"end,omitempty"`
+	LeaderEpoch int32 `json:"leader_epoch,omitempty"`
+}
+
+// Uploaded is the leader's response.
+type Uploaded struct {
+	logobject.Ref
+	LeaderEpoch int32 `json:"leader_epoch"`
+}
+
+// PartitionError is the failure of one partition or its leader, which need not stop the backup of the others.
+type PartitionError struct{ Err error }
+
+func (e PartitionError) Error() string { return e.Err.Error() }
+func (e PartitionError) Unwrap() error { return e.Err }

@@ -1,0 +1,71 @@
+// Package storestatus describes the continuous backup to operators. The JSON form of its types is
+// that of the HTTP API, and openapi.yaml documents the fields.
+package storestatus
+
+import (
+	"errors"
+	"time"
+)
+
+var (
+	// ErrNotConfigured means that the node which needs the store has none.
+	ErrNotConfigured = errors.New("no object store is configured; start every node with --object-store URL")
+	// ErrUnavailable means that the store could not be read or written.
+	ErrUnavailable = errors.New("the object store is unavailable")
+)
+
+// Status is the state of the whole cluster.
+type Status struct {
+	Configured  bool      `json:"configured"`
+	OK          bool      `json:"ok"`
+	Store       string    `json:"store,omitempty"`
+	Error       string    `json:"error,omitempty"`
+	Newest      *Point    `json:"newest_point,omitempty"`
+	NewestAgeMs *int64    `json:"newest_point_age_ms,omitempty"`
+	CurrentAt   time.Time `json:"current_at,omitzero"`
+	StoredBytes int64     `json:"stored_bytes,omitempty"`
+	InProgress  *Progress `json:"in_progress,omitempty"`
+	Nodes       []Node    `json:"nodes"`
+}
+
+// Node is the state of one node's uploads.
+type Node struct {
+	ID           int32  `json:"id"`
+	Alive        bool   `json:"alive"`
+	Store        string `json:"store,omitempty"`
+	PendingBytes int64  `json:"pending_bytes"`
+	UploadLagMs  int64  `json:"upload_lag_ms"`
+	Error        string `json:"error,omitempty"`
+}
+
+// Progress counts the partitions of the restore point that is being created.
+type Progress struct {
+	Done       int `json:"done"`
+	Partitions int `json:"partitions"`
+}
+
+// Point summarizes a restore point.
+type Point struct {
+	Number          int64     `json:"number"`
+	Time            time.Time `json:"time"`
+	ClusterID       string    `json:"cluster_id"`
+	Topics          int       `json:"topics"`
+	Partitions      int       `json:"partitions"`
+	StalePartitions int       `json:"stale_partitions"`
+	Stale           []Stale   `json:"stale,omitempty"`
+	Error           string    `json:"error,omitempty"`
+}
+
+// Stale is a partition that was unavailable, so that a point repeats it from the previous one.
+type Stale struct {
+	Topic     string    `json:"topic"`
+	Partition int32     `json:"partition"`
+	AsOf      time.Time `json:"as_of,omitzero"` // zero if no point has its records
+	Reason    string    `json:"reason"`
+}
+
+// Requested is the result of a request for a restore point.
+type Requested struct {
+	At    time.Time `json:"requested_at"`
+	Point *Point    `json:"point,omitempty"` // nil while it is being created
+}

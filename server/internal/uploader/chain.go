@@ -1,0 +1,221 @@
+package uploader
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"github.com/chroniklog/chronik/server/internal/logobject"
+	"github.com/chroniklog/chronik/server/internal/restorepoint"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/replica"
+	"github.com/chroniklog/chronik/storage/plog"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+const (
+	readBytes = 1 << 20
+	// maxCandidates limits the chains whose last object a new leader reads.
+	maxCandidates = 8
+	// copySlack keeps a small compacted log from being copied again for every restore point.
+	copySlack = 64 << 10
+)
+
+// Store is a cluster's directory in an object store.
+type Store interface {
+	restorepoint.Lister
+	Put(ctx context.Context, key string, parts ...[]byte) error
+	ReadRange(ctx context.Context, key string, offset, length int64) ([]byte, error)
+}
+
+// Chain uploads one partition during one leader epoch. It has no goroutine or clock, so that
+// the simulator can run it, and it is not safe for concurrent use.
+type Chain struct {
+	ID       plog.ID
+	Epoch    int32
+	Replica  *replica.Replica
+	Log      *plog.Log
+	Mutation Mutation
+
+	head  logobject.Key // of the last verified object
+	first int64         // the chain is complete from here on
+	// purged is Log.LocalPurgedOffset from before the chain's first batch was read.
+	purged  int64
+	horizon logobject.Horizon
+}
+
+// Mutation disables safeguards, to check that the simulator notices.
+type Mutation struct{ ResumesAnyChain, IgnoresPurges bool }
+
+func (c *Chain) dir() string { return logobject.Dir(uuid.UUID(c.ID.Topic).String(), c.ID.Partition) }
+
+// Offsets fails unless the replica leads in the chain's epoch and knows what is committed.
+func (c *Chain) Offsets() (partition.Offsets, error) {
+	err := c.Replica.TailKnown()
+	o := c.Replica.Offsets()
+	if err == nil && o.LeaderEpoch != c.Epoch {
+		err = partition.ErrNotLeader
+	}
+	return o, err
+}
+
+// Ref returns what has been uploaded. If that is nothing, it is empty and starts with the log.
+func (c *Chain) Ref() logobject.Ref {
+	if c.head.Next == 0 {
+		return logobject.Ref{Start: c.Replica.Offsets().LogStart}
+	}
+	return logobject.Ref{Head: c.head.Link, Start: c.first}
+}
+
+// Resume lists the partition's objects, and continues the longest complete chain that is a prefix
+// of the log. It must precede the first Upload, and be repeated after objects were deleted.
+func (c *Chain) Resume(ctx context.Context, store Store) error {
+	o, err := c.Offsets()
+	if err != nil {
+		return err
+	}
+	if o.LogStart >= o.LastStable {
+		c.head = logobject.Key{}
+		return nil
+	}
+	keys, sizes, err := restorepoint.ListLog(ctx, store, c.dir())
+	if err != nil {
+		return err
+	}
+	listing := logobject.NewListing(keys)
+	complete := func(k logobject.Key) bool { return k.Next > o.LogStart && listing.First(k.Link) <= o.LogStart }
+	if !complete(c.head) {
+		c.head, c.purged = logobject.Key{}, c.Log.LocalPurgedOffset()
+		candidates := slices.DeleteFunc(slices.Clone(keys), func(k logobject.Key) bool {
+			return !complete(k) || k.Next > o.LastStable || k.Next < c.Log.PurgedOffset() || !c.Mutation.ResumesAnyChain && c.Log.EpochAt(k.Next-1) != k.Epoch
+		})
+		// Of two copies of a compacted log, the smaller is the newer.
+		slices.SortFunc(candidates, func(a, b logobject.Key) int {
+			return cmp.Or(cmp.Compare(b.Next, a.Next), cmp.Compare(a.Bytes, b.Bytes))
+		})
+		for _, k := range candidates[:min(len(candidates), maxCandidates)] {
+			t, err := c.readTrailer(ctx, store, k, sizes[k])
+			if err != nil {
+				return err
+			}
+			if c.matches(&t, o.HighWatermark) || c.Mutation.ResumesAnyChain {
+				c.head, c.horizon = k, t.Horizon
+				break
+			}
+		}
+	}
+	c.first = listing.First(c.head.Link)
+	return nil
+}
+
+// readTrailer returns a zero Trailer for an object that is missing or damaged.
+func (c *Chain) readTrailer(ctx context.Context, store Store, k logobject.Key, size int64) (none logobject.Trailer, _ error) {
+	if size < logobject.TrailerBytes {
+		return none, nil
+	}
+	end, err := store.ReadRange(ctx, c.dir()+k.String(), size-logobject.TrailerBytes, logobject.TrailerBytes)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return none, err
+	}
+	if t, _ := logobject.ParseTrailer(end); t.Next == k.Next && int64(t.BatchBytes)+t.FooterBytes() == size {
+		return t, nil
+	}
+	return none, nil
+}
+
+// matches reports whether the log has a chain's last batch, and the records that replace those it
+// skipped. An equal epoch is not enough: a cluster that starts from snapshots of its disks uses epochs again.
+func (c *Chain) matches(t *logobject.Trailer, highWatermark int64) bool {
+	if end := t.Horizon.Offset; t.Next == 0 || end > highWatermark || end > t.Next && c.Log.EpochAt(end-1) != t.Horizon.Epoch {
+		return false
+	}
+	batch, _ := c.Log.Read(t.Next-1, t.Next, 1) // Upload reports an unreadable log
+	h, err := record.ParseHeader(batch)
+	return err == nil && h.NextOffset() == t.Next && h.CRC == t.LastCRC
+}
+
+// RestartIfOversized begins a new copy of a compacted log once the chain is twice as large as the log.
+func (c *Chain) RestartIfOversized() {
+	if c.head.Bytes > 2*c.Log.Size()+copySlack {
+		c.head = logobject.Key{}
+	}
+}
+
+// Upload writes the next object, with about maxBytes of the stable batches below limit. It
+// reports whether nothing below limit is left.
+func (c *Chain) Upload(ctx context.Context, store Store, limit, maxBytes int64) (done bool, err error) {
+	o, err := c.Offsets()
+	if limit = min(limit, o.LastStable); err != nil || c.head.Next >= limit {
+		return true, err
+	}
+	from := c.head.Next
+	if from == 0 || from < o.LogStart {
+		c.head, c.horizon, c.purged, from = logobject.Key{}, logobject.Horizon{}, c.Log.LocalPurgedOffset(), o.LogStart
+	}
+	if from >= limit {
+		return true, nil
+	}
+	b := logobject.NewBuilder(c.ID.Topic, c.ID.Partition, c.head, from)
+	err = c.read(b, limit, maxBytes)
+	if end := c.Replica.Offsets().HighWatermark; b.Sparse() {
+		c.horizon = logobject.Horizon{Offset: end, Epoch: c.Log.EpochAt(end - 1)}
+	}
+	if _, deposed := c.Offsets(); deposed != nil { // the log may have been truncated during the read
+		return false, deposed
+	}
+	// A missed tombstone or marker would revive the records that it deleted or aborted.
+	if errors.Is(err, plog.ErrTrimmed) || c.Log.LocalPurgedOffset() > max(c.purged, from) && !c.Mutation.IgnoresPurges {
+		c.head = logobject.Key{}
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	key, parts := b.Finish(c.horizon)
+	if err := c.put(ctx, store, key, parts, b.Size()); err != nil {
+		return false, err
+	}
+	if c.head.Next == 0 {
+		c.first = key.First
+	}
+	c.head = key
+	return key.Next >= limit, nil
+}
+
+func (c *Chain) read(b *logobject.Builder, limit, maxBytes int64) error {
+	for b.Next() < limit && b.Size() < maxBytes {
+		batches, aborted, err := c.Log.ReadWithAborted(b.Next(), limit, int(min(readBytes, maxBytes-b.Size())))
+		if err == nil && len(batches) == 0 {
+			err = fmt.Errorf("no batch ends at offset %d", limit)
+		}
+		if err = cmp.Or(err, b.Add(batches)); err != nil {
+			return err
+		}
+		for _, a := range aborted {
+			b.AddAborted(logobject.Aborted(a))
+		}
+	}
+	return nil
+}
+
+// put reads the footer back, which proves that the store has the whole object.
+func (c *Chain) put(ctx context.Context, store Store, key logobject.Key, parts [][]byte, batchBytes int64) error {
+	name, footer := c.dir()+key.String(), parts[len(parts)-1]
+	if err := store.Put(ctx, name, parts...); err != nil {
+		return err
+	}
+	stored, err := store.ReadRange(ctx, name, batchBytes, int64(len(footer)))
+	if err == nil && !bytes.Equal(stored, footer) {
+		err = errors.New("the store returned other data than it received: test it with chronik storage check")
+	}
+	if err != nil {
+		return fmt.Errorf("verify the upload of offsets %d to %d: %w", key.First, key.Next-1, err)
+	}
+	return nil
+}
