@@ -64,6 +64,9 @@ func (t *taking) findCut(ctx context.Context) error {
 	if err := t.findKey(ctx); err != nil {
 		return err
 	}
+	if err := t.each(ctx, t.logsOf(allTopics), func(ctx context.Context, l *logTaking) error { return l.uploadBacklog(ctx) }); err != nil {
+		return err
+	}
 	// Most of the compacted logs is read first, so that all points are close together.
 	err := t.each(ctx, t.logsOf(allTopics), func(ctx context.Context, l *logTaking) error {
 		if !l.compacted {

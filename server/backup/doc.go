@@ -58,6 +58,13 @@
 // An object store has the same files below the URL's prefix (upload.go). There, the
 // webhook secrets of a secured cluster are encrypted (secrets.go).
 //
+// # Restore points
+//
+// The controller creates a restore point with the same cut, through its broker (takepoint.go).
+// Leaders upload each log up to a boundary, and its file has only the rest. An unavailable
+// partition is repeated from the previous point (stale.go). For verifying and restoring, the
+// objects and files are presented as a full backup (pointsource.go).
+//
 // # Restoring
 //
 // The whole backup is verified before anything is written. Each topic is created

@@ -24,11 +24,12 @@ const writeBuffer = 256 << 10
 // sumWriter writes a file of the backup and sums it up. Files may hold secrets:
 // only their owner reads them.
 type sumWriter struct {
-	path string
-	f    *os.File // nil while suspended
-	w    *bufio.Writer
-	sum  hash.Hash
-	n    int64
+	path   string
+	f      *os.File // nil while suspended
+	w      *bufio.Writer
+	sum    hash.Hash
+	n      int64
+	staged bool // it need not be durable
 	// object, if set, is written instead of a file. It cannot be suspended or read.
 	object *objstore.Upload
 }
@@ -105,7 +106,7 @@ func (s *sumWriter) finish() (sum string, err error) {
 	}
 	defer func() { s.f, s.w = nil, nil }()
 	err = s.w.Flush()
-	if err == nil {
+	if err == nil && !s.staged {
 		err = s.f.Sync()
 	}
 	return sum, errors.Join(err, s.f.Close())
@@ -117,8 +118,12 @@ func writeFile(dir, name string, content []byte) (sum string, err error) {
 	if err != nil {
 		return "", err
 	}
-	_, werr := w.Write(content)
-	sum, err = w.finish()
+	return w.writeAll(content)
+}
+
+func (s *sumWriter) writeAll(content []byte) (sum string, err error) {
+	_, werr := s.Write(content)
+	sum, err = s.finish()
 	return sum, errors.Join(werr, err)
 }
 
@@ -199,5 +204,6 @@ func explainMissingSums(src source) error {
 			return fmt.Errorf("%w: %s, which is written last, is missing", ErrUnfinished, sumsFile)
 		}
 	}
-	return fmt.Errorf("%w: the directory has neither %s nor %s; name the exact directory or prefix of one backup", ErrForeign, sumsFile, manifestFile)
+	return fmt.Errorf("%w: the directory has neither %s nor %s, and no restore points; "+
+		"name the exact directory or prefix of one backup", ErrForeign, sumsFile, manifestFile)
 }

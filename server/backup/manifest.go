@@ -14,6 +14,7 @@ import (
 	"unicode"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/logobject"
 )
 
 // Format and Version name what this release writes and reads.
@@ -106,6 +107,8 @@ func (m *Manifest) Totals() (partitions int, records, bytes int64) {
 func (l *Log) file() string { return l.name("log") }
 
 func (l *Log) stateFile() string { return l.name("state") }
+
+func (l *Log) objectDir() string { return logobject.Dir(l.TopicID, l.Partition) }
 
 func (l *Log) name(ext string) string {
 	return path.Join(logsDir, fmt.Sprintf("%s-%d.%s", l.TopicID, l.Partition, ext))

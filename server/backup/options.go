@@ -37,6 +37,15 @@ type Options struct {
 	VerifyProgress func(Progress)
 	// UploadProgress reports the Bytes of the staged files that a backup to an object store has uploaded.
 	UploadProgress func(Progress)
+
+	// At selects the newest restore point at or before this time. Zero selects the newest of all.
+	At time.Time
+	// Cluster is the id of the cluster whose restore points are used. It is required if the location has several.
+	Cluster string
+	// AllowStale permits restoring a point whose stale partitions may lack parts of transactions.
+	AllowStale bool
+	// Selected is called with the restore point before it is verified.
+	Selected func(clusterID string, at time.Time)
 }
 
 // Progress is how far the work has come.

@@ -30,24 +30,19 @@ type restoring struct {
 	undecrypted map[string]string
 }
 
-// Restore checks the backup in a directory or under a URL, and restores it into an empty cluster, or resumes
+// Restore checks the full backup or restore point in a directory or under a URL, and restores it into an empty cluster, or resumes
 // an interrupted restore. It returns when every partition is
 // led and every live replica is in sync. Errors are those of Verify, before
 // anything is written; ErrTooFewNodes; ErrNewer; problems of the cluster,
 // cluster_not_empty among them.
 func Restore(ctx context.Context, c *client.Client, dir string, o Options) (*Manifest, error) {
-	src, err := openSource(ctx, dir)
+	verifying := o
+	verifying.Progress = o.VerifyProgress
+	src, m, err := openVerified(ctx, dir, verifying, c)
 	if err != nil {
 		return nil, err
 	}
 	defer src.close()
-	src = newStableSource(src)
-	verifying := o
-	verifying.Progress = o.VerifyProgress
-	m, err := verify(ctx, src, verifying)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", src, err)
-	}
 	r := &restoring{c: c, src: src, m: m, o: o}
 	for i := range m.Cluster.Topics {
 		if t := &m.Cluster.Topics[i]; t.ID == m.idsTopicID() {

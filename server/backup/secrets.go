@@ -145,13 +145,13 @@ func (t *taking) findKey(ctx context.Context) error {
 	if t.uploader == nil || t.key != nil || !slices.ContainsFunc(t.m.Cluster.Entries, hasSecrets) {
 		return nil
 	}
-	keys, err := backupKeys(ctx, t.c, t.o.SecretFile, t.m.ID)
+	keys, err := backupKeys(ctx, t.uploader.node, t.o.SecretFile, t.m.ID)
 	switch {
 	case len(keys) > 0:
 		t.key = &keys[0]
 		return nil
 	case code(err) == "not_found" && !noSecretFile(err): // an earlier release
-		err = again(ctx, func() error { return t.c.Call(ctx, http.MethodGet, client.Path("security"), nil, nil) })
+		err = again(ctx, func() error { return t.uploader.node.Call(ctx, http.MethodGet, client.Path("security"), nil, nil) })
 	}
 	if t.plaintext = noSecretFile(err); t.plaintext {
 		return nil

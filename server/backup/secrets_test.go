@@ -59,7 +59,7 @@ func TestBackupWithoutKey(t *testing.T) {
 		defer node.Close()
 		api, _ := client.New(node.URL)
 		warned := false
-		taken := &taking{c: api, uploader: &uploader{}, o: Options{Warn: func(string) { warned = true }}, m: &Manifest{}}
+		taken := &taking{uploader: &uploader{node: api}, o: Options{Warn: func(string) { warned = true }}, m: &Manifest{}}
 		taken.m.Cluster.Entries = []client.EntryBackup{{Space: queueSpace, Value: []byte(pushEntry)}}
 		if err := taken.encryptSecrets(t.Context()); !errors.Is(err, c.want) || warned != (err == nil) {
 			t.Errorf("%+v: %v, warned: %v", c, err, warned)

@@ -15,18 +15,29 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/restorepoint"
 	"github.com/chroniklog/chronik/server/internal/storeurl"
 	"github.com/chroniklog/chronik/server/secret"
 )
 
+// cluster is what a backup reads: a *client.Client, or a controller's own broker.
+type cluster interface {
+	Backup(context.Context) (client.ClusterBackup, error)
+	Topic(ctx context.Context, name string) (client.Topic, error)
+	Offsets(ctx context.Context, topic string, partition int32) (start, end int64, err error)
+	BackupPoint(ctx context.Context, topic string, partition int32) (client.BackupPoint, error)
+	Fetch(context.Context, client.FetchRequest) (client.Fetched, error)
+}
+
 // taking is a backup that is being taken.
 type taking struct {
-	c     *client.Client
+	c     cluster
 	dir   string
 	o     Options
 	m     *Manifest
 	meter *meter
 
+	point     *pointTaking      // nil unless it is a restore point
 	uploader  *uploader         // nil unless the backup goes to an object store; dir is then its staging directory
 	key       *secret.BackupKey // for webhook secrets; nil until one is needed
 	plaintext bool              // a key is needed, but the cluster has no secret file
@@ -55,23 +66,31 @@ func Take(ctx context.Context, c *client.Client, dir string, o Options) (_ *Mani
 		return nil, err
 	}
 	defer t.close(ctx, &err)
+	return t.take(ctx)
+}
+
+func (t *taking) take(ctx context.Context) (*Manifest, error) {
 	if err := t.findCut(ctx); err != nil {
 		return nil, err
 	}
-	err = t.each(ctx, t.logsOf(allTopics), func(ctx context.Context, l *logTaking) error {
+	err := t.each(ctx, t.logsOf(allTopics), func(ctx context.Context, l *logTaking) error {
 		return l.take(ctx)
 	})
-	var groups []Group
-	if err == nil {
-		groups, err = t.groups(nil)
-	}
 	if err == nil {
 		err = t.findDeleted(ctx)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return t.complete(ctx, groups, nil)
+	staleGroups, err := t.repeatStale(ctx)
+	if err != nil {
+		return nil, err
+	}
+	groups, err := t.groups(nil)
+	if err != nil {
+		return nil, err
+	}
+	return t.complete(ctx, append(groups, staleGroups...), nil)
 }
 
 // complete fills the manifest in and writes it.
@@ -106,8 +125,7 @@ func (t *taking) complete(ctx context.Context, groups []Group, aborted map[decis
 	return t.m.withoutInternal(), t.write(ctx)
 }
 
-// begin makes a backup without anything in it.
-func begin(ctx context.Context, c *client.Client, dir string, o Options) (_ *taking, err error) {
+func newTaking(c cluster, dir string, o Options) *taking {
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // never fails (crypto/rand since Go 1.24)
 	t := &taking{
@@ -118,11 +136,17 @@ func begin(ctx context.Context, c *client.Client, dir string, o Options) (_ *tak
 		},
 	}
 	t.meter = newMeter(&t.o, 0)
+	return t
+}
+
+// begin creates an empty full backup.
+func begin(ctx context.Context, c *client.Client, dir string, o Options) (_ *taking, err error) {
+	t := newTaking(c, dir, o)
 	if storeurl.IsURL(dir) {
 		if t.uploader, err = openUploader(ctx, dir, t.m.ID); err != nil {
 			return nil, err
 		}
-		t.dir = t.uploader.staging
+		t.dir, t.uploader.node = t.uploader.staging, c
 	}
 	if err := prepareDir(t.dir); err != nil {
 		t.close(ctx, &err)
@@ -166,7 +190,7 @@ func internalNames(of *client.ClusterBackup) []string {
 }
 
 // internalTopics describes the topics of internalNames that exist.
-func internalTopics(ctx context.Context, c *client.Client, of *client.ClusterBackup) (list []client.TopicBackup, err error) {
+func internalTopics(ctx context.Context, c cluster, of *client.ClusterBackup) (list []client.TopicBackup, err error) {
 	for _, name := range internalNames(of) {
 		var t client.Topic
 		switch err := again(ctx, func() (err error) { t, err = c.Topic(ctx, name); return err }); {
@@ -203,7 +227,9 @@ func (t *taking) merge(now client.ClusterBackup, internal []client.TopicBackup) 
 			topic.logs = append(topic.logs, t.newLog(topic, p))
 		}
 		for _, l := range topic.logs {
-			l.compacted = l.compacted || isInternal || compacted(&b)
+			if !l.inObjects() || !l.begun { // findDeleted notices a later change
+				l.compacted = l.compacted || isInternal || compacted(b.Configs)
+			}
 		}
 	}
 }
@@ -260,7 +286,7 @@ func (t *taking) each(ctx context.Context, list []*logTaking, work func(context.
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			if t.isDeleted(l.log.TopicID) {
+			if t.isDeleted(l.log.TopicID) || l.unavailable != nil {
 				return nil
 			}
 			err := errors.Join(work(ctx, l), l.out.suspend())
@@ -270,7 +296,9 @@ func (t *taking) each(ctx context.Context, list []*logTaking, work func(context.
 				t.mu.Unlock()
 				return nil
 			}
-			if err != nil {
+			if ctx.Err() == nil && t.point.tolerates(l, err) {
+				l.unavailable = err
+			} else if err != nil {
 				return fmt.Errorf("back up %s/%d: %w", l.topic, l.log.Partition, err)
 			}
 			return nil
@@ -294,8 +322,8 @@ func (t *taking) summed(name, sum string) {
 	}
 }
 
-func compacted(t *client.TopicBackup) bool {
-	return strings.Contains(t.Configs["cleanup.policy"], "compact")
+func compacted(configs map[string]string) bool {
+	return strings.Contains(configs["cleanup.policy"], "compact")
 }
 
 // findDeleted finds the topics that were deleted meanwhile, those among them that
@@ -309,6 +337,8 @@ func (t *taking) findDeleted(ctx context.Context) error {
 			t.deleted[topic.ID] = true
 		case err != nil:
 			return fmt.Errorf("look at topic %q: %w", topic.Name, err)
+		case t.point != nil && compacted(now.Configs) && !topic.logs[0].compacted:
+			return restorepoint.PartitionError{Err: fmt.Errorf("topic %q became compacted during the backup", topic.Name)}
 		}
 	}
 	return nil
@@ -352,9 +382,11 @@ func (t *taking) keep(groups []Group, before []client.TopicBackup) {
 	}
 	for _, g := range groups {
 		for i := range g.Offsets {
-			// What a group has read beyond a copy is lost: it goes on at the end.
-			if end, ok := ends[g.Offsets[i].TopicPartition]; t.copies && ok {
-				g.Offsets[i].Offset = min(g.Offsets[i].Offset, end)
+			// What a group has read beyond a copy or a stale partition is lost: it resumes at the end.
+			o := &g.Offsets[i]
+			l := t.log(o.Topic, o.Partition)
+			if end, ok := ends[o.TopicPartition]; ok && (t.copies || l != nil && l.stale) {
+				o.Offset = min(o.Offset, end)
 			}
 		}
 		g.Offsets = slices.DeleteFunc(g.Offsets, func(o client.GroupOffset) bool {
@@ -371,6 +403,25 @@ func (t *taking) keep(groups []Group, before []client.TopicBackup) {
 	}
 }
 
+// createFile returns a file that is synced unless it is only staged for an upload.
+func (t *taking) createFile(name string) (*sumWriter, error) {
+	w, err := createFile(t.dir, name)
+	if err == nil {
+		w.staged = t.uploader != nil || t.point != nil
+	}
+	return w, err
+}
+
+func (t *taking) writeFile(name string, content []byte) error {
+	w, err := t.createFile(name)
+	if err != nil {
+		return err
+	}
+	sum, err := w.writeAll(content)
+	t.summed(name, sum)
+	return err
+}
+
 // write writes the manifest, then the sums.
 func (t *taking) write(ctx context.Context) error {
 	text, err := json.MarshalIndent(t.m, "", "\t")
@@ -383,11 +434,12 @@ func (t *taking) write(ctx context.Context) error {
 	if err := countElements(text, maxElements); err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrTooLarge, manifestFile, err)
 	}
-	sum, err := writeFile(t.dir, manifestFile, append(text, '\n'))
-	if err != nil {
+	if err := t.writeFile(manifestFile, append(text, '\n')); err != nil {
 		return err
 	}
-	t.summed(manifestFile, sum)
+	if t.point != nil {
+		return t.publishPoint(ctx)
+	}
 	if t.uploader != nil {
 		return t.uploader.publish(ctx, t.m, t.sums, &t.o)
 	}

@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"time"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/restorepoint"
 	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -53,6 +55,13 @@ type logTaking struct {
 	watch      map[int64]int64
 	unfinished unfinished                         // in the transaction log
 	observe    func([]byte, *record.Header) error // is given each batch; may be nil
+
+	// In a restore point, the records below boundary are in the uploaded objects.
+	uploaded restorepoint.Uploaded
+	boundary int64
+	// unavailable is why the partition is skipped, until it is repeated from the previous point and so stale.
+	unavailable error
+	stale       bool
 }
 
 func (l *logTaking) file() string {
@@ -125,24 +134,33 @@ func (l *logTaking) point(ctx context.Context) error {
 	}
 	if !l.begun {
 		l.log.Start, l.next, l.begun = at.Start, at.Start, true
+	} else if l.inObjects() { // the objects may begin before the log
+		l.log.Start = min(max(l.log.Start, at.Start), at.End)
+		l.next = max(l.next, l.log.Start)
 	}
 	l.log.End, l.log.LeaderEpoch, l.log.StateBytes = at.End, at.LeaderEpoch, int64(len(at.State))
 	l.pinned, l.pinnedAt = true, at.End
 	if l.producers, _, err = producersOf(at.State); err != nil || l.temp != "" {
 		return err
 	}
+	return l.writeState(at.State)
+}
+
+// writeState replaces the state file, or removes it if state is empty.
+func (l *logTaking) writeState(state []byte) error {
 	name := l.log.stateFile()
 	l.t.summed(name, "")
-	if err := removeFile(l.t.dir, name); err != nil || len(at.State) == 0 {
+	if err := removeFile(l.t.dir, name); err != nil || len(state) == 0 {
 		return err
 	}
-	sum, err := writeFile(l.t.dir, name, at.State)
-	l.t.summed(name, sum)
-	return err
+	return l.t.writeFile(name, state)
 }
 
 // pin takes a new point. A compacted log is read up to it at once.
 func (l *logTaking) pin(ctx context.Context) error {
+	if l.compacted && l.inObjects() {
+		return l.pinCompacted(ctx)
+	}
 	if l.compacted {
 		return l.takeCompacted(ctx)
 	}
@@ -157,6 +175,9 @@ func (l *logTaking) take(ctx context.Context) (err error) {
 	}
 	if !l.pinned {
 		err = l.pin(ctx)
+	}
+	if err == nil && l.inObjects() && !l.compacted {
+		err = l.uploadPinned(ctx)
 	}
 	if err == nil {
 		err = l.read(ctx, l.log.End)
@@ -192,6 +213,9 @@ func (l *logTaking) finish(err error) error {
 
 // catchUp reads to the end as it is.
 func (l *logTaking) catchUp(ctx context.Context) error {
+	if l.inObjects() {
+		return l.uploadCompacted(ctx)
+	}
 	var start, end int64
 	err := again(ctx, func() (err error) {
 		start, end, err = l.t.c.Offsets(ctx, l.topic, l.log.Partition)
@@ -213,24 +237,29 @@ func (l *logTaking) takeCompacted(ctx context.Context) error {
 		if err := l.point(ctx); err != nil {
 			return err
 		}
-		l.holes, l.watch = false, map[int64]int64{}
-		for id, p := range l.producers {
-			if p.open {
-				l.watch[id] = p.first
-			}
-		}
-		if err := l.read(ctx, l.log.End); err != nil || !l.holes {
+		if err := l.readWatched(ctx); err != nil || !l.holes {
 			return err
 		}
 	}
 	return errCompaction
 }
 
+// readWatched reads up to the point, and sets holes if compaction has changed that range.
+func (l *logTaking) readWatched(ctx context.Context) error {
+	l.holes, l.watch = false, map[int64]int64{}
+	for id, p := range l.producers {
+		if p.open {
+			l.watch[id] = p.first
+		}
+	}
+	return l.read(ctx, l.log.End)
+}
+
 // read reads up to an offset where a batch ends.
 func (l *logTaking) read(ctx context.Context, end int64) error {
 	// A node of 227633b may send no batches with a watermark that it learned after the
 	// read, so an empty response counts only if it is repeated.
-	empty := false
+	empty, waited := false, time.Duration(0)
 	for l.next < end {
 		var f client.Fetched
 		err := again(ctx, func() (err error) {
@@ -257,8 +286,10 @@ func (l *logTaking) read(ctx context.Context, end int64) error {
 			empty = true
 		case f.HighWatermark >= end: // nothing is left of it
 			l.next, l.gap, l.holes = end, end, true
+		case waited > retryTimeout:
+			return fmt.Errorf("the log ends at %d instead of %d, as after an unclean election", f.HighWatermark, end)
 		default: // a new leader that has yet to learn how far it may tell
-			empty = false
+			empty, waited = false, waited+pause
 			if !retry.Sleep(ctx, pause) {
 				return context.Cause(ctx)
 			}
@@ -320,7 +351,7 @@ func (l *logTaking) write(batches []byte, end int64) error {
 
 func (l *logTaking) open() (err error) {
 	if l.out == nil {
-		l.out, err = createFile(l.t.dir, l.file())
+		l.out, err = l.t.createFile(l.file())
 	}
 	return err
 }

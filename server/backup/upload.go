@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/objstore"
 )
 
@@ -39,6 +40,7 @@ func transient(name string) bool {
 // that the backup reads again or rewrites are staged in a local directory and uploaded at the end.
 type uploader struct {
 	store   *objstore.Store
+	node    *client.Client // provides the key for webhook secrets
 	staging string
 	claim   string
 	claimed bool

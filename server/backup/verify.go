@@ -17,26 +17,55 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/storeurl"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
 // maxBatch bounds a batch in a backup: larger than any that a node takes.
 const maxBatch = 64 << 20
 
-// Verify checks a backup in a directory or under a URL, without a cluster: it has all of the
-// manifest's files, each matches its checksum, and each log matches the manifest. Errors:
-// ErrForeign, ErrUnfinished, ErrNewer, ErrCorrupt.
+// Verify checks a full backup or a restore point, in a directory or under a URL, without a cluster:
+// it has all of the manifest's files, each matches its checksum, and each log matches the manifest.
+// Errors: ErrForeign, ErrUnfinished, ErrNewer, ErrCorrupt.
 func Verify(ctx context.Context, dir string, o Options) (*Manifest, error) {
-	src, err := openSource(ctx, dir)
+	src, m, err := openVerified(ctx, dir, o, nil)
 	if err != nil {
 		return nil, err
 	}
-	defer src.close()
-	m, err := verify(ctx, src, o)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", src, err)
-	}
+	src.close()
 	return m.withoutInternal(), nil
+}
+
+// openVerified opens the full backup at a location, or else a restore point. The source returns
+// only what was verified. target is the cluster to restore into, or nil.
+func openVerified(ctx context.Context, location string, o Options, target *client.Client) (src source, m *Manifest, err error) {
+	var notFull error
+	if o.At.IsZero() && o.Cluster == "" {
+		if src, err = openSource(ctx, location); err != nil {
+			return nil, nil, err
+		}
+		src = newStableSource(src)
+		if m, err = verify(ctx, src, o); err == nil {
+			return src, m, nil
+		}
+		src.close()
+		if notFull = fmt.Errorf("%s: %w", src, err); !errors.Is(err, ErrForeign) && !errors.Is(err, ErrUnfinished) {
+			return nil, nil, notFull
+		}
+	}
+	point, err := openPoint(ctx, location, &o, target)
+	if err != nil {
+		if errors.Is(err, errNoPoints) || !storeurl.IsURL(location) && errors.Is(err, fs.ErrPermission) {
+			err = cmp.Or(notFull, err)
+		}
+		return nil, nil, err
+	}
+	src = newStableSource(point)
+	if m, err = verifyPoint(ctx, point, src, o); err != nil {
+		src.close()
+		return nil, nil, fmt.Errorf("%s: %w", src, err)
+	}
+	return src, m, nil
 }
 
 func verify(ctx context.Context, src source, o Options) (*Manifest, error) {
@@ -65,6 +94,10 @@ func verify(ctx context.Context, src source, o Options) (*Manifest, error) {
 	if err != nil {
 		return nil, err
 	}
+	return m, verifyLogs(ctx, src, m, o, func(ctx context.Context, l *Log, meter *meter) error { return verifyLog(ctx, src, l, sums, meter) })
+}
+
+func verifyLogs(ctx context.Context, src source, m *Manifest, o Options, check func(context.Context, *Log, *meter) error) error {
 	meter := newMeter(&o, len(m.Logs))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(o.Parallel)
@@ -73,13 +106,14 @@ func verify(ctx context.Context, src source, o Options) (*Manifest, error) {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			return m.locate(&m.Logs[i], verifyLog(ctx, src, &m.Logs[i], sums, meter))
+			defer meter.add(1, 0, 0)
+			return m.locate(&m.Logs[i], check(ctx, &m.Logs[i], meter))
 		})
 	}
 	if err := g.Wait(); err != nil {
-		return nil, err
+		return err
 	}
-	return m, verifyQueueState(src, m)
+	return verifyQueueState(src, m)
 }
 
 // locate adds the partition and offsets of a log to an error about a corrupt or missing file.
@@ -126,30 +160,34 @@ func complete(src source, m *Manifest, sums map[string]string) error {
 	return nil
 }
 
+// scanLog checks the order of a log's batches, and returns l with the First, Records and Bytes that it found.
+func scanLog(ctx context.Context, src source, l *Log, sum io.Writer, meter *meter) (Log, error) {
+	seen, next := *l, l.First
+	seen.First, seen.Records, seen.Bytes = l.Start, 0, 0
+	err := eachBatch(src, l.file(), sum, func(b []byte, h record.Header) error {
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case h.BaseOffset < next || h.BaseOffset >= l.End || h.NextOffset() <= h.BaseOffset || h.NextOffset() > l.End:
+			return fmt.Errorf("%w: %s: a batch of offsets %d to %d after %d", ErrCorrupt, l.file(), h.BaseOffset, h.NextOffset(), next)
+		case h.LeaderEpoch > l.LeaderEpoch:
+			return fmt.Errorf("%w: %s: a batch of leader epoch %d", ErrCorrupt, l.file(), h.LeaderEpoch)
+		}
+		seen.First, next = min(seen.First, h.BaseOffset), h.NextOffset()
+		seen.Records += int64(h.Count)
+		seen.Bytes += int64(len(b))
+		meter.add(0, int64(h.Count), int64(len(b)))
+		return nil
+	})
+	return seen, err
+}
+
 // verifyLog reads a partition's files through.
-func verifyLog(ctx context.Context, src source, l *Log, sums map[string]string, meter *meter) error {
+func verifyLog(ctx context.Context, src source, l *Log, sums map[string]string, meter *meter) (err error) {
 	var seen Log
-	seen.First = l.First
-	next := l.First
 	if l.Bytes > 0 {
 		sum := sha256.New()
-		err := eachBatch(src, l.file(), sum, func(b []byte, h record.Header) error {
-			if ctx.Err() != nil {
-				return context.Cause(ctx)
-			}
-			switch {
-			case h.BaseOffset < next || h.BaseOffset >= l.End || h.NextOffset() <= h.BaseOffset || h.NextOffset() > l.End:
-				return fmt.Errorf("%w: %s: a batch of offsets %d to %d after %d", ErrCorrupt, l.file(),
-					h.BaseOffset, h.NextOffset(), next)
-			case h.LeaderEpoch > l.LeaderEpoch:
-				return fmt.Errorf("%w: %s: a batch of leader epoch %d", ErrCorrupt, l.file(), h.LeaderEpoch)
-			}
-			next = h.NextOffset()
-			seen.Records += int64(h.Count)
-			seen.Bytes += int64(len(b))
-			meter.add(0, int64(h.Count), int64(len(b)))
-			return nil
-		})
+		seen, err = scanLog(ctx, src, l, sum, meter)
 		if err := cmp.Or(err, checkSum(l.file(), sum.Sum(nil), sums)); err != nil {
 			return err
 		}
@@ -165,7 +203,6 @@ func verifyLog(ctx context.Context, src source, l *Log, sums map[string]string, 
 			return err
 		}
 	}
-	meter.add(1, 0, 0)
 	return nil
 }
 

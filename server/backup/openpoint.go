@@ -1,0 +1,132 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/objstore"
+	"github.com/chroniklog/chronik/server/internal/restorepoint"
+	"github.com/chroniklog/chronik/server/internal/storeurl"
+)
+
+var errNoPoints = errors.New("no restore points were found: give the URL of the nodes' --object-store; " +
+	"--at and --cluster do not apply to a full backup")
+
+// openPoint selects a restore point. target is the cluster to restore into, or nil.
+func openPoint(ctx context.Context, location string, o *Options, target *client.Client) (_ *pointSource, err error) {
+	if !storeurl.IsURL(location) {
+		dir, err := filepath.Abs(location)
+		if err != nil {
+			return nil, err
+		}
+		location = (&url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(dir), "/")}).String()
+	}
+	store, err := objstore.Open(location)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			store.Close()
+		}
+	}()
+	c, err := selectCluster(ctx, store, o.Cluster, target)
+	if err != nil {
+		return nil, err
+	}
+	oldest := c.Points[0].Time.Format(restorepoint.TimeLayout)
+	c.Points = slices.DeleteFunc(c.Points, func(id restorepoint.ID) bool { return !o.At.IsZero() && id.Time.After(o.At) })
+	if len(c.Points) == 0 {
+		return nil, fmt.Errorf("%s has no restore point at or before %s: the oldest is %s", c.Store, o.At.UTC().Format(restorepoint.TimeLayout), oldest)
+	}
+	p, err := restorepoint.Read(ctx, c.Store, c.Points[len(c.Points)-1])
+	if errors.Is(err, restorepoint.ErrUnreadable) {
+		return nil, fmt.Errorf("%w; select an earlier one with --at", err)
+	} else if err != nil {
+		return nil, err
+	}
+	if target != nil && len(p.Stale) > 0 && p.Transactional && !o.AllowStale {
+		return nil, fmt.Errorf("restore point %s may have parts of transactions, because it has %d stale partition(s): %s; "+
+			"add --allow-stale, or select a point without any with --at (see chronik storage points URL)",
+			p.Time.Format(restorepoint.TimeLayout), len(p.Stale), p.Stale[0])
+	}
+	if o.Selected != nil {
+		o.Selected(p.ClusterID, p.Time)
+	}
+	for _, s := range p.Stale {
+		if o.Warn != nil {
+			o.Warn(s.String())
+		}
+	}
+	return &pointSource{ctx: ctx, store: c.Store, point: p, dirs: map[string]string{}}, nil
+}
+
+func selectCluster(ctx context.Context, store *objstore.Store, id string, target *client.Client) (restorepoint.Cluster, error) {
+	found, err := restorepoint.Clusters(ctx, store, id)
+	if err == nil && len(found) > 0 && target != nil { // the new cluster may already back up to the same prefix
+		var own client.Cluster
+		err = again(ctx, func() (err error) { own, err = target.Cluster(ctx); return err })
+		found = slices.DeleteFunc(found, func(c restorepoint.Cluster) bool { return c.ID == own.ClusterID })
+		if err == nil && len(found) == 0 {
+			err = fmt.Errorf("these restore points in %s are the target cluster's own: restore into a new cluster, or correct the URL", store)
+		}
+	}
+	switch {
+	case err != nil:
+	case len(found) == 1:
+		return found[0], nil
+	case id != "":
+		err = fmt.Errorf("%s has no restore points of cluster %s: list the clusters with chronik storage points URL", store, id)
+	case len(found) == 0:
+		err = fmt.Errorf("%s: %w", store, errNoPoints)
+	default:
+		var choices []string
+		for _, c := range found {
+			choices = append(choices, fmt.Sprintf("%s (newest point %s)", c.ID, c.Points[len(c.Points)-1].Time.Format(restorepoint.TimeLayout)))
+		}
+		err = fmt.Errorf("%s has %d clusters: select one with --cluster: %s", store, len(found), strings.Join(choices, ", "))
+	}
+	return restorepoint.Cluster{}, err
+}
+
+func readPointManifest(src source) (*Manifest, error) {
+	text, err := readSmall(src, manifestFile)
+	if err != nil {
+		return nil, err
+	}
+	return parseManifest(text)
+}
+
+// verifyPoint reads all of a point through src, which wraps it. It returns the manifest of an equal full backup.
+func verifyPoint(ctx context.Context, point *pointSource, src source, o Options) (*Manifest, error) {
+	m, err := readPointManifest(src)
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range m.withoutInternal().Logs {
+		objects, ok := point.point.Logs[l.objectDir()]
+		if !ok || objects.Start != l.Start || objects.Boundary > l.End {
+			return nil, m.locate(&l, badManifest("it does not match the restore point"))
+		}
+		if !objects.Empty() {
+			point.dirs[l.file()] = l.objectDir()
+		}
+	}
+	return m, verifyLogs(ctx, src, m, o, func(ctx context.Context, l *Log, meter *meter) (err error) {
+		if l.Bytes > 0 || point.dirs[l.file()] != "" {
+			l.First = 0 // only the objects show where the first batch begins
+			if *l, err = scanLog(ctx, src, l, io.Discard, meter); err != nil {
+				return err
+			}
+		}
+		_, err = readState(src, l)
+		return err
+	})
+}

@@ -1,0 +1,154 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"time"
+
+	"github.com/chroniklog/chronik/server/internal/restorepoint"
+)
+
+type partitionName struct {
+	topic     string
+	partition int32
+}
+
+func staleTimes(p *restorepoint.Point) map[partitionName]time.Time {
+	times := map[partitionName]time.Time{}
+	if p != nil {
+		for _, s := range p.Stale {
+			times[partitionName{s.Topic, s.Partition}] = s.AsOf
+		}
+	}
+	return times
+}
+
+// tolerates reports whether a restore point continues without a partition after this error.
+func (p *pointTaking) tolerates(l *logTaking, err error) bool {
+	if p == nil || !errors.As(err, new(restorepoint.PartitionError)) {
+		return false
+	}
+	_, wasStale := p.wasStale[partitionName{l.topic, l.log.Partition}]
+	return p.AllowStale || wasStale
+}
+
+// previousPoint is the source of stale partitions. Its zero value has none.
+type previousPoint struct {
+	src      *pointSource
+	manifest Manifest
+	logs     map[statePartition]*Log
+}
+
+// lost reports whether a retry cannot read a part of the previous point either.
+func lost(err error) bool { return errors.Is(err, ErrCorrupt) || errors.Is(err, fs.ErrNotExist) }
+
+func (p *pointTaking) readPrevious(ctx context.Context) (*previousPoint, error) {
+	if p.Previous == nil {
+		return &previousPoint{}, nil
+	}
+	src := &pointSource{ctx: ctx, store: p.Store, point: p.Previous}
+	m, err := readPointManifest(src)
+	if lost(err) {
+		return &previousPoint{}, nil
+	} else if err != nil {
+		return nil, err
+	}
+	previous := &previousPoint{src, *m, make(map[statePartition]*Log, len(m.Logs))}
+	for i, l := range m.Logs {
+		previous.logs[statePartition{l.TopicID, l.Partition}] = &m.Logs[i]
+	}
+	return previous, nil
+}
+
+// repeatStale replaces each unavailable partition with what the previous point has of it. It
+// returns the groups whose partition of offsetsTopic is among them.
+func (t *taking) repeatStale(ctx context.Context) (groups []Group, err error) {
+	var previous *previousPoint
+	for _, l := range t.logsOf(allTopics) {
+		if l.unavailable == nil || t.deleted[l.log.TopicID] {
+			continue
+		}
+		if previous == nil {
+			if previous, err = t.point.readPrevious(ctx); err != nil {
+				return nil, err
+			}
+		}
+		stale := restorepoint.Stale{Topic: l.topic, Partition: l.log.Partition, Reason: fmt.Sprintf("%.500v", l.unavailable)}
+		found, err := l.repeat(previous)
+		if lost(err) {
+			found, err = l.repeat(&previousPoint{})
+		}
+		if err != nil {
+			return nil, fmt.Errorf("copy %s/%d from the previous restore point: %w", l.topic, l.log.Partition, err)
+		}
+		if l.topic == offsetsTopic {
+			groups, found = append(groups, t.previousGroups(previous, l.log.Partition)...), previous.src != nil
+		}
+		if asOf, again := t.point.wasStale[partitionName{l.topic, l.log.Partition}]; found && again {
+			stale.AsOf = asOf
+		} else if found {
+			stale.AsOf = t.point.Previous.Time
+		}
+		t.point.result.Stale = append(t.point.result.Stale, stale)
+		l.unavailable, l.stale = nil, true
+	}
+	return groups, nil
+}
+
+// repeat also serves the logs of queues and transactions, because a backup stores their current records in the same format.
+func (l *logTaking) repeat(previous *previousPoint) (found bool, err error) {
+	id := statePartition{l.log.TopicID, l.log.Partition}
+	*l.log, l.boundary = Log{TopicID: id.topicID, Partition: id.partition}, 0
+	if l.topic == transactionsTopic {
+		id.topicID = previous.manifest.idsTopicID()
+	}
+	old := previous.logs[id]
+	l.t.summed(l.file(), "")
+	if err := errors.Join(l.discard(), l.writeState(nil)); err != nil || old == nil {
+		return false, err
+	}
+	if l.inObjects() {
+		objects := previous.src.point.Logs[old.objectDir()]
+		*l.log, l.uploaded.Ref, l.boundary = *old, objects.Ref, objects.Boundary
+		state, err := readState(previous.src, old)
+		if err := errors.Join(err, l.writeState(state)); err != nil {
+			return false, err
+		}
+	}
+	if old.Bytes == 0 {
+		return true, nil
+	}
+	f, err := previous.src.open(old.file())
+	if err != nil {
+		return false, err
+	}
+	defer f.Close()
+	if err = l.open(); err == nil {
+		_, err = io.Copy(l.out, f)
+	}
+	return true, l.finish(err)
+}
+
+// previousGroups omits the offsets in topics that have been deleted or recreated.
+func (t *taking) previousGroups(previous *previousPoint, partition int32) (groups []Group) {
+	same := map[string]bool{}
+	for _, old := range previous.manifest.Cluster.Topics {
+		same[old.Name] = t.byName[old.Name] != nil && t.byName[old.Name].ID == old.ID
+	}
+	for _, old := range previous.manifest.Groups {
+		if t.point.cluster.GroupPartition(old.Group, t.byName[offsetsTopic].Partitions) != partition {
+			continue
+		}
+		g := Group{Group: old.Group}
+		for _, o := range old.Offsets {
+			if same[o.Topic] {
+				g.Offsets = append(g.Offsets, o)
+			}
+		}
+		groups = append(groups, g)
+	}
+	return groups
+}

@@ -1,0 +1,200 @@
+package backup
+
+import (
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/chroniklog/chronik/server/internal/logobject"
+	"github.com/chroniklog/chronik/server/internal/objstore"
+	"github.com/chroniklog/chronik/server/internal/restorepoint"
+	"github.com/chroniklog/chronik/server/secret"
+)
+
+// pointCluster is the controller's access to its cluster.
+type pointCluster interface {
+	cluster
+	Upload(ctx context.Context, topicID string, partition int32, what restorepoint.Upload) (restorepoint.Uploaded, error)
+	// GroupPartition returns where in offsetsTopic a group's offsets are.
+	GroupPartition(group string, partitions int32) int32
+	// Confirm fails if another node may have become the controller.
+	Confirm(context.Context) error
+}
+
+// PointOptions are the arguments of TakePoint.
+type PointOptions struct {
+	Options
+	Store   *objstore.Store // the cluster's directory
+	Staging string          // a local directory, which TakePoint replaces and removes
+	Number  int64
+	Keys    func(backupID string) []secret.BackupKey
+	// Previous, which may be nil, supplies the partitions that are unavailable. Unless
+	// AllowStale is set, only those that are stale in it may be.
+	Previous   *restorepoint.Point
+	AllowStale bool
+}
+
+// pointTaking is what a restore point adds to a backup.
+type pointTaking struct {
+	PointOptions
+	cluster  pointCluster
+	wasStale map[partitionName]time.Time // in Previous, and as of when
+	result   restorepoint.Point
+}
+
+// TakePoint creates a restore point. Only the nodes of this module can call it.
+func TakePoint(ctx context.Context, c pointCluster, o PointOptions) (*restorepoint.Point, error) {
+	if err := os.RemoveAll(o.Staging); err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(o.Staging)
+	if err := prepareDir(o.Staging); err != nil {
+		return nil, err
+	}
+	t := newTaking(c, o.Staging, o.Options)
+	t.point = &pointTaking{PointOptions: o, cluster: c, wasStale: staleTimes(o.Previous)}
+	if keys := o.Keys(t.m.ID); len(keys) > 0 {
+		t.key = &keys[0]
+	}
+	if _, err := t.take(ctx); err != nil {
+		return nil, err
+	}
+	return &t.point.result, nil
+}
+
+// inObjects reports whether the leader uploads the log, so that its file has only the rest.
+func (l *logTaking) inObjects() bool { return l.t.point != nil && l.temp == "" }
+
+func (l *logTaking) upload(ctx context.Context, what restorepoint.Upload) (err error) {
+	l.uploaded, err = l.t.point.cluster.Upload(ctx, l.log.TopicID, l.log.Partition, what)
+	return err
+}
+
+// uploadBacklog precedes the choice of the ends, which would otherwise be old when the point is complete.
+func (l *logTaking) uploadBacklog(ctx context.Context) error {
+	if !l.inObjects() {
+		return nil
+	}
+	return l.upload(ctx, restorepoint.Upload{Kind: restorepoint.FullObjects})
+}
+
+// uploadPinned has the leader upload a log that is not compacted, up to its first open transaction.
+func (l *logTaking) uploadPinned(ctx context.Context) error {
+	l.boundary = l.log.End
+	for _, p := range l.producers {
+		if p.open {
+			l.boundary = min(l.boundary, p.first)
+		}
+	}
+	err := l.upload(ctx, restorepoint.Upload{
+		Kind: restorepoint.UpToBoundary, Boundary: l.boundary, End: l.log.End, LeaderEpoch: l.log.LeaderEpoch,
+	})
+	l.log.Start = min(max(l.log.Start, l.uploaded.Start), l.log.End)
+	l.boundary = min(l.boundary, l.uploaded.Head.Next)
+	l.next = max(l.boundary, l.log.Start)
+	return err
+}
+
+// uploadCompacted precedes the log's point, so every record that the objects lack has its successor below the end.
+func (l *logTaking) uploadCompacted(ctx context.Context) error {
+	err := errors.Join(l.discard(), l.upload(ctx, restorepoint.Upload{Kind: restorepoint.Compacted}))
+	l.boundary, l.log.Records, l.log.Bytes = l.uploaded.Head.Next, 0, 0
+	l.log.Start, l.next, l.begun = l.uploaded.Start, l.boundary, true
+	return err
+}
+
+// pinCompacted is takeCompacted for a log in objects. Only the leader knows whether a missing
+// offset was a tombstone, so it uploads such a range itself.
+func (l *logTaking) pinCompacted(ctx context.Context) error {
+	for range endings {
+		if err := l.point(ctx); err != nil {
+			return err
+		}
+		if l.log.LeaderEpoch == l.uploaded.LeaderEpoch { // otherwise the objects may have discarded records
+			if err := l.readWatched(ctx); err != nil || !l.holes {
+				return err
+			}
+		}
+		if err := l.uploadCompacted(ctx); err != nil {
+			return err
+		}
+	}
+	return restorepoint.PartitionError{Err: errCompaction}
+}
+
+// publishPoint uploads the staged files as one object, and then the point that refers to it.
+func (t *taking) publishPoint(ctx context.Context) error {
+	p := &t.point.result
+	p.ID = restorepoint.ID{Number: t.point.Number, Time: t.m.Ended}
+	p.ClusterID, p.Transactional = t.m.Cluster.ClusterID, t.byName[transactionsTopic] != nil
+	p.Logs = map[string]restorepoint.Log{}
+	for _, topic := range t.topics {
+		if topic.internal || t.deleted[topic.ID] {
+			continue
+		}
+		p.Topics = append(p.Topics, topic.Name)
+		for _, l := range topic.logs {
+			log := restorepoint.Log{Ref: logobject.Ref{Start: l.log.Start}, Boundary: l.log.Start}
+			if l.boundary > log.Start {
+				log.Head, log.Boundary = l.uploaded.Head, l.boundary
+			}
+			p.Logs[l.log.objectDir()] = log
+		}
+	}
+	if err := t.uploadPointData(ctx); err != nil {
+		return err
+	}
+	if err := t.point.cluster.Confirm(ctx); err != nil {
+		return err
+	}
+	return restorepoint.Write(ctx, t.point.Store, p)
+}
+
+func (t *taking) uploadPointData(ctx context.Context) error {
+	p, store := &t.point.result, t.point.Store
+	object := store.Create(ctx, p.DataKey())
+	defer object.Abort()
+	out := &countingWriter{w: object}
+	zipped, _ := gzip.NewWriterLevel(out, gzip.BestSpeed) // the level is valid
+	p.Files = make(map[string]restorepoint.File, len(t.sums))
+	for _, name := range slices.Sorted(maps.Keys(t.sums)) {
+		f, err := os.Open(filepath.Join(t.dir, filepath.FromSlash(name)))
+		if err != nil {
+			return err
+		}
+		position := out.n
+		zipped.Reset(out)
+		if _, err = io.Copy(zipped, f); err == nil {
+			err = zipped.Close()
+		}
+		if err := errors.Join(err, f.Close()); err != nil {
+			return err
+		}
+		p.Files[name] = restorepoint.File{Position: position, Size: out.n - position, SHA256: t.sums[name]}
+	}
+	if err := object.Commit(); err != nil {
+		return err
+	}
+	listed, err := store.List(ctx, p.DataKey(), "", 1)
+	if err == nil && !slices.Contains(listed, objstore.Object{Key: p.DataKey(), Size: out.n}) {
+		err = fmt.Errorf("%s %w", store, errNotListed)
+	}
+	return err
+}
+
+type countingWriter struct {
+	w io.Writer
+	n int64
+}
+
+func (c *countingWriter) Write(b []byte) (int, error) {
+	c.n += int64(len(b))
+	return c.w.Write(b)
+}
