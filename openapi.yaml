@@ -2338,6 +2338,86 @@ paths:
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
+  /v1/storage:
+    get:
+      operationId: describeStorage
+      tags: [cluster]
+      summary: Get the state of the continuous backup
+      description: >-
+        Returns the newest restore point, and each node's upload lag and last error. It makes no request to the object
+        store. Only an administrator sees the causes of errors and the names of stale partitions.
+      responses:
+        '200':
+          description: The state. Without an object store, `configured` is false.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/StorageStatus'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/storage/points:
+    get:
+      operationId: listRestorePoints
+      tags: [cluster]
+      summary: List restore points
+      description: Reads this cluster's restore points from the object store, the newest first.
+      parameters:
+        - {name: topic, in: query, description: Only the points that have a topic with this name., schema: {type: string}}
+        - name: limit
+          in: query
+          description: Maximum number of points per page. Defaults to 100.
+          schema: {type: integer, format: int32, minimum: 1, maximum: 1000}
+        - {name: page_token, in: query, description: The `next_page_token` of the previous page., schema: {type: string}}
+      responses:
+        '200':
+          description: One page of points.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RestorePointList'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+    post:
+      operationId: createRestorePoint
+      tags: [cluster]
+      summary: Create a restore point
+      description: >-
+        Creates a point with everything that was acknowledged before the request, except in its stale partitions. The
+        request has no fields, and waits for up to 30 seconds. Returns 409 `object_store_not_configured` without a
+        store, 409 `node_state` during an upgrade or a restore, and 503 `object_store_unavailable` if the point fails.
+      responses:
+        '201':
+          description: The point is in the object store.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RestorePointRequest'}
+        '202':
+          description: >-
+            The point is still being created. Poll `GET /v1/storage` until `current_at` has reached `requested_at`. If
+            `in_progress` disappears before that, it has failed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RestorePointRequest'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
   /v1/storage/check:
     post:
       operationId: checkStorage
@@ -5903,6 +5983,75 @@ components:
       properties:
         fingerprint: {type: string, description: "Identifies the secret file's CA, as `chronik secret check` shows it."}
         key: {type: string, contentEncoding: base64, description: An AES-256 key.}
+    StorageStatus:
+      type: object
+      required: [configured, ok, nodes]
+      properties:
+        configured: {type: boolean, description: Whether any live node has an object store.}
+        ok: {type: boolean, description: Whether a store is configured and no problem is known.}
+        store: {type: string, description: The store's URL without parameters.}
+        error: {type: string, description: The most important problem.}
+        newest_point: {$ref: '#/components/schemas/RestorePoint'}
+        newest_point_age_ms: {type: integer, format: int64, description: The age of the newest point. It also grows while nothing changes.}
+        current_at: {type: string, format: date-time, description: 'The newest point has every change before this time, except in its stale partitions.'}
+        stored_bytes: {type: integer, format: int64, description: The size of the cluster's objects at the last cleanup. Absent before the first.}
+        in_progress:
+          type: object
+          description: Present while a point is being created. Both counts are 0 while leaders upload their backlog.
+          required: [done, partitions]
+          properties:
+            done: {type: integer, format: int32}
+            partitions: {type: integer, format: int32}
+        nodes:
+          type: array
+          items: {$ref: '#/components/schemas/NodeStorageStatus'}
+    NodeStorageStatus:
+      type: object
+      required: [id, alive, pending_bytes, upload_lag_ms]
+      properties:
+        id: {type: integer, format: int32, description: The node's ID.}
+        alive: {type: boolean}
+        store: {type: string, description: The node's own store. Absent if it has none or did not respond.}
+        pending_bytes: {type: integer, format: int64, description: An estimate of what the node has yet to upload.}
+        upload_lag_ms: {type: integer, format: int64, description: How long the oldest of those records has waited.}
+        error: {type: string, description: Why the node cannot upload.}
+    RestorePoint:
+      type: object
+      required: [number, time, cluster_id, topics, partitions, stale_partitions]
+      properties:
+        number: {type: integer, format: int64, description: The position among the cluster's points.}
+        time: {type: string, format: date-time, description: The point has no change from after this time.}
+        cluster_id: {type: string}
+        topics: {type: integer, format: int32}
+        partitions: {type: integer, format: int32}
+        stale_partitions: {type: integer, format: int32, description: 'How many partitions were unavailable, including internal ones. They are repeated from the previous point.'}
+        stale:
+          type: array
+          description: The first ten of them.
+          items: {$ref: '#/components/schemas/StalePartition'}
+        error: {type: string, description: Why the point is unreadable. Its counts are then 0.}
+    StalePartition:
+      type: object
+      required: [topic, partition, reason]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        as_of: {type: string, format: date-time, description: The last point at which it was available. Absent if it is restored empty.}
+        reason: {type: string}
+    RestorePointList:
+      type: object
+      required: [points]
+      properties:
+        points:
+          type: array
+          items: {$ref: '#/components/schemas/RestorePoint'}
+        next_page_token: {type: string, description: Present if older points follow.}
+    RestorePointRequest:
+      type: object
+      required: [requested_at]
+      properties:
+        requested_at: {type: string, format: date-time}
+        point: {$ref: '#/components/schemas/RestorePoint'}
     StorageCheck:
       type: object
       required: [ok, nodes]
@@ -7122,6 +7271,7 @@ components:
         - coordinator_unavailable
         - coordinator_loading
         - group_rebalancing
+        - object_store_unavailable
         - shutting_down
         - not_ready
         - canceled
@@ -7853,6 +8003,12 @@ components:
       retryable: true
       outcome: not_applied
       description: Partitions are being reassigned among the members. Retry.
+    object_store_unavailable:
+      title: The object store is unavailable
+      status: 503
+      retryable: true
+      outcome: not_applied
+      description: The detail names the cause. Test the store with `chronik storage check`, then retry.
     shutting_down:
       title: The node is shutting down
       status: 503

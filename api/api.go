@@ -89,6 +89,8 @@ type Deps struct {
 	Schemas *schema.Registry
 	// CheckStore tests the object store from every node. Nil: there is no store.
 	CheckStore func(context.Context) []StoreCheck
+	// ContinuousBackup serves the status and the restore points. Nil: there is no store.
+	ContinuousBackup ContinuousBackup
 	// BackupKeys derives a backup's keys from the secret file, the current one first. Nil: there are none.
 	BackupKeys func(backupID string) []secret.BackupKey
 }
@@ -121,6 +123,7 @@ type Server struct {
 	ready        func() []Check
 	loadHistory  func() []LoadSample
 	checkStore   func(context.Context) []StoreCheck
+	backup       ContinuousBackup
 	backupKeys   func(backupID string) []secret.BackupKey
 	version      string
 	traceURL     *string // nil: none
@@ -166,6 +169,7 @@ func newServer(d Deps) *Server {
 		security: d.Security, loadHistory: d.LoadHistory, queues: d.Queues, pushPolicy: d.PushPolicy, schemas: d.Schemas,
 		authz: authz.New(d.Security, topicExists, now), decoded: response.NewMemory(int(limits.MaxInFlightBytes / 2)),
 		ledger: quota.NewLedger(d.Security), ext: extensionsOf(&d), checkStore: d.CheckStore, backupKeys: d.BackupKeys,
+		backup: d.ContinuousBackup,
 	}
 }
 

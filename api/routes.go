@@ -165,6 +165,9 @@ func (s *Server) routes() []route {
 		{"POST " + partition + "/restore", handle(s.postRestore), admin, restores},
 		{"DELETE " + partition + "/restore", handle(s.deleteRestore), admin, raw},
 
+		{"GET /v1/storage", handle(s.describeStorage), authz.OnCluster(auth.Describe), noInput},
+		{"GET /v1/storage/points", handle(s.listRestorePoints), admin, params("topic", "limit", "page_token")},
+		{"POST /v1/storage/points", handle(s.createRestorePoint), admin, optionalBody[struct{}]()},
 		{"POST /v1/storage/check", handle(s.checkStorage), admin, optionalBody[struct{}]()},
 
 		{"GET /v1/login", g.WhoAmI, anyUser, noInput},

@@ -1,8 +1,12 @@
 package api
 
 import (
+	"context"
+	"math"
 	"net/http"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -47,6 +51,84 @@ func (s *Server) checkStorage(w http.ResponseWriter, r *http.Request) error {
 		out.Nodes = append(out.Nodes, nodeStorageCheckJSON{
 			ID: c.Node, OK: c.Error == "", Store: c.Store, DurationMs: c.Duration.Milliseconds(), Error: c.Error,
 		})
+	}
+	return response.WriteJSON(w, out)
+}
+
+// ContinuousBackup is the cluster's backup in its object store.
+type ContinuousBackup interface {
+	Status(context.Context) server.StorageStatus
+	CreatePoint(context.Context) (server.RequestedPoint, error)
+	// Points lists the points with a number below before, the newest first. topic may be empty.
+	Points(ctx context.Context, topic string, before int64, limit int) ([]server.RestorePoint, error)
+}
+
+// describeStorage implements GET /v1/storage.
+func (s *Server) describeStorage(w http.ResponseWriter, r *http.Request) error {
+	status := server.StorageStatus{Nodes: []server.StorageNode{}}
+	if s.backup != nil {
+		status = s.backup.Status(r.Context())
+	}
+	if !s.authz.MayAdminister(identityOf(r.Context())) { // errors name topics
+		redact := func(text *string) {
+			if *text != "" {
+				*text = "the backup has a problem; an administrator can see its cause"
+			}
+		}
+		redact(&status.Error)
+		for i := range status.Nodes {
+			redact(&status.Nodes[i].Error)
+		}
+		if status.Newest != nil {
+			status.Newest.Stale = nil
+		}
+	}
+	return response.WriteJSON(w, status)
+}
+
+// createRestorePoint implements POST /v1/storage/points.
+func (s *Server) createRestorePoint(w http.ResponseWriter, r *http.Request) error {
+	if s.backup == nil {
+		return server.ErrNoObjectStore
+	}
+	result, err := s.backup.CreatePoint(r.Context())
+	if err != nil {
+		return err
+	}
+	if result.Point == nil {
+		return response.WriteJSONStatus(w, http.StatusAccepted, "", result)
+	}
+	return response.WriteJSONStatus(w, http.StatusCreated, "", result)
+}
+
+type restorePointsJSON struct {
+	Points        []server.RestorePoint `json:"points"`
+	NextPageToken string                `json:"next_page_token,omitempty"`
+}
+
+// listRestorePoints implements GET /v1/storage/points.
+func (s *Server) listRestorePoints(w http.ResponseWriter, r *http.Request) (err error) {
+	query := r.URL.Query()
+	limit, before := defaultPage, int64(math.MaxInt64)
+	if query.Has("limit") {
+		if limit, err = strconv.Atoi(query.Get("limit")); err != nil || limit < 1 || limit > s.limits.MaxPage {
+			return problem.InvalidParameter("limit", "expected an integer from 1 to %d", s.limits.MaxPage)
+		}
+	}
+	if token := query.Get("page_token"); token != "" {
+		if before, err = strconv.ParseInt(token, 10, 64); err != nil {
+			return problem.InvalidParameter("page_token", "expected the next_page_token of the previous page")
+		}
+	}
+	if s.backup == nil {
+		return server.ErrNoObjectStore
+	}
+	var out restorePointsJSON
+	if out.Points, err = s.backup.Points(r.Context(), strings.TrimSpace(query.Get("topic")), before, limit+1); err != nil {
+		return err
+	}
+	if len(out.Points) > limit {
+		out.Points, out.NextPageToken = out.Points[:limit], itoa(out.Points[limit-1].Number)
 	}
 	return response.WriteJSON(w, out)
 }

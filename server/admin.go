@@ -6,6 +6,8 @@ import (
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/hosted"
+	"github.com/chroniklog/chronik/server/internal/metalog"
 	"github.com/chroniklog/chronik/server/internal/restore"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -318,6 +320,9 @@ func (b *Broker) QueueEntries() *QueueEntries { return &b.entries.Queues }
 
 // SchemaEntries returns the metadata entries of the schema registry. It may be called before Start.
 func (b *Broker) SchemaEntries() *SchemaEntries { return &b.entries.Schemas }
+
+// Internals returns the parts of the broker that the node's other services build on. It may be called before Start.
+func (b *Broker) Internals() (*metalog.Log, *hosted.Replicas) { return b.meta, b.replicas }
 
 // JustDeleted reports whether a topic was deleted so recently that Kafka clients must not auto-create it.
 func (b *Broker) JustDeleted(name string) bool { return b.cache.DeletedRecently(name, b.o.Now()) }

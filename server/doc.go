@@ -127,9 +127,14 @@
 //
 // Object storage:
 //
-//	internal/storeurl    parses the URL of a store
-//	internal/objstore    objects in S3 or a directory
-//	internal/storecheck  tests the store from every node
+//	internal/storeurl      parses the URL of a store
+//	internal/objstore      objects in S3 or a directory
+//	internal/storecheck    tests the store from every node
+//	internal/logobject     the objects that hold a partition's records
+//	internal/uploader      uploads the partitions that a node leads
+//	internal/restorepoint  lists, reads and writes restore points
+//	internal/continuous    schedules restore points and deletes expired objects
+//	internal/storestatus   the types and errors of the storage routes
 //
 // Clients of the HTTP API:
 //

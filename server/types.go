@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/nodes"
 	"github.com/chroniklog/chronik/server/internal/producerids"
 	"github.com/chroniklog/chronik/server/internal/restore"
+	"github.com/chroniklog/chronik/server/internal/storestatus"
 )
 
 // The broker's arguments and results. Their fields and methods are documented where they are defined,
@@ -131,3 +132,17 @@ func CheckTopicName(name string) error { return domain.CheckTopicName(name) }
 
 // ReservedTopic reports whether only the broker may create a topic of this name.
 func ReservedTopic(name string) bool { return domain.ReservedTopic(name) }
+
+// The state of the continuous backup. openapi.yaml documents the fields.
+type (
+	StorageStatus  = storestatus.Status    // of the whole cluster
+	StorageNode    = storestatus.Node      // the uploads of one node
+	RestorePoint   = storestatus.Point     // a summary
+	RequestedPoint = storestatus.Requested // the result of a request for a restore point
+)
+
+// The errors of requests that need the object store.
+var (
+	ErrNoObjectStore          = storestatus.ErrNotConfigured // the node has no --object-store
+	ErrObjectStoreUnavailable = storestatus.ErrUnavailable   // it could not be read or written
+)

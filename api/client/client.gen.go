@@ -103,6 +103,7 @@ const (
 	NotRestoring                ErrorCode = "not_restoring"
 	NotUpgraded                 ErrorCode = "not_upgraded"
 	ObjectStoreNotConfigured    ErrorCode = "object_store_not_configured"
+	ObjectStoreUnavailable      ErrorCode = "object_store_unavailable"
 	OffsetBeyondEnd             ErrorCode = "offset_beyond_end"
 	OffsetConflict              ErrorCode = "offset_conflict"
 	OffsetNotAvailable          ErrorCode = "offset_not_available"
@@ -281,6 +282,8 @@ func (e ErrorCode) Valid() bool {
 	case NotUpgraded:
 		return true
 	case ObjectStoreNotConfigured:
+		return true
+	case ObjectStoreUnavailable:
 		return true
 	case OffsetBeyondEnd:
 		return true
@@ -2348,6 +2351,26 @@ type NodeStorageCheck struct {
 	Store *string `json:"store,omitempty"`
 }
 
+// NodeStorageStatus defines model for NodeStorageStatus.
+type NodeStorageStatus struct {
+	Alive bool `json:"alive"`
+
+	// Error Why the node cannot upload.
+	Error *string `json:"error,omitempty"`
+
+	// Id The node's ID.
+	Id int32 `json:"id"`
+
+	// PendingBytes An estimate of what the node has yet to upload.
+	PendingBytes int64 `json:"pending_bytes"`
+
+	// Store The node's own store. Absent if it has none or did not respond.
+	Store *string `json:"store,omitempty"`
+
+	// UploadLagMs How long the oldest of those records has waited.
+	UploadLagMs int64 `json:"upload_lag_ms"`
+}
+
 // OIDCCode defines model for OIDCCode.
 type OIDCCode struct {
 	Code string `json:"code"`
@@ -3214,6 +3237,41 @@ type ReplicaLog struct {
 	TruncatedOffsets *int64 `json:"truncated_offsets,omitempty"`
 }
 
+// RestorePoint defines model for RestorePoint.
+type RestorePoint struct {
+	ClusterId string `json:"cluster_id"`
+
+	// Error Why the point is unreadable. Its counts are then 0.
+	Error *string `json:"error,omitempty"`
+
+	// Number The position among the cluster's points.
+	Number     int64 `json:"number"`
+	Partitions int32 `json:"partitions"`
+
+	// Stale The first ten of them.
+	Stale *[]StalePartition `json:"stale,omitempty"`
+
+	// StalePartitions How many partitions were unavailable, including internal ones. They are repeated from the previous point.
+	StalePartitions int32 `json:"stale_partitions"`
+
+	// Time The point has no change from after this time.
+	Time   time.Time `json:"time"`
+	Topics int32     `json:"topics"`
+}
+
+// RestorePointList defines model for RestorePointList.
+type RestorePointList struct {
+	// NextPageToken Present if older points follow.
+	NextPageToken *string        `json:"next_page_token,omitempty"`
+	Points        []RestorePoint `json:"points"`
+}
+
+// RestorePointRequest defines model for RestorePointRequest.
+type RestorePointRequest struct {
+	Point       *RestorePoint `json:"point,omitempty"`
+	RequestedAt time.Time     `json:"requested_at"`
+}
+
 // Search The progress of a search since the start of this request.
 type Search struct {
 	// Failed The number of records that were skipped because the expression could not be evaluated.
@@ -3334,12 +3392,53 @@ type SpreadStatus struct {
 	ThrottleBytesPerSecond *Throttle `json:"throttle_bytes_per_second,omitempty"`
 }
 
+// StalePartition defines model for StalePartition.
+type StalePartition struct {
+	// AsOf The last point at which it was available. Absent if it is restored empty.
+	AsOf      *time.Time `json:"as_of,omitempty"`
+	Partition int32      `json:"partition"`
+	Reason    string     `json:"reason"`
+	Topic     string     `json:"topic"`
+}
+
 // StorageCheck defines model for StorageCheck.
 type StorageCheck struct {
 	Nodes []NodeStorageCheck `json:"nodes"`
 
 	// Ok Whether the check passed on every node.
 	Ok bool `json:"ok"`
+}
+
+// StorageStatus defines model for StorageStatus.
+type StorageStatus struct {
+	// Configured Whether any live node has an object store.
+	Configured bool `json:"configured"`
+
+	// CurrentAt The newest point has every change before this time, except in its stale partitions.
+	CurrentAt *time.Time `json:"current_at,omitempty"`
+
+	// Error The most important problem.
+	Error *string `json:"error,omitempty"`
+
+	// InProgress Present while a point is being created. Both counts are 0 while leaders upload their backlog.
+	InProgress *struct {
+		Done       int32 `json:"done"`
+		Partitions int32 `json:"partitions"`
+	} `json:"in_progress,omitempty"`
+	NewestPoint *RestorePoint `json:"newest_point,omitempty"`
+
+	// NewestPointAgeMs The age of the newest point. It also grows while nothing changes.
+	NewestPointAgeMs *int64              `json:"newest_point_age_ms,omitempty"`
+	Nodes            []NodeStorageStatus `json:"nodes"`
+
+	// Ok Whether a store is configured and no problem is known.
+	Ok bool `json:"ok"`
+
+	// Store The store's URL without parameters.
+	Store *string `json:"store,omitempty"`
+
+	// StoredBytes The size of the cluster's objects at the last cleanup. Absent before the first.
+	StoredBytes *int64 `json:"stored_bytes,omitempty"`
 }
 
 // Throttle The maximum rate, in bytes per second, at which each node sends data to new replicas until they are in sync. Unlimited by default. In-sync replicas are never throttled. All partitions being moved share a node's rate, and if their throttles differ, the highest applies. To change the rate, repeat the request with a new value. The rate must exceed the partitions' write rate, or the new replicas never catch up.

@@ -85,6 +85,7 @@ const (
 	NotRestoring                ErrorCode = "not_restoring"
 	NotUpgraded                 ErrorCode = "not_upgraded"
 	ObjectStoreNotConfigured    ErrorCode = "object_store_not_configured"
+	ObjectStoreUnavailable      ErrorCode = "object_store_unavailable"
 	OffsetBeyondEnd             ErrorCode = "offset_beyond_end"
 	OffsetConflict              ErrorCode = "offset_conflict"
 	OffsetNotAvailable          ErrorCode = "offset_not_available"
@@ -263,6 +264,8 @@ func (e ErrorCode) Valid() bool {
 	case NotUpgraded:
 		return true
 	case ObjectStoreNotConfigured:
+		return true
+	case ObjectStoreUnavailable:
 		return true
 	case OffsetBeyondEnd:
 		return true

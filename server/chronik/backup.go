@@ -12,6 +12,8 @@ import (
 
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/restorepoint"
+	"github.com/chroniklog/chronik/server/when"
 )
 
 // ClusterBackupCmd backs a cluster up.
@@ -20,7 +22,29 @@ type ClusterBackupCmd struct {
 	Dir      string `arg:"" name:"location" help:"New or empty directory, or s3:// or file:// URL, for the backup. With --verify, the backup to check."`
 	Parallel int    `name:"parallel" default:"4" help:"Number of partitions to read in parallel. Each uses 8 MiB of buffers. With a URL, allow 128 MiB of memory for each."`
 	Copies   bool   `name:"copies" help:"After quorum loss, back up the local replicas of the nodes in --server."`
-	Verify   bool   `name:"verify" help:"Verify every file, checksum and batch of an existing backup. Does not contact a cluster."`
+	Verify   bool   `name:"verify" help:"Verify every file, checksum and batch of an existing backup or restore point. Does not contact a cluster."`
+
+	PointFlags `embed:""`
+}
+
+// PointFlags select a restore point of a continuous backup.
+type PointFlags struct {
+	At      *string `name:"at" placeholder:"TIME" help:"Use the newest restore point at or before this time, such as 2026-01-31T12:00:00Z or -2h. Default: the newest."`
+	Cluster string  `name:"cluster" placeholder:"ID" help:"Cluster whose restore points to use, if the location has several."`
+}
+
+func (f PointFlags) apply(o *backup.Options, streams Streams) (err error) {
+	o.Cluster = f.Cluster
+	o.Selected = func(cluster string, at time.Time) {
+		fmt.Fprintf(streams.Err, "using the restore point --cluster %s --at %s\n", cluster, at.Format(restorepoint.TimeLayout))
+	}
+	if f.At == nil || strings.EqualFold(strings.TrimSpace(*f.At), "latest") {
+		return nil
+	}
+	if o.At, err = when.Parse(*f.At, time.Now()); err != nil {
+		return usagef("--at %q: %v", *f.At, err)
+	}
+	return nil
 }
 
 // Help shows examples.
@@ -52,10 +76,16 @@ func (c ClusterBackupCmd) Run(ctx context.Context, streams Streams) error {
 		Parallel: c.Parallel, Progress: shown.show, UploadProgress: shown.showUpload, Release: buildVersion(), Now: time.Now,
 		Warn: func(w string) { warnings = append(warnings, w) },
 	}
+	if !c.Verify && c.PointFlags != (PointFlags{}) {
+		return usagef("--at and --cluster select a restore point to verify: add --verify")
+	}
 	if c.Verify {
+		if err := c.apply(&o, streams); err != nil {
+			return err
+		}
 		m, err := backup.Verify(ctx, c.Dir, o)
 		shown.clear()
-		return reportBackup(c.Remote, streams, m, nil, err, "is intact: it has")
+		return reportBackup(c.Remote, streams, m, warnings, err, "is intact: it has")
 	}
 	way, err := c.way(ctx, streams)
 	if err != nil {
@@ -111,11 +141,14 @@ func takeCopies(ctx context.Context, way *way, dir string, o backup.Options) (*b
 // ClusterRestoreCmd restores a backup.
 type ClusterRestoreCmd struct {
 	Remote      `embed:""`
-	Dir         string `arg:"" name:"location" help:"Directory, or s3:// or file:// URL, of the backup."`
+	Dir         string `arg:"" name:"location" help:"Directory, or s3:// or file:// URL, of a full backup. For a continuous backup, the old nodes' --object-store."`
 	Parallel    int    `name:"parallel" default:"4" help:"Number of partitions to restore in parallel. Each uses 8 MiB of memory."`
 	Replication int16  `name:"replication-factor" help:"Replication factor for every topic. 0 keeps each topic's original value."`
 
 	BackupSecretFile string `name:"backup-secret-file" placeholder:"FILE" help:"Secret file of the cluster that was backed up, if the new nodes have another. It decrypts webhook secrets."`
+
+	PointFlags `embed:""`
+	AllowStale bool `name:"allow-stale" help:"Restore a point with partitions that were unavailable, although it may have parts of transactions."`
 }
 
 // Help shows examples.
@@ -123,12 +156,14 @@ func (ClusterRestoreCmd) Help() string {
 	return `The cluster must be empty: new data directories and no topics. The backup is verified before
 anything is written. Offsets, keys, timestamps and topic IDs are preserved, and groups resume
 from their committed offsets. Do not let clients connect until the restore has finished. If
-it is interrupted, run the same command again to resume.
+it is interrupted, run the same command again to resume. For a restore point, add the
+--cluster and --at that it printed.
 
 Examples:
 
     chronik cluster restore /backup/2026-11-25 --server http://10.0.0.7:8080
     chronik cluster restore 's3://backups/2026-11-25?region=eu-central-1&credentials=env'
+    chronik cluster restore 's3://backups/chronik?region=eu-central-1&credentials=env' --at 2026-11-25T09:00Z
     chronik cluster restore /backup/2026-11-25 --replication-factor 1    # into a single node`
 }
 
@@ -147,11 +182,15 @@ func (c ClusterRestoreCmd) Run(ctx context.Context, streams Streams) error {
 	defer api.Close()
 	shown := newBackupProgress(streams.Err)
 	var warnings []string
-	m, err := backup.Restore(ctx, api, c.Dir, backup.Options{
-		Parallel: c.Parallel, Progress: shown.show, VerifyProgress: shown.showVerify,
+	o := backup.Options{
+		Parallel: c.Parallel, Progress: shown.show, VerifyProgress: shown.showVerify, AllowStale: c.AllowStale,
 		Replication: c.Replication, SecretFile: c.authenticatingSecretFile(), BackupSecretFile: c.BackupSecretFile,
 		Warn: func(w string) { warnings = append(warnings, w) },
-	})
+	}
+	if err := c.apply(&o, streams); err != nil {
+		return err
+	}
+	m, err := backup.Restore(ctx, api, c.Dir, o)
 	shown.clear()
 	return reportBackup(c.Remote, streams, m, warnings, err, "is restored:")
 }

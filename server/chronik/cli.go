@@ -32,7 +32,7 @@ type CLI struct {
 	Schema      SchemaCmd      `cmd:"" help:"Register, check, list, delete and import schemas."`
 	Transaction TransactionCmd `cmd:"" help:"List, describe and abort transactions."`
 	Cluster     ClusterCmd     `cmd:"" help:"Show cluster status, drain or remove nodes, spread replicas, back up and restore."`
-	Storage     StorageCmd     `cmd:"" help:"Test an object store, such as S3."`
+	Storage     StorageCmd     `cmd:"" help:"Manage the continuous backup in an object store, such as S3."`
 	Health      HealthCmd      `cmd:"" help:"Check whether a node is ready."`
 	Bench       BenchCmd       `cmd:"" help:"Measure throughput and latency."`
 	Config      ConfigCmd      `cmd:"" help:"Print or validate a node's configuration."`

@@ -17,7 +17,10 @@ import (
 
 // StorageCmd groups the commands for object stores.
 type StorageCmd struct {
-	Check StorageCheckCmd `cmd:"" help:"Test that an object store is reachable and compatible."`
+	Check  StorageCheckCmd  `cmd:"" help:"Test that an object store is reachable and compatible."`
+	Status StorageStatusCmd `cmd:"" help:"Show the newest restore point, and each node's upload lag and errors."`
+	Points StoragePointsCmd `cmd:"" help:"List restore points."`
+	Backup StorageBackupCmd `cmd:"" help:"Create a restore point now."`
 }
 
 // StorageCheckCmd tests an object store.

@@ -21,9 +21,11 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// backUpAndRestore checks a store, backs up a node with about megabytes of records to it, and restores them.
+// backUpAndRestore checks a store, backs up a node with about megabytes of records to it, and restores them
+// from the full backup and from a restore point. The prefix of url ends with "/full".
 func backUpAndRestore(t *testing.T, url string, megabytes int) {
-	n := servertest.Start(t, servertest.WithConfig(func(c *config.Config) { c.ObjectStore = url }))
+	continuous := strings.Replace(url, "/full", "/continuous", 1)
+	n := servertest.Start(t, servertest.WithConfig(func(c *config.Config) { c.ObjectStore, c.ObjectStoreObjectBytes = continuous, 8<<20 }))
 	t.Setenv("CHRONIK_SERVER", n.URL)
 	for _, args := range [][]string{{"storage", "check", url}, {"storage", "check"}} {
 		if out := must(t, "", args...); !strings.Contains(out, "passed") {
@@ -40,7 +42,14 @@ func backUpAndRestore(t *testing.T, url string, megabytes int) {
 	must(t, "a\nb\n", "produce", "small")
 	must(t, "", "consume", "small", "--group", "g", "--limit", "1")
 
-	restored, staging := servertest.Start(t), t.TempDir()
+	at := strings.Fields(must(t, "", "storage", "backup"))[2]
+	for _, args := range [][]string{{"storage", "status"}, {"storage", "points", "--topic", "small"}, {"storage", "points", continuous}} {
+		if out := must(t, "", args...); !strings.Contains(out, at) {
+			t.Errorf("%v lacks %s: %s", args, at, out)
+		}
+	}
+
+	targets, staging := []*servertest.Node{servertest.Start(t), servertest.Start(t)}, t.TempDir()
 	t.Setenv("TMPDIR", staging)
 	refused(t, "not a backup", "cluster", "backup", url, "--verify")
 	must(t, "", "cluster", "backup", url)
@@ -48,21 +57,28 @@ func backUpAndRestore(t *testing.T, url string, megabytes int) {
 	if left, _ := os.ReadDir(staging); len(left) > 0 {
 		t.Errorf("temporary files remain: %v", left)
 	}
+	must(t, "", "topic", "delete", "small")
+	must(t, "", "storage", "backup")
 	n.Kill()
-	must(t, "", "cluster", "backup", url, "--verify")
+	refused(t, "do not apply to a full backup", "cluster", "backup", url, "--verify", "--at", at)
 
-	t.Setenv("CHRONIK_SERVER", restored.URL)
-	refused(t, "object_store_not_configured", "storage", "check")
-	must(t, "", "cluster", "restore", url)
-	if got := must(t, "", "consume", "large"); got != lines.String() {
-		t.Errorf("the restored records differ: %d bytes, want %d", len(got), lines.Len())
-	}
-	if got := must(t, "", "consume", "small", "--group", "g", "--limit", "1"); got != "b\n" {
-		t.Errorf("the group resumed with %q", got)
+	for i, source := range [][]string{{url}, {continuous, "--at", at}} {
+		must(t, "", append([]string{"cluster", "backup", "--verify"}, source...)...)
+		t.Setenv("CHRONIK_SERVER", targets[i].URL)
+		for _, command := range []string{"check", "status", "points", "backup"} {
+			refused(t, "--object-store", "storage", command)
+		}
+		must(t, "", append([]string{"cluster", "restore"}, source...)...)
+		if got := must(t, "", "consume", "large"); got != lines.String() {
+			t.Errorf("the restored records differ: %d bytes, want %d", len(got), lines.Len())
+		}
+		if got := must(t, "", "consume", "small", "--group", "g", "--limit", "1"); got != "b\n" {
+			t.Errorf("the group resumed with %q", got)
+		}
 	}
 }
 
-func TestStorageCommands(t *testing.T) { backUpAndRestore(t, "file://"+t.TempDir()+"/backup", 1) }
+func TestStorageCommands(t *testing.T) { backUpAndRestore(t, "file://"+t.TempDir()+"/full", 1) }
 
 func TestStoreURLWithKeyIsNotRepeated(t *testing.T) {
 	const url = "s3://id:HIDDEN@backups?region=r&credentials=env"
@@ -99,7 +115,7 @@ func TestS3Servers(t *testing.T) {
 			if program == "" {
 				t.Skip("needs an S3 server: make test-s3")
 			}
-			url := fmt.Sprintf("s3://%s/März 1+2/b?endpoint=http://%s&credentials=env", s3test.Bucket, startS3(t, program, arguments))
+			url := fmt.Sprintf("s3://%s/März 1+2/full?endpoint=http://%s&credentials=env", s3test.Bucket, startS3(t, program, arguments))
 			backUpAndRestore(t, url, 36) // three parts
 			refused(t, `no bucket "missing"`, "storage", "check", strings.Replace(url, s3test.Bucket, "missing", 1))
 			t.Setenv("AWS_SECRET_ACCESS_KEY", "mistaken")

@@ -5,18 +5,20 @@ import "math"
 // What a node holds in memory by its own choice is given these shares of the
 // memory that it may use, up to what is enough for any machine. In-flight
 // bytes count four times: HTTP's bodies, Kafka's requests, what those decode
-// into, and answers. With everything full that is eleven sixteenths; the rest
+// into, and answers. With everything full and an object store that is three quarters; the rest
 // is the metadata store's, connections' and the collector's.
 const (
 	inFlightShare = 16
 	tailShare     = 16
 	unwrittenPart = 8
 	keysShare     = 16
+	objectShare   = 32
 
 	mostInFlight  = 256 << 20
 	mostTail      = 128 << 20
 	mostUnwritten = 256 << 20
 	mostKeys      = 64 << 20
+	mostObject    = 64 << 20
 
 	leastSize = 1 << 20 // what Validate asks of each
 )
@@ -38,5 +40,6 @@ func (c Config) Fit(memory int64) Config {
 	fit(&c.TailCacheBytes, tailShare, leastSize, mostTail)
 	fit(&c.MaxUnwrittenBytes, unwrittenPart, batch, max(mostUnwritten, batch))
 	fit(&c.CompactionBytes, keysShare, leastSize, mostKeys)
+	fit(&c.ObjectStoreObjectBytes, objectShare, leastSize, mostObject)
 	return c
 }

@@ -264,6 +264,23 @@ func (c *Config) validateLimits() error {
 	return errors.Join(faults...)
 }
 
+func (c *Config) validateObjectStore() error {
+	const day = 24 * time.Hour
+	faults := []error{
+		between("object-store-upload-interval", c.ObjectStoreUploadInterval, 100*time.Millisecond, day),
+		orOpen("object-store-object-bytes", c.ObjectStoreObjectBytes, 1<<10, 1<<30),
+		orOpen("object-store-bandwidth", c.ObjectStoreBandwidth, 64<<10, 1<<40),
+		between("restore-point-retention", c.RestorePointRetention, 100*time.Millisecond, 3660*day),
+	}
+	if _, err := storeurl.Parse(c.ObjectStore); err != nil {
+		faults = append(faults, invalid("object-store", "%v", err))
+	}
+	if c.RestorePointInterval != 0 {
+		faults = append(faults, between("restore-point-interval", c.RestorePointInterval, 100*time.Millisecond, 7*day))
+	}
+	return errors.Join(faults...)
+}
+
 func (c *Config) validateStorage() error {
 	faults := []error{
 		orOpen("tail-cache-bytes", c.TailCacheBytes, leastSize, 1<<40),
@@ -273,8 +290,8 @@ func (c *Config) validateStorage() error {
 		between("max-open-files", c.MaxOpenFiles, 16, 1_000_000),
 		between("retention-check-interval", c.RetentionCheckInterval, 10*time.Millisecond, 24*time.Hour),
 	}
-	if _, err := storeurl.Parse(c.ObjectStore); c.ObjectStore != "" && err != nil {
-		faults = append(faults, invalid("object-store", "%v", err))
+	if c.ObjectStore != "" {
+		faults = append(faults, c.validateObjectStore())
 	}
 	if c.MaxUnwrittenBytes != 0 && c.MaxUnwrittenBytes < c.MaxBatchBytes {
 		faults = append(faults, invalid("max-unwritten-bytes", "%s is less than the maximum batch size (--max-batch-bytes %s)",

@@ -209,6 +209,7 @@ var table = []row{
 	&readMethod, &Offsets, &OffsetForTime, &Trim, &SetFence, &KeyOffset, &await, &visible, &confirm, &groups, &transactions,
 	&Confirmed, &Remembers, &yield, &trimmed, &KeyOffsets, &describeLogs, &moving, &load, &Point, &beginRestore, &restore,
 	&DescribeUpload, &UploadLines, &RemembersFor, &logStats, &listOffsets, &listTimes, &queues, &queueState, &checkStore,
+	&continuousBackup,
 }
 
 type row interface {

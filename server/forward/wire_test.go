@@ -119,6 +119,7 @@ func TestWire(t *testing.T) {
 		func() { _, _ = c.Queues(ctx, []byte("receive")) },
 		func() { _, _ = c.QueueState(ctx, []byte("open")) },
 		func() { _, _ = c.CheckStore(ctx, []byte("probe")) },
+		func() { _, _ = c.ContinuousBackup(ctx, []byte("upload")) },
 	}
 	for _, call := range calls {
 		call()
@@ -154,6 +155,10 @@ func (someGroups) ServeQueues(_ context.Context, request []byte) ([]byte, error)
 
 func (someGroups) ServeQueueState(_ context.Context, request []byte) ([]byte, error) {
 	return append([]byte("state "), request...), nil
+}
+
+func (someGroups) ServeContinuousBackup(_ context.Context, request []byte) ([]byte, error) {
+	return request, nil
 }
 
 func (someGroups) ServeStoreCheck(_ context.Context, request []byte) ([]byte, error) {

@@ -28,6 +28,8 @@ const (
 	lockName = "lock"
 	logsDir  = "logs"
 	raftDir  = "raft"
+	// stagingDir exists while the node creates a restore point.
+	stagingDir = "restore-point.tmp"
 )
 
 // maxMeta bounds the meta file.

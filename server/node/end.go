@@ -64,6 +64,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	n.progress.close()
 	n.history.close()
 	stopEnding := n.endStalledWaits()
+	n.objects.backup.Close()
 	n.push.close(ctx)
 	n.handOver(ctx)
 	n.broker.Drain()
@@ -202,6 +203,7 @@ func (n *Node) Abort(ctx context.Context) error {
 		n.txns.Close()
 	}
 	n.auditor.close(gone)
+	n.objects.backup.Close()
 	if n.broker != nil {
 		errs = append(errs, n.broker.Close(ctx))
 	}

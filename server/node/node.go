@@ -113,6 +113,10 @@ type Tuning struct {
 	MemTable int64
 	// QueueMutation disables safeguards of queues, to check that tests then fail.
 	QueueMutation queue.Mutation
+	// StaleAfter is how long a restore point waits for an unavailable partition.
+	StaleAfter time.Duration
+	// SweepIgnoresChains deletes objects that restore points need, to check that tests then fail.
+	SweepIgnoresChains bool
 }
 
 // Node is a running node.
@@ -279,14 +283,15 @@ func (n *Node) open(ctx context.Context) error {
 	n.openTransactions()
 	n.openSchemas()
 	n.openQueues()
-	n.openStoreChecker()
-	n.peers.run(n.broker.Local(), coordinators{n.groups, n.txns, n.queues, n.objects.checker})
+	n.openContinuousBackup()
+	n.peers.run(n.broker.Local(), coordinators{n.groups, n.txns, n.queues, &n.objects})
 	if err := n.broker.Start(ctx, n.raft, n.store); err != nil {
 		return err
 	}
 	if n.auditor != nil {
 		n.auditor.run()
 	}
+	n.objects.backup.Start()
 	return nil
 }
 

@@ -3,9 +3,11 @@ package node
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 
 	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/continuous"
 	"github.com/chroniklog/chronik/server/internal/objstore"
 	"github.com/chroniklog/chronik/server/internal/storecheck"
 	"github.com/chroniklog/chronik/server/secret"
@@ -15,6 +17,7 @@ import (
 type objectStorage struct {
 	store   *objstore.Store // nil without the flag
 	checker *storecheck.Checker
+	backup  *continuous.Service
 }
 
 // openObjectStore makes no request, so a node starts while its store is unavailable.
@@ -28,8 +31,16 @@ func (n *Node) openObjectStore() (err error) {
 	return nil
 }
 
-func (n *Node) openStoreChecker() {
+func (n *Node) openContinuousBackup() {
 	n.objects.checker = storecheck.New(n.cfg.NodeID, n.objects.store, peerMethod{n.peers.cluster, (*forward.Client).CheckStore})
+	n.objects.backup = continuous.New(continuous.Options{
+		Node: n.cfg.NodeID, ClusterID: n.clusterID(), Release: n.o.Version, Broker: n.broker, Logs: n.store,
+		Peers: peerMethod{n.peers.cluster, (*forward.Client).ContinuousBackup}, Checker: n.objects.checker, Keys: n.backupKeys,
+		Logger: n.log.With("part", "backup"), Registry: n.registry, Store: n.objects.store, Staging: filepath.Join(n.cfg.DataDir, stagingDir),
+		ObjectBytes: int64(n.cfg.ObjectStoreObjectBytes), Bandwidth: int64(n.cfg.ObjectStoreBandwidth),
+		UploadInterval: n.cfg.ObjectStoreUploadInterval, PointInterval: n.cfg.RestorePointInterval, Retention: n.cfg.RestorePointRetention,
+		StaleAfter: n.o.Tuning.StaleAfter, SweepIgnoresChains: n.o.Tuning.SweepIgnoresChains,
+	})
 }
 
 func (o *objectStorage) close() {
@@ -47,7 +58,12 @@ func (n *Node) checkObjectStore(ctx context.Context) (results []api.StoreCheck) 
 
 // ServeStoreCheck implements forward.StoreChecker.
 func (c coordinators) ServeStoreCheck(ctx context.Context, request []byte) ([]byte, error) {
-	return c.storeChecker.Serve(ctx, request)
+	return c.objects.checker.Serve(ctx, request)
+}
+
+// ServeContinuousBackup implements forward.ContinuousBackup.
+func (c coordinators) ServeContinuousBackup(ctx context.Context, request []byte) ([]byte, error) {
+	return c.objects.backup.Serve(ctx, request)
 }
 
 func (n *Node) backupKeys(backupID string) (keys []secret.BackupKey) {

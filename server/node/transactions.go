@@ -12,7 +12,6 @@ import (
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/format"
 	"github.com/chroniklog/chronik/server/internal/nodes"
-	"github.com/chroniklog/chronik/server/internal/storecheck"
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
@@ -63,15 +62,16 @@ type coordinators struct {
 	*coordinator.Coordinator
 	transactions *transactions.Coordinator
 	queues       *queue.Service
-	storeChecker *storecheck.Checker
+	objects      *objectStorage
 }
 
 // These are found by type assertion, so a missing method would otherwise still compile.
 var (
-	_ forward.Transactions = coordinators{}
-	_ forward.Queues       = coordinators{}
-	_ forward.StoreChecker = coordinators{}
-	_ nodes.Connectivity   = (*cluster.Cluster)(nil)
+	_ forward.Transactions     = coordinators{}
+	_ forward.Queues           = coordinators{}
+	_ forward.StoreChecker     = coordinators{}
+	_ forward.ContinuousBackup = coordinators{}
+	_ nodes.Connectivity       = (*cluster.Cluster)(nil)
 )
 
 // ServeTransactions implements forward.Transactions.

@@ -86,6 +86,9 @@ func (s *Server) Objects() map[string][]byte {
 	objects := map[string][]byte{}
 	for _, entry := range list.Contents {
 		object, err := s.backend.GetObject(Bucket, entry.Key, nil)
+		if gofakes3.HasErrorCode(err, gofakes3.ErrNoSuchKey) { // a node has just deleted it
+			continue
+		}
 		s.must(err)
 		objects[entry.Key], err = io.ReadAll(object.Contents)
 		s.must(err)

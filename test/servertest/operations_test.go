@@ -71,7 +71,7 @@ func liveMetrics(t *testing.T) map[string]*family {
 	defer endpoint.Close()
 	c := StartCluster(t, 3, WithConfig(func(c *config.Config) {
 		c.SecretFile, c.PushAllow = file, []string{endpoint.Listener.Addr().String()}
-	}))
+	}), withStore("file://"+TempDir(t), 0, shortest))
 	create(t, c.Nodes[0], `{"name":"t","partitions":3,"replication_factor":3}`)
 	for i, n := range c.Nodes {
 		produce(t, n, "t", "x")

@@ -27,6 +27,7 @@ var arrows = []arrow{
 	{"server/internal/election", []string{"server/partition"}},
 	{"server/internal/spread", []string{"raft/meta"}},
 	{"server/internal/retry", nil},
+	{"server/internal/logobject", []string{"storage/record"}},
 	{"server/jsonscan", nil},
 	{"server/search", []string{"server/internal/suggest", "server/jsonscan", "storage/record"}},
 	{"server/txn", []string{"storage/record"}},
@@ -43,12 +44,15 @@ var arrows = []arrow{
 	{"server/backup", []string{ // and the stored formats
 		"server/auth", "server/client", "server/internal/format", "server/internal/objstore", "server/internal/retry",
 		"server/internal/storeurl", "server/partition", "server/queue/staterecord", "server/secret", "server/txn", "storage/record",
+		"server/internal/logobject", "server/internal/restorepoint",
 	}},
 	{"server/config", []string{
 		"server/internal/allowlist", "server/internal/duration", "server/internal/storeurl", "server/internal/suggest",
 		"server/internal/textinput",
 	}},
 	{"server/internal/objstore", []string{"server/internal/retry", "server/internal/storeurl", "server/internal/textinput"}},
+	{"server/internal/restorepoint", []string{"server/internal/logobject", "server/internal/objstore", "server/internal/storestatus"}},
+	{"server/internal/storestatus", nil},
 
 	// Wiring and commands stand on top of everything.
 	{"server/chronik", []string{"server/...", "api/...", "kafka/...", "web", "storage/record"}},
@@ -92,8 +96,8 @@ var top = map[string][]string{
 	"server/servertest": {},
 	"server/chaos":      {},
 	"server/sim":        {},
-	"server/client":     {"server/chronik", "test/realrun", "server/backup"},
-	"server/backup":     {"server/chronik"},
+	"server/client":     {"server/chronik", "test/realrun", "server/backup", "server/internal/continuous"},
+	"server/backup":     {"server/chronik", "server/internal/continuous"},
 	"server/loadgen":    {"server/chronik"},
 	"server/config":     {"server/chronik", "server/node", "server/telemetry", "server/servertest", "test/servertest", "test/tidy", "api/..."},
 }

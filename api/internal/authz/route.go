@@ -169,11 +169,16 @@ func (z *Authorizer) RequireAdmin(w http.ResponseWriter, r *http.Request) error 
 	return err
 }
 
+// MayAdminister reports, without auditing, whether who may use the routes that need the admin role and are not Strict.
+func (z *Authorizer) MayAdminister(who *auth.Identity) bool {
+	return z.security == nil || who.Admin() || !z.LoginRequired() && len(who.Scope) == 0
+}
+
 // requireAdmin authorizes a caller without the admin role for a route that needs it. Only a
 // node that serves anonymous clients waives the role, and not for security data, for a
 // token with a scope, or for the audit log.
 func (z *Authorizer) requireAdmin(r *http.Request, who *auth.Identity, a *Access) error {
-	if a.Strict || z.LoginRequired() || len(who.Scope) > 0 {
+	if a.Strict || !z.MayAdminister(who) {
 		return forbidAdmin(who)
 	}
 	if name, _ := request.PathParam(r, "topic"); name == server.AuditTopic { // the handler reports a malformed name

@@ -118,6 +118,7 @@ const (
 	CodeDiskFull             = "disk_full"
 
 	CodeObjectStoreNotConfigured = "object_store_not_configured"
+	CodeObjectStoreUnavailable   = "object_store_unavailable"
 )
 
 // InternalDetail replaces the text of an internal error, which is not shown to clients.
@@ -256,6 +257,7 @@ var Table = [...]Row{
 	temporary(503, CodeNoCoordinator, "The group has no coordinator", time.Second),
 	temporary(503, CodeCoordinatorLoading, "The coordinator is loading its state", time.Second),
 	temporary(503, CodeGroupRebalancing, "The group is rebalancing", time.Second),
+	temporary(503, CodeObjectStoreUnavailable, "The object store is unavailable", 5*time.Second),
 	temporary(503, CodeShuttingDown, "The node is shutting down", time.Second),
 	temporary(503, CodeNotReady, "The node is not ready", time.Second),
 	{CodeCanceled, 503, "The request was canceled", true, Unknown, time.Second},

@@ -80,6 +80,8 @@ var sentinels = [...]mapping{
 	{server.ErrUnknownNode, CodeUnknownNode},
 	{server.ErrNodeState, CodeNodeState},
 	{server.ErrNotEmpty, CodeClusterNotEmpty},
+	{server.ErrNoObjectStore, CodeObjectStoreNotConfigured},
+	{server.ErrObjectStoreUnavailable, CodeObjectStoreUnavailable},
 	{server.ErrNotRestoring, CodeNotRestoring},
 	{server.ErrInvalidProducer, CodeInvalidProducer},
 	{server.ErrNeedsValidation, CodeInternal},

@@ -64,6 +64,9 @@ const (
 	// NegativeTimestamps are those of single records that are forwarded to their leader. An
 	// older node would replace them with its clock.
 	NegativeTimestamps Feature = 7
+	// ContinuousBackup is the metadata entry of the object store, and the objects there. An older node
+	// would lead partitions without uploading them, and copy the entry into backups.
+	ContinuousBackup Feature = 7
 )
 
 // Allowed reports whether f may be stored under the agreed version.

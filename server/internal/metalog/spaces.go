@@ -36,6 +36,8 @@ const (
 	WaitingSpace = "waiting"
 	// SpreadSpace has the request and the moves of a spread.
 	SpreadSpace = "spread"
+	// ObjectStoreSpace has the state of the continuous backup. Package continuous defines it.
+	ObjectStoreSpace = "object-store"
 	// BarrierSpace never has an entry. Deleting one is a metadata write that changes nothing.
 	BarrierSpace = "barrier"
 	// RestoreSpace has the entry RestoreKey, with the backup's id, while a restore is in progress.
@@ -48,7 +50,7 @@ const (
 func OfThisCluster(space string) bool {
 	return space == RestoreSpace || space == meta.VersionSpace || space == meta.FullSpace || space == meta.DownSpace ||
 		space == ListenersSpace || space == meta.RackSpace || space == SpreadSpace || space == auth.PolicySpace ||
-		space == CompactedSpace || space == QueueGuardSpace || space == WaitingSpace
+		space == CompactedSpace || space == QueueGuardSpace || space == WaitingSpace || space == ObjectStoreSpace
 }
 
 // RestoreInProgress reports whether this node knows of a restore in progress.

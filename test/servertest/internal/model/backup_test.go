@@ -56,11 +56,11 @@ func (c *client) api(node int32) *apiclient.Client {
 
 // verifyBackups restores each backup into a new node. It must hold what was acknowledged
 // before the backup began, whole transactions only, and what makes retries safe.
-func (r *run) verifyBackups() {
-	for _, b := range r.backups[max(0, len(r.backups)-restoredBackups):] {
-		where := fmt.Sprint("restored backup ", b.number)
+func (r *run) verifyBackups(kind string, saved []savedBackup) {
+	for _, b := range saved[max(0, len(saved)-restoredBackups):] {
+		where := fmt.Sprint("restored ", kind, " ", b.number)
 		r.note("verify %s", where)
-		n := servertest.Start(r.t, r.nodeOptions(fmt.Sprint("restored-", b.number)), r.smallLimits())
+		n := servertest.Start(r.t, r.nodeOptions(fmt.Sprint("restored-", kind, "-", b.number)), r.smallLimits())
 		c := newClient(r, []string{strings.TrimPrefix(n.URL, "http://")}, []string{n.Kafka}, new(net.Dialer).DialContext)
 		if _, err := backup.Restore(r.ctx, c.api(1), b.location, backup.Options{Now: r.clock.now, Replication: 1}); err != nil {
 			r.violate("%s: %v", where, err)

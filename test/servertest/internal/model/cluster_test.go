@@ -118,7 +118,7 @@ func startCluster(r *run) *cluster {
 			}),
 		}
 	})
-	c.Cluster = servertest.StartCluster(r.t, 3, perNode, servertest.WithNetwork(&c.network), servertest.WithCompaction(40, 10))
+	c.Cluster = servertest.StartCluster(r.t, 3, perNode, r.withBucket(), servertest.WithNetwork(&c.network), servertest.WithCompaction(40, 10))
 	r.t.Cleanup(func() { c.Crash(0, c.running()...) }) // faster than handing over leadership
 	return c
 }
@@ -152,8 +152,10 @@ func (r *run) smallLimits() servertest.Option {
 			Controller: func(rules *controller.Rules) {
 				rules.SessionMs, rules.DoubtMs, rules.CareMs, rules.SpaceMs = 900, 400, 100, 300
 			},
-			DirectBytes:   r.plan.directBytes,
-			QueueMutation: mutations()[r.plan.mutation].Mutation,
+			StaleAfter:         500 * time.Millisecond,
+			SweepIgnoresChains: mutations()[r.plan.mutation].sweepIgnoresChains,
+			DirectBytes:        r.plan.directBytes,
+			QueueMutation:      mutations()[r.plan.mutation].Mutation,
 			// Logs read the wall clock once per monotonic second. This makes that ten times a second.
 			Monotonic: func() time.Duration { return r.clock.now().Sub(began) + 9*time.Since(realBegan) },
 		}),

@@ -8,18 +8,23 @@ import (
 	"github.com/chroniklog/chronik/server/queue"
 )
 
-// mutation disables a safeguard of queues. violation is what the model must then report.
+// mutation disables a safeguard. violation is what the model must then report with these operations.
 type mutation struct {
 	queue.Mutation
-	violation string
+	sweepIgnoresChains    bool
+	operations, violation string
 }
 
 func mutations() map[string]mutation {
+	ofQueues := func(m queue.Mutation, violation string) mutation {
+		return mutation{Mutation: m, operations: "move-leader,queue", violation: violation}
+	}
 	return map[string]mutation{
-		"unstored-accepts":   {queue.Mutation{UnstoredAccepts: true}, "delivered after its accept"},
-		"forgets-due-times":  {queue.Mutation{ForgetsDueTimes: true}, "delivered early"},
-		"skips-dead-letters": {queue.Mutation{SkipsDeadLetters: true}, "job lost"},
-		"forgets-locked":     {queue.Mutation{ForgetsLocked: true}, "job lost"},
+		"unstored-accepts":      ofQueues(queue.Mutation{UnstoredAccepts: true}, "delivered after its accept"),
+		"forgets-due-times":     ofQueues(queue.Mutation{ForgetsDueTimes: true}, "delivered early"),
+		"skips-dead-letters":    ofQueues(queue.Mutation{SkipsDeadLetters: true}, "job lost"),
+		"forgets-locked":        ofQueues(queue.Mutation{ForgetsLocked: true}, "job lost"),
+		"sweeps-needed-objects": {sweepIgnoresChains: true, operations: "append,restore-point", violation: "is missing from logs/"},
 	}
 }
 
@@ -34,7 +39,7 @@ func TestMutations(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			for seed := range uint64(seeds) {
-				cmd := seedProcess(t, selection{seed: seed, operations: "move-leader,queue", faults: "crash,crash-all", mutation: name})
+				cmd := seedProcess(t, selection{seed: seed, operations: m.operations, faults: "crash,crash-all", mutation: name})
 				cmd.Env = append(cmd.Env, "TMPDIR="+t.TempDir()) // for the logs that a failed run keeps
 				out, err := cmd.CombinedOutput()
 				if err != nil && bytes.Contains(out, []byte(m.violation)) {

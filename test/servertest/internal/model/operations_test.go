@@ -40,6 +40,7 @@ func operations() map[string]operation {
 		"move-leader":       {1, moveLeaders},
 		"reassign":          {1, reassignments},
 		"backup":            {1, backups},
+		"restore-point":     {1, restorePoints},
 	}
 }
 

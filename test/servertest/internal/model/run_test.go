@@ -34,6 +34,8 @@ type run struct {
 	readers *readers
 	group   *groupModel
 	backups []savedBackup // written by the backup operation, read after it has stopped
+	points  []savedBackup // likewise, by the restore-point operation
+	bucket  *bucket
 
 	eventPartitions atomic.Int32 // known to exist
 	// replicaCounts has the number of replicas of each partition of resized. It is negative
@@ -108,7 +110,8 @@ func (r *run) execute() {
 	r.verifyGroup()
 	r.verifyQueue("after the faults", r.cluster.client, r.jobs)
 	r.verifyUsage(baseline)
-	r.verifyBackups()
+	r.verifyBackups("backup", r.backups)
+	r.verifyBackups("point", r.points)
 }
 
 func (r *run) uses(operation string) bool {

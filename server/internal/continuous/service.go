@@ -1,0 +1,107 @@
+// Package continuous keeps a backup of the cluster in its object store.
+//
+// Every node uploads the partitions that it leads (package uploader). The controller also creates
+// restore points (scheduler.go) and deletes what no point needs (sweep.go). It does both in one
+// goroutine, and has leaders list their objects again after any deletion. So a new point never
+// refers to a deleted object.
+package continuous
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/hosted"
+	"github.com/chroniklog/chronik/server/internal/metalog"
+	"github.com/chroniklog/chronik/server/internal/objstore"
+	"github.com/chroniklog/chronik/server/internal/route"
+	"github.com/chroniklog/chronik/server/internal/storecheck"
+	"github.com/chroniklog/chronik/server/internal/uploader"
+	"github.com/chroniklog/chronik/server/secret"
+	"github.com/chroniklog/chronik/storage/plog"
+)
+
+// Options are required unless noted.
+type Options struct {
+	Node      server.NodeID
+	ClusterID string
+	Release   string
+	Broker    *server.Broker
+	Logs      *plog.Store
+	Peers     route.Peers
+	Checker   *storecheck.Checker
+	Keys      func(backupID string) []secret.BackupKey
+	Logger    *slog.Logger
+	Registry  prometheus.Registerer
+
+	Store   *objstore.Store // nil if the node has none
+	Staging string          // a local directory for the point that is being created
+
+	ObjectBytes, Bandwidth                   int64
+	UploadInterval, PointInterval, Retention time.Duration
+	// StaleAfter is how long a point waits for an unavailable partition. Zero selects the default.
+	StaleAfter time.Duration
+	// SweepIgnoresChains keeps only the last object of each log, to check that the model test notices.
+	SweepIgnoresChains bool
+}
+
+// Service runs on every node, also without a store, because any node serves any request.
+type Service struct {
+	o        Options
+	meta     *metalog.Log
+	replicas *hosted.Replicas
+	store    *objstore.Store // the cluster's directory
+	uploader *uploader.Uploader
+	created  time.Time
+
+	ctx     context.Context
+	cancel  context.CancelFunc
+	wg      sync.WaitGroup
+	started chan struct{}
+
+	mu        sync.Mutex
+	scheduler *scheduler          // nil unless this node is the controller
+	uploads   map[plog.ID]*upload // that a controller has requested
+}
+
+// New returns a Service whose requests wait for Start.
+func New(o Options) *Service {
+	s := &Service{o: o, created: time.Now(), started: make(chan struct{}), uploads: map[plog.ID]*upload{}}
+	s.meta, s.replicas = o.Broker.Internals()
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	return s
+}
+
+// Start needs a started broker. It makes no request to the store.
+func (s *Service) Start() {
+	defer close(s.started)
+	if s.o.Store == nil {
+		return
+	}
+	m := newMetrics()
+	s.store = s.o.Store.Metered(m.observe, s.o.Bandwidth).Sub(s.o.ClusterID)
+	s.uploader = uploader.New(uploader.Options{
+		Store: s.store, Replicas: s.replicas, Logs: s.o.Logs, Logger: s.o.Logger, ObjectBytes: s.o.ObjectBytes, Interval: s.o.UploadInterval,
+	})
+	m.register(s)
+	s.wg.Go(func() { s.uploader.Run(s.ctx, func() bool { return s.o.PointInterval > 0 && s.bound() }) })
+	s.wg.Go(s.control)
+}
+
+// Close abandons the running uploads and restore point. s may be nil.
+func (s *Service) Close() {
+	if s != nil {
+		s.locked(s.cancel)
+		s.wg.Wait()
+	}
+}
+
+// now is for stamping events: it does not follow a wall clock that is set back.
+func (s *Service) now() time.Time {
+	_, latest := s.o.Logs.Times()
+	return time.UnixMilli(latest).UTC()
+}

@@ -1,0 +1,116 @@
+package continuous
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/metalog"
+	"github.com/chroniklog/chronik/server/internal/restorepoint"
+	"github.com/chroniklog/chronik/server/internal/storestatus"
+)
+
+const (
+	stateKey = "state"
+	// probeTimeout lets a request report an outage before its client gives up.
+	probeTimeout = 10 * time.Second
+)
+
+// state is the metadata entry that controllers pass on.
+type state struct {
+	Store string `json:"store"` // a node with another URL neither uploads nor deletes
+	// The points from First to Newest are retained, even if a listing lacks one.
+	First  int64              `json:"first"`
+	Newest *storestatus.Point `json:"newest,omitempty"`
+	// Newest has every change before CurrentAt. Fingerprint is that of the cluster before it was created.
+	CurrentAt   time.Time `json:"current_at,omitzero"`
+	Fingerprint string    `json:"fingerprint,omitempty"`
+	SweptAt     time.Time `json:"swept_at,omitzero"`
+	StoredBytes int64     `json:"stored_bytes,omitempty"` // as of SweptAt
+
+	version uint64
+}
+
+func (s *Service) state() (st state) {
+	e, _ := s.meta.Entry(metalog.ObjectStoreSpace, stateKey)
+	if json.Unmarshal(e.Value, &st) != nil {
+		st = state{} // bind rebuilds it from the store
+	}
+	st.version = e.Version
+	return st
+}
+
+func (s *Service) bound() bool { return s.state().Store == s.o.Store.String() }
+
+var errDeposed = errors.New("another node has become the controller")
+
+// confirm returns nil if this node was still the controller when it was called.
+func (c *scheduler) confirm(ctx context.Context) error {
+	err := c.meta.AwaitCommitted(ctx)
+	if err == nil && !c.controls(c.term) {
+		err = errDeposed
+	}
+	return err
+}
+
+func (c *scheduler) update(ctx context.Context, change func(*state)) error {
+	if err := c.confirm(ctx); err != nil {
+		return err
+	}
+	st := c.state()
+	change(&st)
+	value, err := json.Marshal(st)
+	if err != nil {
+		return err
+	}
+	cmd := &meta.SetEntry{Space: metalog.ObjectStoreSpace, Key: stateKey, Value: value, Check: true, IfVersion: st.version}
+	return c.meta.ProposeAndAwait(ctx, "record the state of the backup", cmd)
+}
+
+// prepare initializes the store if it is new or was emptied.
+func (c *scheduler) prepare(ctx context.Context) error {
+	probe, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	err := restorepoint.CheckFormat(probe, c.store)
+	if errors.Is(err, restorepoint.ErrNoFormat) || err == nil && !c.bound() {
+		return c.bind(ctx)
+	}
+	return err
+}
+
+// bind makes this node's store the cluster's, once all live nodes share it.
+func (c *scheduler) bind(ctx context.Context) error {
+	nodes, own := c.o.Broker.Cluster().Nodes, c.o.Store.String()
+	for _, n := range c.reports(ctx, nodes) { // cheaper than the check, while a rolling restart changes the flag
+		if n.Alive && n.Store != own {
+			return fmt.Errorf("node %d does not report the store %s: start every node with the same --object-store", n.ID, own)
+		}
+	}
+	for i, r := range c.o.Checker.Check(ctx, nodes) {
+		if r.Error != "" && nodes[i].Alive {
+			return fmt.Errorf("the storage check failed on node %d: %s", r.Node, r.Error)
+		}
+	}
+	ids, err := restorepoint.List(ctx, c.store)
+	if err != nil {
+		return err
+	}
+	c.invalidateListings()
+	c.sweep = nil
+	err = c.update(ctx, func(st *state) {
+		*st = state{Store: own, First: 1, SweptAt: c.now(), version: st.version}
+		if len(ids) > 0 {
+			st.First = ids[0].Number
+		}
+	})
+	if err == nil {
+		err = restorepoint.WriteFormat(ctx, c.store)
+	}
+	if err == nil {
+		c.o.Logger.Info("continuous backup started", "store", c.store.String())
+	}
+	return err
+}

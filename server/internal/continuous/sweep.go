@@ -1,0 +1,324 @@
+package continuous
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/logobject"
+	"github.com/chroniklog/chronik/server/internal/objstore"
+	"github.com/chroniklog/chronik/server/internal/restorepoint"
+)
+
+const (
+	// idleSweepInterval is how often an idle cluster checks that its objects still exist.
+	idleSweepInterval = 24 * time.Hour
+	// minSweepSlice keeps frequent points from starving a sweep.
+	minSweepSlice = 5 * time.Second
+	// deletesPerCheck is the most that a controller deletes after it has been replaced.
+	deletesPerCheck = 128
+	parallelDeletes = 16
+)
+
+// sweep is one pass over the cluster's objects. It deletes those that no listed point needs, and only then
+// the expired points. So a restore that has read a point has until the next sweep to read its objects.
+type sweep struct {
+	points []restorepoint.ID
+	refs   map[string]map[logobject.Ref]bool // by directory
+	// unvisited has the logs of the newest point whose directories have not been listed yet.
+	unvisited map[string]restorepoint.Log
+	after     string // the last key that is done
+	bytes     int64
+	deleted   int
+
+	// suspended is why the needs of some point are unknown, so that no log object may be deleted.
+	suspended error
+	damage    error
+	rejected  error // of a deletion
+}
+
+var errYield = errors.New("a restore point is due")
+
+func (c *scheduler) sweepInterval() time.Duration { return min(time.Hour, c.o.Retention) }
+
+func (w *sweep) retain(p *restorepoint.Point) {
+	for dir, l := range p.Logs {
+		if w.refs[dir] == nil {
+			w.refs[dir] = map[logobject.Ref]bool{}
+		}
+		w.refs[dir][l.Ref] = true
+	}
+}
+
+// expired returns how many of the oldest points are no longer needed to restore any time since cutoff.
+// The newest point is never among them. One from the future expires with the points after it.
+func expired(points []restorepoint.ID, cutoff, now time.Time) (n int) {
+	for i, id := range points {
+		if !id.Time.After(cutoff) {
+			n = i
+		} else if !id.Time.After(now) {
+			break
+		}
+	}
+	return n
+}
+
+func (c *scheduler) countExpired(points []restorepoint.ID) int {
+	earliest, latest := c.o.Logs.Times() // a wall clock that jumps ahead does not move earliest
+	return expired(points, time.UnixMilli(earliest).Add(-c.o.Retention), time.UnixMilli(latest))
+}
+
+func (c *scheduler) runSweep(ctx context.Context) {
+	st := c.state()
+	idle := c.points != nil && c.countExpired(c.points) == 0 && c.now().Sub(st.SweptAt).Abs() < idleSweepInterval
+	if c.bound() && st.Newest != nil && !idle {
+		c.points = nil
+		err := c.continueSweep(ctx, st)
+		if errors.Is(err, errYield) || ctx.Err() != nil {
+			return
+		}
+		if c.sweep = nil; err != nil {
+			c.o.Logger.Warn("cleanup of the object store found a problem", "error", err)
+		}
+		c.locked(func() { c.sweepErr = err })
+	}
+	c.sweepDue = time.Now().Add(c.sweepInterval())
+}
+
+func (c *scheduler) continueSweep(ctx context.Context, st state) (err error) {
+	if c.sweep == nil {
+		if c.sweep, err = c.beginSweep(ctx, st); err != nil {
+			return err
+		}
+	}
+	w := c.sweep
+	if err := c.sweepLogs(ctx, w); err != nil {
+		return err
+	}
+	if err := c.sweepPointData(ctx, w, st); err != nil {
+		return err
+	}
+	n := c.countExpired(w.points)
+	if c.damaged { // an earlier point may be the only one that can be restored
+		n = 0
+	}
+	err = c.update(ctx, func(st *state) {
+		if st.SweptAt, st.StoredBytes = c.now(), w.bytes; n > 0 {
+			st.First = max(st.First, w.points[n].Number)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	var keys []string
+	for _, id := range w.points[:n] {
+		keys = append(keys, id.Key())
+	}
+	err = c.delete(ctx, w, keys)
+	if err = cmp.Or(err, w.damage, w.suspended, w.rejected); w.deleted > 0 {
+		c.o.Logger.Info("expired objects deleted", "objects", w.deleted, "restore_points", n)
+	} else if err == nil && w.points[len(w.points)-1].Number >= st.Newest.Number {
+		c.points = w.points
+	}
+	return err
+}
+
+func (c *scheduler) beginSweep(ctx context.Context, st state) (w *sweep, err error) {
+	if err := restorepoint.CheckFormat(ctx, c.store); err != nil {
+		c.damaged = c.damaged || errors.Is(err, restorepoint.ErrNoFormat)
+		return nil, err
+	}
+	w = &sweep{refs: map[string]map[logobject.Ref]bool{}}
+	if w.points, err = restorepoint.List(ctx, c.store); err != nil {
+		return nil, err
+	}
+	listed, newestRead := map[int64]bool{}, false
+	for _, id := range w.points {
+		listed[id.Number] = true
+		p, err := restorepoint.Read(ctx, c.store, id)
+		if errors.Is(err, restorepoint.ErrUnreadable) {
+			w.suspended = fmt.Errorf("no records are deleted from the store until this point expires: %w", err)
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		if w.retain(p); id.Number == st.Newest.Number && id.Time.Equal(st.Newest.Time) {
+			w.unvisited, newestRead = p.Logs, true
+		}
+	}
+	for n := st.First; n <= st.Newest.Number && w.suspended == nil; n++ {
+		if !listed[n] || n == st.Newest.Number && !newestRead {
+			w.suspended = fmt.Errorf("restore point %d is missing from %s, so no records are deleted there until it would have expired", n, c.store)
+		}
+	}
+	if !newestRead {
+		c.noteDamage(w, w.suspended)
+	}
+	return w, nil
+}
+
+// noteDamage makes the next interval create a point, for which the leaders upload what is missing.
+func (c *scheduler) noteDamage(w *sweep, err error) {
+	c.damaged, w.damage = true, cmp.Or(w.damage, err)
+	c.invalidateListings()
+}
+
+func (c *scheduler) sweepLogs(ctx context.Context, w *sweep) error {
+	var objects []objstore.Object // of one directory
+	dir, began := "", time.Now()
+	finishDir := func() error {
+		if len(objects) == 0 {
+			return nil
+		}
+		if err := c.sweepLog(ctx, w, dir, objects, began); err != nil {
+			return err
+		}
+		w.after, objects = objects[len(objects)-1].Key, objects[:0]
+		return c.yield(began)
+	}
+	err := c.store.Walk(ctx, logobject.Root, w.after, func(o objstore.Object) error {
+		parent, name := path.Split(o.Key)
+		if _, ok := logobject.ParseKey(name); !ok || strings.Count(parent, "/") != 3 { // not Chronik's
+			return nil
+		}
+		if parent != dir {
+			if err := finishDir(); err != nil {
+				return err
+			}
+		}
+		dir, objects = parent, append(objects, o)
+		return nil
+	})
+	if err == nil {
+		err = finishDir()
+	}
+	for dir := range w.unvisited {
+		if err == nil {
+			err = c.sweepLog(ctx, w, dir, nil, began)
+		}
+	}
+	return err
+}
+
+func (c *scheduler) yield(began time.Time) error {
+	if time.Since(began) > minSweepSlice && c.pointWanted() {
+		return errYield
+	}
+	return nil
+}
+
+func (c *scheduler) sweepLog(ctx context.Context, w *sweep, dir string, objects []objstore.Object, began time.Time) error {
+	keys, sizes := make([]logobject.Key, len(objects)), make(map[string]int64, len(objects))
+	for i, o := range objects {
+		keys[i], _ = logobject.ParseKey(path.Base(o.Key))
+		sizes[o.Key] = o.Size
+	}
+	listing := logobject.NewListing(keys)
+	newest, current := w.unvisited[dir]
+	if err := listing.Check(newest.Ref); err != nil {
+		c.noteDamage(w, fmt.Errorf("%w from %s/%s, so earlier restore points are damaged: check the bucket's lifecycle rules", err, c.store, dir))
+	}
+	unused := listing.Unused(slices.Collect(maps.Keys(w.refs[dir])))
+	if c.o.SweepIgnoresChains {
+		unused = keys[:max(len(keys)-1, 0)]
+	}
+	if len(unused) > 0 && (current || !c.topicDeleted(ctx, dir)) { // later objects may belong to the next point
+		unused = slices.DeleteFunc(unused, func(k logobject.Key) bool { return k.Next > newest.Boundary })
+	}
+	for len(unused) > 0 && w.suspended == nil {
+		var names []string
+		for ; len(unused) > 0 && len(names) < deletesPerCheck; unused = unused[1:] {
+			names = append(names, dir+unused[0].String())
+		}
+		c.invalidateListings()
+		before := w.deleted
+		if err := c.delete(ctx, w, names); err != nil {
+			return err
+		}
+		if w.deleted == before { // the store rejects them, perhaps because of Object Lock
+			break
+		}
+		for _, name := range names {
+			delete(sizes, name)
+		}
+		if err := c.yield(began); err != nil {
+			return err
+		}
+	}
+	for _, size := range sizes {
+		w.bytes += size
+	}
+	delete(w.unvisited, dir)
+	return nil
+}
+
+// topicDeleted must follow the listing of dir, so that it knows a topic that was created before that.
+func (c *scheduler) topicDeleted(ctx context.Context, dir string) bool {
+	id, err := uuid.Parse(strings.Split(dir, "/")[1])
+	exists := true
+	if err == nil && c.confirm(ctx) == nil {
+		c.meta.View(func(img *meta.Image) { _, exists = img.TopicByID(meta.ID(id)) })
+	}
+	return !exists
+}
+
+func (c *scheduler) sweepPointData(ctx context.Context, w *sweep, st state) error {
+	var keys []string
+	newest, found := restorepoint.ID{Number: st.Newest.Number, Time: st.Newest.Time}.DataKey(), false
+	err := c.store.Walk(ctx, restorepoint.DataDir, "", func(o objstore.Object) error {
+		id, ok := restorepoint.ParseID(strings.TrimPrefix(o.Key, restorepoint.DataDir))
+		if found = found || o.Key == newest; ok && id.Number < st.First && len(w.points) > 0 && id.Number < w.points[0].Number {
+			keys = append(keys, o.Key)
+		} else {
+			w.bytes += o.Size
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if !found {
+		c.noteDamage(w, fmt.Errorf("%s/%s is missing, so that restore point is damaged: check the bucket's lifecycle rules", c.store, newest))
+	}
+	return c.delete(ctx, w, keys)
+}
+
+// delete continues after a deletion that the store rejects. The next sweep tries it again.
+func (c *scheduler) delete(ctx context.Context, w *sweep, keys []string) error {
+	var mu sync.Mutex
+	for chunk := range slices.Chunk(keys, deletesPerCheck) {
+		if err := c.confirm(ctx); err != nil {
+			return err
+		}
+		g, ctx := errgroup.WithContext(ctx)
+		g.SetLimit(parallelDeletes)
+		for _, key := range chunk {
+			g.Go(func() error {
+				err := c.store.Delete(ctx, key)
+				mu.Lock()
+				defer mu.Unlock()
+				if err == nil {
+					w.deleted++
+				} else if !errors.Is(err, objstore.ErrUnavailable) {
+					w.rejected, err = err, nil
+				}
+				return err
+			})
+		}
+		if err := g.Wait(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
