@@ -9,11 +9,10 @@
 #   docker compose -f deploy/compose.yaml cp chronik-1:/secret/ca.crt .
 #   curl --cacert ca.crt -u alice -d hello https://localhost:8081/v1/topics/greetings/records
 #
-# Test the S3 server from every node, and back up to it:
+# The nodes back up to the S3 server. Create a restore point now, and show the state:
 #
-#   docker compose -f deploy/compose.yaml exec chronik-1 /chronik storage check
-#   docker compose -f deploy/compose.yaml exec chronik-1 /chronik cluster backup \
-#     's3://chronik/monday?endpoint=http://s3:8333&credentials=env'
+#   docker compose -f deploy/compose.yaml exec chronik-1 /chronik storage backup
+#   docker compose -f deploy/compose.yaml exec chronik-1 /chronik storage status
 #
 # Each node has two listeners per protocol. Containers in this network use
 # chronik-1:8080 and chronik-1:9092, and programs on the host use localhost:8081 and
@@ -40,7 +39,7 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  # A backup to an object store keeps compacted topics here until it uploads them.
+  # A full backup to an object store keeps compacted topics here until it uploads them.
   tmpfs: ["/tmp:mode=1777"]
   ulimits: {nofile: 65536}
   environment: &environment

@@ -393,3 +393,38 @@ groups:
           summary: 'A certificate ({{ $labels.certificate }}) expires in {{ $value | humanizeDuration }} and has not been renewed.'
           runbook: 'docs/OPERATIONS.md#chronikcertificateends'
           runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikcertificateends'
+      - alert: ChronikBackupOverdue
+        expr: >-
+          min by (job) (chronik_object_store_restore_point_overdue_seconds) > 3600
+        labels: {severity: critical}
+        annotations:
+          summary: 'A restore point has been overdue for an hour, so recent changes are not backed up.'
+          runbook: 'docs/OPERATIONS.md#chronikbackupoverdue'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupoverdue'
+      - alert: ChronikBackupStalePartitions
+        expr: >-
+          max by (job) (chronik_object_store_stale_partitions) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Restore points lack the latest records of {{ $value }} partition(s).'
+          runbook: 'docs/OPERATIONS.md#chronikbackupstalepartitions'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupstalepartitions'
+      - alert: ChronikBackupUploadLag
+        expr: >-
+          chronik_object_store_upload_lag_seconds > 3 * chronik_object_store_upload_interval_seconds
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} is behind with its uploads to the object store.'
+          runbook: 'docs/OPERATIONS.md#chronikbackupuploadlag'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupuploadlag'
+      - alert: ChronikBackupCleanupFailed
+        expr: >-
+          max by (job) (chronik_object_store_cleanup_failed) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Objects of the backup are missing, or expired ones cannot be deleted.'
+          runbook: 'docs/OPERATIONS.md#chronikbackupcleanupfailed'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupcleanupfailed'

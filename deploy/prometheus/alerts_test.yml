@@ -827,3 +827,49 @@ tests:
               runbook: 'docs/OPERATIONS.md#chronikqueuepushfailing'
               runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueuepushfailing'
       - {alertname: ChronikQueuePushFailing, eval_time: 25m, exp_alerts: []}
+
+  - name: a backup that has stopped
+    interval: 1m
+    input_series:
+      - {series: 'chronik_object_store_restore_point_overdue_seconds{job="chronik",instance="a"}', values: '0+60x70'}
+      - {series: 'chronik_object_store_stale_partitions{job="chronik",instance="a"}', values: '2x70'}
+      - {series: 'chronik_object_store_upload_lag_seconds{job="chronik",instance="a"}', values: '0+60x70'}
+      - {series: 'chronik_object_store_upload_interval_seconds{job="chronik",instance="a"}', values: '600x70'}
+      - {series: 'chronik_object_store_cleanup_failed{job="chronik",instance="a"}', values: '1x70'}
+    alert_rule_test:
+      - {alertname: ChronikBackupOverdue, eval_time: 59m, exp_alerts: []}
+      - alertname: ChronikBackupOverdue
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chronik}
+            exp_annotations:
+              summary: 'A restore point has been overdue for an hour, so recent changes are not backed up.'
+              runbook: 'docs/OPERATIONS.md#chronikbackupoverdue'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupoverdue'
+      - {alertname: ChronikBackupStalePartitions, eval_time: 29m, exp_alerts: []}
+      - alertname: ChronikBackupStalePartitions
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik}
+            exp_annotations:
+              summary: 'Restore points lack the latest records of 2 partition(s).'
+              runbook: 'docs/OPERATIONS.md#chronikbackupstalepartitions'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupstalepartitions'
+      - {alertname: ChronikBackupUploadLag, eval_time: 40m, exp_alerts: []}
+      - alertname: ChronikBackupUploadLag
+        eval_time: 42m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, instance: a}
+            exp_annotations:
+              summary: 'a is behind with its uploads to the object store.'
+              runbook: 'docs/OPERATIONS.md#chronikbackupuploadlag'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupuploadlag'
+      - {alertname: ChronikBackupCleanupFailed, eval_time: 9m, exp_alerts: []}
+      - alertname: ChronikBackupCleanupFailed
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik}
+            exp_annotations:
+              summary: 'Objects of the backup are missing, or expired ones cannot be deleted.'
+              runbook: 'docs/OPERATIONS.md#chronikbackupcleanupfailed'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupcleanupfailed'

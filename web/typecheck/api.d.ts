@@ -12,6 +12,10 @@ declare namespace API {
     one_rack_partitions?: number;
     quorum_needs_one_rack?: boolean;
   }
+  interface StorageStatus {
+    configured: boolean; ok: boolean; error?: string; newest_point?: { stale_partitions: number };
+    newest_point_age_ms?: number; stored_bytes?: number; nodes: { pending_bytes: number }[];
+  }
   interface Counters { appended_records: number; appended_bytes: number; read_bytes: number; commit_cycles: number[] }
   type NodeLoad = { id: number; disk_full?: boolean } & ({ answered: false } | { answered: true } & Counters);
 

@@ -8,6 +8,7 @@ import {html} from '../ui/html.js';
 import {listPollMs} from '../ui/lists.js';
 import {useLoad} from '../ui/load.js';
 import {href, navigate} from '../ui/route.js';
+import {Backup} from './backup.js';
 import {readCluster} from './context.js';
 import {IncidentCard} from './incidents.js';
 import {NoControllerNotice, NodeTable} from './nodes.js';
@@ -25,6 +26,7 @@ export function Overview({query}) {
     ['Describe the cluster', curl('GET', '/v1/cluster')],
     ['Get the throughput counters of each node', curl('GET', '/v1/cluster/load')],
     ['Get the last five minutes of these counters', curl('GET', '/v1/cluster/load/history')],
+    ['Get the state of the continuous backup', curl('GET', '/v1/storage')],
     ['Get this node’s Prometheus metrics', curl('GET', '/metrics')],
   ];
   return html`
@@ -36,6 +38,7 @@ export function Overview({query}) {
       <${Health} cluster=${cluster} />
       <h2>Nodes</h2>
       <${NodeTable} cluster=${cluster} />
+      <${Backup} />
       <${Plots} node=${query.node ?? 'all'} load=${rateLoad} />
       <${LagPlot} />`}
     <//>`;
