@@ -25,6 +25,7 @@ func (b *bench) once(ctx context.Context, s servers) error {
 		{"push", b.pushes},
 		{"schemas", b.schemas},
 		{"merge", b.merges},
+		{"store", b.objectStore},
 		{"create", b.topicCreation},
 		{"memory", b.idleMemory},
 		{"search", b.searches},

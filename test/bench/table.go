@@ -82,6 +82,7 @@ func goals() []goal {
 		pushGoals(),
 		schemaGoals(),
 		mergeGoals(),
+		storeGoals(),
 	)
 }
 
