@@ -30,8 +30,7 @@ func storeGoals() []goal {
 	return []goal{
 		{"store", "write: node CPU without a store, over that with all records uploaded", "store write off", "store write on", 0.9, false, 1e6, "µs", 0},
 		{"store", "… batch", "store batch off", "store batch on", 0.9, false, 1e6, "µs", 0},
-		{"store", "upload, over plain PUTs with the same parallelism", "store upload", "store put false", 0.8, false, 1e-6, "MB/s", 0},
-		{"store", "… over PUTs with Content-MD5", "store upload", "store put true", 0, false, 1e-6, "MB/s", 0},
+		{"store", "upload, over plain PUTs with the same parallelism", "store upload", "store put", 0.8, false, 1e-6, "MB/s", 0},
 	}
 }
 
@@ -75,7 +74,7 @@ func (b *bench) storeRound(ctx context.Context, program string) error {
 	return errors.Join(
 		b.cpuPerRequest(ctx, "store write off", write), b.cpuPerRequest(ctx, "store write on", write, flag),
 		b.cpuPerRequest(ctx, "store batch off", batch), b.cpuPerRequest(ctx, "store batch on", batch, flag),
-		b.uploadRate(ctx, flag), b.putRate(ctx, s3, false), b.putRate(ctx, s3, true))
+		b.uploadRate(ctx, flag), b.putRate(ctx, s3))
 }
 
 // withStoreNode calls measure with a new node that has the topic t, and with a function that backs it up.
@@ -131,18 +130,18 @@ func (b *bench) uploadRate(ctx context.Context, flag string) error {
 	})
 }
 
-func (b *bench) putRate(ctx context.Context, s3 *minio.Client, withMD5 bool) error {
+func (b *bench) putRate(ctx context.Context, s3 *minio.Client) error {
 	var wg sync.WaitGroup
 	data, errs, began := bytes.Repeat([]byte{1}, objectBytes), make([]error, uploadStreams), time.Now()
 	for stream := range uploadStreams {
 		wg.Go(func() {
 			for i := 0; i < objectsPerStream && errs[stream] == nil; i++ {
-				_, errs[stream] = s3.PutObject(ctx, storeBucket, fmt.Sprint(withMD5, stream, i), bytes.NewReader(data), objectBytes,
-					minio.PutObjectOptions{DisableMultipart: true, DisableContentSha256: true, SendContentMd5: withMD5})
+				_, errs[stream] = s3.PutObject(ctx, storeBucket, fmt.Sprint(stream, i), bytes.NewReader(data), objectBytes,
+					minio.PutObjectOptions{DisableMultipart: true, DisableContentSha256: true})
 			}
 		})
 	}
 	wg.Wait()
-	b.add(fmt.Sprint("store put ", withMD5), uploadStreams*objectsPerStream*objectBytes/time.Since(began).Seconds())
+	b.add("store put", uploadStreams*objectsPerStream*objectBytes/time.Since(began).Seconds())
 	return errors.Join(errs...)
 }

@@ -2,8 +2,10 @@ package objstore
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
+	"sync"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -30,11 +32,28 @@ func (s *Store) Metered(report func(Request), bytesPerSecond int64) *Store {
 	return &store
 }
 
+// Stalled returns an error if the requests of a metered store have hung for twice the idle timeout. Only
+// those to a directory can, because calls to an unreachable network file system cannot be interrupted.
+func (s *Store) Stalled() error {
+	m, ok := s.backend.(*metered)
+	if !ok {
+		return nil
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.running > 0 && time.Since(m.progressed) > 2*idleTimeout {
+		return fmt.Errorf("%w: %s has not responded for a minute; check its mount", ErrUnavailable, s)
+	}
+	return nil
+}
+
 // throttle waits until n bytes may be sent. It stops the idle timer if it has to wait.
 func (r *request) throttle(n int) (err error) {
-	for ; r.bandwidth != nil && n > 0 && err == nil; n -= burstBytes {
-		r.idle.Stop()
-		err = r.bandwidth.WaitN(r, min(n, burstBytes))
+	for m := r.meter; m != nil && n > 0 && err == nil; n -= burstBytes {
+		if m.note(0); m.bandwidth != nil {
+			r.idle.Stop()
+			err = m.bandwidth.WaitN(r, min(n, burstBytes))
+		}
 	}
 	return err
 }
@@ -42,13 +61,29 @@ func (r *request) throttle(n int) (err error) {
 type metered struct {
 	backend
 	report    func(Request)
-	bandwidth *rate.Limiter
+	bandwidth *rate.Limiter // nil if uploads are not limited
+
+	mu         sync.Mutex
+	running    int
+	progressed time.Time
+}
+
+// note records that a request has begun (1), continued (0) or ended (-1).
+func (m *metered) note(change int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if change <= 0 || m.running == 0 {
+		m.progressed = time.Now()
+	}
+	m.running += change
 }
 
 func (m *metered) measure(r *request, op string, call func() (bytes int64, err error)) error {
-	r.bandwidth = m.bandwidth
+	r.meter = m
 	began := time.Now()
+	m.note(1)
 	bytes, err := call()
+	m.note(-1)
 	done := Request{Op: op, Result: "error", Duration: time.Since(began)}
 	switch {
 	case err == nil:

@@ -1,8 +1,6 @@
 package objstore
 
 import (
-	"crypto/md5"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -31,6 +30,7 @@ type bucket struct {
 	client      *minio.Core
 	transport   *http.Transport
 	credentials *provider
+	crcVerified atomic.Pointer[bool] // see verifiesCRC
 }
 
 func openBucket(u storeurl.URL) (*bucket, error) {
@@ -70,18 +70,9 @@ func (b *bucket) close() { b.transport.CloseIdleConnections() }
 func (b *bucket) put(r *request, key string, parts [][]byte) error {
 	body := &requestBody{request: r, data: slices.Clone(parts)}
 	defer body.release()
-	_, err := b.client.PutObject(r, b.url.Bucket, b.url.Prefix+key, body, totalBytes(parts), contentMD5(parts...), "",
-		minio.PutObjectOptions{DisableContentSha256: true})
+	md5, options := b.checksum(r, parts)
+	_, err := b.client.PutObject(r, b.url.Bucket, b.url.Prefix+key, body, totalBytes(parts), md5, "", options)
 	return b.explain(err, "s3:PutObject")
-}
-
-// contentMD5 lets the store reject a damaged upload. It is the one checksum that all stores support.
-func contentMD5(parts ...[]byte) string {
-	sum := md5.New()
-	for _, part := range parts {
-		sum.Write(part)
-	}
-	return base64.StdEncoding.EncodeToString(sum.Sum(nil))
 }
 
 func totalBytes(parts [][]byte) (n int64) {

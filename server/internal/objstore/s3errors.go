@@ -71,13 +71,14 @@ func (b *bucket) explainResponse(e minio.ErrorResponse, permission string) error
 		return errors.New("this machine's clock differs too much from the store's: synchronize them")
 	case "InvalidObjectState":
 		return errors.New("the object is archived: restore it to a storage class that can be read immediately")
-	case "RequestTimeout", "BadDigest", "IncompleteBody", "InternalError", "SlowDown", "OperationAborted":
+	case "RequestTimeout", "IncompleteBody", "InternalError", "SlowDown", "OperationAborted":
 		return fmt.Errorf("%w: it responded with %s", ErrUnavailable, response)
 	}
 	switch status := e.StatusCode; {
 	case status == http.StatusInsufficientStorage:
 		return fmt.Errorf("the store is full: it responded with %s", response)
-	case status >= 500 && status != http.StatusNotImplemented, status == http.StatusTooManyRequests, status == http.StatusRequestTimeout:
+	case isChecksumMismatch(e.Code),
+		status >= 500 && status != http.StatusNotImplemented, status == http.StatusTooManyRequests, status == http.StatusRequestTimeout:
 		return fmt.Errorf("%w: it responded with %s", ErrUnavailable, response)
 	case status == http.StatusForbidden, status == http.StatusUnauthorized:
 		return fmt.Errorf("the store responded with %s: check %s, and allow %s on the bucket", response, b.credentials, permission)
@@ -86,7 +87,8 @@ func (b *bucket) explainResponse(e minio.ErrorResponse, permission string) error
 	case status/100 == 3:
 		return errors.New("the store responded with a redirect, which is never followed: correct the endpoint or region")
 	case status == http.StatusRequestEntityTooLarge:
-		return fmt.Errorf("the request is too large: a proxy in front of the store must accept bodies of %d MiB", partBytes>>20)
+		return fmt.Errorf("the request is too large: a proxy in front of the store must accept bodies of %d MiB, "+
+			"and from nodes a little more than --object-store-object-bytes", partBytes>>20)
 	case strings.Contains(e.Message, "HTTPS") && !b.url.TLS:
 		return fmt.Errorf("%s requires TLS: use https:// in the endpoint", b.url.Host)
 	case e.XMLName.Local == "":

@@ -19,8 +19,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/internal/storeurl"
 )
@@ -224,9 +222,9 @@ var errIdle = fmt.Errorf("%w: the request timed out; check the endpoint and the 
 // so a slow transfer succeeds and a stalled one does not.
 type request struct {
 	context.Context
-	cancel    context.CancelCauseFunc
-	idle      *time.Timer
-	bandwidth *rate.Limiter // nil if uploads are not limited
+	cancel context.CancelCauseFunc
+	idle   *time.Timer
+	meter  *metered // may be nil
 }
 
 func newRequest(ctx context.Context) *request {
