@@ -117,17 +117,27 @@ func (s *pointSource) copyFile(ctx context.Context, w io.Writer, name string) er
 	return nil
 }
 
-func (s *pointSource) copyObjects(ctx context.Context, w io.Writer, dir string) error {
+// resolve lists the objects that the point needs from a directory.
+func (s *pointSource) resolve(ctx context.Context, dir string) (chain []logobject.Key, sizes map[logobject.Key]int64, err error) {
 	log := s.point.Logs[dir]
+	if log.Empty() {
+		return nil, nil, nil
+	}
 	keys, sizes, err := restorepoint.ListLog(ctx, s.store, dir)
+	if err != nil {
+		return nil, nil, err
+	}
+	if chain, err = logobject.NewListing(keys).Resolve(log.Ref); err != nil {
+		return nil, nil, fmt.Errorf("%w: %w from %s", ErrCorrupt, err, dir)
+	}
+	return slices.DeleteFunc(chain, func(k logobject.Key) bool { return k.First >= log.Boundary }), sizes, nil
+}
+
+func (s *pointSource) copyObjects(ctx context.Context, w io.Writer, dir string) error {
+	chain, sizes, err := s.resolve(ctx, dir)
 	if err != nil {
 		return err
 	}
-	chain, err := logobject.NewListing(keys).Resolve(log.Ref)
-	if err != nil {
-		return fmt.Errorf("%w: %w from %s", ErrCorrupt, err, dir)
-	}
-	chain = slices.DeleteFunc(chain, func(k logobject.Key) bool { return k.First >= log.Boundary })
 	for keys := range slices.Chunk(chain, prefetchObjects) {
 		var g errgroup.Group
 		content := make([][]byte, len(keys))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"time"
 
 	"github.com/chroniklog/chronik/server/internal/restorepoint"
@@ -40,62 +41,70 @@ type previousPoint struct {
 	src      *pointSource
 	manifest Manifest
 	logs     map[statePartition]*Log
+	stale    map[partitionName]time.Time
 }
 
-// lost reports whether a retry cannot read a part of the previous point either.
-func lost(err error) bool { return errors.Is(err, ErrCorrupt) || errors.Is(err, fs.ErrNotExist) }
+// maxFallbacks is how many earlier points are tried for a stale partition.
+const maxFallbacks = 10
 
-func (p *pointTaking) readPrevious(ctx context.Context) (*previousPoint, error) {
-	if p.Previous == nil {
-		return &previousPoint{}, nil
-	}
-	src := &pointSource{ctx: ctx, store: p.Store, point: p.Previous}
-	m, err := readPointManifest(src)
-	if lost(err) {
-		return &previousPoint{}, nil
-	} else if err != nil {
+// lost reports whether a retry cannot read a part of an earlier point either.
+func lost(err error) bool {
+	return errors.Is(err, ErrCorrupt) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, restorepoint.ErrUnreadable)
+}
+
+func (p *pointTaking) readPrevious(ctx context.Context, id restorepoint.ID) (*previousPoint, error) {
+	point, err := restorepoint.Read(ctx, p.Store, id)
+	if err != nil {
 		return nil, err
 	}
-	previous := &previousPoint{src, *m, make(map[statePartition]*Log, len(m.Logs))}
+	src := &pointSource{ctx: ctx, store: p.Store, point: point}
+	m, err := readPointManifest(src)
+	if err != nil {
+		return nil, err
+	}
+	previous := &previousPoint{src, *m, make(map[statePartition]*Log, len(m.Logs)), staleTimes(point)}
 	for i, l := range m.Logs {
 		previous.logs[statePartition{l.TopicID, l.Partition}] = &m.Logs[i]
 	}
 	return previous, nil
 }
 
-// repeatStale replaces each unavailable partition with what the previous point has of it. It
-// returns the groups whose partition of offsetsTopic is among them.
-func (t *taking) repeatStale(ctx context.Context) (groups []Group, err error) {
-	var previous *previousPoint
-	for _, l := range t.logsOf(allTopics) {
-		if l.unavailable == nil || t.deleted[l.log.TopicID] {
-			continue
-		}
-		if previous == nil {
-			if previous, err = t.point.readPrevious(ctx); err != nil {
-				return nil, err
+// repeatStale replaces each unavailable partition with the newest intact copy in an earlier point, or with an empty one.
+func (t *taking) repeatStale(ctx context.Context) (err error) {
+	logs := slices.DeleteFunc(t.logsOf(allTopics), func(l *logTaking) bool { return l.unavailable == nil || t.deleted[l.log.TopicID] })
+	for age := 1; len(logs) > 0; age++ {
+		previous, earlier := &previousPoint{}, t.point.Earlier
+		if age <= min(len(earlier), maxFallbacks) {
+			if previous, err = t.point.readPrevious(ctx, earlier[len(earlier)-age]); lost(err) {
+				continue
+			} else if err != nil {
+				return err
 			}
 		}
-		stale := restorepoint.Stale{Topic: l.topic, Partition: l.log.Partition, Reason: fmt.Sprintf("%.500v", l.unavailable)}
-		found, err := l.repeat(previous)
-		if lost(err) {
-			found, err = l.repeat(&previousPoint{})
+		for _, l := range logs {
+			if found, err := l.repeat(previous); err == nil {
+				t.markStale(l, previous, found)
+			} else if !lost(err) || previous.src == nil {
+				return fmt.Errorf("copy %s/%d from an earlier restore point: %w", l.topic, l.log.Partition, err)
+			}
 		}
-		if err != nil {
-			return nil, fmt.Errorf("copy %s/%d from the previous restore point: %w", l.topic, l.log.Partition, err)
-		}
-		if l.topic == offsetsTopic {
-			groups, found = append(groups, t.previousGroups(previous, l.log.Partition)...), previous.src != nil
-		}
-		if asOf, again := t.point.wasStale[partitionName{l.topic, l.log.Partition}]; found && again {
-			stale.AsOf = asOf
-		} else if found {
-			stale.AsOf = t.point.Previous.Time
-		}
-		t.point.result.Stale = append(t.point.result.Stale, stale)
-		l.unavailable, l.stale = nil, true
+		logs = slices.DeleteFunc(logs, func(l *logTaking) bool { return l.stale })
 	}
-	return groups, nil
+	return nil
+}
+
+func (t *taking) markStale(l *logTaking, previous *previousPoint, found bool) {
+	stale := restorepoint.Stale{Topic: l.topic, Partition: l.log.Partition, Reason: fmt.Sprintf("%.500v", l.unavailable)}
+	if l.topic == offsetsTopic {
+		t.staleGroups, found = append(t.staleGroups, t.previousGroups(previous, l.log.Partition)...), previous.src != nil
+	}
+	if asOf, again := previous.stale[partitionName{l.topic, l.log.Partition}]; found && again {
+		stale.AsOf = asOf
+	} else if found {
+		stale.AsOf = previous.src.point.Time
+	}
+	t.point.result.Stale = append(t.point.result.Stale, stale)
+	l.unavailable, l.stale = nil, true
 }
 
 // repeat also serves the logs of queues and transactions, because a backup stores their current records in the same format.
@@ -112,6 +121,9 @@ func (l *logTaking) repeat(previous *previousPoint) (found bool, err error) {
 	}
 	if l.inObjects() {
 		objects := previous.src.point.Logs[old.objectDir()]
+		if _, _, err := previous.src.resolve(previous.src.ctx, old.objectDir()); err != nil { // a gap would invalidate the whole point
+			return false, err
+		}
 		*l.log, l.uploaded.Ref, l.boundary = *old, objects.Ref, objects.Boundary
 		state, err := readState(previous.src, old)
 		if err := errors.Join(err, l.writeState(state)); err != nil {

@@ -45,6 +45,8 @@ type taking struct {
 	topics []*topicTaking          // all that were seen, in that order
 	byName map[string]*topicTaking // the newest of each name
 
+	staleGroups []Group // from an earlier restore point
+
 	mu      sync.Mutex
 	sums    map[string]string
 	deleted map[string]bool // topic ids
@@ -79,10 +81,9 @@ func (t *taking) take(ctx context.Context) (*Manifest, error) {
 	if err == nil {
 		err = t.findDeleted(ctx)
 	}
-	if err != nil {
-		return nil, err
+	if err == nil {
+		err = t.repeatStale(ctx)
 	}
-	staleGroups, err := t.repeatStale(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +91,7 @@ func (t *taking) take(ctx context.Context) (*Manifest, error) {
 	if err != nil {
 		return nil, err
 	}
-	return t.complete(ctx, append(groups, staleGroups...), nil)
+	return t.complete(ctx, append(groups, t.staleGroups...), nil)
 }
 
 // complete fills the manifest in and writes it.

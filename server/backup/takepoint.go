@@ -35,9 +35,9 @@ type PointOptions struct {
 	Staging string          // a local directory, which TakePoint replaces and removes
 	Number  int64
 	Keys    func(backupID string) []secret.BackupKey
-	// Previous, which may be nil, supplies the partitions that are unavailable. Unless
-	// AllowStale is set, only those that are stale in it may be.
-	Previous   *restorepoint.Point
+	// Earlier points, the oldest first, supply the partitions that are unavailable. Unless
+	// AllowStale is set, only those that are stale in the last one may be.
+	Earlier    []restorepoint.ID
 	AllowStale bool
 }
 
@@ -45,7 +45,7 @@ type PointOptions struct {
 type pointTaking struct {
 	PointOptions
 	cluster  pointCluster
-	wasStale map[partitionName]time.Time // in Previous, and as of when
+	wasStale map[partitionName]time.Time // in the previous point
 	result   restorepoint.Point
 }
 
@@ -59,7 +59,14 @@ func TakePoint(ctx context.Context, c pointCluster, o PointOptions) (*restorepoi
 		return nil, err
 	}
 	t := newTaking(c, o.Staging, o.Options)
-	t.point = &pointTaking{PointOptions: o, cluster: c, wasStale: staleTimes(o.Previous)}
+	t.point = &pointTaking{PointOptions: o, cluster: c}
+	if n := len(o.Earlier); n > 0 {
+		previous, err := restorepoint.Read(ctx, o.Store, o.Earlier[n-1])
+		if err != nil && !lost(err) {
+			return nil, err
+		}
+		t.point.wasStale = staleTimes(previous)
+	}
 	if keys := o.Keys(t.m.ID); len(keys) > 0 {
 		t.key = &keys[0]
 	}
@@ -93,9 +100,13 @@ func (l *logTaking) uploadPinned(ctx context.Context) error {
 			l.boundary = min(l.boundary, p.first)
 		}
 	}
-	err := l.upload(ctx, restorepoint.Upload{
-		Kind: restorepoint.UpToBoundary, Boundary: l.boundary, End: l.log.End, LeaderEpoch: l.log.LeaderEpoch,
-	})
+	if l.log.End == 0 { // also a partition that was added after the ends were chosen
+		return nil
+	}
+	err := l.upload(ctx, restorepoint.Upload{Kind: restorepoint.UpToBoundary, Boundary: l.boundary})
+	if err == nil && l.uploaded.LeaderEpoch != l.log.LeaderEpoch { // after an unclean election, the log has other records
+		err = restorepoint.PartitionError{Err: errors.New("its leader changed")}
+	}
 	l.log.Start = min(max(l.log.Start, l.uploaded.Start), l.log.End)
 	l.boundary = min(l.boundary, l.uploaded.Head.Next)
 	l.next = max(l.boundary, l.log.Start)
@@ -113,6 +124,11 @@ func (l *logTaking) uploadCompacted(ctx context.Context) error {
 // pinCompacted is takeCompacted for a log in objects. Only the leader knows whether a missing
 // offset was a tombstone, so it uploads such a range itself.
 func (l *logTaking) pinCompacted(ctx context.Context) error {
+	if !l.begun { // it was created, or became compacted, while others were uploaded
+		if err := l.uploadCompacted(ctx); err != nil {
+			return err
+		}
+	}
 	for range endings {
 		if err := l.point(ctx); err != nil {
 			return err

@@ -340,6 +340,29 @@ func TestBackupRepairsItself(t *testing.T) {
 	}
 }
 
+func TestUploadsBetweenPoints(t *testing.T) {
+	parallel(t)
+	for name, change := range map[string]func(*config.Config){
+		"a full object": func(c *config.Config) { c.ObjectStoreObjectBytes = 1 << 10 },
+		"the interval":  func(c *config.Config) { c.ObjectStoreUploadInterval = shortest },
+	} {
+		s := s3test.Start(t)
+		n := Start(t, withStore(s.URL(""), time.Hour, time.Hour), WithConfig(change))
+		createPoint(t, n)
+		denyRequests(s, http.MethodPut)
+		produce(t, n, "t", strings.Repeat("x", 2000))
+		awaitStorageError(t, n, "upload t/0")
+		if pending := storageStatus(t, n).Nodes[0].PendingBytes; pending < 2000 || pending > 2200 {
+			t.Errorf("%s: %d bytes are pending", name, pending)
+		}
+		s.Intercept(nil)
+		wait.UntilState(t, name, func() (bool, any) {
+			status := storageStatus(t, n)
+			return status.OK && status.Nodes[0].PendingBytes == 0 && len(objectKeys(s, "/logs/")) == 1, status
+		})
+	}
+}
+
 func TestIdleClusterSendsNoRequests(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
@@ -409,6 +432,32 @@ func TestOfflinePartitionsAreStale(t *testing.T) {
 	c.Nodes[2].Restart()
 	wait.Until(t, "a complete point", func() bool { return createPoint(t, n).StalePartitions == 0 })
 	wantRecords(t, restorePoint(t, url, backup.Options{}), "offline", 0, "a", "b")
+}
+
+func TestStalePartitionFallsBackToAnIntactPoint(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, withStore(s.URL(""), 0, time.Hour), WithTuning(node.Tuning{StaleAfter: time.Millisecond}))
+	for _, value := range []string{"a", "b", "c"} {
+		produce(t, n, "t", value)
+		createPoint(t, n)
+	}
+	call(t, n, "PUT /v1/groups/g/offsets", `{"topic":"t","to":"latest"}`, jsonType).want(t, http.StatusOK)
+	s.Set(objectKeys(s, "/logs/")[1], nil)
+	s.Set(objectKeys(s, "/point-data/")[2], nil)
+	s.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		if r.Method != http.MethodPut || !strings.Contains(r.URL.Path, "/logs/") { // others are acknowledged and lost
+			store.ServeHTTP(w, r)
+		}
+	})
+	if p := createPoint(t, n); p.StalePartitions != 1 || !strings.Contains(p.Stale[0].Reason, "verify the upload of offsets 1 to 2") {
+		t.Fatalf("%+v", p)
+	}
+	restored := restorePoint(t, s.URL(""), backup.Options{})
+	wantRecords(t, restored, "t", 0, "a")
+	if offsets, err := checked(t, restored).GroupOffsets(t.Context(), "g"); err != nil || offsets[0].Offset != 1 {
+		t.Errorf("%v, %v", offsets, err)
+	}
 }
 
 // The node reuses a leader epoch and offsets for other records.

@@ -34,7 +34,7 @@ func (s *Service) report() (r report) {
 		r.UploadLagMs = uploads.Lag.Milliseconds()
 	}
 	r.PendingBytes = uploads.PendingBytes
-	if err := cmp.Or(s.checkStore(), uploads.Err); err != nil {
+	if err := cmp.Or(s.checkStore(), s.store.Stalled(), uploads.Err); err != nil {
 		r.Error = err.Error()
 	}
 	s.mu.Lock()

@@ -98,6 +98,9 @@ func (s *Service) serveUpload(ctx context.Context, req uploader.Request) (*resto
 			return nil, err
 		}
 	}
+	if err := s.store.Stalled(); err != nil {
+		return nil, err
+	}
 	u := s.joinUpload(req)
 	select {
 	case <-u.done:

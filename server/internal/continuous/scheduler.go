@@ -6,9 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
-	"slices"
 	"sync"
 	"time"
 
@@ -198,9 +196,14 @@ func (c *scheduler) backUp(ctx context.Context, force bool) error {
 		return c.update(ctx, func(st *state) { st.CurrentAt = began })
 	}
 	p, err := c.createPoint(ctx, st)
+	if errors.Is(err, restorepoint.ErrUnconfirmed) {
+		c.sweep = nil // it must read that point too
+	}
 	if err != nil {
-		c.sweep = nil // the point may exist nevertheless
 		return err
+	}
+	if after, _, _ := c.fingerprint(ctx); after != fingerprint {
+		fingerprint = "" // the point may have a change that is reverted later
 	}
 	if c.damaged, c.points = false, nil; c.sweep != nil {
 		c.sweep.retain(p)
@@ -209,7 +212,10 @@ func (c *scheduler) backUp(ctx context.Context, force bool) error {
 	if len(p.Stale) > 0 {
 		c.o.Logger.Warn("restore point has stale partitions", "count", len(p.Stale), "first", p.Stale[0].String())
 	}
-	return c.update(ctx, func(st *state) { st.Newest, st.CurrentAt, st.Fingerprint = new(p.Summary()), began, fingerprint })
+	if err := c.update(ctx, func(st *state) { st.Newest, st.CurrentAt, st.Fingerprint = new(p.Summary()), began, fingerprint }); err != nil {
+		return fmt.Errorf("%w: %w", restorepoint.ErrUnconfirmed, err)
+	}
+	return nil
 }
 
 // createPoint retries while a partition is unavailable, and finally continues without it.
@@ -230,13 +236,8 @@ func (c *scheduler) createPoint(ctx context.Context, st state) (*restorepoint.Po
 	if len(ids) == 0 || ids[len(ids)-1].Number != o.Number-1 { // someone else has changed the store
 		c.invalidateListings()
 	}
-	for _, id := range slices.Backward(ids) {
-		o.Number = max(o.Number, id.Number+1)
-		if o.Previous, err = restorepoint.Read(ctx, c.store, id); err == nil {
-			break
-		} else if !errors.Is(err, restorepoint.ErrUnreadable) && !errors.Is(err, fs.ErrNotExist) {
-			return nil, err
-		}
+	if o.Earlier = ids; len(ids) > 0 {
+		o.Number = max(o.Number, ids[len(ids)-1].Number+1)
 	}
 	var firstFailure time.Time
 	for wait := pollInterval; ; wait = min(2*wait, 2*time.Second) {

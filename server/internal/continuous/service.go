@@ -2,8 +2,8 @@
 //
 // Every node uploads the partitions that it leads (package uploader). The controller also creates
 // restore points (scheduler.go) and deletes what no point needs (sweep.go). It does both in one
-// goroutine, and has leaders list their objects again after any deletion. So a new point never
-// refers to a deleted object.
+// goroutine, and has leaders list their objects again after any deletion. So a new point does not
+// refer to a deleted object. If a store executes a deletion late, the next sweep finds the gap.
 package continuous
 
 import (
@@ -92,11 +92,20 @@ func (s *Service) Start() {
 	s.wg.Go(s.control)
 }
 
+// closeTimeout ends the wait for a file system that hangs.
+const closeTimeout = 3 * time.Second
+
 // Close abandons the running uploads and restore point. s may be nil.
 func (s *Service) Close() {
-	if s != nil {
-		s.locked(s.cancel)
-		s.wg.Wait()
+	if s == nil {
+		return
+	}
+	s.locked(s.cancel)
+	stopped := make(chan struct{})
+	go func() { s.wg.Wait(); close(stopped) }()
+	select {
+	case <-stopped:
+	case <-time.After(closeTimeout):
 	}
 }
 

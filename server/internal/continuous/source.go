@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -34,21 +33,12 @@ const (
 type source struct {
 	*scheduler
 	attempt string
-	room    atomic.Int64 // how much more may be staged
+	staging staging
 }
 
 func (c *scheduler) newSource() (*source, error) {
 	_, free, err := c.o.Broker.DiskSpace()
-	s := &source{scheduler: c, attempt: rand.Text()}
-	s.room.Store(free / 2)
-	return s, err
-}
-
-func (s *source) stage(data []byte) error {
-	if s.room.Add(-int64(len(data))) < 0 {
-		return fmt.Errorf("the temporary files of a restore point would take more than half of the free disk space of node %d: add space", s.o.Node)
-	}
-	return nil
+	return &source{c, rand.Text(), staging{limit: free / 2, byPartition: map[client.TopicPartition]int64{}}}, err
 }
 
 func (s *Service) metadata(ctx context.Context) (server.BackupMetadata, error) {
@@ -168,7 +158,7 @@ func (s *source) Offsets(ctx context.Context, topic string, p int32) (start, end
 
 func (s *source) BackupPoint(ctx context.Context, topic string, p int32) (client.BackupPoint, error) {
 	at, err := callLeader(ctx, s, topic, p, s.o.Broker.BackupPoint)
-	return client.BackupPoint{Start: at.LogStart, End: at.End, LeaderEpoch: at.LeaderEpoch, State: at.State}, cmp.Or(err, s.stage(at.State))
+	return client.BackupPoint{Start: at.LogStart, End: at.End, LeaderEpoch: at.LeaderEpoch, State: at.State}, cmp.Or(err, s.staging.add(len(at.State)))
 }
 
 func (s *source) Fetch(ctx context.Context, f client.FetchRequest) (client.Fetched, error) {
@@ -181,7 +171,12 @@ func (s *source) Fetch(ctx context.Context, f client.FetchRequest) (client.Fetch
 		}
 		return res, err
 	})
-	return client.Fetched{Batches: res.Batches, HighWatermark: res.Offsets.HighWatermark, LogStart: res.Offsets.LogStart}, cmp.Or(err, s.stage(res.Batches))
+	if t, _ := s.o.Broker.Topic(f.Topic); t.Internal {
+		err = cmp.Or(err, s.staging.add(len(res.Batches)))
+	} else {
+		err = cmp.Or(err, s.staging.addUnstable(client.TopicPartition{Topic: f.Topic, Partition: f.Partition}, len(res.Batches)))
+	}
+	return client.Fetched{Batches: res.Batches, HighWatermark: res.Offsets.HighWatermark, LogStart: res.Offsets.LogStart}, err
 }
 
 // Upload has no timeout, because a backlog can take hours. It ends if the leader changes.

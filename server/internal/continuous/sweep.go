@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -35,7 +34,9 @@ const (
 // the expired points. So a restore that has read a point has until the next sweep to read its objects.
 type sweep struct {
 	points []restorepoint.ID
-	refs   map[string]map[logobject.Ref]bool // by directory
+	read   int                        // how many of them are in refs
+	state  state                      // when the sweep began
+	refs   map[string][]logobject.Ref // by directory
 	// unvisited has the logs of the newest point whose directories have not been listed yet.
 	unvisited map[string]restorepoint.Log
 	after     string // the last key that is done
@@ -54,10 +55,9 @@ func (c *scheduler) sweepInterval() time.Duration { return min(time.Hour, c.o.Re
 
 func (w *sweep) retain(p *restorepoint.Point) {
 	for dir, l := range p.Logs {
-		if w.refs[dir] == nil {
-			w.refs[dir] = map[logobject.Ref]bool{}
+		if refs := w.refs[dir]; !l.Empty() && (len(refs) == 0 || refs[len(refs)-1] != l.Ref) {
+			w.refs[dir] = append(refs, l.Ref)
 		}
-		w.refs[dir][l.Ref] = true
 	}
 }
 
@@ -103,6 +103,9 @@ func (c *scheduler) continueSweep(ctx context.Context, st state) (err error) {
 		}
 	}
 	w := c.sweep
+	if err := c.readPoints(ctx, w); err != nil {
+		return err
+	}
 	if err := c.sweepLogs(ctx, w); err != nil {
 		return err
 	}
@@ -139,33 +142,52 @@ func (c *scheduler) beginSweep(ctx context.Context, st state) (w *sweep, err err
 		c.damaged = c.damaged || errors.Is(err, restorepoint.ErrNoFormat)
 		return nil, err
 	}
-	w = &sweep{refs: map[string]map[logobject.Ref]bool{}}
+	w = &sweep{state: st, refs: map[string][]logobject.Ref{}}
 	if w.points, err = restorepoint.List(ctx, c.store); err != nil {
 		return nil, err
 	}
-	listed, newestRead := map[int64]bool{}, false
+	listed := map[int64]bool{}
 	for _, id := range w.points {
 		listed[id.Number] = true
-		p, err := restorepoint.Read(ctx, c.store, id)
-		if errors.Is(err, restorepoint.ErrUnreadable) {
-			w.suspended = fmt.Errorf("no records are deleted from the store until this point expires: %w", err)
-			continue
-		} else if err != nil {
-			return nil, err
-		}
-		if w.retain(p); id.Number == st.Newest.Number && id.Time.Equal(st.Newest.Time) {
-			w.unvisited, newestRead = p.Logs, true
-		}
 	}
-	for n := st.First; n <= st.Newest.Number && w.suspended == nil; n++ {
-		if !listed[n] || n == st.Newest.Number && !newestRead {
+	listed[st.Newest.Number] = slices.ContainsFunc(w.points, st.isNewest)
+	for n := st.Newest.Number; n >= st.First && w.suspended == nil; n-- {
+		if !listed[n] {
 			w.suspended = fmt.Errorf("restore point %d is missing from %s, so no records are deleted there until it would have expired", n, c.store)
 		}
 	}
-	if !newestRead {
+	if !listed[st.Newest.Number] {
 		c.noteDamage(w, w.suspended)
 	}
 	return w, nil
+}
+
+// isNewest also compares the time, because a deposed controller may have used the same number.
+func (st *state) isNewest(id restorepoint.ID) bool {
+	return id.Number == st.Newest.Number && id.Time.Equal(st.Newest.Time)
+}
+
+func (c *scheduler) readPoints(ctx context.Context, w *sweep) error {
+	for began := time.Now(); w.read < len(w.points); w.read++ {
+		if err := c.yield(began); err != nil {
+			return err
+		}
+		id := w.points[w.read]
+		switch p, err := restorepoint.Read(ctx, c.store, id); {
+		case errors.Is(err, restorepoint.ErrUnreadable):
+			w.suspended = fmt.Errorf("no records are deleted from the store until this point expires: %w", err)
+			if w.state.isNewest(id) {
+				c.noteDamage(w, err)
+			}
+		case err != nil:
+			return err
+		default:
+			if w.retain(p); w.state.isNewest(id) {
+				w.unvisited = p.Logs
+			}
+		}
+	}
+	return nil
 }
 
 // noteDamage makes the next interval create a point, for which the leaders upload what is missing.
@@ -229,7 +251,7 @@ func (c *scheduler) sweepLog(ctx context.Context, w *sweep, dir string, objects 
 	if err := listing.Check(newest.Ref); err != nil {
 		c.noteDamage(w, fmt.Errorf("%w from %s/%s, so earlier restore points are damaged: check the bucket's lifecycle rules", err, c.store, dir))
 	}
-	unused := listing.Unused(slices.Collect(maps.Keys(w.refs[dir])))
+	unused := listing.Unused(w.refs[dir])
 	if c.o.SweepIgnoresChains {
 		unused = keys[:max(len(keys)-1, 0)]
 	}

@@ -18,9 +18,6 @@ const (
 type Upload struct {
 	Kind     UploadKind `json:"kind"`
 	Boundary int64      `json:"boundary,omitempty"`
-	// With UpToBoundary, the log must still have the records that it had below End in LeaderEpoch.
-	End         int64 `json:"end,omitempty"`
-	LeaderEpoch int32 `json:"leader_epoch,omitempty"`
 }
 
 // Uploaded is the leader's response.

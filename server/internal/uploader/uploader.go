@@ -110,13 +110,7 @@ func (u *Uploader) Serve(ctx context.Context, req Request) (res restorepoint.Upl
 	if err := u.upload(ctx, store, p, req.Upload, req.Listing); err != nil {
 		return res, err
 	}
-	res = restorepoint.Uploaded{Ref: p.chain.Ref(), LeaderEpoch: p.chain.Epoch}
-	lastEpoch := p.chain.Log.EpochAt(req.End - 1)
-	o, err := p.chain.Offsets()
-	if err == nil && req.Kind == restorepoint.UpToBoundary && (o.HighWatermark < req.End || lastEpoch > req.LeaderEpoch) {
-		err = errors.New("an unclean election has discarded records of the restore point")
-	}
-	return res, err
+	return restorepoint.Uploaded{Ref: p.chain.Ref(), LeaderEpoch: p.chain.Epoch}, nil
 }
 
 // track returns nil if the log was deleted. The caller holds mu.

@@ -33,6 +33,7 @@ func (r *run) withBucket() servertest.Option {
 	b.Intercept(func(w http.ResponseWriter, req *http.Request, store http.Handler) {
 		b.frozen.RLock()
 		defer b.frozen.RUnlock()
+		w.Header().Set("Connection", "close") // idle connections would count as leaked goroutines
 		if b.down.Load() {
 			s3test.Fail(w, http.StatusServiceUnavailable, "SlowDown", "")
 		} else {
