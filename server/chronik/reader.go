@@ -63,6 +63,7 @@ func (r *reader) partition(ctx context.Context, p part) error {
 		request.Wait = fetchWait
 	}
 	var batches record.Reader
+	emptyAt := int64(-1)
 	for r.cmd.Follow || request.Offset < p.end {
 		var got client.Fetched
 		err := r.patience.insist(ctx, func(context.Context) (err error) {
@@ -80,12 +81,30 @@ func (r *reader) partition(ctx context.Context, p part) error {
 			return err
 		}
 		if got.Next <= request.Offset && !r.cmd.Follow {
-			return fmt.Errorf("%s/%d: the node returned no records at offset %d, although the partition ends at %d",
-				p.topic, p.number, request.Offset, p.end)
+			if emptyAt == request.Offset {
+				return fmt.Errorf("%s/%d: the node returned no records at offset %d, although the partition ends at %d",
+					p.topic, p.number, request.Offset, p.end)
+			}
+			if r.atOpenTransaction(ctx, p, request.Offset) {
+				return nil
+			}
+			emptyAt = request.Offset // a transaction may have ended since the fetch
 		}
 		request.Offset = max(request.Offset, got.Next)
 	}
 	return nil
+}
+
+// atOpenTransaction reports whether the committed records end at offset, and tells the user.
+func (r *reader) atOpenTransaction(ctx context.Context, p part, offset int64) bool {
+	now, err := r.api.Partition(ctx, p.topic, p.number)
+	if err != nil || now.LastStableOffset > offset || now.HighWatermark < p.end {
+		return false
+	}
+	r.sink.mu.Lock()
+	defer r.sink.mu.Unlock()
+	fmt.Fprintf(r.streams.Err, "%s/%d: stopped at offset %d, because a transaction is open; --follow waits for it\n", p.topic, p.number, offset)
+	return true
 }
 
 // span is what of some batches is wanted: records from begin on and, unless
