@@ -83,7 +83,9 @@ func parse(text string, now time.Time) (t time.Time, ok bool) {
 	}
 	clock := text[date+1:]
 	if before, zone, found := strings.Cut(clock, " "); found {
-		if zone == "" || zone[0] != '+' && zone[0] != '-' {
+		if strings.EqualFold(zone, "UTC") || strings.EqualFold(zone, "GMT") {
+			zone = "Z"
+		} else if zone == "" || zone[0] != '+' && zone[0] != '-' {
 			zone = "+" + zone
 		}
 		clock = before + zone
