@@ -2392,7 +2392,7 @@ paths:
       summary: Create a restore point
       description: >-
         Creates a point with everything that was acknowledged before the request, except in its stale partitions. The
-        request has no fields, and waits for up to 30 seconds. Returns 409 `object_store_not_configured` without a
+        request has no fields, and waits for up to 20 seconds. Returns 409 `object_store_not_configured` without a
         store, 409 `node_state` during an upgrade or a restore, and 503 `object_store_unavailable` if the point fails.
       responses:
         '201':
@@ -5997,9 +5997,10 @@ components:
         stored_bytes: {type: integer, format: int64, description: The size of the cluster's objects at the last cleanup. Absent before the first.}
         in_progress:
           type: object
-          description: Present while a point is being created. Both counts are 0 while leaders upload their backlog.
-          required: [done, partitions]
+          description: Present while a point is being created. `done` and `partitions` are 0 while leaders upload their backlog.
+          required: [done, partitions, retries]
           properties:
+            retries: {type: integer, format: int32, description: How often it has started over because a partition was unavailable.}
             done: {type: integer, format: int32}
             partitions: {type: integer, format: int32}
         nodes:
@@ -6007,20 +6008,21 @@ components:
           items: {$ref: '#/components/schemas/NodeStorageStatus'}
     NodeStorageStatus:
       type: object
-      required: [id, alive, pending_bytes, upload_lag_ms]
+      required: [id, alive, pending_bytes, sent_bytes, upload_lag_ms]
       properties:
         id: {type: integer, format: int32, description: The node's ID.}
         alive: {type: boolean}
         store: {type: string, description: The node's own store. Absent if it has none or did not respond.}
         pending_bytes: {type: integer, format: int64, description: An estimate of what the node has yet to upload.}
         upload_lag_ms: {type: integer, format: int64, description: How long the oldest of those records has waited.}
+        sent_bytes: {type: integer, format: int64, description: 'What the node has sent since it started, including unfinished uploads.'}
         error: {type: string, description: Why the node cannot upload.}
     RestorePoint:
       type: object
       required: [number, time, cluster_id, topics, partitions, stale_partitions]
       properties:
         number: {type: integer, format: int64, description: The position among the cluster's points.}
-        time: {type: string, format: date-time, description: The point has no change from after this time.}
+        time: {type: string, format: date-time, description: When its end offsets had been chosen. It has no later change.}
         cluster_id: {type: string}
         topics: {type: integer, format: int32}
         partitions: {type: integer, format: int32}

@@ -2364,6 +2364,9 @@ type NodeStorageStatus struct {
 	// PendingBytes An estimate of what the node has yet to upload.
 	PendingBytes int64 `json:"pending_bytes"`
 
+	// SentBytes What the node has sent since it started, including unfinished uploads.
+	SentBytes int64 `json:"sent_bytes"`
+
 	// Store The node's own store. Absent if it has none or did not respond.
 	Store *string `json:"store,omitempty"`
 
@@ -3254,7 +3257,7 @@ type RestorePoint struct {
 	// StalePartitions How many partitions were unavailable, including internal ones. They are repeated from the previous point.
 	StalePartitions int32 `json:"stale_partitions"`
 
-	// Time The point has no change from after this time.
+	// Time When its end offsets had been chosen. It has no later change.
 	Time   time.Time `json:"time"`
 	Topics int32     `json:"topics"`
 }
@@ -3420,10 +3423,13 @@ type StorageStatus struct {
 	// Error The most important problem.
 	Error *string `json:"error,omitempty"`
 
-	// InProgress Present while a point is being created. Both counts are 0 while leaders upload their backlog.
+	// InProgress Present while a point is being created. `done` and `partitions` are 0 while leaders upload their backlog.
 	InProgress *struct {
 		Done       int32 `json:"done"`
 		Partitions int32 `json:"partitions"`
+
+		// Retries How often it has started over because a partition was unavailable.
+		Retries int32 `json:"retries"`
 	} `json:"in_progress,omitempty"`
 	NewestPoint *RestorePoint `json:"newest_point,omitempty"`
 

@@ -5,15 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/objstore"
 	"github.com/chroniklog/chronik/server/internal/restorepoint"
-	"github.com/chroniklog/chronik/server/internal/storeurl"
 )
 
 var errNoPoints = errors.New("no restore points were found: give the URL of the nodes' --object-store; " +
@@ -21,14 +18,7 @@ var errNoPoints = errors.New("no restore points were found: give the URL of the 
 
 // openPoint selects a restore point. target is the cluster to restore into, or nil.
 func openPoint(ctx context.Context, location string, o *Options, target *client.Client) (_ *pointSource, err error) {
-	if !storeurl.IsURL(location) {
-		dir, err := filepath.Abs(location)
-		if err != nil {
-			return nil, err
-		}
-		location = (&url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(dir), "/")}).String()
-	}
-	store, err := objstore.Open(location)
+	store, err := objstore.OpenLocation(location)
 	if err != nil {
 		return nil, err
 	}

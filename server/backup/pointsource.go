@@ -128,7 +128,7 @@ func (s *pointSource) resolve(ctx context.Context, dir string) (chain []logobjec
 		return nil, nil, err
 	}
 	if chain, err = logobject.NewListing(keys).Resolve(log.Ref); err != nil {
-		return nil, nil, fmt.Errorf("%w: %w from %s", ErrCorrupt, err, dir)
+		return nil, nil, fmt.Errorf("%w: %w in %s", ErrCorrupt, err, dir)
 	}
 	return slices.DeleteFunc(chain, func(k logobject.Key) bool { return k.First >= log.Boundary }), sizes, nil
 }
@@ -142,7 +142,7 @@ func (s *pointSource) copyObjects(ctx context.Context, w io.Writer, dir string) 
 		var g errgroup.Group
 		content := make([][]byte, len(keys))
 		for i, k := range keys {
-			if sizes[k] > 0 && sizes[k] <= smallObject {
+			if sizes[k] <= smallObject {
 				g.Go(func() (err error) {
 					content[i], err = s.store.ReadRange(ctx, dir+k.String(), 0, sizes[k])
 					return objectError(k, err)

@@ -29,11 +29,12 @@ func staleTimes(p *restorepoint.Point) map[partitionName]time.Time {
 
 // tolerates reports whether a restore point continues without a partition after this error.
 func (p *pointTaking) tolerates(l *logTaking, err error) bool {
-	if p == nil || !errors.As(err, new(restorepoint.PartitionError)) {
+	failure, ok := errors.AsType[restorepoint.PartitionError](err)
+	if p == nil || !ok {
 		return false
 	}
 	_, wasStale := p.wasStale[partitionName{l.topic, l.log.Partition}]
-	return p.AllowStale || wasStale
+	return p.AllowStale || wasStale && !failure.Moving
 }
 
 // previousPoint is the source of stale partitions. Its zero value has none.

@@ -75,6 +75,7 @@ func (t *taking) take(ctx context.Context) (*Manifest, error) {
 	if err := t.findCut(ctx); err != nil {
 		return nil, err
 	}
+	t.point.noteCut(t)
 	err := t.each(ctx, t.logsOf(allTopics), func(ctx context.Context, l *logTaking) error {
 		return l.take(ctx)
 	})
@@ -122,7 +123,9 @@ func (t *taking) complete(ctx context.Context, groups []Group, aborted map[decis
 	if err := t.cleanUp(); err != nil {
 		return nil, err
 	}
-	t.m.Ended = t.o.Now().UTC()
+	if t.m.Ended = t.o.Now().UTC(); t.point.isAsOfCut(t) {
+		t.m.Ended = t.point.cutAt
+	}
 	return t.m.withoutInternal(), t.write(ctx)
 }
 

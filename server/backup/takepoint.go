@@ -47,6 +47,9 @@ type pointTaking struct {
 	cluster  pointCluster
 	wasStale map[partitionName]time.Time // in the previous point
 	result   restorepoint.Point
+
+	cutAt  time.Time            // when the ends had been chosen
+	starts map[*logTaking]int64 // of the logs that existed then
 }
 
 // TakePoint creates a restore point. Only the nodes of this module can call it.
@@ -74,6 +77,31 @@ func TakePoint(ctx context.Context, c pointCluster, o PointOptions) (*restorepoi
 		return nil, err
 	}
 	return &t.point.result, nil
+}
+
+// noteCut does nothing if p is nil.
+func (p *pointTaking) noteCut(t *taking) {
+	if p == nil {
+		return
+	}
+	p.cutAt, p.starts = t.o.Now().UTC(), map[*logTaking]int64{}
+	for _, l := range t.logsOf(func(topic *topicTaking) bool { return !t.deleted[topic.ID] }) {
+		p.starts[l] = l.log.Start
+	}
+}
+
+// isAsOfCut reports whether the point may have the time of its cut. It may not if it reflects a later
+// deletion, because someone would select it to undo that deletion.
+func (p *pointTaking) isAsOfCut(t *taking) bool {
+	if p == nil {
+		return false
+	}
+	for l, start := range p.starts {
+		if t.deleted[l.log.TopicID] || l.log.Start > start && !l.stale {
+			return false
+		}
+	}
+	return true
 }
 
 // inObjects reports whether the leader uploads the log, so that its file has only the rest.
@@ -105,7 +133,7 @@ func (l *logTaking) uploadPinned(ctx context.Context) error {
 	}
 	err := l.upload(ctx, restorepoint.Upload{Kind: restorepoint.UpToBoundary, Boundary: l.boundary})
 	if err == nil && l.uploaded.LeaderEpoch != l.log.LeaderEpoch { // after an unclean election, the log has other records
-		err = restorepoint.PartitionError{Err: errors.New("its leader changed")}
+		err = restorepoint.PartitionError{Err: errors.New("its leader changed"), Moving: true}
 	}
 	l.log.Start = min(max(l.log.Start, l.uploaded.Start), l.log.End)
 	l.boundary = min(l.boundary, l.uploaded.Head.Next)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -31,17 +32,20 @@ type ClusterBackupCmd struct {
 type PointFlags struct {
 	At      *string `name:"at" placeholder:"TIME" help:"Use the newest restore point at or before this time, such as 2026-01-31T12:00:00Z or -2h. Default: the newest."`
 	Cluster string  `name:"cluster" placeholder:"ID" help:"Cluster whose restore points to use, if the location has several."`
+
+	selected string // the exact time of the point
 }
 
-func (f PointFlags) apply(o *backup.Options, streams Streams) (err error) {
+func (f *PointFlags) apply(o *backup.Options, streams Streams) (err error) {
 	o.Cluster = f.Cluster
 	o.Selected = func(cluster string, at time.Time) {
-		fmt.Fprintf(streams.Err, "using the restore point --cluster %s --at %s\n", cluster, at.Format(restorepoint.TimeLayout))
+		f.selected = at.Format(restorepoint.TimeLayout)
+		fmt.Fprintf(streams.Err, "using the restore point --cluster %s --at %s\n", cluster, f.selected)
 	}
 	if f.At == nil || strings.EqualFold(strings.TrimSpace(*f.At), "latest") {
 		return nil
 	}
-	if o.At, err = when.Parse(*f.At, time.Now()); err != nil {
+	if o.At, err = when.Parse(strings.TrimSpace(*f.At), time.Now()); err != nil {
 		return usagef("--at %q: %v", *f.At, err)
 	}
 	return nil
@@ -85,7 +89,7 @@ func (c ClusterBackupCmd) Run(ctx context.Context, streams Streams) error {
 		}
 		m, err := backup.Verify(ctx, c.Dir, o)
 		shown.clear()
-		return reportBackup(c.Remote, streams, m, warnings, err, "is intact: it has")
+		return c.reportBackup(c.Remote, streams, m, warnings, err, "is intact: it has")
 	}
 	way, err := c.way(ctx, streams)
 	if err != nil {
@@ -104,7 +108,7 @@ func (c ClusterBackupCmd) Run(ctx context.Context, streams Streams) error {
 		m, err = take(ctx, way, c.Dir, o)
 	}
 	shown.clear()
-	return reportBackup(c.Remote, streams, m, warnings, err, "has")
+	return c.reportBackup(c.Remote, streams, m, warnings, err, "has")
 }
 
 // authenticatingSecretFile returns --secret-file if it is the credential. Otherwise it may be another cluster's.
@@ -192,11 +196,11 @@ func (c ClusterRestoreCmd) Run(ctx context.Context, streams Streams) error {
 	}
 	m, err := backup.Restore(ctx, api, c.Dir, o)
 	shown.clear()
-	return reportBackup(c.Remote, streams, m, warnings, err, "is restored:")
+	return c.reportBackup(c.Remote, streams, m, warnings, err, "is restored:")
 }
 
 // reportBackup tells what a backup has.
-func reportBackup(r Remote, streams Streams, m *backup.Manifest, warnings []string, err error, verb string) error {
+func (f *PointFlags) reportBackup(r Remote, streams Streams, m *backup.Manifest, warnings []string, err error, verb string) error {
 	if err != nil {
 		return invalidURLAsUsage(err)
 	}
@@ -223,7 +227,7 @@ func reportBackup(r Remote, streams Streams, m *backup.Manifest, warnings []stri
 		others += fmt.Sprintf("; %d schema(s)", n)
 	}
 	_, err = fmt.Fprintf(streams.Err, "backup %s of %s %s %d record(s), %.1f MB, in %d partition(s) of %d topic(s); "+
-		"offsets of %d group(s)%s\n", m.ID, m.Ended.Format(time.RFC3339), verb, records, float64(bytes)/1e6, partitions,
+		"offsets of %d group(s)%s\n", m.ID, cmp.Or(f.selected, m.Ended.Format(time.RFC3339)), verb, records, float64(bytes)/1e6, partitions,
 		len(m.Cluster.Topics), len(m.Groups), others)
 	return err
 }

@@ -86,7 +86,7 @@ func writeStorageStatus(streams Streams, s *storestatus.Status) error {
 			rows = append(rows, []any{n.ID, "-", "-", "down"})
 		}
 	}
-	return writeTable(streams.Out, "NODE\tTO UPLOAD\tLAG\tSTATE", rows)
+	return writeTable(streams.Out, "NODE\tPENDING\tLAG\tSTATE", rows)
 }
 
 func pointProgress(s *storestatus.Status) string {
@@ -94,9 +94,12 @@ func pointProgress(s *storestatus.Status) string {
 	for _, n := range s.Nodes {
 		pending += n.PendingBytes
 	}
-	line := "about " + size(float64(pending)) + " to upload"
+	line := "about " + size(float64(pending)) + " pending"
 	if p := s.InProgress; p != nil && p.Partitions > 0 {
 		line += fmt.Sprintf(", %d of %d partition(s) done", p.Done, p.Partitions)
+	}
+	if p := s.InProgress; p != nil && p.Retries > 0 {
+		line += "; retrying because a partition was unavailable"
 	}
 	return line
 }
@@ -146,9 +149,15 @@ func createPoint(ctx context.Context, api *client.Client, shown *backupProgress)
 	var wg sync.WaitGroup
 	defer func() { cancel(); wg.Wait(); shown.clear() }()
 	wg.Go(func() {
+		sent, seen := int64(0), map[int32]int64{}
 		retry.Every(ctx, time.Second, func() {
-			if s, err := storageStatus(ctx, api); err == nil {
-				shown.print(func() string { return pointProgress(&s) })
+			s, err := storageStatus(ctx, api)
+			for _, n := range s.Nodes {
+				sent += max(n.SentBytes-cmp.Or(seen[n.ID], n.SentBytes), 0)
+				seen[n.ID] = n.SentBytes
+			}
+			if err == nil {
+				shown.print(func() string { return size(float64(sent)) + " sent, " + pointProgress(&s) })
 			}
 		})
 	})
@@ -222,7 +231,7 @@ func (c StoragePointsCmd) Run(ctx context.Context, streams Streams) error {
 }
 
 func (c StoragePointsCmd) fromStore(ctx context.Context, _ Streams) (points []storestatus.Point, more bool, err error) {
-	store, err := objstore.Open(*c.URL)
+	store, err := objstore.OpenLocation(*c.URL)
 	if err != nil {
 		return nil, false, invalidURLAsUsage(err)
 	}

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/config"
@@ -250,11 +251,15 @@ func TestDamagedRestorePoint(t *testing.T) {
 		}
 		s.Set(key, whole)
 	}
-	s.Set(log, nil)
-	_, err := backup.Verify(t.Context(), s.URL(""), backup.Options{})
-	wantFailure(t, err, "the object with offsets 1 to 1 is missing")
-	createPoint(t, n)
-	wantRecords(t, restorePoint(t, s.URL(""), backup.Options{}), "t", 0, "a", "b", "c")
+	for _, content := range [][]byte{nil, {}, make([]byte, 100)} {
+		for _, key := range objectKeys(s, "/logs/")[1:] {
+			s.Set(key, content)
+		}
+		_, err := backup.Verify(t.Context(), s.URL(""), backup.Options{})
+		wantFailure(t, err, "the object with offsets 1 to 2 is missing or truncated")
+		createPoint(t, n)
+		wantRecords(t, restorePoint(t, s.URL(""), backup.Options{}), "t", 0, "a", "b", "c")
+	}
 }
 
 // countSweeps returns a function that waits for three more listings of all logs, and so for two whole sweeps.
@@ -382,6 +387,8 @@ func TestIdleClusterSendsNoRequests(t *testing.T) {
 		t.Errorf("%s", r.body)
 	}
 	awaitStorageError(t, n, "s3:GetObject")
+	n.Restart()
+	wait.Until(t, "the node's own error", func() bool { return storageStatus(t, n).Nodes[0].Error != "" })
 	s.Intercept(nil)
 	wait.Until(t, "the error to clear", func() bool { return storageStatus(t, n).OK })
 }
@@ -458,6 +465,68 @@ func TestStalePartitionFallsBackToAnIntactPoint(t *testing.T) {
 	if offsets, err := checked(t, restored).GroupOffsets(t.Context(), "g"); err != nil || offsets[0].Offset != 1 {
 		t.Errorf("%v, %v", offsets, err)
 	}
+}
+
+// A slow point has the time of its cut, unless it reflects a later deletion.
+func TestSlowRestorePoint(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	c := StartCluster(t, 2, withStore(s.URL(""), 0, time.Hour), WithAPILimits(func(l *api.Limits) { l.AppendTimeout = 8 * time.Second }))
+	for i, n := range c.Nodes {
+		produce(t, n, "t", "a")
+		uploading, resume := make(chan struct{}, 1), make(chan struct{})
+		s.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+			if r.Method == http.MethodPut && strings.Contains(r.URL.Path, "/logs/") {
+				uploading <- struct{}{}
+				select {
+				case <-resume:
+				case <-t.Context().Done():
+				}
+			}
+			store.ServeHTTP(w, r)
+		})
+		var requested server.RequestedPoint
+		call(t, n, "POST /v1/storage/points", "").want(t, http.StatusAccepted).decode(t, &requested)
+		<-uploading
+		afterCut, deletes := time.Now().Truncate(time.Millisecond), i == 1
+		if status := storageStatus(t, n); status.InProgress == nil || !status.OK {
+			t.Errorf("%+v", status)
+		}
+		if deletes {
+			call(t, n, "DELETE /v1/topics/t", "").want(t, http.StatusNoContent)
+		}
+		close(resume)
+		wait.Until(t, "the point", func() bool { return !storageStatus(t, n).CurrentAt.Before(requested.At) })
+		if p := storageStatus(t, n).Newest; p.Time.Before(afterCut) != (p.Topics == 1) {
+			t.Errorf("the upload resumed at %v: %+v", afterCut, p)
+		}
+	}
+}
+
+func TestRestorePointDoesNotWaitForTooFewReplicas(t *testing.T) {
+	parallel(t)
+	c := StartCluster(t, 3, withStore("file://"+TempDir(t), 0, time.Hour), WithTuning(node.Tuning{StaleAfter: time.Second}))
+	n := c.Nodes[0]
+	create(t, n, `{"name":"t","partitions":2,"replication_factor":3,"configs":{"min.insync.replicas":"3"}}`)
+	c.Stop(c.Nodes[2])
+	produce(t, n, "t?partition=1&acks=leader", "uncommitted")
+	if p := createPoint(t, n); p.StalePartitions != 1 || !strings.Contains(p.Stale[0].Reason, "than min.insync.replicas") {
+		t.Errorf("%+v", p)
+	}
+}
+
+func TestCompactedValuesLeaveTheBackupOfAnIdleCluster(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, withStore(s.URL(""), shortest, shortest), WithConfig(func(c *config.Config) { c.RetentionCheckInterval = time.Hour }))
+	create(t, n, `{"name":"t","configs":{"cleanup.policy":"compact","max.compaction.lag.ms":"1","compression.type":"uncompressed"}}`)
+	produce(t, n, "t?key=k", strings.Repeat("superseded", 10_000))
+	produce(t, n, "t?key=k", "current")
+	awaitBackup(t, n)
+	wait.Until(t, "the value to leave the bucket", func() bool {
+		return n.Node().Maintain(t.Context()) == nil && !bytes.Contains(slices.Concat(slices.Collect(maps.Values(s.Objects()))...), []byte("superseded"))
+	})
+	wantRecords(t, restorePoint(t, s.URL(""), backup.Options{}), "t", 0, "current")
 }
 
 // The node reuses a leader epoch and offsets for other records.

@@ -22,6 +22,7 @@ const reportTimeout = 2 * time.Second
 // report is one node's part of the status.
 type report struct {
 	storestatus.Node
+	Oversized bool `json:"oversized,omitempty"` // see uploader.Status
 	// Only the controller sets these.
 	State    *state                `json:"state,omitempty"`
 	Progress *storestatus.Progress `json:"progress,omitempty"`
@@ -33,12 +34,12 @@ func (s *Service) report() (r report) {
 	if r.Store = s.o.Store.String(); s.o.PointInterval > 0 {
 		r.UploadLagMs = uploads.Lag.Milliseconds()
 	}
-	r.PendingBytes = uploads.PendingBytes
-	if err := cmp.Or(s.checkStore(), s.store.Stalled(), uploads.Err); err != nil {
-		r.Error = err.Error()
-	}
+	r.PendingBytes, r.SentBytes, r.Oversized = uploads.PendingBytes, s.store.Sent(), uploads.Oversized
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := cmp.Or(s.checkStore(), s.store.Stalled(), uploads.Err, s.probeErr); err != nil {
+		r.Error = err.Error()
+	}
 	c := s.scheduler
 	if c == nil {
 		return r
@@ -137,7 +138,7 @@ func (s *Service) Points(ctx context.Context, topic string, before int64, limit 
 	if err := s.checkStore(); err != nil {
 		return nil, wireerr.New(err.Error(), server.ErrNodeState)
 	}
-	probe, cancel := context.WithTimeout(ctx, probeTimeout)
+	probe, cancel := context.WithTimeout(ctx, restorepoint.ProbeTimeout)
 	defer cancel()
 	ids, err := restorepoint.List(probe, s.store)
 	if err == nil {

@@ -15,11 +15,12 @@ import (
 	"github.com/chroniklog/chronik/server/internal/storestatus"
 	"github.com/chroniklog/chronik/server/internal/uploader"
 	"github.com/chroniklog/chronik/server/internal/wireerr"
+	"github.com/chroniklog/chronik/server/partition"
 )
 
 const (
-	// pointWait stays below the 60 seconds after which proxies commonly give up.
-	pointWait = 30 * time.Second
+	// pointWait is the longest that a client waits for its point. A deadline of the request shortens it.
+	pointWait = 20 * time.Second
 	// uploadWait stays below the time limit of calls between nodes. The upload continues, and the controller asks again.
 	uploadWait = 5 * time.Second
 )
@@ -39,7 +40,10 @@ type response struct {
 }
 
 func errorCodes() wireerr.Table {
-	return wireerr.Table{1: storestatus.ErrNotConfigured, 2: server.ErrNodeState, 3: server.ErrUnavailable, 4: server.ErrOutcomeUnknown}
+	return wireerr.Table{
+		1: storestatus.ErrNotConfigured, 2: server.ErrNodeState, 3: server.ErrUnavailable, 4: server.ErrOutcomeUnknown,
+		5: partition.ErrNotLeader, 6: partition.ErrOffsetNotAvailable,
+	}
 }
 
 // call returns an error that matches one of errorCodes, or else storestatus.ErrUnavailable.
@@ -157,6 +161,10 @@ func (s *Service) servePoint(ctx context.Context) (storestatus.Requested, error)
 			return result, fmt.Errorf("%w: %w", server.ErrUnavailable, errDeposed)
 		}
 	}
+	wait := pointWait
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)*3/4)
+	}
 	select {
 	case <-r.done:
 		result.Point = r.point
@@ -164,9 +172,9 @@ func (s *Service) servePoint(ctx context.Context) (storestatus.Requested, error)
 			return result, wireerr.New(r.err.Error(), server.ErrOutcomeUnknown)
 		}
 		return result, r.err
-	case <-time.After(pointWait):
+	case <-time.After(wait):
 		return result, nil
 	case <-ctx.Done():
-		return result, context.Cause(ctx)
+		return result, wireerr.New(context.Cause(ctx).Error(), server.ErrUnavailable)
 	}
 }

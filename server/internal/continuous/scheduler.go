@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -187,6 +188,7 @@ func (c *scheduler) backUp(ctx context.Context, force bool) error {
 		return err
 	}
 	unchanged := st.Newest == nil && empty || st.Newest != nil && st.Newest.StalePartitions == 0 && st.Fingerprint == fingerprint
+	force = force || unchanged && slices.ContainsFunc(c.reports(ctx, c.o.Broker.Cluster().Nodes), func(r report) bool { return r.Oversized })
 	if force || !unchanged || !c.bound() || c.pointErr != nil {
 		if err := c.prepare(ctx); err != nil {
 			return err
@@ -249,6 +251,7 @@ func (c *scheduler) createPoint(ctx context.Context, st state) (*restorepoint.Po
 		if o.AllowStale || !errors.As(err, new(restorepoint.PartitionError)) || !retry.Sleep(ctx, wait) {
 			return p, err
 		}
+		c.locked(func() { c.progress.Retries++ })
 		firstFailure = cmp.Or(firstFailure, time.Now())
 		o.AllowStale = time.Since(firstFailure) >= cmp.Or(c.o.StaleAfter, defaultStaleAfter)
 	}

@@ -18,6 +18,8 @@ import (
 	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/internal/metalog"
 	"github.com/chroniklog/chronik/server/internal/objstore"
+	"github.com/chroniklog/chronik/server/internal/restorepoint"
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/internal/route"
 	"github.com/chroniklog/chronik/server/internal/storecheck"
 	"github.com/chroniklog/chronik/server/internal/uploader"
@@ -66,6 +68,7 @@ type Service struct {
 	mu        sync.Mutex
 	scheduler *scheduler          // nil unless this node is the controller
 	uploads   map[plog.ID]*upload // that a controller has requested
+	probeErr  error
 }
 
 // New returns a Service whose requests wait for Start.
@@ -76,7 +79,7 @@ func New(o Options) *Service {
 	return s
 }
 
-// Start needs a started broker. It makes no request to the store.
+// Start needs a started broker. It does not wait for the store.
 func (s *Service) Start() {
 	defer close(s.started)
 	if s.o.Store == nil {
@@ -90,6 +93,17 @@ func (s *Service) Start() {
 	m.register(s)
 	s.wg.Go(func() { s.uploader.Run(s.ctx, func() bool { return s.o.PointInterval > 0 && s.bound() }) })
 	s.wg.Go(s.control)
+	s.wg.Go(s.probe)
+}
+
+// probe shows a restart with wrong credentials in the status, long before the next upload would.
+func (s *Service) probe() {
+	for wait := minBackoff; s.bound(); wait = min(2*wait, 10*time.Second) {
+		err := restorepoint.CheckFormat(s.ctx, s.store)
+		if s.locked(func() { s.probeErr = err }); err == nil || !retry.Sleep(s.ctx, wait) {
+			return
+		}
+	}
 }
 
 // closeTimeout ends the wait for a file system that hangs.

@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	// partitionTimeout ends the wait for a partition that commits nothing, as one with too few in-sync replicas does.
+	// partitionTimeout ends the wait for a partition that commits nothing, for example because a replica hangs.
 	partitionTimeout = 10 * time.Second
 	fetchBytes       = 1 << 20
 )
@@ -127,7 +127,7 @@ func translate(err error) error {
 	case errors.Is(err, partition.ErrOffsetTrimmed):
 		return &client.Problem{Code: "offset_trimmed", Detail: err.Error()}
 	}
-	return restorepoint.PartitionError{Err: err}
+	return restorepoint.PartitionError{Err: err, Moving: errors.Is(err, partition.ErrNotLeader) || errors.Is(err, partition.ErrOffsetNotAvailable)}
 }
 
 // leader fails without waiting for an election, because many partitions may be offline.
@@ -139,10 +139,31 @@ func (s *source) leader(topic string, p int32) (server.NodeID, error) {
 	return info.ServingLeader(), err
 }
 
+// checkCommits fails without waiting if a partition has records that too few in-sync replicas keep from being committed.
+func (s *source) checkCommits(ctx context.Context, topic string, p int32) error {
+	e, entry, err := s.replicas.Cache().Partition(topic, p)
+	if err != nil {
+		return err
+	}
+	if state := entry.State(); len(state.ISR) >= s.replicas.MinISR(e, state) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, partitionTimeout)
+	defer cancel()
+	list := []server.PartitionOffsets{{Topic: topic, Partition: p}}
+	if s.o.Broker.ListOffsets(ctx, list, false); !list[0].Known || list[0].Offsets.LogEnd > list[0].Offsets.HighWatermark {
+		return errors.New("it has fewer in-sync replicas than min.insync.replicas")
+	}
+	return nil
+}
+
 func callLeader[T any](ctx context.Context, s *source, topic string, p int32, call func(context.Context, string, int32) (T, error)) (v T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, partitionTimeout)
 	defer cancel()
 	if _, err = s.leader(topic, p); err == nil {
+		err = s.checkCommits(ctx, topic, p)
+	}
+	if err == nil {
 		v, err = call(ctx, topic, p)
 	}
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
@@ -186,6 +207,9 @@ func (s *source) Upload(ctx context.Context, topicID string, p int32, what resto
 		return none, translate(err)
 	}
 	leader, err := s.leader(topic.Name, p)
+	if err == nil {
+		err = s.checkCommits(ctx, topic.Name, p)
+	}
 	if err != nil {
 		return none, translate(err)
 	}

@@ -13,11 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/storestatus"
 )
 
-const (
-	stateKey = "state"
-	// probeTimeout lets a request report an outage before its client gives up.
-	probeTimeout = 10 * time.Second
-)
+const stateKey = "state"
 
 // state is the metadata entry that controllers pass on.
 type state struct {
@@ -72,9 +68,7 @@ func (c *scheduler) update(ctx context.Context, change func(*state)) error {
 
 // prepare initializes the store if it is new or was emptied.
 func (c *scheduler) prepare(ctx context.Context) error {
-	probe, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	err := restorepoint.CheckFormat(probe, c.store)
+	err := restorepoint.CheckFormat(ctx, c.store)
 	if errors.Is(err, restorepoint.ErrNoFormat) || err == nil && !c.bound() {
 		return c.bind(ctx)
 	}

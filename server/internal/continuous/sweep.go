@@ -241,27 +241,29 @@ func (c *scheduler) yield(began time.Time) error {
 }
 
 func (c *scheduler) sweepLog(ctx context.Context, w *sweep, dir string, objects []objstore.Object, began time.Time) error {
-	keys, sizes := make([]logobject.Key, len(objects)), make(map[string]int64, len(objects))
+	keys, sizes := make([]logobject.Key, len(objects)), make(map[logobject.Key]int64, len(objects))
 	for i, o := range objects {
 		keys[i], _ = logobject.ParseKey(path.Base(o.Key))
-		sizes[o.Key] = o.Size
+		sizes[keys[i]] = o.Size
 	}
-	listing := logobject.NewListing(keys)
 	newest, current := w.unvisited[dir]
-	if err := listing.Check(newest.Ref); err != nil {
-		c.noteDamage(w, fmt.Errorf("%w from %s/%s, so earlier restore points are damaged: check the bucket's lifecycle rules", err, c.store, dir))
+	if err := logobject.NewListing(logobject.DropTruncated(keys, sizes)).Check(newest.Ref); err != nil {
+		c.noteDamage(w, fmt.Errorf("%w in %s/%s, so earlier restore points are damaged: check the bucket's lifecycle rules", err, c.store, dir))
 	}
-	unused := listing.Unused(w.refs[dir])
+	unused := logobject.NewListing(keys).Unused(w.refs[dir])
 	if c.o.SweepIgnoresChains {
 		unused = keys[:max(len(keys)-1, 0)]
 	}
 	if len(unused) > 0 && (current || !c.topicDeleted(ctx, dir)) { // later objects may belong to the next point
 		unused = slices.DeleteFunc(unused, func(k logobject.Key) bool { return k.Next > newest.Boundary })
 	}
-	for len(unused) > 0 && w.suspended == nil {
+	if w.suspended != nil {
+		unused = nil
+	}
+	for chunk := range slices.Chunk(unused, deletesPerCheck) {
 		var names []string
-		for ; len(unused) > 0 && len(names) < deletesPerCheck; unused = unused[1:] {
-			names = append(names, dir+unused[0].String())
+		for _, k := range chunk {
+			names = append(names, dir+k.String())
 		}
 		c.invalidateListings()
 		before := w.deleted
@@ -271,8 +273,8 @@ func (c *scheduler) sweepLog(ctx context.Context, w *sweep, dir string, objects 
 		if w.deleted == before { // the store rejects them, perhaps because of Object Lock
 			break
 		}
-		for _, name := range names {
-			delete(sizes, name)
+		for _, k := range chunk {
+			delete(sizes, k)
 		}
 		if err := c.yield(began); err != nil {
 			return err

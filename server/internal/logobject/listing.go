@@ -28,6 +28,22 @@ type reach struct {
 	first int64 // of the oldest object that it leads to
 }
 
+// DropTruncated returns the keys of the objects that are large enough for the batches that their names imply.
+func DropTruncated(keys []Key, sizes map[Key]int64) (whole []Key) {
+	chainBytes := make(map[Link]int64, len(keys))
+	for _, k := range keys {
+		chainBytes[k.Link] = k.Bytes
+		before, known := chainBytes[k.parent()]
+		if !known && k.ParentSum != 0 { // its parent has expired
+			before = k.Bytes
+		}
+		if sizes[k] > k.Bytes-before+TrailerBytes {
+			whole = append(whole, k)
+		}
+	}
+	return whole
+}
+
 // NewListing indexes keys, which must be in the order of their names.
 func NewListing(keys []Key) *Listing {
 	l := &Listing{keys: keys, longest: make(map[Link]reach, len(keys))}
@@ -59,7 +75,7 @@ func (l *Listing) Check(r Ref) error {
 			from = max(from, k.Next)
 		}
 	}
-	return fmt.Errorf("the object with offsets %d to %d is missing", from, to-1)
+	return fmt.Errorf("the object with offsets %d to %d is missing or truncated", from, to-1)
 }
 
 // Resolve returns the objects of r in offset order, or the error of Check.

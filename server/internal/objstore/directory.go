@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net/url"
 	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/chroniklog/chronik/server/internal/storeurl"
 )
 
 // directory is the backend of file URLs. Each object is a file that only its owner can read.
@@ -18,6 +21,18 @@ type directory string
 
 // tempPrefix begins the name of a file that is still being written.
 const tempPrefix = ".chronik-upload-"
+
+// OpenLocation is Open for a URL or the path of a directory.
+func OpenLocation(location string) (*Store, error) {
+	if storeurl.IsURL(location) || strings.TrimSpace(location) == "" {
+		return Open(location)
+	}
+	dir, err := filepath.Abs(location)
+	if err != nil {
+		return nil, err
+	}
+	return Open((&url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(dir), "/")}).String())
+}
 
 func (d directory) path(key string) (string, error) {
 	local, err := filepath.Localize(key)

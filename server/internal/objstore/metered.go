@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -32,6 +33,14 @@ func (s *Store) Metered(report func(Request), bytesPerSecond int64) *Store {
 	return &store
 }
 
+// Sent returns the bytes that a metered store has sent, including those of unfinished and failed uploads.
+func (s *Store) Sent() int64 {
+	if m, ok := s.backend.(*metered); ok {
+		return m.sent.Load()
+	}
+	return 0
+}
+
 // Stalled returns an error if the requests of a metered store have hung for twice the idle timeout. Only
 // those to a directory can, because calls to an unreachable network file system cannot be interrupted.
 func (s *Store) Stalled() error {
@@ -54,6 +63,7 @@ func (r *request) throttle(n int) (err error) {
 			r.idle.Stop()
 			err = m.bandwidth.WaitN(r, min(n, burstBytes))
 		}
+		m.sent.Add(int64(min(n, burstBytes)))
 	}
 	return err
 }
@@ -62,6 +72,7 @@ type metered struct {
 	backend
 	report    func(Request)
 	bandwidth *rate.Limiter // nil if uploads are not limited
+	sent      atomic.Int64
 
 	mu         sync.Mutex
 	running    int

@@ -153,7 +153,8 @@ func (rs *Restorer) markRestore(ctx context.Context, id string, while []meta.Ent
 	case mark == id:
 		return true, nil
 	case mark != "":
-		return false, fmt.Errorf("%w: the restore of backup %s is incomplete; finish it, or start with empty data directories",
+		return false, fmt.Errorf("%w: the restore of backup %s is incomplete; finish it, or start with empty data directories; "+
+			"for a restore point, pass the --cluster and --at that the first attempt printed",
 			domain.ErrNotEmpty, mark)
 	case len(names) > 0:
 		return false, fmt.Errorf("%w: it has topics (%s); restore into a new cluster",

@@ -32,6 +32,9 @@ const (
 	TimeLayout = "2006-01-02T15:04:05.000Z"
 	keyLayout  = "20060102T150405.000Z"
 
+	// ProbeTimeout limits the first request of a task, so that an outage is reported early.
+	ProbeTimeout = 10 * time.Second
+
 	// maxDirectories limits the search for clusters below a prefix.
 	maxDirectories = 10_000
 )
@@ -47,6 +50,8 @@ func WriteFormat(ctx context.Context, store *objstore.Store) error {
 
 // CheckFormat returns nil if this release can use a cluster's directory.
 func CheckFormat(ctx context.Context, store *objstore.Store) error {
+	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
+	defer cancel()
 	body, err := store.Get(ctx, formatKey)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s: %w", store, ErrNoFormat)
@@ -99,7 +104,7 @@ func List(ctx context.Context, store Lister) (ids []ID, err error) {
 	return ids, err
 }
 
-// ListLog returns the objects in a logobject.Dir and their sizes.
+// ListLog returns the objects in a logobject.Dir and their sizes. A truncated one counts as missing.
 func ListLog(ctx context.Context, store Lister, dir string) (keys []logobject.Key, sizes map[logobject.Key]int64, err error) {
 	sizes = map[logobject.Key]int64{}
 	err = store.Walk(ctx, dir, "", func(o objstore.Object) error {
@@ -108,7 +113,7 @@ func ListLog(ctx context.Context, store Lister, dir string) (keys []logobject.Ke
 		}
 		return nil
 	})
-	return keys, sizes, err
+	return logobject.DropTruncated(keys, sizes), sizes, err
 }
 
 // Cluster is the directory of a cluster that has restore points.

@@ -27,7 +27,10 @@ type Uploaded struct {
 }
 
 // PartitionError is the failure of one partition or its leader, which need not stop the backup of the others.
-type PartitionError struct{ Err error }
+type PartitionError struct {
+	Err    error
+	Moving bool // it has a leader, which has just changed
+}
 
 func (e PartitionError) Error() string { return e.Err.Error() }
 func (e PartitionError) Unwrap() error { return e.Err }

@@ -34,6 +34,7 @@ type Node struct {
 	Alive        bool   `json:"alive"`
 	Store        string `json:"store,omitempty"`
 	PendingBytes int64  `json:"pending_bytes"`
+	SentBytes    int64  `json:"sent_bytes"`
 	UploadLagMs  int64  `json:"upload_lag_ms"`
 	Error        string `json:"error,omitempty"`
 }
@@ -42,6 +43,7 @@ type Node struct {
 type Progress struct {
 	Done       int `json:"done"`
 	Partitions int `json:"partitions"`
+	Retries    int `json:"retries"`
 }
 
 // Point summarizes a restore point.

@@ -142,10 +142,12 @@ func (c *Chain) matches(t *logobject.Trailer, highWatermark int64) bool {
 
 // RestartIfOversized begins a new copy of a compacted log once the chain is twice as large as the log.
 func (c *Chain) RestartIfOversized() {
-	if c.head.Bytes > 2*c.Log.Size()+copySlack {
+	if oversized(c.head.Bytes, c.Log) {
 		c.head = logobject.Key{}
 	}
 }
+
+func oversized(chainBytes int64, log *plog.Log) bool { return chainBytes > 2*log.Size()+copySlack }
 
 // Upload writes the next object, with about maxBytes of the stable batches below limit. It
 // reports whether nothing below limit is left.

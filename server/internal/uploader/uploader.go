@@ -64,6 +64,7 @@ type ledPartition struct {
 	// Guarded by Uploader.mu:
 	resumed bool
 	next    int64     // the first offset that is not uploaded
+	bytes   int64     // of the chain
 	since   time.Time // when a record was first seen there
 	err     error     // of the last upload
 }
@@ -155,7 +156,7 @@ func (u *Uploader) upload(ctx context.Context, store Store, p *ledPartition, wha
 		left := c.Log.SizeBetween(c.head.Next, limit)
 		done = done || c.head.Next >= limit || what.Kind == restorepoint.FullObjects && left < u.o.ObjectBytes
 		u.mu.Lock()
-		if p.resumed, p.next = true, c.head.Next; done && p.next != from {
+		if p.resumed, p.next, p.bytes = true, c.head.Next, c.head.Bytes; done && p.next != from {
 			p.since, p.err = began, nil
 		}
 		u.mu.Unlock()
@@ -190,6 +191,8 @@ type Status struct {
 	PendingBytes int64         // an estimate of what is not uploaded
 	Lag          time.Duration // how long the oldest of it has waited
 	Err          error         // of one partition whose last upload failed
+	// Oversized is set if a compacted log needs a new copy. It can shrink while no offset changes.
+	Oversized bool
 }
 
 // Status makes no request.
@@ -209,6 +212,7 @@ func (u *Uploader) scan() (s Status, due map[*ledPartition]restorepoint.Upload) 
 			if rep := topic.Partitions[number].Replica(); rep != nil && !topic.Topic.Internal {
 				if p := u.track(topic, number, rep); p != nil {
 					led[p.chain.ID] = p
+					s.Oversized = s.Oversized || topic.Values.Compact && oversized(p.bytes, p.chain.Log)
 				}
 			}
 		}

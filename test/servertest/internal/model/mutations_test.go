@@ -24,7 +24,7 @@ func mutations() map[string]mutation {
 		"forgets-due-times":     ofQueues(queue.Mutation{ForgetsDueTimes: true}, "delivered early"),
 		"skips-dead-letters":    ofQueues(queue.Mutation{SkipsDeadLetters: true}, "job lost"),
 		"forgets-locked":        ofQueues(queue.Mutation{ForgetsLocked: true}, "job lost"),
-		"sweeps-needed-objects": {sweepIgnoresChains: true, operations: "append,restore-point", violation: "is missing from logs/"},
+		"sweeps-needed-objects": {sweepIgnoresChains: true, operations: "append,restore-point", violation: "is missing or truncated"},
 	}
 }
 
