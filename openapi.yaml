@@ -6022,7 +6022,7 @@ components:
       required: [number, time, cluster_id, topics, partitions, stale_partitions]
       properties:
         number: {type: integer, format: int64, description: The position among the cluster's points.}
-        time: {type: string, format: date-time, description: When its end offsets had been chosen. It has no later change.}
+        time: {type: string, format: date-time, description: 'When its end offsets had been chosen, or when it was complete if it reflects a deletion in between.'}
         cluster_id: {type: string}
         topics: {type: integer, format: int32}
         partitions: {type: integer, format: int32}

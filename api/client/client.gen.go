@@ -3257,7 +3257,7 @@ type RestorePoint struct {
 	// StalePartitions How many partitions were unavailable, including internal ones. They are repeated from the previous point.
 	StalePartitions int32 `json:"stale_partitions"`
 
-	// Time When its end offsets had been chosen. It has no later change.
+	// Time When its end offsets had been chosen, or when it was complete if it reflects a deletion in between.
 	Time   time.Time `json:"time"`
 	Topics int32     `json:"topics"`
 }

@@ -57,8 +57,9 @@ type logTaking struct {
 	observe    func([]byte, *record.Header) error // is given each batch; may be nil
 
 	// In a restore point, the records below boundary are in the uploaded objects.
-	uploaded restorepoint.Uploaded
-	boundary int64
+	uploaded   restorepoint.Uploaded
+	uploadedAt time.Time
+	boundary   int64
 	// unavailable is why the partition is skipped, until it is repeated from the previous point and so stale.
 	unavailable error
 	stale       bool

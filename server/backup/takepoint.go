@@ -18,6 +18,9 @@ import (
 	"github.com/chroniklog/chronik/server/secret"
 )
 
+// maxUploadAge limits the part of a compacted log that passes through the controller.
+const maxUploadAge = 30 * time.Second
+
 // pointCluster is the controller's access to its cluster.
 type pointCluster interface {
 	cluster
@@ -109,6 +112,7 @@ func (l *logTaking) inObjects() bool { return l.t.point != nil && l.temp == "" }
 
 func (l *logTaking) upload(ctx context.Context, what restorepoint.Upload) (err error) {
 	l.uploaded, err = l.t.point.cluster.Upload(ctx, l.log.TopicID, l.log.Partition, what)
+	l.uploadedAt = time.Now()
 	return err
 }
 
@@ -120,23 +124,17 @@ func (l *logTaking) uploadBacklog(ctx context.Context) error {
 	return l.upload(ctx, restorepoint.Upload{Kind: restorepoint.FullObjects})
 }
 
-// uploadPinned has the leader upload a log that is not compacted, up to its first open transaction.
+// uploadPinned has the leader upload a log that is not compacted, after its end was chosen.
 func (l *logTaking) uploadPinned(ctx context.Context) error {
-	l.boundary = l.log.End
-	for _, p := range l.producers {
-		if p.open {
-			l.boundary = min(l.boundary, p.first)
-		}
-	}
 	if l.log.End == 0 { // also a partition that was added after the ends were chosen
 		return nil
 	}
-	err := l.upload(ctx, restorepoint.Upload{Kind: restorepoint.UpToBoundary, Boundary: l.boundary})
+	err := l.upload(ctx, restorepoint.Upload{Kind: restorepoint.UpToBoundary, Boundary: l.log.End})
 	if err == nil && l.uploaded.LeaderEpoch != l.log.LeaderEpoch { // after an unclean election, the log has other records
-		err = restorepoint.PartitionError{Err: errors.New("its leader changed"), Moving: true}
+		err = restorepoint.LeaderChanged()
 	}
 	l.log.Start = min(max(l.log.Start, l.uploaded.Start), l.log.End)
-	l.boundary = min(l.boundary, l.uploaded.Head.Next)
+	l.boundary = min(l.log.End, l.uploaded.Head.Next)
 	l.next = max(l.boundary, l.log.Start)
 	return err
 }
@@ -152,7 +150,7 @@ func (l *logTaking) uploadCompacted(ctx context.Context) error {
 // pinCompacted is takeCompacted for a log in objects. Only the leader knows whether a missing
 // offset was a tombstone, so it uploads such a range itself.
 func (l *logTaking) pinCompacted(ctx context.Context) error {
-	if !l.begun { // it was created, or became compacted, while others were uploaded
+	if !l.begun || time.Since(l.uploadedAt) > maxUploadAge { // it was created or has grown while others were uploaded
 		if err := l.uploadCompacted(ctx); err != nil {
 			return err
 		}

@@ -65,7 +65,7 @@ func (c *changingLeader) Upload(ctx context.Context, _ string, _ int32, _ restor
 	f, _ := c.Fetch(ctx, client.FetchRequest{})
 	b := logobject.NewBuilder([16]byte{}, 0, logobject.Key{}, 0)
 	_ = b.Add(f.Batches)
-	key, parts := b.Finish(logobject.Horizon{})
+	key, parts := b.Finish(b.Next(), logobject.Horizon{})
 	return restorepoint.Uploaded{Ref: logobject.Ref{Head: key.Link}, LeaderEpoch: c.epoch}, c.store.Put(ctx, logobject.Dir(idA, 0)+key.String(), parts...)
 }
 

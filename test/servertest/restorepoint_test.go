@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -16,7 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chroniklog/chronik/api"
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/config"
@@ -159,7 +161,6 @@ func TestRestorePointsThroughKillAndOutage(t *testing.T) {
 	}
 }
 
-// Transactions commit while the leaders upload, so the objects continue beyond the point.
 func TestRestorePointUnderLoadHasWholeTransactions(t *testing.T) {
 	parallel(t)
 	url := "file://" + TempDir(t)
@@ -167,12 +168,13 @@ func TestRestorePointUnderLoadHasWholeTransactions(t *testing.T) {
 		c.RetentionCheckInterval, c.ObjectStoreUploadInterval = 50*time.Millisecond, shortest
 	}))
 	movers := startMovers(t, n)
-	for range 2 {
+	for round := range int64(2) {
+		began := movers[0].done.Load()
 		var stop atomic.Bool
 		var wg sync.WaitGroup
 		for _, m := range movers {
 			wg.Go(func() {
-				for !stop.Load() && m.done.Load() < 300 { // one page of records
+				for !stop.Load() && m.done.Load() < 150*(round+1) { // one page of records
 					if err := m.step(t.Context()); err != nil {
 						t.Errorf("%s: %v", m.name, err)
 						return
@@ -180,11 +182,45 @@ func TestRestorePointUnderLoadHasWholeTransactions(t *testing.T) {
 				}
 			})
 		}
+		wait.Until(t, "a commit", func() bool { return movers[0].done.Load() > began })
 		before := committedSoFar(movers)
 		createPoint(t, n)
 		stop.Store(true)
 		wg.Wait()
 		wantAtLeast(t, restoreMoved(t, url, movers), before)
+	}
+}
+
+// Many records behind an open transaction are uploaded once, and not stored with every point.
+func TestRestorePointWithOpenTransaction(t *testing.T) {
+	parallel(t)
+	for _, policy := range []string{"delete", "compact"} {
+		s := s3test.Start(t)
+		n := Start(t, withStore(s.URL(""), 0, time.Hour), WithConfig(func(c *config.Config) { c.ObjectStoreObjectBytes = 4 << 10 }))
+		create(t, n, `{"name":"t","configs":{"compression.type":"uncompressed","cleanup.policy":"`+policy+`"}}`)
+		cl, err := kgo.NewClient(kgo.SeedBrokers(n.Kafka), kgo.DefaultProduceTopic("t"), kgo.TransactionalID("open"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cl.Close()
+		if err := errors.Join(cl.BeginTransaction(), cl.ProduceSync(t.Context(), kgo.KeyStringRecord("k", "undecided")).FirstErr()); err != nil {
+			t.Fatal(err)
+		}
+		values, points := []string{"few", strings.Repeat("many", 1100)}, []server.RestorePoint{}
+		for i, value := range values {
+			produce(t, n, fmt.Sprint("t?key=", i), value)
+			if points = append(points, createPoint(t, n)); len(objectKeys(s, "/logs/")) != i {
+				t.Errorf("%s, point %d: %v", policy, i, objectKeys(s, "/logs/"))
+			}
+		}
+		if err := cl.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
+			t.Fatal(err)
+		}
+		createPoint(t, n)
+		for i, p := range points {
+			wantRecords(t, restorePoint(t, s.URL(""), backup.Options{At: p.Time}), "t", 0, values[:i+1]...)
+		}
+		wantRecords(t, restorePoint(t, s.URL(""), backup.Options{}), "t", 0, "undecided", values[0], values[1])
 	}
 }
 
@@ -470,36 +506,38 @@ func TestStalePartitionFallsBackToAnIntactPoint(t *testing.T) {
 // A slow point has the time of its cut, unless it reflects a later deletion.
 func TestSlowRestorePoint(t *testing.T) {
 	parallel(t)
+	for _, deletes := range []bool{false, true} {
+		t.Run(fmt.Sprint("deletes=", deletes), func(t *testing.T) { t.Parallel(); slowRestorePoint(t, deletes) })
+	}
+}
+
+func slowRestorePoint(t *testing.T, deletes bool) {
 	s := s3test.Start(t)
-	c := StartCluster(t, 2, withStore(s.URL(""), 0, time.Hour), WithAPILimits(func(l *api.Limits) { l.AppendTimeout = 8 * time.Second }))
-	for i, n := range c.Nodes {
-		produce(t, n, "t", "a")
-		uploading, resume := make(chan struct{}, 1), make(chan struct{})
-		s.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
-			if r.Method == http.MethodPut && strings.Contains(r.URL.Path, "/logs/") {
-				uploading <- struct{}{}
-				select {
-				case <-resume:
-				case <-t.Context().Done():
-				}
+	c := StartCluster(t, 2, withStore(s.URL(""), 0, time.Hour))
+	n := c.Nodes[c.Nodes[0].Broker.Cluster().Controller%2]
+	produce(t, n, "t", "a")
+	uploading, resume := new(atomic.Bool), make(chan struct{})
+	s.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		if r.Method == http.MethodPut && strings.Contains(r.URL.Path, "/logs/") {
+			uploading.Store(true)
+			select {
+			case <-resume:
+			case <-t.Context().Done():
 			}
-			store.ServeHTTP(w, r)
-		})
-		var requested server.RequestedPoint
-		call(t, n, "POST /v1/storage/points", "").want(t, http.StatusAccepted).decode(t, &requested)
-		<-uploading
-		afterCut, deletes := time.Now().Truncate(time.Millisecond), i == 1
-		if status := storageStatus(t, n); status.InProgress == nil || !status.OK {
-			t.Errorf("%+v", status)
 		}
-		if deletes {
-			call(t, n, "DELETE /v1/topics/t", "").want(t, http.StatusNoContent)
-		}
-		close(resume)
-		wait.Until(t, "the point", func() bool { return !storageStatus(t, n).CurrentAt.Before(requested.At) })
-		if p := storageStatus(t, n).Newest; p.Time.Before(afterCut) != (p.Topics == 1) {
-			t.Errorf("the upload resumed at %v: %+v", afterCut, p)
-		}
+		store.ServeHTTP(w, r)
+	})
+	var requested server.RequestedPoint
+	call(t, n, "POST /v1/storage/points", "").want(t, http.StatusAccepted).decode(t, &requested)
+	wait.Until(t, "the upload", func() bool { return uploading.Load() && storageStatus(t, n).InProgress != nil })
+	afterCut := time.Now().Truncate(time.Millisecond)
+	if deletes {
+		call(t, n, "DELETE /v1/topics/t", "").want(t, http.StatusNoContent)
+	}
+	close(resume)
+	wait.Until(t, "the point", func() bool { return !storageStatus(t, n).CurrentAt.Before(requested.At) })
+	if p := storageStatus(t, n).Newest; p.Time.Before(afterCut) == deletes || p.Topics == 0 != deletes {
+		t.Errorf("the upload resumed at %v: %+v", afterCut, p)
 	}
 }
 
@@ -523,9 +561,16 @@ func TestCompactedValuesLeaveTheBackupOfAnIdleCluster(t *testing.T) {
 	produce(t, n, "t?key=k", strings.Repeat("superseded", 10_000))
 	produce(t, n, "t?key=k", "current")
 	awaitBackup(t, n)
-	wait.Until(t, "the value to leave the bucket", func() bool {
-		return n.Node().Maintain(t.Context()) == nil && !bytes.Contains(slices.Concat(slices.Collect(maps.Values(s.Objects()))...), []byte("superseded"))
-	})
+	stored := func() bool {
+		return bytes.Contains(slices.Concat(slices.Collect(maps.Values(s.Objects()))...), []byte("superseded"))
+	}
+	if !stored() {
+		t.Fatal("the value was compacted before its upload")
+	}
+	wait.Until(t, "the value to leave the bucket", func() bool { return n.Node().Maintain(t.Context()) == nil && !stored() })
+	if a, b := awaitBackup(t, n), awaitBackup(t, n); a.Number != b.Number {
+		t.Errorf("an idle cluster creates points: %+v", b)
+	}
 	wantRecords(t, restorePoint(t, s.URL(""), backup.Options{}), "t", 0, "current")
 }
 

@@ -27,6 +27,8 @@ const (
 	minBackoff         = time.Second
 	maxBackoff         = time.Minute
 	parallelPartitions = 32
+	// maxMoves is how often a point starts over for a leader change before that counts as unavailability.
+	maxMoves = 5
 )
 
 // scheduler is the controller's work during one Raft term.
@@ -241,17 +243,22 @@ func (c *scheduler) createPoint(ctx context.Context, st state) (*restorepoint.Po
 	if o.Earlier = ids; len(ids) > 0 {
 		o.Number = max(o.Number, ids[len(ids)-1].Number+1)
 	}
-	var firstFailure time.Time
+	firstFailure, moves := time.Time{}, 0
 	for wait := pollInterval; ; wait = min(2*wait, 2*time.Second) {
 		source, err := c.newSource()
 		if err != nil {
 			return nil, err
 		}
 		p, err := backup.TakePoint(ctx, source, o)
-		if o.AllowStale || !errors.As(err, new(restorepoint.PartitionError)) || !retry.Sleep(ctx, wait) {
+		failure, ok := errors.AsType[restorepoint.PartitionError](err)
+		if o.AllowStale || !ok || !retry.Sleep(ctx, wait) {
 			return p, err
 		}
 		c.locked(func() { c.progress.Retries++ })
+		if failure.Moving && moves < maxMoves {
+			moves++
+			continue
+		}
 		firstFailure = cmp.Or(firstFailure, time.Now())
 		o.AllowStale = time.Since(firstFailure) >= cmp.Or(c.o.StaleAfter, defaultStaleAfter)
 	}

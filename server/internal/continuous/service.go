@@ -98,6 +98,7 @@ func (s *Service) Start() {
 
 // probe shows a restart with wrong credentials in the status, long before the next upload would.
 func (s *Service) probe() {
+	defer s.locked(func() { s.probeErr = nil })
 	for wait := minBackoff; s.bound(); wait = min(2*wait, 10*time.Second) {
 		err := restorepoint.CheckFormat(s.ctx, s.store)
 		if s.locked(func() { s.probeErr = err }); err == nil || !retry.Sleep(s.ctx, wait) {

@@ -9,6 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -33,12 +35,26 @@ const (
 type source struct {
 	*scheduler
 	attempt string
-	staging staging
+	room    atomic.Int64 // how many more bytes its temporary files may take
+	epochs  sync.Map     // client.TopicPartition to the leader epoch in which its end was first chosen
 }
 
 func (c *scheduler) newSource() (*source, error) {
 	_, free, err := c.o.Broker.DiskSpace()
-	return &source{c, rand.Text(), staging{limit: free / 2, byPartition: map[client.TopicPartition]int64{}}}, err
+	s := &source{scheduler: c, attempt: rand.Text()}
+	s.room.Store(free / 2)
+	return s, err
+}
+
+// accept checks data that a leader has returned in an epoch. After an election, its log may have other records.
+func (s *source) accept(p client.TopicPartition, epoch int32, data []byte) error {
+	if first, pinned := s.epochs.Load(p); pinned && first != epoch {
+		return restorepoint.LeaderChanged()
+	}
+	if s.room.Add(-int64(len(data))) < 0 {
+		return errors.New("its temporary files would take more than half of the controller's free disk space: add space")
+	}
+	return nil
 }
 
 func (s *Service) metadata(ctx context.Context) (server.BackupMetadata, error) {
@@ -179,7 +195,11 @@ func (s *source) Offsets(ctx context.Context, topic string, p int32) (start, end
 
 func (s *source) BackupPoint(ctx context.Context, topic string, p int32) (client.BackupPoint, error) {
 	at, err := callLeader(ctx, s, topic, p, s.o.Broker.BackupPoint)
-	return client.BackupPoint{Start: at.LogStart, End: at.End, LeaderEpoch: at.LeaderEpoch, State: at.State}, cmp.Or(err, s.staging.add(len(at.State)))
+	if name := (client.TopicPartition{Topic: topic, Partition: p}); err == nil {
+		s.epochs.LoadOrStore(name, at.LeaderEpoch)
+		err = s.accept(name, at.LeaderEpoch, at.State)
+	}
+	return client.BackupPoint{Start: at.LogStart, End: at.End, LeaderEpoch: at.LeaderEpoch, State: at.State}, err
 }
 
 func (s *source) Fetch(ctx context.Context, f client.FetchRequest) (client.Fetched, error) {
@@ -192,10 +212,8 @@ func (s *source) Fetch(ctx context.Context, f client.FetchRequest) (client.Fetch
 		}
 		return res, err
 	})
-	if t, _ := s.o.Broker.Topic(f.Topic); t.Internal {
-		err = cmp.Or(err, s.staging.add(len(res.Batches)))
-	} else {
-		err = cmp.Or(err, s.staging.addUnstable(client.TopicPartition{Topic: f.Topic, Partition: f.Partition}, len(res.Batches)))
+	if err == nil {
+		err = s.accept(client.TopicPartition{Topic: f.Topic, Partition: f.Partition}, res.Offsets.LeaderEpoch, res.Batches)
 	}
 	return client.Fetched{Batches: res.Batches, HighWatermark: res.Offsets.HighWatermark, LogStart: res.Offsets.LogStart}, err
 }

@@ -86,7 +86,8 @@ func (b *Builder) AddAborted(a Aborted) {
 }
 
 // Finish returns the object's key, and its content in parts. The last part is the footer.
-func (b *Builder) Finish(horizon Horizon) (Key, [][]byte) {
+func (b *Builder) Finish(lastStable int64, horizon Horizon) (Key, [][]byte) {
+	b.footer.Stable = min(lastStable, b.key.Next)
 	b.footer.First, b.footer.Next, b.footer.Horizon = b.key.First, b.key.Next, horizon
 	return b.key, append(b.parts, b.footer.encode())
 }

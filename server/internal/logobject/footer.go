@@ -11,7 +11,7 @@ const (
 	magic   = "CHRNTIER"
 	version = 1
 	// TrailerBytes is the size of the Trailer that ends every object.
-	TrailerBytes = 84
+	TrailerBytes = 92
 )
 
 var errFooter = errors.New("its footer is damaged or missing")
@@ -54,6 +54,7 @@ type Trailer struct {
 	TopicID     [16]byte
 	Partition   int32
 	First, Next int64
+	Stable      int64 // Footer.Aborted is complete below this offset, which is normally Next
 	BatchBytes  uint32
 	LastCRC     uint32 // of the last batch
 	Horizon     Horizon

@@ -26,7 +26,7 @@ func extend(t testing.TB, parent Key, n int64, epoch int32) (Key, []byte) {
 			t.Fatal(err)
 		}
 	}
-	key, parts := b.Finish(Horizon{})
+	key, parts := b.Finish(b.Next(), Horizon{})
 	return key, bytes.Join(parts, nil)
 }
 
@@ -40,13 +40,13 @@ func TestFooter(t *testing.T) {
 	}
 	b.AddAborted(Aborted{7, 5, 20})
 	b.AddAborted(Aborted{7, 5, 20})
-	key, parts := b.Finish(Horizon{30, 4})
+	key, parts := b.Finish(8, Horizon{30, 4})
 	f, err := ParseFooter(parts[1])
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := fmt.Sprint(f.Index, f.Epochs, f.Aborted, f.Horizon, f.First, f.Next, key.Epoch, key.MaxTimestamp)
-	if want := fmt.Sprintf("[{5 0 0 0} {8 1005 %d %d}] [{5 1} {8 3}] [{7 5 20}] {30 4} 5 9 3 1008", len(first), Sum(0, first)); got != want {
+	got := fmt.Sprint(f.Index, f.Epochs, f.Aborted, f.Horizon, f.First, f.Next, f.Stable, key.Epoch, key.MaxTimestamp)
+	if want := fmt.Sprintf("[{5 0 0 0} {8 1005 %d %d}] [{5 1} {8 3}] [{7 5 20}] {30 4} 5 9 8 3 1008", len(first), Sum(0, first)); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	if err := b.Add(second); err == nil {

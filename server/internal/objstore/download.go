@@ -79,7 +79,9 @@ func (d *download) readOnce(p []byte) (int, error) {
 		}
 	}
 	d.request.progress()
+	d.request.meter.note(1)
 	n, err := d.body.Read(p)
+	d.request.meter.note(-1)
 	d.request.idle.Stop() // the time between reads is the caller's
 	d.offset, d.left = d.offset+int64(n), d.left-int64(n)
 	if err == nil {

@@ -79,8 +79,11 @@ type metered struct {
 	progressed time.Time
 }
 
-// note records that a request has begun (1), continued (0) or ended (-1).
+// note records that a request has begun (1), continued (0) or ended (-1). m may be nil.
 func (m *metered) note(change int) {
+	if m == nil {
+		return
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if change <= 0 || m.running == 0 {

@@ -1,14 +1,18 @@
 package restorepoint
 
-import "github.com/chroniklog/chronik/server/internal/logobject"
+import (
+	"errors"
 
-// UploadKind selects the records that a leader uploads.
+	"github.com/chroniklog/chronik/server/internal/logobject"
+)
+
+// UploadKind selects the records that a leader uploads. It omits those behind an open transaction if they are few.
 type UploadKind string
 
 const (
 	// FullObjects is the backlog, which is uploaded before the ends of a point are chosen.
 	FullObjects UploadKind = "full"
-	// Compacted is everything below the last stable offset, as a new copy if that saves space.
+	// Compacted is the whole log, as a new copy if that saves space.
 	Compacted UploadKind = "compacted"
 	// UpToBoundary is everything below Upload.Boundary.
 	UpToBoundary UploadKind = "boundary"
@@ -34,3 +38,8 @@ type PartitionError struct {
 
 func (e PartitionError) Error() string { return e.Err.Error() }
 func (e PartitionError) Unwrap() error { return e.Err }
+
+// LeaderChanged is the error for a partition that had an election during a point.
+func LeaderChanged() error {
+	return PartitionError{Err: errors.New("its leader changed"), Moving: true}
+}

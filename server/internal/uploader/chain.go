@@ -80,7 +80,7 @@ func (c *Chain) Resume(ctx context.Context, store Store) error {
 	if err != nil {
 		return err
 	}
-	if o.LogStart >= o.LastStable {
+	if o.LogStart >= o.HighWatermark {
 		c.head = logobject.Key{}
 		return nil
 	}
@@ -93,7 +93,7 @@ func (c *Chain) Resume(ctx context.Context, store Store) error {
 	if !complete(c.head) {
 		c.head, c.purged = logobject.Key{}, c.Log.LocalPurgedOffset()
 		candidates := slices.DeleteFunc(slices.Clone(keys), func(k logobject.Key) bool {
-			return !complete(k) || k.Next > o.LastStable || k.Next < c.Log.PurgedOffset() || !c.Mutation.ResumesAnyChain && c.Log.EpochAt(k.Next-1) != k.Epoch
+			return !complete(k) || k.Next > o.HighWatermark || k.Next < c.Log.PurgedOffset() || !c.Mutation.ResumesAnyChain && c.Log.EpochAt(k.Next-1) != k.Epoch
 		})
 		// Of two copies of a compacted log, the smaller is the newer.
 		slices.SortFunc(candidates, func(a, b logobject.Key) int {
@@ -149,11 +149,11 @@ func (c *Chain) RestartIfOversized() {
 
 func oversized(chainBytes int64, log *plog.Log) bool { return chainBytes > 2*log.Size()+copySlack }
 
-// Upload writes the next object, with about maxBytes of the stable batches below limit. It
+// Upload writes the next object, with about maxBytes of the committed batches below limit. It
 // reports whether nothing below limit is left.
 func (c *Chain) Upload(ctx context.Context, store Store, limit, maxBytes int64) (done bool, err error) {
 	o, err := c.Offsets()
-	if limit = min(limit, o.LastStable); err != nil || c.head.Next >= limit {
+	if limit = min(limit, o.HighWatermark); err != nil || c.head.Next >= limit {
 		return true, err
 	}
 	from := c.head.Next
@@ -179,7 +179,7 @@ func (c *Chain) Upload(ctx context.Context, store Store, limit, maxBytes int64) 
 	if err != nil {
 		return false, err
 	}
-	key, parts := b.Finish(c.horizon)
+	key, parts := b.Finish(o.LastStable, c.horizon)
 	if err := c.put(ctx, store, key, parts, b.Size()); err != nil {
 		return false, err
 	}

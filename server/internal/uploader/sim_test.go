@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
-	"math"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -150,7 +149,7 @@ func (b *bucket) upload(l sim.Leader) (err error) {
 		c.RestartIfOversized()
 	}
 	for done := false; !done; {
-		if done, err = c.Upload(ctx, b, math.MaxInt64, 512<<b.rng.IntN(8)); err != nil || !point {
+		if done, err = c.Upload(ctx, b, []int64{o.LastStable, o.HighWatermark}[b.restores%2], 512<<b.rng.IntN(8)); err != nil || !point {
 			return err
 		}
 	}

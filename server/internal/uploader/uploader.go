@@ -28,6 +28,9 @@ import (
 const (
 	// bufferedObjects is how many full objects a node holds in memory.
 	bufferedObjects = 2
+	// maxUnstableBytes behind an open transaction are left to each point, so that most objects list all their
+	// aborted transactions. More are uploaded, because a transaction stays open while its coordinator is offline.
+	maxUnstableBytes = 4 << 20
 	// parallel limits the partitions of one scan that are uploaded at a time.
 	parallel     = 8
 	scanInterval = time.Second
@@ -144,11 +147,14 @@ func (u *Uploader) upload(ctx context.Context, store Store, p *ledPartition, wha
 		}
 		p.listed = listing
 	}
-	limit := o.LastStable
+	limit := o.HighWatermark
 	if what.Kind == restorepoint.UpToBoundary {
 		limit = what.Boundary
 	} else if what.Kind == restorepoint.Compacted {
 		c.RestartIfOversized()
+	}
+	if c.Log.SizeBetween(max(c.head.Next, o.LastStable), limit) < min(maxUnstableBytes, u.o.ObjectBytes) || what.Kind == restorepoint.FullObjects {
+		limit = min(limit, o.LastStable)
 	}
 	defer c.Log.PausePurge()() // otherwise a large copy might start over forever
 	from := c.head.Next

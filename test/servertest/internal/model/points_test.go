@@ -55,12 +55,11 @@ func restorePoints(w *worker) {
 			w.next(600)
 			w.bucket.down.Store(false)
 		}
-		var result server.RequestedPoint
 		began, changes := time.Now(), w.retentionChanges.Load()
-		err := w.cluster.send(w.ctx, w.anyNode(), "POST /v1/storage/points", "").decode(&result)
-		p, ended := result.Point, time.Now()
+		p, err := w.requestPoint(w.anyNode())
+		ended := time.Now()
 		// Internal logs must be read within delete.retention.ms.
-		if err != nil || p == nil || p.StalePartitions > 0 || changes%2 != 0 || changes != w.retentionChanges.Load() ||
+		if err != nil || changes%2 != 0 || changes != w.retentionChanges.Load() ||
 			w.clock.jumped(began.Add(-time.Second), ended) {
 			continue
 		}
@@ -70,6 +69,33 @@ func restorePoints(w *worker) {
 			w.points = append(w.points, savedBackup{number: int(p.Number), location: dir, began: began, ended: ended})
 		}
 	}
+}
+
+// requestPoint returns a point without stale partitions.
+func (r *run) requestPoint(node int32) (*server.RestorePoint, error) {
+	var result server.RequestedPoint
+	err := r.cluster.send(r.ctx, node, "POST /v1/storage/points", "").decode(&result)
+	for began := time.Now(); err == nil && result.Point == nil; sleep(r.ctx, 50*time.Millisecond) {
+		var status server.StorageStatus
+		if err = r.cluster.send(r.ctx, node, "GET /v1/storage", "").decode(&status); !status.CurrentAt.Before(result.At) {
+			result.Point = status.Newest
+		}
+		if result.Point == nil && (status.InProgress == nil || time.Since(began) > requestTimeout) {
+			return nil, fmt.Errorf("no point: %q, %v", status.Error, err)
+		}
+	}
+	if err == nil && result.Point.StalePartitions > 0 {
+		err = fmt.Errorf("stale partitions: %+v", result.Point.Stale)
+	}
+	return result.Point, err
+}
+
+// verifyPoints also requires that the backup recovers from the faults.
+func (r *run) verifyPoints() {
+	if r.bucket != nil {
+		r.await("a restore point is complete", func() error { _, err := r.requestPoint(1); return err })
+	}
+	r.verifyBackups("point", r.points)
 }
 
 // copyBucket omits the other points.

@@ -111,7 +111,7 @@ func (r *run) execute() {
 	r.verifyQueue("after the faults", r.cluster.client, r.jobs)
 	r.verifyUsage(baseline)
 	r.verifyBackups("backup", r.backups)
-	r.verifyBackups("point", r.points)
+	r.verifyPoints()
 }
 
 func (r *run) uses(operation string) bool {
