@@ -185,7 +185,7 @@ func (s *snapshotSource) Close() { s.snap.Close() }
 func (d *Disk) Install(snap *pb.Snapshot, hard *pb.HardState) (*meta.Image, error) {
 	name := string(snap.GetData())
 	next := newDisk(diskOptions{
-		FS: d.files, Dir: filepath.FromSlash(d.dir), Logger: d.logger, MinFree: d.minFree,
+		FS: d.files, Dir: filepath.FromSlash(d.dir), Logger: d.logger, MinFree: d.minFree, MemTable: d.memTable,
 	})
 	next.stateNum, next.afterWrite = d.stateNum+1, d.afterWrite
 	if err := next.restoreState(name); err != nil {

@@ -27,7 +27,7 @@ export function Backup() {
     <${Notice} problem=${error} />
     ${status.error && html`
       <div class="notice warn" role="status" data-backup-error>
-        <p><bdi>${status.error}</bdi> <${Runbook} alert=${alert} /></p>
+        <p><bdi>${status.error}</bdi>. <${Runbook} alert=${alert} /></p>
       </div>`}
     <dl class="tiles">${tiles.map(([name, value, severity]) => html`
       <div class=${'tile ' + severity} data-tile=${name}><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;

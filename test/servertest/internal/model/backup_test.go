@@ -27,6 +27,7 @@ type savedBackup struct {
 // backups are taken under load and during faults. One may fail; one that succeeds must be right.
 func backups(w *worker) {
 	root, store := servertest.TempDir(w.t), s3test.Start(w.t)
+	w.stores = append(w.stores, store)
 	store.Intercept(s3test.Flaky(w.plan.seed, 8))
 	for i := 0; w.next(1500); i++ {
 		b := savedBackup{number: i, location: filepath.Join(root, fmt.Sprint(i)), began: time.Now()}

@@ -40,7 +40,7 @@ func (r *run) withBucket() servertest.Option {
 			flaky(w, req, store)
 		}
 	})
-	r.bucket = b
+	r.bucket, r.stores = b, append(r.stores, b.Server)
 	return servertest.WithConfig(func(c *config.Config) {
 		c.ObjectStore, c.ObjectStoreObjectBytes = b.URL(""), 64<<10
 		c.ObjectStoreUploadInterval, c.RestorePointRetention = 500*time.Millisecond, 400*time.Millisecond

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/test/s3test"
 )
 
 const (
@@ -36,6 +38,7 @@ type run struct {
 	backups []savedBackup // written by the backup operation, read after it has stopped
 	points  []savedBackup // likewise, by the restore-point operation
 	bucket  *bucket
+	stores  []*s3test.Server // their objects are not the nodes' memory
 
 	eventPartitions atomic.Int32 // known to exist
 	// replicaCounts has the number of replicas of each partition of resized. It is negative

@@ -165,6 +165,11 @@ func (r *run) measureUsage() usage {
 	for _, n := range r.cluster.Nodes {
 		u.heap -= n.Disk().HeapBytes()
 	}
+	for _, store := range r.stores {
+		for _, object := range store.Objects() {
+			u.heap -= int64(len(object))
+		}
+	}
 	return u
 }
 
