@@ -116,7 +116,8 @@ Exits with 1 if that fails, or if a partition is unavailable. See docs/CONTINUOU
 
 Examples:
 
-    chronik storage backup && chronik topic delete orders`
+    chronik storage backup
+    chronik storage backup -o json`
 }
 
 // Run creates a point and waits for it.
