@@ -8,7 +8,7 @@ import {Runbook} from './runbook.js';
 
 const pollMs = 5000;
 
-// Backup shows nothing without an object store, or without the permission to describe the cluster.
+// Backup shows nothing without an object store. It needs Describe on the cluster, as the plots do.
 export function Backup() {
   const {data, error} = useLoad((signal) => get('/v1/storage', {signal}), [], pollMs);
   const status = /** @type {API.StorageStatus | undefined} */ (data);

@@ -38,7 +38,7 @@ export function Overview({query}) {
       <${Health} cluster=${cluster} />
       <h2>Nodes</h2>
       <${NodeTable} cluster=${cluster} />
-      <${Backup} />
+      ${rateLoad.data && html`<${Backup} />`}
       <${Plots} node=${query.node ?? 'all'} load=${rateLoad} />
       <${LagPlot} />`}
     <//>`;
