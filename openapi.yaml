@@ -263,6 +263,64 @@ paths:
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
         '507': {$ref: '#/components/responses/Problem507'}
+  /v1/topics/{topic}/restore:
+    parameters:
+      - {$ref: '#/components/parameters/TopicName'}
+    post:
+      operationId: startTopicRestore
+      tags: [topics]
+      summary: Restore a topic from a restore point
+      description: >-
+        Creates the topic with a new id, and with the records, offsets and configs that `source` has in one of this
+        cluster's restore points. It has no leaders until the restore is complete, and deleting it cancels the restore.
+        Repeating the request returns the running restore. Returns 409 `topic_exists` if the name is in use, 404
+        `unknown_restore_point` if no point matches, and 409 `unusable_restore_point` if that one is damaged or stale.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/TopicRestoreRequest'}
+      responses:
+        '202':
+          description: The restore is running. Poll the same path until its `state` changes.
+          headers:
+            Location: {description: The path of the restore., schema: {type: string}}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TopicRestore'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '422': {$ref: '#/components/responses/Problem422'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+        '507': {$ref: '#/components/responses/Problem507'}
+    get:
+      operationId: describeTopicRestore
+      tags: [topics]
+      summary: Show the progress or result of a topic's restore
+      description: The result is kept until the topic is deleted. Returns 409 `not_restoring` for any other topic.
+      responses:
+        '200':
+          description: The restore.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TopicRestore'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
   /v1/topics/{topic}/partitions:
     parameters:
       - {$ref: '#/components/parameters/TopicName'}
@@ -6054,6 +6112,44 @@ components:
       properties:
         requested_at: {type: string, format: date-time}
         point: {$ref: '#/components/schemas/RestorePoint'}
+    TopicRestoreRequest:
+      type: object
+      additionalProperties: false
+      properties:
+        source: {type: string, description: The topic's name in the restore point. Defaults to the name in the path.}
+        at:
+          type: string
+          description: >-
+            Selects the newest point that has the topic at or before this time, such as `2026-01-31T12:00:00Z` or `-2h`. A
+            time without a zone is UTC. Defaults to `latest`.
+        groups: {type: boolean, description: Also restores the offsets of groups that have no active members.}
+        allow_stale: {type: boolean, description: Accepts a point that may have parts of transactions because of stale partitions.}
+        replication_factor:
+          type: integer
+          format: int32
+          minimum: 1
+          description: Defaults to that of the source. A higher `min.insync.replicas` is lowered to it.
+    TopicRestore:
+      type: object
+      required: [topic, topic_id, source, point_time, groups, state, started_at, partitions, total_offsets, copied_offsets, restored_groups]
+      properties:
+        topic: {type: string}
+        topic_id: {type: string, format: uuid}
+        source: {type: string}
+        point_time: {type: string, format: date-time, description: The time of the restore point.}
+        groups: {type: boolean, description: As in the request.}
+        state: {type: string, description: '`running`, `complete` or `failed`.'}
+        started_at: {type: string, format: date-time}
+        ended_at: {type: string, format: date-time}
+        partitions: {type: integer, format: int32}
+        total_offsets: {type: integer, format: int64, description: Includes the offsets of compacted records and transaction markers.}
+        copied_offsets: {type: integer, format: int64, description: Those that all live replicas have. A new controller counts them again.}
+        restored_groups: {type: integer, format: int32, description: How many groups got their offsets.}
+        warnings:
+          type: array
+          description: Stale partitions, skipped groups, and queues that deliver the records again.
+          items: {type: string}
+        error: {type: string, description: 'Why the restore has failed, or why a running one is being retried.'}
     StorageCheck:
       type: object
       required: [ok, nodes]
@@ -7243,10 +7339,12 @@ components:
         - acknowledged
         - in_progress
         - in_transaction
+        - unknown_restore_point
         - unknown_transaction
         - node_state
         - cluster_not_empty
         - not_restoring
+        - unusable_restore_point
         - object_store_not_configured
         - offset_trimmed
         - offset_conflict
@@ -7753,6 +7851,12 @@ components:
       retryable: false
       outcome: not_applied
       description: A backup can be restored only into a cluster without topics. Start a new cluster.
+    unusable_restore_point:
+      title: The restore point is damaged or stale
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: Select an earlier point with `at`, or accept stale partitions with `allow_stale`.
     object_store_not_configured:
       title: No object store is configured
       status: 409
@@ -7825,6 +7929,12 @@ components:
       description: >-
         An open transaction has written the key, or the previous transaction is still finishing. Retry after it commits
         or aborts.
+    unknown_restore_point:
+      title: No restore point matches
+      status: 404
+      retryable: false
+      outcome: not_applied
+      description: Check the topic's name and the time with `chronik storage points --topic NAME`.
     unknown_transaction:
       title: The transaction does not exist
       status: 404

@@ -75,6 +75,8 @@ func (s *Server) routes() []route {
 		},
 		{"PATCH " + topic, g.AlterTopic, authz.OnTopic(auth.AlterConfigs), mergePatch[gen.TopicPatch]()},
 		{"DELETE " + topic, g.DeleteTopic, authz.OnTopic(auth.Delete), noInput},
+		{"POST " + topic + "/restore", handle(s.startTopicRestore), admin, optionalBody[topicRestoreJSON]()},
+		{"GET " + topic + "/restore", handle(s.describeTopicRestore), admin, noInput},
 
 		{"GET " + topic + "/partitions", g.ListPartitions, authz.OnTopic(auth.Describe), noInput},
 		{"POST " + topic + "/partitions", g.AddPartitions, authz.OnTopic(auth.Alter), jsonBody[gen.AddPartitions]()},

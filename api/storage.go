@@ -61,6 +61,8 @@ type ContinuousBackup interface {
 	CreatePoint(context.Context) (server.RequestedPoint, error)
 	// Points lists the points with a number below before, the newest first. topic may be empty.
 	Points(ctx context.Context, topic string, before int64, limit int) ([]server.RestorePoint, error)
+	RestoreTopic(context.Context, server.TopicRestoreRequest) (server.TopicRestore, error)
+	TopicRestore(ctx context.Context, topic string) (server.TopicRestore, error)
 }
 
 // describeStorage implements GET /v1/storage.

@@ -322,7 +322,9 @@ func (b *Broker) QueueEntries() *QueueEntries { return &b.entries.Queues }
 func (b *Broker) SchemaEntries() *SchemaEntries { return &b.entries.Schemas }
 
 // Internals returns the parts of the broker that the node's other services build on. It may be called before Start.
-func (b *Broker) Internals() (*metalog.Log, *hosted.Replicas) { return b.meta, b.replicas }
+func (b *Broker) Internals() (*metalog.Log, *hosted.Replicas, *restore.Restorer) {
+	return b.meta, b.replicas, b.restorer
+}
 
 // JustDeleted reports whether a topic was deleted so recently that Kafka clients must not auto-create it.
 func (b *Broker) JustDeleted(name string) bool { return b.cache.DeletedRecently(name, b.o.Now()) }

@@ -134,6 +134,7 @@
 //	internal/uploader      uploads the partitions that a node leads
 //	internal/restorepoint  lists, reads and writes restore points
 //	internal/continuous    schedules restore points and deletes expired objects
+//	internal/topicrestore  restores one topic from a restore point into a running cluster
 //	internal/storestatus   the types and errors of the storage routes
 //
 // Clients of the HTTP API:

@@ -139,10 +139,15 @@ type (
 	StorageNode    = storestatus.Node      // the uploads of one node
 	RestorePoint   = storestatus.Point     // a summary
 	RequestedPoint = storestatus.Requested // the result of a request for a restore point
+
+	TopicRestoreRequest = storestatus.RestoreRequest // selects a topic in a restore point
+	TopicRestore        = storestatus.TopicRestore   // its progress or result
 )
 
 // The errors of requests that need the object store.
 var (
 	ErrNoObjectStore          = storestatus.ErrNotConfigured // the node has no --object-store
 	ErrObjectStoreUnavailable = storestatus.ErrUnavailable   // it could not be read or written
+	ErrUnknownRestorePoint    = storestatus.ErrUnknownPoint  // no point matches the request
+	ErrUnusableRestorePoint   = storestatus.ErrUnusablePoint // the point is damaged or stale
 )

@@ -181,6 +181,9 @@ func (c *ElectLeaders) unclean(s *step) Result {
 	if t == nil {
 		return r
 	}
+	if r := s.CheckRestored(c.TopicID, ErrIneligibleReplica); r.Code != 0 {
+		return r
+	}
 	p := t.Partitions[c.Partition]
 	switch {
 	case p.Leader != 0:

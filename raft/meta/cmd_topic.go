@@ -123,6 +123,7 @@ func (c *DeleteTopic) apply(s *step) Result {
 		return reject(ErrUnknownTopic, "id %x", c.ID)
 	}
 	s.dropTopic(t)
+	s.setRestore(t.ID, 0, nil)
 	s.del(topicKey(t.ID))
 	for p := range t.Partitions {
 		s.del(partitionKey(t.ID, int32(p)))
@@ -155,6 +156,9 @@ func (c *CreatePartitions) apply(s *step) Result {
 		return reject(ErrConflict, "%q has %d partitions, not %d", t.Name, len(t.Partitions), c.From)
 	case len(t.Partitions)+len(c.Assignments) > MaxPartitions:
 		return reject(ErrInvalidCommand, "%q would have more than %d partitions", t.Name, MaxPartitions)
+	}
+	if r := s.CheckRestored(c.ID, ErrConflict); r.Code != 0 {
+		return r
 	}
 	parts, r := s.newPartitions(c.Assignments, t.Configs)
 	if r.Code != 0 {

@@ -42,6 +42,8 @@ const (
 	kindRestoreProducers
 	kindDemoteReplica
 	kindSetEntries
+	kindBeginTopicRestore
+	kindEndTopicRestore
 	kindEnd
 )
 
@@ -72,6 +74,8 @@ var commands = [kindEnd]struct {
 	kindRestoreProducers:    {firstVersion, func() Command { return new(RestoreProducers) }},
 	kindDemoteReplica:       {EligibleVersion, func() Command { return new(DemoteReplica) }},
 	kindSetEntries:          {EntriesVersion, func() Command { return new(SetEntries) }},
+	kindBeginTopicRestore:   {topicRestoreVersion, func() Command { return new(BeginTopicRestore) }},
+	kindEndTopicRestore:     {topicRestoreVersion, func() Command { return new(EndTopicRestore) }},
 }
 
 // Encode returns the log entry for a command, in the request's version:

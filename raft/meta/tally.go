@@ -97,7 +97,16 @@ func (m *Image) tallyAll(parts []Partition, by int) {
 func (m *Image) Moving() int { return m.tallies.moving }
 
 // Health counts partitions without a leader, and those with fewer in-sync
-// replicas than replicas.
+// replicas than replicas. It omits the topics that are being restored.
 func (m *Image) Health() (offline, underReplicated int) {
-	return m.tallies.offline, m.tallies.underReplicated
+	offline, underReplicated = m.tallies.offline, m.tallies.underReplicated
+	for _, t := range m.RunningRestores() {
+		offline -= len(t.Partitions)
+		for i := range t.Partitions {
+			if p := &t.Partitions[i]; len(p.ISR) < len(p.Replicas) {
+				underReplicated--
+			}
+		}
+	}
+	return offline, underReplicated
 }

@@ -2,9 +2,8 @@ package meta
 
 // commandVersion is the newest command version that this release reads. A release that adds fields or changes
 // their meaning increments it, and still reads the older versions. Version 2 added reassignment throttles, 3
-// Partition.Former, 4 the conditions of SetEntry, and 6 eligible replicas. Versions 5 and 7 change no
-// command, but signal that every node supports a feature: transactions (5), and finding the lines of an
-// upload under several layouts (7).
+// Partition.Former, 4 the conditions of SetEntry, 6 eligible replicas, and 7 the restore of one topic. Version 5
+// changes no command, but signals that every node supports transactions.
 const commandVersion = 7
 
 // firstVersion is the command version that is used until the cluster agrees on a newer one. Every release
@@ -24,6 +23,9 @@ const EligibleVersion = 6
 
 // EntriesVersion is the first command version that has SetEntries.
 const EntriesVersion = 6
+
+// topicRestoreVersion is the first command version that has BeginTopicRestore and EndTopicRestore.
+const topicRestoreVersion = 7
 
 // The space and key of the entry that stores the cluster's agreed command version.
 const (

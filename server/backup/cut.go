@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/wireerr"
 	"github.com/chroniklog/chronik/server/txn"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -109,13 +110,13 @@ func (c *cut) find(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := t.refresh(ctx); err != nil || t.byName[transactionsTopic] == nil {
+	if err := t.refreshPinned(ctx); err != nil || t.byName[transactionsTopic] == nil {
 		return err
 	}
 	if err := c.readDecisions(ctx); err != nil {
 		return err
 	}
-	if err := t.refresh(ctx); err != nil { // now it has every partition of those transactions
+	if err := t.refreshPinned(ctx); err != nil { // now it has every partition of those transactions
 		return err
 	}
 	for _, x := range c.commits {
@@ -129,6 +130,30 @@ func (c *cut) find(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// refreshPinned is refresh after the ends were chosen. A new topic was empty then, but one whose restore has just
+// completed never was, so it needs another attempt. Its leader epoch tells them apart.
+func (t *taking) refreshPinned(ctx context.Context) error {
+	known := len(t.topics)
+	if err := t.refresh(ctx); err != nil {
+		return err
+	}
+	var logs []*logTaking
+	for _, topic := range t.topics[known:] {
+		if !topic.internal {
+			logs = append(logs, topic.logs[0])
+		}
+	}
+	return t.each(ctx, logs, func(ctx context.Context, l *logTaking) error {
+		return again(ctx, func() error {
+			at, err := t.c.BackupPoint(ctx, l.topic, 0)
+			if err == nil && at.LeaderEpoch > 1 {
+				return wireerr.New("topics were restored throughout the backup; retry when that has ended", errNoCut)
+			}
+			return err
+		})
+	})
 }
 
 // phases select the topics in the order in which their ends must be taken.

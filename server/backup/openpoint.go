@@ -42,10 +42,8 @@ func openPoint(ctx context.Context, location string, o *Options, target *client.
 	} else if err != nil {
 		return nil, err
 	}
-	if target != nil && len(p.Stale) > 0 && p.Transactional && !o.AllowStale {
-		return nil, fmt.Errorf("restore point %s may have parts of transactions, because it has %d stale partition(s): %s; "+
-			"add --allow-stale, or select a point without any with --at (see chronik storage points URL)",
-			p.Time.Format(restorepoint.TimeLayout), len(p.Stale), p.Stale[0])
+	if err := p.CheckStale(); err != nil && target != nil && !o.AllowStale {
+		return nil, err
 	}
 	if o.Selected != nil {
 		o.Selected(p.ClusterID, p.Time)
@@ -101,12 +99,8 @@ func verifyPoint(ctx context.Context, point *pointSource, src source, o Options)
 		return nil, err
 	}
 	for _, l := range m.withoutInternal().Logs {
-		objects, ok := point.point.Logs[l.objectDir()]
-		if !ok || objects.Start != l.Start || objects.Boundary > l.End {
-			return nil, m.locate(&l, badManifest("it does not match the restore point"))
-		}
-		if !objects.Empty() {
-			point.dirs[l.file()] = l.objectDir()
+		if err := point.include(&l); err != nil {
+			return nil, m.locate(&l, err)
 		}
 	}
 	return m, verifyLogs(ctx, src, m, o, func(ctx context.Context, l *Log, meter *meter) (err error) {

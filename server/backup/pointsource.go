@@ -35,6 +35,19 @@ type pointSource struct {
 	store *objstore.Store
 	point *restorepoint.Point
 	dirs  map[string]string // of the objects that precede a log's file; without it, only that file is read
+	from  int64             // objects that end before this offset were read by an earlier attempt
+}
+
+// include makes a log's file begin with its objects.
+func (s *pointSource) include(l *Log) error {
+	objects, ok := s.point.Logs[l.objectDir()]
+	if !ok || objects.Start != l.Start || objects.Boundary > l.End {
+		return badManifest("it does not match the restore point")
+	}
+	if !objects.Empty() {
+		s.dirs[l.file()] = l.objectDir()
+	}
+	return nil
 }
 
 func (s *pointSource) String() string {
@@ -130,7 +143,7 @@ func (s *pointSource) resolve(ctx context.Context, dir string) (chain []logobjec
 	if chain, err = logobject.NewListing(keys).Resolve(log.Ref); err != nil {
 		return nil, nil, fmt.Errorf("%w: %w in %s", ErrCorrupt, err, dir)
 	}
-	return slices.DeleteFunc(chain, func(k logobject.Key) bool { return k.First >= log.Boundary }), sizes, nil
+	return slices.DeleteFunc(chain, func(k logobject.Key) bool { return k.First >= log.Boundary || k.Next < min(s.from, log.Boundary) }), sizes, nil
 }
 
 func (s *pointSource) copyObjects(ctx context.Context, w io.Writer, dir string) error {

@@ -145,16 +145,20 @@ func (r *restoring) begin(ctx context.Context) error {
 	})
 }
 
+// topic returns a topic of the backup as it is to be created.
+func (r *restoring) topic(t client.TopicBackup, logs []Log) client.TopicBackup {
+	t.Configs, t.Replication, t.LeaderEpochs = r.configs(&t), r.replication(&t), nil
+	for _, l := range logs {
+		t.LeaderEpochs = append(t.LeaderEpochs, l.LeaderEpoch+1)
+	}
+	return t
+}
+
 // topics makes the topics, without records.
 func (r *restoring) topics(ctx context.Context) error {
 	logs := r.m.Logs
 	for _, t := range r.m.Cluster.Topics {
-		t.Configs, t.Replication = r.configs(&t), r.replication(&t)
-		t.LeaderEpochs = nil
-		for _, l := range logs[:t.Partitions] {
-			t.LeaderEpochs = append(t.LeaderEpochs, l.LeaderEpoch+1)
-		}
-		logs = logs[t.Partitions:]
+		t, logs = r.topic(t, logs[:t.Partitions]), logs[t.Partitions:]
 		err := again(ctx, func() error { return r.c.RestoreTopic(ctx, t) })
 		if t.ID == r.m.idsTopicID() && code(err) == "reserved_topic" {
 			r.m = r.m.without(t.ID)
@@ -174,7 +178,7 @@ func (r *restoring) logs(ctx context.Context) error {
 	logs := r.m.Logs
 	for _, t := range r.m.Cluster.Topics {
 		for i := range logs[:t.Partitions] {
-			l := &logRestoring{r: r, topic: t.Name, log: &logs[i]}
+			l := &partitionRestoring{r: r, topic: t.Name, log: &logs[i]}
 			g.Go(func() error {
 				if ctx.Err() != nil {
 					return context.Cause(ctx)

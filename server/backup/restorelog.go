@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"time"
 
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -12,97 +13,81 @@ import (
 // restoreChunk is about how many bytes one request restores.
 const restoreChunk = 4 << 20
 
-// logRestoring is one partition.
-type logRestoring struct {
-	r     *restoring
-	topic string
-	log   *Log
+// logTarget is a partition without a leader. Its methods return its end offset.
+type logTarget interface {
+	// Begin keeps the batches of an earlier attempt. state may be nil.
+	Begin(ctx context.Context, first int64, state []byte) (end int64, err error)
+	// Append must not retain batches.
+	Append(ctx context.Context, batches []byte) (end int64, err error)
+}
 
-	next    int64 // what the cluster has
+// logRestoring copies one partition. Every attempt writes the same batches.
+type logRestoring struct {
+	src        source
+	log        *Log
+	hasBatches bool
+	target     logTarget
+	abortedAt  time.Time // the timestamp of the markers that end open transactions
+	detached   bool      // see appendDetached
+	progress   func(records, bytes int64)
+
+	open    producers
+	since   int64 // the offset that open is valid for
+	next    int64 // what the target has
 	packed  int64 // what is in chunk, too
 	chunk   []byte
 	records int64
 }
 
-// run restores the partition, from where an earlier attempt has come to.
-func (l *logRestoring) run(ctx context.Context) error {
-	if led, err := l.led(ctx); led || err != nil {
-		return err
+// begin installs the partition's state, and finds where an earlier attempt has stopped.
+func (l *logRestoring) begin(ctx context.Context) error {
+	state, err := readState(l.src, l.log)
+	if err == nil {
+		l.open, l.since, err = producersOf(state)
 	}
-	return l.fill(ctx)
+	if err == nil && l.detached && state != nil {
+		state, err = withoutProducers(state)
+	}
+	if err == nil {
+		l.next, err = l.target.Begin(ctx, l.log.First, state)
+	}
+	return err
 }
 
-// led tells whether the partition was given its records already.
-func (l *logRestoring) led(ctx context.Context) (led bool, err error) {
-	err = again(ctx, func() error {
-		p, err := l.r.c.Partition(ctx, l.topic, l.log.Partition)
-		led = p.LeaderEpoch > l.log.LeaderEpoch+1
-		return err
-	})
-	return led, err
-}
-
-// fill gives the partition its records and has it led.
-func (l *logRestoring) fill(ctx context.Context) error {
-	state, err := readState(l.r.src, l.log)
-	if err != nil {
-		return err
-	}
-	err = again(ctx, func() (err error) {
-		l.next, err = l.r.c.BeginPartitionRestore(ctx, l.topic, l.log.Partition, l.log.First, state)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	open, since, err := producersOf(state)
-	if err != nil {
-		return err
-	}
+// fill appends the remaining batches. It sends the last one only after the source has reported its end.
+func (l *logRestoring) fill(ctx context.Context) (end int64, err error) {
 	l.packed = l.next
 	epoch := int32(0)
-	if l.log.Bytes > 0 {
-		err = eachBatch(l.r.src, l.log.file(), io.Discard, func(b []byte, h record.Header) error {
+	if l.hasBatches {
+		err = eachBatch(l.src, l.log.file(), io.Discard, func(b []byte, h record.Header) error {
 			epoch = h.LeaderEpoch
-			if h.NextOffset() > since {
-				if err := open.apply(b, &h); err != nil {
+			if h.NextOffset() > l.since {
+				if err := l.open.apply(b, &h); err != nil {
 					return err
 				}
 			}
 			return l.add(ctx, b, h)
 		})
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		err = l.hole(ctx, l.log.End, epoch)
 	}
-	if err := l.hole(ctx, l.log.End, epoch); err != nil {
-		return err
+	if err == nil {
+		end, err = l.abort(ctx)
 	}
-	end, err := l.abort(ctx, open)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if l.next > end {
-		return fmt.Errorf("the partition has records up to %d, the backup up to %d", l.next, end)
+		return 0, fmt.Errorf("the partition has records up to %d, the backup up to %d", l.next, end)
 	}
-	if err := l.send(ctx); err != nil {
-		return err
-	}
-	err = again(ctx, func() error {
-		return l.r.c.EndPartitionRestore(ctx, l.topic, l.log.Partition, end)
-	})
-	if code(err) == "not_restoring" { // an attempt whose answer was lost
-		if led, lerr := l.led(ctx); lerr == nil && led {
-			return nil
-		}
-	}
-	return err
+	return end, l.send(ctx)
 }
 
 // abort packs abort markers for the transactions that are open at the end of the
-// backup, and returns the offset after them. Every attempt packs the same batches.
-func (l *logRestoring) abort(ctx context.Context, open producers) (end int64, err error) {
-	markers := open.endings(l.log.End, l.log.LeaderEpoch, l.r.m.Began.UnixMilli(), func(*record.Marker) bool { return true })
+// backup, and returns the offset after them.
+func (l *logRestoring) abort(ctx context.Context) (end int64, err error) {
+	markers := l.open.endings(l.log.End, l.log.LeaderEpoch, l.abortedAt.UnixMilli(), func(*record.Marker) bool { return true })
 	for _, batch := range markers {
 		h, err := record.ParseHeader(batch)
 		if err == nil {
@@ -113,12 +98,6 @@ func (l *logRestoring) abort(ctx context.Context, open producers) (end int64, er
 		}
 	}
 	return l.log.End + int64(len(markers)), nil
-}
-
-func (l *logRestoring) progress(done, records, bytes int64) {
-	if !restoredInternal(l.topic) {
-		l.r.meter.add(done, records, bytes)
-	}
 }
 
 // add packs a batch, after what stands for the records that are missing before.
@@ -134,7 +113,11 @@ func (l *logRestoring) add(ctx context.Context, batch []byte, h record.Header) e
 	if err := l.hole(ctx, h.BaseOffset, h.LeaderEpoch); err != nil {
 		return err
 	}
-	l.chunk = append(l.chunk, batch...)
+	if l.detached {
+		l.chunk = appendDetached(l.chunk, batch, &h)
+	} else {
+		l.chunk = append(l.chunk, batch...)
+	}
 	l.packed = h.NextOffset()
 	l.records += int64(h.Count)
 	return nil
@@ -161,18 +144,14 @@ func (l *logRestoring) send(ctx context.Context) error {
 	if len(l.chunk) == 0 {
 		return nil
 	}
-	var next int64
-	err := again(ctx, func() (err error) {
-		next, err = l.r.c.RestoreBatches(ctx, l.topic, l.log.Partition, l.chunk)
-		return err
-	})
+	next, err := l.target.Append(ctx, l.chunk)
 	if err != nil {
 		return err
 	}
 	if next != l.packed {
 		return fmt.Errorf("the partition ends at %d after batches up to %d", next, l.packed)
 	}
-	l.progress(0, l.records, int64(len(l.chunk)))
+	l.progress(l.records, int64(len(l.chunk)))
 	l.next, l.chunk, l.records = next, l.chunk[:0], 0
 	return nil
 }

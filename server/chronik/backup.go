@@ -42,13 +42,19 @@ func (f *PointFlags) apply(o *backup.Options, streams Streams) (err error) {
 		f.selected = at.Format(restorepoint.TimeLayout)
 		fmt.Fprintf(streams.Err, "using the restore point --cluster %s --at %s\n", cluster, f.selected)
 	}
-	if f.At == nil || strings.EqualFold(strings.TrimSpace(*f.At), "latest") {
-		return nil
+	o.At, err = parsePointTime(f.At)
+	return err
+}
+
+// parsePointTime returns the zero time for the newest point.
+func parsePointTime(flag *string) (at time.Time, err error) {
+	if flag == nil || strings.EqualFold(strings.TrimSpace(*flag), "latest") {
+		return at, nil
 	}
-	if o.At, err = when.Parse(strings.TrimSpace(*f.At), time.Now()); err != nil {
-		return usagef("--at %q: %v", *f.At, err)
+	if at, err = when.Parse(strings.TrimSpace(*flag), time.Now()); err != nil {
+		return at, usagef("--at %q: %v", *flag, err)
 	}
-	return nil
+	return at, nil
 }
 
 // Help shows examples.

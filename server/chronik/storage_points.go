@@ -189,7 +189,7 @@ type StoragePointsCmd struct {
 
 // Help shows examples.
 func (StoragePointsCmd) Help() string {
-	return `Lists the newest points first. Give a point's time to "chronik cluster restore --at".
+	return `Lists the newest points first. Give a point's time to the --at of a cluster or topic restore.
 
 Examples:
 

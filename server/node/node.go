@@ -117,6 +117,8 @@ type Tuning struct {
 	StaleAfter time.Duration
 	// SweepIgnoresChains deletes objects that restore points need, to check that tests then fail.
 	SweepIgnoresChains bool
+	// RestoreSkipsPartitions restores only a topic's first partition, for the same purpose.
+	RestoreSkipsPartitions bool
 }
 
 // Node is a running node.

@@ -39,7 +39,8 @@ func (n *Node) openContinuousBackup() {
 		Logger: n.log.With("part", "backup"), Registry: n.registry, Store: n.objects.store, Staging: filepath.Join(n.cfg.DataDir, stagingDir),
 		ObjectBytes: int64(n.cfg.ObjectStoreObjectBytes), Bandwidth: int64(n.cfg.ObjectStoreBandwidth),
 		UploadInterval: n.cfg.ObjectStoreUploadInterval, PointInterval: n.cfg.RestorePointInterval, Retention: n.cfg.RestorePointRetention,
-		StaleAfter: n.o.Tuning.StaleAfter, SweepIgnoresChains: n.o.Tuning.SweepIgnoresChains,
+		StaleAfter: n.o.Tuning.StaleAfter, SweepIgnoresChains: n.o.Tuning.SweepIgnoresChains, RestoreSkipsPartitions: n.o.Tuning.RestoreSkipsPartitions,
+		Groups: n.groupFront(), Queues: n.queues.List,
 	})
 }
 

@@ -28,6 +28,13 @@ type Snapshot struct {
 // Offset returns the log end offset at which the snapshot was taken.
 func (sn *Snapshot) Offset() int64 { return sn.offset }
 
+// WithoutProducers returns a copy that has no producers, and so no open transactions.
+func (sn *Snapshot) WithoutProducers() *Snapshot {
+	c := *sn
+	c.producers = nil
+	return &c
+}
+
 // Empty reports whether the snapshot contains no state.
 func (sn *Snapshot) Empty() bool {
 	return len(sn.producers) == 0 && len(sn.idem) == 0 && len(sn.uploads.batches) == 0 && sn.fence.offset == NoOffset

@@ -194,6 +194,14 @@ func StampAppendTime(b []byte, ts int64) {
 	binary.BigEndian.PutUint32(b[atCRC:], checksum(b))
 }
 
+// SetProducer replaces the producer fields of b in place, and updates the CRC. b must be exactly one valid batch.
+func SetProducer(b []byte, id int64, epoch int16, sequence int32) {
+	binary.BigEndian.PutUint64(b[atProducerID:], uint64(id))
+	binary.BigEndian.PutUint16(b[atProducerEpoch:], uint16(epoch))
+	binary.BigEndian.PutUint32(b[atBaseSequence:], uint32(sequence))
+	binary.BigEndian.PutUint32(b[atCRC:], checksum(b))
+}
+
 // Split cuts the first batch off a concatenation; both results alias b. It
 // looks at length and magic only. An empty b is io.EOF, a batch that is cut
 // short io.ErrUnexpectedEOF; anything else that can't be a batch is ErrLength

@@ -97,7 +97,7 @@ var top = map[string][]string{
 	"server/chaos":      {},
 	"server/sim":        {},
 	"server/client":     {"server/chronik", "test/realrun", "server/backup", "server/internal/continuous"},
-	"server/backup":     {"server/chronik", "server/internal/continuous"},
+	"server/backup":     {"server/chronik", "server/internal/continuous", "server/internal/topicrestore"},
 	"server/loadgen":    {"server/chronik"},
 	"server/config":     {"server/chronik", "server/node", "server/telemetry", "server/servertest", "test/servertest", "test/tidy", "api/..."},
 }

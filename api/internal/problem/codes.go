@@ -119,6 +119,8 @@ const (
 
 	CodeObjectStoreNotConfigured = "object_store_not_configured"
 	CodeObjectStoreUnavailable   = "object_store_unavailable"
+	CodeUnknownRestorePoint      = "unknown_restore_point"
+	CodeUnusableRestorePoint     = "unusable_restore_point"
 )
 
 // InternalDetail replaces the text of an internal error, which is not shown to clients.
@@ -202,6 +204,7 @@ var Table = [...]Row{
 	permanent(404, CodeUnknownNode, "The node does not exist"),
 	permanent(404, CodeUnknownGroup, "The group does not exist"),
 	permanent(404, CodeUnknownMember, "The group member does not exist"),
+	permanent(404, CodeUnknownRestorePoint, "No restore point matches"),
 	permanent(404, CodeUnknownTransaction, "The transaction does not exist"),
 	permanent(405, CodeMethodNotAllowed, "The method is not allowed for this path"),
 	permanent(406, CodeNotAcceptable, "None of the accepted media types is available"),
@@ -213,6 +216,7 @@ var Table = [...]Row{
 	permanent(409, CodeNodeState, "The node's state does not allow this operation"),
 	permanent(409, CodeClusterNotEmpty, "The cluster is not empty"),
 	permanent(409, CodeNotRestoring, "No restore is in progress"),
+	permanent(409, CodeUnusableRestorePoint, "The restore point is damaged or stale"),
 	permanent(409, CodeObjectStoreNotConfigured, "No object store is configured"),
 	temporary(409, CodeConflict, "The request conflicts with a concurrent change", 0),
 	permanent(409, CodeFencedGeneration, "The group has rebalanced"),

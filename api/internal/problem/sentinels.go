@@ -82,6 +82,8 @@ var sentinels = [...]mapping{
 	{server.ErrNotEmpty, CodeClusterNotEmpty},
 	{server.ErrNoObjectStore, CodeObjectStoreNotConfigured},
 	{server.ErrObjectStoreUnavailable, CodeObjectStoreUnavailable},
+	{server.ErrUnknownRestorePoint, CodeUnknownRestorePoint},
+	{server.ErrUnusableRestorePoint, CodeUnusableRestorePoint},
 	{server.ErrNotRestoring, CodeNotRestoring},
 	{server.ErrInvalidProducer, CodeInvalidProducer},
 	{server.ErrNeedsValidation, CodeInternal},

@@ -132,6 +132,10 @@ func (a *Admin) PlanUnclean(ctx context.Context, topic string, p int32, leader d
 // chooseUnclean describes the replicas' logs, and checks the leader or, for 0, picks one.
 func (a *Admin) chooseUnclean(ctx context.Context, query forward.LogQuery, s *meta.Partition, leader domain.NodeID,
 ) ([]election.Peer, domain.NodeID, error) {
+	var restored meta.Result
+	if a.meta.View(func(img *meta.Image) { restored = img.CheckRestored(query.ID.Topic, meta.ErrIneligibleReplica) }); restored.Code != 0 {
+		return nil, 0, restored.Err()
+	}
 	if s.Leader != 0 {
 		waiting := a.replicas.WaitingFor(query.ID.Topic, query.ID.Partition, s.LeaderEpoch)
 		if len(waiting) == 0 {

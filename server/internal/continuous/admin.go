@@ -112,7 +112,7 @@ func (s *Service) CreatePoint(ctx context.Context) (_ storestatus.Requested, err
 		if err = server.ErrUnavailable; controller == 0 {
 			return true
 		}
-		ctx, stop := while(ctx, func() bool { return s.meta.Status().Leader == controller }, wireerr.New(errDeposed.Error(), server.ErrUnavailable))
+		ctx, stop := retry.While(ctx, pollInterval, func() bool { return s.meta.Status().Leader == controller }, wireerr.New(errDeposed.Error(), server.ErrUnavailable))
 		defer stop()
 		write := outcome.Start(ctx)
 		if res, err = s.call(ctx, controller, request{Point: true}); err == nil {
@@ -132,11 +132,8 @@ func (s *Service) CreatePoint(ctx context.Context) (_ storestatus.Requested, err
 
 // Points describes up to limit points with a number below before, the newest first. If topic is set, they are those that have it.
 func (s *Service) Points(ctx context.Context, topic string, before int64, limit int) (list []storestatus.Point, err error) {
-	if s.o.Store == nil {
-		return nil, storestatus.ErrNotConfigured
-	}
-	if err := s.checkStore(); err != nil {
-		return nil, wireerr.New(err.Error(), server.ErrNodeState)
+	if _, err := s.Store(); err != nil {
+		return nil, err
 	}
 	probe, cancel := context.WithTimeout(ctx, restorepoint.ProbeTimeout)
 	defer cancel()

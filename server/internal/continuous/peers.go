@@ -27,16 +27,18 @@ const (
 
 // request is sent between nodes as JSON. Without fields, it asks for the node's report.
 type request struct {
-	Upload *uploader.Request `json:"upload,omitempty"`
-	Point  bool              `json:"point,omitempty"`
+	Upload  *uploader.Request `json:"upload,omitempty"`
+	Point   bool              `json:"point,omitempty"`
+	Restore string            `json:"restore,omitempty"` // a topic
 }
 
 type response struct {
-	Uploaded  *restorepoint.Uploaded `json:"uploaded,omitempty"` // nil if the upload is unfinished
-	Requested storestatus.Requested  `json:"requested,omitzero"`
-	Report    report                 `json:"report,omitzero"`
-	Error     string                 `json:"error,omitempty"`
-	Code      uint8                  `json:"code,omitempty"`
+	Uploaded  *restorepoint.Uploaded   `json:"uploaded,omitempty"` // nil if the upload is unfinished
+	Requested storestatus.Requested    `json:"requested,omitzero"`
+	Restore   storestatus.TopicRestore `json:"restore,omitzero"`
+	Report    report                   `json:"report,omitzero"`
+	Error     string                   `json:"error,omitempty"`
+	Code      uint8                    `json:"code,omitempty"`
 }
 
 func errorCodes() wireerr.Table {
@@ -85,6 +87,8 @@ func (s *Service) Serve(ctx context.Context, payload []byte) (_ []byte, err erro
 		err = storestatus.ErrNotConfigured
 	case req.Upload != nil:
 		res.Uploaded, err = s.serveUpload(ctx, *req.Upload)
+	case req.Restore != "":
+		res.Restore, err = s.restores.Describe(req.Restore)
 	case req.Point:
 		res.Requested, err = s.servePoint(ctx)
 	default:

@@ -61,30 +61,19 @@ func (s *Service) controls(term uint64) bool {
 	return status.Controller() && status.Term == term
 }
 
-// control runs a scheduler whenever this node is the controller.
+// control runs a scheduler and the restores of topics whenever this node is the controller.
 func (s *Service) control() {
 	_ = os.RemoveAll(s.o.Staging) // left by a crash; the next point reports a failure
 	for ok := true; ok; ok = retry.Sleep(s.ctx, pollInterval) {
 		if term := s.meta.Status().Term; s.controls(term) {
-			ctx, stop := while(s.ctx, func() bool { return s.controls(term) }, errDeposed)
+			ctx, stop := retry.While(s.ctx, pollInterval, func() bool { return s.controls(term) }, errDeposed)
+			var restores sync.WaitGroup
+			restores.Go(func() { s.restores.Run(ctx) })
 			(&scheduler{Service: s, term: term, wake: make(chan struct{}, 1)}).run(ctx)
 			stop()
+			restores.Wait()
 		}
 	}
-}
-
-// while returns a context that is canceled with cause soon after holds returns false.
-func while(ctx context.Context, holds func() bool, cause error) (_ context.Context, stop func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		retry.Every(ctx, pollInterval, func() {
-			if !holds() {
-				cancel(cause)
-			}
-		})
-	})
-	return ctx, func() { cancel(nil); wg.Wait() }
 }
 
 func (s *Service) locked(f func()) {

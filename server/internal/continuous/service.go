@@ -22,7 +22,9 @@ import (
 	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/internal/route"
 	"github.com/chroniklog/chronik/server/internal/storecheck"
+	"github.com/chroniklog/chronik/server/internal/topicrestore"
 	"github.com/chroniklog/chronik/server/internal/uploader"
+	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/secret"
 	"github.com/chroniklog/chronik/storage/plog"
 )
@@ -37,6 +39,8 @@ type Options struct {
 	Peers     route.Peers
 	Checker   *storecheck.Checker
 	Keys      func(backupID string) []secret.BackupKey
+	Groups    topicrestore.Groups
+	Queues    func() []*queue.Queue
 	Logger    *slog.Logger
 	Registry  prometheus.Registerer
 
@@ -49,6 +53,8 @@ type Options struct {
 	StaleAfter time.Duration
 	// SweepIgnoresChains keeps only the last object of each log, to check that the model test notices.
 	SweepIgnoresChains bool
+	// RestoreSkipsPartitions is topicrestore.Options.SkipsPartitions.
+	RestoreSkipsPartitions bool
 }
 
 // Service runs on every node, also without a store, because any node serves any request.
@@ -58,6 +64,7 @@ type Service struct {
 	replicas *hosted.Replicas
 	store    *objstore.Store // the cluster's directory
 	uploader *uploader.Uploader
+	restores *topicrestore.Service
 	created  time.Time
 
 	ctx     context.Context
@@ -74,7 +81,10 @@ type Service struct {
 // New returns a Service whose requests wait for Start.
 func New(o Options) *Service {
 	s := &Service{o: o, created: time.Now(), started: make(chan struct{}), uploads: map[plog.ID]*upload{}}
-	s.meta, s.replicas = o.Broker.Internals()
+	restores := topicrestore.Options{Points: s, Groups: o.Groups, Queues: o.Queues, Logger: o.Logger, Now: s.now, SkipsPartitions: o.RestoreSkipsPartitions}
+	s.meta, s.replicas, restores.Restorer = o.Broker.Internals()
+	restores.Meta = s.meta
+	s.restores = topicrestore.New(restores)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }

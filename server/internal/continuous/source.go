@@ -20,6 +20,7 @@ import (
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/restorepoint"
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/internal/uploader"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/queue"
@@ -231,7 +232,7 @@ func (s *source) Upload(ctx context.Context, topicID string, p int32, what resto
 	if err != nil {
 		return none, translate(err)
 	}
-	ctx, stop := while(ctx, func() bool { now, _ := s.leader(topic.Name, p); return now == leader }, partition.ErrNotLeader)
+	ctx, stop := retry.While(ctx, pollInterval, func() bool { now, _ := s.leader(topic.Name, p); return now == leader }, partition.ErrNotLeader)
 	defer stop()
 	req := request{Upload: &uploader.Request{Upload: what, Log: domain.LogID(topic.ID, p), Attempt: s.attempt, Listing: s.listing}}
 	for {

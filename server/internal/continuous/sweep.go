@@ -125,12 +125,15 @@ func (c *scheduler) continueSweep(ctx context.Context, st state) (err error) {
 		return err
 	}
 	var keys []string
+	pinned := c.restores.Pinned() // after the update, which keeps new restores from selecting these points
 	for _, id := range w.points[:n] {
-		keys = append(keys, id.Key())
+		if !slices.Contains(pinned, id.Number) {
+			keys = append(keys, id.Key())
+		}
 	}
 	err = c.delete(ctx, w, keys)
 	if err = cmp.Or(err, w.damage, w.suspended, w.rejected); w.deleted > 0 {
-		c.o.Logger.Info("expired objects deleted", "objects", w.deleted, "restore_points", n)
+		c.o.Logger.Info("expired objects deleted", "objects", w.deleted, "restore_points", len(keys))
 	} else if err == nil && w.points[len(w.points)-1].Number >= st.Newest.Number {
 		c.points = w.points
 	}
@@ -154,6 +157,11 @@ func (c *scheduler) beginSweep(ctx context.Context, st state) (w *sweep, err err
 	for n := st.Newest.Number; n >= st.First && w.suspended == nil; n-- {
 		if !listed[n] {
 			w.suspended = fmt.Errorf("restore point %d is missing from %s, so no records are deleted there until it would have expired", n, c.store)
+		}
+	}
+	for _, n := range c.restores.Pinned() {
+		if !listed[n] {
+			w.suspended = fmt.Errorf("restore point %d is missing from %s, so no records are deleted there while a topic is restored from it", n, c.store)
 		}
 	}
 	if !listed[st.Newest.Number] {
@@ -299,10 +307,12 @@ func (c *scheduler) topicDeleted(ctx context.Context, dir string) bool {
 
 func (c *scheduler) sweepPointData(ctx context.Context, w *sweep, st state) error {
 	var keys []string
+	pinned := c.restores.Pinned()
 	newest, found := restorepoint.ID{Number: st.Newest.Number, Time: st.Newest.Time}.DataKey(), false
 	err := c.store.Walk(ctx, restorepoint.DataDir, "", func(o objstore.Object) error {
 		id, ok := restorepoint.ParseID(strings.TrimPrefix(o.Key, restorepoint.DataDir))
-		if found = found || o.Key == newest; ok && id.Number < st.First && len(w.points) > 0 && id.Number < w.points[0].Number {
+		_, listed := slices.BinarySearchFunc(w.points, id.Number, func(p restorepoint.ID, n int64) int { return cmp.Compare(p.Number, n) })
+		if found = found || o.Key == newest; ok && id.Number < st.First && !listed && !slices.Contains(pinned, id.Number) {
 			keys = append(keys, o.Key)
 		} else {
 			w.bytes += o.Size

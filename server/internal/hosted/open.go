@@ -249,6 +249,14 @@ func (h *Replicas) CheckDiskSpace() error {
 	return nil
 }
 
+// CheckDiskHeadroom stops bulk copies at twice the reserve, so that they do not cause clients' writes to be rejected.
+func (h *Replicas) CheckDiskHeadroom() error {
+	if free, reserve := h.store.Free(); free < 2*reserve {
+		return fmt.Errorf("%w: %d MiB are free, and a restore leaves %d MiB for other writes; add space", domain.ErrDiskFull, free>>20, reserve>>19)
+	}
+	return h.CheckDiskSpace()
+}
+
 // Trimmed applies the leader's trim to this node's replica.
 func (h *Replicas) Trimmed(ctx context.Context, id plog.ID, start int64) error {
 	e, p, err := h.cache.PartitionByID(id)

@@ -50,11 +50,18 @@ const (
 func OfThisCluster(space string) bool {
 	return space == RestoreSpace || space == meta.VersionSpace || space == meta.FullSpace || space == meta.DownSpace ||
 		space == ListenersSpace || space == meta.RackSpace || space == SpreadSpace || space == auth.PolicySpace ||
-		space == CompactedSpace || space == QueueGuardSpace || space == WaitingSpace || space == ObjectStoreSpace
+		space == CompactedSpace || space == QueueGuardSpace || space == WaitingSpace || space == ObjectStoreSpace ||
+		space == meta.TopicRestoreSpace
 }
 
 // RestoreInProgress reports whether this node knows of a restore in progress.
 func (l *Log) RestoreInProgress() (yes bool) {
 	l.View(func(img *meta.Image) { _, yes = img.Entry(RestoreSpace, RestoreKey) })
 	return yes
+}
+
+// RestoreState returns the state of one topic's restore, as this node knows it.
+func (l *Log) RestoreState(id meta.ID) (state meta.RestoreState) {
+	l.View(func(img *meta.Image) { state, _ = img.TopicRestore(id) })
+	return state
 }

@@ -38,7 +38,7 @@ type Producer = meta.Producer
 type BackupMetadata struct {
 	ClusterID string
 	Configs   map[string]string // of the cluster
-	Topics    []BackupTopic     // without internal ones
+	Topics    []BackupTopic     // without internal ones, and those whose restore is incomplete
 	Entries   []domain.Entry
 	Producers []Producer
 	// NextProducer is the lowest producer id that has not been allocated.
@@ -94,7 +94,7 @@ func (d LocalData) KnownMetadata() (m BackupMetadata) {
 		for _, t := range topics {
 			if t.Internal {
 				m.Internal = append(m.Internal, backupTopic(t))
-			} else {
+			} else if state, _ := img.TopicRestore(t.ID); !state.Incomplete() {
 				m.Topics = append(m.Topics, backupTopic(t))
 				m.Entries = append(m.Entries, topicmeta.OriginsForBackup(img, t.ID, t.Configs)...)
 			}

@@ -163,6 +163,8 @@ func (rs *Restorer) EndPartition(ctx context.Context, topic string, p int32, end
 func (rs *Restorer) receiver(e *hosted.TopicEntry, p *hosted.PartitionEntry) (*forward.Client, error) {
 	s := p.State()
 	switch {
+	case rs.meta.RestoreState(e.Topic.ID).Incomplete():
+		return nil, fmt.Errorf("%w: only the controller writes %q, which is from a topic restore", domain.ErrNotRestoring, e.Topic.Name)
 	case s.Leader != 0 || !s.Lost || len(s.ISR) != 1:
 		return nil, fmt.Errorf("%w: %s/%d is led by node %d", domain.ErrNotRestoring, e.Topic.Name, p.Number, s.Leader)
 	case s.ISR[0] == rs.o.Node:
@@ -181,10 +183,14 @@ func (rs *Restorer) restored(id plog.ID) (e *hosted.TopicEntry, rep *replica.Rep
 		return nil, nil, 0, err
 	}
 	s := p.State()
-	if s.Leader != 0 || !s.Lost || len(s.ISR) != 1 || s.ISR[0] != rs.o.Node {
+	receivers, checkDisk := s.ISR, rs.replicas.CheckDiskSpace
+	if rs.meta.RestoreState(id.Topic) == meta.RestoreRunning {
+		receivers, checkDisk = s.Replicas, rs.replicas.CheckDiskHeadroom
+	}
+	if s.Leader != 0 || !s.Lost || len(s.ISR) != 1 || !slices.Contains(receivers, rs.o.Node) {
 		return nil, nil, 0, fmt.Errorf("%w: %s/%d is not being restored on this node", domain.ErrNotRestoring, e.Topic.Name, p.Number)
 	}
-	if err := rs.replicas.CheckDiskSpace(); err != nil {
+	if err := checkDisk(); err != nil {
 		return nil, nil, 0, fmt.Errorf("restore %s/%d: %w", e.Topic.Name, p.Number, err)
 	}
 	rep, err = rs.replicas.Open(e, p)

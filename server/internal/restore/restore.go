@@ -1,5 +1,5 @@
 // Package restore is a node's side of package backup. It reads the metadata and the logs that a
-// backup keeps, and restores them into an empty cluster.
+// backup keeps, and restores them into an empty cluster, or one topic into a running cluster.
 package restore
 
 import (
@@ -33,6 +33,7 @@ type Topics interface {
 type Replicas interface {
 	Open(e *hosted.TopicEntry, p *hosted.PartitionEntry) (*replica.Replica, error)
 	CheckDiskSpace() error
+	CheckDiskHeadroom() error
 	MaxBatchBytes() int
 	Explain(e *hosted.TopicEntry, p int32, err error) error
 	RemoteError(e *hosted.TopicEntry, p int32, err error) error
@@ -230,7 +231,6 @@ func (rs *Restorer) checkRestoring(ctx context.Context) error {
 // exists with this id, it is returned unchanged. The errors are ErrNotRestoring and those of CreateTopic.
 func (rs *Restorer) RestoreTopic(ctx context.Context, t BackupTopic) (domain.Topic, error) {
 	op := fmt.Sprintf("restore topic %q", t.Name)
-	internal := t.Name == transactionsTopic || t.Name == queueStateTopic
 	switch t.Name {
 	case transactionsTopic:
 		if err := rs.checkRestoreAllowed(ctx, format.Transactions, "transactions"); err != nil {
@@ -253,6 +253,22 @@ func (rs *Restorer) RestoreTopic(ctx context.Context, t BackupTopic) (domain.Top
 	if e := rs.cache.TopicByID(t.ID); e != nil && e.Topic.Name == t.Name && e.Topic.Partitions == t.Partitions {
 		return e.Topic, nil
 	}
+	cmd, err := rs.planTopic(ctx, t)
+	var res meta.Result
+	if err == nil {
+		res, err = rs.meta.Propose(ctx, cmd)
+	}
+	if err == nil {
+		err = rs.awaitTopic(ctx, cmd, res.Index)
+	}
+	if err != nil {
+		return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
+	}
+	return rs.cache.DescribeTopicByID(t.ID)
+}
+
+// planTopic validates a topic, and assigns its replicas.
+func (rs *Restorer) planTopic(ctx context.Context, t BackupTopic) (*meta.RestoreTopic, error) {
 	assignment, err := rs.topics.AssignWhenRegistered(ctx, domain.TopicSpec{
 		Name: t.Name, Partitions: t.Partitions, ReplicationFactor: t.Replication,
 	})
@@ -265,27 +281,22 @@ func (rs *Restorer) RestoreTopic(ctx context.Context, t BackupTopic) (domain.Top
 	if err == nil {
 		err = rs.replicas.CheckDiskSpace()
 	}
-	if err != nil {
-		return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
-	}
-	res, err := rs.meta.Propose(ctx, &meta.RestoreTopic{
+	return &meta.RestoreTopic{
 		Topic: meta.CreateTopic{
 			ID: t.ID, Name: t.Name, Configs: t.Configs, Assignments: assignment, RFExplicit: t.Replication > 0,
-			Internal: internal,
+			Internal: t.Name == transactionsTopic || t.Name == queueStateTopic,
 		},
 		Epochs: t.Epochs, CreatedMs: t.CreatedAt.UnixMilli(), Born: t.Born,
-	})
-	if err == nil {
-		rs.nodes.WarnUnderSpread(assignment, "topic", t.Name)
-		err = rs.meta.AwaitIndex(ctx, res.Index)
+	}, err
+}
+
+// awaitTopic waits until every live node knows the topic that was created at index.
+func (rs *Restorer) awaitTopic(ctx context.Context, cmd *meta.RestoreTopic, index uint64) error {
+	rs.nodes.WarnUnderSpread(cmd.Topic.Assignments, "topic", cmd.Topic.Name)
+	if err := rs.meta.AwaitIndex(ctx, index); err != nil {
+		return err
 	}
-	if err == nil {
-		err = rs.nodes.AwaitAllNodes(ctx, res.Index)
-	}
-	if err != nil {
-		return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
-	}
-	return rs.cache.DescribeTopicByID(t.ID)
+	return rs.nodes.AwaitAllNodes(ctx, index)
 }
 
 // End ends the restore. Partitions without an EndPartition stay without a leader.

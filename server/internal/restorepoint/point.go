@@ -72,6 +72,16 @@ func (s Stale) String() string {
 	return fmt.Sprintf("partition %d of topic %q %s, because it was unavailable: %q", s.Partition, s.Topic, state, s.Reason)
 }
 
+// CheckStale returns an error if a restore needs the operator's consent.
+func (p *Point) CheckStale() error {
+	if len(p.Stale) == 0 || !p.Transactional {
+		return nil
+	}
+	return fmt.Errorf("restore point %s may have parts of transactions, because it has %d stale partition(s): %s; "+
+		"add --allow-stale, or select a point without any with --at (see chronik storage points)",
+		p.Time.Format(TimeLayout), len(p.Stale), p.Stale[0])
+}
+
 // Write publishes a point whose other objects exist, and reads it back.
 func Write(ctx context.Context, store *objstore.Store, p *Point) error {
 	p.Version = version

@@ -4,6 +4,7 @@ package retry
 
 import (
 	"context"
+	"sync"
 	"time"
 )
 
@@ -44,4 +45,18 @@ func Every(ctx context.Context, interval time.Duration, f func()) {
 			return
 		}
 	}
+}
+
+// While calls holds after each interval, and cancels the returned context with cause once it returns false.
+func While(ctx context.Context, interval time.Duration, holds func() bool, cause error) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		Every(ctx, interval, func() {
+			if !holds() {
+				cancel(cause)
+			}
+		})
+	})
+	return ctx, func() { cancel(nil); wg.Wait() }
 }

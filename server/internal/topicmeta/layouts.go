@@ -85,8 +85,7 @@ func (m *Store) DeleteLayouts(ctx context.Context, t domain.Topic, former Layout
 	if len(former.Counts)+len(former.Partitioners) == 0 {
 		return
 	}
-	cmd := &meta.SetEntry{Space: metalog.LayoutsSpace, Key: hex.EncodeToString(t.ID[:]), Delete: true}
-	if _, err := m.meta.Propose(ctx, cmd); err != nil {
+	if err := m.SetLayouts(ctx, t.ID, nil); err != nil {
 		m.o.Logger.Warn("partition counts of a deleted topic are left in the metadata", "topic", t.Name, "error", err)
 	}
 }
@@ -103,4 +102,15 @@ func (l Layouts) All(current partition.Layout) (list []partition.Layout) {
 		}
 	}
 	return list
+}
+
+// BackedUpLayouts returns a topic's value in LayoutsSpace from the entries of a backup, or nil.
+func BackedUpLayouts(id domain.TopicID, entries []domain.Entry) []byte {
+	return valueIn(entries, metalog.LayoutsSpace, hex.EncodeToString(id[:]))
+}
+
+// SetLayouts stores the result of BackedUpLayouts. nil deletes it.
+func (m *Store) SetLayouts(ctx context.Context, id domain.TopicID, value []byte) error {
+	_, err := m.meta.Propose(ctx, &meta.SetEntry{Space: metalog.LayoutsSpace, Key: hex.EncodeToString(id[:]), Value: value, Delete: value == nil})
+	return err
 }

@@ -85,6 +85,21 @@ func OriginsForBackup(img *meta.Image, id domain.TopicID, configs map[string]str
 	return entries
 }
 
+// BackedUpConfigs is EffectiveConfigs for a topic in a backup with these entries.
+func BackedUpConfigs(id domain.TopicID, stored map[string]string, entries []domain.Entry) map[string]string {
+	configs := maps.Clone(stored)
+	for _, name := range format.AmbiguousNames() {
+		switch origin := valueIn(entries, metalog.OriginSpace, originKey(id, name)); {
+		case !format.Ambiguous(name, stored[name]) || format.IsBackedUp(origin):
+		case bytes.Equal(origin, []byte{byte(format.Legacy)}):
+			configs[name] = format.Effective(name, stored[name], format.Legacy)
+		default:
+			configs[name] = format.Effective(name, stored[name], format.Unknown)
+		}
+	}
+	return configs
+}
+
 // setOrigin stores the origin of a config value. It never replaces Current with Legacy.
 func (m *Store) setOrigin(ctx context.Context, id domain.TopicID, name string, origin format.Origin) error {
 	err := m.meta.ProposeAndAwait(ctx, "record the origin of "+name, &meta.SetEntry{

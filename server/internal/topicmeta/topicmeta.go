@@ -48,3 +48,12 @@ func (m *Store) UnmarkCompacted(ctx context.Context, t domain.Topic) {
 		m.o.Logger.Warn("compaction mark of a deleted topic is left in the metadata", "topic", t.Name, "error", err)
 	}
 }
+
+func valueIn(entries []domain.Entry, space, key string) []byte {
+	for _, e := range entries {
+		if e.Space == space && e.Key == key {
+			return e.Value
+		}
+	}
+	return nil
+}

@@ -1,0 +1,300 @@
+// Package topicrestore restores single topics from the restore points of a running cluster.
+//
+// Any node selects the point, and creates the topic without leaders. The same metadata command stores
+// the job, which keeps the point from expiring. The controller copies the records to all live replicas
+// (copy.go), and then elects all leaders in one command, so no client sees a part of the topic. The
+// replicas' logs are the only record of progress, and the next controller continues from their ends.
+package topicrestore
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/backup"
+	"github.com/chroniklog/chronik/server/coordinator"
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metalog"
+	"github.com/chroniklog/chronik/server/internal/objstore"
+	"github.com/chroniklog/chronik/server/internal/restore"
+	"github.com/chroniklog/chronik/server/internal/restorepoint"
+	"github.com/chroniklog/chronik/server/internal/storestatus"
+	"github.com/chroniklog/chronik/server/internal/wireerr"
+	"github.com/chroniklog/chronik/server/queue"
+)
+
+// maxWarnings keeps a job small enough for a metadata entry.
+const maxWarnings = 20
+
+// Points is the cluster's continuous backup.
+type Points interface {
+	// Store returns the cluster's directory, unless this node has no store or the wrong one.
+	Store() (*objstore.Store, error)
+	// Retained returns the number of the oldest point that does not expire as long as while holds.
+	Retained() (first int64, while meta.EntryAt)
+}
+
+// Groups is implemented by *coordinator.Front.
+type Groups interface {
+	Reset(ctx context.Context, id string, offsets []coordinator.Committed) error
+}
+
+// Options are required, except for SkipsPartitions.
+type Options struct {
+	Meta     *metalog.Log
+	Restorer *restore.Restorer
+	Points   Points
+	Groups   Groups
+	Queues   func() []*queue.Queue
+	Logger   *slog.Logger
+	Now      func() time.Time
+	// SkipsPartitions copies only partition 0, to check that the model test notices.
+	SkipsPartitions bool
+}
+
+// Service is safe for concurrent use.
+type Service struct {
+	o Options
+
+	mu     sync.Mutex
+	copies map[domain.TopicID]*topicCopy // on the controller
+}
+
+// New returns a Service.
+func New(o Options) *Service { return &Service{o: o, copies: map[domain.TopicID]*topicCopy{}} }
+
+// job is stored as JSON in meta.TopicRestoreSpace.
+type job struct {
+	storestatus.TopicRestore
+	PointNumber int64 `json:"point_number"`
+}
+
+func (j *job) point() restorepoint.ID {
+	return restorepoint.ID{Number: j.PointNumber, Time: j.PointTime}
+}
+
+func (j *job) encode() []byte {
+	text, _ := json.Marshal(j) // none of its types can fail
+	return text
+}
+
+func (j *job) warnf(format string, args ...any) {
+	if len(j.Warnings) < maxWarnings {
+		j.Warnings = append(slices.Clip(j.Warnings), fmt.Sprintf("%.400s", fmt.Sprintf(format, args...)))
+	} else if len(j.Warnings) == maxWarnings {
+		j.Warnings = append(slices.Clip(j.Warnings), "further warnings are omitted")
+	}
+}
+
+// jobOf returns a job without a State if the topic was not restored.
+func jobOf(img *meta.Image, t *meta.Topic) (j job) {
+	if state, description := img.TopicRestore(t.ID); state != 0 {
+		if err := json.Unmarshal(description, &j); err != nil {
+			panic(fmt.Sprintf("the restore of topic %q is corrupt in the metadata: %v", t.Name, err))
+		}
+		j.TopicID = uuid.UUID(t.ID).String()
+	}
+	return j
+}
+
+func (s *Service) lookUp(name string) (j job, exists bool) {
+	s.o.Meta.View(func(img *meta.Image) {
+		if t, ok := img.Topic(name); ok {
+			j, exists = jobOf(img, t), true
+		}
+	})
+	return j, exists
+}
+
+// Pinned returns the numbers of the points that running restores read.
+func (s *Service) Pinned() (numbers []int64) {
+	s.o.Meta.View(func(img *meta.Image) {
+		for _, t := range img.RunningRestores() {
+			numbers = append(numbers, jobOf(img, t).PointNumber)
+		}
+	})
+	return numbers
+}
+
+// Describe returns a topic's restore. Only the controller knows the progress of a running one.
+func (s *Service) Describe(name string) (storestatus.TopicRestore, error) {
+	j, exists := s.lookUp(name)
+	switch {
+	case !exists:
+		return j.TopicRestore, fmt.Errorf("%w: %q", domain.ErrUnknownTopic, name)
+	case j.State == "":
+		return j.TopicRestore, wireerr.New(fmt.Sprintf("topic %q was not created by a topic restore", name), domain.ErrNotRestoring)
+	case j.State == storestatus.Running:
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if c := s.copies[domain.TopicID(uuid.MustParse(j.TopicID))]; c != nil {
+			j.CopiedOffsets, j.Error = c.copied.Load(), c.failure
+		}
+	}
+	return j.TopicRestore, nil
+}
+
+// Begin starts a restore. If the same one is already running, it returns that.
+func (s *Service) Begin(ctx context.Context, req storestatus.RestoreRequest) (storestatus.TopicRestore, error) {
+	j, err := s.begin(ctx, req)
+	if errors.Is(err, meta.ErrTopicExists) { // a concurrent request may be the same
+		j, err = s.begin(ctx, req)
+	}
+	if err != nil {
+		err = fmt.Errorf("restore topic %q: %w", req.Source, err)
+	}
+	return j.TopicRestore, err
+}
+
+func (s *Service) begin(ctx context.Context, req storestatus.RestoreRequest) (j job, err error) {
+	store, err := s.o.Points.Store()
+	if err != nil {
+		return j, err
+	}
+	if err := s.o.Meta.AwaitCommitted(ctx); err != nil {
+		return j, err
+	}
+	if err := s.o.Restorer.CheckNewTopic(ctx, req.Topic); err != nil {
+		return j, err
+	}
+	if j, exists := s.lookUp(req.Topic); exists {
+		return j, s.checkRepeated(ctx, store, &j, req)
+	}
+	p, err := s.selectPoint(ctx, store, req)
+	if err != nil {
+		return j, err
+	}
+	t, err := backup.OpenTopic(ctx, store, p, req.Source, req.Replication)
+	if err != nil {
+		return j, storeError(err)
+	}
+	j = s.newJob(req, p, t)
+	id, err := s.create(ctx, &j, t)
+	if j.TopicID = uuid.UUID(id).String(); err == nil {
+		s.o.Logger.Info("topic restore started", "topic", j.Topic, "source", j.Source, "point", j.PointTime.Format(restorepoint.TimeLayout))
+	}
+	return j, err
+}
+
+// checkRepeated returns nil if a request for the name of an existing topic asks for its running restore.
+func (s *Service) checkRepeated(ctx context.Context, store *objstore.Store, j *job, req storestatus.RestoreRequest) error {
+	why := ""
+	switch from := fmt.Sprintf("from %q as of %s", j.Source, j.PointTime.Format(restorepoint.TimeLayout)); j.State {
+	case storestatus.Complete:
+		why = ", which was restored " + from
+	case storestatus.Failed:
+		why = ", whose restore has failed"
+	case storestatus.Running:
+		same := j.Source == req.Source && j.Groups == req.Groups
+		if same && !req.At.IsZero() && !req.At.Equal(j.PointTime) {
+			p, err := s.selectPoint(ctx, store, req)
+			same = err == nil && p.Number == j.PointNumber
+		}
+		if same {
+			return nil
+		}
+		why = ", which another request is restoring " + from
+	}
+	return fmt.Errorf("%w: %q%s; choose another name (--as), or delete it first", domain.ErrTopicExists, req.Topic, why)
+}
+
+// selectPoint returns the newest retained point at or before req.At that has the topic.
+func (s *Service) selectPoint(ctx context.Context, store *objstore.Store, req storestatus.RestoreRequest) (*restorepoint.Point, error) {
+	probe, cancel := context.WithTimeout(ctx, restorepoint.ProbeTimeout)
+	defer cancel()
+	ids, err := restorepoint.List(probe, store)
+	if err != nil {
+		return nil, storeError(err)
+	}
+	first, _ := s.o.Points.Retained()
+	if ids = slices.DeleteFunc(ids, func(id restorepoint.ID) bool { return id.Number < first }); len(ids) == 0 {
+		return nil, wireerr.New("the cluster has no restore points; see chronik storage status", storestatus.ErrUnknownPoint)
+	}
+	oldest, when := ids[0].Time.Format(restorepoint.TimeLayout), ""
+	if !req.At.IsZero() {
+		ids = slices.DeleteFunc(ids, func(id restorepoint.ID) bool { return id.Time.After(req.At) })
+		when = " at or before " + req.At.UTC().Format(restorepoint.TimeLayout)
+	}
+	found, err := restorepoint.Cluster{Store: store, Points: ids}.Summaries(ctx, req.Source, 1)
+	if err != nil {
+		return nil, storeError(fmt.Errorf("search %d restore points, which --at can narrow: %w", len(ids), err))
+	} else if len(found) == 0 {
+		return nil, wireerr.New(fmt.Sprintf("no restore point%s has this topic, and the oldest is from %s; see chronik storage points --topic %s",
+			when, oldest, req.Source), storestatus.ErrUnknownPoint)
+	}
+	p, err := restorepoint.Read(ctx, store, restorepoint.ID{Number: found[0].Number, Time: found[0].Time})
+	if err != nil {
+		return nil, storeError(err)
+	}
+	if err := p.CheckStale(); err != nil && !req.AllowStale {
+		return nil, wireerr.New(err.Error(), storestatus.ErrUnusablePoint)
+	}
+	return p, nil
+}
+
+// damaged reports whether a retry cannot read a point either.
+func damaged(err error) bool {
+	return slices.ContainsFunc([]error{backup.ErrCorrupt, backup.ErrForeign, backup.ErrNewer, restorepoint.ErrUnreadable, fs.ErrNotExist},
+		func(cause error) bool { return errors.Is(err, cause) })
+}
+
+func storeError(err error) error {
+	if damaged(err) {
+		return wireerr.New(err.Error()+"; select an earlier point with --at", storestatus.ErrUnusablePoint)
+	}
+	return wireerr.New(err.Error(), storestatus.ErrUnavailable)
+}
+
+func (s *Service) newJob(req storestatus.RestoreRequest, p *restorepoint.Point, t *backup.PointTopic) job {
+	j := job{PointNumber: p.Number, TopicRestore: storestatus.TopicRestore{
+		Topic: req.Topic, Source: req.Source, PointTime: p.Time, Groups: req.Groups,
+		State: storestatus.Running, StartedAt: s.o.Now(), Partitions: t.Topic.Partitions,
+	}}
+	for _, l := range t.Logs {
+		j.TotalOffsets += l.End - l.Start
+	}
+	for _, q := range s.o.Queues() {
+		if slices.Contains(q.Settings.Topics, req.Topic) {
+			j.warnf("queue %s delivers all restored records, including those that it has delivered before", auth.ShellWord(q.Name))
+		}
+	}
+	for _, stale := range p.Stale {
+		if stale.Topic == req.Source || req.Groups && stale.Topic == coordinator.Topic {
+			j.warnf("%s", stale)
+		}
+	}
+	return j
+}
+
+// create succeeds only while the job's point is retained, so a cleanup either sees the job or has prevented it.
+func (s *Service) create(ctx context.Context, j *job, t *backup.PointTopic) (id domain.TopicID, err error) {
+	topic := restore.BackupTopic{
+		ID: domain.TopicID(uuid.MustParse(t.Topic.ID)), Name: j.Topic, Partitions: t.Topic.Partitions,
+		Replication: t.Topic.Replication, Configs: t.Topic.Configs, Born: t.Topic.Born, Epochs: t.Topic.LeaderEpochs,
+	}
+	entries := make([]domain.Entry, len(t.Entries))
+	for i, e := range t.Entries {
+		entries[i] = domain.Entry{Space: e.Space, Key: e.Key, Value: e.Value}
+	}
+	for err == nil {
+		first, while := s.o.Points.Retained()
+		if j.PointNumber < first {
+			return id, wireerr.New("the restore point has just expired", storestatus.ErrUnknownPoint)
+		}
+		if id, err = s.o.Restorer.BeginTopic(ctx, topic, entries, j.encode(), while); !errors.Is(err, meta.ErrOvertaken) {
+			break
+		}
+		err = s.o.Meta.AwaitCommitted(ctx)
+	}
+	return id, err
+}
