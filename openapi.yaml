@@ -7868,7 +7868,7 @@ components:
       status: 409
       retryable: false
       outcome: not_applied
-      description: The cluster or partition is not being restored. Start a restore first.
+      description: The cluster, topic or partition is not being restored. Start a restore first.
     conflict:
       title: The request conflicts with a concurrent change
       status: 409

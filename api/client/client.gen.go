@@ -141,11 +141,13 @@ const (
 	UnknownPartition            ErrorCode = "unknown_partition"
 	UnknownQueue                ErrorCode = "unknown_queue"
 	UnknownRecord               ErrorCode = "unknown_record"
+	UnknownRestorePoint         ErrorCode = "unknown_restore_point"
 	UnknownTopic                ErrorCode = "unknown_topic"
 	UnknownTransaction          ErrorCode = "unknown_transaction"
 	UnknownUser                 ErrorCode = "unknown_user"
 	UnsupportedContentEncoding  ErrorCode = "unsupported_content_encoding"
 	UnsupportedMediaType        ErrorCode = "unsupported_media_type"
+	UnusableRestorePoint        ErrorCode = "unusable_restore_point"
 	UserExists                  ErrorCode = "user_exists"
 	WeakPassword                ErrorCode = "weak_password"
 )
@@ -359,6 +361,8 @@ func (e ErrorCode) Valid() bool {
 		return true
 	case UnknownRecord:
 		return true
+	case UnknownRestorePoint:
+		return true
 	case UnknownTopic:
 		return true
 	case UnknownTransaction:
@@ -368,6 +372,8 @@ func (e ErrorCode) Valid() bool {
 	case UnsupportedContentEncoding:
 		return true
 	case UnsupportedMediaType:
+		return true
+	case UnusableRestorePoint:
 		return true
 	case UserExists:
 		return true
@@ -3560,6 +3566,57 @@ type TopicPartition struct {
 type TopicPatch struct {
 	// Configs The configs to change. A null value resets a config to its default.
 	Configs map[string]*string `json:"configs"`
+}
+
+// TopicRestore defines model for TopicRestore.
+type TopicRestore struct {
+	// CopiedOffsets Those that all live replicas have. A new controller counts them again.
+	CopiedOffsets int64      `json:"copied_offsets"`
+	EndedAt       *time.Time `json:"ended_at,omitempty"`
+
+	// Error Why the restore has failed, or why a running one is being retried.
+	Error *string `json:"error,omitempty"`
+
+	// Groups As in the request.
+	Groups     bool  `json:"groups"`
+	Partitions int32 `json:"partitions"`
+
+	// PointTime The time of the restore point.
+	PointTime time.Time `json:"point_time"`
+
+	// RestoredGroups How many groups got their offsets.
+	RestoredGroups int32     `json:"restored_groups"`
+	Source         string    `json:"source"`
+	StartedAt      time.Time `json:"started_at"`
+
+	// State `running`, `complete` or `failed`.
+	State   string             `json:"state"`
+	Topic   string             `json:"topic"`
+	TopicId openapi_types.UUID `json:"topic_id"`
+
+	// TotalOffsets Includes the offsets of compacted records and transaction markers.
+	TotalOffsets int64 `json:"total_offsets"`
+
+	// Warnings Stale partitions, skipped groups, and queues that deliver the records again.
+	Warnings *[]string `json:"warnings,omitempty"`
+}
+
+// TopicRestoreRequest defines model for TopicRestoreRequest.
+type TopicRestoreRequest struct {
+	// AllowStale Accepts a point that may have parts of transactions because of stale partitions.
+	AllowStale *bool `json:"allow_stale,omitempty"`
+
+	// At Selects the newest point that has the topic at or before this time, such as `2026-01-31T12:00:00Z` or `-2h`. A time without a zone is UTC. Defaults to `latest`.
+	At *string `json:"at,omitempty"`
+
+	// Groups Also restores the offsets of groups that have no active members.
+	Groups *bool `json:"groups,omitempty"`
+
+	// ReplicationFactor Defaults to that of the source. A higher `min.insync.replicas` is lowered to it.
+	ReplicationFactor *int32 `json:"replication_factor,omitempty"`
+
+	// Source The topic's name in the restore point. Defaults to the name in the path.
+	Source *string `json:"source,omitempty"`
 }
 
 // TopicSettings defines model for TopicSettings.

@@ -123,11 +123,13 @@ const (
 	UnknownPartition            ErrorCode = "unknown_partition"
 	UnknownQueue                ErrorCode = "unknown_queue"
 	UnknownRecord               ErrorCode = "unknown_record"
+	UnknownRestorePoint         ErrorCode = "unknown_restore_point"
 	UnknownTopic                ErrorCode = "unknown_topic"
 	UnknownTransaction          ErrorCode = "unknown_transaction"
 	UnknownUser                 ErrorCode = "unknown_user"
 	UnsupportedContentEncoding  ErrorCode = "unsupported_content_encoding"
 	UnsupportedMediaType        ErrorCode = "unsupported_media_type"
+	UnusableRestorePoint        ErrorCode = "unusable_restore_point"
 	UserExists                  ErrorCode = "user_exists"
 	WeakPassword                ErrorCode = "weak_password"
 )
@@ -341,6 +343,8 @@ func (e ErrorCode) Valid() bool {
 		return true
 	case UnknownRecord:
 		return true
+	case UnknownRestorePoint:
+		return true
 	case UnknownTopic:
 		return true
 	case UnknownTransaction:
@@ -350,6 +354,8 @@ func (e ErrorCode) Valid() bool {
 	case UnsupportedContentEncoding:
 		return true
 	case UnsupportedMediaType:
+		return true
+	case UnusableRestorePoint:
 		return true
 	case UserExists:
 		return true

@@ -50,6 +50,11 @@ func everyCommand() []Command {
 			Trim: Trim{Offset: 7, Epoch: 1},
 		},
 		&SetEntries{Space: "s", Changes: []EntryChange{{"a", []byte{1}}, {"b", nil}}, While: []EntryAt{{"t", "c", 2}}},
+		&BeginTopicRestore{
+			RestoreTopic: RestoreTopic{Topic: CreateTopic{ID: id, Name: "t", Configs: map[string]string{"a": "1"}, Assignments: [][]NodeID{nodes}}, Epochs: []int32{7}},
+			Description:  []byte{1}, While: []EntryAt{{"t", "c", 2}},
+		},
+		&EndTopicRestore{ID: id, Description: []byte{1}, CheckedAt: 2, Partitions: []RestoredPartition{{3, nodes, 4}}},
 	}
 }
 
@@ -170,6 +175,12 @@ func genCommand(t *rapid.T) Command {
 		return &MapProducer{Name: name, TTLMs: int64(small("ttl"))}
 	case kindSetEntries:
 		return &SetEntries{Space: "s", Changes: []EntryChange{{"k", []byte{2}}, {name, rapid.SliceOfN(rapid.Byte(), 0, 1).Draw(t, "value")}}}
+	case kindBeginTopicRestore:
+		return &BeginTopicRestore{RestoreTopic: RestoreTopic{
+			Topic: CreateTopic{ID: id, Name: name, Assignments: [][]NodeID{nodes.Draw(t, "replicas")}}, Epochs: []int32{1},
+		}}
+	case kindEndTopicRestore:
+		return &EndTopicRestore{ID: id, CheckedAt: 1000, Partitions: []RestoredPartition{{ISR: nodes.Draw(t, "isr")}}[:min(small("n"), 1)]}
 	case kindSetClusterInfo:
 		return &SetClusterInfo{ID: name}
 	default:

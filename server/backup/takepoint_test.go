@@ -24,11 +24,15 @@ type changingLeader struct {
 	policy             string
 	log, before, after string
 	epoch, nextEpoch   int32
+	hidden             int // from this many reads of the metadata
 }
 
 func (c *changingLeader) Confirm(context.Context) error { return nil }
 
 func (c *changingLeader) Backup(context.Context) (client.ClusterBackup, error) {
+	if c.hidden--; c.hidden >= 0 {
+		return client.ClusterBackup{}, nil
+	}
 	return client.ClusterBackup{Topics: []client.TopicBackup{{ID: idA, Name: "t", Partitions: 1, Configs: map[string]string{"cleanup.policy": c.policy}}}}, nil
 }
 
@@ -76,6 +80,7 @@ func TestPointOfAChangingLog(t *testing.T) {
 	}{
 		"objects continue beyond the end":      {changingLeader{policy: "delete", after: "abc"}, "ab"},
 		"an election replaces pinned records":  {changingLeader{policy: "delete", after: "aXY", nextEpoch: 1}, "back up t/0: its leader changed"},
+		"a restore completes after the ends":   {changingLeader{policy: "delete", epoch: 2, hidden: 4}, "ab"},
 		"records follow the upload":            {changingLeader{policy: "compact", before: "abc", after: "abcd"}, "abc"},
 		"a tombstone expires after the upload": {changingLeader{policy: "compact", before: "-b-d"}, "bd"},
 		"a successor follows the end":          {changingLeader{policy: "compact", before: "abc", after: "ab-d"}, "abd"},

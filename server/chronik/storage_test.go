@@ -59,6 +59,12 @@ func backUpAndRestore(t *testing.T, url string, megabytes int) {
 	}
 	must(t, "", "topic", "delete", "small")
 	must(t, "", "storage", "backup")
+	refused(t, "--as", "topic", "restore", "large")
+	must(t, "", "topic", "restore", "large", "--as", "copy", "--at", at)
+	must(t, "", "topic", "restore", "small", "--groups")
+	if must(t, "", "consume", "copy") != lines.String() || must(t, "", "consume", "small", "--group", "g", "--limit", "1") != "b\n" {
+		t.Error("the restored topics differ")
+	}
 	n.Kill()
 	refused(t, "do not apply to a full backup", "cluster", "backup", url, "--verify", "--at", at)
 

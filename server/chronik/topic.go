@@ -230,7 +230,8 @@ type TopicDeleteCmd struct {
 
 // Help shows examples.
 func (TopicDeleteCmd) Help() string {
-	return `The records are deleted immediately. This cannot be undone.
+	return `The records are deleted immediately. Only "chronik topic restore" can undo this, and it needs
+a continuous backup.
 
 Examples:
 

@@ -459,6 +459,11 @@ func TestOfflinePartitionsAreStale(t *testing.T) {
 		}
 	}
 	awaitStorageError(t, c.Nodes[1], "4 stale partition(s)")
+	call(t, n, "POST /v1/topics/copy/restore", `{"source":"offline"}`, jsonType).want(t, http.StatusConflict)
+	if r := restoreTopic(t, n, "copy", `{"source":"offline","allow_stale":true,"replication_factor":3}`); len(r.Warnings) != 1 {
+		t.Errorf("%+v", r)
+	}
+	wantRecords(t, n, "copy", 0, "a")
 
 	_, err := backup.Restore(t.Context(), checked(t, Start(t)), url, backup.Options{})
 	wantFailure(t, err, "add --allow-stale")

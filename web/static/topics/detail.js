@@ -72,7 +72,7 @@ function DeleteTopic(/** @type {UI.Dialog & {topic: API.Topic}} */ {topic, close
     <${TypedConfirm} title="Delete topic" name=${topic.name} button="Delete permanently" submit=${submit}
       close=${close}>
       <p>This deletes the topic and all records in its ${count(topic.partitions)}${' '}
-        ${topic.partitions === 1 ? 'partition' : 'partitions'} on every node. It cannot be undone.</p>
+        ${topic.partitions === 1 ? 'partition' : 'partitions'} on every node. Only a backup can restore it.</p>
       <${CurlButton} commands=${[['Delete the topic', curl('DELETE', '/v1/topics/{topic}', {vars})]]} />
     <//>`;
 }

@@ -152,10 +152,11 @@ func (r *run) smallLimits() servertest.Option {
 			Controller: func(rules *controller.Rules) {
 				rules.SessionMs, rules.DoubtMs, rules.CareMs, rules.SpaceMs = 900, 400, 100, 300
 			},
-			StaleAfter:         500 * time.Millisecond,
-			SweepIgnoresChains: mutations()[r.plan.mutation].sweepIgnoresChains,
-			DirectBytes:        r.plan.directBytes,
-			QueueMutation:      mutations()[r.plan.mutation].Mutation,
+			StaleAfter:             500 * time.Millisecond,
+			SweepIgnoresChains:     mutations()[r.plan.mutation].sweepIgnoresChains,
+			RestoreSkipsPartitions: mutations()[r.plan.mutation].restoreSkipsPartitions,
+			DirectBytes:            r.plan.directBytes,
+			QueueMutation:          mutations()[r.plan.mutation].Mutation,
 			// Logs read the wall clock once per monotonic second. This makes that ten times a second.
 			Monotonic: func() time.Duration { return r.clock.now().Sub(began) + 9*time.Since(realBegan) },
 		}),

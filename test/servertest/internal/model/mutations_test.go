@@ -11,8 +11,8 @@ import (
 // mutation disables a safeguard. violation is what the model must then report with these operations.
 type mutation struct {
 	queue.Mutation
-	sweepIgnoresChains    bool
-	operations, violation string
+	sweepIgnoresChains, restoreSkipsPartitions bool
+	operations, violation                      string
 }
 
 func mutations() map[string]mutation {
@@ -20,11 +20,12 @@ func mutations() map[string]mutation {
 		return mutation{Mutation: m, operations: "move-leader,queue", violation: violation}
 	}
 	return map[string]mutation{
-		"unstored-accepts":      ofQueues(queue.Mutation{UnstoredAccepts: true}, "delivered after its accept"),
-		"forgets-due-times":     ofQueues(queue.Mutation{ForgetsDueTimes: true}, "delivered early"),
-		"skips-dead-letters":    ofQueues(queue.Mutation{SkipsDeadLetters: true}, "job lost"),
-		"forgets-locked":        ofQueues(queue.Mutation{ForgetsLocked: true}, "job lost"),
-		"sweeps-needed-objects": {sweepIgnoresChains: true, operations: "append,restore-point", violation: "is missing or truncated"},
+		"unstored-accepts":       ofQueues(queue.Mutation{UnstoredAccepts: true}, "delivered after its accept"),
+		"forgets-due-times":      ofQueues(queue.Mutation{ForgetsDueTimes: true}, "delivered early"),
+		"skips-dead-letters":     ofQueues(queue.Mutation{SkipsDeadLetters: true}, "job lost"),
+		"forgets-locked":         ofQueues(queue.Mutation{ForgetsLocked: true}, "job lost"),
+		"sweeps-needed-objects":  {sweepIgnoresChains: true, operations: "append,restore-point", violation: "is missing or truncated"},
+		"restores-one-partition": {restoreSkipsPartitions: true, operations: "append,topic-restore", violation: "restored topic copy-"},
 	}
 }
 

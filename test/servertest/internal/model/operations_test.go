@@ -41,6 +41,7 @@ func operations() map[string]operation {
 		"reassign":          {1, reassignments},
 		"backup":            {1, backups},
 		"restore-point":     {1, restorePoints},
+		"topic-restore":     {1, topicRestores},
 	}
 }
 

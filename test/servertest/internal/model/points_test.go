@@ -26,7 +26,7 @@ type bucket struct {
 
 // withBucket makes uploads small and frequent, and lets restore points expire within a run.
 func (r *run) withBucket() servertest.Option {
-	if !r.uses("restore-point") {
+	if !r.uses("restore-point") && !r.uses("topic-restore") {
 		return all()
 	}
 	b, flaky := &bucket{Server: s3test.Start(r.t)}, s3test.Flaky(r.plan.seed, 20)

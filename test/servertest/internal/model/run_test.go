@@ -37,6 +37,7 @@ type run struct {
 	group   *groupModel
 	backups []savedBackup // written by the backup operation, read after it has stopped
 	points  []savedBackup // likewise, by the restore-point operation
+	copies  []*topicCopy  // likewise, by the topic-restore operation
 	bucket  *bucket
 	stores  []*s3test.Server // their objects are not the nodes' memory
 
@@ -112,6 +113,7 @@ func (r *run) execute() {
 	r.verifyReplicas()
 	r.verifyGroup()
 	r.verifyQueue("after the faults", r.cluster.client, r.jobs)
+	r.verifyCopies()
 	r.verifyUsage(baseline)
 	r.verifyBackups("backup", r.backups)
 	r.verifyPoints()

@@ -1,0 +1,86 @@
+package model
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/chroniklog/chronik/server"
+)
+
+// topicCopy is a restore of events from a point that began after since.
+type topicCopy struct {
+	name  string
+	since time.Time
+	state *state // nil until it has been read
+}
+
+// topicRestores restores events under other names during the faults. It reads and deletes each copy at once, because
+// the faults do not keep its replicas redundant.
+func topicRestores(w *worker) {
+	for i := 0; w.next(300); i++ {
+		c := &topicCopy{name: fmt.Sprint("copy-", i), since: time.Now()}
+		p, err := w.requestPoint(w.anyNode())
+		if err != nil {
+			continue
+		}
+		var started server.TopicRestore
+		body := fmt.Sprintf(`{"source":%q,"at":%q}`, events, p.Time.Format(time.RFC3339Nano))
+		err = w.cluster.send(w.ctx, w.anyNode(), "POST /v1/topics/"+c.name+"/restore", body, jsonType).decode(&started)
+		if err == nil && started.PointTime.Equal(p.Time) {
+			for w.copies = append(w.copies, c); w.readCopy(c, w.anyNode()) != nil; {
+				if !w.next(100) {
+					return
+				}
+			}
+			w.note("  %s is restored from point %d", c.name, p.Number)
+		}
+		w.cluster.send(w.ctx, w.anyNode(), "DELETE /v1/topics/"+c.name, "")
+	}
+}
+
+func (r *run) readCopy(c *topicCopy, node int32) (err error) {
+	var restore server.TopicRestore
+	if err := r.cluster.get(node, "/v1/topics/"+c.name+"/restore", &restore); err != nil || restore.State != "complete" {
+		if restore.State == "failed" {
+			r.violate("the restore of %s failed: %s", c.name, restore.Error)
+		}
+		return fmt.Errorf("%+v, %v", restore, err)
+	}
+	s := &state{ranges: map[partitionID]offsetRange{}, logs: map[partitionID][]storedRecord{}}
+	for i := range restore.Partitions {
+		var o offsetRange
+		p, path := partitionID{events, i}, partitionID{c.name, i}.path()
+		if err := r.cluster.get(node, path+"/offsets?linearizable=true", &o); err != nil {
+			return err
+		}
+		if s.ranges[p] = o; o.Stable < o.End {
+			r.violate("%s/%d has an open transaction: %+v", c.name, i, o)
+		}
+		if s.logs[p], err = r.cluster.readPages(node, path+"/records?from=earliest"); err != nil {
+			return err
+		}
+	}
+	c.state = s
+	return nil
+}
+
+// verifyCopies requires what was acknowledged before each point, and whole transactions within the topic.
+func (r *run) verifyCopies() {
+	for _, c := range r.copies {
+		if c.state == nil {
+			r.await(c.name+" is restored", func() error { return r.readCopy(c, 1) })
+		}
+		check := newChecker(r.history, c.state, func(w *write) bool { return !w.ackedAt.IsZero() && w.ackedAt.Before(c.since) })
+		for p, records := range c.state.logs {
+			check.checkLog(p, records)
+		}
+		for _, w := range check.writes {
+			if part := *w; check.applied(w) {
+				part.effects = slices.DeleteFunc(slices.Clone(w.effects), func(e effect) bool { return e.topic != events })
+				check.checkComplete(&part)
+			}
+		}
+		r.report("restored topic "+c.name, check.found)
+	}
+}
