@@ -279,6 +279,7 @@ paths:
         content:
           application/json:
             schema: {$ref: '#/components/schemas/TopicRestoreRequest'}
+            example: {source: greetings, at: latest, groups: true}
       responses:
         '202':
           description: The restore is running. Poll the same path until its `state` changes.

@@ -139,7 +139,8 @@ func tryAll(t *testing.T, n *servertest.Node, ops map[string]map[string]describe
 		"DELETE /v1/topics/{topic}/partitions/{partition}/replicas",
 		"DELETE /v1/groups/{group}/members/{member}", "PUT /v1/groups/{group}/offsets", "DELETE /v1/groups/{group}",
 		"DELETE /v1/topics/{topic}/keys/{key}", "DELETE /v1/topics/{topic}/partitions/{partition}/records",
-		"DELETE /v1/topics/{topic}", "DELETE /v1/users/{user}", "DELETE /v1/transactions/{id}",
+		"DELETE /v1/topics/{topic}", "POST /v1/topics/{topic}/restore", "GET /v1/topics/{topic}/restore",
+		"DELETE /v1/users/{user}", "DELETE /v1/transactions/{id}",
 		"DELETE /registry/subjects/{subject}/versions/{version}", "POST /registry/subjects/{subject}/versions",
 		"DELETE /registry/subjects/{subject}",
 	}
