@@ -6148,9 +6148,9 @@ components:
         restored_groups: {type: integer, format: int32, description: How many groups got their offsets.}
         warnings:
           type: array
-          description: Stale partitions, skipped groups, and queues that deliver the records again.
+          description: An earlier topic with the same name, stale partitions, skipped groups, and queues that deliver the records again.
           items: {type: string}
-        error: {type: string, description: 'Why the restore has failed, or why a running one is being retried.'}
+        error: {type: string, description: 'Why the restore has failed, or why a running one does not advance.'}
     StorageCheck:
       type: object
       required: [ok, nodes]

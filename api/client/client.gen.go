@@ -3574,7 +3574,7 @@ type TopicRestore struct {
 	CopiedOffsets int64      `json:"copied_offsets"`
 	EndedAt       *time.Time `json:"ended_at,omitempty"`
 
-	// Error Why the restore has failed, or why a running one is being retried.
+	// Error Why the restore has failed, or why a running one does not advance.
 	Error *string `json:"error,omitempty"`
 
 	// Groups As in the request.
@@ -3597,7 +3597,7 @@ type TopicRestore struct {
 	// TotalOffsets Includes the offsets of compacted records and transaction markers.
 	TotalOffsets int64 `json:"total_offsets"`
 
-	// Warnings Stale partitions, skipped groups, and queues that deliver the records again.
+	// Warnings An earlier topic with the same name, stale partitions, skipped groups, and queues that deliver the records again.
 	Warnings *[]string `json:"warnings,omitempty"`
 }
 

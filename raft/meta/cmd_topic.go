@@ -123,7 +123,7 @@ func (c *DeleteTopic) apply(s *step) Result {
 		return reject(ErrUnknownTopic, "id %x", c.ID)
 	}
 	s.dropTopic(t)
-	s.setRestore(t.ID, 0, nil)
+	s.noteDeleted(t)
 	s.del(topicKey(t.ID))
 	for p := range t.Partitions {
 		s.del(partitionKey(t.ID, int32(p)))

@@ -3,11 +3,35 @@ package meta
 import (
 	"encoding/hex"
 	"slices"
+	"strconv"
 )
 
 // TopicRestoreSpace has an entry for each topic that BeginTopicRestore has created, until the topic is deleted.
 // The key is its id in hex. The value is a RestoreState, followed by the proposer's description.
 const TopicRestoreSpace = "topic-restore"
+
+// EpochSpace has the entry deletedEpochKey: the highest leader epoch of any deleted topic, in decimal.
+const EpochSpace = "epochs"
+
+const deletedEpochKey = "deleted"
+
+func (m *Image) deletedEpoch() int32 {
+	epoch, _ := strconv.ParseInt(string(m.entries[EpochSpace][deletedEpochKey].Value), 10, 32) // 0 without an entry
+	return int32(epoch)
+}
+
+// noteDeleted lets a restored topic continue above the epochs that clients know for its name. They ignore a
+// leader with a lower one, and check for truncation only with a higher one.
+func (s *step) noteDeleted(t *Topic) {
+	s.setRestore(t.ID, 0, nil)
+	epoch := int32(0)
+	for i := range t.Partitions {
+		epoch = max(epoch, min(t.Partitions[i].LeaderEpoch, maxRestoredEpoch-1))
+	}
+	if s.version >= topicRestoreVersion && epoch > s.deletedEpoch() {
+		(&SetEntry{Space: EpochSpace, Key: deletedEpochKey, Value: []byte(strconv.Itoa(int(epoch)))}).apply(s)
+	}
+}
 
 // RestoreState is the state of a topic's restore. It is zero for a topic that was not restored.
 type RestoreState byte
@@ -28,6 +52,12 @@ func (m *Image) TopicRestore(id ID) (_ RestoreState, description []byte) {
 		return RestoreState(value[0]), value[1:]
 	}
 	return 0, nil
+}
+
+// RestoreUnchanged returns the condition that a topic's restore keeps its state.
+func (m *Image) RestoreUnchanged(id ID) EntryAt {
+	key := hex.EncodeToString(id[:])
+	return EntryAt{Space: TopicRestoreSpace, Key: key, Version: m.entries[TopicRestoreSpace][key].Version}
 }
 
 // RunningRestores returns the topics that are being restored, in no particular order.
@@ -88,7 +118,12 @@ func (c *BeginTopicRestore) apply(s *step) Result {
 	if rejection, ok := s.checkConditions(c.While); !ok {
 		return rejection
 	}
-	r := c.RestoreTopic.apply(s)
+	topic, least := c.RestoreTopic, s.deletedEpoch()+1
+	topic.Epochs = nil
+	for _, epoch := range c.Epochs {
+		topic.Epochs = append(topic.Epochs, max(epoch, least))
+	}
+	r := topic.apply(s)
 	if r.Code == 0 {
 		s.setRestore(c.Topic.ID, RestoreRunning, c.Description)
 	}

@@ -12,6 +12,9 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
+// topicChunk is small, because the writes of clients wait for the same syncs.
+const topicChunk = 1 << 20
+
 // PointTopic is one topic of a restore point.
 type PointTopic struct {
 	Topic   client.TopicBackup // with LeaderEpochs
@@ -55,7 +58,7 @@ func (t *PointTopic) Copy(ctx context.Context, partition int32, to logTarget) (f
 	}
 	l := &logRestoring{
 		src: src, log: &log, target: to, abortedAt: t.point.Time, hasBatches: log.Bytes > 0 || len(src.dirs) > 0,
-		detached: true, progress: func(_, _ int64) {},
+		chunkBytes: topicChunk, detached: true, progress: func(_, _ int64) {},
 	}
 	if log.First = log.Start; log.Start > 0 && l.hasBatches {
 		if log.First, err = firstOffset(src, &log); err != nil {

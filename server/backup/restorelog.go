@@ -26,6 +26,7 @@ type logRestoring struct {
 	src        source
 	log        *Log
 	hasBatches bool
+	chunkBytes int // of one Append
 	target     logTarget
 	abortedAt  time.Time // the timestamp of the markers that end open transactions
 	detached   bool      // see appendDetached
@@ -105,7 +106,7 @@ func (l *logRestoring) add(ctx context.Context, batch []byte, h record.Header) e
 	if h.NextOffset() <= l.packed {
 		return nil
 	}
-	if len(l.chunk) > 0 && len(l.chunk)+len(batch) > restoreChunk {
+	if len(l.chunk) > 0 && len(l.chunk)+len(batch) > l.chunkBytes {
 		if err := l.send(ctx); err != nil {
 			return err
 		}
@@ -130,7 +131,7 @@ func (l *logRestoring) hole(ctx context.Context, to int64, epoch int32) error {
 		next := min(to, l.packed+math.MaxInt32)
 		l.chunk = record.AppendHole(l.chunk, l.packed, next, epoch)
 		l.packed = next
-		if len(l.chunk) > restoreChunk {
+		if len(l.chunk) > l.chunkBytes {
 			if err := l.send(ctx); err != nil {
 				return err
 			}

@@ -15,7 +15,7 @@ func (p *partitionRestoring) run(ctx context.Context) error {
 		return err
 	}
 	l := &logRestoring{
-		src: p.r.src, log: p.log, hasBatches: p.log.Bytes > 0, target: p, abortedAt: p.r.m.Began,
+		src: p.r.src, log: p.log, hasBatches: p.log.Bytes > 0, target: p, abortedAt: p.r.m.Began, chunkBytes: restoreChunk,
 		progress: func(records, bytes int64) { p.progress(0, records, bytes) },
 	}
 	if err := l.begin(ctx); err != nil {

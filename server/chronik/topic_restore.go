@@ -37,7 +37,8 @@ type TopicRestoreCmd struct {
 func (TopicRestoreCmd) Help() string {
 	return `Creates a topic with the records, offsets and configs that it had in a restore point, and waits
 until clients can use it. The cluster continues if you interrupt the command, and running it
-again shows the progress. To cancel, delete the new topic. See docs/TOPIC-RESTORE.md.
+again shows the progress. To cancel, delete the new topic. If a client has created the deleted
+topic again, give --at with a time before the deletion. See docs/TOPIC-RESTORE.md.
 
 Examples:
 
@@ -115,7 +116,7 @@ func awaitTopicRestore(ctx context.Context, api *client.Client, started storesta
 		responded = time.Now()
 		line := fmt.Sprintf("%d of %d offset(s) copied", r.CopiedOffsets, r.TotalOffsets)
 		if r.Error != "" {
-			line += "; retrying: " + r.Error
+			line += "; waiting: " + r.Error
 		}
 		shown.print(func() string { return line })
 	}

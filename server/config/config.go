@@ -111,7 +111,7 @@ type Storage struct {
 	ObjectStore               string        `name:"object-store" env:"CHRONIK_OBJECT_STORE" placeholder:"URL" help:"Object store for the continuous backup, the same on every node: s3://BUCKET/PREFIX?region=R&credentials=env, or file:///DIR."`
 	ObjectStoreUploadInterval time.Duration `name:"object-store-upload-interval" env:"CHRONIK_OBJECT_STORE_UPLOAD_INTERVAL" default:"1h" help:"Longest time that a record waits for its upload. A restore point or a full object uploads it sooner."`
 	ObjectStoreObjectBytes    Bytes         `name:"object-store-object-bytes" env:"CHRONIK_OBJECT_STORE_OBJECT_BYTES" default:"0" help:"Size of a full object. A node holds two in memory. 0 means 1/32 of the memory limit, at most 64MiB."`
-	ObjectStoreBandwidth      Bytes         `name:"object-store-bandwidth" env:"CHRONIK_OBJECT_STORE_BANDWIDTH" default:"0" help:"Maximum bytes per second that this node uploads. 0 means no limit."`
+	ObjectStoreBandwidth      Bytes         `name:"object-store-bandwidth" env:"CHRONIK_OBJECT_STORE_BANDWIDTH" default:"0" help:"Maximum bytes per second that this node uploads, and that it copies for topic restores. 0 means no limit."`
 	RestorePointInterval      time.Duration `name:"restore-point-interval" env:"CHRONIK_RESTORE_POINT_INTERVAL" default:"10m" help:"How often a restore point is created in the object store, if anything has changed. 0 means only on request."`
 	RestorePointRetention     time.Duration `name:"restore-point-retention" env:"CHRONIK_RESTORE_POINT_RETENTION" default:"72h" help:"How far back restore points reach. Deleted records stay in the object store for this long."`
 }

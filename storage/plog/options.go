@@ -152,6 +152,8 @@ func (o *Options) sizes() {
 type Config struct {
 	SegmentBytes int64         // maximum size of a segment; 0 means 1 GiB
 	SegmentAge   time.Duration // age at which the active segment is sealed; 0 means never
+	// RestoredAt, in Unix milliseconds, is the earliest time from which Retention counts for any record.
+	RestoredAt int64
 	// Delete enables retention (cleanup.policy=delete). It removes records that are older than
 	// Retention, and the oldest records in excess of RetentionBytes. A limit of 0 or less is disabled.
 	Delete         bool

@@ -11,7 +11,7 @@ func (l *Log) Expiries(until int64) (list []Expiry) {
 	if !l.cfg.Delete || l.cfg.Retention <= 0 {
 		return nil
 	}
-	retention, newest := l.cfg.Retention.Milliseconds(), int64(0)
+	retention, newest := l.cfg.Retention.Milliseconds(), l.cfg.RestoredAt
 	add := func(end, latest int64) bool {
 		if newest = max(newest, latest); newest >= until-retention { // retention deletes in offset order
 			return false

@@ -80,7 +80,7 @@ func (l *Log) retainTo(now int64) (to int64, more bool) {
 		return to, false
 	}
 	cutoff := segment.NoTs
-	if l.cfg.Retention > 0 {
+	if l.cfg.Retention > 0 && (l.cfg.RestoredAt == 0 || l.cfg.RestoredAt < now-l.cfg.Retention.Milliseconds()) {
 		cutoff = now - l.cfg.Retention.Milliseconds()
 	}
 	size, hw := l.size(), l.hw.Load()

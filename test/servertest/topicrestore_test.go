@@ -18,6 +18,7 @@ import (
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/server/node"
 	"github.com/chroniklog/chronik/storage/vfs"
 	"github.com/chroniklog/chronik/test/s3test"
 	"github.com/chroniklog/chronik/test/wait"
@@ -180,6 +181,43 @@ func TestRestoredTopicHasWholeTransactions(t *testing.T) {
 	}
 }
 
+func TestRestoredTopicFollowsItsPredecessor(t *testing.T) {
+	parallel(t)
+	var elapsed atomic.Int64
+	began := time.Now()
+	n := Start(t, withStore("file://"+TempDir(t), 0, 24*time.Hour), WithClock(func() time.Time { return began.Add(time.Duration(elapsed.Load())) }),
+		WithTuning(node.Tuning{Monotonic: func() time.Duration { return time.Duration(elapsed.Load()) }}))
+	create(t, n, `{"name":"t","configs":{"retention.ms":"3600000"}}`)
+	produce(t, n, "t", "old")
+	at := createPoint(t, n).Time.Format("2006-01-02T15:04:05.000Z")
+	n.Restart()
+	n.Restart()
+	elapsed.Add(int64(50 * time.Minute))
+	replace := func(body string) server.TopicRestore {
+		before, _ := n.Broker.PartitionState("t", 0)
+		call(t, n, "DELETE /v1/topics/t", "").want(t, http.StatusNoContent)
+		r := restoreTopic(t, n, "t", body)
+		if after, _ := n.Broker.PartitionState("t", 0); after.LeaderEpoch <= before.LeaderEpoch {
+			t.Errorf("leader epoch %d follows %d", after.LeaderEpoch, before.LeaderEpoch)
+		}
+		return r
+	}
+	if r := replace(`{}`); len(r.Warnings) > 0 {
+		t.Error(r.Warnings)
+	}
+	createPoint(t, n)
+	if r := replace(`{}`); !strings.Contains(fmt.Sprint(r.Warnings), "--at "+at) {
+		t.Errorf("the earlier topic is not named: %v", r.Warnings)
+	}
+	for _, want := range [][]string{{"old"}, nil} {
+		elapsed.Add(int64(40 * time.Minute))
+		if err := n.Node().Maintain(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		wantRecords(t, n, "t", 0, want...)
+	}
+}
+
 func TestTopicRestoreResumes(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
@@ -194,10 +232,10 @@ func TestTopicRestoreResumes(t *testing.T) {
 	await, resume, downloads := holdDownload(t, s, objectKeys(s, "/logs/")[6])
 	startRestore(t, n, "copy", `{"source":"t"}`)
 	await()
-	wait.Until(t, "progress", func() bool { return awaitRestore(t, n, "copy", "running").CopiedOffsets == 4 })
+	wait.Until(t, "progress", func() bool { return awaitRestore(t, n, "copy", "running").CopiedOffsets == 5 })
 	c.Nodes[controller-1].Kill()
 	resume()
-	if awaitRestore(t, n, "copy", "complete"); downloads.Load() != 7+4 {
+	if awaitRestore(t, n, "copy", "complete"); downloads.Load() != 7+3 {
 		t.Errorf("%d downloads", downloads.Load())
 	}
 	for i := range 7 {
@@ -264,6 +302,7 @@ func TestRunningTopicRestore(t *testing.T) {
 		}
 	}
 	wait.Until(t, "the second point to expire", func() bool { return len(objectKeys(s, "/0000000002-")) == 0 })
+	startRestore(t, n, "second", `{"source":"t"}`)
 	n.Restart()
 	resume()
 	if r := awaitRestore(t, n, "t", "complete"); len(r.Warnings) != 2 || r.RestoredGroups != 0 {

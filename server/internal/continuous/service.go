@@ -46,6 +46,8 @@ type Options struct {
 
 	Store   *objstore.Store // nil if the node has none
 	Staging string          // a local directory for the point that is being created
+	// RestoreBytes is the memory for restores of topics.
+	RestoreBytes int64
 
 	ObjectBytes, Bandwidth                   int64
 	UploadInterval, PointInterval, Retention time.Duration
@@ -81,7 +83,10 @@ type Service struct {
 // New returns a Service whose requests wait for Start.
 func New(o Options) *Service {
 	s := &Service{o: o, created: time.Now(), started: make(chan struct{}), uploads: map[plog.ID]*upload{}}
-	restores := topicrestore.Options{Points: s, Groups: o.Groups, Queues: o.Queues, Logger: o.Logger, Now: s.now, SkipsPartitions: o.RestoreSkipsPartitions}
+	restores := topicrestore.Options{
+		Points: s, Groups: o.Groups, Queues: o.Queues, Logger: o.Logger, Now: s.now,
+		Memory: o.RestoreBytes, Bandwidth: o.Bandwidth, SkipsPartitions: o.RestoreSkipsPartitions,
+	}
 	s.meta, s.replicas, restores.Restorer = o.Broker.Internals()
 	restores.Meta = s.meta
 	s.restores = topicrestore.New(restores)

@@ -22,7 +22,7 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 	}
 	codec, _ := fixedCodec(&values)
 	return &TopicEntry{
-		Times: new(timeCaches),
+		Times: new(timeCaches), restored: h.meta.RestoreState(t.ID) != 0,
 		Topic: domain.Topic{
 			ID: t.ID, Name: t.Name, Partitions: int32(len(t.Partitions)), ReplicationFactor: int16(rf),
 			Configs: t.Configs, Internal: t.Internal, CreatedAt: time.UnixMilli(t.CreatedMs).UTC(),
@@ -37,6 +37,15 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 		},
 		Partitions: make([]*PartitionEntry, len(t.Partitions)), InitialCount: t.Born, Former: h.topicMeta.FormerLayouts(t),
 	}
+}
+
+// logConfig gives the records of a restored topic a whole retention period, or they could expire right away.
+func (e *TopicEntry) logConfig() plog.Config {
+	cfg := logConfig(&e.Values)
+	if e.restored {
+		cfg.RestoredAt = e.Topic.CreatedAt.UnixMilli()
+	}
+	return cfg
 }
 
 // logConfig translates a topic's configs for its logs, for which 0 means "not set". So a

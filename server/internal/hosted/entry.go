@@ -62,6 +62,8 @@ type TopicEntry struct {
 	LayoutSince  time.Time         // when this process learned the current mapping
 	Sticky       *stickyCounter
 	Times        *timeCaches
+
+	restored bool // from a restore point of this cluster
 }
 
 // Partition finds one of the topic's partitions by number.

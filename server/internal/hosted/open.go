@@ -50,7 +50,7 @@ func (h *Replicas) openReplica(e *TopicEntry, p *PartitionEntry) (*replica.Repli
 		return nil, fmt.Errorf("%w: the replica on this node is being removed", domain.ErrNoLeader)
 	}
 	id := domain.LogID(e.Topic.ID, p.Number)
-	log, err := h.store.Create(id, logConfig(&e.Values), h.incarnation(id, state))
+	log, err := h.store.Create(id, e.logConfig(), h.incarnation(id, state))
 	if err != nil {
 		return nil, err
 	}
@@ -160,7 +160,7 @@ func (h *Replicas) reconcileLogs(ctx context.Context) error {
 			g.Go(func() error { return h.removeReplica(e, p) })
 			continue
 		}
-		_, err := h.store.Create(id, logConfig(&e.Values), h.incarnation(id, state))
+		_, err := h.store.Create(id, e.logConfig(), h.incarnation(id, state))
 		if errors.Is(err, plog.ErrCorrupt) && h.replicatedHere(state) {
 			h.Corrupt(id)
 			continue

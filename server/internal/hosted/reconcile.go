@@ -301,6 +301,6 @@ func (h *Replicas) reconfigure(e *TopicEntry, p *PartitionEntry) {
 		r.SetConfig(h.partitionConfig(e, p.State()))
 	}
 	if log, ok := h.store.Log(domain.LogID(e.Topic.ID, p.Number)); ok {
-		log.SetConfig(logConfig(&e.Values))
+		log.SetConfig(e.logConfig())
 	}
 }

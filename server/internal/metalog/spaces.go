@@ -51,7 +51,7 @@ func OfThisCluster(space string) bool {
 	return space == RestoreSpace || space == meta.VersionSpace || space == meta.FullSpace || space == meta.DownSpace ||
 		space == ListenersSpace || space == meta.RackSpace || space == SpreadSpace || space == auth.PolicySpace ||
 		space == CompactedSpace || space == QueueGuardSpace || space == WaitingSpace || space == ObjectStoreSpace ||
-		space == meta.TopicRestoreSpace
+		space == meta.TopicRestoreSpace || space == meta.EpochSpace
 }
 
 // RestoreInProgress reports whether this node knows of a restore in progress.

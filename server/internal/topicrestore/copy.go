@@ -24,9 +24,10 @@ import (
 )
 
 const (
-	// Each partition that is being copied takes about 20 MiB of the controller's memory.
 	parallelTopics     = 2
 	parallelPartitions = 4
+	// partitionBytes is about the memory that the copy of one partition takes.
+	partitionBytes = 16 << 20
 
 	pollInterval = 100 * time.Millisecond
 	maxBackoff   = 10 * time.Second
@@ -80,7 +81,7 @@ func (c *topicCopy) run(ctx context.Context, slots *semaphore.Weighted) {
 	running, stop := retry.While(ctx, pollInterval, func() bool { return c.o.Meta.RestoreState(c.id) == meta.RestoreRunning }, context.Canceled)
 	defer stop()
 	var err error
-	for wait := pollInterval; slots.Acquire(running, 1) == nil; wait = min(2*wait, maxBackoff) {
+	for wait := pollInterval; c.acquire(running, slots); wait = min(2*wait, maxBackoff) {
 		if !damaged(err) { // otherwise the logs may have wrong batches
 			err = c.attempt(running)
 		}
@@ -94,10 +95,19 @@ func (c *topicCopy) run(ctx context.Context, slots *semaphore.Weighted) {
 	}
 }
 
+func (c *topicCopy) acquire(ctx context.Context, slots *semaphore.Weighted) bool {
+	if ctx.Err() == nil && slots.TryAcquire(1) {
+		return true
+	}
+	c.setFailure(fmt.Sprintf("%d other restores are running", parallelTopics))
+	defer c.setFailure("")
+	return slots.Acquire(ctx, 1) == nil
+}
+
 func (c *topicCopy) fail(ctx context.Context, cause error) error {
 	j := c.job
 	j.State, j.EndedAt, j.CopiedOffsets = storestatus.Failed, c.o.Now(), c.copied.Load()
-	j.Error = fmt.Sprintf("%.2000v; delete the topic, and restore another point", cause)
+	j.Error = fmt.Sprintf("%.2000v; delete the topic, and restore a point that does not need this object", cause)
 	c.o.Logger.Error("topic restore failed", "topic", j.Topic, "error", cause)
 	return c.o.Meta.ProposeAndAwait(ctx, "end the restore", &meta.EndTopicRestore{ID: c.id, Description: j.encode()})
 }
@@ -159,7 +169,7 @@ func (c *topicCopy) restore(ctx context.Context, t *backup.PointTopic) error {
 
 func (c *topicCopy) each(ctx context.Context, work func(context.Context, *partitionCopy) error) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(parallelPartitions)
+	g.SetLimit(int(min(max(c.o.Memory/(parallelTopics*partitionBytes), 1), parallelPartitions)))
 	for i := range c.partitions {
 		g.Go(func() error {
 			if ctx.Err() != nil {

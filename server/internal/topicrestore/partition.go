@@ -82,6 +82,11 @@ func (p *partitionCopy) Begin(ctx context.Context, first int64, state []byte) (e
 
 // Append is called by backup.PointTopic.Copy.
 func (p *partitionCopy) Append(ctx context.Context, batches []byte) (end int64, err error) {
+	for left := len(batches); left > 0; left -= burstBytes {
+		if err := p.topic.bandwidth.WaitN(ctx, min(left, burstBytes)); err != nil {
+			return 0, err
+		}
+	}
 	return p.onEach(ctx, func(ctx context.Context, node domain.NodeID) (int64, error) {
 		return p.topic.o.Restorer.AppendOn(ctx, node, p.id(), batches)
 	})

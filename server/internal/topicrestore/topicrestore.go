@@ -7,17 +7,18 @@
 package topicrestore
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/google/uuid"
+	"golang.org/x/time/rate"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
@@ -33,8 +34,13 @@ import (
 	"github.com/chroniklog/chronik/server/queue"
 )
 
-// maxWarnings keeps a job small enough for a metadata entry.
-const maxWarnings = 20
+const (
+	// maxWarnings keeps a job small enough for a metadata entry.
+	maxWarnings = 20
+	// predecessorPoints is how many points before a topic's creation are searched for an earlier topic with its name.
+	predecessorPoints = 16
+	burstBytes        = 1 << 20
+)
 
 // Points is the cluster's continuous backup.
 type Points interface {
@@ -51,27 +57,32 @@ type Groups interface {
 
 // Options are required, except for SkipsPartitions.
 type Options struct {
-	Meta     *metalog.Log
-	Restorer *restore.Restorer
-	Points   Points
-	Groups   Groups
-	Queues   func() []*queue.Queue
-	Logger   *slog.Logger
-	Now      func() time.Time
+	Meta      *metalog.Log
+	Restorer  *restore.Restorer
+	Points    Points
+	Groups    Groups
+	Queues    func() []*queue.Queue
+	Logger    *slog.Logger
+	Now       func() time.Time
+	Memory    int64 // for copying, in bytes
+	Bandwidth int64 // bytes per second for all restores; 0 is no limit
 	// SkipsPartitions copies only partition 0, to check that the model test notices.
 	SkipsPartitions bool
 }
 
 // Service is safe for concurrent use.
 type Service struct {
-	o Options
+	o         Options
+	bandwidth *rate.Limiter
 
 	mu     sync.Mutex
 	copies map[domain.TopicID]*topicCopy // on the controller
 }
 
 // New returns a Service.
-func New(o Options) *Service { return &Service{o: o, copies: map[domain.TopicID]*topicCopy{}} }
+func New(o Options) *Service {
+	return &Service{o: o, copies: map[domain.TopicID]*topicCopy{}, bandwidth: rate.NewLimiter(cmp.Or(rate.Limit(o.Bandwidth), rate.Inf), burstBytes)}
+}
 
 // job is stored as JSON in meta.TopicRestoreSpace.
 type job struct {
@@ -116,16 +127,6 @@ func (s *Service) lookUp(name string) (j job, exists bool) {
 	return j, exists
 }
 
-// Pinned returns the numbers of the points that running restores read.
-func (s *Service) Pinned() (numbers []int64) {
-	s.o.Meta.View(func(img *meta.Image) {
-		for _, t := range img.RunningRestores() {
-			numbers = append(numbers, jobOf(img, t).PointNumber)
-		}
-	})
-	return numbers
-}
-
 // Describe returns a topic's restore. Only the controller knows the progress of a running one.
 func (s *Service) Describe(name string) (storestatus.TopicRestore, error) {
 	j, exists := s.lookUp(name)
@@ -149,6 +150,9 @@ func (s *Service) Begin(ctx context.Context, req storestatus.RestoreRequest) (st
 	j, err := s.begin(ctx, req)
 	if errors.Is(err, meta.ErrTopicExists) { // a concurrent request may be the same
 		j, err = s.begin(ctx, req)
+	}
+	if errors.Is(err, domain.ErrNotEnoughBrokers) {
+		err = fmt.Errorf("%w; choose a lower --replication-factor", err)
 	}
 	if err != nil {
 		err = fmt.Errorf("restore topic %q: %w", req.Source, err)
@@ -178,7 +182,9 @@ func (s *Service) begin(ctx context.Context, req storestatus.RestoreRequest) (j 
 	if err != nil {
 		return j, storeError(err)
 	}
-	j = s.newJob(req, p, t)
+	if j = s.newJob(req, p, t); req.At.IsZero() {
+		s.warnIfRecreated(ctx, store, &j, t.Topic.CreatedAt)
+	}
 	id, err := s.create(ctx, &j, t)
 	if j.TopicID = uuid.UUID(id).String(); err == nil {
 		s.o.Logger.Info("topic restore started", "topic", j.Topic, "source", j.Source, "point", j.PointTime.Format(restorepoint.TimeLayout))
@@ -206,53 +212,6 @@ func (s *Service) checkRepeated(ctx context.Context, store *objstore.Store, j *j
 		why = ", which another request is restoring " + from
 	}
 	return fmt.Errorf("%w: %q%s; choose another name (--as), or delete it first", domain.ErrTopicExists, req.Topic, why)
-}
-
-// selectPoint returns the newest retained point at or before req.At that has the topic.
-func (s *Service) selectPoint(ctx context.Context, store *objstore.Store, req storestatus.RestoreRequest) (*restorepoint.Point, error) {
-	probe, cancel := context.WithTimeout(ctx, restorepoint.ProbeTimeout)
-	defer cancel()
-	ids, err := restorepoint.List(probe, store)
-	if err != nil {
-		return nil, storeError(err)
-	}
-	first, _ := s.o.Points.Retained()
-	if ids = slices.DeleteFunc(ids, func(id restorepoint.ID) bool { return id.Number < first }); len(ids) == 0 {
-		return nil, wireerr.New("the cluster has no restore points; see chronik storage status", storestatus.ErrUnknownPoint)
-	}
-	oldest, when := ids[0].Time.Format(restorepoint.TimeLayout), ""
-	if !req.At.IsZero() {
-		ids = slices.DeleteFunc(ids, func(id restorepoint.ID) bool { return id.Time.After(req.At) })
-		when = " at or before " + req.At.UTC().Format(restorepoint.TimeLayout)
-	}
-	found, err := restorepoint.Cluster{Store: store, Points: ids}.Summaries(ctx, req.Source, 1)
-	if err != nil {
-		return nil, storeError(fmt.Errorf("search %d restore points, which --at can narrow: %w", len(ids), err))
-	} else if len(found) == 0 {
-		return nil, wireerr.New(fmt.Sprintf("no restore point%s has this topic, and the oldest is from %s; see chronik storage points --topic %s",
-			when, oldest, req.Source), storestatus.ErrUnknownPoint)
-	}
-	p, err := restorepoint.Read(ctx, store, restorepoint.ID{Number: found[0].Number, Time: found[0].Time})
-	if err != nil {
-		return nil, storeError(err)
-	}
-	if err := p.CheckStale(); err != nil && !req.AllowStale {
-		return nil, wireerr.New(err.Error(), storestatus.ErrUnusablePoint)
-	}
-	return p, nil
-}
-
-// damaged reports whether a retry cannot read a point either.
-func damaged(err error) bool {
-	return slices.ContainsFunc([]error{backup.ErrCorrupt, backup.ErrForeign, backup.ErrNewer, restorepoint.ErrUnreadable, fs.ErrNotExist},
-		func(cause error) bool { return errors.Is(err, cause) })
-}
-
-func storeError(err error) error {
-	if damaged(err) {
-		return wireerr.New(err.Error()+"; select an earlier point with --at", storestatus.ErrUnusablePoint)
-	}
-	return wireerr.New(err.Error(), storestatus.ErrUnavailable)
 }
 
 func (s *Service) newJob(req storestatus.RestoreRequest, p *restorepoint.Point, t *backup.PointTopic) job {
@@ -287,8 +246,8 @@ func (s *Service) create(ctx context.Context, j *job, t *backup.PointTopic) (id 
 		entries[i] = domain.Entry{Space: e.Space, Key: e.Key, Value: e.Value}
 	}
 	for err == nil {
-		first, while := s.o.Points.Retained()
-		if j.PointNumber < first {
+		while, retained := s.retained(j.PointNumber)
+		if !retained {
 			return id, wireerr.New("the restore point has just expired", storestatus.ErrUnknownPoint)
 		}
 		if id, err = s.o.Restorer.BeginTopic(ctx, topic, entries, j.encode(), while); !errors.Is(err, meta.ErrOvertaken) {
