@@ -199,6 +199,9 @@ func (c *EndTopicRestore) apply(s *step) Result {
 		setLeader(&p, s.chooseLeader(&p))
 		s.updatePartition(t, int32(i), p)
 	}
+	t.CreatedMs = s.now // its retention counts from here
+	s.saveTopic(t)
+	s.emit(ConfigChanged{TopicID: t.ID, Topic: t.Name})
 	s.setRestore(c.ID, RestoreComplete, c.Description)
 	return Result{}
 }

@@ -184,29 +184,34 @@ func TestRestoredTopicHasWholeTransactions(t *testing.T) {
 func TestRestoredTopicFollowsItsPredecessor(t *testing.T) {
 	parallel(t)
 	var elapsed atomic.Int64
-	began := time.Now()
-	n := Start(t, withStore("file://"+TempDir(t), 0, 24*time.Hour), WithClock(func() time.Time { return began.Add(time.Duration(elapsed.Load())) }),
+	s, began := s3test.Start(t), time.Now()
+	n := Start(t, withStore(s.URL(""), 0, 24*time.Hour), WithClock(func() time.Time { return began.Add(time.Duration(elapsed.Load())) }),
 		WithTuning(node.Tuning{Monotonic: func() time.Duration { return time.Duration(elapsed.Load()) }}))
 	create(t, n, `{"name":"t","configs":{"retention.ms":"3600000"}}`)
 	produce(t, n, "t", "old")
 	at := createPoint(t, n).Time.Format("2006-01-02T15:04:05.000Z")
 	n.Restart()
 	n.Restart()
-	elapsed.Add(int64(50 * time.Minute))
-	replace := func(body string) server.TopicRestore {
+	elapsed.Add(int64(time.Minute))
+	replace := func(takes time.Duration) server.TopicRestore {
 		before, _ := n.Broker.PartitionState("t", 0)
 		call(t, n, "DELETE /v1/topics/t", "").want(t, http.StatusNoContent)
-		r := restoreTopic(t, n, "t", body)
+		await, resume, _ := holdDownload(t, s, "")
+		startRestore(t, n, "t", `{}`)
+		await()
+		elapsed.Add(int64(takes))
+		resume()
+		r := awaitRestore(t, n, "t", "complete")
 		if after, _ := n.Broker.PartitionState("t", 0); after.LeaderEpoch <= before.LeaderEpoch {
 			t.Errorf("leader epoch %d follows %d", after.LeaderEpoch, before.LeaderEpoch)
 		}
 		return r
 	}
-	if r := replace(`{}`); len(r.Warnings) > 0 {
+	if r := replace(0); len(r.Warnings) > 0 {
 		t.Error(r.Warnings)
 	}
 	createPoint(t, n)
-	if r := replace(`{}`); !strings.Contains(fmt.Sprint(r.Warnings), "--at "+at) {
+	if r := replace(50 * time.Minute); !strings.Contains(fmt.Sprint(r.Warnings), "--at "+at) {
 		t.Errorf("the earlier topic is not named: %v", r.Warnings)
 	}
 	for _, want := range [][]string{{"old"}, nil} {

@@ -22,7 +22,7 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 	}
 	codec, _ := fixedCodec(&values)
 	return &TopicEntry{
-		Times: new(timeCaches), restored: h.meta.RestoreState(t.ID) != 0,
+		Times: new(timeCaches), restoredAt: h.restoredAt(t),
 		Topic: domain.Topic{
 			ID: t.ID, Name: t.Name, Partitions: int32(len(t.Partitions)), ReplicationFactor: int16(rf),
 			Configs: t.Configs, Internal: t.Internal, CreatedAt: time.UnixMilli(t.CreatedMs).UTC(),
@@ -39,12 +39,17 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 	}
 }
 
-// logConfig gives the records of a restored topic a whole retention period, or they could expire right away.
+// restoredAt gives the records of a restored topic a whole retention period after clients can read them.
+func (h *Replicas) restoredAt(t *meta.Topic) int64 {
+	if h.meta.RestoreState(t.ID) == 0 {
+		return 0
+	}
+	return t.CreatedMs
+}
+
 func (e *TopicEntry) logConfig() plog.Config {
 	cfg := logConfig(&e.Values)
-	if e.restored {
-		cfg.RestoredAt = e.Topic.CreatedAt.UnixMilli()
-	}
+	cfg.RestoredAt = e.restoredAt
 	return cfg
 }
 

@@ -63,7 +63,7 @@ type TopicEntry struct {
 	Sticky       *stickyCounter
 	Times        *timeCaches
 
-	restored bool // from a restore point of this cluster
+	restoredAt int64 // see plog.Config
 }
 
 // Partition finds one of the topic's partitions by number.

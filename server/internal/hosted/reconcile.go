@@ -270,6 +270,9 @@ func (h *Replicas) updateTopic(t *meta.Topic, fresh map[*PartitionEntry]*TopicEn
 			}
 			continue
 		}
+		if old.restoredAt != e.restoredAt { // before the election lets retention begin
+			h.reconfigure(e, p)
+		}
 		h.updatePartition(e, p, s)
 		if reconfigured {
 			h.reconfigure(e, p)

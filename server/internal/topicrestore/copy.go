@@ -78,7 +78,8 @@ func (c *topicCopy) run(ctx context.Context, slots *semaphore.Weighted) {
 		defer c.mu.Unlock()
 		delete(c.copies, c.id)
 	}()
-	running, stop := retry.While(ctx, pollInterval, func() bool { return c.o.Meta.RestoreState(c.id) == meta.RestoreRunning }, context.Canceled)
+	wanted := func() bool { return c.o.Meta.RestoreState(c.id) == meta.RestoreRunning }
+	running, stop := retry.While(ctx, pollInterval, wanted, context.Canceled)
 	defer stop()
 	var err error
 	for wait := pollInterval; c.acquire(running, slots); wait = min(2*wait, maxBackoff) {
@@ -86,7 +87,7 @@ func (c *topicCopy) run(ctx context.Context, slots *semaphore.Weighted) {
 			err = c.attempt(running)
 		}
 		slots.Release(1)
-		if err == nil || running.Err() != nil || damaged(err) && c.fail(ctx, err) == nil {
+		if err == nil || running.Err() != nil || !wanted() || damaged(err) && c.fail(ctx, err) == nil {
 			return
 		}
 		c.setFailure(err.Error())

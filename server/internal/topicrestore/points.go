@@ -63,9 +63,11 @@ func (s *Service) listPoints(ctx context.Context, store *objstore.Store) ([]rest
 
 // warnIfRecreated names the last point with the previous topic of the name, which is often the one that was meant.
 func (s *Service) warnIfRecreated(ctx context.Context, store *objstore.Store, j *job, createdAt time.Time) {
+	ctx, cancel := context.WithTimeout(ctx, predecessorSearch)
+	defer cancel()
 	ids, _ := s.listPoints(ctx, store) // a failure only omits the warning
 	ids = slices.DeleteFunc(ids, func(id restorepoint.ID) bool { return id.Number >= j.PointNumber || !id.Time.Before(createdAt) })
-	earlier := restorepoint.Cluster{Store: store, Points: ids[max(len(ids)-predecessorPoints, 0):]}
+	earlier := restorepoint.Cluster{Store: store, Points: ids}
 	if found, _ := earlier.Summaries(ctx, j.Source, 1); len(found) > 0 && found[0].Error == "" {
 		j.warnf("this is the topic that was created again at %s; for the earlier one with its name, restore with --at %s",
 			createdAt.UTC().Format(restorepoint.TimeLayout), found[0].Time.Format(restorepoint.TimeLayout))

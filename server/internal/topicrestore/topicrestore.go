@@ -37,8 +37,8 @@ import (
 const (
 	// maxWarnings keeps a job small enough for a metadata entry.
 	maxWarnings = 20
-	// predecessorPoints is how many points before a topic's creation are searched for an earlier topic with its name.
-	predecessorPoints = 16
+	// predecessorSearch limits the search for an earlier topic with the same name.
+	predecessorSearch = 5 * time.Second
 	burstBytes        = 1 << 20
 )
 
