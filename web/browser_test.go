@@ -192,7 +192,7 @@ func (s *site) topics() {
 	s.press("Delete records")
 	s.awaitText("No records to show.")
 	s.press("Delete")
-	s.awaitText("It cannot be undone")
+	s.awaitText("Only a backup can restore it")
 	s.do(chromedp.SendKeys("dialog input", "doom"))
 	s.await(`document.querySelector("dialog button.danger").disabled`)
 	s.do(chromedp.SendKeys("dialog input", "ed"))
