@@ -3,6 +3,7 @@ package partition
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"testing"
 )
 
@@ -81,13 +82,21 @@ func FuzzRestore(f *testing.F) {
 }
 
 func FuzzParseIdempotency(f *testing.F) {
-	f.Add(AppendIdempotency(nil, 77, &RecordAppend{IdempotencyKey: "k", BodyHash: [16]byte{1}}))
+	for _, owner := range []Owner{{}, OwnerOf("User:app")} {
+		f.Add(AppendIdempotency(nil, 77, &RecordAppend{IdempotencyKey: "k", BodyHash: [16]byte{1}, Owner: owner}))
+	}
+	anonymous := Anonymous()
+	f.Add(slices.Concat([]byte{ownedVersion}, make([]byte, idempotencyPrefix-1), anonymous[:], []byte("k")))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		e, ok := parseIdempotency(b)
 		if !ok {
 			return
 		}
-		a := RecordAppend{IdempotencyKey: e.key, BodyHash: e.hash}
+		a := RecordAppend{IdempotencyKey: e.key, BodyHash: e.hash, Owner: e.owner}
+		if e.owner == anonymous && a.entryOwner().Unknown() {
+			// Only an upload's key is stored with the anonymous owner.
+			b = slices.Concat([]byte{idempotencyVersion}, b[1:idempotencyPrefix], []byte(e.key))
+		}
 		if got := AppendIdempotency(nil, e.at, &a); !bytes.Equal(got, b) {
 			t.Fatalf("%x became %x", b, got)
 		}
