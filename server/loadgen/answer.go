@@ -31,7 +31,7 @@ func readAnswer(in *bufio.Reader) (answer, error) {
 		return answer{}, fmt.Errorf("%w: %.40q", errAnswer, line)
 	}
 	status, err := strconv.Atoi(string(line[len(prefix) : len(prefix)+3]))
-	if err != nil {
+	if err != nil || status < 100 {
 		return answer{}, fmt.Errorf("%w: %.40q", errAnswer, line)
 	}
 	a := answer{status: status}
