@@ -181,7 +181,9 @@ func meant(text string, now time.Time) string {
 		return now.AddDate(0, 0, -1).Format(time.DateOnly)
 	}
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil && n >= 1e9 && n < 1e16 {
-		return time.UnixMilli(Millis(n)).UTC().Format("2006-01-02T15:04:05.999Z07:00")
+		if t := time.UnixMilli(Millis(n)).UTC(); t.Year() <= 9999 { // Parse takes four digits
+			return t.Format("2006-01-02T15:04:05.999Z07:00")
+		}
 	}
 	return otherDate(text, now)
 }
