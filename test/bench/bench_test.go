@@ -69,16 +69,17 @@ func serve(t *testing.T, stall time.Duration) string {
 	return listener.Addr().String()
 }
 
+// The loads end by count, and times have only lower bounds, so the results hold on a busy machine.
 func TestLoads(t *testing.T) {
-	p := loadPlan{Address: serve(t, 0), Connections: 8, Path: "/{}", Modulo: 5, Duration: 200 * time.Millisecond}
+	p := loadPlan{Address: serve(t, 0), Connections: 8, Path: "/{}", Modulo: 5, Duration: time.Hour, StopAfter: 100}
 	r, err := applyLoad(p, requestMaker(p, []byte("body")))
 	if err != nil || r.Errors != 0 || r.Requests < 100 || r.P50 <= 0 || r.P99 < r.P50 {
 		t.Errorf("closed loop: %+v, %v", r, err)
 	}
-	// One connection that is stalled for half of the time makes half late.
-	p = loadPlan{Address: serve(t, 200*time.Millisecond), Connections: 1, Path: "/", Rate: 200, Duration: 400 * time.Millisecond}
+	// The last request is due after 295 ms. Half are due within 150 ms, so the stall delays them by 50 ms or more.
+	p = loadPlan{Address: serve(t, 200*time.Millisecond), Connections: 1, Path: "/", Rate: 200, Duration: time.Hour, StopAfter: 60}
 	r, err = applyLoad(p, requestMaker(p, nil))
-	if err != nil || r.Requests < 60 || r.Requests > 81 || r.P99 < int64(150*time.Millisecond) {
+	if err != nil || r.Requests != 60 || r.Seconds < 0.295 || r.P50 < int64(45*time.Millisecond) {
 		t.Errorf("open loop: %+v, %v", r, err)
 	}
 }

@@ -127,6 +127,10 @@ func (g *generator) send(c *client, due time.Time) error {
 	return nil
 }
 
+func (g *generator) finished(now time.Time) bool {
+	return now.After(g.end) || g.plan.StopAfter > 0 && g.result.Requests+g.result.Errors >= g.plan.StopAfter
+}
+
 func (g *generator) closedLoop() error {
 	for _, c := range g.clients {
 		if err := g.send(c, time.Now()); err != nil {
@@ -134,12 +138,12 @@ func (g *generator) closedLoop() error {
 		}
 	}
 	again := func(c *client, now time.Time) error {
-		if now.After(g.end) {
+		if g.finished(now) {
 			return nil
 		}
 		return g.send(c, now)
 	}
-	for time.Now().Before(g.end) {
+	for !g.finished(time.Now()) {
 		if err := g.turn(100*time.Millisecond, again); err != nil {
 			return err
 		}
@@ -155,7 +159,7 @@ func (g *generator) openLoop() error {
 	}
 	for scheduled := int64(0); ; {
 		now := time.Now()
-		if now.After(g.end) {
+		if g.finished(now) {
 			return nil
 		}
 		for at := g.at(scheduled, interval); !at.After(now); at = g.at(scheduled, interval) {

@@ -26,6 +26,9 @@ type loadPlan struct {
 	BodyFile      string // empty: the requests are GETs
 	Redis         string // the stream of a Redis server that the records go to; empty: HTTP
 	Idle          bool   // after the load, keep the connections until killed
+
+	// StopAfter ends the load early after this many responses, unless it is 0.
+	StopAfter int64
 }
 
 func (p loadPlan) args() []string {
