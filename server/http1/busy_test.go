@@ -81,6 +81,18 @@ func busyClients(t *testing.T, config *tls.Config) {
 	lane.busyRate = 1
 	server := &http.Server{Handler: handler}
 	Configure(server, refuse)
+	// Server.Shutdown does not wait for an idle connection that its own goroutine is already closing.
+	var handedOff sync.WaitGroup
+	onState := server.ConnState
+	server.ConnState = func(c net.Conn, state http.ConnState) {
+		onState(c, state)
+		switch state {
+		case http.StateNew:
+			handedOff.Add(1)
+		case http.StateClosed:
+			handedOff.Done()
+		}
+	}
 	served := make(chan error)
 	go func() { served <- server.Serve(lane) }()
 
@@ -103,6 +115,7 @@ func busyClients(t *testing.T, config *tls.Config) {
 		t.Error(err)
 	}
 	<-served
+	handedOff.Wait()
 	if after := descriptors(t); after > before {
 		t.Errorf("%d descriptors, %d before", after, before)
 	}
