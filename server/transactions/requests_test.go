@@ -3,11 +3,13 @@ package transactions_test
 import (
 	"context"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // requestOf is a request that writes its body to every partition.
@@ -154,9 +156,14 @@ func TestRequestIsDescribed(t *testing.T) {
 	shows("order", txn.Ongoing, 3, "")
 	w.spread(b.Name, b.Producer, "body")
 	w.marks.set(true)
-	gone, cancel := context.WithTimeout(w.ctx, 100*time.Millisecond)
-	defer cancel()
-	_, _ = w.f.Finish(gone, transactions.Ending{ID: "order", Producer: b.Producer, Commit: true, Answer: []byte("done")})
+	gone, cancel := context.WithCancel(w.ctx)
+	var finish sync.WaitGroup
+	finish.Go(func() {
+		_, _ = w.f.Finish(gone, transactions.Ending{ID: "order", Producer: b.Producer, Commit: true, Answer: []byte("done")})
+	})
+	wait.Until(t, "the commit is decided", func() bool { return w.marks.count() > 0 })
+	cancel()
+	finish.Wait()
 	shows("order", txn.PrepareCommit, 3, "done")
 
 	w.c.Close() // the next coordinator can't reach the partitions either

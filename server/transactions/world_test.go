@@ -120,6 +120,7 @@ func (w *world) open(marks transactions.Marks) *transactions.Coordinator {
 // reopen replaces the coordinator.
 func (w *world) reopen() {
 	w.Helper()
+	w.n.CloseTransactionCoordinator()
 	if w.c != nil {
 		w.c.Close()
 	}

@@ -353,3 +353,7 @@ func (n *Node) stop() {
 	}
 	n.node = nil
 }
+
+// CloseTransactionCoordinator stops the node's transaction coordinator until the next restart. A test that
+// runs its own calls it, because two coordinators would write to the same log.
+func (n *Node) CloseTransactionCoordinator() { n.node.ServedTransactions().Coordinator.Close() }
