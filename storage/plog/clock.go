@@ -45,7 +45,7 @@ const (
 func (c *clock) read() (earliest, latest int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now, at := c.wall(), c.monotonic()
+	at, now := c.monotonic(), c.wall() // in this order, the next call counts a pause between the two
 	wall := now.UnixMilli()
 	own, passed := c.storeTime.Load(), at-c.at
 	offset := time.Duration(wall)*time.Millisecond - at

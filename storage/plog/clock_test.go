@@ -77,3 +77,18 @@ func TestTimesAfterAStart(t *testing.T) {
 	ck.pass(time.Hour)
 	expect("an hour later", time.Hour+time.Minute, day+2*time.Minute)
 }
+
+func TestClockCountsPauseBetweenItsReadings(t *testing.T) {
+	ck, pause := newClocks(), time.Duration(0)
+	afterReading := func() { ck.pass(pause); pause = 0 }
+	x := clock{
+		wall:      func() time.Time { defer afterReading(); return ck.now() },
+		monotonic: func() time.Duration { defer afterReading(); return ck.monotonic() },
+	}
+	x.read()
+	pause = time.Hour
+	x.read()
+	if behind := ck.now().UnixMilli() - x.earliest(); behind != 0 {
+		t.Errorf("the store time is %d ms behind", behind)
+	}
+}
