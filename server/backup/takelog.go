@@ -44,6 +44,9 @@ type logTaking struct {
 	begun bool   // log.Start is known
 	gap   int64  // no offset from here on is missing
 
+	readEpoch int32 // the leader epoch before the first record was read
+	checked   int64 // the offsets that are missing below it were missing on that epoch's leader
+
 	// pinned: the point, pinnedAt, was taken. producers are those at that offset, and
 	// tail is nil if the log ends there.
 	pinned    bool
@@ -134,10 +137,12 @@ func (l *logTaking) point(ctx context.Context) error {
 		return err
 	}
 	if !l.begun {
-		l.log.Start, l.next, l.begun = at.Start, at.Start, true
+		l.begin(at)
 	} else if l.inObjects() { // the objects may begin before the log
 		l.log.Start = min(max(l.log.Start, at.Start), at.End)
 		l.next = max(l.next, l.log.Start)
+	} else if err := l.checkGaps(at.LeaderEpoch); err != nil {
+		return err
 	}
 	l.log.End, l.log.LeaderEpoch, l.log.StateBytes = at.End, at.LeaderEpoch, int64(len(at.State))
 	l.pinned, l.pinnedAt = true, at.End
@@ -145,6 +150,40 @@ func (l *logTaking) point(ctx context.Context) error {
 		return err
 	}
 	return l.writeState(at.State)
+}
+
+func (l *logTaking) begin(at client.BackupPoint) {
+	l.log.Start, l.next, l.readEpoch, l.begun = at.Start, at.Start, at.LeaderEpoch, true
+}
+
+func (l *logTaking) hasUncheckedGaps() bool { return l.gap > max(l.checked, l.log.Start) }
+
+// checkGaps discards what was read if offsets may have been missing on a later leader. Replicas compact at different
+// times, so that leader may have removed a tombstone or marker whose records the earlier one still returned.
+func (l *logTaking) checkGaps(epoch int32) error {
+	if epoch != l.readEpoch && l.hasUncheckedGaps() {
+		l.readEpoch = epoch
+		return l.restart()
+	}
+	l.checked = l.next
+	return nil
+}
+
+// readRest reads up to the chosen end. A log that is no longer compacted still has gaps.
+func (l *logTaking) readRest(ctx context.Context) error {
+	for range endings {
+		if err := l.read(ctx, l.log.End); err != nil || l.inObjects() || !l.hasUncheckedGaps() {
+			return err
+		}
+		at, err := l.askPoint(ctx)
+		if err == nil {
+			err = l.checkGaps(at.LeaderEpoch)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return errors.New("its leader keeps changing; retry when the cluster is stable")
 }
 
 // writeState replaces the state file, or removes it if state is empty.
@@ -181,7 +220,7 @@ func (l *logTaking) take(ctx context.Context) (err error) {
 		err = l.uploadPinned(ctx)
 	}
 	if err == nil {
-		err = l.read(ctx, l.log.End)
+		err = l.readRest(ctx)
 	}
 	if err == nil {
 		err = l.appendTail()
@@ -212,23 +251,17 @@ func (l *logTaking) finish(err error) error {
 	return err
 }
 
-// catchUp reads to the end as it is.
+// catchUp is the first read of a compacted log, up to its current end.
 func (l *logTaking) catchUp(ctx context.Context) error {
 	if l.inObjects() {
 		return l.uploadCompacted(ctx)
 	}
-	var start, end int64
-	err := again(ctx, func() (err error) {
-		start, end, err = l.t.c.Offsets(ctx, l.topic, l.log.Partition)
-		return err
-	})
+	at, err := l.askPoint(ctx)
 	if err != nil {
 		return err
 	}
-	if !l.begun {
-		l.log.Start, l.next, l.begun = start, start, true
-	}
-	return l.read(ctx, end)
+	l.begin(at)
+	return l.read(ctx, at.End)
 }
 
 // takeCompacted takes the end until nothing is missing between it and what was
@@ -373,10 +406,16 @@ func (l *logTaking) trimmed(ctx context.Context, end int64) error {
 			l.topic, l.log.Partition, end))
 		l.t.mu.Unlock()
 	}
+	l.log.Start = min(max(start, l.log.Start), end)
+	return l.restart()
+}
+
+// restart discards the records that were read.
+func (l *logTaking) restart() error {
 	l.progress(0, -l.log.Records, -l.log.Bytes)
 	l.log.Records, l.log.Bytes = 0, 0
-	l.log.Start = min(max(start, l.log.Start), end)
-	l.next, l.gap, l.holes = l.log.Start, l.log.Start, true
+	l.next, l.gap, l.checked, l.holes = l.log.Start, l.log.Start, l.log.Start, true
+	clear(l.unfinished)
 	if l.out != nil {
 		return l.out.restart()
 	}

@@ -1,17 +1,22 @@
 package servertest
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // during has something happen once, when the first batch has been read.
@@ -168,5 +173,41 @@ func TestRestoreIntoUsedCluster(t *testing.T) {
 	}
 	if r := produce(t, n, "mine", "y"); r.Offset != 1 {
 		t.Errorf("%+v", r)
+	}
+}
+
+// The backup gets a key's value from a replica that never compacts, and continues on one that has removed the tombstone.
+func TestBackupAcrossLeadersKeepsAKeyDeleted(t *testing.T) {
+	parallel(t)
+	c := startDiskCluster(t, 3, []server.NodeID{2, 1, 3}, map[string]string{
+		"cleanup.policy": "compact", "delete.retention.ms": "0", "max.compaction.lag.ms": "1", "min.cleanable.dirty.ratio": "0",
+	}, WithConfig(func(cfg *config.Config) { cfg.RetentionCheckInterval = time.Hour }))
+	n := c.Nodes[0]
+	call(t, n, "PUT /v1/topics/t/keys/erased", "personal data").want(t, http.StatusCreated)
+	call(t, n, "DELETE /v1/topics/t/keys/erased", "").want(t, http.StatusNoContent)
+	call(t, n, "PUT /v1/topics/t/keys/kept", "value").want(t, http.StatusCreated)
+	wait.Until(t, "node 2 removes the tombstone", func() bool {
+		return c.Nodes[1].Node().Maintain(t.Context()) == nil && len(read(t, n, "t", 0, "from=earliest").Records) == 1
+	})
+	for _, policy := range []string{"compact", "delete"} {
+		call(t, n, "PATCH /v1/topics/t", `{"configs":{"cleanup.policy":"`+policy+`"}}`, "Content-Type: application/merge-patch+json").
+			want(t, http.StatusOK)
+		makeLeader(t, c.Cluster, "t", 1)
+		var first []byte
+		restored := Start(t, NoSync())
+		copyByBackup(t, intercepted(t, n, func(req *http.Request, resp *http.Response) {
+			if strings.HasSuffix(req.URL.Path, "/t/partitions/0/records") && first == nil {
+				batches, _ := io.ReadAll(resp.Body)
+				first, _, _ = record.Split(batches)
+				resp.Body = io.NopCloser(bytes.NewReader(first))
+				makeLeader(t, c.Cluster, "t", 2)
+			}
+		}), restored)
+		if !bytes.Contains(first, []byte("personal data")) {
+			t.Fatalf("%s: the first leader returned %q", policy, first)
+		}
+		if got := read(t, restored, "t", 0, "from=earliest").Records; len(got) != 1 || got[0].Offset != 2 {
+			t.Errorf("%s: restored %+v, want only offset 2", policy, got)
+		}
 	}
 }

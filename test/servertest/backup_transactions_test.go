@@ -253,7 +253,7 @@ func TestBackupWithTransactionsBetweenItsSteps(t *testing.T) {
 		if strings.HasSuffix(path, "/table/partitions/0/backup") {
 			tablePoints++
 		}
-		if strings.HasSuffix(path, "/table/partitions/0/records") && tablePoints == 2 {
+		if strings.HasSuffix(path, "/table/partitions/0/records") && tablePoints == 3 {
 			batches, _ := io.ReadAll(resp.Body)
 			_, rest, _ := record.Split(batches)
 			resp.Body = io.NopCloser(bytes.NewReader(rest))
@@ -267,8 +267,8 @@ func TestBackupWithTransactionsBetweenItsSteps(t *testing.T) {
 	if _, err := backup.Take(t.Context(), c, dir, o); err != nil {
 		t.Fatal(err)
 	}
-	if tablePoints != 4 {
-		t.Errorf("the end of the compacted topic was taken %d times, want a point and a tail in each of two attempts", tablePoints)
+	if tablePoints != 5 {
+		t.Errorf("the end of the compacted topic was taken %d times, want once, then a point and a tail in each of two attempts", tablePoints)
 	}
 	got := restoreMoved(t, dir, movers)
 	wantAtLeast(t, got, before)
@@ -281,11 +281,11 @@ func TestBackupWithTransactionsBetweenItsSteps(t *testing.T) {
 func copyByBackup(t *testing.T, from *client.Client, to *Node) {
 	t.Helper()
 	dir, o := TempDir(t), backupOptions()
-	o.Parallel = 1
+	o.Parallel, o.Replication = 1, 1
 	if _, err := backup.Take(t.Context(), from, dir, o); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := backup.Restore(t.Context(), checked(t, to), dir, backupOptions()); err != nil {
+	if _, err := backup.Restore(t.Context(), checked(t, to), dir, o); err != nil {
 		t.Fatal(err)
 	}
 }
