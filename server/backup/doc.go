@@ -40,8 +40,8 @@
 // records are read. The backup requests the current end and reads up to it. If an
 // offset in that last range is missing, it requests the end again. So every removed
 // record has its successor below the end. If a compacted tail lacks an offset, all
-// points are taken again. If offsets are missing and the leader has changed, the
-// partition is read again, because the new leader may have removed other tombstones.
+// points are taken again. If the leader changes before the end is chosen, the partition
+// is read again, because the new leader may have removed other tombstones.
 //
 // # The directory
 //

@@ -24,6 +24,7 @@ import (
 type cluster interface {
 	Backup(context.Context) (client.ClusterBackup, error)
 	Topic(ctx context.Context, name string) (client.Topic, error)
+	Partition(ctx context.Context, topic string, partition int32) (client.Partition, error)
 	Offsets(ctx context.Context, topic string, partition int32) (start, end int64, err error)
 	BackupPoint(ctx context.Context, topic string, partition int32) (client.BackupPoint, error)
 	Fetch(context.Context, client.FetchRequest) (client.Fetched, error)

@@ -44,8 +44,9 @@ type logTaking struct {
 	begun bool   // log.Start is known
 	gap   int64  // no offset from here on is missing
 
-	readEpoch int32 // the leader epoch before the first record was read
-	checked   int64 // the offsets that are missing below it were missing on that epoch's leader
+	// readEpoch is the leader epoch before the first record was read. A later leader may have removed a tombstone
+	// or marker whose records that one still returned, because replicas compact at different times.
+	readEpoch int32
 
 	// pinned: the point, pinnedAt, was taken. producers are those at that offset, and
 	// tail is nil if the log ends there.
@@ -106,6 +107,7 @@ func (l *logTaking) fetch(ctx context.Context) (client.Fetched, error) {
 	if l.from == nil {
 		return l.t.c.Fetch(ctx, client.FetchRequest{
 			Topic: l.topic, TopicID: l.log.TopicID, Partition: l.log.Partition, Offset: l.next, MaxBytes: chunk, Uncommitted: true,
+			Linearizable: l.compacted, // behind a load balancer, a leader from before readEpoch could respond
 		})
 	}
 	c, err := l.from.Copy(ctx, l.topic, l.log.Partition, l.next)
@@ -137,12 +139,15 @@ func (l *logTaking) point(ctx context.Context) error {
 		return err
 	}
 	if !l.begun {
-		l.begin(at)
+		l.log.Start, l.next, l.readEpoch, l.begun = at.Start, at.Start, at.LeaderEpoch, true
 	} else if l.inObjects() { // the objects may begin before the log
 		l.log.Start = min(max(l.log.Start, at.Start), at.End)
 		l.next = max(l.next, l.log.Start)
-	} else if err := l.checkGaps(at.LeaderEpoch); err != nil {
-		return err
+	} else if at.LeaderEpoch != l.readEpoch { // even without gaps: after an unclean election, the log has other records
+		l.log.Start, l.readEpoch = at.Start, at.LeaderEpoch
+		if err := l.restart(); err != nil {
+			return err
+		}
 	}
 	l.log.End, l.log.LeaderEpoch, l.log.StateBytes = at.End, at.LeaderEpoch, int64(len(at.State))
 	l.pinned, l.pinnedAt = true, at.End
@@ -150,40 +155,6 @@ func (l *logTaking) point(ctx context.Context) error {
 		return err
 	}
 	return l.writeState(at.State)
-}
-
-func (l *logTaking) begin(at client.BackupPoint) {
-	l.log.Start, l.next, l.readEpoch, l.begun = at.Start, at.Start, at.LeaderEpoch, true
-}
-
-func (l *logTaking) hasUncheckedGaps() bool { return l.gap > max(l.checked, l.log.Start) }
-
-// checkGaps discards what was read if offsets may have been missing on a later leader. Replicas compact at different
-// times, so that leader may have removed a tombstone or marker whose records the earlier one still returned.
-func (l *logTaking) checkGaps(epoch int32) error {
-	if epoch != l.readEpoch && l.hasUncheckedGaps() {
-		l.readEpoch = epoch
-		return l.restart()
-	}
-	l.checked = l.next
-	return nil
-}
-
-// readRest reads up to the chosen end. A log that is no longer compacted still has gaps.
-func (l *logTaking) readRest(ctx context.Context) error {
-	for range endings {
-		if err := l.read(ctx, l.log.End); err != nil || l.inObjects() || !l.hasUncheckedGaps() {
-			return err
-		}
-		at, err := l.askPoint(ctx)
-		if err == nil {
-			err = l.checkGaps(at.LeaderEpoch)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return errors.New("its leader keeps changing; retry when the cluster is stable")
 }
 
 // writeState replaces the state file, or removes it if state is empty.
@@ -232,6 +203,26 @@ func (l *logTaking) take(ctx context.Context) (err error) {
 	return err
 }
 
+// readRest reads a log that is not compacted up to its point. If it has gaps from an earlier
+// cleanup.policy, all records must come from one leader.
+func (l *logTaking) readRest(ctx context.Context) error {
+	for range endings {
+		from := l.next
+		if err := l.read(ctx, l.log.End); err != nil || l.inObjects() || l.gap <= max(from, l.log.Start) {
+			return err
+		}
+		at, err := l.askPoint(ctx)
+		if err != nil || at.LeaderEpoch == l.readEpoch {
+			return err
+		}
+		l.readEpoch = at.LeaderEpoch
+		if err := l.restart(); err != nil {
+			return err
+		}
+	}
+	return errors.New("its leader keeps changing; retry when the cluster is stable")
+}
+
 // finish makes the file durable, unless it is temporary or an error is given.
 func (l *logTaking) finish(err error) error {
 	if err != nil || l.temp != "" {
@@ -251,17 +242,26 @@ func (l *logTaking) finish(err error) error {
 	return err
 }
 
-// catchUp is the first read of a compacted log, up to its current end.
+// catchUp reads to the end as it is.
 func (l *logTaking) catchUp(ctx context.Context) error {
 	if l.inObjects() {
 		return l.uploadCompacted(ctx)
 	}
-	at, err := l.askPoint(ctx)
+	var start, end int64
+	var p client.Partition
+	err := again(ctx, func() (err error) {
+		if start, end, err = l.t.c.Offsets(ctx, l.topic, l.log.Partition); err == nil {
+			p, err = l.t.c.Partition(ctx, l.topic, l.log.Partition)
+		}
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	l.begin(at)
-	return l.read(ctx, at.End)
+	if !l.begun {
+		l.log.Start, l.next, l.readEpoch, l.begun = start, start, p.LeaderEpoch, true
+	}
+	return l.read(ctx, end)
 }
 
 // takeCompacted takes the end until nothing is missing between it and what was
@@ -414,7 +414,7 @@ func (l *logTaking) trimmed(ctx context.Context, end int64) error {
 func (l *logTaking) restart() error {
 	l.progress(0, -l.log.Records, -l.log.Bytes)
 	l.log.Records, l.log.Bytes = 0, 0
-	l.next, l.gap, l.checked, l.holes = l.log.Start, l.log.Start, l.log.Start, true
+	l.next, l.gap, l.holes = l.log.Start, l.log.Start, true
 	clear(l.unfinished)
 	if l.out != nil {
 		return l.out.restart()

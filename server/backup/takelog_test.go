@@ -13,6 +13,7 @@ import (
 	"runtime"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -27,6 +28,8 @@ type fakeLog struct {
 	removed map[int64]bool
 	end     int64
 	points  int
+	// elections is added to the leader epoch. unconfirmed counts the fetches that are not linearizable.
+	elections, unconfirmed int
 	// atFetch and atPoint are called before an answer is made.
 	atFetch func(l *fakeLog, offset int64)
 	atPoint func(l *fakeLog)
@@ -43,6 +46,9 @@ func (l *fakeLog) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer l.mu.Unlock()
 	head := w.Header()
 	switch path.Base(r.URL.Path) {
+	case "0":
+		head.Set("Content-Type", "application/json")
+		fmt.Fprintf(w, `{"leader_epoch":%d}`, 1+l.elections)
 	case "offsets":
 		head.Set("Content-Type", "application/json")
 		fmt.Fprintf(w, `{"log_start_offset":0,"high_watermark":%d}`, l.end)
@@ -52,9 +58,12 @@ func (l *fakeLog) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		head.Set("Log-Start-Offset", "0")
 		head.Set("Log-High-Watermark", strconv.FormatInt(l.end, 10))
-		head.Set("Log-Leader-Epoch", "1")
+		head.Set("Log-Leader-Epoch", strconv.Itoa(1+l.elections))
 	case "records":
 		offset, _ := strconv.ParseInt(r.URL.Query().Get("offset"), 10, 64)
+		if r.URL.Query().Get("linearizable") != "true" {
+			l.unconfirmed++
+		}
 		if l.atFetch != nil {
 			l.atFetch(l, offset)
 		}
@@ -137,6 +146,32 @@ func TestTakeWhileCompacted(t *testing.T) {
 	if len(replaced) < 5 || l.points < 2 || int64(len(have)) != tk.log.Records {
 		t.Errorf("%d replaced, the end was taken %d times, %d of %d records", len(replaced), l.points, len(have),
 			tk.log.Records)
+	}
+}
+
+func TestCompactedLogIsReadFromOneLeader(t *testing.T) {
+	for name, c := range map[string]struct {
+		elections  int
+		end, reads int64
+	}{
+		"same leader":        {0, 12, 1},
+		"longer new leader":  {1, 12, 2},
+		"shorter new leader": {1, 8, 2},
+	} {
+		var reads atomic.Int64
+		log := &fakeLog{end: 10, atPoint: func(l *fakeLog) { l.elections, l.end = c.elections, c.end }}
+		log.atFetch = func(_ *fakeLog, offset int64) {
+			if offset == 0 {
+				reads.Add(1)
+			}
+		}
+		l := takeOf(t, log, true)
+		if err := errors.Join(l.catchUp(t.Context()), l.take(t.Context())); err != nil {
+			t.Fatal(name, err)
+		}
+		if have := int64(len(offsetsOf(t, l))); have != c.end || l.log.Records != c.end || reads.Load() != c.reads || log.unconfirmed > 0 {
+			t.Errorf("%s: %d records in %+v, after %d reads with %d unconfirmed fetches", name, have, l.log, reads.Load(), log.unconfirmed)
+		}
 	}
 }
 

@@ -24,6 +24,8 @@ type FetchRequest struct {
 	Wait      time.Duration // how long to hold the call while there is nothing
 	// Uncommitted reads the log as it is, with what was aborted, or may yet be.
 	Uncommitted bool
+	// Linearizable makes the leader confirm first that it still leads.
+	Linearizable bool
 }
 
 // Fetched is what a Fetch found.
@@ -47,6 +49,9 @@ func (c *Client) Fetch(ctx context.Context, f FetchRequest) (Fetched, error) {
 	}
 	if f.Uncommitted {
 		query.Set("isolation", "read_uncommitted")
+	}
+	if f.Linearizable {
+		query.Set("linearizable", "true")
 	}
 	if f.Wait > 0 {
 		query.Set("wait", strconv.FormatFloat(f.Wait.Seconds(), 'f', -1, 64))

@@ -253,7 +253,7 @@ func TestBackupWithTransactionsBetweenItsSteps(t *testing.T) {
 		if strings.HasSuffix(path, "/table/partitions/0/backup") {
 			tablePoints++
 		}
-		if strings.HasSuffix(path, "/table/partitions/0/records") && tablePoints == 3 {
+		if strings.HasSuffix(path, "/table/partitions/0/records") && tablePoints == 2 {
 			batches, _ := io.ReadAll(resp.Body)
 			_, rest, _ := record.Split(batches)
 			resp.Body = io.NopCloser(bytes.NewReader(rest))
@@ -267,8 +267,8 @@ func TestBackupWithTransactionsBetweenItsSteps(t *testing.T) {
 	if _, err := backup.Take(t.Context(), c, dir, o); err != nil {
 		t.Fatal(err)
 	}
-	if tablePoints != 5 {
-		t.Errorf("the end of the compacted topic was taken %d times, want once, then a point and a tail in each of two attempts", tablePoints)
+	if tablePoints != 4 {
+		t.Errorf("the end of the compacted topic was taken %d times, want a point and a tail in each of two attempts", tablePoints)
 	}
 	got := restoreMoved(t, dir, movers)
 	wantAtLeast(t, got, before)
