@@ -24,7 +24,7 @@ import (
 type cluster interface {
 	Backup(context.Context) (client.ClusterBackup, error)
 	Topic(ctx context.Context, name string) (client.Topic, error)
-	Partition(ctx context.Context, topic string, partition int32) (client.Partition, error)
+	LeaderEpoch(ctx context.Context, topic string, partition int32) (int32, error)
 	Offsets(ctx context.Context, topic string, partition int32) (start, end int64, err error)
 	BackupPoint(ctx context.Context, topic string, partition int32) (client.BackupPoint, error)
 	Fetch(context.Context, client.FetchRequest) (client.Fetched, error)

@@ -203,24 +203,36 @@ func (l *logTaking) take(ctx context.Context) (err error) {
 	return err
 }
 
-// readRest reads a log that is not compacted up to its point. If it has gaps from an earlier
-// cleanup.policy, all records must come from one leader.
-func (l *logTaking) readRest(ctx context.Context) error {
+// readRest reads a log that is not compacted up to its point. A gap shows that it once was
+// compacted, so it then starts over and takes all records from one leader.
+func (l *logTaking) readRest(ctx context.Context) (err error) {
+	from := l.next
+	contiguous := func() bool { return l.inObjects() || l.gap <= max(from, l.log.Start) }
+	if err := l.readWhile(ctx, l.log.End, contiguous); err != nil || contiguous() {
+		return err
+	}
+	l.compacted, l.readEpoch = true, -1
 	for range endings {
-		from := l.next
-		if err := l.read(ctx, l.log.End); err != nil || l.inObjects() || l.gap <= max(from, l.log.Start) {
+		before := l.readEpoch
+		if l.readEpoch, err = l.leaderEpoch(ctx); err != nil || l.readEpoch == before {
 			return err
 		}
-		at, err := l.askPoint(ctx)
-		if err != nil || at.LeaderEpoch == l.readEpoch {
-			return err
-		}
-		l.readEpoch = at.LeaderEpoch
 		if err := l.restart(); err != nil {
+			return err
+		}
+		if err := l.read(ctx, l.log.End); err != nil {
 			return err
 		}
 	}
 	return errors.New("its leader keeps changing; retry when the cluster is stable")
+}
+
+func (l *logTaking) leaderEpoch(ctx context.Context) (epoch int32, err error) {
+	err = again(ctx, func() (err error) {
+		epoch, err = l.t.c.LeaderEpoch(ctx, l.topic, l.log.Partition)
+		return err
+	})
+	return epoch, err
 }
 
 // finish makes the file durable, unless it is temporary or an error is given.
@@ -248,10 +260,9 @@ func (l *logTaking) catchUp(ctx context.Context) error {
 		return l.uploadCompacted(ctx)
 	}
 	var start, end int64
-	var p client.Partition
 	err := again(ctx, func() (err error) {
 		if start, end, err = l.t.c.Offsets(ctx, l.topic, l.log.Partition); err == nil {
-			p, err = l.t.c.Partition(ctx, l.topic, l.log.Partition)
+			l.readEpoch, err = l.t.c.LeaderEpoch(ctx, l.topic, l.log.Partition)
 		}
 		return err
 	})
@@ -259,7 +270,7 @@ func (l *logTaking) catchUp(ctx context.Context) error {
 		return err
 	}
 	if !l.begun {
-		l.log.Start, l.next, l.readEpoch, l.begun = start, start, p.LeaderEpoch, true
+		l.log.Start, l.next, l.begun = start, start, true
 	}
 	return l.read(ctx, end)
 }
@@ -291,10 +302,14 @@ func (l *logTaking) readWatched(ctx context.Context) error {
 
 // read reads up to an offset where a batch ends.
 func (l *logTaking) read(ctx context.Context, end int64) error {
+	return l.readWhile(ctx, end, func() bool { return true })
+}
+
+func (l *logTaking) readWhile(ctx context.Context, end int64, more func() bool) error {
 	// A node of 227633b may send no batches with a watermark that it learned after the
 	// read, so an empty response counts only if it is repeated.
 	empty, waited := false, time.Duration(0)
-	for l.next < end {
+	for l.next < end && more() {
 		var f client.Fetched
 		err := again(ctx, func() (err error) {
 			f, err = l.fetch(ctx)

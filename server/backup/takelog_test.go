@@ -46,12 +46,9 @@ func (l *fakeLog) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer l.mu.Unlock()
 	head := w.Header()
 	switch path.Base(r.URL.Path) {
-	case "0":
-		head.Set("Content-Type", "application/json")
-		fmt.Fprintf(w, `{"leader_epoch":%d}`, 1+l.elections)
 	case "offsets":
 		head.Set("Content-Type", "application/json")
-		fmt.Fprintf(w, `{"log_start_offset":0,"high_watermark":%d}`, l.end)
+		fmt.Fprintf(w, `{"log_start_offset":0,"high_watermark":%d,"leader_epoch":%d}`, l.end, 1+l.elections)
 	case "backup":
 		if l.points++; l.atPoint != nil {
 			l.atPoint(l)
@@ -172,6 +169,22 @@ func TestCompactedLogIsReadFromOneLeader(t *testing.T) {
 		if have := int64(len(offsetsOf(t, l))); have != c.end || l.log.Records != c.end || reads.Load() != c.reads || log.unconfirmed > 0 {
 			t.Errorf("%s: %d records in %+v, after %d reads with %d unconfirmed fetches", name, have, l.log, reads.Load(), log.unconfirmed)
 		}
+	}
+}
+
+// The second leader lacks offset 0, and takes over during the read that follows the first gap.
+func TestFormerlyCompactedLogIsReadFromOneLeader(t *testing.T) {
+	log := &fakeLog{end: 10, atFetch: func(l *fakeLog, offset int64) {
+		if l.removed[1] = true; offset > 0 {
+			l.elections, l.removed[0] = 1, true
+		}
+	}}
+	l := takeOf(t, log, false)
+	if err := l.take(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if have := offsetsOf(t, l); have[0] || len(have) != 8 || log.unconfirmed != 1 || log.points != 1 {
+		t.Errorf("offsets %v, after %d unconfirmed fetches and %d points", have, log.unconfirmed, log.points)
 	}
 }
 

@@ -130,6 +130,14 @@ func (c *Client) BackupPoint(ctx context.Context, topic string, partition int32)
 	}, nil
 }
 
+// LeaderEpoch returns a partition's leader epoch, after its leader has confirmed that it still leads.
+func (c *Client) LeaderEpoch(ctx context.Context, topic string, partition int32) (int32, error) {
+	offsets, err := callFor[struct {
+		LeaderEpoch int32 `json:"leader_epoch"`
+	}](ctx, c, http.MethodGet, partitionPath(topic, partition, "offsets")+"?linearizable=true", nil)
+	return offsets.LeaderEpoch, err
+}
+
 // BeginRestore marks an empty cluster as one that a backup is restored into.
 func (c *Client) BeginRestore(ctx context.Context, id string, b ClusterBackup) (resumed bool, err error) {
 	var answer struct {

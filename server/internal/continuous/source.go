@@ -189,10 +189,9 @@ func callLeader[T any](ctx context.Context, s *source, topic string, p int32, ca
 	return v, translate(err)
 }
 
-// Partition sets only the leader epoch.
-func (s *source) Partition(_ context.Context, topic string, p int32) (client.Partition, error) {
-	info, err := s.o.Broker.PartitionState(topic, p)
-	return client.Partition{LeaderEpoch: info.LeaderEpoch}, translate(err)
+func (s *source) LeaderEpoch(ctx context.Context, topic string, p int32) (int32, error) {
+	o, err := callLeader(ctx, s, topic, p, s.o.Broker.Offsets)
+	return o.LeaderEpoch, err
 }
 
 func (s *source) Offsets(ctx context.Context, topic string, p int32) (start, end int64, err error) {
