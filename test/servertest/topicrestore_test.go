@@ -274,6 +274,27 @@ func TestTopicRestoreRefillsALostDisk(t *testing.T) {
 	}
 }
 
+func TestTopicRestoreWaitsForMinInsyncReplicas(t *testing.T) {
+	parallel(t)
+	c := StartCluster(t, 3, withStore("file://"+TempDir(t), 0, time.Hour))
+	controller := c.Nodes[0].Broker.Cluster().Controller
+	n, away := c.Nodes[controller-1], c.Nodes[controller%3]
+	create(t, n, `{"name":"t","replication_factor":3,"configs":{"min.insync.replicas":"3"}}`)
+	produce(t, n, "t", "a")
+	createPoint(t, n)
+	c.Stop(away)
+	for _, name := range []string{"lowered", "unchanged"} {
+		startRestore(t, n, name, `{"source":"t"}`)
+		awaitRestore(t, n, name, "min.insync.replicas is 3")
+	}
+	call(t, n, "PATCH /v1/topics/lowered", `{"configs":{"min.insync.replicas":"2"}}`, "Content-Type: application/merge-patch+json").want(t, http.StatusOK)
+	awaitRestore(t, n, "lowered", "complete")
+	wantRecords(t, n, "lowered", 0, "a")
+	away.Restart()
+	awaitRestore(t, n, "unchanged", "complete")
+	wantRecords(t, n, "unchanged", 0, "a")
+}
+
 func TestRunningTopicRestore(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)

@@ -35,6 +35,7 @@ type Replicas interface {
 	CheckDiskSpace() error
 	CheckDiskHeadroom() error
 	MaxBatchBytes() int
+	MinISR(e *hosted.TopicEntry, s *meta.Partition) int
 	Explain(e *hosted.TopicEntry, p int32, err error) error
 	RemoteError(e *hosted.TopicEntry, p int32, err error) error
 	LeaderError(leader domain.NodeID) error

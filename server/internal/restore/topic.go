@@ -51,6 +51,15 @@ func (rs *Restorer) BeginTopic(ctx context.Context, t BackupTopic, entries []dom
 	return t.ID, err
 }
 
+// MinISR returns a partition's min.insync.replicas.
+func (rs *Restorer) MinISR(topic string, p int32) (int, error) {
+	e, part, err := rs.cache.Partition(topic, p)
+	if err != nil {
+		return 0, err
+	}
+	return rs.replicas.MinISR(e, part.State()), nil
+}
+
 // BeginOn is BeginPartition for one replica of a topic that BeginTopic has created.
 func (rs *Restorer) BeginOn(ctx context.Context, node domain.NodeID, id plog.ID, start int64, state []byte) (end int64, err error) {
 	if node == rs.o.Node {

@@ -28,6 +28,7 @@ type partitionCopy struct {
 
 func (p *partitionCopy) id() plog.ID { return domain.LogID(p.topic.id, p.log.Partition) }
 
+// liveReplicas requires as many as an acknowledged write, because the point may expire once the restore is complete.
 func (p *partitionCopy) liveReplicas() (nodes []domain.NodeID, partitionEpoch int32, err error) {
 	var state meta.Partition
 	p.topic.o.Meta.View(func(img *meta.Image) {
@@ -35,8 +36,12 @@ func (p *partitionCopy) liveReplicas() (nodes []domain.NodeID, partitionEpoch in
 			state = t.Partitions[p.log.Partition]
 		}
 	})
+	least, err := p.topic.o.Restorer.MinISR(p.topic.job.Topic, p.log.Partition)
 	if nodes = slices.DeleteFunc(slices.Clone(state.Replicas), p.topic.o.Meta.Fenced); len(nodes) == 0 {
 		err = fmt.Errorf("its nodes %v are down: start one, or reassign the partition", state.Replicas)
+	} else if len(nodes) < least {
+		err = fmt.Errorf("only %v of its nodes %v are up, and min.insync.replicas is %d: start another, reassign the partition, or lower that config",
+			nodes, state.Replicas, least)
 	}
 	return nodes, state.PartitionEpoch, err
 }

@@ -220,7 +220,8 @@ func (r *run) compact(ids ...int32) {
 // reassignments out until release is called.
 func (r *run) withThreeCopies() (release func()) {
 	r.redundancy.Lock()
-	if !r.eventually("all partitions have three replicas", r.undoResizes) || !r.eventually("all replicas are in sync", r.cluster.complete) {
+	if !r.eventually("all partitions have three replicas", r.undoResizes) || !r.eventually("all replicas are in sync", r.cluster.complete) ||
+		!r.eventually("the restored topics are in sync", r.copiesInSync) {
 		r.redundancy.Unlock()
 		r.t.FailNow()
 	}

@@ -15,8 +15,7 @@ type topicCopy struct {
 	state *state // nil until it has been read
 }
 
-// topicRestores restores events under other names during the faults. It reads and deletes each copy at once, because
-// the faults do not keep its replicas redundant.
+// topicRestores restores events under other names during the faults, and deletes each copy after reading it.
 func topicRestores(w *worker) {
 	for i := 0; w.next(300); i++ {
 		c := &topicCopy{name: fmt.Sprint("copy-", i), since: time.Now()}
@@ -37,6 +36,20 @@ func topicRestores(w *worker) {
 		}
 		w.cluster.send(w.ctx, w.anyNode(), "DELETE /v1/topics/"+c.name, "")
 	}
+}
+
+// copiesInSync ignores the partitions without a leader, which a running restore has.
+func (r *run) copiesInSync() error {
+	broker := r.cluster.node(1).Broker
+	topics, _ := broker.Topics("copy-", "", 1000)
+	for _, topic := range topics {
+		for p := range topic.Partitions {
+			if s, err := broker.PartitionState(topic.Name, p); err == nil && s.Leader > 0 && len(s.ISR) < len(s.Replicas) {
+				return fmt.Errorf("%s/%d is %+v", topic.Name, p, s)
+			}
+		}
+	}
+	return nil
 }
 
 func (r *run) readCopy(c *topicCopy, node int32) (err error) {
