@@ -205,22 +205,25 @@ func (l *logTaking) take(ctx context.Context) (err error) {
 
 // readRest reads a log that is not compacted up to its point. A gap shows that it once was
 // compacted, so it then starts over and takes all records from one leader.
-func (l *logTaking) readRest(ctx context.Context) (err error) {
+func (l *logTaking) readRest(ctx context.Context) error {
 	from := l.next
 	contiguous := func() bool { return l.inObjects() || l.gap <= max(from, l.log.Start) }
 	if err := l.readWhile(ctx, l.log.End, contiguous); err != nil || contiguous() {
 		return err
 	}
-	l.compacted, l.readEpoch = true, -1
+	l.compacted = true
 	for range endings {
-		before := l.readEpoch
-		if l.readEpoch, err = l.leaderEpoch(ctx); err != nil || l.readEpoch == before {
+		before, err := l.leaderEpoch(ctx)
+		if err != nil {
 			return err
 		}
 		if err := l.restart(); err != nil {
 			return err
 		}
 		if err := l.read(ctx, l.log.End); err != nil {
+			return err
+		}
+		if after, err := l.leaderEpoch(ctx); err != nil || after == before {
 			return err
 		}
 	}
