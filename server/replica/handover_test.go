@@ -152,6 +152,22 @@ func TestTakingOverIsInterrupted(t *testing.T) {
 	}
 }
 
+// The leader of a trimmed log has no snapshot, and can save none until the follower has joined the ISR.
+func TestFollowerCopiesATrimmedLogWithoutASnapshot(t *testing.T) {
+	before := lead(t, nil)
+	for range 3 {
+		before.put(rec("v"))
+	}
+	_ = before.log.Trim(t.Context(), 2)
+	h := &handover{t: t, leader: openBench(t, before.log.crash(), nil)}
+	h.leader.r.BecomeLeader(1, 1, []int32{1, 2}, []int32{1, 2})
+	p := h.leader.begin(rec("waits for the follower"))
+	h.leader.log.cycle()
+	h.start(&fakeLog{})
+	h.copied()
+	h.leader.wait(p)
+}
+
 // If the leader's log start offset is inside a batch, a follower copies from that batch's base offset,
 // because it can append only whole batches.
 func TestTrimmedIntoABatch(t *testing.T) {

@@ -75,13 +75,6 @@ func (r *Replica) BeginRestore(ctx context.Context, epoch int32, start int64, st
 			return 0, err
 		}
 	}
-	if len(state) == 0 && start > 0 {
-		// Followers cannot copy a log that starts above 0 without a snapshot, so save an empty one now. Saving it
-		// later would deadlock: a snapshot waits for the high watermark, which waits for the followers.
-		st := partition.New(r.opts.Node, r.opts.Config, r.opts.Limits)
-		st.ResetDerived(start)
-		state = st.Snapshot(r.earliest()).Encode()
-	}
 	if len(state) > 0 {
 		if err := r.TakeState(ctx, epoch, state); err != nil {
 			return 0, err

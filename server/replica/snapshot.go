@@ -17,7 +17,7 @@ const minFinalSnapshotBytes = 1 << 20
 
 // snapshots tracks the snapshots of the producers, idempotency keys and fence, and the deletions that wait for them.
 type snapshots struct {
-	saved          int64 // the offset of the last saved snapshot
+	saved          int64 // the offset of the last saved snapshot, or 0
 	retentionLimit int64 // the high watermark last passed to log.SetCommitted
 	stable         int64 // the last stable offset last passed to log.SetCommitted
 	bytesSince     int64 // bytes appended since the last snapshot
@@ -37,7 +37,7 @@ func (s *snapshots) stopTimer() {
 }
 
 // derive rebuilds the producers, idempotency keys and fence from the last snapshot and the batches after
-// it. It also returns the snapshot's offset and the number of bytes replayed.
+// it. It also returns the snapshot's offset, or 0 if there is none, and the number of bytes replayed.
 func (r *Replica) derive(ctx context.Context) (st *partition.State, saved, bytesSince int64, err error) {
 	for {
 		start := r.log.LocalStart()
@@ -65,22 +65,21 @@ func (r *Replica) deriveFrom(ctx context.Context, start int64) (st *partition.St
 		if err != nil {
 			return nil, 0, 0, fmt.Errorf("state at %d: %w", from, err)
 		}
-		from = st.End()
+		saved = st.End()
 	} else {
 		st.ResetDerived(start)
-		from = start
 	}
 	now := r.latest()
 	var reader record.Reader
-	err = r.log.Scan(ctx, min(max(start, from), end), func(batch []byte, h record.Header) error {
+	err = r.log.Scan(ctx, min(max(start, saved), end), func(batch []byte, h record.Header) error {
 		bytesSince += int64(len(batch))
 		return st.Replay(now, batch, &h, &reader, r.opts.MaxDecompressed)
 	})
 	if err != nil {
-		return nil, 0, 0, fmt.Errorf("replay from %d: %w", max(start, from), err)
+		return nil, 0, 0, fmt.Errorf("replay from %d: %w", max(start, saved), err)
 	}
 	st.Replayed(end)
-	return st, from, bytesSince, nil
+	return st, saved, bytesSince, nil
 }
 
 // snapshotNow starts a snapshot in the background, unless one is running. The caller holds mu.
