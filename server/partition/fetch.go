@@ -13,6 +13,8 @@ type Fetch struct {
 	// discarded. The leader picks a new number whenever that may have happened: when the follower leaves
 	// the ISR or is reassigned. The follower echoes the last number that it received in FetchAnswer.Life.
 	Life uint64
+	// StateUnconfirmed is set until the follower is known to have installed the snapshot of FetchAnswer.Owed.
+	StateUnconfirmed bool
 }
 
 // EpochEnd is the end offset of a leader epoch in a log.

@@ -206,7 +206,7 @@ func exchange(t failer, leader *Replica, m *member) {
 	ctx := context.Background()
 	a, err := leader.Fetched(partition.Fetch{
 		Node: m.id, BrokerEpoch: m.epoch, LeaderEpoch: pos.LeaderEpoch, Offset: pos.Offset, Flushed: pos.Flushed,
-		Life: leader.Life(m.id),
+		Life: leader.Life(m.id), StateUnconfirmed: m.stated == 0,
 	}, pos.LastEpoch)
 	what := "follow"
 	switch {

@@ -317,11 +317,15 @@ func (r *Replica) fetched(f partition.Fetch, lastEpoch int32) (partition.FetchAn
 	now := r.elapsedMs()
 	r.mu.Lock()
 	r.st.SetLogStart(r.log.LogStart())
+	owed := r.requiredState(f.Offset, lastEpoch)
+	if owed > 0 && lastEpoch < 0 && f.StateUnconfirmed {
+		f.Flushed = 0 // an empty copy of an entirely trimmed log must not join the ISR without the snapshot
+	}
 	a, err := r.st.Fetched(now, &f, lastEpoch, r.verifiableEpochEnd(f.Offset, lastEpoch))
 	woken := r.afterAdvance(a.Advanced)
 	if err == nil {
 		r.propose(now)
-		a.Owed = r.requiredState(f.Offset, lastEpoch)
+		a.Owed = owed
 	}
 	if err == nil && a.Diverging == nil {
 		err = r.checkCopy(now, &f, lastEpoch)

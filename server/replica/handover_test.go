@@ -168,6 +168,23 @@ func TestFollowerCopiesATrimmedLogWithoutASnapshot(t *testing.T) {
 	h.leader.wait(p)
 }
 
+// An empty follower of an entirely trimmed log has all records, but must not be elected without the snapshot.
+func TestFollowerJoinsTheISRAfterItHasTheState(t *testing.T) {
+	h := newHandover(t, nil)
+	_ = h.leader.log.Trim(t.Context(), 12)
+	for i := 0; h.leader.r.PendingISR() == nil; i++ {
+		if i == 10 {
+			t.Fatal("the follower does not join the ISR")
+		}
+		if h.follower.stated > 0 {
+			exchange(t, h.leader.r, h.follower)
+		} else if exchange(t, h.leader.r, h.follower); h.leader.r.PendingISR() != nil {
+			t.Fatal("the follower is proposed before it has installed the snapshot")
+		}
+	}
+	h.remembers()
+}
+
 // If the leader's log start offset is inside a batch, a follower copies from that batch's base offset,
 // because it can append only whole batches.
 func TestTrimmedIntoABatch(t *testing.T) {

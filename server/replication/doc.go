@@ -32,6 +32,6 @@
 //
 // If the leader's log was trimmed or compacted, a follower cannot derive all producers, idempotency keys and
 // the fence from it. The leader then first sends a snapshot of them (CodeState), once per session. The follower
-// continues when that snapshot is durable. A follower that missed a tombstone or transaction marker that the
-// leader has since removed gets CodeBelowStart, and copies the log again.
+// continues when that snapshot is durable, and cannot join the ISR before. A follower that missed a tombstone or
+// transaction marker that the leader has since removed gets CodeBelowStart, and copies the log again.
 package replication

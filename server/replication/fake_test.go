@@ -36,6 +36,8 @@ type tape struct {
 	// On a follower, saved is the snapshot that it installed, and a negative owed makes the first TakeState fail.
 	owed  int64
 	saved string
+	// stateUnconfirmed is that field of the last fetch.
+	stateUnconfirmed bool
 	// pace and rate throttle the follower.
 	pace *Pace
 	rate int64
@@ -131,7 +133,7 @@ func (t *tape) Fetched(f partition.Fetch, last int32) (a partition.FetchAnswer, 
 		case f.Offset < t.start:
 			err = partition.ErrOffsetTrimmed
 		default:
-			t.follower = f.Flushed
+			t.follower, t.stateUnconfirmed = f.Flushed, f.StateUnconfirmed
 			t.hw = max(t.hw, min(t.flushed, t.follower))
 			if f.Offset < t.owed {
 				a.Owed = t.owed

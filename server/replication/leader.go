@@ -171,6 +171,9 @@ type sessionPartition struct {
 	// stateNeeded is the offset of the snapshot of the partition's state that the follower must install
 	// before it gets batches, or 0. stateSent is the offset of the last snapshot sent to the follower.
 	stateNeeded, stateSent int64
+	// stateInstalled means that the follower has requested batches after it got a snapshot, which it does only
+	// once that is durable.
+	stateInstalled bool
 	// These fields filter out fetches that describe a log that the follower may have discarded since. In that case
 	// the partition picks a new number (Led.Life), and rejects fetches without it. The number is not on the wire,
 	// so the session attaches lifeAcked to each fetch. Sending a rejection stores the new number in lifeSent. The
@@ -221,7 +224,7 @@ func (s *session) handlePosition(brokerEpoch uint64, p *Position) error {
 	}
 	s.mu.Lock()
 	if p.LeaderEpoch != pl.LeaderEpoch || rejection != nil {
-		pl.stateSent = 0 // the follower may have discarded the state snapshot, or will empty its log
+		pl.stateSent, pl.stateInstalled = 0, false // the follower may have discarded the state snapshot, or will empty its log
 	}
 	if p.LeaderEpoch != pl.LeaderEpoch {
 		pl.sentHW = -1 // resend the high watermark in the new epoch
@@ -282,13 +285,13 @@ func (s *session) checkPosition(pl *sessionPartition, brokerEpoch uint64, p *Pos
 	}
 	s.mu.Lock()
 	if p.Wants {
-		pl.lifeAcked = pl.lifeSent
+		pl.lifeAcked, pl.stateInstalled = pl.lifeSent, pl.stateSent > 0
 	}
-	life := pl.lifeAcked
+	life, installed := pl.lifeAcked, pl.stateInstalled && p.LeaderEpoch == pl.LeaderEpoch
 	s.mu.Unlock()
 	a, err := led.Fetched(partition.Fetch{
 		Node: s.follower, BrokerEpoch: brokerEpoch, LeaderEpoch: p.LeaderEpoch,
-		Offset: p.Offset, Flushed: p.Flushed, Life: life,
+		Offset: p.Offset, Flushed: p.Flushed, Life: life, StateUnconfirmed: !installed,
 	}, p.LastEpoch)
 	d := &Data{
 		ID: p.ID, LeaderEpoch: p.LeaderEpoch,

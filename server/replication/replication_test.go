@@ -291,6 +291,35 @@ func TestStateComesBeforeBatches(t *testing.T) {
 	}
 }
 
+// Only a request for batches that follows the snapshot shows that the follower has installed it.
+func TestStateIsConfirmedByTheNextRequest(t *testing.T) {
+	leader := newTape(1)
+	leader.leads, leader.owed = true, 3
+	s := newSession(&sink{}, 2, tapes{partitionID(0): leader})
+	defer s.close()
+	for _, step := range []struct {
+		name               string
+		epoch              int32
+		wants, unconfirmed bool
+	}{
+		{"the first request, for which the snapshot is unreadable", 0, true, true},
+		{"its retry", 0, true, true},
+		{"a report while the follower installs the snapshot", 0, false, true},
+		{"the next request", 0, true, false},
+		{"a later report", 0, false, false},
+		{"a request in a new epoch", 1, true, true},
+	} {
+		leader.epoch = step.epoch
+		err := s.handlePosition(1, &Position{ID: partitionID(0), LeaderEpoch: step.epoch, LastEpoch: -1, Wants: step.wants})
+		if err == nil {
+			_, err = s.appendResponse(nil, s.parts[partitionID(0)])
+		}
+		if err != nil || leader.stateUnconfirmed != step.unconfirmed {
+			t.Fatalf("%s: the state is unconfirmed: %t, %v", step.name, leader.stateUnconfirmed, err)
+		}
+	}
+}
+
 // Leader and follower send a message only for requested batches, a changed follower position, or a new
 // high watermark that was not already sent with batches.
 func TestMessagesAreFew(t *testing.T) {
