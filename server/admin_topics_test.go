@@ -117,6 +117,9 @@ func TestCheckTopicName(t *testing.T) {
 			t.Errorf("%q: %v", name, err)
 		}
 	}
+	if err := CheckTopicName("café"); !strings.Contains(err.Error(), "contains 'é'") {
+		t.Error(err)
+	}
 	for _, name := range []string{"__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata"} {
 		if err := b.topics.CheckNewName(t.Context(), name); !errors.Is(err, ErrReservedTopic) || !ReservedTopic(name) {
 			t.Errorf("%s: %v", name, err)

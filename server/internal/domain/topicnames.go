@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // MaxTopicName is Kafka's limit for the length of a topic name. With a partition number, such
@@ -31,7 +32,8 @@ func CheckTopicName(name string) error {
 	}
 	for i := 0; i < len(name); i++ {
 		if !topicChar(name[i]) {
-			return fmt.Errorf("%w: %q contains %q; use letters, digits, '.', '_' and '-'", ErrInvalidTopic, name, name[i])
+			char, _ := utf8.DecodeRuneInString(name[i:])
+			return fmt.Errorf("%w: %q contains %q; use letters, digits, '.', '_' and '-'", ErrInvalidTopic, name, char)
 		}
 	}
 	return nil
