@@ -20,11 +20,12 @@ import (
 // openTransactions makes the coordinator of the transactions whose log this node
 // leads, and the front by which it asks those of other nodes.
 func (n *Node) openTransactions() {
+	metadata, _, _ := n.broker.Internals()
 	n.txns = transactions.New(transactions.Options{
 		Topics: n.broker, Logs: n.broker.LedLogs(), Marks: n.broker.LedLogs(), Node: n.cfg.NodeID, Now: n.o.Now,
 		Peer:   func(id server.NodeID) transactions.Peer { return n.peers.cluster.Leader(id) },
 		Logger: n.log.With("part", "transactions"), Ready: n.knowsTransactions(), Ended: n.groups.Ended,
-		Rules: txn.Rules{MaxTimeout: n.cfg.TransactionMaxTimeout}, Epoch: n.broker.Epoch, Gone: n.gone,
+		Rules: txn.Rules{MaxTimeout: n.cfg.TransactionMaxTimeout}, Epoch: n.broker.Epoch, Gone: n.gone, Absent: metadata.PartitionAbsent,
 		Owners: n.broker.StoresOwners, AwaitedNodes: func(ctx context.Context) string { return raft.AwaitedNodes(ctx, n.raft) },
 	})
 	n.front = transactions.NewFront(n.txns, n.broker)

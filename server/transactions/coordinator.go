@@ -78,6 +78,9 @@ type Options struct {
 	AwaitedNodes func(context.Context) string
 	// Owners reports whether every node can read the owners of requests; nil: they can.
 	Owners func() bool
+	// Absent reports whether a partition does not exist or is being restored, so that it needs no marker. It must
+	// use the cluster's latest metadata, or a marker could be lost. Nil: whether Topics does not know it.
+	Absent func(ctx context.Context, topic string, p int32) bool
 	// Ended is told of each marker in the offsets' topic that is committed here,
 	// before its coordinator is: at is its offset. Nil: nobody wants to know.
 	Ended func(p int32, producerID int64, commit bool, at int64)
@@ -112,6 +115,12 @@ func (o *Options) setDefaults() {
 	}
 	if o.Owners == nil {
 		o.Owners = func() bool { return true }
+	}
+	if topics := o.Topics; o.Absent == nil {
+		o.Absent = func(_ context.Context, topic string, p int32) bool {
+			_, err := topics.PartitionState(topic, p)
+			return errors.Is(err, server.ErrUnknownTopic) || errors.Is(err, server.ErrUnknownPartition)
+		}
 	}
 	if o.Ended == nil {
 		o.Ended = func(int32, int64, bool, int64) {}
@@ -323,10 +332,13 @@ func (c *Coordinator) abort(ctx context.Context, l Lookup) error {
 	if err != nil {
 		return err
 	}
-	if !s.marked(ctx, d.t) {
-		return fmt.Errorf("%w: %q is aborted, but not all partitions have its abort marker yet", ErrUnavailable, id)
+	switch {
+	case s.marked(ctx, d.t):
+		return nil
+	case d.t.State.Commits():
+		return fmt.Errorf("%w: %q is already committed, but not all partitions have its commit marker yet", ErrUnavailable, id)
 	}
-	return nil
+	return fmt.Errorf("%w: %q is aborted, but not all partitions have its abort marker yet", ErrUnavailable, id)
 }
 
 // ownPrefix begins the transactional ids of requests that the server carries out.

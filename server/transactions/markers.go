@@ -2,7 +2,6 @@ package transactions
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -105,7 +104,7 @@ func (s *shard) rest(pause *time.Duration) bool {
 	return false
 }
 
-// deliver sends a marker until its partition has it, or is deleted. It is false if
+// deliver sends a marker until its partition has it, or is absent. It is false if
 // another coordinator has to go on. abortsRequest: the marker is that of a rejected request.
 func (s *shard) deliver(m Marker, abortsRequest bool) bool {
 	c := s.c
@@ -117,12 +116,13 @@ func (s *shard) deliver(m Marker, abortsRequest bool) bool {
 	}()
 	for {
 		info, err := c.o.Topics.PartitionState(m.Topic, m.Partition.Partition)
-		if errors.Is(err, server.ErrUnknownTopic) || errors.Is(err, server.ErrUnknownPartition) {
+		led := err == nil && info.Leader != 0
+		if !led && c.o.Absent(c.shards.Context(), m.Topic, m.Partition.Partition) {
 			c.slow.set(m.Partition, false)
-			return true // it was known when it joined the transaction
+			return true
 		}
 		cause := server.ErrNoLeader
-		if err == nil && info.Leader != 0 {
+		if led {
 			result, err := c.markers.do(c.shards.Context(), markerQueue{info.Leader, c.slow.has(m.Partition)}, m)
 			c.slow.set(m.Partition, !result.done)
 			if result.done {

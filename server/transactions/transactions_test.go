@@ -3,9 +3,12 @@ package transactions_test
 import (
 	"context"
 	"errors"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
@@ -201,6 +204,20 @@ func TestOperatorAborts(t *testing.T) {
 	w.refused(err, txn.ErrFenced)
 }
 
+func TestAbortDoesNotCallACommitAborted(t *testing.T) {
+	w := newWorld(t)
+	p := w.init("id", txn.NoProducer)
+	w.spread("id", p, "a")
+	w.marks.set(true)
+	w.mustEnd("id", p, true)
+	wait.UntilState(t, "an abort to report the commit", func() (bool, any) {
+		ctx, cancel := context.WithTimeout(w.ctx, 100*time.Millisecond) // it waits for the markers
+		defer cancel()
+		err := w.c.Abort(ctx, "id")
+		return err != nil && strings.Contains(err.Error(), "is already committed"), err
+	})
+}
+
 // A topic that is deleted holds no transaction up.
 func TestDeletedTopic(t *testing.T) {
 	w := newWorld(t)
@@ -215,6 +232,28 @@ func TestDeletedTopic(t *testing.T) {
 	err := w.c.AddPartitions(w.ctx, "id", txn.Add{Partitions: []txn.Partition{{Topic: "t"}}})
 	if err == nil || errors.Is(err, transactions.ErrUnavailable) {
 		t.Errorf("a partition that does not exist: %v", err)
+	}
+}
+
+// This node has seen a topic's deletion, but not yet that it was created again.
+func TestMarkerWaitsForTheLatestMetadata(t *testing.T) {
+	w := newWorld(t)
+	var asked atomic.Bool
+	w.absent = func(context.Context, string, int32) bool { asked.Store(true); return false }
+	w.reopen()
+	p := w.init("id", txn.NoProducer)
+	w.spread("id", p, "a")
+	if err := w.n.Broker.DeleteTopic(w.ctx, "t"); err != nil {
+		t.Fatal(err)
+	}
+	w.mustEnd("id", p, true)
+	wait.Until(t, "the coordinator to miss the topic", asked.Load)
+	if _, err := w.n.Broker.CreateTopic(w.ctx, server.TopicSpec{Name: "t", Partitions: 3}); err != nil {
+		t.Fatal(err)
+	}
+	wait.Until(t, "the transaction completes", func() bool { return w.state("id") == "CompleteCommit 0" })
+	if n := w.marks.count(); n < 3 {
+		t.Errorf("%d markers for three partitions", n)
 	}
 }
 

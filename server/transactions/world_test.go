@@ -41,6 +41,8 @@ type world struct {
 	epoch, lost atomic.Uint64
 	// mixed is set while some node can't read owners.
 	mixed atomic.Bool
+	// absent is Options.Absent of the next coordinator.
+	absent func(context.Context, string, int32) bool
 }
 
 func newWorld(t testing.TB, opts ...servertest.Option) *world {
@@ -102,7 +104,7 @@ func (g *gate) set(shut bool) {
 func (w *world) open(marks transactions.Marks) *transactions.Coordinator {
 	began, behind := time.Now(), w.behind
 	c := transactions.New(transactions.Options{
-		Owners: func() bool { return !w.mixed.Load() },
+		Owners: func() bool { return !w.mixed.Load() }, Absent: w.absent,
 		Topics: w.n.Broker, Logs: w.n.Broker.LedLogs(), Marks: marks, Node: 1, Partitions: 2, MaxRequests: 16,
 		Epoch: w.epoch.Load, Gone: func(epoch uint64) bool { return epoch == w.lost.Load() },
 		Now: func() time.Time {

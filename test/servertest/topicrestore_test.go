@@ -181,6 +181,38 @@ func TestRestoredTopicHasWholeTransactions(t *testing.T) {
 	}
 }
 
+func TestRunningRestoreDelaysNoTransaction(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, withStore(s.URL(""), 0, time.Hour))
+	create(t, n, `{"name":"other"}`)
+	produce(t, n, "t", "a")
+	createPoint(t, n)
+	cl, err := kgo.NewClient(kgo.SeedBrokers(n.Kafka), kgo.TransactionalID("x"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	records := []*kgo.Record{{Topic: "t", Value: []byte("deleted")}, {Topic: "other", Value: []byte("kept")}}
+	if err := errors.Join(cl.BeginTransaction(), cl.ProduceSync(t.Context(), records...).FirstErr()); err != nil {
+		t.Fatal(err)
+	}
+	call(t, n, "DELETE /v1/topics/t", "").want(t, http.StatusNoContent)
+	await, resume, _ := holdDownload(t, s, "")
+	startRestore(t, n, "t", `{}`)
+	await()
+	if err := cl.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
+		t.Fatal(err)
+	}
+	wait.Until(t, "the transaction to complete", func() bool {
+		return strings.Contains(string(call(t, n, "GET /v1/transactions/x", "").body), "CompleteCommit")
+	})
+	resume()
+	awaitRestore(t, n, "t", "complete")
+	wantRecords(t, n, "t", 0, "a")
+	wantRecords(t, n, "other", 0, "kept")
+}
+
 func TestRestoredTopicFollowsItsPredecessor(t *testing.T) {
 	parallel(t)
 	var elapsed atomic.Int64

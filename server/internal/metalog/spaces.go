@@ -1,6 +1,8 @@
 package metalog
 
 import (
+	"context"
+
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/internal/format"
@@ -58,6 +60,22 @@ func OfThisCluster(space string) bool {
 func (l *Log) RestoreInProgress() (yes bool) {
 	l.View(func(img *meta.Image) { _, yes = img.Entry(RestoreSpace, RestoreKey) })
 	return yes
+}
+
+// PartitionAbsent reports whether the controller confirms that a partition does not exist, or that its topic's restore
+// is incomplete. It then has no record that a client has written under this name.
+func (l *Log) PartitionAbsent(ctx context.Context, topic string, p int32) bool {
+	absent := func() (yes bool) {
+		l.View(func(img *meta.Image) {
+			t, exists := img.Topic(topic)
+			if yes = !exists || p < 0 || int(p) >= len(t.Partitions); !yes {
+				state, _ := img.TopicRestore(t.ID)
+				yes = state.Incomplete()
+			}
+		})
+		return yes
+	}
+	return absent() && l.AwaitCommitted(ctx) == nil && absent()
 }
 
 // RestoreState returns the state of one topic's restore, as this node knows it.
