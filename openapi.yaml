@@ -6065,6 +6065,10 @@ components:
         nodes:
           type: array
           items: {$ref: '#/components/schemas/NodeStorageStatus'}
+        topic_restores:
+          type: array
+          description: The first 100 running or failed topic restores, by name. Only an administrator sees them. They do not affect `ok`.
+          items: {$ref: '#/components/schemas/TopicRestore'}
     NodeStorageStatus:
       type: object
       required: [id, alive, pending_bytes, sent_bytes, upload_lag_ms]

@@ -78,6 +78,7 @@ func (s *Server) describeStorage(w http.ResponseWriter, r *http.Request) error {
 			}
 		}
 		redact(&status.Error)
+		status.TopicRestores = nil
 		for i := range status.Nodes {
 			redact(&status.Nodes[i].Error)
 		}

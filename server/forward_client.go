@@ -40,7 +40,7 @@ func (b *Broker) remoteLeader(p *hosted.PartitionEntry) (*forward.Client, error)
 	case s.Leader == b.o.Node:
 		return nil, nil
 	case s.Lost:
-		return nil, fmt.Errorf("%w: its restore is incomplete, or its last replica has lost its log", ErrNoLeader)
+		return nil, fmt.Errorf("%w: its restore is running or has failed (see chronik storage status), or its last replica has lost its log", ErrNoLeader)
 	case s.Leader == 0:
 		return nil, ErrNoLeader
 	case b.nodes.Peers == nil:

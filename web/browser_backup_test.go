@@ -2,6 +2,7 @@ package web_test
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -22,6 +23,18 @@ func TestBrowserBackup(t *testing.T) {
 	s.show("")
 	s.await(`document.querySelector('[data-tile="Object store"] dd')?.innerText === 'healthy'`)
 	s.await(`document.querySelector('[data-tile="Last restore point"] dd').innerText.endsWith(' ago')`)
+
+	s.call("POST", "/v1/topics/orders/records", `{}`)
+	s.call("POST", "/v1/storage/points", `{}`)
+	store.Intercept(func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		if strings.Contains(r.URL.Path, "/logs/") {
+			s3test.Fail(w, 403, "AccessDenied", "")
+		} else {
+			next.ServeHTTP(w, r)
+		}
+	})
+	s.call("POST", "/v1/topics/copy/restore", `{"source":"orders"}`)
+	s.await(`/waiting.*0 of 1.*<img>/s.test(document.querySelector('[data-restore="copy"]')?.innerText)`)
 
 	store.Intercept(func(w http.ResponseWriter, _ *http.Request, _ http.Handler) { s3test.Fail(w, 403, "AccessDenied", "") })
 	s.call("POST", "/v1/topics", `{"name":"t"}`)

@@ -3451,6 +3451,9 @@ type StorageStatus struct {
 
 	// StoredBytes The size of the cluster's objects at the last cleanup. Absent before the first.
 	StoredBytes *int64 `json:"stored_bytes,omitempty"`
+
+	// TopicRestores The first 100 running or failed topic restores, by name. Only an administrator sees them. They do not affect `ok`.
+	TopicRestores *[]TopicRestore `json:"topic_restores,omitempty"`
 }
 
 // Throttle The maximum rate, in bytes per second, at which each node sends data to new replicas until they are in sync. Unlimited by default. In-sync replicas are never throttled. All partitions being moved share a node's rate, and if their throttles differ, the highest applies. To change the rate, repeat the request with a new value. The rate must exceed the partitions' write rate, or the new replicas never catch up.

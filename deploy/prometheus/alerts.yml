@@ -428,3 +428,12 @@ groups:
           summary: 'Objects of the backup are missing, or expired ones cannot be deleted.'
           runbook: 'docs/OPERATIONS.md#chronikbackupcleanupfailed'
           runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupcleanupfailed'
+      - alert: ChronikTopicRestoreStalled
+        expr: >-
+          max by (job) (chronik_object_store_topic_restores_stalled) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} topic restore(s) cannot advance.'
+          runbook: 'docs/OPERATIONS.md#chroniktopicrestorestalled'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktopicrestorestalled'

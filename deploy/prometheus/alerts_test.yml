@@ -836,6 +836,7 @@ tests:
       - {series: 'chronik_object_store_upload_lag_seconds{job="chronik",instance="a"}', values: '0+60x70'}
       - {series: 'chronik_object_store_upload_interval_seconds{job="chronik",instance="a"}', values: '600x70'}
       - {series: 'chronik_object_store_cleanup_failed{job="chronik",instance="a"}', values: '1x70'}
+      - {series: 'chronik_object_store_topic_restores_stalled{job="chronik",instance="a"}', values: '1x70'}
     alert_rule_test:
       - {alertname: ChronikBackupOverdue, eval_time: 59m, exp_alerts: []}
       - alertname: ChronikBackupOverdue
@@ -873,3 +874,12 @@ tests:
               summary: 'Objects of the backup are missing, or expired ones cannot be deleted.'
               runbook: 'docs/OPERATIONS.md#chronikbackupcleanupfailed'
               runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupcleanupfailed'
+      - {alertname: ChronikTopicRestoreStalled, eval_time: 9m, exp_alerts: []}
+      - alertname: ChronikTopicRestoreStalled
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik}
+            exp_annotations:
+              summary: '1 topic restore(s) cannot advance.'
+              runbook: 'docs/OPERATIONS.md#chroniktopicrestorestalled'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktopicrestorestalled'

@@ -60,10 +60,10 @@ func (m *Image) RestoreUnchanged(id ID) EntryAt {
 	return EntryAt{Space: TopicRestoreSpace, Key: key, Version: m.entries[TopicRestoreSpace][key].Version}
 }
 
-// RunningRestores returns the topics that are being restored, in no particular order.
-func (m *Image) RunningRestores() (topics []*Topic) {
+// Restores returns the topics whose restore has one of the states, in no particular order.
+func (m *Image) Restores(states ...RestoreState) (topics []*Topic) {
 	for key, e := range m.entries[TopicRestoreSpace] {
-		if len(e.Value) == 0 || RestoreState(e.Value[0]) != RestoreRunning {
+		if len(e.Value) == 0 || !slices.Contains(states, RestoreState(e.Value[0])) {
 			continue
 		}
 		if id, _ := hex.DecodeString(key); len(id) == len(ID{}) && m.topics[ID(id)] != nil {

@@ -100,7 +100,7 @@ func (m *Image) Moving() int { return m.tallies.moving }
 // replicas than replicas. It omits the topics that are being restored.
 func (m *Image) Health() (offline, underReplicated int) {
 	offline, underReplicated = m.tallies.offline, m.tallies.underReplicated
-	for _, t := range m.RunningRestores() {
+	for _, t := range m.Restores(RestoreRunning) {
 		offline -= len(t.Partitions)
 		for i := range t.Partitions {
 			if p := &t.Partitions[i]; len(p.ISR) < len(p.Replicas) {

@@ -77,6 +77,9 @@ func writeStorageStatus(streams Streams, s *storestatus.Status) error {
 	if s.InProgress != nil {
 		fmt.Fprintf(streams.Out, "in progress    %s\n", pointProgress(s))
 	}
+	for _, r := range s.TopicRestores {
+		fmt.Fprintf(streams.Out, "topic restore  %s: %s\n", r.Topic, restoreProgress(r))
+	}
 	fmt.Fprintln(streams.Out)
 	var rows [][]any
 	for _, n := range s.Nodes {

@@ -15,6 +15,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/server/internal/storestatus"
 	"github.com/chroniklog/chronik/test/loopback"
 	"github.com/chroniklog/chronik/test/s3test"
 	"github.com/chroniklog/chronik/test/servertest"
@@ -85,6 +86,18 @@ func backUpAndRestore(t *testing.T, url string, megabytes int) {
 }
 
 func TestStorageCommands(t *testing.T) { backUpAndRestore(t, "file://"+t.TempDir()+"/full", 1) }
+
+func TestStorageStatusShowsTopicRestores(t *testing.T) {
+	var out strings.Builder
+	err := writeStorageStatus(Streams{Out: &out}, &storestatus.Status{TopicRestores: []storestatus.TopicRestore{
+		{Topic: "a", State: storestatus.Running, CopiedOffsets: 1, TotalOffsets: 2, Error: "the store is down"},
+		{Topic: "b", State: storestatus.Failed, Error: "an object is missing"},
+	}})
+	want := "topic restore  a: 1 of 2 offset(s) copied; waiting: the store is down\ntopic restore  b: failed: an object is missing\n"
+	if err != nil || !strings.Contains(out.String(), want) {
+		t.Errorf("%s%v", &out, err)
+	}
+}
 
 func TestStoreURLWithKeyIsNotRepeated(t *testing.T) {
 	const url = "s3://id:HIDDEN@backups?region=r&credentials=env"

@@ -114,11 +114,18 @@ func awaitTopicRestore(ctx context.Context, api *client.Client, started storesta
 			return r, fmt.Errorf("the restore failed: %s", r.Error)
 		}
 		responded = time.Now()
-		line := fmt.Sprintf("%d of %d offset(s) copied", r.CopiedOffsets, r.TotalOffsets)
-		if r.Error != "" {
-			line += "; waiting: " + r.Error
-		}
-		shown.print(func() string { return line })
+		shown.print(func() string { return restoreProgress(r) })
 	}
 	return started, fmt.Errorf("interrupted, but the restore continues; to cancel it, run: chronik topic delete %s", started.Topic)
+}
+
+func restoreProgress(r storestatus.TopicRestore) string {
+	line := fmt.Sprintf("%d of %d offset(s) copied", r.CopiedOffsets, r.TotalOffsets)
+	switch {
+	case r.State == storestatus.Failed:
+		return "failed: " + r.Error
+	case r.Error != "":
+		return line + "; waiting: " + r.Error
+	}
+	return line
 }

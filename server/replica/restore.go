@@ -71,7 +71,7 @@ func (r *Replica) BeginRestore(ctx context.Context, epoch int32, start int64, st
 	case end > 0 && end < start:
 		return 0, r.wrap("restore", &partition.OffsetConflictError{Expected: start, Current: end})
 	case end < start:
-		if err := r.Reset(ctx, epoch, start); err != nil {
+		if err := r.repair(epoch, func(ctx context.Context) error { return r.log.Reset(ctx, start) }); err != nil {
 			return 0, err
 		}
 	}

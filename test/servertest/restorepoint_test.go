@@ -652,6 +652,18 @@ func TestRestorePointOfSecuredCluster(t *testing.T) {
 		t.Errorf("restored %+v", q.Settings.Push)
 	}
 
+	for _, key := range objectKeys(s, "/logs/") {
+		s.Set(key, nil)
+	}
+	call(t, n, "POST /v1/topics/copy/restore", `{"source":"jobs"}`, jsonType, admin).want(t, http.StatusAccepted)
+	wait.Until(t, "the status to list the failed restore", func() bool {
+		list := storageStatus(t, n, admin).TopicRestores
+		return len(list) == 1 && list[0].State == "failed"
+	})
+	if got := storageStatus(t, n, viewer).TopicRestores; got != nil {
+		t.Errorf("a user sees %+v", got)
+	}
+
 	denyRequests(s, http.MethodGet)
 	call(t, n, "POST /v1/storage/points", "", admin).want(t, http.StatusServiceUnavailable)
 	call(t, n, "GET /v1/storage/points", "", viewer).want(t, http.StatusForbidden)

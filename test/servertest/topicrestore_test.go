@@ -319,12 +319,24 @@ func TestTopicRestoreWaitsForMinInsyncReplicas(t *testing.T) {
 		startRestore(t, n, name, `{"source":"t"}`)
 		awaitRestore(t, n, name, "min.insync.replicas is 3")
 	}
+	startRestore(t, n, "lowered", `{"source":"t","replication_factor":3}`)
+	call(t, n, "POST /v1/topics/lowered/restore", `{"source":"t","replication_factor":2}`, jsonType).want(t, http.StatusConflict)
+	stalled := func(count string) bool {
+		return strings.Contains(string(call(t, n, "GET /metrics", "").body), "\nchronik_object_store_topic_restores_stalled "+count+"\n")
+	}
+	list := storageStatus(t, c.Nodes[(controller+1)%3]).TopicRestores
+	if len(list) != 2 || list[0].Topic != "lowered" || !strings.Contains(list[1].Error, "min.insync.replicas") || !stalled("2") {
+		t.Errorf("the status has %+v; both count as stalled: %t", list, stalled("2"))
+	}
 	call(t, n, "PATCH /v1/topics/lowered", `{"configs":{"min.insync.replicas":"2"}}`, "Content-Type: application/merge-patch+json").want(t, http.StatusOK)
 	awaitRestore(t, n, "lowered", "complete")
 	wantRecords(t, n, "lowered", 0, "a")
 	away.Restart()
 	awaitRestore(t, n, "unchanged", "complete")
 	wantRecords(t, n, "unchanged", 0, "a")
+	if list := storageStatus(t, n).TopicRestores; len(list) > 0 || !stalled("0") {
+		t.Errorf("the status still has %+v; none counts as stalled: %t", list, stalled("0"))
+	}
 }
 
 func TestRunningTopicRestore(t *testing.T) {
@@ -388,6 +400,7 @@ func TestTopicRestoreErrors(t *testing.T) {
 		{"copy", `{"source":""}`, "invalid_topic"},
 		{"copy", `{"source":"t","replication_factor":2}`, "not_enough_brokers"},
 		{"__consumer_offsets", `{"source":"t"}`, "reserved_topic"},
+		{"copy", `{"source":"__consumer_offsets"}`, "reserved_topic"},
 	} {
 		if r := call(t, n, "POST /v1/topics/"+c.name+"/restore", c.body, jsonType); r.code(t) != c.code {
 			t.Errorf("%v: %s", c, r.body)

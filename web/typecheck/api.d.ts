@@ -15,7 +15,9 @@ declare namespace API {
   interface StorageStatus {
     configured: boolean; ok: boolean; error?: string; newest_point?: { stale_partitions: number };
     newest_point_age_ms?: number; stored_bytes?: number; nodes: { pending_bytes: number }[];
+    topic_restores?: TopicRestore[];
   }
+  interface TopicRestore { topic: string; state: string; copied_offsets: number; total_offsets: number; error?: string }
   interface Counters { appended_records: number; appended_bytes: number; read_bytes: number; commit_cycles: number[] }
   type NodeLoad = { id: number; disk_full?: boolean } & ({ answered: false } | { answered: true } & Counters);
 

@@ -24,13 +24,14 @@ type report struct {
 	storestatus.Node
 	Oversized bool `json:"oversized,omitempty"` // see uploader.Status
 	// Only the controller sets these.
-	State    *state                `json:"state,omitempty"`
-	Progress *storestatus.Progress `json:"progress,omitempty"`
-	Failure  string                `json:"failure,omitempty"`
+	State    *state                     `json:"state,omitempty"`
+	Progress *storestatus.Progress      `json:"progress,omitempty"`
+	Failure  string                     `json:"failure,omitempty"`
+	Restores []storestatus.TopicRestore `json:"restores,omitempty"`
 }
 
 func (s *Service) report() (r report) {
-	uploads := s.uploader.Status()
+	uploads, restores := s.uploader.Status(), s.restores.Incomplete()
 	if r.Store = s.o.Store.String(); s.o.PointInterval > 0 {
 		r.UploadLagMs = uploads.Lag.Milliseconds()
 	}
@@ -44,7 +45,7 @@ func (s *Service) report() (r report) {
 	if c == nil {
 		return r
 	}
-	if r.State = new(s.state()); c.progress != nil || c.requested != nil {
+	if r.State, r.Restores = new(s.state()), restores; c.progress != nil || c.requested != nil {
 		r.Progress = new(*cmp.Or(c.progress, &storestatus.Progress{}))
 	}
 	if c.pointErr != nil {
@@ -78,10 +79,11 @@ func (s *Service) reports(ctx context.Context, nodes []server.NodeInfo) []report
 // Status asks every live node. It makes no request to the store.
 func (s *Service) Status(ctx context.Context) (out storestatus.Status) {
 	cluster, st, nodeError := s.o.Broker.Cluster(), s.state(), ""
+	out.TopicRestores = s.restores.Incomplete()
 	for _, r := range s.reports(ctx, cluster.Nodes) {
 		out.Nodes, out.Store = append(out.Nodes, r.Node), cmp.Or(out.Store, r.Store)
 		if r.State != nil && r.ID == cluster.Controller {
-			st, out.InProgress, out.Error = *r.State, r.Progress, r.Failure
+			st, out.InProgress, out.Error, out.TopicRestores = *r.State, r.Progress, r.Failure, r.Restores
 		}
 		if r.Error != "" {
 			nodeError = cmp.Or(nodeError, fmt.Sprintf("node %d: %s", r.ID, r.Error))

@@ -65,6 +65,8 @@ func (m *metrics) register(s *Service) {
 		return 0
 	})
 	gauge("chronik_object_store_topic_restores", "Topics that are being restored.", func() float64 { return float64(len(s.restores.Pinned())) })
+	gauge("chronik_object_store_topic_restores_stalled", "On the controller, the topic restores that have not advanced since an attempt failed.",
+		func() float64 { return float64(s.restores.Stalled()) })
 	gauge("chronik_object_store_cleanup_failed", "1 on the controller if the last cleanup failed, or found a missing object.", func() (failed float64) {
 		s.locked(func() {
 			if s.scheduler != nil && s.scheduler.sweepErr != nil {

@@ -26,6 +26,8 @@ type Status struct {
 	StoredBytes int64     `json:"stored_bytes,omitempty"`
 	InProgress  *Progress `json:"in_progress,omitempty"`
 	Nodes       []Node    `json:"nodes"`
+
+	TopicRestores []TopicRestore `json:"topic_restores,omitempty"` // running or failed
 }
 
 // Node is the state of one node's uploads.

@@ -42,8 +42,11 @@ type topicCopy struct {
 	job        job
 	partitions []partitionCopy
 
-	copied  atomic.Int64 // offsets
-	failure string       // why it does not advance; guarded by Service.mu
+	copied atomic.Int64 // offsets
+
+	// Guarded by Service.mu:
+	failure string // of the last attempt, until the copy advances
+	queued  bool
 }
 
 // Run executes the running restores until ctx is done. The controller calls it.
@@ -55,7 +58,7 @@ func (s *Service) Run(ctx context.Context) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.o.Meta.View(func(img *meta.Image) {
-			for _, t := range img.RunningRestores() {
+			for _, t := range img.Restores(meta.RestoreRunning) {
 				if s.copies[t.ID] == nil {
 					c := &topicCopy{Service: s, id: t.ID, job: jobOf(img, t), partitions: make([]partitionCopy, len(t.Partitions))}
 					s.copies[t.ID] = c
@@ -70,6 +73,12 @@ func (c *topicCopy) setFailure(text string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.failure = text
+}
+
+func (c *topicCopy) setQueued(queued bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.queued = queued
 }
 
 func (c *topicCopy) run(ctx context.Context, slots *semaphore.Weighted) {
@@ -100,8 +109,8 @@ func (c *topicCopy) acquire(ctx context.Context, slots *semaphore.Weighted) bool
 	if ctx.Err() == nil && slots.TryAcquire(1) {
 		return true
 	}
-	c.setFailure(fmt.Sprintf("%d other restores are running", parallelTopics))
-	defer c.setFailure("")
+	c.setQueued(true)
+	defer c.setQueued(false)
 	return slots.Acquire(ctx, 1) == nil
 }
 

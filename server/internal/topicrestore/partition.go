@@ -40,7 +40,7 @@ func (p *partitionCopy) liveReplicas() (nodes []domain.NodeID, partitionEpoch in
 	if nodes = slices.DeleteFunc(slices.Clone(state.Replicas), p.topic.o.Meta.Fenced); len(nodes) == 0 {
 		err = fmt.Errorf("its nodes %v are down: start one, or reassign the partition", state.Replicas)
 	} else if len(nodes) < least {
-		err = fmt.Errorf("only %v of its nodes %v are up, and min.insync.replicas is %d: start another, reassign the partition, or lower that config",
+		err = fmt.Errorf("only %v of its nodes %v are up, and min.insync.replicas is %d: start another, lower that config, or reassign it to other live nodes",
 			nodes, state.Replicas, least)
 	}
 	return nodes, state.PartitionEpoch, err

@@ -19,7 +19,7 @@ import (
 // Pinned returns the numbers of the points that running restores read.
 func (s *Service) Pinned() (numbers []int64) {
 	s.o.Meta.View(func(img *meta.Image) {
-		for _, t := range img.RunningRestores() {
+		for _, t := range img.Restores(meta.RestoreRunning) {
 			numbers = append(numbers, jobOf(img, t).PointNumber)
 		}
 	})
@@ -33,7 +33,7 @@ func (s *Service) retained(point int64) (while meta.EntryAt, ok bool) {
 		return while, true
 	}
 	s.o.Meta.View(func(img *meta.Image) {
-		for _, t := range img.RunningRestores() {
+		for _, t := range img.Restores(meta.RestoreRunning) {
 			if jobOf(img, t).PointNumber == point {
 				while, ok = img.RestoreUnchanged(t.ID), true
 			}
@@ -69,7 +69,7 @@ func (s *Service) warnIfRecreated(ctx context.Context, store *objstore.Store, j 
 	ids = slices.DeleteFunc(ids, func(id restorepoint.ID) bool { return id.Number >= j.PointNumber || !id.Time.Before(createdAt) })
 	earlier := restorepoint.Cluster{Store: store, Points: ids}
 	if found, _ := earlier.Summaries(ctx, j.Source, 1); len(found) > 0 && found[0].Error == "" {
-		j.warnf("this is the topic that was created again at %s; for the earlier one with its name, restore with --at %s",
+		j.warnf("this topic was created or restored at %s; if you meant the earlier one with its name, restore with --at %s",
 			createdAt.UTC().Format(restorepoint.TimeLayout), found[0].Time.Format(restorepoint.TimeLayout))
 	}
 }

@@ -37,6 +37,8 @@ import (
 const (
 	// maxWarnings keeps a job small enough for a metadata entry.
 	maxWarnings = 20
+	// maxListed limits the restores in the status of the backup.
+	maxListed = 100
 	// predecessorSearch limits the search for an earlier topic with the same name.
 	predecessorSearch = 5 * time.Second
 	burstBytes        = 1 << 20
@@ -118,31 +120,64 @@ func jobOf(img *meta.Image, t *meta.Topic) (j job) {
 	return j
 }
 
-func (s *Service) lookUp(name string) (j job, exists bool) {
+// lookUp returns a replication factor of 0 if the topic does not exist.
+func (s *Service) lookUp(name string) (j job, replication int) {
 	s.o.Meta.View(func(img *meta.Image) {
 		if t, ok := img.Topic(name); ok {
-			j, exists = jobOf(img, t), true
+			j, replication = jobOf(img, t), len(t.Partitions[0].Replicas)
 		}
 	})
-	return j, exists
+	return j, replication
 }
 
 // Describe returns a topic's restore. Only the controller knows the progress of a running one.
 func (s *Service) Describe(name string) (storestatus.TopicRestore, error) {
-	j, exists := s.lookUp(name)
+	j, replication := s.lookUp(name)
 	switch {
-	case !exists:
+	case replication == 0:
 		return j.TopicRestore, fmt.Errorf("%w: %q", domain.ErrUnknownTopic, name)
 	case j.State == "":
 		return j.TopicRestore, wireerr.New(fmt.Sprintf("topic %q was not created by a topic restore", name), domain.ErrNotRestoring)
-	case j.State == storestatus.Running:
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if c := s.copies[domain.TopicID(uuid.MustParse(j.TopicID))]; c != nil {
-			j.CopiedOffsets, j.Error = c.copied.Load(), c.failure
+	}
+	return s.withProgress(j.TopicRestore), nil
+}
+
+// Incomplete returns the first running or failed restores by name, as Describe does.
+func (s *Service) Incomplete() (list []storestatus.TopicRestore) {
+	s.o.Meta.View(func(img *meta.Image) {
+		topics := img.Restores(meta.RestoreRunning, meta.RestoreFailed)
+		slices.SortFunc(topics, func(a, b *meta.Topic) int { return cmp.Compare(a.Name, b.Name) })
+		for _, t := range topics[:min(len(topics), maxListed)] {
+			list = append(list, jobOf(img, t).TopicRestore)
+		}
+	})
+	for i := range list {
+		list[i] = s.withProgress(list[i])
+	}
+	return list
+}
+
+func (s *Service) withProgress(r storestatus.TopicRestore) storestatus.TopicRestore {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c := s.copies[domain.TopicID(uuid.MustParse(r.TopicID))]; c != nil && r.State == storestatus.Running {
+		if r.CopiedOffsets, r.Error = c.copied.Load(), c.failure; c.queued {
+			r.Error = cmp.Or(r.Error, fmt.Sprintf("%d other restores are running", parallelTopics))
 		}
 	}
-	return j.TopicRestore, nil
+	return r
+}
+
+// Stalled counts the restores that have not advanced since an attempt failed. Only the controller has any.
+func (s *Service) Stalled() (n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.copies {
+		if c.failure != "" {
+			n++
+		}
+	}
+	return n
 }
 
 // Begin starts a restore. If the same one is already running, it returns that.
@@ -171,8 +206,11 @@ func (s *Service) begin(ctx context.Context, req storestatus.RestoreRequest) (j 
 	if err := s.o.Restorer.CheckNewTopic(ctx, req.Topic); err != nil {
 		return j, err
 	}
-	if j, exists := s.lookUp(req.Topic); exists {
-		return j, s.checkRepeated(ctx, store, &j, req)
+	if j, replication := s.lookUp(req.Topic); replication > 0 {
+		return j, s.checkRepeated(ctx, store, &j, replication, req)
+	}
+	if domain.ReservedTopic(req.Source) {
+		return j, fmt.Errorf("%w: only a cluster restore restores internal topics; for the offsets of groups, use --groups", domain.ErrReservedTopic)
 	}
 	p, err := s.selectPoint(ctx, store, req)
 	if err != nil {
@@ -193,7 +231,7 @@ func (s *Service) begin(ctx context.Context, req storestatus.RestoreRequest) (j 
 }
 
 // checkRepeated returns nil if a request for the name of an existing topic asks for its running restore.
-func (s *Service) checkRepeated(ctx context.Context, store *objstore.Store, j *job, req storestatus.RestoreRequest) error {
+func (s *Service) checkRepeated(ctx context.Context, store *objstore.Store, j *job, replication int, req storestatus.RestoreRequest) error {
 	why := ""
 	switch from := fmt.Sprintf("from %q as of %s", j.Source, j.PointTime.Format(restorepoint.TimeLayout)); j.State {
 	case storestatus.Complete:
@@ -201,7 +239,7 @@ func (s *Service) checkRepeated(ctx context.Context, store *objstore.Store, j *j
 	case storestatus.Failed:
 		why = ", whose restore has failed"
 	case storestatus.Running:
-		same := j.Source == req.Source && j.Groups == req.Groups
+		same := j.Source == req.Source && j.Groups == req.Groups && (req.Replication == 0 || int(req.Replication) == replication)
 		if same && !req.At.IsZero() && !req.At.Equal(j.PointTime) {
 			p, err := s.selectPoint(ctx, store, req)
 			same = err == nil && p.Number == j.PointNumber
@@ -209,7 +247,7 @@ func (s *Service) checkRepeated(ctx context.Context, store *objstore.Store, j *j
 		if same {
 			return nil
 		}
-		why = ", which another request is restoring " + from
+		why = fmt.Sprintf(", which another request is restoring %s with %d replica(s)", from, replication)
 	}
 	return fmt.Errorf("%w: %q%s; choose another name (--as), or delete it first", domain.ErrTopicExists, req.Topic, why)
 }

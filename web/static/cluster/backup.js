@@ -1,9 +1,10 @@
 // The state of the continuous backup.
 import {get} from '../api/client.js';
-import {Notice} from '../ui/components.js';
-import {bytes, duration} from '../ui/format.js';
+import {Notice, Table} from '../ui/components.js';
+import {bytes, count, duration} from '../ui/format.js';
 import {html} from '../ui/html.js';
 import {useLoad} from '../ui/load.js';
+import {href} from '../ui/route.js';
 import {Runbook} from './runbook.js';
 
 const pollMs = 5000;
@@ -30,5 +31,19 @@ export function Backup() {
         <p><bdi>${status.error}</bdi>. <${Runbook} alert=${alert} /></p>
       </div>`}
     <dl class="tiles">${tiles.map(([name, value, severity]) => html`
-      <div class=${'tile ' + severity} data-tile=${name}><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;
+      <div class=${'tile ' + severity} data-tile=${name}><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>
+    ${status.topic_restores && html`<${TopicRestores} restores=${status.topic_restores} />`}`;
+}
+
+function TopicRestores(/** @type {{restores: API.TopicRestore[]}} */ {restores}) {
+  return html`<${Table} label="Topic restores" lines head=${['Restored topic', 'State', 'Offsets copied', 'Reason']}>
+    ${restores.map((r) => html`
+      <tr key=${r.topic} data-restore=${r.topic}>
+        <th scope="row"><a data-row href=${href(['topics', r.topic, 'partitions'])}>${r.topic}</a></th>
+        <td data-of="state">${r.state === 'failed' ? html`<span class="badge bad">failed</span>` :
+          r.error ? html`<span class="badge warn">waiting</span>` : 'running'}</td>
+        <td data-of="offsets copied">${count(r.copied_offsets)} of ${count(r.total_offsets)}</td>
+        <td class="name"><bdi>${r.error}</bdi></td>
+      </tr>`)}
+  <//>`;
 }
