@@ -36,7 +36,8 @@ export function Backup() {
 }
 
 function TopicRestores(/** @type {{restores: API.TopicRestore[]}} */ {restores}) {
-  return html`<${Table} label="Topic restores" lines head=${['Restored topic', 'State', 'Offsets copied', 'Reason']}>
+  return html`<h2>Topic restores</h2>
+  <${Table} label="Topic restores" lines head=${['Topic', 'State', 'Offsets copied', 'Reason']}>
     ${restores.map((r) => html`
       <tr key=${r.topic} data-restore=${r.topic}>
         <th scope="row"><a data-row href=${href(['topics', r.topic, 'partitions'])}>${r.topic}</a></th>
