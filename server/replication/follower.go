@@ -252,7 +252,7 @@ func (f *Fetcher) send(ctx context.Context, conn peer.Conn) error {
 	defer retry.Stop()
 	var due <-chan time.Time // nil while no retry is scheduled
 	for {
-		if msg = f.next(msg[:0], &m); len(msg) > 0 {
+		if msg = f.next(msg[:0], &m); len(msg) > 0 && ctx.Err() == nil { // no request may follow a disconnect
 			if err := conn.Send(msg); err != nil {
 				return err
 			}
@@ -404,7 +404,10 @@ func (f *Fetcher) handleData(ctx context.Context, d *Data, wg runner) error {
 	c := f.parts[d.ID]
 	skip := c == nil || c.repairing || len(d.Batches) > 0 && !c.requested
 	f.mu.Unlock()
-	if skip {
+	if skip && c != nil && d.Code == CodeState { // the leader would take the next request as its confirmation
+		f.disconnect()
+		return errDisconnected
+	} else if skip {
 		return nil
 	}
 	switch d.Code {

@@ -320,6 +320,32 @@ func TestStateIsConfirmedByTheNextRequest(t *testing.T) {
 	}
 }
 
+// The leader takes the next request as proof that the snapshot is installed, so a follower that lacks it must send none.
+func TestFollowerWithoutTheStateSendsNoRequest(t *testing.T) {
+	for _, dropped := range []bool{false, true} {
+		ctx, cancel := context.WithCancel(t.Context())
+		follower := newTape(2)
+		follower.owed = -1
+		f := NewFetcher(1, nil, func() uint64 { return 5 }, slog.New(slog.DiscardHandler))
+		f.disconnect = cancel
+		if f.Add(partitionID(0), follower); !dropped {
+			f.Next()
+		}
+		state := AppendData(nil, &Data{ID: partitionID(0), Code: CodeState, Batches: []byte("state")})
+		if err := f.handleMessage(ctx, state, Repairs(func(fn func()) { fn() })); err != nil && !dropped {
+			t.Fatal(err)
+		}
+		if ctx.Err() == nil {
+			t.Errorf("dropped %t: the connection stays open", dropped)
+		}
+		cancel()
+		var conn sink
+		if _ = f.send(ctx, &conn); len(conn.sent) > 0 {
+			t.Errorf("dropped %t: the follower sent a request", dropped)
+		}
+	}
+}
+
 // Leader and follower send a message only for requested batches, a changed follower position, or a new
 // high watermark that was not already sent with batches.
 func TestMessagesAreFew(t *testing.T) {

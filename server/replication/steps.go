@@ -126,7 +126,7 @@ func (f *Fetcher) Take(ctx context.Context, msg []byte, repair Repairs) error {
 	return f.handleMessage(ctx, msg, repair)
 }
 
-// errDisconnected means that the follower closed the connection after it failed to install the leader's snapshot.
+// errDisconnected means that the follower closed the connection because it did not install the leader's snapshot.
 var errDisconnected = errors.New("the follower closed the connection")
 
 // Repairs is a function that schedules a follower's log truncation, log reset or snapshot install.
