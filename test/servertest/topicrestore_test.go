@@ -339,6 +339,24 @@ func TestTopicRestoreWaitsForMinInsyncReplicas(t *testing.T) {
 	}
 }
 
+func TestTopicRestoreIsRepeatedAfterAReassignment(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := StartCluster(t, 2, withStore(s.URL(""), 0, time.Hour)).Nodes[0]
+	produce(t, n, "t", "a")
+	createPoint(t, n)
+	await, resume, _ := holdDownload(t, s, "")
+	const request = `{"source":"t","replication_factor":1}`
+	startRestore(t, n, "copy", request)
+	await()
+	state, _ := n.Broker.PartitionState("copy", 0)
+	call(t, n, "PUT /v1/topics/copy/partitions/0/replicas", fmt.Sprintf(`{"replicas":[%d]}`, 3-state.Replicas[0]), jsonType).want(t, http.StatusAccepted)
+	startRestore(t, n, "copy", request)
+	resume()
+	awaitRestore(t, n, "copy", "complete")
+	wantRecords(t, n, "copy", 0, "a")
+}
+
 func TestRunningTopicRestore(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)

@@ -90,6 +90,7 @@ func New(o Options) *Service {
 type job struct {
 	storestatus.TopicRestore
 	PointNumber int64 `json:"point_number"`
+	Replication int16 `json:"replication_factor"` // at the start; a reassignment does not change it
 }
 
 func (j *job) point() restorepoint.ID {
@@ -120,21 +121,20 @@ func jobOf(img *meta.Image, t *meta.Topic) (j job) {
 	return j
 }
 
-// lookUp returns a replication factor of 0 if the topic does not exist.
-func (s *Service) lookUp(name string) (j job, replication int) {
+func (s *Service) lookUp(name string) (j job, exists bool) {
 	s.o.Meta.View(func(img *meta.Image) {
 		if t, ok := img.Topic(name); ok {
-			j, replication = jobOf(img, t), len(t.Partitions[0].Replicas)
+			j, exists = jobOf(img, t), true
 		}
 	})
-	return j, replication
+	return j, exists
 }
 
 // Describe returns a topic's restore. Only the controller knows the progress of a running one.
 func (s *Service) Describe(name string) (storestatus.TopicRestore, error) {
-	j, replication := s.lookUp(name)
+	j, exists := s.lookUp(name)
 	switch {
-	case replication == 0:
+	case !exists:
 		return j.TopicRestore, fmt.Errorf("%w: %q", domain.ErrUnknownTopic, name)
 	case j.State == "":
 		return j.TopicRestore, wireerr.New(fmt.Sprintf("topic %q was not created by a topic restore", name), domain.ErrNotRestoring)
@@ -162,7 +162,7 @@ func (s *Service) withProgress(r storestatus.TopicRestore) storestatus.TopicRest
 	defer s.mu.Unlock()
 	if c := s.copies[domain.TopicID(uuid.MustParse(r.TopicID))]; c != nil && r.State == storestatus.Running {
 		if r.CopiedOffsets, r.Error = c.copied.Load(), c.failure; c.queued {
-			r.Error = cmp.Or(r.Error, fmt.Sprintf("%d other restores are running", parallelTopics))
+			r.Error = fmt.Sprintf("%d other restores are running", parallelTopics)
 		}
 	}
 	return r
@@ -173,7 +173,7 @@ func (s *Service) Stalled() (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, c := range s.copies {
-		if c.failure != "" {
+		if c.failure != "" && !c.queued {
 			n++
 		}
 	}
@@ -206,8 +206,8 @@ func (s *Service) begin(ctx context.Context, req storestatus.RestoreRequest) (j 
 	if err := s.o.Restorer.CheckNewTopic(ctx, req.Topic); err != nil {
 		return j, err
 	}
-	if j, replication := s.lookUp(req.Topic); replication > 0 {
-		return j, s.checkRepeated(ctx, store, &j, replication, req)
+	if j, exists := s.lookUp(req.Topic); exists {
+		return j, s.checkRepeated(ctx, store, &j, req)
 	}
 	if domain.ReservedTopic(req.Source) {
 		return j, fmt.Errorf("%w: only a cluster restore restores internal topics; for the offsets of groups, use --groups", domain.ErrReservedTopic)
@@ -231,7 +231,7 @@ func (s *Service) begin(ctx context.Context, req storestatus.RestoreRequest) (j 
 }
 
 // checkRepeated returns nil if a request for the name of an existing topic asks for its running restore.
-func (s *Service) checkRepeated(ctx context.Context, store *objstore.Store, j *job, replication int, req storestatus.RestoreRequest) error {
+func (s *Service) checkRepeated(ctx context.Context, store *objstore.Store, j *job, req storestatus.RestoreRequest) error {
 	why := ""
 	switch from := fmt.Sprintf("from %q as of %s", j.Source, j.PointTime.Format(restorepoint.TimeLayout)); j.State {
 	case storestatus.Complete:
@@ -239,7 +239,7 @@ func (s *Service) checkRepeated(ctx context.Context, store *objstore.Store, j *j
 	case storestatus.Failed:
 		why = ", whose restore has failed"
 	case storestatus.Running:
-		same := j.Source == req.Source && j.Groups == req.Groups && (req.Replication == 0 || int(req.Replication) == replication)
+		same := j.Source == req.Source && j.Groups == req.Groups && (req.Replication == 0 || req.Replication == j.Replication)
 		if same && !req.At.IsZero() && !req.At.Equal(j.PointTime) {
 			p, err := s.selectPoint(ctx, store, req)
 			same = err == nil && p.Number == j.PointNumber
@@ -247,13 +247,13 @@ func (s *Service) checkRepeated(ctx context.Context, store *objstore.Store, j *j
 		if same {
 			return nil
 		}
-		why = fmt.Sprintf(", which another request is restoring %s with %d replica(s)", from, replication)
+		why = ", which a request with other options is restoring " + from
 	}
 	return fmt.Errorf("%w: %q%s; choose another name (--as), or delete it first", domain.ErrTopicExists, req.Topic, why)
 }
 
 func (s *Service) newJob(req storestatus.RestoreRequest, p *restorepoint.Point, t *backup.PointTopic) job {
-	j := job{PointNumber: p.Number, TopicRestore: storestatus.TopicRestore{
+	j := job{PointNumber: p.Number, Replication: t.Topic.Replication, TopicRestore: storestatus.TopicRestore{
 		Topic: req.Topic, Source: req.Source, PointTime: p.Time, Groups: req.Groups,
 		State: storestatus.Running, StartedAt: s.o.Now(), Partitions: t.Topic.Partitions,
 	}}

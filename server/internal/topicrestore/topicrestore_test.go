@@ -9,7 +9,7 @@ import (
 func TestStoredJob(t *testing.T) {
 	const stored = `{"topic":"copy","topic_id":"","source":"t","point_time":"2026-12-29T09:00:00.123Z","groups":true,"state":"failed",` +
 		`"started_at":"2026-12-30T10:00:00Z","ended_at":"2026-12-30T10:01:00Z","partitions":2,"total_offsets":9,"copied_offsets":4,` +
-		`"restored_groups":1,"warnings":["w"],"error":"e","point_number":7}`
+		`"restored_groups":1,"warnings":["w"],"error":"e","point_number":7,"replication_factor":3}`
 	var j job
 	if err := json.Unmarshal([]byte(stored), &j); err != nil || string(j.encode()) != stored {
 		t.Errorf("%s, %v", j.encode(), err)
