@@ -425,6 +425,9 @@ func (f *Fetcher) handleData(ctx context.Context, d *Data, wg runner) error {
 		f.repair(ctx, c, wg, func() error {
 			err := c.followed.TakeState(ctx, epoch, state)
 			if err != nil && !errors.Is(err, partition.ErrStaleLeaderEpoch) {
+				if ctx.Err() == nil {
+					f.warnRepair(c, err)
+				}
 				f.disconnect() // the leader sends the state only once per session
 			}
 			return err
@@ -476,8 +479,7 @@ func (f *Fetcher) repair(ctx context.Context, c *fetchedPartition, wg runner, fn
 		select {
 		case f.sem <- struct{}{}:
 			if err := fn(); err != nil && ctx.Err() == nil {
-				f.logger.Warn("follower repair failed", "topic_id", fmt.Sprintf("%x", c.id.Topic),
-					"partition", c.id.Partition, "leader", f.leader, "error", err)
+				f.warnRepair(c, err)
 				f.sleep(ctx, refusedRetry)
 			}
 			<-f.sem
@@ -488,4 +490,9 @@ func (f *Fetcher) repair(ctx context.Context, c *fetchedPartition, wg runner, fn
 		f.mu.Unlock()
 		f.enqueue(c)
 	})
+}
+
+func (f *Fetcher) warnRepair(c *fetchedPartition, err error) {
+	f.logger.Warn("follower repair failed", "topic_id", fmt.Sprintf("%x", c.id.Topic),
+		"partition", c.id.Partition, "leader", f.leader, "error", err)
 }

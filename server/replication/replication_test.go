@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -326,7 +327,8 @@ func TestFollowerWithoutTheStateSendsNoRequest(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		follower := newTape(2)
 		follower.owed = -1
-		f := NewFetcher(1, nil, func() uint64 { return 5 }, slog.New(slog.DiscardHandler))
+		var log strings.Builder
+		f := NewFetcher(1, nil, func() uint64 { return 5 }, slog.New(slog.NewTextHandler(&log, nil)))
 		f.disconnect = cancel
 		if f.Add(partitionID(0), follower); !dropped {
 			f.Next()
@@ -335,8 +337,8 @@ func TestFollowerWithoutTheStateSendsNoRequest(t *testing.T) {
 		if err := f.handleMessage(ctx, state, Repairs(func(fn func()) { fn() })); err != nil && !dropped {
 			t.Fatal(err)
 		}
-		if ctx.Err() == nil {
-			t.Errorf("dropped %t: the connection stays open", dropped)
+		if ctx.Err() == nil || !dropped && !strings.Contains(log.String(), errDisk.Error()) {
+			t.Errorf("dropped %t: the connection ended with %v, and the log has %q", dropped, ctx.Err(), &log)
 		}
 		cancel()
 		var conn sink
