@@ -90,7 +90,7 @@ func New(o Options) *Service {
 type job struct {
 	storestatus.TopicRestore
 	PointNumber int64 `json:"point_number"`
-	Replication int16 `json:"replication_factor"` // at the start; a reassignment does not change it
+	Replication int16 `json:"replication_factor"` // as requested or in the point; 0 is the default
 }
 
 func (j *job) point() restorepoint.ID {
