@@ -38,7 +38,7 @@ func (s *Service) RestoreTopic(ctx context.Context, req storestatus.RestoreReque
 func (s *Service) TopicRestore(ctx context.Context, topic string) (storestatus.TopicRestore, error) {
 	r, err := s.restores.Describe(topic)
 	if err == nil && r.State == storestatus.Complete {
-		err = s.meta.AwaitApplied(ctx) // so that this node serves the topic
+		err = s.restores.AwaitServed(ctx, topic)
 	}
 	if err != nil || r.State != storestatus.Running {
 		return r, err

@@ -142,6 +142,21 @@ func (s *Service) Describe(name string) (storestatus.TopicRestore, error) {
 	return s.withProgress(j.TopicRestore), nil
 }
 
+// AwaitServed waits until this node serves a topic whose restore it has reported as complete. The image shows
+// a command before it is stored, and the cache of topics learns of it only afterward.
+func (s *Service) AwaitServed(ctx context.Context, name string) error {
+	var index uint64
+	s.o.Meta.View(func(img *meta.Image) {
+		if t, ok := img.Topic(name); ok {
+			index = img.RestoreUnchanged(t.ID).Version
+		}
+	})
+	if err := s.o.Meta.Await(ctx, index); err != nil {
+		return metalog.Translate(err)
+	}
+	return s.o.Meta.AwaitApplied(ctx)
+}
+
 // Incomplete returns the first running or failed restores by name, as Describe does.
 func (s *Service) Incomplete() (list []storestatus.TopicRestore) {
 	s.o.Meta.View(func(img *meta.Image) {
