@@ -44,6 +44,7 @@ const (
 	kindSetEntries
 	kindBeginTopicRestore
 	kindEndTopicRestore
+	kindSetRemoteRanges
 	kindEnd
 )
 
@@ -76,6 +77,7 @@ var commands = [kindEnd]struct {
 	kindSetEntries:          {EntriesVersion, func() Command { return new(SetEntries) }},
 	kindBeginTopicRestore:   {topicRestoreVersion, func() Command { return new(BeginTopicRestore) }},
 	kindEndTopicRestore:     {topicRestoreVersion, func() Command { return new(EndTopicRestore) }},
+	kindSetRemoteRanges:     {remoteVersion, func() Command { return new(SetRemoteRanges) }},
 }
 
 // Encode returns the log entry for a command, in the request's version:

@@ -55,6 +55,7 @@ func everyCommand() []Command {
 			Description:  []byte{1}, While: []EntryAt{{"t", "c", 2}},
 		},
 		&EndTopicRestore{ID: id, Description: []byte{1}, CheckedAt: 2, Partitions: []RestoredPartition{{3, nodes, 4}}},
+		&SetRemoteRanges{Changes: []RemoteChange{{id, 1, 2, 3, []byte{4}}, {id, 2, 0, 0, nil}}},
 	}
 }
 
@@ -179,6 +180,8 @@ func genCommand(t *rapid.T) Command {
 		return &BeginTopicRestore{RestoreTopic: RestoreTopic{
 			Topic: CreateTopic{ID: id, Name: name, Assignments: [][]NodeID{nodes.Draw(t, "replicas")}}, Epochs: []int32{1},
 		}}
+	case kindSetRemoteRanges:
+		return &SetRemoteRanges{Changes: []RemoteChange{{TopicID: id, Partition: int32(small("p")), LeaderEpoch: int32(small("epoch")), Value: []byte{1}}}}
 	case kindEndTopicRestore:
 		return &EndTopicRestore{ID: id, CheckedAt: 1000, Partitions: []RestoredPartition{{ISR: nodes.Draw(t, "isr")}}[:min(small("n"), 1)]}
 	case kindSetClusterInfo:

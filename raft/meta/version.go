@@ -27,6 +27,9 @@ const EntriesVersion = 6
 // topicRestoreVersion is the first command version that has BeginTopicRestore and EndTopicRestore.
 const topicRestoreVersion = 7
 
+// remoteVersion is the first command version that has SetRemoteRanges.
+const remoteVersion = 7
+
 // The space and key of the entry that stores the cluster's agreed command version.
 const (
 	// VersionSpace is internal to the cluster and must not be included in backups.

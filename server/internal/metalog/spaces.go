@@ -53,7 +53,7 @@ func OfThisCluster(space string) bool {
 	return space == RestoreSpace || space == meta.VersionSpace || space == meta.FullSpace || space == meta.DownSpace ||
 		space == ListenersSpace || space == meta.RackSpace || space == SpreadSpace || space == auth.PolicySpace ||
 		space == CompactedSpace || space == QueueGuardSpace || space == WaitingSpace || space == ObjectStoreSpace ||
-		space == meta.TopicRestoreSpace || space == meta.EpochSpace
+		space == meta.TopicRestoreSpace || space == meta.EpochSpace || space == meta.RemoteSpace
 }
 
 // RestoreInProgress reports whether this node knows of a restore in progress.
