@@ -18,7 +18,39 @@ func (l *Log) ReadWithAborted(from, limit int64, maxBytes int) ([]byte, []Aborte
 	if err != nil || len(f) == 0 {
 		return b, nil, err
 	}
-	var list []AbortedTransaction
+	list, err := f.list(b)
+	if err != nil {
+		return nil, nil, l.wrap("read", err)
+	}
+	return b, list, nil
+}
+
+// ListAborted selects and orders the transactions that ReadWithAborted would return with these batches.
+func ListAborted(batches []byte, aborted []AbortedTransaction) ([]AbortedTransaction, error) {
+	if len(aborted) == 0 {
+		return nil, nil
+	}
+	return indexOf(aborted).list(batches)
+}
+
+// HideAborted returns the batches as ReadCommitted would.
+func HideAborted(batches []byte, aborted []AbortedTransaction) ([]byte, error) {
+	if len(aborted) == 0 {
+		return batches, nil
+	}
+	return indexOf(aborted).hide(batches)
+}
+
+// indexOf needs each producer's transactions in offset order.
+func indexOf(aborted []AbortedTransaction) abortIndex {
+	list := make([]abortedTxn, len(aborted))
+	for i, a := range aborted {
+		list[i] = abortedTxn{producer: a.ProducerID, first: a.FirstOffset, marker: a.MarkerOffset}
+	}
+	return newAbortIndex(list)
+}
+
+func (f abortIndex) list(b []byte) (list []AbortedTransaction, err error) {
 	listed := map[int64]bool{} // marker offsets of the transactions that are already in list
 	err = eachBatch(b, func(h *record.Header, batch []byte) {
 		a, ok := f.lookup(h)
@@ -30,10 +62,7 @@ func (l *Log) ReadWithAborted(from, limit int64, maxBytes int) ([]byte, []Aborte
 			list = append(list, AbortedTransaction{ProducerID: a.producer, FirstOffset: a.first, MarkerOffset: a.marker})
 		}
 	})
-	if err != nil {
-		return nil, nil, l.wrap("read", err)
-	}
-	return b, list, nil
+	return list, err
 }
 
 // ReadCommitted is Read for readers that know nothing of transactions. limit must not exceed the last
@@ -44,8 +73,13 @@ func (l *Log) ReadCommitted(from, limit int64, maxBytes int) ([]byte, error) {
 	if err != nil || len(f) == 0 {
 		return b, err
 	}
+	b, err = f.hide(b)
+	return b, l.wrap("read", err)
+}
+
+func (f abortIndex) hide(b []byte) ([]byte, error) {
 	out := make([]byte, 0, len(b))
-	err = eachBatch(b, func(h *record.Header, batch []byte) {
+	err := eachBatch(b, func(h *record.Header, batch []byte) {
 		if f.aborted(h) {
 			out = record.AppendHole(out, h.BaseOffset, h.NextOffset(), h.LeaderEpoch)
 		} else if _, marker := abortedBy(h, batch); marker {
@@ -55,7 +89,7 @@ func (l *Log) ReadCommitted(from, limit int64, maxBytes int) ([]byte, error) {
 		}
 	})
 	if err != nil {
-		return nil, l.wrap("read", err)
+		return nil, err
 	}
 	return out, nil
 }

@@ -32,6 +32,25 @@ func (l *Log) Expiries(until int64) (list []Expiry) {
 	return list
 }
 
+// LateArrival returns the time, in Unix milliseconds, before which retention does not begin to count for the offsets
+// [from, to), whatever their timestamps are. It is 0 unless they were restored, or arrived past their retention.
+func (l *Log) LateArrival(from, to int64) int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	at := l.cfg.RestoredAt
+	for _, seg := range l.segs {
+		if seg.End.Next > from && seg.Base < to {
+			at = max(at, seg.Late)
+		}
+	}
+	for _, b := range l.tail.batches()[l.tail.from(from):] {
+		if b.base < to {
+			at = max(at, b.late)
+		}
+	}
+	return at
+}
+
 // Rewrites counts the segments that compaction has replaced since the log was opened.
 func (l *Log) Rewrites() uint64 {
 	l.mu.Lock()

@@ -14,6 +14,9 @@ import (
 //
 // A record is late if it arrives already past its retention, as a mirrored record may. A late record ages
 // from its arrival instead of its timestamp, so that an acknowledged write does not vanish a minute later.
+//
+// Local retention removes segments that are in tiered storage. It keeps the one with the last committed record,
+// so that a leader can compare the epoch of every in-sync follower's last batch with its own.
 
 // retainAll applies retention, and seals segments by age.
 func (s *Store) retainAll(ctx context.Context, now int64) error {
@@ -84,15 +87,26 @@ func (l *Log) retainTo(now int64) (to int64, more bool) {
 		cutoff = now - l.cfg.Retention.Milliseconds()
 	}
 	size, hw := l.size(), l.hw.Load()
+	evictable := func(next, newest, rest int64) bool {
+		return next <= l.cfg.Uploaded && next < hw &&
+			(l.cfg.LocalRetention > 0 && newest < now-l.cfg.LocalRetention.Milliseconds() || l.cfg.LocalRetentionBytes > 0 && rest >= l.cfg.LocalRetentionBytes)
+	}
+	// Deleting a record that was not uploaded also ends the uploaded ones before it.
+	expired := func(next, newest int64) bool {
+		return newest < cutoff && (next <= l.cfg.Uploaded || l.cfg.Uploaded == 0 || l.cfg.UploadedTime < cutoff)
+	}
 	for i, seg := range l.segs {
 		if seg.End.Next > hw || seg.Blank() {
 			return to, false
 		}
 		last := i == len(l.segs)-1
-		old := max(newestTime(seg), seg.Late) < cutoff
+		old := expired(seg.End.Next, max(newestTime(seg), seg.Late))
 		big := l.cfg.RetentionBytes > 0 && size-seg.End.Pos >= l.cfg.RetentionBytes && !last
-		if !old && !big {
-			return to, false
+		// A segment is not newer than its successor, whatever its timestamps say.
+		evicted := !last && evictable(seg.End.Next, min(newestTime(seg), l.segs[i+1].Created), size-seg.End.Pos)
+		if !old && !big && !evicted {
+			// The batches in memory may fill the last segment.
+			return to, last && seg.End.Pos+l.pending > l.cfg.segmentBytes() && evictable(seg.End.Next, newestTime(seg), size-seg.End.Pos)
 		}
 		if seg.Known != seg.End {
 			return to, true
@@ -101,7 +115,8 @@ func (l *Log) retainTo(now int64) (to int64, more bool) {
 		to = seg.End.Next
 	}
 	if q := l.tail.batches()[l.tail.from(l.written()):]; len(q) > 0 && q[0].next <= hw { // batches not in a segment yet
-		more = q[0].maxTs < cutoff || l.cfg.RetentionBytes > 0 && size > l.cfg.RetentionBytes
+		more = expired(q[0].next, q[0].maxTs) || l.cfg.RetentionBytes > 0 && size > l.cfg.RetentionBytes ||
+			size > l.cfg.segmentBytes() && evictable(q[0].next, q[0].maxTs, size)
 	}
 	return to, more
 }

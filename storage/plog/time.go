@@ -78,6 +78,18 @@ func (l *Log) findTimeFrom(from, ts, limit int64) (m TimeMatch, ok bool, err err
 	}
 }
 
+// FindTimeIn is FindTime for the records of some batches at or after the offset from. If none matches, next is
+// the offset after the batches.
+func FindTimeIn(batches []byte, from, ts int64) (m TimeMatch, ok bool, next int64, err error) {
+	malformed := eachBatch(batches, func(h *record.Header, batch []byte) {
+		if next = h.NextOffset(); !ok && err == nil && h.MaxTimestamp >= ts {
+			m.Offset, m.Timestamp, ok, err = firstAt(batch, ts, from)
+			m.Plain = ok && !h.Control() && !h.Transactional()
+		}
+	})
+	return m, ok, next, errors.Join(err, malformed)
+}
+
 // segmentForTime returns a copy of the metadata of the first segment that ends after from and has a timestamp
 // at or after ts. The caller holds l.mu.
 func (l *Log) segmentForTime(from, ts int64) (segment.Segment, bool) {
