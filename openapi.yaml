@@ -5015,6 +5015,10 @@ components:
             The number of offsets from the log start offset to the high watermark. Includes transaction markers and
             records that compaction has removed.
         bytes: {type: integer, format: int64, description: The size of the leaders' logs. Followers are not counted.}
+        remote_bytes:
+          type: integer
+          format: int64
+          description: The size of the records in tiered storage, including those that are also on the disks. Absent if there are none.
         unavailable_partitions:
           type: integer
           format: int32
@@ -5098,6 +5102,17 @@ components:
         high_watermark: {$ref: '#/components/schemas/Offset'}
         last_stable_offset: {$ref: '#/components/schemas/Offset'}
         bytes: {type: integer, format: int64, description: 'The partition''s size on this node''s disk, in bytes.'}
+        local_start_offset:
+          type: integer
+          format: int64
+          description: >-
+            The first offset on the leader's disk. Earlier records are read from the object store. This field and the
+            next two are present only for a tiered topic.
+        remote_end_offset: {type: integer, format: int64, description: The first offset that is not in tiered storage yet.}
+        remote_bytes:
+          type: integer
+          format: int64
+          description: The size of the records in tiered storage, including those that are also on the disks.
     PartitionList:
       type: object
       required: [partitions]

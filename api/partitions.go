@@ -100,5 +100,8 @@ func partitionJSON(info server.PartitionInfo) gen.Partition {
 		out.LogStartOffset, out.HighWatermark, out.LastStableOffset = &o.LogStart, &o.HighWatermark, &o.LastStable
 		out.Bytes = &info.Bytes
 	}
+	if info.Tiered {
+		out.LocalStartOffset, out.RemoteEndOffset, out.RemoteBytes = &info.LocalStart, &info.RemoteEnd, &info.RemoteBytes
+	}
 	return out
 }

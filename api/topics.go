@@ -269,6 +269,9 @@ func (s *Server) addStats(ctx context.Context, topics []server.Topic, out []gen.
 	}
 	for i, stats := range s.ext.stats.TopicStats(ctx, topics) {
 		out[i].Stats = &gen.TopicStats{Records: stats.Records, Bytes: stats.Bytes, UnavailablePartitions: stats.Unavailable}
+		if stats.RemoteBytes > 0 {
+			out[i].Stats.RemoteBytes = &stats.RemoteBytes
+		}
 	}
 }
 

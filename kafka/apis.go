@@ -100,7 +100,7 @@ func recordAPIs() []api {
 		{
 			key: 2, name: "ListOffsets", min: 1, max: 11, handle: plain((*Listener).listOffsets),
 			permissions: permissions{auth.Topic: auth.Describe},
-			note:        "There is no tiered storage: timestamp -4 returns the log start offset, and -5 and -6 return no offset.",
+			note:        "Timestamps -5 and -6 return no offset unless the partition has records in tiered storage.",
 		},
 		{key: 22, name: "InitProducerId", min: 0, max: 5, handle: closing((*Listener).initProducerID),
 			permissions: permissions{auth.Cluster: auth.IdempotentWrite, auth.TransactionalID: auth.Write},

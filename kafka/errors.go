@@ -93,6 +93,8 @@ var sentinels = [...]mapping{
 	{raft.ErrOutcomeUnknown, codeRequestTimedOut},
 	{plog.ErrFailed, codeStorageError},
 	{plog.ErrCorrupt, codeStorageError},
+	{server.ErrObjectDamaged, codeStorageError},
+	{server.ErrObjectStoreUnavailable, codeStorageError},
 
 	{server.ErrUnknownTopic, codeUnknownTopic},
 	{server.ErrUnknownPartition, codeUnknownTopic},

@@ -14,6 +14,7 @@ import (
 type extensions struct {
 	configs    configChecker    // if nil, validate-only requests do not check that older nodes can read a config
 	rejections rejectionTracker // if nil, a producer's later batches can overtake a rejected one
+	tiers      tierLocator      // if nil, ListOffsets reports that no record is in tiered storage
 	scram      SCRAMAlterer     // if nil, a user's SCRAM credentials are changed one by one, not atomically
 	denials    auth.Auditor     // if nil, denials are not recorded
 	changes    changeAuditor    // if nil, changes of queues are not recorded
@@ -28,6 +29,10 @@ type rejectionTracker interface {
 	NoteRejected(topic string, id server.TopicID, p int32, h *record.Header, cause error)
 }
 
+type tierLocator interface {
+	RemoteOffsets(topic string, p int32) (localStart, remoteEnd int64, err error)
+}
+
 type changeAuditor interface {
 	RecordChange(who *auth.Identity, detail string, outcomeUnknown bool)
 }
@@ -37,6 +42,7 @@ type accountSource interface{ Accounts() *auth.Accounts }
 func extensionsOf(o *Options) (e extensions) {
 	e.configs, _ = o.Broker.(configChecker)
 	e.rejections, _ = o.Logs.(rejectionTracker)
+	e.tiers, _ = o.Logs.(tierLocator)
 	e.scram, _ = o.Security.(SCRAMAlterer)
 	e.denials, _ = o.Security.(auth.Auditor)
 	e.changes, _ = o.Security.(changeAuditor)

@@ -13,6 +13,7 @@ import (
 var (
 	_ configChecker    = (*server.Broker)(nil)
 	_ rejectionTracker = (*server.LedLogs)(nil)
+	_ tierLocator      = (*server.LedLogs)(nil)
 	_ auth.Auditor     = (*security.Service)(nil)
 	_ changeAuditor    = (*security.Service)(nil)
 	_ accountSource    = (*security.Service)(nil)

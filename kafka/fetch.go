@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -61,11 +62,14 @@ type fetchResult struct {
 	// the leader and preferred is a follower.
 	preferred  server.NodeID
 	redirected bool
+	// remote is set if the records are being downloaded from the object store, or that has failed.
+	remote bool
 }
 
-// immediate reports whether the result must be sent without waiting for records.
+// immediate reports whether the result must be sent without waiting for records. A failure of the object
+// store is not, because clients would retry it without a pause.
 func (r *fetchResult) immediate() bool {
-	return r.code != codeNone || r.diverging != nil || r.redirected
+	return r.code != codeNone && !r.remote || r.diverging != nil || r.redirected
 }
 
 // size returns the total size of the batches in bytes.
@@ -253,7 +257,7 @@ func (f *fetch) countAvailable() {
 		if f.isolation == partition.ReadCommitted {
 			end = min(end, r.offsets.LastStable)
 		}
-		if c.next < end {
+		if c.next < end && !r.remote {
 			c.bytes = max(c.bytes, int(p.maxBytes))
 		}
 	}
@@ -402,7 +406,7 @@ func (f *fetch) read(ctx context.Context, p *fetchPart, r *fetchResult, left int
 		return
 	}
 	if err != nil {
-		*r = fetchResult{code: codeOf(err)}
+		*r = fetchResult{code: codeOf(err), remote: errors.Is(err, server.ErrObjectStoreUnavailable) || errors.Is(err, server.ErrObjectDamaged)}
 	}
 	if r.code != codeNone {
 		r.leader = f.k.leaderFor(name, p.index, r.code)
@@ -430,10 +434,10 @@ type readFunc func(context.Context, server.ReadRequest) (server.ReadResult, erro
 // readRecords reads the batches of partition p into r. left is the number of bytes that still fit in the response.
 func (f *fetch) readRecords(ctx context.Context, read readFunc, topic string, p *fetchPart, r *fetchResult, left int) error {
 	found, err := f.readBatches(ctx, read, p, server.ReadRequest{
-		Topic: topic, Partition: p.index, Offset: p.offset, Isolation: f.isolation, ListAborted: true,
+		Topic: topic, Partition: p.index, Offset: p.offset, Isolation: f.isolation, ListAborted: true, NonBlocking: true,
 		MaxBytes: min(left, int(max(p.maxBytes, 1))), Stream: f.k.tracer == nil, // tracing needs the records in memory
 	})
-	r.offsets, r.batches, r.stream, r.aborted = found.Offsets, found.Batches, found.Stream, found.Aborted
+	r.offsets, r.batches, r.stream, r.aborted, r.remote = found.Offsets, found.Batches, found.Stream, found.Aborted, found.Downloading
 	return err
 }
 

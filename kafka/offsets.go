@@ -14,9 +14,9 @@ const (
 	timeLatest        int64 = -1
 	timeEarliest      int64 = -2
 	timeMax           int64 = -3 // the record with the largest timestamp
-	timeEarliestLocal int64 = -4 // the first offset on local disk; here the same as timeEarliest
-	timeLatestTiered  int64 = -5
-	timePendingUpload int64 = -6
+	timeEarliestLocal int64 = -4 // the first offset on the leader's disk
+	timeLatestTiered  int64 = -5 // the last offset in tiered storage
+	timePendingUpload int64 = -6 // the offset after that
 )
 
 // specialSince[-ts] is the first version of ListOffsets that supports the special timestamp ts.
@@ -120,12 +120,15 @@ func (k *Listener) seek(topic string, want *kmsg.ListOffsetsRequestTopicPartitio
 			end = offsets.LastStable
 		}
 		return position{offset: end, timestamp: -1, epoch: offsets.LeaderEpoch}, nil
-	case timeEarliest, timeEarliestLocal:
+	case timeEarliest:
 		at.offset = offsets.LogStart
 		at.epoch, err = k.logs.EpochAt(topic, p, at.offset)
 		return at, err
-	case timeLatestTiered, timePendingUpload:
-		return at, nil
+	case timeEarliestLocal, timeLatestTiered, timePendingUpload:
+		if at.offset, err = k.tieredOffset(topic, want, offsets.LogStart); err == nil && at.offset >= 0 {
+			at.epoch, err = k.logs.EpochAt(topic, p, at.offset)
+		}
+		return at, err
 	case timeMax:
 		at.offset, at.timestamp, ok, err = k.logs.MaxTimestamp(topic, p)
 	default:
@@ -136,6 +139,21 @@ func (k *Listener) seek(topic string, want *kmsg.ListOffsetsRequestTopicPartitio
 	}
 	at.epoch, err = k.logs.EpochAt(topic, p, at.offset)
 	return at, err
+}
+
+// tieredOffset serves the timestamps of KIP-405, KIP-1005 and KIP-1023. It returns -1 if there is no such offset.
+func (k *Listener) tieredOffset(topic string, want *kmsg.ListOffsetsRequestTopicPartition, logStart int64) (_ int64, err error) {
+	localStart, remoteEnd := logStart, partition.NoOffset
+	if k.ext.tiers != nil {
+		localStart, remoteEnd, err = k.ext.tiers.RemoteOffsets(topic, want.Partition)
+	}
+	switch {
+	case want.Timestamp == timeEarliestLocal:
+		return localStart, err
+	case want.Timestamp == timeLatestTiered && remoteEnd > 0:
+		return remoteEnd - 1, err
+	}
+	return remoteEnd, err
 }
 
 // offsetForLeaderEpoch handles OffsetForLeaderEpoch (KIP-320).

@@ -56,6 +56,7 @@ type Broker struct {
 	drained  context.Context // canceled by Drain
 	drain    context.CancelFunc
 	draining <-chan struct{}
+	canceled context.Context // for reads that must not wait
 }
 
 // counters are the metrics of the append path, resolved once.
@@ -67,6 +68,8 @@ type counters struct {
 func New(o Options) *Broker {
 	ctx, cancel := context.WithCancel(context.Background())
 	drained, drain := context.WithCancel(context.Background())
+	canceled, stop := context.WithCancel(context.Background())
+	stop()
 	if o.OrphanAge <= 0 {
 		o.OrphanAge = 16 * time.Minute
 	}
@@ -80,7 +83,7 @@ func New(o Options) *Broker {
 			records: m.Records.WithLabelValues("record"), recordBytes: m.Bytes.WithLabelValues("record"),
 			batchRecords: m.Records.WithLabelValues("batch"), batchBytes: m.Bytes.WithLabelValues("batch"),
 		},
-		drained: drained, drain: drain, draining: drained.Done(),
+		drained: drained, drain: drain, draining: drained.Done(), canceled: canceled,
 	}
 	b.local = &Local{b: b}
 	b.meta = metalog.New(&b.o)

@@ -63,7 +63,10 @@ func (b *Broker) fetch(ctx context.Context, e *hosted.TopicEntry, part *hosted.P
 			return res, nil
 		}
 	}
-	res.Batches, res.Aborted, res.Offsets, err = rep.ReadWithAbortedContext(ctx, req.Offset, req.MaxBytes)
+	res.Batches, res.Aborted, res.Offsets, err = rep.ReadWithAbortedContext(b.downloadContext(ctx, &req), req.Offset, req.MaxBytes)
+	if res.Downloading = isDownloading(&req, err); res.Downloading {
+		return res, nil
+	}
 	if err = b.confirmRejection(ctx, e, rep, err); err != nil {
 		return ReadResult{}, b.wrapError("read", e, req.Partition, err)
 	}
@@ -142,6 +145,20 @@ func (l *LedLogs) EpochAt(topic string, p int32, offset int64) (int32, error) {
 		return -1, l.b.replicas.Explain(e, p, fmt.Errorf("epoch of %d in %s/%d: %w", offset, topic, p, err))
 	}
 	return epoch, nil
+}
+
+// RemoteOffsets returns the first offset on this node's disk, and the offset after the last one in tiered storage,
+// or -1 if that has none.
+func (l *LedLogs) RemoteOffsets(topic string, p int32) (localStart, remoteEnd int64, err error) {
+	_, rep, err := l.b.open(topic, p)
+	if err != nil {
+		return 0, 0, err
+	}
+	remote, localStart := rep.Remote()
+	if remote.Empty() {
+		return localStart, partition.NoOffset, nil
+	}
+	return localStart, remote.End(), nil
 }
 
 // MaxTimestamp finds the first record with the largest timestamp (Unix milliseconds) below the
@@ -224,11 +241,11 @@ func (l *LedLogs) ActiveProducers(topic string, p int32) ([]partition.ActiveProd
 
 // Expiries returns what retention.ms may delete from a partition up to a time in Unix milliseconds.
 func (l *LedLogs) Expiries(topic string, p int32, until int64) ([]plog.Expiry, error) {
-	_, rep, err := l.b.open(topic, p)
+	e, rep, err := l.b.open(topic, p)
 	if err != nil {
 		return nil, err
 	}
-	return rep.Expiries(until), nil
+	return l.b.replicas.Expiries(e, rep, until), nil
 }
 
 // Rewrites returns a number that changes whenever compaction may have removed records of a partition.

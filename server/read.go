@@ -9,6 +9,7 @@ import (
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/hosted"
+	"github.com/chroniklog/chronik/server/internal/remotelog"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/telemetry"
@@ -26,7 +27,7 @@ func (b *Broker) Read(ctx context.Context, req ReadRequest) (ReadResult, error) 
 	if err != nil {
 		return ReadResult{}, err
 	}
-	req.MaxBytes, req.Stream = min(max(req.MaxBytes, 1), domain.MaxReadBytes), false
+	req.MaxBytes, req.Stream, req.NonBlocking = min(max(req.MaxBytes, 1), domain.MaxReadBytes), false, false
 	var res ReadResult
 	err = b.retryOnFailover(ctx, func() error {
 		leader, err := b.remoteLeader(part)
@@ -126,12 +127,27 @@ func (b *Broker) readOnce(ctx context.Context, e *hosted.TopicEntry, rep *replic
 			return ReadResult{TopicID: e.Topic.ID, Stream: s, Offsets: offsets}, nil
 		}
 	}
-	batches, offsets, err := rep.ReadContext(ctx, req.Offset, req.MaxBytes, req.Isolation)
+	batches, offsets, err := rep.ReadContext(b.downloadContext(ctx, &req), req.Offset, req.MaxBytes, req.Isolation)
+	if isDownloading(&req, err) {
+		return ReadResult{TopicID: e.Topic.ID, Offsets: offsets, Downloading: true}, nil
+	}
 	if err = b.confirmRejection(ctx, e, rep, err); err != nil {
 		return ReadResult{}, b.wrapError("read", e, req.Partition, err)
 	}
 	b.o.Metrics.Read.Add(float64(len(batches)))
 	return ReadResult{TopicID: e.Topic.ID, Batches: batches, Offsets: offsets}, nil
+}
+
+// downloadContext limits a replica's wait for the object store.
+func (b *Broker) downloadContext(ctx context.Context, req *ReadRequest) context.Context {
+	if req.NonBlocking {
+		return b.canceled
+	}
+	return ctx
+}
+
+func isDownloading(req *ReadRequest, err error) bool {
+	return req.NonBlocking && errors.Is(err, remotelog.ErrDownloading)
 }
 
 // Offsets returns a partition's offsets. A leader that does not know yet where

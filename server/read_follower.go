@@ -36,6 +36,8 @@ func (l *LedLogs) ReadReplica(ctx context.Context, req ReadRequest) (ReadResult,
 		return res, nil
 	case errors.Is(err, partition.ErrNotLeader):
 		return ReadResult{}, b.replicas.Explain(e, req.Partition, err)
+	case errors.Is(err, ErrObjectStoreUnavailable): // a read through the leader would block
+		return ReadResult{}, err
 	}
 	// This replica has deleted the offset or cannot read it. The leader may still have it, and
 	// would only send the client back here.
@@ -71,6 +73,8 @@ func (b *Broker) readNearest(ctx context.Context, leader *forward.Client, e *hos
 		if err == nil && res.Offsets.LeaderEpoch == offsets.LeaderEpoch && res.Offsets.HighWatermark >= offsets.HighWatermark {
 			res.Offsets.LogStart = offsets.LogStart
 			return res, nil
+		} else if errors.Is(err, ErrObjectStoreUnavailable) && b.o.HasObjectStore { // the leader would wait for it again
+			return ReadResult{}, err
 		}
 	}
 	return b.readRemote(ctx, leader, e, req)
@@ -92,10 +96,12 @@ func caughtUp(rep *replica.Replica, known *partition.Offsets) (partition.Offsets
 }
 
 func (b *Broker) readFollower(ctx context.Context, e *hosted.TopicEntry, rep *replica.Replica, req ReadRequest) (ReadResult, error) {
-	res, err := rep.ReadAsFollowerContext(ctx, replica.FollowerRead{
+	res, err := rep.ReadAsFollowerContext(b.downloadContext(ctx, &req), replica.FollowerRead{
 		From: req.Offset, MaxBytes: req.MaxBytes, Isolation: req.Isolation, Stream: req.Stream, ListAborted: req.ListAborted,
 	})
-	if err != nil {
+	if isDownloading(&req, err) {
+		return ReadResult{TopicID: e.Topic.ID, Offsets: res.Offsets, Downloading: true}, nil
+	} else if err != nil {
 		return ReadResult{}, err
 	}
 	size := float64(len(res.Batches))

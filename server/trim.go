@@ -10,6 +10,7 @@ import (
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/hosted"
+	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/plog"
 )
@@ -34,7 +35,9 @@ func (l *Local) Trim(ctx context.Context, id plog.ID, before int64) (logStart in
 	}
 	end := l.startSpan(ctx, telemetry.ServedTrim, e, p)
 	rep, err := l.b.replicas.Open(e, p)
+	var epoch int32
 	if err == nil {
+		epoch = rep.Offsets().LeaderEpoch
 		logStart, err = rep.Trim(ctx, before)
 		if err != nil && !LeaderMoved(err) && !dependsOnLogState(err) { // only these are rejected before anything is deleted
 			err = fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
@@ -43,6 +46,15 @@ func (l *Local) Trim(ctx context.Context, id plog.ID, before int64) (logStart in
 	}
 	if err == nil {
 		err = l.b.wrapError("trim the other replicas of", e, p.Number, l.b.trimFollowers(ctx, e, p, logStart))
+	}
+	if err == nil {
+		if before == partition.NoOffset {
+			before = logStart
+		}
+		if err = l.b.replicas.TrimRemote(ctx, e, p, epoch, before); err != nil {
+			err = fmt.Errorf("trim %s/%d in tiered storage: %w: %v", e.Topic.Name, p.Number, ErrOutcomeUnknown, err)
+		}
+		logStart = min(logStart, rep.Offsets().LogStart)
 	}
 	end(err)
 	return logStart, err

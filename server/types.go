@@ -147,6 +147,7 @@ type (
 // The errors of requests that need the object store.
 var (
 	ErrNoObjectStore          = storestatus.ErrNotConfigured // the node has no --object-store
+	ErrObjectDamaged          = storestatus.ErrDamaged       // it lacks records of a tiered topic; also matches plog.ErrCorrupt
 	ErrObjectStoreUnavailable = storestatus.ErrUnavailable   // it could not be read or written
 	ErrUnknownRestorePoint    = storestatus.ErrUnknownPoint  // no point matches the request
 	ErrUnusableRestorePoint   = storestatus.ErrUnusablePoint // the point is damaged or stale

@@ -2477,11 +2477,20 @@ type Partition struct {
 	LastStableOffset *Offset `json:"last_stable_offset,omitempty"`
 
 	// Leader The leader's node ID, or 0 if there is no leader.
-	Leader         int32   `json:"leader"`
-	LeaderEpoch    int32   `json:"leader_epoch"`
-	LogStartOffset *Offset `json:"log_start_offset,omitempty"`
-	Partition      int32   `json:"partition"`
-	PartitionEpoch *int32  `json:"partition_epoch,omitempty"`
+	Leader      int32 `json:"leader"`
+	LeaderEpoch int32 `json:"leader_epoch"`
+
+	// LocalStartOffset The first offset on the leader's disk. Earlier records are read from the object store. This field and the next two are present only for a tiered topic.
+	LocalStartOffset *int64  `json:"local_start_offset,omitempty"`
+	LogStartOffset   *Offset `json:"log_start_offset,omitempty"`
+	Partition        int32   `json:"partition"`
+	PartitionEpoch   *int32  `json:"partition_epoch,omitempty"`
+
+	// RemoteBytes The size of the records in tiered storage, including those that are also on the disks.
+	RemoteBytes *int64 `json:"remote_bytes,omitempty"`
+
+	// RemoteEndOffset The first offset that is not in tiered storage yet.
+	RemoteEndOffset *int64 `json:"remote_end_offset,omitempty"`
 
 	// Replicas The IDs of the nodes that hold a replica. The first is the preferred leader.
 	Replicas []int32 `json:"replicas"`
@@ -3658,6 +3667,9 @@ type TopicStats struct {
 
 	// Records The number of offsets from the log start offset to the high watermark. Includes transaction markers and records that compaction has removed.
 	Records int64 `json:"records"`
+
+	// RemoteBytes The size of the records in tiered storage, including those that are also on the disks. Absent if there are none.
+	RemoteBytes *int64 `json:"remote_bytes,omitempty"`
 
 	// UnavailablePartitions The number of partitions that are missing from the sums because they have no leader, or the leader did not respond within one second or runs an older release.
 	UnavailablePartitions int32 `json:"unavailable_partitions"`

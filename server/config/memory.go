@@ -5,7 +5,7 @@ import "math"
 // What a node holds in memory by its own choice is given these shares of the
 // memory that it may use, up to what is enough for any machine. In-flight
 // bytes count four times: HTTP's bodies, Kafka's requests, what those decode
-// into, and answers. With everything full and an object store that is three quarters; the rest
+// into, and answers. With everything full and an object store that is 13/16; the rest
 // is the metadata store's, connections' and the collector's.
 const (
 	inFlightShare = 16
@@ -13,12 +13,14 @@ const (
 	unwrittenPart = 8
 	keysShare     = 16
 	objectShare   = 32
+	remoteShare   = 16
 
 	mostInFlight  = 256 << 20
 	mostTail      = 128 << 20
 	mostUnwritten = 256 << 20
 	mostKeys      = 64 << 20
 	mostObject    = 64 << 20
+	mostRemote    = 256 << 20
 
 	leastSize = 1 << 20 // what Validate asks of each
 )
@@ -41,5 +43,6 @@ func (c Config) Fit(memory int64) Config {
 	fit(&c.MaxUnwrittenBytes, unwrittenPart, batch, max(mostUnwritten, batch))
 	fit(&c.CompactionBytes, keysShare, leastSize, mostKeys)
 	fit(&c.ObjectStoreObjectBytes, objectShare, leastSize, mostObject)
+	fit(&c.ObjectStoreReadBytes, remoteShare, leastSize, mostRemote)
 	return c
 }

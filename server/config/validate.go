@@ -269,6 +269,7 @@ func (c *Config) validateObjectStore() error {
 	faults := []error{
 		between("object-store-upload-interval", c.ObjectStoreUploadInterval, 100*time.Millisecond, day),
 		orOpen("object-store-object-bytes", c.ObjectStoreObjectBytes, 1<<10, 1<<30),
+		orOpen("object-store-read-bytes", c.ObjectStoreReadBytes, 1<<20, 1<<40),
 		orOpen("object-store-bandwidth", c.ObjectStoreBandwidth, 64<<10, 1<<40),
 		between("restore-point-retention", c.RestorePointRetention, 100*time.Millisecond, 3660*day),
 	}

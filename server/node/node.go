@@ -248,7 +248,7 @@ func (n *Node) open(ctx context.Context) error {
 		Replication: n.cfg.DefaultReplicationFactor, MinInsync: n.cfg.MinInsyncReplicas,
 		MaxPartitions: n.cfg.MaxPartitions, MaxBatchRecords: n.cfg.MaxBatchRecords,
 		MaxDecompressed: maxDecompressed, Mutation: n.o.Mutation, Audited: n.secured != nil,
-		OrphanAge: n.cfg.TransactionMaxTimeout + time.Minute, Tuning: n.o.Tuning.Broker,
+		OrphanAge: n.cfg.TransactionMaxTimeout + time.Minute, Tuning: n.o.Tuning.Broker, HasObjectStore: n.objects.store != nil,
 	})
 	stored := make(chan error, 1)
 	go func() {

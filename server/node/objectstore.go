@@ -40,7 +40,7 @@ func (n *Node) openContinuousBackup() {
 		ObjectBytes: int64(n.cfg.ObjectStoreObjectBytes), Bandwidth: int64(n.cfg.ObjectStoreBandwidth),
 		UploadInterval: n.cfg.ObjectStoreUploadInterval, PointInterval: n.cfg.RestorePointInterval, Retention: n.cfg.RestorePointRetention,
 		StaleAfter: n.o.Tuning.StaleAfter, SweepIgnoresChains: n.o.Tuning.SweepIgnoresChains, RestoreSkipsPartitions: n.o.Tuning.RestoreSkipsPartitions,
-		Groups: n.groupFront(), Queues: n.queues.List, RestoreBytes: int64(n.cfg.MaxInFlightBytes),
+		Groups: n.groupFront(), Queues: n.queues.List, RestoreBytes: int64(n.cfg.MaxInFlightBytes), ReadBytes: int64(n.cfg.ObjectStoreReadBytes),
 	})
 }
 

@@ -57,6 +57,7 @@ type ledPartition struct {
 	logStart    int64 // as last seen
 	end         int64 // of the readable log, as last seen
 	cache       batchCache
+	background  bool  // see examineInBackground
 	examineErr  error // why the log could not be examined; returned until examineNext
 	examineNext int64
 	forgetNext  int64

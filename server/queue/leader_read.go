@@ -30,10 +30,15 @@ const (
 	probeLookahead = 10_000
 	// readRetry is the pause after a record could not be read.
 	readRetry = time.Second
+	// downloadWait limits how long a read of tiered storage delays the partition's other requests.
+	downloadWait = 2 * time.Second
 )
 
 // errNotReadable means that an offset is at or after the readable end of its log.
 var errNotReadable = fmt.Errorf("%w: the offset is not readable yet", partition.ErrOffsetNotAvailable)
+
+// errDownloading ends a background examination, which continues at the next sweep.
+var errDownloading = errors.New("the records are being downloaded")
 
 func (p *ledPartition) offsets() (partition.Offsets, error) {
 	offsets, err := p.l.logs.Offsets(p.topic, p.id.Index)
@@ -111,7 +116,16 @@ func (p *ledPartition) read(req server.ReadRequest) (server.ReadResult, error) {
 	if req.Isolation = partition.ReadCommitted; p.queue.Settings.ReadUncommitted {
 		req.Isolation = partition.ReadUncommitted
 	}
+	req.NonBlocking = true
 	res, err := p.l.logs.Read(p.ctx, req)
+	if res.Downloading && p.background {
+		return res, errDownloading
+	} else if res.Downloading {
+		ctx, cancel := context.WithTimeout(p.ctx, downloadWait)
+		defer cancel()
+		req.NonBlocking = false
+		res, err = p.l.logs.Read(ctx, req)
+	}
 	if trimmed, ok := errors.AsType[*server.OffsetTrimmedError](err); ok {
 		p.state.Trim(trimmed.LogStart)
 	}
@@ -143,6 +157,9 @@ func (p *ledPartition) examine(x *examination) error {
 		if err == nil || errors.Is(err, server.ErrOffsetTrimmed) {
 			continue
 		}
+		if errors.Is(err, errDownloading) {
+			return nil
+		}
 		err = fmt.Errorf("offset %d: %w", p.state.Next(), err)
 		if errors.Is(err, server.ErrNotLeader) || errors.Is(err, partition.ErrOffsetNotAvailable) {
 			return p.unavailable("read", err)
@@ -152,6 +169,14 @@ func (p *ledPartition) examine(x *examination) error {
 		return p.examineErr
 	}
 	return nil
+}
+
+// examineInBackground does not wait for the object store, because its callers visit many partitions in turn.
+// A failure becomes LastFailure.
+func (p *ledPartition) examineInBackground(ready int) {
+	p.background = true
+	_ = p.examine(&examination{ready: ready, through: -1, budget: backgroundBudget})
+	p.background = false
 }
 
 func (p *ledPartition) wants(x *examination) bool {

@@ -18,8 +18,8 @@ func (l *Leader) Status(ctx context.Context, id Partition) (PartitionStatus, err
 	if err := p.refresh(); err != nil {
 		return PartitionStatus{}, err
 	}
-	// Only examined records are known to be delayed. A batch that cannot be read becomes LastFailure.
-	_ = p.examine(&examination{ready: lookahead, through: -1, budget: backgroundBudget})
+	// Only examined records are known to be delayed.
+	p.examineInBackground(lookahead)
 	s := p.state.Status()
 	status := PartitionStatus{
 		Topic: p.topic, TopicID: id.TopicID, Index: id.Index, Start: s.Start, End: p.end, LeaderEpoch: p.epoch,

@@ -144,8 +144,7 @@ func (p *ledPartition) tend() {
 	p.cache.sweep()
 	if p.refresh() == nil {
 		// Pass transaction markers before retention deletes them, or they would count as expired.
-		// A failure becomes LastFailure.
-		_ = p.examine(&examination{ready: 1, through: -1, budget: backgroundBudget})
+		p.examineInBackground(1)
 		p.followRemovals()
 	}
 	forget := p.now >= p.forgetNext

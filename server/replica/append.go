@@ -302,6 +302,7 @@ func (r *Replica) beginFence(token string, expect *string) (*Pending, error) {
 // pendingForVerdict returns the result of a request that appends nothing, such as a duplicate. That result may
 // depend on uncommitted records, which end at offset v.Cites. The Pending then waits until they are committed.
 func (r *Replica) pendingForVerdict(v *partition.Verdict, acks partition.Acks) (*Pending, error) {
+	v.Answer.LogStart = r.logStart(v.Answer.LogStart)
 	switch {
 	case v.NeedKey:
 		return nil, errNeedKey
@@ -318,7 +319,7 @@ func (r *Replica) pendingForVerdict(v *partition.Verdict, acks partition.Acks) (
 
 // pending returns the Pending of an append whose batch has gate g. acks selects whether it waits for sync or commit.
 func (r *Replica) pending(g *gate, acks partition.Acks, res partition.Appended) *Pending {
-	res.LeaderEpoch, res.LogStart = r.st.LeaderEpoch(), r.log.LogStart()
+	res.LeaderEpoch, res.LogStart = r.st.LeaderEpoch(), r.logStart(r.log.StartOffset())
 	p := &Pending{res: res, appended: true}
 	switch acks {
 	case partition.AcksNone:

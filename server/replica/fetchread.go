@@ -19,7 +19,7 @@ func (r *Replica) ReadWithAbortedContext(ctx context.Context, from int64, maxByt
 	if err != nil || from >= limit {
 		return nil, nil, offs, err
 	}
-	batches, aborted, err := r.log.ReadWithAborted(ctx, from, limit, maxBytes)
+	batches, aborted, err := r.readLog(ctx, from, limit, maxBytes, listAborted)
 	if err != nil {
 		return nil, nil, offs, r.readError(from, err)
 	}
@@ -38,7 +38,9 @@ func (r *Replica) FenceOffset() int64 {
 func (r *Replica) FollowersWith(offset int64) []int32 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.st.SetLogStart(r.log.LogStart())
+	if local := r.localOffsets().LogStart; offset >= r.logStart(local) {
+		offset = max(offset, local)
+	}
 	return r.st.FollowersWith(offset)
 }
 

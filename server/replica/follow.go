@@ -69,7 +69,7 @@ func (r *Replica) Follow(ctx context.Context, epoch int32, a partition.FetchAnsw
 		moved = r.st.Followed(&a)
 		woken = r.afterAdvance(moved)
 	}
-	trim := err == nil && a.LogStart > r.log.LogStart() && a.LogStart <= r.log.EndOffset()
+	trim := err == nil && a.LogStart > r.log.StartOffset() && a.LogStart <= r.log.EndOffset()
 	if trim {
 		r.snap.leaderStart = partition.EpochEnd{Epoch: epoch, End: a.LogStart}
 	}
@@ -157,14 +157,14 @@ func (r *Replica) Diverged(_ context.Context, epoch int32, d partition.EpochEnd)
 	return r.repair(epoch, func(ctx context.Context) error {
 		end := r.log.EndOffset()
 		to := partition.TruncateTo(d, r.epochEnd(d.Epoch), end)
-		if to < r.log.LocalStart() {
+		if to < r.log.StartOffset() {
 			// The logs diverge below this log's start, which only an unclean election can cause. The new
 			// leader reuses offsets that were trimmed here, so copy its whole log.
 			r.opts.Logger.Warn("copying a log anew that parts from its leader's below its start", "topic", r.opts.Topic,
-				"partition", r.opts.ID.Partition, "start", r.log.LocalStart(), "end", end, "epoch", epoch)
+				"partition", r.opts.ID.Partition, "start", r.log.StartOffset(), "end", end, "epoch", epoch)
 			return r.log.Reset(ctx, 0)
 		}
-		if to == end && end == r.log.LocalStart() {
+		if to == end && end == r.log.StartOffset() {
 			// The log is empty, and only its epoch history diverges. Reset clears that history.
 			return r.log.Reset(ctx, end)
 		}
@@ -193,16 +193,24 @@ func (r *Replica) repair(epoch int32, cut func(context.Context) error) error {
 		r.mu.Unlock()
 		return r.wrap("repair", err)
 	}
+	woken := r.beginRepair()
+	r.mu.Unlock()
+	woken.wake()
+	return r.finishRepair(cut)
+}
+
+// beginRepair must be followed by finishRepair. The caller holds mu, and has checked that the replica is open.
+func (r *Replica) beginRepair() wakeups {
 	r.repairing = true
-	woken := r.gates.fail(errRepair)
 	r.staged = 0
 	// Cancel a pending trim, because its offsets may be reused for other records.
 	r.snap.pendingTrim, r.snap.leaderStart = 0, partition.EpochEnd{}
 	r.wg.Add(1) // holding mu with down == nil guarantees that Close is not waiting yet
-	r.mu.Unlock()
-	defer r.wg.Done()
-	woken.wake()
+	return r.gates.fail(errRepair)
+}
 
+func (r *Replica) finishRepair(cut func(context.Context) error) error {
+	defer r.wg.Done()
 	err := cut(r.ctx)
 	var st *partition.State
 	var saved, bytesSince int64
@@ -213,7 +221,7 @@ func (r *Replica) repair(epoch int32, cut func(context.Context) error) error {
 	if err == nil {
 		r.st.Adopt(st)
 		r.st.Truncated(r.log.EndOffset())
-		r.st.SetLogStart(r.log.LogStart())
+		r.st.SetLogStart(r.log.StartOffset())
 		r.st.Flushed(r.log.FlushedOffset()) // the store does not call Flushed for a log that was reset
 		r.snap.saved, r.snap.bytesSince = saved, bytesSince
 		if end := r.log.EndOffset(); r.snap.retentionLimit > end {
@@ -253,7 +261,7 @@ func (r *Replica) epochEnd(epoch int32) partition.EpochEnd {
 // this leader no longer stores that batch, it can compare the epoch only with that of its own first record. If the
 // two differ, the logs cannot be shown to match. The result is then epoch -1, so the follower counts as diverged.
 func (r *Replica) verifiableEpochEnd(offset int64, epoch int32) partition.EpochEnd {
-	if start := r.log.LocalStart(); offset <= start {
+	if start := r.log.StartOffset(); offset <= start {
 		first := r.log.EpochAt(start)
 		if first < 0 {
 			first = r.log.LastEpoch()
@@ -302,7 +310,7 @@ func (r *Replica) Fetched(f partition.Fetch, lastEpoch int32) (partition.FetchAn
 
 // batchStart returns the base offset of the batch that contains offset, or offset if none does.
 func (r *Replica) batchStart(offset int64) (int64, error) {
-	b, err := r.log.Read(r.ctx, offset, r.log.EndOffset(), 1, false)
+	b, err := r.log.Read(offset, r.log.EndOffset(), 1)
 	if err != nil {
 		return 0, r.wrap("read for a follower", err)
 	}
@@ -316,7 +324,7 @@ func (r *Replica) batchStart(offset int64) (int64, error) {
 func (r *Replica) fetched(f partition.Fetch, lastEpoch int32) (partition.FetchAnswer, error) {
 	now := r.elapsedMs()
 	r.mu.Lock()
-	r.st.SetLogStart(r.log.LogStart())
+	r.st.SetLogStart(r.log.StartOffset())
 	owed := r.requiredState(f.Offset, lastEpoch)
 	if owed > 0 && lastEpoch < 0 && f.StateUnconfirmed {
 		f.Flushed = 0 // an empty copy of an entirely trimmed log must not join the ISR without the snapshot
@@ -344,7 +352,7 @@ func (r *Replica) fetched(f partition.Fetch, lastEpoch int32) (partition.FetchAn
 func (r *Replica) Staged(epoch int32, from int64, maxBytes int) ([]byte, partition.FetchAnswer, error) {
 	r.mu.Lock()
 	err := r.st.Leading(epoch)
-	offs := r.offsets()
+	offs := r.localOffsets()
 	start, end := r.localStart(offs.LogStart), r.log.EndOffset()
 	traces := r.tracedFrom(epoch, from)
 	r.mu.Unlock()
@@ -356,7 +364,7 @@ func (r *Replica) Staged(epoch int32, from int64, maxBytes int) ([]byte, partiti
 		return nil, a, nil
 	}
 	// This log may start inside a batch. Then send that whole batch: Fetched made the follower fetch from its base offset.
-	batches, err := r.log.Read(r.ctx, max(from, start), end, maxBytes, false)
+	batches, err := r.log.Read(max(from, start), end, maxBytes)
 	if err == nil && from < start {
 		err = checkBatchStart(batches, from, start, &a)
 	}

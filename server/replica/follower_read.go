@@ -2,8 +2,10 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/remotelog"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
 )
@@ -50,6 +52,8 @@ func (r *Replica) ReadAsFollowerContext(ctx context.Context, q FollowerRead) (Fo
 	case err == nil:
 		res.Offsets = offsets
 		return res, nil
+	case errors.Is(err, remotelog.ErrDownloading):
+		return FollowerBatches{Offsets: offsets}, r.wrap("read", err)
 	}
 	if res.Stream != nil {
 		res.Stream.Close()
@@ -64,8 +68,7 @@ func (r *Replica) followerReadable(from int64, iso partition.Isolation) (limit i
 	if r.down != nil || r.repairing {
 		return 0, offsets, &partition.NotLeaderError{Leader: r.st.Leader(), Epoch: r.st.LeaderEpoch()}
 	}
-	offsets = r.offsets()
-	limit, err = r.st.FollowerReadEnd(from)
+	limit, offsets, err = r.checkStart(from, r.st.FollowerReadEnd)
 	if iso == partition.ReadCommitted {
 		limit = min(limit, offsets.LastStable)
 	}
@@ -73,17 +76,12 @@ func (r *Replica) followerReadable(from int64, iso partition.Isolation) (limit i
 }
 
 func (r *Replica) readBelow(ctx context.Context, limit int64, q FollowerRead) (res FollowerBatches, err error) {
-	committed := q.Isolation == partition.ReadCommitted
 	if q.Stream {
-		if res.Stream = r.log.Stream(ctx, q.From, limit, q.MaxBytes, committed); res.Stream != nil {
+		if res.Stream = r.log.Stream(q.From, limit, q.MaxBytes, q.Isolation == partition.ReadCommitted); res.Stream != nil {
 			return res, nil
 		}
 	}
-	if committed && q.ListAborted {
-		res.Batches, res.Aborted, err = r.log.ReadWithAborted(ctx, q.From, limit, q.MaxBytes)
-	} else {
-		res.Batches, err = r.log.Read(ctx, q.From, limit, q.MaxBytes, committed)
-	}
+	res.Batches, res.Aborted, err = r.readLog(ctx, q.From, limit, q.MaxBytes, modeOf(q.Isolation, q.ListAborted))
 	return res, err
 }
 
@@ -142,7 +140,7 @@ func (r *Replica) FindTimeAsFollower(ts int64, in partition.Offsets) (m plog.Tim
 
 // FindTimeAsFollowerContext is FindTimeAsFollower with a context; see ReadContext.
 func (r *Replica) FindTimeAsFollowerContext(ctx context.Context, ts int64, in partition.Offsets) (m plog.TimeMatch, ok bool, err error) {
-	m, ok, err = r.log.FindTime(ctx, ts, in.HighWatermark)
+	m, ok, err = r.findTime(ctx, ts, in.HighWatermark)
 	_, after, changed := r.followerReadable(in.LogStart, partition.ReadUncommitted)
 	if changed != nil || after.LogStart != in.LogStart || after.LeaderEpoch != in.LeaderEpoch || after.HighWatermark < in.HighWatermark {
 		err = partition.ErrNotLeader

@@ -68,7 +68,7 @@ func (r *Replica) lookUp(
 		r.mu.Lock()
 		indexed, err := r.st.IndexesKeys(), r.st.TailKnown()
 		if indexed {
-			r.st.SetLogStart(r.log.LogStart())
+			r.st.SetLogStart(r.log.StartOffset())
 		}
 		for i, h := range keys {
 			if err == nil && indexed && !done[i] {
@@ -242,13 +242,13 @@ func (r *Replica) searchKey(ctx context.Context, key []byte, condition bool) (*p
 // the records of aborted transactions, but not those of open ones.
 func (r *Replica) scan(ctx context.Context, from, limit int64, fn func(batch []byte, h *record.Header) error) error {
 	end := r.log.EndOffset()
-	for from = max(from, r.log.LocalStart()); from < limit; {
+	for from = max(from, r.log.StartOffset()); from < limit; {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		batches, err := r.log.Read(ctx, from, end, scanBytes, true)
+		batches, err := r.log.ReadCommitted(from, end, scanBytes)
 		if err != nil {
-			if start := r.log.LocalStart(); start > from { // the log was trimmed past from during the scan
+			if start := r.log.StartOffset(); start > from { // the log was trimmed past from during the scan
 				from = start
 				continue
 			}

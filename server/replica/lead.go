@@ -27,7 +27,13 @@ func (r *Replica) Apply(l partition.Leadership) {
 	}
 	led, before := r.st.Role() == partition.RoleLeader, r.st.HighWatermark()
 	served := r.st.FollowerReadable() == nil
-	ahead := r.st.Ahead()
+	ahead, elected := r.st.Ahead(), l
+	// A range that this or a later epoch has stored is not older than the election.
+	resumes := l.Leader == r.opts.Node && l.LeaderEpoch >= r.st.LeaderEpoch() && l.LeaderEpoch > r.remote.LeaderEpoch && r.down == nil &&
+		(!led || l.LeaderEpoch > r.st.LeaderEpoch()) && r.lacksRemote()
+	if resumes {
+		l.Leader = 0
+	}
 	changed := r.st.Apply(l)
 	stopsServing := served && r.st.FollowerReadable() != nil // waiting readers must switch to the leader
 	leads := r.st.Role() == partition.RoleLeader
@@ -45,7 +51,11 @@ func (r *Replica) Apply(l partition.Leadership) {
 	if r.stateEpoch < 0 {
 		r.stateEpoch = l.LeaderEpoch
 	}
+	if resumes {
+		woken = append(woken, r.resumeAtRemoteEnd(elected)...)
+	}
 	if leads {
+		r.repeatTrim(r.remote.Start, l.LeaderEpoch)
 		r.repeatTrim(r.snap.leaderStart.End, r.snap.leaderStart.Epoch)
 		for _, t := range l.Trims {
 			r.repeatTrim(t.End, t.Epoch)
@@ -125,7 +135,7 @@ func (r *Replica) repeatTrim(start int64, epoch int32) {
 	if _, end := r.log.EpochEnd(epoch); end >= 0 {
 		start = min(start, end)
 	}
-	if start = min(start, r.st.FlushedEnd()); start > r.log.LogStart() && r.st.SetLogStart(start) {
+	if start = min(start, r.st.FlushedEnd()); start > r.log.StartOffset() && r.st.SetLogStart(start) {
 		r.snap.pendingTrim = start
 		r.snapshotNow()
 	}
@@ -211,7 +221,7 @@ func (r *Replica) updateProposal(change func() (advanced bool)) {
 func (r *Replica) Missing(node int32) (missing, total int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	o := r.offsets()
+	o := r.localOffsets()
 	if r.st.Role() != partition.RoleLeader {
 		return 0, 0
 	}

@@ -68,6 +68,8 @@ type Options struct {
 	// Go starts fn, a background snapshot, and must not block. fn may wait until the high watermark reaches the
 	// log end. The default starts a goroutine; simulators replace it.
 	Go func(fn func())
+	// Remote reads the records that are only in tiered storage. Without it, such reads fail.
+	Remote RemoteReader
 	// Mutation disables safety checks, to verify that tests detect their absence.
 	Mutation partition.Mutation
 
@@ -92,6 +94,9 @@ func (o *Options) setDefaults() {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.OnProposal == nil {
 		o.OnProposal = func(*partition.Proposal) {}
+	}
+	if o.Remote == nil {
+		o.Remote = noStore{}
 	}
 	if o.Go == nil {
 		o.Go = func(fn func()) { go fn() }

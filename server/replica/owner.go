@@ -64,7 +64,7 @@ func (r *Replica) afterAdvance(moved bool) wakeups {
 	if !moved {
 		return nil
 	}
-	r.st.SetLogStart(r.log.LogStart())
+	r.st.SetLogStart(r.log.StartOffset())
 	r.updateRetentionLimit()
 	r.snapshotIfDue() // batches that Open replayed need a snapshot too, even if nothing more is appended
 	if r.batchHeld() {

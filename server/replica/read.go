@@ -16,14 +16,22 @@ func (r *Replica) Offsets() partition.Offsets {
 	return r.offsets()
 }
 
+// offsets returns the offsets that readers see. The caller holds mu.
 func (r *Replica) offsets() partition.Offsets {
-	r.st.SetLogStart(r.log.LogStart())
+	o := r.localOffsets()
+	o.LogStart = r.logStart(o.LogStart)
+	return o
+}
+
+// localOffsets returns the offsets without tiered storage, as followers see them. The caller holds mu.
+func (r *Replica) localOffsets() partition.Offsets {
+	r.st.SetLogStart(r.log.StartOffset())
 	return r.st.Offsets()
 }
 
 // localStart returns the first offset that followers can fetch. That is the first stored offset, or logStart if
-// it is higher. logStart is the start that readers see, and is higher while trimmed records await deletion.
-func (r *Replica) localStart(logStart int64) int64 { return max(logStart, r.log.LocalStart()) }
+// it is higher. logStart is from localOffsets, and is higher while trimmed records await deletion.
+func (r *Replica) localStart(logStart int64) int64 { return max(logStart, r.log.StartOffset()) }
 
 // TailKnown returns nil if this node is the leader and its high watermark is up to date. Otherwise it
 // returns partition.ErrNotLeader or ErrOffsetNotAvailable.
@@ -51,7 +59,7 @@ func (r *Replica) ReadContext(ctx context.Context, from int64, maxBytes int, iso
 	if err != nil || from >= limit {
 		return nil, offs, err
 	}
-	batches, err := r.log.Read(ctx, from, limit, maxBytes, iso == partition.ReadCommitted)
+	batches, _, err := r.readLog(ctx, from, limit, maxBytes, modeOf(iso, false))
 	if err != nil {
 		return nil, offs, r.readError(from, err)
 	}
@@ -60,7 +68,7 @@ func (r *Replica) ReadContext(ctx context.Context, from int64, maxBytes int, iso
 
 // readError converts the error of a failed read. It returns OffsetTrimmedError if the log start has moved past from.
 func (r *Replica) readError(from int64, err error) error {
-	if start := r.log.LogStart(); start > from {
+	if start := r.Offsets().LogStart; start > from {
 		return &partition.OffsetTrimmedError{Offset: from, LogStart: start}
 	}
 	return r.wrap("read", err)
@@ -70,8 +78,7 @@ func (r *Replica) readError(from int64, err error) error {
 func (r *Replica) readable(from int64, iso partition.Isolation) (limit int64, offs partition.Offsets, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	offs = r.offsets()
-	limit, err = r.st.ReadEnd(from)
+	limit, offs, err = r.checkStart(from, r.st.ReadEnd)
 	if r.down != nil && err == nil && from >= limit {
 		err = r.down // no more records will arrive, so the reader must stop waiting
 	}
@@ -87,13 +94,13 @@ func (r *Replica) Stream(from int64, maxBytes int, iso partition.Isolation) (*pl
 	return r.StreamContext(r.ctx, from, maxBytes, iso)
 }
 
-// StreamContext is Stream with a context; see ReadContext.
-func (r *Replica) StreamContext(ctx context.Context, from int64, maxBytes int, iso partition.Isolation) (*plog.Stream, partition.Offsets) {
+// StreamContext equals Stream, because only records on this node are streamed.
+func (r *Replica) StreamContext(_ context.Context, from int64, maxBytes int, iso partition.Isolation) (*plog.Stream, partition.Offsets) {
 	limit, offs, err := r.readable(from, iso)
 	if err != nil || from >= limit {
 		return nil, offs
 	}
-	return r.log.Stream(ctx, from, limit, maxBytes, iso == partition.ReadCommitted), offs
+	return r.log.Stream(from, limit, maxBytes, iso == partition.ReadCommitted), offs
 }
 
 // OffsetForTime finds the first record below the high watermark whose timestamp is ts (Unix milliseconds)
@@ -112,14 +119,14 @@ func (r *Replica) FindTime(ts int64) (m plog.TimeMatch, ok bool, err error) {
 // FindTimeContext is FindTime with a context; see ReadContext.
 func (r *Replica) FindTimeContext(ctx context.Context, ts int64) (m plog.TimeMatch, ok bool, err error) {
 	r.mu.Lock()
-	offs := r.offsets()
+	offs := r.localOffsets()
 	_, err = r.st.ReadEnd(offs.LogStart)
 	tail := r.st.TailKnown()
 	r.mu.Unlock()
 	if err != nil {
 		return plog.TimeMatch{}, false, err
 	}
-	m, ok, err = r.log.FindTime(ctx, ts, offs.HighWatermark)
+	m, ok, err = r.findTime(ctx, ts, offs.HighWatermark)
 	if err != nil {
 		return plog.TimeMatch{}, false, r.wrap("offset for time", err)
 	}
@@ -131,10 +138,10 @@ func (r *Replica) FindTimeContext(ctx context.Context, ts int64) (m plog.TimeMat
 
 // Trim deletes the records below offset before, or all committed records if before is NoOffset. It returns the
 // new log start once the deletion is durable. Only whole segments are removed from disk, and the first
-// remaining batch may begin below the log start.
+// remaining batch may begin below the log start. Trim and Trimmed concern only the local log, not tiered storage.
 func (r *Replica) Trim(ctx context.Context, before int64) (logStart int64, err error) {
 	r.mu.Lock()
-	offs := r.offsets()
+	offs := r.localOffsets()
 	err = r.st.TailKnown()
 	if before == partition.NoOffset {
 		before = offs.HighWatermark
@@ -153,7 +160,8 @@ func (r *Replica) Trim(ctx context.Context, before int64) (logStart int64, err e
 		return offs.LogStart, err
 	}
 	r.notifyAll()
-	return r.Offsets().LogStart, nil
+	_, logStart = r.Remote()
+	return logStart, nil
 }
 
 // Trimmed deletes the records below start on a follower after the leader has deleted them, so that they do not
@@ -164,7 +172,7 @@ func (r *Replica) Trimmed(ctx context.Context, start int64) error {
 	defer cancel()
 	for {
 		r.mu.Lock()
-		offs, down := r.offsets(), r.down
+		offs, down := r.localOffsets(), r.down
 		r.mu.Unlock()
 		switch {
 		case offs.LogStart >= start:
@@ -200,7 +208,7 @@ func (r *Replica) trim(ctx context.Context, before int64) error {
 		return r.wrap("trim", err)
 	}
 	r.mu.Lock()
-	r.st.SetLogStart(r.log.LogStart())
+	r.st.SetLogStart(r.log.StartOffset())
 	r.mu.Unlock()
 	return nil
 }
@@ -220,13 +228,17 @@ func (r *Replica) LeaderEpochEnd(epoch int32) (partition.EpochEnd, error) {
 // epochEndForReader implements LeaderEpochEnd without checking that this node is the leader. The caller holds r.mu.
 func (r *Replica) epochEndForReader(epoch int32) partition.EpochEnd {
 	current, last := r.st.LeaderEpoch(), r.log.LastEpoch()
+	found, end, ended := r.remote.EpochEnd(epoch)
+	ended = ended && end <= r.log.StartOffset() && r.log.StartOffset() <= r.remote.End()
 	switch {
 	case epoch > current || epoch < 0:
 		return partition.EpochEnd{Epoch: -1, End: -1}
 	case epoch == current:
 		return partition.EpochEnd{Epoch: epoch, End: r.log.EndOffset()}
+	case ended:
+		return partition.EpochEnd{Epoch: found, End: end}
 	case last < 0: // the log has no epochs, so the requested one ended at the log start
-		return partition.EpochEnd{Epoch: epoch, End: r.log.LogStart()}
+		return partition.EpochEnd{Epoch: epoch, End: r.log.StartOffset()}
 	}
 	return r.epochEnd(epoch)
 }
@@ -238,6 +250,9 @@ func (r *Replica) EpochAt(offset int64) (int32, error) {
 	defer r.mu.Unlock()
 	if err := r.st.Leading(r.st.LeaderEpoch()); err != nil {
 		return -1, err
+	}
+	if start := r.log.StartOffset(); offset < start && offset >= r.logStart(start) {
+		return r.remote.EpochAt(offset), nil
 	}
 	return r.log.EpochAt(offset), nil
 }

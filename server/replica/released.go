@@ -45,10 +45,10 @@ type adaptedLog struct {
 func adaptLog(log Log) fullLog {
 	f := fallbackLog{log}
 	p := methodsOr[purger](log, f)
-	return localLog{&adaptedLog{ // unkeyed, so that a new field without a value does not compile
+	return &adaptedLog{ // unkeyed, so that a new field without a value does not compile
 		log, methodsOr[streamer](log, f), methodsOr[abortLister](log, f), methodsOr[timeFinder](log, f),
 		p, methodsOr[localPurger](p, purgedLocally(p.PurgedOffset)), methodsOr[remover](log, f),
-	}}
+	}
 }
 
 // methodsOr returns v if it implements the interface T, and otherwise fallback.

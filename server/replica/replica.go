@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/remotelog"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
 )
@@ -33,6 +34,7 @@ type Replica struct {
 	yieldUntil  int64 // when the pause of appends that Yield began ends, in monotonic milliseconds (elapsedMs)
 	snap        snapshots
 	keys        keyBuild
+	remote      remotelog.Range       // see remote.go
 	copies      map[int32]partialCopy // followers that are catching up, by node; see resync.go
 	// inheritedPurge is log.PurgedOffset at the start of this leader epoch. Tombstones below it may be gone.
 	inheritedPurge int64
@@ -61,7 +63,7 @@ func Open(ctx context.Context, opts Options) (*Replica, error) {
 // OpenPlog is Open for a log and its store, which replace opts.Log and opts.Store. The compiler
 // checks that they have every method that the replica uses.
 func OpenPlog(ctx context.Context, store *plog.Store, log *plog.Log, opts Options) (*Replica, error) {
-	return open(ctx, store, localLog{log}, opts)
+	return open(ctx, store, log, opts)
 }
 
 func open(ctx context.Context, store fullStore, log fullLog, opts Options) (*Replica, error) {
@@ -80,7 +82,7 @@ func open(ctx context.Context, store fullStore, log fullLog, opts Options) (*Rep
 		return nil, r.wrap("open", err)
 	}
 	r.st.Mutate(opts.Mutation)
-	r.st.SetLogStart(r.log.LogStart())
+	r.st.SetLogStart(r.log.StartOffset())
 	r.st.Flushed(r.log.FlushedOffset())
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.log.Bind(r)

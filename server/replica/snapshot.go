@@ -40,11 +40,11 @@ func (s *snapshots) stopTimer() {
 // it. It also returns the snapshot's offset, or 0 if there is none, and the number of bytes replayed.
 func (r *Replica) derive(ctx context.Context) (st *partition.State, saved, bytesSince int64, err error) {
 	for {
-		start := r.log.LocalStart()
+		start := r.log.StartOffset()
 		st, saved, bytesSince, err = r.deriveFrom(ctx, start)
 		// Retention may delete records before the replay has read them. It removes nothing that the state depends
 		// on (see updateRetentionLimit), so retrying from the new start gives the same state.
-		if !errors.Is(err, plog.ErrTrimmed) || r.log.LocalStart() <= start {
+		if !errors.Is(err, plog.ErrTrimmed) || r.log.StartOffset() <= start {
 			return st, saved, bytesSince, err
 		}
 	}
@@ -150,7 +150,7 @@ func (r *Replica) nextTrim(to *int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	*to, r.snap.pendingTrim = r.snap.pendingTrim, 0
-	r.snap.running = *to > r.log.LogStart() && r.down == nil && !r.repairing
+	r.snap.running = *to > r.log.StartOffset() && r.down == nil && !r.repairing
 	return r.snap.running
 }
 

@@ -136,12 +136,12 @@ var definitions = []definition{
 		doc: "Without effect: a replication throttle applies to all partitions that are being moved.",
 	},
 	{
-		name: "local.retention.bytes", node: "log.local.retention.bytes", value: "-2", min: -2, max: math.MaxInt64, idle: true,
-		doc: "Without effect: tiered storage is not supported.",
+		name: "local.retention.bytes", node: "log.local.retention.bytes", value: "-2", min: -2, max: math.MaxInt64,
+		doc: "With remote.storage.enable, the size of each replica above which uploaded records leave its disk; -2 means retention.bytes.",
 	},
 	{
-		name: "local.retention.ms", node: "log.local.retention.ms", value: "-2", min: -2, max: math.MaxInt64, idle: true,
-		doc: "Without effect: tiered storage is not supported.",
+		name: "local.retention.ms", node: "log.local.retention.ms", value: "-2", min: -2, max: math.MaxInt64,
+		doc: "With remote.storage.enable, how long uploaded records stay on the disks; -2 means retention.ms.",
 	},
 	{
 		name: "max.compaction.lag.ms", node: "log.cleaner.max.compaction.lag.ms", value: strconv.FormatInt(math.MaxInt64, 10), min: 1, max: math.MaxInt64,
@@ -183,16 +183,16 @@ var definitions = []definition{
 		doc: "Any value is satisfied: the journal and segments always preallocate their space.",
 	},
 	{
-		name: "remote.log.copy.disable", kind: KindBool, value: "false", idle: true,
-		doc: "Without effect: tiered storage is not supported.",
+		name: "remote.log.copy.disable", kind: KindBool, value: "false",
+		doc: "Whether tiering is suspended: new records stay on the disks, and those in the object store remain readable.",
 	},
 	{
-		name: "remote.log.delete.on.disable", kind: KindBool, value: "false", idle: true,
-		doc: "Without effect: tiered storage is not supported.",
+		name: "remote.log.delete.on.disable", kind: KindBool, value: "false",
+		doc: "Whether remote.storage.enable may be reset to false, which deletes the records that are only in the object store.",
 	},
 	{
-		name: "remote.storage.enable", kind: KindBool, value: "false", words: []string{"false"},
-		doc: "Must be false: tiered storage is not supported.",
+		name: RemoteStorage, kind: KindBool, value: "false",
+		doc: "Whether old records move to the object store (tiered storage); needs --object-store and cleanup.policy=delete.",
 	},
 	{
 		name: "retention.bytes", node: "log.retention.bytes", value: "-1", min: math.MinInt64, max: math.MaxInt64,
@@ -261,6 +261,8 @@ type Values struct {
 	Partitioner string
 	// Validation is what the schema configs require of records.
 	Validation Validation
+	// Tiering has the remote.* and local.* configs.
+	Tiering Tiering
 }
 
 // Parse returns the effective values of a topic with the given stored configs
@@ -287,6 +289,7 @@ func Parse(configs map[string]string, replicas int32) (Values, error) {
 		MinCleanableRatio: p.ratio("min.cleanable.dirty.ratio"),
 		Partitioner:       p.text(Partitioner),
 		Validation:        p.validation(),
+		Tiering:           p.tiering(),
 	}
 	for _, policy := range splitList(p.text("cleanup.policy")) {
 		v.Delete = v.Delete || policy == "delete"

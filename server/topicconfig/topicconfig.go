@@ -9,10 +9,10 @@
 // Some Kafka configs have a fixed value here: every record is synced before it is
 // acknowledged, and only an operator can request an unclean leader election. Such a
 // config is accepted if Chronik satisfies it anyway (flush.messages, preallocate, …),
-// and otherwise rejected with a reason (unclean.leader.election.enable=true,
-// remote.storage.enable=true). Configs for Kafka features without a counterpart (index
-// files, tiered storage, lists of throttled replicas) are stored and shown but have no
-// effect, because tools that copy topics or move replicas set them. Their Entry says so.
+// and otherwise rejected with a reason (unclean.leader.election.enable=true). Configs for
+// Kafka features without a counterpart (index files, lists of throttled replicas) are
+// stored and shown but have no effect, because tools that copy topics or move replicas
+// set them. Their Entry says so.
 package topicconfig
 
 import (
@@ -82,6 +82,9 @@ func Change(stored map[string]string, changes map[string]*string, replicas int32
 			return nil, err
 		}
 	}
+	if err := checkDisabling(stored, next); err != nil {
+		return nil, err
+	}
 	return next, checkTogether(next, replicas)
 }
 
@@ -97,7 +100,7 @@ func checkTogether(configs map[string]string, replicas int32) error {
 		return fmt.Errorf("%w: min.compaction.lag.ms=%d exceeds max.compaction.lag.ms=%d",
 			ErrInvalid, v.MinCompactionLag.Milliseconds(), v.MaxCompactionLag.Milliseconds())
 	}
-	return nil
+	return checkTiering(configs, false)
 }
 
 // CheckOne judges one name and value.

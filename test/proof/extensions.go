@@ -237,6 +237,17 @@ func (j *kafkaBroker) CheckConfigChanges(ctx context.Context, changes map[string
 	return nil
 }
 
+func (j *kafkaLogs) RemoteOffsets(topic string, p int32) (localStart, remoteEnd int64, err error) {
+	j.book.touch(context.Background(), "Logs.RemoteOffsets", topic)
+	if l, ok := j.Logs.(interface {
+		RemoteOffsets(string, int32) (int64, int64, error)
+	}); ok {
+		return l.RemoteOffsets(topic, p)
+	}
+	o, err := j.Logs.Offsets(topic, p)
+	return o.LogStart, -1, err
+}
+
 func (j *kafkaLogs) NoteRejected(topic string, id server.TopicID, p int32, h *record.Header, cause error) {
 	if l, ok := j.Logs.(interface {
 		NoteRejected(string, server.TopicID, int32, *record.Header, error)

@@ -28,6 +28,7 @@ var arrows = []arrow{
 	{"server/internal/spread", []string{"raft/meta"}},
 	{"server/internal/retry", nil},
 	{"server/internal/logobject", []string{"storage/record"}},
+	{"server/internal/remotelog", []string{"server/internal/logobject", "storage/binread"}},
 	{"server/jsonscan", nil},
 	{"server/search", []string{"server/internal/suggest", "server/jsonscan", "storage/record"}},
 	{"server/txn", []string{"storage/record"}},

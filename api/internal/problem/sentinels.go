@@ -38,6 +38,7 @@ var sentinels = [...]mapping{
 	{raft.ErrOutcomeUnknown, CodeOutcomeUnknown},
 	{plog.ErrFailed, CodeStoreFailed},
 	{plog.ErrCorrupt, CodeCorruptLog},
+	{server.ErrObjectDamaged, CodeCorruptLog},
 
 	{middleware.ErrHostNotAllowed, CodeHostNotAllowed},
 	{middleware.ErrCrossOrigin, CodeCrossOrigin},

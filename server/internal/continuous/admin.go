@@ -32,13 +32,11 @@ type report struct {
 
 func (s *Service) report() (r report) {
 	uploads, restores := s.uploader.Status(), s.restores.Incomplete()
-	if r.Store = s.o.Store.String(); s.o.PointInterval > 0 {
-		r.UploadLagMs = uploads.Lag.Milliseconds()
-	}
+	r.Store, r.UploadLagMs = s.o.Store.String(), uploads.Lag.Milliseconds()
 	r.PendingBytes, r.SentBytes, r.Oversized = uploads.PendingBytes, s.store.Sent(), uploads.Oversized
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := cmp.Or(s.checkStore(), s.store.Stalled(), uploads.Err, s.probeErr); err != nil {
+	if err := cmp.Or(s.checkStore(), s.store.Stalled(), uploads.Err, s.probeErr, s.reader.Failure()); err != nil {
 		r.Error = err.Error()
 	}
 	c := s.scheduler

@@ -13,6 +13,7 @@ type metrics struct {
 	requests       *prometheus.CounterVec
 	seconds        *prometheus.HistogramVec
 	uploaded, read prometheus.Counter
+	readFailures   *prometheus.CounterVec
 }
 
 func newMetrics() *metrics {
@@ -26,7 +27,12 @@ func newMetrics() *metrics {
 		}, []string{"op"}),
 		uploaded: prometheus.NewCounter(prometheus.CounterOpts{Name: "chronik_object_store_uploaded_bytes_total", Help: "Bytes written to the object store."}),
 		read:     prometheus.NewCounter(prometheus.CounterOpts{Name: "chronik_object_store_read_bytes_total", Help: "Bytes requested from the object store."}),
+		readFailures: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "chronik_object_store_read_failures_total", Help: "Reads of tiered topics that failed because the store was unavailable, or an object was damaged or missing.",
+		}, []string{"cause"}),
 	}
+	m.readFailures.WithLabelValues("unavailable")
+	m.readFailures.WithLabelValues("damaged")
 	for _, op := range []string{"put", "get", "list", "delete"} {
 		m.seconds.WithLabelValues(op)
 		for _, result := range []string{"ok", "unavailable", "error"} {
@@ -46,13 +52,23 @@ func (m *metrics) observe(r objstore.Request) {
 	}
 }
 
+func (m *metrics) readFailed(damaged bool) {
+	if damaged {
+		m.readFailures.WithLabelValues("damaged").Inc()
+	} else {
+		m.readFailures.WithLabelValues("unavailable").Inc()
+	}
+}
+
 func (m *metrics) register(s *Service) {
-	s.o.Registry.MustRegister(m.requests, m.seconds, m.uploaded, m.read)
+	s.o.Registry.MustRegister(m.requests, m.seconds, m.uploaded, m.read, m.readFailures)
 	gauge := func(name, help string, value func() float64) {
 		s.o.Registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value))
 	}
 	gauge("chronik_object_store_stored_bytes", "Size of the cluster's objects at the last cleanup.",
 		func() float64 { return float64(s.state().StoredBytes) })
+	gauge("chronik_object_store_tiered_bytes", "Size of the records in tiered storage, for the partitions that this node leads.", s.tieredBytes)
+	gauge("chronik_object_store_read_memory_bytes", "Memory that holds downloads from tiered storage.", func() float64 { return float64(s.reader.Memory()) })
 	gauge("chronik_object_store_upload_lag_seconds", "How long the oldest record that this node has to upload has waited.",
 		func() float64 { return float64(s.report().UploadLagMs) / 1000 })
 	gauge("chronik_object_store_upload_interval_seconds", "The value of --object-store-upload-interval.", s.o.UploadInterval.Seconds)
@@ -75,6 +91,16 @@ func (m *metrics) register(s *Service) {
 		})
 		return failed
 	})
+}
+
+func (s *Service) tieredBytes() (n float64) {
+	for _, topic := range s.replicas.Cache().All() {
+		for _, number := range topic.Led {
+			remote, _ := topic.Partitions[number].Remote()
+			n += float64(remote.Bytes())
+		}
+	}
+	return n
 }
 
 func (s *Service) pointAge() float64 {

@@ -100,6 +100,7 @@ func (c *scheduler) run(ctx context.Context) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
+		c.bindForTiering(ctx)
 		if c.pointWanted() {
 			c.runPoint(ctx)
 		}

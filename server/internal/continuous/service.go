@@ -4,6 +4,8 @@
 // restore points (scheduler.go) and deletes what no point needs (sweep.go). It does both in one
 // goroutine, and has leaders list their objects again after any deletion. So a new point does not
 // refer to a deleted object. If a store executes a deletion late, the next sweep finds the gap.
+//
+// The package also connects tiered storage to the store: its reader, and the objects that a sweep keeps (tiering.go).
 package continuous
 
 import (
@@ -18,6 +20,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/internal/metalog"
 	"github.com/chroniklog/chronik/server/internal/objstore"
+	"github.com/chroniklog/chronik/server/internal/remoteread"
 	"github.com/chroniklog/chronik/server/internal/restorepoint"
 	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/internal/route"
@@ -46,8 +49,8 @@ type Options struct {
 
 	Store   *objstore.Store // nil if the node has none
 	Staging string          // a local directory for the point that is being created
-	// RestoreBytes is the memory for restores of topics.
-	RestoreBytes int64
+	// RestoreBytes is the memory for restores of topics, and ReadBytes that for reads of tiered storage.
+	RestoreBytes, ReadBytes int64
 
 	ObjectBytes, Bandwidth                   int64
 	UploadInterval, PointInterval, Retention time.Duration
@@ -65,7 +68,9 @@ type Service struct {
 	meta     *metalog.Log
 	replicas *hosted.Replicas
 	store    *objstore.Store // the cluster's directory
+	metrics  *metrics
 	uploader *uploader.Uploader
+	reader   *remoteread.Reader
 	restores *topicrestore.Service
 	created  time.Time
 
@@ -80,7 +85,7 @@ type Service struct {
 	probeErr  error
 }
 
-// New returns a Service whose requests wait for Start.
+// New returns a Service whose requests wait for Start. It must precede the start of the broker.
 func New(o Options) *Service {
 	s := &Service{o: o, created: time.Now(), started: make(chan struct{}), uploads: map[plog.ID]*upload{}}
 	restores := topicrestore.Options{
@@ -91,6 +96,12 @@ func New(o Options) *Service {
 	restores.Meta = s.meta
 	s.restores = topicrestore.New(restores)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+	if o.Store != nil {
+		s.metrics = newMetrics()
+		s.store = o.Store.Metered(s.metrics.observe, o.Bandwidth).Sub(o.ClusterID)
+		s.reader = remoteread.New(remoteread.Options{Store: s.store, Memory: o.ReadBytes, Logger: o.Logger, Failed: s.metrics.readFailed})
+		s.replicas.UseRemote(s.reader)
+	}
 	return s
 }
 
@@ -100,13 +111,13 @@ func (s *Service) Start() {
 	if s.o.Store == nil {
 		return
 	}
-	m := newMetrics()
-	s.store = s.o.Store.Metered(m.observe, s.o.Bandwidth).Sub(s.o.ClusterID)
 	s.uploader = uploader.New(uploader.Options{
 		Store: s.store, Replicas: s.replicas, Logs: s.o.Logs, Logger: s.o.Logger, ObjectBytes: s.o.ObjectBytes, Interval: s.o.UploadInterval,
+		OnlyTiered: s.o.PointInterval == 0,
 	})
-	m.register(s)
-	s.wg.Go(func() { s.uploader.Run(s.ctx, func() bool { return s.o.PointInterval > 0 && s.bound() }) })
+	s.metrics.register(s)
+	s.wg.Go(func() { s.uploader.Run(s.ctx, s.bound) })
+	s.wg.Go(func() { s.reader.Run(s.ctx) })
 	s.wg.Go(s.control)
 	s.wg.Go(s.probe)
 }

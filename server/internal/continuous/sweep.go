@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -14,7 +16,6 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/logobject"
 	"github.com/chroniklog/chronik/server/internal/objstore"
 	"github.com/chroniklog/chronik/server/internal/restorepoint"
@@ -30,7 +31,7 @@ const (
 	parallelDeletes = 16
 )
 
-// sweep is one pass over the cluster's objects. It deletes those that no listed point needs, and only then
+// sweep is one pass over the cluster's objects. It deletes those that no listed point or tiered partition needs, and only then
 // the expired points. So a restore that has read a point has until the next sweep to read its objects.
 type sweep struct {
 	points []restorepoint.ID
@@ -39,7 +40,8 @@ type sweep struct {
 	refs   map[string][]logobject.Ref // by directory
 	// unvisited has the logs of the newest point whose directories have not been listed yet.
 	unvisited map[string]restorepoint.Log
-	after     string // the last key that is done
+	remote    map[string]logobject.Ref // the same for the remote ranges from when the sweep began
+	after     string                   // the last key that is done
 	bytes     int64
 	deleted   int
 
@@ -82,7 +84,7 @@ func (c *scheduler) countExpired(points []restorepoint.ID) int {
 func (c *scheduler) runSweep(ctx context.Context) {
 	st := c.state()
 	idle := c.points != nil && c.countExpired(c.points) == 0 && c.now().Sub(st.SweptAt).Abs() < idleSweepInterval
-	if c.bound() && st.Newest != nil && !idle {
+	if c.bound() && (st.Newest != nil && !idle || c.o.PointInterval == 0) { // tiered records also expire without a new point
 		c.points = nil
 		err := c.continueSweep(ctx, st)
 		if errors.Is(err, errYield) || ctx.Err() != nil {
@@ -134,7 +136,7 @@ func (c *scheduler) continueSweep(ctx context.Context, st state) (err error) {
 	err = c.delete(ctx, w, keys)
 	if err = cmp.Or(err, w.damage, w.suspended, w.rejected); w.deleted > 0 {
 		c.o.Logger.Info("expired objects deleted", "objects", w.deleted, "restore_points", len(keys))
-	} else if err == nil && w.points[len(w.points)-1].Number >= st.Newest.Number {
+	} else if err == nil && st.Newest != nil && w.points[len(w.points)-1].Number >= st.Newest.Number {
 		c.points = w.points
 	}
 	return err
@@ -148,6 +150,9 @@ func (c *scheduler) beginSweep(ctx context.Context, st state) (w *sweep, err err
 	w = &sweep{state: st, refs: map[string][]logobject.Ref{}}
 	if w.points, err = restorepoint.List(ctx, c.store); err != nil {
 		return nil, err
+	}
+	if w.remote, err = c.remoteRefs(ctx); err != nil || st.Newest == nil {
+		return w, err
 	}
 	listed := map[int64]bool{}
 	for _, id := range w.points {
@@ -172,7 +177,7 @@ func (c *scheduler) beginSweep(ctx context.Context, st state) (w *sweep, err err
 
 // isNewest also compares the time, because a deposed controller may have used the same number.
 func (st *state) isNewest(id restorepoint.ID) bool {
-	return id.Number == st.Newest.Number && id.Time.Equal(st.Newest.Time)
+	return st.Newest != nil && id.Number == st.Newest.Number && id.Time.Equal(st.Newest.Time)
 }
 
 func (c *scheduler) readPoints(ctx context.Context, w *sweep) error {
@@ -219,7 +224,7 @@ func (c *scheduler) sweepLogs(ctx context.Context, w *sweep) error {
 	}
 	err := c.store.Walk(ctx, logobject.Root, w.after, func(o objstore.Object) error {
 		parent, name := path.Split(o.Key)
-		if _, ok := logobject.ParseKey(name); !ok || strings.Count(parent, "/") != 3 { // not Chronik's
+		if _, ok := logobject.ParseKey(name); !ok || !isLogDir(parent) { // not Chronik's
 			return nil
 		}
 		if parent != dir {
@@ -233,7 +238,7 @@ func (c *scheduler) sweepLogs(ctx context.Context, w *sweep) error {
 	if err == nil {
 		err = finishDir()
 	}
-	for dir := range w.unvisited {
+	for _, dir := range slices.Concat(slices.Collect(maps.Keys(w.unvisited)), slices.Collect(maps.Keys(w.remote))) {
 		if err == nil {
 			err = c.sweepLog(ctx, w, dir, nil, began)
 		}
@@ -254,19 +259,16 @@ func (c *scheduler) sweepLog(ctx context.Context, w *sweep, dir string, objects 
 		keys[i], _ = logobject.ParseKey(path.Base(o.Key))
 		sizes[keys[i]] = o.Size
 	}
-	newest, current := w.unvisited[dir]
-	if err := logobject.NewListing(logobject.DropTruncated(keys, sizes)).Check(newest.Ref); err != nil {
+	whole := logobject.NewListing(logobject.DropTruncated(keys, sizes))
+	if err := whole.Check(w.remote[dir]); err != nil {
+		w.damage = cmp.Or(w.damage, c.missingFromTier(dir, err))
+	}
+	if err := whole.Check(w.unvisited[dir].Ref); err != nil {
 		c.noteDamage(w, fmt.Errorf("%w in %s/%s, so earlier restore points are damaged: check the bucket's lifecycle rules", err, c.store, dir))
 	}
-	unused := logobject.NewListing(keys).Unused(w.refs[dir])
-	if c.o.SweepIgnoresChains {
-		unused = keys[:max(len(keys)-1, 0)]
-	}
-	if len(unused) > 0 && (current || !c.topicDeleted(ctx, dir)) { // later objects may belong to the next point
-		unused = slices.DeleteFunc(unused, func(k logobject.Key) bool { return k.Next > newest.Boundary })
-	}
-	if w.suspended != nil {
-		unused = nil
+	unused, err := c.unusedObjects(ctx, w, dir, keys)
+	if err != nil {
+		return err
 	}
 	for chunk := range slices.Chunk(unused, deletesPerCheck) {
 		var names []string
@@ -292,23 +294,53 @@ func (c *scheduler) sweepLog(ctx context.Context, w *sweep, dir string, objects 
 		w.bytes += size
 	}
 	delete(w.unvisited, dir)
+	delete(w.remote, dir)
 	return nil
 }
 
-// topicDeleted must follow the listing of dir, so that it knows a topic that was created before that.
-func (c *scheduler) topicDeleted(ctx context.Context, dir string) bool {
-	id, err := uuid.Parse(strings.Split(dir, "/")[1])
-	exists := true
-	if err == nil && c.confirm(ctx) == nil {
-		c.meta.View(func(img *meta.Image) { _, exists = img.TopicByID(meta.ID(id)) })
+// unusedObjects spares those that may belong to the next point or remote range.
+func (c *scheduler) unusedObjects(ctx context.Context, w *sweep, dir string, keys []logobject.Key) ([]logobject.Key, error) {
+	listing := logobject.NewListing(keys)
+	unused := listing.Unused(w.refs[dir])
+	if c.o.SweepIgnoresChains {
+		unused = keys[:max(len(keys)-1, 0)]
 	}
-	return !exists
+	if len(unused) == 0 || w.suspended != nil {
+		return nil, nil
+	}
+	o, err := c.ownerOf(ctx, dir)
+	newest, current := w.unvisited[dir]
+	limit := newest.Boundary
+	switch {
+	case err != nil:
+		return nil, err
+	case o.topic == "" && !current:
+		return unused, nil
+	case o.tiered && !c.o.SweepIgnoresChains:
+		ref := listedPart(o.remote, keys)
+		unused, limit = listing.Unused(append(slices.Clone(w.refs[dir]), ref)), ref.Head.Next
+	case c.o.PointInterval == 0:
+		limit = max(limit, c.logStart(ctx, o))
+	}
+	return slices.DeleteFunc(unused, func(k logobject.Key) bool { return k.Next > limit }), nil
+}
+
+func isLogDir(dir string) bool {
+	names := strings.Split(dir, "/")
+	if len(names) != 4 || uuid.Validate(names[1]) != nil {
+		return false
+	}
+	p, err := strconv.ParseInt(names[2], 10, 32)
+	return err == nil && dir == logobject.Dir(names[1], int32(p))
 }
 
 func (c *scheduler) sweepPointData(ctx context.Context, w *sweep, st state) error {
 	var keys []string
 	pinned := c.restores.Pinned()
-	newest, found := restorepoint.ID{Number: st.Newest.Number, Time: st.Newest.Time}.DataKey(), false
+	newest, found := "", st.Newest == nil
+	if !found {
+		newest = restorepoint.ID{Number: st.Newest.Number, Time: st.Newest.Time}.DataKey()
+	}
 	err := c.store.Walk(ctx, restorepoint.DataDir, "", func(o objstore.Object) error {
 		id, ok := restorepoint.ParseID(strings.TrimPrefix(o.Key, restorepoint.DataDir))
 		_, listed := slices.BinarySearchFunc(w.points, id.Number, func(p restorepoint.ID, n int64) int { return cmp.Compare(p.Number, n) })

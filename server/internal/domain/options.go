@@ -29,6 +29,8 @@ type Options struct {
 
 	// Audited reserves AuditTopic.
 	Audited bool
+	// HasObjectStore allows tiered topics.
+	HasObjectStore bool
 	// AutoCreate lets ResolveTopic create topics.
 	AutoCreate bool
 	// Partitions, Replication and MinInsync are the defaults of new topics.
@@ -58,6 +60,8 @@ type Mutation struct {
 	Unconfirmed bool
 	// OldAssignment deletes a replica based on this node's metadata, which may be stale.
 	OldAssignment bool
+	// KeepsRemoteRecords trims only the disks of a tiered partition.
+	KeepsRemoteRecords bool
 	// Partition applies to every partition.
 	Partition partition.Mutation
 }

@@ -76,6 +76,10 @@ type PartitionInfo struct {
 	// OffsetsKnown is false if another node leads and has not reported the offsets.
 	OffsetsKnown bool
 	Bytes        int64
+	// Tiered is set if the partition uses tiered storage, and the other fields are known. LocalStart is the first
+	// offset on the leader's disk, and RemoteEnd the first that is not in the object store.
+	Tiered                             bool
+	LocalStart, RemoteEnd, RemoteBytes int64
 }
 
 // ServingLeader is the leader to report to clients: 0 while it waits for other replicas.
@@ -103,6 +107,9 @@ type ReadRequest struct {
 	// with ReadResult.Aborted. The caller must filter them. It is for LedLogs only,
 	// and such a read ignores Wait.
 	ListAborted bool
+	// NonBlocking returns ReadResult.Downloading instead of waiting for the object store. The
+	// partition's subscribers are signaled when that download ends. It is for LedLogs only.
+	NonBlocking bool
 	// Nearest lets Broker.Read take the batches from this node's in-sync follower. The leader
 	// still decides where the log starts and ends: the result is at least as new as Known.
 	Nearest bool
@@ -121,6 +128,8 @@ type ReadResult struct {
 	Offsets partition.Offsets
 	// Aborted is set only for ReadRequest.ListAborted; see plog.Log.ReadWithAborted.
 	Aborted []plog.AbortedTransaction
+	// Downloading is set instead of Batches; see ReadRequest.NonBlocking.
+	Downloading bool
 }
 
 // NodeInfo is a member of the cluster.

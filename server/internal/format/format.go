@@ -67,6 +67,9 @@ const (
 	// ContinuousBackup is the metadata entry of the object store, and the objects there. An older node
 	// would lead partitions without uploading them, and copy the entry into backups.
 	ContinuousBackup Feature = 7
+	// TieredStorage is remote.storage.enable=true, and the remote ranges. An older node would
+	// take the start of its local log for the partition's.
+	TieredStorage Feature = 7
 )
 
 // Allowed reports whether f may be stored under the agreed version.

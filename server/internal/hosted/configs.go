@@ -20,6 +20,8 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 	if err != nil { // stored by a newer release; unreadable values get their defaults
 		h.o.Logger.Warn("topic config can't be read", "topic", t.Name, "error", err)
 	}
+	// A changed default or concurrent requests can combine these. Removing a tombstone would revive remote records.
+	values.Compact = values.Compact && !values.Tiering.Enabled
 	codec, _ := fixedCodec(&values)
 	return &TopicEntry{
 		Times: new(timeCaches), restoredAt: h.restoredAt(t),
@@ -47,9 +49,17 @@ func (h *Replicas) restoredAt(t *meta.Topic) int64 {
 	return t.CreatedMs
 }
 
-func (e *TopicEntry) logConfig() plog.Config {
+func (e *TopicEntry) logConfig(p *PartitionEntry) plog.Config {
 	cfg := logConfig(&e.Values)
 	cfg.RestoredAt = e.restoredAt
+	if remote, _ := p.Remote(); !remote.Empty() {
+		cfg.Uploaded, cfg.UploadedTime = remote.End(), remote.Time()
+	}
+	if t := e.Values.Tiering; t.Enabled {
+		if cfg.LocalRetention, cfg.LocalRetentionBytes = t.LocalRetention, t.LocalRetentionBytes; t.LocalRetention == 0 || t.LocalRetentionBytes == 0 {
+			cfg.LocalRetention = time.Millisecond
+		}
+	}
 	return cfg
 }
 

@@ -75,9 +75,15 @@ func (h *Replicas) Partition(ctx context.Context, topic string, p int32) (domain
 	return h.describe(ctx, e, part)
 }
 
-// describe returns a partition's metadata, and its offsets if the leader is reachable. It does
-// not open a partition that was never used, because that is empty.
+// describe returns a partition's metadata, and its offsets if the leader is reachable.
 func (h *Replicas) describe(ctx context.Context, e *TopicEntry, p *PartitionEntry) (domain.PartitionInfo, error) {
+	info, err := h.describeOffsets(ctx, e, p)
+	h.describeTiering(ctx, e, p, &info)
+	return info, err
+}
+
+// describeOffsets does not open a partition that was never used, because that is empty.
+func (h *Replicas) describeOffsets(ctx context.Context, e *TopicEntry, p *PartitionEntry) (domain.PartitionInfo, error) {
 	info := h.partitionInfo(e, p)
 	log, used := h.store.Log(domain.LogID(e.Topic.ID, p.Number))
 	if used {
@@ -86,7 +92,7 @@ func (h *Replicas) describe(ctx context.Context, e *TopicEntry, p *PartitionEntr
 	if info.ServingLeader() != h.o.Node {
 		return h.describeRemote(ctx, e, info), nil
 	}
-	if !used {
+	if _, tiered := p.Remote(); !used && !tiered {
 		info.Offsets.LeaderEpoch, info.OffsetsKnown = info.LeaderEpoch, true
 		return info, nil
 	}
@@ -158,6 +164,8 @@ type TopicStats struct {
 	Records int64
 	// Bytes is the size of one replica of each partition.
 	Bytes int64
+	// RemoteBytes is the size of all partitions in tiered storage. It overlaps Bytes.
+	RemoteBytes int64
 	// Unavailable counts the partitions that the sums lack because no leader responded.
 	Unavailable int32
 }
@@ -175,6 +183,8 @@ func (h *Replicas) TopicStats(ctx context.Context, topics []domain.Topic) []Topi
 			continue // deleted since it was listed
 		}
 		for _, p := range e.Partitions[:min(len(e.Partitions), int(t.Partitions))] {
+			remote, _ := p.Remote()
+			sums[i].RemoteBytes += remote.Bytes()
 			if leader := h.partitionInfo(e, p).ServingLeader(); leader != 0 {
 				byLeader[leader] = append(byLeader[leader], domain.LogID(t.ID, p.Number))
 			}
@@ -235,7 +245,8 @@ func (h *Replicas) LogStats(ids []plog.ID) []forward.LogStats {
 			continue
 		}
 		// Without an open replica no write is in flight, and the stored high watermark may be stale.
-		start, end := log.StartOffset(), log.EndOffset()
+		remote, _ := p.Remote()
+		start, end := remote.LogStart(log.StartOffset()), log.EndOffset()
 		if r := p.Replica(); r != nil {
 			o := r.Offsets()
 			start, end = o.LogStart, o.HighWatermark

@@ -155,6 +155,7 @@ type PartitionEntry struct {
 	state   atomic.Pointer[meta.Partition]
 	replica atomic.Pointer[replica.Replica]
 	watch   atomic.Pointer[watch.Watch] // nil until the first Watch
+	tiering atomic.Pointer[tiering]     // nil until the partition is tiered
 
 	mu      sync.Mutex      // held while the replica opens, changes its role or closes
 	closed  bool            // the topic was deleted or the broker is closed

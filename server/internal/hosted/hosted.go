@@ -37,6 +37,7 @@ type Replicas struct {
 	topicMeta  *topicmeta.Store
 	leadership forward.Leadership // this node's handler for requests from other nodes
 	store      *plog.Store
+	remote     replica.RemoteReader // nil without an object store
 	cache      *Cache
 
 	builders   *replica.Builders
@@ -53,6 +54,7 @@ type Replicas struct {
 	removals  removalQueue
 	redirects redirects
 	scans     scanCache
+	tiered    tieredSet
 
 	compared   atomic.Bool                                  // see LogsCompared
 	recovering atomic.Int64                                 // partitions that recoverPartitions has yet to open
@@ -67,6 +69,7 @@ func New(ctx context.Context, o *domain.Options, log *metalog.Log, ns *nodes.Set
 		builders: new(replica.Builders), replicates: telemetry.NewReplicates(o.Tracer), pace: replication.NewPace(o.Now),
 		pending: newPendingChanges(), removals: removalQueue{wake: make(chan struct{}, 1)},
 		roles: newPartitionQueue(), isr: newPartitionQueue(), checks: newPartitionQueue(),
+		tiered: tieredSet{parts: map[*PartitionEntry]domain.TopicID{}, wake: make(chan struct{}, 1)},
 	}
 }
 
@@ -93,6 +96,7 @@ func (h *Replicas) Start(ctx context.Context) error {
 	h.wg.Go(h.resumeCleanup)
 	h.wg.Go(h.removalLoop)
 	h.wg.Go(h.recallLoop)
+	h.wg.Go(h.publishLoop)
 	return nil
 }
 

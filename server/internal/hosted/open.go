@@ -50,7 +50,7 @@ func (h *Replicas) openReplica(e *TopicEntry, p *PartitionEntry) (*replica.Repli
 		return nil, fmt.Errorf("%w: the replica on this node is being removed", domain.ErrNoLeader)
 	}
 	id := domain.LogID(e.Topic.ID, p.Number)
-	log, err := h.store.Create(id, e.logConfig(), h.incarnation(id, state))
+	log, err := h.store.Create(id, e.logConfig(p), h.incarnation(id, state))
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (h *Replicas) openReplica(e *TopicEntry, p *PartitionEntry) (*replica.Repli
 		Topic: e.Topic.Name, ID: id, Node: h.o.Node,
 		Now: h.o.Now, Logger: h.o.Logger, Config: h.partitionConfig(e, state), Builders: h.builders,
 		OnProposal: func(*partition.Proposal) { h.isr.add(e, p) },
-		Mutation:   h.o.Mutation.Partition,
+		Mutation:   h.o.Mutation.Partition, Remote: h.remote,
 
 		Limits: h.o.Tuning.Partition, SnapshotBytes: h.o.Tuning.SnapshotBytes, SnapshotInterval: h.o.Tuning.SnapshotInterval,
 	})
@@ -85,6 +85,8 @@ func (h *Replicas) applyState(p *PartitionEntry, r *replica.Replica, s *meta.Par
 		return
 	}
 	p.applied = s
+	remote, _ := p.Remote() // updatePartition loads it before a new leader epoch
+	r.SetRemote(remote)
 	leader := s.Leader
 	if leader == h.o.Node && !p.check.mayLead(s) {
 		leader = 0
@@ -160,7 +162,7 @@ func (h *Replicas) reconcileLogs(ctx context.Context) error {
 			g.Go(func() error { return h.removeReplica(e, p) })
 			continue
 		}
-		_, err := h.store.Create(id, e.logConfig(), h.incarnation(id, state))
+		_, err := h.store.Create(id, e.logConfig(p), h.incarnation(id, state))
 		if errors.Is(err, plog.ErrCorrupt) && h.replicatedHere(state) {
 			h.Corrupt(id)
 			continue

@@ -28,6 +28,7 @@ type metadataChanges struct {
 	waiting    bool // the entries in WaitingSpace changed
 	topics     map[domain.TopicID]struct{}
 	partitions []meta.PartitionChanged
+	remote     []string // keys in meta.RemoteSpace
 	index      uint64
 }
 
@@ -60,6 +61,12 @@ func (h *Replicas) Applied(index uint64, events []meta.Event) {
 			}
 			if id, ok := topicmeta.OriginTopic(e.Key); ok {
 				t.topics[id] = struct{}{}
+			}
+		case meta.EntriesChanged:
+			for _, change := range e.Changes {
+				if e.Space == meta.RemoteSpace {
+					t.remote = append(t.remote, change.Key)
+				}
 			}
 		case meta.PartitionChanged:
 			t.partitions = append(t.partitions, e)
@@ -143,6 +150,12 @@ func (h *Replicas) reconcile(c metadataChanges) {
 		h.roles.add(e, p)
 		h.queueCheck(e, p)
 	}
+	for _, key := range c.remote {
+		topic, number, _ := meta.ParseRemoteKey(key)
+		if e, p, err := h.cache.PartitionByID(domain.LogID(topic, number)); err == nil {
+			h.loadRemote(e, p)
+		}
+	}
 	h.updatePartitions(c.partitions)
 	for _, e := range set {
 		h.topicMeta.ReviewOrigins(e.Topic)
@@ -197,6 +210,9 @@ func (h *Replicas) updatePartition(e *TopicEntry, p *PartitionEntry, s *meta.Par
 	was := p.State()
 	if s.PartitionEpoch <= was.PartitionEpoch {
 		return false
+	}
+	if s.LeaderEpoch != was.LeaderEpoch { // a new leader must know all that its predecessors have stored
+		h.loadRemote(e, p)
 	}
 	h.logLeadership(e.Topic.Name, p.Number, was, s)
 	if s.Leader == h.o.Node && was.Leader != s.Leader {
@@ -265,11 +281,13 @@ func (h *Replicas) updateTopic(t *meta.Topic, fresh map[*PartitionEntry]*TopicEn
 			p.check.suspect.Store(inherited && !h.o.Tuning.AssumeCleanShutdown)
 			p.check.contestable.Store(inherited)
 			e.Partitions[i] = p
+			h.loadRemote(e, p)
 			if h.replicatedHere(s) {
 				fresh[p] = e
 			}
 			continue
 		}
+		h.loadRemote(e, p)
 		if old.restoredAt != e.restoredAt { // before the election lets retention begin
 			h.reconfigure(e, p)
 		}
@@ -301,9 +319,11 @@ func (h *Replicas) reconfigure(e *TopicEntry, p *PartitionEntry) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if r := p.Replica(); r != nil {
+		remote, _ := p.Remote()
+		r.SetRemote(remote)
 		r.SetConfig(h.partitionConfig(e, p.State()))
 	}
 	if log, ok := h.store.Log(domain.LogID(e.Topic.ID, p.Number)); ok {
-		log.SetConfig(e.logConfig())
+		log.SetConfig(e.logConfig(p))
 	}
 }

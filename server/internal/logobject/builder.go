@@ -2,12 +2,13 @@ package logobject
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// indexInterval is the least number of bytes between two index entries.
-const indexInterval = 256 << 10
+// IndexInterval is the least number of bytes between two index entries.
+const IndexInterval = 256 << 10
 
 // Builder assembles an object without copying its batches.
 type Builder struct {
@@ -15,12 +16,13 @@ type Builder struct {
 	footer  Footer
 	parts   [][]byte
 	sparse  bool
+	newest  int64
 	markers map[int64]bool // of footer.Aborted
 }
 
-// NewBuilder begins the object that follows parent. If that is zero, it begins a chain at offset from.
+// NewBuilder begins the object that follows parent. If that has no bytes, it begins a chain at offset from.
 func NewBuilder(topicID [16]byte, partition int32, parent Key, from int64) *Builder {
-	b := &Builder{key: parent, markers: map[int64]bool{}}
+	b := &Builder{key: parent, newest: math.MinInt64, markers: map[int64]bool{}}
 	b.key.First, b.key.Next, b.key.ParentSum = from, from, parent.Sum
 	b.footer.TopicID, b.footer.Partition = topicID, partition
 	return b
@@ -34,6 +36,12 @@ func (b *Builder) Size() int64 { return int64(b.footer.BatchBytes) }
 
 // Sparse reports whether an offset has no record.
 func (b *Builder) Sparse() bool { return b.sparse }
+
+// MaxTimestamp returns the highest timestamp of the object's own batches.
+func (b *Builder) MaxTimestamp() int64 { return b.newest }
+
+// Epochs returns the first batch of each leader epoch.
+func (b *Builder) Epochs() []EpochStart { return b.footer.Epochs }
 
 // Add checks and appends whole batches, which it retains. After an error, the Builder is unusable.
 func (b *Builder) Add(batches []byte) error {
@@ -65,13 +73,14 @@ func (b *Builder) addBatch(batch []byte) error {
 	case h.BaseOffset < k.Next:
 		return fmt.Errorf("%w: it begins at offset %d", record.ErrCorrupt, h.BaseOffset)
 	}
-	if n := len(f.Index); n == 0 || f.BatchBytes-f.Index[n-1].Position >= indexInterval {
+	if n := len(f.Index); n == 0 || f.BatchBytes-f.Index[n-1].Position >= IndexInterval {
 		f.Index = append(f.Index, IndexEntry{h.BaseOffset, k.MaxTimestamp, f.BatchBytes, k.Sum})
 	}
 	if n := len(f.Epochs); n == 0 || f.Epochs[n-1].Epoch < h.LeaderEpoch {
 		f.Epochs = append(f.Epochs, EpochStart{h.BaseOffset, h.LeaderEpoch})
 	}
 	b.sparse = b.sparse || h.BaseOffset > k.Next || h.Count <= h.LastOffsetDelta
+	b.newest = max(b.newest, h.MaxTimestamp)
 	k.Link = Link{h.NextOffset(), Sum(k.Sum, batch)}
 	k.Epoch, k.MaxTimestamp, k.Bytes = max(h.LeaderEpoch, 0), max(k.MaxTimestamp, h.MaxTimestamp), k.Bytes+int64(len(batch))
 	f.BatchBytes, f.LastCRC = f.BatchBytes+uint32(len(batch)), h.CRC

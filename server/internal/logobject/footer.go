@@ -93,6 +93,27 @@ func (t *Trailer) FooterBytes() int64 {
 	return size
 }
 
+// Describes reports whether f is the footer of the object with the key k, and has a usable index.
+func (f *Footer) Describes(k Key) bool {
+	if len(f.Index) == 0 || f.First != k.First || f.Next != k.Next || f.Index[0].Position != 0 || f.Index[0].Sum != k.ParentSum {
+		return false
+	}
+	for i, e := range f.Index {
+		if next := f.Boundary(k, i+1); next.Position <= e.Position || next.Offset <= e.Offset {
+			return false
+		}
+	}
+	return true
+}
+
+// Boundary returns index entry i, or the end of the batches if i is len(f.Index).
+func (f *Footer) Boundary(k Key, i int) IndexEntry {
+	if i < len(f.Index) {
+		return f.Index[i]
+	}
+	return IndexEntry{k.Next, k.MaxTimestamp, f.BatchBytes, k.Sum}
+}
+
 // ParseFooter decodes everything that follows an object's batches.
 func ParseFooter(b []byte) (*Footer, error) {
 	t, err := ParseTrailer(b)

@@ -35,7 +35,7 @@ func Sum(sum uint32, batches []byte) uint32 { return crc32.Update(sum, crc32.IEE
 type Key struct {
 	Link
 	First     int64
-	ParentSum uint32 // Sum of the chain that ends at First; 0 in a chain's first object
+	ParentSum uint32 // Sum of the chain that ends at First; in a chain's first object, 0 or a salt
 	Epoch     int32  // the leader epoch of the last batch
 	// MaxTimestamp and Bytes are those of the whole chain up to Next.
 	MaxTimestamp, Bytes int64

@@ -10,6 +10,8 @@ import (
 var (
 	// ErrNotConfigured means that the node which needs the store has none.
 	ErrNotConfigured = errors.New("no object store is configured; start every node with --object-store URL")
+	// ErrDamaged means that an object of a tiered partition is missing or damaged.
+	ErrDamaged = errors.New("an object is missing or damaged")
 	// ErrUnavailable means that the store could not be read or written.
 	ErrUnavailable = errors.New("the object store is unavailable")
 )

@@ -1,6 +1,7 @@
 package topicadmin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -11,19 +12,43 @@ import (
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/format"
 	"github.com/chroniklog/chronik/server/internal/metalog"
+	"github.com/chroniklog/chronik/server/internal/storestatus"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
-// CheckConfigChanges returns ErrInvalidConfig for changes that a node of an older release could not read.
+// CheckConfigChanges returns ErrInvalidConfig for changes that a node of an older release could not read,
+// or that need an object store.
 func (a *Admin) CheckConfigChanges(ctx context.Context, changes map[string]*string) error {
-	return a.CheckConfigsAllowed(ctx, metalog.AlterConfig(domain.TopicID{}, changes).Set)
+	set := metalog.AlterConfig(domain.TopicID{}, changes).Set
+	return cmp.Or(a.checkStore(nil, set), a.CheckConfigsAllowed(ctx, set))
+}
+
+// checkStore applies only when tiering is enabled, because a topic can be restored into a cluster without a store.
+func (a *Admin) checkStore(before, after map[string]string) error {
+	if a.o.HasObjectStore || after[topicconfig.RemoteStorage] != "true" || before[topicconfig.RemoteStorage] == "true" {
+		return nil
+	}
+	return fmt.Errorf("%w: %s=true: %v", domain.ErrInvalidConfig, topicconfig.RemoteStorage, storestatus.ErrNotConfigured)
+}
+
+// checkTiering validates what package topicconfig cannot know.
+func (a *Admin) checkTiering(before, after map[string]string, internal bool) error {
+	if after[topicconfig.RemoteStorage] != "true" {
+		return nil
+	} else if internal {
+		return fmt.Errorf("%w: an internal topic cannot be tiered, because the cluster must start without its object store", domain.ErrInvalidConfig)
+	}
+	return cmp.Or(a.checkStore(before, after), topicconfig.CheckTiering(a.nodes.WithDefaults(after, false)))
 }
 
 // CheckConfigsAllowed rejects topic configs that some node could not read.
 func (a *Admin) CheckConfigsAllowed(ctx context.Context, configs map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
 		needed := max(format.KafkaConfigs, format.Feature(topicconfig.Since(name)))
-		if format.NeedsKafkaConfigs(name, configs[name]) && !a.meta.AwaitAllowed(ctx, needed) {
+		if name == topicconfig.RemoteStorage && configs[name] == "true" {
+			needed = format.TieredStorage
+		}
+		if (needed == format.TieredStorage || format.NeedsKafkaConfigs(name, configs[name])) && !a.meta.AwaitAllowed(ctx, needed) {
 			return fmt.Errorf("%w: %s=%.128q: %s", domain.ErrInvalidConfig, name, configs[name], a.meta.ExplainUpgrade(ctx))
 		}
 	}

@@ -2,6 +2,7 @@
 package topicadmin
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -25,6 +26,7 @@ type Nodes interface {
 	AwaitLeader(ctx context.Context) bool
 	AwaitAllNodes(ctx context.Context, index uint64) error
 	WarnUnderSpread(assignments [][]domain.NodeID, subject ...any)
+	WithDefaults(configs map[string]string, internal bool) map[string]string
 }
 
 // Disk is this node's disk; *hosted.Replicas implements it.
@@ -88,7 +90,7 @@ func (a *Admin) createTopic(ctx context.Context, spec domain.TopicSpec, internal
 		return domain.Topic{}, err
 	}
 	rf := int32(len(assignment[0]))
-	if err := topicconfig.Check(spec.Configs, rf); err != nil {
+	if err := cmp.Or(topicconfig.Check(spec.Configs, rf), a.checkTiering(nil, spec.Configs, internal)); err != nil {
 		return domain.Topic{}, err
 	}
 	if err := a.CheckConfigsAllowed(ctx, spec.Configs); err != nil {
@@ -168,7 +170,7 @@ func (a *Admin) AlterConfigs(ctx context.Context, name string, configs map[strin
 	if err != nil {
 		return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
 	}
-	if err := e.Topic.CheckCleanupPolicy(configs); err != nil {
+	if err := cmp.Or(e.Topic.CheckCleanupPolicy(configs), a.checkTiering(e.Topic.Configs, next, e.Topic.Internal)); err != nil {
 		return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
 	}
 	cmd := metalog.AlterConfig(e.Topic.ID, configs)

@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/chroniklog/chronik/server/internal/logobject"
+	"github.com/chroniklog/chronik/server/internal/remotelog"
 	"github.com/chroniklog/chronik/server/internal/restorepoint"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
@@ -42,16 +43,21 @@ type Chain struct {
 	Replica  *replica.Replica
 	Log      *plog.Log
 	Mutation Mutation
+	// Salt begins a tiered chain, and must be random and not 0. Now returns Unix milliseconds. Only SetTiered needs them.
+	Salt func() uint32
+	Now  func() int64
 
 	head  logobject.Key // of the last verified object
 	first int64         // the chain is complete from here on
 	// purged is Log.LocalPurgedOffset from before the chain's first batch was read.
 	purged  int64
 	horizon logobject.Horizon
+	tiered  bool
+	remote  remotelog.Range // of the chain, if it is tiered
 }
 
 // Mutation disables safeguards, to check that the simulator notices.
-type Mutation struct{ ResumesAnyChain, IgnoresPurges bool }
+type Mutation struct{ ResumesAnyChain, IgnoresPurges, TiersOpenTransactions bool }
 
 func (c *Chain) dir() string { return logobject.Dir(uuid.UUID(c.ID.Topic).String(), c.ID.Partition) }
 
@@ -73,11 +79,39 @@ func (c *Chain) Ref() logobject.Ref {
 	return logobject.Ref{Head: c.head.Link, Start: c.first}
 }
 
+// SetTiered decides whether the chain serves tiered storage, and reports whether that has changed. It does so if
+// the topic wants that, and as long as the partition has a remote range.
+//
+// A tiered chain continues that range, or else begins with a salt so that it shares no object with another chain.
+// So it needs no Resume, a leader has verified each of its objects, and each lists all its aborted transactions.
+func (c *Chain) SetTiered(wanted bool) (changed bool) {
+	stored, _ := c.Replica.Remote()
+	if changed = c.tiered != (wanted || !stored.Empty()); changed {
+		if c.tiered = !c.tiered; c.tiered {
+			c.head = logobject.Key{}
+		}
+	}
+	c.continueStored()
+	return changed
+}
+
+func (c *Chain) continueStored() {
+	if stored, _ := c.Replica.Remote(); c.tiered && !stored.Empty() && c.head.Next < stored.End() {
+		c.head, c.first, c.remote, c.purged = stored.Head(), stored.Start, stored, c.Log.LocalPurgedOffset()
+	}
+}
+
+// Verified returns the objects of a tiered chain. ok is false if there are none.
+func (c *Chain) Verified() (_ remotelog.Range, ok bool) {
+	c.remote.LeaderEpoch = c.Epoch
+	return c.remote, c.tiered && c.head.Next > 0
+}
+
 // Resume lists the partition's objects, and continues the longest complete chain that is a prefix
 // of the log. It must precede the first Upload, and be repeated after objects were deleted.
 func (c *Chain) Resume(ctx context.Context, store Store) error {
 	o, err := c.Offsets()
-	if err != nil {
+	if err != nil || c.tiered {
 		return err
 	}
 	if o.LogStart >= o.HighWatermark {
@@ -142,7 +176,7 @@ func (c *Chain) matches(t *logobject.Trailer, highWatermark int64) bool {
 
 // RestartIfOversized begins a new copy of a compacted log once the chain is twice as large as the log.
 func (c *Chain) RestartIfOversized() {
-	if oversized(c.head.Bytes, c.Log) {
+	if !c.tiered && oversized(c.head.Bytes, c.Log) {
 		c.head = logobject.Key{}
 	}
 }
@@ -153,6 +187,9 @@ func oversized(chainBytes int64, log *plog.Log) bool { return chainBytes > 2*log
 // reports whether nothing below limit is left.
 func (c *Chain) Upload(ctx context.Context, store Store, limit, maxBytes int64) (done bool, err error) {
 	o, err := c.Offsets()
+	if c.continueStored(); c.tiered && !c.Mutation.TiersOpenTransactions {
+		limit = min(limit, o.LastStable)
+	}
 	if limit = min(limit, o.HighWatermark); err != nil || c.head.Next >= limit {
 		return true, err
 	}
@@ -163,7 +200,11 @@ func (c *Chain) Upload(ctx context.Context, store Store, limit, maxBytes int64) 
 	if from >= limit {
 		return true, nil
 	}
-	b := logobject.NewBuilder(c.ID.Topic, c.ID.Partition, c.head, from)
+	parent := c.head
+	if c.tiered && parent.Next == 0 {
+		parent.Sum, c.remote = c.Salt(), remotelog.Range{Start: from}
+	}
+	b := logobject.NewBuilder(c.ID.Topic, c.ID.Partition, parent, from)
 	err = c.read(b, limit, maxBytes)
 	if end := c.Replica.Offsets().HighWatermark; b.Sparse() {
 		c.horizon = logobject.Horizon{Offset: end, Epoch: c.Log.EpochAt(end - 1)}
@@ -186,8 +227,21 @@ func (c *Chain) Upload(ctx context.Context, store Store, limit, maxBytes int64) 
 	if c.head.Next == 0 {
 		c.first = key.First
 	}
-	c.head = key
+	if c.head = key; c.tiered {
+		c.addToRange(key, b, o.LogStart)
+	}
 	return key.Next >= limit, nil
+}
+
+// addToRange lets an object age from its newest timestamp, but from no later than its upload.
+func (c *Chain) addToRange(key logobject.Key, b *logobject.Builder, logStart int64) {
+	age := c.Now()
+	if b.MaxTimestamp() >= 0 {
+		age = min(age, max(b.MaxTimestamp(), c.Log.LateArrival(key.First, key.Next)))
+	}
+	c.remote = c.remote.Append(remotelog.Object{
+		Key: key, Epochs: b.Epochs(), Sparse: b.Sparse(), Bytes: b.Size(), MaxTimestamp: b.MaxTimestamp(), Time: age,
+	}, c.Log.StartOffset()).Trim(logStart)
 }
 
 func (c *Chain) read(b *logobject.Builder, limit, maxBytes int64) error {

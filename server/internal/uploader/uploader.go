@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -45,6 +46,7 @@ type Options struct {
 	Logger      *slog.Logger
 	ObjectBytes int64
 	Interval    time.Duration // after which records are uploaded although their object is not full
+	OnlyTiered  bool          // other topics are uploaded only for a restore point
 }
 
 // Uploader is safe for concurrent use.
@@ -60,12 +62,14 @@ type Uploader struct {
 // ledPartition is a partition in one leader epoch.
 type ledPartition struct {
 	name   string
+	entry  *hosted.PartitionEntry
 	busy   *semaphore.Weighted // guards chain and listed
 	chain  Chain
 	listed string // the Request.Listing that chain was resumed for
 
 	// Guarded by Uploader.mu:
 	resumed bool
+	tiered  bool      // the chain has been offered to tiered storage since the topic last enabled that
 	next    int64     // the first offset that is not uploaded
 	bytes   int64     // of the chain
 	since   time.Time // when a record was first seen there
@@ -129,7 +133,10 @@ func (u *Uploader) track(topic *hosted.TopicEntry, number int32, rep *replica.Re
 	}
 	u.partitions[id] = &ledPartition{
 		name: fmt.Sprintf("%s/%d", topic.Topic.Name, number), busy: semaphore.NewWeighted(1),
-		chain: Chain{ID: id, Epoch: epoch, Replica: rep, Log: log},
+		entry: topic.Partitions[number], chain: Chain{
+			ID: id, Epoch: epoch, Replica: rep, Log: log,
+			Salt: func() uint32 { return rand.Uint32() | 1 }, Now: func() int64 { _, latest := u.o.Logs.Times(); return latest },
+		},
 	}
 	return u.partitions[id]
 }
@@ -140,6 +147,15 @@ func (u *Uploader) upload(ctx context.Context, store Store, p *ledPartition, wha
 	o, err := c.Offsets()
 	if err != nil {
 		return err
+	}
+	topic := u.o.Replicas.Cache().TopicByID(c.ID.Topic)
+	if topic == nil {
+		return plog.ErrDeleted
+	}
+	if c.SetTiered(topic.Values.Tiering.Copies()) {
+		u.mu.Lock()
+		p.resumed = false
+		u.mu.Unlock()
 	}
 	if !p.resumed || p.listed != listing {
 		if err := c.Resume(ctx, store); err != nil {
@@ -153,7 +169,7 @@ func (u *Uploader) upload(ctx context.Context, store Store, p *ledPartition, wha
 	} else if what.Kind == restorepoint.Compacted {
 		c.RestartIfOversized()
 	}
-	if c.Log.SizeBetween(max(c.head.Next, o.LastStable), limit) < min(maxUnstableBytes, u.o.ObjectBytes) || what.Kind == restorepoint.FullObjects {
+	if c.Log.SizeBetween(max(c.head.Next, o.LastStable), limit) < min(maxUnstableBytes, u.o.ObjectBytes) || what.Kind == restorepoint.FullObjects || c.tiered {
 		limit = min(limit, o.LastStable)
 	}
 	defer c.Log.PausePurge()() // otherwise a large copy might start over forever
@@ -162,10 +178,13 @@ func (u *Uploader) upload(ctx context.Context, store Store, p *ledPartition, wha
 		left := c.Log.SizeBetween(c.head.Next, limit)
 		done = done || c.head.Next >= limit || what.Kind == restorepoint.FullObjects && left < u.o.ObjectBytes
 		u.mu.Lock()
-		if p.resumed, p.next, p.bytes = true, c.head.Next, c.head.Bytes; done && p.next != from {
+		if p.resumed, p.tiered, p.next, p.bytes = true, c.tiered, c.head.Next, c.head.Bytes; done && p.next != from {
 			p.since, p.err = began, nil
 		}
 		u.mu.Unlock()
+		if verified, ok := c.Verified(); ok {
+			u.o.Replicas.Verified(topic, p.entry, verified)
+		}
 		if done {
 			return nil
 		}
@@ -213,19 +232,28 @@ func (u *Uploader) scan() (s Status, due map[*ledPartition]restorepoint.Upload) 
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	led, now := make(map[plog.ID]*ledPartition, len(u.partitions)), time.Now()
+	uploaded := make(map[*ledPartition]*hosted.TopicEntry, len(u.partitions))
 	for _, topic := range u.o.Replicas.Cache().All() {
 		for _, number := range topic.Led {
 			if rep := topic.Partitions[number].Replica(); rep != nil && !topic.Topic.Internal {
 				if p := u.track(topic, number, rep); p != nil {
 					led[p.chain.ID] = p
+					p.tiered = p.tiered && topic.Values.Tiering.Copies()
+					if !u.o.OnlyTiered || topic.Values.Tiering.Copies() {
+						uploaded[p] = topic
+					}
 					s.Oversized = s.Oversized || topic.Values.Compact && oversized(p.bytes, p.chain.Log)
 				}
 			}
 		}
 	}
 	u.partitions, due = led, map[*ledPartition]restorepoint.Upload{}
-	for _, p := range led {
+	for p, topic := range uploaded {
 		o, err := p.chain.Offsets()
+		tiers := topic.Values.Tiering.Copies()
+		if tiers && !p.tiered { // it gets a chain of its own
+			p.next = 0
+		}
 		if err != nil || max(p.next, o.LogStart) >= o.LastStable {
 			p.since, p.err = time.Time{}, nil
 			continue
@@ -238,19 +266,36 @@ func (u *Uploader) scan() (s Status, due map[*ledPartition]restorepoint.Upload) 
 		}
 		size, lag := p.chain.Log.SizeBetween(p.next, o.LastStable), now.Sub(p.since)
 		s.PendingBytes, s.Lag = s.PendingBytes+size, max(s.Lag, lag)
-		if lag >= u.o.Interval || p.err != nil {
+		// Local retention waits for the upload of whole segments.
+		segment := tiers && (size >= topic.Values.SegmentBytes && size < u.o.ObjectBytes || lag >= topic.Values.SegmentAge)
+		if lag >= u.o.Interval || p.err != nil || segment {
 			due[p] = restorepoint.Upload{Kind: restorepoint.UpToBoundary, Boundary: o.LastStable}
-		} else if size >= u.o.ObjectBytes || !p.resumed {
+		} else if size >= u.o.ObjectBytes || !p.resumed || tiers && !p.tiered {
 			due[p] = restorepoint.Upload{Kind: restorepoint.FullObjects}
 		}
 	}
 	return s, due
 }
 
+// openTiered opens the replicas that would otherwise stay on the disk until their next use.
+func (u *Uploader) openTiered() {
+	for _, topic := range u.o.Replicas.Cache().All() {
+		if !topic.Values.Tiering.Copies() {
+			continue
+		}
+		for _, number := range topic.Led {
+			if _, used := u.o.Logs.Log(domain.LogID(topic.Topic.ID, number)); used {
+				_, _ = u.o.Replicas.Open(topic, topic.Partitions[number]) // its readers and writers report a failure
+			}
+		}
+	}
+}
+
 // Run uploads full objects and overdue records while enabled returns true, until ctx is done.
 func (u *Uploader) Run(ctx context.Context, enabled func() bool) {
 	interval := min(scanInterval, u.o.Interval)
 	for wait := interval; retry.Sleep(ctx, wait); {
+		u.openTiered()
 		s, due := u.scan()
 		if wait = min(2*wait, maxBackoff); s.Err == nil {
 			wait = interval

@@ -1,0 +1,115 @@
+package continuous
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/hosted"
+	"github.com/chroniklog/chronik/server/internal/logobject"
+	"github.com/chroniklog/chronik/server/internal/remotelog"
+	"github.com/chroniklog/chronik/server/topicconfig"
+	"github.com/chroniklog/chronik/storage/plog"
+)
+
+// This file has the controller's part in tiered storage, which also works without restore points.
+
+// bindForTiering initializes the store if a topic needs it, because no scheduled restore point will.
+func (c *scheduler) bindForTiering(ctx context.Context) {
+	if c.o.PointInterval > 0 || time.Now().Before(c.pointDue) {
+		return
+	}
+	c.pointDue = time.Now().Add(minBackoff)
+	if c.bound() || !slices.ContainsFunc(c.replicas.Cache().All(), func(e *hosted.TopicEntry) bool { return e.Values.Tiering.Enabled }) {
+		return
+	}
+	err := c.prepare(ctx)
+	if err != nil && ctx.Err() == nil {
+		c.backoff = min(max(2*c.backoff, minBackoff), maxBackoff)
+		c.pointDue = time.Now().Add(c.backoff)
+		c.o.Logger.Warn("the object store cannot be initialized", "error", err)
+	}
+	c.locked(func() { c.sweepErr = err })
+}
+
+// remoteRefs returns the remote ranges by directory, and deletes those of deleted topics.
+func (c *scheduler) remoteRefs(ctx context.Context) (map[string]logobject.Ref, error) {
+	refs := map[string]logobject.Ref{}
+	var obsolete []meta.EntryChange
+	c.meta.View(func(img *meta.Image) {
+		for _, e := range img.Entries(meta.RemoteSpace) {
+			topic, p, _ := meta.ParseRemoteKey(e.Key)
+			if _, exists := img.TopicByID(topic); !exists {
+				obsolete = append(obsolete, meta.EntryChange{Key: e.Key})
+			} else if r, _ := hosted.RemoteRangeIn(img, plog.ID{Topic: topic, Partition: p}); !r.Empty() {
+				refs[logobject.Dir(uuid.UUID(topic).String(), p)] = r.Ref()
+			}
+		}
+	})
+	for chunk := range slices.Chunk(obsolete, meta.SweepLimit) {
+		if err := c.meta.ProposeAndAwait(ctx, "delete remote ranges", &meta.SetEntries{Space: meta.RemoteSpace, Changes: chunk}); err != nil {
+			return nil, err
+		}
+	}
+	return refs, nil
+}
+
+// owner is the partition of a directory.
+type owner struct {
+	topic     string // empty if it was deleted
+	partition int32
+	tiered    bool
+	remote    remotelog.Range
+}
+
+// ownerOf must follow the listing of dir, so that it knows every change that preceded those objects.
+func (c *scheduler) ownerOf(ctx context.Context, dir string) (o owner, err error) {
+	names := strings.Split(dir, "/")
+	topic, _ := uuid.Parse(names[1]) // sweepLogs has checked the names
+	p, _ := strconv.ParseInt(names[2], 10, 32)
+	if err := c.confirm(ctx); err != nil {
+		return o, err
+	}
+	c.meta.View(func(img *meta.Image) {
+		if t, ok := img.TopicByID(meta.ID(topic)); ok {
+			remote, version := hosted.RemoteRangeIn(img, plog.ID{Topic: topic, Partition: int32(p)})
+			o = owner{t.Name, int32(p), version != 0 || t.Configs[topicconfig.RemoteStorage] == "true", remote}
+		}
+	})
+	return o, nil
+}
+
+// listedPart returns the part of a range that was uploaded before keys were listed. The leader only extends
+// that chain, so other objects that end within it are never needed.
+func listedPart(r remotelog.Range, keys []logobject.Key) logobject.Ref {
+	listed := make(map[logobject.Link]bool, len(keys))
+	for _, k := range keys {
+		listed[k.Link] = true
+	}
+	for _, s := range slices.Backward(r.Spans) {
+		if listed[s.Link] {
+			return logobject.Ref{Head: s.Link, Start: r.Start}
+		}
+	}
+	return logobject.Ref{Head: logobject.Link{Next: r.Start}, Start: r.Start}
+}
+
+// logStart returns 0 if the partition has no leader.
+func (c *scheduler) logStart(ctx context.Context, o owner) int64 {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	list := []server.PartitionOffsets{{Topic: o.topic, Partition: o.partition}}
+	c.o.Broker.ListOffsets(ctx, list, false)
+	return list[0].Offsets.LogStart
+}
+
+func (c *scheduler) missingFromTier(dir string, err error) error {
+	return fmt.Errorf("%w in %s/%s, so a tiered topic has lost records: check the bucket's lifecycle rules", err, c.store, dir)
+}
