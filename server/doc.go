@@ -131,6 +131,8 @@
 //	internal/objstore      objects in S3 or a directory
 //	internal/storecheck    tests the store from every node
 //	internal/logobject     the objects that hold a partition's records
+//	internal/remotelog     the range of a tiered partition that is in those objects
+//	internal/remoteread    reads of that range
 //	internal/uploader      uploads the partitions that a node leads
 //	internal/restorepoint  lists, reads and writes restore points
 //	internal/continuous    schedules restore points and deletes expired objects

@@ -24,8 +24,17 @@ func TestBrowserBackup(t *testing.T) {
 	s.await(`document.querySelector('[data-tile="Object store"] dd')?.innerText === 'healthy'`)
 	s.await(`document.querySelector('[data-tile="Last restore point"] dd').innerText.endsWith(' ago')`)
 
+	s.call("POST", "/v1/topics", `{"name":"orders","configs":{"remote.storage.enable":"true"}}`)
 	s.call("POST", "/v1/topics/orders/records", `{}`)
 	s.call("POST", "/v1/storage/points", `{}`)
+	s.show("topics")
+	s.await(`/^[1-9]\d* B$/.test(document.querySelector('[data-topic="orders"] [data-of="Remote size"]')?.textContent)`)
+	s.checkAccessibility("tiered topics")
+	s.shot("tiered-topics")
+	s.show("topics/orders/partitions")
+	s.await(`/^[1-9]\d* B$/.test(document.querySelector('[data-remote]')?.textContent)`)
+	s.shot("tiered-partitions")
+	s.show("")
 	store.Intercept(func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 		if strings.Contains(r.URL.Path, "/logs/") {
 			s3test.Fail(w, 403, "AccessDenied", "")

@@ -437,3 +437,20 @@ groups:
           summary: '{{ $value }} topic restore(s) cannot advance.'
           runbook: 'docs/OPERATIONS.md#chroniktopicrestorestalled'
           runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktopicrestorestalled'
+      - alert: ChronikTieredReadsFailing
+        expr: >-
+          rate(chronik_object_store_read_failures_total{cause="unavailable"}[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} cannot download records of tiered topics.'
+          runbook: 'docs/OPERATIONS.md#chroniktieredreadsfailing'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktieredreadsfailing'
+      - alert: ChronikTieredObjectDamaged
+        expr: >-
+          increase(chronik_object_store_read_failures_total{cause="damaged"}[30m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} has found an object of a tiered topic missing or damaged.'
+          runbook: 'docs/OPERATIONS.md#chroniktieredobjectdamaged'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktieredobjectdamaged'

@@ -837,6 +837,8 @@ tests:
       - {series: 'chronik_object_store_upload_interval_seconds{job="chronik",instance="a"}', values: '600x70'}
       - {series: 'chronik_object_store_cleanup_failed{job="chronik",instance="a"}', values: '1x70'}
       - {series: 'chronik_object_store_topic_restores_stalled{job="chronik",instance="a"}', values: '1x70'}
+      - {series: 'chronik_object_store_read_failures_total{job="chronik",instance="a",cause="unavailable"}', values: '0+1x70'}
+      - {series: 'chronik_object_store_read_failures_total{job="chronik",instance="a",cause="damaged"}', values: '0x9 1x60'}
     alert_rule_test:
       - {alertname: ChronikBackupOverdue, eval_time: 59m, exp_alerts: []}
       - alertname: ChronikBackupOverdue
@@ -883,3 +885,21 @@ tests:
               summary: '1 topic restore(s) cannot advance.'
               runbook: 'docs/OPERATIONS.md#chroniktopicrestorestalled'
               runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktopicrestorestalled'
+      - {alertname: ChronikTieredReadsFailing, eval_time: 9m, exp_alerts: []}
+      - alertname: ChronikTieredReadsFailing
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, instance: a, cause: unavailable}
+            exp_annotations:
+              summary: 'a cannot download records of tiered topics.'
+              runbook: 'docs/OPERATIONS.md#chroniktieredreadsfailing'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktieredreadsfailing'
+      - {alertname: ChronikTieredObjectDamaged, eval_time: 9m, exp_alerts: []}
+      - alertname: ChronikTieredObjectDamaged
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chronik, instance: a, cause: damaged}
+            exp_annotations:
+              summary: 'a has found an object of a tiered topic missing or damaged.'
+              runbook: 'docs/OPERATIONS.md#chroniktieredobjectdamaged'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktieredobjectdamaged'

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/chroniklog/chronik/server/client"
 )
@@ -127,7 +128,14 @@ func (c TopicDescribeCmd) Run(ctx context.Context, streams Streams, api *client.
 	if err := writeConfigs(streams.Out, topic.EffectiveConfigs); err != nil {
 		return err
 	}
-	rows := make([][]any, 0, len(partitions))
+	rows, head := make([][]any, 0, len(partitions)), "PARTITION LEADER EPOCH REPLICAS ISR START HIGH STABLE BYTES"
+	hasTier := func(p client.Partition) bool {
+		return p.LocalStartOffset != nil && p.RemoteEndOffset != nil && p.RemoteBytes != nil
+	}
+	tiered := slices.ContainsFunc(partitions, hasTier)
+	if tiered {
+		head += " LOCAL-START REMOTE-END REMOTE-BYTES"
+	}
 	for _, p := range partitions {
 		row := []any{p.Partition, p.Leader, p.LeaderEpoch, list(p.Replicas), list(p.ISR)}
 		if p.OffsetsUnknown {
@@ -135,9 +143,14 @@ func (c TopicDescribeCmd) Run(ctx context.Context, streams Streams, api *client.
 		} else {
 			row = append(row, p.LogStartOffset, p.HighWatermark, p.LastStableOffset, p.Bytes)
 		}
+		if hasTier(p) {
+			row = append(row, *p.LocalStartOffset, *p.RemoteEndOffset, *p.RemoteBytes)
+		} else if tiered {
+			row = append(row, "unknown", "unknown", "unknown")
+		}
 		rows = append(rows, row)
 	}
-	err = writeTable(streams.Out, "PARTITION LEADER EPOCH REPLICAS ISR START HIGH STABLE BYTES", rows)
+	err = writeTable(streams.Out, head, rows)
 	for _, p := range partitions {
 		if p.WaitingFor != nil {
 			fmt.Fprintf(streams.Err, "Partition %d is offline until its log is compared with those on nodes %s.\n",

@@ -60,6 +60,11 @@ type Partition struct {
 	HighWatermark    int64   `json:"high_watermark"`
 	LastStableOffset int64   `json:"last_stable_offset"`
 	Bytes            int64   `json:"bytes"`
+	// LocalStartOffset is the first offset on the leader's disk, and RemoteEndOffset the first that is not in
+	// tiered storage. They and RemoteBytes are nil unless the topic is tiered.
+	LocalStartOffset *int64 `json:"local_start_offset,omitempty"`
+	RemoteEndOffset  *int64 `json:"remote_end_offset,omitempty"`
+	RemoteBytes      *int64 `json:"remote_bytes,omitempty"`
 	// WaitingFor is set while the partition is offline until one of these nodes returns.
 	WaitingFor *[]int32 `json:"waiting_for,omitempty"`
 	// UnderSpread is set if the replicas are in fewer racks than they could be.

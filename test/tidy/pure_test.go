@@ -10,7 +10,7 @@ import (
 // pure are the packages whose output depends on their input alone: that is
 // what lets a simulator run the real code.
 var pure = []string{
-	"server/queue/push/internal/breaker", "server/internal/allowlist", "server/internal/logobject",
+	"server/queue/push/internal/breaker", "server/internal/allowlist", "server/internal/logobject", "server/internal/remotelog",
 	"storage/record", "raft/meta", "server/partition", "server/group", "server/search", "server/jsonscan", "server/txn",
 	"server/auth", "server/internal/election", "server/internal/spread", "server/topicconfig", "storage/binread", "server/internal/suggest",
 	"server/internal/textinput",

@@ -88,6 +88,9 @@ func (c *scheduler) bind(ctx context.Context) error {
 			return fmt.Errorf("the storage check failed on node %d: %s", r.Node, r.Error)
 		}
 	}
+	if err := c.checkRemoteRanges(ctx); err != nil {
+		return err
+	}
 	ids, err := restorepoint.List(ctx, c.store)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package continuous
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/internal/logobject"
 	"github.com/chroniklog/chronik/server/internal/remotelog"
+	"github.com/chroniklog/chronik/server/internal/restorepoint"
 	"github.com/chroniklog/chronik/server/topicconfig"
 	"github.com/chroniklog/chronik/storage/plog"
 )
@@ -59,6 +61,28 @@ func (c *scheduler) remoteRefs(ctx context.Context) (map[string]logobject.Ref, e
 		}
 	}
 	return refs, nil
+}
+
+// checkRemoteRanges keeps the cluster from adopting a store that lacks its tiered records. No restore point
+// there could be restored.
+func (c *scheduler) checkRemoteRanges(ctx context.Context) error {
+	refs, err := c.remoteRefs(ctx)
+	if err != nil {
+		return err
+	}
+	for dir, ref := range refs {
+		keys, _, err := restorepoint.ListLog(ctx, c.store, dir)
+		if err != nil {
+			return err
+		}
+		if missing := logobject.NewListing(keys).Check(ref); missing != nil {
+			o, err := c.ownerOf(ctx, dir)
+			return cmp.Or(err, fmt.Errorf("%s/%d is tiered, but %w in %s/%s: copy the cluster's objects there, "+
+				"return to the previous --object-store, or disable its tiering",
+				o.topic, o.partition, missing, c.store, dir))
+		}
+	}
+	return nil
 }
 
 // owner is the partition of a directory.

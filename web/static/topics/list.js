@@ -48,16 +48,18 @@ function List({items, q, page, sorting}) {
   const arrange = (topics) => sortTopics(filterByName(topics, (topic) => topic.name, q), sorting);
   const topics = [...arrange(shown).flatMap(({id}) => latest.get(id) ?? []),
     ...arrange(items.filter(({id}) => !placed.has(id)))];
-  const head = headOf(sorting, (next) => href(['topics'], {q, ...next}));
+  const tiered = items.some((topic) => topic.stats?.remote_bytes > 0);
+  const head = headOf(sorting, (next) => href(['topics'], {q, ...next}), tiered);
   return html`
     <div ...${hoverHandlers}>${topics.length === 0
       ? html`<p class="empty">${q ? `No topics match “${q}”.` : emptyText}</p>`
       : html`<${Table} label="Topics" lines head=${head}>
-        ${pageOf(topics, page).map((topic) => html`<${Row} key=${topic.id} topic=${topic} />`)}<//>`}</div>
+        ${pageOf(topics, page).map((topic) => html`
+          <${Row} key=${topic.id} topic=${topic} tiered=${tiered} />`)}<//>`}</div>
     <${Pagination} section="topics" q=${q} query=${sorting} page=${page} length=${topics.length} />`;
 }
 
-function Row({topic}) {
+function Row({topic, tiered}) {
   return html`
     <tr data-topic=${topic.name}>
       <th scope="row">
@@ -66,6 +68,8 @@ function Row({topic}) {
       </th>
       <${Stat} topic=${topic} label="Records" value=${statOf(topic, 'records')} show=${count} />
       <${Stat} topic=${topic} label="Size" value=${statOf(topic, 'bytes')} show=${bytes} />
+      ${tiered && html`<td class="number" data-of="Remote size">${
+        topic.stats?.remote_bytes ? bytes(topic.stats.remote_bytes) : '–'}</td>`}
       <td class="number" data-of="Partitions">${count(topic.partitions)}</td>
       <td class="number" data-of="Replicas">${count(topic.replication_factor)}</td>
       <td class="clip spare">${configsText(topic)}</td>

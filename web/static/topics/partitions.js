@@ -11,9 +11,9 @@ import {html} from '../ui/html.js';
 import {useLoad} from '../ui/load.js';
 import {href} from '../ui/route.js';
 
-const head = (racks) => [
+const head = (racks, tiered) => [
   'Partition', 'Leader', '#Epoch', 'Replicas', ...(racks ? ['Racks'] : []), 'In sync (ISR)', '#Start offset',
-  '#End offset', '#Records', '#Size on this node',
+  '#End offset', '#Records', '#Size on this node', ...(tiered ? ['#First local offset', '#Remote size'] : []),
 ];
 
 // Partitions refreshes every two seconds.
@@ -25,14 +25,15 @@ export function Partitions({name}) {
     const {partitions} = await get('/v1/topics/{topic}/partitions', {vars, signal});
     const blocked = stillBlocked(partitions, before.current);
     before.current = partitions;
-    return {partitions, blocked};
+    return {partitions, blocked, tiered: partitions.some((p) => p.remote_bytes !== undefined)};
   }, [], 2000);
   return html`
     <div class="bar"><span class="grow"></span>
       <${CurlButton} commands=${[['List partitions', curl('GET', '/v1/topics/{topic}/partitions', {vars})]]} /></div>
-    <${Loaded} load=${load}>${({partitions, blocked}) => html`
-      <${Table} label="Partitions" head=${head(cluster?.racks)}>
-        ${partitions.map((p) => html`<${Row} key=${p.partition} name=${name} p=${p} cluster=${cluster} />`)}
+    <${Loaded} load=${load}>${({partitions, blocked, tiered}) => html`
+      <${Table} label="Partitions" head=${head(cluster?.racks, tiered)}>
+        ${partitions.map((p) => html`
+          <${Row} key=${p.partition} name=${name} p=${p} cluster=${cluster} tiered=${tiered} />`)}
       <//>
       ${blocked.length > 0 && html`<${BlockedNotice} partitions=${blocked} />`}
       <p class="muted small">The end offset is the high watermark. Records is the end offset minus the start offset, so
@@ -48,7 +49,7 @@ function BlockedNotice({partitions: [first, ...others]}) {
         others.length > 0 && `, and in ${count(others.length)} more`}.</p>`;
 }
 
-function Row({name, p, cluster}) {
+function Row({name, p, cluster, tiered}) {
   const outOfSync = p.replicas.filter((id) => !p.isr.includes(id));
   const length = p.high_watermark === undefined ? undefined : p.high_watermark - p.log_start_offset;
   return html`
@@ -65,5 +66,7 @@ function Row({name, p, cluster}) {
       <td class="number">${count(p.high_watermark)}</td>
       <td class="number">${count(length)}</td>
       <td class="number">${p.bytes > 0 || length === 0 ? bytes(p.bytes ?? 0) : '–'}</td>
+      ${tiered && html`<td class="number">${count(p.local_start_offset)}</td>
+        <td class="number" data-remote>${p.remote_bytes === undefined ? '–' : bytes(p.remote_bytes)}</td>`}
     </tr>`;
 }

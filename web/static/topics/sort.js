@@ -9,7 +9,7 @@ import {valueText} from '../ui/units.js';
  * @property {Record<string, string>} configs
  * @property {boolean} internal
  * @property {string} created_at
- * @property {{records: number, bytes: number, unavailable_partitions: number}} [stats]
+ * @property {{records: number, bytes: number, remote_bytes?: number, unavailable_partitions: number}} [stats]
  *
  * @typedef {{sort: string, order: string}} Sorting
  */
@@ -30,6 +30,7 @@ const columns = {
   name: {label: 'Name', first: 'asc', value: (topic) => topic.name},
   records: {label: '#Records', first: 'desc', value: (topic) => statOf(topic, 'records')},
   size: {label: '#Size', first: 'desc', value: (topic) => statOf(topic, 'bytes')},
+  remote: {label: '#Remote size', first: 'desc', value: (topic) => topic.stats?.remote_bytes},
   partitions: {label: '#Partitions', first: 'desc', value: (topic) => topic.partitions},
   replicas: {label: '#Replicas', first: 'desc', value: (topic) => topic.replication_factor},
   configs: {label: '~Configs', first: 'asc', value: (topic) => configsText(topic) || undefined},
@@ -53,10 +54,13 @@ export function sortTopics(/** @type {Topic[]} */ topics, /** @type {Sorting | u
     .map(({topic}) => topic);
 }
 
-// headOf returns the column headers for Table. link returns the address of another sorting.
-export function headOf(/** @type {Sorting | undefined} */ sorting, /** @type {(next: Sorting) => string} */ link) {
+// headOf returns the column headers for Table. link returns the address of another sorting. The remote size is
+// shown only if a topic is tiered.
+export function headOf(/** @type {Sorting | undefined} */ sorting, /** @type {(next: Sorting) => string} */ link,
+  tiered = false) {
   const current = sorting ?? {sort: 'name', order: 'asc'}, ascending = current.order === 'asc';
-  return Object.entries(columns).map(([sort, {label, first}]) => (sort === current.sort
+  const shown = Object.entries(columns).filter(([sort]) => tiered || sort !== 'remote');
+  return shown.map(([sort, {label, first}]) => (sort === current.sort
     ? {name: label, to: link({sort, order: ascending ? 'desc' : 'asc'}), sorted: ascending ? 'ascending' : 'descending'}
     : {name: label, to: link({sort, order: first})}));
 }

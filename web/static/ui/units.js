@@ -15,7 +15,7 @@ const isSize = (name) => name.endsWith('.bytes');
 
 // valueText formats a config value. One without a unit is returned unchanged.
 export function valueText(name, value) {
-  if (value === maxInt64 || value === '-1' && name.startsWith('retention.')) return 'unlimited';
+  if (value === maxInt64 || value === '-1' && /^(local\.)?retention\./.test(name)) return 'unlimited';
   const n = Number(value);
   if (!(n > 0)) return value;
   const unit = (isTime(name) ? times : isSize(name) ? sizes : []).find(([, size]) => n % size === 0);
@@ -27,7 +27,7 @@ export function valueText(name, value) {
 // parseValue converts input to the value that the API takes. Other input is passed on, for the API to reject.
 export function parseValue(name, text) {
   const words = text.trim().toLowerCase();
-  if (words === 'unlimited') return name.startsWith('retention.') ? '-1' : maxInt64;
+  if (words === 'unlimited') return /^(local\.)?retention\./.test(name) ? '-1' : maxInt64;
   const [, number, unit] = /^(\d+(?:\.\d+)?)\s*([a-z]+)$/.exec(words) ?? [];
   const size = unit && (isTime(name) ? timeOf(unit) : isSize(name) ? sizeOf(unit) : undefined);
   return size > 0 ? String(Math.round(number * size)) : text.trim();
