@@ -67,7 +67,7 @@ func TestTrimmedFollowerOfAnUncleanLeaderCopiesAll(t *testing.T) {
 	f.r.BecomeFollower(2, 3)
 	m := &member{id: 1, r: f.r, epoch: 1}
 	copies(l.r, m)
-	if hw := f.r.log.(localLog).plogMethods.(*plog.Log).HighWatermark(); hw > 3 {
+	if hw := f.r.log.(*plog.Log).HighWatermark(); hw > 3 {
 		t.Errorf("retention and compaction believe a watermark of %d, the log ends at 3", hw)
 	}
 	l.r.BecomeLeader(2, 5, both, []int32{3}) // discards the proposal to add node 1 to the ISR, so node 3 commits alone

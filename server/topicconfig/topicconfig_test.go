@@ -41,6 +41,7 @@ func TestParseDefaults(t *testing.T) {
 		SegmentAge: 7 * 24 * time.Hour, MaxMessageBytes: 1<<20 + 12, TimestampBefore: maxDuration,
 		TimestampAfter: time.Hour, Compression: "producer", GzipLevel: -1, LZ4Level: 9, ZstdLevel: 3, MinInsyncReplicas: 2,
 		DeleteRetention: 24 * time.Hour, MinCleanableRatio: 0.5, MaxCompactionLag: maxDuration, Partitioner: "murmur2",
+		Tiering: Tiering{LocalRetention: -2 * time.Millisecond, LocalRetentionBytes: -2},
 	}
 	if v != want {
 		t.Errorf("got %+v\nwant %+v", v, want)
@@ -85,7 +86,6 @@ func TestCheck(t *testing.T) {
 		{"min.insync.replicas", "3", ""},
 		{"unclean.leader.election.enable", "false", ""},
 		{"unclean.leader.election.enable", "true", "never elected"},
-		{"remote.storage.enable", "true", "tiered storage is not supported"},
 		{"flush.messages", "1", ""},
 		{"preallocate", "true", ""},
 		{"preallocate", "yes", "expected false or true"},
@@ -220,12 +220,12 @@ func TestKafkasConfigsAreKnown(t *testing.T) {
 		compression.zstd.level delete.retention.ms flush.messages flush.ms max.compaction.lag.ms max.message.bytes
 		message.timestamp.after.max.ms message.timestamp.before.max.ms message.timestamp.type min.cleanable.dirty.ratio
 		min.compaction.lag.ms min.insync.replicas preallocate remote.storage.enable retention.bytes retention.ms segment.bytes
-		segment.ms unclean.leader.election.enable`)
+		segment.ms unclean.leader.election.enable local.retention.bytes local.retention.ms remote.log.copy.disable
+		remote.log.delete.on.disable`)
 	effective = append(effective, Partitioner, ValueSchema)                                   // Chronik's own
 	effective = append(effective, KeyValidation, KeyStrategy, ValueValidation, ValueStrategy) // Confluent's
 	idle := strings.Fields(`file.delete.delay.ms follower.replication.throttled.replicas index.interval.bytes
-		leader.replication.throttled.replicas local.retention.bytes local.retention.ms remote.log.copy.disable
-		remote.log.delete.on.disable segment.index.bytes segment.jitter.ms`)
+		leader.replication.throttled.replicas segment.index.bytes segment.jitter.ms`)
 	if len(effective)+len(idle) != len(definitions) {
 		t.Errorf("%d and %d of %d", len(effective), len(idle), len(definitions))
 	}

@@ -1,6 +1,7 @@
 package plog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -171,6 +172,38 @@ func TestRetentionStaysBelowTheWatermark(t *testing.T) {
 	k.maintain()
 	if start := k.l.StartOffset(); start != 4 {
 		t.Fatalf("the log starts at %d, the watermark is 5", start)
+	}
+}
+
+// The records are 100, 90, … 10 minutes old, two per segment.
+func TestLocalRetention(t *testing.T) {
+	const minute = 60_000
+	for name, c := range map[string]struct {
+		cfg             Config
+		ahead, hw, want int64
+	}{
+		"nothing is uploaded":            {cfg: Config{LocalRetention: 1e6}},
+		"only whole uploaded segments":   {cfg: Config{LocalRetention: 1e6, Uploaded: 5}, want: 4},
+		"by time":                        {cfg: Config{LocalRetention: 80 * time.Minute, Uploaded: 10}, want: 2},
+		"by size":                        {cfg: Config{LocalRetentionBytes: 2000, Uploaded: 10}, want: 6},
+		"never the last segment":         {cfg: Config{LocalRetention: 1e6, Uploaded: 10}, want: 8},
+		"nor the last committed record":  {cfg: Config{LocalRetention: 1e6, Uploaded: 10}, hw: 6, want: 4},
+		"timestamps in the future":       {cfg: Config{LocalRetention: 1e6, Uploaded: 10}, ahead: 1000 * minute, want: 8},
+		"retention without an upload":    {cfg: Config{Retention: 45 * time.Minute, Uploaded: 2, UploadedTime: -90 * minute}, want: 6},
+		"retention after newer uploaded": {cfg: Config{Retention: 45 * time.Minute, Uploaded: 2, UploadedTime: -minute}, want: 2},
+	} {
+		k := newKit(t, Config{SegmentBytes: 1100})
+		for range 10 {
+			k.add(rec(k.ms()+c.ahead, "", value(1, 400)))
+			k.checkpoint()
+			k.ck.pass(10 * time.Minute)
+		}
+		c.cfg.SegmentBytes, c.cfg.Delete, c.cfg.UploadedTime = 1100, true, k.ms()+c.cfg.UploadedTime
+		k.l.SetConfig(c.cfg)
+		k.l.SetHighWatermark(cmp.Or(c.hw, 10))
+		if k.maintain(); k.l.StartOffset() != c.want {
+			t.Errorf("%s: the log starts at %d, want %d", name, k.l.StartOffset(), c.want)
+		}
 	}
 }
 

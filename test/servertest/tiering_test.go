@@ -415,6 +415,40 @@ func TestUncleanElectionKeepsTieredRecords(t *testing.T) {
 	wantTiered(t, front, "t", numbers(0, 30))
 }
 
+func TestStoreWithoutTheTieredRecordsIsNotAdopted(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, withTiering(s)...)
+	createTiered(t, n, "t", 1)
+	fillTiered(t, n, "t", 0, 20)
+	awaitEviction(t, n, "t")
+	n.o.cfg.ObjectStore = ""
+	n.Restart()
+	wantProblem(t, call(t, n, "GET /v1/topics/t/partitions/0/records?offset=0", ""), http.StatusServiceUnavailable, "--object-store")
+	n.o.cfg.ObjectStore = s.URL("moved")
+	n.Restart()
+	awaitStorageError(t, n, "t/0 is tiered, but the object with offsets")
+	for key, data := range s.Objects() {
+		if !strings.HasPrefix(key, "moved/") {
+			s.Set("moved/"+key, data)
+		}
+	}
+	fillTiered(t, n, "t", 20, 30)
+	awaitEviction(t, n, "t")
+	wantTiered(t, n, "t", numbers(0, 30))
+}
+
+func TestOpensStoredTieredTopic(t *testing.T) {
+	parallel(t)
+	dir := TempDir(t)
+	unpack(t, "testdata/tiereddir-v1.tar.gz", dir)
+	n := Start(t, withStore("file://"+dir+"/store", 0, time.Hour), WithConfig(func(c *config.Config) { c.DataDir = dir + "/data" }))
+	if v := awaitEviction(t, n, "t"); v.LogStart != 2 {
+		t.Errorf("%+v", v)
+	}
+	wantTiered(t, n, "t", numbers(2, 20))
+}
+
 func TestTieringConfigsAreChecked(t *testing.T) {
 	parallel(t)
 	plain, n := Start(t), Start(t, withTiering(s3test.Start(t))...)

@@ -33,7 +33,7 @@ func extend(t testing.TB, parent Key, n int64, epoch int32) (Key, []byte) {
 func ignore([]byte, *record.Header) error { return nil }
 
 func TestFooter(t *testing.T) {
-	first, second := batchAt(5, 1, indexInterval), batchAt(8, 3, 1)
+	first, second := batchAt(5, 1, IndexInterval), batchAt(8, 3, 1)
 	b := NewBuilder([16]byte{1}, 2, Key{}, 5)
 	if err := b.Add(slices.Concat(first, second)); err != nil || !b.Sparse() {
 		t.Fatal(err, b.Sparse())

@@ -33,7 +33,9 @@ var (
 type cache[K comparable, V any] struct {
 	limit int64
 	start func(func()) bool // runs a download, unless the Reader is closed
-	free  func(V)           // may be nil
+	// These may be nil. A damaged value is kept only as long as an error.
+	free    func(V)
+	damaged func(V) bool
 
 	mu        sync.Mutex
 	entries   map[K]*entry[K, V]
@@ -169,7 +171,7 @@ func (c *cache[K, V]) distrust(key K) {
 
 func (c *cache[K, V]) find(key K, now time.Time) *entry[K, V] {
 	e := c.entries[key]
-	if e != nil && e.pins == 0 && e.err != nil && now.Sub(e.loaded) > holdTime {
+	if e != nil && e.pins == 0 && now.Sub(e.loaded) > holdTime && (e.err != nil || c.damaged != nil && c.damaged(e.value)) {
 		c.remove(e)
 		return nil
 	}

@@ -78,7 +78,8 @@ func New(o Options) *Reader {
 	r.spans = cache[spanKey, []object]{limit: o.Memory / 16, start: r.start, entries: map[spanKey]*entry[spanKey, []object]{}}
 	r.footers = cache[object, *logobject.Footer]{limit: o.Memory / 16, start: r.start, entries: map[object]*entry[object, *logobject.Footer]{}}
 	r.chunks = cache[chunkKey, chunk]{
-		limit: o.Memory - o.Memory/8, start: r.start, entries: map[chunkKey]*entry[chunkKey, chunk]{}, free: func(c chunk) { r.buffers.put(c.data) },
+		limit: o.Memory - o.Memory/8, start: r.start, entries: map[chunkKey]*entry[chunkKey, chunk]{},
+		free: func(c chunk) { r.buffers.put(c.data) }, damaged: func(c chunk) bool { return len(c.damaged) > 0 },
 	}
 	return r
 }
@@ -275,7 +276,6 @@ func (r *Reader) readObject(ctx context.Context, q *replica.RemoteRead, o object
 		r.chunks.release(e, len(rest) == 0)
 		switch {
 		case err != nil || end == block:
-			r.chunks.distrust(k)
 			return nil, r.damagedObject(o, f.Index[block].Offset, f.Boundary(o.key, block+1).Offset, "their checksum does not match")
 		case e.prefetched && (len(rest) == 0 || block == k.first):
 			r.prefetch(q, f.Boundary(o.key, k.end).Offset, prefetchedChunks)
