@@ -354,6 +354,10 @@ func (f *Fetcher) positions(dst []Position) []Position {
 			continue
 		}
 		f.mu.Lock()
+		if c.removed { // its position would follow the removal, and add the partition to the session again
+			f.mu.Unlock()
+			continue
+		}
 		p.ID, p.Wants = c.id, !c.requested && !c.repairing && !c.paused
 		c.requested = c.requested || p.Wants
 		changed := p.Wants || p != c.lastSent

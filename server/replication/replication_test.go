@@ -156,6 +156,16 @@ func TestEpochsThatDisagreeForAWhile(t *testing.T) {
 	wait.Until(t, "copied", func() bool { r, _ := follower.snapshot(); return r == "a" })
 }
 
+func TestNoPositionFollowsARemoval(t *testing.T) {
+	_, follower := newPair(t).leads(0)
+	f := NewFetcher(1, nil, func() uint64 { return 1 }, nil)
+	f.Add(partitionID(0), follower)
+	f.Remove(partitionID(0))
+	if sent := f.positions(nil); len(sent) != 1 || !sent[0].Gone {
+		t.Errorf("sent %+v", sent)
+	}
+}
+
 func TestRemovedPartitionIsNotCopied(t *testing.T) {
 	p := newPair(t)
 	leader, follower := p.leads(0)
