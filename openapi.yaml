@@ -6117,6 +6117,10 @@ components:
         topic: {type: string}
         partition: {type: integer, format: int32}
         as_of: {type: string, format: date-time, description: The last point at which it was available. Absent if it is restored empty.}
+        first_offset:
+          type: integer
+          format: int64
+          description: Present if a tiered partition has lost an object. The point has only the records from this offset on.
         reason: {type: string}
     RestorePointList:
       type: object

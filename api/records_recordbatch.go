@@ -1,11 +1,13 @@
 package api
 
 import (
+	"errors"
 	"net/http"
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/server"
 )
 
 // writeBatches responds with record batches as they are stored, see read.Reader.TakeBatches.
@@ -35,6 +37,9 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 	h["Trailer"] = []string{"Log-Next-Offset"}
 	rn.addMissedHeaders(h, reader.TakeGaps(), false)
 	for delay := time.Duration(0); ; {
+		if errors.Is(err, server.ErrObjectStoreUnavailable) || errors.Is(err, server.ErrObjectDamaged) {
+			batches, err = nil, nil // the page ends here, so that the next request gets the error and its cause
+		}
 		taken, corrupt := reader.TakeBatches(ctx, batches)
 		if len(taken) > 0 {
 			if p.PauseBytes > 0 && delay > 0 && p.client.throttle(ctx, out, delay, nil) != nil {

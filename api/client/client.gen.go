@@ -3413,10 +3413,13 @@ type SpreadStatus struct {
 // StalePartition defines model for StalePartition.
 type StalePartition struct {
 	// AsOf The last point at which it was available. Absent if it is restored empty.
-	AsOf      *time.Time `json:"as_of,omitempty"`
-	Partition int32      `json:"partition"`
-	Reason    string     `json:"reason"`
-	Topic     string     `json:"topic"`
+	AsOf *time.Time `json:"as_of,omitempty"`
+
+	// FirstOffset Present if a tiered partition has lost an object. The point has only the records from this offset on.
+	FirstOffset *int64 `json:"first_offset,omitempty"`
+	Partition   int32  `json:"partition"`
+	Reason      string `json:"reason"`
+	Topic       string `json:"topic"`
 }
 
 // StorageCheck defines model for StorageCheck.

@@ -10,6 +10,9 @@ import (
 // entries outlive their topic, because one command could not delete them together with its partitions.
 const RemoteSpace = "remote"
 
+// RemoteStorageConfig is the topic config that enables tiered storage.
+const RemoteStorageConfig = "remote.storage.enable"
+
 // RemoteKey returns the key of a partition's entry in RemoteSpace.
 func RemoteKey(topic ID, partition int32) string {
 	return hex.EncodeToString(topic[:]) + "/" + strconv.Itoa(int(partition))
@@ -25,7 +28,7 @@ func ParseRemoteKey(key string) (topic ID, partition int32, ok bool) {
 }
 
 // SetRemoteRanges changes entries in RemoteSpace. It skips each change whose leader was replaced or whose
-// entry has changed. Result.Value counts the others.
+// entry has changed, and a deletion while the topic is tiered. Result.Value counts the others.
 type SetRemoteRanges struct {
 	Changes []RemoteChange
 }
@@ -68,7 +71,10 @@ func (c *SetRemoteRanges) apply(s *step) Result {
 	for _, change := range c.Changes {
 		key := RemoteKey(change.TopicID, change.Partition)
 		t, _ := s.partition(change.TopicID, change.Partition)
-		if t != nil && t.Partitions[change.Partition].LeaderEpoch == change.LeaderEpoch && s.entries[RemoteSpace][key].Version == change.IfVersion {
+		if t == nil || len(change.Value) == 0 && t.Configs[RemoteStorageConfig] == "true" { // the leader may not know that yet
+			continue
+		}
+		if t.Partitions[change.Partition].LeaderEpoch == change.LeaderEpoch && s.entries[RemoteSpace][key].Version == change.IfVersion {
 			accepted.Changes = append(accepted.Changes, EntryChange{Key: key, Value: change.Value})
 		}
 	}

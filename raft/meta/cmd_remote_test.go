@@ -19,6 +19,9 @@ func TestRemoteRangesAreFenced(t *testing.T) {
 	if string(stored(0).Value) != "a" || stored(1).Version != 0 {
 		t.Fatalf("%+v, %+v", stored(0), stored(1))
 	}
+	w.apply(&AlterConfig{ID: id, Set: map[string]string{RemoteStorageConfig: "true"}})
+	set(0, RemoteChange{id, 0, 1, stored(0).Version, nil})
+	w.apply(&AlterConfig{ID: id, Remove: []string{RemoteStorageConfig}})
 	if set(1, RemoteChange{id, 0, 1, stored(0).Version, nil}); stored(0).Version != 0 {
 		t.Error("the entry was not deleted")
 	}

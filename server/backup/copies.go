@@ -78,6 +78,12 @@ func (l *logTaking) readCopy(ctx context.Context, nodes []*client.Client) error 
 		l.t.m.Skipped = append(l.t.m.Skipped, fmt.Sprintf("%s/%d: none of these nodes has a replica", l.topic, l.log.Partition))
 		return nil
 	}
+	if at.Start > 0 && l.t.byName[l.topic].Configs["remote.storage.enable"] == "true" {
+		l.t.mu.Lock()
+		l.t.m.Skipped = append(l.t.m.Skipped, fmt.Sprintf("%s/%d: any records below offset %d, which only tiered storage has; "+
+			"keep the cluster's objects, and get these records from a restore point", l.topic, l.log.Partition, at.Start))
+		l.t.mu.Unlock()
+	}
 	l.from, l.next, l.gap, l.pinnedAt = from, at.Start, at.Start, at.End
 	l.log.Start, l.log.End, l.log.LeaderEpoch = at.Start, at.End, at.LeaderEpoch
 	if l.observe == nil {

@@ -133,6 +133,9 @@ func (l *logTaking) uploadPinned(ctx context.Context) error {
 	if err == nil && l.uploaded.LeaderEpoch != l.log.LeaderEpoch { // after an unclean election, the log has other records
 		err = restorepoint.LeaderChanged()
 	}
+	if l.uploaded.Start <= l.log.Start { // the gap has been trimmed
+		l.uploaded.Lost = ""
+	}
 	l.log.Start = min(max(l.log.Start, l.uploaded.Start), l.log.End)
 	l.boundary = min(l.log.End, l.uploaded.Head.Next)
 	l.next = max(l.boundary, l.log.Start)
@@ -187,7 +190,11 @@ func (t *taking) publishPoint(ctx context.Context) error {
 			if l.boundary > log.Start {
 				log.Head, log.Boundary = l.uploaded.Head, l.boundary
 			}
-			p.Logs[l.log.objectDir()] = log
+			if p.Logs[l.log.objectDir()] = log; l.uploaded.Lost != "" && !l.stale {
+				p.Stale = append(p.Stale, restorepoint.Stale{
+					Topic: l.topic, Partition: l.log.Partition, AsOf: p.Time, FirstOffset: log.Start, Reason: l.uploaded.Lost,
+				})
+			}
 		}
 	}
 	if err := t.uploadPointData(ctx); err != nil {

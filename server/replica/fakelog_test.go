@@ -88,7 +88,7 @@ func (l *fakeLog) Read(from, limit int64, maxBytes int) (out []byte, err error) 
 	defer l.mu.Unlock()
 	l.reads++
 	if from < l.start {
-		return nil, fmt.Errorf("offset %d is trimmed", from)
+		return nil, fmt.Errorf("%w: %d", plog.ErrTrimmed, from)
 	}
 	for _, b := range l.batches {
 		if b.h.NextOffset() <= from {

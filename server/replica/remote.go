@@ -169,8 +169,8 @@ func (r *Replica) lacksRemote() bool {
 	if r.log.EndOffset() < end {
 		return true
 	}
-	comparable := !r.remote.Empty() && !r.remote.Sparse && r.log.StartOffset() < end && r.log.PurgedOffset() < end
-	return comparable && r.log.EpochAt(end-1) != r.remote.EpochAt(end-1)
+	comparable := !r.remote.Empty() && r.remote.LastEpoch >= 0 && r.log.StartOffset() < end && r.log.PurgedOffset() < end
+	return comparable && r.log.EpochAt(end-1) != r.remote.LastEpoch
 }
 
 // resumeAtRemoteEnd empties the log of a new leader, and restarts it where the remote range ends. That keeps

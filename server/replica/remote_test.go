@@ -13,7 +13,9 @@ import (
 )
 
 func remoteRange(start, end int64, epochs ...logobject.EpochStart) remotelog.Range {
-	return remotelog.Range{Start: start, Spans: []remotelog.Span{{Link: logobject.Link{Next: end}}}, Epochs: epochs, LeaderEpoch: 2}
+	return remotelog.Range{
+		Start: start, Spans: []remotelog.Span{{Link: logobject.Link{Next: end}}}, Epochs: epochs, LastEpoch: epochs[len(epochs)-1].Epoch, LeaderEpoch: 2,
+	}
 }
 
 // leadTiered returns a leader of epoch 3 with the offsets 2 to 9, whose disk starts at 6. It has no object store.
@@ -81,7 +83,7 @@ func TestFollowersSeeOnlyTheLocalLog(t *testing.T) {
 func TestNewLeaderContinuesTheRemoteRange(t *testing.T) {
 	epoch := func(e int32) logobject.EpochStart { return logobject.EpochStart{Epoch: e} }
 	sparse, later := remoteRange(0, 8, epoch(2)), remoteRange(0, 20, epoch(1))
-	sparse.Sparse, later.LeaderEpoch = true, 3
+	sparse.LastEpoch, later.LeaderEpoch = -1, 3
 	for name, c := range map[string]struct {
 		remote        remotelog.Range
 		purged        int64

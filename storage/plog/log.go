@@ -57,6 +57,8 @@ type Log struct {
 	sparedSeg    uint64 // file number of a segment whose tombstones are kept only because they end the log
 	replayedFrom int64  // Open replayed the batches from this offset on from the journal
 	pendingSince int64  // when the oldest batch that is not in a segment arrived, in Unix milliseconds
+	uploaded     int64  // see SetUploaded
+	uploadedTime int64
 	newest       newestRecord
 	aborts       aborts
 	hasAborts    bool       // the log may contain abort markers

@@ -179,18 +179,18 @@ func TestRetentionStaysBelowTheWatermark(t *testing.T) {
 func TestLocalRetention(t *testing.T) {
 	const minute = 60_000
 	for name, c := range map[string]struct {
-		cfg             Config
-		ahead, hw, want int64
+		cfg                            Config
+		uploaded, age, ahead, hw, want int64
 	}{
 		"nothing is uploaded":            {cfg: Config{LocalRetention: 1e6}},
-		"only whole uploaded segments":   {cfg: Config{LocalRetention: 1e6, Uploaded: 5}, want: 4},
-		"by time":                        {cfg: Config{LocalRetention: 80 * time.Minute, Uploaded: 10}, want: 2},
-		"by size":                        {cfg: Config{LocalRetentionBytes: 2000, Uploaded: 10}, want: 6},
-		"never the last segment":         {cfg: Config{LocalRetention: 1e6, Uploaded: 10}, want: 8},
-		"nor the last committed record":  {cfg: Config{LocalRetention: 1e6, Uploaded: 10}, hw: 6, want: 4},
-		"timestamps in the future":       {cfg: Config{LocalRetention: 1e6, Uploaded: 10}, ahead: 1000 * minute, want: 8},
-		"retention without an upload":    {cfg: Config{Retention: 45 * time.Minute, Uploaded: 2, UploadedTime: -90 * minute}, want: 6},
-		"retention after newer uploaded": {cfg: Config{Retention: 45 * time.Minute, Uploaded: 2, UploadedTime: -minute}, want: 2},
+		"only whole uploaded segments":   {cfg: Config{LocalRetention: 1e6}, uploaded: 5, want: 4},
+		"by time":                        {cfg: Config{LocalRetention: 80 * time.Minute}, uploaded: 10, want: 2},
+		"by size":                        {cfg: Config{LocalRetentionBytes: 2000}, uploaded: 10, want: 6},
+		"never the last segment":         {cfg: Config{LocalRetention: 1e6}, uploaded: 10, want: 8},
+		"nor the last committed record":  {cfg: Config{LocalRetention: 1e6}, uploaded: 10, hw: 6, want: 4},
+		"timestamps in the future":       {cfg: Config{LocalRetention: 1e6}, uploaded: 10, ahead: 1000 * minute, want: 8},
+		"retention without an upload":    {cfg: Config{Retention: 45 * time.Minute}, uploaded: 2, age: 90 * minute, want: 6},
+		"retention after newer uploaded": {cfg: Config{Retention: 45 * time.Minute}, uploaded: 2, age: minute, want: 2},
 	} {
 		k := newKit(t, Config{SegmentBytes: 1100})
 		for range 10 {
@@ -198,7 +198,8 @@ func TestLocalRetention(t *testing.T) {
 			k.checkpoint()
 			k.ck.pass(10 * time.Minute)
 		}
-		c.cfg.SegmentBytes, c.cfg.Delete, c.cfg.UploadedTime = 1100, true, k.ms()+c.cfg.UploadedTime
+		c.cfg.SegmentBytes, c.cfg.Delete = 1100, true
+		k.l.SetUploaded(c.uploaded, k.ms()-c.age)
 		k.l.SetConfig(c.cfg)
 		k.l.SetHighWatermark(cmp.Or(c.hw, 10))
 		if k.maintain(); k.l.StartOffset() != c.want {

@@ -159,10 +159,7 @@ type Config struct {
 	Delete         bool
 	Retention      time.Duration
 	RetentionBytes int64
-	// Uploaded is the offset below which the records are also in tiered storage. UploadedTime, in Unix milliseconds,
-	// is when Retention begins to count for the last of them.
-	Uploaded, UploadedTime int64
-	// LocalRetention and LocalRetentionBytes are additional limits for the records below Uploaded.
+	// LocalRetention and LocalRetentionBytes are additional limits for uploaded records; see Log.SetUploaded.
 	LocalRetention      time.Duration
 	LocalRetentionBytes int64
 	// Compact keeps only the last record of each key (cleanup.policy=compact).

@@ -18,6 +18,14 @@ import (
 // Local retention removes segments that are in tiered storage. It keeps the one with the last committed record,
 // so that a leader can compare the epoch of every in-sync follower's last batch with its own.
 
+// SetUploaded says that the records below end are also in tiered storage. time, in Unix milliseconds, is when
+// Config.Retention begins to count for the last of them. For a recovered log, it must precede Store.Create.
+func (l *Log) SetUploaded(end, time int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.uploaded, l.uploadedTime = end, time
+}
+
 // retainAll applies retention, and seals segments by age.
 func (s *Store) retainAll(ctx context.Context, now int64) error {
 	needsCheckpoint := false
@@ -88,12 +96,12 @@ func (l *Log) retainTo(now int64) (to int64, more bool) {
 	}
 	size, hw := l.size(), l.hw.Load()
 	evictable := func(next, newest, rest int64) bool {
-		return next <= l.cfg.Uploaded && next < hw &&
+		return next <= l.uploaded && next < hw &&
 			(l.cfg.LocalRetention > 0 && newest < now-l.cfg.LocalRetention.Milliseconds() || l.cfg.LocalRetentionBytes > 0 && rest >= l.cfg.LocalRetentionBytes)
 	}
 	// Deleting a record that was not uploaded also ends the uploaded ones before it.
 	expired := func(next, newest int64) bool {
-		return newest < cutoff && (next <= l.cfg.Uploaded || l.cfg.Uploaded == 0 || l.cfg.UploadedTime < cutoff)
+		return newest < cutoff && (next <= l.uploaded || l.uploaded == 0 || l.uploadedTime < cutoff)
 	}
 	for i, seg := range l.segs {
 		if seg.End.Next > hw || seg.Blank() {

@@ -140,6 +140,7 @@ func methodRows() map[string]row {
 		"Logs.Offsets":         topic(describe, read),
 		"Logs.OffsetForTime":   topic(describe, read),
 		"Logs.MaxTimestamp":    topic(describe, read),
+		"Logs.RemoteOffsets":   topic(describe, read),
 		"Logs.EpochAt":         topic(describe, read),
 		"Logs.LeaderEpochEnd":  topic(describe, read),
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/backup"
+	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/node"
 	"github.com/chroniklog/chronik/test/s3test"
@@ -309,8 +310,66 @@ func TestTieredTopicWithDamagedObjects(t *testing.T) {
 	}
 	n.Restart()
 	awaitStorageError(t, n, "a tiered topic has lost records")
+	if stale := createPoint(t, n).Stale; len(stale) != 1 || stale[0].FirstOffset != int64(next) {
+		t.Errorf("the point has the stale partitions %+v", stale)
+	}
+	wantTiered(t, restorePoint(t, s.URL(""), backup.Options{}), "t", numbers(next, 20))
+	_, err := backup.Take(t.Context(), checked(t, n), TempDir(t), backupOptions())
+	wantFailure(t, err, fmt.Sprintf("offsets %d to %d", first, next-1))
 	s.Set(key, whole)
+	wait.Until(t, "the node forgets the damage", func() bool {
+		return call(t, n, fmt.Sprint("GET /v1/topics/t/partitions/0/records?limit=1&offset=", first), "").StatusCode == http.StatusOK
+	})
 	wantTiered(t, n, "t", numbers(0, 20))
+	if p := createPoint(t, n); p.StalePartitions > 0 {
+		t.Errorf("after the repair: %+v", p)
+	}
+	m, err := backup.TakeCopies(t.Context(), []*client.Client{checked(t, n)}, TempDir(t), backupOptions())
+	if err != nil || !strings.Contains(fmt.Sprint(m.Skipped), "only tiered storage has") {
+		t.Errorf("a backup of the disks: %+v, %v", m, err)
+	}
+}
+
+// In each case, all objects are lost while the disk still has their records.
+func TestTieredObjectsAreUploadedAgain(t *testing.T) {
+	parallel(t)
+	for name, repair := range map[string]func(*Node){
+		"a restore point": func(n *Node) { createPoint(t, n) },
+		"a new leader":    (*Node).Restart,
+		"starting over": func(n *Node) {
+			alterConfigs(t, n, "t", `"remote.storage.enable":"false","remote.log.delete.on.disable":"true"`).want(t, http.StatusOK)
+			alterConfigs(t, n, "t", `"remote.storage.enable":"true"`).want(t, http.StatusOK)
+		},
+		"the cleanup": nil,
+	} {
+		s := s3test.Start(t)
+		options := withTiering(s)
+		if repair != nil {
+			options = append(options, withStore(s.URL(""), 0, time.Hour))
+		}
+		n := Start(t, options...)
+		create(t, n, `{"name":"t","configs":{"remote.storage.enable":"true","segment.bytes":"65536","compression.type":"uncompressed"}}`)
+		fillTiered(t, n, "t", 0, 20)
+		awaitTiered(t, n, "t", "the upload", func(v tieredView) bool { return v.RemoteEnd == 20 })
+		for _, key := range objectKeys(s, "/logs/") {
+			s.Set(key, nil)
+		}
+		if repair != nil {
+			repair(n)
+		}
+		wait.Until(t, name, func() bool {
+			stored := 0
+			for key, data := range s.Objects() {
+				if strings.Contains(key, "/logs/") {
+					stored += len(data)
+				}
+			}
+			return stored > 20*20_000
+		})
+		alterConfigs(t, n, "t", `"local.retention.ms":"0"`).want(t, http.StatusOK)
+		awaitEviction(t, n, "t")
+		wantTiered(t, n, "t", numbers(0, 20))
+	}
 }
 
 func TestTieredTrimRetentionAndDisabling(t *testing.T) {
@@ -428,6 +487,7 @@ func TestStoreWithoutTheTieredRecordsIsNotAdopted(t *testing.T) {
 	n.o.cfg.ObjectStore = s.URL("moved")
 	n.Restart()
 	awaitStorageError(t, n, "t/0 is tiered, but the object with offsets")
+	wantProblem(t, call(t, n, "GET /v1/topics/t/partitions/0/records?offset=0", ""), http.StatusServiceUnavailable, "the same --object-store")
 	for key, data := range s.Objects() {
 		if !strings.HasPrefix(key, "moved/") {
 			s.Set("moved/"+key, data)

@@ -9,6 +9,7 @@
 package continuous
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -99,7 +100,10 @@ func New(o Options) *Service {
 	if o.Store != nil {
 		s.metrics = newMetrics()
 		s.store = o.Store.Metered(s.metrics.observe, o.Bandwidth).Sub(o.ClusterID)
-		s.reader = remoteread.New(remoteread.Options{Store: s.store, Memory: o.ReadBytes, Logger: o.Logger, Failed: s.metrics.readFailed})
+		s.reader = remoteread.New(remoteread.Options{
+			Store: s.store, Memory: o.ReadBytes, Logger: o.Logger, Failed: s.metrics.readFailed,
+			Check: func(ctx context.Context) error { return cmp.Or(s.checkStore(), restorepoint.CheckFormat(ctx, s.store)) },
+		})
 		s.replicas.UseRemote(s.reader)
 	}
 	return s

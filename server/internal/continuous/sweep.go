@@ -8,12 +8,10 @@ import (
 	"maps"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/internal/logobject"
@@ -224,7 +222,8 @@ func (c *scheduler) sweepLogs(ctx context.Context, w *sweep) error {
 	}
 	err := c.store.Walk(ctx, logobject.Root, w.after, func(o objstore.Object) error {
 		parent, name := path.Split(o.Key)
-		if _, ok := logobject.ParseKey(name); !ok || !isLogDir(parent) { // not Chronik's
+		_, isLog := parseLogDir(parent)
+		if _, ok := logobject.ParseKey(name); !ok || !isLog { // not Chronik's
 			return nil
 		}
 		if parent != dir {
@@ -261,7 +260,7 @@ func (c *scheduler) sweepLog(ctx context.Context, w *sweep, dir string, objects 
 	}
 	whole := logobject.NewListing(logobject.DropTruncated(keys, sizes))
 	if err := whole.Check(w.remote[dir]); err != nil {
-		w.damage = cmp.Or(w.damage, c.missingFromTier(dir, err))
+		w.damage = cmp.Or(w.damage, c.repairTier(ctx, dir, err))
 	}
 	if err := whole.Check(w.unvisited[dir].Ref); err != nil {
 		c.noteDamage(w, fmt.Errorf("%w in %s/%s, so earlier restore points are damaged: check the bucket's lifecycle rules", err, c.store, dir))
@@ -323,15 +322,6 @@ func (c *scheduler) unusedObjects(ctx context.Context, w *sweep, dir string, key
 		limit = max(limit, c.logStart(ctx, o))
 	}
 	return slices.DeleteFunc(unused, func(k logobject.Key) bool { return k.Next > limit }), nil
-}
-
-func isLogDir(dir string) bool {
-	names := strings.Split(dir, "/")
-	if len(names) != 4 || uuid.Validate(names[1]) != nil {
-		return false
-	}
-	p, err := strconv.ParseInt(names[2], 10, 32)
-	return err == nil && dir == logobject.Dir(names[1], int32(p))
 }
 
 func (c *scheduler) sweepPointData(ctx context.Context, w *sweep, st state) error {

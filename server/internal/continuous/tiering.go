@@ -3,6 +3,7 @@ package continuous
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"slices"
 	"strconv"
@@ -95,16 +96,14 @@ type owner struct {
 
 // ownerOf must follow the listing of dir, so that it knows every change that preceded those objects.
 func (c *scheduler) ownerOf(ctx context.Context, dir string) (o owner, err error) {
-	names := strings.Split(dir, "/")
-	topic, _ := uuid.Parse(names[1]) // sweepLogs has checked the names
-	p, _ := strconv.ParseInt(names[2], 10, 32)
+	log, _ := parseLogDir(dir)
 	if err := c.confirm(ctx); err != nil {
 		return o, err
 	}
 	c.meta.View(func(img *meta.Image) {
-		if t, ok := img.TopicByID(meta.ID(topic)); ok {
-			remote, version := hosted.RemoteRangeIn(img, plog.ID{Topic: topic, Partition: int32(p)})
-			o = owner{t.Name, int32(p), version != 0 || t.Configs[topicconfig.RemoteStorage] == "true", remote}
+		if t, ok := img.TopicByID(log.Topic); ok {
+			remote, version := hosted.RemoteRangeIn(img, log)
+			o = owner{t.Name, log.Partition, version != 0 || t.Configs[topicconfig.RemoteStorage] == "true", remote}
 		}
 	})
 	return o, nil
@@ -134,6 +133,25 @@ func (c *scheduler) logStart(ctx context.Context, o owner) int64 {
 	return list[0].Offsets.LogStart
 }
 
-func (c *scheduler) missingFromTier(dir string, err error) error {
-	return fmt.Errorf("%w in %s/%s, so a tiered topic has lost records: check the bucket's lifecycle rules", err, c.store, dir)
+// repairTier has the leader upload missing objects again, before local retention deletes their records.
+func (c *scheduler) repairTier(ctx context.Context, dir string, gap error) error {
+	c.invalidateListings()
+	log, _ := parseLogDir(dir)
+	s := &source{scheduler: c, attempt: rand.Text()}
+	res, err := s.Upload(ctx, uuid.UUID(log.Topic).String(), log.Partition, restorepoint.Upload{Kind: restorepoint.FullObjects})
+	if err != nil || res.Lost != "" {
+		return fmt.Errorf("%w in %s/%s, so a tiered topic has lost records: check the bucket's lifecycle rules", gap, c.store, dir)
+	}
+	return fmt.Errorf("%w in %s/%s, and was uploaded again if it is still needed: check the bucket's lifecycle rules", gap, c.store, dir)
+}
+
+// parseLogDir accepts only what logobject.Dir returns.
+func parseLogDir(dir string) (id plog.ID, ok bool) {
+	names := strings.Split(dir, "/")
+	if len(names) != 4 {
+		return id, false
+	}
+	topic, _ := uuid.Parse(names[1]) // the comparison below rejects it
+	p, _ := strconv.ParseInt(names[2], 10, 32)
+	return plog.ID{Topic: topic, Partition: int32(p)}, dir == logobject.Dir(topic.String(), int32(p))
 }

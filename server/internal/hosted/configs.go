@@ -49,12 +49,9 @@ func (h *Replicas) restoredAt(t *meta.Topic) int64 {
 	return t.CreatedMs
 }
 
-func (e *TopicEntry) logConfig(p *PartitionEntry) plog.Config {
+func (e *TopicEntry) logConfig() plog.Config {
 	cfg := logConfig(&e.Values)
 	cfg.RestoredAt = e.restoredAt
-	if remote, _ := p.Remote(); !remote.Empty() {
-		cfg.Uploaded, cfg.UploadedTime = remote.End(), remote.Time()
-	}
 	if t := e.Values.Tiering; t.Enabled {
 		if cfg.LocalRetention, cfg.LocalRetentionBytes = t.LocalRetention, t.LocalRetentionBytes; t.LocalRetention == 0 || t.LocalRetentionBytes == 0 {
 			cfg.LocalRetention = time.Millisecond

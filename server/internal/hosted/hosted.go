@@ -55,6 +55,8 @@ type Replicas struct {
 	redirects redirects
 	scans     scanCache
 	tiered    tieredSet
+	// remoteMu ensures that a replica that serves requests gets each range, and before its log does.
+	remoteMu sync.Mutex
 
 	compared   atomic.Bool                                  // see LogsCompared
 	recovering atomic.Int64                                 // partitions that recoverPartitions has yet to open

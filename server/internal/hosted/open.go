@@ -50,7 +50,7 @@ func (h *Replicas) openReplica(e *TopicEntry, p *PartitionEntry) (*replica.Repli
 		return nil, fmt.Errorf("%w: the replica on this node is being removed", domain.ErrNoLeader)
 	}
 	id := domain.LogID(e.Topic.ID, p.Number)
-	log, err := h.store.Create(id, e.logConfig(p), h.incarnation(id, state))
+	log, err := h.store.Create(id, e.logConfig(), h.incarnation(id, state))
 	if err != nil {
 		return nil, err
 	}
@@ -65,8 +65,13 @@ func (h *Replicas) openReplica(e *TopicEntry, p *PartitionEntry) (*replica.Repli
 	if err != nil {
 		return nil, err
 	}
+	h.applyRemote(id, p, r) // updatePartition loads the range before a new leader epoch
 	h.applyState(p, r, state)
+	h.remoteMu.Lock()
+	remote, _ := p.Remote() // loadRemote does not wait for a replica that is being opened
+	r.SetRemote(remote)
 	p.replica.Store(r)
+	h.remoteMu.Unlock()
 	return r, nil
 }
 
@@ -85,8 +90,6 @@ func (h *Replicas) applyState(p *PartitionEntry, r *replica.Replica, s *meta.Par
 		return
 	}
 	p.applied = s
-	remote, _ := p.Remote() // updatePartition loads it before a new leader epoch
-	r.SetRemote(remote)
 	leader := s.Leader
 	if leader == h.o.Node && !p.check.mayLead(s) {
 		leader = 0
@@ -162,7 +165,7 @@ func (h *Replicas) reconcileLogs(ctx context.Context) error {
 			g.Go(func() error { return h.removeReplica(e, p) })
 			continue
 		}
-		_, err := h.store.Create(id, e.logConfig(p), h.incarnation(id, state))
+		_, err := h.store.Create(id, e.logConfig(), h.incarnation(id, state))
 		if errors.Is(err, plog.ErrCorrupt) && h.replicatedHere(state) {
 			h.Corrupt(id)
 			continue

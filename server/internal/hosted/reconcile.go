@@ -159,6 +159,7 @@ func (h *Replicas) reconcile(c metadataChanges) {
 	h.updatePartitions(c.partitions)
 	for _, e := range set {
 		h.topicMeta.ReviewOrigins(e.Topic)
+		wake.Signal(h.tiered.wake)
 	}
 	h.meta.Advance(c.index)
 }
@@ -287,7 +288,9 @@ func (h *Replicas) updateTopic(t *meta.Topic, fresh map[*PartitionEntry]*TopicEn
 			}
 			continue
 		}
-		h.loadRemote(e, p)
+		if h.loadRemote(e, p); old.Values.Tiering.Enabled != e.Values.Tiering.Enabled {
+			p.tiered().generation.Add(1)
+		}
 		if old.restoredAt != e.restoredAt { // before the election lets retention begin
 			h.reconfigure(e, p)
 		}
@@ -319,11 +322,9 @@ func (h *Replicas) reconfigure(e *TopicEntry, p *PartitionEntry) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if r := p.Replica(); r != nil {
-		remote, _ := p.Remote()
-		r.SetRemote(remote)
 		r.SetConfig(h.partitionConfig(e, p.State()))
 	}
 	if log, ok := h.store.Log(domain.LogID(e.Topic.ID, p.Number)); ok {
-		log.SetConfig(e.logConfig(p))
+		log.SetConfig(e.logConfig())
 	}
 }

@@ -1,6 +1,7 @@
 package hosted
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,7 +38,9 @@ const (
 // tiering is the state of a partition that is or was tiered.
 type tiering struct {
 	stored   atomic.Pointer[storedRange]
-	verified atomic.Pointer[remotelog.Range] // by this node as the leader of its LeaderEpoch
+	verified atomic.Pointer[verifiedRange]
+	// generation changes whenever tiering is enabled or disabled, and when the range is deleted.
+	generation atomic.Uint64
 	// proposed is set before this process first proposes a range, which may then be applied at any later time.
 	proposed atomic.Bool
 }
@@ -46,6 +49,20 @@ type tiering struct {
 type storedRange struct {
 	remotelog.Range
 	version uint64
+}
+
+// verifiedRange is what this node has uploaded as the leader of its LeaderEpoch.
+type verifiedRange struct {
+	remotelog.Range
+	generation uint64
+}
+
+// TieringGeneration changes whenever the objects that were uploaded for tiering may have lost their protection.
+func (p *PartitionEntry) TieringGeneration() uint64 {
+	if t := p.tiering.Load(); t != nil {
+		return t.generation.Load()
+	}
+	return 0
 }
 
 func (p *PartitionEntry) tiered() *tiering {
@@ -101,17 +118,37 @@ func RemoteRangeIn(img *meta.Image, id plog.ID) (_ remotelog.Range, version uint
 // loadRemote applies the range in the image. Only the reconciler calls it.
 func (h *Replicas) loadRemote(e *TopicEntry, p *PartitionEntry) {
 	var s storedRange
-	h.meta.View(func(img *meta.Image) { s.Range, s.version = RemoteRangeIn(img, domain.LogID(e.Topic.ID, p.Number)) })
-	if s.version != p.storedRange().version {
-		p.tiered().stored.Store(&s)
-		h.reconfigure(e, p)
-		h.tiered.add(e, p)
+	id := domain.LogID(e.Topic.ID, p.Number)
+	h.meta.View(func(img *meta.Image) { s.Range, s.version = RemoteRangeIn(img, id) })
+	if s.version == p.storedRange().version {
+		return
+	}
+	p.tiered().stored.Store(&s)
+	h.applyRemote(id, p, nil)
+	if s.version == 0 { // after the replica has forgotten the range, or the next chain would continue it
+		p.tiered().generation.Add(1)
+	}
+	h.tiered.add(e, p)
+}
+
+// applyRemote passes the range to the replica and the log. opening, unless nil, is a replica that p does not have yet.
+func (h *Replicas) applyRemote(id plog.ID, p *PartitionEntry, opening *replica.Replica) {
+	h.remoteMu.Lock()
+	defer h.remoteMu.Unlock()
+	remote, _ := p.Remote()
+	if r := cmp.Or(opening, p.Replica()); r != nil {
+		r.SetRemote(remote)
+	}
+	if log, ok := h.store.Log(id); ok && remote.Empty() {
+		log.SetUploaded(0, 0)
+	} else if ok {
+		log.SetUploaded(remote.End(), remote.Time())
 	}
 }
 
 // Verified offers the objects that this node has uploaded and verified as the leader of r.LeaderEpoch.
-func (h *Replicas) Verified(e *TopicEntry, p *PartitionEntry, r remotelog.Range) {
-	p.tiered().verified.Store(&r)
+func (h *Replicas) Verified(e *TopicEntry, p *PartitionEntry, r remotelog.Range, generation uint64) {
+	p.tiered().verified.Store(&verifiedRange{r, generation})
 	h.tiered.add(e, p)
 	wake.Signal(h.tiered.wake)
 }
@@ -167,12 +204,8 @@ func (h *Replicas) topicExists(id domain.TopicID) (ok bool) {
 // nextRange returns the change that a led partition's range needs, if any.
 func (h *Replicas) nextRange(e *TopicEntry, p *PartitionEntry) (change meta.RemoteChange, due bool) {
 	t, stored := p.tiered(), p.storedRange()
-	verified := t.verified.Load()
-	if !e.Values.Tiering.Enabled {
-		t.verified.Store(nil) // its objects may be deleted from now on
-		if stored.version == 0 {
-			return change, false
-		}
+	if !e.Values.Tiering.Enabled && stored.version == 0 {
+		return change, false
 	}
 	t.proposed.Store(true) // before the log start is read; see TrimRemote
 	rep, err := h.Open(e, p)
@@ -185,10 +218,11 @@ func (h *Replicas) nextRange(e *TopicEntry, p *PartitionEntry) (change meta.Remo
 		return change, true
 	}
 	next := stored.Range
-	if v := verified; v != nil && e.Values.Tiering.Copies() && v.LeaderEpoch == o.LeaderEpoch && v.Start <= o.LogStart && v.End() > next.End() {
-		next = *v
+	if v := t.verified.Load(); v != nil && e.Values.Tiering.Copies() && v.LeaderEpoch == o.LeaderEpoch && v.End() > next.End() &&
+		v.generation == t.generation.Load() {
+		next = v.Range
 	}
-	next = next.Trim(o.LogStart)
+	next = next.Trim(max(o.LogStart, stored.Start)) // the replica may not have the stored range yet
 	if log, ok := h.store.Log(rep.ID()); ok && e.Values.Delete {
 		cfg, cutoff := logConfig(&e.Values), int64(math.MinInt64)
 		if now, _ := h.store.Times(); cfg.Retention > 0 {

@@ -289,7 +289,7 @@ func (h *Replicas) replaceCorrupt(e *TopicEntry, p *PartitionEntry) (done bool, 
 	if log, ok := h.store.Log(id); ok {
 		incarnation = max(incarnation, log.Incarnation()+1)
 	}
-	if _, err := h.store.Create(id, e.logConfig(p), incarnation); err != nil {
+	if _, err := h.store.Create(id, e.logConfig(), incarnation); err != nil {
 		return false, err
 	}
 	p.corrupt.Store(false)

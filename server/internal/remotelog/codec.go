@@ -11,23 +11,20 @@ import (
 const (
 	version = 1
 	// MaxEncodedBytes limits the result of Encode.
-	MaxEncodedBytes = (8 + 5*maxSpans + 2*maxEpochs) * binary.MaxVarintLen64
+	MaxEncodedBytes = (10 + 5*maxSpans + 2*maxEpochs) * binary.MaxVarintLen64
 )
 
 var errMalformed = errors.New("malformed remote range")
 
 // Encode returns the value of the metadata entry. ../logobject/FORMAT.md gives the layout.
 func (r Range) Encode() []byte {
-	b := []byte{version, 0}
-	if r.Sparse {
-		b[1] = 1
-	}
+	b := []byte{version}
 	put := func(values ...int64) {
 		for _, v := range values {
 			b = binary.AppendVarint(b, v)
 		}
 	}
-	put(int64(r.LeaderEpoch), r.Start, r.ChainBytes, r.ChainMaxTimestamp)
+	put(int64(r.LeaderEpoch), r.Start, r.Origin.Next, int64(r.Origin.Sum), int64(r.LastEpoch), r.ChainBytes, r.ChainMaxTimestamp)
 	b = binary.AppendUvarint(b, uint64(len(r.Spans)))
 	for _, s := range r.Spans {
 		put(s.Next, int64(s.Sum), s.Bytes, s.MaxTimestamp, s.Time)
@@ -45,7 +42,10 @@ func Decode(b []byte) (Range, error) {
 	if d.Byte() != version {
 		d.Fail("unknown version")
 	}
-	r := Range{Sparse: d.Byte() == 1, LeaderEpoch: int32(d.Varint()), Start: d.Varint(), ChainBytes: d.Varint(), ChainMaxTimestamp: d.Varint()}
+	r := Range{
+		LeaderEpoch: int32(d.Varint()), Start: d.Varint(), Origin: logobject.Link{Next: d.Varint(), Sum: uint32(d.Varint())},
+		LastEpoch: int32(d.Varint()), ChainBytes: d.Varint(), ChainMaxTimestamp: d.Varint(),
+	}
 	for range d.Count(5) {
 		s := Span{logobject.Link{Next: d.Varint(), Sum: uint32(d.Varint())}, d.Varint(), d.Varint(), d.Varint()}
 		if s.Next <= r.End() {

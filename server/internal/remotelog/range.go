@@ -27,11 +27,14 @@ var ErrDownloading = errors.New("the records are being downloaded")
 // All of its offsets were below the last stable offset when they were uploaded.
 type Range struct {
 	Start int64
-	Spans []Span
+	// Origin is where the first span began before any trim.
+	Origin logobject.Link
+	Spans  []Span
 	// Epochs are the newest leader epochs of the records.
 	Epochs []logobject.EpochStart
-	// Sparse is set if compaction has left gaps in the last object. Replicas may disagree on the epoch of a gap.
-	Sparse bool
+	// LastEpoch is that of the last batch, or -1 if compaction has left gaps in the last object. Replicas may
+	// disagree on the epoch of a gap.
+	LastEpoch int32
 	// ChainBytes and ChainMaxTimestamp are those of the last object's key.
 	ChainBytes, ChainMaxTimestamp int64
 	// LeaderEpoch is that of the leader that stored the Range.
@@ -69,6 +72,15 @@ func (r Range) Ref() logobject.Ref { return logobject.Ref{Head: r.last().Link, S
 // Head returns the parts of the last object's key that the next object needs.
 func (r Range) Head() logobject.Key {
 	return logobject.Key{Link: r.last().Link, MaxTimestamp: r.ChainMaxTimestamp, Bytes: r.ChainBytes}
+}
+
+// Parent is Head for the object before span i. Its MaxTimestamp is an upper limit.
+func (r Range) Parent(i int) logobject.Key {
+	k := logobject.Key{Link: r.Origin, MaxTimestamp: r.ChainMaxTimestamp, Bytes: r.ChainBytes - Range{Spans: r.Spans[i:]}.Bytes()}
+	if i > 0 {
+		k.Link = r.Spans[i-1].Link
+	}
+	return k
 }
 
 // Bytes returns the size of the batches. It is an estimate after a trim within a span.
@@ -133,8 +145,13 @@ type Object struct {
 
 // Append adds the object that follows r. localStart is the first offset on the leader's disk.
 func (r Range) Append(o Object, localStart int64) Range {
+	if r.Empty() {
+		r.Origin = logobject.Link{Next: o.Key.First, Sum: o.Key.ParentSum}
+	}
 	r.Spans = append(slices.Clone(r.Spans), Span{o.Key.Link, o.Bytes, o.MaxTimestamp, max(o.Time, r.Time())})
-	r.Sparse, r.ChainBytes, r.ChainMaxTimestamp = o.Sparse, o.Key.Bytes, o.Key.MaxTimestamp
+	if r.LastEpoch, r.ChainBytes, r.ChainMaxTimestamp = o.Key.Epoch, o.Key.Bytes, o.Key.MaxTimestamp; o.Sparse {
+		r.LastEpoch = -1
+	}
 	for _, e := range o.Epochs {
 		if n := len(r.Epochs); n == 0 || r.Epochs[n-1].Epoch < e.Epoch {
 			r.Epochs = append(r.Epochs[max(n+1-maxEpochs, 0):n:n], e)
@@ -180,7 +197,8 @@ func (r Range) Trim(start int64) Range {
 		return Range{Start: start, LeaderEpoch: r.LeaderEpoch}
 	}
 	s, first := r.SpanAt(start)
-	r.Start, r.Spans = start, slices.Clone(r.Spans[r.search(start):])
+	i := r.search(start)
+	r.Start, r.Origin, r.Spans = start, r.Parent(i).Link, slices.Clone(r.Spans[i:])
 	r.Spans[0].Bytes = int64(math.Ceil(float64(s.Bytes) * float64(s.Next-start) / float64(s.Next-first)))
 	for len(r.Epochs) > 1 && r.Epochs[1].Offset <= start {
 		r.Epochs = r.Epochs[1:]

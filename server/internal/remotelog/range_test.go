@@ -38,7 +38,7 @@ func TestRange(t *testing.T) {
 		"a trim beyond the end":            {r.Trim(50), Range{Start: 50, LeaderEpoch: 7}},
 		"a trim does not lower the start":  {r.Trim(1), r},
 		"no method changes its receiver":   {r, example()},
-		"the stored format stays the same": {hex.EncodeToString(r.Encode()), "01000e0ad804a01f031e0ac801d00fd00f321ec801f02ef02e4632c801a01ff02e020a023208"},
+		"the stored format stays the same": {hex.EncodeToString(r.Encode()), "010e0a000000d804a01f031e0ac801d00fd00f321ec801f02ef02e4632c801a01ff02e020a023208"},
 	} {
 		if fmt.Sprint(c.got) != fmt.Sprint(c.want) {
 			t.Errorf("%s: got %v, want %v", name, c.got, c.want)

@@ -33,9 +33,7 @@ var (
 type cache[K comparable, V any] struct {
 	limit int64
 	start func(func()) bool // runs a download, unless the Reader is closed
-	// These may be nil. A damaged value is kept only as long as an error.
-	free    func(V)
-	damaged func(V) bool
+	free  func(V)           // may be nil
 
 	mu        sync.Mutex
 	entries   map[K]*entry[K, V]
@@ -59,6 +57,7 @@ type entry[K comparable, V any] struct {
 	loaded             time.Time
 	used, awaited      time.Time
 	claimed, exhausted bool // a reader has received it; a reader has reached its end
+	distrusted         bool
 	notify             func()
 }
 
@@ -160,18 +159,18 @@ func (c *cache[K, V]) has(key K) bool {
 	return c.find(key, time.Now()) != nil
 }
 
-// distrust makes a later read download an entry again, because the store may have been repaired.
+// distrust keeps an entry only as long as a failure, because the store may have been repaired.
 func (c *cache[K, V]) distrust(key K) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if e := c.entries[key]; e != nil && e.pins == 0 && time.Since(e.loaded) > holdTime {
-		c.remove(e)
+	if e := c.entries[key]; e != nil {
+		e.distrusted = true
 	}
 }
 
 func (c *cache[K, V]) find(key K, now time.Time) *entry[K, V] {
 	e := c.entries[key]
-	if e != nil && e.pins == 0 && now.Sub(e.loaded) > holdTime && (e.err != nil || c.damaged != nil && c.damaged(e.value)) {
+	if e != nil && e.pins == 0 && now.Sub(e.loaded) > holdTime && (e.err != nil || e.distrusted) {
 		c.remove(e)
 		return nil
 	}

@@ -1,6 +1,7 @@
 package remoteread
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,14 +42,23 @@ func directory(id plog.ID) string { return logobject.Dir(uuid.UUID(id.Topic).Str
 
 func (o object) name() string { return directory(o.log) + o.key.String() }
 
-// damaged returns the error for offsets from first to next-1.
-func damaged(first, next int64, where, why string) error {
-	return fmt.Errorf("%w: %w: offsets %d to %d cannot be read from %s: %s; restore the object, or trim the partition to offset %d",
-		plog.ErrCorrupt, storestatus.ErrDamaged, first, next-1, where, why, next)
+// damaged returns the error for offsets from first to next-1. A restore point needs whole objects, so a trim
+// must reach end.
+func damaged(first, next, end int64, where, why string) error {
+	return damageError(fmt.Sprintf("offsets %d to %d cannot be read from %s: %s; restore the object, or give up its records with a trim to offset %d",
+		first, next-1, where, why, end))
+}
+
+type damageError string
+
+func (e damageError) Error() string { return string(e) }
+
+func (damageError) Is(target error) bool {
+	return target == plog.ErrCorrupt || target == storestatus.ErrDamaged
 }
 
 func (r *Reader) damagedObject(o object, first, next int64, why string) error {
-	return damaged(first, next, r.o.Store.String()+"/"+o.name(), why)
+	return damaged(first, next, o.key.Next, r.o.Store.String()+"/"+o.name(), why)
 }
 
 type spanKey struct {
@@ -82,6 +92,11 @@ func (r *Reader) listSpan(ctx context.Context, span spanKey, rng remotelog.Range
 	}
 	listing := logobject.NewListing(keys)
 	complete := max(listing.First(span.link), span.first)
+	if complete > span.first {
+		if err := r.o.Check(ctx); err != nil {
+			return nil, err
+		}
+	}
 	chain, _ := listing.Resolve(logobject.Ref{Head: span.link, Start: complete}) // it has no gap from there on
 	// The chain does not lead past a missing object. Before that, equal epochs at an offset prove equal records.
 	keys = slices.DeleteFunc(keys, func(k logobject.Key) bool { return k.Next > complete || k.Epoch != rng.EpochAt(k.Next-1) })
@@ -100,14 +115,14 @@ func (r *Reader) objectAt(objects []object, span spanKey, offset int64) (object,
 		}
 		next = min(next, o.key.First)
 	}
-	return object{}, damaged(offset, next, r.o.Store.String()+"/"+directory(span.log), "their object is missing")
+	return object{}, damaged(offset, next, next, r.o.Store.String()+"/"+directory(span.log), "their object is missing")
 }
 
 // fetch fills buf with the bytes of an object from a position on.
 func (r *Reader) fetch(ctx context.Context, o object, position int64, buf []byte) error {
 	body, err := r.o.Store.GetRange(ctx, o.name(), position, int64(len(buf)))
 	if errors.Is(err, fs.ErrNotExist) {
-		return r.damagedObject(o, o.key.First, o.key.Next, "the object is missing")
+		return cmp.Or(r.o.Check(ctx), r.damagedObject(o, o.key.First, o.key.Next, "the object is missing"))
 	} else if err != nil {
 		return err
 	}

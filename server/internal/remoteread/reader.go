@@ -49,6 +49,8 @@ type Options struct {
 	Store  Store
 	Memory int64
 	Logger *slog.Logger
+	// Check fails unless Store is the cluster's. Otherwise a wrong URL or mount would look like lost records.
+	Check func(context.Context) error
 	// Failed counts a read that has failed. damaged is false if a retry may succeed.
 	Failed func(damaged bool)
 }
@@ -79,7 +81,7 @@ func New(o Options) *Reader {
 	r.footers = cache[object, *logobject.Footer]{limit: o.Memory / 16, start: r.start, entries: map[object]*entry[object, *logobject.Footer]{}}
 	r.chunks = cache[chunkKey, chunk]{
 		limit: o.Memory - o.Memory/8, start: r.start, entries: map[chunkKey]*entry[chunkKey, chunk]{},
-		free: func(c chunk) { r.buffers.put(c.data) }, damaged: func(c chunk) bool { return len(c.damaged) > 0 },
+		free: func(c chunk) { r.buffers.put(c.data) },
 	}
 	return r
 }
@@ -202,6 +204,9 @@ func (r *Reader) chunkDownload(k chunkKey, f *logobject.Footer) download[chunkKe
 	size := r.buffers.capacity(int(f.Boundary(k.key, k.end).Position - f.Index[k.first].Position))
 	return newDownload(r, k, int64(size), func(ctx context.Context) (chunk, int64, error) {
 		c, err := r.readChunk(ctx, k, f)
+		if len(c.damaged) > 0 {
+			r.chunks.distrust(k)
+		}
 		return c, int64(cap(c.data)), err
 	})
 }

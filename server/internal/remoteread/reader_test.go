@@ -102,7 +102,7 @@ func newBucket(t *testing.T, objects, records, size int) *bucket {
 }
 
 func (b *bucket) reader(t *testing.T, memory int64) *Reader {
-	r := New(Options{Store: b, Memory: memory, Logger: slog.New(slog.DiscardHandler), Failed: func(bool) {}})
+	r := New(Options{Store: b, Memory: memory, Logger: slog.New(slog.DiscardHandler), Failed: func(bool) {}, Check: func(context.Context) error { return nil }})
 	var wg sync.WaitGroup
 	wg.Go(func() { r.Run(t.Context()) })
 	t.Cleanup(wg.Wait)
@@ -257,7 +257,6 @@ func TestDamage(t *testing.T) {
 			synctest.Wait()
 			time.Sleep(2 * holdTime)
 			b.objects[key] = whole
-			_, _, _ = r.Read(t.Context(), b.query(failures[0], 1)) // it may still see the damage
 			b.check(t, r, failures[0], 1)
 		})
 	}

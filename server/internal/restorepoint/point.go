@@ -61,10 +61,13 @@ type File struct {
 	SHA256   string `json:"sha256"`
 }
 
-// Stale is a partition that was unavailable, so that the point repeats it from the previous one.
+// Stale is a partition that was unavailable, so that the point repeats it from the previous one, or that has lost records.
 type Stale storestatus.Stale
 
 func (s Stale) String() string {
+	if s.FirstOffset > 0 {
+		return fmt.Sprintf("partition %d of topic %q lacks the offsets below %d: %q", s.Partition, s.Topic, s.FirstOffset, s.Reason)
+	}
 	state := "is empty"
 	if !s.AsOf.IsZero() {
 		state = "is as of " + s.AsOf.Format(TimeLayout)

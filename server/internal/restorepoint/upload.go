@@ -28,6 +28,8 @@ type Upload struct {
 type Uploaded struct {
 	logobject.Ref
 	LeaderEpoch int32 `json:"leader_epoch"`
+	// Lost names offsets of a tiered partition that neither the store nor the leader's disk has. Ref begins after them.
+	Lost string `json:"lost,omitempty"`
 }
 
 // PartitionError is the failure of one partition or its leader, which need not stop the backup of the others.

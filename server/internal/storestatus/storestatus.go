@@ -67,7 +67,9 @@ type Stale struct {
 	Topic     string    `json:"topic"`
 	Partition int32     `json:"partition"`
 	AsOf      time.Time `json:"as_of,omitzero"` // zero if no point has its records
-	Reason    string    `json:"reason"`
+	// FirstOffset is set instead if a tiered partition has lost objects, so that the point lacks the records below it.
+	FirstOffset int64  `json:"first_offset,omitempty"`
+	Reason      string `json:"reason"`
 }
 
 // Requested is the result of a request for a restore point.

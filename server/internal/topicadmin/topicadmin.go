@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/domain"
@@ -18,6 +19,8 @@ import (
 	"github.com/chroniklog/chronik/server/internal/topicmeta"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
+
+const untierTimeout = 3 * time.Second
 
 // Nodes is what an Admin needs from *nodes.Set.
 type Nodes interface {
@@ -195,11 +198,24 @@ func (a *Admin) AlterConfigs(ctx context.Context, name string, configs map[strin
 	if err := propose(ctx, op, cmd); err != nil {
 		return domain.Topic{}, err
 	}
+	if e.Values.Tiering.Enabled && !values.Tiering.Enabled {
+		a.awaitUntiered(ctx, e)
+	}
 	// Confirm only after the change, because a failed change must not give an old zero value its new meaning.
 	if err := a.topicMeta.ConfirmConfigs(ctx, cmd.ID, cmd.Set); err != nil {
 		return domain.Topic{}, fmt.Errorf("%s: %w: %v", op, domain.ErrOutcomeUnknown, err)
 	}
 	return a.cache.DescribeTopicByID(e.Topic.ID)
+}
+
+// awaitUntiered waits until the leaders have deleted a topic's remote ranges, so that enabling tiering again starts
+// over. A partition that takes longer, or is offline, follows later.
+func (a *Admin) awaitUntiered(ctx context.Context, e *hosted.TopicEntry) {
+	ctx, cancel := context.WithTimeout(ctx, untierTimeout)
+	defer cancel()
+	_ = a.meta.AwaitCondition(ctx, func() bool {
+		return !slices.ContainsFunc(e.Partitions, func(p *hosted.PartitionEntry) bool { _, ok := p.Remote(); return ok && p.State().Leader != 0 })
+	})
 }
 
 // proposeForAllNodes is ProposeAndAwait for the caches of all live nodes.

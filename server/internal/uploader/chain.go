@@ -52,8 +52,12 @@ type Chain struct {
 	// purged is Log.LocalPurgedOffset from before the chain's first batch was read.
 	purged  int64
 	horizon logobject.Horizon
-	tiered  bool
-	remote  remotelog.Range // of the chain, if it is tiered
+
+	// See tiered.go.
+	tiered     bool
+	generation uint64
+	remote     remotelog.Range
+	lost       error // names the missing offsets before first
 }
 
 // Mutation disables safeguards, to check that the simulator notices.
@@ -79,41 +83,16 @@ func (c *Chain) Ref() logobject.Ref {
 	return logobject.Ref{Head: c.head.Link, Start: c.first}
 }
 
-// SetTiered decides whether the chain serves tiered storage, and reports whether that has changed. It does so if
-// the topic wants that, and as long as the partition has a remote range.
-//
-// A tiered chain continues that range, or else begins with a salt so that it shares no object with another chain.
-// So it needs no Resume, a leader has verified each of its objects, and each lists all its aborted transactions.
-func (c *Chain) SetTiered(wanted bool) (changed bool) {
-	stored, _ := c.Replica.Remote()
-	if changed = c.tiered != (wanted || !stored.Empty()); changed {
-		if c.tiered = !c.tiered; c.tiered {
-			c.head = logobject.Key{}
-		}
-	}
-	c.continueStored()
-	return changed
-}
-
-func (c *Chain) continueStored() {
-	if stored, _ := c.Replica.Remote(); c.tiered && !stored.Empty() && c.head.Next < stored.End() {
-		c.head, c.first, c.remote, c.purged = stored.Head(), stored.Start, stored, c.Log.LocalPurgedOffset()
-	}
-}
-
-// Verified returns the objects of a tiered chain. ok is false if there are none.
-func (c *Chain) Verified() (_ remotelog.Range, ok bool) {
-	c.remote.LeaderEpoch = c.Epoch
-	return c.remote, c.tiered && c.head.Next > 0
-}
-
 // Resume lists the partition's objects, and continues the longest complete chain that is a prefix
 // of the log. It must precede the first Upload, and be repeated after objects were deleted.
 func (c *Chain) Resume(ctx context.Context, store Store) error {
 	o, err := c.Offsets()
-	if err != nil || c.tiered {
+	if err != nil {
 		return err
+	} else if c.tiered {
+		return c.repair(ctx, store, o.LogStart)
 	}
+	c.lost = nil
 	if o.LogStart >= o.HighWatermark {
 		c.head = logobject.Key{}
 		return nil
@@ -231,17 +210,6 @@ func (c *Chain) Upload(ctx context.Context, store Store, limit, maxBytes int64) 
 		c.addToRange(key, b, o.LogStart)
 	}
 	return key.Next >= limit, nil
-}
-
-// addToRange lets an object age from its newest timestamp, but from no later than its upload.
-func (c *Chain) addToRange(key logobject.Key, b *logobject.Builder, logStart int64) {
-	age := c.Now()
-	if b.MaxTimestamp() >= 0 {
-		age = min(age, max(b.MaxTimestamp(), c.Log.LateArrival(key.First, key.Next)))
-	}
-	c.remote = c.remote.Append(remotelog.Object{
-		Key: key, Epochs: b.Epochs(), Sparse: b.Sparse(), Bytes: b.Size(), MaxTimestamp: b.MaxTimestamp(), Time: age,
-	}, c.Log.StartOffset()).Trim(logStart)
 }
 
 func (c *Chain) read(b *logobject.Builder, limit, maxBytes int64) error {

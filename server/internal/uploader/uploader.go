@@ -68,12 +68,13 @@ type ledPartition struct {
 	listed string // the Request.Listing that chain was resumed for
 
 	// Guarded by Uploader.mu:
-	resumed bool
-	tiered  bool      // the chain has been offered to tiered storage since the topic last enabled that
-	next    int64     // the first offset that is not uploaded
-	bytes   int64     // of the chain
-	since   time.Time // when a record was first seen there
-	err     error     // of the last upload
+	resumed    bool
+	tiered     bool      // the chain has been offered to tiered storage since the topic last enabled that
+	generation uint64    // of that offer
+	next       int64     // the first offset that is not uploaded
+	bytes      int64     // of the chain
+	since      time.Time // when a record was first seen there
+	err        error     // of the last upload
 }
 
 // New returns an Uploader that serves requests. Run adds the uploads between restore points.
@@ -118,7 +119,10 @@ func (u *Uploader) Serve(ctx context.Context, req Request) (res restorepoint.Upl
 	if err := u.upload(ctx, store, p, req.Upload, req.Listing); err != nil {
 		return res, err
 	}
-	return restorepoint.Uploaded{Ref: p.chain.Ref(), LeaderEpoch: p.chain.Epoch}, nil
+	if res.Ref, res.LeaderEpoch = p.chain.Ref(), p.chain.Epoch; p.chain.lost != nil {
+		res.Lost = p.chain.lost.Error()
+	}
+	return res, nil
 }
 
 // track returns nil if the log was deleted. The caller holds mu.
@@ -148,11 +152,12 @@ func (u *Uploader) upload(ctx context.Context, store Store, p *ledPartition, wha
 	if err != nil {
 		return err
 	}
+	generation := p.entry.TieringGeneration() // before the configs, so that it is not newer than they are
 	topic := u.o.Replicas.Cache().TopicByID(c.ID.Topic)
 	if topic == nil {
 		return plog.ErrDeleted
 	}
-	if c.SetTiered(topic.Values.Tiering.Copies()) {
+	if c.SetTiered(topic.Values.Tiering.Copies(), generation) {
 		u.mu.Lock()
 		p.resumed = false
 		u.mu.Unlock()
@@ -178,12 +183,13 @@ func (u *Uploader) upload(ctx context.Context, store Store, p *ledPartition, wha
 		left := c.Log.SizeBetween(c.head.Next, limit)
 		done = done || c.head.Next >= limit || what.Kind == restorepoint.FullObjects && left < u.o.ObjectBytes
 		u.mu.Lock()
-		if p.resumed, p.tiered, p.next, p.bytes = true, c.tiered, c.head.Next, c.head.Bytes; done && p.next != from {
+		p.tiered, p.generation = c.tiered, generation
+		if p.resumed, p.next, p.bytes = true, c.head.Next, c.head.Bytes; done && p.next != from {
 			p.since, p.err = began, nil
 		}
 		u.mu.Unlock()
 		if verified, ok := c.Verified(); ok {
-			u.o.Replicas.Verified(topic, p.entry, verified)
+			u.o.Replicas.Verified(topic, p.entry, verified, generation)
 		}
 		if done {
 			return nil
@@ -238,7 +244,7 @@ func (u *Uploader) scan() (s Status, due map[*ledPartition]restorepoint.Upload) 
 			if rep := topic.Partitions[number].Replica(); rep != nil && !topic.Topic.Internal {
 				if p := u.track(topic, number, rep); p != nil {
 					led[p.chain.ID] = p
-					p.tiered = p.tiered && topic.Values.Tiering.Copies()
+					p.tiered = p.tiered && topic.Values.Tiering.Copies() && p.generation == p.entry.TieringGeneration()
 					if !u.o.OnlyTiered || topic.Values.Tiering.Copies() {
 						uploaded[p] = topic
 					}

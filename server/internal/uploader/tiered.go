@@ -1,0 +1,102 @@
+package uploader
+
+import (
+	"context"
+	"errors"
+
+	"github.com/chroniklog/chronik/server/internal/logobject"
+	"github.com/chroniklog/chronik/server/internal/remotelog"
+	"github.com/chroniklog/chronik/server/internal/restorepoint"
+	"github.com/chroniklog/chronik/storage/plog"
+)
+
+// A tiered chain continues the partition's remote range, or else begins with a salt so that it shares no object
+// with another chain. So a leader has verified each of its objects, and each lists all its aborted transactions.
+
+// repairBytes is the size of the objects that replace missing ones.
+const repairBytes = 4 << 20
+
+// SetTiered decides whether the chain serves tiered storage, and reports whether it needs Resume. It does so if
+// the topic wants that, and as long as the partition has a remote range. generation changes when tiering ends,
+// because the objects are then no longer protected.
+func (c *Chain) SetTiered(wanted bool, generation uint64) (changed bool) {
+	stored, _ := c.Replica.Remote()
+	tiered := wanted || !stored.Empty()
+	if changed = tiered != c.tiered || generation != c.generation; changed && tiered {
+		c.head = logobject.Key{}
+	}
+	c.tiered, c.generation = tiered, generation
+	c.continueStored()
+	return changed
+}
+
+func (c *Chain) continueStored() {
+	if stored, _ := c.Replica.Remote(); c.tiered && !stored.Empty() && c.head.Next < stored.End() {
+		c.head, c.first, c.remote, c.purged = stored.Head(), stored.Start, stored, c.Log.LocalPurgedOffset()
+	}
+}
+
+// Verified returns the objects of a tiered chain. ok is false if there are none.
+func (c *Chain) Verified() (_ remotelog.Range, ok bool) {
+	c.remote.LeaderEpoch = c.Epoch
+	return c.remote, c.tiered && c.head.Next > 0
+}
+
+// addToRange lets an object age from its newest timestamp, but from no later than its upload.
+func (c *Chain) addToRange(key logobject.Key, b *logobject.Builder, logStart int64) {
+	age := c.Now()
+	if b.MaxTimestamp() >= 0 {
+		age = min(age, max(b.MaxTimestamp(), c.Log.LateArrival(key.First, key.Next)))
+	}
+	c.remote = c.remote.Append(remotelog.Object{
+		Key: key, Epochs: b.Epochs(), Sparse: b.Sparse(), Bytes: b.Size(), MaxTimestamp: b.MaxTimestamp(), Time: age,
+	}, c.Log.StartOffset()).Trim(logStart)
+}
+
+// repair uploads each span again that lacks an object and is still on the disk. Ref begins after any other.
+func (c *Chain) repair(ctx context.Context, store Store, logStart int64) error {
+	remote := c.remote.Trim(logStart)
+	if c.lost = nil; c.head.Next == 0 || remote.Empty() {
+		return nil
+	}
+	keys, _, err := restorepoint.ListLog(ctx, store, c.dir())
+	if err != nil {
+		return err
+	}
+	listing := logobject.NewListing(keys)
+	c.first = remote.Start
+	for i, span := range remote.Spans {
+		parent := remote.Parent(i)
+		gap := listing.Check(logobject.Ref{Head: span.Link, Start: max(parent.Next, remote.Start)})
+		if gap == nil {
+			continue
+		}
+		if repaired, err := c.uploadAgain(ctx, store, parent, span.Link); err != nil {
+			return err
+		} else if !repaired {
+			c.first, c.lost = listing.First(span.Link), gap
+		}
+	}
+	return nil
+}
+
+// uploadAgain reports whether the log still has the same batches.
+func (c *Chain) uploadAgain(ctx context.Context, store Store, at logobject.Key, to logobject.Link) (bool, error) {
+	for at.Next < to.Next {
+		b := logobject.NewBuilder(c.ID.Topic, c.ID.Partition, at, at.Next)
+		err := c.read(b, to.Next, repairBytes)
+		if _, deposed := c.Offsets(); deposed != nil { // the log may have been truncated during the read
+			return false, deposed
+		} else if errors.Is(err, plog.ErrTrimmed) {
+			return false, nil
+		} else if err != nil {
+			return false, err
+		}
+		key, parts := b.Finish(to.Next, logobject.Horizon{})
+		if err := c.put(ctx, store, key, parts, b.Size()); err != nil {
+			return false, err
+		}
+		at = key
+	}
+	return at.Link == to, nil
+}
