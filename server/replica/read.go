@@ -2,7 +2,9 @@ package replica
 
 import (
 	"context"
+	"errors"
 
+	"github.com/chroniklog/chronik/server/internal/storestatus"
 	"github.com/chroniklog/chronik/server/internal/wake"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -71,7 +73,15 @@ func (r *Replica) readError(from int64, err error) error {
 	if start := r.Offsets().LogStart; start > from {
 		return &partition.OffsetTrimmedError{Offset: from, LogStart: start}
 	}
-	return r.wrap("read", err)
+	return r.wrapLocal("read", err)
+}
+
+// wrapLocal leaves an error of the object store as it is, because its text is long and the broker names the partition.
+func (r *Replica) wrapLocal(op string, err error) error {
+	if errors.Is(err, storestatus.ErrUnavailable) || errors.Is(err, storestatus.ErrDamaged) {
+		return err
+	}
+	return r.wrap(op, err)
 }
 
 // readable validates a read at offset from, and returns the offset at which it must stop.
@@ -128,7 +138,7 @@ func (r *Replica) FindTimeContext(ctx context.Context, ts int64) (m plog.TimeMat
 	}
 	m, ok, err = r.findTime(ctx, ts, offs.HighWatermark)
 	if err != nil {
-		return plog.TimeMatch{}, false, r.wrap("offset for time", err)
+		return plog.TimeMatch{}, false, r.wrapLocal("offset for time", err)
 	}
 	if !ok && tail != nil {
 		return plog.TimeMatch{}, false, tail

@@ -41,7 +41,7 @@ func (b *bucket) explain(err error, permission string) error {
 	case errors.As(err, new(*xml.SyntaxError)), errors.As(err, new(xml.UnmarshalError)):
 		return fmt.Errorf("%w: the response of %s is not valid S3 XML; check the endpoint and its port", ErrUnavailable, b.url.Host)
 	default:
-		return fmt.Errorf("%w: %s; check that %s is reachable and is an S3 endpoint", ErrUnavailable, cause, b.url.Host)
+		return fmt.Errorf("%w: %s; check that %s is reachable and is an S3 endpoint", ErrUnavailable, strings.TrimSuffix(cause, "."), b.url.Host)
 	}
 }
 
