@@ -46,6 +46,9 @@ func (r *Replica) Follow(ctx context.Context, epoch int32, a partition.FetchAnsw
 	if len(batches) > 0 && r.store.DiskExhausted() {
 		return cmp.Or(r.Follow(ctx, epoch, a, nil), r.wrap("follow", partition.ErrDiskFull))
 	}
+	if err := r.dropUnconfirmedState(epoch); err != nil {
+		return err
+	}
 	for rest := batches; len(rest) > 0; {
 		var (
 			batch []byte
@@ -157,6 +160,9 @@ func (r *Replica) Diverged(_ context.Context, epoch int32, d partition.EpochEnd)
 	return r.repair(epoch, func(ctx context.Context) error {
 		end := r.log.EndOffset()
 		to := partition.TruncateTo(d, r.epochEnd(d.Epoch), end)
+		if d.Epoch < 0 && d.End > 0 && d.End >= r.log.StartOffset() && d.End <= end {
+			to = d.End // the leader's log is empty and starts there
+		}
 		if to < r.log.StartOffset() {
 			// The logs diverge below this log's start, which only an unclean election can cause. The new
 			// leader reuses offsets that were trimmed here, so copy its whole log.
@@ -165,8 +171,8 @@ func (r *Replica) Diverged(_ context.Context, epoch int32, d partition.EpochEnd)
 			return r.log.Reset(ctx, 0)
 		}
 		if to == end && end == r.log.StartOffset() {
-			// The log is empty, and only its epoch history diverges. Reset clears that history.
-			return r.log.Reset(ctx, end)
+			// The log is empty, and only its epoch history diverges. That is cleared too.
+			return r.emptyLog(ctx)
 		}
 		r.opts.Logger.Info("truncating a diverged log", "topic", r.opts.Topic, "partition", r.opts.ID.Partition,
 			"from", end, "to", to, "epoch", epoch)
@@ -180,6 +186,9 @@ func (r *Replica) Reset(_ context.Context, epoch int32, start int64) error {
 		r.opts.Logger.Warn("resetting a log that its leader's does not reach back to",
 			"topic", r.opts.Topic, "partition", r.opts.ID.Partition,
 			"end", r.log.EndOffset(), "start", start, "epoch", epoch)
+		if start == r.log.EndOffset() {
+			return r.emptyLog(ctx)
+		}
 		return r.log.Reset(ctx, start)
 	})
 }

@@ -71,7 +71,47 @@ func (r *Replica) TakeState(_ context.Context, epoch int32, state []byte) error 
 	if err := r.log.SaveState(at, state); err != nil {
 		return r.wrap("take the state of", err)
 	}
-	return r.repair(epoch, func(context.Context) error { return nil })
+	return r.repair(epoch, func(context.Context) error { r.setUnconfirmed(false); return nil })
+}
+
+// emptyLog empties a log that ends where its leader's starts, so that they cannot be compared. This replica may be
+// in sync, and be elected before the leader's snapshot arrives. So it keeps its own state until then. It is a repair.
+func (r *Replica) emptyLog(ctx context.Context) error {
+	r.mu.Lock()
+	end := r.log.EndOffset()
+	keep := end > 0 && r.st.HasDerived() && !r.st.Ahead() && r.log.FlushedOffset() == end
+	var sn *partition.Snapshot
+	if r.unconfirmedState = keep; keep {
+		sn = r.st.Snapshot(r.earliest())
+	}
+	r.mu.Unlock()
+	if !keep {
+		return r.log.Reset(ctx, end)
+	}
+	if err := r.log.SaveState(end, sn.Encode()); err != nil {
+		return err
+	}
+	return r.log.Empty(ctx)
+}
+
+// dropUnconfirmedState precedes the first response of a leader that has sent no snapshot. Its state at that offset is empty.
+func (r *Replica) dropUnconfirmedState(epoch int32) error {
+	r.mu.Lock()
+	drop := r.unconfirmedState && r.st.Leader() != 0 && r.log.LastEpoch() < 0
+	r.mu.Unlock()
+	if !drop {
+		return nil
+	}
+	return r.repair(epoch, func(ctx context.Context) error {
+		r.setUnconfirmed(false)
+		return r.log.Reset(ctx, r.log.EndOffset())
+	})
+}
+
+func (r *Replica) setUnconfirmed(unconfirmed bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.unconfirmedState = unconfirmed
 }
 
 // replaceLostState starts a new snapshot, because the saved one describes records that were lost in an unclean

@@ -10,6 +10,7 @@ type fullLog interface {
 	purger
 	localPurger
 	remover
+	emptier
 }
 
 // fullStore is everything that a Replica needs from the store. Unlike the exported Store, it may gain methods.

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"time"
 
 	"github.com/chroniklog/chronik/storage/plog"
@@ -28,6 +29,7 @@ type (
 		Expiries(until int64) []plog.Expiry
 		Rewrites() uint64
 	}
+	emptier     interface{ Empty(context.Context) error }
 	exhaustible interface{ DiskExhausted() bool }
 )
 
@@ -40,6 +42,7 @@ type adaptedLog struct {
 	purger
 	localPurger
 	remover
+	emptier
 }
 
 func adaptLog(log Log) fullLog {
@@ -47,7 +50,7 @@ func adaptLog(log Log) fullLog {
 	p := methodsOr[purger](log, f)
 	return &adaptedLog{ // unkeyed, so that a new field without a value does not compile
 		log, methodsOr[streamer](log, f), methodsOr[abortLister](log, f), methodsOr[timeFinder](log, f),
-		p, methodsOr[localPurger](p, purgedLocally(p.PurgedOffset)), methodsOr[remover](log, f),
+		p, methodsOr[localPurger](p, purgedLocally(p.PurgedOffset)), methodsOr[remover](log, f), methodsOr[emptier](log, f),
 	}
 }
 
@@ -69,6 +72,8 @@ func (fallbackLog) PurgedOffset() int64                         { return 0 }
 func (fallbackLog) LimitPurge(int64)                            {}
 func (fallbackLog) Expiries(int64) []plog.Expiry                { return nil }
 func (fallbackLog) Rewrites() uint64                            { return 0 }
+
+func (f fallbackLog) Empty(ctx context.Context) error { return f.Reset(ctx, f.EndOffset()) }
 
 func (f fallbackLog) ReadWithAborted(from, limit int64, maxBytes int) ([]byte, []plog.AbortedTransaction, error) {
 	batches, err := f.ReadCommitted(from, limit, maxBytes)

@@ -41,6 +41,8 @@ type Replica struct {
 	// stateEpoch is the leader epoch in which this replica last installed a leader's snapshot (TakeState). If
 	// it never did, it is the first epoch passed to Apply, and negative before that.
 	stateEpoch int32
+	// unconfirmedState is set if the state is of records that no leader could compare with its own; see emptyLog.
+	unconfirmedState bool
 
 	reported  leaderOffsets         // the offsets that the leader last reported, for follower reads
 	repairing bool                  // a follower's log is being truncated or reset
@@ -81,6 +83,7 @@ func open(ctx context.Context, store fullStore, log fullLog, opts Options) (*Rep
 	if r.st, r.snap.saved, r.snap.bytesSince, err = r.derive(ctx); err != nil {
 		return nil, r.wrap("open", err)
 	}
+	r.unconfirmedState = r.log.LastEpoch() < 0 && r.st.HasDerived()
 	r.st.Mutate(opts.Mutation)
 	r.st.SetLogStart(r.log.StartOffset())
 	r.st.Flushed(r.log.FlushedOffset())

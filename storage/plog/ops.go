@@ -163,6 +163,12 @@ func (l *Log) Reset(ctx context.Context, start int64) error {
 	return l.wrap("reset", l.doLocked(ctx, o))
 }
 
+// Empty is Reset to the log's end, except that it keeps the state snapshots. The log must be synced.
+func (l *Log) Empty(ctx context.Context) error {
+	l.lockFiles()
+	return l.wrap("empty", l.doLocked(ctx, l.resetOp(l.EndOffset())))
+}
+
 func (l *Log) resetOp(start int64) *op {
 	return newOp(l, journal.Reset, start, func() (bool, error) {
 		if l.unusable != nil {
