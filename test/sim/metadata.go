@@ -280,6 +280,9 @@ func (n *node) topicIsMissing() bool {
 func (w *world) createTopic() meta.Command {
 	c := &meta.CreateTopic{ID: w.topic, Name: "t", RFExplicit: true}
 	factor := max(w.drawReplicaCount(), w.drawReplicaCount())
+	if w.profile.electsLagging {
+		factor = min(factor, w.profile.minISR+1)
+	}
 	for p := range w.o.Partitions {
 		var replicas []meta.NodeID
 		for i := range factor {

@@ -78,6 +78,10 @@ func (w *world) faults(d time.Duration) {
 	if w.now == 0 {
 		first = 1500 * time.Millisecond // there is a cluster by then
 	}
+	if w.profile.electsLagging {
+		w.after(first, w.electLagging)
+		first += 4 * time.Second
+	}
 	w.after(first, w.nemesis)
 	w.runUntil(w.now + d)
 }

@@ -3,8 +3,10 @@ package sim
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"time"
 
+	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/plog"
 )
@@ -13,6 +15,41 @@ import (
 type Observer interface {
 	// Observe is called about three times a second with each leader. An error is a violation.
 	Observe(Leader) error
+}
+
+// Tierer is an Observer that keeps the remote ranges of tiered storage, in place of the metadata.
+type Tierer interface {
+	Observer
+	// LoadRemote gives a replica its partition's range before each new role, and returns the end of that range.
+	LoadRemote(*replica.Replica) (end int64)
+}
+
+func (w *world) tiered() bool {
+	_, ok := w.o.Observer.(Tierer)
+	return ok
+}
+
+// apply gives a replica its role. A new leader that lacks tiered records restarts its log after them. That
+// runs at once, because other background work waits until the log is committed.
+func (n *node) apply(p *part, l partition.Leadership) {
+	if !n.w.tiered() {
+		p.replica.Apply(l)
+		return
+	}
+	end, queued := n.w.o.Observer.(Tierer).LoadRemote(p.replica), len(n.background)
+	p.replica.Apply(l)
+	if l.Leader != n.id || p.replica.Role() == partition.RoleLeader || len(n.background) == queued {
+		return
+	}
+	n.w.note("resume after tiered records", n.id, int64(p.number), end)
+	n.w.report.TieredRestarts++
+	h, restart := &n.w.hist.parts[p.number], n.background[queued]
+	if h.accepted == 0 {
+		n.w.fail("%v lacks tiered records of partition %d after a clean election", n, p.number)
+	}
+	h.trimmed, h.doubtful = max(h.trimmed, end), max(h.doubtful, end)
+	n.background = slices.Delete(n.background, queued, queued+1)
+	restart.take()
 }
 
 // Leader is a replica that believes it leads. It may have been deposed.
@@ -37,6 +74,9 @@ func (n *node) observe() {
 		}
 	}
 }
+
+// Deposed reports whether a replica has led in a later epoch.
+func (l Leader) Deposed() bool { return !l.node.w.hist.newest(l.node, l.ID.Partition) }
 
 // CheckCopy checks that batches can replace the offsets [start, end) of the log. A copy of a compacted
 // log may have more or fewer superseded records. A violation names it as node 0.

@@ -114,6 +114,34 @@ func (w *world) acceptLoss(*node) {
 	}
 }
 
+// electLagging keeps a replica down while the others commit records, and then loses those others.
+func (w *world) electLagging() {
+	p := int32(w.rng.IntN(w.o.Partitions))
+	s := w.newest(p)
+	if s == nil {
+		w.after(100*time.Millisecond, w.electLagging)
+		return
+	}
+	n, down := w.node(pick(w, s.Replicas...)), between(w.rng, 3*time.Second, 5*time.Second)
+	w.crashFor(n, down)
+	w.after(down, func() {
+		s := w.newest(p)
+		if w.healing || s == nil || s.Complete(n.id) {
+			return
+		}
+		for _, id := range s.ISR {
+			w.crashFor(w.node(id), 6*time.Second)
+		}
+		for i := range 10 {
+			w.after(time.Duration(i)*500*time.Millisecond, func() {
+				if !w.healing {
+					w.acceptLoss(n)
+				}
+			})
+		}
+	})
+}
+
 // trim deletes the oldest records of what a node leads.
 func (w *world) trim(n *node) {
 	for _, p := range n.parts {

@@ -28,6 +28,8 @@ type profile struct {
 	// throttle, in bytes per second, is that of an operator who moves partitions all
 	// the time; 0: there is none.
 	throttle int64
+	// electsLagging begins the faults with an unclean election, which they rarely cause by chance.
+	electsLagging bool
 }
 
 // mostRounds of faults and healing are in a run. In each but the last one, a node
@@ -59,6 +61,9 @@ func (w *world) drawProfile() {
 		w.slowMoves(&p)
 	case w.chance(0.2):
 		w.bulkLoad(&p)
+	}
+	if w.tiered() && w.o.Nodes == 5 { // a majority outlives the in-sync replicas
+		p.electsLagging, p.rounds = true, 1
 	}
 	w.profile = p
 }

@@ -88,7 +88,7 @@ func (n *node) assume(p *part) {
 	if s.Leader == n.id {
 		n.w.hist.leads(n, p.number, s.LeaderEpoch)
 	}
-	p.replica.Apply(partition.Leadership{
+	n.apply(p, partition.Leadership{
 		Leader: s.Leader, LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch,
 		Replicas: s.Replicas, ISR: s.ISR, Eligible: s.Eligible,
 	})

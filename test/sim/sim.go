@@ -63,6 +63,7 @@ type Report struct {
 	ThrottledFetches  int
 	Tombstones        int // committed
 	Rejections        int // failed conditions that were checked against the log
+	TieredRestarts    int // of a new leader's log, at the end of the remote range
 }
 
 // Chance is the reader that crypto/rand.Reader has to be while simulations

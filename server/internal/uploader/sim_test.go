@@ -117,14 +117,24 @@ func (b *bucket) Walk(_ context.Context, prefix, after string, visit func(objsto
 	return err
 }
 
-func (b *bucket) Observe(l sim.Leader) error {
-	if b.now = l.Now; b.rng.IntN(30) == 0 {
+// advance begins outages, and completes late writes.
+func (b *bucket) advance(now time.Duration) {
+	if b.now = now; b.rng.IntN(30) == 0 {
 		b.downUntil = b.now + time.Duration(b.rng.IntN(3000))*time.Millisecond
 	}
 	if len(b.late) > 0 && b.rng.IntN(4) == 0 {
 		b.late[0]()
 		b.late = b.late[1:]
 	}
+}
+
+func (b *bucket) list(dir string) *logobject.Listing {
+	keys, _, _ := restorepoint.ListLog(context.Background(), b, dir) // Walk does not fail
+	return logobject.NewListing(keys)
+}
+
+func (b *bucket) Observe(l sim.Leader) error {
+	b.advance(l.Now)
 	if err := b.upload(l); !errors.Is(err, objstore.ErrUnavailable) {
 		return err
 	}
@@ -166,15 +176,11 @@ func (b *bucket) addPoint(l sim.Leader, dir string, ref logobject.Ref) error {
 	points := append(b.points[l.ID.Partition], ref)
 	points = points[max(len(points)-retainedPoints, 0):]
 	b.points[l.ID.Partition] = points
-	list := func() *logobject.Listing {
-		keys, _, _ := restorepoint.ListLog(context.Background(), b, dir) // Walk does not fail
-		return logobject.NewListing(keys)
-	}
-	for _, k := range list().Unused(points) {
+	for _, k := range b.list(dir).Unused(points) {
 		delete(b.objects, dir+k.String())
 		b.deletions++
 	}
-	listing := list()
+	listing := b.list(dir)
 	keys, err := listing.Resolve(ref)
 	for _, retained := range points {
 		err = errors.Join(err, listing.Check(retained))
