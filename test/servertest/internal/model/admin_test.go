@@ -1,6 +1,7 @@
 package model
 
 import (
+	"context"
 	"fmt"
 	"slices"
 )
@@ -11,9 +12,17 @@ const maxEventPartitions = 4
 func trims(w *worker) {
 	for w.next(1200) {
 		p := partitionID{events, w.rng.Int32N(w.eventPartitions.Load())}
-		before := w.history.trim(p, w.rng.Float64()/2)
-		w.cluster.send(w.active, w.anyNode(), fmt.Sprintf("DELETE %s/records?before=%d", p.path(), before), "")
+		_ = w.trim(w.active, p, w.rng.Float64()/2) // faults make requests fail
 	}
+}
+
+func (w *worker) trim(ctx context.Context, p partitionID, share float64) error {
+	before := w.history.trim(p, share)
+	res := w.cluster.send(ctx, w.anyNode(), fmt.Sprintf("DELETE %s/records?before=%d", p.path(), before), "")
+	if res.ok() && w.uses("tiering") {
+		w.tiering.add(tieredRead{partitionID: p, by: res.request, trimmed: before})
+	}
+	return res.err()
 }
 
 func addPartitions(w *worker) {

@@ -29,6 +29,7 @@ type client struct {
 	httpAddrs, kafkaAddrs []string // of node i+1 at index i
 	dial                  dialer
 	transport             *http.Transport
+	inspect               func(res *response, sent time.Time) // gets each error response, unless it is nil
 }
 
 func newClient(r *run, httpAddrs, kafkaAddrs []string, dial dialer) *client {
@@ -58,7 +59,7 @@ type response struct {
 func (c *client) send(ctx context.Context, node int32, request, body string, header ...string) *response {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	res := &response{request: request, node: node}
+	res, sent := &response{request: request, node: node}, time.Now()
 	method, path, _ := strings.Cut(request, " ")
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+c.httpAddrs[node-1]+path, strings.NewReader(body))
 	if err != nil {
@@ -84,6 +85,9 @@ func (c *client) send(ctx context.Context, node int32, request, body string, hea
 	res.status, res.header = resp.StatusCode, resp.Header
 	if !res.ok() {
 		_ = json.Unmarshal(res.body, &res.problem) // without an outcome, it is unknown
+		if c.inspect != nil {
+			c.inspect(res, sent)
+		}
 	}
 	return res
 }

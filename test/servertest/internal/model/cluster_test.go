@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -106,6 +107,9 @@ func startCluster(r *run) *cluster {
 		r.t.Fatal(err)
 	}
 	c.client = newClient(r, addrs[:3], addrs[3:], c.network.DialContext)
+	if r.uses("tiering") {
+		c.client.inspect = r.checkStoreError
+	}
 	perNode := servertest.PerNode(func(id int32) []servertest.Option {
 		return []servertest.Option{
 			servertest.WithConfig(func(cfg *config.Config) { cfg.HTTP, cfg.Kafka = addrs[id-1], addrs[id+2] }),
@@ -199,6 +203,7 @@ func (r *run) createTopics() {
 		if spec.Name != resized {
 			spec.Configs["min.insync.replicas"] = "2"
 		}
+		maps.Copy(spec.Configs, r.tieringConfigs(spec.Name))
 		create := broker.CreateTopic
 		if strings.HasPrefix(spec.Name, "__") {
 			create = broker.EnsureInternalTopic
@@ -211,6 +216,11 @@ func (r *run) createTopics() {
 		})
 	}
 	r.awaitInSync()
+	topic, err := broker.Topic(events)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.tiering.eventsID = topic.ID
 	records := `{"records":[` + strings.Repeat(`{"value":""},`, inputRecords-1) + `{"value":""}]}`
 	r.await("the input is written", func() error {
 		return r.cluster.send(r.ctx, 1, "POST /v1/topics/"+input+"/batches?partition=0", records, jsonType, "Prefer: return=minimal").err()

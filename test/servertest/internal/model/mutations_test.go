@@ -25,6 +25,7 @@ func mutations() map[string]mutation {
 		"skips-dead-letters":     ofQueues(queue.Mutation{SkipsDeadLetters: true}, "job lost"),
 		"forgets-locked":         ofQueues(queue.Mutation{ForgetsLocked: true}, "job lost"),
 		"sweeps-needed-objects":  {sweepIgnoresChains: true, operations: "append,restore-point", violation: "is missing or truncated"},
+		"sweeps-tiered-objects":  {sweepIgnoresChains: true, operations: "restore-point,tiering", violation: "lost in the object store"},
 		"restores-one-partition": {restoreSkipsPartitions: true, operations: "append,topic-restore", violation: "restored topic copy-"},
 	}
 }

@@ -42,6 +42,7 @@ func operations() map[string]operation {
 		"backup":            {1, backups},
 		"restore-point":     {1, restorePoints},
 		"topic-restore":     {1, topicRestores},
+		"tiering":           {5, tieringClients},
 	}
 }
 

@@ -21,12 +21,31 @@ import (
 type bucket struct {
 	*s3test.Server
 	frozen sync.RWMutex
-	down   atomic.Bool
+	// outages counts those in progress, and denials those in which downloads fail without a retry.
+	outages, denials atomic.Int32
+	recovered        atomic.Pointer[time.Time] // when the last outage ended
+}
+
+// outage lasts up to 600 ms.
+func (w *worker) outage(kind *atomic.Int32) {
+	kind.Add(1)
+	w.next(600)
+	now := time.Now()
+	w.bucket.recovered.Store(&now)
+	kind.Add(-1)
+}
+
+func (b *bucket) downSince(t time.Time) bool {
+	if b.outages.Load()+b.denials.Load() > 0 {
+		return true
+	}
+	recovered := b.recovered.Load()
+	return recovered != nil && recovered.After(t)
 }
 
 // withBucket makes uploads small and frequent, and lets restore points expire within a run.
 func (r *run) withBucket() servertest.Option {
-	if !r.uses("restore-point") && !r.uses("topic-restore") {
+	if !r.uses("restore-point") && !r.uses("topic-restore") && !r.uses("tiering") {
 		return all()
 	}
 	b, flaky := &bucket{Server: s3test.Start(r.t)}, s3test.Flaky(r.plan.seed, 20)
@@ -34,9 +53,12 @@ func (r *run) withBucket() servertest.Option {
 		b.frozen.RLock()
 		defer b.frozen.RUnlock()
 		w.Header().Set("Connection", "close") // idle connections would count as leaked goroutines
-		if b.down.Load() {
+		switch {
+		case b.outages.Load() > 0:
 			s3test.Fail(w, http.StatusServiceUnavailable, "SlowDown", "")
-		} else {
+		case b.denials.Load() > 0:
+			s3test.Fail(w, http.StatusForbidden, "AccessDenied", "")
+		default:
 			flaky(w, req, store)
 		}
 	})
@@ -44,6 +66,12 @@ func (r *run) withBucket() servertest.Option {
 	return servertest.WithConfig(func(c *config.Config) {
 		c.ObjectStore, c.ObjectStoreObjectBytes = b.URL(""), 64<<10
 		c.ObjectStoreUploadInterval, c.RestorePointRetention = 500*time.Millisecond, 400*time.Millisecond
+		if r.uses("tiering") {
+			c.ObjectStoreUploadInterval = 150 * time.Millisecond
+			if !r.uses("restore-point") { // sweeps then run without a new point
+				c.RestorePointInterval = 0
+			}
+		}
 	})
 }
 
@@ -51,9 +79,7 @@ func (r *run) withBucket() servertest.Option {
 func restorePoints(w *worker) {
 	for w.next(300) {
 		if w.rng.IntN(5) == 0 {
-			w.bucket.down.Store(true)
-			w.next(600)
-			w.bucket.down.Store(false)
+			w.outage(&w.bucket.outages)
 		}
 		began, changes := time.Now(), w.retentionChanges.Load()
 		p, err := w.requestPoint(w.anyNode())

@@ -39,6 +39,7 @@ type run struct {
 	points  []savedBackup // likewise, by the restore-point operation
 	copies  []*topicCopy  // likewise, by the topic-restore operation
 	bucket  *bucket
+	tiering tieringModel
 	stores  []*s3test.Server // their objects are not the nodes' memory
 
 	eventPartitions atomic.Int32 // known to exist
@@ -110,6 +111,7 @@ func (r *run) execute() {
 	r.note("operations have stopped: %s", r.history.summary())
 
 	r.clock.jump(transactionTimeout + time.Second) // abandoned transactions expire while leaders move
+	r.verifyTiering()
 	r.verifyReplicas()
 	r.verifyGroup()
 	r.verifyQueue("after the faults", r.cluster.client, r.jobs)

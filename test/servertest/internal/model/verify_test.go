@@ -116,6 +116,7 @@ func (r *run) verifyReplicas() {
 		s := r.observe(r.cluster.client, leader)
 		r.report(where, newChecker(r.history, s, func(w *write) bool { return w.outcome == acknowledged }).run())
 		r.report(where, r.readers.check(s))
+		r.report(where, r.tiering.check(s))
 		if previous != nil {
 			r.report(where, compare(previous, s))
 		}
