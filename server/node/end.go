@@ -79,6 +79,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	note("http", n.web.shutdown(ctx))
 	n.closeQueues()
 	defer n.objects.close()
+	defer n.objects.backup.CloseReader()
 	n.txns.Close() // requests that were being carried out have ended
 	n.flushAudit()
 	n.auditor.close(ctx) // nobody is left to cause events, and the broker still takes them
@@ -199,6 +200,7 @@ func (n *Node) Abort(ctx context.Context) error {
 	}
 	n.closeQueues()
 	defer n.objects.close()
+	defer n.objects.backup.CloseReader()
 	if n.txns != nil {
 		n.txns.Close()
 	}

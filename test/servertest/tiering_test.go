@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -525,4 +527,38 @@ func TestTieringConfigsAreChecked(t *testing.T) {
 	}
 	create(t, n, spec(`,"local.retention.ms":"2592000000","retention.ms":"-1"`))
 	wantProblem(t, alterConfigs(t, n, "t", `"cleanup.policy":"compact"`), http.StatusBadRequest, "cannot be tiered")
+}
+
+func TestTieredReadOutlastsAShutdown(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, withTiering(s)...)
+	createTiered(t, n, "t", 1)
+	fillTiered(t, n, "t", 0, 20)
+	awaitEviction(t, n, "t")
+	requested, draining := make(chan struct{}), make(chan struct{})
+	note := sync.OnceFunc(func() { close(requested) })
+	s.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		if r.Header.Get("Range") != "" {
+			note()
+			<-draining
+		}
+		store.ServeHTTP(w, r)
+	})
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer close(draining)
+	address := strings.TrimPrefix(n.URL, "http://")
+	wg.Go(func() {
+		wantProblem(t, call(t, n, "GET /v1/topics/t/partitions/0/records?offset=1&limit=1", ""), http.StatusOK, "0001.")
+	})
+	<-requested
+	wg.Go(n.stop)
+	wait.Until(t, "the listener is closed", func() bool {
+		conn, err := net.Dial("tcp", address)
+		if err == nil {
+			_ = conn.Close()
+		}
+		return err != nil
+	})
 }

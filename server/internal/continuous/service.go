@@ -79,6 +79,8 @@ type Service struct {
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 	started chan struct{}
+	// closeReader is nil until Start.
+	closeReader func()
 
 	mu        sync.Mutex
 	scheduler *scheduler          // nil unless this node is the controller
@@ -121,7 +123,10 @@ func (s *Service) Start() {
 	})
 	s.metrics.register(s)
 	s.wg.Go(func() { s.uploader.Run(s.ctx, s.bound) })
-	s.wg.Go(func() { s.reader.Run(s.ctx) })
+	ctx, cancel := context.WithCancel(context.Background())
+	var reads sync.WaitGroup
+	reads.Go(func() { s.reader.Run(ctx) })
+	s.closeReader = func() { cancel(); awaitStopped(&reads) }
 	s.wg.Go(s.control)
 	s.wg.Go(s.probe)
 }
@@ -146,11 +151,22 @@ func (s *Service) Close() {
 		return
 	}
 	s.locked(s.cancel)
+	awaitStopped(&s.wg)
+}
+
+func awaitStopped(wg *sync.WaitGroup) {
 	stopped := make(chan struct{})
-	go func() { s.wg.Wait(); close(stopped) }()
+	go func() { wg.Wait(); close(stopped) }()
 	select {
 	case <-stopped:
 	case <-time.After(closeTimeout):
+	}
+}
+
+// CloseReader ends the reads of tiered records. They outlast Close, because a stopping node still serves clients.
+func (s *Service) CloseReader() {
+	if s != nil && s.closeReader != nil {
+		s.closeReader()
 	}
 }
 
