@@ -37,7 +37,7 @@ func (s *Store) retainAll(ctx context.Context, now int64) error {
 			if err := l.sealByAge(now); err != nil {
 				return s.failOnWriteError(err)
 			}
-			to, more := l.retainTo(now)
+			to, more := l.retainTo(now, latest)
 			needsCheckpoint = needsCheckpoint || more
 			return l.retain(ctx, to)
 		})
@@ -82,8 +82,9 @@ func (l *Log) clampTimes(latest int64) {
 }
 
 // retainTo returns the start offset that the log's retention settings call for. more
-// reports whether retention could remove more after a full checkpoint.
-func (l *Log) retainTo(now int64) (to int64, more bool) {
+// reports whether retention could remove more after a full checkpoint. Local retention goes by latest,
+// because it loses nothing if the clock is wrong.
+func (l *Log) retainTo(now, latest int64) (to int64, more bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	to = l.start.Load()
@@ -97,7 +98,7 @@ func (l *Log) retainTo(now int64) (to int64, more bool) {
 	size, hw := l.size(), l.hw.Load()
 	evictable := func(next, newest, rest int64) bool {
 		return next <= l.uploaded && next < hw &&
-			(l.cfg.LocalRetention > 0 && newest < now-l.cfg.LocalRetention.Milliseconds() || l.cfg.LocalRetentionBytes > 0 && rest >= l.cfg.LocalRetentionBytes)
+			(l.cfg.LocalRetention > 0 && newest < latest-l.cfg.LocalRetention.Milliseconds() || l.cfg.LocalRetentionBytes > 0 && rest >= l.cfg.LocalRetentionBytes)
 	}
 	// Deleting a record that was not uploaded also ends the uploaded ones before it.
 	expired := func(next, newest int64) bool {
