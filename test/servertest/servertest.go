@@ -96,6 +96,7 @@ type options struct {
 	unchecked bool
 	enforced  bool
 	noSync    bool
+	mutation  server.Mutation
 	// of the metadata log
 	compactEvery, compactKeep uint64
 }
@@ -147,6 +148,9 @@ func Unchecked() Option { return func(o *options) { o.unchecked = true } }
 
 // NoSync turns syncing off: a mutation that tests of durability must notice.
 func NoSync() Option { return func(o *options) { o.noSync = true } }
+
+// WithMutation disables safeguards of the broker, to check that a test then fails.
+func WithMutation(m server.Mutation) Option { return func(o *options) { o.mutation = m } }
 
 // WithCompaction has the metadata log compacted every so many entries, and keep
 // so many.
@@ -245,7 +249,7 @@ func (n *Node) tryStartWithin(ctx context.Context) error {
 	n.killed.Store(false)
 	n.fs = newMortalFS(n.o.fs)
 	started, err := node.Start(ctx, n.o.cfg, node.Options{
-		Version: "test", Now: n.o.now, FS: n.fs, MetadataFS: n.o.metaFS, NoSync: n.o.noSync,
+		Version: "test", Now: n.o.now, FS: n.fs, MetadataFS: n.o.metaFS, NoSync: n.o.noSync, Mutation: n.o.mutation,
 		CompactEvery: n.o.compactEvery, CompactKeep: n.o.compactKeep, Tuning: n.tuning(),
 		Logger: slog.New(slog.NewTextHandler(n.o.log, &slog.HandlerOptions{Level: level})),
 		API:    n.api,

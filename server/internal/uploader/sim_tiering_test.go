@@ -93,7 +93,7 @@ func (s *tieredStore) Observe(l sim.Leader) error {
 	if s.rng.IntN(4) == 0 { // a deposed leader may get its successor's range before its new role
 		s.LoadRemote(l.Replica)
 	}
-	c.SetTiered(true)
+	c.SetTiered(true, 0)
 	for objects, done := 1+s.rng.IntN(4), false; objects > 0 && !done; objects-- {
 		var err error
 		done, err = c.Upload(context.Background(), s, l.Replica.Offsets().HighWatermark, 512<<s.rng.IntN(8))

@@ -11,8 +11,8 @@ import (
 // mutation disables a safeguard. violation is what the model must then report with these operations.
 type mutation struct {
 	queue.Mutation
-	sweepIgnoresChains, restoreSkipsPartitions bool
-	operations, violation                      string
+	sweepIgnoresChains, restoreSkipsPartitions, keepsRemoteRecords bool
+	operations, violation                                          string
 }
 
 func mutations() map[string]mutation {
@@ -26,6 +26,7 @@ func mutations() map[string]mutation {
 		"forgets-locked":         ofQueues(queue.Mutation{ForgetsLocked: true}, "job lost"),
 		"sweeps-needed-objects":  {sweepIgnoresChains: true, operations: "append,restore-point", violation: "is missing or truncated"},
 		"sweeps-tiered-objects":  {sweepIgnoresChains: true, operations: "restore-point,tiering", violation: "lost in the object store"},
+		"keeps-remote-records":   {keepsRemoteRecords: true, operations: "tiering,trim", violation: "trimmed, but readable"},
 		"restores-one-partition": {restoreSkipsPartitions: true, operations: "append,topic-restore", violation: "restored topic copy-"},
 	}
 }
