@@ -96,9 +96,11 @@ func (b *bench) close() {
 	}
 }
 
-// wanted says whether a workload was asked for.
+// wanted says whether a workload was asked for. "a" also selects its part "a/b".
 func (b *bench) wanted(name string) bool {
-	return b.only == "" || slices.Contains(strings.Split(b.only, ","), name)
+	names := strings.Split(b.only, ",")
+	whole, _, _ := strings.Cut(name, "/")
+	return b.only == "" || slices.Contains(names, name) || slices.Contains(names, whole)
 }
 
 // add notes one round's value of a metric.

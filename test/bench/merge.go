@@ -144,23 +144,34 @@ func newestPageMemory(ctx context.Context, node *process, topic string) (float64
 	if _, err := send(ctx, http.MethodGet, url+"from=latest", "", nil); err != nil { // opens the partitions
 		return 0, err
 	}
+	before, peak, err := peakMemory(node, func() error {
+		page, err := send(ctx, http.MethodGet, url+"order=newest&limit=10", "", nil)
+		if err == nil && countRecords(page) != 10 {
+			err = fmt.Errorf("got %d records, want 10", countRecords(page))
+		}
+		return err
+	})
+	return max(peak-before, 0), err
+}
+
+// peakMemory returns the node's resident bytes before work, and their maximum during it.
+func peakMemory(node *process, work func() error) (before, peak float64, err error) {
 	const resetPeak = "5"
 	if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", node.pid()), []byte(resetPeak), 0); err != nil {
-		return 0, err
+		return 0, 0, err
 	}
-	before := residentBytes(node.pid())
-	page, err := send(ctx, http.MethodGet, url+"order=newest&limit=10", "", nil)
-	if err != nil {
-		return 0, err
+	before = float64(residentBytes(node.pid()))
+	if err := work(); err != nil {
+		return 0, 0, err
 	}
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", node.pid()))
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
-	peak := regexp.MustCompile(`VmHWM:\s*(\d+) kB`).FindSubmatch(status)
-	if peak == nil || countRecords(page) != 10 {
-		return 0, fmt.Errorf("no peak memory in /proc, or %d records instead of 10", countRecords(page))
+	line := regexp.MustCompile(`VmHWM:\s*(\d+) kB`).FindSubmatch(status)
+	if line == nil {
+		return 0, 0, fmt.Errorf("no VmHWM in /proc/%d/status", node.pid())
 	}
-	kib, err := strconv.ParseFloat(string(peak[1]), 64)
-	return max(kib*1024-float64(before), 0), err
+	kib, err := strconv.ParseFloat(string(line[1]), 64)
+	return before, kib * 1024, err
 }

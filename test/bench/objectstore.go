@@ -34,20 +34,28 @@ func storeGoals() []goal {
 	}
 }
 
+// objectStore gives each round its own server, so that the objects of all rounds need not fit on the disk.
 func (b *bench) objectStore(ctx context.Context, _ servers) error {
+	return b.withStores(ctx, b.rounds, b.storeRound)
+}
+
+// storeFunc measures with an empty bucket. flag is the --object-store of a node.
+type storeFunc func(ctx context.Context, s3 *minio.Client, flag string) error
+
+// withStores calls measure count times, each time with a new server.
+func (b *bench) withStores(ctx context.Context, count int, measure storeFunc) error {
 	program, err := exec.CommandContext(ctx, "../../deploy/tool", "minio").Output()
 	if err != nil {
 		b.say("skipped, because it needs MinIO or micromamba: %v", err)
 		return nil
 	}
-	for i := 0; i < b.rounds && err == nil; i++ {
-		err = b.storeRound(ctx, strings.TrimSpace(string(program)))
+	for i := 0; i < count && err == nil; i++ {
+		err = b.withStore(ctx, strings.TrimSpace(string(program)), measure)
 	}
 	return err
 }
 
-// storeRound has its own server, so that the objects of all rounds need not fit on the disk.
-func (b *bench) storeRound(ctx context.Context, program string) error {
+func (b *bench) withStore(ctx context.Context, program string, measure storeFunc) error {
 	address, err := freeAddress()
 	if err != nil {
 		return err
@@ -68,7 +76,10 @@ func (b *bench) storeRound(ctx context.Context, program string) error {
 	if err != nil {
 		return err
 	}
-	flag := fmt.Sprintf("--object-store=s3://%s?endpoint=http://%s&credentials=file:%s", storeBucket, address, b.file("s3-key"))
+	return measure(ctx, s3, fmt.Sprintf("--object-store=s3://%s?endpoint=http://%s&credentials=file:%s", storeBucket, address, b.file("s3-key")))
+}
+
+func (b *bench) storeRound(ctx context.Context, s3 *minio.Client, flag string) error {
 	write := loadPlan{Connections: connections, Path: "/v1/topics/t/records?partition=0", BodyFile: b.file("one")}
 	batch := loadPlan{Connections: natsClients, Type: batchType, Path: "/v1/topics/t/batches?partition=0", BodyFile: b.file("large")}
 	return errors.Join(

@@ -26,6 +26,7 @@ func (b *bench) once(ctx context.Context, s servers) error {
 		{"schemas", b.schemas},
 		{"merge", b.merges},
 		{"store", b.objectStore},
+		{"store/remote", b.remoteReads},
 		{"create", b.topicCreation},
 		{"memory", b.idleMemory},
 		{"search", b.searches},

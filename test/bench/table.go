@@ -83,6 +83,7 @@ func goals() []goal {
 		schemaGoals(),
 		mergeGoals(),
 		storeGoals(),
+		remoteGoals(),
 	)
 }
 
