@@ -13,7 +13,7 @@ export CGO_ENABLED ?= 0
 
 # Tools and downloads that outlive a checkout.
 CACHE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/chronik
-compat compat-full: export CHRONIK_COMPAT_DIR ?= $(CACHE)/compat
+compat compat-full test-s3: export CHRONIK_COMPAT_DIR ?= $(CACHE)/compat
 
 # The compiler and the linker are faster with fewer garbage collections. Tests keep the
 # default, because some measure memory. "make lint" vets.
@@ -70,9 +70,9 @@ test-docs: ## run the commands of the runbooks and security guides against real 
 test-proxies: ## run documented requests, streams and uploads through nginx and HAProxy (needs both)
 	CHRONIK_TEST_PROXIES=1 $(TEST) -count=1 -run '^TestProxies' ./server/chronik
 
-test-s3: ## back up to and restore from SeaweedFS and MinIO (needs both, or micromamba)
+test-s3: ## back up to and restore from SeaweedFS and MinIO (needs both, or micromamba; a JDK, Maven)
 	minio=$$(./deploy/tool minio) && weed=$$(./deploy/tool weed) && \
-	CHRONIK_TEST_MINIO=$$minio CHRONIK_TEST_WEED=$$weed $(TEST) -count=1 -run '^TestS3Servers$$' ./server/chronik
+	CHRONIK_TEST_MINIO=$$minio CHRONIK_TEST_WEED=$$weed $(TEST) -count=1 -p 1 -run '^TestS3Servers' ./server/chronik ./kafka/compat
 
 # All tests of packages that use goroutines or locks, and a selection of those that start whole nodes.
 RACE       := CGO_ENABLED=1 $(TEST) -race -short -timeout 15m

@@ -4,10 +4,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"os"
-	"os/exec"
-	"slices"
 	"strings"
 	"testing"
 
@@ -16,7 +13,6 @@ import (
 
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/internal/storestatus"
-	"github.com/chroniklog/chronik/test/loopback"
 	"github.com/chroniklog/chronik/test/s3test"
 	"github.com/chroniklog/chronik/test/servertest"
 	"github.com/chroniklog/chronik/test/wait"
@@ -114,71 +110,22 @@ func TestStoreURLWithKeyIsNotRepeated(t *testing.T) {
 }
 
 func TestS3Servers(t *testing.T) {
-	for name, arguments := range map[string]func(host string, ports []string) []string{
-		"MINIO": func(host string, ports []string) []string {
-			return []string{"server", "--address", net.JoinHostPort(host, ports[0]), "data"}
-		},
-		"WEED": func(host string, ports []string) []string {
-			args := []string{
-				"server", "-s3", "-dir=.", "-ip=" + host, "-master.peers=none", "-master.volumeSizeLimitMB=64", "-volume.max=32",
-				"-s3.port.iceberg=0", "-s3.localSocket=s3.sock", "-filer.localSocket=filer.sock",
-			}
-			for i, part := range []string{"s3", "master", "volume", "filer"} {
-				args = append(args, "-"+part+".port="+ports[2*i], "-"+part+".port.grpc="+ports[2*i+1])
-			}
-			return args
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			program := os.Getenv("CHRONIK_TEST_" + name)
-			if program == "" {
-				t.Skip("needs an S3 server: make test-s3")
-			}
-			url := fmt.Sprintf("s3://%s/März 1+2/full?endpoint=http://%s&credentials=env", s3test.Bucket, startS3(t, program, arguments))
-			backUpAndRestore(t, url, 36) // three parts
-			refused(t, `no bucket "missing"`, "storage", "check", strings.Replace(url, s3test.Bucket, "missing", 1))
-			t.Setenv("AWS_SECRET_ACCESS_KEY", "mistaken")
-			refused(t, "the secret access key is wrong", "storage", "check", url)
-			t.Setenv("AWS_ACCESS_KEY_ID", "mistaken")
-			refused(t, "does not know the access key ID", "cluster", "backup", url, "--verify")
-		})
-	}
-}
-
-// startS3 starts a server with an empty bucket, puts its key into the environment, and returns its address.
-func startS3(t *testing.T, program string, arguments func(host string, ports []string) []string) string {
-	addresses, err := loopback.New().Addresses(8)
-	if err != nil {
-		t.Fatal(err)
-	}
-	host, ports := "", slices.Clone(addresses)
-	for i, address := range addresses {
-		host, ports[i], _ = net.SplitHostPort(address)
-	}
-	t.Setenv("AWS_ACCESS_KEY_ID", s3test.AccessKey)
-	t.Setenv("AWS_SECRET_ACCESS_KEY", s3test.SecretKey)
-	t.Setenv("AWS_SESSION_TOKEN", "")
-	var log strings.Builder
-	cmd := exec.CommandContext(t.Context(), program, arguments(host, ports)...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = t.TempDir(), &log, &log
-	cmd.Env = append(os.Environ(), "HOME="+cmd.Dir, "TMPDIR="+cmd.Dir, "MINIO_UPDATE=off", "MINIO_BROWSER=off",
-		"MINIO_ROOT_USER="+s3test.AccessKey, "MINIO_ROOT_PASSWORD="+s3test.SecretKey)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if _ = cmd.Wait(); t.Failed() {
-			t.Log(log.String())
+	s3test.EachProgram(t, func(t *testing.T, address string, _ *os.Process) {
+		admin, err := minio.New(address, &minio.Options{Creds: credentials.NewEnvAWS(), Region: "us-east-1", MaxRetries: 1})
+		if err != nil {
+			t.Fatal(err)
 		}
+		wait.Until(t, "the server to store an object", func() bool {
+			_ = admin.MakeBucket(t.Context(), s3test.Bucket, minio.MakeBucketOptions{}) // an earlier attempt may have created it
+			_, err := admin.PutObject(t.Context(), s3test.Bucket, "ready", strings.NewReader("x"), 1, minio.PutObjectOptions{})
+			return err == nil
+		})
+		url := fmt.Sprintf("s3://%s/März 1+2/full?endpoint=http://%s&credentials=env", s3test.Bucket, address)
+		backUpAndRestore(t, url, 36) // three parts
+		refused(t, `no bucket "missing"`, "storage", "check", strings.Replace(url, s3test.Bucket, "missing", 1))
+		t.Setenv("AWS_SECRET_ACCESS_KEY", "mistaken")
+		refused(t, "the secret access key is wrong", "storage", "check", url)
+		t.Setenv("AWS_ACCESS_KEY_ID", "mistaken")
+		refused(t, "does not know the access key ID", "cluster", "backup", url, "--verify")
 	})
-	admin, err := minio.New(addresses[0], &minio.Options{Creds: credentials.NewEnvAWS(), Region: "us-east-1", MaxRetries: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	wait.Until(t, "the server to store an object", func() bool {
-		_ = admin.MakeBucket(t.Context(), s3test.Bucket, minio.MakeBucketOptions{}) // an earlier attempt may have created it
-		_, err := admin.PutObject(t.Context(), s3test.Bucket, "ready", strings.NewReader("x"), 1, minio.PutObjectOptions{})
-		return err == nil
-	})
-	return addresses[0]
 }
