@@ -94,6 +94,11 @@ func (s *State) Electable() (nodes []int32) {
 	return nodes
 }
 
+// Complete reports whether the latest metadata lists this replica as in sync or eligible.
+func (s *State) Complete() bool {
+	return slices.Contains(s.isr.committed, s.node) || slices.Contains(s.isr.eligible, s.node)
+}
+
 // ISR returns the committed in-sync replicas from the latest metadata. Do not modify the slice.
 func (s *State) ISR() []int32 { return s.isr.committed }
 

@@ -27,6 +27,30 @@ func (n *compactedNode) fetchFrom(leader *compactedNode, rounds int) {
 	}
 }
 
+func (n *compactedNode) followInSync(epoch, leader int32) {
+	n.r.Apply(partition.Leadership{Leader: leader, LeaderEpoch: epoch, PartitionEpoch: epoch, Replicas: []int32{1, 2, 3}, ISR: []int32{n.m.id, leader}})
+	n.m.stated = 0
+}
+
+// A leader that has trimmed nothing sends no snapshot, although it has state.
+func TestEmptyFollowerKeepsItsStateUnderAnUntrimmedLeader(t *testing.T) {
+	a, b, c := openCompacted(t, 1), openCompacted(t, 2), openCompacted(t, 3)
+	a.lead(1, b, c)
+	for i := range 4 {
+		a.keyedAt(i)
+	}
+	c.fetchFrom(a, 6)
+	a.must(a.r.trim(t.Context(), 4))
+	b.fetchFrom(a, 3)
+	b.restart()
+	c.r.BecomeLeader(2, 2, []int32{1, 2, 3}, []int32{2, 3})
+	b.followInSync(2, 3)
+	b.fetchFrom(c, 3)
+	if b.lead(3); !b.keyedAt(0).Duplicate {
+		t.Error("a retry was stored again")
+	}
+}
+
 // A new leader whose log starts at the follower's end cannot compare their epochs. The follower is in sync, so it
 // may be elected after any step of its repair.
 func TestEmptiedFollowerKeepsItsState(t *testing.T) {
@@ -44,7 +68,8 @@ func TestEmptiedFollowerKeepsItsState(t *testing.T) {
 				if uncommitted {
 					a.keyedAt(9)
 				}
-				b.lead(3, a)
+				b.lead(3)
+				a.followInSync(3, 2)
 				a.fetchFrom(b, rounds)
 				a.restart()
 				if a.lead(4); !a.keyedAt(0).Duplicate {
@@ -58,8 +83,8 @@ func TestEmptiedFollowerKeepsItsState(t *testing.T) {
 // A follower with an older disk has other records below the leader's start.
 func TestEmptiedFollowerAdoptsTheLeadersState(t *testing.T) {
 	for _, leaderHasState := range []bool{false, true} {
-		for _, restart := range []bool{false, true} {
-			t.Run(fmt.Sprint(leaderHasState, restart), func(t *testing.T) {
+		for _, inSync := range []bool{false, true} {
+			t.Run(fmt.Sprint(leaderHasState, inSync), func(t *testing.T) {
 				leader, stale := openCompacted(t, 1), openCompacted(t, 2)
 				stale.lead(1)
 				stale.keyedAt(100)
@@ -69,9 +94,11 @@ func TestEmptiedFollowerAdoptsTheLeadersState(t *testing.T) {
 					leader.put("k", []byte("v"))
 				}
 				leader.must(leader.r.trim(t.Context(), 1))
-				if stale.fetchFrom(leader, 1); restart {
-					stale.restart()
-					stale.r.BecomeFollower(2, 1)
+				if inSync {
+					stale.followInSync(2, 1)
+				}
+				if stale.fetchFrom(leader, 1); stale.r.st.HasDerived() != inSync {
+					t.Errorf("the state is kept: %t", !inSync)
 				}
 				stale.fetchFrom(leader, 3)
 				stale.lead(3)

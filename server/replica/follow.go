@@ -46,7 +46,7 @@ func (r *Replica) Follow(ctx context.Context, epoch int32, a partition.FetchAnsw
 	if len(batches) > 0 && r.store.DiskExhausted() {
 		return cmp.Or(r.Follow(ctx, epoch, a, nil), r.wrap("follow", partition.ErrDiskFull))
 	}
-	if err := r.dropUnconfirmedState(epoch); err != nil {
+	if err := r.dropUnconfirmedState(epoch, a.LogStart); err != nil {
 		return err
 	}
 	for rest := batches; len(rest) > 0; {

@@ -74,12 +74,12 @@ func (r *Replica) TakeState(_ context.Context, epoch int32, state []byte) error 
 	return r.repair(epoch, func(context.Context) error { r.setUnconfirmed(false); return nil })
 }
 
-// emptyLog empties a log that ends where its leader's starts, so that they cannot be compared. This replica may be
-// in sync, and be elected before the leader's snapshot arrives. So it keeps its own state until then. It is a repair.
+// emptyLog empties a log that ends where its leader's starts, so that they cannot be compared. An in-sync replica
+// may be elected before the leader's snapshot arrives, so it keeps its own state until then. It is a repair.
 func (r *Replica) emptyLog(ctx context.Context) error {
 	r.mu.Lock()
 	end := r.log.EndOffset()
-	keep := end > 0 && r.st.HasDerived() && !r.st.Ahead() && r.log.FlushedOffset() == end
+	keep := end > 0 && r.st.Complete() && r.st.HasDerived() && !r.st.Ahead() && r.log.FlushedOffset() == end
 	var sn *partition.Snapshot
 	if r.unconfirmedState = keep; keep {
 		sn = r.st.Snapshot(r.earliest())
@@ -94,10 +94,11 @@ func (r *Replica) emptyLog(ctx context.Context) error {
 	return r.log.Empty(ctx)
 }
 
-// dropUnconfirmedState precedes the first response of a leader that has sent no snapshot. Its state at that offset is empty.
-func (r *Replica) dropUnconfirmedState(epoch int32) error {
+// dropUnconfirmedState precedes a response without a snapshot. A leader that has trimmed its log to this one's end would
+// have sent one, unless its state there is empty.
+func (r *Replica) dropUnconfirmedState(epoch int32, leaderStart int64) error {
 	r.mu.Lock()
-	drop := r.unconfirmedState && r.st.Leader() != 0 && r.log.LastEpoch() < 0
+	drop := r.unconfirmedState && leaderStart >= r.log.EndOffset() && r.log.LastEpoch() < 0
 	r.mu.Unlock()
 	if !drop {
 		return nil

@@ -83,7 +83,6 @@ func open(ctx context.Context, store fullStore, log fullLog, opts Options) (*Rep
 	if r.st, r.snap.saved, r.snap.bytesSince, err = r.derive(ctx); err != nil {
 		return nil, r.wrap("open", err)
 	}
-	r.unconfirmedState = r.log.LastEpoch() < 0 && r.st.HasDerived()
 	r.st.Mutate(opts.Mutation)
 	r.st.SetLogStart(r.log.StartOffset())
 	r.st.Flushed(r.log.FlushedOffset())
