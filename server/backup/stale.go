@@ -104,6 +104,13 @@ func (t *taking) markStale(l *logTaking, previous *previousPoint, found bool) {
 	} else if found {
 		stale.AsOf = previous.src.point.Time
 	}
+	if found {
+		for _, s := range previous.src.point.Stale {
+			if s.Topic == stale.Topic && s.Partition == stale.Partition {
+				stale.FirstOffset = s.FirstOffset
+			}
+		}
+	}
 	t.point.result.Stale = append(t.point.result.Stale, stale)
 	l.unavailable, l.stale = nil, true
 }

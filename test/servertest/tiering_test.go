@@ -332,7 +332,7 @@ func TestTieredTopicWithDamagedObjects(t *testing.T) {
 	}
 }
 
-// In each case, all objects are lost while the disk still has their records.
+// In each case, all objects are lost or truncated while the disk still has their records.
 func TestTieredObjectsAreUploadedAgain(t *testing.T) {
 	parallel(t)
 	for name, repair := range map[string]func(*Node){
@@ -353,8 +353,8 @@ func TestTieredObjectsAreUploadedAgain(t *testing.T) {
 		create(t, n, `{"name":"t","configs":{"remote.storage.enable":"true","segment.bytes":"65536","compression.type":"uncompressed"}}`)
 		fillTiered(t, n, "t", 0, 20)
 		awaitTiered(t, n, "t", "the upload", func(v tieredView) bool { return v.RemoteEnd == 20 })
-		for _, key := range objectKeys(s, "/logs/") {
-			s.Set(key, nil)
+		for i, key := range objectKeys(s, "/logs/") {
+			s.Set(key, [][]byte{nil, make([]byte, 1000)}[i%2])
 		}
 		if repair != nil {
 			repair(n)
@@ -362,7 +362,7 @@ func TestTieredObjectsAreUploadedAgain(t *testing.T) {
 		wait.Until(t, name, func() bool {
 			stored := 0
 			for key, data := range s.Objects() {
-				if strings.Contains(key, "/logs/") {
+				if strings.Contains(key, "/logs/") && len(data) > 1000 {
 					stored += len(data)
 				}
 			}

@@ -139,7 +139,9 @@ func (c *scheduler) repairTier(ctx context.Context, dir string, gap error) error
 	log, _ := parseLogDir(dir)
 	s := &source{scheduler: c, attempt: rand.Text()}
 	res, err := s.Upload(ctx, uuid.UUID(log.Topic).String(), log.Partition, restorepoint.Upload{Kind: restorepoint.FullObjects})
-	if err != nil || res.Lost != "" {
+	if err != nil {
+		return fmt.Errorf("%w in %s/%s, and the leader could not upload it again: %w", gap, c.store, dir, err)
+	} else if res.Lost != "" {
 		return fmt.Errorf("%w in %s/%s, so a tiered topic has lost records: check the bucket's lifecycle rules", gap, c.store, dir)
 	}
 	return fmt.Errorf("%w in %s/%s, and was uploaded again if it is still needed: check the bucket's lifecycle rules", gap, c.store, dir)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/internal/remotelog"
-	"github.com/chroniklog/chronik/server/internal/retry"
+	"github.com/chroniklog/chronik/server/internal/wake"
 )
 
 const (
@@ -19,8 +19,9 @@ const (
 	// idleTime is when a partly read entry counts as abandoned.
 	idleTime     = 10 * time.Second
 	maxDownloads = 32
-	roomPause    = 5 * time.Millisecond
-	entryBytes   = 512
+	// roomPause is how often the first waiting reader checks whether holdTime has ended for an entry.
+	roomPause  = 20 * time.Millisecond
+	entryBytes = 512
 )
 
 var (
@@ -38,6 +39,7 @@ type cache[K comparable, V any] struct {
 	mu        sync.Mutex
 	entries   map[K]*entry[K, V]
 	recent    list.List // of entries, the least recently used first
+	waiting   list.List // of the readers that wait for room, each a channel that wakes it
 	bytes     int64
 	downloads int
 }
@@ -71,13 +73,9 @@ type download[K comparable, V any] struct {
 // get returns an entry, which the caller must release. If ctx ends first, the error is remotelog.ErrDownloading,
 // and notify, which may be nil, is called when the download ends.
 func (c *cache[K, V]) get(ctx context.Context, d download[K, V], notify func()) (*entry[K, V], error) {
-	e, deadline := c.join(d, notify)
-	for began := time.Now(); e == nil; e, deadline = c.join(d, notify) {
-		if time.Since(began) > maxWait {
-			return nil, errBusy
-		} else if !retry.Sleep(ctx, roomPause) {
-			return nil, remotelog.ErrDownloading
-		}
+	e, deadline, err := c.awaitRoom(ctx, d, notify)
+	if err != nil {
+		return nil, err
 	}
 	if err := e.wait(ctx, deadline); err != nil {
 		c.mu.Lock()
@@ -86,6 +84,43 @@ func (c *cache[K, V]) get(ctx context.Context, d download[K, V], notify func()) 
 		return nil, err
 	}
 	return e, nil
+}
+
+// awaitRoom pins an entry. Readers get room in the order of their arrival, except for those that do not wait.
+func (c *cache[K, V]) awaitRoom(ctx context.Context, d download[K, V], notify func()) (_ *entry[K, V], deadline time.Time, _ error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e := c.join(d, notify, c.waiting.Len() == 0 || ctx.Err() != nil); e != nil {
+		return e, e.awaited.Add(maxWait), nil
+	} else if ctx.Err() != nil {
+		return nil, deadline, remotelog.ErrDownloading
+	}
+	woken := make(chan struct{}, 1)
+	place := c.waiting.PushBack(woken)
+	defer c.wakeFirst()
+	defer c.waiting.Remove(place)
+	for began := time.Now(); time.Since(began) < maxWait && ctx.Err() == nil; {
+		c.mu.Unlock()
+		select {
+		case <-woken:
+		case <-time.After(roomPause):
+		case <-ctx.Done():
+		}
+		c.mu.Lock()
+		if e := c.join(d, notify, c.waiting.Front() == place); e != nil {
+			return e, e.awaited.Add(maxWait), nil
+		}
+	}
+	if ctx.Err() != nil {
+		return nil, deadline, remotelog.ErrDownloading
+	}
+	return nil, deadline, errBusy
+}
+
+func (c *cache[K, V]) wakeFirst() {
+	if first := c.waiting.Front(); first != nil {
+		wake.Signal(first.Value.(chan struct{}))
+	}
 }
 
 func (e *entry[K, V]) ready() bool {
@@ -115,16 +150,15 @@ func (e *entry[K, V]) wait(ctx context.Context, deadline time.Time) error {
 	}
 }
 
-// join pins an entry, or returns nil if there is no room for it. All readers of a download share one deadline.
-func (c *cache[K, V]) join(d download[K, V], notify func()) (_ *entry[K, V], deadline time.Time) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+// join pins an entry, or returns nil if it cannot be added. All readers of a download share one deadline.
+func (c *cache[K, V]) join(d download[K, V], notify func(), mayAdd bool) *entry[K, V] {
 	now := time.Now()
 	e := c.find(d.key, now)
+	if e == nil && mayAdd {
+		e = c.add(d, now, false)
+	}
 	if e == nil {
-		if e = c.add(d, now, false); e == nil {
-			return nil, deadline
-		}
+		return nil
 	}
 	if e.awaited.IsZero() {
 		e.awaited = now
@@ -134,7 +168,7 @@ func (c *cache[K, V]) join(d download[K, V], notify func()) (_ *entry[K, V], dea
 	}
 	e.pins, e.used = e.pins+1, now
 	c.recent.MoveToBack(e.element)
-	return e, e.awaited.Add(maxWait)
+	return e
 }
 
 // release ends the use of an entry. exhausted says that the reader will not need it again.
@@ -142,6 +176,7 @@ func (c *cache[K, V]) release(e *entry[K, V], exhausted bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e.pins, e.claimed, e.exhausted = e.pins-1, true, exhausted
+	c.wakeFirst()
 }
 
 // prefetch starts a download if that displaces nothing that is in use. It returns false if there is no room.
@@ -149,7 +184,7 @@ func (c *cache[K, V]) prefetch(d download[K, V]) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
-	return c.find(d.key, now) != nil || c.add(d, now, true) != nil
+	return c.find(d.key, now) != nil || c.waiting.Len() == 0 && c.add(d, now, true) != nil
 }
 
 // has reports whether an entry exists or is being downloaded.
@@ -217,6 +252,7 @@ func (c *cache[K, V]) fill(e *entry[K, V], d download[K, V]) {
 	notify := e.notify
 	e.notify = nil
 	close(e.done)
+	c.wakeFirst()
 	c.mu.Unlock()
 	if notify != nil {
 		notify()

@@ -90,6 +90,7 @@ func (r *Reader) listSpan(ctx context.Context, span spanKey, rng remotelog.Range
 			break
 		}
 	}
+	keys = logobject.DropTruncated(slices.Insert(keys, 0, rng.ParentAt(span.first)), sizes) // a leader may have replaced one
 	listing := logobject.NewListing(keys)
 	complete := max(listing.First(span.link), span.first)
 	if complete > span.first {
@@ -115,7 +116,7 @@ func (r *Reader) objectAt(objects []object, span spanKey, offset int64) (object,
 		}
 		next = min(next, o.key.First)
 	}
-	return object{}, damaged(offset, next, next, r.o.Store.String()+"/"+directory(span.log), "their object is missing")
+	return object{}, damaged(offset, next, next, r.o.Store.String()+"/"+directory(span.log), "their object is missing or truncated")
 }
 
 // fetch fills buf with the bytes of an object from a position on.

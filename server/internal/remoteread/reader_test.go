@@ -186,6 +186,23 @@ func TestCostOfReads(t *testing.T) {
 	})
 }
 
+// Each download takes all the memory. A reader that was overtaken would wait for more than maxWait.
+func TestReadersTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBucket(t, 1, 100, 150_000)
+		r := b.reader(t, 300<<10)
+		var wg sync.WaitGroup
+		for i := range int64(40) {
+			wg.Go(func() {
+				for j := range int64(20) {
+					b.check(t, r, (i*7+j*13)%b.remote.End(), 1)
+				}
+			})
+		}
+		wg.Wait()
+	})
+}
+
 func TestOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBucket(t, 2, 3, 10)

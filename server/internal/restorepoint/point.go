@@ -66,7 +66,8 @@ type Stale storestatus.Stale
 
 func (s Stale) String() string {
 	if s.FirstOffset > 0 {
-		return fmt.Sprintf("partition %d of topic %q lacks the offsets below %d: %q", s.Partition, s.Topic, s.FirstOffset, s.Reason)
+		return fmt.Sprintf("partition %d of topic %q lacks the offsets below %d, and is as of %s: %q",
+			s.Partition, s.Topic, s.FirstOffset, s.AsOf.Format(TimeLayout), s.Reason)
 	}
 	state := "is empty"
 	if !s.AsOf.IsZero() {

@@ -67,7 +67,7 @@ type Stale struct {
 	Topic     string    `json:"topic"`
 	Partition int32     `json:"partition"`
 	AsOf      time.Time `json:"as_of,omitzero"` // zero if no point has its records
-	// FirstOffset is set instead if a tiered partition has lost objects, so that the point lacks the records below it.
+	// FirstOffset is set if a tiered partition has lost objects, so that the point lacks the records below it.
 	FirstOffset int64  `json:"first_offset,omitempty"`
 	Reason      string `json:"reason"`
 }

@@ -3,6 +3,7 @@ package uploader
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/chroniklog/chronik/server/internal/logobject"
 	"github.com/chroniklog/chronik/server/internal/remotelog"
@@ -53,16 +54,20 @@ func (c *Chain) addToRange(key logobject.Key, b *logobject.Builder, logStart int
 	}, c.Log.StartOffset()).Trim(logStart)
 }
 
-// repair uploads each span again that lacks an object and is still on the disk. Ref begins after any other.
+// repair uploads the missing objects again whose records are all on the disk. Ref begins after any other.
 func (c *Chain) repair(ctx context.Context, store Store, logStart int64) error {
 	remote := c.remote.Trim(logStart)
 	if c.lost = nil; c.head.Next == 0 || remote.Empty() {
 		return nil
 	}
-	keys, _, err := restorepoint.ListLog(ctx, store, c.dir())
+	keys, sizes, err := restorepoint.ListLog(ctx, store, c.dir())
 	if err != nil {
 		return err
 	}
+	for i := range remote.Spans { // the size that an object must have is known even if its parent is missing
+		keys = slices.Insert(keys, 0, remote.Parent(i))
+	}
+	keys = logobject.DropTruncated(keys, sizes)
 	listing := logobject.NewListing(keys)
 	c.first = remote.Start
 	for i, span := range remote.Spans {
@@ -71,13 +76,24 @@ func (c *Chain) repair(ctx context.Context, store Store, logStart int64) error {
 		if gap == nil {
 			continue
 		}
-		if repaired, err := c.uploadAgain(ctx, store, parent, span.Link); err != nil {
+		if repaired, err := c.uploadAgain(ctx, store, lastBefore(keys, parent, listing.First(span.Link), remote.Start), span.Link); err != nil {
 			return err
 		} else if !repaired {
 			c.first, c.lost = listing.First(span.Link), gap
 		}
 	}
 	return nil
+}
+
+// lastBefore follows the chain from parent to the last object before a gap, because earlier records may have left the disk.
+func lastBefore(keys []logobject.Key, parent logobject.Key, gapEnd, start int64) logobject.Key {
+	for _, k := range keys {
+		follows := k.First == parent.Next && k.ParentSum == parent.Sum
+		if first := parent.Next < start && k.First <= start && start < k.Next; k.Next < gapEnd && (follows || first) {
+			parent = k
+		}
+	}
+	return parent
 }
 
 // uploadAgain reports whether the log still has the same batches.
