@@ -374,6 +374,39 @@ func TestTieredObjectsAreUploadedAgain(t *testing.T) {
 	}
 }
 
+// With more objects than a range has spans, a span has several gaps. The backup's chain has the same offsets.
+func TestTieredSpansAreRepaired(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, append(withTiering(s), NoSync(), withStore(s.URL(""), 0, time.Hour), WithConfig(func(c *config.Config) { c.ObjectStoreObjectBytes = 1 << 10 }))...)
+	create(t, n, `{"name":"t","configs":{"segment.bytes":"65536","compression.type":"uncompressed"}}`)
+	fillTiered(t, n, "t", 0, 200)
+	createPoint(t, n)
+	backedUp := s.Objects()
+	alterConfigs(t, n, "t", `"remote.storage.enable":"true"`).want(t, http.StatusOK)
+	awaitTiered(t, n, "t", "the upload", func(v tieredView) bool { return v.RemoteEnd == 200 })
+	if _, err := n.Broker.Trim(t.Context(), "t", 0, 1); err != nil {
+		t.Fatal(err)
+	}
+	for i, key := range slices.DeleteFunc(objectKeys(s, "/logs/"), func(key string) bool { return backedUp[key] != nil }) {
+		if i > 0 && i%2 == 0 {
+			s.Set(key, [][]byte{nil, make([]byte, 1000)}[i/2%2])
+		}
+	}
+	if p := createPoint(t, n); p.StalePartitions > 0 {
+		t.Fatalf("%+v", p)
+	}
+	for key := range backedUp {
+		if strings.Contains(key, "/logs/") {
+			s.Set(key, nil)
+		}
+	}
+	alterConfigs(t, n, "t", `"local.retention.ms":"0"`).want(t, http.StatusOK)
+	awaitEviction(t, n, "t")
+	wantTiered(t, n, "t", numbers(1, 200))
+	wantTiered(t, restorePoint(t, s.URL(""), backup.Options{}), "t", numbers(1, 200))
+}
+
 func TestTieredTrimRetentionAndDisabling(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)

@@ -109,9 +109,6 @@ func (r Range) SpanAt(offset int64) (s Span, first int64) {
 	return r.Spans[i], r.Spans[i-1].Next
 }
 
-// ParentAt is Parent for the span that has an offset.
-func (r Range) ParentAt(offset int64) logobject.Key { return r.Parent(r.search(offset)) }
-
 func (r Range) search(offset int64) int {
 	return sort.Search(len(r.Spans), func(i int) bool { return r.Spans[i].Next > offset })
 }

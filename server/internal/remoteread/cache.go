@@ -19,6 +19,7 @@ const (
 	// idleTime is when a partly read entry counts as abandoned.
 	idleTime     = 10 * time.Second
 	maxDownloads = 32
+	maxStandIns  = 1024
 	// roomPause is how often the first waiting reader checks whether holdTime has ended for an entry.
 	roomPause  = 20 * time.Millisecond
 	entryBytes = 512
@@ -33,15 +34,20 @@ var (
 // outlives the read that started it, so a client with a short timeout still makes progress.
 type cache[K comparable, V any] struct {
 	limit int64
-	start func(func()) bool // runs a download, unless the Reader is closed
-	free  func(V)           // may be nil
+	start func(func(context.Context)) bool // runs a goroutine, unless the Reader is closed
+	free  func(V)                          // may be nil
 
 	mu        sync.Mutex
 	entries   map[K]*entry[K, V]
-	recent    list.List // of entries, the least recently used first
-	waiting   list.List // of the readers that wait for room, each a channel that wakes it
+	recent    list.List  // of entries, the least recently used first
+	waiting   list.List  // of the readers that wait for room, each a channel that wakes it
+	standIns  map[K]bool // see standIn
 	bytes     int64
 	downloads int
+}
+
+func newCache[K comparable, V any](limit int64, start func(func(context.Context)) bool) *cache[K, V] {
+	return &cache[K, V]{limit: limit, start: start, entries: map[K]*entry[K, V]{}, standIns: map[K]bool{}}
 }
 
 type entry[K comparable, V any] struct {
@@ -86,13 +92,14 @@ func (c *cache[K, V]) get(ctx context.Context, d download[K, V], notify func()) 
 	return e, nil
 }
 
-// awaitRoom pins an entry. Readers get room in the order of their arrival, except for those that do not wait.
+// awaitRoom pins an entry. Readers get room in the order of their arrival.
 func (c *cache[K, V]) awaitRoom(ctx context.Context, d download[K, V], notify func()) (_ *entry[K, V], deadline time.Time, _ error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if e := c.join(d, notify, c.waiting.Len() == 0 || ctx.Err() != nil); e != nil {
+	if e := c.join(d, notify, c.waiting.Len() == 0); e != nil {
 		return e, e.awaited.Add(maxWait), nil
 	} else if ctx.Err() != nil {
+		c.standIn(d, notify)
 		return nil, deadline, remotelog.ErrDownloading
 	}
 	woken := make(chan struct{}, 1)
@@ -115,6 +122,22 @@ func (c *cache[K, V]) awaitRoom(ctx context.Context, d download[K, V], notify fu
 		return nil, deadline, remotelog.ErrDownloading
 	}
 	return nil, deadline, errBusy
+}
+
+// standIn waits for room in place of a reader that cannot, and notifies it after the download.
+func (c *cache[K, V]) standIn(d download[K, V], notify func()) {
+	if notify == nil || c.standIns[d.key] || len(c.standIns) >= maxStandIns {
+		return
+	}
+	c.standIns[d.key] = c.start(func(ctx context.Context) {
+		e, err := c.get(ctx, d, nil)
+		c.mu.Lock()
+		if delete(c.standIns, d.key); err == nil {
+			e.pins--
+		}
+		c.mu.Unlock()
+		notify()
+	})
 }
 
 func (c *cache[K, V]) wakeFirst() {
@@ -217,7 +240,7 @@ func (c *cache[K, V]) add(d download[K, V], now time.Time, prefetch bool) *entry
 		return nil
 	}
 	e := &entry[K, V]{key: d.key, done: make(chan struct{}), prefetched: prefetch, bytes: d.bytes + entryBytes, pins: 1, used: now}
-	if !c.start(func() { c.fill(e, d) }) {
+	if !c.start(func(context.Context) { c.fill(e, d) }) {
 		return nil
 	}
 	c.entries[d.key], e.element = e, c.recent.PushBack(e)

@@ -24,9 +24,10 @@ import (
 // the footer of an object, and a chunk of its batches.
 
 const (
-	firstPageKeys = 32
-	pageKeys      = 1000
-	objectBytes   = 96 // in memory
+	firstPageKeys   = 32
+	pageKeys        = 1000
+	maxAlternatives = 8
+	objectBytes     = 96 // in memory
 	// footerGuess covers the footer of a full object, unless it has many aborted transactions.
 	footerGuess = 16 << 10
 )
@@ -90,33 +91,41 @@ func (r *Reader) listSpan(ctx context.Context, span spanKey, rng remotelog.Range
 			break
 		}
 	}
-	keys = logobject.DropTruncated(slices.Insert(keys, 0, rng.ParentAt(span.first)), sizes) // a leader may have replaced one
-	listing := logobject.NewListing(keys)
-	complete := max(listing.First(span.link), span.first)
+	complete := logobject.NewListing(keys).First(span.link)
 	if complete > span.first {
 		if err := r.o.Check(ctx); err != nil {
 			return nil, err
 		}
 	}
-	chain, _ := listing.Resolve(logobject.Ref{Head: span.link, Start: complete}) // it has no gap from there on
-	// The chain does not lead past a missing object. Before that, equal epochs at an offset prove equal records.
-	keys = slices.DeleteFunc(keys, func(k logobject.Key) bool { return k.Next > complete || k.Epoch != rng.EpochAt(k.Next-1) })
-	for _, k := range append(keys, chain...) {
-		objects = append(objects, object{span.log, k, sizes[k]})
+	chain := map[logobject.Link]bool{span.link: true}
+	for _, k := range slices.Backward(keys) {
+		if chain[k.Link] {
+			chain[logobject.Link{Next: k.First, Sum: k.ParentSum}] = true
+		}
+		// The chain does not lead past a missing object. Before that, equal epochs at an offset prove equal records.
+		if chain[k.Link] || k.Next <= complete && k.Epoch == rng.EpochAt(k.Next-1) {
+			objects = append(objects, object{span.log, k, sizes[k]})
+		}
 	}
+	slices.Reverse(objects)
 	return objects, nil
 }
 
-// objectAt returns the object of a listed span that has an offset.
-func (r *Reader) objectAt(objects []object, span spanKey, offset int64) (object, error) {
+// objectsAt returns objects of a listed span that have an offset. There are several after a retry or a repair.
+func (r *Reader) objectsAt(objects []object, span spanKey, offset int64) (found []object, _ error) {
 	next := span.link.Next
-	for _, o := range objects[sort.Search(len(objects), func(i int) bool { return objects[i].key.Next > offset }):] {
-		if o.key.First <= offset {
-			return o, nil
+	for i, o := range objects[sort.Search(len(objects), func(i int) bool { return objects[i].key.Next > offset }):] {
+		if len(found) > 0 && i >= maxAlternatives {
+			break
+		} else if o.key.First <= offset {
+			found = append(found, o)
 		}
 		next = min(next, o.key.First)
 	}
-	return object{}, damaged(offset, next, next, r.o.Store.String()+"/"+directory(span.log), "their object is missing or truncated")
+	if len(found) == 0 {
+		return nil, damaged(offset, next, next, r.o.Store.String()+"/"+directory(span.log), "their object is missing")
+	}
+	return found, nil
 }
 
 // fetch fills buf with the bytes of an object from a position on.

@@ -58,9 +58,9 @@ type Options struct {
 // Reader is safe for concurrent use. It implements replica.RemoteReader.
 type Reader struct {
 	o       Options
-	spans   cache[spanKey, []object]
-	footers cache[object, *logobject.Footer]
-	chunks  cache[chunkKey, chunk]
+	spans   *cache[spanKey, []object]
+	footers *cache[object, *logobject.Footer]
+	chunks  *cache[chunkKey, chunk]
 	buffers buffers
 
 	ctx    context.Context // of the downloads
@@ -77,12 +77,9 @@ type Reader struct {
 func New(o Options) *Reader {
 	r := &Reader{o: o}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
-	r.spans = cache[spanKey, []object]{limit: o.Memory / 16, start: r.start, entries: map[spanKey]*entry[spanKey, []object]{}}
-	r.footers = cache[object, *logobject.Footer]{limit: o.Memory / 16, start: r.start, entries: map[object]*entry[object, *logobject.Footer]{}}
-	r.chunks = cache[chunkKey, chunk]{
-		limit: o.Memory - o.Memory/8, start: r.start, entries: map[chunkKey]*entry[chunkKey, chunk]{},
-		free: func(c chunk) { r.buffers.put(c.data) },
-	}
+	r.spans, r.footers = newCache[spanKey, []object](o.Memory/16, r.start), newCache[object, *logobject.Footer](o.Memory/16, r.start)
+	r.chunks = newCache[chunkKey, chunk](o.Memory-o.Memory/8, r.start)
+	r.chunks.free = func(c chunk) { r.buffers.put(c.data) }
 	return r
 }
 
@@ -100,11 +97,11 @@ func (r *Reader) Run(ctx context.Context) {
 	r.wg.Wait()
 }
 
-func (r *Reader) start(download func()) bool {
+func (r *Reader) start(task func(context.Context)) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.ctx.Err() == nil {
-		r.wg.Go(download)
+		r.wg.Go(func() { task(r.ctx) })
 	}
 	return r.ctx.Err() == nil
 }
@@ -171,18 +168,28 @@ func spanAt(q *replica.RemoteRead, offset int64) spanKey {
 	return spanKey{q.ID, first, s.Link}
 }
 
-// locate returns the object that has an offset of the range.
-func (r *Reader) locate(ctx context.Context, q *replica.RemoteRead, offset int64) (object, error) {
+// locate returns the objects that have an offset of the range.
+func (r *Reader) locate(ctx context.Context, q *replica.RemoteRead, offset int64) ([]object, error) {
 	span, rng := spanAt(q, offset), q.Range
 	e, err := r.spans.get(ctx, newDownload(r, span, firstPageKeys*objectBytes, func(ctx context.Context) ([]object, int64, error) {
 		objects, err := r.listSpan(ctx, span, rng)
 		return objects, int64(cap(objects)) * objectBytes, err
 	}), q.Downloaded)
 	if err != nil {
-		return object{}, err
+		return nil, err
 	}
 	defer r.spans.release(e, false)
-	return r.objectAt(e.value, span, offset)
+	return r.objectsAt(e.value, span, offset)
+}
+
+// open returns the first of the objects whose footer is intact, or else the last one with its error.
+func (r *Reader) open(ctx context.Context, q *replica.RemoteRead, objects []object) (o object, f *logobject.Footer, err error) {
+	for _, o = range objects {
+		if f, err = r.footer(ctx, q, o); !errors.Is(err, plog.ErrCorrupt) {
+			break
+		}
+	}
+	return o, f, err
 }
 
 func (r *Reader) footer(ctx context.Context, q *replica.RemoteRead, o object) (*logobject.Footer, error) {
@@ -231,10 +238,11 @@ func (r *Reader) chunkFor(o object, f *logobject.Footer, block, maxBytes int) ch
 
 // Read implements replica.RemoteReader.
 func (r *Reader) Read(ctx context.Context, q replica.RemoteRead) (batches []byte, aborted []plog.AbortedTransaction, err error) {
-	o, err := r.locate(ctx, &q, q.From)
+	var o object
 	var f *logobject.Footer
+	objects, err := r.locate(ctx, &q, q.From)
 	if err == nil {
-		f, err = r.footer(ctx, &q, o)
+		o, f, err = r.open(ctx, &q, objects)
 	}
 	if err == nil && q.Committed && f.Stable < f.Next { // only a substitute for a missing object can be like that
 		err = r.damagedObject(o, q.From, f.Next, "the object that lists their aborted transactions is missing")
@@ -243,7 +251,7 @@ func (r *Reader) Read(ctx context.Context, q replica.RemoteRead) (batches []byte
 		batches, err = r.readObject(ctx, &q, o, f, q.From)
 	}
 	if err != nil {
-		return nil, nil, r.failed(&q, q.From, o, err)
+		return nil, nil, r.failed(&q, objects, err)
 	}
 	if q.Committed {
 		for _, a := range f.Aborted {
@@ -255,10 +263,12 @@ func (r *Reader) Read(ctx context.Context, q replica.RemoteRead) (batches []byte
 	return batches, aborted, nil
 }
 
-func (r *Reader) failed(q *replica.RemoteRead, offset int64, o object, err error) error {
+func (r *Reader) failed(q *replica.RemoteRead, objects []object, err error) error {
 	if !errors.Is(err, remotelog.ErrDownloading) && !errors.Is(err, errSlow) && !errors.Is(err, errBusy) {
-		r.spans.distrust(spanAt(q, offset))
-		r.footers.distrust(o)
+		r.spans.distrust(spanAt(q, q.From))
+		for _, o := range objects {
+			r.footers.distrust(o)
+		}
 	}
 	return r.explain(q, err)
 }
@@ -320,12 +330,12 @@ func (r *Reader) prefetch(read *replica.RemoteRead, offset int64, chunks int) {
 	q := *read
 	q.Downloaded = nil
 	for ; chunks > 0 && offset < min(q.LocalStart, q.Range.End()); chunks-- {
-		o, err := r.locate(ctx, &q, offset)
+		objects, err := r.locate(ctx, &q, offset)
 		if err != nil {
 			offset = spanAt(&q, offset).link.Next
 			continue
 		}
-		f, err := r.footer(ctx, &q, o)
+		o, f, err := r.open(ctx, &q, objects)
 		if err != nil {
 			offset = o.key.Next
 			continue
@@ -346,13 +356,13 @@ func (r *Reader) FindTime(ctx context.Context, q replica.RemoteRead, ts int64) (
 			q.From = s.Next
 			continue
 		}
-		o, err := r.locate(ctx, &q, q.From)
-		next := o.key.Next
-		if err == nil && o.key.MaxTimestamp >= ts {
-			m, ok, next, err = r.searchObject(ctx, &q, o, ts)
+		var next int64
+		objects, err := r.locate(ctx, &q, q.From)
+		if err == nil {
+			m, ok, next, err = r.searchObject(ctx, &q, objects, ts)
 		}
 		if err != nil {
-			return m, false, r.failed(&q, q.From, o, err)
+			return m, false, r.failed(&q, objects, err)
 		} else if ok || next <= q.From {
 			return m, ok, nil
 		}
@@ -362,8 +372,11 @@ func (r *Reader) FindTime(ctx context.Context, q replica.RemoteRead, ts int64) (
 }
 
 // searchObject searches the first block that may have a match, and returns where to continue.
-func (r *Reader) searchObject(ctx context.Context, q *replica.RemoteRead, o object, ts int64) (m plog.TimeMatch, ok bool, next int64, _ error) {
-	f, err := r.footer(ctx, q, o)
+func (r *Reader) searchObject(ctx context.Context, q *replica.RemoteRead, objects []object, ts int64) (m plog.TimeMatch, ok bool, next int64, _ error) {
+	if key := objects[0].key; key.MaxTimestamp < ts {
+		return m, false, key.Next, nil
+	}
+	o, f, err := r.open(ctx, q, objects)
 	if err != nil {
 		return m, false, 0, err
 	}

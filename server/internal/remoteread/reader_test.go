@@ -23,6 +23,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/objstore"
 	"github.com/chroniklog/chronik/server/internal/remotelog"
 	"github.com/chroniklog/chronik/server/internal/storestatus"
+	"github.com/chroniklog/chronik/server/internal/wake"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
@@ -199,8 +200,26 @@ func TestReadersTakeTurns(t *testing.T) {
 				}
 			})
 		}
+		time.Sleep(holdTime)
+		began := time.Now()
+		if err := readWithoutWaiting(t, r, b.query(99, 1)); err != nil || time.Since(began) > holdTime {
+			t.Errorf("a reader that does not wait took %v: %v", time.Since(began), err)
+		}
 		wg.Wait()
 	})
+}
+
+// readWithoutWaiting tries again only when it is told to.
+func readWithoutWaiting(t *testing.T, r *Reader, q replica.RemoteRead) error {
+	done, cancel := context.WithCancel(t.Context())
+	cancel()
+	woken := make(chan struct{}, 1)
+	q.Downloaded = func() { wake.Signal(woken) }
+	for ; ; <-woken {
+		if _, _, err := r.Read(done, q); !errors.Is(err, remotelog.ErrDownloading) {
+			return err
+		}
+	}
 }
 
 func TestOutage(t *testing.T) {
@@ -221,17 +240,7 @@ func TestOutage(t *testing.T) {
 		}
 		b.down.Store(false)
 		time.Sleep(downloadTimeout)
-
-		// A reader that does not wait is told when to try again.
-		done, cancel := context.WithCancel(t.Context())
-		cancel()
-		q, woken := b.query(0, 1), make(chan struct{}, 1)
-		q.Downloaded = func() { woken <- struct{}{} }
-		_, _, err := r.Read(done, q)
-		for ; errors.Is(err, remotelog.ErrDownloading); _, _, err = r.Read(done, q) {
-			<-woken
-		}
-		if err != nil || r.Failure() != nil {
+		if err := readWithoutWaiting(t, r, b.query(0, 1)); err != nil || r.Failure() != nil {
 			t.Errorf("after the outage: %v, %v", err, r.Failure())
 		}
 	})

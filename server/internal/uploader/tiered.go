@@ -9,6 +9,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/remotelog"
 	"github.com/chroniklog/chronik/server/internal/restorepoint"
 	"github.com/chroniklog/chronik/storage/plog"
+	"github.com/chroniklog/chronik/storage/record"
 )
 
 // A tiered chain continues the partition's remote range, or else begins with a salt so that it shares no object
@@ -72,44 +73,58 @@ func (c *Chain) repair(ctx context.Context, store Store, logStart int64) error {
 	c.first = remote.Start
 	for i, span := range remote.Spans {
 		parent := remote.Parent(i)
-		gap := listing.Check(logobject.Ref{Head: span.Link, Start: max(parent.Next, remote.Start)})
-		if gap == nil {
-			continue
-		}
-		if repaired, err := c.uploadAgain(ctx, store, lastBefore(keys, parent, listing.First(span.Link), remote.Start), span.Link); err != nil {
-			return err
-		} else if !repaired {
-			c.first, c.lost = listing.First(span.Link), gap
+		for ref := (logobject.Ref{Head: span.Link, Start: max(parent.Next, remote.Start)}); ; {
+			gap, gapEnd := listing.Check(ref), listing.First(ref.Head)
+			if gap == nil {
+				break
+			}
+			from, ok, err := c.findAnchor(keys, parent, gapEnd, ref.Head)
+			if ok {
+				ok, err = c.rebuild(from, ref.Head, func(key logobject.Key, parts [][]byte, size int64) error { return c.put(ctx, store, key, parts, size) })
+			}
+			if err != nil {
+				return err
+			} else if !ok {
+				c.first, c.lost = gapEnd, gap
+				break
+			}
+			ref.Head = from.Link
 		}
 	}
 	return nil
 }
 
-// lastBefore follows the chain from parent to the last object before a gap, because earlier records may have left the disk.
-func lastBefore(keys []logobject.Key, parent logobject.Key, gapEnd, start int64) logobject.Key {
-	for _, k := range keys {
-		follows := k.First == parent.Next && k.ParentSum == parent.Sum
-		if first := parent.Next < start && k.First <= start && start < k.Next; k.Next < gapEnd && (follows || first) {
-			parent = k
+// findAnchor returns the last object before a gap from which the log's batches lead to a link, or else the
+// span's parent. The listing also has the objects of other chains.
+func (c *Chain) findAnchor(keys []logobject.Key, parent logobject.Key, gapEnd int64, to logobject.Link) (logobject.Key, bool, error) {
+	var candidates []logobject.Key
+	for _, k := range slices.Backward(keys) {
+		if k.Next > parent.Next && k.Next < gapEnd && len(candidates) < maxCandidates {
+			candidates = append(candidates, k)
 		}
 	}
-	return parent
+	for _, k := range append(candidates, parent) {
+		if ok, err := c.rebuild(k, to, func(logobject.Key, [][]byte, int64) error { return nil }); ok || err != nil {
+			return k, ok, err
+		}
+	}
+	return parent, false, nil
 }
 
-// uploadAgain reports whether the log still has the same batches.
-func (c *Chain) uploadAgain(ctx context.Context, store Store, at logobject.Key, to logobject.Link) (bool, error) {
+// rebuild passes the objects after at to put, and reports whether they end at a link.
+func (c *Chain) rebuild(at logobject.Key, to logobject.Link, put func(key logobject.Key, parts [][]byte, batchBytes int64) error) (bool, error) {
 	for at.Next < to.Next {
 		b := logobject.NewBuilder(c.ID.Topic, c.ID.Partition, at, at.Next)
 		err := c.read(b, to.Next, repairBytes)
 		if _, deposed := c.Offsets(); deposed != nil { // the log may have been truncated during the read
 			return false, deposed
-		} else if errors.Is(err, plog.ErrTrimmed) {
+		} else if errors.Is(err, plog.ErrTrimmed) || errors.Is(err, record.ErrCorrupt) { // another chain may end within a batch
 			return false, nil
 		} else if err != nil {
 			return false, err
 		}
 		key, parts := b.Finish(to.Next, logobject.Horizon{})
-		if err := c.put(ctx, store, key, parts, b.Size()); err != nil {
+		if err := put(key, parts, b.Size()); err != nil {
 			return false, err
 		}
 		at = key
