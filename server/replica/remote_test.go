@@ -65,6 +65,15 @@ func TestReadersSeeTheRemoteRange(t *testing.T) {
 	}
 }
 
+func TestPointOmitsRecordsOfARepeatedTrim(t *testing.T) {
+	b := leadTiered(t)
+	b.r.SetRemote(remoteRange(7, 8, logobject.EpochStart{Offset: 4, Epoch: 2}))
+	b.r.BecomeLeader(4, 4, []int32{1, 2}, []int32{1})
+	if p, err := b.r.Point(t.Context()); err != nil || p.LogStart != 7 {
+		t.Errorf("backup point %+v, %v; want log start 7", p, err)
+	}
+}
+
 func TestFollowersSeeOnlyTheLocalLog(t *testing.T) {
 	b := leadTiered(t)
 	if _, total := b.r.Missing(2); total != 4 {

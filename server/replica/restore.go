@@ -25,7 +25,7 @@ func (r *Replica) Point(ctx context.Context) (Point, error) {
 		return Point{}, r.wrap("find the end of", err)
 	}
 	r.seal() // End must be a batch boundary
-	p := Point{LogStart: r.logStart(r.log.StartOffset()), End: r.st.End(), LeaderEpoch: r.st.LeaderEpoch()}
+	p := Point{LogStart: r.offsets().LogStart, End: r.st.End(), LeaderEpoch: r.st.LeaderEpoch()}
 	var sn *partition.Snapshot
 	if r.st.HasDerived() {
 		sn = r.st.Snapshot(r.earliest())
