@@ -319,7 +319,7 @@ func (r *Replica) pendingForVerdict(v *partition.Verdict, acks partition.Acks) (
 
 // pending returns the Pending of an append whose batch has gate g. acks selects whether it waits for sync or commit.
 func (r *Replica) pending(g *gate, acks partition.Acks, res partition.Appended) *Pending {
-	res.LeaderEpoch, res.LogStart = r.st.LeaderEpoch(), r.logStart(r.log.StartOffset())
+	res.LeaderEpoch, res.LogStart = r.st.LeaderEpoch(), r.offsets().LogStart
 	p := &Pending{res: res, appended: true}
 	switch acks {
 	case partition.AcksNone:

@@ -65,12 +65,15 @@ func TestReadersSeeTheRemoteRange(t *testing.T) {
 	}
 }
 
-func TestPointOmitsRecordsOfARepeatedTrim(t *testing.T) {
+func TestRepeatedTrimMovesTheReportedLogStart(t *testing.T) {
 	b := leadTiered(t)
 	b.r.SetRemote(remoteRange(7, 8, logobject.EpochStart{Offset: 4, Epoch: 2}))
 	b.r.BecomeLeader(4, 4, []int32{1, 2}, []int32{1})
 	if p, err := b.r.Point(t.Context()); err != nil || p.LogStart != 7 {
 		t.Errorf("backup point %+v, %v; want log start 7", p, err)
+	}
+	if res := b.put(rec("v")); res.LogStart != 7 {
+		t.Errorf("an append reports %+v, want log start 7", res)
 	}
 }
 

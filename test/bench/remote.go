@@ -51,7 +51,7 @@ type tieredNode struct {
 	objects [][]minio.ObjectInfo // by partition, in the order of their offsets
 }
 
-// remoteReads writes its data once. Each measurement starts the node anew, so nothing is in its memory.
+// remoteReads writes its data once. Each measurement restarts the node, so nothing is in its memory.
 func (b *bench) remoteReads(ctx context.Context, _ servers) error {
 	return b.withStores(ctx, 1, func(ctx context.Context, s3 *minio.Client, flag string) error {
 		small, large, wide := &tieredNode{name: "small"}, &tieredNode{name: "large"}, &tieredNode{name: "cold"}
