@@ -407,6 +407,34 @@ func TestTieredSpansAreRepaired(t *testing.T) {
 	wantTiered(t, restorePoint(t, s.URL(""), backup.Options{}), "t", numbers(1, 200))
 }
 
+func TestTieredObjectThatIsPartlyOnDisk(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, append(withTiering(s), withStore(s.URL(""), 0, time.Hour), WithConfig(func(c *config.Config) { c.ObjectStoreObjectBytes = 1 << 20 }))...)
+	create(t, n, `{"name":"t","configs":{"segment.bytes":"65536","compression.type":"uncompressed"}}`)
+	fillTiered(t, n, "t", 0, 20)
+	alterConfigs(t, n, "t", `"remote.storage.enable":"true","local.retention.bytes":"200000"`).want(t, http.StatusOK)
+	v := awaitTiered(t, n, "t", "local retention", func(v tieredView) bool { return v.RemoteEnd == 20 && *v.LocalStart >= 8 })
+	lost := objectKeys(s, "/logs/")
+	if len(lost) != 1 {
+		t.Fatalf("%v", lost)
+	}
+	s.Set(lost[0], nil)
+	if stale := createPoint(t, n).Stale; len(stale) != 1 || stale[0].FirstOffset != *v.LocalStart {
+		t.Fatalf("the disk begins at %d, and the point has the stale partitions %+v", *v.LocalStart, stale)
+	}
+	fillTiered(t, n, "t", 20, 30)
+	alterConfigs(t, n, "t", `"local.retention.ms":"0"`).want(t, http.StatusOK)
+	awaitEviction(t, n, "t")
+	createPoint(t, n)
+	wantTiered(t, restorePoint(t, s.URL(""), backup.Options{}), "t", numbers(int(*v.LocalStart), 30))
+	wantProblem(t, call(t, n, "GET /v1/topics/t/partitions/0/records?offset=0", ""), http.StatusInternalServerError, fmt.Sprint("offsets 0 to ", *v.LocalStart-1))
+	if _, err := n.Broker.Trim(t.Context(), "t", 0, *v.LocalStart); err != nil {
+		t.Fatal(err)
+	}
+	wantTiered(t, n, "t", numbers(int(*v.LocalStart), 30))
+}
+
 func TestTieredTrimRetentionAndDisabling(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)

@@ -31,6 +31,28 @@ type Link struct {
 // Sum continues the checksum of a chain. Unlike the CRC of a batch, it covers offsets and epochs.
 func Sum(sum uint32, batches []byte) uint32 { return crc32.Update(sum, crc32.IEEETable, batches) }
 
+// SumBefore returns the checksum that n bytes of batches continue to after. own is their Sum from 0.
+func SumBefore(after, own uint32, n int64) uint32 {
+	// A CRC is linear: the bytes multiply the earlier checksum by x^(8n), modulo the polynomial.
+	const one = 1 << 31
+	inverse := uint32(crc32.IEEE&^one)<<1 | 1 // of x
+	sum := after ^ own
+	for bits := 8 * n; bits > 0; bits, inverse = bits>>1, multiply(inverse, inverse) {
+		if bits&1 != 0 {
+			sum = multiply(sum, inverse)
+		}
+	}
+	return sum
+}
+
+// multiply works on polynomials in the bit order of a CRC, where the highest bit is x^0.
+func multiply(a, b uint32) (product uint32) {
+	for ; a != 0; a, b = a<<1, b>>1^b&1*crc32.IEEE {
+		product ^= a >> 31 * b
+	}
+	return product
+}
+
 // Key describes an object. The zero Key stands for an empty chain.
 type Key struct {
 	Link

@@ -120,3 +120,14 @@ func FuzzObject(f *testing.F) {
 		}
 	})
 }
+
+func TestSumBefore(t *testing.T) {
+	rng := rand.NewChaCha8([32]byte{})
+	for _, n := range []int{0, 1, 2, 61, 1000, 1<<20 + 3} {
+		data, before := make([]byte, n), uint32(rng.Uint64())
+		rng.Read(data)
+		if got := SumBefore(Sum(before, data), Sum(0, data), int64(n)); got != before {
+			t.Errorf("%d bytes: got %d, want %d", n, got, before)
+		}
+	}
+}

@@ -55,7 +55,7 @@ func (c *Chain) addToRange(key logobject.Key, b *logobject.Builder, logStart int
 	}, c.Log.StartOffset()).Trim(logStart)
 }
 
-// repair uploads the missing objects again whose records are all on the disk. Ref begins after any other.
+// repair uploads the records of missing objects again, as far as the disk has them. Ref begins after any other.
 func (c *Chain) repair(ctx context.Context, store Store, logStart int64) error {
 	remote := c.remote.Trim(logStart)
 	if c.lost = nil; c.head.Next == 0 || remote.Empty() {
@@ -73,12 +73,16 @@ func (c *Chain) repair(ctx context.Context, store Store, logStart int64) error {
 	c.first = remote.Start
 	for i, span := range remote.Spans {
 		parent := remote.Parent(i)
-		for ref := (logobject.Ref{Head: span.Link, Start: max(parent.Next, remote.Start)}); ; {
+		for head := (logobject.Key{Link: span.Link, Bytes: parent.Bytes + span.Bytes}); ; {
+			ref := logobject.Ref{Head: head.Link, Start: max(parent.Next, remote.Start)}
 			gap, gapEnd := listing.Check(ref), listing.First(ref.Head)
 			if gap == nil {
 				break
 			}
 			from, ok, err := c.findAnchor(keys, parent, gapEnd, ref.Head)
+			if !ok && err == nil {
+				from, ok, err = c.anchorOnDisk(parent, gapEnd, head)
+			}
 			if ok {
 				ok, err = c.rebuild(from, ref.Head, func(key logobject.Key, parts [][]byte, size int64) error { return c.put(ctx, store, key, parts, size) })
 			}
@@ -88,7 +92,7 @@ func (c *Chain) repair(ctx context.Context, store Store, logStart int64) error {
 				c.first, c.lost = gapEnd, gap
 				break
 			}
-			ref.Head = from.Link
+			head = from
 		}
 	}
 	return nil
@@ -109,6 +113,23 @@ func (c *Chain) findAnchor(keys []logobject.Key, parent logobject.Key, gapEnd in
 		}
 	}
 	return parent, false, nil
+}
+
+// anchorOnDisk makes up an object that ends where the disk begins, if that is within a gap. Local retention
+// would otherwise delete the only copy of the gap's last records.
+func (c *Chain) anchorOnDisk(parent logobject.Key, gapEnd int64, head logobject.Key) (at logobject.Key, ok bool, _ error) {
+	at.Next = c.Log.StartOffset()
+	batch, _ := c.Log.Read(at.Next, head.Next, 1) // rebuild reports an unreadable log
+	if h, err := record.ParseHeader(batch); err == nil && h.BaseOffset < at.Next {
+		at.Next = h.NextOffset()
+	}
+	if at.Next <= parent.Next || at.Next >= gapEnd {
+		return at, false, nil
+	}
+	var last logobject.Key
+	_, err := c.rebuild(at, head.Link, func(key logobject.Key, _ [][]byte, _ int64) error { last = key; return nil })
+	at.Sum, at.Bytes, at.MaxTimestamp = logobject.SumBefore(head.Sum, last.Sum, last.Bytes), max(head.Bytes-last.Bytes, 0), parent.MaxTimestamp
+	return at, err == nil && last.Next == head.Next, err
 }
 
 // rebuild passes the objects after at to put, and reports whether they end at a link.
