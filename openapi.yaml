@@ -1351,6 +1351,40 @@ paths:
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
         '507': {$ref: '#/components/responses/Problem507'}
+  /v1/topics/{topic}/partitions/{partition}/restore/remote:
+    parameters:
+      - {$ref: '#/components/parameters/TopicName'}
+      - {$ref: '#/components/parameters/PartitionPath'}
+    put:
+      operationId: attachPartition
+      tags: [cluster]
+      summary: Attach a partition's tiered records
+      description: >-
+        In a restore with `attach`, selects the objects that hold the older records of a tiered partition. The body is
+        a remote range, which `chronik cluster restore --attach` derives from the restore point. Next, start restoring
+        the partition at the end of that range. Repeating the request changes nothing. Returns 412 `offset_conflict` if
+        the partition has a range with another end, and 409 `not_restoring` if it has a leader.
+      requestBody:
+        required: true
+        content:
+          application/octet-stream:
+            schema: {$ref: '#/components/schemas/Bytes'}
+      responses:
+        '204':
+          description: The range is stored.
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '412': {$ref: '#/components/responses/Problem412'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
   /v1/topics/{topic}/keys:
     parameters:
       - {$ref: '#/components/parameters/TopicName'}
@@ -2511,7 +2545,9 @@ paths:
       description: >-
         Starts restoring a backup into an empty cluster. Returns 409 `cluster_not_empty` if the cluster has topics,
         unless a restore of the same backup was interrupted, in which case it resumes. Next, restore the topics and
-        their records, then finish with `DELETE /v1/cluster/restore`.
+        their records, then finish with `DELETE /v1/cluster/restore`. With `attach`, it returns 404
+        `unknown_restore_point` if the nodes' store lacks the point, and 409 `object_store_taken` if a third cluster has
+        taken over the directory.
       requestBody:
         required: true
         content:
@@ -2530,6 +2566,7 @@ paths:
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
         '408': {$ref: '#/components/responses/Problem408'}
         '409': {$ref: '#/components/responses/Problem409'}
         '413': {$ref: '#/components/responses/Problem413'}
@@ -6017,6 +6054,18 @@ components:
           type: array
           items: {$ref: '#/components/schemas/ProducerBackup'}
         next_producer_id: {type: integer, format: int64, minimum: 0}
+        attach: {$ref: '#/components/schemas/RestoreAttach'}
+    RestoreAttach:
+      type: object
+      description: >-
+        A restore point in the nodes' object store. The cluster takes over its directory, so that tiered topics can read
+        their records there, and the cluster that used it stops uploading and deleting.
+      additionalProperties: false
+      required: [directory, point_number, point_time]
+      properties:
+        directory: {type: string, format: uuid, description: 'The directory, which is named by the ID of the cluster that created it.'}
+        point_number: {type: integer, format: int64}
+        point_time: {type: string, format: date-time}
     TopicBackup:
       type: object
       additionalProperties: false
@@ -6064,6 +6113,7 @@ components:
         configured: {type: boolean, description: Whether any live node has an object store.}
         ok: {type: boolean, description: Whether a store is configured and no problem is known.}
         store: {type: string, description: The store's URL without parameters.}
+        directory: {type: string, description: 'The directory below `store` with the objects: the cluster''s ID, or that of a predecessor after `--attach`.'}
         error: {type: string, description: The most important problem.}
         newest_point: {$ref: '#/components/schemas/RestorePoint'}
         newest_point_age_ms: {type: integer, format: int64, description: The age of the newest point. It also grows while nothing changes.}
@@ -7370,6 +7420,7 @@ components:
         - not_restoring
         - unusable_restore_point
         - object_store_not_configured
+        - object_store_taken
         - offset_trimmed
         - offset_conflict
         - fenced
@@ -7887,6 +7938,12 @@ components:
       retryable: false
       outcome: not_applied
       description: Start the nodes with `--object-store`.
+    object_store_taken:
+      title: Another cluster has taken over the backup
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: The detail names the cluster that was restored with `--attach`, and what to do.
     not_restoring:
       title: No restore is in progress
       status: 409

@@ -41,6 +41,9 @@ type backups interface {
 // fits.
 const maxRestoreBytes = 64 << 20
 
+// maxRemoteRangeBytes is several times the largest remote range.
+const maxRemoteRangeBytes = 16 << 10
+
 // maxMetadataBytes limits the metadata that begins a restore. A full schema registry takes about half of it.
 const maxMetadataBytes = 192 << 20
 
@@ -153,8 +156,18 @@ func (s *Server) BeginRestore(
 	}
 	s.redactSecurity(ctx, &m)
 	m.Entries = queue.PrepareRestore(m.Entries, push.NewSecret)
-	resumed, err := s.beginRestore(ctx, body.BackupId, m)
-	return gen.BeginRestore200JSONResponse{Resumed: resumed}, err
+	var out gen.BeginRestore200JSONResponse
+	begin := func() (err error) { out.Resumed, err = s.beginRestore(ctx, body.BackupId, m); return err }
+	var err error
+	switch a := body.Attach; {
+	case a == nil:
+		err = begin()
+	case s.backup == nil:
+		err = server.ErrNoObjectStore
+	default:
+		err = s.backup.Attach(ctx, server.AttachRequest{Directory: a.Directory.String(), Number: a.PointNumber, Time: a.PointTime}, begin)
+	}
+	return out, err
 }
 
 // beginRestore restores users and ACLs only if the caller is still an administrator when the change is applied.
@@ -268,6 +281,23 @@ func (s *Server) putRestore(w http.ResponseWriter, r *http.Request) error {
 			return 0, err
 		}
 		return s.broker.BeginRestorePartition(ctx, t, p, start, state)
+	})
+}
+
+// putRemoteRange attaches a partition's records in tiered storage.
+func (s *Server) putRemoteRange(w http.ResponseWriter, r *http.Request) error {
+	return s.restore(w, r, "", func(ctx context.Context, t string, p int32, _ int64) (int64, error) {
+		if request.BodyType(r) != response.TypeOctetStream {
+			return 0, request.UnsupportedType(r, response.TypeOctetStream)
+		}
+		remote, err := request.ReadBody(w, r, nil, maxRemoteRangeBytes)
+		if err != nil {
+			return 0, err
+		}
+		if s.backup == nil {
+			return 0, server.ErrNoObjectStore
+		}
+		return partition.NoOffset, s.backup.AttachPartition(ctx, t, p, remote)
 	})
 }
 

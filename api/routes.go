@@ -164,6 +164,7 @@ func (s *Server) routes() []route {
 		{"DELETE /v1/cluster/restore", g.EndRestore, admin, noInput},
 		{"POST /v1/cluster/restore/topics", g.RestoreTopic, admin, jsonBody[gen.TopicBackup]()},
 		{"PUT " + partition + "/restore", handle(s.putRestore), admin, restores},
+		{"PUT " + partition + "/restore/remote", handle(s.putRemoteRange), admin, raw.upTo(maxRemoteRangeBytes)},
 		{"POST " + partition + "/restore", handle(s.postRestore), admin, restores},
 		{"DELETE " + partition + "/restore", handle(s.deleteRestore), admin, raw},
 

@@ -122,6 +122,7 @@ func tryAll(t *testing.T, n *servertest.Node, ops map[string]map[string]describe
 		// Only in an empty cluster: test/servertest does them.
 		"POST /v1/cluster/restore", "DELETE /v1/cluster/restore", "POST /v1/cluster/restore/topics",
 		"PUT /v1/topics/{topic}/partitions/{partition}/restore",
+		"PUT /v1/topics/{topic}/partitions/{partition}/restore/remote",
 		"POST /v1/topics/{topic}/partitions/{partition}/restore",
 		"DELETE /v1/topics/{topic}/partitions/{partition}/restore",
 	}

@@ -63,6 +63,9 @@ type ContinuousBackup interface {
 	Points(ctx context.Context, topic string, before int64, limit int) ([]server.RestorePoint, error)
 	RestoreTopic(context.Context, server.TopicRestoreRequest) (server.TopicRestore, error)
 	TopicRestore(ctx context.Context, topic string) (server.TopicRestore, error)
+	// Attach calls begin, which starts the restore of the cluster, and then takes over the point's directory.
+	Attach(ctx context.Context, req server.AttachRequest, begin func() error) error
+	AttachPartition(ctx context.Context, topic string, p int32, remote []byte) error
 }
 
 // describeStorage implements GET /v1/storage.

@@ -140,6 +140,7 @@ type (
 	RestorePoint   = storestatus.Point     // a summary
 	RequestedPoint = storestatus.Requested // the result of a request for a restore point
 
+	AttachRequest       = storestatus.AttachRequest  // selects the point of a cluster restore that takes over its objects
 	TopicRestoreRequest = storestatus.RestoreRequest // selects a topic in a restore point
 	TopicRestore        = storestatus.TopicRestore   // its progress or result
 )
@@ -149,6 +150,7 @@ var (
 	ErrNoObjectStore          = storestatus.ErrNotConfigured // the node has no --object-store
 	ErrObjectDamaged          = storestatus.ErrDamaged       // it lacks records of a tiered topic; also matches plog.ErrCorrupt
 	ErrObjectStoreUnavailable = storestatus.ErrUnavailable   // it could not be read or written
+	ErrObjectStoreTaken       = storestatus.ErrTaken         // another cluster has attached to it
 	ErrUnknownRestorePoint    = storestatus.ErrUnknownPoint  // no point matches the request
 	ErrUnusableRestorePoint   = storestatus.ErrUnusablePoint // the point is damaged or stale
 )

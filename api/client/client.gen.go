@@ -103,6 +103,7 @@ const (
 	NotRestoring                ErrorCode = "not_restoring"
 	NotUpgraded                 ErrorCode = "not_upgraded"
 	ObjectStoreNotConfigured    ErrorCode = "object_store_not_configured"
+	ObjectStoreTaken            ErrorCode = "object_store_taken"
 	ObjectStoreUnavailable      ErrorCode = "object_store_unavailable"
 	OffsetBeyondEnd             ErrorCode = "offset_beyond_end"
 	OffsetConflict              ErrorCode = "offset_conflict"
@@ -284,6 +285,8 @@ func (e ErrorCode) Valid() bool {
 	case NotUpgraded:
 		return true
 	case ObjectStoreNotConfigured:
+		return true
+	case ObjectStoreTaken:
 		return true
 	case ObjectStoreUnavailable:
 		return true
@@ -1743,6 +1746,8 @@ type ClusterLoad struct {
 
 // ClusterRestore defines model for ClusterRestore.
 type ClusterRestore struct {
+	// Attach A restore point in the nodes' object store. The cluster takes over its directory, so that tiered topics can read their records there, and the cluster that used it stops uploading and deleting.
+	Attach         *RestoreAttach    `json:"attach,omitempty"`
 	BackupId       string            `json:"backup_id"`
 	Configs        map[string]string `json:"configs"`
 	Entries        []EntryBackup     `json:"entries"`
@@ -3255,6 +3260,14 @@ type ReplicaLog struct {
 	TruncatedOffsets *int64 `json:"truncated_offsets,omitempty"`
 }
 
+// RestoreAttach A restore point in the nodes' object store. The cluster takes over its directory, so that tiered topics can read their records there, and the cluster that used it stops uploading and deleting.
+type RestoreAttach struct {
+	// Directory The directory, which is named by the ID of the cluster that created it.
+	Directory   openapi_types.UUID `json:"directory"`
+	PointNumber int64              `json:"point_number"`
+	PointTime   time.Time          `json:"point_time"`
+}
+
 // RestorePoint defines model for RestorePoint.
 type RestorePoint struct {
 	ClusterId string `json:"cluster_id"`
@@ -3437,6 +3450,9 @@ type StorageStatus struct {
 
 	// CurrentAt The newest point has every change before this time, except in its stale partitions.
 	CurrentAt *time.Time `json:"current_at,omitempty"`
+
+	// Directory The directory below `store` with the objects: the cluster's ID, or that of a predecessor after `--attach`.
+	Directory *string `json:"directory,omitempty"`
 
 	// Error The most important problem.
 	Error *string `json:"error,omitempty"`
@@ -5634,7 +5650,7 @@ type ClientInterface interface {
 
 	// BeginRestoreWithBody Start a restore
 	//
-	// Starts restoring a backup into an empty cluster. Returns 409 `cluster_not_empty` if the cluster has topics, unless a restore of the same backup was interrupted, in which case it resumes. Next, restore the topics and their records, then finish with `DELETE /v1/cluster/restore`.
+	// Starts restoring a backup into an empty cluster. Returns 409 `cluster_not_empty` if the cluster has topics, unless a restore of the same backup was interrupted, in which case it resumes. Next, restore the topics and their records, then finish with `DELETE /v1/cluster/restore`. With `attach`, it returns 404 `unknown_restore_point` if the nodes' store lacks the point, and 409 `object_store_taken` if a third cluster has taken over the directory.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -5643,7 +5659,7 @@ type ClientInterface interface {
 
 	// BeginRestore Start a restore
 	//
-	// Starts restoring a backup into an empty cluster. Returns 409 `cluster_not_empty` if the cluster has topics, unless a restore of the same backup was interrupted, in which case it resumes. Next, restore the topics and their records, then finish with `DELETE /v1/cluster/restore`.
+	// Starts restoring a backup into an empty cluster. Returns 409 `cluster_not_empty` if the cluster has topics, unless a restore of the same backup was interrupted, in which case it resumes. Next, restore the topics and their records, then finish with `DELETE /v1/cluster/restore`. With `attach`, it returns 404 `unknown_restore_point` if the nodes' store lacks the point, and 409 `object_store_taken` if a third cluster has taken over the directory.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -6803,7 +6819,7 @@ func (c *Client) EndRestore(ctx context.Context, reqEditors ...RequestEditorFn) 
 
 // BeginRestoreWithBody Start a restore
 //
-// Starts restoring a backup into an empty cluster. Returns 409 `cluster_not_empty` if the cluster has topics, unless a restore of the same backup was interrupted, in which case it resumes. Next, restore the topics and their records, then finish with `DELETE /v1/cluster/restore`.
+// Starts restoring a backup into an empty cluster. Returns 409 `cluster_not_empty` if the cluster has topics, unless a restore of the same backup was interrupted, in which case it resumes. Next, restore the topics and their records, then finish with `DELETE /v1/cluster/restore`. With `attach`, it returns 404 `unknown_restore_point` if the nodes' store lacks the point, and 409 `object_store_taken` if a third cluster has taken over the directory.
 //
 // Takes any type of body and a specified content type.
 //
@@ -6822,7 +6838,7 @@ func (c *Client) BeginRestoreWithBody(ctx context.Context, contentType string, b
 
 // BeginRestore Start a restore
 //
-// Starts restoring a backup into an empty cluster. Returns 409 `cluster_not_empty` if the cluster has topics, unless a restore of the same backup was interrupted, in which case it resumes. Next, restore the topics and their records, then finish with `DELETE /v1/cluster/restore`.
+// Starts restoring a backup into an empty cluster. Returns 409 `cluster_not_empty` if the cluster has topics, unless a restore of the same backup was interrupted, in which case it resumes. Next, restore the topics and their records, then finish with `DELETE /v1/cluster/restore`. With `attach`, it returns 404 `unknown_restore_point` if the nodes' store lacks the point, and 409 `object_store_taken` if a third cluster has taken over the directory.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -14916,7 +14932,7 @@ type ClientWithResponsesInterface interface {
 
 	// BeginRestoreWithBodyWithResponse Start a restore
 	//
-	// Starts restoring a backup into an empty cluster. Returns 409 `cluster_not_empty` if the cluster has topics, unless a restore of the same backup was interrupted, in which case it resumes. Next, restore the topics and their records, then finish with `DELETE /v1/cluster/restore`.
+	// Starts restoring a backup into an empty cluster. Returns 409 `cluster_not_empty` if the cluster has topics, unless a restore of the same backup was interrupted, in which case it resumes. Next, restore the topics and their records, then finish with `DELETE /v1/cluster/restore`. With `attach`, it returns 404 `unknown_restore_point` if the nodes' store lacks the point, and 409 `object_store_taken` if a third cluster has taken over the directory.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -14925,7 +14941,7 @@ type ClientWithResponsesInterface interface {
 
 	// BeginRestoreWithResponse Start a restore
 	//
-	// Starts restoring a backup into an empty cluster. Returns 409 `cluster_not_empty` if the cluster has topics, unless a restore of the same backup was interrupted, in which case it resumes. Next, restore the topics and their records, then finish with `DELETE /v1/cluster/restore`.
+	// Starts restoring a backup into an empty cluster. Returns 409 `cluster_not_empty` if the cluster has topics, unless a restore of the same backup was interrupted, in which case it resumes. Next, restore the topics and their records, then finish with `DELETE /v1/cluster/restore`. With `attach`, it returns 404 `unknown_restore_point` if the nodes' store lacks the point, and 409 `object_store_taken` if a third cluster has taken over the directory.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -17763,6 +17779,8 @@ type BeginRestoreResponse struct {
 	ApplicationproblemJSON401 *Problem401
 	// ApplicationproblemJSON403 the response for an HTTP 403 `application/problem+json` response
 	ApplicationproblemJSON403 *Problem403
+	// ApplicationproblemJSON404 the response for an HTTP 404 `application/problem+json` response
+	ApplicationproblemJSON404 *Problem404
 	// ApplicationproblemJSON408 the response for an HTTP 408 `application/problem+json` response
 	ApplicationproblemJSON408 *Problem408
 	// ApplicationproblemJSON409 the response for an HTTP 409 `application/problem+json` response
@@ -17808,6 +17826,11 @@ func (r BeginRestoreResponse) GetApplicationproblemJSON401() *Problem401 {
 // GetApplicationproblemJSON403 returns the response for an HTTP 403 `application/problem+json` response
 func (r BeginRestoreResponse) GetApplicationproblemJSON403() *Problem403 {
 	return r.ApplicationproblemJSON403
+}
+
+// GetApplicationproblemJSON404 returns the response for an HTTP 404 `application/problem+json` response
+func (r BeginRestoreResponse) GetApplicationproblemJSON404() *Problem404 {
+	return r.ApplicationproblemJSON404
 }
 
 // GetApplicationproblemJSON408 returns the response for an HTTP 408 `application/problem+json` response
@@ -26536,7 +26559,7 @@ func (c *ClientWithResponses) EndRestoreWithResponse(ctx context.Context, reqEdi
 
 // BeginRestoreWithBodyWithResponse Start a restore
 //
-// Starts restoring a backup into an empty cluster. Returns 409 `cluster_not_empty` if the cluster has topics, unless a restore of the same backup was interrupted, in which case it resumes. Next, restore the topics and their records, then finish with `DELETE /v1/cluster/restore`.
+// Starts restoring a backup into an empty cluster. Returns 409 `cluster_not_empty` if the cluster has topics, unless a restore of the same backup was interrupted, in which case it resumes. Next, restore the topics and their records, then finish with `DELETE /v1/cluster/restore`. With `attach`, it returns 404 `unknown_restore_point` if the nodes' store lacks the point, and 409 `object_store_taken` if a third cluster has taken over the directory.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -26551,7 +26574,7 @@ func (c *ClientWithResponses) BeginRestoreWithBodyWithResponse(ctx context.Conte
 
 // BeginRestoreWithResponse Start a restore
 //
-// Starts restoring a backup into an empty cluster. Returns 409 `cluster_not_empty` if the cluster has topics, unless a restore of the same backup was interrupted, in which case it resumes. Next, restore the topics and their records, then finish with `DELETE /v1/cluster/restore`.
+// Starts restoring a backup into an empty cluster. Returns 409 `cluster_not_empty` if the cluster has topics, unless a restore of the same backup was interrupted, in which case it resumes. Next, restore the topics and their records, then finish with `DELETE /v1/cluster/restore`. With `attach`, it returns 404 `unknown_restore_point` if the nodes' store lacks the point, and 409 `object_store_taken` if a third cluster has taken over the directory.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -29753,6 +29776,13 @@ func ParseBeginRestoreResponse(rsp *http.Response) (*BeginRestoreResponse, error
 			return nil, err
 		}
 		response.ApplicationproblemJSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest Problem404
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.ApplicationproblemJSON404 = &dest
 
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 408:
 		var dest Problem408

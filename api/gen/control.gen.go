@@ -85,6 +85,7 @@ const (
 	NotRestoring                ErrorCode = "not_restoring"
 	NotUpgraded                 ErrorCode = "not_upgraded"
 	ObjectStoreNotConfigured    ErrorCode = "object_store_not_configured"
+	ObjectStoreTaken            ErrorCode = "object_store_taken"
 	ObjectStoreUnavailable      ErrorCode = "object_store_unavailable"
 	OffsetBeyondEnd             ErrorCode = "offset_beyond_end"
 	OffsetConflict              ErrorCode = "offset_conflict"
@@ -266,6 +267,8 @@ func (e ErrorCode) Valid() bool {
 	case NotUpgraded:
 		return true
 	case ObjectStoreNotConfigured:
+		return true
+	case ObjectStoreTaken:
 		return true
 	case ObjectStoreUnavailable:
 		return true
@@ -615,6 +618,8 @@ type ClusterLoad struct {
 
 // ClusterRestore defines model for ClusterRestore.
 type ClusterRestore struct {
+	// Attach A restore point in the nodes' object store. The cluster takes over its directory, so that tiered topics can read their records there, and the cluster that used it stops uploading and deleting.
+	Attach         *RestoreAttach    `json:"attach,omitempty"`
 	BackupId       string            `json:"backup_id"`
 	Configs        map[string]string `json:"configs"`
 	Entries        []EntryBackup     `json:"entries"`
@@ -1364,6 +1369,14 @@ type ReplicaLog struct {
 
 	// TruncatedOffsets The minimum number of offsets that would be truncated from the replica's log to follow the new leader.
 	TruncatedOffsets *int64 `json:"truncated_offsets,omitempty"`
+}
+
+// RestoreAttach A restore point in the nodes' object store. The cluster takes over its directory, so that tiered topics can read their records there, and the cluster that used it stops uploading and deleting.
+type RestoreAttach struct {
+	// Directory The directory, which is named by the ID of the cluster that created it.
+	Directory   openapi_types.UUID `json:"directory"`
+	PointNumber int64              `json:"point_number"`
+	PointTime   time.Time          `json:"point_time"`
 }
 
 // SecurityChange defines model for SecurityChange.
@@ -6623,6 +6636,22 @@ func (response BeginRestore403ApplicationProblemPlusJSONResponse) VisitBeginRest
 	}
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type BeginRestore404ApplicationProblemPlusJSONResponse struct {
+	Problem404ApplicationProblemPlusJSONResponse
+}
+
+func (response BeginRestore404ApplicationProblemPlusJSONResponse) VisitBeginRestoreResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/problem+json")
+	w.WriteHeader(404)
 	_, err := buf.WriteTo(w)
 	return err
 }

@@ -41,7 +41,7 @@ const (
 )
 
 // TestS3ServersClusterLoss runs three nodes under load through kills and an outage of the store, deletes their data
-// directories, and compares a new cluster that is restored from the bucket with the old one.
+// directories, and compares the old cluster with one that is copied from the bucket, and one that is attached to it.
 func TestS3ServersClusterLoss(t *testing.T) {
 	var java []string
 	if os.Getenv("CHRONIK_TEST_MINIO")+os.Getenv("CHRONIK_TEST_WEED") != "" {
@@ -66,6 +66,7 @@ func loseCluster(t *testing.T, url string, store *os.Process, java []string) {
 		noError(t, err)
 	}
 	old := startStoreCluster(t, url)
+	oldID := old.Nodes[0].Broker.Cluster().ClusterID
 	for topic, configs := range map[string]string{
 		"plain": "", "debits": "", "credits": "", "compacted": `,"cleanup.policy":"compact","min.cleanable.dirty.ratio":"0"`,
 		"tiered": fmt.Sprintf(`,"remote.storage.enable":"true","local.retention.bytes":"%d"`, localRetention),
@@ -139,13 +140,21 @@ func loseCluster(t *testing.T, url string, store *os.Process, java []string) {
 	}
 	noError(t, store.Signal(syscall.SIGCONT))
 
-	restored := startStoreCluster(t, url)
-	target, err := client.New(restored.Nodes[0].URL)
-	noError(t, err)
-	_, err = backup.Restore(t.Context(), target, url, backup.Options{})
-	noError(t, err)
-	if diff := cmp.Diff(want, restored.content(java), cmp.Comparer(func(a, b logRecord) bool { return a == b })); diff != "" {
-		t.Fatalf("old (-) and restored (+):\n%.4000s", diff)
+	var restored *storeCluster
+	for _, attach := range []bool{false, true} {
+		restored = startStoreCluster(t, url)
+		target, err := client.New(restored.Nodes[0].URL)
+		noError(t, err)
+		_, err = backup.Restore(t.Context(), target, url, backup.Options{Attach: attach, Cluster: oldID})
+		noError(t, err)
+		if diff := cmp.Diff(want, restored.content(java), cmp.Comparer(func(a, b logRecord) bool { return a == b })); diff != "" {
+			t.Fatalf("old (-) and restored (+) with attach=%t:\n%.4000s", attach, diff)
+		}
+		if !attach {
+			for _, n := range restored.Nodes {
+				n.Kill()
+			}
+		}
 	}
 	for len(finished) < written["plain"] {
 		var receipts []string

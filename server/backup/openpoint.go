@@ -14,7 +14,7 @@ import (
 )
 
 var errNoPoints = errors.New("no restore points were found: give the URL of the nodes' --object-store; " +
-	"--at and --cluster do not apply to a full backup")
+	"--at, --cluster and --attach do not apply to a full backup")
 
 // openPoint selects a restore point. target is the cluster to restore into, or nil.
 func openPoint(ctx context.Context, location string, o *Options, target *client.Client) (_ *pointSource, err error) {
@@ -92,18 +92,14 @@ func readPointManifest(src source) (*Manifest, error) {
 	return parseManifest(text)
 }
 
-// verifyPoint reads all of a point through src, which wraps it. It returns the manifest of an equal full backup.
-func verifyPoint(ctx context.Context, point *pointSource, src source, o Options) (*Manifest, error) {
-	m, err := readPointManifest(src)
-	if err != nil {
-		return nil, err
-	}
+// verifyPoint reads all of a point through src, which wraps it. It turns m into the manifest of an equal full backup.
+func verifyPoint(ctx context.Context, point *pointSource, src source, m *Manifest, o Options) error {
 	for _, l := range m.withoutInternal().Logs {
 		if err := point.include(&l); err != nil {
-			return nil, m.locate(&l, err)
+			return m.locate(&l, err)
 		}
 	}
-	return m, verifyLogs(ctx, src, m, o, func(ctx context.Context, l *Log, meter *meter) (err error) {
+	return verifyLogs(ctx, src, m, o, func(ctx context.Context, l *Log, meter *meter) (err error) {
 		if l.Bytes > 0 || point.dirs[l.file()] != "" {
 			l.First = 0 // only the objects show where the first batch begins
 			if *l, err = scanLog(ctx, src, l, io.Discard, meter); err != nil {

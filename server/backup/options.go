@@ -46,6 +46,16 @@ type Options struct {
 	AllowStale bool
 	// Selected is called with the restore point before it is verified.
 	Selected func(clusterID string, at time.Time)
+	// Attach leaves the records of a point's tiered topics in the store, and makes the new cluster take over the old one's
+	// objects. The old cluster then stops uploading and deleting. Attached is called with the result.
+	Attach   bool
+	Attached func(Attached)
+}
+
+// Attached counts what a restore has left in tiered storage.
+type Attached struct {
+	Partitions     int
+	Offsets, Bytes int64
 }
 
 // Progress is how far the work has come.

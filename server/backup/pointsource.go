@@ -44,7 +44,7 @@ func (s *pointSource) include(l *Log) error {
 	if !ok || objects.Start != l.Start || objects.Boundary > l.End {
 		return badManifest("it does not match the restore point")
 	}
-	if !objects.Empty() {
+	if objects.Boundary > objects.Start {
 		s.dirs[l.file()] = l.objectDir()
 	}
 	return nil

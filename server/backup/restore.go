@@ -21,11 +21,12 @@ var ErrTooFewNodes = errors.New("the cluster has too few nodes")
 
 // restoring is a backup that is being restored.
 type restoring struct {
-	c     *client.Client
-	src   source
-	m     *Manifest
-	o     Options
-	meter *meter
+	c      *client.Client
+	src    source
+	m      *Manifest
+	o      Options
+	meter  *meter
+	attach attachment
 	// undecrypted maps the queues whose secrets had no key to the fingerprint of the secret file that has it.
 	undecrypted map[string]string
 }
@@ -38,12 +39,13 @@ type restoring struct {
 func Restore(ctx context.Context, c *client.Client, dir string, o Options) (*Manifest, error) {
 	verifying := o
 	verifying.Progress = o.VerifyProgress
-	src, m, err := openVerified(ctx, dir, verifying, c)
+	r := &restoring{c: c, o: o}
+	src, m, err := openVerified(ctx, dir, verifying, r)
 	if err != nil {
 		return nil, err
 	}
 	defer src.close()
-	r := &restoring{c: c, src: src, m: m, o: o}
+	r.src, r.m = src, m
 	for i := range m.Cluster.Topics {
 		if t := &m.Cluster.Topics[i]; t.ID == m.idsTopicID() {
 			t.Name = transactionsTopic
@@ -52,7 +54,7 @@ func Restore(ctx context.Context, c *client.Client, dir string, o Options) (*Man
 	r.meter = newMeter(&r.o, len(m.withoutInternal().Logs))
 	for _, step := range []func(context.Context) error{
 		r.fits, r.checkRelease, r.checkQueueSupport, r.decryptSecrets,
-		r.begin, r.topics, r.logs, r.inSync, r.trims, r.groups, r.warn,
+		r.begin, r.topics, r.logs, r.inSync, r.trims, r.groups, r.warn, r.reportAttached,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, err
@@ -140,7 +142,11 @@ func (r *restoring) begin(ctx context.Context) error {
 		return err
 	}
 	return again(ctx, func() error {
-		_, err := r.c.BeginRestore(ctx, r.m.ID, cluster)
+		if r.o.Attach { // another id, because only a restore of the same kind can resume it
+			_, err = r.c.BeginAttach(ctx, r.m.ID+"-attached", cluster, r.attach.request)
+		} else {
+			_, err = r.c.BeginRestore(ctx, r.m.ID, cluster)
+		}
 		return err
 	})
 }

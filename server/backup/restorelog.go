@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/chroniklog/chronik/storage/record"
@@ -31,6 +32,9 @@ type logRestoring struct {
 	abortedAt  time.Time // the timestamp of the markers that end open transactions
 	detached   bool      // see appendDetached
 	progress   func(records, bytes int64)
+	// The batches from forkAt on get the log's new epoch, unless it is 0. The old cluster's objects have them too, but may
+	// commit a transaction that the restore aborts. With other bytes, they get other keys when they are uploaded.
+	forkAt int64
 
 	open    producers
 	since   int64 // the offset that open is valid for
@@ -61,6 +65,10 @@ func (l *logRestoring) fill(ctx context.Context) (end int64, err error) {
 	epoch := int32(0)
 	if l.hasBatches {
 		err = eachBatch(l.src, l.log.file(), io.Discard, func(b []byte, h record.Header) error {
+			if l.forkAt > 0 && h.BaseOffset >= l.forkAt {
+				b, h.LeaderEpoch = slices.Clone(b), l.log.LeaderEpoch
+				record.Place(b, h.BaseOffset, h.LeaderEpoch)
+			}
 			epoch = h.LeaderEpoch
 			if h.NextOffset() > l.since {
 				if err := l.open.apply(b, &h); err != nil {

@@ -132,7 +132,7 @@ func (l *logTaking) repeat(previous *previousPoint) (found bool, err error) {
 		if _, _, err := previous.src.resolve(previous.src.ctx, old.objectDir()); err != nil { // a gap would invalidate the whole point
 			return false, err
 		}
-		*l.log, l.uploaded.Ref, l.boundary = *old, objects.Ref, objects.Boundary
+		*l.log, l.uploaded.Ref, l.uploaded.Tiered, l.boundary = *old, objects.Ref, objects.Tiered, objects.Boundary
 		state, err := readState(previous.src, old)
 		if err := errors.Join(err, l.writeState(state)); err != nil {
 			return false, err

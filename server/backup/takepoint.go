@@ -27,7 +27,7 @@ type pointCluster interface {
 	Upload(ctx context.Context, topicID string, partition int32, what restorepoint.Upload) (restorepoint.Uploaded, error)
 	// GroupPartition returns where in offsetsTopic a group's offsets are.
 	GroupPartition(group string, partitions int32) int32
-	// Confirm fails if another node may have become the controller.
+	// Confirm fails if another node may have become the controller, or another cluster has taken over the store.
 	Confirm(context.Context) error
 }
 
@@ -188,7 +188,7 @@ func (t *taking) publishPoint(ctx context.Context) error {
 		for _, l := range topic.logs {
 			log := restorepoint.Log{Ref: logobject.Ref{Start: l.log.Start}, Boundary: l.log.Start}
 			if l.boundary > log.Start {
-				log.Head, log.Boundary = l.uploaded.Head, l.boundary
+				log.Head, log.Boundary, log.Tiered = l.uploaded.Head, l.boundary, l.uploaded.Tiered
 			}
 			if p.Logs[l.log.objectDir()] = log; l.uploaded.Lost != "" && !l.stale {
 				p.Stale = append(p.Stale, restorepoint.Stale{

@@ -37,10 +37,15 @@ func Verify(ctx context.Context, dir string, o Options) (*Manifest, error) {
 }
 
 // openVerified opens the full backup at a location, or else a restore point. The source returns
-// only what was verified. target is the cluster to restore into, or nil.
-func openVerified(ctx context.Context, location string, o Options, target *client.Client) (src source, m *Manifest, err error) {
+// only what was verified. r is nil unless it is for a restore.
+func openVerified(ctx context.Context, location string, o Options, r *restoring) (src source, m *Manifest, err error) {
 	var notFull error
-	if o.At.IsZero() && o.Cluster == "" {
+	var target *client.Client
+	if r != nil {
+		target = r.c
+	}
+	attach := o.Attach && r != nil
+	if o.At.IsZero() && o.Cluster == "" && !attach {
 		if src, err = openSource(ctx, location); err != nil {
 			return nil, nil, err
 		}
@@ -61,7 +66,13 @@ func openVerified(ctx context.Context, location string, o Options, target *clien
 		return nil, nil, err
 	}
 	src = newStableSource(point)
-	if m, err = verifyPoint(ctx, point, src, o); err != nil {
+	if m, err = readPointManifest(src); err == nil && attach {
+		err = r.planAttach(ctx, point, m)
+	}
+	if err == nil {
+		err = verifyPoint(ctx, point, src, m, o)
+	}
+	if err != nil {
 		src.close()
 		return nil, nil, fmt.Errorf("%s: %w", src, err)
 	}

@@ -34,6 +34,7 @@ type PointFlags struct {
 	Cluster string  `name:"cluster" placeholder:"ID" help:"Cluster whose restore points to use, if the location has several."`
 
 	selected string // the exact time of the point
+	attached *backup.Attached
 }
 
 func (f *PointFlags) apply(o *backup.Options, streams Streams) (err error) {
@@ -159,6 +160,7 @@ type ClusterRestoreCmd struct {
 
 	PointFlags `embed:""`
 	AllowStale bool `name:"allow-stale" help:"Restore a point with partitions that were unavailable, although it may have parts of transactions."`
+	Attach     bool `name:"attach" help:"Read tiered records in place instead of copying them. The new nodes need the same --object-store. They take over the backup, and the old cluster stops uploading."`
 }
 
 // Help shows examples.
@@ -169,11 +171,14 @@ from their committed offsets. Do not let clients connect until the restore has f
 it is interrupted, run the same command again to resume. For a restore point, add the
 --cluster and --at that it printed.
 
+Without --attach, the command writes nothing to the backup. Do not use --attach for a trial.
+
 Examples:
 
     chronik cluster restore /backup/2026-11-25 --server http://10.0.0.7:8080
     chronik cluster restore 's3://backups/2026-11-25?region=eu-central-1&credentials=env'
     chronik cluster restore 's3://backups/chronik?region=eu-central-1&credentials=env' --at 2026-11-25T09:00Z
+    chronik cluster restore 's3://backups/chronik?region=eu-central-1&credentials=env' --attach
     chronik cluster restore /backup/2026-11-25 --replication-factor 1    # into a single node`
 }
 
@@ -194,6 +199,7 @@ func (c ClusterRestoreCmd) Run(ctx context.Context, streams Streams) error {
 	var warnings []string
 	o := backup.Options{
 		Parallel: c.Parallel, Progress: shown.show, VerifyProgress: shown.showVerify, AllowStale: c.AllowStale,
+		Attach: c.Attach, Attached: func(a backup.Attached) { c.attached = &a },
 		Replication: c.Replication, SecretFile: c.authenticatingSecretFile(), BackupSecretFile: c.BackupSecretFile,
 		Warn: func(w string) { warnings = append(warnings, w) },
 	}
@@ -218,12 +224,16 @@ func (f *PointFlags) reportBackup(r Remote, streams Streams, m *backup.Manifest,
 	}
 	partitions, records, bytes := m.Totals()
 	if r.JSON() {
-		return writeJSON(streams.Out, map[string]any{
+		out := map[string]any{
 			"id": m.ID, "cluster_id": m.Cluster.ClusterID, "began": m.Began, "ended": m.Ended,
 			"topics": len(m.Cluster.Topics), "partitions": partitions, "records": records, "bytes": bytes,
 			"groups": len(m.Groups), "queues": m.Queues(), "schemas": m.Schemas(), "skipped": len(m.Skipped),
 			"warnings": append([]string{}, warnings...),
-		})
+		}
+		if a := f.attached; a != nil {
+			out["attached_partitions"], out["attached_offsets"], out["attached_bytes"] = a.Partitions, a.Offsets, a.Bytes
+		}
+		return writeJSON(streams.Out, out)
 	}
 	others := ""
 	if n := m.Queues(); n > 0 {
@@ -231,6 +241,9 @@ func (f *PointFlags) reportBackup(r Remote, streams Streams, m *backup.Manifest,
 	}
 	if n := m.Schemas(); n > 0 {
 		others += fmt.Sprintf("; %d schema(s)", n)
+	}
+	if a := f.attached; a != nil {
+		others += fmt.Sprintf("; attached in place: %d offset(s), %.1f MB, in %d partition(s)", a.Offsets, float64(a.Bytes)/1e6, a.Partitions)
 	}
 	_, err = fmt.Fprintf(streams.Err, "backup %s of %s %s %d record(s), %.1f MB, in %d partition(s) of %d topic(s); "+
 		"offsets of %d group(s)%s\n", m.ID, cmp.Or(f.selected, m.Ended.Format(time.RFC3339)), verb, records, float64(bytes)/1e6, partitions,

@@ -70,7 +70,7 @@ func writeStorageStatus(streams Streams, s *storestatus.Status) error {
 			newest += ", still current at " + s.CurrentAt.Format(time.RFC3339)
 		}
 	}
-	fmt.Fprintf(streams.Out, "store          %s\nrestore point  %s\n", s.Store, newest)
+	fmt.Fprintf(streams.Out, "store          %s\ndirectory      %s\nrestore point  %s\n", s.Store, s.Directory, newest)
 	if s.StoredBytes > 0 {
 		fmt.Fprintf(streams.Out, "stored         %s\n", size(float64(s.StoredBytes)))
 	}

@@ -140,13 +140,36 @@ func (c *Client) LeaderEpoch(ctx context.Context, topic string, partition int32)
 
 // BeginRestore marks an empty cluster as one that a backup is restored into.
 func (c *Client) BeginRestore(ctx context.Context, id string, b ClusterBackup) (resumed bool, err error) {
+	return c.beginRestore(ctx, id, b, nil)
+}
+
+// Attach selects a restore point in the nodes' object store.
+type Attach struct {
+	Directory string    `json:"directory"` // the id of the cluster that created it
+	Number    int64     `json:"point_number"`
+	Time      time.Time `json:"point_time"`
+}
+
+// BeginAttach is BeginRestore for a cluster that takes over the directory of a restore point.
+func (c *Client) BeginAttach(ctx context.Context, id string, b ClusterBackup, a Attach) (resumed bool, err error) {
+	return c.beginRestore(ctx, id, b, &a)
+}
+
+// AttachPartition gives a partition the encoded range of its records in tiered storage. It precedes BeginPartitionRestore.
+func (c *Client) AttachPartition(ctx context.Context, topic string, partition int32, remote []byte) error {
+	_, err := c.restore(ctx, http.MethodPut, partitionPath(topic, partition, "restore")+"/remote", nil, remote)
+	return err
+}
+
+func (c *Client) beginRestore(ctx context.Context, id string, b ClusterBackup, a *Attach) (resumed bool, err error) {
 	var answer struct {
 		Resumed bool `json:"resumed"`
 	}
 	body := struct {
 		ID string `json:"backup_id"`
 		ClusterBackup
-	}{ID: id, ClusterBackup: b}
+		Attach *Attach `json:"attach,omitempty"`
+	}{id, b, a}
 	body.ClusterID, body.Topics = "", nil
 	err = c.Call(ctx, http.MethodPost, Path("cluster", "restore"), body, &answer)
 	return answer.Resumed, err

@@ -118,6 +118,7 @@ const (
 	CodeDiskFull             = "disk_full"
 
 	CodeObjectStoreNotConfigured = "object_store_not_configured"
+	CodeObjectStoreTaken         = "object_store_taken"
 	CodeObjectStoreUnavailable   = "object_store_unavailable"
 	CodeUnknownRestorePoint      = "unknown_restore_point"
 	CodeUnusableRestorePoint     = "unusable_restore_point"
@@ -218,6 +219,7 @@ var Table = [...]Row{
 	permanent(409, CodeNotRestoring, "No restore is in progress"),
 	permanent(409, CodeUnusableRestorePoint, "The restore point is damaged or stale"),
 	permanent(409, CodeObjectStoreNotConfigured, "No object store is configured"),
+	permanent(409, CodeObjectStoreTaken, "Another cluster has taken over the backup"),
 	temporary(409, CodeConflict, "The request conflicts with a concurrent change", 0),
 	permanent(409, CodeFencedGeneration, "The group has rebalanced"),
 	permanent(409, CodeFencedInstance, "The member was fenced by another process with the same instance id"),

@@ -82,6 +82,7 @@ var sentinels = [...]mapping{
 	{server.ErrNodeState, CodeNodeState},
 	{server.ErrNotEmpty, CodeClusterNotEmpty},
 	{server.ErrNoObjectStore, CodeObjectStoreNotConfigured},
+	{server.ErrObjectStoreTaken, CodeObjectStoreTaken},
 	{server.ErrObjectStoreUnavailable, CodeObjectStoreUnavailable},
 	{server.ErrUnknownRestorePoint, CodeUnknownRestorePoint},
 	{server.ErrUnusableRestorePoint, CodeUnusableRestorePoint},

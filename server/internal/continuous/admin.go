@@ -33,10 +33,10 @@ type report struct {
 func (s *Service) report() (r report) {
 	uploads, restores := s.uploader.Status(), s.restores.Incomplete()
 	r.Store, r.UploadLagMs = s.o.Store.String(), uploads.Lag.Milliseconds()
-	r.PendingBytes, r.SentBytes, r.Oversized = uploads.PendingBytes, s.store.Sent(), uploads.Oversized
+	r.PendingBytes, r.SentBytes, r.Oversized = uploads.PendingBytes, s.root.Sent(), uploads.Oversized
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := cmp.Or(s.checkStore(), s.store.Stalled(), uploads.Err, s.probeErr, s.reader.Failure()); err != nil {
+	if err := cmp.Or(s.checkStore(), s.root.Stalled(), uploads.Err, s.probeErr, s.reader.Failure()); err != nil {
 		r.Error = err.Error()
 	}
 	c := s.scheduler
@@ -91,6 +91,7 @@ func (s *Service) Status(ctx context.Context) (out storestatus.Status) {
 		return storestatus.Status{Nodes: []storestatus.Node{}}
 	}
 	out.Configured, out.Store, out.Error = true, cmp.Or(st.Store, out.Store), cmp.Or(out.Error, nodeError)
+	out.Directory = st.directory(s.o.ClusterID)
 	out.Newest, out.CurrentAt, out.StoredBytes = st.Newest, st.CurrentAt, st.StoredBytes
 	if cluster.Controller == 0 {
 		out.Error = "the cluster has no controller, so it creates no restore points"
@@ -132,15 +133,16 @@ func (s *Service) CreatePoint(ctx context.Context) (_ storestatus.Requested, err
 
 // Points describes up to limit points with a number below before, the newest first. If topic is set, they are those that have it.
 func (s *Service) Points(ctx context.Context, topic string, before int64, limit int) (list []storestatus.Point, err error) {
-	if _, err := s.Store(); err != nil {
+	store, err := s.Store()
+	if err != nil {
 		return nil, err
 	}
 	probe, cancel := context.WithTimeout(ctx, restorepoint.ProbeTimeout)
 	defer cancel()
-	ids, err := restorepoint.List(probe, s.store)
+	ids, err := restorepoint.List(probe, store)
 	if err == nil {
 		ids = slices.DeleteFunc(ids, func(id restorepoint.ID) bool { return id.Number >= before })
-		list, err = restorepoint.Cluster{ID: s.o.ClusterID, Store: s.store, Points: ids}.Summaries(ctx, topic, limit)
+		list, err = restorepoint.Cluster{ID: s.o.ClusterID, Store: store, Points: ids}.Summaries(ctx, topic, limit)
 	}
 	if err != nil {
 		return nil, wireerr.New(err.Error(), storestatus.ErrUnavailable)

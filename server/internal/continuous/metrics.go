@@ -1,12 +1,14 @@
 package continuous
 
 import (
+	"errors"
 	"math"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chroniklog/chronik/server/internal/objstore"
+	"github.com/chroniklog/chronik/server/internal/storestatus"
 )
 
 type metrics struct {
@@ -83,6 +85,7 @@ func (m *metrics) register(s *Service) {
 	gauge("chronik_object_store_topic_restores", "Topics that are being restored.", func() float64 { return float64(len(s.restores.Pinned())) })
 	gauge("chronik_object_store_topic_restores_stalled", "On the controller, the topic restores that have not advanced since an attempt failed.",
 		func() float64 { return float64(s.restores.Stalled()) })
+	gauge("chronik_object_store_taken", "1 if this node has found that another cluster has taken over the backup.", s.taken)
 	gauge("chronik_object_store_cleanup_failed", "1 on the controller if the last cleanup failed, or found a missing object.", func() (failed float64) {
 		s.locked(func() {
 			if s.scheduler != nil && s.scheduler.sweepErr != nil {
@@ -91,6 +94,19 @@ func (m *metrics) register(s *Service) {
 		})
 		return failed
 	})
+}
+
+func (s *Service) taken() float64 {
+	err := s.uploader.Status().Err
+	s.locked(func() {
+		if err = errors.Join(err, s.probeErr); s.scheduler != nil {
+			err = errors.Join(err, s.scheduler.pointErr, s.scheduler.sweepErr)
+		}
+	})
+	if errors.Is(err, storestatus.ErrTaken) {
+		return 1
+	}
+	return 0
 }
 
 func (s *Service) tieredBytes() (n float64) {

@@ -44,7 +44,7 @@ type response struct {
 func errorCodes() wireerr.Table {
 	return wireerr.Table{
 		1: storestatus.ErrNotConfigured, 2: server.ErrNodeState, 3: server.ErrUnavailable, 4: server.ErrOutcomeUnknown,
-		5: partition.ErrNotLeader, 6: partition.ErrOffsetNotAvailable,
+		5: partition.ErrNotLeader, 6: partition.ErrOffsetNotAvailable, 7: storestatus.ErrTaken,
 	}
 }
 
@@ -106,7 +106,7 @@ func (s *Service) serveUpload(ctx context.Context, req uploader.Request) (*resto
 			return nil, err
 		}
 	}
-	if err := s.store.Stalled(); err != nil {
+	if err := s.root.Stalled(); err != nil {
 		return nil, err
 	}
 	u := s.joinUpload(req)

@@ -20,7 +20,7 @@ func (s *Service) Store() (*objstore.Store, error) {
 	if err := s.checkStore(); err != nil {
 		return nil, wireerr.New(err.Error(), server.ErrNodeState)
 	}
-	return s.store, nil
+	return s.directory().Store, nil
 }
 
 // Retained implements topicrestore.Points.

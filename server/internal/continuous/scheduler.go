@@ -31,11 +31,12 @@ const (
 	maxMoves = 5
 )
 
-// scheduler is the controller's work during one Raft term.
+// scheduler is the controller's work during one Raft term, in one directory.
 type scheduler struct {
 	*Service
-	term uint64
-	wake chan struct{}
+	term  uint64
+	store restorepoint.Directory
+	wake  chan struct{}
 
 	listing            string // uploader.Request.Listing
 	pointDue, sweepDue time.Time
@@ -61,15 +62,20 @@ func (s *Service) controls(term uint64) bool {
 	return status.Controller() && status.Term == term
 }
 
+func (c *scheduler) current() bool {
+	return c.controls(c.term) && c.state().directory(c.o.ClusterID) == c.store.Name()
+}
+
 // control runs a scheduler and the restores of topics whenever this node is the controller.
 func (s *Service) control() {
 	_ = os.RemoveAll(s.o.Staging) // left by a crash; the next point reports a failure
 	for ok := true; ok; ok = retry.Sleep(s.ctx, pollInterval) {
 		if term := s.meta.Status().Term; s.controls(term) {
-			ctx, stop := retry.While(s.ctx, pollInterval, func() bool { return s.controls(term) }, errDeposed)
+			c := &scheduler{Service: s, term: term, store: s.directory(), wake: make(chan struct{}, 1)}
+			ctx, stop := retry.While(s.ctx, pollInterval, c.current, errDeposed)
 			var restores sync.WaitGroup
 			restores.Go(func() { s.restores.Run(ctx) })
-			(&scheduler{Service: s, term: term, wake: make(chan struct{}, 1)}).run(ctx)
+			c.run(ctx)
 			stop()
 			restores.Wait()
 		}
@@ -104,7 +110,7 @@ func (c *scheduler) run(ctx context.Context) {
 		if c.pointWanted() {
 			c.runPoint(ctx)
 		}
-		if time.Now().After(c.sweepDue) {
+		if time.Now().After(c.sweepDue) && !c.meta.RestoreInProgress() { // an attached point may have expired
 			c.runSweep(ctx)
 		}
 		select {
@@ -121,9 +127,10 @@ func (c *scheduler) dueAfter(last time.Time, interval time.Duration) time.Time {
 }
 
 func (c *scheduler) pointWanted() bool {
+	scheduled := c.o.PointInterval > 0 && time.Now().After(c.pointDue) && !c.meta.RestoreInProgress()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.requested != nil || c.o.PointInterval > 0 && time.Now().After(c.pointDue)
+	return c.requested != nil || scheduled
 }
 
 // request returns nil unless this node is the controller. The point begins after the call.
@@ -214,7 +221,7 @@ func (c *scheduler) backUp(ctx context.Context, force bool) error {
 
 // createPoint retries while a partition is unavailable, and finally continues without it.
 func (c *scheduler) createPoint(ctx context.Context, st state) (*restorepoint.Point, error) {
-	o := backup.PointOptions{Store: c.store, Staging: c.o.Staging, Keys: c.o.Keys, Number: st.First, Options: backup.Options{
+	o := backup.PointOptions{Store: c.store.Store, Staging: c.o.Staging, Keys: c.o.Keys, Number: st.First, Options: backup.Options{
 		Parallel: parallelPartitions, Release: c.o.Release, Now: c.now,
 		Progress: func(p backup.Progress) {
 			c.locked(func() { c.progress.Done, c.progress.Partitions = p.Done, p.Partitions })
@@ -230,9 +237,10 @@ func (c *scheduler) createPoint(ctx context.Context, st state) (*restorepoint.Po
 	if len(ids) == 0 || ids[len(ids)-1].Number != o.Number-1 { // someone else has changed the store
 		c.invalidateListings()
 	}
-	if o.Earlier = ids; len(ids) > 0 {
+	if len(ids) > 0 {
 		o.Number = max(o.Number, ids[len(ids)-1].Number+1)
 	}
+	o.Earlier = st.Attached.ancestors(ids)
 	firstFailure, moves := time.Time{}, 0
 	for wait := pollInterval; ; wait = min(2*wait, 2*time.Second) {
 		source, err := c.newSource()

@@ -6,11 +6,13 @@
 // refer to a deleted object. If a store executes a deletion late, the next sweep finds the gap.
 //
 // The package also connects tiered storage to the store: its reader, and the objects that a sweep keeps (tiering.go).
+// A restored cluster can take over the objects of its predecessor (attach.go).
 package continuous
 
 import (
 	"cmp"
 	"context"
+	"io"
 	"log/slog"
 	"sync"
 	"time"
@@ -22,6 +24,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/metalog"
 	"github.com/chroniklog/chronik/server/internal/objstore"
 	"github.com/chroniklog/chronik/server/internal/remoteread"
+	"github.com/chroniklog/chronik/server/internal/restore"
 	"github.com/chroniklog/chronik/server/internal/restorepoint"
 	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/internal/route"
@@ -68,7 +71,8 @@ type Service struct {
 	o        Options
 	meta     *metalog.Log
 	replicas *hosted.Replicas
-	store    *objstore.Store // the cluster's directory
+	restorer *restore.Restorer
+	root     *objstore.Store // Options.Store with metrics
 	metrics  *metrics
 	uploader *uploader.Uploader
 	reader   *remoteread.Reader
@@ -95,20 +99,35 @@ func New(o Options) *Service {
 		Points: s, Groups: o.Groups, Queues: o.Queues, Logger: o.Logger, Now: s.now,
 		Memory: o.RestoreBytes, Bandwidth: o.Bandwidth, SkipsPartitions: o.RestoreSkipsPartitions,
 	}
-	s.meta, s.replicas, restores.Restorer = o.Broker.Internals()
-	restores.Meta = s.meta
+	s.meta, s.replicas, s.restorer = o.Broker.Internals()
+	restores.Meta, restores.Restorer = s.meta, s.restorer
 	s.restores = topicrestore.New(restores)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if o.Store != nil {
 		s.metrics = newMetrics()
-		s.store = o.Store.Metered(s.metrics.observe, o.Bandwidth).Sub(o.ClusterID)
+		s.root = o.Store.Metered(s.metrics.observe, o.Bandwidth)
 		s.reader = remoteread.New(remoteread.Options{
-			Store: s.store, Memory: o.ReadBytes, Logger: o.Logger, Failed: s.metrics.readFailed,
-			Check: func(ctx context.Context) error { return cmp.Or(s.checkStore(), restorepoint.CheckFormat(ctx, s.store)) },
+			Store: readerStore{s.directory}, Memory: o.ReadBytes, Logger: o.Logger, Failed: s.metrics.readFailed,
+			Check: func(ctx context.Context) error {
+				return cmp.Or(s.checkStore(), restorepoint.CheckFormat(ctx, s.directory().Store))
+			},
 		})
 		s.replicas.UseRemote(s.reader)
 	}
 	return s
+}
+
+// readerStore follows the cluster to a directory that it takes over.
+type readerStore struct{ directory func() restorepoint.Directory }
+
+func (r readerStore) String() string { return r.directory().String() }
+
+func (r readerStore) List(ctx context.Context, prefix, after string, limit int) ([]objstore.Object, error) {
+	return r.directory().List(ctx, prefix, after, limit)
+}
+
+func (r readerStore) GetRange(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
+	return r.directory().GetRange(ctx, key, offset, length)
 }
 
 // Start needs a started broker. It does not wait for the store.
@@ -118,7 +137,7 @@ func (s *Service) Start() {
 		return
 	}
 	s.uploader = uploader.New(uploader.Options{
-		Store: s.store, Replicas: s.replicas, Logs: s.o.Logs, Logger: s.o.Logger, ObjectBytes: s.o.ObjectBytes, Interval: s.o.UploadInterval,
+		Directory: s.directory, Replicas: s.replicas, Logs: s.o.Logs, Logger: s.o.Logger, ObjectBytes: s.o.ObjectBytes, Interval: s.o.UploadInterval,
 		OnlyTiered: s.o.PointInterval == 0,
 	})
 	s.metrics.register(s)
@@ -135,7 +154,7 @@ func (s *Service) Start() {
 func (s *Service) probe() {
 	defer s.locked(func() { s.probeErr = nil })
 	for wait := minBackoff; s.bound(); wait = min(2*wait, 10*time.Second) {
-		err := restorepoint.CheckFormat(s.ctx, s.store)
+		err := s.directory().Check(s.ctx)
 		if s.locked(func() { s.probeErr = err }); err == nil || !retry.Sleep(s.ctx, wait) {
 			return
 		}

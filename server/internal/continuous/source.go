@@ -252,4 +252,4 @@ func (s *source) Upload(ctx context.Context, topicID string, p int32, what resto
 
 func (*source) GroupPartition(group string, n int32) int32 { return coordinator.PartitionOf(group, n) }
 
-func (s *source) Confirm(ctx context.Context) error { return s.confirm(ctx) }
+func (s *source) Confirm(ctx context.Context) error { return s.confirmOwner(ctx) }

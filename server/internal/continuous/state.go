@@ -1,6 +1,7 @@
 package continuous
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -18,6 +19,8 @@ const stateKey = "state"
 // state is the metadata entry that controllers pass on.
 type state struct {
 	Store string `json:"store"` // a node with another URL neither uploads nor deletes
+	// Attached is set if the cluster has taken over the directory of another one.
+	Attached attachment `json:"attached,omitzero"`
 	// The points from First to Newest are retained, even if a listing lacks one.
 	First  int64              `json:"first"`
 	Newest *storestatus.Point `json:"newest,omitempty"`
@@ -41,15 +44,30 @@ func (s *Service) state() (st state) {
 
 func (s *Service) bound() bool { return s.state().Store == s.o.Store.String() }
 
+// directory returns where the cluster's objects are. It changes at most once, while the cluster has no topics.
+func (s *Service) directory() restorepoint.Directory {
+	return restorepoint.NewDirectory(s.root, s.state().directory(s.o.ClusterID), s.o.ClusterID)
+}
+
+func (st state) directory(clusterID string) string { return cmp.Or(st.Attached.Directory, clusterID) }
+
 var errDeposed = errors.New("another node has become the controller")
 
-// confirm returns nil if this node was still the controller when it was called.
+// confirm returns nil if the scheduler was still current when it was called.
 func (c *scheduler) confirm(ctx context.Context) error {
 	err := c.meta.AwaitCommitted(ctx)
-	if err == nil && !c.controls(c.term) {
+	if err == nil && !c.current() {
 		err = errDeposed
 	}
 	return err
+}
+
+// confirmOwner also fails if another cluster has taken over the directory.
+func (c *scheduler) confirmOwner(ctx context.Context) error {
+	if err := c.store.Check(ctx); err != nil {
+		return err
+	}
+	return c.confirm(ctx)
 }
 
 func (c *scheduler) update(ctx context.Context, change func(*state)) error {
@@ -57,36 +75,58 @@ func (c *scheduler) update(ctx context.Context, change func(*state)) error {
 		return err
 	}
 	st := c.state()
+	if st.directory(c.o.ClusterID) != c.store.Name() {
+		return errDeposed
+	}
 	change(&st)
+	return c.storeState(ctx, st, true)
+}
+
+func (s *Service) storeState(ctx context.Context, st state, ifUnchanged bool) error {
 	value, err := json.Marshal(st)
 	if err != nil {
 		return err
 	}
-	cmd := &meta.SetEntry{Space: metalog.ObjectStoreSpace, Key: stateKey, Value: value, Check: true, IfVersion: st.version}
-	return c.meta.ProposeAndAwait(ctx, "record the state of the backup", cmd)
+	cmd := &meta.SetEntry{Space: metalog.ObjectStoreSpace, Key: stateKey, Value: value, Check: ifUnchanged, IfVersion: st.version}
+	return s.meta.ProposeAndAwait(ctx, "record the state of the backup", cmd)
 }
 
 // prepare initializes the store if it is new or was emptied.
 func (c *scheduler) prepare(ctx context.Context) error {
-	err := restorepoint.CheckFormat(ctx, c.store)
+	err := c.store.Check(ctx)
 	if errors.Is(err, restorepoint.ErrNoFormat) || err == nil && !c.bound() {
 		return c.bind(ctx)
 	}
 	return err
 }
 
-// bind makes this node's store the cluster's, once all live nodes share it.
-func (c *scheduler) bind(ctx context.Context) error {
-	nodes, own := c.o.Broker.Cluster().Nodes, c.o.Store.String()
-	for _, n := range c.reports(ctx, nodes) { // cheaper than the check, while a rolling restart changes the flag
-		if n.Alive && n.Store != own {
+// checkSameStore is cheaper than checkStoreOnNodes, so it can be repeated while a rolling restart changes the flag.
+func (s *Service) checkSameStore(ctx context.Context) error {
+	for _, n := range s.reports(ctx, s.o.Broker.Cluster().Nodes) {
+		if own := s.o.Store.String(); n.Alive && n.Store != own {
 			return fmt.Errorf("node %d does not report the store %s: start every node with the same --object-store", n.ID, own)
 		}
 	}
-	for i, r := range c.o.Checker.Check(ctx, nodes) {
+	return nil
+}
+
+func (s *Service) checkStoreOnNodes(ctx context.Context) error {
+	nodes := s.o.Broker.Cluster().Nodes
+	for i, r := range s.o.Checker.Check(ctx, nodes) {
 		if r.Error != "" && nodes[i].Alive {
 			return fmt.Errorf("the storage check failed on node %d: %s", r.Node, r.Error)
 		}
+	}
+	return nil
+}
+
+// bind makes this node's store the cluster's, once all live nodes share it.
+func (c *scheduler) bind(ctx context.Context) error {
+	if err := c.checkSameStore(ctx); err != nil {
+		return err
+	}
+	if err := c.checkStoreOnNodes(ctx); err != nil {
+		return err
 	}
 	if err := c.checkRemoteRanges(ctx); err != nil {
 		return err
@@ -98,13 +138,13 @@ func (c *scheduler) bind(ctx context.Context) error {
 	c.invalidateListings()
 	c.sweep = nil
 	err = c.update(ctx, func(st *state) {
-		*st = state{Store: own, First: 1, SweptAt: c.now(), version: st.version}
+		*st = state{Store: c.o.Store.String(), Attached: st.Attached, First: 1, SweptAt: c.now(), version: st.version}
 		if len(ids) > 0 {
 			st.First = ids[0].Number
 		}
 	})
 	if err == nil {
-		err = restorepoint.WriteFormat(ctx, c.store)
+		err = c.store.Initialize(ctx)
 	}
 	if err == nil {
 		c.o.Logger.Info("continuous backup started", "store", c.store.String())

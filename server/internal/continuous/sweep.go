@@ -24,7 +24,7 @@ const (
 	idleSweepInterval = 24 * time.Hour
 	// minSweepSlice keeps frequent points from starving a sweep.
 	minSweepSlice = 5 * time.Second
-	// deletesPerCheck is the most that a controller deletes after it has been replaced.
+	// deletesPerCheck is the most that a controller deletes after it or its cluster has been replaced.
 	deletesPerCheck = 128
 	parallelDeletes = 16
 )
@@ -141,7 +141,7 @@ func (c *scheduler) continueSweep(ctx context.Context, st state) (err error) {
 }
 
 func (c *scheduler) beginSweep(ctx context.Context, st state) (w *sweep, err error) {
-	if err := restorepoint.CheckFormat(ctx, c.store); err != nil {
+	if err := c.store.Check(ctx); err != nil {
 		c.damaged = c.damaged || errors.Is(err, restorepoint.ErrNoFormat)
 		return nil, err
 	}
@@ -184,7 +184,7 @@ func (c *scheduler) readPoints(ctx context.Context, w *sweep) error {
 			return err
 		}
 		id := w.points[w.read]
-		switch p, err := restorepoint.Read(ctx, c.store, id); {
+		switch p, err := restorepoint.Read(ctx, c.store.Store, id); {
 		case errors.Is(err, restorepoint.ErrUnreadable):
 			w.suspended = fmt.Errorf("no records are deleted from the store until this point expires: %w", err)
 			if w.state.isNewest(id) {
@@ -354,7 +354,7 @@ func (c *scheduler) sweepPointData(ctx context.Context, w *sweep, st state) erro
 func (c *scheduler) delete(ctx context.Context, w *sweep, keys []string) error {
 	var mu sync.Mutex
 	for chunk := range slices.Chunk(keys, deletesPerCheck) {
-		if err := c.confirm(ctx); err != nil {
+		if err := c.confirmOwner(ctx); err != nil {
 			return err
 		}
 		g, ctx := errgroup.WithContext(ctx)

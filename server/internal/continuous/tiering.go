@@ -45,23 +45,16 @@ func (c *scheduler) bindForTiering(ctx context.Context) {
 // remoteRefs returns the remote ranges by directory, and deletes those of deleted topics.
 func (c *scheduler) remoteRefs(ctx context.Context) (map[string]logobject.Ref, error) {
 	refs := map[string]logobject.Ref{}
-	var obsolete []meta.EntryChange
 	c.meta.View(func(img *meta.Image) {
 		for _, e := range img.Entries(meta.RemoteSpace) {
 			topic, p, _ := meta.ParseRemoteKey(e.Key)
-			if _, exists := img.TopicByID(topic); !exists {
-				obsolete = append(obsolete, meta.EntryChange{Key: e.Key})
-			} else if r, _ := hosted.RemoteRangeIn(img, plog.ID{Topic: topic, Partition: p}); !r.Empty() {
+			_, exists := img.TopicByID(topic)
+			if r, _ := hosted.RemoteRangeIn(img, plog.ID{Topic: topic, Partition: p}); exists && !r.Empty() {
 				refs[logobject.Dir(uuid.UUID(topic).String(), p)] = r.Ref()
 			}
 		}
 	})
-	for chunk := range slices.Chunk(obsolete, meta.SweepLimit) {
-		if err := c.meta.ProposeAndAwait(ctx, "delete remote ranges", &meta.SetEntries{Space: meta.RemoteSpace, Changes: chunk}); err != nil {
-			return nil, err
-		}
-	}
-	return refs, nil
+	return refs, c.meta.DeleteOrphanedRanges(ctx)
 }
 
 // checkRemoteRanges keeps the cluster from adopting a store that lacks its tiered records. No restore point

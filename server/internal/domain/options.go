@@ -62,6 +62,8 @@ type Mutation struct {
 	OldAssignment bool
 	// KeepsRemoteRecords trims only the disks of a tiered partition.
 	KeepsRemoteRecords bool
+	// AttachesTooLittle omits the oldest objects of a partition that is restored in place.
+	AttachesTooLittle bool
 	// Partition applies to every partition.
 	Partition partition.Mutation
 }

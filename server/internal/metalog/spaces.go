@@ -2,6 +2,7 @@ package metalog
 
 import (
 	"context"
+	"errors"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
@@ -54,6 +55,35 @@ func OfThisCluster(space string) bool {
 		space == ListenersSpace || space == meta.RackSpace || space == SpreadSpace || space == auth.PolicySpace ||
 		space == CompactedSpace || space == QueueGuardSpace || space == WaitingSpace || space == ObjectStoreSpace ||
 		space == meta.TopicRestoreSpace || space == meta.EpochSpace || space == meta.RemoteSpace
+}
+
+// DeleteOrphanedRanges deletes the remote ranges of deleted topics. A restore brings topic ids back, so it calls
+// this first. A command that another caller has prepared before then fails, because its first entry has changed.
+func (l *Log) DeleteOrphanedRanges(ctx context.Context) error {
+	for {
+		cmd := &meta.SetEntries{Space: meta.RemoteSpace}
+		l.View(func(img *meta.Image) {
+			for _, e := range img.Entries(meta.RemoteSpace) {
+				topic, _, _ := meta.ParseRemoteKey(e.Key)
+				if _, exists := img.TopicByID(topic); exists || len(cmd.Changes) == meta.SweepLimit {
+					continue
+				}
+				if cmd.Changes = append(cmd.Changes, meta.EntryChange{Key: e.Key}); cmd.While == nil {
+					cmd.While = []meta.EntryAt{{Space: e.Space, Key: e.Key, Version: e.Version}}
+				}
+			}
+		})
+		if len(cmd.Changes) == 0 {
+			return nil
+		}
+		err := l.ProposeAndAwait(ctx, "delete remote ranges", cmd)
+		if errors.Is(err, meta.ErrOvertaken) {
+			err = l.AwaitCommitted(ctx)
+		}
+		if err != nil {
+			return err
+		}
+	}
 }
 
 // RestoreInProgress reports whether this node knows of a restore in progress.

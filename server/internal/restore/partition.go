@@ -13,6 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/format"
 	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/internal/outcome"
+	"github.com/chroniklog/chronik/server/internal/remotelog"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -44,6 +45,42 @@ func (rs *Restorer) BeginPartition(
 	}
 	end, err = node.BeginRestore(ctx, domain.LogID(e.Topic.ID, p), start, state)
 	return end, rs.replicas.RemoteError(e, p, err)
+}
+
+// AttachPartition stores the remote range of a tiered partition, at whose end BeginPartition must then start its log. A
+// repeated call changes nothing, and returns partition.OffsetConflictError if the stored range ends elsewhere.
+func (rs *Restorer) AttachPartition(ctx context.Context, topic string, p int32, encoded []byte) error {
+	op := fmt.Sprintf("attach %s/%d", topic, p)
+	e, part, err := rs.cache.Partition(topic, p)
+	if err != nil {
+		return err
+	}
+	epoch := part.State().LeaderEpoch
+	remote, err := remotelog.Decode(encoded)
+	if err != nil || remote.Empty() {
+		return fmt.Errorf("%s: %w: the remote range is malformed or empty", op, record.ErrInvalid)
+	}
+	if _, err := rs.receiver(e, part); err != nil {
+		return err
+	}
+	if !e.Values.Tiering.Enabled {
+		return fmt.Errorf("%s: %w: the topic is not tiered", op, domain.ErrNotRestoring)
+	}
+	if now := rs.o.Now(); e.Values.Retention > 0 && remote.Spans[0].Time < now.Add(-e.Values.Retention).UnixMilli() {
+		for i := range remote.Spans { // as copied records do, they get the retention period again
+			remote.Spans[i].Time = now.UnixMilli()
+		}
+	}
+	if remote.LeaderEpoch = epoch; rs.o.Mutation.AttachesTooLittle {
+		remote = remote.Trim(remote.Spans[0].Next)
+	}
+	err = rs.meta.ProposeAndAwait(ctx, op, &meta.SetRemoteRanges{Changes: []meta.RemoteChange{
+		{TopicID: e.Topic.ID, Partition: p, LeaderEpoch: epoch, Value: remote.Encode()},
+	}})
+	if stored, _ := part.Remote(); err == nil && stored.End() != remote.End() {
+		err = fmt.Errorf("%s: %w", op, &partition.OffsetConflictError{Expected: remote.End(), Current: stored.End()})
+	}
+	return err
 }
 
 // Append appends a backup's batches unchanged, and returns the end offset once they are on disk. It skips batches

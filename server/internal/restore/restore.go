@@ -156,7 +156,7 @@ func (rs *Restorer) markRestore(ctx context.Context, id string, while []meta.Ent
 		return true, nil
 	case mark != "":
 		return false, fmt.Errorf("%w: the restore of backup %s is incomplete; finish it, or start with empty data directories; "+
-			"for a restore point, pass the --cluster and --at that the first attempt printed",
+			"for a restore point, pass the --cluster and --at that the first attempt printed, and --attach if it had that",
 			domain.ErrNotEmpty, mark)
 	case len(names) > 0:
 		return false, fmt.Errorf("%w: it has topics (%s); restore into a new cluster",
@@ -181,6 +181,9 @@ func (rs *Restorer) restoreCluster(ctx context.Context, m BackupMetadata) error 
 		}
 	}
 	if err := rs.topicMeta.ForgetOrphanedOrigins(ctx); err != nil {
+		return err
+	}
+	if err := rs.meta.DeleteOrphanedRanges(ctx); err != nil {
 		return err
 	}
 	for _, e := range m.Entries {

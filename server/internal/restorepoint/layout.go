@@ -4,6 +4,7 @@
 package restorepoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,27 +44,28 @@ const (
 var ErrNoFormat = errors.New("the cluster's FORMAT object is missing: give all nodes the same --object-store; " +
 	"a directory must be on a shared file system")
 
-// WriteFormat initializes a cluster's directory.
-func WriteFormat(ctx context.Context, store *objstore.Store) error {
-	return store.Put(ctx, formatKey, []byte(formatText))
-}
-
 // CheckFormat returns nil if this release can use a cluster's directory.
 func CheckFormat(ctx context.Context, store *objstore.Store) error {
-	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
-	defer cancel()
-	body, err := store.Get(ctx, formatKey)
+	text, err := readLine(ctx, store, formatKey)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s: %w", store, ErrNoFormat)
-	} else if err != nil {
-		return err
+	} else if err == nil && text != strings.TrimSpace(formatText) {
+		err = fmt.Errorf("%s/%s is %q, but this release reads %q: upgrade it, or delete the object if it is damaged", store, formatKey, text, strings.TrimSpace(formatText))
+	}
+	return err
+}
+
+// readLine returns the start of a small object, without surrounding whitespace.
+func readLine(ctx context.Context, store *objstore.Store, key string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
+	defer cancel()
+	body, err := store.Get(ctx, key)
+	if err != nil {
+		return "", err
 	}
 	defer body.Close()
 	text, err := io.ReadAll(io.LimitReader(body, 64))
-	if err == nil && strings.TrimSpace(string(text)) != strings.TrimSpace(formatText) {
-		err = fmt.Errorf("%s/%s is %q, but this release reads %q: upgrade it, or delete the object if it is damaged", store, formatKey, text, formatText)
-	}
-	return err
+	return strings.TrimSpace(string(text)), err
 }
 
 // ID names a restore point. Numbers have no gaps and give the order, because clocks can be wrong.
@@ -123,11 +125,16 @@ type Cluster struct {
 	Points []ID
 }
 
-// Clusters finds the clusters below a store's prefix, or only the given one.
+// Clusters finds the clusters below a store's prefix, or only the given one. A cluster that has taken
+// over a directory is found as the one that created it.
 func Clusters(ctx context.Context, store *objstore.Store, only string) (found []Cluster, err error) {
 	add := func(id string, dir *objstore.Store) error {
 		points, err := List(ctx, dir)
-		if len(points) > 0 {
+		if err != nil || len(points) == 0 {
+			return err
+		}
+		link, err := readLink(ctx, dir)
+		if link == "" { // otherwise these points are of the empty cluster before its restore
 			found = append(found, Cluster{id, dir, points})
 		}
 		return err
@@ -137,10 +144,16 @@ func Clusters(ctx context.Context, store *objstore.Store, only string) (found []
 		if err != nil {
 			return nil, errors.New("--cluster is not a cluster id: copy one from chronik storage points URL")
 		}
-		if !strings.HasSuffix(store.String(), "/"+id.String()) {
-			store = store.Sub(id.String())
+		name := id.String()
+		if !strings.HasSuffix(store.String(), "/"+name) {
+			link, err := readLink(ctx, store.Sub(name))
+			if err != nil {
+				return nil, err
+			}
+			name = cmp.Or(link, name)
+			store = store.Sub(name)
 		}
-		err = add(id.String(), store)
+		err = add(name, store)
 		return found, err
 	}
 	if err := add("", store); err != nil || len(found) > 0 {

@@ -52,6 +52,8 @@ type Log struct {
 	logobject.Ref
 	// Boundary ends that part. The objects may continue, and commit a transaction that the point aborts.
 	Boundary int64 `json:"boundary"`
+	// Tiered is set if the chain serves tiered storage, so that each object lists all of its aborted transactions.
+	Tiered bool `json:"tiered,omitempty"`
 }
 
 // File is a range of the point's data object.

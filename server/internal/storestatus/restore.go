@@ -20,6 +20,13 @@ type RestoreRequest struct {
 	Groups, AllowStale bool
 }
 
+// AttachRequest selects the restore point whose directory a new cluster takes over.
+type AttachRequest struct {
+	Directory string // the id of the cluster that created it
+	Number    int64
+	Time      time.Time
+}
+
 // The values of TopicRestore.State.
 const (
 	Running  = "running"

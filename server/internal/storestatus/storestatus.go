@@ -12,6 +12,8 @@ var (
 	ErrNotConfigured = errors.New("no object store is configured; start every node with --object-store URL")
 	// ErrDamaged means that an object of a tiered partition is missing or damaged.
 	ErrDamaged = errors.New("an object is missing or damaged")
+	// ErrTaken means that another cluster has taken over the directory in the store.
+	ErrTaken = errors.New("another cluster has taken over the backup")
 	// ErrUnavailable means that the store could not be read or written.
 	ErrUnavailable = errors.New("the object store is unavailable")
 )
@@ -21,6 +23,7 @@ type Status struct {
 	Configured  bool      `json:"configured"`
 	OK          bool      `json:"ok"`
 	Store       string    `json:"store,omitempty"`
+	Directory   string    `json:"directory,omitempty"`
 	Error       string    `json:"error,omitempty"`
 	Newest      *Point    `json:"newest_point,omitempty"`
 	NewestAgeMs *int64    `json:"newest_point_age_ms,omitempty"`

@@ -13,7 +13,7 @@ import (
 // cluster's. Once the store is unavailable, the rest of the round fails without waiting for it.
 type round struct {
 	id    string
-	store *objstore.Store
+	store restorepoint.Directory
 
 	mu      sync.Mutex
 	checked bool
@@ -37,7 +37,7 @@ func (r *round) check(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.checked {
-		err := restorepoint.CheckFormat(ctx, r.store)
+		err := r.store.Check(ctx)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}

@@ -18,7 +18,6 @@ import (
 
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/hosted"
-	"github.com/chroniklog/chronik/server/internal/objstore"
 	"github.com/chroniklog/chronik/server/internal/restorepoint"
 	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/partition"
@@ -40,7 +39,7 @@ const (
 
 // Options are all required.
 type Options struct {
-	Store       *objstore.Store // the cluster's directory
+	Directory   func() restorepoint.Directory
 	Replicas    *hosted.Replicas
 	Logs        *plog.Store
 	Logger      *slog.Logger
@@ -105,7 +104,7 @@ func (u *Uploader) Serve(ctx context.Context, req Request) (res restorepoint.Upl
 	u.mu.Lock()
 	p := u.track(topic, entry.Number, rep)
 	if u.attempt == nil || u.attempt.id != req.Attempt {
-		u.attempt = &round{id: req.Attempt, store: u.o.Store}
+		u.attempt = &round{id: req.Attempt, store: u.o.Directory()}
 	}
 	store := u.attempt
 	u.mu.Unlock()
@@ -119,7 +118,7 @@ func (u *Uploader) Serve(ctx context.Context, req Request) (res restorepoint.Upl
 	if err := u.upload(ctx, store, p, req.Upload, req.Listing); err != nil {
 		return res, err
 	}
-	if res.Ref, res.LeaderEpoch = p.chain.Ref(), p.chain.Epoch; p.chain.lost != nil {
+	if res.Ref, res.LeaderEpoch, res.Tiered = p.chain.Ref(), p.chain.Epoch, p.chain.tiered; p.chain.lost != nil {
 		res.Lost = p.chain.lost.Error()
 	}
 	return res, nil
@@ -314,7 +313,7 @@ func (u *Uploader) Run(ctx context.Context, enabled func() bool) {
 		}
 		var g errgroup.Group
 		g.SetLimit(parallel)
-		store := &round{store: u.o.Store}
+		store := &round{store: u.o.Directory()}
 		for p, what := range due {
 			g.Go(func() error {
 				if !p.busy.TryAcquire(1) {

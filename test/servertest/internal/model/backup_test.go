@@ -11,6 +11,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/backup"
 	apiclient "github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/test/s3test"
 	"github.com/chroniklog/chronik/test/servertest"
 )
@@ -58,12 +59,19 @@ func (c *client) api(node int32) *apiclient.Client {
 // verifyBackups restores each backup into a new node. It must hold what was acknowledged
 // before the backup began, whole transactions only, and what makes retries safe.
 func (r *run) verifyBackups(kind string, saved []savedBackup) {
-	for _, b := range saved[max(0, len(saved)-restoredBackups):] {
-		where := fmt.Sprint("restored ", kind, " ", b.number)
+	for i, b := range saved[max(0, len(saved)-restoredBackups):] {
+		where, store := fmt.Sprint("restored ", kind, " ", b.number), all()
+		attach := kind == "point" && r.uses("tiering") && i == 0
+		if attach { // the node uploads and deletes there while it is checked
+			where, store = fmt.Sprint("attached point ", b.number), servertest.WithConfig(func(c *config.Config) {
+				c.ObjectStore, c.ObjectStoreUploadInterval = "file://"+b.location, 150*time.Millisecond
+				c.RestorePointInterval, c.RestorePointRetention = 300*time.Millisecond, 200*time.Millisecond
+			})
+		}
 		r.note("verify %s", where)
-		n := servertest.Start(r.t, r.nodeOptions(fmt.Sprint("restored-", kind, "-", b.number)), r.smallLimits())
+		n := servertest.Start(r.t, r.nodeOptions(fmt.Sprint("restored-", kind, "-", b.number)), r.smallLimits(), store)
 		c := newClient(r, []string{strings.TrimPrefix(n.URL, "http://")}, []string{n.Kafka}, new(net.Dialer).DialContext)
-		if _, err := backup.Restore(r.ctx, c.api(1), b.location, backup.Options{Now: r.clock.now, Replication: 1}); err != nil {
+		if _, err := backup.Restore(r.ctx, c.api(1), b.location, backup.Options{Now: r.clock.now, Replication: 1, Attach: attach}); err != nil {
 			r.violate("%s: %v", where, err)
 			return
 		}

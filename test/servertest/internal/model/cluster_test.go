@@ -164,7 +164,7 @@ func (r *run) smallLimits() servertest.Option {
 			// Logs read the wall clock once per monotonic second. This makes that ten times a second.
 			Monotonic: func() time.Duration { return r.clock.now().Sub(began) + 9*time.Since(realBegan) },
 		}),
-		servertest.WithMutation(server.Mutation{KeepsRemoteRecords: mutations()[r.plan.mutation].keepsRemoteRecords}),
+		servertest.WithMutation(mutations()[r.plan.mutation].broker),
 		servertest.WithAPILimits(func(l *api.Limits) { l.AppendTimeout = r.plan.appendTimeout }),
 		servertest.WithConfig(func(cfg *config.Config) {
 			cfg.RetentionCheckInterval, cfg.TransactionMaxTimeout = 80*time.Millisecond, transactionTimeout

@@ -5,14 +5,16 @@ import (
 	"os"
 	"testing"
 
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/queue"
 )
 
 // mutation disables a safeguard. violation is what the model must then report with these operations.
 type mutation struct {
 	queue.Mutation
-	sweepIgnoresChains, restoreSkipsPartitions, keepsRemoteRecords bool
-	operations, violation                                          string
+	broker                                     server.Mutation
+	sweepIgnoresChains, restoreSkipsPartitions bool
+	operations, violation                      string
 }
 
 func mutations() map[string]mutation {
@@ -26,7 +28,8 @@ func mutations() map[string]mutation {
 		"forgets-locked":         ofQueues(queue.Mutation{ForgetsLocked: true}, "job lost"),
 		"sweeps-needed-objects":  {sweepIgnoresChains: true, operations: "append,restore-point", violation: "is missing or truncated"},
 		"sweeps-tiered-objects":  {sweepIgnoresChains: true, operations: "restore-point,tiering", violation: "lost in the object store"},
-		"keeps-remote-records":   {keepsRemoteRecords: true, operations: "tiering,trim", violation: "trimmed, but readable"},
+		"keeps-remote-records":   {broker: server.Mutation{KeepsRemoteRecords: true}, operations: "tiering,trim", violation: "trimmed, but readable"},
+		"attaches-too-little":    {broker: server.Mutation{AttachesTooLittle: true}, operations: "restore-point,tiering", violation: "attached point"},
 		"restores-one-partition": {restoreSkipsPartitions: true, operations: "append,topic-restore", violation: "restored topic copy-"},
 	}
 }
