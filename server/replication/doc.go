@@ -10,7 +10,8 @@
 //
 // The follower appends the batches in memory, and requests more before it has synced them. So both disks and
 // the network work in parallel. After the sync, the follower reports the new Flushed, which lets the leader
-// advance the high watermark. A new high watermark travels with the next batches, or alone at most every 2 ms.
+// advance the high watermark. A new high watermark or log start travels with the next batches, or alone at most
+// every 2 ms.
 //
 // On a busy connection a record thus costs two messages to the leader and one to the follower, each shared with
 // other records. An idle partition costs no messages. Flow control comes from one response per request, the

@@ -164,6 +164,7 @@ type sessionPartition struct {
 	wants        bool
 	rejection    *Data
 	sentHW       int64
+	sentStart    int64
 	delayed      bool // the partition is listed in session.delayed
 	watermarkDue bool // send the high watermark even if there are no batches
 	removed      bool
@@ -335,7 +336,7 @@ func codeOf(err error) Code {
 }
 
 // onChange is called for every change of a partition. A follower with an outstanding request may get
-// batches. Any other follower gets at most the new high watermark.
+// batches. Any other follower gets at most the new high watermark and log start.
 func (s *session) onChange(pl *sessionPartition) {
 	s.mu.Lock()
 	wants := pl.wants
@@ -476,7 +477,7 @@ func (s *session) appendResponse(msg []byte, pl *sessionPartition) ([]byte, erro
 	if rejection != nil {
 		pl.wants = false
 	}
-	led, gone, accepted := pl.led, pl.removed, pl.accepted
+	led, gone, accepted, sentStart := pl.led, pl.removed, pl.accepted, pl.sentStart
 	if wants && accepted && rejection == nil {
 		rejection = s.rejectOldLife(pl)
 	}
@@ -498,7 +499,7 @@ func (s *session) appendResponse(msg []byte, pl *sessionPartition) ([]byte, erro
 		if r.settle(len(d.Batches)); r.wait > 0 {
 			s.retryAfter(pl, r.wait)
 		}
-		switch moved := d.HighWatermark > sentHW; {
+		switch moved := d.HighWatermark > sentHW || d.LogStart > sentStart; {
 		case ok || moved && watermarkDue:
 		case moved:
 			s.delayWatermark(pl)
@@ -568,7 +569,7 @@ func (s *session) markSent(pl *sessionPartition, p *Position, d *Data) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if d.Code == CodeOK {
-		pl.sentHW = d.HighWatermark
+		pl.sentHW, pl.sentStart = d.HighWatermark, d.LogStart
 	}
 	if pl.Offset == p.Offset && pl.LeaderEpoch == p.LeaderEpoch && (len(d.Batches) > 0 || d.Code != CodeOK) {
 		pl.wants = false

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -510,4 +511,26 @@ func TestNothingToCopyDialsNobody(t *testing.T) {
 		f.Remove(partitionID(0))
 		during("none any more", false)
 	})
+}
+
+func TestIdleLeaderSendsANewLogStart(t *testing.T) {
+	leader := newTape(1)
+	leader.leads = true
+	leader.append(0, "abc")
+	f := NewFeeder(2, tapes{partitionID(0): leader})
+	defer f.Close()
+	request := Fetch{Positions: []Position{{ID: partitionID(0), Offset: 3, Flushed: 3, Wants: true}}}
+	if err := f.Take(AppendFetch(nil, &request)); err != nil {
+		t.Fatal(err)
+	}
+	f.Next()
+	leader.change(func() { leader.start, leader.records, leader.epochs = 2, leader.records[2:], leader.epochs[2:] })
+	var d Data
+	if _, err := DecodeData(slices.Concat(f.Next()...), &d); err != nil || d.Code != CodeOK || d.LogStart != 2 {
+		t.Fatalf("the response after a trim is %+v: %v", d, err)
+	}
+	leader.change(func() {})
+	if again := f.Next(); len(again) > 0 {
+		t.Errorf("the log start was sent again: %v", again)
+	}
 }
