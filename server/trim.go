@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/plog"
 )
@@ -45,7 +45,7 @@ func (l *Local) Trim(ctx context.Context, id plog.ID, before int64) (logStart in
 		err = l.b.wrapError("trim", e, p.Number, l.b.confirmRejection(ctx, e, rep, err))
 	}
 	if err == nil {
-		err = l.b.wrapError("trim the other replicas of", e, p.Number, l.b.trimFollowers(ctx, e, p, logStart))
+		err = l.b.wrapError("trim the other replicas of", e, p.Number, l.b.trimFollowers(ctx, e, p, rep, epoch, logStart))
 	}
 	if err == nil {
 		if before == partition.NoOffset {
@@ -61,22 +61,31 @@ func (l *Local) Trim(ctx context.Context, id plog.ID, before int64) (logStart in
 }
 
 // trimFollowers waits until no electable replica would serve records below start. Otherwise
-// the deleted records could reappear after a failover.
-func (b *Broker) trimFollowers(ctx context.Context, e *hosted.TopicEntry, p *hosted.PartitionEntry, start int64) error {
-	inSync := func(id NodeID) bool { // a deleted topic needs no trim
-		return slices.Contains(p.State().ISR, id) && b.cache.TopicByID(e.Topic.ID) != nil
-	}
-	err := b.nodes.CallUntilDone(ctx, p.State().ISR, inSync, "still has the records", func(ctx context.Context, c *forward.Client) error {
-		err := c.Trimmed(ctx, domain.LogID(e.Topic.ID, p.Number), start)
+// the deleted records could reappear after a failover. The caller has trimmed rep as the leader in epoch.
+// A replica that is proposed for the ISR after that gets the trim from the metadata; see hosted.Replicas.proposeISR.
+func (b *Broker) trimFollowers(
+	ctx context.Context, e *hosted.TopicEntry, p *hosted.PartitionEntry, rep *replica.Replica, epoch int32, start int64,
+) error {
+	exists := func() bool { return b.cache.TopicByID(e.Topic.ID) != nil } // a deleted topic needs no trim
+	needed := func(id NodeID) bool { return rep.InMaximalISR(epoch, id) && exists() }
+	err := b.nodes.CallUntilDone(ctx, p.State().Replicas, needed, "still has the records", func(ctx context.Context, c *forward.Client) error {
+		err := c.Trimmed(ctx, rep.ID(), start)
 		if errors.Is(err, forward.ErrMalformed) { // an older node learns of the trim through replication
 			return nil
+		} else if err != nil {
+			return err
 		}
-		return err
+		return c.Confirm(ctx, rep.ID(), epoch) // a later leader may have added replicas that lack the trim
 	})
-	if err != nil {
-		return err
+	if err == nil {
+		err = b.recordTrim(ctx, e, p, start)
 	}
-	return b.recordTrim(ctx, e, p, start)
+	if err == nil && exists() {
+		if now, _, deposed := rep.Electable(); deposed != nil || now != epoch {
+			return fmt.Errorf("%w: the leader has changed", ErrOutcomeUnknown)
+		}
+	}
+	return err
 }
 
 // recordTrim stores a trim in the metadata if there are eligible replicas. They are usually

@@ -3,12 +3,15 @@ package server
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/wake"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/peer/peertest"
 	"github.com/chroniklog/chronik/server/replication"
@@ -16,10 +19,18 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// follower is another node, of which only what Trimmed does is real.
+// follower is another node that implements only Trimmed and Confirm.
 type follower struct {
 	forward.Local
 	trimmed func(ctx context.Context, start int64) error
+	epoch   int32 // the latest leader epoch that it knows
+}
+
+func (f *follower) Confirm(_ context.Context, _ plog.ID, epoch int32) error {
+	if f.epoch > epoch {
+		return &partition.NotLeaderError{Leader: 2, Epoch: f.epoch}
+	}
+	return nil
 }
 
 func (f *follower) Trimmed(ctx context.Context, _ plog.ID, start int64) error {
@@ -95,6 +106,91 @@ func TestTrimWithOlderFollowers(t *testing.T) {
 	if start, err := b.Trim(t.Context(), "t", 0, 2); err != nil || start != 2 {
 		t.Fatalf("%d, %v", start, err)
 	}
+}
+
+// The controller may add a replica at any time after the leader has proposed it.
+func TestTrimReachesAJoiningReplica(t *testing.T) {
+	var trimmed atomic.Int64
+	b, m := replicatingBroker(t, 2, connect(t, &follower{trimmed: func(_ context.Context, start int64) error {
+		trimmed.Store(start)
+		return nil
+	}}), Mutation{})
+	id := ledWithout2(t, b)
+	release := make(chan struct{})
+	defer close(release)
+	m.answers(func(_ int, _ *meta.AlterPartition, apply func() error) error {
+		<-release
+		return apply()
+	})
+	proposed := m.count()
+	fetches(t, b, id, 2, 3)
+	wait.Until(t, "node 2 is proposed", func() bool { return m.count() > proposed })
+	if _, err := b.Trim(t.Context(), "t7", 0, 2); err != nil || trimmed.Load() != 2 {
+		t.Fatalf("node 2 starts at %d after the trim: %v", trimmed.Load(), err)
+	}
+}
+
+// A fetch does not tell where the follower's log starts, so a follower can join with trimmed records.
+func TestReplicaJoinsWithTheTrimsThatItMissed(t *testing.T) {
+	b, _ := replicatingBroker(t, 2, connect(t, struct{ forward.Local }{}), Mutation{})
+	id := ledWithout2(t, b)
+	if _, err := b.Trim(t.Context(), "t7", 0, 2); err != nil {
+		t.Fatal(err)
+	}
+	fetches(t, b, id, 2, 3)
+	wait.Until(t, "node 2 is in sync", func() bool { return len(decided(b, id, 0).ISR) == 2 })
+	if trims := decided(b, id, 0).Trims; !slices.Equal(trims, []meta.Trim{{Offset: 2}}) {
+		t.Fatalf("the next leader would repeat the trims %v", trims)
+	}
+}
+
+// The follower that delays the trim leaves the ISR, but only because another node has become the leader.
+func TestTrimIsNotAcknowledgedAfterALeaderChange(t *testing.T) {
+	asked := make(chan struct{}, 1)
+	b, _ := replicatingBroker(t, 3, connect(t, &follower{trimmed: func(context.Context, int64) error {
+		wake.Signal(asked)
+		return forward.ErrUnreachable
+	}}), Mutation{})
+	id := ledWith2(t, b)
+	done := make(chan error, 1)
+	go func() {
+		_, err := b.Trim(t.Context(), "t", 0, 2)
+		done <- err
+	}()
+	<-asked
+	command(t, b, &meta.ReassignPartition{TopicID: id, Target: []NodeID{3}})
+	s := decided(b, id, 0)
+	command(t, b, &meta.AlterPartition{
+		TopicID: id, Leader: 1, LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch, ISR: []NodeID{1, 2, 3},
+	})
+	if err := <-done; !errors.Is(err, ErrOutcomeUnknown) {
+		t.Fatalf("the trim returned %v, but node %d leads without it", err, decided(b, id, 0).Leader)
+	}
+}
+
+// A leader that does not know of its successor does not know the ISR either.
+func TestReplacedLeaderAcknowledgesNoTrim(t *testing.T) {
+	successor := &follower{epoch: 1, trimmed: func(context.Context, int64) error { return nil }}
+	b, _ := replicatingBroker(t, 2, connect(t, successor), Mutation{})
+	ledWith2(t, b)
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	if _, err := b.Trim(ctx, "t", 0, 2); !errors.Is(err, ErrOutcomeUnknown) {
+		t.Fatalf("the trim returned %v", err)
+	}
+}
+
+// ledWithout2 creates the topic t7 with three records. Node 1 leads, and node 2 is neither in sync nor eligible.
+func ledWithout2(t *testing.T, b *Broker) TopicID {
+	t.Helper()
+	id := TopicID{7}
+	ledAlone(t, b, id, 1, 2)
+	for range 3 {
+		if _, err := appendOne(t, b, "t7", 0, plain("x")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return id
 }
 
 // ledWith2 makes a topic that node 1 leads and node 2 follows, with three

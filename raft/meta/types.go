@@ -73,8 +73,8 @@ type Partition struct {
 	// Eligible are the replicas outside the ISR that have all committed records. One is elected if no ISR
 	// member is live. The leader commits nothing while the list is not empty.
 	Eligible []NodeID
-	// Trims are record deletions that an electable replica missed, so every new leader repeats them. No trim
-	// covers another, so there are several only after offsets were reused.
+	// Trims are record deletions that an electable replica may have missed, so every new leader repeats them. No
+	// trim covers another, so there are several only after offsets were reused.
 	Trims []Trim
 	// Target is the final assignment of the reassignment in progress, or empty if there is none.
 	Target []NodeID

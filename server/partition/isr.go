@@ -94,6 +94,9 @@ func (s *State) Electable() (nodes []int32) {
 	return nodes
 }
 
+// InMaximalISR reports whether node is in the committed ISR or in the proposal in flight.
+func (s *State) InMaximalISR(node int32) bool { return s.isr.inMaximalISR(node) }
+
 // Complete reports whether the latest metadata lists this replica as in sync or eligible.
 func (s *State) Complete() bool {
 	return slices.Contains(s.isr.committed, s.node) || slices.Contains(s.isr.eligible, s.node)

@@ -112,6 +112,13 @@ func (r *Replica) Electable() (epoch int32, nodes []int32, err error) {
 	return epoch, r.st.Electable(), r.st.Leading(epoch)
 }
 
+// InMaximalISR reports whether this node leads in the given epoch, and node is in the ISR or proposed for it.
+func (r *Replica) InMaximalISR(epoch, node int32) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.st.Leading(epoch) == nil && r.st.InMaximalISR(node)
+}
+
 // Tick proposes an ISR change if one is due. Call it about once a second if there are followers.
 func (r *Replica) Tick() {
 	now := r.elapsedMs()

@@ -2,9 +2,11 @@ package hosted
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metalog"
 	"github.com/chroniklog/chronik/server/partition"
@@ -85,6 +87,13 @@ func (h *Replicas) proposeISR(e *TopicEntry, p *PartitionEntry) {
 		cmd.ISREpochs = append(cmd.ISREpochs, m.BrokerEpoch)
 	}
 	isr := p.State().ISR // read before it changes
+	if slices.ContainsFunc(cmd.ISR, func(id domain.NodeID) bool { return !slices.Contains(isr, id) }) {
+		// Fetches do not report a log start, so a joining replica may have missed a trim. It repeats the trim if it is
+		// elected. The start is read while the proposal is pending, so any later trim waits for that replica.
+		own := h.DescribeLog(p, forward.LogQuery{ID: r.ID()})
+		_, start := r.Remote()
+		cmd.Trim = TrimOf(start, own.LastEpoch, p.State())
+	}
 	h.Yield(h.ctx, cmd)
 	_, err := h.meta.Propose(h.ctx, cmd)
 	switch {
