@@ -42,6 +42,8 @@ type jobModel struct {
 	mu   sync.Mutex
 	jobs map[string]*job
 	ends [jobPartitions]int64 // after the highest acknowledged offset
+	// unsureTrims are the highest trims with an unknown outcome. The queue may have seen one that a failover has undone.
+	unsureTrims [jobPartitions]int64
 }
 
 func newJobModel() *jobModel { return &jobModel{jobs: map[string]*job{}} }
@@ -50,6 +52,12 @@ func (m *jobModel) add(j *job) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.jobs[j.value] = j
+}
+
+func (m *jobModel) addUnsureTrim(partition int32, before int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.unsureTrims[partition] = max(m.unsureTrims[partition], before)
 }
 
 func (m *jobModel) written(j *job, a attempt) {
@@ -115,6 +123,7 @@ func (m *jobModel) inBackup(b savedBackup) *jobModel {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	restored := newJobModel()
+	restored.unsureTrims = m.unsureTrims
 	for value, original := range m.jobs {
 		j := *original
 		if j.outcome == acknowledged && j.writtenAt.After(b.began) {
@@ -147,7 +156,8 @@ func (m *jobModel) check(end queueEnd) (found []violation) {
 	}
 	stored, letters := map[string]bool{}, map[string]int{}
 	for _, record := range end.stored {
-		stored[record.Value] = true
+		j := m.jobs[record.Value]
+		stored[record.Value] = j == nil || record.Offset >= m.unsureTrims[j.partition]
 	}
 	for _, record := range end.letters {
 		letters[record.Value]++

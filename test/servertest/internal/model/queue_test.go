@@ -89,7 +89,9 @@ func administerJobs(w *worker) {
 	for w.next(2500) {
 		p := partitionID{jobs, w.rng.Int32N(jobPartitions)}
 		before := int64(float64(w.jobs.end(p.partition)) * w.rng.Float64() / 3)
-		w.cluster.send(w.active, w.anyNode(), fmt.Sprintf("DELETE %s/records?before=%d", p.path(), before), "")
+		if w.cluster.send(w.active, w.anyNode(), fmt.Sprintf("DELETE %s/records?before=%d", p.path(), before), "").outcome() == unknown {
+			w.jobs.addUnsureTrim(p.partition, before)
+		}
 		_ = w.redeployPaused(w.cluster.client, w.anyNode) // faults make requests fail
 	}
 }
