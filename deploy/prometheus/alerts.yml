@@ -437,6 +437,14 @@ groups:
           summary: '{{ $value }} topic restore(s) cannot advance.'
           runbook: 'docs/OPERATIONS.md#chroniktopicrestorestalled'
           runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktopicrestorestalled'
+      - alert: ChronikBackupTakenOver
+        expr: >-
+          max by (job) (chronik_object_store_taken) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: 'Another cluster has taken over the backup, so this one uploads nothing.'
+          runbook: 'docs/OPERATIONS.md#chronikbackuptakenover'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackuptakenover'
       - alert: ChronikTieredReadsFailing
         expr: >-
           rate(chronik_object_store_read_failures_total{cause="unavailable"}[5m]) > 0

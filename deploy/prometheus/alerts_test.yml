@@ -836,6 +836,7 @@ tests:
       - {series: 'chronik_object_store_upload_lag_seconds{job="chronik",instance="a"}', values: '0+60x70'}
       - {series: 'chronik_object_store_upload_interval_seconds{job="chronik",instance="a"}', values: '600x70'}
       - {series: 'chronik_object_store_cleanup_failed{job="chronik",instance="a"}', values: '1x70'}
+      - {series: 'chronik_object_store_taken{job="chronik",instance="a"}', values: '0x9 1x10'}
       - {series: 'chronik_object_store_topic_restores_stalled{job="chronik",instance="a"}', values: '1x70'}
       - {series: 'chronik_object_store_read_failures_total{job="chronik",instance="a",cause="unavailable"}', values: '0+1x70'}
       - {series: 'chronik_object_store_read_failures_total{job="chronik",instance="a",cause="damaged"}', values: '0x9 1x60'}
@@ -885,6 +886,15 @@ tests:
               summary: '1 topic restore(s) cannot advance.'
               runbook: 'docs/OPERATIONS.md#chroniktopicrestorestalled'
               runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktopicrestorestalled'
+      - {alertname: ChronikBackupTakenOver, eval_time: 9m, exp_alerts: []}
+      - alertname: ChronikBackupTakenOver
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chronik}
+            exp_annotations:
+              summary: 'Another cluster has taken over the backup, so this one uploads nothing.'
+              runbook: 'docs/OPERATIONS.md#chronikbackuptakenover'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackuptakenover'
       - {alertname: ChronikTieredReadsFailing, eval_time: 9m, exp_alerts: []}
       - alertname: ChronikTieredReadsFailing
         eval_time: 12m
