@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"hash/crc32"
 	"math"
 	"path"
@@ -23,15 +24,11 @@ const parallelListings = 32
 
 // attachment is the plan of a restore with Options.Attach.
 type attachment struct {
+	src     *pointSource
+	target  string // the id of the new cluster
 	request client.Attach
-	logs    map[string]attachedLog // by object directory
-}
-
-// attachedLog is the part of a partition that stays in the store.
-type attachedLog struct {
-	remote remotelog.Range
-	// final is where the first transaction that is open in the point may begin. It is not below the end of remote.
-	final int64
+	// remote has the parts of the logs that stay in the store, by object directory.
+	remote map[string]remotelog.Range
 }
 
 // planAttach moves the start of each tiered log to the end of the objects that stay in the store, so
@@ -49,7 +46,7 @@ func (r *restoring) planAttach(ctx context.Context, src *pointSource, m *Manifes
 	for _, t := range m.Cluster.Topics {
 		tiered[t.ID] = t.Configs[topicconfig.RemoteStorage] == "true"
 	}
-	planned, meter := make([]attachedLog, len(m.Logs)), &meter{tell: r.o.VerifyProgress, partitions: len(m.Logs)}
+	planned, meter := make([]remotelog.Range, len(m.Logs)), &meter{tell: r.o.VerifyProgress, partitions: len(m.Logs)}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallelListings)
 	for i := range m.Logs {
@@ -64,17 +61,31 @@ func (r *restoring) planAttach(ctx context.Context, src *pointSource, m *Manifes
 	if err := cmp.Or(g.Wait(), context.Cause(src.ctx)); err != nil {
 		return err
 	}
-	r.attach.request = client.Attach{Directory: directory, Number: src.point.Number, Time: src.point.Time}
-	r.attach.logs = map[string]attachedLog{}
-	for i, a := range planned {
+	r.attach = &attachment{
+		src: src, target: target.ClusterID, remote: map[string]remotelog.Range{},
+		request: client.Attach{Directory: directory, Number: src.point.Number, Time: src.point.Time},
+	}
+	for i, remote := range planned {
 		l := &m.Logs[i]
-		if l.LeaderEpoch += gap; !a.remote.Empty() {
+		if l.LeaderEpoch += gap; !remote.Empty() {
 			objects := src.point.Logs[l.objectDir()]
-			l.First, l.Start, objects.Start = a.remote.End(), a.remote.End(), a.remote.End()
-			src.point.Logs[l.objectDir()], r.attach.logs[l.objectDir()] = objects, a
+			l.First, l.Start, objects.Start = remote.End(), remote.End(), remote.End()
+			src.point.Logs[l.objectDir()], r.attach.remote[l.objectDir()] = objects, remote
 		}
 	}
 	return nil
+}
+
+// confirmSameStore proves that the nodes use the objects that were listed, and not a copy that may lack some.
+func (r *restoring) confirmSameStore(ctx context.Context) error {
+	if r.attach == nil {
+		return nil
+	}
+	found, err := restorepoint.HasMarker(ctx, r.attach.src.store, r.attach.target)
+	if err == nil && !found {
+		err = fmt.Errorf("the nodes use another copy of %s: repeat the command with their --object-store", r.attach.src.store)
+	}
+	return err
 }
 
 // epochGap is added to the leader epochs of an attached cluster. Its directory also has objects that the old cluster uploaded
@@ -85,42 +96,40 @@ func epochGap(clusterID string) int32 {
 
 // attachable lists a log's objects, and selects those before any transaction that is open in the point. Later ones say how
 // the old cluster ended it.
-func (s *pointSource) attachable(ctx context.Context, l *Log) (a attachedLog, _ error) {
+func (s *pointSource) attachable(ctx context.Context, l *Log) (none remotelog.Range, _ error) {
 	objects := s.point.Logs[l.objectDir()]
 	if objects.Start != l.Start || objects.Boundary > l.End {
-		return a, badManifest("it does not match the restore point")
+		return none, badManifest("it does not match the restore point")
 	}
 	state, err := readState(s, l)
 	if err != nil {
-		return a, err
+		return none, err
 	}
 	producers, _, err := producersOf(state)
 	if err != nil {
-		return a, err
+		return none, err
 	}
-	a.final = objects.Boundary
-	for _, p := range producers {
-		if p.open {
-			a.final = min(a.final, p.first)
-		}
-	}
+	stable := producers.lastStable(objects.Boundary)
 	chain, sizes, err := s.resolve(ctx, l.objectDir())
-	chain = slices.DeleteFunc(chain, func(k logobject.Key) bool { return k.Next > a.final })
-	if len(chain) > 0 {
-		a.remote = rangeOf(chain, sizes[chain[0]], s.point.ID).Trim(l.Start)
+	if chain = slices.DeleteFunc(chain, func(k logobject.Key) bool { return k.Next > stable }); len(chain) == 0 {
+		return none, err
 	}
-	return a, err
+	// The keys imply the size of every object but the first.
+	first, err := restorepoint.ReadTrailer(ctx, s.store, l.objectDir(), chain[0], sizes[chain[0]])
+	if err == nil && first.Next == 0 {
+		err = fmt.Errorf("%w: the object with offsets %d to %d is missing or truncated in %s", ErrCorrupt, chain[0].First, chain[0].Next-1, l.objectDir())
+	}
+	return rangeOf(chain, int64(first.BatchBytes)).Trim(l.Start), err
 }
 
-// rangeOf describes a chain from its keys alone, so that it needs no download. Each epoch then seems to begin at the last record of
-// an object. That is late, which is safe: no consumer concludes that the log was truncated.
-func rangeOf(chain []logobject.Key, firstSize int64, point restorepoint.ID) remotelog.Range {
-	r := remotelog.Range{Start: chain[0].First}
-	before := max(chain[0].Bytes-(firstSize-logobject.TrailerBytes-1), 0) // its parent may have expired
+// rangeOf describes a chain from its keys. Each epoch then seems to begin at the last record of an object. That is
+// late, which is safe: no consumer concludes that the log was truncated. The node sets the times for retention.
+func rangeOf(chain []logobject.Key, firstBytes int64) remotelog.Range {
+	r, before := remotelog.Range{Start: chain[0].First}, chain[0].Bytes-firstBytes
 	for _, k := range chain {
 		r = r.Append(remotelog.Object{
-			Key: k, Epochs: []logobject.EpochStart{{Offset: k.Next - 1, Epoch: k.Epoch}}, Sparse: true, Bytes: k.Bytes - before,
-			MaxTimestamp: k.MaxTimestamp, Time: min(k.MaxTimestamp, point.Time.UnixMilli()),
+			Key: k, Epochs: []logobject.EpochStart{{Offset: k.Next - 1, Epoch: k.Epoch}}, Sparse: true,
+			Bytes: k.Bytes - before, MaxTimestamp: k.MaxTimestamp,
 		}, math.MaxInt64)
 		before = k.Bytes
 	}
@@ -129,12 +138,12 @@ func rangeOf(chain []logobject.Key, firstSize int64, point restorepoint.ID) remo
 
 // reportAttached also warns if attaching has not saved any time.
 func (r *restoring) reportAttached(context.Context) error {
-	if !r.o.Attach {
+	if r.attach == nil {
 		return nil
 	}
 	var sum Attached
-	for _, a := range r.attach.logs {
-		sum.Partitions, sum.Offsets, sum.Bytes = sum.Partitions+1, sum.Offsets+a.remote.End()-a.remote.Start, sum.Bytes+a.remote.Bytes()
+	for _, remote := range r.attach.remote {
+		sum.Partitions, sum.Offsets, sum.Bytes = sum.Partitions+1, sum.Offsets+remote.End()-remote.Start, sum.Bytes+remote.Bytes()
 	}
 	if r.o.Attached != nil {
 		r.o.Attached(sum)

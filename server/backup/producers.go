@@ -40,6 +40,16 @@ func producersOf(state []byte) (ps producers, offset int64, err error) {
 	return ps, st.End(), nil
 }
 
+// lastStable returns where the first open transaction begins, or limit if that is lower.
+func (ps producers) lastStable(limit int64) int64 {
+	for _, p := range ps {
+		if p.open {
+			limit = min(limit, p.first)
+		}
+	}
+	return limit
+}
+
 // apply takes the next batch of the partition.
 func (ps producers) apply(batch []byte, h *record.Header) error {
 	if !h.Transactional() {

@@ -26,7 +26,7 @@ type restoring struct {
 	m      *Manifest
 	o      Options
 	meter  *meter
-	attach attachment
+	attach *attachment // nil without Options.Attach
 	// undecrypted maps the queues whose secrets had no key to the fingerprint of the secret file that has it.
 	undecrypted map[string]string
 }
@@ -54,7 +54,7 @@ func Restore(ctx context.Context, c *client.Client, dir string, o Options) (*Man
 	r.meter = newMeter(&r.o, len(m.withoutInternal().Logs))
 	for _, step := range []func(context.Context) error{
 		r.fits, r.checkRelease, r.checkQueueSupport, r.decryptSecrets,
-		r.begin, r.topics, r.logs, r.inSync, r.trims, r.groups, r.warn, r.reportAttached,
+		r.begin, r.confirmSameStore, r.topics, r.logs, r.inSync, r.trims, r.groups, r.warn, r.reportAttached,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, err
@@ -142,7 +142,7 @@ func (r *restoring) begin(ctx context.Context) error {
 		return err
 	}
 	return again(ctx, func() error {
-		if r.o.Attach { // another id, because only a restore of the same kind can resume it
+		if r.attach != nil { // another id, because only a restore of the same kind can resume it
 			_, err = r.c.BeginAttach(ctx, r.m.ID+"-attached", cluster, r.attach.request)
 		} else {
 			_, err = r.c.BeginRestore(ctx, r.m.ID, cluster)

@@ -32,9 +32,10 @@ type logRestoring struct {
 	abortedAt  time.Time // the timestamp of the markers that end open transactions
 	detached   bool      // see appendDetached
 	progress   func(records, bytes int64)
-	// The batches from forkAt on get the log's new epoch, unless it is 0. The old cluster's objects have them too, but may
-	// commit a transaction that the restore aborts. With other bytes, they get other keys when they are uploaded.
-	forkAt int64
+	// forks gives the log's new epoch to the batches from the first transaction on that is open at boundary, or begins after it.
+	// The old cluster's objects have them too, but may commit what the restore aborts. With other bytes, they get other keys.
+	forks    bool
+	boundary int64
 
 	open    producers
 	since   int64 // the offset that open is valid for
@@ -62,10 +63,10 @@ func (l *logRestoring) begin(ctx context.Context) error {
 // fill appends the remaining batches. It sends the last one only after the source has reported its end.
 func (l *logRestoring) fill(ctx context.Context) (end int64, err error) {
 	l.packed = l.next
-	epoch := int32(0)
+	epoch, stable, forked := int32(0), l.open.lastStable(l.boundary), false
 	if l.hasBatches {
 		err = eachBatch(l.src, l.log.file(), io.Discard, func(b []byte, h record.Header) error {
-			if l.forkAt > 0 && h.BaseOffset >= l.forkAt {
+			if forked = forked || l.forks && h.Transactional() && h.BaseOffset >= stable; forked {
 				b, h.LeaderEpoch = slices.Clone(b), l.log.LeaderEpoch
 				record.Place(b, h.BaseOffset, h.LeaderEpoch)
 			}

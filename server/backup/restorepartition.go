@@ -18,11 +18,13 @@ func (p *partitionRestoring) run(ctx context.Context) error {
 		src: p.r.src, log: p.log, hasBatches: p.log.Bytes > 0, target: p, abortedAt: p.r.m.Began, chunkBytes: restoreChunk,
 		progress: func(records, bytes int64) { p.progress(0, records, bytes) },
 	}
-	if a, ok := p.r.attach.logs[p.log.objectDir()]; ok {
-		l.forkAt = a.final
-		err := again(ctx, func() error { return p.r.c.AttachPartition(ctx, p.topic, p.log.Partition, a.remote.Encode()) })
-		if err != nil {
-			return err
+	if a := p.r.attach; a != nil {
+		objects, uploaded := a.src.point.Logs[p.log.objectDir()]
+		l.forks, l.boundary = uploaded, objects.Boundary
+		if remote := a.remote[p.log.objectDir()]; !remote.Empty() {
+			if err := again(ctx, func() error { return p.r.c.AttachPartition(ctx, p.topic, p.log.Partition, remote.Encode()) }); err != nil {
+				return err
+			}
 		}
 	}
 	if err := l.begin(ctx); err != nil {

@@ -1,6 +1,7 @@
 package servertest
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -84,7 +85,7 @@ func TestAttachDownloadsNoTieredRecords(t *testing.T) {
 	c := StartCluster(t, 3, withLastingPoints(s)...)
 	n := c.Nodes[1]
 	createPoint(t, n) // of the empty cluster, in its own directory
-	if a := mustAttach(t, n, s.URL(""), backup.Options{Replication: 3}); a.Partitions != 1 || a.Offsets != 19 || a.Bytes < 18*20_000 || downloads.Load() > 0 {
+	if a := mustAttach(t, n, s.URL(""), backup.Options{Replication: 3}); a.Partitions != 1 || a.Offsets != 19 || a.Bytes < 18*20_000 || downloads.Load() > 1 { // one trailer
 		t.Errorf("attached %+v with %d downloads", a, downloads.Load())
 	}
 	for _, n := range c.Nodes {
@@ -186,6 +187,64 @@ func TestAttachAbortsOpenTransactions(t *testing.T) {
 		n.Kill()
 		s.Set(objectKeys(s, "taken-by-")[0], nil)
 	}
+}
+
+// A reader may replace a missing object with one that has the same epoch, but not with the old cluster's.
+func TestAttachDoesNotReviveAnAbortedTransaction(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	old := Start(t, withLastingPoints(s)...)
+	createTiered(t, old, "t", 1)
+	cl := tieredClient(t, old, kgo.TransactionalID("open"))
+	err := cl.BeginTransaction()
+	for i := range 10 {
+		err = errors.Join(err, cl.ProduceSync(t.Context(), kgo.StringRecord(tieredValue(i))).FirstErr())
+	}
+	createPoint(t, old)
+	if err = errors.Join(err, cl.EndTransaction(t.Context(), kgo.TryCommit)); err != nil {
+		t.Fatal(err)
+	}
+	fillTiered(t, old, "t", 10, 20)
+	awaitEviction(t, old, "t")
+	old.Kill()
+	before := s.Objects()
+	n := Start(t, withLastingPoints(s)...)
+	mustAttach(t, n, s.URL(""), backup.Options{})
+	fillTiered(t, n, "t", 50, 60)
+	awaitEviction(t, n, "t")
+	wantTiered(t, n, "t", numbers(50, 60))
+	s.Set(slices.DeleteFunc(objectKeys(s, "/logs/"), func(key string) bool { return before[key] != nil })[0], nil)
+	n.Restart()
+	wantProblem(t, call(t, n, "GET /v1/topics/t/partitions/0/records?offset=0", ""), http.StatusInternalServerError, "corrupt_log")
+}
+
+func TestAttachResumes(t *testing.T) {
+	parallel(t)
+	s, incomplete := s3test.Start(t), s3test.Start(t)
+	old, _ := backedUpTiered(t, withLastingPoints(s)...)
+	old.Kill()
+	for key, data := range s.Objects() {
+		if !strings.Contains(key, "/logs/") {
+			incomplete.Set(key, data)
+		}
+	}
+	_, err := attach(t, Start(t, withLastingPoints(incomplete)...), s.URL(""), backup.Options{})
+	wantFailure(t, err, "the nodes use another copy")
+
+	n := Start(t, withLastingPoints(s)...)
+	ctx, cancel := context.WithCancel(t.Context())
+	_, err = backup.Restore(ctx, checked(t, n), s.URL(""), backup.Options{Attach: true, Attached: func(backup.Attached) { cancel() }})
+	wantFailure(t, err, "canceled")
+	n.Restart()
+	_, err = backup.Restore(t.Context(), checked(t, n), s.URL(""), backup.Options{})
+	wantFailure(t, err, "and --attach if it had that")
+	marker := objectKeys(s, "taken-by-")[0]
+	s.Set(marker, nil)
+	_, err = attach(t, n, s.URL(""), backup.Options{})
+	wantFailure(t, err, marker+" is missing")
+	s.Set(marker, []byte("x"))
+	mustAttach(t, n, s.URL(""), backup.Options{})
+	wantTiered(t, n, "t", numbers(0, 20))
 }
 
 func TestAttachWhileTheOldClusterRuns(t *testing.T) {
@@ -318,9 +377,12 @@ func TestAttachIsRejected(t *testing.T) {
 		wantFailure(t, err, want)
 	}
 	wantProblem(t, call(t, old, "PUT /v1/topics/t/partitions/0/restore/remote", "x", "Content-Type: application/octet-stream"), http.StatusConflict, "not_restoring")
-	s.Set(objectKeys(s, "/logs/")[0], nil)
-	_, err := attach(t, empty, s.URL(""), backup.Options{})
-	if wantFailure(t, err, "the object with offsets 0 to"); len(objectKeys(s, "taken-by")) > 0 {
+	for _, data := range [][]byte{make([]byte, 1000), nil} {
+		s.Set(objectKeys(s, "/logs/")[0], data)
+		_, err := attach(t, empty, s.URL(""), backup.Options{})
+		wantFailure(t, err, "the object with offsets 0 to")
+	}
+	if len(objectKeys(s, "taken-by")) > 0 {
 		t.Error("a rejected restore has left its marker")
 	}
 }

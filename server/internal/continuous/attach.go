@@ -44,6 +44,9 @@ func (s *Service) Attach(ctx context.Context, req storestatus.AttachRequest, beg
 	}
 	switch a := s.state().Attached; {
 	case a.Directory == req.Directory && a.Point == req.Number && s.meta.RestoreInProgress():
+		if err := s.directory().Check(ctx); err != nil {
+			return explainAttach(s.directory(), err)
+		}
 		return begin()
 	case a.Directory != "" || req.Directory == s.o.ClusterID:
 		return fmt.Errorf("%w: it already uses %s; restore into a new cluster", server.ErrNotEmpty, s.directory())

@@ -66,10 +66,8 @@ func (rs *Restorer) AttachPartition(ctx context.Context, topic string, p int32, 
 	if !e.Values.Tiering.Enabled {
 		return fmt.Errorf("%s: %w: the topic is not tiered", op, domain.ErrNotRestoring)
 	}
-	if now := rs.o.Now(); e.Values.Retention > 0 && remote.Spans[0].Time < now.Add(-e.Values.Retention).UnixMilli() {
-		for i := range remote.Spans { // as copied records do, they get the retention period again
-			remote.Spans[i].Time = now.UnixMilli()
-		}
+	for i := range remote.Spans { // the keys of objects do not tell when backfilled records arrived
+		remote.Spans[i].Time = rs.o.Now().UnixMilli()
 	}
 	if remote.LeaderEpoch = epoch; rs.o.Mutation.AttachesTooLittle {
 		remote = remote.Trim(remote.Spans[0].Next)

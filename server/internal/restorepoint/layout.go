@@ -118,6 +118,26 @@ func ListLog(ctx context.Context, store Lister, dir string) (keys []logobject.Ke
 	return logobject.DropTruncated(keys, sizes), sizes, err
 }
 
+// RangeReader is implemented by *objstore.Store.
+type RangeReader interface {
+	ReadRange(ctx context.Context, key string, offset, length int64) ([]byte, error)
+}
+
+// ReadTrailer returns a zero Trailer for an object that is missing or damaged.
+func ReadTrailer(ctx context.Context, store RangeReader, dir string, k logobject.Key, size int64) (none logobject.Trailer, _ error) {
+	if size < logobject.TrailerBytes {
+		return none, nil
+	}
+	end, err := store.ReadRange(ctx, dir+k.String(), size-logobject.TrailerBytes, logobject.TrailerBytes)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return none, err
+	}
+	if t, _ := logobject.ParseTrailer(end); t.Next == k.Next && int64(t.BatchBytes)+t.FooterBytes() == size {
+		return t, nil
+	}
+	return none, nil
+}
+
 // Cluster is the directory of a cluster that has restore points.
 type Cluster struct {
 	ID     string // empty if the URL names the directory itself

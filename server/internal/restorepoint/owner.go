@@ -56,6 +56,12 @@ func (d Directory) markers(ctx context.Context) (clusters []string, err error) {
 	return clusters, err
 }
 
+// HasMarker reports whether a directory has a cluster's marker.
+func HasMarker(ctx context.Context, dir *objstore.Store, cluster string) (bool, error) {
+	markers, err := Directory{Store: dir}.markers(ctx)
+	return slices.Contains(markers, cluster), err
+}
+
 // Check returns nil if the cluster may write to d and delete from it. A takeover matches storestatus.ErrTaken.
 func (d Directory) Check(ctx context.Context) error {
 	format := CheckFormat(ctx, d.Store)

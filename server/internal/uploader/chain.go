@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 
 	"github.com/google/uuid"
@@ -31,8 +30,8 @@ const (
 // Store is a cluster's directory in an object store.
 type Store interface {
 	restorepoint.Lister
+	restorepoint.RangeReader
 	Put(ctx context.Context, key string, parts ...[]byte) error
-	ReadRange(ctx context.Context, key string, offset, length int64) ([]byte, error)
 }
 
 // Chain uploads one partition during one leader epoch. It has no goroutine or clock, so that
@@ -113,7 +112,7 @@ func (c *Chain) Resume(ctx context.Context, store Store) error {
 			return cmp.Or(cmp.Compare(b.Next, a.Next), cmp.Compare(a.Bytes, b.Bytes))
 		})
 		for _, k := range candidates[:min(len(candidates), maxCandidates)] {
-			t, err := c.readTrailer(ctx, store, k, sizes[k])
+			t, err := restorepoint.ReadTrailer(ctx, store, c.dir(), k, sizes[k])
 			if err != nil {
 				return err
 			}
@@ -125,21 +124,6 @@ func (c *Chain) Resume(ctx context.Context, store Store) error {
 	}
 	c.first = listing.First(c.head.Link)
 	return nil
-}
-
-// readTrailer returns a zero Trailer for an object that is missing or damaged.
-func (c *Chain) readTrailer(ctx context.Context, store Store, k logobject.Key, size int64) (none logobject.Trailer, _ error) {
-	if size < logobject.TrailerBytes {
-		return none, nil
-	}
-	end, err := store.ReadRange(ctx, c.dir()+k.String(), size-logobject.TrailerBytes, logobject.TrailerBytes)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return none, err
-	}
-	if t, _ := logobject.ParseTrailer(end); t.Next == k.Next && int64(t.BatchBytes)+t.FooterBytes() == size {
-		return t, nil
-	}
-	return none, nil
 }
 
 // matches reports whether the log has a chain's last batch, and the records that replace those it
