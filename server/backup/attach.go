@@ -16,11 +16,13 @@ import (
 	"github.com/chroniklog/chronik/server/internal/logobject"
 	"github.com/chroniklog/chronik/server/internal/remotelog"
 	"github.com/chroniklog/chronik/server/internal/restorepoint"
-	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
-// parallelListings is independent of Options.Parallel, because a listing needs little memory.
-const parallelListings = 32
+const (
+	remoteStorageConfig = "remote.storage.enable"
+	// parallelListings is independent of Options.Parallel, because a listing needs little memory.
+	parallelListings = 32
+)
 
 // attachment is the plan of a restore with Options.Attach.
 type attachment struct {
@@ -44,7 +46,7 @@ func (r *restoring) planAttach(ctx context.Context, src *pointSource, m *Manifes
 	}
 	tiered, gap := map[string]bool{}, epochGap(target.ClusterID)
 	for _, t := range m.Cluster.Topics {
-		tiered[t.ID] = t.Configs[topicconfig.RemoteStorage] == "true"
+		tiered[t.ID] = t.Configs[remoteStorageConfig] == "true"
 	}
 	planned, meter := make([]remotelog.Range, len(m.Logs)), &meter{tell: r.o.VerifyProgress, partitions: len(m.Logs)}
 	g, ctx := errgroup.WithContext(ctx)
@@ -52,7 +54,7 @@ func (r *restoring) planAttach(ctx context.Context, src *pointSource, m *Manifes
 	for i := range m.Logs {
 		g.Go(func() (err error) {
 			defer meter.add(1, 0, 0)
-			if l := &m.Logs[i]; tiered[l.TopicID] && src.point.Logs[l.objectDir()].Tiered && ctx.Err() == nil {
+			if l := &m.Logs[i]; tiered[l.TopicID] && src.point.Logs[l.objectDir()].TieredEnd > l.Start && ctx.Err() == nil {
 				planned[i], err = src.attachable(ctx, l)
 			}
 			return m.locate(&m.Logs[i], err)
@@ -109,7 +111,7 @@ func (s *pointSource) attachable(ctx context.Context, l *Log) (none remotelog.Ra
 	if err != nil {
 		return none, err
 	}
-	stable := producers.lastStable(objects.Boundary)
+	stable := producers.lastStable(min(objects.Boundary, objects.TieredEnd))
 	chain, sizes, err := s.resolve(ctx, l.objectDir())
 	if chain = slices.DeleteFunc(chain, func(k logobject.Key) bool { return k.Next > stable }); len(chain) == 0 {
 		return none, err

@@ -36,7 +36,7 @@ func openPoint(ctx context.Context, location string, o *Options, target *client.
 	if len(c.Points) == 0 {
 		return nil, fmt.Errorf("%s has no restore point at or before %s: the oldest is %s", c.Store, o.At.UTC().Format(restorepoint.TimeLayout), oldest)
 	}
-	p, err := restorepoint.Read(ctx, c.Store, c.Points[len(c.Points)-1])
+	p, err := newestPoint(ctx, c)
 	if errors.Is(err, restorepoint.ErrUnreadable) {
 		return nil, fmt.Errorf("%w; select an earlier one with --at", err)
 	} else if err != nil {
@@ -54,6 +54,15 @@ func openPoint(ctx context.Context, location string, o *Options, target *client.
 		}
 	}
 	return &pointSource{ctx: ctx, store: c.Store, point: p, dirs: map[string]string{}}, nil
+}
+
+func newestPoint(ctx context.Context, c restorepoint.Cluster) (*restorepoint.Point, error) {
+	for _, id := range slices.Backward(c.Points) {
+		if p, err := restorepoint.Read(ctx, c.Store, id); err != nil || c.Owns == nil || c.Owns(p) {
+			return p, err
+		}
+	}
+	return nil, fmt.Errorf("other clusters wrote all matching restore points in %s: list them with chronik storage points URL", c.Store)
 }
 
 func selectCluster(ctx context.Context, store *objstore.Store, id string, target *client.Client) (restorepoint.Cluster, error) {
@@ -77,6 +86,9 @@ func selectCluster(ctx context.Context, store *objstore.Store, id string, target
 	default:
 		var choices []string
 		for _, c := range found {
+			if p, err := newestPoint(ctx, c); err == nil { // it may have been taken over
+				c.ID = p.ClusterID
+			}
 			choices = append(choices, fmt.Sprintf("%s (newest point %s)", c.ID, c.Points[len(c.Points)-1].Time.Format(restorepoint.TimeLayout)))
 		}
 		err = fmt.Errorf("%s has %d clusters: select one with --cluster: %s", store, len(found), strings.Join(choices, ", "))

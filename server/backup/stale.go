@@ -48,6 +48,8 @@ type previousPoint struct {
 // maxFallbacks is how many earlier points are tried for a stale partition.
 const maxFallbacks = 10
 
+var errOtherCluster = errors.New("another cluster wrote the restore point")
+
 // lost reports whether a retry cannot read a part of an earlier point either.
 func lost(err error) bool {
 	return errors.Is(err, ErrCorrupt) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, restorepoint.ErrUnreadable)
@@ -57,6 +59,9 @@ func (p *pointTaking) readPrevious(ctx context.Context, id restorepoint.ID) (*pr
 	point, err := restorepoint.Read(ctx, p.Store, id)
 	if err != nil {
 		return nil, err
+	}
+	if !p.Owns(point) {
+		return nil, errOtherCluster
 	}
 	src := &pointSource{ctx: ctx, store: p.Store, point: point}
 	m, err := readPointManifest(src)
@@ -73,10 +78,13 @@ func (p *pointTaking) readPrevious(ctx context.Context, id restorepoint.ID) (*pr
 // repeatStale replaces each unavailable partition with the newest intact copy in an earlier point, or with an empty one.
 func (t *taking) repeatStale(ctx context.Context) (err error) {
 	logs := slices.DeleteFunc(t.logsOf(allTopics), func(l *logTaking) bool { return l.unavailable == nil || t.deleted[l.log.TopicID] })
-	for age := 1; len(logs) > 0; age++ {
+	for age, oldest := 1, maxFallbacks; len(logs) > 0; age++ {
 		previous, earlier := &previousPoint{}, t.point.Earlier
-		if age <= min(len(earlier), maxFallbacks) {
+		if age <= min(len(earlier), oldest) {
 			if previous, err = t.point.readPrevious(ctx, earlier[len(earlier)-age]); lost(err) {
+				continue
+			} else if errors.Is(err, errOtherCluster) {
+				oldest++
 				continue
 			} else if err != nil {
 				return err
@@ -132,7 +140,7 @@ func (l *logTaking) repeat(previous *previousPoint) (found bool, err error) {
 		if _, _, err := previous.src.resolve(previous.src.ctx, old.objectDir()); err != nil { // a gap would invalidate the whole point
 			return false, err
 		}
-		*l.log, l.uploaded.Ref, l.uploaded.Tiered, l.boundary = *old, objects.Ref, objects.Tiered, objects.Boundary
+		*l.log, l.uploaded.Ref, l.uploaded.TieredEnd, l.boundary = *old, objects.Ref, objects.TieredEnd, objects.Boundary
 		state, err := readState(previous.src, old)
 		if err := errors.Join(err, l.writeState(state)); err != nil {
 			return false, err

@@ -42,6 +42,8 @@ type PointOptions struct {
 	// AllowStale is set, only those that are stale in the last one may be.
 	Earlier    []restorepoint.ID
 	AllowStale bool
+	// Owns is false for the earlier points of another cluster.
+	Owns func(*restorepoint.Point) bool
 }
 
 // pointTaking is what a restore point adds to a backup.
@@ -188,7 +190,7 @@ func (t *taking) publishPoint(ctx context.Context) error {
 		for _, l := range topic.logs {
 			log := restorepoint.Log{Ref: logobject.Ref{Start: l.log.Start}, Boundary: l.log.Start}
 			if l.boundary > log.Start {
-				log.Head, log.Boundary, log.Tiered = l.uploaded.Head, l.boundary, l.uploaded.Tiered
+				log.Head, log.Boundary, log.TieredEnd = l.uploaded.Head, l.boundary, l.uploaded.TieredEnd
 			}
 			if p.Logs[l.log.objectDir()] = log; l.uploaded.Lost != "" && !l.stale {
 				p.Stale = append(p.Stale, restorepoint.Stale{

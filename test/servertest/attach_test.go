@@ -20,6 +20,7 @@ import (
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/server/node"
 	"github.com/chroniklog/chronik/test/s3test"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -385,6 +386,50 @@ func TestAttachIsRejected(t *testing.T) {
 	if len(objectKeys(s, "taken-by")) > 0 {
 		t.Error("a rejected restore has left its marker")
 	}
+}
+
+func TestAttachCopiesWhatTieringLeavesOnDisk(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	old, _ := backedUpTiered(t, withLastingPoints(s)...)
+	alterConfigs(t, old, "t", `"remote.log.copy.disable":"true"`).want(t, http.StatusOK)
+	fillTiered(t, old, "t", 20, 30)
+	createPoint(t, old)
+	n := Start(t, withLastingPoints(s)...)
+	mustAttach(t, n, s.URL(""), backup.Options{})
+	wantTiered(t, n, "t", numbers(0, 30))
+	alterConfigs(t, n, "t", `"remote.storage.enable":"false","remote.log.delete.on.disable":"true"`).want(t, http.StatusOK)
+	awaitTiered(t, n, "t", "the end of tiering", func(v tieredView) bool { return v.LogStart > 0 })
+	wantTiered(t, n, "t", numbers(20, 30))
+}
+
+func TestUndoneTakeoverLeavesNoRecords(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	options := []Option{withStore(s.URL(""), 0, time.Hour), WithTuning(node.Tuning{StaleAfter: shortest})}
+	c := StartCluster(t, 3, options...)
+	old := c.Nodes[0]
+	if _, err := old.Broker.CreateTopic(t.Context(), server.TopicSpec{Name: "t", Assignment: [][]server.NodeID{{3}}}); err != nil {
+		t.Fatal(err)
+	}
+	produce(t, old, "t", "real")
+	first := createPoint(t, old)
+	trial := Start(t, options...)
+	mustAttach(t, trial, s.URL(""), backup.Options{Replication: 1})
+	produce(t, trial, "t", "trial")
+	createPoint(t, trial)
+	trial.Kill()
+	s.Set(objectKeys(s, "taken-by-")[0], nil)
+
+	wantRecords(t, restorePoint(t, s.URL(""), backup.Options{Cluster: first.ClusterID}), "t", 0, "real")
+	restoreTopic(t, old, "copy", `{"source":"t"}`)
+	wantRecords(t, old, "copy", 0, "real")
+	c.Nodes[2].Kill()
+	wait.Until(t, "the partition is offline", func() bool { return partitions(t, old, "t")[0].Leader == 0 })
+	if p := createPoint(t, old); p.StalePartitions == 0 {
+		t.Errorf("%+v", p)
+	}
+	wantRecords(t, restorePoint(t, s.URL(""), backup.Options{}), "t", 0, "real")
 }
 
 func TestAttachRenewsExpiredRecords(t *testing.T) {

@@ -45,14 +45,14 @@ var arrows = []arrow{
 	{"server/backup", []string{ // and the stored formats
 		"server/auth", "server/client", "server/internal/format", "server/internal/objstore", "server/internal/retry",
 		"server/internal/storeurl", "server/partition", "server/queue/staterecord", "server/secret", "server/txn", "storage/record",
-		"server/internal/logobject", "server/internal/restorepoint", "server/internal/wireerr",
+		"server/internal/logobject", "server/internal/remotelog", "server/internal/restorepoint", "server/internal/wireerr",
 	}},
 	{"server/config", []string{
 		"server/internal/allowlist", "server/internal/duration", "server/internal/storeurl", "server/internal/suggest",
 		"server/internal/textinput",
 	}},
 	{"server/internal/objstore", []string{"server/internal/retry", "server/internal/storeurl", "server/internal/textinput"}},
-	{"server/internal/restorepoint", []string{"server/internal/logobject", "server/internal/objstore", "server/internal/storestatus"}},
+	{"server/internal/restorepoint", []string{"server/internal/logobject", "server/internal/objstore", "server/internal/storestatus", "server/internal/wireerr"}},
 	{"server/internal/storestatus", nil},
 
 	// Wiring and commands stand on top of everything.

@@ -142,7 +142,7 @@ func (s *Service) Points(ctx context.Context, topic string, before int64, limit 
 	ids, err := restorepoint.List(probe, store)
 	if err == nil {
 		ids = slices.DeleteFunc(ids, func(id restorepoint.ID) bool { return id.Number >= before })
-		list, err = restorepoint.Cluster{ID: s.o.ClusterID, Store: store, Points: ids}.Summaries(ctx, topic, limit)
+		list, err = restorepoint.Cluster{ID: s.o.ClusterID, Store: store, Points: ids, Owns: s.Owns}.Summaries(ctx, topic, limit)
 	}
 	if err != nil {
 		return nil, wireerr.New(err.Error(), storestatus.ErrUnavailable)

@@ -30,6 +30,11 @@ func (a attachment) ancestors(ids []restorepoint.ID) []restorepoint.ID {
 	return slices.DeleteFunc(ids, func(id restorepoint.ID) bool { return id.Number > a.Point && id.Number <= a.Last })
 }
 
+// Owns implements topicrestore.Points. After a takeover was undone, the directory also has the abandoned cluster's points.
+func (s *Service) Owns(p *restorepoint.Point) bool {
+	return p.ClusterID == s.o.ClusterID || p.Number <= s.state().Attached.Last
+}
+
 // Attach takes over a point's directory. It does so after begin has started the restore, and checks before that what it can, so
 // that a rejected request changes neither the cluster nor the store.
 func (s *Service) Attach(ctx context.Context, req storestatus.AttachRequest, begin func() error) error {
@@ -66,7 +71,7 @@ func (s *Service) Attach(ctx context.Context, req storestatus.AttachRequest, beg
 		return err
 	}
 	if err := dir.Take(ctx, id); err != nil {
-		return explainAttach(dir, err)
+		return fmt.Errorf("%w; this restore has begun, so another one needs empty data directories", explainAttach(dir, err))
 	}
 	ids, err := restorepoint.List(ctx, dir)
 	if err != nil {

@@ -221,7 +221,7 @@ func (c *scheduler) backUp(ctx context.Context, force bool) error {
 
 // createPoint retries while a partition is unavailable, and finally continues without it.
 func (c *scheduler) createPoint(ctx context.Context, st state) (*restorepoint.Point, error) {
-	o := backup.PointOptions{Store: c.store.Store, Staging: c.o.Staging, Keys: c.o.Keys, Number: st.First, Options: backup.Options{
+	o := backup.PointOptions{Store: c.store.Store, Staging: c.o.Staging, Keys: c.o.Keys, Owns: c.Owns, Number: st.First, Options: backup.Options{
 		Parallel: parallelPartitions, Release: c.o.Release, Now: c.now,
 		Progress: func(p backup.Progress) {
 			c.locked(func() { c.progress.Done, c.progress.Partitions = p.Done, p.Partitions })

@@ -143,6 +143,8 @@ type Cluster struct {
 	ID     string // empty if the URL names the directory itself
 	Store  *objstore.Store
 	Points []ID
+	// Owns, unless nil, is false for the points to ignore. After a takeover, a directory has those of several clusters.
+	Owns func(*Point) bool
 }
 
 // Clusters finds the clusters below a store's prefix, or only the given one. A cluster that has taken
@@ -155,7 +157,7 @@ func Clusters(ctx context.Context, store *objstore.Store, only string) (found []
 		}
 		link, err := readLink(ctx, dir)
 		if link == "" { // otherwise these points are of the empty cluster before its restore
-			found = append(found, Cluster{id, dir, points})
+			found = append(found, Cluster{ID: id, Store: dir, Points: points})
 		}
 		return err
 	}
@@ -173,7 +175,9 @@ func Clusters(ctx context.Context, store *objstore.Store, only string) (found []
 			name = cmp.Or(link, name)
 			store = store.Sub(name)
 		}
-		err = add(name, store)
+		if err = add(name, store); len(found) > 0 {
+			found[0].Owns = func(p *Point) bool { return p.ClusterID == id.String() }
+		}
 		return found, err
 	}
 	if err := add("", store); err != nil || len(found) > 0 {

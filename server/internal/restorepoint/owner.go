@@ -74,7 +74,7 @@ func (d Directory) Check(ctx context.Context) error {
 		return err
 	case other != "":
 		return wireerr.New(fmt.Sprintf("cluster %s has taken over %s with --attach, so this cluster no longer uploads or deletes there: "+
-			"stop this cluster, or give it another --object-store", other, d), storestatus.ErrTaken)
+			"stop this cluster, or give it another --object-store that lacks the object %s%s", other, d, markerPrefix, other), storestatus.ErrTaken)
 	case format == nil && len(markers) == 0 && d.name != d.cluster:
 		return wireerr.New(fmt.Sprintf("%s/%s%s is missing, so this cluster no longer uploads or deletes there: "+
 			"if no other cluster uses that directory, create the object with any content", d, markerPrefix, d.cluster), storestatus.ErrTaken)

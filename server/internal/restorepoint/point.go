@@ -52,8 +52,8 @@ type Log struct {
 	logobject.Ref
 	// Boundary ends that part. The objects may continue, and commit a transaction that the point aborts.
 	Boundary int64 `json:"boundary"`
-	// Tiered is set if the chain serves tiered storage, so that each object lists all of its aborted transactions.
-	Tiered bool `json:"tiered,omitempty"`
+	// Below TieredEnd, the chain also serves tiered storage, so that each object lists all of its aborted transactions.
+	TieredEnd int64 `json:"tiered_end,omitempty"`
 }
 
 // File is a range of the point's data object.
@@ -191,6 +191,7 @@ func (c Cluster) Summaries(ctx context.Context, topic string, limit int) ([]stor
 					read[i] = storestatus.Point{Number: id.Number, Time: id.Time, ClusterID: c.ID, Error: err.Error()}
 				case err != nil:
 					return err
+				case c.Owns != nil && !c.Owns(p):
 				case topic == "" || slices.Contains(p.Topics, topic):
 					read[i] = p.Summary()
 				}

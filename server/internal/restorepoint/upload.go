@@ -28,7 +28,7 @@ type Upload struct {
 type Uploaded struct {
 	logobject.Ref
 	LeaderEpoch int32 `json:"leader_epoch"`
-	Tiered      bool  `json:"tiered,omitempty"` // as in Log
+	TieredEnd   int64 `json:"tiered_end,omitempty"` // as in Log
 	// Lost names offsets of a tiered partition that neither the store nor the leader's disk has. Ref begins after them.
 	Lost string `json:"lost,omitempty"`
 }

@@ -67,7 +67,7 @@ func (s *Service) warnIfRecreated(ctx context.Context, store *objstore.Store, j 
 	defer cancel()
 	ids, _ := s.listPoints(ctx, store) // a failure only omits the warning
 	ids = slices.DeleteFunc(ids, func(id restorepoint.ID) bool { return id.Number >= j.PointNumber || !id.Time.Before(createdAt) })
-	earlier := restorepoint.Cluster{Store: store, Points: ids}
+	earlier := restorepoint.Cluster{Store: store, Points: ids, Owns: s.o.Points.Owns}
 	if found, _ := earlier.Summaries(ctx, j.Source, 1); len(found) > 0 && found[0].Error == "" {
 		j.warnf("this topic was created or restored at %s; if you meant the earlier one with its name, restore with --at %s",
 			createdAt.UTC().Format(restorepoint.TimeLayout), found[0].Time.Format(restorepoint.TimeLayout))
@@ -85,7 +85,7 @@ func (s *Service) selectPoint(ctx context.Context, store *objstore.Store, req st
 		ids = slices.DeleteFunc(ids, func(id restorepoint.ID) bool { return id.Time.After(req.At) })
 		when = " at or before " + req.At.UTC().Format(restorepoint.TimeLayout)
 	}
-	found, err := restorepoint.Cluster{Store: store, Points: ids}.Summaries(ctx, req.Source, 1)
+	found, err := restorepoint.Cluster{Store: store, Points: ids, Owns: s.o.Points.Owns}.Summaries(ctx, req.Source, 1)
 	if err != nil {
 		return nil, storeError(fmt.Errorf("search %d restore points, which --at can narrow: %w", len(ids), err))
 	} else if len(found) == 0 {

@@ -50,6 +50,8 @@ type Points interface {
 	Store() (*objstore.Store, error)
 	// Retained returns the number of the oldest point that does not expire as long as while holds.
 	Retained() (first int64, while meta.EntryAt)
+	// Owns reports whether the cluster or one that it has replaced wrote a point.
+	Owns(*restorepoint.Point) bool
 }
 
 // Groups is implemented by *coordinator.Front.

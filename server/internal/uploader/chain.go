@@ -54,6 +54,7 @@ type Chain struct {
 
 	// See tiered.go.
 	tiered     bool
+	copies     bool // the remote range grows with the chain
 	generation uint64
 	remote     remotelog.Range
 	lost       error // names the missing offsets before first

@@ -27,7 +27,7 @@ func (c *Chain) SetTiered(wanted bool, generation uint64) (changed bool) {
 	if changed = tiered != c.tiered || generation != c.generation; changed && tiered {
 		c.head = logobject.Key{}
 	}
-	c.tiered, c.generation = tiered, generation
+	c.tiered, c.copies, c.generation = tiered, wanted, generation
 	c.continueStored()
 	return changed
 }
@@ -42,6 +42,16 @@ func (c *Chain) continueStored() {
 func (c *Chain) Verified() (_ remotelog.Range, ok bool) {
 	c.remote.LeaderEpoch = c.Epoch
 	return c.remote, c.tiered && c.head.Next > 0
+}
+
+// tieredEnd returns the offset below which the chain's records may leave the disks.
+func (c *Chain) tieredEnd() int64 {
+	if stored, _ := c.Replica.Remote(); c.tiered && !c.copies {
+		return stored.End()
+	} else if c.tiered {
+		return c.head.Next
+	}
+	return 0
 }
 
 // addToRange lets an object age from its newest timestamp, but from no later than its upload.

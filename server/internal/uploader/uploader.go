@@ -118,7 +118,7 @@ func (u *Uploader) Serve(ctx context.Context, req Request) (res restorepoint.Upl
 	if err := u.upload(ctx, store, p, req.Upload, req.Listing); err != nil {
 		return res, err
 	}
-	if res.Ref, res.LeaderEpoch, res.Tiered = p.chain.Ref(), p.chain.Epoch, p.chain.tiered; p.chain.lost != nil {
+	if res.Ref, res.LeaderEpoch, res.TieredEnd = p.chain.Ref(), p.chain.Epoch, p.chain.tieredEnd(); p.chain.lost != nil {
 		res.Lost = p.chain.lost.Error()
 	}
 	return res, nil
