@@ -14,10 +14,13 @@ import (
 // Only their headers are decoded, and nothing is copied.
 func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readParams, reader *read.Reader) error {
 	ctx := r.Context()
-	batches, err := reader.FetchBatches(ctx)
+	fetched, sent := new(server.Loan), new(server.Loan) // two, because a fetch overlaps the previous write
+	defer fetched.Release()
+	defer sent.Release()
+	batches, err := reader.FetchBatches(ctx, fetched)
 	if err == nil && len(batches) == 0 && p.Wait > 0 {
 		if _, err = reader.Await(ctx, p.Wait); err == nil {
-			batches, err = reader.FetchBatches(ctx)
+			batches, err = reader.FetchBatches(ctx, fetched)
 		}
 	}
 	if err == nil {
@@ -25,7 +28,7 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 	}
 	// The watermark may have moved since. An empty body must not claim that nothing is below it.
 	if err == nil && len(batches) == 0 && !reader.Done() {
-		batches, err = reader.FetchBatches(ctx)
+		batches, err = reader.FetchBatches(ctx, fetched)
 	}
 	if err != nil {
 		return err
@@ -52,16 +55,18 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 		if last && !out.Started && !r.ProtoAtLeast(1, 1) { // HTTP/1.0 has no trailers
 			h["Log-Next-Offset"] = []string{itoa(reader.Position(0).Next)}
 		}
+		fetched, sent = sent, fetched
 		var prefetch chan struct{}
 		if !last && len(taken) > read.BatchFetchBytes/2 { // fetch the next batches while these are encrypted and sent
 			prefetch = make(chan struct{})
 			go func() {
 				defer close(prefetch)
-				batches, err = reader.FetchBatches(ctx)
+				batches, err = reader.FetchBatches(ctx, fetched)
 			}()
 		}
 		out.Start()
 		out.Send(taken)
+		sent.Release()
 		if prefetch != nil {
 			<-prefetch
 		}
@@ -72,7 +77,7 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 			break
 		}
 		if prefetch == nil {
-			batches, err = reader.FetchBatches(ctx)
+			batches, err = reader.FetchBatches(ctx, fetched)
 		}
 	}
 	h["Log-Next-Offset"] = []string{itoa(reader.Position(0).Next)}

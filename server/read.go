@@ -49,6 +49,13 @@ func (b *Broker) Read(ctx context.Context, req ReadRequest) (ReadResult, error) 
 	return res, err
 }
 
+// Loan lets a reader use batches from tiered storage without a copy.
+type Loan = replica.Loan
+
+// WithLoan returns a context for calls of Read whose batches are not used after l.Release.
+// It must not be passed to ReadWatched, which shares its results.
+func WithLoan(ctx context.Context, l *Loan) context.Context { return replica.WithLoan(ctx, l) }
+
 // readRemote reads from the leader on another node. If this node begins to shut down, it
 // repeats the read without waiting, so that the offsets still come from the leader.
 func (b *Broker) readRemote(ctx context.Context, leader *forward.Client, e *hosted.TopicEntry, req ReadRequest) (ReadResult, error) {

@@ -33,6 +33,29 @@ type RemoteRead struct {
 	Committed               bool
 	// Downloaded, unless nil, is called when a download ends that the read did not wait for.
 	Downloaded func()
+	// Loan, unless nil, lets Read return batches that are valid only until its Release.
+	Loan *Loan
+}
+
+// Loan lets a reader use downloaded batches without a copy. Its zero value is ready for use, by one goroutine at a time.
+type Loan struct{ releases []func() }
+
+type loanKey struct{}
+
+// WithLoan returns a context for reads whose batches are not used after l.Release.
+func WithLoan(ctx context.Context, l *Loan) context.Context {
+	return context.WithValue(ctx, loanKey{}, l)
+}
+
+// OnRelease adds a function for the next Release to call.
+func (l *Loan) OnRelease(release func()) { l.releases = append(l.releases, release) }
+
+// Release invalidates the batches that were read with the loan. It can then be used again.
+func (l *Loan) Release() {
+	for _, release := range l.releases {
+		release()
+	}
+	l.releases = nil
 }
 
 // noStore is the RemoteReader of a node without an object store.
@@ -124,6 +147,7 @@ func (r *Replica) readLog(ctx context.Context, from, limit int64, maxBytes int, 
 		return nil, nil, err
 	}
 	q.From, q.MaxBytes, q.Committed, q.Downloaded = from, maxBytes, mode != keepAborted, r.subs.notify
+	q.Loan, _ = ctx.Value(loanKey{}).(*Loan)
 	switch batches, aborted, err = r.opts.Remote.Read(ctx, q); {
 	case err != nil || mode == keepAborted:
 		return batches, nil, err

@@ -269,8 +269,11 @@ func (e *Engine) ReadRecord(
 }
 
 // FetchBatches returns the stored batches at the position of a OnePartition read, control
-// batches included. Only TakeBatches moves past them.
-func (r *Reader) FetchBatches(ctx context.Context) ([]byte, error) {
+// batches included. Only TakeBatches moves past them. They are valid until loan is released.
+func (r *Reader) FetchBatches(ctx context.Context, loan *server.Loan) ([]byte, error) {
+	if r.follow == nil { // otherwise other readers share the result
+		ctx = server.WithLoan(ctx, loan)
+	}
 	size := min(r.bytesLeft, BatchFetchBytes)
 	if r.opts.PauseBytes > 0 {
 		size = min(size, int64(r.opts.PauseBytes))

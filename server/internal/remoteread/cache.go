@@ -43,6 +43,7 @@ type cache[K comparable, V any] struct {
 	waiting   list.List  // of the readers that wait for room, each a channel that wakes it
 	standIns  map[K]bool // see standIn
 	bytes     int64
+	lent      int64 // the bytes of entries with loans
 	downloads int
 }
 
@@ -61,7 +62,8 @@ type entry[K comparable, V any] struct {
 	// Guarded by cache.mu:
 	element            *list.Element
 	bytes              int64
-	pins               int // the download and the readers
+	pins               int // the download, the readers and the loans
+	loans              int
 	loaded             time.Time
 	used, awaited      time.Time
 	claimed, exhausted bool // a reader has received it; a reader has reached its end
@@ -202,6 +204,27 @@ func (c *cache[K, V]) release(e *entry[K, V], exhausted bool) {
 	c.wakeFirst()
 }
 
+// lend keeps an entry that the caller has pinned until giveBack is called. A client decides how long that takes, so
+// loans get at most half of the memory. Beyond that, and for an entry that must expire, giveBack is nil.
+func (c *cache[K, V]) lend(e *entry[K, V]) (giveBack func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e.distrusted || e.loans == 0 && c.lent+e.bytes > c.limit/2 {
+		return nil
+	}
+	if e.pins, e.loans = e.pins+1, e.loans+1; e.loans == 1 {
+		c.lent += e.bytes
+	}
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if e.pins, e.loans = e.pins-1, e.loans-1; e.loans == 0 {
+			c.lent -= e.bytes
+		}
+		c.wakeFirst()
+	}
+}
+
 // prefetch starts a download if that displaces nothing that is in use. It returns false if there is no room.
 func (c *cache[K, V]) prefetch(d download[K, V]) bool {
 	c.mu.Lock()
@@ -248,7 +271,7 @@ func (c *cache[K, V]) add(d download[K, V], now time.Time, prefetch bool) *entry
 	return e
 }
 
-// makeRoom lets an entry exceed the limit if it is the only one, so that any batch can be read.
+// makeRoom lets an entry exceed the limit if all others are lent, so that any batch can be read without waiting for a client.
 func (c *cache[K, V]) makeRoom(bytes int64, now time.Time, prefetch bool) bool {
 	if c.downloads >= maxDownloads || prefetch && (c.downloads >= maxDownloads/2 || bytes > c.limit/4) {
 		return false
@@ -264,7 +287,7 @@ func (c *cache[K, V]) makeRoom(bytes int64, now time.Time, prefetch bool) bool {
 			}
 		}
 	}
-	return c.bytes+bytes <= c.limit || len(c.entries) == 0
+	return c.bytes+bytes <= c.limit || c.bytes == c.lent
 }
 
 func (c *cache[K, V]) fill(e *entry[K, V], d download[K, V]) {

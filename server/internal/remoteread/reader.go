@@ -273,7 +273,7 @@ func (r *Reader) failed(q *replica.RemoteRead, objects []object, err error) erro
 	return r.explain(q, err)
 }
 
-// readObject copies batches from one chunk.
+// readObject returns batches from one chunk.
 func (r *Reader) readObject(ctx context.Context, q *replica.RemoteRead, o object, f *logobject.Footer, from int64) ([]byte, error) {
 	for block := blockAt(f, from); block < len(f.Index); {
 		k := r.chunkFor(o, f, block, q.MaxBytes)
@@ -287,7 +287,7 @@ func (r *Reader) readObject(ctx context.Context, q *replica.RemoteRead, o object
 		}
 		base := f.Index[k.first].Position
 		batches, rest, err := cut(e.value.data[f.Index[block].Position-base:f.Boundary(o.key, end).Position-base], from, q.Limit, q.MaxBytes)
-		batches = bytes.Clone(batches)
+		batches = r.retain(e, batches, q.Loan)
 		r.chunks.release(e, len(rest) == 0)
 		switch {
 		case err != nil || end == block:
@@ -303,6 +303,17 @@ func (r *Reader) readObject(ctx context.Context, q *replica.RemoteRead, o object
 		block = end // compaction has left a gap up to there
 	}
 	return nil, r.damagedObject(o, from, f.Next, "the object ends before them")
+}
+
+// retain keeps batches valid after the release of their chunk. It copies them unless it can lend the chunk.
+func (r *Reader) retain(e *entry[chunkKey, chunk], batches []byte, loan *replica.Loan) []byte {
+	if loan != nil && len(batches) > 0 {
+		if giveBack := r.chunks.lend(e); giveBack != nil {
+			loan.OnRelease(giveBack)
+			return slices.Clip(batches)
+		}
+	}
+	return bytes.Clone(batches)
 }
 
 // cut selects batches as plog.Log.Read does, and returns them with those that follow.
