@@ -10,7 +10,6 @@ import (
 	"slices"
 	"sort"
 	"strings"
-	"sync"
 
 	"github.com/google/uuid"
 
@@ -205,38 +204,4 @@ func (r *Reader) readChunk(ctx context.Context, k chunkKey, f *logobject.Footer)
 		}
 	}
 	return c, nil
-}
-
-const bufferStep = 256 << 10
-
-// buffers recycles the memory of chunks, by size in steps. Allocating it would double the node's heap.
-type buffers [32]sync.Pool
-
-func (b *buffers) capacity(size int) int {
-	if size < bufferStep/2 || size >= (len(b)-1)*bufferStep {
-		return size
-	}
-	return (size + bufferStep - 1) / bufferStep * bufferStep
-}
-
-func (b *buffers) pool(capacity int) *sync.Pool {
-	if capacity%bufferStep != 0 || capacity/bufferStep >= len(b) {
-		return nil
-	}
-	return &b[capacity/bufferStep]
-}
-
-func (b *buffers) get(size int) []byte {
-	if p := b.pool(b.capacity(size)); p != nil {
-		if buf, ok := p.Get().(*[]byte); ok {
-			return (*buf)[:size]
-		}
-	}
-	return make([]byte, size, b.capacity(size))
-}
-
-func (b *buffers) put(buf []byte) {
-	if p := b.pool(cap(buf)); p != nil {
-		p.Put(&buf)
-	}
 }

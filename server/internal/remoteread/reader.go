@@ -75,7 +75,7 @@ type Reader struct {
 
 // New returns a Reader that serves reads until Run returns.
 func New(o Options) *Reader {
-	r := &Reader{o: o}
+	r := &Reader{o: o, buffers: buffers{limit: o.Memory / 8}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.spans, r.footers = newCache[spanKey, []object](o.Memory/16, r.start), newCache[object, *logobject.Footer](o.Memory/16, r.start)
 	r.chunks = newCache[chunkKey, chunk](o.Memory-o.Memory/8, r.start)
@@ -85,16 +85,19 @@ func New(o Options) *Reader {
 
 // Run frees unused memory until ctx is done. It then cancels the downloads, and waits for them.
 func (r *Reader) Run(ctx context.Context) {
-	retry.Every(ctx, keepTime, func() {
-		since := time.Now().Add(-keepTime)
-		r.spans.removeUnusedSince(since)
-		r.footers.removeUnusedSince(since)
-		r.chunks.removeUnusedSince(since)
-	})
+	retry.Every(ctx, keepTime, func() { r.freeUnusedSince(time.Now().Add(-keepTime)) })
 	r.mu.Lock()
 	r.cancel()
 	r.mu.Unlock()
 	r.wg.Wait()
+	r.freeUnusedSince(time.Now().Add(keepTime)) // the collector does not free chunks
+}
+
+func (r *Reader) freeUnusedSince(t time.Time) {
+	r.spans.removeUnusedSince(t)
+	r.footers.removeUnusedSince(t)
+	r.chunks.removeUnusedSince(t)
+	r.buffers.clear()
 }
 
 func (r *Reader) start(task func(context.Context)) bool {

@@ -1,0 +1,7 @@
+//go:build !unix
+
+package remoteread
+
+func mapMemory(size int) []byte { return make([]byte, size) }
+
+func unmapMemory([]byte) {}
