@@ -29,6 +29,9 @@ func limitMemory(configured config.Bytes) (int64, error) {
 	return limit, nil
 }
 
+// reserveOutsideHeap lowers the collector's limit for memory that it does not count, by at most half.
+func reserveOutsideHeap(limit, bytes int64) { debug.SetMemoryLimit(max(limit-bytes, limit/2)) }
+
 // availableMemory is the least of what the control group allows and what the
 // machine has, bytes.
 func availableMemory() (uint64, error) {

@@ -78,7 +78,7 @@ func New(o Options) *Reader {
 	r := &Reader{o: o, buffers: buffers{limit: o.Memory / 8}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.spans, r.footers = newCache[spanKey, []object](o.Memory/16, r.start), newCache[object, *logobject.Footer](o.Memory/16, r.start)
-	r.chunks = newCache[chunkKey, chunk](o.Memory-o.Memory/8, r.start)
+	r.chunks = newCache[chunkKey, chunk](o.Memory-o.Memory/8-r.buffers.limit, r.start)
 	r.chunks.free = func(c chunk) { r.buffers.put(c.data) }
 	return r
 }
