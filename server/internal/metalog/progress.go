@@ -41,6 +41,14 @@ func (l *Log) AwaitIndex(ctx context.Context, index uint64) error {
 	})
 }
 
+// AwaitEntry is AwaitIndex for an entry that may have changed nothing. The cache does not hear of such an entry.
+func (l *Log) AwaitEntry(ctx context.Context, index uint64) error {
+	if err := l.Await(ctx, index); err != nil {
+		return err
+	}
+	return l.AwaitIndex(ctx, min(index, l.applied.Load()))
+}
+
 // AwaitApplied waits until the cache reflects every change that this node has applied.
 func (l *Log) AwaitApplied(ctx context.Context) error { return l.AwaitIndex(ctx, l.applied.Load()) }
 

@@ -18,6 +18,8 @@ type instantMetadata struct {
 	log   *metalog.Log
 }
 
+func (*instantMetadata) Await(context.Context, uint64) error { return nil }
+
 func (m *instantMetadata) View(f func(*meta.Image)) { f(m.image) }
 
 func (m *instantMetadata) Propose(_ context.Context, c meta.Command) (meta.Result, error) {
