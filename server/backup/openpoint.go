@@ -31,6 +31,13 @@ func openPoint(ctx context.Context, location string, o *Options, target *client.
 	if err != nil {
 		return nil, err
 	}
+	if c.Owns == nil && !o.At.IsZero() { // an earlier point may be from a takeover that was undone
+		if newest, err := newestPoint(ctx, c); err == nil {
+			c.Owns = func(p *restorepoint.Point) bool { return slices.Contains(newest.Lineage(), p.ClusterID) }
+		} else if !lost(err) {
+			return nil, err
+		}
+	}
 	oldest := c.Points[0].Time.Format(restorepoint.TimeLayout)
 	c.Points = slices.DeleteFunc(c.Points, func(id restorepoint.ID) bool { return !o.At.IsZero() && id.Time.After(o.At) })
 	if len(c.Points) == 0 {

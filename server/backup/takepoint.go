@@ -34,10 +34,11 @@ type pointCluster interface {
 // PointOptions are the arguments of TakePoint.
 type PointOptions struct {
 	Options
-	Store   *objstore.Store // the cluster's directory
-	Staging string          // a local directory, which TakePoint replaces and removes
-	Number  int64
-	Keys    func(backupID string) []secret.BackupKey
+	Store        *objstore.Store // the cluster's directory
+	Staging      string          // a local directory, which TakePoint replaces and removes
+	Number       int64
+	Predecessors []string // as in restorepoint.Point
+	Keys         func(backupID string) []secret.BackupKey
 	// Earlier points, the oldest first, supply the partitions that are unavailable. Unless
 	// AllowStale is set, only those that are stale in the last one may be.
 	Earlier    []restorepoint.ID
@@ -181,7 +182,7 @@ func (t *taking) publishPoint(ctx context.Context) error {
 	p := &t.point.result
 	p.ID = restorepoint.ID{Number: t.point.Number, Time: t.m.Ended}
 	p.ClusterID, p.Transactional = t.m.Cluster.ClusterID, t.byName[transactionsTopic] != nil
-	p.Logs = map[string]restorepoint.Log{}
+	p.Predecessors, p.Logs = t.point.Predecessors, map[string]restorepoint.Log{}
 	for _, topic := range t.topics {
 		if topic.internal || t.deleted[topic.ID] {
 			continue

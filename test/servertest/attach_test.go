@@ -1,7 +1,6 @@
 package servertest
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -85,7 +84,7 @@ func TestAttachDownloadsNoTieredRecords(t *testing.T) {
 	})
 	c := StartCluster(t, 3, withLastingPoints(s)...)
 	n := c.Nodes[1]
-	createPoint(t, n) // of the empty cluster, in its own directory
+	createPoint(t, n)                                                                                                                                          // of the empty cluster, in its own directory
 	if a := mustAttach(t, n, s.URL(""), backup.Options{Replication: 3}); a.Partitions != 1 || a.Offsets != 19 || a.Bytes < 18*20_000 || downloads.Load() > 1 { // one trailer
 		t.Errorf("attached %+v with %d downloads", a, downloads.Load())
 	}
@@ -219,6 +218,16 @@ func TestAttachDoesNotReviveAnAbortedTransaction(t *testing.T) {
 	wantProblem(t, call(t, n, "GET /v1/topics/t/partitions/0/records?offset=0", ""), http.StatusInternalServerError, "corrupt_log")
 }
 
+// interruptedAfterAttach stops a restore when a partition has its remote range, but no log.
+type interruptedAfterAttach struct{}
+
+func (interruptedAfterAttach) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.Method == http.MethodPut && strings.HasSuffix(r.URL.Path, "/restore") {
+		return nil, errors.New("interrupted")
+	}
+	return http.DefaultTransport.RoundTrip(r)
+}
+
 func TestAttachResumes(t *testing.T) {
 	parallel(t)
 	s, incomplete := s3test.Start(t), s3test.Start(t)
@@ -233,9 +242,9 @@ func TestAttachResumes(t *testing.T) {
 	wantFailure(t, err, "the nodes use another copy")
 
 	n := Start(t, withLastingPoints(s)...)
-	ctx, cancel := context.WithCancel(t.Context())
-	_, err = backup.Restore(ctx, checked(t, n), s.URL(""), backup.Options{Attach: true, Attached: func(backup.Attached) { cancel() }})
-	wantFailure(t, err, "canceled")
+	_, err = backup.Restore(t.Context(), checked(t, n).Through(interruptedAfterAttach{}), s.URL(""), backup.Options{Attach: true})
+	wantFailure(t, err, "interrupted")
+	wantProblem(t, call(t, n, "PUT /v1/topics/t/partitions/0/restore/remote", "x", "Content-Type: application/octet-stream"), http.StatusBadRequest, "malformed")
 	n.Restart()
 	_, err = backup.Restore(t.Context(), checked(t, n), s.URL(""), backup.Options{})
 	wantFailure(t, err, "and --attach if it had that")
@@ -417,7 +426,7 @@ func TestUndoneTakeoverLeavesNoRecords(t *testing.T) {
 	trial := Start(t, options...)
 	mustAttach(t, trial, s.URL(""), backup.Options{Replication: 1})
 	produce(t, trial, "t", "trial")
-	createPoint(t, trial)
+	abandoned := createPoint(t, trial)
 	trial.Kill()
 	s.Set(objectKeys(s, "taken-by-")[0], nil)
 
@@ -430,6 +439,12 @@ func TestUndoneTakeoverLeavesNoRecords(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 	wantRecords(t, restorePoint(t, s.URL(""), backup.Options{}), "t", 0, "real")
+	wantRecords(t, restorePoint(t, s.URL(""), backup.Options{At: abandoned.Time}), "t", 0, "real")
+	wantRecords(t, restorePoint(t, s.URL(first.ClusterID), backup.Options{Cluster: abandoned.ClusterID}), "t", 0, "real", "trial")
+	next := Start(t, options...)
+	mustAttach(t, next, s.URL(""), backup.Options{Replication: 1})
+	restoreTopic(t, next, "earlier", fmt.Sprintf(`{"source":"t","at":%q,"replication_factor":1}`, abandoned.Time.Format(time.RFC3339Nano)))
+	wantRecords(t, next, "earlier", 0, "real")
 }
 
 func TestAttachRenewsExpiredRecords(t *testing.T) {

@@ -19,7 +19,8 @@ import (
 
 // attachment is stored in the state of such a cluster.
 type attachment struct {
-	Directory string `json:"directory"`
+	Directory    string   `json:"directory"`
+	Predecessors []string `json:"predecessors"` // as in restorepoint.Point
 	// Point is the restored one. Those after it, up to Last, have changes that this cluster never had.
 	Point int64 `json:"point"`
 	Last  int64 `json:"last"`
@@ -32,7 +33,7 @@ func (a attachment) ancestors(ids []restorepoint.ID) []restorepoint.ID {
 
 // Owns implements topicrestore.Points. After a takeover was undone, the directory also has the abandoned cluster's points.
 func (s *Service) Owns(p *restorepoint.Point) bool {
-	return p.ClusterID == s.o.ClusterID || p.Number <= s.state().Attached.Last
+	return p.ClusterID == s.o.ClusterID || slices.Contains(s.state().Attached.Predecessors, p.ClusterID)
 }
 
 // Attach takes over a point's directory. It does so after begin has started the restore, and checks before that what it can, so
@@ -60,7 +61,7 @@ func (s *Service) Attach(ctx context.Context, req storestatus.AttachRequest, beg
 	if err := s.checkSameStore(ctx); err != nil {
 		return wireerr.New(err.Error(), server.ErrNodeState)
 	}
-	_, err := dir.CheckTakeover(ctx, id)
+	p, err := dir.CheckTakeover(ctx, id)
 	if err == nil {
 		err = s.checkStoreOnNodes(ctx)
 	}
@@ -77,7 +78,7 @@ func (s *Service) Attach(ctx context.Context, req storestatus.AttachRequest, beg
 	if err != nil {
 		return explainAttach(dir, err)
 	}
-	st := state{Store: s.o.Store.String(), First: id.Number, SweptAt: s.now(), Attached: attachment{req.Directory, id.Number, id.Number}}
+	st := state{Store: s.o.Store.String(), First: id.Number, SweptAt: s.now(), Attached: attachment{req.Directory, p.Lineage(), id.Number, id.Number}}
 	for _, id := range ids {
 		st.First, st.Attached.Last = min(st.First, id.Number), max(st.Attached.Last, id.Number)
 	}

@@ -240,7 +240,7 @@ func (c *scheduler) createPoint(ctx context.Context, st state) (*restorepoint.Po
 	if len(ids) > 0 {
 		o.Number = max(o.Number, ids[len(ids)-1].Number+1)
 	}
-	o.Earlier = st.Attached.ancestors(ids)
+	o.Earlier, o.Predecessors = st.Attached.ancestors(ids), st.Attached.Predecessors
 	firstFailure, moves := time.Time{}, 0
 	for wait := pollInterval; ; wait = min(2*wait, 2*time.Second) {
 		source, err := c.newSource()

@@ -34,6 +34,7 @@ const (
 type sweep struct {
 	points []restorepoint.ID
 	read   int                        // how many of them are in refs
+	others map[restorepoint.ID]bool   // those of an abandoned takeover
 	state  state                      // when the sweep began
 	refs   map[string][]logobject.Ref // by directory
 	// unvisited has the logs of the newest point whose directories have not been listed yet.
@@ -113,6 +114,9 @@ func (c *scheduler) continueSweep(ctx context.Context, st state) (err error) {
 		return err
 	}
 	n := c.countExpired(w.points)
+	for n > 0 && w.others[w.points[n]] { // it does not replace this cluster's earlier point
+		n--
+	}
 	if c.damaged { // an earlier point may be the only one that can be restored
 		n = 0
 	}
@@ -145,7 +149,7 @@ func (c *scheduler) beginSweep(ctx context.Context, st state) (w *sweep, err err
 		c.damaged = c.damaged || errors.Is(err, restorepoint.ErrNoFormat)
 		return nil, err
 	}
-	w = &sweep{state: st, refs: map[string][]logobject.Ref{}}
+	w = &sweep{state: st, refs: map[string][]logobject.Ref{}, others: map[restorepoint.ID]bool{}}
 	if w.points, err = restorepoint.List(ctx, c.store); err != nil {
 		return nil, err
 	}
@@ -193,6 +197,7 @@ func (c *scheduler) readPoints(ctx context.Context, w *sweep) error {
 		case err != nil:
 			return err
 		default:
+			w.others[id] = !c.Owns(p)
 			if w.retain(p); w.state.isNewest(id) {
 				w.unvisited = p.Logs
 			}

@@ -47,6 +47,9 @@ func (rs *Restorer) BeginPartition(
 	return end, rs.replicas.RemoteError(e, p, err)
 }
 
+// maxAttachedOffset is the limit of offsets in a backup.
+const maxAttachedOffset = 1 << 53
+
 // AttachPartition stores the remote range of a tiered partition, at whose end BeginPartition must then start its log. A
 // repeated call changes nothing, and returns partition.OffsetConflictError if the stored range ends elsewhere.
 func (rs *Restorer) AttachPartition(ctx context.Context, topic string, p int32, encoded []byte) error {
@@ -57,7 +60,7 @@ func (rs *Restorer) AttachPartition(ctx context.Context, topic string, p int32, 
 	}
 	epoch := part.State().LeaderEpoch
 	remote, err := remotelog.Decode(encoded)
-	if err != nil || remote.Empty() {
+	if err != nil || remote.Empty() || remote.Origin.Next > remote.Start || remote.End() > maxAttachedOffset || remote.Bytes() < 0 {
 		return fmt.Errorf("%s: %w: the remote range is malformed or empty", op, record.ErrInvalid)
 	}
 	if _, err := rs.receiver(e, part); err != nil {

@@ -166,16 +166,14 @@ func Clusters(ctx context.Context, store *objstore.Store, only string) (found []
 		if err != nil {
 			return nil, errors.New("--cluster is not a cluster id: copy one from chronik storage points URL")
 		}
-		name := id.String()
-		if !strings.HasSuffix(store.String(), "/"+name) {
-			link, err := readLink(ctx, store.Sub(name))
-			if err != nil {
-				return nil, err
-			}
-			name = cmp.Or(link, name)
-			store = store.Sub(name)
+		link, err := readLink(ctx, store.Sub(id.String()))
+		if name := cmp.Or(link, id.String()); err == nil {
+			err = add(name, store.Sub(name))
 		}
-		if err = add(name, store); len(found) > 0 {
+		if err == nil && len(found) == 0 { // the URL may name the directory itself
+			err = add("", store)
+		}
+		if len(found) > 0 {
 			found[0].Owns = func(p *Point) bool { return p.ClusterID == id.String() }
 		}
 		return found, err

@@ -118,21 +118,21 @@ func readLink(ctx context.Context, dir *objstore.Store) (string, error) {
 	return name, err
 }
 
-// CheckTakeover returns nil if a point exists, and no third cluster has taken d from the one that wrote it.
-func (d Directory) CheckTakeover(ctx context.Context, id ID) (previous string, _ error) {
+// CheckTakeover returns a point, unless a third cluster has taken d from the one that wrote it.
+func (d Directory) CheckTakeover(ctx context.Context, id ID) (*Point, error) {
 	markers, err := d.markers(ctx)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	p, err := Read(ctx, d.Store, id)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	if other := otherThan(markers, d.cluster, p.ClusterID); other != "" {
-		return "", wireerr.New(fmt.Sprintf("cluster %[1]s has taken over %[2]s, and did not write this restore point: select one of its points, "+
+		return nil, wireerr.New(fmt.Sprintf("cluster %[1]s has taken over %[2]s, and did not write this restore point: select one of its points, "+
 			"or omit --attach; if that cluster will never run again, delete %[2]s/%[3]s%[1]s and retry", other, d, markerPrefix), storestatus.ErrTaken)
 	}
-	return p.ClusterID, nil
+	return p, nil
 }
 
 // Take makes the cluster the owner of d. It is idempotent. Of two clusters that call it at once, one or both fail.
@@ -140,7 +140,7 @@ func (d Directory) Take(ctx context.Context, id ID) error {
 	if err := d.writeMarker(ctx); err != nil {
 		return err
 	}
-	previous, err := d.CheckTakeover(ctx, id)
+	p, err := d.CheckTakeover(ctx, id)
 	if errors.Is(err, storestatus.ErrTaken) || errors.Is(err, fs.ErrNotExist) {
 		ctx, cancel := objstore.CleanupContext(ctx)
 		defer cancel()
@@ -148,8 +148,8 @@ func (d Directory) Take(ctx context.Context, id ID) error {
 	} else if err != nil {
 		return err
 	}
-	if previous != d.cluster && previous != d.name {
-		if err := d.Delete(ctx, markerPrefix+previous); err != nil {
+	if p.ClusterID != d.cluster && p.ClusterID != d.name {
+		if err := d.Delete(ctx, markerPrefix+p.ClusterID); err != nil {
 			return err
 		}
 	}

@@ -36,8 +36,10 @@ var ErrUnconfirmed = errors.New("the restore point could not be confirmed")
 type Point struct {
 	Version int `json:"version"`
 	ID
-	ClusterID string   `json:"cluster_id"`
-	Topics    []string `json:"topics"`
+	ClusterID string `json:"cluster_id"`
+	// Predecessors are the clusters whose backup that one continues, because it or one of them was attached to their points.
+	Predecessors []string `json:"predecessors,omitempty"`
+	Topics       []string `json:"topics"`
 	// Logs has every partition of Topics, by its logobject.Dir.
 	Logs map[string]Log `json:"logs"`
 	// Files are those of a full backup, by name. A log's file has only the batches from its boundary on.
@@ -77,6 +79,9 @@ func (s Stale) String() string {
 	}
 	return fmt.Sprintf("partition %d of topic %q %s, because it was unavailable: %q", s.Partition, s.Topic, state, s.Reason)
 }
+
+// Lineage returns the cluster that wrote p, and its predecessors.
+func (p *Point) Lineage() []string { return append(slices.Clone(p.Predecessors), p.ClusterID) }
 
 // CheckStale returns an error if a restore needs the operator's consent.
 func (p *Point) CheckStale() error {
