@@ -40,12 +40,15 @@ func remoteGoals() []goal {
 		{"store", "100 remote readers: downloads in memory, over the pool", "remote small pool bytes", "", 1, true, mb, "MB", 1.0 / remotePool},
 		{"store", "… growth of resident memory, over the pool", "remote small growth bytes", "", 1, true, mb, "MB", 1.0 / remotePool},
 		{"store", "… resident memory with ten times the remote data", "remote large peak bytes", "remote small peak bytes", 1.1, true, mb, "MB", 0},
+		{"store", "restore with --attach, with ten times the data", "attach large", "attach small", 1.5, true, 1e3, "ms", 0},
+		{"store", "… over a restore that copies it", "attach large", "copy large", 0.1, true, 1e3, "ms", 0},
 	}
 }
 
 // tieredNode is the data directory of a node whose topic t is in the object store.
 type tieredNode struct {
 	name    string
+	cluster string // its id, once it has a restore point
 	flags   []string
 	remote  int64                // in each partition, the offsets below it are only in the store
 	objects [][]minio.ObjectInfo // by partition, in the order of their offsets
@@ -66,7 +69,10 @@ func (b *bench) remoteReads(ctx context.Context, _ servers) error {
 			err = errors.Join(b.remoteReader(ctx, large), b.rangedGets(ctx, s3, large), b.firstRemoteRecords(ctx, s3, wide),
 				b.remoteMemory(ctx, small), b.remoteMemory(ctx, large))
 		}
-		return err
+		if err != nil {
+			return err
+		}
+		return b.restores(ctx, s3, small, large)
 	})
 }
 
