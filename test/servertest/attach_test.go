@@ -447,6 +447,21 @@ func TestUndoneTakeoverLeavesNoRecords(t *testing.T) {
 	wantRecords(t, next, "earlier", 0, "real")
 }
 
+func TestPointOfAnUndoneTakeoverReplacesNoPoint(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	old, _ := backedUpTiered(t, withTiering(s)...)
+	trial := Start(t, withLastingPoints(s)...)
+	mustAttach(t, trial, s.URL(""), backup.Options{})
+	createPoint(t, trial)
+	trial.Kill()
+	awaitSweeps := countSweeps(t, s)
+	s.Set(objectKeys(s, "taken-by-")[0], nil)
+	awaitSweeps()
+	restoreTopic(t, old, "copy", `{"source":"t"}`)
+	wantTiered(t, old, "copy", numbers(0, 20))
+}
+
 func TestAttachRenewsExpiredRecords(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
