@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/domain"
 )
 
@@ -30,6 +31,30 @@ func TestAwaitIndex(t *testing.T) {
 		cancel()
 		if err := <-done; !errors.Is(err, context.Canceled) {
 			t.Errorf("a canceled wait: %v", err)
+		}
+	})
+}
+
+// silentMetadata applies each command at index 9, without an event.
+type silentMetadata struct{ emptyMetadata }
+
+func (silentMetadata) Propose(context.Context, meta.Command) (meta.Result, error) {
+	return meta.Result{Index: 9}, nil
+}
+
+func TestCommitOfACommandThatChangesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := New(&domain.Options{})
+		l.Open(silentMetadata{})
+		l.Applied(7, nil)
+		done := make(chan error, 1)
+		go func() { done <- l.ProposeAndAwait(t.Context(), "repeat", &meta.SetRemoteRanges{}) }()
+		if synctest.Wait(); len(done) > 0 {
+			t.Fatal("it returned before the cache had the earlier change")
+		}
+		l.Advance(7)
+		if err := <-done; err != nil {
+			t.Fatal(err)
 		}
 	})
 }
