@@ -31,8 +31,8 @@ func openPoint(ctx context.Context, location string, o *Options, target *client.
 	if err != nil {
 		return nil, err
 	}
-	if c.Owns == nil && !o.At.IsZero() { // an earlier point may be from a takeover that was undone
-		if newest, err := newestPoint(ctx, c); err == nil {
+	for i := len(c.Points) - 1; i >= 0 && c.Owns == nil && !o.At.IsZero(); i-- { // an earlier point may be from a takeover that was undone
+		if newest, err := restorepoint.Read(ctx, c.Store, c.Points[i]); err == nil {
 			c.Owns = func(p *restorepoint.Point) bool { return slices.Contains(newest.Lineage(), p.ClusterID) }
 		} else if !lost(err) {
 			return nil, err

@@ -139,7 +139,7 @@ func (c *scheduler) continueSweep(ctx context.Context, st state) (err error) {
 	if err = cmp.Or(err, w.damage, w.suspended, w.rejected); w.deleted > 0 {
 		c.o.Logger.Info("expired objects deleted", "objects", w.deleted, "restore_points", len(keys))
 	} else if err == nil && st.Newest != nil && w.points[len(w.points)-1].Number >= st.Newest.Number {
-		c.points = w.points
+		c.points = slices.DeleteFunc(w.points, func(id restorepoint.ID) bool { return w.others[id] })
 	}
 	return err
 }

@@ -171,7 +171,7 @@ func Clusters(ctx context.Context, store *objstore.Store, only string) (found []
 			err = add(name, store.Sub(name))
 		}
 		if err == nil && len(found) == 0 { // the URL may name the directory itself
-			err = add("", store)
+			err = add(id.String(), store)
 		}
 		if len(found) > 0 {
 			found[0].Owns = func(p *Point) bool { return p.ClusterID == id.String() }
