@@ -188,7 +188,7 @@ func (l *Local) Confirm(_ context.Context, id plog.ID, epoch int32) error {
 
 // Visible implements forward.Local.
 func (l *Local) Visible(ctx context.Context, index uint64) error {
-	return l.b.meta.AwaitEntry(ctx, index)
+	return l.b.meta.AwaitIndex(ctx, index)
 }
 
 // Yield implements forward.Leadership.

@@ -257,7 +257,7 @@ func (h *Replicas) TrimRemote(ctx context.Context, e *TopicEntry, p *PartitionEn
 			{TopicID: e.Topic.ID, Partition: p.Number, LeaderEpoch: epoch, IfVersion: stored.version, Value: next.Encode()},
 		}})
 		if err == nil {
-			err = h.meta.AwaitEntry(ctx, res.Index)
+			err = h.meta.AwaitIndex(ctx, res.Index)
 		}
 		if err != nil {
 			return err

@@ -32,8 +32,8 @@ func (l *Log) Changed() <-chan struct{} {
 	return l.progress.changed
 }
 
-// AwaitIndex waits until the cache reflects the log up to index.
-func (l *Log) AwaitIndex(ctx context.Context, index uint64) error {
+// awaitCache waits for the events at index, or later ones.
+func (l *Log) awaitCache(ctx context.Context, index uint64) error {
 	return l.AwaitCondition(ctx, func() bool {
 		l.progress.mu.RLock()
 		defer l.progress.mu.RUnlock()
@@ -41,16 +41,16 @@ func (l *Log) AwaitIndex(ctx context.Context, index uint64) error {
 	})
 }
 
-// AwaitEntry is AwaitIndex for an entry that may have changed nothing. The cache does not hear of such an entry.
-func (l *Log) AwaitEntry(ctx context.Context, index uint64) error {
+// AwaitIndex waits until the cache reflects the entry at index. That entry may have changed nothing, and then has no event.
+func (l *Log) AwaitIndex(ctx context.Context, index uint64) error {
 	if err := l.Await(ctx, index); err != nil {
 		return err
 	}
-	return l.AwaitIndex(ctx, min(index, l.applied.Load()))
+	return l.awaitCache(ctx, min(index, l.applied.Load()))
 }
 
 // AwaitApplied waits until the cache reflects every change that this node has applied.
-func (l *Log) AwaitApplied(ctx context.Context) error { return l.AwaitIndex(ctx, l.applied.Load()) }
+func (l *Log) AwaitApplied(ctx context.Context) error { return l.awaitCache(ctx, l.applied.Load()) }
 
 // AwaitCondition waits until cond holds or ctx is done. It calls cond after every change.
 func (l *Log) AwaitCondition(ctx context.Context, cond func() bool) error {

@@ -27,7 +27,7 @@ func TestAwaitIndex(t *testing.T) {
 		if err := <-done; err != nil {
 			t.Fatal(err)
 		}
-		go func() { done <- l.AwaitIndex(ctx, 8) }()
+		go func() { done <- l.awaitCache(ctx, 8) }()
 		cancel()
 		if err := <-done; !errors.Is(err, context.Canceled) {
 			t.Errorf("a canceled wait: %v", err)

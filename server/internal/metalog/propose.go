@@ -65,7 +65,7 @@ func (l *Log) Commit(ctx context.Context, cmd meta.Command) (index uint64, err e
 	if err != nil {
 		return 0, err
 	}
-	if err := l.AwaitEntry(ctx, res.Index); err != nil {
+	if err := l.AwaitIndex(ctx, res.Index); err != nil {
 		return 0, fmt.Errorf("%w: %w", domain.ErrOutcomeUnknown, err)
 	}
 	return res.Index, nil

@@ -125,7 +125,7 @@ func (c *Chain) findAnchor(keys []logobject.Key, parent logobject.Key, gapEnd in
 	return parent, false, nil
 }
 
-// anchorOnDisk makes up an object that ends where the disk begins, if that is within a gap. Local retention
+// anchorOnDisk derives the key of an object that would end where the local log begins, if that is within a gap. Local retention
 // would otherwise delete the only copy of the gap's last records.
 func (c *Chain) anchorOnDisk(parent logobject.Key, gapEnd int64, head logobject.Key) (at logobject.Key, ok bool, _ error) {
 	at.Next = c.Log.StartOffset()
