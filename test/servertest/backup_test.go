@@ -73,6 +73,7 @@ func busyTopics(t *testing.T, c *Cluster) {
 		t.Fatal(err)
 	}
 	inSyncAgain(t, c, "plain", "compacted", "trimmed", "cut")
+	awaitPreferredLeaders(t, c, "plain", "compacted", "trimmed", "cut")
 	call(t, n, "DELETE /v1/topics/cut/partitions/0/records?before=13", "").want(t, http.StatusNoContent)
 	call(t, n, "DELETE /v1/topics/trimmed/partitions/0/records?before=35", "").want(t, http.StatusNoContent)
 	wait.Until(t, "compaction", func() bool {

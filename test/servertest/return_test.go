@@ -51,6 +51,23 @@ func inSyncAgain(t *testing.T, c *Cluster, topics ...string) {
 	}
 }
 
+// awaitPreferredLeaders waits for the handovers that follow a restart. A request during one can fail.
+func awaitPreferredLeaders(t *testing.T, c *Cluster, topics ...string) {
+	t.Helper()
+	for _, topic := range topics {
+		for _, n := range c.Nodes {
+			wait.Until(t, "the preferred leaders of "+topic, func() bool {
+				for i, p := range partitions(t, n, topic) {
+					if _, err := n.Broker.Offsets(t.Context(), topic, int32(i)); err != nil || p.Leader != p.Replicas[0] {
+						return false
+					}
+				}
+				return true
+			})
+		}
+	}
+}
+
 // makeLeader makes a node the preferred leader of a topic's first partition, and
 // has it lead.
 func makeLeader(t *testing.T, c *Cluster, topic string, id int32) {
