@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,10 +32,8 @@ func openPoint(ctx context.Context, location string, o *Options, target *client.
 	if err != nil {
 		return nil, err
 	}
-	for i := len(c.Points) - 1; i >= 0 && c.Owns == nil && !o.At.IsZero(); i-- { // an earlier point may be from a takeover that was undone
-		if newest, err := restorepoint.Read(ctx, c.Store, c.Points[i]); err == nil {
-			c.Owns = func(p *restorepoint.Point) bool { return slices.Contains(newest.Lineage(), p.ClusterID) }
-		} else if !lost(err) {
+	if c.Owns == nil {
+		if c.Owns, err = currentLineage(ctx, c); err != nil {
 			return nil, err
 		}
 	}
@@ -61,6 +60,28 @@ func openPoint(ctx context.Context, location string, o *Options, target *client.
 		}
 	}
 	return &pointSource{ctx: ctx, store: c.Store, point: p, dirs: map[string]string{}}, nil
+}
+
+// currentLineage selects the points of the cluster that wrote the newest readable one, and of its predecessors. Others
+// are from a takeover that was undone. If that cluster has lost the directory too, only the operator knows which is meant.
+func currentLineage(ctx context.Context, c restorepoint.Cluster) (func(*restorepoint.Point) bool, error) {
+	for _, id := range slices.Backward(c.Points) {
+		newest, err := restorepoint.Read(ctx, c.Store, id)
+		if lost(err) {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		if n := len(newest.Predecessors); n > 0 {
+			if owns, err := restorepoint.HasMarker(ctx, c.Store, newest.ClusterID); err != nil || !owns {
+				return nil, cmp.Or(err, fmt.Errorf("cluster %s wrote the newest restore point in %s, but no longer owns it: "+
+					"add --cluster with that id, or with %s for the cluster before it", newest.ClusterID, c.Store, newest.Predecessors[n-1]))
+			}
+		}
+		lineage := newest.Lineage()
+		return func(p *restorepoint.Point) bool { return slices.Contains(lineage, p.ClusterID) }, nil
+	}
+	return nil, nil
 }
 
 func newestPoint(ctx context.Context, c restorepoint.Cluster) (*restorepoint.Point, error) {

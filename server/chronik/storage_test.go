@@ -83,6 +83,27 @@ func backUpAndRestore(t *testing.T, url string, megabytes int) {
 
 func TestStorageCommands(t *testing.T) { backUpAndRestore(t, "file://"+t.TempDir()+"/full", 1) }
 
+func TestRestoreWithAttach(t *testing.T) {
+	url := "file://" + t.TempDir()
+	withStore := servertest.WithConfig(func(c *config.Config) { c.ObjectStore = url })
+	old, next := servertest.Start(t, withStore), servertest.Start(t, withStore)
+	t.Setenv("CHRONIK_SERVER", old.URL)
+	must(t, "", "topic", "create", "t", "--partitions", "1", "--config", "remote.storage.enable=true")
+	must(t, "a\nb\n", "produce", "t")
+	must(t, "", "storage", "backup")
+	if got := chronik(t, "", "cluster", "restore", url, "--attach", "--server", next.URL); got.code != 0 || !strings.Contains(got.err, "attached in place: 2 offset(s)") {
+		t.Errorf("%+v", got)
+	}
+	refused(t, "object_store_taken", "storage", "backup")
+	t.Setenv("CHRONIK_SERVER", next.URL)
+	if got := must(t, "", "consume", "t"); got != "a\nb\n" {
+		t.Errorf("the attached topic has %q", got)
+	}
+	if got := must(t, "", "storage", "status"); !strings.Contains(got, "directory      "+old.Broker.Cluster().ClusterID) {
+		t.Error(got)
+	}
+}
+
 func TestStorageStatusShowsTopicRestores(t *testing.T) {
 	var out strings.Builder
 	err := writeStorageStatus(Streams{Out: &out}, &storestatus.Status{TopicRestores: []storestatus.TopicRestore{

@@ -430,6 +430,10 @@ func TestUndoneTakeoverLeavesNoRecords(t *testing.T) {
 	trial.Kill()
 	s.Set(objectKeys(s, "taken-by-")[0], nil)
 
+	_, err := backup.Verify(t.Context(), s.URL(""), backup.Options{})
+	wantFailure(t, err, "no longer owns it: add --cluster")
+	_, err = backup.Restore(t.Context(), checked(t, old), s.URL(first.ClusterID), backup.Options{Cluster: first.ClusterID})
+	wantFailure(t, err, "the target cluster's own")
 	wantRecords(t, restorePoint(t, s.URL(""), backup.Options{Cluster: first.ClusterID}), "t", 0, "real")
 	restoreTopic(t, old, "copy", `{"source":"t"}`)
 	wantRecords(t, old, "copy", 0, "real")
@@ -439,7 +443,11 @@ func TestUndoneTakeoverLeavesNoRecords(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 	wantRecords(t, restorePoint(t, s.URL(""), backup.Options{}), "t", 0, "real")
+	createPoint(t, old)
+	damaged := slices.Max(objectKeys(s, "/points/"))
+	s.Set(damaged, []byte("damaged"))
 	wantRecords(t, restorePoint(t, s.URL(""), backup.Options{At: abandoned.Time}), "t", 0, "real")
+	s.Set(damaged, nil)
 	wantRecords(t, restorePoint(t, s.URL(first.ClusterID), backup.Options{Cluster: abandoned.ClusterID}), "t", 0, "real", "trial")
 	next := Start(t, options...)
 	mustAttach(t, next, s.URL(""), backup.Options{Replication: 1})
@@ -474,6 +482,33 @@ func TestAttachRenewsExpiredRecords(t *testing.T) {
 	wantTiered(t, n, "t", numbers(0, 30))
 	alterConfigs(t, n, "t", `"retention.ms":"1"`).want(t, http.StatusOK)
 	awaitTiered(t, n, "t", "retention", func(v tieredView) bool { return v.LogStart >= 20 })
+}
+
+// The old cluster counts the retention of a backfill from its arrival, which the keys of its objects do not show.
+func TestAttachKeepsBackfilledRecords(t *testing.T) {
+	parallel(t)
+	const day = 24 * time.Hour
+	s := s3test.Start(t)
+	old := Start(t, withLastingPoints(s)...)
+	createTiered(t, old, "t", 1)
+	cl := tieredClient(t, old)
+	for i := range 20 {
+		r := &kgo.Record{Value: []byte(tieredValue(i)), Timestamp: time.Now().Add(-30 * day)}
+		if i < 4 {
+			r.Timestamp = time.Now().Add(-6 * day)
+		}
+		if err := cl.ProduceSync(t.Context(), r).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	awaitEviction(t, old, "t")
+	createPoint(t, old)
+	n := Start(t, withLastingPoints(s)...)
+	mustAttach(t, n, s.URL(""), backup.Options{})
+	alterConfigs(t, n, "t", `"retention.ms":"86400000"`).want(t, http.StatusOK)
+	fillTiered(t, n, "t", 20, 30)
+	awaitEviction(t, n, "t") // the leader applies retention when it extends the remote range
+	wantTiered(t, n, "t", numbers(0, 30))
 }
 
 // The remote range of a deleted topic stays until the next cleanup, and a restore uses the topic's id again.
