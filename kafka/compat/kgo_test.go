@@ -78,6 +78,7 @@ func kgoSuite(t *testing.T) string {
 	}
 	dir = filepath.Join(dir, "pkg", "kgo")
 	setDeliveryLimit(t, filepath.Join(dir, "share_test.go"))
+	awaitWantedTopics(t, filepath.Join(dir, "consumer_test.go"))
 	command{dir: dir, limit: 10 * time.Minute, env: []string{"GOFLAGS=-mod=mod -trimpath"}}.must(t, "go", "test", "-c", "-vet=off", "-o", "kgo.test", ".")
 	return dir
 }
@@ -87,16 +88,28 @@ func kgoSuite(t *testing.T) string {
 // Chronik has only the group config.
 func setDeliveryLimit(t *testing.T, file string) {
 	t.Helper()
+	const config = `"share.record.lock.duration.ms", "15000",`
+	replaceOnce(t, file, config, config+` "share.delivery.count.limit", "10",`)
+}
+
+// awaitWantedTopics corrects Test848RegexBrokerResolves. It also subscribes to __consumer_offsets, and would count a
+// record that another test has caused there in place of one of its own topics.
+func awaitWantedTopics(t *testing.T, file string) {
+	t.Helper()
+	replaceOnce(t, file, "for len(seen) < len(want) && ctx.Err() == nil {",
+		"for slices.ContainsFunc(want, func(topic string) bool { return !seen[topic] }) && ctx.Err() == nil {")
+}
+
+func replaceOnce(t *testing.T, file, old, replacement string) {
+	t.Helper()
 	source, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	const config = `"share.record.lock.duration.ms", "15000",`
-	if n := strings.Count(string(source), config); n != 1 {
-		t.Fatalf("%s contains %s %d times, want once; find where TestShareGroupETL sets its group configs", file, config, n)
+	if n := strings.Count(string(source), old); n != 1 {
+		t.Fatalf("%s contains %s %d times, want once; adapt the patch to this version of franz-go", file, old, n)
 	}
-	patched := strings.Replace(string(source), config, config+` "share.delivery.count.limit", "10",`, 1)
-	if err := os.WriteFile(file, []byte(patched), 0o644); err != nil {
+	if err := os.WriteFile(file, []byte(strings.Replace(string(source), old, replacement, 1)), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
