@@ -9,6 +9,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/internal/metalog"
 	"github.com/chroniklog/chronik/server/internal/restore"
+	"github.com/chroniklog/chronik/server/internal/topicadmin"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/plog"
 )
@@ -324,6 +325,13 @@ func (b *Broker) SchemaEntries() *SchemaEntries { return &b.entries.Schemas }
 // Internals returns the parts of the broker that the node's other services build on. It may be called before Start.
 func (b *Broker) Internals() (*metalog.Log, *hosted.Replicas, *restore.Restorer) {
 	return b.meta, b.replicas, b.restorer
+}
+
+// MirrorAdmin returns what creates and changes mirrored topics. It is not for use outside this module.
+// awaited names the mirror that will create a missing topic, if any; producers then do not create it.
+func (b *Broker) MirrorAdmin(awaited func(topic string) (mirror string)) *topicadmin.Admin {
+	b.awaitedByMirror = awaited
+	return b.topics.ForMirrors()
 }
 
 // JustDeleted reports whether a topic was deleted so recently that Kafka clients must not auto-create it.

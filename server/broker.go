@@ -44,6 +44,8 @@ type Broker struct {
 	restorer  *restore.Restorer
 	entries   *entries.Set
 
+	awaitedByMirror func(topic string) (mirror string) // set before Start; see MirrorAdmin
+
 	appends     *telemetry.Appends
 	counters    counters
 	admission   admissionQueue
@@ -84,6 +86,7 @@ func New(o Options) *Broker {
 			batchRecords: m.Records.WithLabelValues("batch"), batchBytes: m.Bytes.WithLabelValues("batch"),
 		},
 		drained: drained, drain: drain, draining: drained.Done(), canceled: canceled,
+		awaitedByMirror: func(string) string { return "" },
 	}
 	b.local = &Local{b: b}
 	b.meta = metalog.New(&b.o)

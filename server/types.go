@@ -8,10 +8,12 @@ import (
 	"github.com/chroniklog/chronik/server/internal/entries"
 	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/internal/metalog"
+	"github.com/chroniklog/chronik/server/internal/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/nodes"
 	"github.com/chroniklog/chronik/server/internal/producerids"
 	"github.com/chroniklog/chronik/server/internal/restore"
 	"github.com/chroniklog/chronik/server/internal/storestatus"
+	"github.com/chroniklog/chronik/server/partition"
 )
 
 // The broker's arguments and results. Their fields and methods are documented where they are defined,
@@ -153,4 +155,24 @@ var (
 	ErrObjectStoreTaken       = storestatus.ErrTaken         // another cluster has attached to it
 	ErrUnknownRestorePoint    = storestatus.ErrUnknownPoint  // no point matches the request
 	ErrUnusableRestorePoint   = storestatus.ErrUnusablePoint // the point is damaged or stale
+)
+
+// The arguments and results of requests about mirrors. openapi.yaml documents the fields.
+type (
+	MirrorSettings     = mirrorspec.Settings       // the definition of a mirror
+	MirrorStatus       = mirrorspec.Status         // its state and lag
+	MirrorPromote      = mirrorspec.PromoteRequest // a request to make its topics writable
+	MirrorPromotion    = mirrorspec.Promotion      // the progress or report of that request
+	MirrorVerification = mirrorspec.Verification   // the comparison of one partition with its source
+)
+
+// The errors of requests about mirrors and their topics.
+var (
+	ErrInvalidMirror     = mirrorspec.ErrInvalid           // a setting is invalid, or an address is not allowed
+	ErrUnknownMirror     = mirrorspec.ErrUnknown           // no mirror has that name
+	ErrMirrorExists      = mirrorspec.ErrExists            // the name is taken
+	ErrMirrorActive      = mirrorspec.ErrActive            // the mirror has topics that are not promoted
+	ErrPromotionBlocked  = mirrorspec.ErrPromotionBlocked  // a planned promotion cannot succeed
+	ErrSourceUnavailable = mirrorspec.ErrSourceUnavailable // the source is unreachable or rejects the login
+	ErrMirroredTopic     = partition.ErrMirrored           // only the topic's mirror may change it
 )

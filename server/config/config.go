@@ -154,6 +154,8 @@ type Security struct {
 
 	PushAllow []string `name:"push-allow" env:"CHRONIK_PUSH_ALLOW" placeholder:"HOST:PORT" group:"Webhooks:" help:"Destinations that queues may push to: hooks.example.com:443, *.example.com:443, 10.0.0.0/8, or * for all public addresses. Without it, push delivery is off. Use the same list on every node."`
 
+	MirrorAllow []string `name:"mirror-allow" env:"CHRONIK_MIRROR_ALLOW" placeholder:"HOST:PORT" group:"Mirrors:" help:"Brokers and schema registries that mirrors may connect to: kafka1:9092, *.example.com:9093 or 10.0.0.0/8. It must include the addresses that the brokers advertise. Without it, mirroring is off. Use the same list on every node."`
+
 	TraceURL string `name:"trace-url" env:"CHRONIK_TRACE_URL" default:"http://127.0.0.1:16686/trace/{trace_id}" group:"Browsers and the console:" help:"URL template for the console's trace links, such as a Jaeger URL. {trace_id} is replaced by the trace ID. An empty value disables the links."`
 }
 

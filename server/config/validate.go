@@ -63,6 +63,9 @@ func (c *Config) validateNode() error {
 	if _, err := allowlist.Parse(c.PushAllow); err != nil {
 		faults = append(faults, invalid("push-allow", "%v", err))
 	}
+	if _, err := allowlist.Parse(c.MirrorAllow); err != nil {
+		faults = append(faults, invalid("mirror-allow", "%v", err))
+	}
 	if u, err := url.Parse(c.TraceURL); c.TraceURL != "" && (err != nil || u.Host == "" ||
 		u.Scheme != "http" && u.Scheme != "https" || !strings.Contains(c.TraceURL, "{trace_id}")) {
 		faults = append(faults, invalid("trace-url", "%q is not an http or https URL that contains {trace_id}, such as "+

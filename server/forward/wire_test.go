@@ -120,6 +120,7 @@ func TestWire(t *testing.T) {
 		func() { _, _ = c.QueueState(ctx, []byte("open")) },
 		func() { _, _ = c.CheckStore(ctx, []byte("probe")) },
 		func() { _, _ = c.ContinuousBackup(ctx, []byte("upload")) },
+		func() { _, _ = c.Mirrors(ctx, []byte("report")) },
 	}
 	for _, call := range calls {
 		call()
@@ -158,6 +159,10 @@ func (someGroups) ServeQueueState(_ context.Context, request []byte) ([]byte, er
 }
 
 func (someGroups) ServeContinuousBackup(_ context.Context, request []byte) ([]byte, error) {
+	return request, nil
+}
+
+func (someGroups) ServeMirrors(_ context.Context, request []byte) ([]byte, error) {
 	return request, nil
 }
 

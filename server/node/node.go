@@ -241,7 +241,7 @@ func (n *Node) open(ctx context.Context) error {
 		Node: n.cfg.NodeID, Incarnation: incarnation, Directory: directory, Rack: n.cfg.RackName(),
 		HTTP: n.web.entrances[0].told, Kafka: n.kafka.entrances[0].told, Peer: n.peerAddr(),
 		Listeners: server.Listeners{
-			HTTP: byName(n.web.entrances), Kafka: byName(n.kafka.entrances), TLS: n.tlsMode(), Bound: n.deniedToPush(),
+			HTTP: byName(n.web.entrances), Kafka: byName(n.kafka.entrances), TLS: n.tlsMode(), Bound: n.boundListeners(),
 		},
 		Now: n.o.Now, Logger: n.log, Metrics: n.metrics, Tracer: n.tracing.Tracer(),
 		AutoCreate: n.cfg.AutoCreateTopics, Partitions: n.cfg.DefaultPartitions,

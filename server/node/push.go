@@ -45,9 +45,9 @@ func (p *pushDelivery) status(name string) queue.PushStatus {
 	return queue.PushStatus{}
 }
 
-// deniedToPush returns the addresses that this node has bound, or none while push delivery is off.
-func (n *Node) deniedToPush() []string {
-	if len(n.cfg.PushAllow) == 0 {
+// boundListeners returns the addresses that this node has bound, or none while webhooks and mirrors are off.
+func (n *Node) boundListeners() []string {
+	if len(n.cfg.PushAllow)+len(n.cfg.MirrorAllow) == 0 {
 		return nil
 	}
 	bound := []string{n.peers.endpoint.Addr().String()}
@@ -64,7 +64,7 @@ func (n *Node) deniedToPush() []string {
 // clusterListeners returns the addresses at which the cluster may be listening. A socket that is
 // bound to all addresses of another machine is reachable at each host that its node advertises.
 func (n *Node) clusterListeners() []string {
-	all := n.deniedToPush()
+	all := n.boundListeners()
 	for _, node := range n.broker.Cluster().Nodes {
 		advertised := []string{node.HTTP, node.Kafka, node.Peer}
 		advertised = slices.AppendSeq(advertised, maps.Values(node.Listeners.HTTP))

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -39,7 +40,7 @@ func reject(err error, cites int64) Verdict { return Verdict{Err: err, Cites: ci
 // the current time in Unix milliseconds; producers and idempotency keys that have expired by then are ignored.
 // known is the result of looking up the record's key in the log, or nil. Only key conditions use it.
 func (s *State) CheckRecord(now int64, a *RecordAppend, known *KnownKey) Verdict {
-	if err := s.checkLeaderAt(now, a.Pin); err != nil {
+	if err := cmp.Or(s.checkLeaderAt(now, a.Pin), s.checkNotMirrored()); err != nil {
 		return reject(err, 0)
 	}
 	if err := s.validRecord(a); err != nil {
@@ -73,7 +74,7 @@ func (s *State) CheckRecord(now int64, a *RecordAppend, known *KnownKey) Verdict
 // CheckBatch is like CheckRecord for a batch that a client built. A retried bulk upload may mix new and already stored
 // records. The verdict is then not final and has Answer.Lines, and the caller must call a.KeepNew before staging.
 func (s *State) CheckBatch(now int64, a *BatchAppend) Verdict {
-	if err := s.checkLeaderAt(now, a.Pin); err != nil {
+	if err := cmp.Or(s.checkLeaderAt(now, a.Pin), s.checkNotMirrored()); err != nil {
 		return reject(err, 0)
 	}
 	if err := s.validBatch(a); err != nil {
@@ -238,16 +239,21 @@ func (s *State) StageBatch(now int64, h *record.Header, timestamp int64, keys []
 	base = s.end
 	s.end += int64(h.LastOffsetDelta) + 1
 	s.trackProducer(now, h, span{base: base, count: h.Count, timestamp: timestamp})
-	if s.keys.active {
-		producer := record.NoProducerID
-		if h.Transactional() {
-			producer = h.ProducerID
-		}
-		for i := range keys {
-			s.keys.stage(keys[i].Hash, KeyState{Offset: base + int64(keys[i].Delta), Live: keys[i].Live}, producer)
-		}
-	}
+	s.stageKeys(base, h, keys)
 	return base
+}
+
+func (s *State) stageKeys(base int64, h *record.Header, keys []BatchKey) {
+	if !s.keys.active {
+		return
+	}
+	producer := record.NoProducerID
+	if h.Transactional() {
+		producer = h.ProducerID
+	}
+	for i := range keys {
+		s.keys.stage(keys[i].Hash, KeyState{Offset: base + int64(keys[i].Delta), Live: keys[i].Live}, producer)
+	}
 }
 
 // trackProducer adds a batch to its producer's recent batches, and opens a transaction if the batch begins one.

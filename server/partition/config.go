@@ -21,6 +21,8 @@ type Config struct {
 	MinISR int
 	// Compact is set if cleanup.policy includes compact. Every record must then have a key.
 	Compact bool
+	// Mirrored is set while only a mirror may append.
+	Mirrored bool
 }
 
 // DefaultConfig returns the configuration of a topic without overrides.

@@ -27,6 +27,8 @@ var (
 	ErrThrottled = errors.New("the partition has too many pending writes")
 	// ErrDiskFull: the disk is nearly full. Appends are rejected before space actually runs out.
 	ErrDiskFull = errors.New("disk is full")
+	// ErrMirrored: only the topic's mirror may change it.
+	ErrMirrored = errors.New("the topic is a read-only mirror")
 	// ErrClosed: this replica is closed. The request can be retried on another node.
 	ErrClosed = errors.New("replica is closed")
 	// ErrTransactional: only the broker may write control batches, and only a producer with a

@@ -16,6 +16,9 @@ func (s *State) CheckFence(token string, expect *string) Verdict {
 	if s.role != RoleLeader {
 		return reject(s.notLeader(), 0)
 	}
+	if err := s.checkNotMirrored(); err != nil {
+		return reject(err, 0)
+	}
 	if len(token) > MaxFenceToken {
 		return reject(fmt.Errorf("%w: fence token of %d bytes, at most %d are allowed",
 			ErrInvalidAppend, len(token), MaxFenceToken), 0)

@@ -110,24 +110,10 @@ func (r *Replica) fits(a *partition.RecordAppend, size int) bool {
 
 // BeginBatch stages a client's batch, or rejects it as BeginRecord does. It takes ownership of a.Batch.
 func (r *Replica) BeginBatch(a partition.BatchAppend) (*Pending, error) {
-	var keys []partition.BatchKey
-	hashed := r.keys.active.Load()
-	if hashed {
-		var err error
-		if keys, err = r.hashKeys(a.Batch); err != nil {
-			return nil, err
-		}
-	}
 	now := r.moment(a.Header.ProducerID >= 0 || a.Upload != nil)
-	r.mu.Lock()
-	for r.st.IndexesKeys() && !hashed { // the key index was activated after the check above
-		r.mu.Unlock()
-		var err error
-		if keys, err = r.hashKeys(a.Batch); err != nil {
-			return nil, err
-		}
-		hashed = true
-		r.mu.Lock()
+	keys, err := r.lockWithKeys(a.Batch)
+	if err != nil {
+		return nil, err
 	}
 	p, first, err := r.tryBatch(now, &a, keys)
 	r.mu.Unlock()
@@ -138,6 +124,20 @@ func (r *Replica) BeginBatch(a partition.BatchAppend) (*Pending, error) {
 		r.notifyWatchers()
 	}
 	return p, err
+}
+
+// lockWithKeys locks mu unless it fails. It first hashes the batch's keys, if the key index needs them.
+func (r *Replica) lockWithKeys(batch []byte) (keys []partition.BatchKey, err error) {
+	if !r.keys.active.Load() {
+		if r.mu.Lock(); !r.st.IndexesKeys() {
+			return nil, nil
+		}
+		r.mu.Unlock() // the key index was activated after the first check
+	}
+	if keys, err = r.hashKeys(batch); err == nil {
+		r.mu.Lock()
+	}
+	return keys, err
 }
 
 func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, keys []partition.BatchKey) (*Pending, bool, error) {

@@ -37,6 +37,9 @@ const MaxMessageBytes = 64 << 20
 // Partitioner is the name of the config that selects a record.Partitioner.
 const Partitioner = "chronik.partitioner"
 
+// Mirror is the name of the config that names the mirror of a read-only topic. Clients cannot change it.
+const Mirror = "chronik.mirror"
+
 // definition is a row of the table. The zero min and max of an int mean "any
 // value that fits".
 type definition struct {
@@ -59,6 +62,10 @@ type definition struct {
 
 // definitions is the table of topic configs, sorted by name. It is never modified.
 var definitions = []definition{
+	{
+		name: Mirror, kind: KindSubject, since: 7, // an older node would accept writes
+		doc: "The mirror that copies the topic, which is read-only until it is promoted; only the mirror sets this config.",
+	},
 	{
 		name: Partitioner, kind: KindEnum, value: "murmur2", words: []string{"murmur2", "crc32", "fnv1a"},
 		since: 6, // an older node would write a key to another partition
@@ -263,6 +270,8 @@ type Values struct {
 	Validation Validation
 	// Tiering has the remote.* and local.* configs.
 	Tiering Tiering
+	// Mirror is chronik.mirror.
+	Mirror string
 }
 
 // Parse returns the effective values of a topic with the given stored configs
@@ -290,6 +299,7 @@ func Parse(configs map[string]string, replicas int32) (Values, error) {
 		Partitioner:       p.text(Partitioner),
 		Validation:        p.validation(),
 		Tiering:           p.tiering(),
+		Mirror:            p.text(Mirror),
 	}
 	for _, policy := range splitList(p.text("cleanup.policy")) {
 		v.Delete = v.Delete || policy == "delete"

@@ -127,6 +127,12 @@ func Since(name string) byte {
 	return 0
 }
 
+// Idle reports whether a config is accepted, but has no effect.
+func Idle(name string) bool {
+	d, err := lookup(name)
+	return err == nil && d.idle
+}
+
 // Known tells whether a topic has a config of that name.
 func Known(name string) bool { return CheckName(name) == nil }
 

@@ -15,6 +15,7 @@
 // The length counts from byte 12. The CRC covers byte 21 to the end, so Place can
 // set the base offset and leader epoch without recomputing it. Attributes: bits
 // 0-2 codec, 3 log append time, 4 transactional, 5 control, 6 delete horizon.
+// Chronik adds bit 12 (MarkSourceGaps), and package partition bits 13 and 14.
 // The codec compresses the records, never the header.
 //
 // # Usage

@@ -14,6 +14,8 @@ type Limits struct {
 	MaxRecords      int  // records in a batch
 	MaxHeaders      int  // headers of one record
 	RequireKey      bool // refuse a null key, as compacted topics must
+	// Stored accepts what another broker may have stored: missing offsets, no records, and a delete horizon.
+	Stored bool
 }
 
 // Limits that apply where no other is set.
@@ -106,12 +108,14 @@ func ValidateWith(b []byte, lim Limits, check func(*Reader) error) (Header, Time
 // validate judges what the header alone tells.
 func (h *Header) validate(lim *Limits) error {
 	switch most := limitOr(lim.MaxRecords, HardMaxRecords); {
-	case h.Count < 1 || h.LastOffsetDelta == math.MaxInt32 || h.Count != h.LastOffsetDelta+1:
+	case h.LastOffsetDelta < 0 || h.LastOffsetDelta == math.MaxInt32 || h.Count < 0 || h.Count > h.LastOffsetDelta+1,
+		!lim.Stored && h.Count != h.LastOffsetDelta+1:
 		return fmt.Errorf("%w: %d records, last offset delta %d", ErrCount, h.Count, h.LastOffsetDelta)
 	case int(h.Count) > most:
 		return fmt.Errorf("%w: %d records, the limit is %d", ErrTooMany, h.Count, most)
 	case !h.Codec().Known():
 		return fmt.Errorf("%w: %d", ErrCodec, h.Codec())
+	case lim.Stored:
 	case h.Attributes&bitDeleteHorizon != 0:
 		return fmt.Errorf("%w: delete horizon", ErrAttributes)
 	case h.ProducerID >= 0 && !h.Control() && (h.BaseSequence < 0 || h.ProducerEpoch < 0):
@@ -128,12 +132,13 @@ func validateRecords(h *Header, p []byte, lim *Limits) (Times, error) {
 	maxHeaders := limitOr(lim.MaxHeaders, HardMaxHeaders)
 	first, last := int64(math.MaxInt64), int64(NoTimestamp)
 	var f fields
+	previous := int32(-1)
 	for i := range h.Count {
 		size := f.parse(p)
 		switch {
 		case size == 0:
 			return Times{}, fmt.Errorf("record %d: %w", i, ErrRecord)
-		case f.offsetDelta != i:
+		case f.offsetDelta != i && !lim.Stored || f.offsetDelta <= previous || f.offsetDelta > h.LastOffsetDelta:
 			return Times{}, fmt.Errorf("record %d: %w: %d", i, ErrOffsets, f.offsetDelta)
 		case f.key == nil && lim.RequireKey:
 			return Times{}, fmt.Errorf("record %d: %w", i, ErrNullKey)
@@ -145,7 +150,7 @@ func validateRecords(h *Header, p []byte, lim *Limits) (Times, error) {
 		if ts := h.timestamp(&f); ts != NoTimestamp {
 			first, last = min(first, ts), max(last, ts)
 		}
-		p = p[size:]
+		p, previous = p[size:], f.offsetDelta
 	}
 	if len(p) != 0 {
 		return Times{}, fmt.Errorf("%w: %d bytes after the last record", ErrRecord, len(p))

@@ -1,5 +1,5 @@
-// Package allowlist parses the entries of --push-allow, and decides which hosts and addresses
-// they permit.
+// Package allowlist parses the entries of --push-allow and --mirror-allow, and decides which hosts and
+// addresses they permit.
 //
 //	hooks.example.com:443   a name, whatever it resolves to
 //	*.example.com:443       its subdomains, if they resolve to public addresses

@@ -81,7 +81,7 @@ func (h *Replicas) partitionConfig(e *TopicEntry, s *meta.Partition) partition.C
 	codec, _ := fixedCodec(v)
 	return partition.Config{
 		MaxMessageBytes: v.MaxMessageBytes, LogAppendTime: v.LogAppendTime, Compression: codec,
-		MinISR: h.MinISR(e, s), Compact: v.Compact,
+		MinISR: h.MinISR(e, s), Compact: v.Compact, Mirrored: v.Mirror != "",
 	}
 }
 
@@ -161,10 +161,19 @@ func limitMillis(d time.Duration) int64 {
 	return d.Milliseconds()
 }
 
-// CheckWritable rejects clients' appends to internal topics.
+// CheckWritable rejects clients' appends to internal and mirrored topics.
 func (e *TopicEntry) CheckWritable(p int32) error {
 	if e.Topic.Internal {
 		return fmt.Errorf("append %s/%d: %w", e.Topic.Name, p, domain.ErrReservedTopic)
 	}
-	return nil
+	return e.CheckNotMirrored()
+}
+
+// CheckNotMirrored rejects a client's change to a mirrored topic.
+func (e *TopicEntry) CheckNotMirrored() error {
+	if e.Values.Mirror == "" {
+		return nil
+	}
+	return fmt.Errorf("%w: mirror %[2]s copies %[3]q; use the source, or run chronik mirror promote %[2]s",
+		partition.ErrMirrored, e.Values.Mirror, e.Topic.Name)
 }

@@ -160,6 +160,8 @@ type PartitionEntry struct {
 	mu      sync.Mutex      // held while the replica opens, changes its role or closes
 	closed  bool            // the topic was deleted or the broker is closed
 	applied *meta.Partition // the state that was last applied to the replica
+	// configured has the topic's latest configs, if they have changed. A request may open the replica with an older entry.
+	configured *TopicEntry
 
 	check logCheck
 

@@ -1,6 +1,7 @@
 package hosted
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,6 +50,7 @@ func (h *Replicas) openReplica(e *TopicEntry, p *PartitionEntry) (*replica.Repli
 	if p.removing.Load() {
 		return nil, fmt.Errorf("%w: the replica on this node is being removed", domain.ErrNoLeader)
 	}
+	e = cmp.Or(p.configured, e)
 	id := domain.LogID(e.Topic.ID, p.Number)
 	log, err := h.store.Create(id, e.logConfig(), h.incarnation(id, state))
 	if err != nil {

@@ -291,7 +291,7 @@ func (h *Replicas) updateTopic(t *meta.Topic, fresh map[*PartitionEntry]*TopicEn
 		if h.loadRemote(e, p); old.Values.Tiering.Enabled != e.Values.Tiering.Enabled {
 			p.tiered().generation.Add(1)
 		}
-		if old.restoredAt != e.restoredAt { // before the election lets retention begin
+		if old.restoredAt != e.restoredAt || old.Values.Mirror != e.Values.Mirror { // before an election lets retention or appends begin
 			h.reconfigure(e, p)
 		}
 		h.updatePartition(e, p, s)
@@ -321,6 +321,7 @@ func (h *Replicas) logLeadership(topic string, p int32, was, is *meta.Partition)
 func (h *Replicas) reconfigure(e *TopicEntry, p *PartitionEntry) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.configured = e
 	if r := p.Replica(); r != nil {
 		r.SetConfig(h.partitionConfig(e, p.State()))
 	}

@@ -41,6 +41,10 @@ const (
 	SpreadSpace = "spread"
 	// ObjectStoreSpace has the state of the continuous backup. Package continuous defines it.
 	ObjectStoreSpace = "object-store"
+	// MirrorSpace has the definitions of mirrors and the state of their topics. MirrorProgressSpace has what
+	// partition leaders know about the source. server/internal/mirror/FORMAT.md defines both.
+	MirrorSpace         = "mirrors"
+	MirrorProgressSpace = "mirror-progress"
 	// BarrierSpace never has an entry. Deleting one is a metadata write that changes nothing.
 	BarrierSpace = "barrier"
 	// RestoreSpace has the entry RestoreKey, with the backup's id, while a restore is in progress.

@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/topicmeta"
+	"github.com/chroniklog/chronik/server/topicconfig"
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
@@ -27,6 +28,7 @@ func (rs *Restorer) CheckNewTopic(ctx context.Context, name string) error {
 func (rs *Restorer) BeginTopic(ctx context.Context, t BackupTopic, entries []domain.Entry, description []byte, while ...meta.EntryAt) (domain.TopicID, error) {
 	layouts := topicmeta.BackedUpLayouts(t.ID, entries)
 	t.Configs = topicmeta.BackedUpConfigs(t.ID, t.Configs, entries)
+	delete(t.Configs, topicconfig.Mirror) // no mirror knows the new topic
 	t.ID, t.CreatedAt = domain.TopicID(uuid.New()), rs.o.Now()
 	cmd, err := rs.planTopic(ctx, t)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/internal/metalog"
 	"github.com/chroniklog/chronik/server/internal/storestatus"
 	"github.com/chroniklog/chronik/server/topicconfig"
@@ -20,7 +21,37 @@ import (
 // or that need an object store.
 func (a *Admin) CheckConfigChanges(ctx context.Context, changes map[string]*string) error {
 	set := metalog.AlterConfig(domain.TopicID{}, changes).Set
-	return cmp.Or(a.checkStore(nil, set), a.CheckConfigsAllowed(ctx, set))
+	return cmp.Or(a.checkMirrorConfig(set), a.checkStore(nil, set), a.CheckConfigsAllowed(ctx, set))
+}
+
+func (a *Admin) checkMirrorConfig(configs map[string]string) error {
+	if a.mirror || configs[topicconfig.Mirror] == "" {
+		return nil
+	}
+	return fmt.Errorf("%w: %s is read-only: use chronik mirror create", domain.ErrInvalidConfig, topicconfig.Mirror)
+}
+
+func (a *Admin) checkNotMirrored(e *hosted.TopicEntry) error {
+	if a.mirror {
+		return nil
+	}
+	return e.CheckNotMirrored()
+}
+
+// allowedChanges rejects a client's changes to a mirrored topic, except to the idle configs that Kafka's
+// reassignment tool sets. The result never resets chronik.mirror, because e may be older than an adoption.
+func (a *Admin) allowedChanges(e *hosted.TopicEntry, changes map[string]*string) (map[string]*string, error) {
+	if a.mirror {
+		return changes, nil
+	}
+	for name := range changes {
+		if err := e.CheckNotMirrored(); err != nil && !topicconfig.Idle(name) {
+			return nil, err
+		}
+	}
+	allowed := maps.Clone(changes)
+	delete(allowed, topicconfig.Mirror)
+	return allowed, a.checkMirrorConfig(metalog.AlterConfig(e.Topic.ID, changes).Set)
 }
 
 // checkStore applies only when tiering is enabled, because a topic can be restored into a cluster without a store.

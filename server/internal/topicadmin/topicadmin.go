@@ -43,11 +43,19 @@ type Admin struct {
 	topicMeta *topicmeta.Store
 	nodes     Nodes
 	disk      Disk
+	mirror    bool // see ForMirrors
 }
 
 // New returns an Admin.
 func New(o *domain.Options, log *metalog.Log, cache *hosted.Cache, m *topicmeta.Store, ns Nodes, disk Disk) *Admin {
 	return &Admin{o: o, meta: log, cache: cache, topicMeta: m, nodes: ns, disk: disk}
+}
+
+// ForMirrors returns an Admin that may also create and change mirrored topics.
+func (a *Admin) ForMirrors() *Admin {
+	privileged := *a
+	privileged.mirror = true
+	return &privileged
 }
 
 // CreateTopic creates a topic, and waits until it is visible on every live node and all its
@@ -93,7 +101,7 @@ func (a *Admin) createTopic(ctx context.Context, spec domain.TopicSpec, internal
 		return domain.Topic{}, err
 	}
 	rf := int32(len(assignment[0]))
-	if err := cmp.Or(topicconfig.Check(spec.Configs, rf), a.checkTiering(nil, spec.Configs, internal)); err != nil {
+	if err := cmp.Or(a.checkMirrorConfig(spec.Configs), topicconfig.Check(spec.Configs, rf), a.checkTiering(nil, spec.Configs, internal)); err != nil {
 		return domain.Topic{}, err
 	}
 	if err := a.CheckConfigsAllowed(ctx, spec.Configs); err != nil {
@@ -169,6 +177,9 @@ func (a *Admin) AlterConfigs(ctx context.Context, name string, configs map[strin
 		return domain.Topic{}, err
 	}
 	op := fmt.Sprintf("alter topic %q", name)
+	if configs, err = a.allowedChanges(e, configs); err != nil {
+		return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
+	}
 	next, err := topicconfig.Change(e.Topic.Configs, configs, int32(e.Topic.ReplicationFactor))
 	if err != nil {
 		return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
@@ -192,8 +203,8 @@ func (a *Admin) AlterConfigs(ctx context.Context, name string, configs map[strin
 		}
 	}
 	propose := a.meta.ProposeAndAwait
-	if values.Validation.Enabled() || e.Values.Validation.Enabled() {
-		propose = a.proposeForAllNodes // the node that receives a record validates it
+	if values.Validation.Enabled() || e.Values.Validation.Enabled() || values.Mirror != e.Values.Mirror {
+		propose = a.proposeForAllNodes // the node that receives a record checks it
 	}
 	if err := propose(ctx, op, cmd); err != nil {
 		return domain.Topic{}, err
@@ -244,7 +255,7 @@ func (a *Admin) AddPartitions(ctx context.Context, name string, g domain.Growth)
 	if e.Topic.Internal { // its keys would map to other partitions
 		return domain.Topic{}, fmt.Errorf("%s: %w", op, domain.ErrReservedTopic)
 	}
-	if err := a.checkPartitions(name, e.Topic.Partitions, g.Total); err != nil {
+	if err := cmp.Or(a.checkNotMirrored(e), a.checkPartitions(name, e.Topic.Partitions, g.Total)); err != nil {
 		return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
 	}
 	if g.Total == e.Topic.Partitions {

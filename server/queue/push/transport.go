@@ -34,7 +34,7 @@ func newTransport(policy *Policy) *http.Transport {
 		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
 			ctx, cancel := connectContext(ctx)
 			defer cancel()
-			return policy.dial(ctx, address)
+			return policy.dialer.Dial(ctx, address)
 		},
 		TLSClientConfig: new(tls.Config), IdleConnTimeout: idleTimeout, MaxIdleConns: maxRequests, MaxIdleConnsPerHost: maxRequests,
 		MaxResponseHeaderBytes: maxResponseHeaders, DisableCompression: true,

@@ -1,0 +1,52 @@
+package replica
+
+import (
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// BeginMirror stages a mirror's valid batch at its own offset, which must be the log end. epoch is the leader
+// epoch in which the mirror has read that end. BeginMirror takes ownership of the batch unless it returns an
+// error. The Pending is done when the batch is committed.
+func (r *Replica) BeginMirror(epoch int32, batch []byte) (*Pending, error) {
+	h, err := record.ParseHeader(batch)
+	if err != nil {
+		return nil, r.wrap("mirror", err)
+	}
+	now := r.moment(partition.Marked(&h))
+	keys, err := r.lockWithKeys(batch)
+	if err != nil {
+		return nil, err
+	}
+	p, first, err := r.tryMirror(now, epoch, batch, &h, keys)
+	r.mu.Unlock()
+	if first {
+		r.log.MarkDirty()
+	}
+	if err == nil {
+		r.notifyWatchers()
+	}
+	return p, err
+}
+
+func (r *Replica) tryMirror(now moment, epoch int32, batch []byte, h *record.Header, keys []partition.BatchKey) (*Pending, bool, error) {
+	if r.down != nil {
+		return nil, false, r.down
+	}
+	r.endYieldIfDue(now)
+	if err := r.st.CheckMirror(now.earliest, epoch, h.BaseOffset); err != nil {
+		return nil, false, err
+	}
+	if err := r.checkLimits(len(batch)); err != nil {
+		return nil, false, err
+	}
+	record.Place(batch, h.BaseOffset, epoch)
+	if err := r.st.StageMirror(now.latest, batch, h, keys, r.opts.MaxDecompressed); err != nil {
+		return nil, false, err
+	}
+	g := &gate{}
+	r.append(batch, g)
+	p := r.pending(g, partition.AcksAll, partition.Appended{Offset: h.BaseOffset, LastOffset: h.LastOffset()})
+	r.unannounced = false // BeginMirror notifies replication of this batch, so Seal need not
+	return p, r.setDirty(), nil
+}

@@ -1,0 +1,24 @@
+package record
+
+import "encoding/binary"
+
+// MarkSourceGaps is an attribute bit that a mirror sets on a batch with missing offsets. No replica ever had
+// those records, so the gaps are no sign that compaction has removed a tombstone. Compaction clears the bit
+// when it removes records from the batch.
+const MarkSourceGaps int16 = 1 << 12
+
+// Detach makes a stored batch of another cluster a plain one, in place: it clears the producer, the transactional
+// flag, the delete horizon, and the unknown attribute bits except keep. It sets MarkSourceGaps if offsets are
+// missing. b must be exactly one valid batch, and h its header.
+func Detach(b []byte, h Header, keep int16) {
+	detached := h
+	detached.ProducerID, detached.ProducerEpoch, detached.BaseSequence = NoProducerID, -1, NoSequence
+	detached.Attributes &= codecMask | bitLogAppendTime | bitControl | keep
+	if h.Count <= h.LastOffsetDelta {
+		detached.Attributes |= MarkSourceGaps
+	}
+	if detached != h {
+		detached.put(b)
+		binary.BigEndian.PutUint32(b[atCRC:], checksum(b))
+	}
+}
