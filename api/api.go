@@ -83,6 +83,8 @@ type Deps struct {
 	LoadHistory func() []LoadSample
 	// Queues are those of the cluster. Nil: there are none.
 	Queues Queues
+	// Mirrors are those of the cluster. Nil: there are none.
+	Mirrors Mirrors
 	// PushPolicy checks the URLs of push queues. Nil: none is allowed.
 	PushPolicy PushPolicy
 	// Schemas is the schema registry. Nil: there is none.
