@@ -33,7 +33,7 @@ type logTaking struct {
 
 	out  *sumWriter // nil until there is a batch
 	next int64
-	// holes: offsets were missing since they were last asked for.
+	// holes is set if compaction may have removed records from the range that was last read. A mirror's gaps do not count.
 	holes bool
 	// from is the node whose own copy is read; nil: the partition's leader.
 	from *client.Client
@@ -379,7 +379,7 @@ func (l *logTaking) write(batches []byte, end int64) error {
 		if l.out.n == 0 {
 			l.log.First = min(l.log.Start, h.BaseOffset)
 		}
-		if h.BaseOffset > l.next || int64(h.Count) != h.NextOffset()-h.BaseOffset {
+		if h.BaseOffset > l.next || h.CompactionGaps() {
 			l.gap, l.holes = h.NextOffset(), true
 		}
 		if first, ok := l.watch[h.ProducerID]; ok && h.BaseOffset >= first && !h.Transactional() {

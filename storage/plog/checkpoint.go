@@ -18,7 +18,7 @@ import (
 // other, so one is always intact. A journal file is recycled only after neither checkpoint file needs it.
 const (
 	checkpointMagic   = "CHRNCKPT"
-	checkpointVersion = 4 // the newest version that this release reads
+	checkpointVersion = 5 // the newest version that this release reads
 	checkpointHeader  = 96
 )
 
@@ -27,6 +27,7 @@ const (
 	lateVersion   = 2 // segEntry.Late
 	abortsVersion = 3 // segEntry.Aborts
 	purgedVersion = 4 // logEntry.Purged
+	gapsVersion   = 5 // segEntry.SourceGaps and OnlyHoles
 )
 
 func (s *Store) checkpointName(copy int) string {
@@ -93,6 +94,8 @@ type segEntry struct {
 	Scrubbed       int64
 	Late           int64
 	Aborts         bool
+	SourceGaps     bool
+	OnlyHoles      bool
 }
 
 // checkpoint records how far each log is durable in segments, so that recovery starts there. It then recycles
@@ -151,7 +154,7 @@ func (s *Store) capture() (c checkpoint, minLSN uint64) {
 			c.Logs = append(c.Logs, e)
 		}
 	}
-	if !s.savePurged.Load() {
+	if !s.savePurged.Load() && c.version() < gapsVersion { // recovery takes the purged offsets of later versions as exact
 		for i := range c.Logs {
 			c.Logs[i].omitPurged()
 		}
@@ -232,7 +235,7 @@ func segmentEntry(seg *segment.Segment) segEntry {
 		Number: seg.Number, Index: index.number, Base: seg.Base, End: seg.Synced, Pages: pages,
 		Sealed: seg.Sealed && seg.Synced == seg.End, Sparse: seg.Sparse,
 		Tombstones: seg.Tombstones, Cleaned: seg.CleanedAt, Created: seg.Created, Scrubbed: seg.Scrubbed,
-		Late: seg.Late, Aborts: seg.Aborts,
+		Late: seg.Late, Aborts: seg.Aborts, SourceGaps: seg.SourceGaps, OnlyHoles: seg.OnlyHoles,
 	}
 }
 
@@ -312,12 +315,15 @@ func (c *checkpoint) version() uint32 {
 	version := uint32(1)
 	for i := range c.Logs {
 		if c.Logs[i].Purged != c.Logs[i].Cleaned {
-			return purgedVersion
+			version = purgedVersion
 		}
 		for j := range c.Logs[i].Segs {
-			if e := &c.Logs[i].Segs[j]; e.Aborts {
-				version = abortsVersion
-			} else if e.Late != 0 {
+			switch e := &c.Logs[i].Segs[j]; {
+			case e.SourceGaps:
+				return gapsVersion
+			case e.Aborts:
+				version = max(version, abortsVersion)
+			case e.Late != 0:
 				version = max(version, lateVersion)
 			}
 		}

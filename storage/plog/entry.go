@@ -16,6 +16,8 @@ const (
 	flagTombstones = 4
 	flagLate       = 8
 	flagAborts     = 16
+	flagSourceGaps = 32
+	flagOnlyHoles  = 64
 )
 
 func (e *logEntry) append(b []byte, version uint32) []byte {
@@ -60,6 +62,12 @@ func (e *segEntry) append(b []byte) []byte {
 	if e.Aborts {
 		flags |= flagAborts
 	}
+	if e.SourceGaps {
+		flags |= flagSourceGaps
+	}
+	if e.OnlyHoles {
+		flags |= flagOnlyHoles
+	}
 	b = append(b, flags)
 	b = binary.AppendUvarint(b, e.Number)
 	b = binary.AppendUvarint(b, e.Index)
@@ -102,6 +110,7 @@ func readSegEntry(d *binread.Reader) (e segEntry) {
 	flags := d.Byte()
 	e.Sealed, e.Sparse = flags&flagSealed != 0, flags&flagSparse != 0
 	e.Tombstones, e.Aborts = flags&flagTombstones != 0, flags&flagAborts != 0
+	e.SourceGaps, e.OnlyHoles = flags&flagSourceGaps != 0, flags&flagOnlyHoles != 0
 	e.Number, e.Index = d.Uvarint(), d.Uvarint()
 	e.Pages = int(d.UvarintMax(math.MaxInt32))
 	for _, v := range []*int64{&e.Base, &e.End.Pos, &e.End.Next, &e.End.MaxTs, &e.Cleaned, &e.Created, &e.Scrubbed} {
@@ -111,7 +120,7 @@ func readSegEntry(d *binread.Reader) (e segEntry) {
 		e.Late = d.Varint()
 	}
 	if e.Base < 0 || e.End.Pos < segment.HeaderBytes || e.End.Next < e.Base ||
-		flags&^(flagSealed|flagSparse|flagTombstones|flagLate|flagAborts) != 0 {
+		flags&^(flagSealed|flagSparse|flagTombstones|flagLate|flagAborts|flagSourceGaps|flagOnlyHoles) != 0 {
 		d.Fail("invalid segment")
 	}
 	return e

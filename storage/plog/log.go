@@ -154,7 +154,7 @@ func (l *Log) Append(batch []byte, h record.Header) {
 func (l *Log) push(b []byte, h *record.Header) {
 	l.tail.push(b, h)
 	now := l.s.clock.recent.Load()
-	if l.isLate(h.MaxTimestamp, now) {
+	if h.Count > 0 && l.isLate(h.MaxTimestamp, now) {
 		l.tail.q[len(l.tail.q)-1].late = now
 	}
 	if a, ok := abortedBy(h, b); ok {
@@ -164,7 +164,7 @@ func (l *Log) push(b []byte, h *record.Header) {
 	if l.pending == 0 {
 		l.pendingSince = now
 	}
-	if hasGaps(h) {
+	if h.CompactionGaps() {
 		l.notePurged(h.NextOffset())
 	}
 	l.epochs.add(h.LeaderEpoch, h.BaseOffset)

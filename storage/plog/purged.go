@@ -3,8 +3,6 @@ package plog
 import (
 	"math"
 	"slices"
-
-	"github.com/chroniklog/chronik/storage/record"
 )
 
 // NoPurgeLimit lets compaction remove every tombstone and marker that has expired.
@@ -16,6 +14,7 @@ const NoPurgeLimit int64 = math.MaxInt64
 //
 // The offset is only an upper bound: an appended batch with offset gaps raises it, although the gaps need not
 // have been tombstones. So tombstones below it may still exist, together with the records that they delete.
+// The gaps of a batch with record.MarkSourceGaps do not count, because no replica ever had those records.
 func (l *Log) PurgedOffset() int64 { return l.purged.Load() }
 
 // LocalPurgedOffset is the offset after the last tombstone or transaction marker that this log's own
@@ -35,7 +34,7 @@ func (l *Log) PausePurge() (resume func()) {
 
 // PersistPurgedOffsets sets whether checkpoints record each log's PurgedOffset, which needs checkpoint
 // version 4. If they do not, recovery estimates the offset as the end of the last segment with offset
-// gaps. The setting starts as true if Open found a checkpoint of version 4, and as false otherwise.
+// gaps. The setting starts as true if Open found a checkpoint of version 4 or later, and as false otherwise.
 func (s *Store) PersistPurgedOffsets(persist bool) { s.savePurged.Store(persist) }
 
 // omitPurged prepares an entry for checkpoint versions that lack the Purged field. Recovery then estimates
@@ -66,6 +65,3 @@ func (e *logEntry) estimatePurged() {
 
 // notePurged raises PurgedOffset to at least offset. The caller holds l.mu.
 func (l *Log) notePurged(offset int64) { l.purged.Store(max(l.purged.Load(), offset)) }
-
-// hasGaps reports whether a batch has offsets without a record, which may have been tombstones.
-func hasGaps(h *record.Header) bool { return h.Count <= h.LastOffsetDelta }

@@ -136,7 +136,7 @@ func (l *Log) prepareIndex(view *segment.Segment, rebuild bool) error {
 		return err
 	}
 	l.mu.Lock()
-	view.Index, view.End = seg.Index, seg.End
+	view.Index, view.End, view.SourceGaps = seg.Index, seg.End, seg.SourceGaps
 	l.mu.Unlock()
 	return nil
 }

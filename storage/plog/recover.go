@@ -90,7 +90,7 @@ func (r *recovery) load(e *logEntry) {
 			Header: l.header(x.Base, x.Number), Name: l.file(x.Base, x.Number, segmentExt),
 			End: x.End, Synced: x.End, Known: x.End, SyncedPages: x.Pages, Named: true, Sealed: x.Sealed, Sparse: x.Sparse,
 			CleanedAt: x.Cleaned, Tombstones: x.Tombstones, Created: x.Created, Scrubbed: x.Scrubbed,
-			Late: x.Late, Aborts: x.Aborts,
+			Late: x.Late, Aborts: x.Aborts, SourceGaps: x.SourceGaps, OnlyHoles: x.OnlyHoles,
 			Index: segment.Index{Name: l.file(x.Base, x.Index, indexExt), Pages: x.Pages},
 		})
 	}
@@ -338,11 +338,12 @@ func (r *recovery) verify(l *recoveringLog, seg *segment.Segment, x *extent) err
 	var purged int64
 	m, err := extended.Walk(r.s.segFiles, seg.End, func(at segment.Mark, h *record.Header, b []byte) error {
 		found.add(h.LeaderEpoch, at.Next)
-		if hasGaps(h) {
+		if h.CompactionGaps() {
 			purged = h.NextOffset()
 		}
 		_, aborts := abortedBy(h, b)
 		extended.Aborts = extended.Aborts || aborts
+		extended.NoteGaps(at.Pos == segment.HeaderBytes, h.SourceGaps(), h.Count == 0)
 		return l.checkJournaled(at, b)
 	})
 	if err != nil {
@@ -364,6 +365,7 @@ func (r *recovery) verify(l *recoveringLog, seg *segment.Segment, x *extent) err
 	r.files[seg.Name] = max(r.files[seg.Name], x.To.Pos)
 	seg.End, seg.Synced, seg.Known, seg.Named, seg.Sealed = x.To, x.To, x.To, true, x.Sealed
 	seg.Index.Ready, seg.Index.Rest, seg.Aborts = false, nil, extended.Aborts
+	seg.SourceGaps, seg.OnlyHoles = extended.SourceGaps, extended.OnlyHoles
 	l.hasAborts = l.hasAborts || seg.Aborts
 	l.aborts.storedBelow(x.To.Next)
 	seg.SyncedPages = seg.Index.Pages

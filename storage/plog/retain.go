@@ -15,6 +15,9 @@ import (
 // A record is late if it arrives already past its retention, as a mirrored record may. A late record ages
 // from its arrival instead of its timestamp, so that an acknowledged write does not vanish a minute later.
 //
+// Empty batches have no age. A segment with only a mirror's empty batches expires by its creation time or
+// with its successor, but not earlier, because consumers' positions may be in it.
+//
 // Local retention removes segments that are in tiered storage. It keeps the one with the last committed record,
 // so that a leader can compare the epoch of every in-sync follower's last batch with its own.
 
@@ -113,6 +116,10 @@ func (l *Log) retainTo(now, latest int64) (to int64, more bool) {
 		big := l.cfg.RetentionBytes > 0 && size-seg.End.Pos >= l.cfg.RetentionBytes && !last
 		// A segment is not newer than its successor, whatever its timestamps say.
 		evicted := !last && evictable(seg.End.Next, min(newestTime(seg), l.segs[i+1].Created), size-seg.End.Pos)
+		if !old && !big && !evicted && seg.OnlyHoles && !last && seg.Known == seg.End {
+			size -= seg.End.Pos // it goes with its successor
+			continue
+		}
 		if !old && !big && !evicted {
 			// The batches in memory may fill the last segment.
 			return to, last && seg.End.Pos+l.pending > l.cfg.segmentBytes() && evictable(seg.End.Next, newestTime(seg), size-seg.End.Pos)
@@ -124,8 +131,12 @@ func (l *Log) retainTo(now, latest int64) (to int64, more bool) {
 		to = seg.End.Next
 	}
 	if q := l.tail.batches()[l.tail.from(l.written()):]; len(q) > 0 && q[0].next <= hw { // batches not in a segment yet
-		more = expired(q[0].next, q[0].maxTs) || l.cfg.RetentionBytes > 0 && size > l.cfg.RetentionBytes ||
-			size > l.cfg.segmentBytes() && evictable(q[0].next, q[0].maxTs, size)
+		newest := q[0].maxTs
+		if q[0].empty {
+			newest = l.pendingSince
+		}
+		more = expired(q[0].next, newest) || l.cfg.RetentionBytes > 0 && size > l.cfg.RetentionBytes ||
+			size > l.cfg.segmentBytes() && evictable(q[0].next, newest, size)
 	}
 	return to, more
 }
@@ -149,7 +160,7 @@ func (l *Log) claim(cfg Config) {
 	}
 	q := l.tail.batches()
 	for i := l.tail.from(l.replayedFrom); i < len(q); i++ {
-		if l.isLate(q[i].maxTs, now) {
+		if !q[i].empty && l.isLate(q[i].maxTs, now) {
 			q[i].late, changed = now, true
 		}
 	}

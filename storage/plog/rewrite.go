@@ -76,7 +76,7 @@ func (w *rewriter) compactBatch(h *record.Header, b []byte) ([]byte, error) {
 	}
 	w.changed++
 	out = bytes.Clone(out)
-	setAttributes(out, h.Attributes&^transactional)
+	setAttributes(out, h.Attributes&^(transactional|record.MarkSourceGaps)) // no mirror writes a transactional batch
 	return out, nil
 }
 
@@ -158,6 +158,7 @@ func setAttributes(b []byte, attributes int16) {
 }
 
 // rebuild encodes the surviving records as a batch with the same codec, offsets, producer and attributes.
+// It clears record.MarkSourceGaps, because a follower must now assume that a tombstone is missing.
 func (w *rewriter) rebuild(h *record.Header, b []byte) ([]byte, error) {
 	builder := w.builders[h.Codec()]
 	if builder == nil {
@@ -180,7 +181,7 @@ func (w *rewriter) rebuild(h *record.Header, b []byte) ([]byte, error) {
 	}
 	builder.SetLastOffset(h.LastOffset())
 	out := builder.Build(nil)
-	setAttributes(out, h.Attributes) // also preserves the attributes that the builder does not set
+	setAttributes(out, h.Attributes&^record.MarkSourceGaps) // also preserves the attributes that the builder does not set
 	return out, w.reader.Err()
 }
 

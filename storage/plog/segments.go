@@ -136,7 +136,10 @@ func (l *Log) collect(upto int64, todo *[]segment.Batch) (seg *segment.Segment, 
 	}
 	m, limit := seg.End, l.cfg.segmentBytes()
 	for bytes := 0; i < len(q) && q[i].next <= upto && bytes < flushBytes && len(*todo) < flushBatches; i++ {
-		b := segment.Batch{B: q[i].b, Base: q[i].base, Next: q[i].next, Ts: q[i].maxTs, LSN: q[i].lsn, Late: q[i].late, Aborts: q[i].aborts}
+		b := segment.Batch{
+			B: q[i].b, Base: q[i].base, Next: q[i].next, Ts: q[i].maxTs, LSN: q[i].lsn, Late: q[i].late,
+			Aborts: q[i].aborts, SourceGaps: q[i].sourceGaps, Empty: q[i].empty,
+		}
 		if !seg.Room(m, &b, limit) {
 			break
 		}
@@ -175,6 +178,7 @@ func (l *Log) write(seg *segment.Segment, batches []segment.Batch, reserve int64
 		if seg.Synced == seg.End {
 			seg.FirstLSN = batches[0].LSN
 		}
+		blank := seg.Blank()
 		seg.End, seg.Index = end, index
 		l.pending -= bytes
 		l.s.unwritten.Add(-bytes)
@@ -182,6 +186,7 @@ func (l *Log) write(seg *segment.Segment, batches []segment.Batch, reserve int64
 		for i := range batches {
 			seg.Late = max(seg.Late, batches[i].Late)
 			seg.Aborts = seg.Aborts || batches[i].Aborts
+			seg.NoteGaps(blank && i == 0, batches[i].SourceGaps, batches[i].Empty)
 		}
 	}
 	return nil

@@ -15,6 +15,8 @@ type batch struct {
 	lsn        uint64 // sequence number of the batch's journal frame, or 0 if it has none (yet)
 	late       int64  // arrival time (Unix milliseconds) if the batch arrived past its retention, otherwise 0
 	aborts     bool   // the batch is a transaction abort marker
+	sourceGaps bool   // see record.Header.SourceGaps
+	empty      bool   // the batch has no records, and so no age
 }
 
 // tail holds a log's newest batches in memory, contiguously up to the log's end. It is guarded by Log.mu.
@@ -26,7 +28,10 @@ type tail struct {
 func (t *tail) batches() []batch { return t.q[t.head:] }
 
 func (t *tail) push(b []byte, h *record.Header) {
-	t.q = append(t.q, batch{b: b, base: h.BaseOffset, next: h.NextOffset(), maxTs: h.MaxTimestamp, epoch: h.LeaderEpoch})
+	t.q = append(t.q, batch{
+		b: b, base: h.BaseOffset, next: h.NextOffset(), maxTs: h.MaxTimestamp, epoch: h.LeaderEpoch,
+		sourceGaps: h.SourceGaps(), empty: h.Count == 0,
+	})
 }
 
 // from returns the index in batches() of the first batch that ends after offset, or the

@@ -7,6 +7,16 @@ import "encoding/binary"
 // when it removes records from the batch.
 const MarkSourceGaps int16 = 1 << 12
 
+// SourceGaps reports whether the batch has offsets without a record, all of which a mirror's source has left out.
+func (h Header) SourceGaps() bool {
+	return h.Count <= h.LastOffsetDelta && h.Attributes&MarkSourceGaps != 0
+}
+
+// CompactionGaps reports whether the batch has offsets whose records this cluster's compaction may have removed.
+func (h Header) CompactionGaps() bool {
+	return h.Count <= h.LastOffsetDelta && h.Attributes&MarkSourceGaps == 0
+}
+
 // Detach makes a stored batch of another cluster a plain one, in place: it clears the producer, the transactional
 // flag, the delete horizon, and the unknown attribute bits except keep. It sets MarkSourceGaps if offsets are
 // missing. b must be exactly one valid batch, and h its header.

@@ -29,6 +29,8 @@ type Segment struct {
 	CleanedAt  int64
 	Tombstones bool // compaction may have left tombstones or transaction markers in the segment
 	Aborts     bool // the segment may contain transaction abort markers
+	// SourceGaps is set if a batch may have record.MarkSourceGaps, and OnlyHoles if all are empty batches with that mark.
+	SourceGaps, OnlyHoles bool
 	// Created is when the segment was started, in Unix milliseconds.
 	Created int64
 	// Late is the last time, in Unix milliseconds, that the segment received records whose timestamps were already past
@@ -52,6 +54,14 @@ type Batch struct {
 	Late int64  // arrival time for Segment.Late, or 0; used only by the caller
 	// Aborts is set if the batch is a transaction abort marker. Only the caller uses it.
 	Aborts bool
+	// SourceGaps and Empty are the arguments of Segment.NoteGaps. Only the caller uses them.
+	SourceGaps, Empty bool
+}
+
+// NoteGaps updates SourceGaps and OnlyHoles for the next batch. first says that the segment had none before.
+func (s *Segment) NoteGaps(first, sourceGaps, empty bool) {
+	s.SourceGaps = s.SourceGaps || sourceGaps
+	s.OnlyHoles = (first || s.OnlyHoles) && sourceGaps && empty
 }
 
 // Room reports whether batch b may be appended at position m without the segment exceeding size bytes or

@@ -70,8 +70,8 @@ const (
 	// TieredStorage is remote.storage.enable=true, and the remote ranges. An older node would
 	// take the start of its local log for the partition's.
 	TieredStorage Feature = 7
-	// Mirrors are their metadata entries, and what they write to logs and groups. An older node would
-	// accept clients' writes to a mirrored topic.
+	// Mirrors are their metadata entries, and what they write to logs and groups, which includes version 5
+	// checkpoints. An older node would accept clients' writes to a mirrored topic.
 	Mirrors Feature = 7
 )
 

@@ -29,7 +29,7 @@ func TestEffective(t *testing.T) {
 }
 
 // A format version must not be raised without a Feature that gates it. The table has the
-// versions of 4fbd93f2, the last release, except for the unreleased metadata commands 7.
+// versions of 4fbd93f2, the last release, except for the unreleased metadata commands 7 and checkpoint 5.
 func TestStoredFormatVersions(t *testing.T) {
 	for _, c := range []struct{ file, constant, version string }{
 		{"raft/disk.go", "recordVersion", "1"},
@@ -47,7 +47,7 @@ func TestStoredFormatVersions(t *testing.T) {
 		{"server/partition/upload.go", "manifestVersion", "2"},
 		{"server/txn/record.go", "requestVersion", "0"},
 		{"storage/journal/file.go", "version", "1"},
-		{"storage/plog/checkpoint.go", "checkpointVersion", "4"},
+		{"storage/plog/checkpoint.go", "checkpointVersion", "5"},
 		{"storage/plog/format.go", "formatVersion", "1"},
 		{"storage/plog/state.go", "stateVersion", "1"},
 		{"storage/record/marker.go", "markerVersion", "0"},

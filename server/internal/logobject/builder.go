@@ -34,7 +34,7 @@ func (b *Builder) Next() int64 { return b.key.Next }
 // Size returns the bytes of the batches.
 func (b *Builder) Size() int64 { return int64(b.footer.BatchBytes) }
 
-// Sparse reports whether an offset has no record.
+// Sparse reports whether compaction may have removed the record of an offset.
 func (b *Builder) Sparse() bool { return b.sparse }
 
 // MaxTimestamp returns the highest timestamp of the object's own batches.
@@ -79,7 +79,7 @@ func (b *Builder) addBatch(batch []byte) error {
 	if n := len(f.Epochs); n == 0 || f.Epochs[n-1].Epoch < h.LeaderEpoch {
 		f.Epochs = append(f.Epochs, EpochStart{h.BaseOffset, h.LeaderEpoch})
 	}
-	b.sparse = b.sparse || h.BaseOffset > k.Next || h.Count <= h.LastOffsetDelta
+	b.sparse = b.sparse || h.BaseOffset > k.Next || h.CompactionGaps()
 	b.newest = max(b.newest, h.MaxTimestamp)
 	k.Link = Link{h.NextOffset(), Sum(k.Sum, batch)}
 	k.Epoch, k.MaxTimestamp, k.Bytes = max(h.LeaderEpoch, 0), max(k.MaxTimestamp, h.MaxTimestamp), k.Bytes+int64(len(batch))

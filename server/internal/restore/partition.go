@@ -155,19 +155,22 @@ func (rs *Restorer) checkRestoredState(ctx context.Context, state []byte) error 
 
 // checkRestoredBatches rejects batches that some node could not read. The replica rejects malformed ones.
 func (rs *Restorer) checkRestoredBatches(ctx context.Context, batches []byte) error {
-	transactional := false
+	transactional, uploads := false, false
 	for len(batches) > 0 {
 		batch, rest, err := record.Split(batches)
 		if err != nil {
 			break
 		}
 		if h, err := record.ParseHeader(batch); err == nil {
-			if partition.InUpload(&h) { // its version includes transactions
-				return rs.checkRestoreAllowed(ctx, format.Uploads, "idempotent uploads")
+			if h.SourceGaps() { // its version includes the others
+				return rs.checkRestoreAllowed(ctx, format.Mirrors, "records that a mirror has copied")
 			}
-			transactional = transactional || h.Transactional()
+			transactional, uploads = transactional || h.Transactional(), uploads || partition.InUpload(&h)
 		}
 		batches = rest
+	}
+	if uploads { // its version includes transactions
+		return rs.checkRestoreAllowed(ctx, format.Uploads, "idempotent uploads")
 	}
 	if transactional {
 		return rs.checkRestoreAllowed(ctx, format.Transactions, "transactions")
