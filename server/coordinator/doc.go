@@ -18,6 +18,11 @@
 // describes how it is loaded (ErrLoading) and dropped when the leader changes
 // (ErrNotCoordinator), and why the next coordinator has every acknowledged change.
 //
+// # Mirrored offsets
+//
+// Front.Mirror stores offsets that were copied from another cluster. Their records
+// are marked, which distinguishes them from clients' commits and keeps them from expiring.
+//
 // # Deleted topics
 //
 // An offset belongs to a topic id. The offsets of a deleted topic are never

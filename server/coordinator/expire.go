@@ -42,7 +42,7 @@ func (e *entry) expired(before int64) (drop []group.TopicPartition, all bool) {
 		return nil, false
 	}
 	for tp, k := range e.offsets {
-		if k.Since < before {
+		if k.Since < before && !k.Mirrored { // a mirror does not rewrite unchanged offsets
 			drop = append(drop, tp)
 		}
 	}

@@ -56,6 +56,16 @@ func (c *Coordinator) Commit(ctx context.Context, who Committer, offsets map[gro
 
 // storeAndUnlock writes offsets and waits until they are committed. Called with mu held.
 func (s *shard) storeAndUnlock(e *entry, offsets map[group.TopicPartition]group.Commit) error {
+	await, err := s.beginStore(e, offsets)
+	s.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	return await()
+}
+
+// beginStore writes offsets in one batch. It is called with mu held, and await must then be called without.
+func (s *shard) beginStore(e *entry, offsets map[group.TopicPartition]group.Commit) (await func() error, err error) {
 	order := slices.SortedFunc(maps.Keys(offsets), group.TopicPartition.Compare) // decides Seat.LastCommitted
 	var at int64
 	pending, err := s.Write(func(b *record.Builder, now int64) {
@@ -67,35 +77,35 @@ func (s *shard) storeAndUnlock(e *entry, offsets map[group.TopicPartition]group.
 		}
 	})
 	if err != nil {
-		s.mu.Unlock()
-		return err
+		return nil, err
 	}
 	e.writes++
 	for _, tp := range order {
 		e.commits[tp]++
 	}
-	s.mu.Unlock()
-	done, err := s.Await(pending)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	e.wrote()
-	for _, tp := range order {
-		if e.commits[tp]--; e.commits[tp] == 0 {
-			delete(e.commits, tp)
+	return func() error {
+		done, err := s.Await(pending)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		e.wrote()
+		for _, tp := range order {
+			if e.commits[tp]--; e.commits[tp] == 0 {
+				delete(e.commits, tp)
+			}
 		}
-	}
-	if err != nil {
-		return err
-	}
-	for i, tp := range order {
-		kept := group.Kept{Commit: offsets[tp], Place: done.Offset + int64(i), Since: s.c.steady()}
-		if old, ok := e.offsets[tp]; !ok || old.Place < kept.Place {
-			kept.At = at
-			e.offsets[tp] = kept
-			s.prune.due = s.prune.due || s.orphaned(&kept)
+		if err != nil {
+			return err
 		}
-	}
-	return nil
+		for i, tp := range order {
+			kept := group.Kept{Commit: offsets[tp], Place: done.Offset + int64(i), Since: s.c.steady()}
+			if old, ok := e.offsets[tp]; !ok || old.Place < kept.Place {
+				kept.At = at
+				e.offsets[tp] = kept
+				s.prune.due = s.prune.due || s.orphaned(&kept)
+			}
+		}
+		return nil
+	}, nil
 }
 
 // Offsets are all committed offsets of a group; none if it does not exist.
@@ -120,6 +130,7 @@ func (c *Coordinator) OffsetsFor(ctx context.Context, who Committer) (map[group.
 		}
 		for tp := range e.offsets {
 			if k, ok := s.committed(e, tp); ok {
+				k.Mirrored = false // so that a commit derived from this one counts as a client's
 				all[tp] = k.Commit
 			}
 		}

@@ -17,6 +17,9 @@ var errRecreated = errors.New("a topic was re-created")
 // keepsOrphan reports whether an offset of a deleted topic may still be needed as that evidence.
 // Without members, it expires like any other. Called with mu held.
 func (s *shard) keepsOrphan(e *entry, tp group.TopicPartition, k *group.Kept) bool {
+	if k.Mirrored { // it would never expire
+		return false
+	}
 	if _, classic := e.g.(*group.Group); !classic || k.LeaderEpoch >= 0 { // hosted members commit no epoch
 		return false
 	}

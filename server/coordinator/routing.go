@@ -56,7 +56,7 @@ func (f *Front) do(ctx context.Context, q *request) (res route.Result[response],
 	if q.Group == "" {
 		return res, group.ErrInvalidGroup
 	}
-	if createsGroup := q.Op == opAttend || q.Op == opReset || q.Op == opCommit; !createsGroup && r.Topic.Partitions() == 0 {
+	if createsGroup := q.Op == opAttend || q.Op == opReset || q.Op == opCommit || q.Op == opMirror; !createsGroup && r.Topic.Partitions() == 0 {
 		return res, fmt.Errorf("%w: %q", group.ErrUnknownGroup, q.Group)
 	}
 	c := route.Call[request]{Key: q.Group, Request: q, Timeout: attemptTimeout, Wait: &q.Wait, Write: q.isWrite()}

@@ -25,6 +25,7 @@ const (
 	opDescribe  = "describe"
 	opList      = "list"
 	opOverviews = "overviews"
+	opMirror    = "mirror"
 )
 
 // request is one of the operations above.
@@ -40,6 +41,7 @@ type request struct {
 	Leave     *group.Leave     `json:",omitempty"`
 	Listing   *Listing         `json:",omitempty"` // nil from older releases, which means all groups
 	Groups    []string         `json:",omitempty"` // for opOverviews
+	Mirror    *mirrorRequest   `json:",omitempty"`
 	Packed    bool             `json:",omitempty"` // for opAttend: the sender reads response.Assigned; older releases ignore it
 
 	local bool // the request was not decoded, so its response will not be encoded
@@ -51,6 +53,7 @@ type response struct {
 	Groups    []*group.Metadata `json:",omitempty"`
 	Offsets   []Committed       `json:",omitempty"`
 	Overviews []Overview        `json:",omitempty"`
+	Mirrored  []MirrorResult    `json:",omitempty"`
 }
 
 // Committed is a committed offset with its partition.
@@ -94,6 +97,8 @@ func (c *Coordinator) handle(ctx context.Context, q *request) (r response, err e
 		r.Groups, err = c.Page(ctx, *cmp.Or(q.Listing, &Listing{}))
 	case q.Op == opOverviews:
 		r.Overviews = c.overviews(ctx, q.Groups)
+	case q.Op == opMirror && q.Mirror != nil:
+		r.Mirrored, err = c.mirror(ctx, q.Group, q.Mirror)
 	default:
 		err = fmt.Errorf("%w: unknown operation %q", forward.ErrMalformed, q.Op)
 	}

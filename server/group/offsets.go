@@ -26,6 +26,18 @@ type Commit struct {
 	// TopicID distinguishes the topic from a later one with the same name. It is zero if the
 	// coordinator did not know the id.
 	TopicID [16]byte `json:",omitzero"`
+	// Mirrored is set if a mirror copied the offset from another cluster. Clients never see it.
+	Mirrored bool `json:",omitempty"`
+}
+
+// mirroredTag is the empty tagged field that marks a mirrored offset's record. Kafka numbers its own tags
+// from 0, and its readers skip unknown ones.
+const mirroredTag = 10_000
+
+// IsMirrored reports whether a decoded offset record has the mark of Commit.Mirrored.
+func IsMirrored(v *kmsg.OffsetCommitValue) (yes bool) {
+	v.UnknownTags.Each(func(tag uint32, _ []byte) { yes = yes || tag == mirroredTag })
+	return yes
 }
 
 // Kept is a committed offset as the coordinator keeps it in memory. Place is the offset of the commit's own
@@ -43,12 +55,17 @@ func OffsetKey(group string, tp TopicPartition) []byte {
 	return key.AppendTo(nil)
 }
 
-// Value encodes the commit as a record value in Kafka's format: version 4 if it has a topic id, otherwise version 3.
+// Value encodes the commit as a record value in Kafka's format: version 4 if it has a topic id or is mirrored,
+// otherwise version 3.
 func (c *Commit) Value() []byte {
 	v := kmsg.NewOffsetCommitValue()
 	v.Version, v.TopicID = 3, c.TopicID
 	if c.TopicID != ([16]byte{}) {
 		v.Version = 4
+	}
+	if c.Mirrored {
+		v.Version = 4
+		v.UnknownTags.Set(mirroredTag, nil)
 	}
 	v.Offset, v.LeaderEpoch, v.Metadata, v.CommitTimestamp = c.Offset, c.LeaderEpoch, c.Metadata, c.At
 	return v.AppendTo(nil)
@@ -91,6 +108,7 @@ func Parse(key, value []byte) (e Entry, ok bool, err error) {
 		}
 		e.Commit = &Commit{
 			Offset: v.Offset, LeaderEpoch: v.LeaderEpoch, Metadata: v.Metadata, At: v.CommitTimestamp, TopicID: v.TopicID,
+			Mirrored: IsMirrored(&v),
 		}
 		return e, true, nil
 	case 2:
