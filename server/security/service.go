@@ -161,6 +161,12 @@ func (s *Service) Applied(index uint64, events []meta.Event) {
 			if isSecuritySpace(e.Space) {
 				changed = append(changed, auth.Entry{Space: e.Space, Key: e.Key})
 			}
+		case meta.EntriesChanged:
+			if isSecuritySpace(e.Space) {
+				for _, c := range e.Changes {
+					changed = append(changed, auth.Entry{Space: e.Space, Key: c.Key})
+				}
+			}
 		}
 	}
 	s.updateMu.Lock() // lock before reading the metadata, so that an older read cannot overwrite a newer one
@@ -196,6 +202,9 @@ func (s *Service) Watch(f func()) (cancel func()) {
 		delete(s.watchers, id)
 	}
 }
+
+// HasSecret reports whether the node has a secret file, without which it offers no users and ACLs.
+func (s *Service) HasSecret() bool { return s.o.Keys != nil }
 
 // Accounts returns this node's current snapshot of the security data.
 func (s *Service) Accounts() *auth.Accounts { return s.accounts.Load() }

@@ -1,0 +1,194 @@
+// Package aclsync copies the ACLs of mirrored topics and groups from a mirror's source.
+//
+// A copied ACL's metadata entry also names the mirrors that need it, so an ACL and its ownership are written,
+// backed up and deleted together. An entry without such names is an operator's, and is never changed. An operator
+// who creates a copied ACL again overwrites the names, and so takes it over.
+package aclsync
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chroniklog/chronik/raft"
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/metalog"
+	"github.com/chroniklog/chronik/server/security"
+)
+
+// maxAttempts limits the attempts of a change that conflicts with concurrent changes.
+const maxAttempts = 10
+
+var (
+	errNoSecret     = errors.New("this cluster cannot store ACLs: start its nodes with --secret-file, or mirror without ACLs")
+	errNotUpgraded  = errors.New("this cluster cannot store copied ACLs until all of its nodes run this release")
+	errNoAuthorizer = errors.New("the source has no authorizer, so it has no ACLs: enable one there, or mirror without ACLs")
+)
+
+// Syncer copies ACLs into this cluster. Calls for the same mirror must not overlap.
+type Syncer struct {
+	log      *metalog.Log
+	security *security.Service
+}
+
+// New returns a Syncer. The security service may be nil, and Check then fails.
+func New(log *metalog.Log, security *security.Service) *Syncer {
+	return &Syncer{log: log, security: security}
+}
+
+// Check returns nil if this cluster can store ACLs, and otherwise an error that says what to do.
+func (s *Syncer) Check() error {
+	switch {
+	case s.security == nil || !s.security.HasSecret():
+		return errNoSecret
+	case !s.log.Allows(format.Mirrors):
+		return errNotUpgraded
+	}
+	return nil
+}
+
+// Request describes one copy.
+type Request struct {
+	Mirror string
+	Source *kgo.Client
+	// Topics are being mirrored now. The ACLs of other topics are left alone. Without topics, so are those of groups.
+	Topics []string
+	// MatchGroup reports whether a name matches GroupPatterns, in which * stands for any text.
+	MatchGroup    func(string) bool
+	GroupPatterns []string
+}
+
+// Result describes the source's ACLs on the mirrored topics and groups.
+type Result struct {
+	Count   int      // the local ACLs that stand for them
+	Skipped []string // "ACL: reason", sorted
+}
+
+// Sync makes the mirror's ACLs equal to the source's. It changes nothing if it cannot read the source completely.
+func (s *Syncer) Sync(ctx context.Context, r Request) (Result, error) {
+	if err := s.Check(); err != nil {
+		return Result{}, err
+	}
+	source, err := readACLs(ctx, r.Source)
+	if err != nil || len(r.Topics) == 0 {
+		return Result{}, err
+	}
+	groups, err := groupScope(ctx, &r)
+	if err != nil {
+		return Result{}, err
+	}
+	var res Result
+	err = s.update(ctx, r.Mirror, func(stored map[string]entry) ([]change, error) {
+		p, err := newPlan(&r, source, groups, stored)
+		if err != nil {
+			return nil, err
+		}
+		res = p.result()
+		return p.changes(), nil
+	})
+	return res, err
+}
+
+// Forget turns a deleted mirror's ACLs into ordinary ones, which no other mirror removes either.
+func (s *Syncer) Forget(ctx context.Context, mirror string) error {
+	return s.update(ctx, mirror, func(stored map[string]entry) (changes []change, _ error) {
+		for _, e := range stored {
+			if e.ownedBy(mirror) {
+				e.Mirrors = nil
+				changes = append(changes, change{entry: e})
+			}
+		}
+		return changes, nil
+	})
+}
+
+// entry is a value of auth.ACLSpace. Package auth ignores Mirrors.
+type entry struct {
+	auth.ACL
+	Mirrors []string `json:"mirrors,omitempty"`
+
+	version uint64 // 0 if the entry does not exist
+}
+
+func (e *entry) ownedBy(mirror string) bool { return slices.Contains(e.Mirrors, mirror) }
+
+// change replaces or deletes an entry, provided that it still has its version.
+type change struct {
+	entry
+	remove bool
+}
+
+// update writes the changes that plan returns, in order. After a concurrent change it plans again.
+func (s *Syncer) update(ctx context.Context, mirror string, plan func(stored map[string]entry) ([]change, error)) (err error) {
+	for range maxAttempts {
+		if err = s.log.AwaitCommitted(ctx); err != nil {
+			break
+		}
+		var changes []change
+		if changes, err = plan(s.stored()); err != nil {
+			break
+		}
+		for batch := range slices.Chunk(changes, meta.MaxConditions) {
+			if err = s.write(ctx, mirror, batch); err != nil {
+				break
+			}
+		}
+		if !errors.Is(err, meta.ErrOvertaken) {
+			break
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("store the ACLs: %w", err)
+	}
+	return nil
+}
+
+// stored returns the local ACLs by key.
+func (s *Syncer) stored() map[string]entry {
+	var entries []meta.Entry
+	s.log.View(func(img *meta.Image) { entries = img.Entries(auth.ACLSpace) })
+	stored := make(map[string]entry, len(entries))
+	for _, raw := range entries {
+		var e entry
+		if json.Unmarshal(raw.Value, &e) != nil {
+			e = entry{} // has no owner, so it is left alone
+		}
+		e.version = raw.Version
+		stored[raw.Key] = e
+	}
+	return stored
+}
+
+// write applies changes atomically, and audits those that create or delete an ACL.
+func (s *Syncer) write(ctx context.Context, mirror string, changes []change) error {
+	cmd := &meta.SetEntries{Space: auth.ACLSpace}
+	for _, c := range changes {
+		next := meta.EntryChange{Key: c.Key()}
+		if !c.remove {
+			next.Value = auth.Encode(c.entry)
+		}
+		cmd.Changes = append(cmd.Changes, next)
+		cmd.While = append(cmd.While, meta.EntryAt{Space: auth.ACLSpace, Key: next.Key, Version: c.version})
+	}
+	res, err := s.log.Propose(ctx, cmd)
+	if unknown := errors.Is(err, raft.ErrOutcomeUnknown); s.security != nil && (err == nil || unknown) {
+		who := &auth.Identity{Principal: "Mirror:" + mirror}
+		for _, c := range changes {
+			if c.remove {
+				s.security.RecordChange(who, "deleting a rule: "+c.String(), unknown)
+			} else if c.version == 0 {
+				s.security.RecordChange(who, "adding a rule: "+c.String(), unknown)
+			}
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return s.log.AwaitIndex(ctx, res.Index)
+}

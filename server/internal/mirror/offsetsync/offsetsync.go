@@ -1,0 +1,143 @@
+// Package offsetsync copies the committed offsets of consumer groups from a mirror's source, and finds the groups
+// that still consume there. It keeps no state: the group coordinator decides which offsets have changed, and which
+// groups are in use in this cluster.
+package offsetsync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chroniklog/chronik/server/coordinator"
+)
+
+// Groups stores offsets in this cluster.
+type Groups interface {
+	Mirror(ctx context.Context, since map[string]int64, groups []coordinator.MirroredGroup) []coordinator.MirrorResult
+}
+
+var _ Groups = (*coordinator.Front)(nil)
+
+// Partition identifies a partition on both sides.
+type Partition struct {
+	Topic     string
+	Partition int32
+}
+
+// Log describes a local partition.
+type Log struct {
+	Start, End int64     // the log start offset and the high watermark
+	Since      time.Time // when the mirror took over the topic
+}
+
+// Request describes one copy.
+type Request struct {
+	Source *kgo.Client
+	Local  Groups
+	Match  func(group string) bool
+	Topics []string
+	// Logs is called after the source's offsets are read, so that few are clamped. A partition that
+	// it omits is not copied.
+	Logs func(ctx context.Context) map[Partition]Log
+	// Stable makes a group fail if an open transaction at the source has committed offsets for it.
+	Stable bool
+}
+
+// Result describes the groups that have offsets on the topics at the source.
+type Result struct {
+	Copied  int      // groups that now have the source's offsets, whether or not they changed
+	Skipped []string // "GROUP: reason", sorted
+	Clamped []string // copied groups with an offset beyond the local end, sorted
+}
+
+// Sync copies the offsets of the matching groups. If some groups fail, it copies the others, and returns both
+// their result and an error.
+func Sync(ctx context.Context, r Request) (Result, error) {
+	var res Result
+	if len(r.Topics) == 0 {
+		return res, nil
+	}
+	topics := setOf(r.Topics)
+	listing, cancel := partOf(ctx, 3)
+	defer cancel()
+	listed, listErr := listGroups(listing, r.Source, r.Match)
+	fetching, cancel := partOf(ctx, 2)
+	defer cancel()
+	offsets, failed := fetchOffsets(fetching, r.Source, slices.Sorted(maps.Keys(listed)), topics, r.Stable)
+	if len(offsets) == 0 {
+		return res, errors.Join(listErr, failed.err())
+	}
+
+	logs, since := r.Logs(ctx), map[string]int64{}
+	for p, l := range logs {
+		if topics[p.Topic] {
+			since[p.Topic] = l.Since.UnixMilli()
+		}
+	}
+	var groups []coordinator.MirroredGroup
+	clamped := map[string]bool{}
+	for _, id := range slices.Sorted(maps.Keys(offsets)) {
+		g := coordinator.MirroredGroup{Group: id}
+		for _, o := range offsets[id] {
+			if l, ok := logs[Partition(o.TopicPartition)]; ok {
+				clamped[id] = clamped[id] || o.Offset > l.End
+				o.Offset = min(max(o.Offset, l.Start), l.End)
+				g.Offsets = append(g.Offsets, o)
+			}
+		}
+		if len(g.Offsets) > 0 {
+			groups = append(groups, g)
+		}
+	}
+	for i, stored := range r.Local.Mirror(ctx, since, groups) {
+		switch id := groups[i].Group; {
+		case stored.Failed != "":
+			failed[id] = fmt.Errorf("store its offsets: %s", stored.Failed)
+		case stored.Skipped != "":
+			res.Skipped = append(res.Skipped, id+": "+stored.Skipped)
+		default:
+			if res.Copied++; clamped[id] {
+				res.Clamped = append(res.Clamped, id)
+			}
+		}
+	}
+	slices.Sort(res.Skipped)
+	return res, errors.Join(listErr, failed.err())
+}
+
+// partOf limits a step to 1/n of the remaining time, so that a broker that does not respond leaves time for
+// the groups of the others.
+func partOf(ctx context.Context, n time.Duration) (context.Context, context.CancelFunc) {
+	if deadline, ok := ctx.Deadline(); ok {
+		return context.WithTimeout(ctx, time.Until(deadline)/n)
+	}
+	return context.WithCancel(ctx)
+}
+
+// failures are errors by group.
+type failures map[string]error
+
+// err returns the error of the first group, and counts the others.
+func (f failures) err() error {
+	if len(f) == 0 {
+		return nil
+	}
+	first := slices.Min(slices.Collect(maps.Keys(f)))
+	if len(f) == 1 {
+		return fmt.Errorf("group %.300q: %w", first, f[first])
+	}
+	return fmt.Errorf("%d groups failed, including %.300q: %w", len(f), first, f[first])
+}
+
+func setOf(names []string) map[string]bool {
+	set := make(map[string]bool, len(names))
+	for _, name := range names {
+		set[name] = true
+	}
+	return set
+}
