@@ -88,10 +88,13 @@ func (s *Server) getBackupKeys(w http.ResponseWriter, r *http.Request) error {
 	return response.WriteJSON(w, map[string][]secret.BackupKey{"keys": keys})
 }
 
-// prepareBackup removes the security data and webhook secrets that the caller may not see, and pauses push queues.
+// prepareBackup removes the security data, webhook secrets and mirror credentials that the caller may not see, and pauses push queues.
 func (s *Server) prepareBackup(ctx context.Context, m *server.BackupMetadata) {
 	s.redactSecurity(ctx, m)
 	m.Entries = queue.PrepareBackup(m.Entries, s.seesSecurity(ctx))
+	if !s.seesSecurity(ctx) {
+		m.RedactMirrors()
+	}
 }
 
 func (s *Server) seesSecurity(ctx context.Context) bool {

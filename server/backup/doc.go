@@ -57,7 +57,7 @@
 // (queueStateTopic) and transaction ids (idsTopic).
 //
 // An object store has the same files below the URL's prefix (upload.go). There, the
-// webhook secrets of a secured cluster are encrypted (secrets.go).
+// webhook secrets and mirror credentials of a secured cluster are encrypted (secrets.go).
 //
 // # Restore points
 //

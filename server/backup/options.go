@@ -28,10 +28,10 @@ type Options struct {
 	// Warn is called once for each thing that has changed or needs attention, and never concurrently.
 	Warn func(string)
 	// SecretFile, which is optional, is the secret file of the cluster that the client connects to. It
-	// provides the key for the webhook secrets in an object store, which nodes of earlier releases cannot.
+	// provides the key for the secrets in an object store, which nodes of earlier releases cannot.
 	SecretFile string
 	// BackupSecretFile is the secret file of the cluster that was backed up. If it is set, a restore
-	// fails unless it decrypts the webhook secrets.
+	// fails unless it decrypts the webhook secrets and mirror credentials.
 	BackupSecretFile string
 	// VerifyProgress is like Progress, for the verification that precedes a restore.
 	VerifyProgress func(Progress)

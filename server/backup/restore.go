@@ -27,8 +27,8 @@ type restoring struct {
 	o      Options
 	meter  *meter
 	attach *attachment // nil without Options.Attach
-	// undecrypted maps the queues whose secrets had no key to the fingerprint of the secret file that has it.
-	undecrypted map[string]string
+	// undecrypted maps the entries whose secrets had no key to the fingerprint of the secret file that has it.
+	undecrypted map[entryKey]string
 }
 
 // Restore checks the full backup or restore point in a directory or under a URL, and restores it into an empty cluster, or resumes

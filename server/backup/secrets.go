@@ -15,10 +15,11 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/mirrorspec"
 	"github.com/chroniklog/chronik/server/secret"
 )
 
-// encryptedField replaces the secrets in a queue's push settings. Earlier releases ignore it,
+// encryptedField replaces the secrets in a queue's push settings and in a mirror's settings. Earlier releases ignore it,
 // and restore the queue as they do from a backup without secrets.
 const encryptedField = "encrypted_secrets"
 
@@ -30,49 +31,92 @@ type encryptedSecrets struct {
 
 type jsonObject map[string]json.RawMessage
 
-// pushQueue is a queue's metadata entry, decoded only as far as its push settings, so that unknown fields are kept.
-type pushQueue struct {
-	name                  string
-	queue, settings, push jsonObject // push is nil if the queue has no endpoint
+type entryKey struct{ space, key string }
+
+// secretKind describes a kind of metadata entry that has secrets.
+type secretKind struct {
+	noun, secrets string   // for messages
+	path          []string // to the object with the secret fields
+	fields        []string
+	// associatedData ties secrets to their entry and destination, so that editing a backup cannot send them elsewhere.
+	associatedData func(name string, value []byte) []byte
+	// identity are the fields that tell an entry from another one of the same name.
+	identity []string
 }
 
-func decodePushQueue(e *client.EntryBackup) (*pushQueue, error) {
-	q := &pushQueue{name: e.Key}
-	err := json.Unmarshal(e.Value, &q.queue)
-	if err == nil {
-		err = json.Unmarshal(q.queue["settings"], &q.settings)
+// secretKindOf returns nil for an entry that cannot have secrets.
+func secretKindOf(e *client.EntryBackup) *secretKind {
+	switch {
+	case e.Space == queueSpace:
+		return &secretKind{
+			noun: "queue", secrets: "webhook secrets", path: []string{"settings", "push"},
+			fields:         []string{"secret", "previous_secret", "previous_expires", "authorization"},
+			associatedData: queueDestination, identity: []string{"id"},
+		}
+	case isMirror(e):
+		return &secretKind{
+			noun: "mirror", secrets: "mirror credentials", path: []string{"settings"}, fields: mirrorspec.SecretFields(),
+			associatedData: mirrorDestination, identity: []string{"id", "created_at"},
+		}
 	}
-	if push, ok := q.settings["push"]; ok && err == nil {
-		err = json.Unmarshal(push, &q.push)
-	}
-	return q, err
+	return nil
 }
 
-// encode cannot fail, because every value is valid JSON.
-func (q *pushQueue) encode() []byte {
-	q.settings["push"], _ = json.Marshal(q.push)
-	q.queue["settings"], _ = json.Marshal(q.settings)
-	value, _ := json.Marshal(q.queue)
+func queueDestination(name string, value []byte) []byte {
+	var q struct {
+		Settings struct{ Push struct{ URL string } }
+	}
+	_ = json.Unmarshal(value, &q) // a node rejects another type
+	return []byte(name + "\x00" + q.Settings.Push.URL)
+}
+
+// secretEntry is a metadata entry, decoded only along the path to its secrets, so that unknown fields are kept.
+type secretEntry struct {
+	*secretKind
+	name    string
+	parents []jsonObject // the entry's value first
+	holder  jsonObject   // has the secret fields; nil for a queue without an endpoint
+}
+
+// decodeSecretEntry returns nil for an entry that cannot have secrets. After an error, the result only describes the entry.
+func decodeSecretEntry(e *client.EntryBackup) (*secretEntry, error) {
+	s := &secretEntry{secretKind: secretKindOf(e), name: e.Key}
+	if s.secretKind == nil {
+		return nil, nil
+	}
+	err := json.Unmarshal(e.Value, &s.holder)
+	for i, field := range s.path {
+		value, ok := s.holder[field]
+		s.parents, s.holder = append(s.parents, s.holder), nil
+		if err == nil && (ok || i == 0) { // every entry has settings
+			err = json.Unmarshal(value, &s.holder)
+		}
+	}
+	return s, err
+}
+
+func (s *secretEntry) String() string { return fmt.Sprintf("%s %q", s.noun, s.name) }
+
+// encode needs a holder. It cannot fail, because every value is valid JSON.
+func (s *secretEntry) encode() []byte {
+	value, _ := json.Marshal(s.holder)
+	for i, parent := range slices.Backward(s.parents) {
+		parent[s.path[i]] = value
+		value, _ = json.Marshal(parent)
+	}
 	return value
 }
 
 // removeSecrets returns the fields that it removed.
-func (q *pushQueue) removeSecrets() jsonObject {
+func (s *secretEntry) removeSecrets() jsonObject {
 	secrets := jsonObject{}
-	for _, field := range []string{"secret", "previous_secret", "previous_expires", "authorization"} {
-		if value, ok := q.push[field]; ok && string(value) != `""` {
+	for _, field := range s.fields {
+		if value, ok := s.holder[field]; ok && string(value) != `""` {
 			secrets[field] = value
-			delete(q.push, field)
+			delete(s.holder, field)
 		}
 	}
 	return secrets
-}
-
-// associatedData ties secrets to their queue and endpoint, so that editing a backup cannot send them elsewhere.
-func (q *pushQueue) associatedData() []byte {
-	var endpoint string
-	_ = json.Unmarshal(q.push["url"], &endpoint) // a node rejects another type
-	return []byte(q.name + "\x00" + endpoint)
 }
 
 func newAEAD(key secret.BackupKey) (cipher.AEAD, error) {
@@ -83,29 +127,31 @@ func newAEAD(key secret.BackupKey) (cipher.AEAD, error) {
 	return cipher.NewGCMWithRandomNonce(block)
 }
 
-func (q *pushQueue) encrypt(secrets jsonObject, key secret.BackupKey) error {
+func (s *secretEntry) encrypt(secrets jsonObject, key secret.BackupKey) error {
 	aead, err := newAEAD(key)
 	if err != nil {
 		return err
 	}
 	plaintext, _ := json.Marshal(secrets)
-	q.push[encryptedField], err = json.Marshal(encryptedSecrets{key.Fingerprint, aead.Seal(nil, nil, plaintext, q.associatedData())})
+	data := aead.Seal(nil, nil, plaintext, s.associatedData(s.name, s.encode()))
+	s.holder[encryptedField], err = json.Marshal(encryptedSecrets{key.Fingerprint, data})
 	return err
 }
 
 // decrypt puts the secrets back if one of the keys fits. It returns the fingerprint of the secret file that is needed.
-func (q *pushQueue) decrypt(keys []secret.BackupKey) (fingerprint string, ok bool) {
+func (s *secretEntry) decrypt(keys []secret.BackupKey) (fingerprint string, ok bool) {
 	var encrypted encryptedSecrets
-	_ = json.Unmarshal(q.push[encryptedField], &encrypted) // then no key fits
-	delete(q.push, encryptedField)
+	_ = json.Unmarshal(s.holder[encryptedField], &encrypted) // then no key fits
+	delete(s.holder, encryptedField)
+	associated := s.associatedData(s.name, s.encode())
 	for _, key := range keys {
 		aead, err := newAEAD(key)
 		if err != nil {
 			continue
 		}
 		var secrets jsonObject
-		if plaintext, err := aead.Open(nil, nil, encrypted.Data, q.associatedData()); err == nil && json.Unmarshal(plaintext, &secrets) == nil {
-			maps.Copy(q.push, secrets)
+		if plaintext, err := aead.Open(nil, nil, encrypted.Data, associated); err == nil && json.Unmarshal(plaintext, &secrets) == nil {
+			maps.Copy(s.holder, secrets)
 			return encrypted.Fingerprint, true
 		}
 	}
@@ -125,7 +171,7 @@ func backupKeys(ctx context.Context, c *client.Client, secretFile, backupID stri
 	path := client.Path("cluster", "backup", "keys") + "?backup_id=" + url.QueryEscape(backupID)
 	err := again(ctx, func() error { return c.Call(ctx, http.MethodGet, path, nil, &response) })
 	if err != nil {
-		return nil, fmt.Errorf("request the key for webhook secrets: %w", err)
+		return nil, fmt.Errorf("request the key for the backup's secrets: %w", err)
 	}
 	return response.Keys, nil
 }
@@ -133,16 +179,19 @@ func backupKeys(ctx context.Context, c *client.Client, secretFile, backupID stri
 var errNoKey = errors.New("the node runs an earlier release, which cannot provide the key that encrypts webhook secrets: " +
 	"upgrade it, or authenticate with --secret-file")
 
+// secretsPresent names the kinds of secrets that the metadata has, or may have in an unreadable entry.
+func (t *taking) secretsPresent() (kinds []string) {
+	for _, e := range t.m.Cluster.Entries {
+		if s, err := decodeSecretEntry(&e); s != nil && !slices.Contains(kinds, s.secrets) && (err != nil || len(s.removeSecrets()) > 0) {
+			kinds = append(kinds, s.secrets)
+		}
+	}
+	return kinds
+}
+
 // findKey gets the key for encryptSecrets, if one is needed. Calling it early makes a backup fail before it copies records.
 func (t *taking) findKey(ctx context.Context) error {
-	hasSecrets := func(e client.EntryBackup) bool {
-		if e.Space != queueSpace {
-			return false
-		}
-		q, err := decodePushQueue(&e)
-		return err != nil || len(q.removeSecrets()) > 0
-	}
-	if t.uploader == nil || t.key != nil || !slices.ContainsFunc(t.m.Cluster.Entries, hasSecrets) {
+	if t.uploader == nil || t.key != nil || len(t.secretsPresent()) == 0 {
 		return nil
 	}
 	keys, err := backupKeys(ctx, t.uploader.node, t.o.SecretFile, t.m.ID)
@@ -165,30 +214,29 @@ func noSecretFile(err error) bool {
 	return ok && p.Code == "not_found" && strings.HasPrefix(p.Detail, "authentication is not enabled")
 }
 
-// encryptSecrets encrypts the webhook secrets of a secured cluster's backup in an object store.
+// encryptSecrets encrypts the webhook secrets and mirror credentials of a secured cluster's backup in an object store.
 func (t *taking) encryptSecrets(ctx context.Context) error {
 	if err := t.findKey(ctx); err != nil {
 		return err
 	}
 	if t.key == nil {
-		if t.plaintext && t.o.Warn != nil {
-			t.o.Warn("webhook secrets are stored unencrypted, because the cluster has no secret file")
+		if kinds := t.secretsPresent(); t.plaintext && len(kinds) > 0 && t.o.Warn != nil {
+			t.o.Warn(strings.Join(kinds, " and ") + " are stored unencrypted, because the cluster has no secret file")
 		}
 		return nil
 	}
 	kept := t.m.Cluster.Entries[:0]
 	for _, e := range t.m.Cluster.Entries {
-		if e.Space == queueSpace {
-			q, err := decodePushQueue(&e)
+		if s, err := decodeSecretEntry(&e); s != nil {
 			if err != nil {
-				t.m.Skipped = append(t.m.Skipped, fmt.Sprintf("queue %q, whose definition is unreadable and may contain secrets", e.Key))
+				t.m.Skipped = append(t.m.Skipped, fmt.Sprintf("%v, whose definition is unreadable and may contain secrets", s))
 				continue
 			}
-			if secrets := q.removeSecrets(); len(secrets) > 0 {
-				if err := q.encrypt(secrets, *t.key); err != nil {
-					return fmt.Errorf("encrypt the secrets of queue %q: %w", e.Key, err)
+			if secrets := s.removeSecrets(); len(secrets) > 0 {
+				if err := s.encrypt(secrets, *t.key); err != nil {
+					return fmt.Errorf("encrypt the secrets of %v: %w", s, err)
 				}
-				e.Value = q.encode()
+				e.Value = s.encode()
 			}
 		}
 		kept = append(kept, e)
@@ -197,20 +245,17 @@ func (t *taking) encryptSecrets(ctx context.Context) error {
 	return nil
 }
 
-// decryptSecrets recovers the webhook secrets for which there is a key, and notes the others.
+// decryptSecrets recovers the secrets for which there is a key, and notes the others.
 func (r *restoring) decryptSecrets(ctx context.Context) error {
 	var keys []secret.BackupKey
 	for i := range r.m.Cluster.Entries {
 		e := &r.m.Cluster.Entries[i]
-		if e.Space != queueSpace {
-			continue
-		}
-		q, err := decodePushQueue(e)
-		if err != nil || q.push[encryptedField] == nil {
+		s, err := decodeSecretEntry(e)
+		if s == nil || err != nil || s.holder[encryptedField] == nil {
 			continue
 		}
 		if r.undecrypted == nil {
-			r.undecrypted = map[string]string{}
+			r.undecrypted = map[entryKey]string{}
 			// The node may have no secret file, or be open and let a client restore that is not an administrator.
 			keys, err = backupKeys(ctx, r.c, r.o.BackupSecretFile, r.m.ID)
 			if code(err) == "not_found" && r.o.SecretFile != "" {
@@ -220,18 +265,18 @@ func (r *restoring) decryptSecrets(ctx context.Context) error {
 				return err
 			}
 		}
-		if fingerprint, ok := q.decrypt(keys); !ok && r.o.BackupSecretFile != "" {
-			return fmt.Errorf("%s does not decrypt the secrets of queue %q, which need the secret file with the CA %.64q: "+
-				"name that file, or none to restore without them", r.o.BackupSecretFile, e.Key, fingerprint)
+		if fingerprint, ok := s.decrypt(keys); !ok && r.o.BackupSecretFile != "" {
+			return fmt.Errorf("%s does not decrypt the secrets of %v, which need the secret file with the CA %.64q: "+
+				"name that file, or none to restore without them", r.o.BackupSecretFile, s, fingerprint)
 		} else if !ok {
-			r.undecrypted[e.Key] = fingerprint
+			r.undecrypted[entryKey{e.Space, e.Key}] = fingerprint
 		}
-		e.Value = q.encode()
+		e.Value = s.encode()
 	}
 	return nil
 }
 
-// entriesToRestore omits each queue without a key that an interrupted restore has already
+// entriesToRestore omits each entry without a key that an interrupted restore has already
 // created, because that attempt may have had the key.
 func (r *restoring) entriesToRestore(ctx context.Context) ([]client.EntryBackup, error) {
 	if len(r.undecrypted) == 0 {
@@ -241,17 +286,24 @@ func (r *restoring) entriesToRestore(ctx context.Context) ([]client.EntryBackup,
 	if err := again(ctx, func() (err error) { current, err = r.c.Backup(ctx); return err }); err != nil {
 		return nil, err
 	}
-	undecryptedID := func(e client.EntryBackup) string {
-		if _, ok := r.undecrypted[e.Key]; !ok || e.Space != queueSpace {
+	undecryptedID := func(e client.EntryBackup) (id string) {
+		if _, ok := r.undecrypted[entryKey{e.Space, e.Key}]; !ok {
 			return ""
 		}
-		q, _ := decodePushQueue(&e) // an unreadable queue has no id
-		return string(q.queue["id"])
+		s, _ := decodeSecretEntry(&e) // an unreadable entry has no id
+		for _, field := range s.identity {
+			id += string(s.parents[0][field])
+		}
+		return id
 	}
-	created := map[string]bool{}
+	created := map[entryKey]string{}
 	for _, e := range current.Entries {
-		id := undecryptedID(e)
-		created[id] = id != ""
+		if id := undecryptedID(e); id != "" {
+			created[entryKey{e.Space, e.Key}] = id
+		}
 	}
-	return slices.DeleteFunc(slices.Clone(r.m.Cluster.Entries), func(e client.EntryBackup) bool { return created[undecryptedID(e)] }), nil
+	return slices.DeleteFunc(slices.Clone(r.m.Cluster.Entries), func(e client.EntryBackup) bool {
+		id, ok := created[entryKey{e.Space, e.Key}]
+		return ok && id == undecryptedID(e)
+	}), nil
 }

@@ -35,7 +35,7 @@ func TestSecretsAreBoundToTheirQueue(t *testing.T) {
 		{"renamed", stored, []secret.BackupKey{key}, false},
 		{"hook", strings.Replace(stored, "a.test", "b.test", 1), []secret.BackupKey{key}, false},
 	} {
-		q, _ := decodePushQueue(&client.EntryBackup{Key: c.name, Value: []byte(c.value)})
+		q, _ := decodeSecretEntry(&client.EntryBackup{Space: queueSpace, Key: c.name, Value: []byte(c.value)})
 		if _, ok := q.decrypt(c.keys); ok != c.want || ok && string(q.encode()) != pushEntry {
 			t.Errorf("%+v: %v, %s", c, ok, q.encode())
 		}
@@ -67,13 +67,52 @@ func TestBackupWithoutKey(t *testing.T) {
 	}
 }
 
-func FuzzPushQueue(f *testing.F) {
-	f.Add([]byte(pushEntry))
-	f.Add([]byte(`{"settings":{"push":{"encrypted_secrets":{"data":"AAAA"}}}}`))
+const mirrorEntry = `{"new":9007199254740993,"settings":{"schemas":"https://r.test","schemas_key":"hidden","schemas_password":"hidden",` +
+	`"source":["a.test:9092"],"source_ca":"ca","source_key":"hidden","source_mechanism":"SCRAM-SHA-512","source_password":"hidden",` +
+	`"source_tls":true,"source_user":"u","topics":["orders"]}}`
+
+func TestSecretsAreBoundToTheirMirror(t *testing.T) {
+	key := secret.BackupKey{Key: make([]byte, 32)}
+	taken := &taking{key: &key, m: &Manifest{Cluster: client.ClusterBackup{Entries: []client.EntryBackup{
+		{Space: mirrorSpace, Key: "unreadable", Value: []byte(mirrorEntry[1:])},
+		{Space: mirrorSpace, Key: "old", Value: []byte(mirrorEntry)},
+		{Space: mirrorSpace, Key: "old/orders", Value: []byte("not a definition")},
+	}}}}
+	err := taken.encryptSecrets(t.Context())
+	stored := string(taken.m.Cluster.Entries[0].Value)
+	if err != nil || len(taken.m.Cluster.Entries) != 2 || taken.m.Mirrors() != 1 || len(taken.m.Skipped) != 1 || strings.Contains(stored, "hidden") {
+		t.Fatalf("%v: %s", err, stored)
+	}
+	for _, c := range []struct {
+		name, old, new string
+		want           bool
+	}{
+		{"old", "", "", true},
+		{"old", "orders", "payments", true},
+		{"renamed", "", "", false},
+		{"old", "a.test", "b.test", false},
+		{"old", "r.test", "b.test", false},
+		{"old", `"source_tls":true`, `"source_tls":false`, false},
+		{"old", `"source_ca":"ca"`, `"source_ca":"other"`, false},
+		{"old", "SCRAM-SHA-512", "PLAIN", false},
+		{"old", `"topics"`, `"schemas_ca":"other","topics"`, false},
+		{"old", `"topics"`, `"SCHEMAS_CA":"other","topics"`, false},
+	} {
+		s, _ := decodeSecretEntry(&client.EntryBackup{Space: mirrorSpace, Key: c.name, Value: []byte(strings.Replace(stored, c.old, c.new, 1))})
+		if _, ok := s.decrypt([]secret.BackupKey{key}); ok != c.want || ok && string(s.encode()) != strings.Replace(mirrorEntry, c.old, c.new, 1) {
+			t.Errorf("%+v: %v, %s", c, ok, s.encode())
+		}
+	}
+}
+
+func FuzzSecretEntry(f *testing.F) {
+	f.Add(mirrorSpace, []byte(mirrorEntry))
+	f.Add(queueSpace, []byte(pushEntry))
+	f.Add(queueSpace, []byte(`{"settings":{"push":{"encrypted_secrets":{"data":"AAAA"}}}}`))
 	keys := []secret.BackupKey{{Key: make([]byte, 32)}}
-	f.Fuzz(func(t *testing.T, value []byte) {
-		q, err := decodePushQueue(&client.EntryBackup{Value: value})
-		if err != nil || q.push == nil {
+	f.Fuzz(func(t *testing.T, space string, value []byte) {
+		q, err := decodeSecretEntry(&client.EntryBackup{Space: space, Value: value})
+		if q == nil || err != nil || q.holder == nil {
 			return
 		}
 		q.decrypt(keys)

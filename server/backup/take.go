@@ -40,7 +40,7 @@ type taking struct {
 
 	point     *pointTaking      // nil unless it is a restore point
 	uploader  *uploader         // nil unless the backup goes to an object store; dir is then its staging directory
-	key       *secret.BackupKey // for webhook secrets; nil until one is needed
+	key       *secret.BackupKey // for the secrets in entries; nil until one is needed
 	plaintext bool              // a key is needed, but the cluster has no secret file
 
 	topics []*topicTaking          // all that were seen, in that order

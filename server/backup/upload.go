@@ -40,7 +40,7 @@ func transient(name string) bool {
 // that the backup reads again or rewrites are staged in a local directory and uploaded at the end.
 type uploader struct {
 	store   *objstore.Store
-	node    *client.Client // provides the key for webhook secrets
+	node    *client.Client // provides the key for the secrets in entries
 	staging string
 	claim   string
 	claimed bool

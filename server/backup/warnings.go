@@ -24,6 +24,7 @@ func (r *restoring) warn(ctx context.Context) error {
 		}
 	}
 	r.warnQueues()
+	r.warnMirrors()
 	return r.warnRacks(ctx)
 }
 
@@ -85,7 +86,7 @@ func (r *restoring) warnQueues() {
 			continue
 		}
 		r.warnf("queue %q is paused, so that a trial restore does not call its endpoint; resume it with: %s --resume", e.Key, alter)
-		if fingerprint, ok := r.undecrypted[e.Key]; ok {
+		if fingerprint, ok := r.undecrypted[entryKey{e.Space, e.Key}]; ok {
 			r.warnf("queue %q: its webhook secret and authorization were not restored by this run, because they are encrypted with the secret "+
 				"file that has the CA %.64q; set them with %s before you resume it, or restore into a new cluster with "+
 				"--backup-secret-file", e.Key, fingerprint, alter)

@@ -156,7 +156,7 @@ type ClusterRestoreCmd struct {
 	Parallel    int    `name:"parallel" default:"4" help:"Number of partitions to restore in parallel. Each uses 8 MiB of memory."`
 	Replication int16  `name:"replication-factor" help:"Replication factor for every topic. 0 keeps each topic's original value."`
 
-	BackupSecretFile string `name:"backup-secret-file" placeholder:"FILE" help:"Secret file of the cluster that was backed up, if the new nodes have another. It decrypts webhook secrets."`
+	BackupSecretFile string `name:"backup-secret-file" placeholder:"FILE" help:"Secret file of the cluster that was backed up, if the new nodes have another. It decrypts webhook secrets and mirror credentials."`
 
 	PointFlags `embed:""`
 	AllowStale bool `name:"allow-stale" help:"Restore a point with partitions that were unavailable, although it may have parts of transactions."`
@@ -227,8 +227,8 @@ func (f *PointFlags) reportBackup(r Remote, streams Streams, m *backup.Manifest,
 		out := map[string]any{
 			"id": m.ID, "cluster_id": m.Cluster.ClusterID, "began": m.Began, "ended": m.Ended,
 			"topics": len(m.Cluster.Topics), "partitions": partitions, "records": records, "bytes": bytes,
-			"groups": len(m.Groups), "queues": m.Queues(), "schemas": m.Schemas(), "skipped": len(m.Skipped),
-			"warnings": append([]string{}, warnings...),
+			"groups": len(m.Groups), "queues": m.Queues(), "schemas": m.Schemas(), "mirrors": m.Mirrors(),
+			"skipped": len(m.Skipped), "warnings": append([]string{}, warnings...),
 		}
 		if a := f.attached; a != nil {
 			out["attached_partitions"], out["attached_offsets"], out["attached_bytes"] = a.Partitions, a.Offsets, a.Bytes
@@ -241,6 +241,9 @@ func (f *PointFlags) reportBackup(r Remote, streams Streams, m *backup.Manifest,
 	}
 	if n := m.Schemas(); n > 0 {
 		others += fmt.Sprintf("; %d schema(s)", n)
+	}
+	if n := m.Mirrors(); n > 0 {
+		others += fmt.Sprintf("; %d mirror(s)", n)
 	}
 	if a := f.attached; a != nil {
 		others += fmt.Sprintf("; attached in place: %d offset(s), %.1f MB, in %d partition(s)", a.Offsets, float64(a.Bytes)/1e6, a.Partitions)

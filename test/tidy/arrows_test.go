@@ -46,6 +46,7 @@ var arrows = []arrow{
 		"server/auth", "server/client", "server/internal/format", "server/internal/objstore", "server/internal/retry",
 		"server/internal/storeurl", "server/partition", "server/queue/staterecord", "server/secret", "server/txn", "storage/record",
 		"server/internal/logobject", "server/internal/remotelog", "server/internal/restorepoint", "server/internal/wireerr",
+		"server/internal/mirrorspec",
 	}},
 	{"server/config", []string{
 		"server/internal/allowlist", "server/internal/duration", "server/internal/storeurl", "server/internal/suggest",

@@ -195,6 +195,9 @@ func (rs *Restorer) restoreCluster(ctx context.Context, m BackupMetadata) error 
 		if topicmeta.IsBackedUpOrigin(e) {
 			e.Value = rs.topicMeta.OriginValue(format.Current)
 		}
+		if isMirrorDefinition(e) {
+			e.Value = restoredMirror(e.Value)
+		}
 		if metalog.OfThisCluster(e.Space) || isSchemaEntry(e) {
 			continue
 		}

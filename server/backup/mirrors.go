@@ -1,0 +1,59 @@
+package backup
+
+import (
+	"encoding/json"
+
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/mirrorspec"
+)
+
+// mirrorSpace has the metadata entries that define mirrors, and those with the state of their topics.
+const mirrorSpace = "mirrors"
+
+func isMirror(e *client.EntryBackup) bool {
+	return e.Space == mirrorSpace && mirrorspec.IsDefinitionKey(e.Key)
+}
+
+// Mirrors returns the number of mirrors in the backup.
+func (m *Manifest) Mirrors() (n int) {
+	for _, e := range m.Cluster.Entries {
+		if isMirror(&e) {
+			n++
+		}
+	}
+	return n
+}
+
+// mirrorSettings decodes a definition as a node does. A node rejects one that is only partly readable.
+func mirrorSettings(value []byte) mirrorspec.Settings {
+	var definition struct{ Settings mirrorspec.Settings }
+	_ = json.Unmarshal(value, &definition)
+	return definition.Settings
+}
+
+// mirrorDestination lists the settings that decide who receives a mirror's credentials, and how they are protected.
+func mirrorDestination(name string, value []byte) []byte {
+	s := mirrorSettings(value)
+	data, _ := json.Marshal([]any{mirrorSpace, name, s.Source, s.SourceTLS, s.SourceMechanism, s.SourceCA, s.Schemas, s.SchemasCA})
+	return data
+}
+
+func (r *restoring) warnMirrors() {
+	for _, e := range r.m.Cluster.Entries {
+		if !isMirror(&e) {
+			continue
+		}
+		name := auth.ShellWord(e.Key)
+		r.warnf("mirror %q is paused, so that a trial restore does not connect to its source; resume it with: chronik mirror resume %s", e.Key, name)
+		replace := "chronik mirror create " + name + " --replace"
+		settings := mirrorSettings(e.Value)
+		if fingerprint, ok := r.undecrypted[entryKey{e.Space, e.Key}]; ok {
+			r.warnf("mirror %q: its passwords and private keys were not restored by this run, because they are encrypted with the secret "+
+				"file that has the CA %.64q; set them with %s before you resume it, or restore into a new cluster with "+
+				"--backup-secret-file", e.Key, fingerprint, replace)
+		} else if settings.CheckCredentials() != nil {
+			r.warnf("mirror %q: the backup does not have its passwords and private keys; set them with %s before you resume it", e.Key, replace)
+		}
+	}
+}

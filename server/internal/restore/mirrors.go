@@ -1,0 +1,54 @@
+package restore
+
+import (
+	"encoding/json"
+	"maps"
+	"strings"
+
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metalog"
+	"github.com/chroniklog/chronik/server/internal/mirrorspec"
+)
+
+// jsonObject keeps the fields that this release does not know.
+type jsonObject map[string]json.RawMessage
+
+func isMirrorDefinition(e domain.Entry) bool {
+	return e.Space == metalog.MirrorSpace && mirrorspec.IsDefinitionKey(e.Key)
+}
+
+// RedactMirrors removes the passwords and private keys of mirrors, and the definitions that cannot be read.
+func (m *BackupMetadata) RedactMirrors() {
+	kept := make([]domain.Entry, 0, len(m.Entries))
+	for _, e := range m.Entries {
+		if isMirrorDefinition(e) {
+			var definition, settings jsonObject
+			if json.Unmarshal(e.Value, &definition) != nil || json.Unmarshal(definition["settings"], &settings) != nil {
+				continue
+			}
+			for _, field := range mirrorspec.SecretFields() {
+				delete(settings, field)
+			}
+			definition["settings"], _ = json.Marshal(settings) // every value is valid JSON
+			e.Value, _ = json.Marshal(definition)
+		}
+		kept = append(kept, e)
+	}
+	m.Entries = kept
+}
+
+// restoredMirror pauses a mirror's definition, so that a trial restore does not connect to the source. It
+// leaves a value unchanged that is not an object, because no node can read that as a definition.
+func restoredMirror(value []byte) []byte {
+	var definition jsonObject
+	if json.Unmarshal(value, &definition) != nil || definition == nil {
+		return value
+	}
+	for _, field := range []string{"paused", "restored"} {
+		// A decoder matches names without regard to case.
+		maps.DeleteFunc(definition, func(name string, _ json.RawMessage) bool { return strings.EqualFold(name, field) })
+		definition[field] = json.RawMessage("true")
+	}
+	value, _ = json.Marshal(definition)
+	return value
+}
