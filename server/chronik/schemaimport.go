@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/schemacopy"
 )
 
 const (
@@ -55,16 +56,16 @@ func (c SchemaImportCmd) Run(ctx context.Context, streams Streams, api *client.C
 	if err != nil {
 		return err
 	}
-	if contexts := printable(strings.Join(source.contexts, ", ")); contexts != "" {
+	if contexts := printable(strings.Join(source.Contexts, ", ")); contexts != "" {
 		if !c.SkipContexts {
 			return fmt.Errorf("the source has contexts, which Chronik does not support: %s\n"+
 				"nothing was imported; add --skip-contexts to copy only the default context", contexts)
 		}
 		fmt.Fprintf(streams.Err, "chronik: skipping the contexts %s\n", contexts)
 	}
-	if source.unlisted > 0 {
+	if source.Unlisted > 0 {
 		fmt.Fprintf(streams.Err, "chronik: the source has %d deleted schema(s) without a subject; they go to subject %s\n",
-			source.unlisted, unlistedSubject)
+			source.Unlisted, schemacopy.UnlistedSubject)
 	}
 	im := &schemaImport{target: api.Registry(), source: source, progress: newProgress(streams, "versions", c.Quiet)}
 	patience := c.patience(api, streams.Err, c.Quiet)
@@ -81,78 +82,60 @@ func (c SchemaImportCmd) Run(ctx context.Context, streams Streams, api *client.C
 	err = im.apply(ctx)
 	im.progress.clear()
 	if err != nil {
-		return fmt.Errorf("%w\nversions imported: %d of %d; run the command again to resume", err, im.imported, len(im.missing))
+		return fmt.Errorf("%w\nversions imported: %d of %d; run the command again to resume", err, im.imported, len(im.Missing))
 	}
-	if strings.HasPrefix(source.global.mode, modeReadOnly) {
+	if strings.HasPrefix(source.Global.Mode, modeReadOnly) {
 		fmt.Fprintln(streams.Err, "chronik: the registry is read-only, like the source; to allow changes: chronik schema mode --set READWRITE")
 	}
 	if c.JSON() {
-		return writeJSON(streams.Out, map[string]int{"subjects": len(source.subjects), "imported": im.imported, "existing": im.existing})
+		return writeJSON(streams.Out, map[string]int{"subjects": len(source.Subjects), "imported": im.imported, "existing": im.Existing})
 	}
 	if !c.Quiet {
-		fmt.Fprintf(streams.Err, "%d subject(s): %d version(s) imported, %d already present\n", len(source.subjects), im.imported, im.existing)
+		fmt.Fprintf(streams.Err, "%d subject(s): %d version(s) imported, %d already present\n", len(source.Subjects), im.imported, im.Existing)
 	}
 	return nil
 }
 
 // schemaImport is one run of SchemaImportCmd.
 type schemaImport struct {
-	source   *registrySnapshot
+	source   *schemacopy.Snapshot
 	target   *client.Registry
 	progress *progress
 
-	missing  []*client.SchemaVersion // in dependency order
-	toDelete []*client.SchemaVersion // in dependency order
+	schemacopy.Plan
 	// restore has the modes that were replaced by IMPORT, the global one first.
-	restore []registrySettings
+	restore []schemacopy.Settings
 
 	maxID          int32 // in the target
 	hasPlaceholder bool  // left by an import that was interrupted
 
-	imported, existing int
-	rejected           []string
+	imported int
+	rejected []string
 }
 
 // plan finds what the target lacks, and fails if it contradicts the source.
 func (im *schemaImport) plan(ctx context.Context) error {
-	target, err := readRegistry(ctx, im.target)
+	target, err := schemacopy.Reader{Registry: im.target}.Read(ctx)
 	if err != nil {
 		return err
 	}
-	byKey, byID := map[versionKey]*client.SchemaVersion{}, map[int32]*client.SchemaVersion{}
-	for _, v := range target.inDependencyOrder() {
-		if v.Subject == placeholderSubject {
+	var stored []*client.SchemaVersion
+	for _, v := range target.InDependencyOrder() {
+		if v.Subject == schemacopy.PlaceholderSubject {
 			im.hasPlaceholder = true
 			continue
 		}
-		byKey[keyOf(v)], byID[v.ID], im.maxID = v, v, max(im.maxID, v.ID)
+		stored, im.maxID = append(stored, v), max(im.maxID, v.ID)
 	}
-	var conflicts []string
-	for _, v := range im.source.inDependencyOrder() {
-		present := byKey[keyOf(v)]
-		if present != nil && present.ID != v.ID {
-			conflicts = append(conflicts, fmt.Sprintf("%s has id %d in the source, but id %d in Chronik", keyOf(v), v.ID, present.ID))
-		} else if holder := byID[v.ID]; holder != nil {
-			same, err := im.sameSchema(ctx, holder, v.Schema)
-			if err != nil {
-				return fmt.Errorf("compare %s: %w", keyOf(v), err)
-			}
-			if !same {
-				conflicts = append(conflicts, fmt.Sprintf("%s has id %d, which is another schema in Chronik (%s)", keyOf(v), v.ID, keyOf(holder)))
-			}
-		}
-		if present == nil {
-			im.missing = append(im.missing, v)
-		} else {
-			im.existing++
-		}
-		if v.Deleted && (present == nil || !present.Deleted) {
-			im.toDelete = append(im.toDelete, v)
-		}
+	im.Plan, err = schemacopy.NewPlan(im.source, stored, func(holder, v *client.SchemaVersion) (bool, error) {
+		return im.sameSchema(ctx, holder, v.Schema)
+	})
+	if err != nil {
+		return err
 	}
-	if len(conflicts) > 0 {
+	if len(im.Conflicts) > 0 {
 		return fmt.Errorf("the source conflicts with schemas in Chronik:%s\n"+
-			"nothing was imported; import into a cluster that has no schemas of its own", bulleted(conflicts))
+			"nothing was imported; import into a cluster that has no schemas of its own", bulleted(im.Conflicts))
 	}
 	return nil
 }
@@ -200,9 +183,9 @@ func (im *schemaImport) apply(ctx context.Context) error {
 
 // enterImportMode sets the global mode, so that other clients cannot take the ids, and overrides that of subjects with their own.
 func (im *schemaImport) enterImportMode(ctx context.Context) error {
-	for _, s := range im.source.settings() {
-		previous, err := im.target.Mode(ctx, s.subject, false)
-		if s.subject != "" && isAbsent(err) {
+	for _, s := range im.source.Settings() {
+		previous, err := im.target.Mode(ctx, s.Name, false)
+		if s.Name != "" && schemacopy.IsAbsent(err) {
 			continue
 		}
 		if err != nil {
@@ -211,9 +194,9 @@ func (im *schemaImport) enterImportMode(ctx context.Context) error {
 		if previous == modeImport { // left by an import that was killed
 			previous = modeReadWrite
 		}
-		err = im.target.SetMode(ctx, s.subject, modeImport, true)
+		err = im.target.SetMode(ctx, s.Name, modeImport, true)
 		if !client.IsStatus(err, http.StatusForbidden) { // after other errors, the mode may have changed
-			im.restore = append(im.restore, registrySettings{subject: s.subject, mode: previous})
+			im.restore = append(im.restore, schemacopy.Settings{Name: s.Name, Mode: previous})
 		}
 		if err != nil {
 			return fmt.Errorf("enter IMPORT mode: %w", err)
@@ -225,16 +208,16 @@ func (im *schemaImport) enterImportMode(ctx context.Context) error {
 func (im *schemaImport) leaveImportMode(ctx context.Context) error {
 	for i, s := range slices.Backward(im.restore) {
 		ctx, cancel := context.WithTimeout(ctx, restoreModeTime)
-		err := im.target.SetMode(ctx, s.subject, s.mode, false)
+		err := im.target.SetMode(ctx, s.Name, s.Mode, false)
 		cancel()
 		if err == nil {
 			continue
 		}
 		var commands []string
 		for _, s := range im.restore[:i+1] {
-			command := "chronik schema mode --set " + s.mode
-			if s.subject != "" {
-				command += " -- " + shellWord(s.subject)
+			command := "chronik schema mode --set " + s.Mode
+			if s.Name != "" {
+				command += " -- " + shellWord(s.Name)
 			}
 			commands = append(commands, command)
 		}
@@ -246,15 +229,15 @@ func (im *schemaImport) leaveImportMode(ctx context.Context) error {
 // copyVersions deletes only after it has registered everything, because a deleted version cannot be referenced.
 func (im *schemaImport) copyVersions(ctx context.Context) error {
 	var size int64
-	for _, v := range im.missing {
+	for _, v := range im.Missing {
 		stored, err := im.target.Register(ctx, *v, false)
 		switch {
 		case err != nil:
-			if err := im.skipRejected(fmt.Sprintf("%s (id %d)", keyOf(v), v.ID), err); err != nil {
+			if err := im.skipRejected(fmt.Sprintf("%s (id %d)", schemacopy.KeyOf(v), v.ID), err); err != nil {
 				return err
 			}
 		case stored.ID != v.ID || stored.Version != v.Version:
-			return fmt.Errorf("%s (id %d) was stored as version %d with id %d", keyOf(v), v.ID, stored.Version, stored.ID)
+			return fmt.Errorf("%s (id %d) was stored as version %d with id %d", schemacopy.KeyOf(v), v.ID, stored.Version, stored.ID)
 		default:
 			im.imported++
 			im.maxID = max(im.maxID, v.ID)
@@ -262,24 +245,47 @@ func (im *schemaImport) copyVersions(ctx context.Context) error {
 			im.progress.show(int64(im.imported), size)
 		}
 	}
-	for _, v := range slices.Backward(im.toDelete) {
+	for _, v := range slices.Backward(im.ToDelete) {
 		_, err := im.target.DeleteVersion(ctx, v.Subject, v.Version, false)
 		if client.IsRegistryCode(err, subjectNotFound, versionNotFound, subjectSoftDeleted, versionSoftDeleted) {
 			continue // rejected above, or deleted by an attempt whose response was lost
 		}
-		if err := im.skipRejected("soft deletion of "+keyOf(v).String(), err); err != nil {
+		if err := im.skipRejected("soft deletion of "+schemacopy.KeyOf(v).String(), err); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// reserveIDs makes the target continue after the source's highest id, even if that was deleted or rejected.
+// The API has no route for this, but it never assigns an id at or below one that was imported.
+func (im *schemaImport) reserveIDs(ctx context.Context) error {
+	if im.maxID >= im.source.MaxID {
+		return nil
+	}
+	placeholder := client.SchemaVersion{Subject: schemacopy.PlaceholderSubject, ID: im.source.MaxID, Schema: client.Schema{Text: `"null"`}}
+	if _, err := im.target.Register(ctx, placeholder, false); err != nil {
+		return fmt.Errorf("reserve the ids up to %d: %w", placeholder.ID, err)
+	}
+	return im.deletePlaceholder(ctx)
+}
+
+func (im *schemaImport) deletePlaceholder(ctx context.Context) error {
+	for _, permanent := range []bool{false, true} {
+		_, err := im.target.DeleteSubject(ctx, schemacopy.PlaceholderSubject, permanent)
+		if err != nil && !client.IsRegistryCode(err, subjectNotFound, subjectSoftDeleted) {
+			return fmt.Errorf("delete subject %s: %w", schemacopy.PlaceholderSubject, err)
+		}
+	}
+	return nil
+}
+
 func (im *schemaImport) copyConfigs(ctx context.Context) error {
-	for _, s := range im.source.settings() {
-		if s.config.Compatibility == "" && len(s.config.Other) == 0 {
+	for _, s := range im.source.Settings() {
+		if s.Config.Compatibility == "" && len(s.Config.Other) == 0 {
 			continue
 		}
-		if err := im.skipRejected("config of "+s.scope(), im.target.SetConfig(ctx, s.subject, s.config)); err != nil {
+		if err := im.skipRejected("config of "+s.Scope(), im.target.SetConfig(ctx, s.Name, s.Config)); err != nil {
 			return err
 		}
 	}
@@ -288,13 +294,13 @@ func (im *schemaImport) copyConfigs(ctx context.Context) error {
 
 // copyModes omits IMPORT, which would keep every serializer from registering, and modes that Chronik lacks, such as FORWARD.
 func (im *schemaImport) copyModes(ctx context.Context) error {
-	for _, s := range slices.Backward(im.source.settings()) {
+	for _, s := range slices.Backward(im.source.Settings()) {
 		// Confluent reports a global override as the mode of every subject, where it would outlast the global one.
-		inherited := s.subject != "" && s.mode == modeOverride && im.source.global.mode == modeOverride
-		if inherited || !slices.Contains([]string{modeReadWrite, modeReadOnly, modeOverride}, s.mode) {
+		inherited := s.Name != "" && s.Mode == modeOverride && im.source.Global.Mode == modeOverride
+		if inherited || !slices.Contains([]string{modeReadWrite, modeReadOnly, modeOverride}, s.Mode) {
 			continue
 		}
-		if err := im.skipRejected("mode of "+s.scope(), im.target.SetMode(ctx, s.subject, s.mode, false)); err != nil {
+		if err := im.skipRejected("mode of "+s.Scope(), im.target.SetMode(ctx, s.Name, s.Mode, false)); err != nil {
 			return err
 		}
 	}

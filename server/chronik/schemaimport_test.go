@@ -19,6 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/schemacopy"
 )
 
 func registryAt(t *testing.T, address string) *client.Registry {
@@ -233,7 +234,7 @@ func TestSchemaImportFromConfluent(t *testing.T) {
 			after:     []cliStep{onlyA, nextID(3)},
 		},
 		"placeholder left behind": {
-			before: []cliStep{{line: "schema register --type avro " + placeholderSubject, in: `"null"`, out: "1\n"}},
+			before: []cliStep{{line: "schema register --type avro " + schemacopy.PlaceholderSubject, in: `"null"`, out: "1\n"}},
 			after:  []cliStep{onlyA, {line: "schema get --id 1", out: "\"int\"\n"}},
 		},
 		"global override": {

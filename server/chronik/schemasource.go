@@ -10,14 +10,13 @@ import (
 	"net"
 	"net/http"
 	"strings"
-	"sync/atomic"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/retry"
+	"github.com/chroniklog/chronik/server/internal/schemacopy"
 	"github.com/chroniklog/chronik/server/internal/textinput"
 )
 
-// sourceAttempts, with pauses that double from firstPause, take about ten seconds.
+// sourceAttempts, with their pauses, take about ten seconds.
 const sourceAttempts = 10
 
 // SourceRegistry is the registry that "schema import" reads. It shares no flag, variable or session with Remote, so
@@ -33,7 +32,7 @@ type SourceRegistry struct {
 }
 
 // read returns the content of the registry.
-func (s SourceRegistry) read(ctx context.Context, streams Streams) (*registrySnapshot, error) {
+func (s SourceRegistry) read(ctx context.Context, streams Streams) (*schemacopy.Snapshot, error) {
 	switch {
 	case strings.Contains(s.URL, "@"), strings.Contains(s.User, ":"):
 		return nil, usagef("passwords are not accepted on the command line: use --source-user NAME and --source-password-file")
@@ -69,13 +68,14 @@ func (s SourceRegistry) read(ctx context.Context, streams Streams) (*registrySna
 	return nil, failures
 }
 
-func readSource(ctx context.Context, api *client.Client) (*registrySnapshot, error) {
-	registry := &client.Registry{Client: api, Retry: new(sourceRetry).do}
-	snapshot, err := readRegistry(ctx, registry)
+func readSource(ctx context.Context, api *client.Client) (*schemacopy.Snapshot, error) {
+	retry := &schemacopy.Retry{Attempts: sourceAttempts, Timeout: tryTime, MaxRetryAfter: maxAsked}
+	reader := schemacopy.Reader{Registry: &client.Registry{Client: api, Retry: retry.Do}}
+	snapshot, err := reader.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return snapshot, snapshot.readUnlisted(ctx, registry)
+	return snapshot, reader.ReadUnlisted(ctx, snapshot)
 }
 
 func (s SourceRegistry) tlsConfig(warnings io.Writer) (*tls.Config, error) {
@@ -115,35 +115,6 @@ func (s SourceRegistry) credentials(ctx context.Context, streams Streams) (clien
 		return client.Basic(s.User, password), err
 	}
 	return nil, nil
-}
-
-// sourceRetry retries a request that meets a rate limit or a brief outage.
-type sourceRetry struct {
-	reached atomic.Bool // before that, a connection error indicates a wrong address
-}
-
-func (r *sourceRetry) do(ctx context.Context, send func(context.Context) error) error {
-	for attempt := range sourceAttempts - 1 {
-		err := withTryTime(ctx, send)
-		if err == nil {
-			r.reached.Store(true)
-			return nil
-		}
-		if !r.isTemporary(err) {
-			return err
-		}
-		if !retry.Sleep(ctx, max(firstPause<<attempt, asked(err))) {
-			return err
-		}
-	}
-	return withTryTime(ctx, send)
-}
-
-func (r *sourceRetry) isTemporary(err error) bool {
-	if p, ok := errors.AsType[*client.Problem](err); ok {
-		return p.Status == http.StatusTooManyRequests || p.Status >= http.StatusInternalServerError && !isAbsent(err)
-	}
-	return r.reached.Load()
 }
 
 func withTryTime(ctx context.Context, send func(context.Context) error) error {

@@ -98,10 +98,13 @@ var top = map[string][]string{
 	"server/servertest": {},
 	"server/chaos":      {},
 	"server/sim":        {},
-	"server/client":     {"server/chronik", "test/realrun", "server/backup", "server/internal/continuous"},
-	"server/backup":     {"server/chronik", "server/internal/continuous", "server/internal/topicrestore"},
-	"server/loadgen":    {"server/chronik"},
-	"server/config":     {"server/chronik", "server/node", "server/telemetry", "server/servertest", "test/servertest", "test/tidy", "api/..."},
+	"server/client": {
+		"server/chronik", "test/realrun", "server/backup", "server/internal/continuous",
+		"server/internal/schemacopy", "server/internal/mirror/schemasync",
+	},
+	"server/backup":  {"server/chronik", "server/internal/continuous", "server/internal/topicrestore"},
+	"server/loadgen": {"server/chronik"},
+	"server/config":  {"server/chronik", "server/node", "server/telemetry", "server/servertest", "test/servertest", "test/tidy", "api/..."},
 }
 
 // owned are libraries that one package wraps for all others.
