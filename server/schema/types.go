@@ -49,6 +49,7 @@ const (
 	InvalidLevel    = catalog.InvalidLevel
 	InvalidMode     = catalog.InvalidMode
 	NotPermitted    = catalog.NotPermitted
+	IDMismatch      = catalog.IDMismatch
 	InvalidSubject  = catalog.InvalidSubject
 	TooLarge        = catalog.TooLarge
 )
@@ -80,6 +81,8 @@ type Request struct {
 	// ID and GUID are set only by an import. Version is 0 for the next one.
 	ID, Version int32
 	GUID        [16]byte
+
+	fromMirror bool
 }
 
 // IsNotFound reports whether err is an *Error with status 404.

@@ -47,6 +47,7 @@ type Change struct {
 type state struct {
 	LastID int32 `json:"last_id"`
 	Settings
+	Mirrored bool `json:"mirrored,omitempty"` // implies the mode Import
 }
 
 type subject struct {

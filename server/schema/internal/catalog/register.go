@@ -77,6 +77,8 @@ func (c *Catalog) register(name string, s Schema, number int32, keepLatest bool)
 	switch mode := c.Settings(name).Mode; {
 	case importing && mode != Import:
 		return Version{}, nil, nil, NotPermitted.Errorf("Subject '%s' is not in import mode. Omit the id, or set the mode to IMPORT.", name)
+	case !importing && c.state.Mirrored:
+		return Version{}, nil, nil, MirroredError()
 	case !importing && mode == Import:
 		return Version{}, nil, nil, NotPermitted.Errorf("Subject '%s' is in import mode. Send an id, or set the mode to READWRITE.", name)
 	}
@@ -97,7 +99,7 @@ func (c *Catalog) register(name string, s Schema, number int32, keepLatest bool)
 	if err != nil {
 		return Version{}, nil, nil, err
 	}
-	changes := []Change{state{LastID: max(c.state.LastID, v.ID), Settings: c.state.Settings}.change(), subject.change(name)}
+	changes := []Change{c.state.reserving(v.ID).change(), subject.change(name)}
 	if c.schemas[v.ID] == nil {
 		changes = append(changes, stored.change())
 	}

@@ -81,7 +81,7 @@ func (c *Catalog) OwnSettings(subject string) Settings {
 // Settings returns what applies to a subject, or to Global, including inherited values and defaults.
 func (c *Catalog) Settings(subject string) Settings {
 	own, global := c.OwnSettings(subject), c.state.Settings
-	if global.Mode == ReadOnlyOverride {
+	if global.Mode == ReadOnlyOverride || c.state.Mirrored {
 		own.Mode = global.Mode
 	}
 	return Settings{Config: own.Config.over(global.Config).over(Config{Level: Backward}), Mode: cmp.Or(own.Mode, global.Mode, ReadWrite)}
@@ -89,11 +89,16 @@ func (c *Catalog) Settings(subject string) Settings {
 
 // SetConfig plans to set the fields that config has.
 func SetConfig(c *Catalog, subject string, config Config) ([]Change, error) {
+	return ReplaceConfig(c, subject, config.over(c.OwnSettings(subject).Config))
+}
+
+// ReplaceConfig plans to set all fields of a config.
+func ReplaceConfig(c *Catalog, subject string, config Config) ([]Change, error) {
 	if err := c.checkWritable(subject); err != nil {
 		return nil, err
 	}
 	s := c.OwnSettings(subject)
-	s.Config = config.over(s.Config)
+	s.Config = config
 	if text, err := json.Marshal(s.Config); err != nil || len(text) > MaxConfigBytes {
 		return nil, TooLarge.Errorf("A config must be JSON of at most %d bytes.", MaxConfigBytes)
 	}
@@ -114,6 +119,9 @@ func DeleteConfig(c *Catalog, subject string) (Config, []Change, error) {
 
 // SetMode plans to set a mode. Unless forced, an import can begin only where no schema is registered.
 func SetMode(c *Catalog, subject string, mode Mode, force bool) ([]Change, error) {
+	if subject == Global && c.state.Mirrored && mode != Import && !force {
+		return nil, modeHeldError()
+	}
 	if mode == Import && !force && c.Settings(subject).Mode != Import && c.hasVersions(subject) {
 		return nil, NotPermitted.Errorf("Cannot import, because schemas are already registered. Add force=true to import beside them.")
 	}
@@ -123,6 +131,9 @@ func SetMode(c *Catalog, subject string, mode Mode, force bool) ([]Change, error
 // DeleteMode plans to remove a mode, and returns it.
 func DeleteMode(c *Catalog, subject string) (Mode, []Change, error) {
 	s := c.OwnSettings(subject)
+	if subject == Global && c.state.Mirrored {
+		return "", nil, modeHeldError()
+	}
 	if subject != Global && s.Mode == "" {
 		return "", nil, SubjectNotFound.Errorf("Subject '%s' has no mode of its own.", subject)
 	}
@@ -131,7 +142,7 @@ func DeleteMode(c *Catalog, subject string) (Mode, []Change, error) {
 
 func (c *Catalog) setSettings(name string, settings Settings) []Change {
 	if name == Global {
-		return []Change{state{LastID: c.state.LastID, Settings: settings}.change()}
+		return []Change{state{LastID: c.state.LastID, Settings: settings, Mirrored: c.state.Mirrored && settings.Mode == Import}.change()}
 	}
 	return []Change{c.state.change(), subject{Versions: c.subjects[name].Versions, Settings: settings}.change(name)}
 }
