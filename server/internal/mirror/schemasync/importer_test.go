@@ -14,6 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/mirror/schemasync"
 	"github.com/chroniklog/chronik/server/schema"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/servertest"
 )
 
@@ -374,21 +375,22 @@ func TestLargeSource(t *testing.T) {
 	t.Parallel()
 	local, store := newLocal()
 	m := newMock(confluent)
-	for id := range int32(10_000) {
-		m.add(fmt.Sprint("s", id%1000), id+1)
+	size := long.Size(1000, 10_000)
+	for n := range size {
+		m.add(fmt.Sprint("s", n/10), int32(n+1))
 	}
 	importer := schemasync.New(local, m.source())
-	m.failFrom = 10_000
+	m.failFrom = size
 	_, err := importer.Sync(t.Context())
 	wantError(t, err, "401")
 	m.failFrom, m.requests = 0, 0
-	if r := mustSync(t, importer); r.Versions != 10_000 || m.requests > 6000 {
+	if r := mustSync(t, importer); r.Versions != size || m.requests > size*8/10 {
 		t.Fatalf("the resumed round: %+v with %d requests", r, m.requests)
 	}
 	writes := store.writes
 	for range 3 {
 		m.requests = 0
-		if r := mustSync(t, importer); r.Versions != 10_000 || m.requests > 70 || store.writes != writes {
+		if r := mustSync(t, importer); r.Versions != size || m.requests > 70 || store.writes != writes {
 			t.Fatalf("an idle round: %+v with %d requests and %d writes", r, m.requests, store.writes-writes)
 		}
 	}
