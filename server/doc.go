@@ -103,6 +103,8 @@
 //	schema/internal/avro        Avro
 //	schema/internal/protobuf    Protobuf
 //	schema/internal/jsonschema  JSON Schema
+//	internal/schemacopy         reads another registry, and plans how to copy it
+//	internal/mirror/schemasync  a mirror's continuous import of schemas
 //
 // Shared by the coordinators and the queues:
 //
