@@ -15,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 	"github.com/chroniklog/chronik/server/queue/internal/statelog"
 	"github.com/chroniklog/chronik/server/shard"
+	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
 // Limits of each queue and partition.
@@ -141,9 +142,11 @@ func (p *ledPartition) loadState() error {
 
 func (p *ledPartition) config(q *Queue) delivery.Config {
 	s := &q.Settings
+	topic, _ := p.l.o.Cluster.TopicByID(p.id.TopicID) // the partition stops if it is gone
 	return delivery.Config{
 		Lock: s.Lock, MaxDeliveries: s.MaxDeliveries, MaxLocked: s.MaxLocked, MaxDelayed: MaxDelayed, MaxDead: MaxDead, MaxHeld: maxHeld,
 		Backoff: s.Backoff, OrderByKey: s.OrderByKey, DeadLetters: s.DeadLetterTopic != "", Mutation: p.l.o.Mutation,
+		Mirrored: topic.Configs[topicconfig.Mirror] != "",
 	}
 }
 

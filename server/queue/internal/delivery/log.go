@@ -47,7 +47,7 @@ func (s *State) Admit(r Record) {
 	e := &s.entries[len(s.entries)-1]
 	s.link(e)
 	s.schedule(e)
-	s.next, s.stalled = r.Offset+1, false
+	s.next, s.stalled, s.blank = r.Offset+1, false, false
 }
 
 // SkipTo reports that the log has no record to deliver from Next to offset-1.
@@ -62,11 +62,15 @@ func (s *State) SkipTo(offset int64) {
 }
 
 // Trim expires the unfinished records below the log's start. Unexamined offsets count as one record
-// each. Records that can still be read from their dead letter remain.
+// each, except in the first hole of a mirrored log. Records that can still be read from their dead letter remain.
 func (s *State) Trim(logStart int64) {
 	if logStart <= s.logStart {
 		return
 	}
+	if s.blank && s.cfg.Mirrored {
+		s.SkipTo(logStart)
+	}
+	s.blank = false
 	trimmed := s.between(s.logStart, logStart)
 	s.logStart = logStart
 	for i := range trimmed {

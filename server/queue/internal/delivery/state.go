@@ -29,7 +29,9 @@ type Config struct {
 	Backoff     []time.Duration
 	OrderByKey  bool
 	DeadLetters bool
-	Mutation    Mutation
+	// Mirrored logs begin with a hole up to their source's start, which is then trimmed.
+	Mirrored bool
+	Mutation Mutation
 }
 
 // phase is the state of an entry.
@@ -85,6 +87,7 @@ type State struct {
 
 	logStart int64
 	next     int64 // the first offset that has not been examined
+	blank    bool  // the state began at offset 0, and has seen neither a record nor a trim
 	stalled  bool  // MaxDelayed held back the record at next
 	expired  int64
 

@@ -353,6 +353,19 @@ func TestSkippedOffsetsDoNotExpire(t *testing.T) {
 	f.expect(counts{})
 }
 
+func TestFirstHoleOfAMirrorDoesNotExpire(t *testing.T) {
+	f := newFixture(t, 0, func(c *Config) { c.Mirrored = true })
+	f.SkipTo(1 << 31)
+	f.Trim(1 << 40)
+	f.expect(counts{})
+	f.Trim(1<<40 + 3)
+	f.expect(counts{expired: 3})
+
+	f = newFixture(t, 1, func(c *Config) { c.Mirrored = true }) // the source starts at 0
+	f.Trim(3)
+	f.expect(counts{expired: 3})
+}
+
 func TestOldestDeadAreForgotten(t *testing.T) {
 	f := newFixture(t, 5, func(c *Config) { c.MaxDead, c.DeadLetters = 3, false })
 	f.receive(0, 1, 2, 3, 4)

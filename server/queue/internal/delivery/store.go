@@ -86,7 +86,7 @@ func Load(cfg Config, session Session, pages []Page) (*State, error) {
 			return nil, fmt.Errorf("page %d: %w", page.Number, err)
 		}
 	}
-	s.store.frontier = s.next
+	s.store.frontier, s.blank = s.next, s.next == 0
 	s.reindex()
 	s.Configure(cfg)
 	return s, nil
