@@ -65,6 +65,10 @@ tags:
     description: >-
       Process records as jobs, with an acknowledgement for each record, retries, delays and dead letters. A queue is a
       Kafka share group, so it can have both HTTP and Kafka workers.
+  - name: mirrors
+    description: >-
+      Copy topics from a Kafka or Chronik cluster into read-only topics with the same names and offsets, and promote them
+      to make them writable.
   - name: transactions
     description: Write records and commit offsets atomically.
   - name: registry
@@ -221,6 +225,9 @@ paths:
       description: >-
         The body is a JSON merge patch. `application/json` is also accepted, with the same meaning. It is not listed as
         a request type because client generators would create a second operation for it.
+
+
+        A mirrored topic returns 409 `mirrored_topic`.
       requestBody:
         required: true
         content:
@@ -350,6 +357,9 @@ paths:
       description: >-
         Existing records do not move, so new records with the same key may go to a different partition. For a compacted
         topic, the request is therefore rejected unless `force` is true.
+
+
+        A mirrored topic returns 409 `mirrored_topic`.
       requestBody:
         required: true
         content:
@@ -541,6 +551,9 @@ paths:
         The partition is determined by the first of these that is present: `partition`, the key, the `Idempotency-Key`.
         Otherwise the node chooses one. Keys are hashed with the topic's `chronik.partitioner`: `murmur2` (default),
         `crc32` or `fnv1a`. `expect_offset`, `fence` and `Producer-Seq` require `partition`.
+
+
+        A mirrored topic returns 409 `mirrored_topic`.
       parameters:
         - {$ref: '#/components/parameters/PartitionQuery'}
         - {$ref: '#/components/parameters/RecordKey'}
@@ -698,6 +711,9 @@ paths:
         A proxy that streams request bodies but is not full-duplex should add the request header `Log-Half-Duplex:
         true`. Otherwise the first result stalls a chunked NDJSON upload. The header has the same effect as `Prefer:
         respond-after-body` and leaves the client's own `Prefer` header intact.
+
+
+        For a mirrored topic, every record fails with 409 `mirrored_topic`.
       parameters:
         - {$ref: '#/components/parameters/PartitionQuery'}
         - name: format
@@ -892,7 +908,7 @@ paths:
       operationId: produceToPartition
       tags: [produce]
       summary: Write a record to a partition
-      description: The request body is the record's value.
+      description: The request body is the record's value. A mirrored topic returns 409 `mirrored_topic`.
       parameters:
         - {$ref: '#/components/parameters/RecordKey'}
         - {$ref: '#/components/parameters/RecordTimestamp'}
@@ -1151,6 +1167,9 @@ paths:
       description: >-
         After this call, a write with a different `fence` value is rejected with 412. The change occupies one offset in
         the log and is invisible to readers.
+
+
+        A mirrored topic returns 409 `mirrored_topic`.
       parameters:
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
@@ -1172,6 +1191,7 @@ paths:
         '403': {$ref: '#/components/responses/Problem403'}
         '404': {$ref: '#/components/responses/Problem404'}
         '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
         '412': {$ref: '#/components/responses/Problem412'}
         '413': {$ref: '#/components/responses/Problem413'}
         '415': {$ref: '#/components/responses/Problem415'}
@@ -1554,6 +1574,9 @@ paths:
         Use `If-Match` for compare-and-set, or `If-None-Match: *` to write only if the key has no value. If the topic
         does not exist and the node allows automatic creation, it is created as a compacted topic. A request with
         `If-Match` is rejected instead.
+
+
+        A mirrored topic returns 409 `mirrored_topic`.
       parameters:
         - {$ref: '#/components/parameters/IfMatch'}
         - {$ref: '#/components/parameters/IfNoneMatch'}
@@ -1608,7 +1631,7 @@ paths:
       operationId: deleteKey
       tags: [keys]
       summary: Delete a key
-      description: Writes a tombstone for the key.
+      description: Writes a tombstone for the key. A mirrored topic returns 409 `mirrored_topic`.
       parameters:
         - {$ref: '#/components/parameters/IfMatch'}
         - {$ref: '#/components/parameters/LogHop'}
@@ -1834,6 +1857,9 @@ paths:
 
         409 `acknowledged` means that another request has already acknowledged the same records, and 409
         `fenced_generation` means that the group has rebalanced. In both cases, poll again without `ack`.
+
+
+        A mirrored topic returns 409 `mirrored_topic`.
       parameters:
         - {$ref: '#/components/parameters/Delay'}
         - {$ref: '#/components/parameters/DeliverAt'}
@@ -2287,6 +2313,272 @@ paths:
         '403': {$ref: '#/components/responses/Problem403'}
         '404': {$ref: '#/components/responses/Problem404'}
         '408': {$ref: '#/components/responses/Problem408'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/mirrors:
+    get:
+      operationId: listMirrors
+      tags: [mirrors]
+      summary: List mirrors
+      description: Lists mirrors without their topics. A cluster has at most 32, so there is only one page.
+      parameters:
+        - name: prefix
+          in: query
+          description: Return only mirrors whose name starts with this prefix.
+          schema: {type: string}
+      responses:
+        '200':
+          description: The mirrors, sorted by name.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/MirrorList'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/mirrors/{mirror}:
+    parameters:
+      - {$ref: '#/components/parameters/MirrorName'}
+    get:
+      operationId: describeMirror
+      tags: [mirrors]
+      summary: Get a mirror
+      description: Returns the settings without secrets, the state and lag of each partition, and the latest promotion.
+      responses:
+        '200':
+          description: The mirror.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Mirror'}
+              example:
+                {name: old, state: mirroring, settings: {source: ['kafka1:9092'], topics: ['orders*'], groups: ['*']},
+                 created_at: '2026-01-01T00:00:00Z', topic_count: 1, stopped_partitions: 0, lag_records: 12, lag_seconds: 0.2,
+                 sync: [{kind: topics, synced_at: '2026-01-01T00:10:00Z', count: 1}],
+                 topics: [{name: orders, state: mirroring, lag_records: 12, lag_seconds: 0.2,
+                           partitions: [{partition: 0, state: mirroring, local_end: 4988, source_end: 5000,
+                                         source_seen_at: '2026-01-01T00:10:02Z', lag_records: 12, lag_seconds: 0.2}]}]}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+    put:
+      operationId: putMirror
+      tags: [mirrors]
+      summary: Create a mirror or replace its settings
+      description: >-
+        Tests the connection first, and returns 503 `source_unavailable` if that fails. Omitted settings get their defaults.
+        An omitted password or key is kept only if the address, the TLS settings and the login are unchanged, so the body
+        may be the `settings` of a response. While a topic is mirrored, writes, new partitions and changes of its configs
+        fail with 409 `mirrored_topic`.
+      parameters:
+        - name: If-None-Match
+          in: header
+          description: With `*`, only create the mirror. If it exists, the response is 412 `mirror_exists`.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/MirrorSettings'}
+            example: {source: ['kafka1:9092'], topics: ['orders*']}
+      responses:
+        '200':
+          description: The mirror, which already existed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Mirror'}
+        '201':
+          description: The created mirror.
+          headers:
+            Location: {$ref: '#/components/headers/Location'}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Mirror'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '412': {$ref: '#/components/responses/Problem412'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+    delete:
+      operationId: deleteMirror
+      tags: [mirrors]
+      summary: Delete a mirror
+      description: >-
+        Deletes the mirror and its credentials. Its topics remain. Returns 409 `mirror_active` if it has topics that are
+        not promoted.
+      responses:
+        '204':
+          description: The mirror was deleted.
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/mirrors/{mirror}/pause:
+    parameters:
+      - {$ref: '#/components/parameters/MirrorName'}
+    post:
+      operationId: pauseMirror
+      tags: [mirrors]
+      summary: Pause a mirror or some of its topics
+      description: Stops copying. The topics stay read-only.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/MirrorSelection'}
+            example: {topics: [orders]}
+      responses:
+        '200':
+          description: The mirror.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Mirror'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/mirrors/{mirror}/resume:
+    parameters:
+      - {$ref: '#/components/parameters/MirrorName'}
+    post:
+      operationId: resumeMirror
+      tags: [mirrors]
+      summary: Resume a mirror or some of its topics
+      description: Continues copying where it was paused or has stopped.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/MirrorResume'}
+            example: {topics: [orders]}
+      responses:
+        '200':
+          description: The mirror.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Mirror'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/mirrors/{mirror}/verify:
+    parameters:
+      - {$ref: '#/components/parameters/MirrorName'}
+    post:
+      operationId: verifyMirror
+      tags: [mirrors]
+      summary: Compare mirrored topics with their source
+      description: >-
+        Reads the committed records that both sides hold, and compares their offsets, timestamps, keys, values and headers.
+        For a compacted topic, it compares the latest value of each key. This can take hours. The request has no timeout,
+        and closing the connection cancels it.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/MirrorSelection'}
+            example: {topics: [orders]}
+      responses:
+        '200':
+          description: >-
+            One `MirrorVerifyLine` per line: a result for each partition, heartbeats between them, and finally `end` or
+            `error`. The topics are equal only if `end` arrives, and its `different` and `failed` are 0.
+          content:
+            application/x-ndjson:
+              schema: {$ref: '#/components/schemas/NdjsonStream'}
+              x-line-schema: {$ref: '#/components/schemas/MirrorVerifyLine'}
+              example: |
+                {"topic":"orders","partition":0,"result":"equal","from":0,"to":5000,"records":5000}
+                {"heartbeat":{"partitions":1,"equal":1,"different":0,"failed":0}}
+                {"topic":"orders","partition":1,"result":"different","from":0,"to":4000,"records":17,"offset":17}
+                {"end":{"partitions":2,"equal":1,"different":1,"failed":0}}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/mirrors/{mirror}/promote:
+    parameters:
+      - {$ref: '#/components/parameters/MirrorName'}
+    post:
+      operationId: promoteMirror
+      tags: [mirrors]
+      summary: Make mirrored topics writable
+      description: >-
+        A planned promotion waits until the source is quiet and everything is copied, so it loses nothing. It returns 409
+        `promotion_blocked` if a partition has stopped. After its timeout, it fails and mirroring continues. A forced
+        promotion needs no source, and reports what may be missing. While a promotion runs, repeating the request returns
+        that one, and `force` replaces a planned one.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/MirrorPromote'}
+            example: {quiet_for_ms: 30000}
+      responses:
+        '200':
+          description: The blockers or the report of a dry run. Nothing was changed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/MirrorPromotion'}
+        '202':
+          description: >-
+            The promotion has started. Poll the mirror until its `promotion` has this `id` and is no longer `running`.
+          headers:
+            Location: {$ref: '#/components/headers/Location'}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/MirrorPromotion'}
+              example: {id: 1, state: running, force: false, topics: [orders], started_at: '2026-01-01T00:20:00Z'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
         '413': {$ref: '#/components/responses/Problem413'}
         '415': {$ref: '#/components/responses/Problem415'}
         '429': {$ref: '#/components/responses/Problem429'}
@@ -4202,6 +4494,13 @@ components:
       description: The queue's name, which is also its Kafka share group ID. A consumer group cannot have the same name.
       schema: {type: string}
       example: mailers
+    MirrorName:
+      name: mirror
+      in: path
+      required: true
+      description: The mirror's name, of 1 to 128 ASCII letters, digits, dots, underscores or hyphens.
+      schema: {type: string}
+      example: old
     UserName:
       name: user
       in: path
@@ -6852,6 +7151,246 @@ components:
       required: [redriven]
       properties:
         redriven: {type: integer, format: int64, description: The number of records that are available again.}
+    MirrorSettings:
+      type: object
+      additionalProperties: false
+      required: [source, topics]
+      properties:
+        source:
+          type: array
+          items: {type: string}
+          description: Kafka bootstrap addresses as HOST:PORT. The nodes must allow them and all advertised brokers with `--mirror-allow`.
+        topics:
+          type: array
+          items: {type: string}
+          description: Names of the topics to copy, in which `*` matches anything. Internal topics are never copied.
+        exclude_topics:
+          type: array
+          items: {type: string}
+          description: Names or patterns of topics to omit.
+        groups:
+          type: [array, 'null']
+          items: {type: string}
+          description: Names or patterns of the consumer groups whose offsets are copied. Defaults to all. An empty list selects none.
+        schemas: {type: string, description: The URL of a schema registry whose schemas are imported with their IDs.}
+        acls: {type: boolean, description: Copy the ACLs of the mirrored topics and groups.}
+        replication_factor: {type: integer, format: int32, description: The number of local replicas. Defaults to the node's default.}
+        configs:
+          type: object
+          additionalProperties: {type: string}
+          description: Topic configs that override those of the source.
+        throttle: {type: integer, format: int64, description: 'A limit in bytes per second, at least 1024. 0 means no limit.'}
+        adopt: {type: boolean, description: 'Continue existing local topics that match the source, as in a failback.'}
+        allow_plaintext: {type: boolean, description: Allow logins without TLS.}
+        source_tls: {type: boolean, description: Connect to the brokers with TLS. `source_ca` and `source_cert` imply it.}
+        source_mechanism: {type: string, description: '`PLAIN`, `SCRAM-SHA-256` or `SCRAM-SHA-512`, which is the default with a user.'}
+        source_user: {type: string, description: The user name for the brokers.}
+        source_password: {type: string, writeOnly: true, description: The password of `source_user`. It is never returned.}
+        source_ca: {type: string, description: The CA certificates of the brokers as PEM. Defaults to the system's CAs.}
+        source_cert: {type: string, description: A client certificate for the brokers as PEM.}
+        source_key: {type: string, writeOnly: true, description: The private key of `source_cert` as PEM. It is never returned.}
+        schemas_user: {type: string, description: The user name for the registry.}
+        schemas_password: {type: string, writeOnly: true, description: The password of `schemas_user`. It is never returned.}
+        schemas_ca: {type: string, description: The CA certificates of the registry as PEM. Defaults to the system's CAs.}
+        schemas_cert: {type: string, description: A client certificate for the registry as PEM.}
+        schemas_key: {type: string, writeOnly: true, description: The private key of `schemas_cert` as PEM. It is never returned.}
+    MirrorList:
+      type: object
+      required: [mirrors]
+      properties:
+        mirrors:
+          type: array
+          items: {$ref: '#/components/schemas/Mirror'}
+    Mirror:
+      type: object
+      required: [name, state, settings, created_at, topic_count, stopped_partitions, lag_records, lag_seconds, sync]
+      properties:
+        name: {type: string}
+        state: {type: string, description: '`mirroring`, `paused`, `promoting` or `promoted`.'}
+        settings: {$ref: '#/components/schemas/MirrorSettings'}
+        created_at: {type: string, format: date-time}
+        source_cluster_id: {type: string}
+        error: {type: string, description: 'A failure that is being retried, or why the mirror is paused.'}
+        topic_count: {type: integer, format: int32}
+        stopped_partitions: {type: integer, format: int32}
+        lag_records: {type: integer, format: int64, description: The offsets between the local and the source's high watermark.}
+        lag_seconds: {type: number, format: double, description: How far the copy is behind the source.}
+        sync:
+          type: array
+          items: {$ref: '#/components/schemas/MirrorSync'}
+        promotion: {$ref: '#/components/schemas/MirrorPromotion'}
+        topics:
+          type: array
+          items: {$ref: '#/components/schemas/MirrorTopic'}
+          description: Absent in a list.
+    MirrorSync:
+      type: object
+      description: The synchronization of one kind of metadata.
+      required: [kind, count]
+      properties:
+        kind: {type: string, description: '`topics`, `groups`, `schemas` or `acls`.'}
+        synced_at: {type: string, format: date-time, description: The time of the last success. Absent before the first.}
+        count: {type: integer, format: int32, description: 'The number of topics, groups, schema versions or ACLs.'}
+        error: {type: string, description: Why the last attempt failed.}
+        skipped:
+          type: array
+          items: {type: string}
+          description: What was not copied, each with its reason.
+    MirrorTopic:
+      type: object
+      required: [name, state, lag_records, lag_seconds, partitions]
+      properties:
+        name: {type: string}
+        state: {type: string, description: '`mirroring`, `paused`, `stopped`, `promoting` or `promoted`.'}
+        reason: {$ref: '#/components/schemas/MirrorReason'}
+        detail: {type: string, description: Explains the reason of the topic or of its first stopped partition.}
+        lag_records: {type: integer, format: int64, description: The offsets between the local and the source's high watermark.}
+        lag_seconds: {type: number, format: double, description: How far the copy is behind the source.}
+        skipped_configs:
+          type: array
+          items: {type: string}
+          description: Configs of the source that were not copied, as NAME=VALUE.
+        partitions:
+          type: array
+          items: {$ref: '#/components/schemas/MirrorPartition'}
+    MirrorPartition:
+      type: object
+      required: [partition, local_end, source_end, state, lag_records, lag_seconds]
+      properties:
+        partition: {type: integer, format: int32}
+        local_end: {type: integer, format: int64, description: 'The local high watermark, or -1 if it is unknown.'}
+        source_end: {type: integer, format: int64, description: 'The last known high watermark of the source, or -1.'}
+        source_seen_at: {type: string, format: date-time, description: When `source_end` was last confirmed.}
+        state: {type: string, description: '`mirroring`, `paused`, `stopped`, `promoting` or `promoted`.'}
+        reason: {$ref: '#/components/schemas/MirrorReason'}
+        detail: {type: string, description: 'Explains the reason, or a failure that is being retried.'}
+        lag_records: {type: integer, format: int64, description: The offsets between the local and the source's high watermark.}
+        lag_seconds: {type: number, format: double, description: How far the copy is behind the source.}
+        lost:
+          type: array
+          items: {$ref: '#/components/schemas/MirrorRange'}
+          description: Offsets that the source deleted before they were copied.
+        needs_verify:
+          type: boolean
+          description: Tombstones may be missing, so a planned promotion requires a successful verification.
+    MirrorReason:
+      type: string
+      description: >-
+        Why copying has stopped: `gap` (the source deleted records that were not copied), `diverged` (the source has other
+        records), `bad_batch` (a batch is corrupt or too large), `topic_exists` (a local topic has the name), `create_failed`
+        (the local topic cannot be created yet), `source_deleted`, or `source_replaced` (the topic or cluster has a new ID).
+        A promoted topic has `source_written` if its source has received records since the promotion.
+    MirrorRange:
+      type: object
+      required: [from, to]
+      properties:
+        from: {type: integer, format: int64, description: The first offset.}
+        to: {type: integer, format: int64, description: The offset after the last one.}
+    MirrorTopicPatterns:
+      type: array
+      minItems: 1
+      items: {type: string}
+      description: Names of topics, in which `*` matches anything. Omit it to select the whole mirror.
+    MirrorSelection:
+      type: object
+      additionalProperties: false
+      properties:
+        topics: {$ref: '#/components/schemas/MirrorTopicPatterns'}
+    MirrorResume:
+      type: object
+      additionalProperties: false
+      properties:
+        topics: {$ref: '#/components/schemas/MirrorTopicPatterns'}
+        skip_gap: {type: boolean, description: 'Continue after records that the source has deleted, and record the lost range.'}
+    MirrorPromote:
+      type: object
+      additionalProperties: false
+      properties:
+        topics: {$ref: '#/components/schemas/MirrorTopicPatterns'}
+        force: {type: boolean, description: Do not wait for the source. Records that are not copied yet will be missing.}
+        dry_run: {type: boolean, description: Only return the current blockers or the report.}
+        quiet_for_ms:
+          type: integer
+          format: int64
+          minimum: 0
+          maximum: 86400000
+          description: How long the source must have had no writes. Defaults to 10000.
+        timeout_ms:
+          type: integer
+          format: int64
+          minimum: 1
+          maximum: 86400000
+          description: How long a planned promotion may wait. Defaults to 300000.
+    MirrorPromotion:
+      type: object
+      description: The progress or the report of a promotion. A mirror shows its latest one.
+      required: [id, state, force, topics, started_at]
+      properties:
+        id: {type: integer, format: int64, description: Counts the promotions of the mirror. 0 for a dry run.}
+        state: {type: string, description: '`running`, `complete`, `failed` or `dry_run`.'}
+        force: {type: boolean}
+        topics:
+          type: array
+          items: {type: string}
+          description: The topics that are promoted.
+        started_at: {type: string, format: date-time}
+        ended_at: {type: string, format: date-time}
+        blockers:
+          type: array
+          items: {type: string}
+          description: What a planned promotion waits for, or why it has failed.
+        warnings:
+          type: array
+          items: {type: string}
+          description: What may be missing.
+        clamped_groups:
+          type: array
+          items: {type: string}
+          description: Groups whose offsets at the source were beyond the local log.
+        schemas_synced_at: {type: string, format: date-time, description: The time of the last schema import.}
+        partitions:
+          type: array
+          items: {$ref: '#/components/schemas/MirrorPromotedPartition'}
+          description: Absent in a list of mirrors.
+    MirrorPromotedPartition:
+      type: object
+      required: [topic, partition, local_end, source_end, missing]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        local_end: {type: integer, format: int64, description: 'The local high watermark, or -1 if it is unknown.'}
+        source_end: {type: integer, format: int64, description: 'The last known high watermark of the source, or -1.'}
+        source_seen_at: {type: string, format: date-time, description: When `source_end` was last confirmed.}
+        missing: {type: integer, format: int64, description: The offsets that the source is known to have had beyond `local_end`.}
+    MirrorVerifyLine:
+      type: object
+      description: The result of a partition, or an object with only `heartbeat`, `end` or `error`.
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        result: {type: string, description: '`equal`, `different`, or `failed` if the partition could not be compared.'}
+        from: {type: integer, format: int64, description: The first offset that both sides hold.}
+        to: {type: integer, format: int64, description: The offset after the last one that both sides hold.}
+        records:
+          type: integer
+          format: int64
+          description: The number of local records in the range, or for a compacted topic that of its keys with a value.
+        compacted: {type: boolean}
+        sha256: {type: string, description: 'The checksum of the records, if they are equal and not compacted.'}
+        offset: {type: integer, format: int64, description: The offset of the first difference.}
+        detail: {type: string, description: Explains the difference or the failure.}
+        heartbeat: {$ref: '#/components/schemas/MirrorVerifySummary'}
+        end: {$ref: '#/components/schemas/MirrorVerifySummary'}
+        error: {$ref: '#/components/schemas/Problem'}
+    MirrorVerifySummary:
+      type: object
+      description: The number of results so far, in total and of each kind.
+      required: [partitions, equal, different, failed]
+      properties:
+        partitions: {type: integer, format: int32}
+        equal: {type: integer, format: int32}
+        different: {type: integer, format: int32}
+        failed: {type: integer, format: int32}
     Cluster:
       type: object
       required:
@@ -7364,6 +7903,13 @@ components:
         - not_upgraded
         - lock_expired
         - queue_exists
+        - invalid_mirror
+        - unknown_mirror
+        - mirrored_topic
+        - mirror_active
+        - promotion_blocked
+        - mirror_exists
+        - source_unavailable
         - invalid_schema
         - schema_not_found
         - corrupt_batch
@@ -8264,6 +8810,48 @@ components:
       retryable: false
       outcome: not_applied
       description: The request had `If-None-Match`. To change the existing queue, omit that header, or use PATCH.
+    invalid_mirror:
+      title: The mirror's name or settings are not valid
+      status: 400
+      retryable: false
+      outcome: not_applied
+      description: Correct what `detail` names. The nodes must allow the source's addresses with `--mirror-allow`.
+    unknown_mirror:
+      title: The mirror does not exist
+      status: 404
+      retryable: false
+      outcome: not_applied
+      description: Check the name. `GET /v1/mirrors` lists the mirrors.
+    mirrored_topic:
+      title: The topic is a read-only mirror
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: Send the request to the source cluster, or promote the topic with `chronik mirror promote`.
+    mirror_active:
+      title: The mirror has topics that are not promoted
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: Promote the mirror's topics, and then delete it.
+    promotion_blocked:
+      title: The promotion is blocked
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: Resolve the cause that `detail` names, or promote with `force`, which may lose records.
+    mirror_exists:
+      title: The mirror already exists
+      status: 412
+      retryable: false
+      outcome: not_applied
+      description: The request had `If-None-Match`. To replace the mirror's settings, omit that header.
+    source_unavailable:
+      title: The mirror's source is unavailable
+      status: 503
+      retryable: true
+      outcome: not_applied
+      description: The source is unreachable or rejects the login. Check its address, the TLS settings and the credentials.
     invalid_schema:
       title: A record does not match its schema
       status: 422

@@ -6,7 +6,7 @@
 // span, authorization and quotas, admission by size, decompression, the input check and the handler. See
 // router.go and package middleware.
 //
-// Handlers are in files named by resource: topics, partitions, records, batches, keys, groups, queues,
+// Handlers are in files named by resource: topics, partitions, records, batches, keys, groups, queues, mirrors,
 // transactions, cluster, backup, storage, sessions, users, tokens, acls, quotas, security and health. The exported methods of
 // Server implement the strict server of package gen, which is frozen. All other handlers are plain HTTP handlers.
 //
@@ -116,6 +116,7 @@ type Server struct {
 	groups       Groups
 	transactions Transactions
 	queues       Queues
+	mirrors      Mirrors
 	pushPolicy   PushPolicy
 	schemas      *schema.Registry
 	logger       *slog.Logger
@@ -171,7 +172,7 @@ func newServer(d Deps) *Server {
 		security: d.Security, loadHistory: d.LoadHistory, queues: d.Queues, pushPolicy: d.PushPolicy, schemas: d.Schemas,
 		authz: authz.New(d.Security, topicExists, now), decoded: response.NewMemory(int(limits.MaxInFlightBytes / 2)),
 		ledger: quota.NewLedger(d.Security), ext: extensionsOf(&d), checkStore: d.CheckStore, backupKeys: d.BackupKeys,
-		backup: d.ContinuousBackup,
+		backup: d.ContinuousBackup, mirrors: d.Mirrors,
 	}
 }
 

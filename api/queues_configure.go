@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -25,12 +24,12 @@ type PushPolicy interface {
 
 // putQueue implements PUT /v1/queues/{queue}.
 func (s *Server) putQueue(w http.ResponseWriter, r *http.Request, name string) error {
-	lines := r.Header["If-None-Match"]
-	if len(lines) > 1 || len(lines) == 1 && strings.TrimSpace(lines[0]) != "*" {
-		return problem.InvalidParameter("If-None-Match", "supports only *, which requires that the queue does not exist")
+	createOnly, err := onlyIfAbsent(r, "queue")
+	if err != nil {
+		return err
 	}
 	return s.changeQueue(w, r, &settingsChange{name: name, replace: true}, func(exists bool) error {
-		if exists && len(lines) > 0 {
+		if exists && createOnly {
 			return problem.Errorf(problem.CodeQueueExists, "queue %s already exists; to change its settings, use PATCH", problem.Quote(name))
 		}
 		return nil

@@ -7,6 +7,7 @@ import (
 	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 )
 
@@ -34,6 +35,7 @@ func (s *Server) routes() []route {
 		key       = topic + "/keys/{key}"
 		group     = "/v1/groups/{group}"
 		queue     = "/v1/queues/{queue}"
+		mirror    = "/v1/mirrors/{mirror}"
 		node      = "/v1/cluster/nodes/{node}"
 		user      = "/v1/users/{user}"
 
@@ -124,6 +126,15 @@ func (s *Server) routes() []route {
 		},
 		{"POST " + queue + "/ack", s.withQueues(s.acknowledgeInQueue), works, raw},
 		{"POST " + queue + "/redrive", s.withQueues(s.redriveQueue), works, optionalBody[struct{}]()},
+
+		{"GET /v1/mirrors", handle(s.listMirrors), authz.OnCluster(auth.Describe), params("prefix")},
+		{"GET " + mirror, s.withMirrors(s.describeMirror), authz.OnCluster(auth.Describe), noInput},
+		{"PUT " + mirror, s.withMirrors(s.putMirror), admin, jsonBody[server.MirrorSettings]().withSecrets()},
+		{"DELETE " + mirror, s.withMirrors(s.deleteMirror), admin, noInput},
+		{"POST " + mirror + "/pause", s.withMirrors(s.pauseMirror), admin, optionalBody[mirrorTopicsJSON]()},
+		{"POST " + mirror + "/resume", s.withMirrors(s.resumeMirror), admin, optionalBody[mirrorResumeJSON]()},
+		{"POST " + mirror + "/verify", s.withMirrors(s.verifyMirror), admin, optionalBody[mirrorTopicsJSON]().withoutTimeout()},
+		{"POST " + mirror + "/promote", s.withMirrors(s.promoteMirror), admin, optionalBody[mirrorPromoteJSON]()},
 
 		{"GET /v1/transactions", handle(s.getTransactions), filtered, raw},
 		{

@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"net/http"
+	"strings"
 
 	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -31,6 +32,8 @@ type input struct {
 	body      func() any // returns a value of the JSON body's type; nil: no body
 	optional  bool       // the body may be absent
 	mediaType string     // of the body
+	secrets   bool       // errors must not quote the body
+	untimed   bool       // the handler's context has no timeout
 }
 
 // params is the input of a route with these query parameters and no body.
@@ -62,6 +65,16 @@ func (in input) upTo(maxBody int64) input {
 	return in
 }
 
+func (in input) withSecrets() input {
+	in.secrets = true
+	return in
+}
+
+func (in input) withoutTimeout() input {
+	in.untimed = true
+	return in
+}
+
 // checkInput rejects what the generated code would accept: unknown query parameters, a wrong
 // Content-Type and unknown fields. The handler's context gets a timeout and the caller's identity.
 func (s *Server) checkInput(in input, next http.Handler) http.Handler {
@@ -74,8 +87,12 @@ func (s *Server) checkInput(in input, next http.Handler) http.Handler {
 				return err
 			}
 		}
-		ctx, cancel := context.WithTimeout(withIdentity(r.Context(), middleware.Identity(w), quota.ClientID(r)), s.limits.AppendTimeout)
-		defer cancel()
+		ctx := withIdentity(r.Context(), middleware.Identity(w), quota.ClientID(r))
+		if !in.untimed {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, s.limits.AppendTimeout)
+			defer cancel()
+		}
 		next.ServeHTTP(w, r.WithContext(reportUnconfirmed(ctx, w)))
 		return nil
 	})
@@ -98,10 +115,24 @@ func (in *input) checkBody(w http.ResponseWriter, r *http.Request) error {
 		return e
 	}
 	if data, err = recordjson.Decode(data, in.body()); err != nil {
+		if p, ok := errors.AsType[*problem.Error](err); ok && in.secrets {
+			if position, _, quotes := strings.Cut(p.Detail, "invalid character"); quotes {
+				p.Detail = position + "invalid JSON; put strings in double quotes, and escape their quotes, backslashes and line breaks"
+			}
+		}
 		return err
 	}
 	r.Body = io.NopCloser(bytes.NewReader(data))
 	return nil
+}
+
+// onlyIfAbsent reports whether a PUT may only create its resource.
+func onlyIfAbsent(r *http.Request, resource string) (bool, error) {
+	lines := r.Header["If-None-Match"]
+	if len(lines) > 1 || len(lines) == 1 && strings.TrimSpace(lines[0]) != "*" {
+		return false, problem.InvalidParameter("If-None-Match", "supports only *, which requires that the %s does not exist", resource)
+	}
+	return len(lines) > 0, nil
 }
 
 // writeBodyProblem reports a body that the generated code cannot decode, on a route without jsonBody.

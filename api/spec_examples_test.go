@@ -119,6 +119,9 @@ func tryAll(t *testing.T, n *servertest.Node, ops map[string]map[string]describe
 		"DELETE /v1/cluster/nodes/{node}",              // a node can't remove itself
 		"DELETE /v1/tokens/{token}", "DELETE /v1/acls", // their examples name nothing that exists
 		"POST /v1/login/oidc", // a code is valid once; test/servertest does it
+		// They need a source: test/servertest does them.
+		"PUT /v1/mirrors/{mirror}", "GET /v1/mirrors/{mirror}", "DELETE /v1/mirrors/{mirror}", "POST /v1/mirrors/{mirror}/pause",
+		"POST /v1/mirrors/{mirror}/resume", "POST /v1/mirrors/{mirror}/verify", "POST /v1/mirrors/{mirror}/promote",
 		// Only in an empty cluster: test/servertest does them.
 		"POST /v1/cluster/restore", "DELETE /v1/cluster/restore", "POST /v1/cluster/restore/topics",
 		"PUT /v1/topics/{topic}/partitions/{partition}/restore",
@@ -195,7 +198,7 @@ func fill(path string, op described) string {
 	}
 	path = strings.NewReplacer("{topic}", topic, "{partition}", "0", "{key}", "u1", "{offset}", "0",
 		"{node}", "1", "{user}", "alice", "{group}", "workers", "{member}", "http.5f3c1c76-8f0e-4a27-9f0b-6f1f9a1f4c55",
-		"{queue}", "mailers", "{subject}", "greetings-value", "{version}", "latest", "/ids/{id}", "/ids/1").Replace(path)
+		"{queue}", "mailers", "{mirror}", "old", "{subject}", "greetings-value", "{version}", "latest", "/ids/{id}", "/ids/1").Replace(path)
 	if op.OperationID == "trimPartition" {
 		path += "?before=1"
 	}

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -179,9 +180,7 @@ func (k *Listener) topicTarget(call *call, name string) (*configTarget, error) {
 			})
 			if validateOnly || len(changes) == 0 {
 				_, err := topicconfig.Change(t.Configs, changes, rf)
-				if err == nil {
-					err = t.CheckCleanupPolicy(changes)
-				}
+				err = cmp.Or(t.CheckMirroredConfigs(changes), err, t.CheckCleanupPolicy(changes))
 				if err == nil && k.ext.configs != nil {
 					err = k.ext.configs.CheckConfigChanges(ctx, changes)
 				}

@@ -187,6 +187,7 @@ func (k *Listener) topicConfigs(t server.Topic) []configDescription {
 		e, d := &entries[i], &details[i]
 		c := describe(e.Name, e.Value, topicSource(layers, e, d.Node), typeOf(d.Kind))
 		c.IsDefault, c.Documentation = e.IsDefault, kmsg.StringPtr(d.Doc)
+		c.ReadOnly = e.Name == topicconfig.Mirror
 		if !e.IsDefault {
 			addSynonym(&c, e.Name, e.Value, c.Source)
 		}

@@ -127,6 +127,7 @@ var sentinels = [...]mapping{
 	{partition.ErrOffsetBeyondEnd, codeOffsetOutOfRange},
 	{partition.ErrThrottled, codeRequestTimedOut},
 	{partition.ErrDiskFull, codeStorageError},
+	{partition.ErrMirrored, codePolicyViolation},
 	{partition.ErrClosed, codeNotLeader},
 	{partition.ErrTransactional, codeInvalidRecord},
 	{partition.ErrUnconfirmed, codeNotEnoughReplicas},

@@ -223,6 +223,9 @@ func (k *Listener) addPartitions(ctx context.Context, call *call, want *kmsg.Cre
 		return err
 	}
 	t, err := k.broker.Topic(want.Topic)
+	if err == nil {
+		err = t.CheckNotMirrored()
+	}
 	if err != nil {
 		return err
 	}

@@ -77,6 +77,7 @@ const (
 	InvalidField                ErrorCode = "invalid_field"
 	InvalidGroup                ErrorCode = "invalid_group"
 	InvalidJson                 ErrorCode = "invalid_json"
+	InvalidMirror               ErrorCode = "invalid_mirror"
 	InvalidPageToken            ErrorCode = "invalid_page_token"
 	InvalidParameter            ErrorCode = "invalid_parameter"
 	InvalidPartitions           ErrorCode = "invalid_partitions"
@@ -89,6 +90,9 @@ const (
 	KeyPrecondition             ErrorCode = "key_precondition"
 	LockExpired                 ErrorCode = "lock_expired"
 	MethodNotAllowed            ErrorCode = "method_not_allowed"
+	MirrorActive                ErrorCode = "mirror_active"
+	MirrorExists                ErrorCode = "mirror_exists"
+	MirroredTopic               ErrorCode = "mirrored_topic"
 	NameInUse                   ErrorCode = "name_in_use"
 	NoController                ErrorCode = "no_controller"
 	NoLeader                    ErrorCode = "no_leader"
@@ -111,6 +115,7 @@ const (
 	OffsetTrimmed               ErrorCode = "offset_trimmed"
 	OutcomeUnknown              ErrorCode = "outcome_unknown"
 	PartitionRequired           ErrorCode = "partition_required"
+	PromotionBlocked            ErrorCode = "promotion_blocked"
 	QueueExists                 ErrorCode = "queue_exists"
 	QuotaExceeded               ErrorCode = "quota_exceeded"
 	RecordAborted               ErrorCode = "record_aborted"
@@ -121,6 +126,7 @@ const (
 	SecurityNotReady            ErrorCode = "security_not_ready"
 	SequenceGap                 ErrorCode = "sequence_gap"
 	ShuttingDown                ErrorCode = "shutting_down"
+	SourceUnavailable           ErrorCode = "source_unavailable"
 	StaleProducerEpoch          ErrorCode = "stale_producer_epoch"
 	StoreFailed                 ErrorCode = "store_failed"
 	Throttled                   ErrorCode = "throttled"
@@ -137,6 +143,7 @@ const (
 	UnknownGroup                ErrorCode = "unknown_group"
 	UnknownKey                  ErrorCode = "unknown_key"
 	UnknownMember               ErrorCode = "unknown_member"
+	UnknownMirror               ErrorCode = "unknown_mirror"
 	UnknownNode                 ErrorCode = "unknown_node"
 	UnknownParameter            ErrorCode = "unknown_parameter"
 	UnknownPartition            ErrorCode = "unknown_partition"
@@ -234,6 +241,8 @@ func (e ErrorCode) Valid() bool {
 		return true
 	case InvalidJson:
 		return true
+	case InvalidMirror:
+		return true
 	case InvalidPageToken:
 		return true
 	case InvalidParameter:
@@ -257,6 +266,12 @@ func (e ErrorCode) Valid() bool {
 	case LockExpired:
 		return true
 	case MethodNotAllowed:
+		return true
+	case MirrorActive:
+		return true
+	case MirrorExists:
+		return true
+	case MirroredTopic:
 		return true
 	case NameInUse:
 		return true
@@ -302,6 +317,8 @@ func (e ErrorCode) Valid() bool {
 		return true
 	case PartitionRequired:
 		return true
+	case PromotionBlocked:
+		return true
 	case QueueExists:
 		return true
 	case QuotaExceeded:
@@ -321,6 +338,8 @@ func (e ErrorCode) Valid() bool {
 	case SequenceGap:
 		return true
 	case ShuttingDown:
+		return true
+	case SourceUnavailable:
 		return true
 	case StaleProducerEpoch:
 		return true
@@ -353,6 +372,8 @@ func (e ErrorCode) Valid() bool {
 	case UnknownKey:
 		return true
 	case UnknownMember:
+		return true
+	case UnknownMirror:
 		return true
 	case UnknownNode:
 		return true
@@ -2258,6 +2279,327 @@ type Login struct {
 	Token *string `json:"token,omitempty"`
 }
 
+// Mirror defines model for Mirror.
+type Mirror struct {
+	CreatedAt time.Time `json:"created_at"`
+
+	// Error A failure that is being retried, or why the mirror is paused.
+	Error *string `json:"error,omitempty"`
+
+	// LagRecords The offsets between the local and the source's high watermark.
+	LagRecords int64 `json:"lag_records"`
+
+	// LagSeconds How far the copy is behind the source.
+	LagSeconds float64 `json:"lag_seconds"`
+	Name       string  `json:"name"`
+
+	// Promotion The progress or the report of a promotion. A mirror shows its latest one.
+	Promotion       *MirrorPromotion `json:"promotion,omitempty"`
+	Settings        MirrorSettings   `json:"settings"`
+	SourceClusterId *string          `json:"source_cluster_id,omitempty"`
+
+	// State `mirroring`, `paused`, `promoting` or `promoted`.
+	State             string       `json:"state"`
+	StoppedPartitions int32        `json:"stopped_partitions"`
+	Sync              []MirrorSync `json:"sync"`
+	TopicCount        int32        `json:"topic_count"`
+
+	// Topics Absent in a list.
+	Topics *[]MirrorTopic `json:"topics,omitempty"`
+}
+
+// MirrorList defines model for MirrorList.
+type MirrorList struct {
+	Mirrors []Mirror `json:"mirrors"`
+}
+
+// MirrorPartition defines model for MirrorPartition.
+type MirrorPartition struct {
+	// Detail Explains the reason, or a failure that is being retried.
+	Detail *string `json:"detail,omitempty"`
+
+	// LagRecords The offsets between the local and the source's high watermark.
+	LagRecords int64 `json:"lag_records"`
+
+	// LagSeconds How far the copy is behind the source.
+	LagSeconds float64 `json:"lag_seconds"`
+
+	// LocalEnd The local high watermark, or -1 if it is unknown.
+	LocalEnd int64 `json:"local_end"`
+
+	// Lost Offsets that the source deleted before they were copied.
+	Lost *[]MirrorRange `json:"lost,omitempty"`
+
+	// NeedsVerify Tombstones may be missing, so a planned promotion requires a successful verification.
+	NeedsVerify *bool `json:"needs_verify,omitempty"`
+	Partition   int32 `json:"partition"`
+
+	// Reason Why copying has stopped: `gap` (the source deleted records that were not copied), `diverged` (the source has other records), `bad_batch` (a batch is corrupt or too large), `topic_exists` (a local topic has the name), `create_failed` (the local topic cannot be created yet), `source_deleted`, or `source_replaced` (the topic or cluster has a new ID). A promoted topic has `source_written` if its source has received records since the promotion.
+	Reason *MirrorReason `json:"reason,omitempty"`
+
+	// SourceEnd The last known high watermark of the source, or -1.
+	SourceEnd int64 `json:"source_end"`
+
+	// SourceSeenAt When `source_end` was last confirmed.
+	SourceSeenAt *time.Time `json:"source_seen_at,omitempty"`
+
+	// State `mirroring`, `paused`, `stopped`, `promoting` or `promoted`.
+	State string `json:"state"`
+}
+
+// MirrorPromote defines model for MirrorPromote.
+type MirrorPromote struct {
+	// DryRun Only return the current blockers or the report.
+	DryRun *bool `json:"dry_run,omitempty"`
+
+	// Force Do not wait for the source. Records that are not copied yet will be missing.
+	Force *bool `json:"force,omitempty"`
+
+	// QuietForMs How long the source must have had no writes. Defaults to 10000.
+	QuietForMs *int64 `json:"quiet_for_ms,omitempty"`
+
+	// TimeoutMs How long a planned promotion may wait. Defaults to 300000.
+	TimeoutMs *int64 `json:"timeout_ms,omitempty"`
+
+	// Topics Names of topics, in which `*` matches anything. Omit it to select the whole mirror.
+	Topics *MirrorTopicPatterns `json:"topics,omitempty"`
+}
+
+// MirrorPromotedPartition defines model for MirrorPromotedPartition.
+type MirrorPromotedPartition struct {
+	// LocalEnd The local high watermark, or -1 if it is unknown.
+	LocalEnd int64 `json:"local_end"`
+
+	// Missing The offsets that the source is known to have had beyond `local_end`.
+	Missing   int64 `json:"missing"`
+	Partition int32 `json:"partition"`
+
+	// SourceEnd The last known high watermark of the source, or -1.
+	SourceEnd int64 `json:"source_end"`
+
+	// SourceSeenAt When `source_end` was last confirmed.
+	SourceSeenAt *time.Time `json:"source_seen_at,omitempty"`
+	Topic        string     `json:"topic"`
+}
+
+// MirrorPromotion The progress or the report of a promotion. A mirror shows its latest one.
+type MirrorPromotion struct {
+	// Blockers What a planned promotion waits for, or why it has failed.
+	Blockers *[]string `json:"blockers,omitempty"`
+
+	// ClampedGroups Groups whose offsets at the source were beyond the local log.
+	ClampedGroups *[]string  `json:"clamped_groups,omitempty"`
+	EndedAt       *time.Time `json:"ended_at,omitempty"`
+	Force         bool       `json:"force"`
+
+	// Id Counts the promotions of the mirror. 0 for a dry run.
+	Id int64 `json:"id"`
+
+	// Partitions Absent in a list of mirrors.
+	Partitions *[]MirrorPromotedPartition `json:"partitions,omitempty"`
+
+	// SchemasSyncedAt The time of the last schema import.
+	SchemasSyncedAt *time.Time `json:"schemas_synced_at,omitempty"`
+	StartedAt       time.Time  `json:"started_at"`
+
+	// State `running`, `complete`, `failed` or `dry_run`.
+	State string `json:"state"`
+
+	// Topics The topics that are promoted.
+	Topics []string `json:"topics"`
+
+	// Warnings What may be missing.
+	Warnings *[]string `json:"warnings,omitempty"`
+}
+
+// MirrorRange defines model for MirrorRange.
+type MirrorRange struct {
+	// From The first offset.
+	From int64 `json:"from"`
+
+	// To The offset after the last one.
+	To int64 `json:"to"`
+}
+
+// MirrorReason Why copying has stopped: `gap` (the source deleted records that were not copied), `diverged` (the source has other records), `bad_batch` (a batch is corrupt or too large), `topic_exists` (a local topic has the name), `create_failed` (the local topic cannot be created yet), `source_deleted`, or `source_replaced` (the topic or cluster has a new ID). A promoted topic has `source_written` if its source has received records since the promotion.
+type MirrorReason = string
+
+// MirrorResume defines model for MirrorResume.
+type MirrorResume struct {
+	// SkipGap Continue after records that the source has deleted, and record the lost range.
+	SkipGap *bool `json:"skip_gap,omitempty"`
+
+	// Topics Names of topics, in which `*` matches anything. Omit it to select the whole mirror.
+	Topics *MirrorTopicPatterns `json:"topics,omitempty"`
+}
+
+// MirrorSelection defines model for MirrorSelection.
+type MirrorSelection struct {
+	// Topics Names of topics, in which `*` matches anything. Omit it to select the whole mirror.
+	Topics *MirrorTopicPatterns `json:"topics,omitempty"`
+}
+
+// MirrorSettings defines model for MirrorSettings.
+type MirrorSettings struct {
+	// Acls Copy the ACLs of the mirrored topics and groups.
+	Acls *bool `json:"acls,omitempty"`
+
+	// Adopt Continue existing local topics that match the source, as in a failback.
+	Adopt *bool `json:"adopt,omitempty"`
+
+	// AllowPlaintext Allow logins without TLS.
+	AllowPlaintext *bool `json:"allow_plaintext,omitempty"`
+
+	// Configs Topic configs that override those of the source.
+	Configs *map[string]string `json:"configs,omitempty"`
+
+	// ExcludeTopics Names or patterns of topics to omit.
+	ExcludeTopics *[]string `json:"exclude_topics,omitempty"`
+
+	// Groups Names or patterns of the consumer groups whose offsets are copied. Defaults to all. An empty list selects none.
+	Groups *[]string `json:"groups,omitempty"`
+
+	// ReplicationFactor The number of local replicas. Defaults to the node's default.
+	ReplicationFactor *int32 `json:"replication_factor,omitempty"`
+
+	// Schemas The URL of a schema registry whose schemas are imported with their IDs.
+	Schemas *string `json:"schemas,omitempty"`
+
+	// SchemasCa The CA certificates of the registry as PEM. Defaults to the system's CAs.
+	SchemasCa *string `json:"schemas_ca,omitempty"`
+
+	// SchemasCert A client certificate for the registry as PEM.
+	SchemasCert *string `json:"schemas_cert,omitempty"`
+
+	// SchemasKey The private key of `schemas_cert` as PEM. It is never returned.
+	SchemasKey *string `json:"schemas_key,omitempty"`
+
+	// SchemasPassword The password of `schemas_user`. It is never returned.
+	SchemasPassword *string `json:"schemas_password,omitempty"`
+
+	// SchemasUser The user name for the registry.
+	SchemasUser *string `json:"schemas_user,omitempty"`
+
+	// Source Kafka bootstrap addresses as HOST:PORT. The nodes must allow them and all advertised brokers with `--mirror-allow`.
+	Source []string `json:"source"`
+
+	// SourceCa The CA certificates of the brokers as PEM. Defaults to the system's CAs.
+	SourceCa *string `json:"source_ca,omitempty"`
+
+	// SourceCert A client certificate for the brokers as PEM.
+	SourceCert *string `json:"source_cert,omitempty"`
+
+	// SourceKey The private key of `source_cert` as PEM. It is never returned.
+	SourceKey *string `json:"source_key,omitempty"`
+
+	// SourceMechanism `PLAIN`, `SCRAM-SHA-256` or `SCRAM-SHA-512`, which is the default with a user.
+	SourceMechanism *string `json:"source_mechanism,omitempty"`
+
+	// SourcePassword The password of `source_user`. It is never returned.
+	SourcePassword *string `json:"source_password,omitempty"`
+
+	// SourceTls Connect to the brokers with TLS. `source_ca` and `source_cert` imply it.
+	SourceTls *bool `json:"source_tls,omitempty"`
+
+	// SourceUser The user name for the brokers.
+	SourceUser *string `json:"source_user,omitempty"`
+
+	// Throttle A limit in bytes per second, at least 1024. 0 means no limit.
+	Throttle *int64 `json:"throttle,omitempty"`
+
+	// Topics Names of the topics to copy, in which `*` matches anything. Internal topics are never copied.
+	Topics []string `json:"topics"`
+}
+
+// MirrorSync The synchronization of one kind of metadata.
+type MirrorSync struct {
+	// Count The number of topics, groups, schema versions or ACLs.
+	Count int32 `json:"count"`
+
+	// Error Why the last attempt failed.
+	Error *string `json:"error,omitempty"`
+
+	// Kind `topics`, `groups`, `schemas` or `acls`.
+	Kind string `json:"kind"`
+
+	// Skipped What was not copied, each with its reason.
+	Skipped *[]string `json:"skipped,omitempty"`
+
+	// SyncedAt The time of the last success. Absent before the first.
+	SyncedAt *time.Time `json:"synced_at,omitempty"`
+}
+
+// MirrorTopic defines model for MirrorTopic.
+type MirrorTopic struct {
+	// Detail Explains the reason of the topic or of its first stopped partition.
+	Detail *string `json:"detail,omitempty"`
+
+	// LagRecords The offsets between the local and the source's high watermark.
+	LagRecords int64 `json:"lag_records"`
+
+	// LagSeconds How far the copy is behind the source.
+	LagSeconds float64           `json:"lag_seconds"`
+	Name       string            `json:"name"`
+	Partitions []MirrorPartition `json:"partitions"`
+
+	// Reason Why copying has stopped: `gap` (the source deleted records that were not copied), `diverged` (the source has other records), `bad_batch` (a batch is corrupt or too large), `topic_exists` (a local topic has the name), `create_failed` (the local topic cannot be created yet), `source_deleted`, or `source_replaced` (the topic or cluster has a new ID). A promoted topic has `source_written` if its source has received records since the promotion.
+	Reason *MirrorReason `json:"reason,omitempty"`
+
+	// SkippedConfigs Configs of the source that were not copied, as NAME=VALUE.
+	SkippedConfigs *[]string `json:"skipped_configs,omitempty"`
+
+	// State `mirroring`, `paused`, `stopped`, `promoting` or `promoted`.
+	State string `json:"state"`
+}
+
+// MirrorTopicPatterns Names of topics, in which `*` matches anything. Omit it to select the whole mirror.
+type MirrorTopicPatterns = []string
+
+// MirrorVerifyLine The result of a partition, or an object with only `heartbeat`, `end` or `error`.
+type MirrorVerifyLine struct {
+	Compacted *bool `json:"compacted,omitempty"`
+
+	// Detail Explains the difference or the failure.
+	Detail *string `json:"detail,omitempty"`
+
+	// End The number of results so far, in total and of each kind.
+	End *MirrorVerifySummary `json:"end,omitempty"`
+
+	// Error An error, in the problem details format of RFC 9457.
+	Error *Problem `json:"error,omitempty"`
+
+	// From The first offset that both sides hold.
+	From *int64 `json:"from,omitempty"`
+
+	// Heartbeat The number of results so far, in total and of each kind.
+	Heartbeat *MirrorVerifySummary `json:"heartbeat,omitempty"`
+
+	// Offset The offset of the first difference.
+	Offset    *int64 `json:"offset,omitempty"`
+	Partition *int32 `json:"partition,omitempty"`
+
+	// Records The number of local records in the range, or for a compacted topic that of its keys with a value.
+	Records *int64 `json:"records,omitempty"`
+
+	// Result `equal`, `different`, or `failed` if the partition could not be compared.
+	Result *string `json:"result,omitempty"`
+
+	// Sha256 The checksum of the records, if they are equal and not compacted.
+	Sha256 *string `json:"sha256,omitempty"`
+
+	// To The offset after the last one that both sides hold.
+	To    *int64  `json:"to,omitempty"`
+	Topic *string `json:"topic,omitempty"`
+}
+
+// MirrorVerifySummary The number of results so far, in total and of each kind.
+type MirrorVerifySummary struct {
+	Different  int32 `json:"different"`
+	Equal      int32 `json:"equal"`
+	Failed     int32 `json:"failed"`
+	Partitions int32 `json:"partitions"`
+}
+
 // Missed Ranges of records that were deleted before this read reached them. The read continues after each range.
 type Missed = []struct {
 	// LogStartOffset The offset at which the read continued.
@@ -3938,6 +4280,9 @@ type MemberPath = string
 
 // MinBytes defines model for MinBytes.
 type MinBytes = int64
+
+// MirrorName defines model for MirrorName.
+type MirrorName = string
 
 // NodePath defines model for NodePath.
 type NodePath = int32
@@ -5944,6 +6289,8 @@ type ClientInterface interface {
 	//
 	// The body is a JSON merge patch. `application/json` is also accepted, with the same meaning. It is not listed as a request type because client generators would create a second operation for it.
 	//
+	// A mirrored topic returns 409 `mirrored_topic`.
+	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with PATCH /v1/topics/{topic} (the `AlterTopic` operationId).
@@ -5952,6 +6299,8 @@ type ClientInterface interface {
 	// AlterTopicWithApplicationMergePatchPlusJSONBody Update a topic's configs
 	//
 	// The body is a JSON merge patch. `application/json` is also accepted, with the same meaning. It is not listed as a request type because client generators would create a second operation for it.
+	//
+	// A mirrored topic returns 409 `mirrored_topic`.
 	//
 	// Takes a body of the `application/merge-patch+json` content type.
 	//
@@ -5993,6 +6342,8 @@ type ClientInterface interface {
 	//
 	// A proxy that streams request bodies but is not full-duplex should add the request header `Log-Half-Duplex: true`. Otherwise the first result stalls a chunked NDJSON upload. The header has the same effect as `Prefer: respond-after-body` and leaves the client's own `Prefer` header intact.
 	//
+	// For a mirrored topic, every record fails with 409 `mirrored_topic`.
+	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /v1/topics/{topic}/batches (the `ProduceBatch` operationId).
@@ -6010,6 +6361,8 @@ type ClientInterface interface {
 	// With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
 	//
 	// A proxy that streams request bodies but is not full-duplex should add the request header `Log-Half-Duplex: true`. Otherwise the first result stalls a chunked NDJSON upload. The header has the same effect as `Prefer: respond-after-body` and leaves the client's own `Prefer` header intact.
+	//
+	// For a mirrored topic, every record fails with 409 `mirrored_topic`.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -6029,6 +6382,8 @@ type ClientInterface interface {
 	//
 	// A proxy that streams request bodies but is not full-duplex should add the request header `Log-Half-Duplex: true`. Otherwise the first result stalls a chunked NDJSON upload. The header has the same effect as `Prefer: respond-after-body` and leaves the client's own `Prefer` header intact.
 	//
+	// For a mirrored topic, every record fails with 409 `mirrored_topic`.
+	//
 	// Takes a body of the `text/plain` content type.
 	//
 	// Corresponds with POST /v1/topics/{topic}/batches (the `ProduceBatch` operationId).
@@ -6045,7 +6400,7 @@ type ClientInterface interface {
 
 	// DeleteKey Delete a key
 	//
-	// Writes a tombstone for the key.
+	// Writes a tombstone for the key. A mirrored topic returns 409 `mirrored_topic`.
 	//
 	// Corresponds with DELETE /v1/topics/{topic}/keys/{key} (the `DeleteKey` operationId).
 	DeleteKey(ctx context.Context, topic TopicName, key string, params *DeleteKeyParams, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -6066,6 +6421,8 @@ type ClientInterface interface {
 	//
 	// Use `If-Match` for compare-and-set, or `If-None-Match: *` to write only if the key has no value. If the topic does not exist and the node allows automatic creation, it is created as a compacted topic. A request with `If-Match` is rejected instead.
 	//
+	// A mirrored topic returns 409 `mirrored_topic`.
+	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with PUT /v1/topics/{topic}/keys/{key} (the `PutKey` operationId).
@@ -6080,6 +6437,8 @@ type ClientInterface interface {
 	//
 	// Existing records do not move, so new records with the same key may go to a different partition. For a compacted topic, the request is therefore rejected unless `force` is true.
 	//
+	// A mirrored topic returns 409 `mirrored_topic`.
+	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /v1/topics/{topic}/partitions (the `AddPartitions` operationId).
@@ -6088,6 +6447,8 @@ type ClientInterface interface {
 	// AddPartitions Add partitions
 	//
 	// Existing records do not move, so new records with the same key may go to a different partition. For a compacted topic, the request is therefore rejected unless `force` is true.
+	//
+	// A mirrored topic returns 409 `mirrored_topic`.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -6122,6 +6483,8 @@ type ClientInterface interface {
 	//
 	// After this call, a write with a different `fence` value is rejected with 412. The change occupies one offset in the log and is invisible to readers.
 	//
+	// A mirrored topic returns 409 `mirrored_topic`.
+	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with PUT /v1/topics/{topic}/partitions/{partition}/fence (the `SetFence` operationId).
@@ -6130,6 +6493,8 @@ type ClientInterface interface {
 	// SetFence Set a partition's fence token
 	//
 	// After this call, a write with a different `fence` value is rejected with 412. The change occupies one offset in the log and is invisible to readers.
+	//
+	// A mirrored topic returns 409 `mirrored_topic`.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -6159,7 +6524,7 @@ type ClientInterface interface {
 
 	// ProduceToPartitionWithBody Write a record to a partition
 	//
-	// The request body is the record's value.
+	// The request body is the record's value. A mirrored topic returns 409 `mirrored_topic`.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -6247,6 +6612,8 @@ type ClientInterface interface {
 	//
 	// The partition is determined by the first of these that is present: `partition`, the key, the `Idempotency-Key`. Otherwise the node chooses one. Keys are hashed with the topic's `chronik.partitioner`: `murmur2` (default), `crc32` or `fnv1a`. `expect_offset`, `fence` and `Producer-Seq` require `partition`.
 	//
+	// A mirrored topic returns 409 `mirrored_topic`.
+	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /v1/topics/{topic}/records (the `ProduceRecord` operationId).
@@ -6267,6 +6634,8 @@ type ClientInterface interface {
 	//
 	// 409 `acknowledged` means that another request has already acknowledged the same records, and 409 `fenced_generation` means that the group has rebalanced. In both cases, poll again without `ack`.
 	//
+	// A mirrored topic returns 409 `mirrored_topic`.
+	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /v1/transactions (the `RunTransaction` operationId).
@@ -6279,6 +6648,8 @@ type ClientInterface interface {
 	// Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes. IDs are scoped to the user.
 	//
 	// 409 `acknowledged` means that another request has already acknowledged the same records, and 409 `fenced_generation` means that the group has rebalanced. In both cases, poll again without `ack`.
+	//
+	// A mirrored topic returns 409 `mirrored_topic`.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -7473,6 +7844,8 @@ func (c *Client) DescribeTopic(ctx context.Context, topic TopicName, reqEditors 
 //
 // The body is a JSON merge patch. `application/json` is also accepted, with the same meaning. It is not listed as a request type because client generators would create a second operation for it.
 //
+// A mirrored topic returns 409 `mirrored_topic`.
+//
 // Takes any type of body and a specified content type.
 //
 // Corresponds with PATCH /v1/topics/{topic} (the `AlterTopic` operationId).
@@ -7491,6 +7864,8 @@ func (c *Client) AlterTopicWithBody(ctx context.Context, topic TopicName, conten
 // AlterTopicWithApplicationMergePatchPlusJSONBody Update a topic's configs
 //
 // The body is a JSON merge patch. `application/json` is also accepted, with the same meaning. It is not listed as a request type because client generators would create a second operation for it.
+//
+// A mirrored topic returns 409 `mirrored_topic`.
 //
 // Takes a body of the `application/merge-patch+json` content type.
 //
@@ -7562,6 +7937,8 @@ func (c *Client) EnsureTopic(ctx context.Context, topic TopicName, body EnsureTo
 //
 // A proxy that streams request bodies but is not full-duplex should add the request header `Log-Half-Duplex: true`. Otherwise the first result stalls a chunked NDJSON upload. The header has the same effect as `Prefer: respond-after-body` and leaves the client's own `Prefer` header intact.
 //
+// For a mirrored topic, every record fails with 409 `mirrored_topic`.
+//
 // Takes any type of body and a specified content type.
 //
 // Corresponds with POST /v1/topics/{topic}/batches (the `ProduceBatch` operationId).
@@ -7590,6 +7967,8 @@ func (c *Client) ProduceBatchWithBody(ctx context.Context, topic TopicName, para
 //
 // A proxy that streams request bodies but is not full-duplex should add the request header `Log-Half-Duplex: true`. Otherwise the first result stalls a chunked NDJSON upload. The header has the same effect as `Prefer: respond-after-body` and leaves the client's own `Prefer` header intact.
 //
+// For a mirrored topic, every record fails with 409 `mirrored_topic`.
+//
 // Takes a body of the `application/json` content type.
 //
 // Corresponds with POST /v1/topics/{topic}/batches (the `ProduceBatch` operationId).
@@ -7617,6 +7996,8 @@ func (c *Client) ProduceBatch(ctx context.Context, topic TopicName, params *Prod
 // With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
 //
 // A proxy that streams request bodies but is not full-duplex should add the request header `Log-Half-Duplex: true`. Otherwise the first result stalls a chunked NDJSON upload. The header has the same effect as `Prefer: respond-after-body` and leaves the client's own `Prefer` header intact.
+//
+// For a mirrored topic, every record fails with 409 `mirrored_topic`.
 //
 // Takes a body of the `text/plain` content type.
 //
@@ -7654,7 +8035,7 @@ func (c *Client) ListKeys(ctx context.Context, topic TopicName, params *ListKeys
 
 // DeleteKey Delete a key
 //
-// Writes a tombstone for the key.
+// Writes a tombstone for the key. A mirrored topic returns 409 `mirrored_topic`.
 //
 // Corresponds with DELETE /v1/topics/{topic}/keys/{key} (the `DeleteKey` operationId).
 func (c *Client) DeleteKey(ctx context.Context, topic TopicName, key string, params *DeleteKeyParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -7705,6 +8086,8 @@ func (c *Client) HeadKey(ctx context.Context, topic TopicName, key string, param
 //
 // Use `If-Match` for compare-and-set, or `If-None-Match: *` to write only if the key has no value. If the topic does not exist and the node allows automatic creation, it is created as a compacted topic. A request with `If-Match` is rejected instead.
 //
+// A mirrored topic returns 409 `mirrored_topic`.
+//
 // Takes any type of body and a specified content type.
 //
 // Corresponds with PUT /v1/topics/{topic}/keys/{key} (the `PutKey` operationId).
@@ -7739,6 +8122,8 @@ func (c *Client) ListPartitions(ctx context.Context, topic TopicName, reqEditors
 //
 // Existing records do not move, so new records with the same key may go to a different partition. For a compacted topic, the request is therefore rejected unless `force` is true.
 //
+// A mirrored topic returns 409 `mirrored_topic`.
+//
 // Takes any type of body and a specified content type.
 //
 // Corresponds with POST /v1/topics/{topic}/partitions (the `AddPartitions` operationId).
@@ -7757,6 +8142,8 @@ func (c *Client) AddPartitionsWithBody(ctx context.Context, topic TopicName, con
 // AddPartitions Add partitions
 //
 // Existing records do not move, so new records with the same key may go to a different partition. For a compacted topic, the request is therefore rejected unless `force` is true.
+//
+// A mirrored topic returns 409 `mirrored_topic`.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -7841,6 +8228,8 @@ func (c *Client) ReadCopy(ctx context.Context, topic TopicName, partition Partit
 //
 // After this call, a write with a different `fence` value is rejected with 412. The change occupies one offset in the log and is invisible to readers.
 //
+// A mirrored topic returns 409 `mirrored_topic`.
+//
 // Takes any type of body and a specified content type.
 //
 // Corresponds with PUT /v1/topics/{topic}/partitions/{partition}/fence (the `SetFence` operationId).
@@ -7859,6 +8248,8 @@ func (c *Client) SetFenceWithBody(ctx context.Context, topic TopicName, partitio
 // SetFence Set a partition's fence token
 //
 // After this call, a write with a different `fence` value is rejected with 412. The change occupies one offset in the log and is invisible to readers.
+//
+// A mirrored topic returns 409 `mirrored_topic`.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -7928,7 +8319,7 @@ func (c *Client) ReadPartition(ctx context.Context, topic TopicName, partition P
 
 // ProduceToPartitionWithBody Write a record to a partition
 //
-// The request body is the record's value.
+// The request body is the record's value. A mirrored topic returns 409 `mirrored_topic`.
 //
 // Takes any type of body and a specified content type.
 //
@@ -8116,6 +8507,8 @@ func (c *Client) ReadTopic(ctx context.Context, topic TopicName, params *ReadTop
 //
 // The partition is determined by the first of these that is present: `partition`, the key, the `Idempotency-Key`. Otherwise the node chooses one. Keys are hashed with the topic's `chronik.partitioner`: `murmur2` (default), `crc32` or `fnv1a`. `expect_offset`, `fence` and `Producer-Seq` require `partition`.
 //
+// A mirrored topic returns 409 `mirrored_topic`.
+//
 // Takes any type of body and a specified content type.
 //
 // Corresponds with POST /v1/topics/{topic}/records (the `ProduceRecord` operationId).
@@ -8156,6 +8549,8 @@ func (c *Client) ListTransactions(ctx context.Context, params *ListTransactionsP
 //
 // 409 `acknowledged` means that another request has already acknowledged the same records, and 409 `fenced_generation` means that the group has rebalanced. In both cases, poll again without `ack`.
 //
+// A mirrored topic returns 409 `mirrored_topic`.
+//
 // Takes any type of body and a specified content type.
 //
 // Corresponds with POST /v1/transactions (the `RunTransaction` operationId).
@@ -8178,6 +8573,8 @@ func (c *Client) RunTransactionWithBody(ctx context.Context, contentType string,
 // Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes. IDs are scoped to the user.
 //
 // 409 `acknowledged` means that another request has already acknowledged the same records, and 409 `fenced_generation` means that the group has rebalanced. In both cases, poll again without `ack`.
+//
+// A mirrored topic returns 409 `mirrored_topic`.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -15262,6 +15659,8 @@ type ClientWithResponsesInterface interface {
 	//
 	// The body is a JSON merge patch. `application/json` is also accepted, with the same meaning. It is not listed as a request type because client generators would create a second operation for it.
 	//
+	// A mirrored topic returns 409 `mirrored_topic`.
+	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with PATCH /v1/topics/{topic} (the `AlterTopic` operationId).
@@ -15270,6 +15669,8 @@ type ClientWithResponsesInterface interface {
 	// AlterTopicWithApplicationMergePatchPlusJSONBodyWithResponse Update a topic's configs
 	//
 	// The body is a JSON merge patch. `application/json` is also accepted, with the same meaning. It is not listed as a request type because client generators would create a second operation for it.
+	//
+	// A mirrored topic returns 409 `mirrored_topic`.
 	//
 	// Takes a body of the `application/merge-patch+json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -15311,6 +15712,8 @@ type ClientWithResponsesInterface interface {
 	//
 	// A proxy that streams request bodies but is not full-duplex should add the request header `Log-Half-Duplex: true`. Otherwise the first result stalls a chunked NDJSON upload. The header has the same effect as `Prefer: respond-after-body` and leaves the client's own `Prefer` header intact.
 	//
+	// For a mirrored topic, every record fails with 409 `mirrored_topic`.
+	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /v1/topics/{topic}/batches (the `ProduceBatch` operationId).
@@ -15328,6 +15731,8 @@ type ClientWithResponsesInterface interface {
 	// With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
 	//
 	// A proxy that streams request bodies but is not full-duplex should add the request header `Log-Half-Duplex: true`. Otherwise the first result stalls a chunked NDJSON upload. The header has the same effect as `Prefer: respond-after-body` and leaves the client's own `Prefer` header intact.
+	//
+	// For a mirrored topic, every record fails with 409 `mirrored_topic`.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -15347,6 +15752,8 @@ type ClientWithResponsesInterface interface {
 	//
 	// A proxy that streams request bodies but is not full-duplex should add the request header `Log-Half-Duplex: true`. Otherwise the first result stalls a chunked NDJSON upload. The header has the same effect as `Prefer: respond-after-body` and leaves the client's own `Prefer` header intact.
 	//
+	// For a mirrored topic, every record fails with 409 `mirrored_topic`.
+	//
 	// Takes a body of the `text/plain` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /v1/topics/{topic}/batches (the `ProduceBatch` operationId).
@@ -15365,7 +15772,7 @@ type ClientWithResponsesInterface interface {
 
 	// DeleteKeyWithResponse Delete a key
 	//
-	// Writes a tombstone for the key.
+	// Writes a tombstone for the key. A mirrored topic returns 409 `mirrored_topic`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -15392,6 +15799,8 @@ type ClientWithResponsesInterface interface {
 	//
 	// Use `If-Match` for compare-and-set, or `If-None-Match: *` to write only if the key has no value. If the topic does not exist and the node allows automatic creation, it is created as a compacted topic. A request with `If-Match` is rejected instead.
 	//
+	// A mirrored topic returns 409 `mirrored_topic`.
+	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with PUT /v1/topics/{topic}/keys/{key} (the `PutKey` operationId).
@@ -15408,6 +15817,8 @@ type ClientWithResponsesInterface interface {
 	//
 	// Existing records do not move, so new records with the same key may go to a different partition. For a compacted topic, the request is therefore rejected unless `force` is true.
 	//
+	// A mirrored topic returns 409 `mirrored_topic`.
+	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /v1/topics/{topic}/partitions (the `AddPartitions` operationId).
@@ -15416,6 +15827,8 @@ type ClientWithResponsesInterface interface {
 	// AddPartitionsWithResponse Add partitions
 	//
 	// Existing records do not move, so new records with the same key may go to a different partition. For a compacted topic, the request is therefore rejected unless `force` is true.
+	//
+	// A mirrored topic returns 409 `mirrored_topic`.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -15458,6 +15871,8 @@ type ClientWithResponsesInterface interface {
 	//
 	// After this call, a write with a different `fence` value is rejected with 412. The change occupies one offset in the log and is invisible to readers.
 	//
+	// A mirrored topic returns 409 `mirrored_topic`.
+	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with PUT /v1/topics/{topic}/partitions/{partition}/fence (the `SetFence` operationId).
@@ -15466,6 +15881,8 @@ type ClientWithResponsesInterface interface {
 	// SetFenceWithResponse Set a partition's fence token
 	//
 	// After this call, a write with a different `fence` value is rejected with 412. The change occupies one offset in the log and is invisible to readers.
+	//
+	// A mirrored topic returns 409 `mirrored_topic`.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -15501,7 +15918,7 @@ type ClientWithResponsesInterface interface {
 
 	// ProduceToPartitionWithBodyWithResponse Write a record to a partition
 	//
-	// The request body is the record's value.
+	// The request body is the record's value. A mirrored topic returns 409 `mirrored_topic`.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -15599,6 +16016,8 @@ type ClientWithResponsesInterface interface {
 	//
 	// The partition is determined by the first of these that is present: `partition`, the key, the `Idempotency-Key`. Otherwise the node chooses one. Keys are hashed with the topic's `chronik.partitioner`: `murmur2` (default), `crc32` or `fnv1a`. `expect_offset`, `fence` and `Producer-Seq` require `partition`.
 	//
+	// A mirrored topic returns 409 `mirrored_topic`.
+	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /v1/topics/{topic}/records (the `ProduceRecord` operationId).
@@ -15621,6 +16040,8 @@ type ClientWithResponsesInterface interface {
 	//
 	// 409 `acknowledged` means that another request has already acknowledged the same records, and 409 `fenced_generation` means that the group has rebalanced. In both cases, poll again without `ack`.
 	//
+	// A mirrored topic returns 409 `mirrored_topic`.
+	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /v1/transactions (the `RunTransaction` operationId).
@@ -15633,6 +16054,8 @@ type ClientWithResponsesInterface interface {
 	// Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes. IDs are scoped to the user.
 	//
 	// 409 `acknowledged` means that another request has already acknowledged the same records, and 409 `fenced_generation` means that the group has rebalanced. In both cases, poll again without `ack`.
+	//
+	// A mirrored topic returns 409 `mirrored_topic`.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -22899,6 +23322,8 @@ type SetFenceResponse struct {
 	ApplicationproblemJSON404 *Problem404
 	// ApplicationproblemJSON408 the response for an HTTP 408 `application/problem+json` response
 	ApplicationproblemJSON408 *Problem408
+	// ApplicationproblemJSON409 the response for an HTTP 409 `application/problem+json` response
+	ApplicationproblemJSON409 *Problem409
 	// ApplicationproblemJSON412 the response for an HTTP 412 `application/problem+json` response
 	ApplicationproblemJSON412 *Problem412
 	// ApplicationproblemJSON413 the response for an HTTP 413 `application/problem+json` response
@@ -22948,6 +23373,11 @@ func (r SetFenceResponse) GetApplicationproblemJSON404() *Problem404 {
 // GetApplicationproblemJSON408 returns the response for an HTTP 408 `application/problem+json` response
 func (r SetFenceResponse) GetApplicationproblemJSON408() *Problem408 {
 	return r.ApplicationproblemJSON408
+}
+
+// GetApplicationproblemJSON409 returns the response for an HTTP 409 `application/problem+json` response
+func (r SetFenceResponse) GetApplicationproblemJSON409() *Problem409 {
+	return r.ApplicationproblemJSON409
 }
 
 // GetApplicationproblemJSON412 returns the response for an HTTP 412 `application/problem+json` response
@@ -27105,6 +27535,8 @@ func (c *ClientWithResponses) DescribeTopicWithResponse(ctx context.Context, top
 //
 // The body is a JSON merge patch. `application/json` is also accepted, with the same meaning. It is not listed as a request type because client generators would create a second operation for it.
 //
+// A mirrored topic returns 409 `mirrored_topic`.
+//
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
 // Corresponds with PATCH /v1/topics/{topic} (the `AlterTopic` operationId).
@@ -27119,6 +27551,8 @@ func (c *ClientWithResponses) AlterTopicWithBodyWithResponse(ctx context.Context
 // AlterTopicWithApplicationMergePatchPlusJSONBodyWithResponse Update a topic's configs
 //
 // The body is a JSON merge patch. `application/json` is also accepted, with the same meaning. It is not listed as a request type because client generators would create a second operation for it.
+//
+// A mirrored topic returns 409 `mirrored_topic`.
 //
 // Takes a body of the `application/merge-patch+json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -27178,6 +27612,8 @@ func (c *ClientWithResponses) EnsureTopicWithResponse(ctx context.Context, topic
 //
 // A proxy that streams request bodies but is not full-duplex should add the request header `Log-Half-Duplex: true`. Otherwise the first result stalls a chunked NDJSON upload. The header has the same effect as `Prefer: respond-after-body` and leaves the client's own `Prefer` header intact.
 //
+// For a mirrored topic, every record fails with 409 `mirrored_topic`.
+//
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
 // Corresponds with POST /v1/topics/{topic}/batches (the `ProduceBatch` operationId).
@@ -27202,6 +27638,8 @@ func (c *ClientWithResponses) ProduceBatchWithBodyWithResponse(ctx context.Conte
 //
 // A proxy that streams request bodies but is not full-duplex should add the request header `Log-Half-Duplex: true`. Otherwise the first result stalls a chunked NDJSON upload. The header has the same effect as `Prefer: respond-after-body` and leaves the client's own `Prefer` header intact.
 //
+// For a mirrored topic, every record fails with 409 `mirrored_topic`.
+//
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
 // Corresponds with POST /v1/topics/{topic}/batches (the `ProduceBatch` operationId).
@@ -27225,6 +27663,8 @@ func (c *ClientWithResponses) ProduceBatchWithResponse(ctx context.Context, topi
 // With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
 //
 // A proxy that streams request bodies but is not full-duplex should add the request header `Log-Half-Duplex: true`. Otherwise the first result stalls a chunked NDJSON upload. The header has the same effect as `Prefer: respond-after-body` and leaves the client's own `Prefer` header intact.
+//
+// For a mirrored topic, every record fails with 409 `mirrored_topic`.
 //
 // Takes a body of the `text/plain` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -27256,7 +27696,7 @@ func (c *ClientWithResponses) ListKeysWithResponse(ctx context.Context, topic To
 
 // DeleteKeyWithResponse Delete a key
 //
-// Writes a tombstone for the key.
+// Writes a tombstone for the key. A mirrored topic returns 409 `mirrored_topic`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -27301,6 +27741,8 @@ func (c *ClientWithResponses) HeadKeyWithResponse(ctx context.Context, topic Top
 //
 // Use `If-Match` for compare-and-set, or `If-None-Match: *` to write only if the key has no value. If the topic does not exist and the node allows automatic creation, it is created as a compacted topic. A request with `If-Match` is rejected instead.
 //
+// A mirrored topic returns 409 `mirrored_topic`.
+//
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
 // Corresponds with PUT /v1/topics/{topic}/keys/{key} (the `PutKey` operationId).
@@ -27329,6 +27771,8 @@ func (c *ClientWithResponses) ListPartitionsWithResponse(ctx context.Context, to
 //
 // Existing records do not move, so new records with the same key may go to a different partition. For a compacted topic, the request is therefore rejected unless `force` is true.
 //
+// A mirrored topic returns 409 `mirrored_topic`.
+//
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
 // Corresponds with POST /v1/topics/{topic}/partitions (the `AddPartitions` operationId).
@@ -27343,6 +27787,8 @@ func (c *ClientWithResponses) AddPartitionsWithBodyWithResponse(ctx context.Cont
 // AddPartitionsWithResponse Add partitions
 //
 // Existing records do not move, so new records with the same key may go to a different partition. For a compacted topic, the request is therefore rejected unless `force` is true.
+//
+// A mirrored topic returns 409 `mirrored_topic`.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -27415,6 +27861,8 @@ func (c *ClientWithResponses) ReadCopyWithResponse(ctx context.Context, topic To
 //
 // After this call, a write with a different `fence` value is rejected with 412. The change occupies one offset in the log and is invisible to readers.
 //
+// A mirrored topic returns 409 `mirrored_topic`.
+//
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
 // Corresponds with PUT /v1/topics/{topic}/partitions/{partition}/fence (the `SetFence` operationId).
@@ -27429,6 +27877,8 @@ func (c *ClientWithResponses) SetFenceWithBodyWithResponse(ctx context.Context, 
 // SetFenceWithResponse Set a partition's fence token
 //
 // After this call, a write with a different `fence` value is rejected with 412. The change occupies one offset in the log and is invisible to readers.
+//
+// A mirrored topic returns 409 `mirrored_topic`.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -27488,7 +27938,7 @@ func (c *ClientWithResponses) ReadPartitionWithResponse(ctx context.Context, top
 
 // ProduceToPartitionWithBodyWithResponse Write a record to a partition
 //
-// The request body is the record's value.
+// The request body is the record's value. A mirrored topic returns 409 `mirrored_topic`.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -27646,6 +28096,8 @@ func (c *ClientWithResponses) ReadTopicWithResponse(ctx context.Context, topic T
 //
 // The partition is determined by the first of these that is present: `partition`, the key, the `Idempotency-Key`. Otherwise the node chooses one. Keys are hashed with the topic's `chronik.partitioner`: `murmur2` (default), `crc32` or `fnv1a`. `expect_offset`, `fence` and `Producer-Seq` require `partition`.
 //
+// A mirrored topic returns 409 `mirrored_topic`.
+//
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
 // Corresponds with POST /v1/topics/{topic}/records (the `ProduceRecord` operationId).
@@ -27680,6 +28132,8 @@ func (c *ClientWithResponses) ListTransactionsWithResponse(ctx context.Context, 
 //
 // 409 `acknowledged` means that another request has already acknowledged the same records, and 409 `fenced_generation` means that the group has rebalanced. In both cases, poll again without `ack`.
 //
+// A mirrored topic returns 409 `mirrored_topic`.
+//
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
 // Corresponds with POST /v1/transactions (the `RunTransaction` operationId).
@@ -27698,6 +28152,8 @@ func (c *ClientWithResponses) RunTransactionWithBodyWithResponse(ctx context.Con
 // Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes. IDs are scoped to the user.
 //
 // 409 `acknowledged` means that another request has already acknowledged the same records, and 409 `fenced_generation` means that the group has rebalanced. In both cases, poll again without `ack`.
+//
+// A mirrored topic returns 409 `mirrored_topic`.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -35026,6 +35482,13 @@ func ParseSetFenceResponse(rsp *http.Response) (*SetFenceResponse, error) {
 			return nil, err
 		}
 		response.ApplicationproblemJSON408 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Problem409
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.ApplicationproblemJSON409 = &dest
 
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 412:
 		var dest Problem412

@@ -59,6 +59,7 @@ const (
 	InvalidField                ErrorCode = "invalid_field"
 	InvalidGroup                ErrorCode = "invalid_group"
 	InvalidJson                 ErrorCode = "invalid_json"
+	InvalidMirror               ErrorCode = "invalid_mirror"
 	InvalidPageToken            ErrorCode = "invalid_page_token"
 	InvalidParameter            ErrorCode = "invalid_parameter"
 	InvalidPartitions           ErrorCode = "invalid_partitions"
@@ -71,6 +72,9 @@ const (
 	KeyPrecondition             ErrorCode = "key_precondition"
 	LockExpired                 ErrorCode = "lock_expired"
 	MethodNotAllowed            ErrorCode = "method_not_allowed"
+	MirrorActive                ErrorCode = "mirror_active"
+	MirrorExists                ErrorCode = "mirror_exists"
+	MirroredTopic               ErrorCode = "mirrored_topic"
 	NameInUse                   ErrorCode = "name_in_use"
 	NoController                ErrorCode = "no_controller"
 	NoLeader                    ErrorCode = "no_leader"
@@ -93,6 +97,7 @@ const (
 	OffsetTrimmed               ErrorCode = "offset_trimmed"
 	OutcomeUnknown              ErrorCode = "outcome_unknown"
 	PartitionRequired           ErrorCode = "partition_required"
+	PromotionBlocked            ErrorCode = "promotion_blocked"
 	QueueExists                 ErrorCode = "queue_exists"
 	QuotaExceeded               ErrorCode = "quota_exceeded"
 	RecordAborted               ErrorCode = "record_aborted"
@@ -103,6 +108,7 @@ const (
 	SecurityNotReady            ErrorCode = "security_not_ready"
 	SequenceGap                 ErrorCode = "sequence_gap"
 	ShuttingDown                ErrorCode = "shutting_down"
+	SourceUnavailable           ErrorCode = "source_unavailable"
 	StaleProducerEpoch          ErrorCode = "stale_producer_epoch"
 	StoreFailed                 ErrorCode = "store_failed"
 	Throttled                   ErrorCode = "throttled"
@@ -119,6 +125,7 @@ const (
 	UnknownGroup                ErrorCode = "unknown_group"
 	UnknownKey                  ErrorCode = "unknown_key"
 	UnknownMember               ErrorCode = "unknown_member"
+	UnknownMirror               ErrorCode = "unknown_mirror"
 	UnknownNode                 ErrorCode = "unknown_node"
 	UnknownParameter            ErrorCode = "unknown_parameter"
 	UnknownPartition            ErrorCode = "unknown_partition"
@@ -216,6 +223,8 @@ func (e ErrorCode) Valid() bool {
 		return true
 	case InvalidJson:
 		return true
+	case InvalidMirror:
+		return true
 	case InvalidPageToken:
 		return true
 	case InvalidParameter:
@@ -239,6 +248,12 @@ func (e ErrorCode) Valid() bool {
 	case LockExpired:
 		return true
 	case MethodNotAllowed:
+		return true
+	case MirrorActive:
+		return true
+	case MirrorExists:
+		return true
+	case MirroredTopic:
 		return true
 	case NameInUse:
 		return true
@@ -284,6 +299,8 @@ func (e ErrorCode) Valid() bool {
 		return true
 	case PartitionRequired:
 		return true
+	case PromotionBlocked:
+		return true
 	case QueueExists:
 		return true
 	case QuotaExceeded:
@@ -303,6 +320,8 @@ func (e ErrorCode) Valid() bool {
 	case SequenceGap:
 		return true
 	case ShuttingDown:
+		return true
+	case SourceUnavailable:
 		return true
 	case StaleProducerEpoch:
 		return true
@@ -335,6 +354,8 @@ func (e ErrorCode) Valid() bool {
 	case UnknownKey:
 		return true
 	case UnknownMember:
+		return true
+	case UnknownMirror:
 		return true
 	case UnknownNode:
 		return true
@@ -1594,6 +1615,9 @@ type GroupName = string
 
 // MemberPath defines model for MemberPath.
 type MemberPath = string
+
+// MirrorName defines model for MirrorName.
+type MirrorName = string
 
 // NodePath defines model for NodePath.
 type NodePath = int32

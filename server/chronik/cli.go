@@ -33,6 +33,7 @@ type CLI struct {
 	Transaction TransactionCmd `cmd:"" help:"List, describe and abort transactions."`
 	Cluster     ClusterCmd     `cmd:"" help:"Show cluster status, drain or remove nodes, spread replicas, back up and restore."`
 	Storage     StorageCmd     `cmd:"" help:"Manage the continuous backup in an object store, such as S3."`
+	Mirror      MirrorCmd      `cmd:"" help:"Copy topics from Kafka or another Chronik cluster, and promote them."`
 	Health      HealthCmd      `cmd:"" help:"Check whether a node is ready."`
 	Bench       BenchCmd       `cmd:"" help:"Measure throughput and latency."`
 	Config      ConfigCmd      `cmd:"" help:"Print or validate a node's configuration."`
@@ -268,7 +269,7 @@ func complain(streams Streams, err error) int {
 	if err == nil {
 		return exitOK
 	}
-	fmt.Fprintf(streams.Err, "chronik: %v\n", err)
+	fmt.Fprintf(streams.Err, "chronik: %s\n", escapeControls(err.Error()))
 	if _, ok := errors.AsType[usageError](err); ok {
 		return exitUsage
 	}

@@ -48,7 +48,7 @@ func (c CompletionCmd) Run(streams Streams, parser *kong.Kong) error {
 // NamesCmd prints the names that completion offers, one on each line.
 type NamesCmd struct {
 	Remote `embed:""`
-	Of     string `arg:"" enum:"topic,group,queue,subject"`
+	Of     string `arg:"" enum:"topic,group,queue,subject,mirror"`
 	Prefix string `arg:"" optional:""`
 }
 
@@ -86,6 +86,11 @@ func (c NamesCmd) Run(ctx context.Context, streams Streams) error {
 		_ = api.Topics(ctx, c.Prefix, func(t client.Topic) error { return show(t.Name) })
 	case "queue":
 		_ = api.Queues(ctx, c.Prefix, func(q client.Queue) error { return show(q.Name) })
+	case "mirror":
+		mirrors, _ := api.Mirrors(ctx, c.Prefix)
+		for i := range mirrors {
+			_ = show(mirrors[i].Name) // there are fewer than namesMost
+		}
 	case "subject":
 		subjects, _ := api.Registry().Subjects(ctx, c.Prefix, false)
 		for _, name := range subjects {
@@ -137,10 +142,10 @@ func (n completionNode) words() []string {
 	return words
 }
 
-// names are of what names may stand after the command: topic, group, queue, subject.
+// names are of what names may stand after the command: topic, group, queue, subject, mirror.
 func (n completionNode) names() (of []string) {
 	for _, p := range n.positional {
-		if p.Name == "topic" || p.Name == "group" || p.Name == "queue" || p.Name == "subject" {
+		if p.Name == "topic" || p.Name == "group" || p.Name == "queue" || p.Name == "subject" || p.Name == "mirror" {
 			of = append(of, p.Name)
 		}
 	}

@@ -135,6 +135,8 @@ func (c *Catalog) checkDeadLetterTopic(ctx context.Context, old, q *Queue) error
 		if _, _, err := c.o.Cluster.EnsureTopic(ctx, spec); err != nil {
 			return fmt.Errorf("dead_letter_topic: %w", err)
 		}
+	} else if mirror := t.Configs[topicconfig.Mirror]; mirror != "" {
+		return invalid("dead_letter_topic: %q is read-only, because mirror %s copies it; choose another topic, or none", name, mirror)
 	} else if c.o.Cluster.TopicLimits(t).Compacted {
 		return invalid("dead_letter_topic: %q is compacted, so it would drop dead letters that share a key; "+
 			"choose a topic with cleanup.policy=delete", name)

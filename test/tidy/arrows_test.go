@@ -40,7 +40,7 @@ var arrows = []arrow{
 	{"raft/...", []string{"raft/...", "storage/..."}},
 
 	// What clients see: they know the wire, not the server.
-	{"server/client", []string{"server/internal/retry", "server/internal/textinput", "storage/record"}},
+	{"server/client", []string{"server/internal/mirrorspec", "server/internal/retry", "server/internal/textinput", "storage/record"}},
 	{"server/loadgen", nil},
 	{"server/backup", []string{ // and the stored formats
 		"server/auth", "server/client", "server/internal/format", "server/internal/objstore", "server/internal/retry",

@@ -122,6 +122,14 @@ const (
 	CodeObjectStoreUnavailable   = "object_store_unavailable"
 	CodeUnknownRestorePoint      = "unknown_restore_point"
 	CodeUnusableRestorePoint     = "unusable_restore_point"
+
+	CodeInvalidMirror     = "invalid_mirror"
+	CodeUnknownMirror     = "unknown_mirror"
+	CodeMirroredTopic     = "mirrored_topic"
+	CodeMirrorActive      = "mirror_active"
+	CodePromotionBlocked  = "promotion_blocked"
+	CodeMirrorExists      = "mirror_exists"
+	CodeSourceUnavailable = "source_unavailable"
 )
 
 // InternalDetail replaces the text of an internal error, which is not shown to clients.
@@ -175,6 +183,7 @@ var Table = [...]Row{
 	permanent(400, CodeInvalidAck, "The ack is not valid for this member"),
 	permanent(400, CodeInvalidQueue, "The queue's name or settings are not valid"),
 	permanent(400, CodeInvalidReceipt, "The receipt is not valid for this queue"),
+	permanent(400, CodeInvalidMirror, "The mirror's name or settings are not valid"),
 	permanent(400, CodeCorruptBatch, "The record batch is corrupt"),
 	permanent(400, CodeInvalidBatch, "The record batch is not valid"),
 	permanent(400, CodeInvalidCompression, "The body cannot be decompressed"),
@@ -201,6 +210,7 @@ var Table = [...]Row{
 	permanent(404, CodeUnknownRecord, "There is no record at the offset"),
 	permanent(404, CodeRecordAborted, "The record's transaction was aborted"),
 	permanent(404, CodeUnknownQueue, "The queue does not exist"),
+	permanent(404, CodeUnknownMirror, "The mirror does not exist"),
 	permanent(404, CodeSchemaNotFound, "The subject or version does not exist"),
 	permanent(404, CodeUnknownNode, "The node does not exist"),
 	permanent(404, CodeUnknownGroup, "The group does not exist"),
@@ -228,6 +238,9 @@ var Table = [...]Row{
 	permanent(409, CodeGroupFull, "The group has reached its member limit"),
 	permanent(409, CodeNameInUse, "A queue and a consumer group cannot have the same name"),
 	permanent(409, CodeTooManyQueues, "The cluster has reached its limit of queues"),
+	permanent(409, CodeMirroredTopic, "The topic is a read-only mirror"),
+	permanent(409, CodeMirrorActive, "The mirror has topics that are not promoted"),
+	permanent(409, CodePromotionBlocked, "The promotion is blocked"),
 	permanent(409, CodeNotUpgraded, "Not all nodes support this feature yet"),
 	permanent(409, CodeLockExpired, "The lock has expired"),
 	permanent(409, CodeAcknowledged, "The records are already acknowledged"),
@@ -238,6 +251,7 @@ var Table = [...]Row{
 	permanent(412, CodeFenced, "The fence token does not match"),
 	permanent(412, CodeKeyPrecondition, "The precondition on the key failed"),
 	permanent(412, CodeQueueExists, "The queue already exists"),
+	permanent(412, CodeMirrorExists, "The mirror already exists"),
 	permanent(412, CodeTopicIDMismatch, "The topic was deleted and re-created"),
 	permanent(413, CodeBodyTooLarge, "The body is too large"),
 	permanent(413, CodeRecordTooLarge, "The record or batch is too large"),
@@ -264,6 +278,7 @@ var Table = [...]Row{
 	temporary(503, CodeCoordinatorLoading, "The coordinator is loading its state", time.Second),
 	temporary(503, CodeGroupRebalancing, "The group is rebalancing", time.Second),
 	temporary(503, CodeObjectStoreUnavailable, "The object store is unavailable", 5*time.Second),
+	temporary(503, CodeSourceUnavailable, "The mirror's source is unavailable", 5*time.Second),
 	temporary(503, CodeShuttingDown, "The node is shutting down", time.Second),
 	temporary(503, CodeNotReady, "The node is not ready", time.Second),
 	{CodeCanceled, 503, "The request was canceled", true, Unknown, time.Second},

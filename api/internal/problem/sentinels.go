@@ -90,6 +90,14 @@ var sentinels = [...]mapping{
 	{server.ErrInvalidProducer, CodeInvalidProducer},
 	{server.ErrNeedsValidation, CodeInternal},
 
+	{server.ErrInvalidMirror, CodeInvalidMirror},
+	{server.ErrUnknownMirror, CodeUnknownMirror},
+	{partition.ErrMirrored, CodeMirroredTopic},
+	{server.ErrMirrorActive, CodeMirrorActive},
+	{server.ErrPromotionBlocked, CodePromotionBlocked},
+	{server.ErrMirrorExists, CodeMirrorExists},
+	{server.ErrSourceUnavailable, CodeSourceUnavailable},
+
 	{schema.ErrInvalidRecord, CodeInvalidSchema},
 	{schema.ErrNoEncoder, CodeSchemaNotFound},
 

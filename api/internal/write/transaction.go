@@ -84,6 +84,9 @@ func (w *Writer) PlanTransaction(
 		b := topics[rec.Topic]
 		if b == nil {
 			topic, limits, err := resolve(rec.Topic)
+			if err == nil {
+				err = topic.CheckNotMirrored() // now, so that the other topics get no aborted records
+			}
 			if err != nil {
 				return nil, atIndex(problem.InField(err, field), i)
 			}

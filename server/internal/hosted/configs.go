@@ -174,6 +174,5 @@ func (e *TopicEntry) CheckNotMirrored() error {
 	if e.Values.Mirror == "" {
 		return nil
 	}
-	return fmt.Errorf("%w: mirror %[2]s copies %[3]q; use the source, or run chronik mirror promote %[2]s",
-		partition.ErrMirrored, e.Values.Mirror, e.Topic.Name)
+	return e.Topic.CheckNotMirrored()
 }

@@ -38,16 +38,14 @@ func (a *Admin) checkNotMirrored(e *hosted.TopicEntry) error {
 	return e.CheckNotMirrored()
 }
 
-// allowedChanges rejects a client's changes to a mirrored topic, except to the idle configs that Kafka's
-// reassignment tool sets. The result never resets chronik.mirror, because e may be older than an adoption.
+// allowedChanges rejects a client's changes to a mirrored topic. The result never resets chronik.mirror,
+// because e may be older than an adoption.
 func (a *Admin) allowedChanges(e *hosted.TopicEntry, changes map[string]*string) (map[string]*string, error) {
 	if a.mirror {
 		return changes, nil
 	}
-	for name := range changes {
-		if err := e.CheckNotMirrored(); err != nil && !topicconfig.Idle(name) {
-			return nil, err
-		}
+	if err := e.Topic.CheckMirroredConfigs(changes); err != nil {
+		return nil, err
 	}
 	allowed := maps.Clone(changes)
 	delete(allowed, topicconfig.Mirror)
