@@ -222,7 +222,7 @@ func TestKafkasConfigsAreKnown(t *testing.T) {
 		min.compaction.lag.ms min.insync.replicas preallocate remote.storage.enable retention.bytes retention.ms segment.bytes
 		segment.ms unclean.leader.election.enable local.retention.bytes local.retention.ms remote.log.copy.disable
 		remote.log.delete.on.disable`)
-	effective = append(effective, Partitioner, ValueSchema)                                   // Chronik's own
+	effective = append(effective, Partitioner, ValueSchema, Mirror)                           // Chronik's own
 	effective = append(effective, KeyValidation, KeyStrategy, ValueValidation, ValueStrategy) // Confluent's
 	idle := strings.Fields(`file.delete.delay.ms follower.replication.throttled.replicas index.interval.bytes
 		leader.replication.throttled.replicas segment.index.bytes segment.jitter.ms`)

@@ -1,6 +1,9 @@
 package record
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"fmt"
+)
 
 // MarkSourceGaps is an attribute bit that a mirror sets on a batch with missing offsets. No replica ever had
 // those records, so the gaps are no sign that compaction has removed a tombstone. Compaction clears the bit
@@ -31,4 +34,15 @@ func Detach(b []byte, h Header, keep int16) {
 		detached.put(b)
 		binary.BigEndian.PutUint32(b[atCRC:], checksum(b))
 	}
+}
+
+// DecompressMessages decompresses the value of a message of format 0 or 1. It may change value.
+func DecompressMessages(codec Codec, format int8, value []byte) ([]byte, error) {
+	if codec == CodecNone || codec > CodecLZ4 {
+		return nil, fmt.Errorf("%w: %d", ErrCodec, codec)
+	}
+	if codec == CodecLZ4 && format == 0 && len(value) > 6 && value[4]&lz4ContentSize == 0 {
+		value[6] = byte(xxh32(value[4:6]) >> 8) // Kafka computed this checksum wrongly (KIP-57)
+	}
+	return decompress(codec, nil, value, HardMaxDecompressed)
 }

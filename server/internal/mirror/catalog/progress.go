@@ -1,0 +1,102 @@
+package catalog
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/metalog"
+	"github.com/chroniklog/chronik/server/internal/mirror/convert"
+)
+
+// ProgressKey names a partition of one copy of a topic.
+type ProgressKey struct {
+	Link      uuid.UUID
+	Partition int32
+}
+
+func (k ProgressKey) String() string { return k.Link.String() + "/" + strconv.Itoa(int(k.Partition)) }
+
+// Progress is what the next leader of a partition needs besides the log. Its existence means that the log was empty
+// or was verified. Leaders write it without a condition: an outdated one causes at most a needless comparison.
+type Progress struct {
+	Start    int64           `json:"start"`  // of the source's log, when the copy began
+	Epochs   []convert.Epoch `json:"epochs"` // the latest ones; each is stored before its first batch
+	Producer int64           `json:"producer,omitempty"`
+	// CaughtUpAt is a time before which no uncopied tombstone can have begun to expire.
+	CaughtUpAt time.Time `json:"caught_up_at"`
+	// SourceEnd is the source's high watermark at SourceSeenAt. Both are stored when the source fails.
+	SourceEnd    int64     `json:"source_end,omitempty"`
+	SourceSeenAt time.Time `json:"source_seen_at,omitzero"`
+}
+
+// maxEpochs covers the batches that a failover can lose.
+const maxEpochs = 8
+
+// AddEpochs appends epochs. It drops those from the same offset on, whose batches were never committed.
+func (p *Progress) AddEpochs(epochs ...convert.Epoch) {
+	for _, e := range epochs {
+		p.Epochs = append(p.EpochsBelow(e.Start), e)
+	}
+	p.Epochs = p.Epochs[max(len(p.Epochs)-maxEpochs, 0):]
+}
+
+// EpochsBelow returns a copy of the epochs that begin below an offset.
+func (p *Progress) EpochsBelow(end int64) []convert.Epoch {
+	return slices.DeleteFunc(slices.Clone(p.Epochs), func(e convert.Epoch) bool { return e.Start >= end })
+}
+
+// Progress returns a partition's progress as this node knows it.
+func (s *Store) Progress(key ProgressKey) (p Progress, found bool) {
+	e, found := s.meta.Entry(metalog.MirrorProgressSpace, key.String())
+	if found {
+		p = mustDecode[Progress](e)
+	}
+	return p, found
+}
+
+// SaveProgress stores the progress of partitions.
+func (s *Store) SaveProgress(ctx context.Context, progress map[ProgressKey]Progress) error {
+	var changes []meta.EntryChange
+	for key, p := range progress {
+		changes = append(changes, entry(key.String(), p))
+	}
+	return s.changeProgress(ctx, changes)
+}
+
+func (s *Store) changeProgress(ctx context.Context, changes []meta.EntryChange) (err error) {
+	for err == nil && len(changes) > 0 {
+		cmd := &meta.SetEntries{Space: metalog.MirrorProgressSpace}
+		cmd.Changes, changes = splitCommand(changes)
+		err = s.meta.ProposeAndAwait(ctx, "record the progress of a mirror", cmd)
+	}
+	return err
+}
+
+// SweepProgress deletes the progress of copies that no longer exist.
+func (s *Store) SweepProgress(ctx context.Context) error {
+	var entries []meta.Entry
+	s.meta.View(func(img *meta.Image) {
+		if _, restoring := img.Entry(metalog.RestoreSpace, metalog.RestoreKey); !restoring {
+			entries = img.Entries(metalog.MirrorProgressSpace)
+		}
+	})
+	links := map[string]bool{}
+	for _, m := range s.Load().Mirrors { // afterward, because a link is stored before its progress
+		for _, t := range m.Topics {
+			links[t.Link.String()] = true
+		}
+	}
+	var changes []meta.EntryChange
+	for _, e := range entries {
+		if link, _, _ := strings.Cut(e.Key, "/"); !links[link] {
+			changes = append(changes, meta.EntryChange{Key: e.Key})
+		}
+	}
+	return s.changeProgress(ctx, changes)
+}

@@ -1,0 +1,121 @@
+// Package source connects to the cluster and the schema registry that a mirror copies.
+package source
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/chroniklog/chronik/server/internal/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/textinput"
+)
+
+const (
+	// MaxBatch is the size of the largest batch that is copied.
+	MaxBatch = 64 << 20
+	// maxResponse is higher, so that an oversized batch stops only its partition.
+	maxResponse = 256 << 20
+	dialTimeout = 5 * time.Second
+	// RequestTimeout limits one request to the source, with its retries.
+	RequestTimeout = 15 * time.Second
+)
+
+// Dial opens a connection to HOST:PORT, if the operator allows it.
+type Dial func(ctx context.Context, address string) (net.Conn, error)
+
+// Client is a client of the source's brokers. It connects on first use.
+type Client struct{ *kgo.Client }
+
+// Connect returns a client, or an ErrInvalid if the credentials are unusable.
+func Connect(s *mirrorspec.Settings, dial Dial) (*Client, error) {
+	if err := s.CheckCredentials(); err != nil {
+		return nil, err
+	}
+	config, err := tlsConfig("source", s.SourceCredentials())
+	if err != nil {
+		return nil, err
+	}
+	if !s.SourceTLS {
+		config = nil
+	}
+	opts := []kgo.Opt{
+		kgo.SeedBrokers(s.Source...), kgo.ClientID("chronik-mirror"), kgo.DisableClientMetrics(), kgo.BrokerMaxReadBytes(maxResponse),
+		kgo.RequestRetries(max(3, 2*len(s.Source))), kgo.MetadataMinAge(100 * time.Millisecond),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
+		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return dialBroker(ctx, dial, address, config) }),
+	}
+	switch login := (scram.Auth{User: s.SourceUser, Pass: s.SourcePassword}); s.SourceMechanism {
+	case mirrorspec.Plain:
+		opts = append(opts, kgo.SASL(plain.Auth{User: s.SourceUser, Pass: s.SourcePassword}.AsMechanism()))
+	case mirrorspec.ScramSHA256:
+		opts = append(opts, kgo.SASL(login.AsSha256Mechanism()))
+	case mirrorspec.ScramSHA512:
+		opts = append(opts, kgo.SASL(login.AsSha512Mechanism()))
+	}
+	client, err := kgo.NewClient(opts...)
+	if err != nil {
+		return nil, mirrorspec.Invalidf("source: %v", err)
+	}
+	return &Client{client}, nil
+}
+
+func dialBroker(ctx context.Context, dial Dial, address string, config *tls.Config) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	conn, err := dial(ctx, address)
+	if err != nil || config == nil {
+		return conn, err
+	}
+	config = config.Clone()
+	config.ServerName, _, _ = net.SplitHostPort(address) // dial has parsed it
+	secured := tls.Client(conn, config)
+	if err := secured.HandshakeContext(ctx); err != nil {
+		return nil, errors.Join(fmt.Errorf("TLS handshake with %s: %w", address, err), conn.Close())
+	}
+	return secured, nil
+}
+
+// RegistryClient returns an HTTP client that uses no proxy and follows no redirect, which could take the password elsewhere.
+func RegistryClient(s *mirrorspec.Settings, dial Dial) (*http.Client, error) {
+	config, err := tlsConfig("schemas", s.SchemasCredentials())
+	if err != nil {
+		return nil, err
+	}
+	return &http.Client{
+		Timeout:       time.Minute,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		Transport: &http.Transport{
+			TLSClientConfig: config, TLSHandshakeTimeout: dialTimeout, IdleConnTimeout: time.Minute, MaxIdleConnsPerHost: 8,
+			DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return dialBroker(ctx, dial, address, nil) },
+		},
+	}, nil
+}
+
+func tlsConfig(prefix string, c mirrorspec.Credentials) (*tls.Config, error) {
+	config := &tls.Config{MinVersion: tls.VersionTLS12}
+	if c.CA != "" {
+		config.RootCAs = x509.NewCertPool()
+		if pem, damage := textinput.PEM([]byte(c.CA)); damage != nil || !config.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, mirrorspec.Invalidf("%s_ca must be the text of one or more PEM certificates, not a path or a Java keystore", prefix)
+		}
+	}
+	if c.Cert != "" {
+		cert, _ := textinput.PEM([]byte(c.Cert)) // X509KeyPair reports what is unusable
+		key, _ := textinput.PEM([]byte(c.Key))
+		pair, err := tls.X509KeyPair(cert, key)
+		if err != nil {
+			return nil, mirrorspec.Invalidf("%[1]s_cert and %[1]s_key must be a PEM certificate and its unencrypted key: %v", prefix, err)
+		}
+		config.Certificates = []tls.Certificate{pair}
+	}
+	return config, nil
+}
