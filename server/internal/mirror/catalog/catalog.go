@@ -113,9 +113,9 @@ type Partition struct {
 	// SkipGap allows skipping one gap. Recheck asks to compare the whole log with the source before it continues.
 	SkipGap bool `json:"skip_gap,omitempty"`
 	Recheck bool `json:"recheck,omitempty"`
-	// UnverifiedFrom is the offset of the latest gap that may hide a tombstone, or 0.
-	UnverifiedFrom int64                `json:"unverified_from,omitempty"`
-	Promoted       *mirrorspec.Position `json:"promoted,omitempty"`
+	// UnverifiedTo is the offset below which a gap may hide a tombstone, or 0.
+	UnverifiedTo int64                `json:"unverified_to,omitempty"`
+	Promoted     *mirrorspec.Position `json:"promoted,omitempty"`
 }
 
 // maxLost limits Partition.Lost. Older ranges are merged, so they then include offsets that were copied.
@@ -200,4 +200,14 @@ func (m *Mirror) State() string {
 		return mirrorspec.Paused
 	}
 	return mirrorspec.Mirroring
+}
+
+// Promoting reports whether any mirror is being promoted.
+func (c *Catalog) Promoting() bool {
+	for _, m := range c.Mirrors {
+		if m.Promotion.Running() {
+			return true
+		}
+	}
+	return false
 }

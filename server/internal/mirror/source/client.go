@@ -49,9 +49,11 @@ func Connect(s *mirrorspec.Settings, dial Dial) (*Client, error) {
 	}
 	opts := []kgo.Opt{
 		kgo.SeedBrokers(s.Source...), kgo.ClientID("chronik-mirror"), kgo.DisableClientMetrics(), kgo.BrokerMaxReadBytes(maxResponse),
-		kgo.RequestRetries(max(3, 2*len(s.Source))), kgo.MetadataMinAge(100 * time.Millisecond),
+		kgo.RequestRetries(max(3, 2*len(s.Source))), kgo.MetadataMinAge(100 * time.Millisecond), kgo.RequestTimeoutOverhead(RequestTimeout),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
-		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return dialBroker(ctx, dial, address, config) }),
+		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
+			return dialBroker(ctx, dial, address, config)
+		}),
 	}
 	switch login := (scram.Auth{User: s.SourceUser, Pass: s.SourcePassword}); s.SourceMechanism {
 	case mirrorspec.Plain:
@@ -95,7 +97,9 @@ func RegistryClient(s *mirrorspec.Settings, dial Dial) (*http.Client, error) {
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
 			TLSClientConfig: config, TLSHandshakeTimeout: dialTimeout, IdleConnTimeout: time.Minute, MaxIdleConnsPerHost: 8,
-			DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return dialBroker(ctx, dial, address, nil) },
+			DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
+				return dialBroker(ctx, dial, address, nil)
+			},
 		},
 	}, nil
 }

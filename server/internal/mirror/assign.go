@@ -1,0 +1,171 @@
+package mirror
+
+import (
+	"reflect"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/mirror/copier"
+	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/mirrorspec"
+)
+
+// localCopies are the mirrored partitions that this node leads.
+type localCopies struct {
+	mu      sync.Mutex
+	mirrors map[uuid.UUID]*localMirror
+}
+
+type localMirror struct {
+	name     string
+	settings mirrorspec.Settings
+	copier   *copier.Copier // nil while nothing is copied
+	err      error          // why there is none
+	led      map[catalog.ProgressKey]ledPartition
+}
+
+type ledPartition struct {
+	copier.Assignment
+	stats *copier.Stats
+}
+
+func (s *Service) keepAssigned() {
+	defer s.assign() // closes the copiers
+	for s.ctx.Err() == nil {
+		changed := s.meta.Changed()
+		var again <-chan time.Time
+		if !s.assign() {
+			again = time.After(100 * time.Millisecond)
+		}
+		select {
+		case <-changed:
+		case <-again:
+		case <-s.ctx.Done():
+		}
+	}
+}
+
+// assign makes the copiers match the metadata. It returns false if a replica is not ready to lead yet.
+func (s *Service) assign() (complete bool) {
+	s.local.mu.Lock()
+	defer s.local.mu.Unlock()
+	old := s.local.mirrors
+	s.local.mirrors, complete = map[uuid.UUID]*localMirror{}, true
+	for _, m := range s.catalog.Load().Mirrors {
+		if s.ctx.Err() != nil {
+			break
+		}
+		l := old[m.ID]
+		if delete(old, m.ID); l == nil {
+			l = &localMirror{name: m.Name}
+		}
+		s.local.mirrors[m.ID] = l
+		complete = s.assignMirror(m, l) && complete
+	}
+	for _, l := range old {
+		l.closeCopier()
+		s.copied.DeleteLabelValues(l.name)
+	}
+	return complete
+}
+
+func (s *Service) assignMirror(m *catalog.Mirror, l *localMirror) (complete bool) {
+	old, assigned, all := l.led, map[copier.Assignment]*copier.Stats{}, 0
+	l.led, complete = map[catalog.ProgressKey]ledPartition{}, true
+	for name, t := range m.Topics {
+		e := s.localTopic(t)
+		if e == nil || t.Promoted || e.Values.Mirror != m.Name {
+			continue
+		}
+		if m.Copies(t) {
+			all += len(e.Partitions)
+		}
+		for _, number := range e.Led {
+			replica, err := s.replicas.Open(e, e.Partitions[number])
+			if err != nil {
+				complete = false
+				continue
+			}
+			key := catalog.ProgressKey{Link: t.Link, Partition: number}
+			p := ledPartition{stats: old[key].stats, Assignment: copier.Assignment{
+				Partition: source.Partition{Topic: name, Number: number}, Link: t.Link, Source: t.Source, Traits: t.Traits,
+				WasCompacted: e.Limits.Compacted || e.Limits.WasCompacted, Replica: replica, Epoch: e.Partitions[number].State().LeaderEpoch,
+			}}
+			if p.stats == nil {
+				p.stats = copier.NewStats()
+			}
+			if l.led[key] = p; m.Copies(t) && m.Partitions[p.Partition].Stop.Reason == "" {
+				assigned[p.Assignment] = p.stats
+			}
+		}
+	}
+	if len(assigned) == 0 || !reflect.DeepEqual(l.settings, m.Settings) {
+		l.closeCopier()
+	}
+	if len(assigned) > 0 && l.copier == nil {
+		l.settings = m.Settings
+		l.copier, l.err = s.startCopier(m)
+	}
+	if l.copier != nil { // each node gets the share of the throttle that it has of the partitions
+		share := float64(m.Settings.Throttle) * float64(len(assigned)) / float64(all)
+		l.copier.Assign(assigned, max(int64(share), min(m.Settings.Throttle, 1)))
+	}
+	return complete
+}
+
+func (s *Service) startCopier(m *catalog.Mirror) (*copier.Copier, error) {
+	client, err := source.Connect(&m.Settings, s.dialer.Dial)
+	if err != nil {
+		return nil, err
+	}
+	return copier.Start(copier.Options{
+		Mirror: m.Name, Client: client, Catalog: s.catalog, Logger: s.o.Logger.With("mirror", m.Name),
+		MaxBatch: min(source.MaxBatch, s.replicas.MaxBatchBytes()), Trim: s.o.Broker.Local().Trim, Verify: s.verifier(m.Settings),
+		Copied: s.copied.WithLabelValues(m.Name).Add, Mutation: s.o.Mutation.Mutation,
+	}), nil
+}
+
+func (l *localMirror) closeCopier() {
+	if l.copier != nil {
+		l.copier.Close()
+	}
+	l.copier, l.err = nil, nil
+}
+
+// partitionReport is what the leader of a partition knows about it.
+type partitionReport struct {
+	Topic string `json:"topic"`
+	mirrorspec.Position
+	Settled    bool    `json:"settled"` // its whole log is committed
+	// CheckedIn is the source's leader epoch in which the log was last found to be a prefix of the source's.
+	CheckedIn *int32 `json:"checked_in,omitempty"`
+	LagSeconds float64 `json:"lag_seconds"`
+	Error      string  `json:"error,omitempty"`
+}
+
+func (s *Service) reportPartitions(mirror uuid.UUID) (reports []partitionReport) {
+	s.local.mu.Lock()
+	defer s.local.mu.Unlock()
+	l := s.local.mirrors[mirror]
+	if l == nil {
+		return nil
+	}
+	for _, p := range l.led {
+		o := p.Replica.Offsets()
+		if p.Replica.TailKnown() != nil {
+			continue
+		}
+		r := partitionReport{Topic: p.Topic, Position: mirrorspec.Position{Partition: p.Number, LocalEnd: o.HighWatermark}, Settled: o.HighWatermark == o.LogEnd}
+		r.SourceEnd, r.SourceSeenAt = p.stats.SourceEnd()
+		r.CheckedIn = p.stats.CheckedIn()
+		lag, failure := p.stats.Lag()
+		if r.LagSeconds, r.Error = lag.Round(time.Millisecond).Seconds(), failure; l.err != nil {
+			r.Error = l.err.Error()
+		}
+		reports = append(reports, r)
+	}
+	return reports
+}

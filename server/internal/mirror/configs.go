@@ -1,0 +1,92 @@
+package mirror
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/topicconfig"
+)
+
+// alwaysCopied decide which records are kept or accepted, so a default of this cluster must not replace them.
+func alwaysCopied(name string) bool {
+	return strings.HasPrefix(name, "retention.") || strings.HasPrefix(name, "message.timestamp.") || strings.HasSuffix(name, "compaction.lag.ms") ||
+		name == "cleanup.policy" || name == "delete.retention.ms" || name == "max.message.bytes"
+}
+
+// neverCopied describe the source cluster, or consent to a deletion there.
+func neverCopied(name string) bool {
+	return name == "min.insync.replicas" || name == "remote.log.delete.on.disable" || name == topicconfig.Mirror || topicconfig.Idle(name)
+}
+
+func tiering(name string) bool { return strings.HasPrefix(name, "remote.") || strings.HasPrefix(name, "local.retention.") }
+
+// plannedConfigs are the configs of a local topic.
+type plannedConfigs struct {
+	values  map[string]string
+	skipped []string
+	traits  catalog.Traits
+}
+
+// planConfigs translates the effective configs of a source topic. What cannot be translated keeps more records, not fewer.
+func planConfigs(topic string, from map[string]source.Config, overrides map[string]string, hasStore bool) plannedConfigs {
+	defaults := map[string]string{}
+	for _, e := range topicconfig.Describe(nil, 1) {
+		defaults[e.Name] = e.Default
+	}
+	plan := plannedConfigs{values: map[string]string{}}
+	for _, name := range slices.Sorted(maps.Keys(from)) {
+		c := from[name]
+		if n, err := strconv.ParseInt(c.Value, 10, 64); err == nil && name == "max.message.bytes" && n > topicconfig.MaxMessageBytes {
+			plan.skipped, c.Value = append(plan.skipped, name+"="+c.Value), strconv.Itoa(topicconfig.MaxMessageBytes)
+		}
+		_, overridden := overrides[name]
+		switch usable := topicconfig.CheckOne(name, c.Value) == nil && !neverCopied(name) && (hasStore || !tiering(name)); {
+		case usable && (c.Set || alwaysCopied(name) || c.Value != defaults[name]):
+			plan.values[name] = c.Value
+		case !usable && !overridden && name != topicconfig.Mirror && (c.Set || topicconfig.Known(name) && alwaysCopied(name) || name == "min.insync.replicas"):
+			plan.skipped = append(plan.skipped, name+"="+c.Value)
+		}
+	}
+	if plan.values["cleanup.policy"] == "" { // Kafka's empty policy deletes nothing
+		plan.values["cleanup.policy"], plan.values["retention.ms"], plan.values["retention.bytes"] = "delete", "-1", "-1"
+	}
+	for _, name := range []string{"retention.ms", "retention.bytes"} {
+		if plan.values[name] == "" {
+			plan.values[name] = "-1"
+		}
+	}
+	v, _ := topicconfig.Parse(plan.values, 1) // each value was checked
+	_, plan.traits.Chronik = from[topicconfig.Partitioner]
+	plan.traits.Repartition = strings.HasSuffix(topic, "-repartition") && !v.Compact
+	if plan.traits.Compacted = v.Compact; v.Compact {
+		plan.traits.DeleteRetention = v.DeleteRetention
+	}
+	maps.Copy(plan.values, overrides)
+	if v, _ = topicconfig.Parse(plan.values, 1); v.Compact && v.Tiering.Enabled { // an override for all topics must not exclude this one
+		delete(plan.values, topicconfig.RemoteStorage)
+		plan.skipped = append(plan.skipped, topicconfig.RemoteStorage+"=true")
+	}
+	plan.skipped = shortened(plan.skipped)
+	return plan
+}
+
+// changes returns what turns a topic's configs into the planned ones. It never disables tiering, which deletes records.
+func (p *plannedConfigs) changes(current map[string]string) map[string]*string {
+	changes := map[string]*string{}
+	keepsTiering := current[topicconfig.RemoteStorage] == "true" && p.values[topicconfig.RemoteStorage] != "true"
+	for name, value := range p.values {
+		if old, set := current[name]; (!set || old != value) && !(keepsTiering && tiering(name)) {
+			changes[name] = &value
+		}
+	}
+	for name := range current {
+		if _, planned := p.values[name]; !planned && !neverCopied(name) && !(keepsTiering && tiering(name)) {
+			changes[name] = nil
+		}
+	}
+	return changes
+}

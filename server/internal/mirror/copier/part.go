@@ -1,0 +1,191 @@
+package copier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/retry"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/replica"
+)
+
+// Assignment is a partition that this node leads. If any field changes, its copy is prepared again.
+type Assignment struct {
+	source.Partition
+	Link   uuid.UUID
+	Source source.Identity
+	catalog.Traits
+	WasCompacted bool // locally
+	Replica      *replica.Replica
+	Epoch        int32 // the local leader epoch
+}
+
+// part is the copy of an Assignment. The goroutine that it belongs to may use the fields without a lock.
+type part struct {
+	Assignment
+	stats  *Stats
+	ctx    context.Context
+	cancel context.CancelFunc
+	trimTo atomic.Int64
+	// appending is held during an append, so that none follows end.
+	appending sync.Mutex
+
+	backoff    time.Duration
+	leader     source.Leader
+	topicID    uuid.UUID
+	staleSince time.Time // since when the source's leader has had an older epoch than the log
+	verifiedIn *int32    // the source's leader epoch in which the log was last found equal
+
+	progress        catalog.Progress
+	savedCaughtUpAt time.Time
+	next            int64 // the end of the local log
+	epoch           int32 // the source's leader epoch there
+}
+
+func (p *part) key() catalog.ProgressKey {
+	return catalog.ProgressKey{Link: p.Link, Partition: p.Number}
+}
+
+func (p *part) end() {
+	p.appending.Lock()
+	defer p.appending.Unlock()
+	p.cancel()
+}
+
+func (p *part) ended() bool { return p.ctx.Err() != nil }
+
+// backlogTimeout is how long an append waits for the disk, before the partition makes way for others.
+const backlogTimeout = time.Second
+
+// append stages batches. It returns the Pending of the last one that it has staged, even after an error.
+func (p *part) append(batches [][]byte) (last *replica.Pending, err error) {
+	try := func() (again bool) {
+		p.appending.Lock()
+		defer p.appending.Unlock()
+		for err = p.ctx.Err(); err == nil && len(batches) > 0; {
+			var pending *replica.Pending
+			if pending, err = p.Replica.BeginMirror(p.Epoch, batches[0]); err == nil {
+				last, batches = pending, batches[1:]
+			}
+		}
+		return errors.Is(err, partition.ErrThrottled)
+	}
+	if try() {
+		retry.Loop(p.ctx, backlogTimeout, func(ctx context.Context) bool { return retry.Sleep(ctx, 2*time.Millisecond) }, try)
+	}
+	if err != nil {
+		err = fmt.Errorf("append to the local log: %w", err)
+	}
+	return last, err
+}
+
+// freshFor is how long a response confirms the source's high watermark.
+const freshFor = 3 * time.Second
+
+// Stats is what the leader of a partition knows of its source. It outlives a pause. It is safe for concurrent use.
+type Stats struct {
+	mu        sync.Mutex
+	sourceEnd int64
+	seenAt    time.Time
+	// The log has all that the source had at caughtUpAt. When it reaches goal, that holds for goalAt.
+	caughtUpAt time.Time
+	goal       int64
+	goalAt     time.Time
+	since      time.Time
+	err        string
+	checkedIn  *int32
+}
+
+// NewStats returns the Stats of a partition whose source has not responded yet.
+func NewStats() *Stats { return &Stats{sourceEnd: -1, since: time.Now()} }
+
+// observe records that the source's high watermark was sourceEnd at a time, and that the log ends at next.
+func (s *Stats) observe(at time.Time, sourceEnd, next int64) (caughtUpAt time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sourceEnd, s.seenAt = sourceEnd, at
+	if next >= s.goal {
+		s.caughtUpAt, s.goal, s.goalAt = s.goalAt, sourceEnd, at
+	}
+	if next >= sourceEnd {
+		s.caughtUpAt = at
+	}
+	return s.caughtUpAt
+}
+
+// fail records an error, or clears it.
+func (s *Stats) fail(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.err = ""; err != nil {
+		s.err = fmt.Sprintf("%.400s", err)
+	}
+}
+
+func (s *Stats) lastError() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.err
+}
+
+func (s *Stats) checked(sourceEpoch *int32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.checkedIn = sourceEpoch
+}
+
+// CheckedIn returns the source's leader epoch in which the log is known to be a prefix of the source's, or nil.
+func (s *Stats) CheckedIn() *int32 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.checkedIn
+}
+
+// SourceEnd returns the source's last known high watermark, or -1.
+func (s *Stats) SourceEnd() (end int64, seenAt time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.sourceEnd, s.seenAt
+}
+
+// Lag returns how old the oldest missing record can be, and the failure that is being retried.
+func (s *Stats) Lag() (_ time.Duration, failure string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.caughtUpAt.IsZero() {
+		return time.Since(s.since), s.err
+	} else if age := time.Since(s.caughtUpAt); age > freshFor || s.caughtUpAt != s.seenAt {
+		return age, s.err
+	}
+	return 0, s.err
+}
+
+// throttle spaces the fetches of all sessions.
+type throttle struct {
+	rate atomic.Int64 // in bytes per second; 0: no limit
+	mu   sync.Mutex
+	next time.Time
+}
+
+// charge returns how long to wait after receiving some bytes.
+func (t *throttle) charge(bytes int) time.Duration {
+	rate := t.rate.Load()
+	if rate == 0 || bytes == 0 {
+		return 0
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if earliest := time.Now().Add(-100 * time.Millisecond); t.next.Before(earliest) { // the time of a fetch counts toward the wait
+		t.next = earliest
+	}
+	t.next = t.next.Add(time.Duration(float64(bytes) / float64(rate) * float64(time.Second)))
+	return time.Until(t.next)
+}

@@ -1,0 +1,368 @@
+package copier
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/mirror/convert"
+	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/retry"
+	"github.com/chroniklog/chronik/server/internal/wake"
+	"github.com/chroniklog/chronik/server/replica"
+)
+
+const (
+	fetchWait     = 500 * time.Millisecond
+	maxFetchBytes = 4 << 20
+	minFetchBytes = 16 << 10
+	// maxUncommitted is how far a session may be ahead of its followers. commitWait is how long it then waits for one partition.
+	maxUncommitted = 24 << 20
+	commitWait     = time.Second
+	// producerStep is how much the highest producer id must grow to be stored. A promotion skips twice as many.
+	producerStep = 1 << 31
+	// maxProducer excludes the producer ids of restored transactions, which no cluster has issued.
+	maxProducer = 1 << 61
+)
+
+// session fetches the partitions that one source broker leads, in an incremental fetch session (KIP-227).
+type session struct {
+	*Copier
+	broker int32
+	wakeUp chan struct{}
+
+	incomingMu sync.Mutex
+	incoming   []*part
+
+	active    map[source.Partition]*part
+	names     map[uuid.UUID]string
+	id, epoch int32                          // of the broker's session; epoch 0 asks for a new one
+	changed   map[source.Partition]*part     // since the last request
+	forgotten map[source.Partition]uuid.UUID // likewise
+	swept     time.Time
+
+	uncommitted      []appended
+	uncommittedBytes int
+}
+
+type appended struct {
+	part    *part
+	pending *replica.Pending
+	bytes   int
+}
+
+func newSession(c *Copier, broker int32) *session {
+	return &session{
+		Copier: c, broker: broker, wakeUp: make(chan struct{}, 1), active: map[source.Partition]*part{}, names: map[uuid.UUID]string{},
+		changed: map[source.Partition]*part{}, forgotten: map[source.Partition]uuid.UUID{},
+	}
+}
+
+func (s *session) add(parts []*part) {
+	s.incomingMu.Lock()
+	defer s.incomingMu.Unlock()
+	s.incoming = append(s.incoming, parts...)
+	wake.Signal(s.wakeUp)
+}
+
+func (s *session) run() {
+	for s.ctx.Err() == nil {
+		s.admit()
+		if len(s.active) == 0 {
+			s.epoch = 0
+			clear(s.names)
+			wake.Wait(s.ctx, s.wakeUp)
+		} else if err := s.fetch(); err != nil {
+			for _, p := range s.active {
+				s.drop(p, err)
+			}
+		}
+	}
+}
+
+func (s *session) admit() {
+	s.incomingMu.Lock()
+	parts := s.incoming
+	s.incoming = nil
+	s.incomingMu.Unlock()
+	if len(parts) == 0 {
+		return
+	}
+	for _, p := range s.prepare(s.broker, parts) {
+		if p.ended() { // its successor may already be active
+			continue
+		}
+		if _, replaces := s.active[p.Partition]; replaces || s.isForgotten(p) {
+			s.epoch = 0 // the topic's id may differ, and the broker would not repeat an unchanged high watermark
+		}
+		s.active[p.Partition], s.changed[p.Partition], s.names[p.topicID] = p, p, p.Topic
+	}
+}
+
+func (s *session) isForgotten(p *part) bool {
+	_, yes := s.forgotten[p.Partition]
+	return yes
+}
+
+func (s *session) remove(p *part) {
+	delete(s.active, p.Partition)
+	delete(s.changed, p.Partition)
+	s.forgotten[p.Partition] = p.topicID
+}
+
+func (s *session) drop(p *part, err error) {
+	s.remove(p)
+	s.release(p, err)
+}
+
+func (s *session) request() *kmsg.FetchRequest {
+	maxBytes := int32(maxFetchBytes)
+	if rate := s.throttle.rate.Load(); rate > 0 {
+		maxBytes = int32(min(max(rate/4, minFetchBytes), maxFetchBytes))
+	}
+	req := source.NewFetch(maxBytes)
+	req.MaxWaitMillis, req.SessionID, req.SessionEpoch = int32(fetchWait.Milliseconds()), s.id, s.epoch
+	listed := s.changed
+	if s.epoch == 0 {
+		listed = s.active
+		clear(s.forgotten)
+	}
+	for topic, partitions := range source.ByTopic(listed) { // the random order keeps a broker without sessions fair
+		t := kmsg.FetchRequestTopic{Topic: topic, TopicID: listed[partitions[0]].topicID}
+		for _, name := range partitions {
+			p := listed[name]
+			t.Partitions = append(t.Partitions, source.NewFetchPartition(p.Number, p.leader.Epoch, p.next, maxFetchBytes))
+		}
+		req.Topics = append(req.Topics, t)
+	}
+	for name, id := range s.forgotten {
+		req.ForgottenTopics = append(req.ForgottenTopics, kmsg.FetchRequestForgottenTopic{Topic: name.Topic, TopicID: id, Partitions: []int32{name.Number}})
+	}
+	clear(s.changed)
+	clear(s.forgotten)
+	return req
+}
+
+func (s *session) fetch() error {
+	req := s.request()
+	resp, err := s.o.Client.Fetch(s.ctx, s.broker, req)
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	switch {
+	case err != nil:
+		if s.id, s.epoch = 0, 0; req.SessionID != 0 && (errors.Is(err, kerr.FetchSessionIDNotFound) || errors.Is(err, kerr.InvalidFetchSessionEpoch)) {
+			return nil
+		}
+		return err
+	case resp.SessionID == 0:
+		s.id, s.epoch = 0, 0
+	default:
+		s.id, s.epoch = resp.SessionID, s.epoch%math.MaxInt32+1
+	}
+	now := time.Now()
+	results, received := s.convert(resp)
+	s.awaitFollowers()
+	copied := s.store(now, results)
+	if now.Sub(s.swept) >= fetchWait/2 {
+		s.sweep(now)
+	}
+	wait := s.throttle.charge(received)
+	if received > 0 && !copied { // the broker sends the start of a batch that it cannot complete
+		wait = max(wait, minBackoff)
+	}
+	if wait > 0 {
+		retry.Sleep(s.ctx, wait)
+	}
+	return nil
+}
+
+// result is what a response has for a partition.
+type result struct {
+	*part
+	convert.Output
+	bad        error // the batch at Output.Next is unusable
+	start, end int64 // of the source's log
+}
+
+func (s *session) convert(resp *kmsg.FetchResponse) (results []result, received int) {
+	seen := map[*part]bool{}
+	for _, t := range resp.Topics {
+		if t.Topic == "" {
+			t.Topic = s.names[t.TopicID]
+		}
+		for _, fetched := range t.Partitions {
+			received += len(fetched.RecordBatches)
+			p := s.active[source.Partition{Topic: t.Topic, Number: fetched.Partition}]
+			if p == nil || seen[p] {
+				continue
+			}
+			seen[p] = true
+			r := result{part: p, Output: convert.Output{Next: p.next}, start: fetched.LogStartOffset, end: fetched.HighWatermark}
+			if s.o.Mutation.KeepsAborted {
+				fetched.AbortedTransactions = nil
+			}
+			switch err := kerr.ErrorForCode(fetched.ErrorCode); {
+			case errors.Is(err, kerr.CorruptMessage):
+				r.bad = fmt.Errorf("the source cannot read offset %d: %w", p.next, err)
+			case err != nil:
+				s.drop(p, fmt.Errorf("fetch offset %d from the source: %w", p.next, err))
+				continue
+			default:
+				r.Output, r.bad = convert.Convert(convert.Input{
+					Batches: fetched.RecordBatches, Aborted: fetched.AbortedTransactions, From: p.next, Epoch: p.epoch, MaxBatch: s.o.MaxBatch, Chronik: p.Chronik,
+				})
+			}
+			if r.Gaps && r.start > p.next { // the gap may be from a deletion, and not from compaction
+				s.drop(p, fmt.Errorf("the source has deleted offset %d", p.next))
+				continue
+			}
+			results = append(results, r)
+		}
+	}
+	return results, received
+}
+
+// store appends the results, after it has stored what the next leader must know about them.
+func (s *session) store(now time.Time, results []result) (copied bool) {
+	failure := s.storeMetadata(now, results)
+	stops := map[*part]catalog.Stop{}
+	for _, r := range results {
+		p, size := r.part, r.Size()
+		if s.active[p.Partition] != p {
+			continue
+		}
+		err := failure
+		if err == nil && size > 0 {
+			var pending *replica.Pending
+			if pending, err = p.append(r.Batches); pending != nil {
+				s.uncommitted, s.uncommittedBytes = append(s.uncommitted, appended{p, pending, size}), s.uncommittedBytes+size
+			}
+		}
+		if err != nil {
+			s.drop(p, err)
+			continue
+		}
+		if size > 0 {
+			p.next, s.changed[p.Partition], copied = r.Next, p, true
+			s.o.Copied(float64(size))
+		}
+		if p.Repartition {
+			s.trimTo(p, min(r.start, p.next))
+		}
+		if r.end >= 0 {
+			p.stats.observe(now, r.end, p.next)
+		}
+		if r.bad != nil {
+			s.remove(p)
+			stops[p] = catalog.Stop{Reason: mirrorspec.BadBatch, Detail: fmt.Sprintf("%.300s; repair it or delete it at the source, "+
+				"then run chronik mirror resume %s", r.bad, s.o.Mirror)}
+		} else {
+			p.backoff = 0
+			p.stats.fail(nil)
+		}
+	}
+	s.stop(stops)
+	return copied
+}
+
+func (s *session) storeMetadata(now time.Time, results []result) error {
+	var progress map[catalog.ProgressKey]catalog.Progress
+	var unverified map[*part]func(*catalog.Partition)
+	for _, r := range results {
+		p := r.part
+		if s.active[p.Partition] != p {
+			continue
+		}
+		if len(r.Epochs) > 0 || r.Producer >= p.progress.Producer+producerStep && r.Producer < maxProducer {
+			if p.progress.AddEpochs(r.Epochs...); len(r.Epochs) > 0 {
+				p.epoch = r.Epochs[len(r.Epochs)-1].Epoch
+			}
+			if r.Producer < maxProducer {
+				p.progress.Producer = max(p.progress.Producer, r.Producer)
+			}
+			progress = set(progress, p.key(), p.progress)
+		}
+		if r.Gaps && p.Compacted && p.next > p.progress.Start && now.Sub(p.progress.CaughtUpAt) > p.DeleteRetention && r.Next > s.unverifiedTo(p) {
+			unverified = set(unverified, p, func(state *catalog.Partition) { state.UnverifiedTo = max(r.end, r.Next) })
+		}
+	}
+	if err := s.changeStates(unverified); err != nil {
+		return err
+	}
+	return s.saveProgress(progress)
+}
+
+func (s *session) unverifiedTo(p *part) int64 {
+	if m := s.o.Catalog.Load().Mirrors[s.o.Mirror]; m != nil {
+		return m.Partitions[p.Partition].UnverifiedTo
+	}
+	return 0
+}
+
+func set[K comparable, V any](m map[K]V, key K, value V) map[K]V {
+	if m == nil {
+		m = map[K]V{}
+	}
+	m[key] = value
+	return m
+}
+
+// sweep visits every partition. An incremental response omits those whose high watermark has not changed.
+func (s *session) sweep(now time.Time) {
+	s.swept = now
+	var progress map[catalog.ProgressKey]catalog.Progress
+	for _, p := range s.active {
+		if p.ended() {
+			s.remove(p)
+			continue
+		}
+		end, _ := p.stats.SourceEnd()
+		caughtUpAt := p.stats.observe(now, end, p.next)
+		if caughtUpAt.After(p.progress.CaughtUpAt) {
+			p.progress.CaughtUpAt = caughtUpAt
+		}
+		if p.Compacted && p.progress.CaughtUpAt.Sub(p.savedCaughtUpAt) > max(p.DeleteRetention/4, time.Minute) {
+			progress, p.savedCaughtUpAt = set(progress, p.key(), p.progress), p.progress.CaughtUpAt
+		}
+	}
+	_ = s.saveProgress(progress) // an older time can only cause a needless verification
+}
+
+// awaitFollowers keeps the copy from outrunning replication, which would shrink the in-sync replicas.
+func (s *session) awaitFollowers() {
+	var timeout <-chan time.Time
+	for late := false; len(s.uncommitted) > 0; {
+		a := s.uncommitted[0]
+		select {
+		case <-a.pending.Done():
+		default:
+			if s.uncommittedBytes <= maxUncommitted {
+				return
+			}
+			if timeout == nil {
+				timeout = time.After(commitWait)
+			}
+			if !late {
+				select {
+				case <-a.pending.Done():
+				case <-timeout:
+					late = true
+				}
+			}
+			if late && s.active[a.part.Partition] == a.part {
+				s.drop(a.part, errUncommitted)
+			}
+		}
+		s.uncommitted[0] = appended{}
+		s.uncommitted, s.uncommittedBytes = s.uncommitted[1:], s.uncommittedBytes-a.bytes
+	}
+}

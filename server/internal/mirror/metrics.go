@@ -1,0 +1,80 @@
+package mirror
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/mirrorspec"
+)
+
+func newCopiedBytes() *prometheus.CounterVec {
+	return prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "chronik_mirror_bytes_total", Help: "Bytes of record batches that this node has copied from the source.",
+	}, []string{"mirror"})
+}
+
+// collector reports the lag of the partitions that this node leads. Only the controller reports the rest, so sums are right.
+type collector struct {
+	s                                                   *Service
+	lagRecords, lagSeconds, stopped, syncAge, rewritten *prometheus.Desc
+}
+
+func newCollector(s *Service) *collector {
+	desc := func(name, help string, labels ...string) *prometheus.Desc {
+		return prometheus.NewDesc("chronik_mirror_"+name, help, append([]string{"mirror"}, labels...), nil)
+	}
+	return &collector{
+		s:          s,
+		lagRecords: desc("lag_records", "Offsets below the source's high watermark that are not copied, in the partitions that this node leads.", "topic"),
+		lagSeconds: desc("lag_seconds", "Time since the slowest partition that this node leads had all records of the source.", "topic"),
+		stopped:    desc("stopped_partitions", "Partitions that the mirror cannot continue. Only the controller reports it.", "reason"),
+		syncAge:    desc("sync_age_seconds", "Time since topics, groups, schemas or ACLs were last copied. Only the controller reports it.", "kind"),
+		rewritten:  desc("source_written_topics", "Promoted topics whose source has records that were not copied. Only the controller reports it."),
+	}
+}
+
+func (c *collector) Describe(ch chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{c.lagRecords, c.lagSeconds, c.stopped, c.syncAge, c.rewritten} {
+		ch <- d
+	}
+}
+
+func (c *collector) Collect(ch chan<- prometheus.Metric) {
+	for _, m := range c.s.catalog.Load().Mirrors {
+		gauge := func(d *prometheus.Desc, value float64, labels ...string) {
+			ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, append([]string{m.Name}, labels...)...)
+		}
+		records, seconds := map[string]int64{}, map[string]float64{}
+		for _, p := range c.s.reportPartitions(m.ID) {
+			records[p.Topic], seconds[p.Topic] = records[p.Topic]+p.Lag(), max(seconds[p.Topic], p.LagSeconds)
+		}
+		for topic := range records {
+			gauge(c.lagRecords, float64(records[topic]), topic)
+			gauge(c.lagSeconds, seconds[topic], topic)
+		}
+		if report := c.s.reportSync(m.ID); report != nil {
+			c.collectOnController(m, report, gauge)
+		}
+	}
+}
+
+func (c *collector) collectOnController(m *catalog.Mirror, report *syncReport, gauge func(*prometheus.Desc, float64, ...string)) {
+	stopped, written := stoppedPartitions(m), 0
+	for _, reason := range mirrorspec.StopReasons() {
+		gauge(c.stopped, float64(stopped[reason]), reason)
+	}
+	for _, t := range m.Topics {
+		if t.Stop.Reason == mirrorspec.SourceWritten {
+			written++
+		}
+	}
+	gauge(c.rewritten, float64(written))
+	for _, sync := range report.of(m) {
+		if since := cmp.Or(sync.SyncedAt, report.Since); !m.Paused && !m.Promoted {
+			gauge(c.syncAge, max(c.s.now().Sub(since), 0).Round(time.Millisecond).Seconds(), sync.Kind)
+		}
+	}
+}

@@ -1,0 +1,123 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/mirrorspec"
+)
+
+// reportTimeout is how long a status waits for a node.
+const reportTimeout = 3 * time.Second
+
+// request is sent between nodes as JSON. The receiver first applies the catalog up to Version.
+type request struct {
+	Version uint64         `json:"version"`
+	Report  uuid.UUID      `json:"report,omitzero"` // the id of a mirror
+	Verify  *verifyRequest `json:"verify,omitempty"`
+}
+
+type response struct {
+	Partitions []partitionReport        `json:"partitions,omitempty"`
+	Sync       *syncReport              `json:"sync,omitempty"`     // from the controller
+	Verified   *mirrorspec.Verification `json:"verified,omitempty"` // nil while it runs
+}
+
+func (s *Service) call(ctx context.Context, node server.NodeID, req request) (res response, err error) {
+	if node == s.o.Node {
+		return s.serve(ctx, req)
+	}
+	payload, _ := json.Marshal(req) // none of its types can fail
+	if payload, err = s.o.Peers.Send(ctx, node, payload); err != nil {
+		return res, fmt.Errorf("node %d: %w", node, err)
+	}
+	return res, json.Unmarshal(payload, &res)
+}
+
+// Serve executes another node's request.
+func (s *Service) Serve(ctx context.Context, payload []byte) ([]byte, error) {
+	var req request
+	if err := json.Unmarshal(payload, &req); err != nil {
+		return nil, fmt.Errorf("decode a request about mirrors: %w", err)
+	}
+	res, err := s.serve(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(res)
+}
+
+func (s *Service) serve(ctx context.Context, req request) (res response, err error) {
+	select {
+	case <-s.started:
+	case <-ctx.Done():
+		return res, context.Cause(ctx)
+	}
+	if err := cmp.Or(s.meta.AwaitIndex(ctx, req.Version), s.ctx.Err()); err != nil {
+		return res, err
+	}
+	if req.Verify != nil {
+		res.Verified, err = s.serveVerify(ctx, *req.Verify)
+		return res, err
+	}
+	s.assign() // so that the caller knows that a paused or frozen partition no longer grows
+	return response{Partitions: s.reportPartitions(req.Report), Sync: s.reportSync(req.Report)}, nil
+}
+
+// reports is what the live nodes know about a mirror.
+type reports struct {
+	partitions map[source.Partition]partitionReport
+	sync       *syncReport // nil if the controller has not responded
+}
+
+func (s *Service) gather(ctx context.Context, c *catalog.Catalog, m *catalog.Mirror) reports {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	all := reports{partitions: map[source.Partition]partitionReport{}}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, node := range s.o.Broker.Cluster().Nodes {
+		if !node.Alive {
+			continue
+		}
+		wg.Go(func() {
+			res, _ := s.call(ctx, node.ID, request{Version: c.Version, Report: m.ID}) // its partitions are then unknown
+			mu.Lock()
+			defer mu.Unlock()
+			all.sync = cmp.Or(all.sync, res.Sync)
+			for _, r := range res.Partitions {
+				if name := (source.Partition{Topic: r.Topic, Number: r.Partition}); r.LocalEnd >= all.partitions[name].LocalEnd { // a deposed leader is behind
+					all.partitions[name] = r
+				}
+			}
+		})
+	}
+	wg.Wait()
+	return all
+}
+
+// position returns the report of a partition. What its leader does not know is taken from the metadata, or is -1.
+func (s *Service) position(all reports, t catalog.Topic, p source.Partition) partitionReport {
+	r, found := all.partitions[p]
+	if !found {
+		r = partitionReport{
+			Topic: p.Topic, Position: mirrorspec.Position{Partition: p.Number, LocalEnd: -1, SourceEnd: -1}, Error: "no local leader has reported on the partition",
+		}
+	}
+	if r.SourceEnd < 0 {
+		if stored, _ := s.catalog.Progress(catalog.ProgressKey{Link: t.Link, Partition: p.Number}); !stored.SourceSeenAt.IsZero() {
+			r.SourceEnd, r.SourceSeenAt = stored.SourceEnd, stored.SourceSeenAt
+		}
+	}
+	r.SourceSeenAt = r.SourceSeenAt.UTC().Truncate(time.Millisecond)
+	return r
+}

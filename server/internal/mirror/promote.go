@@ -1,0 +1,263 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
+	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/retry"
+)
+
+const maxPromotionTimeout = 24 * time.Hour
+
+// Promote starts a promotion, which the controller runs. A dry run reports what it would wait for or lose now.
+func (s *Service) Promote(ctx context.Context, name string, req mirrorspec.PromoteRequest) (mirrorspec.Promotion, error) {
+	req.Timeout = cmp.Or(req.Timeout, mirrorspec.DefaultTimeout)
+	if !req.Force && (req.QuietFor < 0 || req.Timeout <= req.QuietFor || req.Timeout > maxPromotionTimeout) {
+		return mirrorspec.Promotion{}, mirrorspec.Invalidf("the timeout must be longer than the quiet period (%v), and at most 24h", req.QuietFor)
+	}
+	c, m, err := s.latest(ctx, name)
+	if err != nil {
+		return mirrorspec.Promotion{}, err
+	}
+	topics, err := unpromoted(m, req.Topics)
+	if err != nil {
+		return mirrorspec.Promotion{}, err
+	} else if req.DryRun {
+		return s.dryRun(ctx, c, m, topics, req)
+	}
+	if !req.Force && len(topics) > 0 && !m.Promotion.Running() && len(s.obstacles(m, topics)) == 0 {
+		if err := s.checkReachable(ctx, m); err != nil {
+			return mirrorspec.Promotion{}, fmt.Errorf("%w; if it is lost, promote by force", err)
+		}
+	}
+	err = s.catalog.Update(ctx, func(c *catalog.Catalog) error {
+		if _, err := find(c, name); err != nil {
+			return err
+		}
+		m = c.Edit(name)
+		return s.begin(m, req)
+	})
+	if err != nil {
+		return mirrorspec.Promotion{}, err
+	}
+	return *promotionOf(m), nil
+}
+
+func unpromoted(m *catalog.Mirror, patterns []string) ([]string, error) {
+	topics, err := selectTopics(m, patterns)
+	return slices.DeleteFunc(topics, func(name string) bool { return m.Topics[name].Promoted }), err
+}
+
+// begin changes nothing for a repeated request.
+func (s *Service) begin(m *catalog.Mirror, req mirrorspec.PromoteRequest) error {
+	topics, err := unpromoted(m, req.Topics)
+	running, all := &m.Promotion, len(req.Topics) == 0
+	included := (running.All || !all) && !slices.ContainsFunc(topics, func(name string) bool { return !m.Promotes(m.Topics[name]) })
+	switch {
+	case err != nil:
+		return err
+	case m.Promoted || running.Running() && included && (running.Force || running.Committed || !req.Force):
+		return nil
+	case running.Running() && (running.Force || running.Committed || !req.Force):
+		return errorf(mirrorspec.ErrPromotionBlocked, "a promotion of other topics is running; wait for it, or cancel it with a pause")
+	case len(topics) == 0 && !all && running.State == mirrorspec.PromotionComplete:
+		return nil
+	}
+	if obstacles := s.obstacles(m, topics); len(obstacles) > 0 && !req.Force {
+		return errorf(mirrorspec.ErrPromotionBlocked, "%s", strings.Join(shortened(obstacles), "; "))
+	}
+	now := s.now()
+	m.Promotion = catalog.Promotion{
+		Promotion: mirrorspec.Promotion{ID: running.ID + 1, State: mirrorspec.PromotionRunning, Force: req.Force, StartedAt: now},
+		All:       all, QuietFor: req.QuietFor, Deadline: now.Add(req.Timeout), Frozen: req.Force,
+	}
+	for _, name := range topics {
+		t := m.Topics[name]
+		t.Promotion = m.Promotion.ID
+		m.Topics[name] = t
+	}
+	m.Revision++
+	return nil
+}
+
+func (s *Service) fail(p *catalog.Promotion, blockers []string) {
+	p.State, p.EndedAt, p.Frozen, p.Blockers = mirrorspec.PromotionFailed, s.now(), false, shortened(blockers)
+}
+
+// obstacles are the blockers of a planned promotion that need an operator.
+func (s *Service) obstacles(m *catalog.Mirror, topics []string) (list []string) {
+	if m.Paused {
+		return []string{"the mirror is paused: resume it"}
+	}
+	for _, name := range topics {
+		t := m.Topics[name]
+		switch {
+		case t.Linked() && s.localTopic(t) == nil: // the next synchronization drops it or starts a new copy
+		case t.Stop.Reason != "":
+			list = append(list, fmt.Sprintf("%s has stopped (%s)", name, t.Stop.Reason))
+		case t.Paused:
+			list = append(list, name+" is paused: resume it")
+		default:
+			for number := range t.Partitions {
+				p := source.Partition{Topic: name, Number: number}
+				if state := m.Partitions[p]; state.Stop.Reason != "" {
+					list = append(list, fmt.Sprintf("%s has stopped (%s)", p, state.Stop.Reason))
+				} else if state.UnverifiedTo > 0 {
+					list = append(list, fmt.Sprintf("%s may lack tombstones that the source has removed: run chronik mirror verify %s", p, m.Name))
+				}
+			}
+		}
+	}
+	return list
+}
+
+// observation is one look at both sides of a planned promotion.
+type observation struct {
+	ends    map[source.Partition]int64 // the source's high watermarks
+	reports reports
+	// busy says why the source is not quiet, and behind why the copy is incomplete.
+	busy, behind []string
+}
+
+// observe reads the source first, so equal ends mean that the copy has all that the source had.
+func (s *Service) observe(ctx context.Context, client *source.Client, m *catalog.Mirror, topics []string) (o observation) {
+	o.ends = map[source.Partition]int64{}
+	metadata, err := client.Describe(ctx, append([]string{}, topics...))
+	if err != nil {
+		o.busy = []string{err.Error()}
+		return o
+	}
+	leaders := map[source.Partition]source.Leader{}
+	for _, name := range topics {
+		t, err := metadata.Find(name, m.Topics[name].Source)
+		for number := 0; err == nil && number < len(t.Leaders); number++ {
+			p := source.Partition{Topic: name, Number: int32(number)}
+			leaders[p], err = t.Leader(p)
+		}
+		if err != nil {
+			o.busy = append(o.busy, err.Error())
+		}
+	}
+	if len(o.busy) > 0 {
+		return o
+	}
+	offsets := client.Offsets(ctx, leaders)
+	if len(m.Settings.Groups) > 0 && len(topics) > 0 {
+		if groups, err := offsetsync.Active(ctx, client.Client, m.Settings.MatchesGroup, topics); err != nil {
+			o.busy = append(o.busy, err.Error())
+		} else if len(groups) > 0 {
+			o.busy = append(o.busy, "groups have members at the source: "+listed(groups))
+		}
+	}
+	o.reports = s.gather(ctx, s.catalog.Load(), m)
+	for _, p := range sortedPartitions(offsets) {
+		there, here := offsets[p], s.position(o.reports, m.Topics[p.Topic], p)
+		switch o.ends[p] = there.End; {
+		case there.Err != nil:
+			o.busy = append(o.busy, fmt.Sprintf("%s at the source: %v", p, there.Err))
+		case there.Stable < there.End:
+			o.busy = append(o.busy, fmt.Sprintf("%s has an open transaction at the source, from offset %d", p, there.Stable))
+		case here.LocalEnd < 0:
+			o.behind = append(o.behind, fmt.Sprintf("%s has no local leader", p))
+		case s.o.Mutation.PromotesEarly:
+		case here.LocalEnd != there.End:
+			o.behind = append(o.behind, strings.TrimSuffix(fmt.Sprintf("%s ends at offset %d, and its source at %d: %s", p, here.LocalEnd, there.End, here.Error), ": "))
+		case !here.Settled || here.CheckedIn == nil || *here.CheckedIn != leaders[p].Epoch: // equal ends do not prove equal records
+			o.behind = append(o.behind, fmt.Sprintf("%s is being checked against the source: %s", p, cmp.Or(here.Error, "a leader has changed")))
+		}
+	}
+	return o
+}
+
+func sortedPartitions[V any](m map[source.Partition]V) []source.Partition {
+	return slices.SortedFunc(maps.Keys(m), func(a, b source.Partition) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Number, b.Number))
+	})
+}
+
+// written describes the topics whose ends differ from an earlier observation.
+func (o *observation) written(earlier map[source.Partition]int64) []string {
+	topics := map[string]bool{}
+	for p, end := range o.ends {
+		if was, known := earlier[p]; known && was != end {
+			topics[p.Topic] = true
+		}
+	}
+	if len(topics) == 0 {
+		return nil
+	}
+	return []string{"producers write at the source: " + listed(slices.Sorted(maps.Keys(topics)))}
+}
+
+func (s *Service) dryRun(ctx context.Context, c *catalog.Catalog, m *catalog.Mirror, topics []string, req mirrorspec.PromoteRequest) (mirrorspec.Promotion, error) {
+	p := mirrorspec.Promotion{State: mirrorspec.PromotionDryRun, Force: req.Force, Topics: append([]string{}, topics...), StartedAt: s.now()}
+	if !req.Force && len(topics) > 0 {
+		if p.Blockers = shortened(s.obstacles(m, topics)); len(p.Blockers) == 0 {
+			if err := s.checkReachable(ctx, m); err != nil {
+				return p, err
+			}
+			client, err := source.Connect(&m.Settings, s.dialer.Dial)
+			if err != nil {
+				return p, err
+			}
+			defer client.Close()
+			first := s.observe(ctx, client, m, topics)
+			retry.Sleep(ctx, min(req.QuietFor, time.Second))
+			o := s.observe(ctx, client, m, topics)
+			p.Blockers = shortened(slices.Concat(o.written(first.ends), o.busy, o.behind))
+		}
+	}
+	p.Partitions = s.assess(&p, m, topics, s.gather(ctx, c, m))
+	return p, nil
+}
+
+// assess fills in what a promotion may lose, and returns the positions of its partitions.
+func (s *Service) assess(p *mirrorspec.Promotion, m *catalog.Mirror, topics []string, all reports) (positions []mirrorspec.PromotedPartition) {
+	var warnings []string
+	sync := cmp.Or(all.sync, new(newSyncState(m).report()))
+	if m.Settings.Schemas != "" {
+		p.SchemasSyncedAt = sync.last().Schemas
+	}
+	if p.Force {
+		p.ClampedGroups = sync.Clamped
+		warnings = append(warnings, "records that the source received after it was last seen may also be missing, and so may a part of a committed transaction")
+		if at := sync.last().Groups; len(m.Settings.Groups) > 0 && at.IsZero() {
+			warnings = append(warnings, "it is unknown when group offsets were last copied; consumers may read records again")
+		} else if len(m.Settings.Groups) > 0 {
+			warnings = append(warnings, "group offsets were last copied at "+at.Format(time.RFC3339)+"; consumers read later records again")
+		}
+	}
+	if skipped := sync.Kinds[mirrorspec.SyncGroups].Skipped; len(skipped) > 0 {
+		warnings = append(warnings, "the offsets of some groups were not copied: "+listed(skipped))
+	}
+	for _, name := range topics {
+		t := m.Topics[name]
+		if t.Stop.Reason != "" || s.localTopic(t) == nil {
+			warnings = append(warnings, fmt.Sprintf("%s was not being copied (%s)", name, cmp.Or(t.Stop.Reason, "it was deleted here")))
+		}
+		for number := int32(0); s.localTopic(t) != nil && number < t.Partitions; number++ {
+			id := source.Partition{Topic: name, Number: number}
+			at, state := s.position(all, t, id).Position, m.Partitions[id]
+			positions = append(positions, mirrorspec.PromotedPartition{Topic: name, Position: at, Missing: at.Lag()})
+			for _, lost := range state.Lost {
+				warnings = append(warnings, fmt.Sprintf("%s lacks offsets %d to %d, which the source had deleted", id, lost.From, lost.To-1))
+			}
+			if state.Stop.Reason != "" {
+				warnings = append(warnings, fmt.Sprintf("%s had stopped (%s)", id, state.Stop.Reason))
+			} else if state.UnverifiedTo > 0 {
+				warnings = append(warnings, fmt.Sprintf("%s may have keys that the source has deleted", id))
+			}
+		}
+	}
+	p.Warnings = shortened(warnings)
+	return positions
+}

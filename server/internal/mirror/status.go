@@ -1,0 +1,145 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/mirrorspec"
+)
+
+// Describe returns the status of a mirror.
+func (s *Service) Describe(ctx context.Context, name string) (mirrorspec.Status, error) {
+	c, m, err := s.latest(ctx, name)
+	if err != nil {
+		return mirrorspec.Status{}, err
+	}
+	return s.status(ctx, c, m), nil
+}
+
+// List returns the mirrors whose names have a prefix, without their topics.
+func (s *Service) List(ctx context.Context, prefix string) ([]mirrorspec.Status, error) {
+	if err := s.meta.AwaitCommitted(ctx); err != nil {
+		return nil, err
+	}
+	c, list := s.catalog.Load(), []mirrorspec.Status{}
+	for _, name := range slices.Sorted(maps.Keys(c.Mirrors)) {
+		if strings.HasPrefix(name, prefix) {
+			status := s.status(ctx, c, c.Mirrors[name])
+			if status.Topics = nil; status.Promotion != nil {
+				status.Promotion.Partitions = nil
+			}
+			list = append(list, status)
+		}
+	}
+	return list, nil
+}
+
+func (s *Service) status(ctx context.Context, c *catalog.Catalog, m *catalog.Mirror) mirrorspec.Status {
+	all := s.gather(ctx, c, m)
+	status := mirrorspec.Status{
+		Name: m.Name, State: m.State(), Settings: m.Settings.Redacted(), CreatedAt: m.CreatedAt, SourceClusterID: m.SourceClusterID,
+		Sync: cmp.Or(all.sync, new(newSyncState(m).report())).of(m), Promotion: promotionOf(m),
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.Topics)) {
+		if t := m.Topics[name]; t.Linked() && !t.Promoted && s.localTopic(t) == nil {
+			continue // it was deleted here
+		}
+		topic := s.topicStatus(m, name, all)
+		status.Topics = append(status.Topics, topic)
+		status.LagRecords, status.LagSeconds = status.LagRecords+topic.LagRecords, max(status.LagSeconds, topic.LagSeconds)
+	}
+	for _, n := range stoppedPartitions(m) {
+		status.StoppedPartitions += n
+	}
+	status.TopicCount = len(status.Topics)
+	switch {
+	case m.Promoted:
+	case m.Settings.CheckCredentials() != nil:
+		status.Error = restoredWithoutSecrets
+	case m.Restored:
+		status.Error = "the mirror is paused because it was restored from a backup; check its source, then resume it"
+	case !m.Paused:
+		for _, sync := range status.Sync {
+			if status.Error == "" && sync.Error != "" {
+				status.Error = sync.Kind + ": " + sync.Error
+			}
+		}
+	}
+	return status
+}
+
+func (s *Service) topicStatus(m *catalog.Mirror, name string, all reports) mirrorspec.TopicStatus {
+	t := m.Topics[name]
+	topic := mirrorspec.TopicStatus{
+		Name: name, State: m.StateOf(t), Reason: t.Stop.Reason, Detail: t.Stop.Detail, SkippedConfigs: t.SkippedConfigs, Partitions: []mirrorspec.PartitionStatus{},
+	}
+	for number := int32(0); t.Linked() && number < t.Partitions; number++ {
+		id := source.Partition{Topic: name, Number: number}
+		state := m.Partitions[id]
+		p := mirrorspec.PartitionStatus{State: m.StateOf(t), Lost: state.Lost}
+		if t.Promoted {
+			if state.Promoted != nil {
+				p.Position = *state.Promoted
+				topic.Partitions = append(topic.Partitions, p)
+			}
+			continue
+		}
+		r := s.position(all, t, id)
+		p.Position, p.LagRecords, p.LagSeconds, p.NeedsVerify = r.Position, r.Lag(), r.LagSeconds, state.UnverifiedTo > 0
+		if stop := cmp.Or(t.Stop, state.Stop); stop.Reason != "" {
+			p.State, p.Reason, p.Detail = mirrorspec.Stopped, stop.Reason, stop.Detail
+			if topic.Reason == "" {
+				topic.State, topic.Reason, topic.Detail = p.State, p.Reason, p.Detail
+			}
+		} else if m.Copies(t) {
+			p.Detail = r.Error
+			topic.Detail = cmp.Or(topic.Detail, p.Detail)
+		}
+		topic.LagRecords, topic.LagSeconds = topic.LagRecords+p.LagRecords, max(topic.LagSeconds, p.LagSeconds)
+		topic.Partitions = append(topic.Partitions, p)
+	}
+	return topic
+}
+
+// stoppedPartitions counts them by reason.
+func stoppedPartitions(m *catalog.Mirror) map[string]int {
+	counts := map[string]int{}
+	for _, t := range m.Topics {
+		if !t.Promoted && t.Stop.Reason != "" {
+			counts[t.Stop.Reason] += max(int(t.Partitions), 1)
+		}
+	}
+	for name, p := range m.Partitions {
+		if t := m.Topics[name.Topic]; !t.Promoted && t.Stop.Reason == "" && p.Stop.Reason != "" {
+			counts[p.Stop.Reason]++
+		}
+	}
+	return counts
+}
+
+// promotionOf returns the latest promotion with its topics and partitions, or nil.
+func promotionOf(m *catalog.Mirror) *mirrorspec.Promotion {
+	if m.Promotion.ID == 0 {
+		return nil
+	}
+	p := m.Promotion.Promotion
+	p.Topics = []string{}
+	for _, name := range slices.Sorted(maps.Keys(m.Topics)) {
+		t := m.Topics[name]
+		if t.Promotion != p.ID && !m.Promotes(t) {
+			continue
+		}
+		p.Topics = append(p.Topics, name)
+		for number := range t.Partitions {
+			if at := m.Partitions[source.Partition{Topic: name, Number: number}].Promoted; at != nil && t.Promoted {
+				p.Partitions = append(p.Partitions, mirrorspec.PromotedPartition{Topic: name, Position: *at, Missing: at.Lag()})
+			}
+		}
+	}
+	return &p
+}

@@ -1,0 +1,289 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/mirror/aclsync"
+	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
+	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/retry"
+)
+
+const (
+	// syncTimeout limits one synchronization. What it has copied by then stays.
+	syncTimeout = 5 * time.Minute
+	// maxListed limits the lists in a status or report, and maxText each of their items.
+	maxListed = 20
+	maxText   = 300
+)
+
+// syncState is the controller's memory of a mirror's synchronizations.
+type syncState struct {
+	since time.Time // when this node became its controller
+
+	mu       sync.Mutex
+	kinds    map[string]mirrorspec.SyncStatus
+	clamped  []string
+	revision int64 // whose topics were last synchronized
+}
+
+func newSyncState(m *catalog.Mirror) *syncState {
+	return &syncState{clamped: m.LastSync.Clamped, kinds: map[string]mirrorspec.SyncStatus{
+		mirrorspec.SyncGroups: {SyncedAt: m.LastSync.Groups}, mirrorspec.SyncSchemas: {SyncedAt: m.LastSync.Schemas},
+	}}
+}
+
+// syncReport is a copy of a syncState.
+type syncReport struct {
+	Since    time.Time                        `json:"since"`
+	Kinds    map[string]mirrorspec.SyncStatus `json:"kinds"`
+	Clamped  []string                         `json:"clamped,omitempty"`
+	Revision int64                            `json:"revision"`
+}
+
+func (s *syncState) report() syncReport {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return syncReport{Since: s.since, Kinds: maps.Clone(s.kinds), Clamped: s.clamped, Revision: s.revision}
+}
+
+// reportSync returns nil unless this node is the controller.
+func (s *Service) reportSync(mirror uuid.UUID) *syncReport {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if state := s.syncs[mirror]; state != nil {
+		return new(state.report())
+	}
+	return nil
+}
+
+// of lists the kinds that a mirror synchronizes.
+func (r *syncReport) of(m *catalog.Mirror) (list []mirrorspec.SyncStatus) {
+	for _, kind := range kindsOf(&m.Settings) {
+		status := r.Kinds[kind]
+		status.Kind = kind
+		list = append(list, status)
+	}
+	return list
+}
+
+func (r *syncReport) last() catalog.LastSync {
+	return catalog.LastSync{Groups: r.Kinds[mirrorspec.SyncGroups].SyncedAt, Schemas: r.Kinds[mirrorspec.SyncSchemas].SyncedAt, Clamped: r.Clamped}
+}
+
+func kindsOf(s *mirrorspec.Settings) []string {
+	kinds := []string{mirrorspec.SyncTopics}
+	if len(s.Groups) > 0 {
+		kinds = append(kinds, mirrorspec.SyncGroups)
+	}
+	if s.Schemas != "" {
+		kinds = append(kinds, mirrorspec.SyncSchemas)
+	}
+	if s.ACLs {
+		kinds = append(kinds, mirrorspec.SyncACLs)
+	}
+	return kinds
+}
+
+// shortened limits a list for a status or a metadata entry.
+func shortened(list []string) (short []string) {
+	for _, item := range list[:min(len(list), maxListed)] {
+		short = append(short, fmt.Sprintf("%.*s", maxText, item))
+	}
+	if len(list) > maxListed {
+		short = append(short, fmt.Sprintf("and %d more", len(list)-maxListed))
+	}
+	return short
+}
+
+// synced is the result of one synchronization.
+type synced struct {
+	count   int
+	skipped []string
+}
+
+// startSyncs repeats each kind of synchronization on its own, so that a slow one delays no other.
+func (r *runner) startSyncs(ctx context.Context, m *catalog.Mirror) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	topicsKnown := make(chan struct{})
+	repeat := func(kind string, interval time.Duration, once func(context.Context) (synced, error)) {
+		if m.Paused || !slices.Contains(kindsOf(&m.Settings), kind) || m.Promoted && kind != mirrorspec.SyncTopics {
+			return
+		}
+		wg.Go(func() {
+			if kind == mirrorspec.SyncGroups || kind == mirrorspec.SyncACLs {
+				select {
+				case <-topicsKnown:
+				case <-ctx.Done():
+				}
+			}
+			for first := true; ctx.Err() == nil; first = false {
+				_ = r.sync(ctx, kind, once) // the status shows the error
+				if first && kind == mirrorspec.SyncTopics {
+					close(topicsKnown)
+				}
+				retry.Sleep(ctx, interval)
+			}
+		})
+	}
+	repeat(mirrorspec.SyncTopics, r.o.Interval, func(ctx context.Context) (synced, error) { return r.syncTopics(ctx, nil) })
+	repeat(mirrorspec.SyncGroups, r.o.Interval/2, func(ctx context.Context) (synced, error) { return r.syncGroups(ctx, nil) })
+	repeat(mirrorspec.SyncSchemas, r.o.Interval, func(ctx context.Context) (synced, error) { return r.syncSchemas(ctx, false) })
+	repeat(mirrorspec.SyncACLs, r.o.Interval, r.syncACLs)
+	return func() { cancel(); wg.Wait() }
+}
+
+// sync runs one synchronization and records its result.
+func (r *runner) sync(ctx context.Context, kind string, once func(context.Context) (synced, error)) error {
+	limited, cancel := context.WithTimeout(ctx, syncTimeout)
+	defer cancel()
+	began, result, err := r.now(), synced{}, r.unusable
+	if err == nil {
+		result, err = once(limited)
+	}
+	if ctx.Err() != nil || errors.Is(err, errSuperseded) {
+		return errors.Join(err, ctx.Err())
+	}
+	r.state.mu.Lock()
+	status := r.state.kinds[kind]
+	failedBefore := status.Error != ""
+	if status.Error = ""; err != nil {
+		status.Error = fmt.Sprintf("%.600v", err)
+	} else {
+		status.SyncedAt = began
+	}
+	if err == nil || result.count > 0 {
+		status.Count, status.Skipped = result.count, shortened(result.skipped)
+	}
+	if r.state.kinds[kind] = status; kind == mirrorspec.SyncTopics {
+		r.state.revision = r.revision
+	}
+	r.state.mu.Unlock()
+	if err != nil && !failedBefore {
+		r.o.Logger.Warn("a mirror cannot synchronize; it keeps retrying", "mirror", r.name, "kind", kind, "error", status.Error)
+		_ = r.update(limited, func(m *catalog.Mirror) error { // without it, a forced promotion reports older times
+			m.LastSync = new(r.state.report()).last()
+			return nil
+		})
+	}
+	return err
+}
+
+// followed lists the topics whose group offsets and ACLs follow the source.
+func (r *runner) followed(m *catalog.Mirror) (topics []string) {
+	for name, t := range m.Topics {
+		if t.Linked() && !t.Promoted && !t.Paused && t.Stop.Reason == "" && r.localTopic(t) != nil {
+			topics = append(topics, name)
+		}
+	}
+	slices.Sort(topics)
+	return topics
+}
+
+// syncGroups copies committed offsets. final lists the topics of a promotion, for which nothing may be left out.
+func (r *runner) syncGroups(ctx context.Context, final []string) (synced, error) {
+	m, err := r.mirror()
+	if err != nil {
+		return synced{}, err
+	}
+	topics := final
+	if final == nil {
+		topics = r.followed(m)
+	}
+	if len(topics) == 0 {
+		return synced{}, nil
+	}
+	var incomplete error
+	result, err := offsetsync.Sync(ctx, offsetsync.Request{
+		Source: r.client.Client, Local: r.o.Groups, Match: m.Settings.MatchesGroup, Topics: topics, Stable: final != nil,
+		Logs: func(ctx context.Context) (logs map[offsetsync.Partition]offsetsync.Log) {
+			logs, incomplete = r.localLogs(ctx, topics)
+			return logs
+		},
+	})
+	if err == nil && (final != nil || errors.Is(incomplete, errSuperseded)) {
+		err = incomplete
+	}
+	if err == nil {
+		r.state.mu.Lock()
+		r.state.clamped = shortened(result.Clamped)
+		r.state.mu.Unlock()
+	}
+	return synced{result.Copied, result.Skipped}, err
+}
+
+// localLogs returns an error if it omits a partition, because its offsets are unknown or may mean other records.
+func (r *runner) localLogs(ctx context.Context, topics []string) (logs map[offsetsync.Partition]offsetsync.Log, omitted error) {
+	m, err := r.confirm(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var list []server.PartitionOffsets
+	for _, name := range topics {
+		for t, number := m.Topics[name], int32(0); number < t.Partitions && !t.Promoted; number++ {
+			state := m.Partitions[source.Partition{Topic: name, Number: number}]
+			if _, begun := r.catalog.Progress(catalog.ProgressKey{Link: t.Link, Partition: number}); begun && !state.Recheck && state.Stop.Reason != mirrorspec.Diverged {
+				list = append(list, server.PartitionOffsets{Topic: name, Partition: number})
+			} else {
+				omitted = fmt.Errorf("%s/%d is not being copied yet", name, number)
+			}
+		}
+	}
+	r.o.Broker.ListOffsets(ctx, list, false)
+	logs = map[offsetsync.Partition]offsetsync.Log{}
+	for _, p := range list {
+		if !p.Known {
+			omitted = fmt.Errorf("%s/%d has no local leader", p.Topic, p.Partition)
+			continue
+		}
+		logs[offsetsync.Partition{Topic: p.Topic, Partition: p.Partition}] = offsetsync.Log{
+			Start: p.Offsets.LogStart, End: p.Offsets.HighWatermark, Since: m.Topics[p.Topic].Since,
+		}
+	}
+	return logs, omitted
+}
+
+func (r *runner) syncSchemas(ctx context.Context, final bool) (synced, error) {
+	if m, err := r.confirm(ctx); err != nil || m.Promoted {
+		return synced{}, err
+	}
+	err := r.catalog.Update(ctx, func(c *catalog.Catalog) error {
+		c.Importing = true
+		_, err := r.own(c)
+		return err
+	})
+	if err != nil {
+		return synced{}, err
+	}
+	once := r.importer.Sync
+	if final {
+		once = r.importer.SyncAll
+	}
+	result, err := once(ctx)
+	return synced{result.Versions, result.Skipped}, err
+}
+
+// syncACLs leaves out the topics of a promotion, because operators then revoke Write at the source.
+func (r *runner) syncACLs(ctx context.Context) (synced, error) {
+	m, err := r.confirm(ctx)
+	if err != nil {
+		return synced{}, err
+	}
+	topics := slices.DeleteFunc(r.followed(m), func(name string) bool { return m.Promotes(m.Topics[name]) })
+	result, err := r.acls.Sync(ctx, aclsync.Request{
+		Mirror: r.name, Source: r.client.Client, Topics: topics, MatchGroup: m.Settings.MatchesGroup, GroupPatterns: m.Settings.Groups,
+	})
+	return synced{result.Count, result.Skipped}, err
+}

@@ -1,0 +1,242 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/mirror/verify"
+	"github.com/chroniklog/chronik/server/internal/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/retry"
+)
+
+const (
+	// verifyPoll stays below the time limit of calls between nodes. A comparison ends when it was not polled for verifyAbandoned.
+	verifyPoll      = 2 * time.Second
+	verifyAbandoned = 10 * time.Second
+	// leaderWait is how long a verification waits for a partition's local leader.
+	leaderWait = 15 * time.Second
+	// parallelRequests is the number of partitions that one verification has in flight.
+	parallelRequests = 6
+)
+
+// Verify compares the partitions of the selected topics with the source, each on its leader.
+func (s *Service) Verify(ctx context.Context, name string, patterns []string, emit func(mirrorspec.Verification) error) error {
+	c, m, err := s.latest(ctx, name)
+	if err != nil {
+		return err
+	}
+	topics, err := selectTopics(m, patterns)
+	if err == nil {
+		err = s.checkReachable(ctx, m)
+	}
+	if err != nil {
+		return err
+	}
+	var emitting sync.Mutex
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(parallelRequests)
+	for _, topic := range topics {
+		for number := int32(0); number < max(m.Topics[topic].Partitions, 1) && ctx.Err() == nil; number++ {
+			g.Go(func() error {
+				v := s.verifyOnLeader(ctx, c.Version, m, verifyRequest{Job: uuid.New(), Mirror: name, Topic: topic, Partition: number})
+				emitting.Lock()
+				defer emitting.Unlock()
+				if ctx.Err() != nil {
+					return context.Cause(ctx)
+				}
+				return emit(v)
+			})
+		}
+	}
+	canceled := context.Cause(ctx) // Wait cancels it
+	return cmp.Or(g.Wait(), canceled)
+}
+
+func (s *Service) checkReachable(ctx context.Context, m *catalog.Mirror) error {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	client, err := source.Connect(&m.Settings, s.dialer.Dial)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	if _, err := client.Describe(ctx, []string{}); err != nil {
+		return unavailable(&m.Settings, err)
+	}
+	return nil
+}
+
+// verifyRequest starts the comparison of a partition, or polls it.
+type verifyRequest struct {
+	Job       uuid.UUID `json:"job"`
+	Mirror    string    `json:"mirror"`
+	Topic     string    `json:"topic"`
+	Partition int32     `json:"partition"`
+}
+
+func (r *verifyRequest) failed(detail string) mirrorspec.Verification {
+	return mirrorspec.Verification{Topic: r.Topic, Partition: r.Partition, Result: mirrorspec.Failed, Detail: detail}
+}
+
+func (s *Service) verifyOnLeader(ctx context.Context, version uint64, m *catalog.Mirror, req verifyRequest) mirrorspec.Verification {
+	t := m.Topics[req.Topic]
+	for progressed := time.Now(); ; {
+		e := s.localTopic(t)
+		if e == nil || int(req.Partition) >= len(e.Partitions) {
+			return req.failed(cmp.Or(t.Stop.Detail, "the partition has no local copy"))
+		}
+		res, err := response{}, server.ErrNoLeader
+		if leader := e.Partitions[req.Partition].State().Leader; leader != 0 {
+			res, err = s.call(ctx, leader, request{Version: version, Verify: &req})
+		}
+		switch {
+		case res.Verified != nil:
+			return *res.Verified
+		case err == nil:
+			progressed = time.Now()
+		case time.Since(progressed) > leaderWait || !retry.Sleep(ctx, 100*time.Millisecond):
+			return req.failed(err.Error())
+		}
+	}
+}
+
+// verifications are the comparisons that run on this node.
+type verifications struct {
+	slots chan struct{}
+	mu    sync.Mutex
+	jobs  map[verifyRequest]*verifyJob
+}
+
+type verifyJob struct {
+	polled  *time.Timer
+	done    chan struct{}
+	result  mirrorspec.Verification
+	deposed error // the next leader must compare the partition
+}
+
+func (s *Service) serveVerify(ctx context.Context, req verifyRequest) (*mirrorspec.Verification, error) {
+	job, err := s.joinVerification(req)
+	if err != nil {
+		return nil, err
+	}
+	select {
+	case <-job.done:
+		s.forgetVerification(req)
+		if job.polled.Stop(); job.deposed != nil {
+			return nil, job.deposed
+		}
+		return &job.result, nil
+	case <-time.After(verifyPoll):
+		return nil, nil
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+func (s *Service) forgetVerification(req verifyRequest) {
+	s.verifications.mu.Lock()
+	defer s.verifications.mu.Unlock()
+	delete(s.verifications.jobs, req)
+}
+
+func (s *Service) joinVerification(req verifyRequest) (*verifyJob, error) {
+	s.verifications.mu.Lock()
+	defer s.verifications.mu.Unlock()
+	if job := s.verifications.jobs[req]; job != nil {
+		job.polled.Reset(verifyAbandoned)
+		return job, nil
+	}
+	ctx, cancel := context.WithCancel(s.ctx)
+	job := &verifyJob{done: make(chan struct{}), polled: time.AfterFunc(verifyAbandoned, func() { cancel(); s.forgetVerification(req) })}
+	started := s.spawn(func() {
+		defer close(job.done)
+		defer cancel()
+		job.result, job.deposed = s.verifyLed(ctx, req)
+	})
+	if !started {
+		job.polled.Stop()
+		cancel()
+		return nil, server.ErrShuttingDown
+	}
+	s.verifications.jobs[req] = job
+	return job, nil
+}
+
+// verifyLed returns an error if this node does not lead the partition throughout.
+func (s *Service) verifyLed(ctx context.Context, req verifyRequest) (v mirrorspec.Verification, err error) {
+	m, err := find(s.catalog.Load(), req.Mirror)
+	if err != nil {
+		return req.failed(err.Error()), nil
+	}
+	t, name := m.Topics[req.Topic], source.Partition{Topic: req.Topic, Number: req.Partition}
+	e := s.localTopic(t)
+	if e == nil || req.Partition < 0 || int(req.Partition) >= len(e.Partitions) {
+		return v, server.ErrUnknownPartition
+	}
+	replica, err := s.replicas.Open(e, e.Partitions[req.Partition])
+	if err == nil {
+		err = replica.TailKnown()
+	}
+	if err != nil {
+		return v, err
+	}
+	here := replica.Offsets()
+	target := verify.Target{
+		Partition: name, Source: t.Source, Log: replica, Range: mirrorspec.Range{To: here.LastStable},
+		Compacted: t.Compacted || e.Limits.Compacted || e.Limits.WasCompacted,
+	}
+	if at := m.Partitions[name].Promoted; t.Promoted && (at == nil || at.LocalEnd < 0) {
+		return req.failed("the partition had no leader at its promotion, so the end of the copied records is unknown"), nil
+	} else if t.Promoted { // clients have written the rest
+		target.Range.To = min(target.Range.To, at.LocalEnd)
+	}
+	v = s.verifier(m.Settings)(ctx, target)
+	if v.Result == mirrorspec.Failed && (replica.Offsets().LeaderEpoch != here.LeaderEpoch || s.ctx.Err() != nil) {
+		return v, errors.New("the partition's leader has changed")
+	}
+	if state := m.Partitions[name]; v.Result == mirrorspec.Equal && state.UnverifiedTo > 0 {
+		if err := s.markVerified(ctx, m.Name, t.Link, name, v.To); err != nil {
+			return req.failed("the records are equal, but that could not be recorded: " + err.Error()), nil
+		}
+	}
+	return v, nil
+}
+
+func (s *Service) markVerified(ctx context.Context, mirror string, link uuid.UUID, name source.Partition, to int64) error {
+	return s.catalog.Update(ctx, func(c *catalog.Catalog) error {
+		if m := c.Edit(mirror); m != nil && m.Topics[name.Topic].Link == link && m.Partitions[name].UnverifiedTo <= to {
+			state := m.Partitions[name]
+			state.UnverifiedTo = 0
+			m.Partitions[name] = state
+		}
+		return nil
+	})
+}
+
+// verifier returns a function that compares a partition. It has its own connections, because a copier's wait for records.
+func (s *Service) verifier(settings mirrorspec.Settings) func(context.Context, verify.Target) mirrorspec.Verification {
+	return func(ctx context.Context, t verify.Target) mirrorspec.Verification {
+		req := verifyRequest{Topic: t.Topic, Partition: t.Number}
+		select {
+		case s.verifications.slots <- struct{}{}:
+			defer func() { <-s.verifications.slots }()
+		case <-ctx.Done():
+			return req.failed(context.Cause(ctx).Error())
+		}
+		client, err := source.Connect(&settings, s.dialer.Dial)
+		if err != nil {
+			return req.failed(err.Error())
+		}
+		defer client.Close()
+		return verify.Partition(ctx, client, t)
+	}
+}
