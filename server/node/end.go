@@ -65,6 +65,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	n.history.close()
 	stopEnding := n.endStalledWaits()
 	n.objects.backup.Close()
+	n.mirrors.Close()
 	n.push.close(ctx)
 	n.handOver(ctx)
 	n.broker.Drain()
@@ -185,6 +186,7 @@ func (n *Node) Abort(ctx context.Context) error {
 	gone, cancel := context.WithCancel(ctx)
 	cancel()
 	n.push.close(gone)
+	n.mirrors.Close()
 	var errs []error
 	for _, w := range []*webServer{n.web, n.ops} {
 		if w != nil {

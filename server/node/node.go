@@ -28,6 +28,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"sync"
@@ -43,6 +44,7 @@ import (
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/controller"
 	"github.com/chroniklog/chronik/server/coordinator"
+	"github.com/chroniklog/chronik/server/internal/mirror"
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/telemetry"
@@ -119,6 +121,12 @@ type Tuning struct {
 	SweepIgnoresChains bool
 	// RestoreSkipsPartitions restores only a topic's first partition, for the same purpose.
 	RestoreSkipsPartitions bool
+	// MirrorInterval is the time between a mirror's synchronizations of metadata.
+	MirrorInterval time.Duration
+	// MirrorMutation disables safeguards of mirrors, to check that tests then fail.
+	MirrorMutation mirror.Mutation
+	// DialMirror connects to an allowed address of a mirror's source; nil: TCP.
+	DialMirror func(context.Context, netip.AddrPort) (net.Conn, error)
 }
 
 // Node is a running node.
@@ -152,6 +160,7 @@ type Node struct {
 	schemas  *schema.Registry
 	push     pushDelivery
 	objects  objectStorage
+	mirrors  *mirror.Service
 	progress *progress
 	history  *loadHistory
 	ready    atomic.Bool
@@ -286,7 +295,10 @@ func (n *Node) open(ctx context.Context) error {
 	n.openSchemas()
 	n.openQueues()
 	n.openContinuousBackup()
-	n.peers.run(n.broker.Local(), coordinators{n.groups, n.txns, n.queues, &n.objects})
+	if err := n.openMirrors(); err != nil {
+		return err
+	}
+	n.peers.run(n.broker.Local(), coordinators{n.groups, n.txns, n.queues, &n.objects, n.mirrors})
 	if err := n.broker.Start(ctx, n.raft, n.store); err != nil {
 		return err
 	}
@@ -294,6 +306,7 @@ func (n *Node) open(ctx context.Context) error {
 		n.auditor.run()
 	}
 	n.objects.backup.Start()
+	n.mirrors.Start()
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/mirror"
 	"github.com/chroniklog/chronik/server/internal/nodes"
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/transactions"
@@ -64,12 +65,14 @@ type coordinators struct {
 	transactions *transactions.Coordinator
 	queues       *queue.Service
 	objects      *objectStorage
+	mirrors      *mirror.Service
 }
 
 // These are found by type assertion, so a missing method would otherwise still compile.
 var (
 	_ forward.Transactions     = coordinators{}
 	_ forward.Queues           = coordinators{}
+	_ forward.Mirrors          = coordinators{}
 	_ forward.StoreChecker     = coordinators{}
 	_ forward.ContinuousBackup = coordinators{}
 	_ nodes.Connectivity       = (*cluster.Cluster)(nil)

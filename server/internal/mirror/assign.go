@@ -139,9 +139,9 @@ func (l *localMirror) closeCopier() {
 type partitionReport struct {
 	Topic string `json:"topic"`
 	mirrorspec.Position
-	Settled    bool    `json:"settled"` // its whole log is committed
+	Settled bool `json:"settled"` // its whole log is committed
 	// CheckedIn is the source's leader epoch in which the log was last found to be a prefix of the source's.
-	CheckedIn *int32 `json:"checked_in,omitempty"`
+	CheckedIn  *int32  `json:"checked_in,omitempty"`
 	LagSeconds float64 `json:"lag_seconds"`
 	Error      string  `json:"error,omitempty"`
 }

@@ -22,7 +22,9 @@ func neverCopied(name string) bool {
 	return name == "min.insync.replicas" || name == "remote.log.delete.on.disable" || name == topicconfig.Mirror || topicconfig.Idle(name)
 }
 
-func tiering(name string) bool { return strings.HasPrefix(name, "remote.") || strings.HasPrefix(name, "local.retention.") }
+func tiering(name string) bool {
+	return strings.HasPrefix(name, "remote.") || strings.HasPrefix(name, "local.retention.")
+}
 
 // plannedConfigs are the configs of a local topic.
 type plannedConfigs struct {
