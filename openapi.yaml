@@ -2444,7 +2444,7 @@ paths:
       operationId: pauseMirror
       tags: [mirrors]
       summary: Pause a mirror or some of its topics
-      description: Stops copying. The topics stay read-only.
+      description: Stops copying, and cancels a planned promotion that is still waiting. The topics stay read-only.
       requestBody:
         content:
           application/json:

@@ -8,6 +8,7 @@ import (
 	"os"
 	"reflect"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -66,6 +67,24 @@ func TestMirrorCommands(t *testing.T) {
 	expectCommand(t, exitOK, "mirror delete old --if-exists")
 }
 
+func TestMirrorPromoteOutlivesItsNode(t *testing.T) {
+	source := servertest.Start(t)
+	c := servertest.StartCluster(t, 3, servertest.WithConfig(func(c *config.Config) { c.MirrorAllow = []string{"127.0.0.1"} }))
+	controller := c.Nodes[c.Nodes[0].Broker.Cluster().Controller-1]
+	t.Setenv("CHRONIK_SERVER", controller.URL)
+	must(t, "a\n", "produce", "orders", "--server", source.URL)
+	must(t, "", "mirror", "create", "old", "-t", "orders", "-R", "3", "--source", source.Kafka)
+	await := func(text string) {
+		wait.Until(t, text, func() bool { return strings.Contains(must(t, "", "mirror", "describe", "old", "-o", "json"), text) })
+	}
+	await(`"local_end":1`)
+	var command sync.WaitGroup
+	defer command.Wait()
+	command.Go(func() { expectCommand(t, exitOK, "mirror promote old --quiet-for 1s --timeout 1m", "planned, complete") })
+	await(`"promotion":`)
+	c.Stop(controller)
+}
+
 // withMirrorResponses points commands at a server that sends the responses in order. A response
 // that starts with a digit has that status, and an empty one closes the connection.
 func withMirrorResponses(t *testing.T, responses ...string) (lastBody *atomic.Pointer[client.MirrorSettings]) {
@@ -118,7 +137,7 @@ func TestMirrorOutcomes(t *testing.T) {
 		{"verify m -o json", []string{`{"result":"failed"}` + "\n" + `{"end":{"partitions":1,"failed":1}}`}, exitFailed, []string{"1 could not"}},
 		{"promote m --force -t ''", nil, exitUsage, []string{"--topic is empty"}},
 		{"promote m --quiet-for 10m", nil, exitUsage, []string{"shorter than --timeout"}},
-		{"promote m", []string{`503{"code":"source_unavailable","detail":"down","retryable":true}`}, exitFailed, []string{"add --force"}},
+		{"promote m", []string{`503{"code":"source_unavailable","detail":"down","retryable":true}`}, exitFailed, []string{"source_unavailable"}},
 		{"promote m", []string{running, `{"promotion":{"id":3,"state":"complete"}}`}, exitFailed, []string{"no longer"}},
 		{"promote m", []string{running, `{"promotion":{"id":2,"state":"failed","blockers":["lag"]}}`}, exitFailed, []string{"blocker lag"}},
 		{

@@ -33,7 +33,8 @@ func (MirrorPromoteCmd) Help() string {
 promotion waits until the source is quiet and everything is copied, so it loses nothing. If the
 source is lost, use --force, which reports what may be missing.
 
-The cluster continues if you interrupt the command, and running it again shows the progress.
+The cluster continues if you interrupt the command, and running it again shows the progress. To
+cancel a planned promotion, run "chronik mirror pause".
 
 Examples:
 
@@ -80,7 +81,7 @@ func (c *MirrorPromoteCmd) start(ctx context.Context, patience *patience) (p cli
 		ctx, cancel := context.WithTimeout(ctx, promotionSilence)
 		defer cancel()
 		if p, err = patience.api.PromoteMirror(ctx, c.Name, options); isCode(err, "source_unavailable") {
-			sourceErr, err = fmt.Errorf("%w\nif the source is lost, add --force", err), nil
+			sourceErr, err = err, nil
 		}
 		return err
 	})

@@ -57,31 +57,28 @@ func TestMirroredTopicRejectsHTTPChanges(t *testing.T) {
 	n := r.target
 	create(t, n, `{"name":"local"}`)
 	batch := batchOfValues(record.CodecNone, "x")
-	const text, lines = "Content-Type: text/plain", "Content-Type: application/x-ndjson"
-	for _, c := range []struct {
-		request, body, contentType string
-		status                     int
-	}{
-		{"POST /v1/topics/t/records?key=k", "x", text, 409},
-		{"POST /v1/topics/t/records?key=k&acks=none", "x", text, 409},
-		{"POST /v1/topics/t/partitions/0/records?key=k", "x", text, 409},
-		{"POST /v1/topics/t/batches", `{"records":[{"key":"k","value":"x"}]}`, jsonType, 409},
-		{"POST /v1/topics/t/batches", `{"key":"k","value":"x"}` + "\n", lines, 409},
-		{"POST /v1/topics/t/batches?key=k", "x\ny\n", text, 409},
-		{"POST /v1/topics/t/batches?key=k&format=value", `{"a":1}`, jsonType, 409},
-		{"POST /v1/topics/t/batches?partition=0", string(batch), "Content-Type: application/vnd.kafka.recordbatch.v2", 409},
-		{"PUT /v1/topics/t/keys/k", "x", text, 409},
-		{"DELETE /v1/topics/t/keys/v0", "", text, 409},
-		{"PUT /v1/topics/t/partitions/0/fence", `{"token":"mine"}`, jsonType, 409},
-		{"POST /v1/transactions", `{"produce":[{"topic":"local","value":"x"},{"topic":"t","key":"k","value":"x"}]}`, jsonType, 409},
-		{"POST /v1/topics/t/partitions", `{"count":2,"force":true}`, jsonType, 409},
-		{"PATCH /v1/topics/t", `{"configs":{"retention.ms":"1000"}}`, jsonType, 409},
-		{"PATCH /v1/topics/t", `{"configs":{"chronik.mirror":null}}`, jsonType, 409},
+	const text, lines, patch = "Content-Type: text/plain", "Content-Type: application/x-ndjson", "Content-Type: application/merge-patch+json"
+	for _, c := range []struct{ request, body, contentType string }{
+		{"POST /v1/topics/t/records?key=k", "x", text},
+		{"POST /v1/topics/t/records?key=k&acks=none", "x", text},
+		{"POST /v1/topics/t/partitions/0/records?key=k", "x", text},
+		{"POST /v1/topics/t/batches", `{"records":[{"key":"k","value":"x"}]}`, jsonType},
+		{"POST /v1/topics/t/batches", `{"key":"k","value":"x"}` + "\n", lines},
+		{"POST /v1/topics/t/batches?key=k", "x\ny\n", text},
+		{"POST /v1/topics/t/batches?key=k&format=value", `{"a":1}`, lines},
+		{"POST /v1/topics/t/batches?partition=0", string(batch), "Content-Type: application/vnd.kafka.recordbatch.v2"},
+		{"PUT /v1/topics/t/keys/k", "x", text},
+		{"DELETE /v1/topics/t/keys/v0", "", text},
+		{"PUT /v1/topics/t/partitions/0/fence", `{"token":"mine"}`, jsonType},
+		{"POST /v1/transactions", `{"produce":[{"topic":"local","value":"x"},{"topic":"t","key":"k","value":"x"}]}`, jsonType},
+		{"POST /v1/topics/t/partitions", `{"count":2,"force":true}`, jsonType},
+		{"PATCH /v1/topics/t", `{"configs":{"retention.ms":"1000"}}`, patch},
+		{"PATCH /v1/topics/t", `{"configs":{"chronik.mirror":null}}`, patch},
 	} {
 		a := call(t, n, c.request, c.body, c.contentType)
 		for _, want := range []string{`"code":"mirrored_topic"`, `"retryable":false`, `"outcome":"not_applied"`} {
-			if a.StatusCode != c.status || !strings.Contains(string(a.body), want) {
-				t.Errorf("%s with %s: want %d and %s, got %s: %s", c.request, c.contentType, c.status, want, a.Status, a.body)
+			if a.StatusCode != http.StatusConflict || !strings.Contains(string(a.body), want) {
+				t.Errorf("%s with %s: want 409 and %s, got %s: %s", c.request, c.contentType, want, a.Status, a.body)
 				break
 			}
 		}
@@ -183,7 +180,16 @@ func TestMirrorRequestsAreAuthorizedAndAudited(t *testing.T) {
 	call(t, n, "GET /v1/mirrors", "", reader).want(t, http.StatusForbidden)
 	cluster := auth.Pattern{Type: auth.Cluster, Name: auth.TheCluster().Name, Kind: auth.Literal}
 	n.must(s.AddACL(t.Context(), root, auth.ACL{Pattern: cluster, Principal: "User:reader", Host: "*", Operation: auth.All}))
-
+	await := func(path, who, want string) {
+		t.Helper()
+		wait.Until(t, path+" has "+want, func() bool {
+			body := string(call(t, n, "GET "+path, "", who).body)
+			if strings.Contains(body, "hunter2") {
+				t.Fatalf("%s has the password: %s", path, body)
+			}
+			return strings.Contains(body, want)
+		})
+	}
 	for _, c := range []struct{ request, body, audit, then string }{
 		{"PUT /v1/mirrors/m", settings, "create mirror", `"local_end":1`},
 		{"PUT /v1/mirrors/m", settings, "schemas_password=(set)", `"schemas_user":"u"`},
@@ -197,17 +203,7 @@ func TestMirrorRequestsAreAuthorizedAndAudited(t *testing.T) {
 		if a := call(t, n, c.request, c.body, jsonType, admin); a.StatusCode >= http.StatusBadRequest {
 			t.Fatalf("%s: %s", c.request, a.body)
 		}
-		for path, want := range map[string]string{
-			"/v1/mirrors/m": c.then, "/v1/topics/" + server.AuditTopic + "/records?from=earliest&limit=1000": c.audit,
-		} {
-			who := map[bool]string{true: reader, false: admin}[want == c.then]
-			wait.Until(t, path+" has "+want, func() bool {
-				body := string(call(t, n, "GET "+path, "", who).body)
-				if strings.Contains(body, "hunter2") {
-					t.Fatalf("%s has the password: %s", path, body)
-				}
-				return strings.Contains(body, want)
-			})
-		}
+		await("/v1/mirrors/m", reader, c.then)
+		await("/v1/topics/"+server.AuditTopic+"/records?from=earliest&limit=1000", admin, c.audit)
 	}
 }
