@@ -6597,6 +6597,11 @@ components:
           type: string
           maxLength: 4096
           description: Metadata to store with the offsets. Consumers can read it.
+        mirrored:
+          type: boolean
+          description: >-
+            For restoring a backup: store the offsets as if a mirror had copied them. They do not expire, and a mirror
+            may overwrite them.
         dry_run: {type: boolean, default: false, description: Return the result without changing any offsets.}
     OffsetsReset:
       type: object

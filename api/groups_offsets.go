@@ -74,7 +74,7 @@ func (s *Server) ResetGroup(
 		out.Offsets = append(out.Offsets, move)
 		commits = append(commits, coordinator.Committed{
 			TopicPartition: tp, Commit: group.Commit{
-				Offset: to, LeaderEpoch: -1, Metadata: deref(req.Body.Metadata), TopicID: topic.ID,
+				Offset: to, LeaderEpoch: -1, Metadata: deref(req.Body.Metadata), TopicID: topic.ID, Mirrored: deref(req.Body.Mirrored),
 			},
 		})
 	}

@@ -1120,7 +1120,10 @@ type OffsetReset struct {
 
 	// Metadata Metadata to store with the offsets. Consumers can read it.
 	Metadata *string `json:"metadata,omitempty"`
-	Offset   *int64  `json:"offset,omitempty"`
+
+	// Mirrored For restoring a backup: store the offsets as if a mirror had copied them. They do not expire, and a mirror may overwrite them.
+	Mirrored *bool  `json:"mirrored,omitempty"`
+	Offset   *int64 `json:"offset,omitempty"`
 
 	// Partitions The partitions to reset. Defaults to all.
 	Partitions *[]int32 `json:"partitions,omitempty"`

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -54,7 +55,7 @@ func eachOffset(batch []byte, fn func(*offsetRecord)) error {
 		fn(&offsetRecord{
 			GroupOffset: client.GroupOffset{
 				TopicPartition: client.TopicPartition{Topic: key.Topic, Partition: key.Partition},
-				Offset:         value.Offset, Metadata: value.Metadata,
+				Offset:         value.Offset, Metadata: value.Metadata, Mirrored: group.IsMirrored(&value),
 			},
 			group: key.Group, topicID: value.TopicID, deleted: r.Value == nil, at: r.Offset,
 		})

@@ -211,7 +211,7 @@ func (r *restoring) groups(ctx context.Context) error {
 			for _, o := range group.Offsets {
 				reset := client.OffsetReset{
 					Topic: o.Topic, Partitions: []int32{o.Partition}, To: "offset", Offset: &o.Offset,
-					Metadata: o.Metadata,
+					Metadata: o.Metadata, Mirrored: o.Mirrored,
 				}
 				once.Lock()
 				err := again(ctx, func() error { _, err := r.c.ResetGroup(ctx, group.Group, reset); return err })

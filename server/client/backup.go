@@ -243,6 +243,8 @@ type GroupOffset struct {
 	TopicPartition
 	Offset   int64  `json:"offset"`
 	Metadata string `json:"metadata"`
+	// Mirrored is set only in a backup, for an offset that a mirror copied.
+	Mirrored bool `json:"mirrored,omitempty"`
 }
 
 // GroupOffsets lists what a group has committed.

@@ -92,6 +92,7 @@ type OffsetReset struct {
 	Timestamp  *int64  `json:"timestamp,omitempty"` // Unix milliseconds
 	DryRun     bool    `json:"dry_run,omitempty"`
 	Metadata   string  `json:"metadata,omitempty"` // kept with the offsets
+	Mirrored   bool    `json:"mirrored,omitempty"` // as in GroupOffset
 }
 
 // OffsetMove is what a reset does to a partition.

@@ -45,7 +45,7 @@ var arrows = []arrow{
 	{"server/backup", []string{ // and the stored formats
 		"server/auth", "server/client", "server/internal/format", "server/internal/objstore", "server/internal/retry",
 		"server/internal/storeurl", "server/partition", "server/queue/staterecord", "server/secret", "server/txn", "storage/record",
-		"server/internal/logobject", "server/internal/remotelog", "server/internal/restorepoint", "server/internal/wireerr",
+		"server/internal/logobject", "server/internal/remotelog", "server/internal/restorepoint", "server/internal/wireerr", "server/group",
 		"server/internal/mirrorspec",
 	}},
 	{"server/config", []string{
