@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -167,7 +168,12 @@ func (a *Accounts) Quotas() []*Quota { return sorted(a.quotas) }
 // ACLs returns all ACLs, sorted by resource pattern and then by their text.
 func (a *Accounts) ACLs() []ACL {
 	return slices.SortedFunc(maps.Values(a.acls), func(x, y ACL) int {
-		return strings.Compare(fmt.Sprint(x.Type, "\x00", x.Name, "\x00", x.Kind, "\x00", x), fmt.Sprint(y.Type, "\x00", y.Name, "\x00", y.Kind, "\x00", y))
+		// Every change of an ACL sorts all of them, so this does not format their text.
+		if c := cmp.Or(strings.Compare(x.Type.String(), y.Type.String()), strings.Compare(x.Name, y.Name), int(x.Kind-y.Kind)); c != 0 {
+			return c
+		}
+		return cmp.Or(strings.Compare(x.verb(), y.verb()), strings.Compare(x.Principal, y.Principal),
+			strings.Compare(x.Operation.String(), y.Operation.String()), strings.Compare(x.Host, y.Host))
 	})
 }
 

@@ -50,11 +50,14 @@ type ACL struct {
 
 // String returns a human-readable form of the ACL.
 func (a ACL) String() string {
-	verb := "allow"
+	return fmt.Sprintf("%s %s %s %s:%s from %s", a.verb(), a.Principal, a.Operation, a.Type, NameText(a.Name, a.Kind), a.Host)
+}
+
+func (a ACL) verb() string {
 	if a.Deny {
-		verb = "deny"
+		return "deny"
 	}
-	return fmt.Sprintf("%s %s %s %s:%s from %s", verb, a.Principal, a.Operation, a.Type, NameText(a.Name, a.Kind), a.Host)
+	return "allow"
 }
 
 // Check returns ErrInvalid if the ACL is malformed.
