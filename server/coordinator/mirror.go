@@ -224,7 +224,8 @@ func (s *shard) mirrorAndUnlock(e *entry, since map[string]int64, offsets []Comm
 		}
 	}
 	for _, o := range offsets {
-		if k, ok := s.committed(e, o.TopicPartition); !ok || !k.Mirrored || k.Offset != o.Offset || k.Metadata != o.Metadata {
+		k, ok := s.committed(e, o.TopicPartition)
+		if !ok || !k.Mirrored || k.Offset != o.Offset || k.Metadata != o.Metadata || e.promised[o.TopicPartition] > 0 {
 			changed[o.TopicPartition] = o.Commit
 		}
 	}

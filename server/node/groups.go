@@ -29,3 +29,6 @@ func (n *Node) groupFront() *coordinator.Front {
 		Peer: func(id server.NodeID) coordinator.Peer { return n.peers.cluster.Leader(id) },
 	}
 }
+
+// Groups accepts requests for any consumer group.
+func (n *Node) Groups() *coordinator.Front { return n.groupFront() }

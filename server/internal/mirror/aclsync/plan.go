@@ -13,8 +13,8 @@ import (
 
 const (
 	wildcard = "*"
-	// maxACLs limits the local ACLs of one mirror, because every node keeps them in memory.
-	maxACLs = 50_000
+	// maxACLs limits the local ACLs of one mirror, because every node indexes all ACLs again after each change.
+	maxACLs = 10_000
 	// maxText limits the name and the principal of a copied ACL, in bytes.
 	maxText = 4096
 )

@@ -1,0 +1,109 @@
+package aclsync
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/internal/mirrorspec"
+)
+
+// acl parses "allow|deny PRINCIPAL OPERATION TYPE:NAME [HOST]". A name that ends with * is a prefix.
+func acl(t *testing.T, text string) auth.ACL {
+	t.Helper()
+	f := append(strings.Fields(text), wildcard)
+	kind, name, _ := strings.Cut(f[3], ":")
+	op, opErr := auth.ParseOperation(f[2])
+	resource, err := auth.ParseResourceType(kind)
+	must(t, errors.Join(opErr, err))
+	a := auth.ACL{Pattern: literal(resource, name), Principal: f[1], Host: f[4], Operation: op, Deny: f[0] == "deny"}
+	if prefix, ok := strings.CutSuffix(name, wildcard); ok && prefix != "" {
+		a.Name, a.Kind = prefix, auth.Prefixed
+	}
+	return a
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func request(mirror string, topics []string, groups ...string) Request {
+	return Request{Mirror: mirror, Topics: topics, GroupPatterns: groups, MatchGroup: func(id string) bool { return mirrorspec.Match(groups, id) }}
+}
+
+func TestPlan(t *testing.T) {
+	for name, tc := range map[string]struct {
+		source, owned []string
+		changes       []string // in order
+		skipped       int
+	}{
+		"topics are narrowed to names": {
+			source:  []string{"allow User:a Read topic:*", "deny User:b Read topic:orders-e*", "allow User:a Write topic:other"},
+			changes: []string{"+deny User:b Read topic:orders-eu", "+allow User:a Read topic:orders", "+allow User:a Read topic:orders-eu"},
+		},
+		"groups get the narrower pattern": {
+			source:  []string{"allow User:a Read group:*", "deny User:a Read group:app-x*", "allow User:b Read group:other*", "allow User:b Read group:app-1"},
+			changes: []string{"+deny User:a Read group:app-x*", "+allow User:a Read group:app-*", "+allow User:b Read group:app-1", "+allow User:a Read group:one"},
+		},
+		"a DENY comes first and goes last": {
+			owned:  []string{"allow User:a Read topic:orders", "deny User:x Read topic:orders"},
+			source: []string{"allow User:b Read topic:orders", "deny User:y Read topic:orders"},
+			changes: []string{
+				"+deny User:y Read topic:orders", "+allow User:b Read topic:orders", "-allow User:a Read topic:orders", "-deny User:x Read topic:orders",
+			},
+		},
+		"a promoted topic keeps its ACLs": {owned: []string{"allow User:a Read topic:promoted", "deny User:b Read topic:promoted"}},
+		"a kept ALLOW gets a new DENY": {
+			owned:   []string{"allow User:a Read group:former*"},
+			source:  []string{"allow User:a Read group:former*", "deny User:a Read group:former-1"},
+			changes: []string{"+deny User:a Read group:former-1"},
+		},
+		"other principals are skipped": {
+			source: []string{"allow Role:ops Read topic:*", "allow Group:ops Read topic:orders", "allow Role:ops Read topic:other"}, skipped: 2,
+		},
+		"a skipped DENY withholds what it may restrict": {
+			owned: []string{"allow User:a Read topic:orders"},
+			source: []string{
+				"deny Group:x Read topic:orders", "allow User:a Read topic:ord*", "allow User:a Write topic:orders",
+			},
+			changes: []string{"+allow User:a Write topic:orders", "+allow User:a Read topic:orders-eu", "-allow User:a Read topic:orders"},
+			skipped: 2,
+		},
+		"a DENY with a host name affects only its user": {
+			source:  []string{"deny User:a All topic:orders a.example", "allow User:* Read topic:orders", "allow User:b Read topic:orders"},
+			changes: []string{"+allow User:b Read topic:orders"}, skipped: 2,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := request("m", []string{"orders", "orders-eu"}, "app-*", "one")
+			groups, err := groupScope(t.Context(), &r)
+			must(t, err)
+			var source []auth.ACL
+			for _, text := range tc.source {
+				source = append(source, acl(t, text))
+			}
+			stored := map[string]entry{}
+			for _, text := range tc.owned {
+				stored[acl(t, text).Key()] = entry{ACL: acl(t, text), Mirrors: []string{"m"}, version: 1}
+			}
+			p, err := newPlan(&r, source, groups, stored)
+			must(t, err)
+			var got, want []string
+			for _, c := range p.changes() {
+				got = append(got, fmt.Sprint(c.remove, c.ACL))
+			}
+			for _, text := range tc.changes {
+				want = append(want, fmt.Sprint(text[0] == '-', acl(t, text[1:])))
+			}
+			if res := p.result(); !slices.Equal(got, want) || len(res.Skipped) != tc.skipped {
+				t.Errorf("got %q\nwant %q\nskipped %q", got, want, res.Skipped)
+			}
+		})
+	}
+}
