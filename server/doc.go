@@ -105,6 +105,8 @@
 //	schema/internal/jsonschema  JSON Schema
 //	internal/schemacopy         reads another registry, and plans how to copy it
 //	internal/mirror/schemasync  a mirror's continuous import of schemas
+//	internal/mirror/offsetsync  a mirror's copy of group offsets
+//	internal/mirror/aclsync     a mirror's copy of ACLs
 //
 // Shared by the coordinators and the queues:
 //
