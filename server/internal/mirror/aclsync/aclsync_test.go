@@ -1,4 +1,4 @@
-package aclsync
+package aclsync_test
 
 import (
 	"errors"
@@ -14,9 +14,17 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/internal/mirror/aclsync"
 	"github.com/chroniklog/chronik/server/security"
 	"github.com/chroniklog/chronik/test/servertest"
 )
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
 
 func root() *auth.Identity { return &auth.Identity{Principal: auth.RootPrincipal} }
 
@@ -36,22 +44,22 @@ func connect(t *testing.T, n *servertest.Node) *kgo.Client {
 	return cl
 }
 
-func syncerOf(n *servertest.Node) *Syncer {
+func syncerOf(n *servertest.Node) *aclsync.Syncer {
 	log, _, _ := n.Broker.Internals()
-	return New(log, n.Node().Security())
+	return aclsync.New(log, n.Node().Security())
 }
 
 func add(t *testing.T, n *servertest.Node, acls ...string) {
 	t.Helper()
 	for _, text := range acls {
-		must(t, n.Node().Security().AddACL(t.Context(), root(), acl(t, text)))
+		must(t, n.Node().Security().AddACL(t.Context(), root(), aclsync.ParseACL(t, text)))
 	}
 }
 
 func wantACLs(t *testing.T, n *servertest.Node, acls ...string) {
 	t.Helper()
 	got := n.Node().Security().Accounts().ACLs()
-	if len(got) != len(acls) || slices.ContainsFunc(acls, func(text string) bool { return !slices.Contains(got, acl(t, text)) }) {
+	if len(got) != len(acls) || slices.ContainsFunc(acls, func(text string) bool { return !slices.Contains(got, aclsync.ParseACL(t, text)) }) {
 		t.Errorf("got %q\nwant %q", got, acls)
 	}
 }
@@ -69,7 +77,7 @@ func TestOwnership(t *testing.T) {
 	)
 	sync := func(mirror, topic string, from *servertest.Node, count int) {
 		t.Helper()
-		r := request(mirror, []string{topic}, "*")
+		r := aclsync.NewRequest(mirror, []string{topic}, "*")
 		r.Source = connect(t, from)
 		if res, err := syncerOf(local).Sync(t.Context(), r); err != nil || res.Count != count {
 			t.Fatalf("mirror %s: %+v, %v", mirror, res, err)
@@ -94,7 +102,7 @@ func TestOwnership(t *testing.T) {
 	if local.Node().Security().Accounts().Index != index {
 		t.Error("a copy without changes wrote to the metadata")
 	}
-	r := request("first", []string{"orders"}, "*")
+	r := aclsync.NewRequest("first", []string{"orders"}, "*")
 	r.Source = connect(t, first)
 	r.Source.Close()
 	if _, err := syncerOf(local).Sync(t.Context(), r); err == nil {
@@ -102,7 +110,7 @@ func TestOwnership(t *testing.T) {
 	}
 	wantACLs(t, local, copied, existing, takenOver, shared, forgotten)
 
-	remove(first, func(a auth.ACL) bool { return a != acl(t, forgotten) })
+	remove(first, func(a auth.ACL) bool { return a != aclsync.ParseACL(t, forgotten) })
 	sync("first", "orders", first, 1)
 	wantACLs(t, local, existing, takenOver, shared, forgotten)
 
@@ -119,7 +127,7 @@ func TestNarrowingAndAudit(t *testing.T) {
 	add(t, from, "allow User:a Read group:*", "allow User:a Read topic:*")
 	_, err := from.Broker.CreateTopic(t.Context(), server.TopicSpec{Name: "orders"})
 	must(t, err)
-	r := request("m", nil, "*-eu")
+	r := aclsync.NewRequest("m", nil, "*-eu")
 	r.Source = connect(t, from)
 	var offsets kadm.Offsets
 	offsets.AddOffset("orders", 0, 0, -1)
@@ -130,16 +138,16 @@ func TestNarrowingAndAudit(t *testing.T) {
 	for i := range 2 * meta.MaxConditions {
 		r.Topics, want = append(r.Topics, fmt.Sprint("t", i)), append(want, fmt.Sprint("allow User:a Read topic:t", i))
 	}
-	s := syncerOf(local)
+	log, _, _ := local.Broker.Internals()
 	var audited []string
-	s.security = security.New(security.Options{
-		Metadata: s.log.Metadata.(security.Metadata), Now: time.Now, Keys: func(string) [][]byte { return nil },
+	s := aclsync.New(log, security.New(security.Options{
+		Metadata: log.Metadata.(security.Metadata), Now: time.Now, Keys: func(string) [][]byte { return nil },
 		Audit: func(e security.Event) { audited = append(audited, e.Principal+" "+e.Detail) },
-	})
+	}))
 	_, err = s.Sync(t.Context(), r)
 	must(t, err)
 	wantACLs(t, local, want...)
-	if len(audited) != len(want) || audited[0] != "Mirror:m adding a rule: "+acl(t, want[0]).String() {
+	if len(audited) != len(want) || audited[0] != "Mirror:m adding a rule: "+aclsync.ParseACL(t, want[0]).String() {
 		t.Errorf("audited %q", audited)
 	}
 
@@ -155,30 +163,27 @@ func TestConcurrentCreation(t *testing.T) {
 	t.Parallel()
 	local := servertest.Start(t, servertest.WithSecret(t))
 	const text = "allow User:a Read topic:orders"
-	s, r := syncerOf(local), request("m", []string{"orders"})
-	must(t, s.update(t.Context(), "m", func(stored map[string]entry) ([]change, error) {
-		add(t, local, text)
-		p, err := newPlan(&r, []auth.ACL{acl(t, text)}, nil, stored)
-		must(t, err)
-		return p.changes(), nil
-	}))
-	if e := s.stored()[acl(t, text).Key()]; e.version == 0 || e.Mirrors != nil {
-		t.Errorf("stored %+v", e)
+	s, a := syncerOf(local), aclsync.ParseACL(t, text)
+	must(t, s.CopyDuring(t.Context(), a, func() { add(t, local, text) }))
+	log, _, _ := local.Broker.Internals()
+	if e, _ := log.Entry(auth.ACLSpace, a.Key()); string(e.Value) != string(auth.Encode(a)) {
+		t.Errorf("stored %s", e.Value)
 	}
 }
 
 func TestWithoutSecurity(t *testing.T) {
 	t.Parallel()
 	open, secured := servertest.Start(t), servertest.Start(t, servertest.WithSecret(t))
-	for _, s := range []*Syncer{syncerOf(open), New(syncerOf(open).log, nil)} {
-		if err := s.Check(); !errors.Is(err, errNoSecret) {
+	log, _, _ := open.Broker.Internals()
+	for _, s := range []*aclsync.Syncer{syncerOf(open), aclsync.New(log, nil)} {
+		if err := s.Check(); !errors.Is(err, aclsync.ErrNoSecret) {
 			t.Errorf("Check: %v", err)
 		}
 		must(t, s.Forget(t.Context(), "m"))
 	}
-	r := request("m", []string{"orders"})
+	r := aclsync.NewRequest("m", []string{"orders"})
 	r.Source = connect(t, open)
-	if _, err := syncerOf(secured).Sync(t.Context(), r); !errors.Is(err, errNoAuthorizer) {
+	if _, err := syncerOf(secured).Sync(t.Context(), r); !errors.Is(err, aclsync.ErrNoAuthorizer) {
 		t.Errorf("Sync: %v", err)
 	}
 }

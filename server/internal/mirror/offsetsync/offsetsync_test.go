@@ -1,4 +1,4 @@
-package offsetsync
+package offsetsync_test
 
 import (
 	"context"
@@ -21,6 +21,7 @@ import (
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
 	"github.com/chroniklog/chronik/test/servertest"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -79,18 +80,18 @@ func wantOffsets(t *testing.T, cl *kgo.Client, id string, want ...string) {
 func matches(id string) bool { return id != "unmatched" }
 
 // request copies partition 0 of "orders", whose local log has the offsets 2 to 10.
-func request(source *kgo.Client, local *servertest.Node, since time.Time) Request {
-	return Request{
+func request(source *kgo.Client, local *servertest.Node, since time.Time) offsetsync.Request {
+	return offsetsync.Request{
 		Source: source, Local: local.Node().Groups(), Match: matches, Topics: []string{"orders"},
-		Logs: func(context.Context) map[Partition]Log {
-			return map[Partition]Log{{"orders", 0}: {Start: 2, End: 10, Since: since}}
+		Logs: func(context.Context) map[offsetsync.Partition]offsetsync.Log {
+			return map[offsetsync.Partition]offsetsync.Log{{"orders", 0}: {Start: 2, End: 10, Since: since}}
 		},
 	}
 }
 
-func wantSync(t *testing.T, r Request, want Result) {
+func wantSync(t *testing.T, r offsetsync.Request, want offsetsync.Result) {
 	t.Helper()
-	got, err := Sync(t.Context(), r)
+	got, err := offsetsync.Sync(t.Context(), r)
 	must(t, err)
 	for i, s := range got.Skipped {
 		got.Skipped[i], _, _ = strings.Cut(s, ": ")
@@ -118,7 +119,7 @@ func TestSync(t *testing.T) {
 		must(t, meta.AwaitCommitted(t.Context()))
 	}
 
-	want := Result{Copied: 3, Skipped: []string{"queue", "used"}, Clamped: []string{"ahead"}}
+	want := offsetsync.Result{Copied: 3, Skipped: []string{"queue", "used"}, Clamped: []string{"ahead"}}
 	wantSync(t, request(source, nodes[0], since), want)
 	wantOffsets(t, local, "inside", "orders/0=5 epoch -1 of inside")
 	wantOffsets(t, local, "ahead", "orders/0=10 epoch -1 of ahead")
@@ -154,12 +155,12 @@ func TestSyncWithOpenTransaction(t *testing.T) {
 
 	r := request(source, n, time.Now())
 	r.Stable = true
-	if res, err := Sync(t.Context(), r); !errors.Is(err, kerr.UnstableOffsetCommit) || res.Copied != 1 {
+	if res, err := offsetsync.Sync(t.Context(), r); !errors.Is(err, kerr.UnstableOffsetCommit) || res.Copied != 1 {
 		t.Errorf("a stable copy: %+v, %v", res, err)
 	}
 	wantOffsets(t, local, "open")
 	r.Stable = false
-	wantSync(t, r, Result{Copied: 2})
+	wantSync(t, r, offsetsync.Result{Copied: 2})
 	wantOffsets(t, local, "open", "orders/0=3 epoch -1 of open")
 }
 
@@ -172,7 +173,7 @@ func TestSyncAfterRestore(t *testing.T) {
 	}
 	commit(t, source, "copied", "orders", 0, 5)
 	commit(t, source, "used", "orders", 0, 5)
-	wantSync(t, request(source, first, since), Result{Copied: 2})
+	wantSync(t, request(source, first, since), offsetsync.Result{Copied: 2})
 	commit(t, local, "used", "orders", 0, 6)
 
 	dir, o := filepath.Join(t.TempDir(), "backup"), backup.Options{Release: "test", Now: time.Now}
@@ -181,7 +182,7 @@ func TestSyncAfterRestore(t *testing.T) {
 	_, err = backup.Restore(t.Context(), httpClient(t, second), dir, o)
 	must(t, err)
 	commit(t, source, "copied", "orders", 0, 7)
-	wantSync(t, request(source, second, since), Result{Copied: 1, Skipped: []string{"used"}})
+	wantSync(t, request(source, second, since), offsetsync.Result{Copied: 1, Skipped: []string{"used"}})
 	wantOffsets(t, connect(t, second.Kafka), "copied", "orders/0=7 epoch -1 of copied")
 }
 
@@ -224,7 +225,7 @@ func TestActive(t *testing.T) {
 		t.Fatalf("the group does not use the consumer protocol: %v", err)
 	}
 	for _, want := range [][]string{{"classic", "consumer", "http", "moved"}, {"consumer", "http", "moved"}} {
-		if got, err := Active(t.Context(), source, matches, []string{"orders"}); err != nil || !slices.Equal(got, want) {
+		if got, err := offsetsync.Active(t.Context(), source, matches, []string{"orders"}); err != nil || !slices.Equal(got, want) {
 			t.Errorf("active groups: %q, want %q: %v", got, want, err)
 		}
 		classic.Close()
@@ -237,46 +238,10 @@ func TestUnavailableSource(t *testing.T) {
 	source := withTopics(t, n.Kafka)
 	r := request(source, n, time.Now())
 	source.Close()
-	if _, err := Sync(t.Context(), r); err == nil {
+	if _, err := offsetsync.Sync(t.Context(), r); err == nil {
 		t.Error("Sync succeeded")
 	}
-	if _, err := Active(t.Context(), source, matches, r.Topics); err == nil {
+	if _, err := offsetsync.Active(t.Context(), source, matches, r.Topics); err == nil {
 		t.Error("Active succeeded")
-	}
-}
-
-func TestDescriptions(t *testing.T) {
-	streams := func(s ...kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology) kmsg.Response {
-		return &kmsg.StreamsGroupDescribeResponse{Groups: []kmsg.StreamsGroupDescribeResponseGroup{
-			{Topology: &kmsg.StreamsGroupDescribeResponseGroupTopology{Subtopologies: s}},
-		}}
-	}
-	type subtopology = kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology
-	regex := func(pattern string) kmsg.Response {
-		return &kmsg.ConsumerGroupDescribeResponse{Groups: []kmsg.ConsumerGroupDescribeResponseGroup{
-			{Members: []kmsg.ConsumerGroupDescribeResponseGroupMember{{SubscribedTopicRegex: &pattern}}},
-		}}
-	}
-	withoutMetadata := func(protocol string) kmsg.Response {
-		return &kmsg.DescribeGroupsResponse{Groups: []kmsg.DescribeGroupsResponseGroup{
-			{ProtocolType: protocol, Members: make([]kmsg.DescribeGroupsResponseGroupMember, 1)},
-		}}
-	}
-	for name, tc := range map[string]struct {
-		resp  kmsg.Response
-		reads bool
-	}{
-		"streams source":      {streams(subtopology{SourceTopics: []string{"orders"}}), true},
-		"streams repartition": {streams(subtopology{RepartitionSourceTopics: []kmsg.TopicInfo{{Topic: "orders"}}}), true},
-		"streams elsewhere":   {streams(subtopology{SourceTopics: []string{"other"}}), false},
-		"streams starting":    {streams(), true},
-		"regex":               {regex("ord.*"), true},
-		"partial regex":       {regex("ord"), false},
-		"rebalancing":         {withoutMetadata("consumer"), true},
-		"connect":             {withoutMetadata("connect"), false},
-	} {
-		if d, ok := descriptions(tc.resp, setOf([]string{"orders"}))[""]; !ok || d.reads != tc.reads {
-			t.Errorf("%s: %+v", name, d)
-		}
 	}
 }
