@@ -80,7 +80,9 @@ func TestMirrorPromoteOutlivesItsNode(t *testing.T) {
 	await(`"local_end":1`)
 	var command sync.WaitGroup
 	defer command.Wait()
-	command.Go(func() { expectCommand(t, exitOK, "mirror promote old --quiet-for 1s --timeout 1m", "planned, complete") })
+	command.Go(func() {
+		expectCommand(t, exitOK, "mirror promote old --quiet-for 1s --timeout 1m", "planned, complete")
+	})
 	await(`"promotion":`)
 	c.Stop(controller)
 }

@@ -45,7 +45,9 @@ func (r *readOnlyTopic) checkCopying() {
 	value := fmt.Sprint("v", len(r.copied))
 	r.copied = append(r.copied, value)
 	produce(r.t, r.source, "t?key="+value, value)
-	wait.Until(r.t, "the copy of "+value, func() bool { return call(r.t, r.target, "GET /v1/topics/t/keys/"+value, "").StatusCode == http.StatusOK })
+	wait.Until(r.t, "the copy of "+value, func() bool {
+		return call(r.t, r.target, "GET /v1/topics/t/keys/"+value, "").StatusCode == http.StatusOK
+	})
 	if page := read(r.t, r.target, "t", 0, "offset=0"); page.values() != strings.Join(r.copied, " ") || page.HighWatermark != int64(len(r.copied)) {
 		r.t.Errorf("the copy has %+v, want %v", page, r.copied)
 	}
