@@ -25,16 +25,20 @@ func (m *Manifest) Mirrors() (n int) {
 	return n
 }
 
-// mirrorSettings decodes a definition as a node does. A node rejects one that is only partly readable.
-func mirrorSettings(value []byte) mirrorspec.Settings {
-	var definition struct{ Settings mirrorspec.Settings }
-	_ = json.Unmarshal(value, &definition)
-	return definition.Settings
+type mirrorDefinition struct {
+	Settings mirrorspec.Settings
+	Promoted bool
+}
+
+// decodeMirror decodes a definition as a node does. A node rejects one that is only partly readable.
+func decodeMirror(value []byte) (d mirrorDefinition) {
+	_ = json.Unmarshal(value, &d)
+	return d
 }
 
 // mirrorDestination lists the settings that decide who receives a mirror's credentials, and how they are protected.
 func mirrorDestination(name string, value []byte) []byte {
-	s := mirrorSettings(value)
+	s := decodeMirror(value).Settings
 	data, _ := json.Marshal([]any{mirrorSpace, name, s.Source, s.SourceTLS, s.SourceMechanism, s.SourceCA, s.Schemas, s.SchemasCA})
 	return data
 }
@@ -44,15 +48,18 @@ func (r *restoring) warnMirrors() {
 		if !isMirror(&e) {
 			continue
 		}
+		d := decodeMirror(e.Value)
+		if d.Promoted { // it has nothing left to copy
+			continue
+		}
 		name := auth.ShellWord(e.Key)
 		r.warnf("mirror %q is paused, so that a trial restore does not connect to its source; resume it with: chronik mirror resume %s", e.Key, name)
 		replace := "chronik mirror create " + name + " --replace"
-		settings := mirrorSettings(e.Value)
 		if fingerprint, ok := r.undecrypted[entryKey{e.Space, e.Key}]; ok {
 			r.warnf("mirror %q: its passwords and private keys were not restored by this run, because they are encrypted with the secret "+
 				"file that has the CA %.64q; set them with %s before you resume it, or restore into a new cluster with "+
 				"--backup-secret-file", e.Key, fingerprint, replace)
-		} else if settings.CheckCredentials() != nil {
+		} else if d.Settings.CheckCredentials() != nil {
 			r.warnf("mirror %q: the backup does not have its passwords and private keys; set them with %s before you resume it", e.Key, replace)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
 	"slices"
 
 	"github.com/chroniklog/chronik/server/client"
@@ -160,18 +159,4 @@ func (m *Manifest) queueStateID() string {
 		}
 	}
 	return ""
-}
-
-// checkQueueSupport rejects a node of a release without queues, which would store their
-// definitions but not their state. Later releases check their cluster themselves.
-func (r *restoring) checkQueueSupport(ctx context.Context) error {
-	if r.m.Queues() == 0 {
-		return nil
-	}
-	err := again(ctx, func() error { return r.c.Call(ctx, http.MethodGet, client.Path("queues")+"?limit=1", nil, &struct{}{}) })
-	if code(err) == "not_found" {
-		return fmt.Errorf("%w: the backup has %d queue(s), which the node's release does not support: upgrade every node first",
-			ErrNewer, r.m.Queues())
-	}
-	return err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strconv"
 	"sync"
@@ -53,7 +54,7 @@ func Restore(ctx context.Context, c *client.Client, dir string, o Options) (*Man
 	}
 	r.meter = newMeter(&r.o, len(m.withoutInternal().Logs))
 	for _, step := range []func(context.Context) error{
-		r.fits, r.checkRelease, r.checkQueueSupport, r.decryptSecrets,
+		r.fits, r.checkRelease, r.checkSupport, r.decryptSecrets,
 		r.begin, r.confirmSameStore, r.topics, r.logs, r.inSync, r.trims, r.groups, r.warn, r.reportAttached,
 	} {
 		if err := step(ctx); err != nil {
@@ -95,6 +96,27 @@ func (r *restoring) checkRelease(ctx context.Context) error {
 			ErrNewer, slices.Sorted(maps.Keys(r.m.Cluster.Configs)))
 	}
 	return err
+}
+
+// checkSupport rejects a node of a release without queues or mirrors, which would store their
+// definitions but not their state. Later releases check their cluster themselves.
+func (r *restoring) checkSupport(ctx context.Context) error {
+	for _, kind := range []struct {
+		noun, path string
+		count      int
+	}{{"queue", client.Path("queues") + "?limit=1", r.m.Queues()}, {"mirror", client.Path("mirrors"), r.m.Mirrors()}} {
+		if kind.count == 0 {
+			continue
+		}
+		err := again(ctx, func() error { return r.c.Call(ctx, http.MethodGet, kind.path, nil, &struct{}{}) })
+		if code(err) == "not_found" {
+			return fmt.Errorf("%w: the backup has %d %s(s), which the node's release does not support: upgrade every node first",
+				ErrNewer, kind.count, kind.noun)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *restoring) replication(t *client.TopicBackup) int16 {

@@ -40,8 +40,6 @@ type secretKind struct {
 	fields        []string
 	// associatedData ties secrets to their entry and destination, so that editing a backup cannot send them elsewhere.
 	associatedData func(name string, value []byte) []byte
-	// identity are the fields that tell an entry from another one of the same name.
-	identity []string
 }
 
 // secretKindOf returns nil for an entry that cannot have secrets.
@@ -51,12 +49,12 @@ func secretKindOf(e *client.EntryBackup) *secretKind {
 		return &secretKind{
 			noun: "queue", secrets: "webhook secrets", path: []string{"settings", "push"},
 			fields:         []string{"secret", "previous_secret", "previous_expires", "authorization"},
-			associatedData: queueDestination, identity: []string{"id"},
+			associatedData: queueDestination,
 		}
 	case isMirror(e):
 		return &secretKind{
 			noun: "mirror", secrets: "mirror credentials", path: []string{"settings"}, fields: mirrorspec.SecretFields(),
-			associatedData: mirrorDestination, identity: []string{"id", "created_at"},
+			associatedData: mirrorDestination,
 		}
 	}
 	return nil
@@ -286,24 +284,17 @@ func (r *restoring) entriesToRestore(ctx context.Context) ([]client.EntryBackup,
 	if err := again(ctx, func() (err error) { current, err = r.c.Backup(ctx); return err }); err != nil {
 		return nil, err
 	}
-	undecryptedID := func(e client.EntryBackup) (id string) {
+	undecryptedID := func(e client.EntryBackup) string {
 		if _, ok := r.undecrypted[entryKey{e.Space, e.Key}]; !ok {
 			return ""
 		}
 		s, _ := decodeSecretEntry(&e) // an unreadable entry has no id
-		for _, field := range s.identity {
-			id += string(s.parents[0][field])
-		}
-		return id
+		return string(s.parents[0]["id"])
 	}
-	created := map[entryKey]string{}
+	created := map[string]bool{}
 	for _, e := range current.Entries {
-		if id := undecryptedID(e); id != "" {
-			created[entryKey{e.Space, e.Key}] = id
-		}
+		id := undecryptedID(e)
+		created[id] = id != ""
 	}
-	return slices.DeleteFunc(slices.Clone(r.m.Cluster.Entries), func(e client.EntryBackup) bool {
-		id, ok := created[entryKey{e.Space, e.Key}]
-		return ok && id == undecryptedID(e)
-	}), nil
+	return slices.DeleteFunc(slices.Clone(r.m.Cluster.Entries), func(e client.EntryBackup) bool { return created[undecryptedID(e)] }), nil
 }

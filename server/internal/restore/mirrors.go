@@ -1,12 +1,15 @@
 package restore
 
 import (
+	"context"
 	"encoding/json"
 	"maps"
 	"strings"
 
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/format"
 	"github.com/chroniklog/chronik/server/internal/metalog"
+	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirrorspec"
 )
 
@@ -37,12 +40,43 @@ func (m *BackupMetadata) RedactMirrors() {
 	m.Entries = kept
 }
 
-// restoredMirror pauses a mirror's definition, so that a trial restore does not connect to the source. It
-// leaves a value unchanged that is not an object, because no node can read that as a definition.
+// checkRestoredMirrors rejects mirrors that some node would ignore, or could not decode and so take for corrupt state.
+func (rs *Restorer) checkRestoredMirrors(ctx context.Context, entries []domain.Entry) error {
+	found := false
+	for _, e := range entries {
+		value := mirrorValueOf(e)
+		if found = found || value != nil; value != nil && json.Unmarshal(e.Value, value) != nil { // the error may quote a secret
+			return mirrorspec.Invalidf("the backup's metadata entry %s %.300q is malformed", e.Space, e.Key)
+		}
+	}
+	if !found {
+		return nil
+	}
+	return rs.checkRestoreAllowed(ctx, format.Mirrors, "mirrors")
+}
+
+// mirrorValueOf returns a pointer to the type that an entry decodes into, or nil if it does not belong to mirrors.
+func mirrorValueOf(e domain.Entry) any {
+	switch {
+	case e.Space == metalog.MirrorProgressSpace:
+		return new(catalog.Progress)
+	case e.Space != metalog.MirrorSpace:
+		return nil
+	case isMirrorDefinition(e):
+		return new(catalog.Definition)
+	case e.Key == "/state":
+		return new(catalog.State)
+	case strings.Count(e.Key, "/") == 1:
+		return new(catalog.Topic)
+	}
+	return new(catalog.Partition)
+}
+
+// restoredMirror pauses a mirror's definition, so that a trial restore does not connect to the source.
 func restoredMirror(value []byte) []byte {
 	var definition jsonObject
-	if json.Unmarshal(value, &definition) != nil || definition == nil {
-		return value
+	if _ = json.Unmarshal(value, &definition); definition == nil { // checkRestoredMirrors accepts only an object or null
+		definition = jsonObject{}
 	}
 	for _, field := range []string{"paused", "restored"} {
 		// A decoder matches names without regard to case.

@@ -2,7 +2,9 @@ package restore
 
 import (
 	"encoding/json"
+	"errors"
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/chroniklog/chronik/server/internal/domain"
@@ -14,8 +16,7 @@ func TestRestoredMirror(t *testing.T) {
 	for value, want := range map[string]string{
 		`{"new":9007199254740993,"paused":false}`: `{"new":9007199254740993,"paused":true,"restored":true}`,
 		`{"pauſed":false}`:                        `{"paused":true,"restored":true}`,
-		`null`:                                    `null`,
-		`{`:                                       `{`,
+		`null`:                                    `{"paused":true,"restored":true}`,
 	} {
 		if got := restoredMirror([]byte(value)); string(got) != want {
 			t.Errorf("%s became %s, want %s", value, got, want)
@@ -43,5 +44,19 @@ func TestRedactMirrors(t *testing.T) {
 	}
 	if err := json.Unmarshal(m.Entries[0].Value, &got); err != nil || !reflect.DeepEqual(got.Settings, stored.Settings.Redacted()) {
 		t.Errorf("%s: %v", m.Entries[0].Value, err)
+	}
+}
+
+func TestMalformedMirrorsAreNotRestored(t *testing.T) {
+	for _, e := range []domain.Entry{
+		{Space: metalog.MirrorSpace, Key: "old", Value: []byte(`{"id":"hidden"}`)},
+		{Space: metalog.MirrorSpace, Key: "/state", Value: []byte(`{"importing":1}`)},
+		{Space: metalog.MirrorSpace, Key: "old/orders", Value: []byte(`{"link":1}`)},
+		{Space: metalog.MirrorSpace, Key: "old/orders/0", Value: []byte(`{"lost":1}`)},
+		{Space: metalog.MirrorProgressSpace, Key: "link/0"},
+	} {
+		if err := new(Restorer).checkRestoredMirrors(t.Context(), []domain.Entry{e}); !errors.Is(err, mirrorspec.ErrInvalid) || strings.Contains(err.Error(), "hidden") {
+			t.Errorf("%s: %v", e.Key, err)
+		}
 	}
 }

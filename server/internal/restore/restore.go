@@ -85,10 +85,8 @@ func (rs *Restorer) Begin(ctx context.Context, id string, m BackupMetadata) (res
 			return false, fmt.Errorf("restore backup %s: %w", id, err)
 		}
 	}
-	if slices.ContainsFunc(m.Entries, func(e domain.Entry) bool { return e.Space == metalog.MirrorSpace }) {
-		if err := rs.checkRestoreAllowed(ctx, format.Mirrors, "mirrors"); err != nil {
-			return false, fmt.Errorf("restore backup %s: %w", id, err)
-		}
+	if err := rs.checkRestoredMirrors(ctx, m.Entries); err != nil {
+		return false, fmt.Errorf("restore backup %s: %w", id, err)
 	}
 	while, err := rs.checkRestoredSchemas(ctx, m.Entries)
 	if err != nil {
