@@ -104,15 +104,26 @@
 //	schema/internal/protobuf    Protobuf
 //	schema/internal/jsonschema  JSON Schema
 //	internal/schemacopy         reads another registry, and plans how to copy it
-//	internal/mirror/schemasync  a mirror's continuous import of schemas
-//	internal/mirror/offsetsync  a mirror's copy of group offsets
-//	internal/mirror/aclsync     a mirror's copy of ACLs
+//
+// Mirrors:
+//
+//	internal/mirrorspec         settings, status and errors
+//	internal/mirror             requests, assignments, the synchronization of topics, and promotions
+//	internal/mirror/catalog     the metadata entries
+//	internal/mirror/source      connections and requests to the source
+//	internal/mirror/copier      checks and fetches the partitions that a node leads
+//	internal/mirror/convert     the pure conversion of fetched batches
+//	internal/mirror/verify      compares a partition with its source
+//	internal/mirror/offsetsync  copies group offsets
+//	internal/mirror/schemasync  imports schemas
+//	internal/mirror/aclsync     copies ACLs
 //
 // Shared by the coordinators and the queues:
 //
 //	shard                stores a coordinator's state in an internal topic
 //	internal/route       sends a request to its key's coordinator, and retries it
-//	internal/allowlist   the hosts and addresses that webhooks may be sent to
+//	internal/allowlist   the hosts and addresses that webhooks and mirrors may use
+//	internal/egress      connects to those addresses
 //	internal/outcome     tracks whether a failed request may have changed anything
 //
 // Topics and reads:

@@ -14,6 +14,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/test/servertest"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // migrationBlocks returns the code blocks of docs/MIGRATING.md that are in a language.
@@ -29,26 +34,15 @@ func migrationBlocks(t *testing.T, language string) (text string) {
 	return text
 }
 
-// moving are the settings of MirrorMaker as docs/MIGRATING.md gives them: those
-// that copy to Chronik, and those that copy back.
+// moving returns MirrorMaker's settings for the way back as docs/MIGRATING.md gives them, and the same for the way to Chronik.
 func moving(t *testing.T) (there, back string) {
 	t.Helper()
-	var way, other []string
-	for line := range strings.Lines(migrationBlocks(t, "properties")) {
-		switch {
-		case !strings.Contains(line, " = "):
-		case strings.HasPrefix(line, "kafka->chronik"):
-			way = append(way, line)
-		case strings.HasPrefix(line, "chronik->kafka"):
-			other = append(other, line)
-		default:
-			there += line
-		}
+	back = migrationBlocks(t, "properties")
+	there = strings.NewReplacer("chronik->kafka", "kafka->chronik", "= latest", "= earliest").Replace(back)
+	if strings.Count(there, "kafka->chronik") != 5 {
+		t.Fatalf("the page has the settings %q", back)
 	}
-	if len(way) != 4 || len(other) != 5 {
-		t.Fatalf("the page has the settings %q, %q and %q", there, way, other)
-	}
-	return there + strings.Join(way, ""), there + strings.Join(other, "")
+	return there, back
 }
 
 // TestMoveFromKafka runs only with the compatibility suites, so check here that it will find its settings.
@@ -154,9 +148,8 @@ func mirror(ctx context.Context, t *testing.T, lib, settings, target string) (st
 	}
 }
 
-// TestMoveFromKafka goes the way that docs/MIGRATING.md describes, there and back,
-// with its settings and a shorter flush interval: committed records are copied once, aborted ones never,
-// and groups resume where they were.
+// TestMoveFromKafka follows docs/MIGRATING.md: to Chronik with a mirror, and back with MirrorMaker. It also runs
+// MirrorMaker toward Chronik. Committed records are copied once, aborted ones never, and groups resume where they were.
 func TestMoveFromKafka(t *testing.T) {
 	wanted(t)
 	need(t, "kcat", "kcat (Debian's package of that name)")
@@ -195,6 +188,24 @@ func TestMoveFromKafka(t *testing.T) {
 	}
 	stop()
 
+	node := servertest.Start(t, servertest.Unchecked(), servertest.WithConfig(func(c *config.Config) { c.MirrorAllow = []string{"127.0.0.0/8"} }))
+	api, err := client.New(client.Options{URL: node.URL})
+	if err == nil {
+		_, err = api.CreateMirror(ctx, "old", client.MirrorSettings{Source: []string{from.addr}, Topics: []string{"orders"}})
+	}
+	if err == nil {
+		_, err = api.PromoteMirror(ctx, "old", client.MirrorPromoteOptions{QuietForMs: new(int64(0))})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	wait.UntilState(t, "the promotion", func() (bool, any) {
+		m, err := api.Mirror(ctx, "old")
+		return err == nil && m.State == "promoted", fmt.Sprint(m.Promotion, err)
+	})
+	to = newSite(t, node.Kafka)
+	to.await(ctx, end)
+	addresses = strings.NewReplacer("= kafka:9092", "= "+from.addr, "= chronik:9092", "= "+to.addr)
 	mirror(ctx, t, lib, addresses.Replace(back), "kafka")
 	to.write(ctx, 70)
 	from.await(ctx, end+70)

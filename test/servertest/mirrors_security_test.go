@@ -29,7 +29,7 @@ func TestMirrorConnectsOnlyToAllowedAddresses(t *testing.T) {
 	parallel(t)
 	source := Start(t, withMirrors(t))
 	host, _, _ := net.SplitHostPort(source.Kafka)
-	advertising := Start(t, withMirrors(t), WithConfig(func(c *config.Config) { c.AdvertiseKafka = source.Kafka }))
+	advertising := Start(t, withMirrors(t), WithConfig(func(c *config.Config) { c.KafkaAdvertise = source.Kafka }))
 	for want, c := range map[string]struct {
 		allow    []string
 		settings func(self *Node) client.MirrorSettings

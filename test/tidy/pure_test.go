@@ -13,7 +13,7 @@ var pure = []string{
 	"server/queue/push/internal/breaker", "server/internal/allowlist", "server/internal/logobject", "server/internal/remotelog",
 	"storage/record", "raft/meta", "server/partition", "server/group", "server/search", "server/jsonscan", "server/txn",
 	"server/auth", "server/internal/election", "server/internal/spread", "server/topicconfig", "storage/binread", "server/internal/suggest",
-	"server/internal/textinput",
+	"server/internal/textinput", "server/internal/mirror/convert",
 	"server/queue/membership", "server/queue/staterecord", "server/queue/internal/delivery", "server/schema/internal/catalog",
 }
 

@@ -1,5 +1,5 @@
 // Package mirrorspec has the settings, status and errors of mirrors, as clients see them. openapi.yaml documents
-// the fields. The package is pure.
+// the fields.
 package mirrorspec
 
 import (
