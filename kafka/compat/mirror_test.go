@@ -189,7 +189,7 @@ func TestMoveFromKafka(t *testing.T) {
 	stop()
 
 	node := servertest.Start(t, servertest.Unchecked(), servertest.WithConfig(func(c *config.Config) { c.MirrorAllow = []string{"127.0.0.0/8"} }))
-	api, err := client.New(client.Options{URL: node.URL})
+	api, err := client.New(node.URL)
 	if err == nil {
 		_, err = api.CreateMirror(ctx, "old", client.MirrorSettings{Source: []string{from.addr}, Topics: []string{"orders"}})
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -158,6 +159,17 @@ func TestForcedPromotionAndFailback(t *testing.T) {
 	awaitMirror(t, standby, "the lag", func(m client.Mirror) bool { return m.LagRecords == 2 })
 	primary.Kill()
 	call(t, standby, "POST /v1/mirrors/m/promote", "{}", jsonType).want(t, http.StatusServiceUnavailable)
+	wait.Until(t, "what the report needs is stored", func() bool {
+		stored := ""
+		log, _, _ := standby.Broker.Internals()
+		log.View(func(img *meta.Image) {
+			for _, e := range slices.Concat(img.Entries("mirrors"), img.Entries("mirror-progress")) {
+				stored += string(e.Value)
+			}
+		})
+		return strings.Contains(stored, `"source_end":4`) && strings.Contains(stored, `"clamped"`)
+	})
+	standby.Restart()
 	beginPromotion(t, standby, client.MirrorPromoteOptions{Force: true})
 	p := awaitPromotion(t, standby, "complete")
 	if at := p.Partitions[0]; fmt.Sprint(at.Topic, at.LocalEnd, at.SourceEnd, at.Missing, p.ClampedGroups) != "ahead2 4 2 [early]" || at.SourceSeenAt.IsZero() {

@@ -199,14 +199,16 @@ func (c *Copier) findLeaders(parts []*part) map[int32][]*part {
 	return byBroker
 }
 
-// saveSourceEnds stores the last high watermarks of partitions that keep failing, for the report of a forced promotion.
+// saveSourceEnds stores the last high watermarks of partitions whose source was silent during their
+// last attempt, for the report of a forced promotion.
 func (c *Copier) saveSourceEnds(parts []*part) {
 	changed := map[catalog.ProgressKey]catalog.Progress{}
 	for _, p := range parts {
-		if p.backoff <= 2*minBackoff {
+		end, seenAt := p.stats.SourceEnd()
+		if !seenAt.Equal(p.routedSeenAt) {
+			p.routedSeenAt = seenAt
 			continue
 		}
-		end, seenAt := p.stats.SourceEnd()
 		if progress, found := c.o.Catalog.Progress(p.key()); found && seenAt.After(progress.SourceSeenAt) {
 			progress.SourceEnd, progress.SourceSeenAt = end, seenAt
 			changed[p.key()] = progress

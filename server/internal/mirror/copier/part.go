@@ -38,11 +38,12 @@ type part struct {
 	// appending is held during an append, so that none follows end.
 	appending sync.Mutex
 
-	backoff    time.Duration
-	leader     source.Leader
-	topicID    uuid.UUID
-	staleSince time.Time // since when the source's leader has had an older epoch than the log
-	verifiedIn *int32    // the source's leader epoch in which the log was last found equal
+	backoff      time.Duration
+	routedSeenAt time.Time // when the source had last responded, as of the previous attempt
+	leader       source.Leader
+	topicID      uuid.UUID
+	staleSince   time.Time // since when the source's leader has had an older epoch than the log
+	verifiedIn   *int32    // the source's leader epoch in which the log was last found equal
 
 	progress        catalog.Progress
 	savedCaughtUpAt time.Time
