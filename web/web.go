@@ -19,6 +19,7 @@
 //	access/        login, the account, users, API tokens, ACLs and quotas
 //	records/       a topic's records: pages, live tail, writing, and search/
 //	queues/        work queues, their dead letters, and redrive
+//	mirrors/       mirrors, their topics and partitions, and promotion reports
 //	schemas/       subjects, their versions and differences, and registration
 //	topics/        the topic list, and a topic's other tabs
 //

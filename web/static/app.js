@@ -12,6 +12,8 @@ import {NoControllerNotice, Nodes} from './cluster/nodes.js';
 import {Overview} from './cluster/overview.js';
 import {Group} from './groups/detail.js';
 import {Groups} from './groups/list.js';
+import {Mirror} from './mirrors/detail.js';
+import {Mirrors} from './mirrors/list.js';
 import {Queue} from './queues/detail.js';
 import {Queues} from './queues/list.js';
 import {SchemaByID} from './schemas/byid.js';
@@ -37,6 +39,7 @@ const sections = [
   ['queues', 'Queues'],
   ['schemas', 'Schemas'],
   ['transactions', 'Transactions'],
+  ['mirrors', 'Mirrors'],
   ['nodes', 'Nodes'],
 ];
 
@@ -65,6 +68,8 @@ function View({path, query}) {
   if (section === 'schemas') return html`<${Subject} key=${name} name=${name} query=${query} />`;
   if (section === 'transactions' && name === undefined) return html`<${Transactions} query=${query} />`;
   if (section === 'transactions') return html`<${Transaction} key=${name} id=${name} />`;
+  if (section === 'mirrors' && name === undefined) return html`<${Mirrors} />`;
+  if (section === 'mirrors') return html`<${Mirror} key=${name} name=${name} topic=${path[2]} query=${query} />`;
   if (section === 'nodes') return html`<${Nodes} />`;
   if (section === 'access') return html`<${Access} part=${name} query=${query} />`;
   if (section === 'account') return html`<${Account} />`;
@@ -165,7 +170,7 @@ function Console() {
         class=${`${section === 'topics' && path[1] ? 'wide' : ''} ${lost ? 'old' : ''}`}>
         ${lost && html`<${UnreachableBanner} since=${lost} cluster=${cluster.data} />`}
         <${UnconfirmedBanner} />
-        ${cluster.data && ['topics', 'groups', 'queues', 'schemas'].includes(section) && html`
+        ${cluster.data && ['topics', 'groups', 'queues', 'schemas', 'mirrors'].includes(section) && html`
           <${NoControllerNotice} cluster=${cluster.data} />`}
         <${View} key=${section} path=${path} query=${query} />
       </main>

@@ -77,6 +77,32 @@ declare namespace API {
     incomplete?: boolean; partitions?: QueuePartition[];
   }
 
+  interface MirrorLag { state: string; lag_records: number; lag_seconds: number }
+  interface MirrorPosition { partition: number; local_end: number; source_end: number; source_seen_at?: string }
+  interface OffsetRange { from: number; to: number }
+  interface MirrorPartition extends MirrorLag, MirrorPosition {
+    reason?: string; detail?: string; lost?: OffsetRange[]; needs_verify?: boolean;
+  }
+  interface MirrorTopic extends MirrorLag {
+    name: string; reason?: string; detail?: string; skipped_configs?: string[]; partitions: MirrorPartition[];
+  }
+  interface MirrorSync { kind: string; count: number; synced_at?: string; error?: string; skipped?: string[] }
+  interface PromotedPartition extends MirrorPosition { topic: string; missing: number }
+  interface MirrorPromotion {
+    state: string; force: boolean; topics: string[]; started_at: string; ended_at?: string; blockers?: string[];
+    warnings?: string[]; clamped_groups?: string[]; schemas_synced_at?: string; partitions?: PromotedPartition[];
+  }
+  interface MirrorSettings {
+    source: string[]; topics: string[]; exclude_topics?: string[]; groups?: string[]; schemas?: string; acls?: boolean;
+    replication_factor?: number; configs?: { [name: string]: string }; throttle?: number; adopt?: boolean;
+    source_tls?: boolean; source_user?: string;
+  }
+  interface Mirror extends MirrorLag {
+    name: string; settings: MirrorSettings; created_at: string; source_cluster_id?: string; error?: string;
+    topic_count: number; stopped_partitions: number; sync: MirrorSync[]; promotion?: MirrorPromotion;
+    topics?: MirrorTopic[];
+  }
+
   // The schema registry, in Confluent's format.
   interface SubjectVersion { subject: string; version: number }
   interface SchemaReference extends SubjectVersion { name: string }

@@ -1,7 +1,7 @@
 // The screen for one queue: its counts, failures, settings and partitions, with pause and redrive.
 import {useState} from 'preact/hooks';
 import {get, patch, post} from '../api/client.js';
-import {Field, Loaded, NameHeading, Notice, Table} from '../ui/components.js';
+import {Facts, Field, Loaded, NameHeading, Notice, Table} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
 import {clock, count} from '../ui/format.js';
 import {FormDialog, useForm} from '../ui/forms.js';
@@ -75,12 +75,6 @@ function Warnings(/** @type {{queue: API.Queue}} */ {queue: {push, blocked, inco
 const span = (/** @type {number} */ ms) => valueText('.ms', String(ms));
 
 const topicLink = (/** @type {string} */ topic) => html`<a href=${href(['topics', topic])}>${topic}</a>`;
-
-function Facts(/** @type {{title: string, facts: [string, UI.Children][]}} */ {title, facts}) {
-  return html`
-    <h2>${title}</h2>
-    <dl class="facts">${facts.map(([name, value]) => html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;
-}
 
 function Settings(/** @type {{queue: API.Queue}} */ {queue}) {
   const deadLetters = queue.dead_letter_topic;

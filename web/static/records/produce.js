@@ -172,7 +172,8 @@ function TopicInput({value, changed}) {
       <input name="target" autofocus required list="replay-topics" autocomplete="off" spellcheck=${false}
         value=${value} onInput=${changed} />
     <//>
-    <datalist id="replay-topics">${(names.data?.items ?? []).filter((t) => !t.internal)
+    <datalist id="replay-topics">${(names.data?.items ?? [])
+      .filter((t) => !t.internal && !t.configs['chronik.mirror'])
       .map((t) => html`<option value=${t.name} />`)}</datalist>`;
 }
 

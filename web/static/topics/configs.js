@@ -27,7 +27,7 @@ export function Configs({topic, changed}) {
           <td data-source=${entry.is_default ? 'default' : 'topic'}>${entry.is_default
             ? html`<span class="muted">default</span>` : html`<span class="badge good">topic</span>`}</td>
           <td class="muted spare" title=${entry.default}>${valueText(entry.name, entry.default)}</td>
-          <td>${!topic.internal && html`
+          <td>${!topic.internal && !topic.configs['chronik.mirror'] && html`
             <${GuardedButton} needs=${['AlterConfigs', 'Topic', topic.name]} data-row class="plain"
               aria-label=${'Edit ' + entry.name} onClick=${() => setEditing(entry)}>Edit<//>`}</td>
         </tr>`)}

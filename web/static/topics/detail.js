@@ -40,8 +40,16 @@ export function Topic(/** @type {{name: string, part?: string, query: UI.Query}}
       <${NameHeading} name=${name} />
       <${Actions} ...${{name, query}} topic=${load.data} changed=${() => setVersion(version + 1)} />
     </div>
+    ${load.data && html`<${MirrorNote} topic=${load.data} />`}
     <${Tabs} tabs=${tabs} at=${part} />
     <${Loaded} load=${load}>${renderTab}<//>`;
+}
+
+function MirrorNote(/** @type {{topic: API.Topic}} */ {topic: {name, configs}}) {
+  const mirror = configs['chronik.mirror'];
+  return mirror && html`
+    <p class="notice" data-mirrored>This topic is a read-only mirror. Mirror${' '}
+      <a href=${href(['mirrors', mirror, name])}>${mirror}</a> copies its records and configs until promotion.</p>`;
 }
 
 // Actions are disabled until the topic is loaded, so that the layout does not shift, and for internal topics.
@@ -51,6 +59,7 @@ function Actions(/** @type {{name: string, query: UI.Query, topic?: API.Topic, c
   const [open, setOpen] = useState('');
   const close = () => { setOpen(''); if (open !== 'delete') changed(); };
   const disabled = !topic || topic.internal;
+  const mirrored = Boolean(topic?.configs['chronik.mirror']);
   const busy = query.tail || searchOf(query); // then Stop is the main button
   const tooltip = topic?.internal ? 'Chronik manages this internal topic' : '';
   return html`
@@ -58,8 +67,9 @@ function Actions(/** @type {{name: string, query: UI.Query, topic?: API.Topic, c
       onClick=${() => setOpen('delete')}>Delete<//>
     <${GuardedButton} needs=${['Delete', 'Topic', name]} disabled=${disabled} title=${tooltip}
       onClick=${() => setOpen('empty')}>Empty<//>
-    <${GuardedButton} needs=${['Write', 'Topic', name]} class=${busy ? '' : 'main'} disabled=${disabled}
-      title=${tooltip} onClick=${() => setOpen('produce')}>Write a record<//>
+    <${GuardedButton} needs=${['Write', 'Topic', name]} class=${busy || mirrored ? '' : 'main'}
+      disabled=${disabled || mirrored} title=${mirrored ? 'The topic is a read-only mirror' : tooltip}
+      onClick=${() => setOpen('produce')}>Write a record<//>
     ${open === 'delete' && html`<${DeleteTopic} topic=${topic} close=${close} />`}
     ${open === 'empty' && html`<${EmptyTopic} topic=${topic} close=${close} />`}
     ${open === 'produce' && html`<${Produce} topic=${topic} close=${close} />`}`;

@@ -65,6 +65,7 @@ function Row({topic, tiered}) {
       <th scope="row">
         <a data-row href=${href(['topics', topic.name])}>${topic.name}</a>
         ${topic.internal && html` <span class="badge">internal</span>`}
+        ${topic.configs['chronik.mirror'] && html` <span class="badge">mirror</span>`}
       </th>
       <${Stat} topic=${topic} label="Records" value=${statOf(topic, 'records')} show=${count} />
       <${Stat} topic=${topic} label="Size" value=${statOf(topic, 'bytes')} show=${bytes} />

@@ -96,6 +96,13 @@ export function NameHeading(/** @type {{name: string}} */ {name}) {
   return html`<h1 class=${name.length > 60 ? 'name long' : 'name'}>${name}</h1>`;
 }
 
+// Facts is a heading with names and values.
+export function Facts(/** @type {{title: string, facts: [string, UI.Children][]}} */ {title, facts}) {
+  return html`
+    <h2>${title}</h2>
+    <dl class="facts">${facts.map(([name, value]) => html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;
+}
+
 // Field is an input with a label and an optional hint.
 export function Field(/** @type {{label: UI.Children, hint?: string, children: UI.Children}} */
   {label, hint, children}) {

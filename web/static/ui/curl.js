@@ -59,7 +59,8 @@ function withCredentials(/** @type {string} */ command, /** @type {UI.Identity} 
     `-X sasl.mechanisms=SCRAM-SHA-512 -X sasl.username=${user} -X sasl.password="${secret}"`;
   return command
     .replace(/^curl/, () => (identity.token ? `curl -H "Authorization: Bearer ${secret}"` : `curl -u ${user}`))
-    .replace(/^chronik consume/, (start) => `${start} ${identity.token ? '--token-file token' : `--user ${user}`}`)
+    .replace(/^chronik (consume|mirror \w+)/,
+      (start) => `${start} ${identity.token ? '--token-file token' : `--user ${user}`}`)
     .replace(/(^|\| )kcat -b \S+/, (start) => `${start} ${sasl}`);
 }
 

@@ -29,11 +29,13 @@ export function pageOf(/** @type {T[]} */ items, /** @type {string} */ page) {
 
 const pageNumber = (/** @type {string} */ page) => (/^[1-9]\d{0,4}$/.test(page) ? Number(page) : 1);
 
-// Pagination links to the previous and next page. query holds the other URL parameters to keep.
-export function Pagination(/** @type {{section: string, q: string, query?: UI.Params, page: string, length: number}} */
-  {section, q, query, page, length}) {
+/** @typedef {{section: string | string[], q: string, query?: UI.Params, page: string, length: number}} PagesProps */
+
+// Pagination links to the previous and next page of a section or path. query holds the other URL parameters to keep.
+export function Pagination(/** @type {PagesProps} */ {section, q, query, page, length}) {
   const at = pageNumber(page), last = Math.ceil(length / pageLength);
-  const to = (/** @type {number} */ number) => href([section], {...query, q, page: number > 1 ? number : undefined});
+  const to = (/** @type {number} */ number) =>
+    href([section].flat(), {...query, q, page: number > 1 ? number : undefined});
   if (last <= 1 && at === 1) return null;
   return html`<nav class="pages" aria-label="Pages">
     <${PageLink} name="Previous" shortcut="data-prev" href=${at > 1 && to(at - 1)} />
