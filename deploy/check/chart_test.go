@@ -121,6 +121,17 @@ func TestServiceAccountTokenIsOptIn(t *testing.T) {
 	}
 }
 
+func TestAllowLists(t *testing.T) {
+	for value, flag := range map[string]string{"pushAllow": "--push-allow", "mirrorAllow": "--mirror-allow"} {
+		want := flag + "=*.example.com:9093,10.0.0.0/8"
+		for _, set := range render(t, chartDir, "--set", "secretName=chronik,replicas=4,"+value+"={*.example.com:9093,10.0.0.0/8}").sets {
+			if args := set.Spec.Template.Spec.Containers[0].Args; !slices.Contains(args, want) {
+				t.Errorf("%s lacks %s: %q", set.Name, want, args)
+			}
+		}
+	}
+}
+
 func checkSets(t *testing.T, c chart) {
 	var nodes *corev1.Service
 	for i := range c.services {

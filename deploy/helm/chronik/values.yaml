@@ -60,6 +60,11 @@ allowedHosts: []
 # "*.example.com:443". Push delivery is off while the list is empty: see docs/WEBHOOKS.md.
 pushAllow: []
 
+# Brokers and schema registries that mirrors may connect to, such as kafka1:9092 or 10.0.0.0/8,
+# including the addresses that the brokers advertise. Mirroring is off while the list is empty:
+# see docs/MIRRORING.md.
+mirrorAllow: []
+
 storage:
   size: 20Gi
   className: ""  # default: the cluster's

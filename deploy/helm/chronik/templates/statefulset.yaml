@@ -160,6 +160,9 @@ spec:
             {{- with $root.Values.pushAllow }}
             - {{ printf "--push-allow=%s" (join "," .) | quote }}
             {{- end }}
+            {{- with $root.Values.mirrorAllow }}
+            - {{ printf "--mirror-allow=%s" (join "," .) | quote }}
+            {{- end }}
             - --shutdown-timeout={{ $root.Values.shutdownTimeout }}s
             - --shutdown-delay={{ $root.Values.shutdownDelay }}s
             {{- if .join }}
