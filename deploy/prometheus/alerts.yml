@@ -462,3 +462,38 @@ groups:
           summary: '{{ $labels.instance }} has found an object of a tiered topic missing or damaged.'
           runbook: 'docs/OPERATIONS.md#chroniktieredobjectdamaged'
           runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktieredobjectdamaged'
+      - alert: ChronikMirrorStopped
+        expr: >-
+          max by (job, mirror, reason) (chronik_mirror_stopped_partitions) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Mirror {{ $labels.mirror }} has stopped copying {{ $value }} partition(s): {{ $labels.reason }}.'
+          runbook: 'docs/OPERATIONS.md#chronikmirrorstopped'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikmirrorstopped'
+      - alert: ChronikMirrorLag
+        expr: >-
+          max by (job, mirror) (chronik_mirror_lag_seconds) > 300
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Mirror {{ $labels.mirror }} is {{ $value | humanizeDuration }} behind its source.'
+          runbook: 'docs/OPERATIONS.md#chronikmirrorlag'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikmirrorlag'
+      - alert: ChronikMirrorSyncStale
+        expr: >-
+          max by (job, mirror, kind) (chronik_mirror_sync_age_seconds) > 300
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Mirror {{ $labels.mirror }} has not synchronized {{ $labels.kind }} for {{ $value | humanizeDuration }}.'
+          runbook: 'docs/OPERATIONS.md#chronikmirrorsyncstale'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikmirrorsyncstale'
+      - alert: ChronikMirrorSourceWritten
+        expr: >-
+          max by (job, mirror) (chronik_mirror_source_written_topics) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: 'The source of mirror {{ $labels.mirror }} has records in {{ $value }} promoted topic(s) that were not copied.'
+          runbook: 'docs/OPERATIONS.md#chronikmirrorsourcewritten'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikmirrorsourcewritten'

@@ -913,3 +913,66 @@ tests:
               summary: 'a has found an object of a tiered topic missing or damaged.'
               runbook: 'docs/OPERATIONS.md#chroniktieredobjectdamaged'
               runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktieredobjectdamaged'
+
+  - name: stopped partitions of a mirror count once while the controller changes
+    interval: 1m
+    input_series:
+      - {series: 'chronik_mirror_stopped_partitions{job="chronik",instance="a",mirror="m",reason="gap"}', values: '2x3'}
+      - {series: 'chronik_mirror_stopped_partitions{job="chronik",instance="b",mirror="m",reason="gap"}', values: '_x3 2x10 0x10'}
+      - {series: 'chronik_mirror_stopped_partitions{job="chronik",instance="b",mirror="m",reason="create_failed"}', values: '_x3 1x2 0x20'}
+    alert_rule_test:
+      - {alertname: ChronikMirrorStopped, eval_time: 4m, exp_alerts: []}
+      - alertname: ChronikMirrorStopped
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chronik, mirror: m, reason: gap}
+            exp_annotations:
+              summary: 'Mirror m has stopped copying 2 partition(s): gap.'
+              runbook: 'docs/OPERATIONS.md#chronikmirrorstopped'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikmirrorstopped'
+      - {alertname: ChronikMirrorStopped, eval_time: 20m, exp_alerts: []}
+
+  - name: a mirror that falls behind, by its slowest topic, and whose series then recover or end
+    interval: 1m
+    input_series:
+      - {series: 'chronik_mirror_lag_seconds{job="chronik",instance="a",mirror="m",topic="t"}', values: '0+60x20 0x10'}
+      - {series: 'chronik_mirror_lag_seconds{job="chronik",instance="b",mirror="m",topic="u"}', values: '200x30'}
+      - {series: 'chronik_mirror_sync_age_seconds{job="chronik",instance="a",mirror="m",kind="groups"}', values: '0+60x20 stale'}
+      - {series: 'chronik_mirror_sync_age_seconds{job="chronik",instance="a",mirror="m",kind="topics"}', values: '10x20 stale'}
+    alert_rule_test:
+      - {alertname: ChronikMirrorLag, eval_time: 15m, exp_alerts: []}
+      - alertname: ChronikMirrorLag
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, mirror: m}
+            exp_annotations:
+              summary: 'Mirror m is 17m 0s behind its source.'
+              runbook: 'docs/OPERATIONS.md#chronikmirrorlag'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikmirrorlag'
+      - {alertname: ChronikMirrorLag, eval_time: 22m, exp_alerts: []}
+      - {alertname: ChronikMirrorSyncStale, eval_time: 10m, exp_alerts: []}
+      - alertname: ChronikMirrorSyncStale
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, mirror: m, kind: groups}
+            exp_annotations:
+              summary: 'Mirror m has not synchronized groups for 12m 0s.'
+              runbook: 'docs/OPERATIONS.md#chronikmirrorsyncstale'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikmirrorsyncstale'
+      - {alertname: ChronikMirrorSyncStale, eval_time: 22m, exp_alerts: []}
+
+  - name: a source that is written after the promotion, until the mirror is deleted
+    interval: 1m
+    input_series:
+      - {series: 'chronik_mirror_source_written_topics{job="chronik",instance="a",mirror="m"}', values: '0x4 3x5 stale'}
+    alert_rule_test:
+      - {alertname: ChronikMirrorSourceWritten, eval_time: 4m, exp_alerts: []}
+      - alertname: ChronikMirrorSourceWritten
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chronik, mirror: m}
+            exp_annotations:
+              summary: 'The source of mirror m has records in 3 promoted topic(s) that were not copied.'
+              runbook: 'docs/OPERATIONS.md#chronikmirrorsourcewritten'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikmirrorsourcewritten'
+      - {alertname: ChronikMirrorSourceWritten, eval_time: 12m, exp_alerts: []}

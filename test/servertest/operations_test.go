@@ -63,6 +63,16 @@ func scrape(t *testing.T, n *Node, into map[string]*family) {
 	}
 }
 
+// startMirroring makes n's cluster copy the topic "mirrored" from a new node.
+func startMirroring(t *testing.T, n *Node) {
+	t.Helper()
+	source := Start(t)
+	createSourceTopic(t, source, "mirrored", 1, nil)
+	produce(t, source, "mirrored", "x")
+	createMirror(t, n, mirrorSettings([]*Node{source}, "mirrored"))
+	awaitCopied(t, source, n, "mirrored")
+}
+
 // liveMetrics is what three nodes show after a little of everything.
 func liveMetrics(t *testing.T) map[string]*family {
 	t.Helper()
@@ -71,7 +81,8 @@ func liveMetrics(t *testing.T) map[string]*family {
 	defer endpoint.Close()
 	c := StartCluster(t, 3, WithConfig(func(c *config.Config) {
 		c.SecretFile, c.PushAllow = file, []string{endpoint.Listener.Addr().String()}
-	}), withStore("file://"+TempDir(t), 0, shortest))
+	}), withStore("file://"+TempDir(t), 0, shortest), withMirrors(t))
+	startMirroring(t, c.Nodes[0])
 	create(t, c.Nodes[0], `{"name":"t","partitions":3,"replication_factor":3}`)
 	for i, n := range c.Nodes {
 		produce(t, n, "t", "x")
@@ -98,11 +109,12 @@ func liveMetrics(t *testing.T) map[string]*family {
 	call(t, c.Nodes[0], "PUT /v1/queues/q", fmt.Sprintf(`{"topics":["t"],"push":{"url":%q}}`, endpoint.URL), jsonType).
 		want(t, http.StatusCreated)
 	live := map[string]*family{}
-	wait.Until(t, "a push, and the group's coordinator shows its lag", func() bool { // once it knows where the partitions end
+	wait.Until(t, "a push, a mirror's reports, and the group's coordinator shows its lag", func() bool { // once it knows where the partitions end
 		for _, n := range c.Nodes {
 			scrape(t, n, live)
 		}
-		return live["chronik_group_lag"] != nil && live["chronik_queue_push_requests_total"] != nil
+		return live["chronik_group_lag"] != nil && live["chronik_queue_push_requests_total"] != nil &&
+			live["chronik_mirror_bytes_total"] != nil && live["chronik_mirror_lag_records"] != nil && live["chronik_mirror_sync_age_seconds"] != nil
 	})
 	return live
 }

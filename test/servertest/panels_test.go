@@ -27,6 +27,7 @@ var quietPanels = map[string]string{
 	`panel "Failed requests", query 1`:           "no request was answered 5xx",
 	`panel "Groups and omitted series", query 2`: "every group has series",
 	`panel "Stalled queues", query 3`:            "no push queue is failing",
+	`panel "Stopped mirrors", query 1`:           "no partition is stopped",
 }
 
 // scrapes are some scrapes of some nodes: the values of each series, of which
@@ -115,7 +116,8 @@ func work(t *testing.T, c *Cluster, cl *kgo.Client) {
 // loadedScrapes are scrapes of three nodes with clients at work.
 func loadedScrapes(t *testing.T) *scrapes {
 	t.Helper()
-	c := StartCluster(t, 3)
+	c := StartCluster(t, 3, withMirrors(t))
+	startMirroring(t, c.Nodes[0])
 	create(t, c.Nodes[0], `{"name":"t","partitions":3,"replication_factor":3}`)
 	cl, err := kgo.NewClient(kgo.SeedBrokers(c.Nodes[0].Kafka), kgo.DefaultProduceTopic("t"),
 		kgo.ConsumerGroup("k"), kgo.ConsumeTopics("t"), kgo.DisableAutoCommit(),
