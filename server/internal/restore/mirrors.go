@@ -44,8 +44,10 @@ func (m *BackupMetadata) RedactMirrors() {
 func (rs *Restorer) checkRestoredMirrors(ctx context.Context, entries []domain.Entry) error {
 	found := false
 	for _, e := range entries {
-		value := mirrorValueOf(e)
-		if found = found || value != nil; value != nil && json.Unmarshal(e.Value, value) != nil { // the error may quote a secret
+		if e.Space != metalog.MirrorSpace && e.Space != metalog.MirrorProgressSpace {
+			continue
+		}
+		if found = true; !catalog.Readable(e.Space, e.Key, e.Value) {
 			return mirrorspec.Invalidf("the backup's metadata entry %s %.300q is malformed", e.Space, e.Key)
 		}
 	}
@@ -53,23 +55,6 @@ func (rs *Restorer) checkRestoredMirrors(ctx context.Context, entries []domain.E
 		return nil
 	}
 	return rs.checkRestoreAllowed(ctx, format.Mirrors, "mirrors")
-}
-
-// mirrorValueOf returns a pointer to the type that an entry decodes into, or nil if it does not belong to mirrors.
-func mirrorValueOf(e domain.Entry) any {
-	switch {
-	case e.Space == metalog.MirrorProgressSpace:
-		return new(catalog.Progress)
-	case e.Space != metalog.MirrorSpace:
-		return nil
-	case isMirrorDefinition(e):
-		return new(catalog.Definition)
-	case e.Key == "/state":
-		return new(catalog.State)
-	case strings.Count(e.Key, "/") == 1:
-		return new(catalog.Topic)
-	}
-	return new(catalog.Partition)
 }
 
 // restoredMirror pauses a mirror's definition, so that a trial restore does not connect to the source.

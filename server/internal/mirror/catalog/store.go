@@ -96,6 +96,24 @@ func decode[T any](cache map[string]decoded, e meta.Entry) T {
 	return cache[e.Key].value.(T)
 }
 
+// Readable reports whether an entry of either space can be decoded.
+func Readable(space, key string, value []byte) bool {
+	var into any
+	switch slashes := strings.Count(key, "/"); {
+	case space == metalog.MirrorProgressSpace:
+		into = new(Progress)
+	case key == stateKey:
+		into = new(State)
+	case slashes == 0:
+		into = new(Definition)
+	case slashes == 1:
+		into = new(Topic)
+	default:
+		into = new(Partition)
+	}
+	return json.Unmarshal(value, into) == nil
+}
+
 func mustDecode[T any](e meta.Entry) (value T) {
 	if json.Unmarshal(e.Value, &value) != nil { // the error is not shown, because it may quote a secret
 		panic(fmt.Sprintf("the metadata entry %s %q is corrupt", e.Space, e.Key))

@@ -19,8 +19,8 @@ import (
 const (
 	atLength = 8
 	atMagic  = 16
-	// maxGap limits a hole, which needs a batch for every 2^31 offsets.
-	maxGap = 1 << 46
+	// maxGap limits a hole, which needs a batch for every 2^31 offsets, and a segment for every 2^32.
+	maxGap = 1 << 44
 )
 
 // Input is one partition of a Fetch response.
@@ -185,7 +185,7 @@ func (c *converter) fill(to int64) {
 // Holes returns the batches without records that span the offsets from … to-1.
 func Holes(from, to int64) ([][]byte, error) {
 	if to-from > maxGap {
-		return nil, fmt.Errorf("the gap from offset %d to %d exceeds the limit of 2^46 offsets", from, to)
+		return nil, fmt.Errorf("the gap from offset %d to %d exceeds the limit of 2^44 offsets", from, to)
 	}
 	return holes(from, to), nil
 }
