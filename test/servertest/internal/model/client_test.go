@@ -27,6 +27,7 @@ type dialer func(ctx context.Context, network, addr string) (net.Conn, error)
 type client struct {
 	ctx                   context.Context
 	httpAddrs, kafkaAddrs []string // of node i+1 at index i
+	topics                []string // those whose partitions are checked
 	dial                  dialer
 	transport             *http.Transport
 	inspect               func(res *response, sent time.Time) // gets each error response, unless it is nil
@@ -42,7 +43,8 @@ func newClient(r *run, httpAddrs, kafkaAddrs []string, dial dialer) *client {
 		return conn, nil
 	}
 	r.t.Cleanup(transport.CloseIdleConnections)
-	return &client{ctx: r.ctx, httpAddrs: httpAddrs, kafkaAddrs: kafkaAddrs, dial: dial, transport: transport}
+	topics := []string{events, expiring, table, input, feed, resized, jobs, deadJobs, groupOffsets, transactions, queueStates}
+	return &client{ctx: r.ctx, topics: topics, httpAddrs: httpAddrs, kafkaAddrs: kafkaAddrs, dial: dial, transport: transport}
 }
 
 // response is an HTTP response, or a failure to get one.

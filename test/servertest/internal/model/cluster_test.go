@@ -78,11 +78,12 @@ func (c *clock) jumped(from, to time.Time) bool {
 	return slices.ContainsFunc(c.jumps, func(at time.Time) bool { return !at.Before(from) && !at.After(to) })
 }
 
-// cluster is three nodes with fixed addresses. Only the test's goroutine starts and stops them.
+// cluster is three nodes with fixed addresses. Only one goroutine at a time starts and stops them.
 type cluster struct {
 	*servertest.Cluster
 	*client
 	r       *run
+	label   string // of a node, before its id
 	network servertest.Network
 
 	metadataDisks [3]*metadataDisk // of node i+1 at index i
@@ -97,8 +98,8 @@ type expectedFailure struct {
 	occurred func()
 }
 
-func startCluster(r *run) *cluster {
-	c := &cluster{r: r, expected: map[int32]expectedFailure{}}
+func startCluster(r *run, label string, opts ...servertest.Option) *cluster {
+	c := &cluster{r: r, label: label, expected: map[int32]expectedFailure{}}
 	for i := range c.metadataDisks {
 		c.metadataDisks[i] = &metadataDisk{Fault: vfs.NewFault(servertest.QuickFS())}
 	}
@@ -114,7 +115,7 @@ func startCluster(r *run) *cluster {
 		return []servertest.Option{
 			servertest.WithConfig(func(cfg *config.Config) { cfg.HTTP, cfg.Kafka = addrs[id-1], addrs[id+2] }),
 			servertest.WithFatal(func(err error) { c.fatal(id, err) }), servertest.WithMetadataFS(c.metadataDisks[id-1]),
-			r.nodeOptions(fmt.Sprint("node-", id)), r.smallLimits(),
+			r.nodeOptions(fmt.Sprint(label, "-", id)), r.smallLimits(),
 			servertest.WithConfig(func(cfg *config.Config) {
 				if sole := r.plan.soleCompactor; sole != 0 && sole != id {
 					cfg.RetentionCheckInterval = time.Hour
@@ -122,7 +123,7 @@ func startCluster(r *run) *cluster {
 			}),
 		}
 	})
-	c.Cluster = servertest.StartCluster(r.t, 3, perNode, r.withBucket(), servertest.WithNetwork(&c.network), servertest.WithCompaction(40, 10))
+	c.Cluster = servertest.StartCluster(r.t, 3, perNode, all(opts...), servertest.WithNetwork(&c.network), servertest.WithCompaction(40, 10))
 	r.t.Cleanup(func() { c.Crash(0, c.running()...) }) // faster than handing over leadership
 	return c
 }
@@ -141,29 +142,33 @@ func (r *run) nodeOptions(name string) servertest.Option {
 }
 
 // smallLimits makes a run of a few seconds exceed the nodes' limits and timers.
-func (r *run) smallLimits() servertest.Option {
+func (r *run) smallLimits(changes ...func(*node.Tuning)) servertest.Option {
 	limits := partition.Limits{Keys: r.plan.indexedKeys, FollowerLag: 700 * time.Millisecond}
 	if r.plan.fewIdempotencyKeys {
 		limits.IdempotencyKeys = fewIdempotencyKeys
 	}
 	began, realBegan := r.clock.now(), time.Now()
+	tuning := node.Tuning{
+		Broker: server.Tuning{
+			Partition: limits, SnapshotBytes: 16 << 10, SnapshotInterval: 100 * time.Millisecond,
+			OrphanInterval: 300 * time.Millisecond, LogCheckGrace: 700 * time.Millisecond,
+		},
+		Controller: func(rules *controller.Rules) {
+			rules.SessionMs, rules.DoubtMs, rules.CareMs, rules.SpaceMs = 900, 400, 100, 300
+		},
+		StaleAfter:             500 * time.Millisecond,
+		SweepIgnoresChains:     mutations()[r.plan.mutation].sweepIgnoresChains,
+		RestoreSkipsPartitions: mutations()[r.plan.mutation].restoreSkipsPartitions,
+		DirectBytes:            r.plan.directBytes,
+		QueueMutation:          mutations()[r.plan.mutation].Mutation,
+		// Logs read the wall clock once per monotonic second. This makes that ten times a second.
+		Monotonic: func() time.Duration { return r.clock.now().Sub(began) + 9*time.Since(realBegan) },
+	}
+	for _, change := range changes {
+		change(&tuning)
+	}
 	return all(
-		servertest.WithTuning(node.Tuning{
-			Broker: server.Tuning{
-				Partition: limits, SnapshotBytes: 16 << 10, SnapshotInterval: 100 * time.Millisecond,
-				OrphanInterval: 300 * time.Millisecond, LogCheckGrace: 700 * time.Millisecond,
-			},
-			Controller: func(rules *controller.Rules) {
-				rules.SessionMs, rules.DoubtMs, rules.CareMs, rules.SpaceMs = 900, 400, 100, 300
-			},
-			StaleAfter:             500 * time.Millisecond,
-			SweepIgnoresChains:     mutations()[r.plan.mutation].sweepIgnoresChains,
-			RestoreSkipsPartitions: mutations()[r.plan.mutation].restoreSkipsPartitions,
-			DirectBytes:            r.plan.directBytes,
-			QueueMutation:          mutations()[r.plan.mutation].Mutation,
-			// Logs read the wall clock once per monotonic second. This makes that ten times a second.
-			Monotonic: func() time.Duration { return r.clock.now().Sub(began) + 9*time.Since(realBegan) },
-		}),
+		servertest.WithTuning(tuning),
 		servertest.WithMutation(mutations()[r.plan.mutation].broker),
 		servertest.WithAPILimits(func(l *api.Limits) { l.AppendTimeout = r.plan.appendTimeout }),
 		servertest.WithConfig(func(cfg *config.Config) {
@@ -235,7 +240,7 @@ func (c *cluster) fatal(id int32, err error) {
 		e.occurred()
 		return
 	}
-	c.r.violate("node %d failed: %v", id, err)
+	c.r.violate("%s %d failed: %v", c.label, id, err)
 }
 
 // expectFailure has occurred called if the node fails with err, until done is called.
@@ -266,12 +271,16 @@ func (c *cluster) running() []*servertest.Node {
 // start starts nodes at the same time and waits until they are ready.
 func (c *cluster) start(ids ...int32) {
 	c.r.note("  start %v", ids)
+	c.startNodes(ids...)
+	c.r.wait(0)
+}
+
+func (c *cluster) startNodes(ids ...int32) {
 	var wg sync.WaitGroup
 	for _, id := range ids {
 		wg.Go(func() { c.startNode(c.r.ctx, id) })
 	}
 	wg.Wait()
-	c.r.wait(0)
 }
 
 // startNode reports a violation unless the node becomes ready or ctx ends.
@@ -279,6 +288,6 @@ func (c *cluster) startNode(ctx context.Context, id int32) {
 	limited, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	if err := c.node(id).Start(limited); err != nil && ctx.Err() == nil {
-		c.r.violate("no recovery: node %d does not start: %v", id, err)
+		c.r.violate("no recovery: %s %d does not start: %v", c.label, id, err)
 	}
 }

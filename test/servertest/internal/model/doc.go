@@ -6,7 +6,7 @@
 // the cluster to recover, and compares every replica with the history of writes.
 //
 //	seeds_test.go       the tests; each seed runs in its own process
-//	mutations_test.go   checks that the model notices a broken queue
+//	mutations_test.go   checks that the model notices disabled safeguards
 //	plan_test.go        what a seed selects
 //	run_test.go         the phases of a run, and its report
 //	cluster_test.go     nodes, limits, topics and the clock
@@ -16,6 +16,9 @@
 //	                    topicrestore_test.go and tiering_test.go
 //	faults_test.go      the table of faults; those of the network are in cuts_test.go,
 //	                    and those of disks in disks_test.go
+//	standby_test.go     a second cluster that mirrors the first, its faults and its writers;
+//	                    promotion_test.go and rewrite_test.go end the mirroring, and
+//	                    mirrored_test.go compares the two clusters
 //	client_test.go      requests and their outcomes
 //	history_test.go     the model: every write and what is known about it
 //	jobs_test.go        the model of the queue: every job and how it ended

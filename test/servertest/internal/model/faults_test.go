@@ -86,18 +86,21 @@ func crashTwice(r *run, rng *rand.Rand) {
 		r.wait(millis(rng, 10, 200))
 		seed, unsynced := rng.Uint64(), pick(rng, "kept", "lost", "torn")
 		r.note("  crash %v; unsynced writes are %s", ids, unsynced)
-		r.cluster.CrashLeaving(func(i int, disk *vfs.Mem) *vfs.Mem {
-			switch unsynced {
-			case "kept":
-				return disk
-			case "lost":
-				return disk.CrashLosingAll()
-			}
-			return disk.Crash(seed + uint64(i))
-		}, nodes...)
+		r.cluster.CrashLeaving(func(i int, disk *vfs.Mem) *vfs.Mem { return afterCrash(disk, unsynced, seed+uint64(i)) }, nodes...)
 		r.cluster.start(ids...)
 		r.wait(millis(rng, 0, 400))
 	}
+}
+
+// afterCrash returns a disk whose unsynced writes are "kept", "lost" or "torn".
+func afterCrash(disk *vfs.Mem, unsynced string, seed uint64) *vfs.Mem {
+	switch unsynced {
+	case "kept":
+		return disk
+	case "lost":
+		return disk.CrashLosingAll()
+	}
+	return disk.Crash(seed)
 }
 
 // loseTwo keeps two nodes from storing records, one after the other. A node with a full disk

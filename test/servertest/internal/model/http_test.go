@@ -245,8 +245,13 @@ func httpTransactions(w *worker) {
 
 func groupCommits(w *worker) {
 	for w.next(100) {
-		e := w.groupOffset()
-		body := toJSON(object{"topic": input, "to": "offset", "offset": w.committed})
-		w.attempt(w.begin(e), &request{line: "PUT /v1/groups/" + w.name + "/offsets", body: body, header: []string{jsonType}})
+		wr := w.begin(w.groupOffset())
+		w.attempt(wr, w.commitRequest())
 	}
+}
+
+// commitRequest commits the worker's latest group offset.
+func (w *worker) commitRequest() *request {
+	body := toJSON(object{"topic": input, "to": "offset", "offset": w.committed})
+	return &request{line: "PUT /v1/groups/" + w.name + "/offsets", body: body, header: []string{jsonType}}
 }

@@ -2,10 +2,12 @@ package model
 
 import (
 	"bytes"
+	"cmp"
 	"os"
 	"testing"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/node"
 	"github.com/chroniklog/chronik/server/queue"
 )
 
@@ -14,12 +16,17 @@ type mutation struct {
 	queue.Mutation
 	broker                                     server.Mutation
 	sweepIgnoresChains, restoreSkipsPartitions bool
-	operations, violation                      string
+	mirror                                     func(*node.Tuning)
+	mirrorPlan                                 *mirrorPlan // replaces the seed's, so that a short run shows the mutation
+	operations, faults, violation              string
 }
 
 func mutations() map[string]mutation {
 	ofQueues := func(m queue.Mutation, violation string) mutation {
 		return mutation{Mutation: m, operations: "move-leader,queue", violation: violation}
+	}
+	ofMirrors := func(change func(*node.Tuning), p mirrorPlan, operations, violation string) mutation {
+		return mutation{mirror: change, mirrorPlan: &p, operations: operations, faults: "none", violation: violation}
 	}
 	return map[string]mutation{
 		"unstored-accepts":       ofQueues(queue.Mutation{UnstoredAccepts: true}, "delivered after its accept"),
@@ -31,6 +38,15 @@ func mutations() map[string]mutation {
 		"keeps-remote-records":   {broker: server.Mutation{KeepsRemoteRecords: true}, operations: "tiering,trim", violation: "trimmed, but readable"},
 		"attaches-too-little":    {broker: server.Mutation{AttachesTooLittle: true}, operations: "restore-point,tiering", violation: "attached point"},
 		"restores-one-partition": {restoreSkipsPartitions: true, operations: "append,topic-restore", violation: "restored topic copy-"},
+
+		"mirrors-aborted": ofMirrors(func(t *node.Tuning) { t.MirrorMutation.KeepsAborted = true },
+			mirrorPlan{steps: []string{"cut-source"}}, "kafka-transaction,mirror", "standby: rejected or aborted, but applied"),
+		"mirror-skips-gaps": ofMirrors(func(t *node.Tuning) { t.MirrorMutation.SkipsGaps = true },
+			mirrorPlan{steps: []string{"gap"}}, "mirror", "standby: not mirrored"),
+		"mirror-ignores-divergence": ofMirrors(func(t *node.Tuning) { t.MirrorMutation.IgnoresDivergence = true },
+			mirrorPlan{rewrite: uncleanElection}, "mirror", "missed stop"),
+		"promotes-early": ofMirrors(func(t *node.Tuning) { t.MirrorMutation.PromotesEarly = true },
+			mirrorPlan{}, "mirror", "lost by a planned promotion"),
 	}
 }
 
@@ -45,7 +61,7 @@ func TestMutations(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			for seed := range uint64(seeds) {
-				cmd := seedProcess(t, selection{seed: seed, operations: m.operations, faults: "crash,crash-all", mutation: name})
+				cmd := seedProcess(t, selection{seed: seed, operations: m.operations, faults: cmp.Or(m.faults, "crash,crash-all"), mutation: name})
 				cmd.Env = append(cmd.Env, "TMPDIR="+t.TempDir()) // for the logs that a failed run keeps
 				out, err := cmd.CombinedOutput()
 				if err != nil && bytes.Contains(out, []byte(m.violation)) {

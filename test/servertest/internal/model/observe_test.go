@@ -49,7 +49,7 @@ func (s partitionState) settled(replicas int) bool {
 // partitions returns all partitions as a node sees them.
 func (c *client) partitions(node int32) (map[partitionID]partitionState, error) {
 	states := map[partitionID]partitionState{}
-	for _, topic := range []string{events, expiring, table, input, feed, resized, jobs, deadJobs, groupOffsets, transactions, queueStates} {
+	for _, topic := range c.topics {
 		var list struct{ Partitions []partitionState }
 		res := c.send(c.ctx, node, "GET /v1/topics/"+topic+"/partitions", "")
 		if res.problem.Code == "unknown_topic" && len(c.httpAddrs) == 1 && strings.HasPrefix(topic, "__") {
@@ -146,10 +146,19 @@ func (c *client) readState(node int32, ranges map[partitionID]offsetRange, write
 	return s, err
 }
 
-func (c *client) readPages(node int32, path string) (records []storedRecord, err error) {
+func (c *client) readPages(node int32, path string) ([]storedRecord, error) {
+	return readPagesAs(c, node, path, storedRecord.unpadded)
+}
+
+func (r storedRecord) unpadded() storedRecord {
+	r.Value = strings.Clone(unpadded(r.Value))
+	return r
+}
+
+func readPagesAs[Sent, Kept any](c *client, node int32, path string, convert func(Sent) Kept) (records []Kept, err error) {
 	for cursor := ""; ; {
 		var page struct {
-			Records []storedRecord
+			Records []Sent
 			Cursor  string
 			More    bool
 		}
@@ -157,8 +166,7 @@ func (c *client) readPages(node int32, path string) (records []storedRecord, err
 			return nil, err
 		}
 		for _, record := range page.Records {
-			record.Value = strings.Clone(unpadded(record.Value))
-			records = append(records, record)
+			records = append(records, convert(record))
 		}
 		if !page.More {
 			return records, nil

@@ -43,6 +43,7 @@ func operations() map[string]operation {
 		"restore-point":     {1, restorePoints},
 		"topic-restore":     {1, topicRestores},
 		"tiering":           {5, tieringClients},
+		"mirror":            {1, plainAppends}, // the standby has its own goroutines
 	}
 }
 

@@ -45,6 +45,7 @@ type plan struct {
 	fewIdempotencyKeys bool
 	// directBytes is the size from which appends bypass the journal; 0: the default, which none reaches.
 	directBytes int64
+	mirror      mirrorPlan
 }
 
 func newPlan(s selection) (plan, error) {
@@ -55,6 +56,9 @@ func newPlan(s selection) (plan, error) {
 	enabledOperations, err := enabled(p, s.operations, operations(), 0.6)
 	if err != nil {
 		return p, err
+	}
+	if s.operations == "" && len(enabledOperations) > 1 && p.random("standby").IntN(2) == 0 { // it doubles the nodes
+		enabledOperations = slices.DeleteFunc(enabledOperations, func(name string) bool { return name == "mirror" })
 	}
 	enabledFaults, err := enabled(p, s.faults, faults(), 0.3)
 	if err != nil {
@@ -76,6 +80,7 @@ func newPlan(s selection) (plan, error) {
 		p.soleCompactor = 1 + rng.Int32N(3)
 	}
 	p.directBytes = pick[int64](p.random("direct writes"), 0, 1<<10, 6<<10)
+	p.mirror = newMirrorPlan(p)
 	return p, nil
 }
 
@@ -113,6 +118,9 @@ func (p plan) random(purpose string) *rand.Rand {
 func (p plan) String() string {
 	limits := fmt.Sprintf("append timeout %v, dirty ratio %s, sole compactor %d, %d indexed keys, few idempotency keys %v, direct bytes %d",
 		p.appendTimeout, p.dirtyRatio, p.soleCompactor, p.indexedKeys, p.fewIdempotencyKeys, p.directBytes)
+	if slices.Contains(split(p.operations), "mirror") {
+		limits += fmt.Sprintf("\nmirror: %+v", p.mirror)
+	}
 	return fmt.Sprintf("seed %d\noperations: %s\nschedule: %s\nlimits: %s\nrepeat: %s make model",
 		p.seed, p.operations, strings.Join(p.schedule, ", "), limits, strings.Join(p.environment(), " "))
 }

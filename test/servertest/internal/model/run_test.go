@@ -38,6 +38,7 @@ type run struct {
 	backups []savedBackup // written by the backup operation, read after it has stopped
 	points  []savedBackup // likewise, by the restore-point operation
 	copies  []*topicCopy  // likewise, by the topic-restore operation
+	standby *standby      // nil without the mirror operation
 	bucket  *bucket
 	tiering tieringModel
 	stores  []*s3test.Server // their objects are not the nodes' memory
@@ -84,7 +85,7 @@ func newRun(t *testing.T, p plan) *run {
 }
 
 func (r *run) execute() {
-	r.cluster = startCluster(r)
+	r.cluster = startCluster(r, "node", r.withBucket())
 	defer r.workers.Wait()
 	defer r.cancel()
 	r.createTopics()
@@ -92,6 +93,11 @@ func (r *run) execute() {
 		r.createQueue()
 	}
 	baseline := r.measureUsage()
+
+	if r.uses("mirror") {
+		r.standby = startStandby(r)
+		defer r.standby.close()
+	}
 
 	r.note("operations start")
 	r.startOperations()
@@ -101,7 +107,10 @@ func (r *run) execute() {
 		r.note("fault %s", name)
 		faults()[name](r, rng)
 	}
-	if len(r.plan.schedule) == 0 {
+	if r.standby != nil {
+		r.standby.operator.Wait()
+		r.wait(0)
+	} else if len(r.plan.schedule) == 0 {
 		r.wait(5 * time.Second)
 	}
 	r.note("faults have stopped")
@@ -116,6 +125,7 @@ func (r *run) execute() {
 	r.verifyGroup()
 	r.verifyQueue("after the faults", r.cluster.client, r.jobs)
 	r.verifyCopies()
+	r.verifyMirror()
 	r.verifyUsage(baseline)
 	r.verifyBackups("backup", r.backups)
 	r.verifyPoints()

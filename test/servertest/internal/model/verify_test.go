@@ -163,7 +163,11 @@ func (r *run) measureUsage() usage {
 	runtime.GC()
 	runtime.ReadMemStats(&stats)
 	u := usage{runtime.NumGoroutine(), int64(stats.HeapAlloc)}
-	for _, n := range r.cluster.Nodes {
+	nodes := r.cluster.Nodes
+	if r.standby != nil {
+		nodes = slices.Concat(nodes, r.standby.Nodes)
+	}
+	for _, n := range nodes {
 		u.heap -= n.Disk().HeapBytes()
 	}
 	for _, store := range r.stores {
