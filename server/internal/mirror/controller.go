@@ -123,7 +123,7 @@ func (r *runner) run(ctx context.Context) {
 		case err != nil:
 			return
 		case m.Promotion.Running():
-			r.promote(ctx, m)
+			r.promote(ctx)
 		default:
 			stop := r.startSyncs(ctx, m)
 			<-ctx.Done()

@@ -27,12 +27,13 @@ const (
 )
 
 // promote takes one step of the running promotion. Each step is safe to repeat on the next controller.
-func (r *runner) promote(ctx context.Context, m *catalog.Mirror) {
-	var err error
-	switch p := &m.Promotion; {
-	case p.Committed:
+func (r *runner) promote(ctx context.Context) {
+	m, err := r.confirm(ctx) // a new controller may not yet have applied its predecessor's commit
+	switch {
+	case err != nil || !m.Promotion.Running():
+	case m.Promotion.Committed:
 		err = r.complete(ctx, m)
-	case p.Force:
+	case m.Promotion.Force:
 		err = r.force(ctx, m)
 	default:
 		err = r.attempt(ctx, m)
@@ -122,6 +123,8 @@ func (r *runner) awaitQuiet(ctx context.Context, quietFor time.Duration) (ends m
 		m, err := r.mirror()
 		if err != nil {
 			return nil, nil, err
+		} else if m.Promotion.Committed { // by a proposal whose outcome was unknown
+			return nil, nil, errSuperseded
 		}
 		topics := promoting(m)
 		if obstacles := r.obstacles(m, topics); len(obstacles) > 0 {
