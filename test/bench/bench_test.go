@@ -171,3 +171,19 @@ func TestAssignments(t *testing.T) {
 	a.change(1, 1)
 	<-a.single
 }
+
+func TestMirrorConnections(t *testing.T) {
+	sample := func(silences ...string) (text string) {
+		for i, silence := range silences {
+			text += fmt.Sprintf("0 0 127.0.0.1:%d 127.0.0.1:9092 users:((\"chronik\",pid=7,fd=9)) cubic %s lastrcv:4\n", 4000+i, silence)
+		}
+		return text + "0 0 127.0.0.1:5000 127.0.0.1:9092 users:((\"java\",pid=77,fd=9)) cubic lastsnd:1\n"
+	}
+	fetch, periodic, unused := classify([]map[string]time.Duration{
+		silences(sample("lastsnd:400", "lastsnd:9000", "lastsnd:3500", "lastsnd:3500"), 7),
+		silences(sample("", "lastsnd:10", "lastsnd:12500", "lastsnd:12500", "lastsnd:20"), 7),
+	}, 10*time.Second)
+	if fetch != 1 || periodic != 2 || unused != 2 {
+		t.Errorf("%d fetch, %d periodic and %d unused connections; want 1, 2 and 2", fetch, periodic, unused)
+	}
+}

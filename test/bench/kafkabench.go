@@ -69,6 +69,7 @@ func (b *bench) runKafka(ctx context.Context) error {
 	}{
 		{"one", b.oneNode}, {"consume", b.consumeAlone}, {"three", b.threeNodes}, {"txn", b.transactions},
 		{"txnalone", b.transactionsAlone}, {"share", b.shareGroups}, {"idle", b.idleKafka},
+		{"mirror/copy", b.mirrorCopies}, {"mirror/idle", b.mirrorIdle},
 	} {
 		if !b.wanted(w.name) {
 			continue

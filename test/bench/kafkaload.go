@@ -33,12 +33,15 @@ type kafkaPlan struct {
 	password string
 	warmup   time.Duration
 	duration time.Duration
+
+	target     string // where "latency" consumes a copy of the topic; empty: at the seeds
+	partitions int    // of that copy
 }
 
 func (p kafkaPlan) args() []string {
 	return []string{"kafka", "-seeds", p.seeds, "-topic", p.topic, "-action", p.action, "-size", fmt.Sprint(p.size),
 		"-rate", fmt.Sprint(p.rate), "-count", fmt.Sprint(p.count), "-clients", fmt.Sprint(p.clients),
-		"-pids", p.pids, "-user", p.user, "-password", p.password,
+		"-pids", p.pids, "-user", p.user, "-password", p.password, "-target", p.target, "-partitions", fmt.Sprint(p.partitions),
 		"-warmup", p.warmup.String(), "-duration", p.duration.String()}
 }
 
@@ -65,6 +68,8 @@ func kafkaMain(ctx context.Context, args []string) error {
 	flags.StringVar(&p.pids, "pids", "", "")
 	flags.StringVar(&p.user, "user", "", "")
 	flags.StringVar(&p.password, "password", "", "")
+	flags.StringVar(&p.target, "target", "", "")
+	flags.IntVar(&p.partitions, "partitions", 0, "")
 	flags.DurationVar(&p.warmup, "warmup", 0, "")
 	flags.DurationVar(&p.duration, "duration", time.Second, "")
 	if err := flags.Parse(args); err != nil {
@@ -202,7 +207,7 @@ func (p kafkaPlan) latency(ctx context.Context) (r kafkaResult, err error) {
 		return r, err
 	}
 	defer producer.Close()
-	consumer, err := p.client(kgo.ConsumeTopics(p.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	consumer, err := p.latencyConsumer(ctx)
 	if err != nil {
 		return r, err
 	}
@@ -257,6 +262,19 @@ func (p kafkaPlan) latency(ctx context.Context) (r kafkaResult, err error) {
 	r.P50, r.P99 = m.acked.ValueAtPercentile(50), m.acked.ValueAtPercentile(99)
 	r.Late50, r.Late99 = m.seen.ValueAtPercentile(50), m.seen.ValueAtPercentile(99)
 	return r, nil
+}
+
+// latencyConsumer reads a new topic from its start, or a copy from its current end.
+func (p kafkaPlan) latencyConsumer(ctx context.Context) (*kgo.Client, error) {
+	if p.target == "" {
+		return p.client(kgo.ConsumeTopics(p.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	}
+	p.seeds = p.target
+	ends, err := (&kafkaServer{seeds: []string{p.target}}).awaitEnds(ctx, p.topic, make([]int64, p.partitions))
+	if err != nil {
+		return nil, err
+	}
+	return p.client(consumeAt(p.topic, ends))
 }
 
 // kafkaMeter keeps latencies. franz-go calls its promises one after another,

@@ -150,7 +150,7 @@ func (b *bench) startKafka(ctx context.Context, name string, nodes int, more str
 }
 
 // startChronik starts one node, or a cluster of three.
-func (b *bench) startChronik(ctx context.Context, name string, nodes int) (*kafkaServer, error) {
+func (b *bench) startChronik(ctx context.Context, name string, nodes int, flags ...string) (*kafkaServer, error) {
 	host := loopback()
 	addresses := make([]string, 3*nodes) // HTTP, peer and Kafka of each node
 	for i := range addresses {
@@ -173,7 +173,7 @@ func (b *bench) startChronik(ctx context.Context, name string, nodes int) (*kafk
 		if nodes > 1 {
 			args = append(args, "--peers", strings.Join(founders, ","))
 		}
-		p, err := b.start(node, addresses[3*i], b.chronik, args...)
+		p, err := b.start(node, addresses[3*i], b.chronik, append(args, flags...)...)
 		if err != nil {
 			return nil, err
 		}
@@ -207,8 +207,8 @@ func (s *kafkaServer) ready(ctx context.Context) error {
 	})
 }
 
-func (s *kafkaServer) client() (*kgo.Client, error) {
-	return kgo.NewClient(kgo.SeedBrokers(s.seeds...), kgo.MetadataMinAge(10*time.Millisecond))
+func (s *kafkaServer) client(opts ...kgo.Opt) (*kgo.Client, error) {
+	return kgo.NewClient(append(opts, kgo.SeedBrokers(s.seeds...), kgo.MetadataMinAge(10*time.Millisecond))...)
 }
 
 // create makes a topic with a replica on every node and waits until all of

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -10,6 +11,7 @@ import (
 // kafkaRow is one row of the Kafka table: the same measure of every server.
 type kafkaRow struct {
 	phase string
+	peer  string // the heading of Apache Kafka's column, if it holds something else
 	what  string
 	of    string // the row that "…" stands for; may be empty
 	unit  string
@@ -51,7 +53,7 @@ func (b *bench) printKafka(w io.Writer, took time.Duration) {
 	for _, row := range b.rows {
 		if row.phase != phase {
 			phase = row.phase
-			fmt.Fprintf(w, "\n| %s | Chronik | Apache Kafka | ratio | flush=1 | ratio | goals |\n|-|-|-|-|-|-|-|\n", phase)
+			fmt.Fprintf(w, "\n| %s | Chronik | %s | ratio | flush=1 | ratio | goals |\n|-|-|-|-|-|-|-|\n", phase, cmp.Or(row.peer, "Apache Kafka"))
 		}
 		b.kafkaRow(w, row)
 	}
