@@ -6,12 +6,16 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/copier"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/internal/mirrorspec"
 )
+
+// copierIdleTimeout closes the connections that have found and checked partitions, and leaves one per broker for fetching.
+const copierIdleTimeout = 2 * time.Second
 
 // localCopies are the mirrored partitions that this node leads.
 type localCopies struct {
@@ -117,7 +121,7 @@ func (s *Service) assignMirror(m *catalog.Mirror, l *localMirror) (complete bool
 }
 
 func (s *Service) startCopier(m *catalog.Mirror) (*copier.Copier, error) {
-	client, err := source.Connect(&m.Settings, s.dialer.Dial)
+	client, err := source.Connect(&m.Settings, s.dialer.Dial, kgo.ConnIdleTimeout(copierIdleTimeout))
 	if err != nil {
 		return nil, err
 	}

@@ -36,7 +36,7 @@ type Dial func(ctx context.Context, address string) (net.Conn, error)
 type Client struct{ *kgo.Client }
 
 // Connect returns a client, or an ErrInvalid if the credentials are unusable.
-func Connect(s *mirrorspec.Settings, dial Dial) (*Client, error) {
+func Connect(s *mirrorspec.Settings, dial Dial, extra ...kgo.Opt) (*Client, error) {
 	if err := s.CheckCredentials(); err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func Connect(s *mirrorspec.Settings, dial Dial) (*Client, error) {
 	case mirrorspec.ScramSHA512:
 		opts = append(opts, kgo.SASL(login.AsSha512Mechanism()))
 	}
-	client, err := kgo.NewClient(opts...)
+	client, err := kgo.NewClient(append(opts, extra...)...)
 	if err != nil {
 		return nil, mirrorspec.Invalidf("source: %v", err)
 	}
