@@ -173,7 +173,7 @@ func (r *sourceReader) fetch(ctx context.Context) error {
 	}
 	p := &resp.Topics[0].Partitions[0]
 	fetched, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: r.offset, IsolationLevel: kgo.ReadCommitted()},
-		p, kgo.DefaultDecompressor(), nil)
+		p, decompressor{kgo.DefaultDecompressor()}, nil)
 	switch {
 	case errors.Is(fetched.Err, kerr.OffsetOutOfRange):
 		return errTrimmed
@@ -187,6 +187,17 @@ func (r *sourceReader) fetch(ctx context.Context) error {
 	applyWrapperTimes(p.RecordBatches, fetched.Records)
 	r.records, r.offset = fetched.Records, next
 	return nil
+}
+
+// decompressor also reads LZ4 in message format 0, whose frame header has a wrong checksum (KIP-57).
+type decompressor struct{ kgo.Decompressor }
+
+func (d decompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+	plain, err := d.Decompressor.Decompress(src, codec)
+	if err != nil && codec == kgo.CodecLz4 {
+		return record.DecompressMessages(record.CodecLZ4, 0, src)
+	}
+	return plain, err
 }
 
 // applyWrapperTimes gives records of format 1 the LogAppendTime of their compressed wrapper, as Kafka's own consumer does.
