@@ -133,3 +133,30 @@ func TestMirrorAuthenticatesAndShowsNoSecret(t *testing.T) {
 		}
 	}
 }
+
+// A source's list of topics omits those that the login may not describe.
+func TestMirrorStopsANamedTopicThatTheSourceHides(t *testing.T) {
+	parallel(t)
+	source, n := Start(t, withMirrors(t), WithSecret(t), WithEnforced()), Start(t, withMirrors(t))
+	root := &auth.Identity{Principal: auth.RootPrincipal}
+	password, err := source.Node().Security().CreateUser(t.Context(), root, security.UserSpec{Name: "mirror"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	createSourceTopic(t, source, "t", 1, nil)
+	s := mirrorSettings([]*Node{source}, "t", "absent")
+	s.SourceUser, s.SourcePassword, s.AllowPlaintext = "mirror", password, true
+	createMirror(t, n, s)
+	if detail := awaitStop(t, n, "t", "create_failed").Detail; !strings.Contains(detail, "TOPIC_AUTHORIZATION_FAILED") {
+		t.Errorf("the detail is %q", detail)
+	}
+	for _, op := range []auth.Operation{auth.Read, auth.DescribeConfigs} {
+		acl := auth.ACL{Pattern: auth.Pattern{Type: auth.Topic, Name: "*", Kind: auth.Literal}, Principal: "User:mirror", Host: "*", Operation: op}
+		if err := source.Node().Security().AddACL(t.Context(), root, acl); err != nil {
+			t.Fatal(err)
+		}
+	}
+	awaitMirror(t, n, "only the existing topic", func(m client.Mirror) bool {
+		return len(m.Topics) == 1 && mirroredTopic(m, "t").State == "mirroring" && m.Error == ""
+	})
+}

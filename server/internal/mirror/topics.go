@@ -85,6 +85,13 @@ func (x *topicSync) load(ctx context.Context) (names []string, err error) {
 			wanted[name] = x.source.ClusterID == x.m.SourceClusterID
 		}
 	}
+	denied, err := x.deniedTopics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range denied {
+		wanted[name] = x.source.ClusterID == x.m.SourceClusterID
+	}
 	for _, e := range x.replicas.Cache().All() {
 		wanted[e.Topic.Name] = wanted[e.Topic.Name] || e.Values.Mirror == x.name
 	}
@@ -115,6 +122,20 @@ func (x *topicSync) load(ctx context.Context) (names []string, err error) {
 	x.configs, x.failed = x.client.Configs(ctx, present)
 	x.m, err = x.confirm(ctx)
 	return names, err
+}
+
+// deniedTopics returns the topics that the settings name without a wildcard, and that the source's full list
+// omits because the login may not describe them.
+func (x *topicSync) deniedTopics(ctx context.Context) ([]string, error) {
+	names := slices.DeleteFunc(slices.Clone(x.m.Settings.Topics), func(name string) bool {
+		_, listed := x.source.Topics[name]
+		return listed || x.topics.Reserves(name) || server.CheckTopicName(name) != nil || !x.m.Settings.MatchesTopic(name)
+	})
+	if len(names) == 0 {
+		return nil, nil
+	}
+	named, err := x.client.Describe(ctx, names)
+	return slices.DeleteFunc(names, func(name string) bool { return !errors.Is(named.Topics[name].Err, kerr.TopicAuthorizationFailed) }), err
 }
 
 // syncTopic returns the new entry of a topic, which is zero if the mirror no longer has it.
