@@ -16,7 +16,8 @@ import (
 
 // Active returns the matching groups, sorted, that have members at the source and that have offsets on, subscribe to
 // or are assigned one of the topics. It includes a group whose subscriptions are unknown, as during a classic
-// rebalance. It fails unless it could check every group.
+// rebalance. If the source hides them because of another topic's ACLs, the group's offsets decide. It fails unless
+// it could check every group.
 func Active(ctx context.Context, source *kgo.Client, match func(string) bool, topics []string) (groups []string, err error) {
 	if len(topics) == 0 {
 		return nil, nil
@@ -50,6 +51,8 @@ func Active(ctx context.Context, source *kgo.Client, match func(string) bool, to
 					if listed[id].state != "" { // it just had members, and may have changed its protocol
 						groups = append(groups, id)
 					}
+				case errors.Is(d.err, kerr.TopicAuthorizationFailed): // a member has a topic that the login may not describe
+					others = append(others, id)
 				case d.err != nil:
 					return nil, fmt.Errorf("describe the source's group %.300q: %w", id, d.err)
 				case d.members > 0 && d.reads:
