@@ -15,6 +15,7 @@
 //	Flink        its runtime and Kafka connector, from Maven, with a test job
 //	matrix       eight client libraries, from Maven, PyPI, npm and Go modules: drivers/README.md
 //	schemas      four schema registry clients and curl, from PyPI, npm and Go modules: drivers/README.md
+//	mirroring    Apache Kafka's broker as the source of a mirror, with the drivers of the matrix
 //
 // If a tool is missing, its test fails and says what to install. Downloads and
 // builds are kept in CHRONIK_COMPAT_DIR, which make sets to a directory in the

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -57,6 +58,7 @@ func chronikBrokers(t *testing.T, nodes int) *brokers {
 	cluster := servertest.StartCluster(t, nodes, servertest.Unchecked(), noFailover, servertest.WithConfig(func(c *config.Config) {
 		c.Kafka, c.KafkaAdvertise = listen[c.NodeID-1], advertise[c.NodeID-1]
 		c.GroupInitialDelay, c.RetentionCheckInterval = 0, 200*time.Millisecond
+		c.MirrorAllow = []string{"127.0.0.1"}
 	}))
 	return newBrokers(t, fetches, advertise[0], cluster)
 }
@@ -72,7 +74,7 @@ func apacheBrokers(t *testing.T, lib string) *brokers {
 
 func (b *brokers) connect(t *testing.T, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(b.seed), kgo.ProducerBatchCompression(kgo.NoCompression()),
+	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(strings.Split(b.seed, ",")...), kgo.ProducerBatchCompression(kgo.NoCompression()),
 		kgo.ProducerBatchMaxBytes(100_000), kgo.MetadataMinAge(50*time.Millisecond))...)
 	if err != nil {
 		t.Fatal(err)
@@ -94,8 +96,8 @@ func eventually(t *testing.T, check func() error) {
 	}
 }
 
-// partition describes the only partition of a topic. It bypasses the client's metadata cache.
-func (b *brokers) partition(t *testing.T, topic string) (id [16]byte, p kmsg.MetadataResponseTopicPartition, err error) {
+// partition describes a partition of a topic. It bypasses the client's metadata cache.
+func (b *brokers) partition(t *testing.T, topic string, number int32) (id [16]byte, p kmsg.MetadataResponseTopicPartition, err error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
 	resp, err := req.RequestWith(t.Context(), b.client)
@@ -103,39 +105,47 @@ func (b *brokers) partition(t *testing.T, topic string) (id [16]byte, p kmsg.Met
 		return id, p, err
 	}
 	found := resp.Topics[0]
-	if len(found.Partitions) == 0 || found.Partitions[0].Leader < 0 {
-		return id, p, errors.Join(fmt.Errorf("%s has no leader", topic), kerr.ErrorForCode(found.ErrorCode))
+	for _, p := range found.Partitions {
+		if p.Partition == number && p.Leader >= 0 {
+			return found.TopicID, p, nil
+		}
 	}
-	return found.TopicID, found.Partitions[0], nil
+	return id, p, errors.Join(fmt.Errorf("%s has no leader", topic), kerr.ErrorForCode(found.ErrorCode))
 }
 
-// stored returns the records of an untrimmed topic, up to the end for the isolation level.
+// stored returns the records of an untrimmed topic with one partition, up to the end for the isolation level.
 func (b *brokers) stored(t *testing.T, topic string, committed bool) (records []logRecord, err error) {
-	id, p, err := b.partition(t, topic)
-	if err != nil {
-		return nil, err
+	fetched, _, err := b.fetchAll(t, topic, 0, 0, committed)
+	for _, r := range fetched {
+		records = append(records, logRecord{r.Offset, string(r.Key), string(r.Value)})
 	}
-	req, opts := kmsg.NewPtrFetchRequest(), kgo.ProcessFetchPartitionOpts{Topic: topic}
+	return records, err
+}
+
+// fetchAll returns the records of a partition from an offset on, and the end for the isolation level.
+func (b *brokers) fetchAll(t *testing.T, topic string, number int32, from int64, committed bool) (records []*kgo.Record, end int64, err error) {
+	id, p, err := b.partition(t, topic, number)
+	if err != nil {
+		return nil, 0, err
+	}
+	req, opts := kmsg.NewPtrFetchRequest(), kgo.ProcessFetchPartitionOpts{Topic: topic, Offset: from}
 	if committed {
 		req.IsolationLevel, opts.IsolationLevel = 1, kgo.ReadCommitted()
 	}
 	for {
 		part := kmsg.NewFetchRequestTopicPartition()
-		part.FetchOffset, part.PartitionMaxBytes = opts.Offset, 1<<20
+		part.Partition, part.FetchOffset, part.PartitionMaxBytes = number, opts.Offset, 1<<20
 		req.Topics = []kmsg.FetchRequestTopic{{Topic: topic, TopicID: id, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
 		resp, err := req.RequestWith(t.Context(), b.client.Broker(int(p.Leader)))
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		fetched, next := kgo.ProcessFetchPartition(opts, &resp.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
-		for _, r := range fetched.Records {
-			records = append(records, logRecord{r.Offset, string(r.Key), string(r.Value)})
-		}
-		if fetched.Err != nil || next <= opts.Offset {
-			return records, fetched.Err
+		if records = append(records, fetched.Records...); fetched.Err != nil || next <= opts.Offset {
+			return records, opts.Offset, fetched.Err
 		}
 		opts.Offset = next
 	}
@@ -170,7 +180,7 @@ func (b *brokers) move(t *testing.T, logs []*topicLog) {
 	var req kadm.AlterPartitionAssignmentsReq
 	for _, l := range logs {
 		eventually(t, func() error {
-			_, p, err := b.partition(t, l.topic)
+			_, p, err := b.partition(t, l.topic, 0)
 			req.Assign(l.topic, 0, []int32{p.Leader%int32(len(b.chronik.Nodes)) + 1})
 			return err
 		})
@@ -181,7 +191,7 @@ func (b *brokers) move(t *testing.T, logs []*topicLog) {
 	}
 	for topic, target := range req {
 		eventually(t, func() error {
-			_, p, err := b.partition(t, topic)
+			_, p, err := b.partition(t, topic, 0)
 			if err == nil && !slices.Equal(p.Replicas, target[0]) {
 				return fmt.Errorf("%s is on brokers %v, want %v", topic, p.Replicas, target[0])
 			}

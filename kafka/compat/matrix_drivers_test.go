@@ -59,12 +59,14 @@ func javaDriver(t *testing.T) []string {
 		t.Fatal(err)
 	}
 	needed := slices.DeleteFunc(all, func(jar string) bool {
-		return !strings.HasPrefix(filepath.Base(jar), "kafka-clients-") && !strings.HasPrefix(filepath.Base(jar), "slf4j-api-")
+		return !slices.ContainsFunc([]string{"kafka-clients-", "slf4j-api-", "snappy-java-", "lz4-java-", "zstd-jni-"},
+			func(prefix string) bool { return strings.HasPrefix(filepath.Base(jar), prefix) })
 	})
 	classPath := strings.Join(append(needed, dir), ":")
 	command{limit: 5 * time.Minute}.must(t, "javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-Xlint:all", "-Werror",
 		"-cp", classPath, "-d", dir, "drivers/java/Driver.java")
-	return []string{"java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", classPath, "Driver"}
+	// A killed JVM leaves the codecs' libraries in its temporary directory.
+	return []string{"java", "-Djava.io.tmpdir=" + dir, "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", classPath, "Driver"}
 }
 
 func goDriver(name string) func(*testing.T) []string {
@@ -135,6 +137,7 @@ type driver struct {
 	mu       sync.Mutex
 	received map[string][]logRecord // by topic
 	failures map[string]error       // by topic
+	left     map[string]bool        // by group
 	exited   error
 }
 
@@ -149,7 +152,7 @@ func startDriver(t *testing.T, args []string, broker string) *driver {
 	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
 		t.Fatal(err)
 	}
-	d := &driver{stdin: stdin, received: map[string][]logRecord{}, failures: map[string]error{}}
+	d := &driver{stdin: stdin, received: map[string][]logRecord{}, failures: map[string]error{}, left: map[string]bool{}}
 	var running sync.WaitGroup
 	running.Go(func() {
 		lines := bufio.NewScanner(stdout)
@@ -179,6 +182,8 @@ func (d *driver) parse(line string) bool {
 	switch words := strings.Split(line, " "); {
 	case len(words) > 2 && words[1] == "error":
 		d.failures[words[0]] = errors.New(strings.Join(words[2:], " "))
+	case len(words) == 2 && words[1] == "left":
+		d.left[words[0]] = true
 	case len(words) == 5 && words[1] == "record":
 		offset, offsetErr := strconv.ParseInt(words[2], 10, 64)
 		key, keyErr := hex.DecodeString(words[3])

@@ -46,34 +46,51 @@ log.message.timestamp.after.max.ms=3600000
 // returns its address.
 func startKafka(t *testing.T, lib string, properties ...string) string {
 	t.Helper()
-	dir := t.TempDir()
-	addrs, err := loopback.Usual().Addresses(2)
-	if err != nil {
-		t.Fatal(err)
-	}
-	file := filepath.Join(dir, "server.properties")
-	text := fmt.Sprintf(kafkaProperties, addrs[0], addrs[1], filepath.Join(dir, "logs")) + strings.Join(properties, "\n") + "\n"
-	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	java := java(lib, "512m")
-	id := base64.RawURLEncoding.EncodeToString([]byte("apache-kafka-ref")) // any 16 bytes
-	command{}.must(t, "java", append(java, "kafka.tools.StorageTool", "format", "--standalone", "-t", id, "-c", file)...)
+	k := newKafka(t, lib)
+	k.format(properties...)
+	k.start()
+	return k.addr
+}
 
-	broker := launch(t, dir, append(java, "kafka.Kafka", file)...)
-	addr := addrs[0]
-	for range 600 {
+// kafkaBroker is an Apache Kafka process that keeps its addresses and logs when it restarts.
+type kafkaBroker struct {
+	*javaProgram
+	t                    *testing.T // ends the process
+	lib, dir             string
+	addr, controllerAddr string
+	host                 *loopback.Host
+}
+
+func newKafka(t *testing.T, lib string) *kafkaBroker {
+	t.Helper()
+	host := loopback.Usual()
+	addrs, err := host.Addresses(2)
+	noError(t, err)
+	return &kafkaBroker{t: t, lib: lib, dir: t.TempDir(), addr: addrs[0], controllerAddr: addrs[1], host: host}
+}
+
+func (k *kafkaBroker) format(properties ...string) {
+	k.t.Helper()
+	text := fmt.Sprintf(kafkaProperties, k.addr, k.controllerAddr, filepath.Join(k.dir, "logs")) + strings.Join(properties, "\n") + "\n"
+	noError(k.t, os.WriteFile(filepath.Join(k.dir, "server.properties"), []byte(text), 0o644))
+	id := base64.RawURLEncoding.EncodeToString([]byte("apache-kafka-ref")) // any 16 bytes
+	command{dir: k.dir, limit: 3 * time.Minute}.must(k.t, "java",
+		append(java(k.lib, "512m"), "kafka.tools.StorageTool", "format", "--standalone", "-t", id, "-c", "server.properties")...)
+}
+
+func (k *kafkaBroker) start() {
+	k.t.Helper()
+	k.javaProgram = launch(k.t, k.dir, append(java(k.lib, "512m"), "kafka.Kafka", "server.properties")...)
+	eventually(k.t, func() error {
 		select {
-		case <-broker.ended:
-			t.Fatalf("Kafka ended:\n%s", tail(broker.said()))
+		case <-k.ended:
+			k.t.Fatalf("Kafka ended:\n%s", tail(k.said()))
 		default:
 		}
-		if nc, err := net.Dial("tcp", addr); err == nil {
-			_ = nc.Close()
-			return addr
+		conn, err := net.Dial("tcp", k.addr)
+		if err != nil {
+			return fmt.Errorf("Kafka does not start: %w", err)
 		}
-		time.Sleep(100 * time.Millisecond)
-	}
-	t.Fatal("Kafka does not come up within a minute")
-	return ""
+		return conn.Close()
+	})
 }

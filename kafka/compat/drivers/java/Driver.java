@@ -6,6 +6,8 @@ import java.time.Duration;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
@@ -19,6 +21,7 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 /** The client matrix's driver for Apache Kafka's Java client. ../README.md describes the protocol. */
 record Driver(String broker, String topic) {
     private static final Duration POLL = Duration.ofSeconds(1);
+    private static final Set<String> LEAVING = ConcurrentHashMap.newKeySet();
 
     public static void main(String[] args) {
         new BufferedReader(new InputStreamReader(System.in, UTF_8)).lines().forEach(line -> {
@@ -34,9 +37,11 @@ record Driver(String broker, String topic) {
             switch (words[0]) {
                 case "read" -> read(words.length > 2 ? words[2] : "");
                 case "copy" -> copy(words[2]);
+                case "join" -> join(topic, words[2], List.of(words[3].split(",")));
+                case "leave" -> LEAVING.add(topic);
                 default -> throw new IllegalArgumentException("unknown command " + words[0]);
             }
-        } catch (RuntimeException | ExecutionException | InterruptedException e) {
+        } catch (RuntimeException | ExecutionException | InterruptedException | LinkageError e) {
             e.printStackTrace();
             System.out.println(topic + " error " + e);
         }
@@ -63,6 +68,21 @@ record Driver(String broker, String topic) {
                 }
             }
         }
+    }
+
+    private void join(String group, String protocol, List<String> topics) {
+        Map<String, Object> config = Map.of("bootstrap.servers", broker, "group.id", group, "group.protocol", protocol,
+            "isolation.level", "read_committed", "auto.offset.reset", "earliest");
+        try (var consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
+            consumer.subscribe(topics);
+            while (!LEAVING.contains(group)) {
+                for (ConsumerRecord<byte[], byte[]> r : consumer.poll(POLL)) {
+                    String name = group + "/" + r.topic() + "/" + r.partition();
+                    System.out.println(name + " record " + r.offset() + " " + hex(r.key()) + " " + hex(r.value()));
+                }
+            }
+        }
+        System.out.println(group + " left");
     }
 
     private static String hex(byte[] bytes) {

@@ -3,9 +3,11 @@
 from collections.abc import Iterator
 from contextlib import closing
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Message, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
-from protocol import ABORT_KEY, report, serve
+from protocol import ABORT_KEY, report, report_left, serve
+
+leaving: set[str] = set()
 
 
 def subscribe(broker: str, topic: str, auto_commit: bool, rack: str = "") -> Consumer:
@@ -50,5 +52,26 @@ def copy(broker: str, topic: str, output: str) -> None:
                 producer.commit_transaction()
 
 
+def join(broker: str, group: str, protocol: str, topics: str) -> None:
+    config = {
+        "bootstrap.servers": broker, "group.id": group, "group.protocol": protocol,
+        "isolation.level": "read_committed", "auto.offset.reset": "earliest",
+        # Otherwise close stores the offsets of prefetched transaction markers, which skips the records before them.
+        "enable.auto.offset.store": False,
+    }
+    with closing(Consumer(config)) as consumer:
+        consumer.subscribe(topics.split(","))
+        while group not in leaving:
+            if (message := consumer.poll(1)) is None:
+                continue
+            if error := message.error():
+                if error.code() != KafkaError.UNKNOWN_TOPIC_OR_PART:  # a restarted broker may not know its topics yet
+                    raise KafkaException(error)
+                continue
+            report(f"{group}/{message.topic()}/{message.partition()}", message.offset(), message.key(), message.value())
+            consumer.store_offsets(message)
+    report_left(group)
+
+
 if __name__ == "__main__":
-    serve(read, copy)
+    serve(read, copy, join=join, leave=lambda _, group: leaving.add(group))

@@ -18,9 +18,13 @@ def report(topic: str, offset: int | None, key: bytes | None, value: bytes | Non
     _print(f"{topic} record {offset} {(key or b'').hex()} {(value or b'').hex()}")
 
 
-def serve(read: Callable[[str, str], None], copy: Callable[[str, str, str], None]) -> None:
-    """Runs each command in a thread, as read(broker, topic[, rack]) or copy(broker, topic, output)."""
-    commands: dict[str, Callable[..., None]] = {"read": read, "copy": copy}
+def report_left(group: str) -> None:
+    _print(f"{group} left")
+
+
+def serve(read: Callable[[str, str], None], copy: Callable[[str, str, str], None], **others: Callable[..., None]) -> None:
+    """Runs each command in a thread, as read(broker, topic[, rack]), copy(broker, topic, output) and so on."""
+    commands: dict[str, Callable[..., None]] = {"read": read, "copy": copy, **others}
 
     def run(verb: str, topic: str, *rest: str) -> None:
         try:

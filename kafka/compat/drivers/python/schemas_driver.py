@@ -16,17 +16,18 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import descriptor_pb2, message_factory
 
 job = json.load(sys.stdin)
-kafka = {
-    "bootstrap.servers": job["broker"],
-    "security.protocol": "SASL_SSL",
-    "ssl.ca.location": job["ca"],
-    "sasl.mechanism": "SCRAM-SHA-512",
-    "sasl.username": job["user"],
-    "sasl.password": job["password"],
-}
-registry = SchemaRegistryClient(
-    {"url": job["url"] + "/registry", "ssl.ca.location": job["ca"], "basic.auth.user.info": f"{job['user']}:{job['password']}"}
-)
+kafka = {"bootstrap.servers": job["broker"]}
+http = {"url": job["url"] + "/registry"}
+if job["user"]:
+    kafka |= {
+        "security.protocol": "SASL_SSL",
+        "ssl.ca.location": job["ca"],
+        "sasl.mechanism": "SCRAM-SHA-512",
+        "sasl.username": job["user"],
+        "sasl.password": job["password"],
+    }
+    http |= {"ssl.ca.location": job["ca"], "basic.auth.user.info": f"{job['user']}:{job['password']}"}
+registry = SchemaRegistryClient(http)
 Order = message_factory.GetMessages(descriptor_pb2.FileDescriptorSet.FromString(base64.b64decode(job["descriptors"])).file)[
     "shop.Checkout"
 ].Order
