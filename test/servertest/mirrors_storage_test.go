@@ -185,7 +185,8 @@ func (s *gappedSource) wantCopy(n *Node, topic string) {
 	consumer := tieredClient(t, n, kgo.ConsumeTopics(topic), kgo.FetchMaxWait(shortest))
 	defer consumer.Close()
 	wait.UntilState(t, "a Kafka consumer", func() (bool, any) {
-		for _, r := range consumer.PollFetches(nil).Records() { //nolint:staticcheck // a nil context does not block
+		//lint:ignore SA1012 with a nil context, the call does not block
+		for _, r := range consumer.PollFetches(nil).Records() {
 			consumed = append(consumed, gappedRecord{r.Offset, string(r.Value)})
 		}
 		return len(consumed) >= len(s.committed), consumed
