@@ -116,26 +116,35 @@ func (c *Coordinator) Offsets(ctx context.Context, id string) (map[group.TopicPa
 // OffsetsFor are all committed offsets of a group, for a member of it or
 // nobody. A member of the consumer protocol has to be in its epoch.
 func (c *Coordinator) OffsetsFor(ctx context.Context, who Committer) (map[group.TopicPartition]group.Commit, error) {
+	all, _, err := c.offsetsFor(ctx, who)
+	return all, err
+}
+
+// offsetsFor also returns the partitions whose offsets a mirror has copied.
+func (c *Coordinator) offsetsFor(ctx context.Context, who Committer) (all map[group.TopicPartition]group.Commit, copied []group.TopicPartition, err error) {
 	s, err := c.currentShardOf(ctx, who.Group)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := make(map[group.TopicPartition]group.Commit)
+	all = make(map[group.TopicPartition]group.Commit)
 	if e := s.groups[who.Group]; e != nil {
 		claim := who.claim()
 		if err := e.g.MayFetch(&claim); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		for tp := range e.offsets {
 			if k, ok := s.committed(e, tp); ok {
+				if k.Mirrored {
+					copied = append(copied, tp)
+				}
 				k.Mirrored = false // so that a commit derived from this one counts as a client's
 				all[tp] = k.Commit
 			}
 		}
 	}
-	return all, nil
+	return all, copied, nil
 }
 
 // DeleteOffsets forgets offsets of a group, unless its members read the topic.

@@ -141,6 +141,7 @@ type Description struct {
 	Metadata    *group.Metadata
 	Offsets     []Committed
 	Coordinator server.NodeID
+	Copied      []group.TopicPartition // whose offsets are from a mirror, in no order
 }
 
 // Describe returns the description of a group, or group.ErrUnknownGroup.
@@ -152,7 +153,7 @@ func (f *Front) Describe(ctx context.Context, id string) (Description, error) {
 	if len(r.Response.Groups) != 1 {
 		return Description{}, fmt.Errorf("%w: %q", group.ErrUnknownGroup, id)
 	}
-	return Description{Metadata: r.Response.Groups[0], Offsets: r.Response.Offsets, Coordinator: r.Node}, nil
+	return Description{Metadata: r.Response.Groups[0], Offsets: r.Response.Offsets, Coordinator: r.Node, Copied: r.Response.Copied}, nil
 }
 
 // List returns the groups of all nodes, sorted by name, without their members.

@@ -48,12 +48,13 @@ type request struct {
 }
 
 type response struct {
-	Seat      *Seat             `json:",omitempty"`
-	Assigned  []byte            `json:",omitempty"` // replaces Seat.Assigned, see packAssigned
-	Groups    []*group.Metadata `json:",omitempty"`
-	Offsets   []Committed       `json:",omitempty"`
-	Overviews []Overview        `json:",omitempty"`
-	Mirrored  []MirrorResult    `json:",omitempty"`
+	Seat      *Seat                  `json:",omitempty"`
+	Assigned  []byte                 `json:",omitempty"` // replaces Seat.Assigned, see packAssigned
+	Groups    []*group.Metadata      `json:",omitempty"`
+	Offsets   []Committed            `json:",omitempty"`
+	Overviews []Overview             `json:",omitempty"`
+	Copied    []group.TopicPartition `json:",omitempty"`
+	Mirrored  []MirrorResult         `json:",omitempty"`
 }
 
 // Committed is a committed offset with its partition.
@@ -111,8 +112,8 @@ func (c *Coordinator) describe(ctx context.Context, id string) (r response, err 
 	if err != nil {
 		return r, err
 	}
-	all, err := c.Offsets(ctx, id)
-	r.Groups = []*group.Metadata{md}
+	all, copied, err := c.offsetsFor(ctx, Committer{Group: id, Generation: -1})
+	r.Groups, r.Copied = []*group.Metadata{md}, copied
 	for tp, o := range all {
 		r.Offsets = append(r.Offsets, Committed{TopicPartition: tp, Commit: o})
 	}
