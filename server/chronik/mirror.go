@@ -203,9 +203,9 @@ func (c MirrorVerifyCmd) Run(ctx context.Context, streams Streams, api *client.C
 	case sum.Partitions == 0:
 		return errors.New("nothing was verified, because the selection has no mirrored partition yet")
 	case sum.Equal != sum.Partitions:
-		return fmt.Errorf("of %d partition(s), %d differ and %d could not be compared", sum.Partitions, sum.Different, sum.Failed)
+		return fmt.Errorf("of %d partition(s), %d differ and %d could not be compared completely", sum.Partitions, sum.Different, sum.Failed)
 	}
-	_, err = fmt.Fprintf(streams.Err, "mirror %s: all %d partition(s) are equal\n", c.Name, sum.Partitions)
+	_, err = fmt.Fprintf(streams.Err, "mirror %s: all %d partition(s) are equal in the offsets that both sides hold\n", c.Name, sum.Partitions)
 	return err
 }
 

@@ -92,6 +92,9 @@ func (c MirrorCreateCmd) Run(ctx context.Context, streams Streams) error {
 	if err != nil {
 		return err
 	}
+	if m.TopicCount == 0 && !c.JSON() {
+		fmt.Fprintln(streams.Err, "warning: no topic of the source matches yet; patterns are names in which only * is special")
+	}
 	return MirrorSelection{Name: c.Name}.report(streams, c.JSON(), &m, result+"; to see its progress, run: chronik mirror describe "+c.Name)
 }
 

@@ -79,6 +79,13 @@ func TestPlannedPromotionWaitsForAQuietSource(t *testing.T) {
 		m, err := checked(t, target).Mirror(t.Context(), "m")
 		return err == nil && slices.Contains(m.Promotion.Blockers, "producers write at the source: t")
 	})
+	at := int64(0)
+	wait.Until(t, "a consumer that is no member blocks", func() bool {
+		at = 1 - at
+		commitOffset(t, source, "g", "t", at)
+		m, err := checked(t, target).Mirror(t.Context(), "m")
+		return err == nil && slices.Contains(m.Promotion.Blockers, "groups commit offsets at the source: g")
+	})
 	pauseMirror(t, target)
 	awaitPromotion(t, target, "failed")
 
@@ -106,6 +113,9 @@ func TestPlannedPromotionWaitsForAQuietSource(t *testing.T) {
 	produceValues(t, source, "t2", "late")
 	if topic := awaitStop(t, target, "t2", "source_written"); topic.State != "promoted" {
 		t.Errorf("%+v", topic)
+	}
+	if v := verifyMirror(t, target, "t2")[0]; v.Result != "failed" || !strings.Contains(v.Detail, "source_written") {
+		t.Errorf("%+v", v)
 	}
 	call(t, target, "DELETE /v1/mirrors/m", "").want(t, http.StatusNoContent)
 	wantValues(t, target, "t2", "x", "y")
@@ -160,14 +170,8 @@ func TestForcedPromotionAndFailback(t *testing.T) {
 	primary.Kill()
 	call(t, standby, "POST /v1/mirrors/m/promote", "{}", jsonType).want(t, http.StatusServiceUnavailable)
 	wait.Until(t, "what the report needs is stored", func() bool {
-		stored := ""
-		log, _, _ := standby.Broker.Internals()
-		log.View(func(img *meta.Image) {
-			for _, e := range slices.Concat(img.Entries("mirrors"), img.Entries("mirror-progress")) {
-				stored += string(e.Value)
-			}
-		})
-		return strings.Contains(stored, `"source_end":4`) && strings.Contains(stored, `"clamped"`)
+		stored := storedMirrors(standby)
+		return strings.Contains(stored, `"offset":4`) && strings.Contains(stored, `"clamped"`)
 	})
 	standby.Restart()
 	beginPromotion(t, standby, client.MirrorPromoteOptions{Force: true})
@@ -203,4 +207,142 @@ func TestForcedPromotionAndFailback(t *testing.T) {
 	}
 	wantVerified(t, primary)
 	produceValues(t, primary, "t", "d")
+}
+
+func dryRunPromotion(t *testing.T, n *Node, force bool) client.MirrorPromotion {
+	t.Helper()
+	p, err := checked(t, n).PromoteMirror(t.Context(), "m", client.MirrorPromoteOptions{DryRun: true, Force: force, QuietForMs: new(int64(0))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+func wantListed(t *testing.T, list []string, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if !strings.Contains(strings.Join(list, "\n"), text) {
+			t.Errorf("%q lacks %q", list, text)
+		}
+	}
+}
+
+func TestPlannedPromotionReportsWhatDiffers(t *testing.T) {
+	parallel(t)
+	source, target := startMirrorPair(t)
+	createMirror(t, target, mirrorSettings([]*Node{source}, "t"))
+	call(t, target, "POST /v1/mirrors/m/promote", "{}", jsonType).want(t, http.StatusConflict) // it has no topics
+	createSourceTopic(t, source, "t", 1, nil)
+	produceValues(t, source, "t", "a", "b", "c")
+	for _, group := range []string{"deleted", "staged"} {
+		commitOffset(t, source, group, "t", 1)
+		wait.Until(t, "the offset", func() bool { return committedOffset(t, target, group, "t") == 1 })
+	}
+	awaitCopied(t, source, target, "t")
+	call(t, source, "DELETE /v1/groups/deleted", "").want(t, http.StatusNoContent)
+	trimSource(t, target, "t", 1)
+	if v := verifyMirror(t, target)[0]; v.Result != "equal" || v.Detail != "only the source has offsets 0 to 0" {
+		t.Errorf("%+v", v)
+	}
+	createSourceTopic(t, target, "local", 1, nil)
+	produceValues(t, target, "local", "x")
+	member := kafkaClient(t, []*Node{target}, kgo.ConsumerGroup("staged"), kgo.ConsumeTopics("local"))
+	if err := member.PollFetches(t.Context()).Err(); err != nil {
+		t.Fatal(err)
+	}
+	commitOffset(t, source, "staged", "t", 3)
+	wantListed(t, dryRunPromotion(t, target, false).Warnings, "start over: deleted")
+
+	beginPromotion(t, target, client.MirrorPromoteOptions{})
+	awaitBlocker(t, target, `group "staged": its offsets on t are outdated here`)
+	member.Close()
+	wantListed(t, awaitPromotion(t, target, "complete").Warnings, "start over: deleted", "the source still has: t/0")
+	if at := committedOffset(t, target, "staged", "t"); at != 3 {
+		t.Errorf("the group continues at %d", at)
+	}
+}
+
+func TestPlannedPromotionWaitsForTheACLs(t *testing.T) {
+	parallel(t)
+	source, target := Start(t, withMirrors(t)), Start(t, withMirrors(t), WithSecret(t)) // the source cannot list ACLs
+	createSourceTopic(t, source, "t", 1, nil)
+	settings := mirrorSettings([]*Node{source}, "t")
+	settings.ACLs = true
+	createMirror(t, target, settings)
+	awaitMirror(t, target, "the failure", func(m client.Mirror) bool { return strings.HasPrefix(m.Error, "acls") })
+	wantListed(t, dryRunPromotion(t, target, false).Blockers, "acls cannot be copied")
+	beginPromotion(t, target, client.MirrorPromoteOptions{})
+	awaitBlocker(t, target, "acls cannot be copied")
+	beginPromotion(t, target, client.MirrorPromoteOptions{Force: true})
+	wantListed(t, awaitPromotion(t, target, "complete").Warnings, "it is unknown when ACLs were last copied")
+}
+
+func TestForcedPromotionsKeepTheKnownLoss(t *testing.T) {
+	parallel(t)
+	source, target := startMirrorPair(t)
+	for _, topic := range []string{"t", "u"} {
+		createSourceTopic(t, source, topic, 1, nil)
+	}
+	produceValues(t, source, "t", strings.Repeat("a", 100_000), strings.Repeat("b", 100_000))
+	settings := mirrorSettings([]*Node{source}, "*")
+	settings.Throttle = 1024 // the copy then waits without noticing the loss of the source
+	createMirror(t, target, settings)
+	awaitMirror(t, target, "the first record", func(m client.Mirror) bool { return m.LagRecords == 1 })
+	wait.Until(t, "the source's end is stored", func() bool { return strings.Contains(storedMirrors(target), `"offset":2`) })
+	source.Kill()
+	target.Restart()
+	awaitMirror(t, target, "the lag", func(m client.Mirror) bool { return m.LagRecords == 1 })
+	for _, topic := range []string{"t", "u"} {
+		beginPromotion(t, target, client.MirrorPromoteOptions{Force: true, Topics: []string{topic}})
+		p := awaitPromotion(t, target, "complete")
+		if at := p.Partitions[0]; at.Topic != "t" || at.Missing != 1 || !slices.Equal(p.Topics, []string{topic}) {
+			t.Errorf("%+v", p)
+		} else if topic == "u" {
+			wantListed(t, p.Warnings, "promotion 1: records that the source received")
+		}
+	}
+}
+
+func storedMirrors(n *Node) (stored string) {
+	log, _, _ := n.Broker.Internals()
+	log.View(func(img *meta.Image) {
+		for _, e := range slices.Concat(img.Entries("mirrors"), img.Entries("mirror-progress")) {
+			stored += string(e.Value)
+		}
+	})
+	return stored
+}
+
+func TestMirrorAdoptsOnlyWhatItCanCompare(t *testing.T) {
+	parallel(t)
+	source, target := startMirrorPair(t)
+	for _, n := range []*Node{source, target} {
+		createSourceTopic(t, n, "disjoint", 1, nil)
+	}
+	produceValues(t, target, "disjoint", "x")
+	produceValues(t, source, "disjoint", "a", "b")
+	trimSource(t, source, "disjoint", 1)
+	createSourceTopic(t, target, "loop", 1, nil)
+	createSourceTopic(t, source, "shared", 1, nil)
+	for n, s := range map[*Node]client.MirrorSettings{source: mirrorSettings([]*Node{target}, "loop"), target: mirrorSettings([]*Node{source}, "shared")} {
+		if _, err := checked(t, n).CreateMirror(t.Context(), "first", s); err != nil {
+			t.Fatal(err)
+		}
+	}
+	awaitCopied(t, target, source, "loop")
+	awaitCopied(t, source, target, "shared")
+	settings := mirrorSettings([]*Node{source}, "*")
+	settings.Adopt = true
+	createMirror(t, target, settings)
+	awaitStop(t, target, "disjoint", "diverged")
+	wantListed(t, []string{awaitStop(t, target, "loop", "topic_exists").Detail}, "itself a read-only mirror")
+	produceValues(t, target, "loop", "writable")
+
+	awaitStop(t, target, "shared", "topic_exists")
+	call(t, target, "POST /v1/mirrors/first/promote", `{"quiet_for_ms":0}`, jsonType).want(t, http.StatusAccepted)
+	awaitMirror(t, target, "the advice", func(m client.Mirror) bool {
+		return strings.Contains(mirroredTopic(m, "shared").Detail, "resume the mirror to adopt it")
+	})
+	resumeMirror(t, target, false)
+	awaitMirror(t, target, "the adoption", func(m client.Mirror) bool { return mirroredTopic(m, "shared").State == "mirroring" })
 }

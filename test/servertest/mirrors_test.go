@@ -17,6 +17,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/node"
 	"github.com/chroniklog/chronik/storage/vfs"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -197,6 +198,61 @@ func TestMirrorStopsAtAGap(t *testing.T) {
 	awaitStop(t, target, "t", "gap")
 }
 
+func TestMirrorStopsAtAGapInAnAddedPartition(t *testing.T) {
+	parallel(t)
+	source, target := startMirrorPair(t)
+	createSourceTopic(t, source, "t", 1, nil)
+	createMirror(t, target, mirrorSettings([]*Node{source}, "t"))
+	awaitCopied(t, source, target, "t")
+	pauseMirror(t, target)
+	if _, err := source.Broker.AddPartitions(t.Context(), "t", server.Growth{Total: 2}); err != nil {
+		t.Fatal(err)
+	}
+	call(t, source, "POST /v1/topics/t/records?partition=1", "a").want(t, http.StatusCreated)
+	call(t, source, "DELETE /v1/topics/t/partitions/1/records?before=1", "").want(t, http.StatusNoContent)
+	resumeMirror(t, target, false)
+	awaitStop(t, target, "t", "gap")
+	if v := verifyMirror(t, target); !slices.ContainsFunc(v, func(v client.MirrorVerification) bool { return v.Partition == 1 && v.Result == "failed" }) {
+		t.Errorf("%+v", v)
+	}
+}
+
+// A source that is restored from a copy of its disk issues the same leader epoch again.
+func TestMirrorStopsWhenTheSourceRepeatsAnEpoch(t *testing.T) {
+	parallel(t)
+	source, target := Start(t, withMirrors(t), WithFS(vfs.NewMem())), Start(t, withMirrors(t))
+	write := func(topic string, second int64, values ...string) {
+		for _, v := range values {
+			r := &kgo.Record{Topic: topic, Value: []byte(v), Timestamp: time.Unix(second, 0)}
+			if err := kafkaClient(t, []*Node{source}).ProduceSync(t.Context(), r).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	for _, topic := range []string{"later", "same-time"} {
+		createSourceTopic(t, source, topic, 1, map[string]string{"retention.ms": "-1"})
+	}
+	source.stop()
+	rollBack := source.SaveDataDir()
+	source.Restart()
+	createMirror(t, target, mirrorSettings([]*Node{source}, "*"))
+	for _, topic := range []string{"later", "same-time"} {
+		write(topic, 1, "a")
+		awaitCopied(t, source, target, topic)
+	}
+	pauseMirror(t, target)
+	source.stop()
+	rollBack()
+	source.Restart()
+	write("later", 2, "x", "y")
+	write("same-time", 1, "x", "y")
+	resumeMirror(t, target, false)
+	awaitStop(t, target, "later", "diverged")
+	wantValues(t, target, "later", "a")
+	verifyMirror(t, target, "same-time") // only this finds the difference
+	awaitStop(t, target, "same-time", "diverged")
+}
+
 func TestMirrorStopsWhenTheSourceTruncates(t *testing.T) {
 	parallel(t)
 	source, target := Start(t, withMirrors(t), WithFS(vfs.NewMem())), Start(t, withMirrors(t))
@@ -271,6 +327,41 @@ func TestMirrorNeverDeletesATopic(t *testing.T) {
 	call(t, target, "POST /v1/topics/t/records", "x").want(t, http.StatusCreated)
 }
 
+func TestReplacedSourceChangesNoOffsetOrSchema(t *testing.T) {
+	parallel(t)
+	// Offsets are copied twice as often as topics, so they see a replacement first.
+	source, target := Start(t, withMirrors(t), WithFS(vfs.NewMem())), Start(t, withMirrors(t), WithTuning(node.Tuning{MirrorInterval: time.Second}))
+	for _, topic := range []string{"t", "kept"} {
+		createSourceTopic(t, source, topic, 1, nil)
+		produceValues(t, source, topic, "a", "b", "c")
+	}
+	commitOffset(t, source, "g", "t", 1)
+	call(t, source, "PUT /registry/config", `{"compatibility":"FULL"}`, jsonType).want(t, http.StatusOK)
+	settings := mirrorSettings([]*Node{source}, "*")
+	settings.Schemas = source.URL + "/registry"
+	createMirror(t, target, settings)
+	wait.Until(t, "the offset", func() bool { return committedOffset(t, target, "g", "t") == 1 })
+	awaitCopied(t, source, target, "t")
+	syncedAt := func(m client.Mirror) time.Time { return m.Sync[0].SyncedAt }
+	before := awaitMirror(t, target, "the status", func(client.Mirror) bool { return true })
+	awaitMirror(t, target, "the next round of topics", func(m client.Mirror) bool { return syncedAt(m).After(syncedAt(before)) })
+	call(t, source, "DELETE /v1/topics/t", "").want(t, http.StatusNoContent)
+	createSourceTopic(t, source, "t", 1, nil)
+	commitOffset(t, source, "g", "t", 3)
+	awaitStop(t, target, "t", "source_replaced")
+	if at := committedOffset(t, target, "g", "t"); at != 1 {
+		t.Errorf("the group continues at %d", at)
+	}
+
+	source.stop()
+	source.RemoveDataDir()
+	source.Restart()
+	awaitMirror(t, target, "the end of the import", func(m client.Mirror) bool { return strings.Contains(m.Sync[2].Error, "replaced") })
+	if a := call(t, target, "GET /registry/config", "").want(t, http.StatusOK); !strings.Contains(string(a.body), "FULL") {
+		t.Errorf("%s", a.body)
+	}
+}
+
 func TestMirrorSurvivesKillsOnBothSides(t *testing.T) {
 	parallel(t)
 	source, target := StartCluster(t, 3, withMirrors(t)), StartCluster(t, 3, withMirrors(t))
@@ -316,7 +407,8 @@ func TestMirrorNeedsAVerificationAfterMissingATombstone(t *testing.T) {
 	source, target := startMirrorPair(t)
 	for _, topic := range []string{"missed", "complete"} {
 		createSourceTopic(t, source, topic, 1, map[string]string{
-			"cleanup.policy": "compact", "delete.retention.ms": "1", "max.compaction.lag.ms": "1", "min.cleanable.dirty.ratio": "0",
+			"cleanup.policy": "compact", "delete.retention.ms": map[string]string{"missed": "86400000", "complete": "1"}[topic],
+			"max.compaction.lag.ms": "1", "min.cleanable.dirty.ratio": "0",
 		})
 		produceValues(t, source, topic, "a", "b")
 	}
@@ -324,6 +416,9 @@ func TestMirrorNeedsAVerificationAfterMissingATombstone(t *testing.T) {
 	awaitCopied(t, source, target, "missed")
 	awaitCopied(t, source, target, "complete")
 	pauseMirror(t, target)
+	if _, err := source.Broker.AlterConfigs(t.Context(), "missed", map[string]*string{"delete.retention.ms": new("1")}); err != nil {
+		t.Fatal(err)
+	}
 	call(t, source, "DELETE /v1/topics/missed/keys/a", "").want(t, http.StatusNoContent)
 	produceValues(t, source, "missed", "c")
 	produceValues(t, source, "complete", "b", "b", "c")

@@ -80,6 +80,9 @@ func (s *Service) Put(ctx context.Context, name string, requested mirrorspec.Set
 			return mirrorspec.Invalidf("the source has the cluster id %q, but the mirror copies %q; if it has the same records, as after a restore, "+
 				"set adopt and then resume the mirror", clusterID, m.SourceClusterID)
 		}
+		if settings.Adopt && !m.Settings.Adopt {
+			maps.DeleteFunc(m.Topics, func(_ string, t catalog.Topic) bool { return t.Stop.Reason == mirrorspec.TopicExists })
+		}
 		m.Settings, m.SourceClusterID = settings, clusterID
 		m.Revision++
 		return nil
@@ -339,7 +342,7 @@ func (s *Service) Resume(ctx context.Context, name string, patterns []string, sk
 		m.Paused, m.Restored = false, false
 		for _, topic := range topics {
 			t := m.Topics[topic]
-			if t.Paused = false; t.Stop.Reason == mirrorspec.SourceReplaced && m.Settings.Adopt {
+			if t.Paused = false; m.Settings.Adopt && (t.Stop.Reason == mirrorspec.SourceReplaced || t.Stop.Reason == mirrorspec.TopicExists) {
 				m.Forget(topic) // the controller links it again, which verifies its records
 				continue
 			}

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"context"
 	"reflect"
 	"sync"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/mirror/copier"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/internal/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/retry"
 )
 
 // copierIdleTimeout closes the connections that have found and checked partitions, and leaves one per broker for fetching.
@@ -96,10 +98,11 @@ func (s *Service) assignMirror(m *catalog.Mirror, l *localMirror) (complete bool
 			key := catalog.ProgressKey{Link: t.Link, Partition: number}
 			p := ledPartition{stats: old[key].stats, Assignment: copier.Assignment{
 				Partition: source.Partition{Topic: name, Number: number}, Link: t.Link, Source: t.Source, Traits: t.Traits,
-				WasCompacted: e.Limits.Compacted || e.Limits.WasCompacted, Replica: replica, Epoch: e.Partitions[number].State().LeaderEpoch,
+				WasCompacted: e.Limits.Compacted || e.Limits.WasCompacted, Added: t.Initial > 0 && number >= t.Initial,
+				Replica: replica, Epoch: e.Partitions[number].State().LeaderEpoch,
 			}}
 			if p.stats == nil {
-				p.stats = copier.NewStats()
+				p.stats = copier.NewStats(s.catalog.SourceEnd(key), replica.Offsets().LogEnd)
 			}
 			if l.led[key] = p; m.Copies(t) && m.Partitions[p.Partition].Stop.Reason == "" {
 				assigned[p.Assignment] = p.stats
@@ -129,6 +132,9 @@ func (s *Service) startCopier(m *catalog.Mirror) (*copier.Copier, error) {
 		Mirror: m.Name, Client: client, Catalog: s.catalog, Logger: s.o.Logger.With("mirror", m.Name),
 		MaxBatch: min(source.MaxBatch, s.replicas.MaxBatchBytes()), Trim: s.o.Broker.Local().Trim, Verify: s.verifier(m.Settings),
 		Copied: s.copied.WithLabelValues(m.Name).Add, Mutation: s.o.Mutation.Mutation,
+		TraitsOf: func(topic string, configs map[string]source.Config) catalog.Traits {
+			return planConfigs(topic, configs, nil, false).traits
+		},
 	}), nil
 }
 
@@ -143,7 +149,8 @@ func (l *localMirror) closeCopier() {
 type partitionReport struct {
 	Topic string `json:"topic"`
 	mirrorspec.Position
-	Settled bool `json:"settled"` // its whole log is committed
+	Start   int64 `json:"start"`
+	Settled bool  `json:"settled"` // its whole log is committed
 	// CheckedIn is the source's leader epoch in which the log was last found to be a prefix of the source's.
 	CheckedIn  *int32  `json:"checked_in,omitempty"`
 	LagSeconds float64 `json:"lag_seconds"`
@@ -162,7 +169,9 @@ func (s *Service) reportPartitions(mirror uuid.UUID) (reports []partitionReport)
 		if p.Replica.TailKnown() != nil {
 			continue
 		}
-		r := partitionReport{Topic: p.Topic, Position: mirrorspec.Position{Partition: p.Number, LocalEnd: o.HighWatermark}, Settled: o.HighWatermark == o.LogEnd}
+		r := partitionReport{
+			Topic: p.Topic, Position: mirrorspec.Position{Partition: p.Number, LocalEnd: o.HighWatermark}, Start: o.LogStart, Settled: o.HighWatermark == o.LogEnd,
+		}
 		r.SourceEnd, r.SourceSeenAt = p.stats.SourceEnd()
 		r.CheckedIn = p.stats.CheckedIn()
 		lag, failure := p.stats.Lag()
@@ -172,4 +181,31 @@ func (s *Service) reportPartitions(mirror uuid.UUID) (reports []partitionReport)
 		reports = append(reports, r)
 	}
 	return reports
+}
+
+// keepSourceEnds stores what the leaders know of their sources, if the copy may have to end without them.
+func (s *Service) keepSourceEnds() {
+	for retry.Sleep(s.ctx, s.o.Interval/2) {
+		ctx, cancel := context.WithTimeout(s.ctx, choreTimeout)
+		_ = s.catalog.SaveSourceEnds(ctx, s.unsavedSourceEnds()) // the next round repeats it
+		cancel()
+	}
+}
+
+func (s *Service) unsavedSourceEnds() map[catalog.ProgressKey]catalog.SourceEnd {
+	s.local.mu.Lock()
+	defer s.local.mu.Unlock()
+	ends, now := map[catalog.ProgressKey]catalog.SourceEnd{}, time.Now()
+	for _, l := range s.local.mirrors {
+		for key, p := range l.led {
+			end, seenAt := p.stats.SourceEnd()
+			silent := now.Sub(seenAt) > s.o.Interval/4
+			if lag, failure := p.stats.Lag(); end >= 0 && (lag > s.o.Interval/2 || silent && failure != "") {
+				if stored := s.catalog.SourceEnd(key); seenAt.After(stored.SeenAt) && (silent || end != stored.Offset) {
+					ends[key] = catalog.SourceEnd{Offset: end, SeenAt: seenAt, BehindSince: now.Add(-lag)}
+				}
+			}
+		}
+	}
+	return ends
 }

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,6 +26,9 @@ func neverCopied(name string) bool {
 func tiering(name string) bool {
 	return strings.HasPrefix(name, "remote.") || strings.HasPrefix(name, "local.retention.")
 }
+
+// repartitionName matches the names that Kafka Streams gives to repartition topics, including those of foreign-key joins.
+var repartitionName = regexp.MustCompile(`-(repartition|subscription-(registration|response)-topic|SUBSCRIPTION-(REGISTRATION|RESPONSE)-\d+-topic)$`)
 
 // plannedConfigs are the configs of a local topic.
 type plannedConfigs struct {
@@ -63,7 +67,7 @@ func planConfigs(topic string, from map[string]source.Config, overrides map[stri
 	}
 	v, _ := topicconfig.Parse(plan.values, 1) // each value was checked
 	_, plan.traits.Chronik = from[topicconfig.Partitioner]
-	plan.traits.Repartition = strings.HasSuffix(topic, "-repartition") && !v.Compact
+	plan.traits.Repartition = repartitionName.MatchString(topic) && !v.Compact
 	if plan.traits.Compacted = v.Compact; v.Compact {
 		plan.traits.DeleteRetention = v.DeleteRetention
 	}

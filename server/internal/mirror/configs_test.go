@@ -61,6 +61,19 @@ func TestTraitsAreTheSources(t *testing.T) {
 	}
 }
 
+func TestRepartitionTopics(t *testing.T) {
+	for topic, want := range map[string]bool{
+		"app-count-repartition":                    true,
+		"app-join-subscription-registration-topic": true, "app-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-0000000006-topic": true,
+		"app-join-subscription-response-topic": true, "app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic": true,
+		"app-join-subscription-store-changelog": false, "orders-topic": false, "app-repartition-audit": false,
+	} {
+		if got := planConfigs(topic, described("cleanup.policy=delete"), nil, false).traits.Repartition; got != want {
+			t.Errorf("%s: %v", topic, got)
+		}
+	}
+}
+
 func TestChangesNeverDisableTiering(t *testing.T) {
 	plan := planConfigs("t", described("retention.ms=9 !remote.log.delete.on.disable=true !remote.storage.enable=false"), nil, true)
 	changes := plan.changes(pairs("cleanup.policy=delete retention.bytes=-1 retention.ms=1 segment.ms=1 chronik.mirror=m remote.storage.enable=true local.retention.ms=1"))

@@ -114,9 +114,8 @@ func (s *Service) position(all reports, t catalog.Topic, p source.Partition) par
 		}
 	}
 	if r.SourceEnd < 0 {
-		if stored, _ := s.catalog.Progress(catalog.ProgressKey{Link: t.Link, Partition: p.Number}); !stored.SourceSeenAt.IsZero() {
-			r.SourceEnd, r.SourceSeenAt = stored.SourceEnd, stored.SourceSeenAt
-		}
+		stored := s.catalog.SourceEnd(catalog.ProgressKey{Link: t.Link, Partition: p.Number})
+		r.SourceEnd, r.SourceSeenAt = stored.Offset, stored.SeenAt
 	}
 	r.SourceSeenAt = r.SourceSeenAt.UTC().Truncate(time.Millisecond)
 	return r

@@ -16,7 +16,10 @@ import (
 	"github.com/chroniklog/chronik/server/internal/retry"
 )
 
-const maxPromotionTimeout = 24 * time.Hour
+const (
+	maxPromotionTimeout = 24 * time.Hour
+	noTopics            = "the mirror has no topics: check its patterns and its login's permissions, or delete it"
+)
 
 // Promote starts a promotion, which the controller runs. A dry run reports what it would wait for or lose now.
 func (s *Service) Promote(ctx context.Context, name string, req mirrorspec.PromoteRequest) (mirrorspec.Promotion, error) {
@@ -71,6 +74,8 @@ func (s *Service) begin(m *catalog.Mirror, req mirrorspec.PromoteRequest) error 
 		return errorf(mirrorspec.ErrPromotionBlocked, "a promotion of other topics is running; wait for it, or cancel it with a pause")
 	case len(topics) == 0 && !all && running.State == mirrorspec.PromotionComplete:
 		return nil
+	case len(m.Topics) == 0 && !req.Force:
+		return errorf(mirrorspec.ErrPromotionBlocked, noTopics)
 	}
 	if obstacles := s.obstacles(m, topics); len(obstacles) > 0 && !req.Force {
 		return errorf(mirrorspec.ErrPromotionBlocked, "%s", strings.Join(shortened(obstacles), "; "))
@@ -78,7 +83,7 @@ func (s *Service) begin(m *catalog.Mirror, req mirrorspec.PromoteRequest) error 
 	now := s.now()
 	m.Promotion = catalog.Promotion{
 		Promotion: mirrorspec.Promotion{ID: running.ID + 1, State: mirrorspec.PromotionRunning, Force: req.Force, StartedAt: now},
-		All:       all, QuietFor: req.QuietFor, Deadline: now.Add(req.Timeout), Frozen: req.Force,
+		All:       all, QuietFor: req.QuietFor, Deadline: now.Add(req.Timeout), Frozen: req.Force, Earlier: carriedWarnings(running),
 	}
 	for _, name := range topics {
 		t := m.Topics[name]
@@ -123,7 +128,10 @@ func (s *Service) obstacles(m *catalog.Mirror, topics []string) (list []string) 
 // observation is one look at both sides of a planned promotion.
 type observation struct {
 	ends    map[source.Partition]int64 // the source's high watermarks
-	reports reports
+	commits map[string]string          // by group
+	// trimmed are the partitions whose oldest records only the source has. deletedGroups have offsets only here.
+	trimmed, deletedGroups []string
+	reports                reports
 	// busy says why the source is not quiet, and behind why the copy is incomplete.
 	busy, behind []string
 }
@@ -156,11 +164,16 @@ func (s *Service) observe(ctx context.Context, client *source.Client, m *catalog
 			o.busy = append(o.busy, err.Error())
 		} else if len(groups) > 0 {
 			o.busy = append(o.busy, "groups have members at the source: "+listed(groups))
+		} else if o.commits, err = offsetsync.Commits(ctx, client.Client, m.Settings.MatchesGroup, topics); err != nil {
+			o.busy, o.commits = append(o.busy, err.Error()), nil
 		}
 	}
 	o.reports = s.gather(ctx, s.catalog.Load(), m)
 	for _, p := range sortedPartitions(offsets) {
 		there, here := offsets[p], s.position(o.reports, m.Topics[p.Topic], p)
+		if there.Err == nil && here.Start > there.Start {
+			o.trimmed = append(o.trimmed, p.String())
+		}
 		switch o.ends[p] = there.End; {
 		case there.Err != nil:
 			o.busy = append(o.busy, fmt.Sprintf("%s at the source: %v", p, there.Err))
@@ -184,23 +197,52 @@ func sortedPartitions[V any](m map[source.Partition]V) []source.Partition {
 	})
 }
 
-// written describes the topics whose ends differ from an earlier observation.
-func (o *observation) written(earlier map[source.Partition]int64) []string {
-	topics := map[string]bool{}
+// activity describes the writes and commits since an earlier observation.
+func (o *observation) activity(earlier *observation) (list []string) {
+	topics, groups := map[string]bool{}, map[string]bool{}
 	for p, end := range o.ends {
-		if was, known := earlier[p]; known && was != end {
+		if was, known := earlier.ends[p]; known && was != end {
 			topics[p.Topic] = true
 		}
 	}
-	if len(topics) == 0 {
-		return nil
+	for group, offsets := range o.commits {
+		if earlier.commits != nil && earlier.commits[group] != offsets {
+			groups[group] = true
+		}
 	}
-	return []string{"producers write at the source: " + listed(slices.Sorted(maps.Keys(topics)))}
+	if len(topics) > 0 {
+		list = append(list, "producers write at the source: "+listed(slices.Sorted(maps.Keys(topics))))
+	}
+	if len(groups) > 0 {
+		list = append(list, "groups commit offsets at the source: "+listed(slices.Sorted(maps.Keys(groups))))
+	}
+	return list
+}
+
+// findDeletedGroups completes the last observation of a promotion.
+func (s *Service) findDeletedGroups(ctx context.Context, o *observation, topics []string) (err error) {
+	if o.commits != nil {
+		o.deletedGroups, err = offsetsync.Deleted(ctx, s.o.Groups, topics, o.commits)
+	}
+	return err
+}
+
+// syncFailures lists the kinds of metadata that cannot be copied now. It omits topics, whose errors may concern others.
+func syncFailures(m *catalog.Mirror, report *syncReport) (list []string) {
+	for _, sync := range cmp.Or(report, &syncReport{}).of(m) {
+		if sync.Error != "" && sync.Kind != mirrorspec.SyncTopics {
+			list = append(list, fmt.Sprintf("%s cannot be copied: %s", sync.Kind, sync.Error))
+		}
+	}
+	return list
 }
 
 func (s *Service) dryRun(ctx context.Context, c *catalog.Catalog, m *catalog.Mirror, topics []string, req mirrorspec.PromoteRequest) (mirrorspec.Promotion, error) {
 	p := mirrorspec.Promotion{State: mirrorspec.PromotionDryRun, Force: req.Force, Topics: append([]string{}, topics...), StartedAt: s.now()}
-	if !req.Force && len(topics) > 0 {
+	var o observation
+	if !req.Force && len(m.Topics) == 0 {
+		p.Blockers = []string{noTopics}
+	} else if !req.Force && len(topics) > 0 {
 		if p.Blockers = shortened(s.obstacles(m, topics)); len(p.Blockers) == 0 {
 			if err := s.checkReachable(ctx, m); err != nil {
 				return p, err
@@ -212,52 +254,14 @@ func (s *Service) dryRun(ctx context.Context, c *catalog.Catalog, m *catalog.Mir
 			defer client.Close()
 			first := s.observe(ctx, client, m, topics)
 			retry.Sleep(ctx, min(req.QuietFor, time.Second))
-			o := s.observe(ctx, client, m, topics)
-			p.Blockers = shortened(slices.Concat(o.written(first.ends), o.busy, o.behind))
+			o = s.observe(ctx, client, m, topics)
+			p.Blockers = shortened(slices.Concat(o.activity(&first), o.busy, o.behind, syncFailures(m, o.reports.sync)))
+			if err := s.findDeletedGroups(ctx, &o, topics); err != nil {
+				return p, err
+			}
 		}
 	}
-	p.Partitions = s.assess(&p, m, topics, s.gather(ctx, c, m))
+	o.reports = s.gather(ctx, c, m)
+	p.Partitions = s.assess(&p, m, topics, &o)
 	return p, nil
-}
-
-// assess fills in what a promotion may lose, and returns the positions of its partitions.
-func (s *Service) assess(p *mirrorspec.Promotion, m *catalog.Mirror, topics []string, all reports) (positions []mirrorspec.PromotedPartition) {
-	var warnings []string
-	sync := cmp.Or(all.sync, new(newSyncState(m).report()))
-	if m.Settings.Schemas != "" {
-		p.SchemasSyncedAt = sync.last().Schemas
-	}
-	if p.Force {
-		p.ClampedGroups = sync.Clamped
-		warnings = append(warnings, "records that the source received after it was last seen may also be missing, and so may a part of a committed transaction")
-		if at := sync.last().Groups; len(m.Settings.Groups) > 0 && at.IsZero() {
-			warnings = append(warnings, "it is unknown when group offsets were last copied; consumers may read records again")
-		} else if len(m.Settings.Groups) > 0 {
-			warnings = append(warnings, "group offsets were last copied at "+at.Format(time.RFC3339)+"; consumers read later records again")
-		}
-	}
-	if skipped := sync.Kinds[mirrorspec.SyncGroups].Skipped; len(skipped) > 0 {
-		warnings = append(warnings, "the offsets of some groups were not copied: "+listed(skipped))
-	}
-	for _, name := range topics {
-		t := m.Topics[name]
-		if t.Stop.Reason != "" || s.localTopic(t) == nil {
-			warnings = append(warnings, fmt.Sprintf("%s was not being copied (%s)", name, cmp.Or(t.Stop.Reason, "it was deleted here")))
-		}
-		for number := int32(0); s.localTopic(t) != nil && number < t.Partitions; number++ {
-			id := source.Partition{Topic: name, Number: number}
-			at, state := s.position(all, t, id).Position, m.Partitions[id]
-			positions = append(positions, mirrorspec.PromotedPartition{Topic: name, Position: at, Missing: at.Lag()})
-			for _, lost := range state.Lost {
-				warnings = append(warnings, fmt.Sprintf("%s lacks offsets %d to %d, which the source had deleted", id, lost.From, lost.To-1))
-			}
-			if state.Stop.Reason != "" {
-				warnings = append(warnings, fmt.Sprintf("%s had stopped (%s)", id, state.Stop.Reason))
-			} else if state.UnverifiedTo > 0 {
-				warnings = append(warnings, fmt.Sprintf("%s may have keys that the source has deleted", id))
-			}
-		}
-	}
-	p.Warnings = shortened(warnings)
-	return positions
 }

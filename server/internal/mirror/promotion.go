@@ -115,10 +115,11 @@ func (r *runner) giveUp(ctx context.Context, why func(blockers []string) []strin
 	})
 }
 
-// awaitQuiet returns the source's ends once they have stood still for long enough, and the copy has reached them.
-func (r *runner) awaitQuiet(ctx context.Context, quietFor time.Duration) (ends map[source.Partition]int64, obstacles []string, err error) {
+// awaitQuiet returns its last observation once the source has stood still for long enough, and the copy has reached its ends.
+func (r *runner) awaitQuiet(ctx context.Context, quietFor time.Duration) (last *observation, obstacles []string, err error) {
 	var since time.Time
-	var writers []string
+	var activity []string
+	last = &observation{}
 	for ; r.unusable == nil; retry.Sleep(ctx, r.pollInterval()) {
 		m, err := r.mirror()
 		if err != nil {
@@ -135,18 +136,18 @@ func (r *runner) awaitQuiet(ctx context.Context, quietFor time.Duration) (ends m
 		if ctx.Err() != nil {
 			return nil, nil, ctx.Err()
 		}
-		if written := o.written(ends); len(o.busy) > 0 || ends == nil || !maps.Equal(o.ends, ends) {
-			since, writers = time.Now(), written
+		if active := o.activity(last); len(o.busy)+len(active) > 0 || last.ends == nil || !maps.Equal(o.ends, last.ends) {
+			since, activity = time.Now(), active
 		}
-		ends = o.ends
-		blockers := slices.Concat(o.busy, o.behind)
+		last = &o
+		blockers := slices.Concat(o.busy, o.behind, syncFailures(m, o.reports.sync))
 		if quietFor > 0 && began.Sub(since) < quietFor {
-			if blockers = slices.Concat(writers, blockers); len(blockers) == 0 {
+			if blockers = slices.Concat(activity, blockers); len(blockers) == 0 {
 				blockers = []string{fmt.Sprintf("the source has not yet been quiet for %v", quietFor)}
 			}
 		}
 		if len(blockers) == 0 {
-			return ends, nil, nil
+			return last, nil, nil
 		} else if err := r.showBlockers(ctx, blockers); err != nil {
 			return nil, nil, err
 		}
@@ -155,7 +156,7 @@ func (r *runner) awaitQuiet(ctx context.Context, quietFor time.Duration) (ends m
 }
 
 // finish stops the copying, copies the metadata once more, and commits the promotion if the source is unchanged.
-func (r *runner) finish(ctx context.Context, quiet map[source.Partition]int64) error {
+func (r *runner) finish(ctx context.Context, quiet *observation) error {
 	if err := r.freeze(ctx, true); err != nil {
 		return err
 	}
@@ -172,6 +173,9 @@ func (r *runner) finish(ctx context.Context, quiet map[source.Partition]int64) e
 	if err == nil && m.Settings.Schemas != "" {
 		err = r.sync(ctx, mirrorspec.SyncSchemas, func(ctx context.Context) (synced, error) { return r.syncSchemas(ctx, true) })
 	}
+	if err == nil && m.Settings.ACLs {
+		err = r.sync(ctx, mirrorspec.SyncACLs, r.syncACLs)
+	}
 	if err == nil && len(m.Settings.Groups) > 0 && len(topics) > 0 {
 		err = r.sync(ctx, mirrorspec.SyncGroups, func(ctx context.Context) (synced, error) { return r.syncGroups(ctx, topics) })
 	}
@@ -182,16 +186,18 @@ func (r *runner) finish(ctx context.Context, quiet map[source.Partition]int64) e
 		return err
 	}
 	o := r.observe(ctx, r.client, m, topics)
-	if blockers := slices.Concat(o.written(quiet), o.busy, o.behind); len(blockers) > 0 {
+	if blockers := slices.Concat(o.activity(quiet), o.busy, o.behind); len(blockers) > 0 {
 		return errors.New(listed(blockers))
-	} else if !maps.Equal(o.ends, quiet) {
+	} else if !maps.Equal(o.ends, quiet.ends) {
 		return errNewAtSource
+	} else if err := r.findDeletedGroups(ctx, &o, topics); err != nil {
+		return err
 	}
 	for p, report := range o.reports.partitions {
 		report.SourceEnd, report.SourceSeenAt = o.ends[p], r.now()
 		o.reports.partitions[p] = report
 	}
-	return r.commit(ctx, m, topics, o.reports)
+	return r.commit(ctx, m, topics, &o)
 }
 
 var errNewAtSource = errors.New("the source has new topics or partitions")
@@ -215,11 +221,11 @@ func (r *runner) force(ctx context.Context, m *catalog.Mirror) error {
 	if unsettled() {
 		retry.Loop(ctx, settleTimeout, func(ctx context.Context) bool { return retry.Sleep(ctx, 50*time.Millisecond) }, unsettled)
 	}
-	return r.commit(ctx, m, topics, all)
+	return r.commit(ctx, m, topics, &observation{reports: all})
 }
 
 // commit stores that the topics are promoted. From then on, the promotion cannot fail.
-func (r *runner) commit(ctx context.Context, seen *catalog.Mirror, topics []string, all reports) error {
+func (r *runner) commit(ctx context.Context, seen *catalog.Mirror, topics []string, o *observation) error {
 	highest := int64(0)
 	for _, name := range topics {
 		for t, number := seen.Topics[name], int32(0); number < t.Partitions; number++ {
@@ -239,7 +245,7 @@ func (r *runner) commit(ctx context.Context, seen *catalog.Mirror, topics []stri
 		} else if obstacles := r.obstacles(m, topics); !p.Force && len(obstacles) > 0 {
 			return errors.New(listed(obstacles))
 		}
-		for _, at := range r.assess(&p.Promotion, m, topics, all) {
+		for _, at := range r.assess(&p.Promotion, m, topics, o) {
 			name := source.Partition{Topic: at.Topic, Number: at.Partition}
 			m.Partitions[name] = catalog.Partition{Lost: m.Partitions[name].Lost, Promoted: &at.Position}
 		}
@@ -247,7 +253,7 @@ func (r *runner) commit(ctx context.Context, seen *catalog.Mirror, topics []stri
 			if t := m.Topics[name]; r.localTopic(t) == nil {
 				m.Forget(name)
 			} else {
-				t.Promoted, t.Promotion, t.Paused, t.Stop = true, p.ID, false, catalog.Stop{}
+				t.Promoted, t.Promotion, t.Forced, t.Paused, t.Stop = true, p.ID, p.Force, false, catalog.Stop{}
 				m.Topics[name] = t
 			}
 		}

@@ -116,6 +116,7 @@ func (s *Service) Start() {
 	s.o.Registry.MustRegister(s.copied, newCollector(s))
 	s.wg.Go(s.keepAssigned)
 	s.wg.Go(s.supervise)
+	s.wg.Go(s.keepSourceEnds)
 }
 
 // Close stops copying and synchronizing. s may be nil.

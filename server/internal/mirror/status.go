@@ -121,25 +121,3 @@ func stoppedPartitions(m *catalog.Mirror) map[string]int {
 	}
 	return counts
 }
-
-// promotionOf returns the latest promotion with its topics and partitions, or nil.
-func promotionOf(m *catalog.Mirror) *mirrorspec.Promotion {
-	if m.Promotion.ID == 0 {
-		return nil
-	}
-	p := m.Promotion.Promotion
-	p.Topics = []string{}
-	for _, name := range slices.Sorted(maps.Keys(m.Topics)) {
-		t := m.Topics[name]
-		if t.Promotion != p.ID && !m.Promotes(t) {
-			continue
-		}
-		p.Topics = append(p.Topics, name)
-		for number := range t.Partitions {
-			if at := m.Partitions[source.Partition{Topic: name, Number: number}].Promoted; at != nil && t.Promoted {
-				p.Partitions = append(p.Partitions, mirrorspec.PromotedPartition{Topic: name, Position: *at, Missing: at.Lag()})
-			}
-		}
-	}
-	return &p
-}

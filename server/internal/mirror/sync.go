@@ -41,6 +41,7 @@ type syncState struct {
 func newSyncState(m *catalog.Mirror) *syncState {
 	return &syncState{clamped: m.LastSync.Clamped, kinds: map[string]mirrorspec.SyncStatus{
 		mirrorspec.SyncGroups: {SyncedAt: m.LastSync.Groups}, mirrorspec.SyncSchemas: {SyncedAt: m.LastSync.Schemas},
+		mirrorspec.SyncACLs: {SyncedAt: m.LastSync.ACLs},
 	}}
 }
 
@@ -79,7 +80,10 @@ func (r *syncReport) of(m *catalog.Mirror) (list []mirrorspec.SyncStatus) {
 }
 
 func (r *syncReport) last() catalog.LastSync {
-	return catalog.LastSync{Groups: r.Kinds[mirrorspec.SyncGroups].SyncedAt, Schemas: r.Kinds[mirrorspec.SyncSchemas].SyncedAt, Clamped: r.Clamped}
+	return catalog.LastSync{
+		Groups: r.Kinds[mirrorspec.SyncGroups].SyncedAt, Schemas: r.Kinds[mirrorspec.SyncSchemas].SyncedAt, ACLs: r.Kinds[mirrorspec.SyncACLs].SyncedAt,
+		Clamped: r.Clamped,
+	}
 }
 
 func kindsOf(s *mirrorspec.Settings) []string {
@@ -111,6 +115,7 @@ func shortened(list []string) (short []string) {
 type synced struct {
 	count   int
 	skipped []string
+	idle    bool // every topic is paused or stopped, so that nothing is newer than before
 }
 
 // startSyncs repeats each kind of synchronization on its own, so that a slow one delays no other.
@@ -161,10 +166,10 @@ func (r *runner) sync(ctx context.Context, kind string, once func(context.Contex
 	failedBefore := status.Error != ""
 	if status.Error = ""; err != nil {
 		status.Error = fmt.Sprintf("%.600v", err)
-	} else {
+	} else if !result.idle {
 		status.SyncedAt = began
 	}
-	if err == nil || result.count > 0 {
+	if err == nil && !result.idle || result.count > 0 {
 		status.Count, status.Skipped = result.count, shortened(result.skipped)
 	}
 	if r.state.kinds[kind] = status; kind == mirrorspec.SyncTopics {
@@ -203,17 +208,21 @@ func (r *runner) syncGroups(ctx context.Context, final []string) (synced, error)
 		topics = r.followed(m)
 	}
 	if len(topics) == 0 {
-		return synced{}, nil
+		return synced{idle: len(m.Topics) > 0}, nil
+	} else if err := r.checkSourceID(ctx, m); err != nil {
+		return synced{}, err
 	}
 	var incomplete error
+	var none bool // of the partitions could be copied
 	result, err := offsetsync.Sync(ctx, offsetsync.Request{
-		Source: r.client.Client, Local: r.o.Groups, Match: m.Settings.MatchesGroup, Topics: topics, Stable: final != nil,
+		Source: r.client.Client, Local: r.o.Groups, Match: m.Settings.MatchesGroup, Topics: topics, Stable: final != nil, Promoting: promoting(m),
 		Logs: func(ctx context.Context) (logs map[offsetsync.Partition]offsetsync.Log) {
 			logs, incomplete = r.localLogs(ctx, topics)
+			none = logs == nil
 			return logs
 		},
 	})
-	if err == nil && (final != nil || errors.Is(incomplete, errSuperseded)) {
+	if err == nil && (final != nil || none) {
 		err = incomplete
 	}
 	if err == nil {
@@ -221,7 +230,7 @@ func (r *runner) syncGroups(ctx context.Context, final []string) (synced, error)
 		r.state.clamped = shortened(result.Clamped)
 		r.state.mu.Unlock()
 	}
-	return synced{result.Copied, result.Skipped}, err
+	return synced{count: result.Copied, skipped: result.Skipped}, err
 }
 
 // localLogs returns an error if it omits a partition, because its offsets are unknown or may mean other records.
@@ -230,8 +239,16 @@ func (r *runner) localLogs(ctx context.Context, topics []string) (logs map[offse
 	if err != nil {
 		return nil, err
 	}
+	there, err := r.client.Describe(ctx, topics) // after the offsets were read, so they are those of these topics
+	if err != nil {
+		return nil, err
+	}
 	var list []server.PartitionOffsets
 	for _, name := range topics {
+		if _, err := there.Find(name, m.Topics[name].Source); err != nil {
+			omitted = err
+			continue
+		}
 		for t, number := m.Topics[name], int32(0); number < t.Partitions && !t.Promoted; number++ {
 			state := m.Partitions[source.Partition{Topic: name, Number: number}]
 			if _, begun := r.catalog.Progress(catalog.ProgressKey{Link: t.Link, Partition: number}); begun && !state.Recheck && state.Stop.Reason != mirrorspec.Diverged {
@@ -255,11 +272,23 @@ func (r *runner) localLogs(ctx context.Context, topics []string) (logs map[offse
 	return logs, omitted
 }
 
+// checkSourceID keeps a cluster that has replaced the source, such as an empty one, from changing what was copied.
+func (r *runner) checkSourceID(ctx context.Context, m *catalog.Mirror) error {
+	there, err := r.client.Describe(ctx, []string{})
+	if err != nil {
+		return err
+	}
+	return there.CheckCluster(m.SourceClusterID)
+}
+
 func (r *runner) syncSchemas(ctx context.Context, final bool) (synced, error) {
-	if m, err := r.confirm(ctx); err != nil || m.Promoted {
+	m, err := r.confirm(ctx)
+	if err != nil || m.Promoted {
+		return synced{}, err
+	} else if err := r.checkSourceID(ctx, m); err != nil {
 		return synced{}, err
 	}
-	err := r.catalog.Update(ctx, func(c *catalog.Catalog) error {
+	err = r.catalog.Update(ctx, func(c *catalog.Catalog) error {
 		c.Importing = true
 		_, err := r.own(c)
 		return err
@@ -272,18 +301,21 @@ func (r *runner) syncSchemas(ctx context.Context, final bool) (synced, error) {
 		once = r.importer.SyncAll
 	}
 	result, err := once(ctx)
-	return synced{result.Versions, result.Skipped}, err
+	return synced{count: result.Versions, skipped: result.Skipped}, err
 }
 
-// syncACLs leaves out the topics of a promotion, because operators then revoke Write at the source.
 func (r *runner) syncACLs(ctx context.Context) (synced, error) {
 	m, err := r.confirm(ctx)
+	if err == nil {
+		err = r.checkSourceID(ctx, m)
+	}
 	if err != nil {
 		return synced{}, err
 	}
-	topics := slices.DeleteFunc(r.followed(m), func(name string) bool { return m.Promotes(m.Topics[name]) })
+	topics := r.followed(m)
 	result, err := r.acls.Sync(ctx, aclsync.Request{
 		Mirror: r.name, Source: r.client.Client, Topics: topics, MatchGroup: m.Settings.MatchesGroup, GroupPatterns: m.Settings.Groups,
+		Promoting: func(topic string) bool { return m.Promotes(m.Topics[topic]) },
 	})
-	return synced{result.Count, result.Skipped}, err
+	return synced{count: result.Count, skipped: result.Skipped, idle: len(topics) == 0 && len(m.Topics) > 0}, err
 }

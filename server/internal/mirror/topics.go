@@ -198,6 +198,7 @@ func createFailed(err error) catalog.Stop {
 func (x *topicSync) link(t *catalog.Topic, local *hosted.TopicEntry, adopted int32) {
 	t.Link, t.LocalID, t.Since, t.Adopted = uuid.New(), uuid.UUID(local.Topic.ID), x.now(), adopted
 	t.Partitions = max(t.Partitions, local.Topic.Partitions)
+	t.Initial = max(t.Partitions, int32(len(x.source.Topics[local.Topic.Name].Leaders)))
 }
 
 func (x *topicSync) create(ctx context.Context, name string, t catalog.Topic, plan *plannedConfigs) (catalog.Topic, error) {
@@ -209,17 +210,22 @@ func (x *topicSync) create(ctx context.Context, name string, t catalog.Topic, pl
 		t.Stop = createFailed(err)
 		return t, err
 	}
-	t.Link, t.LocalID, t.Since = uuid.New(), uuid.UUID(created.ID), created.CreatedAt
+	t.Link, t.LocalID, t.Since, t.Initial = uuid.New(), uuid.UUID(created.ID), created.CreatedAt, t.Partitions
 	return t, nil
 }
 
 // adopt links an existing topic, if the settings allow that. Its leaders then verify it.
 func (x *topicSync) adopt(t catalog.Topic, local *hosted.TopicEntry) catalog.Topic {
-	switch {
+	name := local.Topic.Name
+	switch was := x.m.Topics[name].Stop; {
 	case local.Values.Mirror != "":
 		t.Stop = catalog.Stop{Reason: mirrorspec.TopicExists, Detail: "mirror " + local.Values.Mirror + " already copies a topic of this name"}
 	case !x.m.Settings.Adopt || x.meta.RestoreState(local.Topic.ID).Incomplete():
 		t.Stop = catalog.Stop{Reason: mirrorspec.TopicExists, Detail: "a local topic has this name; delete it, exclude it, or set adopt if it has the source's records"}
+	case x.configs[name][topicconfig.Mirror].Value != "": // it may copy this topic, and then neither would accept writes
+		t.Stop = catalog.Stop{Reason: mirrorspec.TopicExists, Detail: "the source's topic is itself a read-only mirror; promote it there, then resume this mirror"}
+	case was.Reason == mirrorspec.TopicExists: // a topic that clients use must not become read-only unexpectedly
+		t.Stop = catalog.Stop{Reason: mirrorspec.TopicExists, Detail: "a local topic has this name; delete it, exclude it, or resume the mirror to adopt it"}
 	case local.Topic.Partitions > t.Partitions:
 		t.Stop = tooManyPartitions(local, int(t.Partitions))
 	default:
@@ -229,8 +235,7 @@ func (x *topicSync) adopt(t catalog.Topic, local *hosted.TopicEntry) catalog.Top
 }
 
 func tooManyPartitions(local *hosted.TopicEntry, there int) catalog.Stop {
-	return catalog.Stop{Reason: mirrorspec.Diverged, Detail: fmt.Sprintf("the local topic has %d partitions, and the source %d; "+
-		"save the local records that you need, then delete the local topic to copy it again", local.Topic.Partitions, there)}
+	return catalog.Diverged("the local topic has %d partitions, and the source %d", local.Topic.Partitions, there)
 }
 
 // lock makes an adopted topic read-only. Its link is stored first, so that a crash cannot leave it locked without one.

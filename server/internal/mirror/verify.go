@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -203,21 +204,34 @@ func (s *Service) verifyLed(ctx context.Context, req verifyRequest) (v mirrorspe
 	if v.Result == mirrorspec.Failed && (replica.Offsets().LeaderEpoch != here.LeaderEpoch || s.ctx.Err() != nil) {
 		return v, errors.New("the partition's leader has changed")
 	}
-	if state := m.Partitions[name]; v.Result == mirrorspec.Equal && state.UnverifiedTo > 0 {
-		if err := s.markVerified(ctx, m.Name, t.Link, name, v.To); err != nil {
-			return req.failed("the records are equal, but that could not be recorded: " + err.Error()), nil
+	state := m.Partitions[name]
+	if v.Result == mirrorspec.Different || v.Result == mirrorspec.Equal && state.UnverifiedTo > 0 {
+		if err := s.recordVerification(ctx, m.Name, t.Link, name, &v); err != nil {
+			return req.failed(fmt.Sprintf("the records are %s, but that could not be recorded: %v", v.Result, err)), nil
 		}
+	}
+	if stop := cmp.Or(t.Stop, state.Stop); v.Result == mirrorspec.Equal && stop.Reason != "" {
+		v.Result, v.Detail = mirrorspec.Failed, fmt.Sprintf("the records below offset %d are equal, but the copy ends there (%s: %s)", v.To, stop.Reason, stop.Detail)
 	}
 	return v, nil
 }
 
-func (s *Service) markVerified(ctx context.Context, mirror string, link uuid.UUID, name source.Partition, to int64) error {
+// recordVerification stops a partition that differs, so that no planned promotion can include it.
+func (s *Service) recordVerification(ctx context.Context, mirror string, link uuid.UUID, name source.Partition, v *mirrorspec.Verification) error {
 	return s.catalog.Update(ctx, func(c *catalog.Catalog) error {
-		if m := c.Edit(mirror); m != nil && m.Topics[name.Topic].Link == link && m.Partitions[name].UnverifiedTo <= to {
-			state := m.Partitions[name]
-			state.UnverifiedTo = 0
-			m.Partitions[name] = state
+		m := c.Edit(mirror)
+		if m == nil || m.Topics[name.Topic].Link != link || m.Topics[name.Topic].Promoted {
+			return nil
 		}
+		state := m.Partitions[name]
+		if v.Result == mirrorspec.Different {
+			state.Stop, state.Recheck, state.SkipGap = catalog.Diverged("%s", v.Detail), false, false
+			s.o.Logger.Error("a mirror has stopped a partition", "mirror", mirror, "topic", name.Topic, "partition", name.Number,
+				"reason", state.Stop.Reason, "detail", state.Stop.Detail)
+		} else if state.UnverifiedTo <= v.To {
+			state.UnverifiedTo = 0
+		}
+		m.Partitions[name] = state
 		return nil
 	})
 }

@@ -62,6 +62,8 @@ type Request struct {
 	// MatchGroup reports whether a name matches GroupPatterns, in which * stands for any text.
 	MatchGroup    func(string) bool
 	GroupPatterns []string
+	// Promoting may be nil. It selects the topics that keep their Write permissions, which operators revoke at the source.
+	Promoting func(topic string) bool
 }
 
 // Result describes the source's ACLs on the mirrored topics and groups.
@@ -89,8 +91,12 @@ func (s *Syncer) Sync(ctx context.Context, r Request) (Result, error) {
 		if err != nil {
 			return nil, err
 		}
+		changes := p.changes()
+		if r.Promoting != nil {
+			changes = p.keepWriters(changes, r.Promoting)
+		}
 		res = p.result()
-		return p.changes(), nil
+		return changes, nil
 	})
 	return res, err
 }

@@ -120,6 +120,27 @@ func TestOwnership(t *testing.T) {
 	wantACLs(t, local, existing, takenOver, forgotten)
 }
 
+func TestPromotionKeepsOnlyWritePermissions(t *testing.T) {
+	t.Parallel()
+	source, local := servertest.Start(t, servertest.WithSecret(t)), servertest.Start(t, servertest.WithSecret(t))
+	r := aclsync.NewRequest("m", []string{"orders", "new"}, "*")
+	r.Source, r.Promoting = connect(t, source), func(string) bool { return true }
+	kept := []string{"allow User:writer Write topic:orders", "allow User:app All topic:orders"}
+	add(t, source, append(kept, "allow User:former Read topic:orders")...)
+	_, err := syncerOf(local).Sync(t.Context(), r)
+	must(t, err)
+
+	_, err = source.Node().Security().DeleteACLs(t.Context(), root(), func(auth.ACL) bool { return true })
+	must(t, err)
+	copied := []string{"deny User:app Read topic:orders", "allow User:* All topic:new", "deny User:bob All topic:new"}
+	add(t, source, append(copied, "deny User:bob All topic:orders", "allow User:* Read topic:orders")...)
+	res, err := syncerOf(local).Sync(t.Context(), r)
+	if err != nil || len(res.Skipped) != 4 {
+		t.Errorf("%+v, %v", res, err)
+	}
+	wantACLs(t, local, append(kept, copied...)...)
+}
+
 // A pattern that is no prefix is narrowed to the source's groups. The ACLs need several commands.
 func TestNarrowingAndAudit(t *testing.T) {
 	t.Parallel()

@@ -137,6 +137,33 @@ func (p *plan) changes() (changes []change) {
 	return changes
 }
 
+// keepWriters drops the changes that revoke Write on a topic that is being promoted, unless they are its first ACLs.
+// It then also drops those that permit more on that topic, because the revocation may have restricted them.
+func (p *plan) keepWriters(changes []change, promoting func(topic string) bool) []change {
+	copied, held := map[string]bool{}, map[string]bool{}
+	for _, e := range p.stored {
+		if e.Type == auth.Topic && e.ownedBy(p.mirror) {
+			copied[e.Name] = true
+		}
+	}
+	restricts := func(c change) bool { return p.wanted[c.ACL] == c.Deny }
+	revokesWrite := func(c change) bool { return restricts(c) && (c.Operation == auth.Write || c.Operation == auth.All) }
+	for _, c := range changes {
+		if c.Type == auth.Topic && copied[c.Name] && promoting(c.Name) && revokesWrite(c) {
+			held[c.Name] = true
+		}
+	}
+	return slices.DeleteFunc(changes, func(c change) bool {
+		drop := c.Type == auth.Topic && held[c.Name] && (revokesWrite(c) || !restricts(c))
+		if drop && p.wanted[c.ACL] {
+			p.skip(c.ACL, "the source has added it during the promotion")
+		} else if drop {
+			p.skip(c.ACL, "the source has deleted it during the promotion, and it is kept here")
+		}
+		return drop
+	})
+}
+
 // unsupported returns why an ACL would not mean the same here, or "".
 func unsupported(a auth.ACL) string {
 	if !strings.HasPrefix(a.Principal, "User:") {

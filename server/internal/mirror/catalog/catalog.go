@@ -2,6 +2,7 @@
 package catalog
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -53,6 +54,7 @@ type Definition struct {
 type LastSync struct {
 	Groups  time.Time `json:"groups,omitzero"`
 	Schemas time.Time `json:"schemas,omitzero"`
+	ACLs    time.Time `json:"acls,omitzero"`
 	Clamped []string  `json:"clamped,omitempty"`
 }
 
@@ -65,6 +67,8 @@ type Promotion struct {
 	// Frozen stops the copying of its topics. Committed means that they are promoted, and only remain to be made writable.
 	Frozen    bool `json:"frozen,omitempty"`
 	Committed bool `json:"committed,omitempty"`
+	// Earlier are the warnings of earlier forced promotions.
+	Earlier []string `json:"earlier,omitempty"`
 }
 
 // Running reports whether the promotion has neither completed nor failed.
@@ -78,6 +82,7 @@ type Topic struct {
 	Source     source.Identity `json:"source"`
 	Since      time.Time       `json:"since,omitzero"`
 	Partitions int32           `json:"partitions"`        // at the source
+	Initial    int32           `json:"initial,omitempty"` // the partitions that the source had when the copy began
 	Adopted    int32           `json:"adopted,omitempty"` // the partitions that the local topic had before
 	Traits
 	SkippedConfigs []string `json:"skipped_configs,omitempty"`
@@ -86,6 +91,7 @@ type Topic struct {
 	Stop      Stop  `json:"stop,omitzero"`
 	Promotion int64 `json:"promotion,omitempty"` // the id of the last one that included it
 	Promoted  bool  `json:"promoted,omitempty"`
+	Forced    bool  `json:"forced,omitempty"` // its promotion was
 }
 
 // Linked reports whether the topic has a local copy.
@@ -104,6 +110,11 @@ type Traits struct {
 type Stop struct {
 	Reason string `json:"reason"`
 	Detail string `json:"detail"`
+}
+
+// Diverged returns the Stop of a copy that differs from its source.
+func Diverged(format string, args ...any) Stop {
+	return Stop{mirrorspec.Diverged, fmt.Sprintf(format, args...) + "; save the local records that you need, then delete the local topic to copy it again"}
 }
 
 // Partition is the state of a partition that has stopped, has lost records or is promoted.

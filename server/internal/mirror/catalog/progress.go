@@ -30,10 +30,17 @@ type Progress struct {
 	Producer int64           `json:"producer,omitempty"`
 	// CaughtUpAt is a time before which no uncopied tombstone can have begun to expire.
 	CaughtUpAt time.Time `json:"caught_up_at"`
-	// SourceEnd is the source's high watermark at SourceSeenAt. Both are stored when the source fails.
-	SourceEnd    int64     `json:"source_end,omitempty"`
-	SourceSeenAt time.Time `json:"source_seen_at,omitzero"`
 }
+
+// SourceEnd is the source's high watermark as it was last seen. It is stored while a partition lags or its source is
+// silent, so that the next leader can still report what is missing.
+type SourceEnd struct {
+	Offset      int64     `json:"offset"`
+	SeenAt      time.Time `json:"seen_at"`
+	BehindSince time.Time `json:"behind_since"`
+}
+
+const sourceEndSuffix = "/end"
 
 // maxEpochs covers the batches that a failover can lose.
 const maxEpochs = 8
@@ -65,6 +72,23 @@ func (s *Store) SaveProgress(ctx context.Context, progress map[ProgressKey]Progr
 	var changes []meta.EntryChange
 	for key, p := range progress {
 		changes = append(changes, entry(key.String(), p))
+	}
+	return s.changeProgress(ctx, changes)
+}
+
+// SourceEnd returns the stored end of a partition's source. Its offset is -1 if there is none.
+func (s *Store) SourceEnd(key ProgressKey) SourceEnd {
+	if e, found := s.meta.Entry(metalog.MirrorProgressSpace, key.String()+sourceEndSuffix); found {
+		return mustDecode[SourceEnd](e)
+	}
+	return SourceEnd{Offset: -1}
+}
+
+// SaveSourceEnds stores the ends of partitions' sources.
+func (s *Store) SaveSourceEnds(ctx context.Context, ends map[ProgressKey]SourceEnd) error {
+	var changes []meta.EntryChange
+	for key, end := range ends {
+		changes = append(changes, entry(key.String()+sourceEndSuffix, end))
 	}
 	return s.changeProgress(ctx, changes)
 }

@@ -100,6 +100,8 @@ func decode[T any](cache map[string]decoded, e meta.Entry) T {
 func Readable(space, key string, value []byte) bool {
 	var into any
 	switch slashes := strings.Count(key, "/"); {
+	case space == metalog.MirrorProgressSpace && strings.HasSuffix(key, sourceEndSuffix):
+		into = new(SourceEnd)
 	case space == metalog.MirrorProgressSpace:
 		into = new(Progress)
 	case key == stateKey:

@@ -48,6 +48,8 @@ type Options struct {
 	Trim     func(ctx context.Context, id plog.ID, before int64) (int64, error)
 	Verify   func(context.Context, verify.Target) mirrorspec.Verification
 	Copied   func(bytes float64)
+	// TraitsOf derives a topic's traits from its configs at the source.
+	TraitsOf func(topic string, configs map[string]source.Config) catalog.Traits
 	Mutation Mutation
 }
 
@@ -163,7 +165,6 @@ func (c *Copier) router() {
 			logged = time.Now()
 			c.o.Logger.Warn("a mirror cannot copy a partition; it keeps retrying", "topic", due[0].Topic, "partition", due[0].Number, "error", err)
 		}
-		c.saveSourceEnds(due)
 		for broker, parts := range c.findLeaders(due) {
 			if sessions[broker] == nil {
 				sessions[broker] = newSession(c, broker)
@@ -197,24 +198,6 @@ func (c *Copier) findLeaders(parts []*part) map[int32][]*part {
 		}
 	}
 	return byBroker
-}
-
-// saveSourceEnds stores the last high watermarks of partitions whose source was silent during their
-// last attempt, for the report of a forced promotion.
-func (c *Copier) saveSourceEnds(parts []*part) {
-	changed := map[catalog.ProgressKey]catalog.Progress{}
-	for _, p := range parts {
-		end, seenAt := p.stats.SourceEnd()
-		if !seenAt.Equal(p.routedSeenAt) {
-			p.routedSeenAt = seenAt
-			continue
-		}
-		if progress, found := c.o.Catalog.Progress(p.key()); found && seenAt.After(progress.SourceSeenAt) {
-			progress.SourceEnd, progress.SourceSeenAt = end, seenAt
-			changed[p.key()] = progress
-		}
-	}
-	_ = c.saveProgress(changed) // the next attempt repeats it
 }
 
 func (c *Copier) saveProgress(progress map[catalog.ProgressKey]catalog.Progress) error {

@@ -24,6 +24,7 @@ type Assignment struct {
 	Source source.Identity
 	catalog.Traits
 	WasCompacted bool // locally
+	Added        bool // to the source's topic after the copy began, so that its records count from offset 0
 	Replica      *replica.Replica
 	Epoch        int32 // the local leader epoch
 }
@@ -38,13 +39,14 @@ type part struct {
 	// appending is held during an append, so that none follows end.
 	appending sync.Mutex
 
-	backoff      time.Duration
-	routedSeenAt time.Time // when the source had last responded, as of the previous attempt
-	leader       source.Leader
-	topicID      uuid.UUID
-	staleSince   time.Time // since when the source's leader has had an older epoch than the log
-	verifiedIn   *int32    // the source's leader epoch in which the log was last found equal
+	backoff    time.Duration
+	leader     source.Leader
+	topicID    uuid.UUID
+	staleSince time.Time // since when the source's leader has had an older epoch than the log
+	verifiedIn *int32    // the source's leader epoch in which the log was last found equal
 
+	// current are the source's traits as of the last preparation. The catalog's may be older, as after a pause.
+	current         catalog.Traits
 	progress        catalog.Progress
 	savedCaughtUpAt time.Time
 	next            int64 // the end of the local log
@@ -53,6 +55,12 @@ type part struct {
 
 func (p *part) key() catalog.ProgressKey {
 	return catalog.ProgressKey{Link: p.Link, Partition: p.Number}
+}
+
+// mayMissTombstone reports whether the source can have removed a tombstone since the log last had all of its records.
+func (p *part) mayMissTombstone(now time.Time) bool {
+	expired := func(t catalog.Traits) bool { return t.Compacted && now.Sub(p.progress.CaughtUpAt) > t.DeleteRetention }
+	return p.next > p.progress.Start && (expired(p.Traits) || expired(p.current))
 }
 
 func (p *part) end() {
@@ -105,8 +113,14 @@ type Stats struct {
 	checkedIn  *int32
 }
 
-// NewStats returns the Stats of a partition whose source has not responded yet.
-func NewStats() *Stats { return &Stats{sourceEnd: -1, since: time.Now()} }
+// NewStats returns the Stats of a partition whose source has not responded to this leader yet.
+func NewStats(stored catalog.SourceEnd, localEnd int64) *Stats {
+	s := &Stats{sourceEnd: stored.Offset, seenAt: stored.SeenAt, since: time.Now()}
+	if stored.Offset > localEnd {
+		s.since = stored.BehindSince
+	}
+	return s
+}
 
 // observe records that the source's high watermark was sourceEnd at a time, and that the log ends at next.
 func (s *Stats) observe(at time.Time, sourceEnd, next int64) (caughtUpAt time.Time) {

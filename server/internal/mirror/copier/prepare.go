@@ -13,10 +13,15 @@ import (
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/internal/mirror/verify"
 	"github.com/chroniklog/chronik/server/internal/mirrorspec"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/record"
 )
 
 // staleTimeout is how long a source leader with an outdated epoch counts as deposed, and not as replaced.
 const staleTimeout = time.Minute
+
+// maxTailHoles limits the search for a log's last records.
+const maxTailHoles = 64
 
 var errUncommitted = errors.New("waiting for the local replicas")
 
@@ -29,6 +34,8 @@ type preparation struct {
 	changes  map[*part]func(*catalog.Partition)
 	progress map[catalog.ProgressKey]catalog.Progress
 	holeTo   map[*part]int64
+	// unconfirmed has the offset of a log's last batch of records, unless the source has a record of that batch's time.
+	unconfirmed map[*part]int64
 }
 
 // prepare returns the partitions that can be fetched. It stops, verifies or releases the others.
@@ -51,6 +58,8 @@ func (c *Copier) prepare(broker int32, parts []*part) []*part {
 		}
 		return false
 	})
+	x.refreshTraits(parts)
+	x.unconfirmed = x.confirmTails(broker, parts)
 	now := time.Now()
 	offsets, epochEnds := c.o.Client.Offsets(c.ctx, leaders), c.o.Client.EpochEnds(c.ctx, broker, queries)
 	for _, p := range parts {
@@ -94,8 +103,57 @@ func (x *preparation) loadPosition(p *part) error {
 	return nil
 }
 
+// refreshTraits ignores a failure, because the controller reports it and the catalog's traits still apply.
+func (x *preparation) refreshTraits(parts []*part) {
+	topics := map[string]bool{}
+	for _, p := range parts {
+		if p.next > p.progress.Start {
+			topics[p.Topic] = true
+		}
+	}
+	configs, _ := x.o.Client.Configs(x.ctx, slices.Collect(maps.Keys(topics)))
+	traits := map[string]catalog.Traits{}
+	for topic, values := range configs {
+		traits[topic] = x.o.TraitsOf(topic, values)
+	}
+	for _, p := range parts {
+		p.current = traits[p.Topic]
+	}
+}
+
+// confirmTails checks what epochs cannot: a source that was restored from a copy of its disk issues the same epochs
+// again. One request by timestamp spares most partitions a comparison of their last batch.
+func (x *preparation) confirmTails(broker int32, parts []*part) (unconfirmed map[*part]int64) {
+	queries := map[source.Partition]source.TimestampQuery{}
+	unconfirmed = map[*part]int64{}
+	for _, p := range parts {
+		if h, found := lastRecords(p); found {
+			if unconfirmed[p] = h.BaseOffset; h.MaxTimestamp >= 0 {
+				queries[p.Partition] = source.TimestampQuery{Epoch: p.leader.Epoch, Timestamp: h.MaxTimestamp}
+			}
+		}
+	}
+	confirmed := x.o.Client.HasTimestamps(x.ctx, broker, queries)
+	maps.DeleteFunc(unconfirmed, func(p *part, _ int64) bool { return confirmed[p.Partition] })
+	return unconfirmed
+}
+
+// lastRecords returns the header of the last batch with records, unless many holes follow it.
+func lastRecords(p *part) (h record.Header, found bool) {
+	for end, holes := p.next, 0; end > 0 && holes < maxTailHoles; end, holes = h.BaseOffset, holes+1 {
+		batch, _, err := p.Replica.ReadContext(p.ctx, end-1, 1, partition.ReadUncommitted)
+		if err == nil {
+			h, err = record.ParseHeader(batch)
+		}
+		if err != nil || h.Count > 0 && !h.Control() {
+			return h, err == nil
+		}
+	}
+	return h, false
+}
+
 func diverged(format string, args ...any) error {
-	return stopError{mirrorspec.Diverged, fmt.Sprintf(format, args...) + "; save the local records that you need, then delete the local topic to copy it again"}
+	return stopError(catalog.Diverged(format, args...))
 }
 
 // decide returns nil if the partition is ready or is being verified.
@@ -111,12 +169,18 @@ func (x *preparation) decide(p *part, now time.Time, there source.Offsets, epoch
 	verified := p.verifiedIn != nil && *p.verifiedIn == p.leader.Epoch
 	p.verifiedIn = nil
 	unknown := len(p.progress.Epochs) == 0
-	switch from, suspect := suspectFrom(p.progress.EpochsBelow(p.next), epochEnd, p.next); {
+	from, suspect := suspectFrom(p.progress.EpochsBelow(p.next), epochEnd, p.next)
+	if tail, unconfirmed := x.unconfirmed[p]; unconfirmed && !suspect {
+		from, suspect = tail, true
+	}
+	switch {
 	case x.o.Mutation.IgnoresDivergence && !unknown:
 	case local.LastStable < p.next:
 		return diverged("the local topic has an open transaction at offset %d", local.LastStable)
 	case there.End < p.next:
 		return diverged("the source ends at offset %d, and the local log at %d", there.End, p.next)
+	case unknown && p.next == 0 && p.Added:
+		x.setProgress(p, catalog.Progress{CaughtUpAt: now}, convert.Epoch{Epoch: -1})
 	case unknown && p.next == 0:
 		x.setProgress(p, catalog.Progress{Start: there.Start, CaughtUpAt: now}, convert.Epoch{Epoch: -1})
 	case verified: // the leader's epoch stands in for that of the last record
@@ -125,10 +189,14 @@ func (x *preparation) decide(p *part, now time.Time, there source.Offsets, epoch
 			x.changes[p] = func(state *catalog.Partition) { state.Recheck = false }
 		}
 	case unknown || state.Recheck || !p.staleSince.IsZero():
-		x.compare(p, 0, false)
+		x.compare(p, 0, someRecords)
 		return nil
 	case suspect && p.next > max(there.Start, p.progress.Start):
-		x.compare(p, from, epochEnd.End >= 0 && epochEnd.End < p.next)
+		needs := anyOverlap
+		if epochEnd.End >= 0 && epochEnd.End < p.next {
+			needs = wholeRange
+		}
+		x.compare(p, from, needs)
 		return nil
 	}
 	if err := x.bridge(p, state, there.Start); err != nil {
@@ -215,9 +283,17 @@ func (x *preparation) finish() []*part {
 	})
 }
 
-// compare verifies the log from an offset on, in the background. If the source is known to have truncated
-// its log there, all of that range must still be comparable.
-func (x *preparation) compare(p *part, from int64, truncated bool) {
+// evidence is how much of a range both sides must still hold, for a comparison to count.
+type evidence int
+
+const (
+	anyOverlap  evidence = iota // even none
+	someRecords                 // nothing else says that the log is the source's
+	wholeRange                  // the source is known to have truncated its log there
+)
+
+// compare verifies the log from an offset on, in the background.
+func (x *preparation) compare(p *part, from int64, needs evidence) {
 	p.stats.fail(errors.New("comparing the local records with the source"))
 	x.wg.Go(func() {
 		v := x.o.Verify(p.ctx, verify.Target{
@@ -227,9 +303,11 @@ func (x *preparation) compare(p *part, from int64, truncated bool) {
 		case v.Result == mirrorspec.Failed:
 			x.release(p, errors.New(v.Detail))
 		case v.Result == mirrorspec.Different:
-			x.stop(map[*part]catalog.Stop{p: catalog.Stop(diverged("%s", v.Detail).(stopError))})
-		case truncated && v.From > from:
-			x.stop(map[*part]catalog.Stop{p: catalog.Stop(diverged("the source has truncated its log at offset %d", from).(stopError))})
+			x.stop(map[*part]catalog.Stop{p: catalog.Diverged("%s", v.Detail)})
+		case needs == wholeRange && v.From > from:
+			x.stop(map[*part]catalog.Stop{p: catalog.Diverged("the source has truncated its log at offset %d", from)})
+		case needs == someRecords && v.From >= v.To && p.Replica.Offsets().LogStart < p.next && !p.Repartition:
+			x.stop(map[*part]catalog.Stop{p: catalog.Diverged("the source has deleted its records below offset %d, so the local ones cannot be compared", p.next)})
 		default:
 			p.verifiedIn, p.staleSince = new(p.leader.Epoch), time.Time{}
 			x.release(p, nil)

@@ -291,7 +291,7 @@ func (s *session) storeMetadata(now time.Time, results []result) error {
 			}
 			progress = set(progress, p.key(), p.progress)
 		}
-		if r.Gaps && p.Compacted && p.next > p.progress.Start && now.Sub(p.progress.CaughtUpAt) > p.DeleteRetention && r.Next > s.unverifiedTo(p) {
+		if r.Gaps && p.mayMissTombstone(now) && r.Next > s.unverifiedTo(p) {
 			unverified = set(unverified, p, func(state *catalog.Partition) { state.UnverifiedTo = max(r.end, r.Next) })
 		}
 	}

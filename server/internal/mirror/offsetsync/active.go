@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -177,4 +179,24 @@ func streamsReads(g *kmsg.StreamsGroupDescribeResponseGroup, topics map[string]b
 
 func containsAny(set map[string]bool, names []string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return set[name] })
+}
+
+// Commits returns a text for each matching group with offsets on the topics, which changes when they do. It reveals
+// the consumers that assign their partitions themselves, and so are no members.
+func Commits(ctx context.Context, source *kgo.Client, match func(string) bool, topics []string) (map[string]string, error) {
+	listed, err := listGroups(ctx, source, match)
+	if err != nil {
+		return nil, err
+	}
+	offsets, failed := fetchOffsets(ctx, source, slices.Sorted(maps.Keys(listed)), setOf(topics), false)
+	commits := map[string]string{}
+	for id, list := range offsets {
+		items := make([]string, len(list))
+		for i, o := range list {
+			items[i] = fmt.Sprintf("%s/%d=%d", o.Topic, o.Partition, o.Offset)
+		}
+		slices.Sort(items)
+		commits[id] = strings.Join(items, ",")
+	}
+	return commits, failed.err()
 }

@@ -14,11 +14,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chroniklog/chronik/server/coordinator"
+	"github.com/chroniklog/chronik/server/group"
 )
 
 // Groups stores offsets in this cluster.
 type Groups interface {
 	Mirror(ctx context.Context, since map[string]int64, groups []coordinator.MirroredGroup) []coordinator.MirrorResult
+	Describe(ctx context.Context, id string) (coordinator.Description, error)
+	List(ctx context.Context) ([]*group.Metadata, error)
 }
 
 var _ Groups = (*coordinator.Front)(nil)
@@ -46,6 +49,8 @@ type Request struct {
 	Logs func(ctx context.Context) map[Partition]Log
 	// Stable makes a group fail if an open transaction at the source has committed offsets for it.
 	Stable bool
+	// Promoting are the topics on which a skipped group fails, if it would continue from an outdated copy of its offsets.
+	Promoting []string
 }
 
 // Result describes the groups that have offsets on the topics at the source.
@@ -94,12 +99,16 @@ func Sync(ctx context.Context, r Request) (Result, error) {
 			groups = append(groups, g)
 		}
 	}
+	promoting := setOf(r.Promoting)
 	for i, stored := range r.Local.Mirror(ctx, since, groups) {
 		switch id := groups[i].Group; {
 		case stored.Failed != "":
 			failed[id] = fmt.Errorf("store its offsets: %s", stored.Failed)
 		case stored.Skipped != "":
 			res.Skipped = append(res.Skipped, id+": "+stored.Skipped)
+			if topic := outdated(ctx, r.Local, groups[i], promoting, since); topic != "" {
+				failed[id] = fmt.Errorf("its offsets on %s are outdated here, because %s", topic, stored.Skipped)
+			}
 		default:
 			if res.Copied++; clamped[id] {
 				res.Clamped = append(res.Clamped, id)
@@ -108,6 +117,50 @@ func Sync(ctx context.Context, r Request) (Result, error) {
 	}
 	slices.Sort(res.Skipped)
 	return res, errors.Join(listErr, failed.err())
+}
+
+// outdated returns one of the topics on which a group has neither the source's offset nor a commit of its own, or "".
+func outdated(ctx context.Context, local Groups, g coordinator.MirroredGroup, topics map[string]bool, since map[string]int64) string {
+	if !slices.ContainsFunc(g.Offsets, func(o coordinator.Committed) bool { return topics[o.Topic] }) {
+		return ""
+	}
+	described, _ := local.Describe(ctx, g.Group) // unreadable offsets count as missing
+	here := map[group.TopicPartition]group.Commit{}
+	for _, o := range described.Offsets {
+		here[o.TopicPartition] = o.Commit
+	}
+	copied := map[group.TopicPartition]bool{}
+	for _, tp := range described.Copied {
+		copied[tp] = true
+	}
+	for _, o := range g.Offsets {
+		c, found := here[o.TopicPartition]
+		if own := !copied[o.TopicPartition] && c.At >= since[o.Topic]; topics[o.Topic] && (!found || !own && c.Offset != o.Offset) {
+			return o.Topic
+		}
+	}
+	return ""
+}
+
+// Deleted returns the groups that have copied offsets on the topics, and none in a result of Commits.
+func Deleted(ctx context.Context, local Groups, topics []string, commits map[string]string) (deleted []string, err error) {
+	groups, err := local.List(ctx)
+	wanted := setOf(topics)
+	for _, g := range groups {
+		if _, exists := commits[g.Group]; exists || err != nil {
+			continue
+		}
+		var described coordinator.Description
+		if described, err = local.Describe(ctx, g.Group); errors.Is(err, group.ErrUnknownGroup) {
+			err = nil
+		} else if slices.ContainsFunc(described.Copied, func(tp group.TopicPartition) bool { return wanted[tp.Topic] }) {
+			deleted = append(deleted, g.Group)
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the local groups: %w", err)
+	}
+	return deleted, nil
 }
 
 // partOf limits a step to 1/n of the remaining time, so that a broker that does not respond leaves time for

@@ -86,12 +86,20 @@ type Identity struct {
 // ErrReplaced means that the source's cluster or topic has another id.
 var ErrReplaced = errors.New("the source was replaced")
 
+// CheckCluster returns an ErrReplaced unless the cluster has the expected id.
+func (m *Metadata) CheckCluster(want string) error {
+	if m.ClusterID != want {
+		return fmt.Errorf("%w: its cluster id is %q instead of %q", ErrReplaced, m.ClusterID, want)
+	}
+	return nil
+}
+
 // Find returns a topic, unless it is missing or is not the expected one.
 func (m *Metadata) Find(name string, want Identity) (Topic, error) {
 	t, found := m.Topics[name]
-	switch {
-	case m.ClusterID != want.ClusterID:
-		return t, fmt.Errorf("%w: its cluster id is %q instead of %q", ErrReplaced, m.ClusterID, want.ClusterID)
+	switch err := m.CheckCluster(want.ClusterID); {
+	case err != nil:
+		return t, err
 	case !found:
 		return t, fmt.Errorf("topic %q at the source: %w", name, kerr.UnknownTopicOrPartition)
 	case t.Err != nil:

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"hash"
 	"slices"
+	"strings"
 
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/internal/mirrorspec"
@@ -102,6 +103,16 @@ func (c *comparison) run(ctx context.Context) error {
 		return differs(there.End, "the source ends at offset %d, and the local log at %d", there.End, want.To)
 	case there.Stable < want.To:
 		return fmt.Errorf("the source has an open transaction at offset %d; try again when it has ended", there.Stable)
+	}
+	var others []string
+	if from := max(want.From, there.Start); from < c.result.From {
+		others = append(others, fmt.Sprintf("%d to %d", from, c.result.From-1))
+	}
+	if from := max(want.To, there.Start); from < there.End {
+		others = append(others, fmt.Sprintf("%d to %d", from, there.End-1))
+	}
+	if len(others) > 0 {
+		c.result.Detail = "only the source has offsets " + strings.Join(others, " and ")
 	}
 	return nil
 }
