@@ -149,10 +149,15 @@ func (b *bench) mirrorRound(ctx context.Context, mirror, maker *replication, mea
 		*replication
 		copied loadResult
 	}{{mirror, own}, {maker, other}} {
-		steady, err := b.generate(ctx, side.source, kafkaPlan{
+		unix.Sync() // the backlogs are no part of this workload
+		plan := kafkaPlan{
 			topic: side.topic, action: "latency", target: side.target.seeds[0], partitions: side.partitions,
 			size: side.size, rate: kafkaRate, warmup: b.warmup, duration: b.length,
-		})
+		}
+		steady, err := b.generate(ctx, side.source, plan)
+		if err == nil && side.replication == mirror {
+			err = b.lagLimit(ctx, mirror, maker, plan, steady, measured)
+		}
 		if err != nil {
 			return fmt.Errorf("the lag of %s: %w%s", side.topic, err, side.target.logs())
 		}
@@ -165,12 +170,25 @@ func (b *bench) mirrorRound(ctx context.Context, mirror, maker *replication, mea
 				side.copied.CPU / (float64(side.copied.Requests) * float64(side.size) / 1e9)},
 			{kafkaRow{what: fmt.Sprintf("lag at %d/s, p50", kafkaRate), unit: "ms", scale: 1e-6, less: true}, float64(steady.Late50)},
 			{kafkaRow{what: "… p99", unit: "ms", scale: 1e-6, less: true, goals: [2]float64{0.5}}, float64(steady.Late99)},
+			{kafkaRow{what: "… p99 of the source's acknowledgement", unit: "ms", scale: 1e-6, less: true}, float64(steady.P99)},
 		} {
 			m.phase, m.peer = "mirror and MirrorMaker 2", "MirrorMaker 2"
 			measured(m.kafkaRow, side.target, m.value)
 		}
 	}
 	return nil
+}
+
+// lagLimit compares the mirror's lag with that of the same records when they are produced to the mirror's node.
+func (b *bench) lagLimit(ctx context.Context, mirror, maker *replication, plan kafkaPlan, lag kafkaResult, measured func(kafkaRow, *kafkaServer, float64)) error {
+	return b.onTopic(ctx, mirror.target, mirror.partitions, func(topic string) error {
+		plan.topic, plan.target = topic, ""
+		direct, err := b.generate(ctx, mirror.target, plan)
+		row := kafkaRow{phase: "mirror and its limit", peer: "limit", what: "p99 lag, over producing to Chronik", unit: "ms", scale: 1e-6, less: true}
+		measured(row, mirror.target, float64(lag.Late99))
+		measured(row, maker.target, float64(direct.Late99))
+		return err
+	})
 }
 
 // mirrorLimits reads the backlog that the mirror has just copied, and produces as many records to the mirror's node.
