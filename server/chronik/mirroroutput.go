@@ -172,8 +172,8 @@ func (w mirrorPage) promotion(p *client.MirrorPromotion) {
 		w.field("blocker", "none")
 	}
 	w.field("warning", p.Warnings...)
-	if !p.Force {
-		return
+	if !p.Force && !slices.ContainsFunc(p.Partitions, func(at mirrorspec.PromotedPartition) bool { return !slices.Contains(p.Topics, at.Topic) }) {
+		return // no earlier promotion was forced either
 	}
 	w.field("clamped group", p.ClampedGroups...)
 	if !p.SchemasSyncedAt.IsZero() {

@@ -251,10 +251,14 @@ func TestPlannedPromotionReportsWhatDiffers(t *testing.T) {
 		t.Fatal(err)
 	}
 	commitOffset(t, source, "staged", "t", 3)
+	const outdated = `the offsets of group "staged" on t are outdated here`
+	wait.Until(t, "the blocker of a dry run", func() bool {
+		return strings.Contains(fmt.Sprint(dryRunPromotion(t, target, false).Blockers), outdated)
+	})
 	wantListed(t, dryRunPromotion(t, target, false).Warnings, "start over: deleted")
 
 	beginPromotion(t, target, client.MirrorPromoteOptions{})
-	awaitBlocker(t, target, `group "staged": its offsets on t are outdated here`)
+	awaitBlocker(t, target, outdated)
 	member.Close()
 	wantListed(t, awaitPromotion(t, target, "complete").Warnings, "start over: deleted", "the source still has: t/0")
 	if at := committedOffset(t, target, "staged", "t"); at != 3 {
@@ -341,8 +345,11 @@ func TestMirrorAdoptsOnlyWhatItCanCompare(t *testing.T) {
 	awaitStop(t, target, "shared", "topic_exists")
 	call(t, target, "POST /v1/mirrors/first/promote", `{"quiet_for_ms":0}`, jsonType).want(t, http.StatusAccepted)
 	awaitMirror(t, target, "the advice", func(m client.Mirror) bool {
-		return strings.Contains(mirroredTopic(m, "shared").Detail, "resume the mirror to adopt it")
+		return strings.Contains(mirroredTopic(m, "shared").Detail, "resume it by name")
 	})
-	resumeMirror(t, target, false)
+	if m, err := checked(t, target).ResumeMirror(t.Context(), "m", nil, false); err != nil || mirroredTopic(m, "shared").Reason != "topic_exists" {
+		t.Errorf("%+v, %v", m, err)
+	}
+	call(t, target, "POST /v1/mirrors/m/resume", `{"topics":["shared"]}`, jsonType).want(t, http.StatusOK)
 	awaitMirror(t, target, "the adoption", func(m client.Mirror) bool { return mirroredTopic(m, "shared").State == "mirroring" })
 }

@@ -221,36 +221,57 @@ func TestMirrorStopsAtAGapInAnAddedPartition(t *testing.T) {
 func TestMirrorStopsWhenTheSourceRepeatsAnEpoch(t *testing.T) {
 	parallel(t)
 	source, target := Start(t, withMirrors(t), WithFS(vfs.NewMem())), Start(t, withMirrors(t))
-	write := func(topic string, second int64, values ...string) {
+	cl := kafkaClient(t, []*Node{source}, kgo.ProducerLinger(0), kgo.DisableIdempotentWrite())
+	write := func(topic string, values ...string) {
 		for _, v := range values {
-			r := &kgo.Record{Topic: topic, Value: []byte(v), Timestamp: time.Unix(second, 0)}
-			if err := kafkaClient(t, []*Node{source}).ProduceSync(t.Context(), r).FirstErr(); err != nil {
+			if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Value: []byte(v), Timestamp: time.Unix(1, 0)}).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	for _, topic := range []string{"later", "same-time"} {
+	for _, topic := range []string{"t", "same-tail"} {
 		createSourceTopic(t, source, topic, 1, map[string]string{"retention.ms": "-1"})
 	}
 	source.stop()
 	rollBack := source.SaveDataDir()
 	source.Restart()
 	createMirror(t, target, mirrorSettings([]*Node{source}, "*"))
-	for _, topic := range []string{"later", "same-time"} {
-		write(topic, 1, "a")
+	for _, topic := range []string{"t", "same-tail"} {
+		write(topic, "a", "b")
 		awaitCopied(t, source, target, topic)
 	}
 	pauseMirror(t, target)
 	source.stop()
 	rollBack()
 	source.Restart()
-	write("later", 2, "x", "y")
-	write("same-time", 1, "x", "y")
+	write("t", "a", "x", "y")
+	write("same-tail", "x", "b", "c")
 	resumeMirror(t, target, false)
-	awaitStop(t, target, "later", "diverged")
-	wantValues(t, target, "later", "a")
-	verifyMirror(t, target, "same-time") // only this finds the difference
-	awaitStop(t, target, "same-time", "diverged")
+	awaitStop(t, target, "t", "diverged")
+	wantValues(t, target, "t", "a", "b")
+	verifyMirror(t, target, "same-tail") // only this finds the difference
+	awaitStop(t, target, "same-tail", "diverged")
+}
+
+func TestMirrorContinuesAfterTheSourceBeganToCompact(t *testing.T) {
+	parallel(t)
+	source, target := startMirrorPair(t)
+	createSourceTopic(t, source, "t", 1, nil)
+	produceValues(t, source, "t", "a", "b")
+	createMirror(t, target, mirrorSettings([]*Node{source}, "t"))
+	awaitCopied(t, source, target, "t")
+	pauseMirror(t, target)
+	compact := map[string]*string{"cleanup.policy": new("compact"), "max.compaction.lag.ms": new("1"), "min.cleanable.dirty.ratio": new("0")}
+	if _, err := source.Broker.AlterConfigs(t.Context(), "t", compact); err != nil {
+		t.Fatal(err)
+	}
+	produceValues(t, source, "t", "b", "c")
+	wait.Until(t, "the compaction of the source", func() bool {
+		return source.Node().Maintain(t.Context()) == nil && len(values(t, source, "t", 0, "")) == 3
+	})
+	wantVerified(t, target)
+	resumeMirror(t, target, false)
+	awaitCopied(t, source, target, "t")
 }
 
 func TestMirrorStopsWhenTheSourceTruncates(t *testing.T) {

@@ -342,7 +342,7 @@ func (s *Service) Resume(ctx context.Context, name string, patterns []string, sk
 		m.Paused, m.Restored = false, false
 		for _, topic := range topics {
 			t := m.Topics[topic]
-			if t.Paused = false; m.Settings.Adopt && (t.Stop.Reason == mirrorspec.SourceReplaced || t.Stop.Reason == mirrorspec.TopicExists) {
+			if t.Paused = false; m.Settings.Adopt && (t.Stop.Reason == mirrorspec.SourceReplaced || t.Stop.Reason == mirrorspec.TopicExists && len(patterns) > 0) {
 				m.Forget(topic) // the controller links it again, which verifies its records
 				continue
 			}

@@ -130,7 +130,7 @@ func (s *Service) startCopier(m *catalog.Mirror) (*copier.Copier, error) {
 	}
 	return copier.Start(copier.Options{
 		Mirror: m.Name, Client: client, Catalog: s.catalog, Logger: s.o.Logger.With("mirror", m.Name),
-		MaxBatch: min(source.MaxBatch, s.replicas.MaxBatchBytes()), Trim: s.o.Broker.Local().Trim, Verify: s.verifier(m.Settings),
+		MaxBatch: min(source.MaxBatch, s.replicas.MaxBatchBytes()), Trim: s.o.Broker.Local().Trim, Verify: s.verifier(m.Settings, s.verifications.copying),
 		Copied: s.copied.WithLabelValues(m.Name).Add, Mutation: s.o.Mutation.Mutation,
 		TraitsOf: func(topic string, configs map[string]source.Config) catalog.Traits {
 			return planConfigs(topic, configs, nil, false).traits

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 )
 
@@ -79,5 +80,14 @@ func TestChangesNeverDisableTiering(t *testing.T) {
 	changes := plan.changes(pairs("cleanup.policy=delete retention.bytes=-1 retention.ms=1 segment.ms=1 chronik.mirror=m remote.storage.enable=true local.retention.ms=1"))
 	if names := slices.Sorted(maps.Keys(changes)); !slices.Equal(names, []string{"retention.ms", "segment.ms"}) || *changes["retention.ms"] != "9" || changes["segment.ms"] != nil {
 		t.Error(names)
+	}
+}
+
+func TestReportFitsBesideTheSettings(t *testing.T) {
+	list := shortened(slices.Repeat([]string{strings.Repeat("<\x01", maxText)}, 2*maxListed))
+	d := catalog.Definition{LastSync: catalog.LastSync{Clamped: list}}
+	d.Promotion.Blockers, d.Promotion.Warnings, d.Promotion.ClampedGroups, d.Promotion.Earlier = list, list, list, list
+	if d.Size() > 64<<10-maxDefinition || !strings.HasPrefix(list[len(list)-1], "and ") {
+		t.Errorf("%d bytes in %d items", d.Size(), len(list))
 	}
 }

@@ -227,9 +227,15 @@ func (s *Service) findDeletedGroups(ctx context.Context, o *observation, topics 
 	return err
 }
 
-// syncFailures lists the kinds of metadata that cannot be copied now. It omits topics, whose errors may concern others.
-func syncFailures(m *catalog.Mirror, report *syncReport) (list []string) {
-	for _, sync := range cmp.Or(report, &syncReport{}).of(m) {
+// syncFailures lists the metadata that cannot be copied now. It omits the errors of topics, which may concern others.
+func syncFailures(m *catalog.Mirror, topics []string, report *syncReport) (list []string) {
+	report = cmp.Or(report, &syncReport{})
+	for _, topic := range topics {
+		if why := report.Outdated[topic]; why != "" && len(m.Settings.Groups) > 0 {
+			list = append(list, why)
+		}
+	}
+	for _, sync := range report.of(m) {
 		if sync.Error != "" && sync.Kind != mirrorspec.SyncTopics {
 			list = append(list, fmt.Sprintf("%s cannot be copied: %s", sync.Kind, sync.Error))
 		}
@@ -255,7 +261,7 @@ func (s *Service) dryRun(ctx context.Context, c *catalog.Catalog, m *catalog.Mir
 			first := s.observe(ctx, client, m, topics)
 			retry.Sleep(ctx, min(req.QuietFor, time.Second))
 			o = s.observe(ctx, client, m, topics)
-			p.Blockers = shortened(slices.Concat(o.activity(&first), o.busy, o.behind, syncFailures(m, o.reports.sync)))
+			p.Blockers = shortened(slices.Concat(o.activity(&first), o.busy, o.behind, syncFailures(m, topics, o.reports.sync)))
 			if err := s.findDeletedGroups(ctx, &o, topics); err != nil {
 				return p, err
 			}

@@ -140,7 +140,7 @@ func (r *runner) awaitQuiet(ctx context.Context, quietFor time.Duration) (last *
 			since, activity = time.Now(), active
 		}
 		last = &o
-		blockers := slices.Concat(o.busy, o.behind, syncFailures(m, o.reports.sync))
+		blockers := slices.Concat(o.busy, o.behind, syncFailures(m, topics, o.reports.sync))
 		if quietFor > 0 && began.Sub(since) < quietFor {
 			if blockers = slices.Concat(activity, blockers); len(blockers) == 0 {
 				blockers = []string{fmt.Sprintf("the source has not yet been quiet for %v", quietFor)}

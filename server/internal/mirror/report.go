@@ -37,7 +37,7 @@ func (s *Service) assess(p *mirrorspec.Promotion, m *catalog.Mirror, topics []st
 		warnings = append(warnings, "groups keep offsets here that the source has deleted or expired; delete them if they should start over: "+listed(o.deletedGroups))
 	}
 	if skipped := sync.Kinds[mirrorspec.SyncACLs].Skipped; len(skipped) > 0 {
-		warnings = append(warnings, "some ACLs differ from the source's: "+listed(skipped))
+		warnings = append(warnings, "some ACLs differ from the source's; chronik mirror describe lists them")
 	}
 	if len(o.trimmed) > 0 {
 		warnings = append(warnings, "retention or a trim has deleted old records here that the source still has: "+listed(o.trimmed))

@@ -36,7 +36,7 @@ import (
 const (
 	// defaultInterval is the time between synchronizations. Group offsets take half of it.
 	defaultInterval = 10 * time.Second
-	// parallelVerifications limits the memory of a node's comparisons.
+	// parallelVerifications limits the memory of a node's comparisons. Copiers have as many again, so that they wait for no request.
 	parallelVerifications = 2
 )
 
@@ -104,7 +104,9 @@ func New(o Options) (_ *Service, err error) {
 	}
 	s.meta, s.replicas, _ = o.Broker.Internals()
 	s.catalog, s.acls, s.topics = catalog.NewStore(s.meta), aclsync.New(s.meta, o.Security), o.Broker.MirrorAdmin(s.awaits)
-	s.verifications = verifications{slots: make(chan struct{}, parallelVerifications), jobs: map[verifyRequest]*verifyJob{}}
+	s.verifications = verifications{
+		requested: make(chan struct{}, parallelVerifications), copying: make(chan struct{}, parallelVerifications), jobs: map[verifyRequest]*verifyJob{},
+	}
 	s.copied = newCopiedBytes()
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s, nil

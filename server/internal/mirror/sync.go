@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -26,6 +27,8 @@ const (
 	// maxListed limits the lists in a status or report, and maxText each of their items.
 	maxListed = 20
 	maxText   = 300
+	// maxListBytes lets the five lists of a definition fit beside its settings.
+	maxListBytes = 4 << 10
 )
 
 // syncState is the controller's memory of a mirror's synchronizations.
@@ -35,7 +38,8 @@ type syncState struct {
 	mu       sync.Mutex
 	kinds    map[string]mirrorspec.SyncStatus
 	clamped  []string
-	revision int64 // whose topics were last synchronized
+	outdated map[string]string // see offsetsync.Result
+	revision int64             // whose topics were last synchronized
 }
 
 func newSyncState(m *catalog.Mirror) *syncState {
@@ -50,13 +54,14 @@ type syncReport struct {
 	Since    time.Time                        `json:"since"`
 	Kinds    map[string]mirrorspec.SyncStatus `json:"kinds"`
 	Clamped  []string                         `json:"clamped,omitempty"`
+	Outdated map[string]string                `json:"outdated,omitempty"`
 	Revision int64                            `json:"revision"`
 }
 
 func (s *syncState) report() syncReport {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return syncReport{Since: s.since, Kinds: maps.Clone(s.kinds), Clamped: s.clamped, Revision: s.revision}
+	return syncReport{Since: s.since, Kinds: maps.Clone(s.kinds), Clamped: s.clamped, Outdated: s.outdated, Revision: s.revision}
 }
 
 // reportSync returns nil unless this node is the controller.
@@ -102,11 +107,17 @@ func kindsOf(s *mirrorspec.Settings) []string {
 
 // shortened limits a list for a status or a metadata entry.
 func shortened(list []string) (short []string) {
+	size := 0
 	for _, item := range list[:min(len(list), maxListed)] {
-		short = append(short, fmt.Sprintf("%.*s", maxText, item))
+		item = fmt.Sprintf("%.*s", maxText, item)
+		encoded, _ := json.Marshal(item) // a string cannot fail
+		if size += len(encoded); size > maxListBytes {
+			break
+		}
+		short = append(short, item)
 	}
-	if len(list) > maxListed {
-		short = append(short, fmt.Sprintf("and %d more", len(list)-maxListed))
+	if len(list) > len(short) {
+		short = append(short, fmt.Sprintf("and %d more", len(list)-len(short)))
 	}
 	return short
 }
@@ -215,7 +226,7 @@ func (r *runner) syncGroups(ctx context.Context, final []string) (synced, error)
 	var incomplete error
 	var none bool // of the partitions could be copied
 	result, err := offsetsync.Sync(ctx, offsetsync.Request{
-		Source: r.client.Client, Local: r.o.Groups, Match: m.Settings.MatchesGroup, Topics: topics, Stable: final != nil, Promoting: promoting(m),
+		Source: r.client.Client, Local: r.o.Groups, Match: m.Settings.MatchesGroup, Topics: topics, Stable: final != nil,
 		Logs: func(ctx context.Context) (logs map[offsetsync.Partition]offsetsync.Log) {
 			logs, incomplete = r.localLogs(ctx, topics)
 			none = logs == nil
@@ -227,8 +238,13 @@ func (r *runner) syncGroups(ctx context.Context, final []string) (synced, error)
 	}
 	if err == nil {
 		r.state.mu.Lock()
-		r.state.clamped = shortened(result.Clamped)
+		r.state.clamped, r.state.outdated = shortened(result.Clamped), result.Outdated
 		r.state.mu.Unlock()
+	}
+	for _, topic := range final {
+		if why := result.Outdated[topic]; why != "" && err == nil {
+			err = errors.New(why)
+		}
 	}
 	return synced{count: result.Copied, skipped: result.Skipped}, err
 }
@@ -315,7 +331,18 @@ func (r *runner) syncACLs(ctx context.Context) (synced, error) {
 	topics := r.followed(m)
 	result, err := r.acls.Sync(ctx, aclsync.Request{
 		Mirror: r.name, Source: r.client.Client, Topics: topics, MatchGroup: m.Settings.MatchesGroup, GroupPatterns: m.Settings.Groups,
-		Promoting: func(topic string) bool { return m.Promotes(m.Topics[topic]) },
+		Promoting: func(topic string) bool { return m.Promotes(m.Topics[topic]) && m.Topics[topic].HasACLs },
 	})
+	if err == nil && slices.ContainsFunc(topics, func(name string) bool { return !m.Topics[name].HasACLs }) {
+		err = r.update(ctx, func(latest *catalog.Mirror) error {
+			for _, name := range topics {
+				if t := latest.Topics[name]; t.Link == m.Topics[name].Link {
+					t.HasACLs = true
+					latest.Topics[name] = t
+				}
+			}
+			return nil
+		})
+	}
 	return synced{count: result.Count, skipped: result.Skipped, idle: len(topics) == 0 && len(m.Topics) > 0}, err
 }

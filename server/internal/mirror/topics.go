@@ -168,7 +168,9 @@ func (x *topicSync) syncTopic(ctx context.Context, name string) (catalog.Topic, 
 		err = fmt.Errorf("read the configs of %q at the source, which needs DescribeConfigs: %w", name, cmp.Or[error](x.failed[name], kerr.UnknownTopicOrPartition))
 	}
 	if err != nil {
-		if !t.Linked() {
+		if was := x.m.Topics[name]; was.Stop.Reason == mirrorspec.TopicExists && local != nil {
+			return was, err // see adopt
+		} else if !t.Linked() {
 			t.Partitions, t.Stop = int32(len(there.Leaders)), createFailed(err)
 		}
 		return t, err
@@ -223,9 +225,9 @@ func (x *topicSync) adopt(t catalog.Topic, local *hosted.TopicEntry) catalog.Top
 	case !x.m.Settings.Adopt || x.meta.RestoreState(local.Topic.ID).Incomplete():
 		t.Stop = catalog.Stop{Reason: mirrorspec.TopicExists, Detail: "a local topic has this name; delete it, exclude it, or set adopt if it has the source's records"}
 	case x.configs[name][topicconfig.Mirror].Value != "": // it may copy this topic, and then neither would accept writes
-		t.Stop = catalog.Stop{Reason: mirrorspec.TopicExists, Detail: "the source's topic is itself a read-only mirror; promote it there, then resume this mirror"}
+		t.Stop = catalog.Stop{Reason: mirrorspec.TopicExists, Detail: "the source's topic is itself a read-only mirror; promote it there, then resume this topic by name"}
 	case was.Reason == mirrorspec.TopicExists: // a topic that clients use must not become read-only unexpectedly
-		t.Stop = catalog.Stop{Reason: mirrorspec.TopicExists, Detail: "a local topic has this name; delete it, exclude it, or resume the mirror to adopt it"}
+		t.Stop = catalog.Stop{Reason: mirrorspec.TopicExists, Detail: "a local topic has this name; delete it, exclude it, or resume it by name to adopt it"}
 	case local.Topic.Partitions > t.Partitions:
 		t.Stop = tooManyPartitions(local, int(t.Partitions))
 	default:
@@ -292,7 +294,7 @@ func (x *topicSync) store(ctx context.Context, names []string, topics []catalog.
 			} else if m.Topics[name].Link != t.Link || !t.Linked() {
 				m.Forget(name)
 			}
-			if t.Linked() || t.Stop.Reason != "" {
+			if t.HasACLs = m.Topics[name].HasACLs; t.Linked() || t.Stop.Reason != "" {
 				m.Topics[name] = t
 			}
 		}

@@ -112,9 +112,10 @@ func (s *Service) verifyOnLeader(ctx context.Context, version uint64, m *catalog
 
 // verifications are the comparisons that run on this node.
 type verifications struct {
-	slots chan struct{}
-	mu    sync.Mutex
-	jobs  map[verifyRequest]*verifyJob
+	requested, copying chan struct{} // the slots of requests and of copiers
+
+	mu   sync.Mutex
+	jobs map[verifyRequest]*verifyJob
 }
 
 type verifyJob struct {
@@ -200,7 +201,7 @@ func (s *Service) verifyLed(ctx context.Context, req verifyRequest) (v mirrorspe
 	} else if t.Promoted { // clients have written the rest
 		target.Range.To = min(target.Range.To, at.LocalEnd)
 	}
-	v = s.verifier(m.Settings)(ctx, target)
+	v = s.verifier(m.Settings, s.verifications.requested)(ctx, target)
 	if v.Result == mirrorspec.Failed && (replica.Offsets().LeaderEpoch != here.LeaderEpoch || s.ctx.Err() != nil) {
 		return v, errors.New("the partition's leader has changed")
 	}
@@ -210,7 +211,7 @@ func (s *Service) verifyLed(ctx context.Context, req verifyRequest) (v mirrorspe
 			return req.failed(fmt.Sprintf("the records are %s, but that could not be recorded: %v", v.Result, err)), nil
 		}
 	}
-	if stop := cmp.Or(t.Stop, state.Stop); v.Result == mirrorspec.Equal && stop.Reason != "" {
+	if stop := cmp.Or(t.Stop, state.Stop); v.Result == mirrorspec.Equal && stop.Reason != "" && !t.Forced {
 		v.Result, v.Detail = mirrorspec.Failed, fmt.Sprintf("the records below offset %d are equal, but the copy ends there (%s: %s)", v.To, stop.Reason, stop.Detail)
 	}
 	return v, nil
@@ -237,12 +238,12 @@ func (s *Service) recordVerification(ctx context.Context, mirror string, link uu
 }
 
 // verifier returns a function that compares a partition. It has its own connections, because a copier's wait for records.
-func (s *Service) verifier(settings mirrorspec.Settings) func(context.Context, verify.Target) mirrorspec.Verification {
+func (s *Service) verifier(settings mirrorspec.Settings, slots chan struct{}) func(context.Context, verify.Target) mirrorspec.Verification {
 	return func(ctx context.Context, t verify.Target) mirrorspec.Verification {
 		req := verifyRequest{Topic: t.Topic, Partition: t.Number}
 		select {
-		case s.verifications.slots <- struct{}{}:
-			defer func() { <-s.verifications.slots }()
+		case slots <- struct{}{}:
+			defer func() { <-slots }()
 		case <-ctx.Done():
 			return req.failed(context.Cause(ctx).Error())
 		}
@@ -251,6 +252,16 @@ func (s *Service) verifier(settings mirrorspec.Settings) func(context.Context, v
 			return req.failed(err.Error())
 		}
 		defer client.Close()
-		return verify.Partition(ctx, client, t)
+		v := verify.Partition(ctx, client, t)
+		if v.Result != mirrorspec.Different || t.Compacted {
+			return v
+		}
+		configs, failed := client.Configs(ctx, []string{t.Topic}) // the catalog's may be older, as during a pause
+		if err := failed[t.Topic]; err != nil {
+			return req.failed(fmt.Sprintf("%s, which compaction may explain, but the source's configs are unreadable: %v", v.Detail, err))
+		} else if t.Compacted = planConfigs(t.Topic, configs[t.Topic], nil, false).traits.Compacted; t.Compacted {
+			return verify.Partition(ctx, client, t)
+		}
+		return v
 	}
 }

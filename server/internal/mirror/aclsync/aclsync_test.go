@@ -123,22 +123,23 @@ func TestOwnership(t *testing.T) {
 func TestPromotionKeepsOnlyWritePermissions(t *testing.T) {
 	t.Parallel()
 	source, local := servertest.Start(t, servertest.WithSecret(t)), servertest.Start(t, servertest.WithSecret(t))
-	r := aclsync.NewRequest("m", []string{"orders", "new"}, "*")
-	r.Source, r.Promoting = connect(t, source), func(string) bool { return true }
-	kept := []string{"allow User:writer Write topic:orders", "allow User:app All topic:orders"}
-	add(t, source, append(kept, "allow User:former Read topic:orders")...)
+	r := aclsync.NewRequest("m", []string{"orders", "other"}, "*")
+	r.Source = connect(t, source)
+	const kept = "allow User:writer Write topic:orders"
+	add(t, source, kept, "allow User:former All topic:orders", "allow User:writer Write topic:other")
 	_, err := syncerOf(local).Sync(t.Context(), r)
 	must(t, err)
 
 	_, err = source.Node().Security().DeleteACLs(t.Context(), root(), func(auth.ACL) bool { return true })
 	must(t, err)
-	copied := []string{"deny User:app Read topic:orders", "allow User:* All topic:new", "deny User:bob All topic:new"}
-	add(t, source, append(copied, "deny User:bob All topic:orders", "allow User:* Read topic:orders")...)
+	copied := []string{"deny User:eve All topic:orders", "allow User:* Read topic:orders", "deny User:bob Write topic:other"}
+	add(t, source, append(copied, "deny User:bob Write topic:orders", "allow User:* All topic:orders")...)
+	r.Promoting = func(topic string) bool { return topic == "orders" }
 	res, err := syncerOf(local).Sync(t.Context(), r)
-	if err != nil || len(res.Skipped) != 4 {
+	if err != nil || len(res.Skipped) != 3 {
 		t.Errorf("%+v, %v", res, err)
 	}
-	wantACLs(t, local, append(kept, copied...)...)
+	wantACLs(t, local, append(copied, kept)...)
 }
 
 // A pattern that is no prefix is narrowed to the source's groups. The ACLs need several commands.

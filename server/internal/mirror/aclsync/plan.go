@@ -137,24 +137,18 @@ func (p *plan) changes() (changes []change) {
 	return changes
 }
 
-// keepWriters drops the changes that revoke Write on a topic that is being promoted, unless they are its first ACLs.
-// It then also drops those that permit more on that topic, because the revocation may have restricted them.
+// keepWriters drops the changes that revoke Write on a topic that is being promoted. It then also drops those that
+// permit writes to that topic, because the revocation may have restricted them.
 func (p *plan) keepWriters(changes []change, promoting func(topic string) bool) []change {
-	copied, held := map[string]bool{}, map[string]bool{}
-	for _, e := range p.stored {
-		if e.Type == auth.Topic && e.ownedBy(p.mirror) {
-			copied[e.Name] = true
-		}
-	}
 	restricts := func(c change) bool { return p.wanted[c.ACL] == c.Deny }
-	revokesWrite := func(c change) bool { return restricts(c) && (c.Operation == auth.Write || c.Operation == auth.All) }
+	held := map[string]bool{}
 	for _, c := range changes {
-		if c.Type == auth.Topic && copied[c.Name] && promoting(c.Name) && revokesWrite(c) {
+		if c.Type == auth.Topic && c.Operation == auth.Write && restricts(c) && promoting(c.Name) {
 			held[c.Name] = true
 		}
 	}
 	return slices.DeleteFunc(changes, func(c change) bool {
-		drop := c.Type == auth.Topic && held[c.Name] && (revokesWrite(c) || !restricts(c))
+		drop := c.Type == auth.Topic && held[c.Name] && (c.Operation == auth.Write || c.Operation == auth.All && !restricts(c))
 		if drop && p.wanted[c.ACL] {
 			p.skip(c.ACL, "the source has added it during the promotion")
 		} else if drop {

@@ -86,6 +86,7 @@ type Topic struct {
 	Adopted    int32           `json:"adopted,omitempty"` // the partitions that the local topic had before
 	Traits
 	SkippedConfigs []string `json:"skipped_configs,omitempty"`
+	HasACLs        bool     `json:"has_acls,omitempty"` // they have been copied at least once
 
 	Paused    bool  `json:"paused,omitempty"`
 	Stop      Stop  `json:"stop,omitzero"`

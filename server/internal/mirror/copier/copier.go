@@ -7,6 +7,7 @@ package copier
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"maps"
 	"slices"
@@ -118,6 +119,7 @@ func (c *Copier) release(p *part, err error) {
 	}
 	at := time.Now()
 	if err != nil {
+		p.connected = p.connected && errors.Is(err, errUncommitted)
 		p.backoff = min(max(2*p.backoff, minBackoff), maxBackoff)
 		at = at.Add(p.backoff).Truncate(p.backoff / 2) // so that the partitions of a failed broker retry together
 		p.stats.fail(err)

@@ -40,6 +40,7 @@ type part struct {
 	appending sync.Mutex
 
 	backoff    time.Duration
+	connected  bool // to the source, without a failure since the last preparation
 	leader     source.Leader
 	topicID    uuid.UUID
 	staleSince time.Time // since when the source's leader has had an older epoch than the log

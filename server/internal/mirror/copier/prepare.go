@@ -13,15 +13,10 @@ import (
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/internal/mirror/verify"
 	"github.com/chroniklog/chronik/server/internal/mirrorspec"
-	"github.com/chroniklog/chronik/server/partition"
-	"github.com/chroniklog/chronik/storage/record"
 )
 
 // staleTimeout is how long a source leader with an outdated epoch counts as deposed, and not as replaced.
 const staleTimeout = time.Minute
-
-// maxTailHoles limits the search for a log's last records.
-const maxTailHoles = 64
 
 var errUncommitted = errors.New("waiting for the local replicas")
 
@@ -34,7 +29,7 @@ type preparation struct {
 	changes  map[*part]func(*catalog.Partition)
 	progress map[catalog.ProgressKey]catalog.Progress
 	holeTo   map[*part]int64
-	// unconfirmed has the offset of a log's last batch of records, unless the source has a record of that batch's time.
+	// unconfirmed has the offset of a log's last batch of records, unless the source has the same batch.
 	unconfirmed map[*part]int64
 }
 
@@ -119,37 +114,6 @@ func (x *preparation) refreshTraits(parts []*part) {
 	for _, p := range parts {
 		p.current = traits[p.Topic]
 	}
-}
-
-// confirmTails checks what epochs cannot: a source that was restored from a copy of its disk issues the same epochs
-// again. One request by timestamp spares most partitions a comparison of their last batch.
-func (x *preparation) confirmTails(broker int32, parts []*part) (unconfirmed map[*part]int64) {
-	queries := map[source.Partition]source.TimestampQuery{}
-	unconfirmed = map[*part]int64{}
-	for _, p := range parts {
-		if h, found := lastRecords(p); found {
-			if unconfirmed[p] = h.BaseOffset; h.MaxTimestamp >= 0 {
-				queries[p.Partition] = source.TimestampQuery{Epoch: p.leader.Epoch, Timestamp: h.MaxTimestamp}
-			}
-		}
-	}
-	confirmed := x.o.Client.HasTimestamps(x.ctx, broker, queries)
-	maps.DeleteFunc(unconfirmed, func(p *part, _ int64) bool { return confirmed[p.Partition] })
-	return unconfirmed
-}
-
-// lastRecords returns the header of the last batch with records, unless many holes follow it.
-func lastRecords(p *part) (h record.Header, found bool) {
-	for end, holes := p.next, 0; end > 0 && holes < maxTailHoles; end, holes = h.BaseOffset, holes+1 {
-		batch, _, err := p.Replica.ReadContext(p.ctx, end-1, 1, partition.ReadUncommitted)
-		if err == nil {
-			h, err = record.ParseHeader(batch)
-		}
-		if err != nil || h.Count > 0 && !h.Control() {
-			return h, err == nil
-		}
-	}
-	return h, false
 }
 
 func diverged(format string, args ...any) error {
@@ -276,6 +240,7 @@ func (x *preparation) finish() []*part {
 			x.release(p, err)
 		} else {
 			x.trimTo(p, p.progress.Start)
+			p.connected = true
 			p.stats.checked(new(p.leader.Epoch))
 			p.stats.fail(nil)
 		}

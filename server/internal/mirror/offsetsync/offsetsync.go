@@ -49,8 +49,6 @@ type Request struct {
 	Logs func(ctx context.Context) map[Partition]Log
 	// Stable makes a group fail if an open transaction at the source has committed offsets for it.
 	Stable bool
-	// Promoting are the topics on which a skipped group fails, if it would continue from an outdated copy of its offsets.
-	Promoting []string
 }
 
 // Result describes the groups that have offsets on the topics at the source.
@@ -58,6 +56,8 @@ type Result struct {
 	Copied  int      // groups that now have the source's offsets, whether or not they changed
 	Skipped []string // "GROUP: reason", sorted
 	Clamped []string // copied groups with an offset beyond the local end, sorted
+	// Outdated describes, by topic, a skipped group that would continue from an older copy of its offsets, or from none.
+	Outdated map[string]string
 }
 
 // Sync copies the offsets of the matching groups. If some groups fail, it copies the others, and returns both
@@ -99,15 +99,21 @@ func Sync(ctx context.Context, r Request) (Result, error) {
 			groups = append(groups, g)
 		}
 	}
-	promoting := setOf(r.Promoting)
 	for i, stored := range r.Local.Mirror(ctx, since, groups) {
 		switch id := groups[i].Group; {
 		case stored.Failed != "":
 			failed[id] = fmt.Errorf("store its offsets: %s", stored.Failed)
 		case stored.Skipped != "":
 			res.Skipped = append(res.Skipped, id+": "+stored.Skipped)
-			if topic := outdated(ctx, r.Local, groups[i], promoting, since); topic != "" {
-				failed[id] = fmt.Errorf("its offsets on %s are outdated here, because %s", topic, stored.Skipped)
+			stale, err := outdated(ctx, r.Local, groups[i], logs)
+			if err != nil {
+				failed[id] = fmt.Errorf("read its local offsets: %w", err)
+			}
+			for _, topic := range stale {
+				if res.Outdated == nil {
+					res.Outdated = map[string]string{}
+				}
+				res.Outdated[topic] = fmt.Sprintf("the offsets of group %.100q on %s are outdated here, because %s", id, topic, stored.Skipped)
 			}
 		default:
 			if res.Copied++; clamped[id] {
@@ -119,27 +125,29 @@ func Sync(ctx context.Context, r Request) (Result, error) {
 	return res, errors.Join(listErr, failed.err())
 }
 
-// outdated returns one of the topics on which a group has neither the source's offset nor a commit of its own, or "".
-func outdated(ctx context.Context, local Groups, g coordinator.MirroredGroup, topics map[string]bool, since map[string]int64) string {
-	if !slices.ContainsFunc(g.Offsets, func(o coordinator.Committed) bool { return topics[o.Topic] }) {
-		return ""
+// outdated returns the topics on which a local group has neither the source's offsets nor commits of its own.
+func outdated(ctx context.Context, local Groups, g coordinator.MirroredGroup, logs map[Partition]Log) (topics []string, _ error) {
+	described, err := local.Describe(ctx, g.Group)
+	if errors.Is(err, group.ErrUnknownGroup) || errors.Is(err, group.ErrInvalidGroup) { // it cannot be used here at all
+		return nil, nil
+	} else if err != nil {
+		return nil, err
 	}
-	described, _ := local.Describe(ctx, g.Group) // unreadable offsets count as missing
-	here := map[group.TopicPartition]group.Commit{}
+	here, copied := map[group.TopicPartition]group.Commit{}, map[group.TopicPartition]bool{}
 	for _, o := range described.Offsets {
 		here[o.TopicPartition] = o.Commit
 	}
-	copied := map[group.TopicPartition]bool{}
 	for _, tp := range described.Copied {
 		copied[tp] = true
 	}
 	for _, o := range g.Offsets {
 		c, found := here[o.TopicPartition]
-		if own := !copied[o.TopicPartition] && c.At >= since[o.Topic]; topics[o.Topic] && (!found || !own && c.Offset != o.Offset) {
-			return o.Topic
+		l := logs[Partition(o.TopicPartition)]
+		if own := !copied[o.TopicPartition] && c.At >= l.Since.UnixMilli(); !found || !own && max(c.Offset, l.Start) != o.Offset {
+			topics = append(topics, o.Topic)
 		}
 	}
-	return ""
+	return topics, nil
 }
 
 // Deleted returns the groups that have copied offsets on the topics, and none in a result of Commits.

@@ -38,9 +38,9 @@ func (c *Client) Offsets(ctx context.Context, leaders map[Partition]Leader) map[
 	for broker, epochs := range byBroker {
 		wg.Go(func() {
 			// In this order, Start ≤ Stable ≤ End.
-			start := c.listOffsets(ctx, broker, epochs, always(earliest), 0)
-			stable := c.listOffsets(ctx, broker, epochs, always(latest), ReadCommitted)
-			end := c.listOffsets(ctx, broker, epochs, always(latest), 0)
+			start := c.listOffsets(ctx, broker, epochs, earliest, 0)
+			stable := c.listOffsets(ctx, broker, epochs, latest, ReadCommitted)
+			end := c.listOffsets(ctx, broker, epochs, latest, 0)
 			mu.Lock()
 			defer mu.Unlock()
 			for p := range epochs {
@@ -52,46 +52,19 @@ func (c *Client) Offsets(ctx context.Context, leaders map[Partition]Leader) map[
 	return all
 }
 
-// TimestampQuery asks the leader of an epoch for its first record at or after a time.
-type TimestampQuery struct {
-	Epoch     int32
-	Timestamp int64
-}
-
-// HasTimestamps reports whether each such record has exactly that time. A partition with an error is absent.
-func (c *Client) HasTimestamps(ctx context.Context, broker int32, queries map[Partition]TimestampQuery) map[Partition]bool {
-	if len(queries) == 0 {
-		return nil
-	}
-	epochs, found := map[Partition]int32{}, map[Partition]bool{}
-	for p, q := range queries {
-		epochs[p] = q.Epoch
-	}
-	for p, first := range c.listOffsets(ctx, broker, epochs, func(p Partition) int64 { return queries[p].Timestamp }, 0) {
-		if first.err == nil {
-			found[p] = first.timestamp == queries[p].Timestamp
-		}
-	}
-	return found
-}
-
 type listed struct {
-	offset, timestamp int64
-	err               error
+	offset int64
+	err    error
 }
 
-func always(timestamp int64) func(Partition) int64 {
-	return func(Partition) int64 { return timestamp }
-}
-
-func (c *Client) listOffsets(ctx context.Context, broker int32, epochs map[Partition]int32, timestamp func(Partition) int64, isolation int8) map[Partition]listed {
+func (c *Client) listOffsets(ctx context.Context, broker int32, epochs map[Partition]int32, timestamp int64, isolation int8) map[Partition]listed {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.IsolationLevel = isolation
 	for topic, partitions := range ByTopic(epochs) {
 		t := kmsg.ListOffsetsRequestTopic{Topic: topic}
 		for _, p := range partitions {
 			t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{
-				Partition: p.Number, CurrentLeaderEpoch: epochs[p], Timestamp: timestamp(p), MaxNumOffsets: 1,
+				Partition: p.Number, CurrentLeaderEpoch: epochs[p], Timestamp: timestamp, MaxNumOffsets: 1,
 			})
 		}
 		req.Topics = append(req.Topics, t)
@@ -107,7 +80,7 @@ func (c *Client) listOffsets(ctx context.Context, broker int32, epochs map[Parti
 				if p.ErrorCode == 0 && p.Offset < 0 {
 					p.ErrorCode = kerr.OffsetNotAvailable.Code
 				}
-				result[Partition{t.Topic, p.Partition}] = listed{p.Offset, p.Timestamp, kerr.ErrorForCode(p.ErrorCode)}
+				result[Partition{t.Topic, p.Partition}] = listed{p.Offset, kerr.ErrorForCode(p.ErrorCode)}
 			}
 		}
 	}
