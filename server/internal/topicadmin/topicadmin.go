@@ -73,7 +73,7 @@ func (a *Admin) CreateTopic(ctx context.Context, spec domain.TopicSpec) (domain.
 
 // EnsureTopic is CreateTopic, except that it returns an existing topic unchanged, with created false.
 func (a *Admin) EnsureTopic(ctx context.Context, spec domain.TopicSpec) (t domain.Topic, created bool, err error) {
-	if e, err := a.cache.Topic(spec.Name); err == nil {
+	if e := a.existing(ctx, spec.Name); e != nil {
 		return e.Topic, false, nil
 	}
 	t, err = a.CreateTopic(ctx, spec)
@@ -82,6 +82,23 @@ func (a *Admin) EnsureTopic(ctx context.Context, spec domain.TopicSpec) (t domai
 	}
 	t, err = a.awaitExisting(ctx, spec.Name)
 	return t, false, err
+}
+
+// confirmTimeout limits the confirmation that a topic still exists.
+const confirmTimeout = time.Second
+
+// existing returns a topic, or nil. It first applies a deletion that another node may have acknowledged.
+func (a *Admin) existing(ctx context.Context, name string) *hosted.TopicEntry {
+	if _, err := a.cache.Topic(name); err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	if a.meta.AwaitCommitted(ctx) == nil { // without a controller, this node's view has to do
+		_ = a.meta.AwaitApplied(ctx)
+	}
+	e, _ := a.cache.Topic(name)
+	return e
 }
 
 // awaitExisting waits for a topic that a concurrent request has created, possibly on another node.
@@ -93,7 +110,7 @@ func (a *Admin) awaitExisting(ctx context.Context, name string) (domain.Topic, e
 }
 
 func (a *Admin) createTopic(ctx context.Context, spec domain.TopicSpec, internal bool) (domain.Topic, error) {
-	if _, err := a.cache.Topic(spec.Name); err == nil {
+	if a.existing(ctx, spec.Name) != nil {
 		return domain.Topic{}, domain.ErrTopicExists
 	}
 	assignment, err := a.AssignWhenRegistered(ctx, spec)
