@@ -179,11 +179,15 @@ func (r *run) measureUsage() usage {
 }
 
 func (r *run) verifyUsage(baseline usage) {
+	clusters := int64(1)
+	if r.standby != nil {
+		clusters = 2
+	}
 	r.await("goroutines and heap are within their bounds", func() error {
 		r.cluster.transport.CloseIdleConnections()
 		r.wait(50 * time.Millisecond)
 		now := r.measureUsage()
-		if now.goroutines > baseline.goroutines+extraGoroutines || now.heap > baseline.heap+extraHeap {
+		if now.goroutines > baseline.goroutines+extraGoroutines || now.heap > baseline.heap+clusters*extraHeap {
 			var stacks strings.Builder
 			_ = pprof.Lookup("goroutine").WriteTo(&stacks, 1)
 			return fmt.Errorf("%+v, at the start %+v\n%s", now, baseline, &stacks)
