@@ -253,6 +253,35 @@ func TestMirrorStopsWhenTheSourceRepeatsAnEpoch(t *testing.T) {
 	awaitStop(t, target, "same-tail", "diverged")
 }
 
+// A deposed leader has the epoch of the copied records, but not their high watermark. An older disk plays its part.
+func TestMirrorIgnoresADeposedLeader(t *testing.T) {
+	parallel(t)
+	source, target := Start(t, withMirrors(t), WithFS(vfs.NewMem())), Start(t, withMirrors(t))
+	createSourceTopic(t, source, "t", 1, nil)
+	source.stop()
+	deposed := source.SaveDataDir()
+	source.Restart()
+	produceValues(t, source, "t", "a")
+	source.Restart()
+	createMirror(t, target, mirrorSettings([]*Node{source}, "t"))
+	awaitCopied(t, source, target, "t")
+	source.stop()
+	current := source.SaveDataDir()
+	deposed()
+	source.Restart()
+	m := awaitMirror(t, target, "the check", func(m client.Mirror) bool {
+		return m.StoppedPartitions > 0 || strings.Contains(mirroredTopic(m, "t").Detail, "records were copied in epoch")
+	})
+	if m.StoppedPartitions > 0 {
+		t.Fatalf("%+v", m)
+	}
+	source.stop()
+	current()
+	source.Restart()
+	produceValues(t, source, "t", "b")
+	awaitCopied(t, source, target, "t")
+}
+
 func TestMirrorContinuesAfterTheSourceBeganToCompact(t *testing.T) {
 	parallel(t)
 	source, target := startMirrorPair(t)

@@ -192,8 +192,9 @@ func (s *Service) verifyLed(ctx context.Context, req verifyRequest) (v mirrorspe
 		return v, err
 	}
 	here := replica.Offsets()
+	progress, _ := s.catalog.Progress(catalog.ProgressKey{Link: t.Link, Partition: req.Partition})
 	target := verify.Target{
-		Partition: name, Source: t.Source, Log: replica, Range: mirrorspec.Range{To: here.LastStable},
+		Partition: name, Source: t.Source, Log: replica, MinEpoch: progress.Leader, Range: mirrorspec.Range{To: here.LastStable},
 		Compacted: t.Compacted || e.Limits.Compacted || e.Limits.WasCompacted,
 	}
 	if at := m.Partitions[name].Promoted; t.Promoted && (at == nil || at.LocalEnd < 0) {

@@ -123,14 +123,14 @@ func diverged(format string, args ...any) error {
 // decide returns nil if the partition is ready or is being verified.
 func (x *preparation) decide(p *part, now time.Time, there source.Offsets, epochEnd source.EpochEnd) error {
 	state, local := x.states[p.Partition], p.Replica.Offsets()
-	if p.epoch <= p.leader.Epoch || p.leader.Epoch < 0 {
+	verified := p.verifiedIn != nil && *p.verifiedIn == p.leader.Epoch
+	if latest := max(p.epoch, p.progress.Leader); latest <= p.leader.Epoch || p.leader.Epoch < 0 || verified {
 		p.staleSince = time.Time{}
 	} else if p.staleSince = cmp.Or(p.staleSince, now); now.Sub(p.staleSince) < staleTimeout {
-		return fmt.Errorf("the source's leader has epoch %d, but the copied records have epoch %d", p.leader.Epoch, p.epoch)
+		return fmt.Errorf("the source's leader has epoch %d, but records were copied in epoch %d", p.leader.Epoch, latest)
 	}
 	p.stats.observe(now, there.End, min(p.next, there.End))
 	p.stats.checked(nil)
-	verified := p.verifiedIn != nil && *p.verifiedIn == p.leader.Epoch
 	p.verifiedIn = nil
 	unknown := len(p.progress.Epochs) == 0
 	from, suspect := suspectFrom(p.progress.EpochsBelow(p.next), epochEnd, p.next)
@@ -148,6 +148,7 @@ func (x *preparation) decide(p *part, now time.Time, there source.Offsets, epoch
 	case unknown && p.next == 0:
 		x.setProgress(p, catalog.Progress{Start: there.Start, CaughtUpAt: now}, convert.Epoch{Epoch: -1})
 	case verified: // the leader's epoch stands in for that of the last record
+		p.progress.Leader = max(p.leader.Epoch, 0)
 		x.setProgress(p, p.progress, convert.Epoch{Epoch: p.leader.Epoch, Start: max(p.next-1, 0)})
 		if state.Recheck {
 			x.changes[p] = func(state *catalog.Partition) { state.Recheck = false }
@@ -263,6 +264,7 @@ func (x *preparation) compare(p *part, from int64, needs evidence) {
 	x.wg.Go(func() {
 		v := x.o.Verify(p.ctx, verify.Target{
 			Partition: p.Partition, Source: p.Source, Log: p.Replica, Range: mirrorspec.Range{From: from, To: p.next}, Compacted: p.Compacted || p.WasCompacted,
+			MinEpoch: p.leader.Epoch,
 		})
 		switch {
 		case v.Result == mirrorspec.Failed:

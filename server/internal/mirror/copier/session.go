@@ -282,13 +282,15 @@ func (s *session) storeMetadata(now time.Time, results []result) error {
 		if s.active[p.Partition] != p {
 			continue
 		}
-		if len(r.Epochs) > 0 || r.Producer >= p.progress.Producer+producerStep && r.Producer < maxProducer {
+		newLeader := len(r.Batches) > 0 && p.leader.Epoch > p.progress.Leader
+		if len(r.Epochs) > 0 || newLeader || r.Producer >= p.progress.Producer+producerStep && r.Producer < maxProducer {
 			if p.progress.AddEpochs(r.Epochs...); len(r.Epochs) > 0 {
 				p.epoch = r.Epochs[len(r.Epochs)-1].Epoch
 			}
 			if r.Producer < maxProducer {
 				p.progress.Producer = max(p.progress.Producer, r.Producer)
 			}
+			p.progress.Leader = max(p.progress.Leader, p.leader.Epoch)
 			progress = set(progress, p.key(), p.progress)
 		}
 		if r.Gaps && p.mayMissTombstone(now) && r.Next > s.unverifiedTo(p) {

@@ -126,6 +126,9 @@ func (r *sourceReader) findLeader(ctx context.Context) error {
 		return err
 	}
 	leader, err := t.Leader(r.target.Partition)
+	if err == nil && leader.Epoch >= 0 && leader.Epoch < r.target.MinEpoch {
+		err = fmt.Errorf("the source's leader has epoch %d, but records were copied in epoch %d", leader.Epoch, r.target.MinEpoch)
+	}
 	r.leader, r.topicID = &leader, t.ID
 	return err
 }

@@ -37,6 +37,8 @@ type Target struct {
 	Range mirrorspec.Range
 	// Compacted compares only the latest value of each key, and the offsets that both sides still have.
 	Compacted bool
+	// MinEpoch excludes the source's deposed leaders, whose logs may be shorter.
+	MinEpoch int32
 	// MaxKeys limits the keys in memory, above which the partition is read several times. Zero selects the default.
 	MaxKeys int
 }
