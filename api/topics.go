@@ -95,9 +95,9 @@ func (s *Server) EnsureTopic(
 	if err != nil {
 		return nil, err
 	}
-	t, err := s.broker.Topic(spec.Name)
+	t, exists := s.existingTopic(ctx, spec.Name)
 	created := false
-	if err != nil {
+	if !exists {
 		t, created, err = s.createIfAbsent(ctx, spec)
 	}
 	if err != nil {
@@ -112,6 +112,15 @@ func (s *Server) EnsureTopic(
 		return nil, err
 	}
 	return gen.EnsureTopic200JSONResponse(topicJSON(s.redactConfigs(identityOf(ctx), t))), nil
+}
+
+// existingTopic does not return a topic whose deletion another node has acknowledged.
+func (s *Server) existingTopic(ctx context.Context, name string) (server.Topic, bool) {
+	if _, err := s.broker.Topic(name); err != nil {
+		return server.Topic{}, false
+	}
+	t, absent, err := s.broker.EnsureTopic(ctx, server.TopicSpec{Name: name, ValidateOnly: true})
+	return t, err == nil && !absent
 }
 
 // createIfAbsent creates a topic that this node does not know. Another node may have just created it.

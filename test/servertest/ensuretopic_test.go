@@ -26,17 +26,12 @@ func TestDeletedNameIsFreeAtEveryNode(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3, NoSync())
 	controller := c.Nodes[0].Broker.Cluster().Controller
-	deleter, creator := c.Nodes[controller-1].Broker, c.Nodes[controller%3].Broker
-	spec := server.TopicSpec{Name: "t", Partitions: 1, ReplicationFactor: 1}
+	deleter, creator := c.Nodes[controller-1].Broker, c.Nodes[controller%3]
 	for round := range 20 {
-		created, err := true, error(nil)
 		if round%2 == 0 {
-			_, err = creator.CreateTopic(t.Context(), spec)
-		} else {
-			_, created, err = creator.EnsureTopic(t.Context(), spec)
-		}
-		if err != nil || !created {
-			t.Fatalf("round %d: created %v, %v", round, created, err)
+			call(t, creator, "PUT /v1/topics/t", `{"replication_factor":1}`, jsonType).want(t, http.StatusCreated)
+		} else if _, err := creator.Broker.CreateTopic(t.Context(), server.TopicSpec{Name: "t", ReplicationFactor: 1}); err != nil {
+			t.Fatalf("round %d: %v", round, err)
 		}
 		if err := deleter.DeleteTopic(t.Context(), "t"); err != nil {
 			t.Fatal(err)

@@ -94,7 +94,7 @@ func (a *Admin) existing(ctx context.Context, name string) *hosted.TopicEntry {
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	if a.meta.AwaitCommitted(ctx) == nil { // without a controller, this node's view has to do
+	if a.meta.Status().Leader != 0 && a.meta.AwaitCommitted(ctx) == nil { // without a controller, this node's view has to do
 		_ = a.meta.AwaitApplied(ctx)
 	}
 	e, _ := a.cache.Topic(name)
