@@ -229,13 +229,22 @@ func TestMirrorStopsWhenTheSourceRepeatsAnEpoch(t *testing.T) {
 			}
 		}
 	}
-	for _, topic := range []string{"t", "same-tail"} {
+	for _, topic := range []string{"t", "same-tail", "hole"} {
 		createSourceTopic(t, source, topic, 1, map[string]string{"retention.ms": "-1"})
 	}
+	write("hole", "a")
 	source.stop()
 	rollBack := source.SaveDataDir()
 	source.Restart()
 	createMirror(t, target, mirrorSettings([]*Node{source}, "*"))
+	writer := kafkaClient(t, []*Node{source}, kgo.TransactionalID("w"))
+	err := errors.Join(writer.BeginTransaction(), writer.ProduceSync(t.Context(), &kgo.Record{Topic: "hole"}).FirstErr(),
+		writer.EndTransaction(t.Context(), kgo.TryAbort))
+	if err != nil {
+		t.Fatal(err)
+	}
+	settled(t, source, "hole", 0)
+	awaitCopied(t, source, target, "hole")
 	for _, topic := range []string{"t", "same-tail"} {
 		write(topic, "a", "b")
 		awaitCopied(t, source, target, topic)
@@ -246,7 +255,9 @@ func TestMirrorStopsWhenTheSourceRepeatsAnEpoch(t *testing.T) {
 	source.Restart()
 	write("t", "a", "x", "y")
 	write("same-tail", "x", "b", "c")
+	write("hole", "x", "y", "z")
 	resumeMirror(t, target, false)
+	awaitStop(t, target, "hole", "diverged")
 	awaitStop(t, target, "t", "diverged")
 	wantValues(t, target, "t", "a", "b")
 	verifyMirror(t, target, "same-tail") // only this finds the difference

@@ -36,9 +36,6 @@ func (s *Service) assess(p *mirrorspec.Promotion, m *catalog.Mirror, topics []st
 	if len(o.deletedGroups) > 0 {
 		warnings = append(warnings, "groups keep offsets here that the source has deleted or expired; delete them if they should start over: "+listed(o.deletedGroups))
 	}
-	if skipped := sync.Kinds[mirrorspec.SyncACLs].Skipped; len(skipped) > 0 {
-		warnings = append(warnings, "some ACLs differ from the source's; chronik mirror describe lists them")
-	}
 	if len(o.trimmed) > 0 {
 		warnings = append(warnings, "retention or a trim has deleted old records here that the source still has: "+listed(o.trimmed))
 	}
@@ -62,6 +59,9 @@ func (s *Service) assess(p *mirrorspec.Promotion, m *catalog.Mirror, topics []st
 	}
 	if len(validated) > 0 {
 		warnings = append(warnings, "the mirror has not copied the schemas against which these topics validate writes: "+listed(validated))
+	}
+	for _, skipped := range sync.Kinds[mirrorspec.SyncACLs].Skipped { // last, because there may be many
+		warnings = append(warnings, "ACL not copied: "+skipped)
 	}
 	p.Warnings = shortened(warnings)
 	return positions

@@ -24,6 +24,8 @@ import (
 const (
 	// syncTimeout limits one synchronization. What it has copied by then stays.
 	syncTimeout = 5 * time.Minute
+	// retryWindow is how long after a failed promotion the source's revocations of Write are still held back.
+	retryWindow = time.Hour
 	// maxListed limits the lists in a status or report, and maxText each of their items.
 	maxListed = 20
 	maxText   = 300
@@ -331,7 +333,11 @@ func (r *runner) syncACLs(ctx context.Context) (synced, error) {
 	topics := r.followed(m)
 	result, err := r.acls.Sync(ctx, aclsync.Request{
 		Mirror: r.name, Source: r.client.Client, Topics: topics, MatchGroup: m.Settings.MatchesGroup, GroupPatterns: m.Settings.Groups,
-		Promoting: func(topic string) bool { return m.Promotes(m.Topics[topic]) && m.Topics[topic].HasACLs },
+		Promoting: func(topic string) bool {
+			t, p := m.Topics[topic], &m.Promotion
+			failed := p.State == mirrorspec.PromotionFailed && (p.All || t.Promotion == p.ID) && r.now().Sub(p.EndedAt) < retryWindow
+			return t.HasACLs && (m.Promotes(t) || failed)
+		},
 	})
 	if err == nil && slices.ContainsFunc(topics, func(name string) bool { return !m.Topics[name].HasACLs }) {
 		err = r.update(ctx, func(latest *catalog.Mirror) error {

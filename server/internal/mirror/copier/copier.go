@@ -119,7 +119,7 @@ func (c *Copier) release(p *part, err error) {
 	}
 	at := time.Now()
 	if err != nil {
-		p.connected = p.connected && errors.Is(err, errUncommitted)
+		p.connected = p.connected && (errors.Is(err, errUncommitted) || errors.Is(err, errAppend))
 		p.backoff = min(max(2*p.backoff, minBackoff), maxBackoff)
 		at = at.Add(p.backoff).Truncate(p.backoff / 2) // so that the partitions of a failed broker retry together
 		p.stats.fail(err)

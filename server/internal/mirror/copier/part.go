@@ -40,7 +40,8 @@ type part struct {
 	appending sync.Mutex
 
 	backoff    time.Duration
-	connected  bool // to the source, without a failure since the last preparation
+	tail       *tail // nil once the source has confirmed it
+	connected  bool  // to the source, without a failure there since it confirmed the tail
 	leader     source.Leader
 	topicID    uuid.UUID
 	staleSince time.Time // since when the source's leader has had an older epoch than the log
@@ -64,6 +65,13 @@ func (p *part) mayMissTombstone(now time.Time) bool {
 	return p.next > p.progress.Start && (expired(p.Traits) || expired(p.current))
 }
 
+// setTail records what the source has yet to confirm. After that, the log is known to be a prefix of the source's.
+func (p *part) setTail(rest *tail) {
+	if p.tail, p.connected = rest, rest == nil; p.connected {
+		p.stats.checked(new(p.leader.Epoch))
+	}
+}
+
 func (p *part) end() {
 	p.appending.Lock()
 	defer p.appending.Unlock()
@@ -74,6 +82,8 @@ func (p *part) ended() bool { return p.ctx.Err() != nil }
 
 // backlogTimeout is how long an append waits for the disk, before the partition makes way for others.
 const backlogTimeout = time.Second
+
+var errAppend = errors.New("append to the local log")
 
 // append stages batches. It returns the Pending of the last one that it has staged, even after an error.
 func (p *part) append(batches [][]byte) (last *replica.Pending, err error) {
@@ -92,7 +102,7 @@ func (p *part) append(batches [][]byte) (last *replica.Pending, err error) {
 		retry.Loop(p.ctx, backlogTimeout, func(ctx context.Context) bool { return retry.Sleep(ctx, 2*time.Millisecond) }, try)
 	}
 	if err != nil {
-		err = fmt.Errorf("append to the local log: %w", err)
+		err = fmt.Errorf("%w: %w", errAppend, err)
 	}
 	return last, err
 }

@@ -29,8 +29,6 @@ type preparation struct {
 	changes  map[*part]func(*catalog.Partition)
 	progress map[catalog.ProgressKey]catalog.Progress
 	holeTo   map[*part]int64
-	// unconfirmed has the offset of a log's last batch of records, unless the source has the same batch.
-	unconfirmed map[*part]int64
 }
 
 // prepare returns the partitions that can be fetched. It stops, verifies or releases the others.
@@ -54,7 +52,7 @@ func (c *Copier) prepare(broker int32, parts []*part) []*part {
 		return false
 	})
 	x.refreshTraits(parts)
-	x.unconfirmed = x.confirmTails(broker, parts)
+	parts = c.loadTails(parts)
 	now := time.Now()
 	offsets, epochEnds := c.o.Client.Offsets(c.ctx, leaders), c.o.Client.EpochEnds(c.ctx, broker, queries)
 	for _, p := range parts {
@@ -133,11 +131,10 @@ func (x *preparation) decide(p *part, now time.Time, there source.Offsets, epoch
 	p.stats.checked(nil)
 	p.verifiedIn = nil
 	unknown := len(p.progress.Epochs) == 0
-	from, suspect := suspectFrom(p.progress.EpochsBelow(p.next), epochEnd, p.next)
-	if tail, unconfirmed := x.unconfirmed[p]; unconfirmed && !suspect {
-		from, suspect = tail, true
+	if p.tail = p.tail.within(max(there.Start, p.progress.Start), p.next); verified || x.o.Mutation.IgnoresDivergence {
+		p.tail = nil
 	}
-	switch {
+	switch from, suspect := suspectFrom(p.progress.EpochsBelow(p.next), epochEnd, p.next); {
 	case x.o.Mutation.IgnoresDivergence && !unknown:
 	case local.LastStable < p.next:
 		return diverged("the local topic has an open transaction at offset %d", local.LastStable)
@@ -241,8 +238,7 @@ func (x *preparation) finish() []*part {
 			x.release(p, err)
 		} else {
 			x.trimTo(p, p.progress.Start)
-			p.connected = true
-			p.stats.checked(new(p.leader.Epoch))
+			p.setTail(p.tail)
 			p.stats.fail(nil)
 		}
 		return err != nil
@@ -259,25 +255,25 @@ const (
 )
 
 // compare verifies the log from an offset on, in the background.
-func (x *preparation) compare(p *part, from int64, needs evidence) {
+func (c *Copier) compare(p *part, from int64, needs evidence) {
 	p.stats.fail(errors.New("comparing the local records with the source"))
-	x.wg.Go(func() {
-		v := x.o.Verify(p.ctx, verify.Target{
+	c.wg.Go(func() {
+		v := c.o.Verify(p.ctx, verify.Target{
 			Partition: p.Partition, Source: p.Source, Log: p.Replica, Range: mirrorspec.Range{From: from, To: p.next}, Compacted: p.Compacted || p.WasCompacted,
 			MinEpoch: p.leader.Epoch,
 		})
 		switch {
 		case v.Result == mirrorspec.Failed:
-			x.release(p, errors.New(v.Detail))
+			c.release(p, errors.New(v.Detail))
 		case v.Result == mirrorspec.Different:
-			x.stop(map[*part]catalog.Stop{p: catalog.Diverged("%s", v.Detail)})
+			c.stop(map[*part]catalog.Stop{p: catalog.Diverged("%s", v.Detail)})
 		case needs == wholeRange && v.From > from:
-			x.stop(map[*part]catalog.Stop{p: catalog.Diverged("the source has truncated its log at offset %d", from)})
+			c.stop(map[*part]catalog.Stop{p: catalog.Diverged("the source has truncated its log at offset %d", from)})
 		case needs == someRecords && v.From >= v.To && p.Replica.Offsets().LogStart < p.next && !p.Repartition:
-			x.stop(map[*part]catalog.Stop{p: catalog.Diverged("the source has deleted its records below offset %d, so the local ones cannot be compared", p.next)})
+			c.stop(map[*part]catalog.Stop{p: catalog.Diverged("the source has deleted its records below offset %d, so the local ones cannot be compared", p.next)})
 		default:
 			p.verifiedIn, p.staleSince = new(p.leader.Epoch), time.Time{}
-			x.release(p, nil)
+			c.release(p, nil)
 		}
 	})
 }

@@ -139,7 +139,11 @@ func (s *session) request() *kmsg.FetchRequest {
 		t := kmsg.FetchRequestTopic{Topic: topic, TopicID: listed[partitions[0]].topicID}
 		for _, name := range partitions {
 			p := listed[name]
-			t.Partitions = append(t.Partitions, source.NewFetchPartition(p.Number, p.leader.Epoch, p.next, maxFetchBytes))
+			offset, limit := p.next, int32(maxFetchBytes)
+			if p.tail != nil {
+				offset, limit = p.tail.from, p.tail.fetchBytes(p.next)
+			}
+			t.Partitions = append(t.Partitions, source.NewFetchPartition(p.Number, p.leader.Epoch, offset, limit))
 		}
 		req.Topics = append(req.Topics, t)
 	}
@@ -170,13 +174,16 @@ func (s *session) fetch() error {
 	}
 	now := time.Now()
 	results, received := s.convert(resp)
+	if received == 0 && resp.ThrottleMillis == 0 {
+		s.settleEmptyTails()
+	}
 	s.awaitFollowers()
-	copied := s.store(now, results)
+	s.store(now, results)
 	if now.Sub(s.swept) >= fetchWait/2 {
 		s.sweep(now)
 	}
 	wait := s.throttle.charge(received)
-	if received > 0 && !copied { // the broker sends the start of a batch that it cannot complete
+	if received > 0 && len(s.changed) == 0 { // the broker sends the start of a batch that it cannot complete
 		wait = max(wait, minBackoff)
 	}
 	if wait > 0 {
@@ -210,16 +217,22 @@ func (s *session) convert(resp *kmsg.FetchResponse) (results []result, received 
 			if s.o.Mutation.KeepsAborted {
 				fetched.AbortedTransactions = nil
 			}
+			in := convert.Input{
+				Batches: fetched.RecordBatches, Aborted: fetched.AbortedTransactions, From: p.next, Epoch: p.epoch, MaxBatch: s.o.MaxBatch, Chronik: p.Chronik,
+			}
 			switch err := kerr.ErrorForCode(fetched.ErrorCode); {
-			case errors.Is(err, kerr.CorruptMessage):
+			case err == nil && p.tail != nil:
+				if s.confirmTail(p, in); r.end >= 0 { // the broker does not repeat it
+					p.stats.observe(time.Now(), r.end, min(p.next, r.end))
+				}
+				continue
+			case errors.Is(err, kerr.CorruptMessage) && p.tail == nil:
 				r.bad = fmt.Errorf("the source cannot read offset %d: %w", p.next, err)
 			case err != nil:
 				s.drop(p, fmt.Errorf("fetch offset %d from the source: %w", p.next, err))
 				continue
 			default:
-				r.Output, r.bad = convert.Convert(convert.Input{
-					Batches: fetched.RecordBatches, Aborted: fetched.AbortedTransactions, From: p.next, Epoch: p.epoch, MaxBatch: s.o.MaxBatch, Chronik: p.Chronik,
-				})
+				r.Output, r.bad = convert.Convert(in)
 			}
 			if r.Gaps && r.start > p.next { // the gap may be from a deletion, and not from compaction
 				s.drop(p, fmt.Errorf("the source has deleted offset %d", p.next))
@@ -231,8 +244,37 @@ func (s *session) convert(resp *kmsg.FetchResponse) (results []result, received 
 	return results, received
 }
 
+func (s *session) confirmTail(p *part, fetched convert.Input) {
+	if len(fetched.Batches) == 0 { // other partitions may have filled the response
+		return
+	}
+	if rest, expected := p.tail.confirm(fetched, p.next); expected {
+		p.setTail(rest)
+		s.changed[p.Partition] = p
+	} else {
+		s.compareTail(p)
+	}
+}
+
+// settleEmptyTails follows a response without any batch. Kafka before 3.9 can compact the end of a log away.
+func (s *session) settleEmptyTails() {
+	for _, p := range s.active {
+		if p.tail != nil && (p.Compacted || p.current.Compacted) {
+			p.setTail(nil)
+			s.changed[p.Partition] = p
+		} else if p.tail != nil {
+			s.compareTail(p)
+		}
+	}
+}
+
+func (s *session) compareTail(p *part) {
+	s.remove(p)
+	s.compare(p, p.tail.from, anyOverlap)
+}
+
 // store appends the results, after it has stored what the next leader must know about them.
-func (s *session) store(now time.Time, results []result) (copied bool) {
+func (s *session) store(now time.Time, results []result) {
 	failure := s.storeMetadata(now, results)
 	stops := map[*part]catalog.Stop{}
 	for _, r := range results {
@@ -252,7 +294,7 @@ func (s *session) store(now time.Time, results []result) (copied bool) {
 			continue
 		}
 		if size > 0 {
-			p.next, s.changed[p.Partition], copied = r.Next, p, true
+			p.next, s.changed[p.Partition] = r.Next, p
 			s.o.Copied(float64(size))
 		}
 		if p.Repartition {
@@ -271,7 +313,6 @@ func (s *session) store(now time.Time, results []result) (copied bool) {
 		}
 	}
 	s.stop(stops)
-	return copied
 }
 
 func (s *session) storeMetadata(now time.Time, results []result) error {

@@ -3,23 +3,33 @@ package copier
 import (
 	"crypto/sha256"
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
-	"github.com/google/uuid"
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/mirror/convert"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
 const (
-	// maxTailHoles limits the search for a log's last records.
+	// maxTailHoles limits the search for a log's last records. holeBytes is fetched at a time to check the holes.
 	maxTailHoles = 64
+	holeBytes    = 64 << 10
 	// parallelTails allows for logs whose last records are in the object store.
 	parallelTails = 16
 )
+
+// tail is the end of a log that the source has yet to confirm: its last batch of records, and the holes after it. It
+// covers what epochs cannot, because a source that was restored from a copy of its disk issues the same epochs again.
+// A session fetches it like any other offset, so throttles and quotas apply.
+type tail struct {
+	from    int64       // the next offset to fetch
+	batch   fingerprint // zero if only holes remain
+	holesAt int64
+}
 
 // fingerprint has the fields of a batch that the copying leaves unchanged.
 type fingerprint struct {
@@ -37,84 +47,83 @@ func fingerprintOf(batches []byte) fingerprint {
 	return fingerprint{h.BaseOffset, h.BaseTimestamp, h.MaxTimestamp, h.Size(), sha256.Sum256(batches[record.HeaderLen:h.Size()])}
 }
 
-// confirmTails checks what epochs cannot: a source that was restored from a copy of its disk issues the same epochs
-// again. It fetches each log's last batch of records, and returns the offsets of those that the source does not
-// return unchanged. That can have harmless causes, such as compaction, so the caller compares their records.
-func (c *Copier) confirmTails(broker int32, parts []*part) (unconfirmed map[*part]int64) {
-	tails, errs := make([]fingerprint, len(parts)), make([]error, len(parts))
+// loadTails gives a tail to each partition that has lost touch with its source. It releases those that it cannot read.
+func (c *Copier) loadTails(parts []*part) (loaded []*part) {
+	errs := make([]error, len(parts))
 	var g errgroup.Group
 	g.SetLimit(parallelTails)
 	for i, p := range parts {
 		if _, seenAt := p.stats.SourceEnd(); !p.connected || time.Since(seenAt) > freshFor {
-			g.Go(func() error { tails[i], errs[i] = lastRecords(p); return nil })
+			g.Go(func() error { p.tail, errs[i] = readTail(p); return nil })
 		}
 	}
 	_ = g.Wait()
-	unconfirmed = map[*part]int64{}
-	wanted, size := map[*part]fingerprint{}, 0
 	for i, p := range parts {
 		if errs[i] != nil {
-			unconfirmed[p] = p.next - 1
-		} else if tails[i].size > 0 {
-			unconfirmed[p], wanted[p], size = tails[i].base, tails[i], size+tails[i].size
-		}
-		if size >= maxFetchBytes || i == len(parts)-1 && size > 0 {
-			for _, p := range c.fetchEqual(broker, wanted, size) {
-				delete(unconfirmed, p)
-			}
-			wanted, size = map[*part]fingerprint{}, 0
+			c.release(p, fmt.Errorf("read the end of the local log: %w", errs[i]))
+		} else {
+			loaded = append(loaded, p)
 		}
 	}
-	return unconfirmed
+	return loaded
 }
 
-// lastRecords is zero if the log has no records, or many holes follow them.
-func lastRecords(p *part) (fingerprint, error) {
-	for end, holes := p.next, 0; end > 0 && holes < maxTailHoles; holes++ {
+func readTail(p *part) (*tail, error) {
+	end := p.next
+	for holes := 0; end > 0 && holes < maxTailHoles; holes++ {
 		batch, _, err := p.Replica.ReadContext(p.ctx, end-1, 1, partition.ReadUncommitted)
 		if errors.Is(err, partition.ErrOffsetTrimmed) || err == nil && len(batch) == 0 {
 			break
+		} else if err != nil {
+			return nil, err
 		}
-		var h record.Header
-		if err == nil {
-			h, err = record.ParseHeader(batch)
-		}
-		if err != nil || h.Count > 0 && !h.Control() {
-			return fingerprintOf(batch), err
+		h, err := record.ParseHeader(batch)
+		if err != nil {
+			return nil, err
+		} else if hasRecords(h) {
+			return &tail{from: h.BaseOffset, batch: fingerprintOf(batch), holesAt: h.NextOffset()}, nil
 		}
 		end = h.BaseOffset
 	}
-	return fingerprint{}, nil
+	return &tail{from: end, holesAt: end}, nil
 }
 
-// fetchEqual returns the partitions for which the source has the wanted batch.
-func (c *Copier) fetchEqual(broker int32, wanted map[*part]fingerprint, size int) (equal []*part) {
-	byName, names := map[source.Partition]*part{}, map[uuid.UUID]string{}
-	for p := range wanted {
-		byName[p.Partition], names[p.topicID] = p, p.Topic
-	}
-	req := source.NewFetch(int32(size))
-	for topic, partitions := range source.ByTopic(byName) {
-		t := kmsg.FetchRequestTopic{Topic: topic, TopicID: byName[partitions[0]].topicID}
-		for _, name := range partitions {
-			p := byName[name]
-			t.Partitions = append(t.Partitions, source.NewFetchPartition(p.Number, p.leader.Epoch, wanted[p].base, int32(wanted[p].size)))
-		}
-		req.Topics = append(req.Topics, t)
-	}
-	resp, err := c.o.Client.Fetch(c.ctx, broker, req)
-	if err != nil {
+func hasRecords(h record.Header) bool { return h.Count > 0 && !h.Control() }
+
+// within returns the part of a tail from start to end, or nil if there is none.
+func (t *tail) within(start, end int64) *tail {
+	switch {
+	case t == nil || max(t.from, start) >= end:
 		return nil
+	case start >= t.holesAt:
+		return &tail{from: start, holesAt: start}
 	}
-	for _, t := range resp.Topics {
-		if t.Topic == "" {
-			t.Topic = names[t.TopicID]
-		}
-		for _, fetched := range t.Partitions {
-			if p := byName[source.Partition{Topic: t.Topic, Number: fetched.Partition}]; p != nil && fingerprintOf(fetched.RecordBatches) == wanted[p] {
-				equal = append(equal, p)
-			}
-		}
+	return &tail{from: max(t.from, start), batch: t.batch, holesAt: t.holesAt}
+}
+
+func (t *tail) fetchBytes(end int64) int32 {
+	if t.holesAt < end {
+		return int32(t.batch.size + holeBytes)
 	}
-	return equal
+	return int32(t.batch.size)
+}
+
+// confirm returns what remains of the tail of a log that ends at end, given the source's batches at t.from. If they
+// are not as expected, that can be harmless, as after a compaction.
+func (t *tail) confirm(fetched convert.Input, end int64) (rest *tail, expected bool) {
+	if t.batch.size > 0 && fingerprintOf(fetched.Batches) != t.batch {
+		return t, false
+	} else if t.holesAt >= end {
+		return nil, true
+	}
+	fetched.From = t.holesAt
+	out, _ := convert.Convert(fetched) // without progress, the result is false
+	filled := slices.ContainsFunc(out.Batches, func(batch []byte) bool {
+		h, _ := record.ParseHeader(batch) // it was validated
+		return hasRecords(h) && h.BaseOffset < end
+	})
+	if filled || out.Next <= t.from {
+		return t, false
+	}
+	return t.within(out.Next, end), true
 }

@@ -128,8 +128,10 @@ func Sync(ctx context.Context, r Request) (Result, error) {
 // outdated returns the topics on which a local group has neither the source's offsets nor commits of its own.
 func outdated(ctx context.Context, local Groups, g coordinator.MirroredGroup, logs map[Partition]Log) (topics []string, _ error) {
 	described, err := local.Describe(ctx, g.Group)
-	if errors.Is(err, group.ErrUnknownGroup) || errors.Is(err, group.ErrInvalidGroup) { // it cannot be used here at all
-		return nil, nil
+	if errors.Is(err, group.ErrUnknownGroup) || errors.Is(err, group.ErrInvalidGroup) {
+		if !slices.ContainsFunc(g.Offsets, func(o coordinator.Committed) bool { return len(o.Metadata) > group.MaxOffsetMetadata }) {
+			return nil, nil // its name cannot be used here at all
+		}
 	} else if err != nil {
 		return nil, err
 	}
