@@ -293,6 +293,35 @@ func TestMirrorIgnoresADeposedLeader(t *testing.T) {
 	awaitCopied(t, source, target, "t")
 }
 
+func TestMirrorIgnoresABrokerWithOldMetadata(t *testing.T) {
+	parallel(t)
+	var network Network
+	source := StartCluster(t, 3, WithNetwork(&network), withMirrors(t), NoSync())
+	target := Start(t, withMirrors(t), WithTuning(node.Tuning{MirrorInterval: time.Hour}))
+	id := source.Nodes[0].Broker.Cluster().Controller
+	current, stale := source.Nodes[id-1], source.Nodes[id%3]
+	create := func(topic string) {
+		if _, err := current.Broker.CreateTopic(t.Context(), server.TopicSpec{Name: topic, Assignment: [][]server.NodeID{{id}}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	create("replaced")
+	network.CutOff(stale)
+	defer network.Mend()
+	call(t, current, "DELETE /v1/topics/replaced", "").want(t, http.StatusNoContent)
+	create("replaced")
+	create("new")
+	createMirror(t, target, mirrorSettings([]*Node{current}, "*"))
+	awaitMirror(t, target, "both topics", func(m client.Mirror) bool { return m.TopicCount == 2 && !m.Sync[0].SyncedAt.IsZero() })
+	if _, err := checked(t, target).PutMirror(t.Context(), "m", mirrorSettings([]*Node{stale}, "*")); err != nil {
+		t.Fatal(err)
+	}
+	m := awaitMirror(t, target, "the next round", func(m client.Mirror) bool { return m.StoppedPartitions > 0 || m.Sync[0].Error != "" })
+	if m.StoppedPartitions > 0 || !strings.Contains(m.Sync[0].Error, "not every other one confirms") {
+		t.Errorf("%+v", m)
+	}
+}
+
 func TestMirrorContinuesAfterTheSourceBeganToCompact(t *testing.T) {
 	parallel(t)
 	source, target := startMirrorPair(t)
@@ -489,7 +518,8 @@ func TestMirrorNeedsAVerificationAfterMissingATombstone(t *testing.T) {
 		return len(missed) == 2 && len(complete) == 3, fmt.Sprint(missed, complete, err)
 	})
 	resumeMirror(t, target, false)
-	for topic, result := range map[string]string{"missed": "different", "complete": "equal"} {
+	for _, c := range [][2]string{{"missed", "different"}, {"complete", "equal"}} { // the last one begins a promotion
+		topic, result := c[0], c[1]
 		awaitCopied(t, source, target, topic)
 		promote := fmt.Sprintf(`{"topics":[%q],"quiet_for_ms":0}`, topic)
 		if a := call(t, target, "POST /v1/mirrors/m/promote", promote, jsonType).want(t, http.StatusConflict); !strings.Contains(string(a.body), "verify") {

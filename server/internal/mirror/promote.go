@@ -147,7 +147,7 @@ func (s *Service) observe(ctx context.Context, client *source.Client, m *catalog
 	leaders := map[source.Partition]source.Leader{}
 	for _, name := range topics {
 		t, err := metadata.Find(name, m.Topics[name].Source)
-		for number := 0; err == nil && number < len(t.Leaders); number++ {
+		for number := 0; err == nil && number < max(len(t.Leaders), int(m.Topics[name].Partitions)); number++ {
 			p := source.Partition{Topic: name, Number: int32(number)}
 			leaders[p], err = t.Leader(p)
 		}

@@ -29,6 +29,8 @@ const (
 	parallelTopics = 8
 )
 
+var errUnconfirmed = errors.New("a broker reports it as deleted, replaced or smaller, but not every other one confirms that")
+
 // topicSync is one pass over the topics of a mirror.
 type topicSync struct {
 	*runner
@@ -119,9 +121,33 @@ func (x *topicSync) load(ctx context.Context) (names []string, err error) {
 		}
 		maps.Copy(x.source.Topics, named.Topics)
 	}
+	x.doubtSetbacks(ctx, names)
 	x.configs, x.failed = x.client.Configs(ctx, present)
 	x.m, err = x.confirm(ctx)
 	return names, err
+}
+
+// doubtSetbacks asks every broker about the topics that seem deleted, replaced or smaller, because one broker's
+// metadata may be older than the copy. Unless all agree, the topic gets an error instead of a stop.
+func (x *topicSync) doubtSetbacks(ctx context.Context, names []string) {
+	setBack := func(view *source.Metadata, name string) bool {
+		t := x.m.Topics[name]
+		there, err := view.Find(name, t.Source)
+		return errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, source.ErrReplaced) || err == nil && len(there.Leaders) < int(t.Partitions)
+	}
+	doubted := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		t := x.m.Topics[name]
+		return !t.Linked() || t.Stop.Reason != "" || x.localTopic(t) == nil || x.source.ClusterID != t.Source.ClusterID || !setBack(&x.source, name)
+	})
+	if len(doubted) == 0 {
+		return
+	}
+	views, err := x.client.DescribeAtEach(ctx, x.source.BrokerIDs, doubted)
+	for _, name := range doubted {
+		if err != nil || slices.ContainsFunc(views, func(view source.Metadata) bool { return !setBack(&view, name) }) {
+			x.source.Topics[name] = source.Topic{Err: errUnconfirmed}
+		}
+	}
 }
 
 // deniedTopics returns the topics that the settings name without a wildcard, and that the source's full list

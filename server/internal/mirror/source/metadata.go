@@ -12,12 +12,14 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 )
 
 // Metadata describes the source cluster.
 type Metadata struct {
 	ClusterID string
 	Brokers   []string // the advertised addresses
+	BrokerIDs []int32
 	Topics    map[string]Topic
 }
 
@@ -42,6 +44,21 @@ func (p Partition) String() string { return p.Topic + "/" + strconv.Itoa(int(p.N
 
 // Describe returns the named topics, or all if topics is nil. It never creates one.
 func (c *Client) Describe(ctx context.Context, topics []string) (Metadata, error) {
+	return describe(ctx, c, topics)
+}
+
+// DescribeAtEach returns each broker's view of the named topics. One that is cut off or lags has an old view.
+func (c *Client) DescribeAtEach(ctx context.Context, brokers []int32, topics []string) ([]Metadata, error) {
+	views := make([]Metadata, len(brokers))
+	var g errgroup.Group
+	g.SetLimit(16)
+	for i, id := range brokers {
+		g.Go(func() (err error) { views[i], err = describe(ctx, c.Broker(int(id)), topics); return err })
+	}
+	return views, g.Wait()
+}
+
+func describe(ctx context.Context, from kmsg.Requestor, topics []string) (Metadata, error) {
 	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
 	req := kmsg.NewPtrMetadataRequest()
@@ -51,7 +68,7 @@ func (c *Client) Describe(ctx context.Context, topics []string) (Metadata, error
 	for _, name := range topics {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
-	resp, err := req.RequestWith(ctx, c)
+	resp, err := req.RequestWith(ctx, from)
 	if err != nil {
 		return Metadata{}, fmt.Errorf("read the source's metadata: %w", err)
 	}
@@ -61,6 +78,7 @@ func (c *Client) Describe(ctx context.Context, topics []string) (Metadata, error
 	}
 	for _, b := range resp.Brokers {
 		m.Brokers = append(m.Brokers, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))))
+		m.BrokerIDs = append(m.BrokerIDs, b.NodeID)
 	}
 	for _, t := range resp.Topics {
 		topic := Topic{ID: t.TopicID, Internal: t.IsInternal, Err: kerr.ErrorForCode(t.ErrorCode)}
