@@ -2508,8 +2508,8 @@ paths:
       summary: Compare mirrored topics with their source
       description: >-
         Reads the committed records that both sides hold, and compares their offsets, timestamps, keys, values and headers.
-        For a compacted topic, it compares the latest value of each key. This can take hours. The request has no timeout,
-        and closing the connection cancels it.
+        For a compacted topic, it compares the latest value of each key. A partition that differs is stopped. This can take
+        hours. The request has no timeout, and closing the connection cancels it.
       requestBody:
         content:
           application/json:
@@ -7356,7 +7356,7 @@ components:
         partitions:
           type: array
           items: {$ref: '#/components/schemas/MirrorPromotedPartition'}
-          description: Absent in a list of mirrors.
+          description: Includes those of earlier forced promotions. Absent in a list of mirrors.
     MirrorPromotedPartition:
       type: object
       required: [topic, partition, local_end, source_end, missing]

@@ -2395,7 +2395,7 @@ type MirrorPromotion struct {
 	// Id Counts the promotions of the mirror. 0 for a dry run.
 	Id int64 `json:"id"`
 
-	// Partitions Absent in a list of mirrors.
+	// Partitions Includes those of earlier forced promotions. Absent in a list of mirrors.
 	Partitions *[]MirrorPromotedPartition `json:"partitions,omitempty"`
 
 	// SchemasSyncedAt The time of the last schema import.

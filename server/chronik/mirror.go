@@ -146,7 +146,8 @@ type MirrorResumeCmd struct {
 
 // Help shows examples.
 func (MirrorResumeCmd) Help() string {
-	return `After --skip-gap, "chronik mirror describe" lists the lost offsets.
+	return `After --skip-gap, "chronik mirror describe" lists the lost offsets. If the mirror has --adopt, -t
+also adopts the named topics that have stopped with topic_exists.
 
 Examples:
 
@@ -177,7 +178,7 @@ func (MirrorVerifyCmd) Help() string {
 	return `The nodes read the committed records that both sides hold, and compare their offsets, timestamps,
 keys, values and headers. For a compacted topic, they compare the latest value of each key. Each
 line of the output is one partition. The exit code is 1 unless every partition was compared and
-is equal.
+is equal. A partition that differs is stopped.
 
 Examples:
 

@@ -29,9 +29,10 @@ type MirrorPromoteCmd struct {
 
 // Help shows examples.
 func (MirrorPromoteCmd) Help() string {
-	return `Stop the source's producers and consumers first, and revoke their Write permission there. The
-promotion waits until the source is quiet and everything is copied, so it loses nothing. If the
-source is lost, use --force, which reports what may be missing.
+	return `The promotion waits until the source is quiet and everything is copied, so it loses nothing. Start
+it, then stop the source's producers and consumers, and revoke their Write permission there. With
+--acls, an earlier revocation would be copied. If the source is lost, use --force, which reports
+what may be missing.
 
 The cluster continues if you interrupt the command, and running it again shows the progress. To
 cancel a planned promotion, run "chronik mirror pause".

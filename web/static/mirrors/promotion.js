@@ -12,7 +12,10 @@ const severities = {running: 'warn', complete: 'good', failed: 'bad'};
 
 const timeText = (/** @type {string | undefined} */ at) => (at ? clock(Date.parse(at)) : '–');
 
-// Promotion lists partitions only if it or an earlier one was forced, because a planned one loses nothing.
+// mayLackRecords reports whether a promotion or an earlier one was forced. A planned one loses nothing.
+const mayLackRecords = (/** @type {API.MirrorPromotion} */ p) =>
+  p.partitions?.some((at) => p.force || !p.topics.includes(at.topic));
+
 export function Promotion(/** @type {{mirror: string, promotion: API.MirrorPromotion}} */ {mirror, promotion: p}) {
   return html`
     <section aria-label="Promotion" data-promotion>
@@ -26,7 +29,7 @@ export function Promotion(/** @type {{mirror: string, promotion: API.MirrorPromo
       <${Texts} title=${p.state === 'running' ? 'Waiting for' : 'Blockers'} texts=${p.blockers} />
       <${Texts} title="Warnings" texts=${p.warnings} />
       <${Texts} title="Groups whose offsets were lowered to the local end" texts=${p.clamped_groups} />
-      ${p.partitions?.some((at) => p.force || !p.topics.includes(at.topic)) && html`<${Partitions} mirror=${mirror} partitions=${p.partitions} />`}
+      ${mayLackRecords(p) && html`<${Partitions} mirror=${mirror} partitions=${p.partitions} />`}
     </section>`;
 }
 
