@@ -16,6 +16,7 @@ const timeText = (/** @type {string | undefined} */ at) => (at ? clock(Date.pars
 const mayLackRecords = (/** @type {API.MirrorPromotion} */ p) =>
   p.partitions?.some((at) => p.force || !p.topics.includes(at.topic));
 
+// Promotion shows the progress or the report of the latest promotion.
 export function Promotion(/** @type {{mirror: string, promotion: API.MirrorPromotion}} */ {mirror, promotion: p}) {
   return html`
     <section aria-label="Promotion" data-promotion>
