@@ -309,7 +309,7 @@ func TestBackupIncludesWhatATransactionConsumed(t *testing.T) {
 	})
 	copyByBackup(t, c, b)
 	offsets, err := checked(t, b).GroupOffsets(t.Context(), "g")
-	if got := fmt.Sprint(values(t, b, "first", 0, ""), values(t, b, "second", 0, ""), offsets); got != "[order] [parcel] [{{first 0} 1 }]" {
+	if got := fmt.Sprint(values(t, b, "first", 0, ""), values(t, b, "second", 0, ""), offsets); got != "[order] [parcel] [{{first 0} 1  false}]" {
 		t.Errorf("restored %s: %v", got, err)
 	}
 }
@@ -441,7 +441,7 @@ func TestBackupOfAPartitionThatIsTrimmedMeanwhile(t *testing.T) {
 	offsets, err := checked(t, b).GroupOffsets(t.Context(), "g")
 	queue := strings.Fields(read(t, b, "queue", 0, "from=earliest").values())
 	got := fmt.Sprint(queue, values(t, b, "written", 0, ""), values(t, b, "sent", 0, ""), offsets)
-	if got != "[] [order] [parcel] [{{queue 0} 2 }]" { // the group continues where the trimmed log starts
+	if got != "[] [order] [parcel] [{{queue 0} 2  false}]" { // the group continues where the trimmed log starts
 		t.Errorf("restored %s: %v", got, err)
 	}
 }
