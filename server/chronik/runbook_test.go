@@ -84,8 +84,9 @@ func TestRunbook(t *testing.T) {
 	defer logFile.Close()
 	file := filepath.Join(dir, "chronik.secret")
 	must(t, "", "secret", "new", file)
+	source := servertest.Start(t)
 	c := servertest.StartCluster(t, 3, servertest.WithLog(logFile), servertest.WithEnforced(),
-		servertest.WithConfig(func(c *config.Config) { c.SecretFile = file }))
+		servertest.WithConfig(func(c *config.Config) { c.SecretFile, c.MirrorAllow = file, []string{source.Kafka} }))
 	t.Setenv("CHRONIK_SERVER", strings.Replace(c.Nodes[0].URL, "http:", "https:", 1))
 	t.Setenv("CHRONIK_SECRET_FILE", file)
 	t.Setenv("CHRONIK_CA", filepath.Join(dir, "ca.crt"))
@@ -94,6 +95,7 @@ func TestRunbook(t *testing.T) {
 	must(t, "a\nb\n", "produce", "t")
 	must(t, "", "consume", "t", "--group", "g", "--limit", "1")
 	must(t, "", "queue", "create", "q", "--topic", "t")
+	must(t, "", "mirror", "create", "m", "--source", source.Kafka, "--topic", "copied")
 	operator := exec.CommandContext(t.Context(), "bash", "-euc", onCall(t))
 	operator.Dir = dir
 	if out, err := operator.CombinedOutput(); err != nil {
@@ -111,7 +113,7 @@ func TestRunbook(t *testing.T) {
 		var out, complaints bytes.Buffer
 		cmd := exec.CommandContext(ctx, "bash", "-uc", prelude+block)
 		cmd.Stdout, cmd.Stderr = &out, &complaints
-		cmd.Env = append(os.Environ(), "GROUP=g", "QUEUE=q", "no_proxy=*")
+		cmd.Env = append(os.Environ(), "GROUP=g", "QUEUE=q", "MIRROR=m", "no_proxy=*")
 		err := cmd.Run() // a last grep that finds nothing is no failure
 		late := ctx.Err()
 		cancel()
