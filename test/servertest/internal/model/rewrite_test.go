@@ -63,7 +63,7 @@ func (s *standby) verifyRewrite() {
 		r.shutDown(s.rng, follower)
 	}
 	write("old", 2)
-	old, mend, reason := awaitEqual(), s.cutSource(), "source_replaced"
+	old, reconnect, reason := awaitEqual(), s.cutSource(), "source_replaced"
 	if s.plan.rewrite == uncleanElection {
 		reason = "diverged"
 		r.crash(s.rng, leader)
@@ -84,7 +84,7 @@ func (s *standby) verifyRewrite() {
 	if s.rng.IntN(2) == 0 && r.plan.mutation == "" { // the next leader knows only what was stored
 		s.crash(1, 2, 3)
 	}
-	mend()
+	reconnect()
 
 	m := s.awaitStatus(rewritten+" has stopped", func(m *apiclient.Mirror) error {
 		if at := partitionsOf(m)[p]; at.Reason == "" && at.LocalEnd <= int64(len(old)) {
