@@ -97,13 +97,16 @@ type file struct {
 	nextLSN    uint64 // after the last frame; of the newest file: not kept up
 }
 
-// zero writes the file full of zeros, durably, so that its blocks exist. It syncs
-// piece by piece: the sync of a cycle waits for all that is before it on the disk.
+// zeroBytes is how much zero writes and syncs at a time. A commit cycle may have to wait for one such piece.
+const zeroBytes = 256 << 10
+
+// zero fills the file with zeros, durably, so that its blocks exist.
 func (f *file) zero(noSync bool, stop func() bool) error {
 	if err := f.f.Preallocate(f.bytes); err != nil {
 		return err
 	}
-	chunk := make([]byte, min(f.bytes, 1<<20))
+	vfs.BypassCache(f.f)
+	chunk := vfs.AlignedBuffer(int(min(f.bytes, zeroBytes)))
 	for at := int64(0); at < f.bytes; at += int64(len(chunk)) {
 		if stop() {
 			return errStopped

@@ -71,19 +71,19 @@ type Frame struct {
 // multiple of 8.
 func (f *Frame) Size() int { return frameSize(len(f.Payload)) }
 
-func frameSize(payload int) int { return (FrameBytes + payload + 7) &^ 7 }
+const frameAlign = 8
+
+func frameSize(payload int) int { return (FrameBytes + payload + frameAlign - 1) &^ (frameAlign - 1) }
 
 // castagnoli is never written after its initialization.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// putFrame appends f without its CRC.
-func putFrame(dst []byte, f *Frame) []byte {
-	at := len(dst)
-	var h [FrameBytes]byte
+// encodeHeader sets h to the bytes that precede f's payload in a life with that salt.
+func (f *Frame) encodeHeader(h *[FrameBytes]byte, salt uint32) {
 	binary.LittleEndian.PutUint32(h[atLength:], uint32(len(f.Payload)))
 	binary.LittleEndian.PutUint64(h[atLSN:], f.LSN)
 	binary.LittleEndian.PutUint64(h[atCycle:], f.Cycle)
-	h[atKind] = byte(f.Kind)
+	h[atKind], h[atFlags] = byte(f.Kind), 0
 	if f.Last {
 		h[atFlags] = flagLast
 	}
@@ -92,21 +92,7 @@ func putFrame(dst []byte, f *Frame) []byte {
 	copy(h[atTopic:], f.Topic[:])
 	binary.LittleEndian.PutUint32(h[atPartition:], uint32(f.Partition))
 	binary.LittleEndian.PutUint32(h[atIncarnation:], f.Incarnation)
-	dst = append(dst, h[:]...)
-	dst = append(dst, f.Payload...)
-	for len(dst) < at+f.Size() {
-		dst = append(dst, 0)
-	}
-	return dst
-}
-
-// appendFrame appends f as it stands in a life with that salt.
-func appendFrame(dst []byte, salt uint32, f *Frame) []byte {
-	at := len(dst)
-	dst = putFrame(dst, f)
-	b := dst[at : at+FrameBytes+len(f.Payload)]
-	binary.LittleEndian.PutUint32(b[atCRC:], crc32.Update(salt, castagnoli, b[atLength:]))
-	return dst
+	binary.LittleEndian.PutUint32(h[atCRC:], crc32.Update(crc32.Update(salt, castagnoli, h[atLength:]), castagnoli, f.Payload))
 }
 
 // decodeFrame decodes the frame at the start of b; its payload aliases b. It

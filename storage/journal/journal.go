@@ -61,9 +61,10 @@ type Journal struct {
 	mark uint16 // of the lives that begin
 
 	// Of the goroutine that calls Write.
-	pos   int64  // in cur, where the next cycle starts
-	fresh []byte // first page of cur, until it is written
-	buf   []byte
+	pos    int64  // in cur, where the next cycle starts
+	fresh  []byte // first page of cur, until it is written
+	buf    []byte
+	header [FrameBytes]byte
 
 	mu      sync.Mutex // guards what follows; Write's goroutine reads them without
 	cur     *file      // nil until the first Write

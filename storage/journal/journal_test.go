@@ -599,3 +599,11 @@ func TestZerosAreSyncedInPieces(t *testing.T) {
 		t.Errorf("with NoSync, %d bytes are not synced: %v", u.now, err)
 	}
 }
+
+// appendFrame appends f as a file with that salt has it.
+func appendFrame(dst []byte, salt uint32, f *Frame) []byte {
+	var h [FrameBytes]byte
+	f.encodeHeader(&h, salt)
+	dst = append(append(dst, h[:]...), f.Payload...)
+	return append(dst, make([]byte, f.Size()-FrameBytes-len(f.Payload))...)
+}

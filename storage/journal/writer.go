@@ -7,10 +7,6 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// writeBytes is how much is encoded before it is handed to the file: writes
-// are large enough, and the buffer stays small.
-const writeBytes = 1 << 20
-
 // NextLSN is the LSN that the next frame must have. Only for the goroutine
 // that calls Write.
 func (j *Journal) NextLSN() uint64 { return j.lsn }
@@ -114,6 +110,7 @@ func (j *Journal) begin(cycle uint64, size int64) error {
 			return fmt.Errorf("begin a journal file: %w", err)
 		}
 	}
+	j.prepareWrites(f)
 	h := header{
 		Store: j.opts.Store, Seq: j.seq, Mark: j.mark, FirstLSN: j.lsn, FirstCycle: cycle, FileBytes: uint64(f.bytes),
 	}
@@ -135,34 +132,64 @@ func (j *Journal) begin(cycle uint64, size int64) error {
 // writePart writes frames, after the header page if the life is new, and pads
 // to a page. It returns where the next cycle starts.
 func (j *Journal) writePart(cycle uint64, frames []Frame, last bool) (end int64, err error) {
-	at := j.pos
-	buf := j.buf[:0]
-	if j.fresh != nil {
-		at -= PageBytes
-		buf = append(buf, j.fresh...)
-	}
+	w := pageWriter{f: j.cur.f, at: j.pos - int64(len(j.fresh)), buf: j.buf[:0]}
+	w.write(j.fresh)
 	for i := range frames {
-		fr := &frames[i]
-		fr.Cycle, fr.Last, fr.mark = cycle, last && i == len(frames)-1, j.cur.mark
-		buf = appendFrame(buf, j.cur.salt, fr)
-		if len(buf) >= writeBytes {
-			if _, err := j.cur.f.WriteAt(buf, at); err != nil {
-				return 0, err
-			}
-			at += int64(len(buf))
-			buf = buf[:0]
-		}
+		f := &frames[i]
+		f.Cycle, f.Last, f.mark = cycle, last && i == len(frames)-1, j.cur.mark
+		f.encodeHeader(&j.header, j.cur.salt)
+		w.write(j.header[:])
+		w.write(f.Payload)
+		w.pad(frameAlign)
 	}
-	if pad := int(-(at + int64(len(buf))) & (PageBytes - 1)); pad > 0 {
-		buf = append(buf, zeroPage[:pad]...)
-	}
-	_, err = j.cur.f.WriteAt(buf, at)
-	j.buf = buf[:0]
-	if cap(j.buf) > 2*writeBytes {
-		j.buf = nil
-	}
-	return at + int64(len(buf)), err
+	w.pad(PageBytes)
+	w.flush()
+	return w.at, w.err
 }
 
-// zeroPage is never written.
-var zeroPage [PageBytes]byte
+// cachedBufferBytes is the size of the write buffer for a file that uses the page cache.
+const cachedBufferBytes = 256 << 10
+
+// prepareWrites lets the writes to f bypass the page cache. Only recovery reads the journal, so caching it would
+// cost a copy of every byte and displace segments.
+func (j *Journal) prepareWrites(f *file) {
+	switch uncached := vfs.BypassCache(f.f); {
+	case j.buf != nil:
+	case uncached:
+		j.buf = vfs.HugeBuffer()
+	default:
+		j.buf = vfs.AlignedBuffer(int(min(j.opts.FileBytes, cachedBufferBytes)))
+	}
+}
+
+// pageWriter writes a file sequentially through buf, whose capacity is a number of pages.
+type pageWriter struct {
+	f   vfs.File
+	at  int64 // the position of buf in the file
+	buf []byte
+	err error // of the first failed write; no write follows it
+}
+
+func (w *pageWriter) write(b []byte) {
+	for len(b) > 0 {
+		if len(w.buf) == cap(w.buf) {
+			w.flush()
+		}
+		n := min(len(b), cap(w.buf)-len(w.buf))
+		w.buf, b = append(w.buf, b[:n]...), b[n:]
+	}
+}
+
+// pad writes zeros up to a multiple of align, which divides PageBytes.
+func (w *pageWriter) pad(align int) {
+	from := len(w.buf)
+	w.buf = w.buf[:from+(-from&(align-1))]
+	clear(w.buf[from:])
+}
+
+func (w *pageWriter) flush() {
+	if w.err == nil {
+		_, w.err = w.f.WriteAt(w.buf, w.at)
+	}
+	w.at, w.buf = w.at+int64(len(w.buf)), w.buf[:0]
+}

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 )
 
 const (
@@ -116,7 +117,14 @@ func (osFS) Free(dir string) (free, total int64, err error) {
 
 func (f *osFile) ReadAt(p []byte, off int64) (int, error) { return f.f.ReadAt(p, off) }
 
-func (f *osFile) WriteAt(p []byte, off int64) (int, error) { return f.f.WriteAt(p, off) }
+// WriteAt falls back to the page cache if the disk rejects the alignment of a write after BypassCache.
+func (f *osFile) WriteAt(p []byte, off int64) (int, error) {
+	n, err := f.f.WriteAt(p, off)
+	if errors.Is(err, syscall.EINVAL) && f.setUncached(false) {
+		return f.f.WriteAt(p, off)
+	}
+	return n, err
+}
 
 func (f *osFile) Truncate(size int64) error { return f.f.Truncate(size) }
 

@@ -8,3 +8,7 @@ import "os"
 func syncOSFile(f *os.File) error { return f.Sync() }
 
 func preallocateOSFile(*os.File, int64) error { return nil }
+
+func (*osFile) setUncached(bool) bool { return false }
+
+func adviseHugePage([]byte) {}
