@@ -21,7 +21,8 @@ type Stream struct {
 // also does so if the range may have aborted or empty batches, because a stream cannot filter them out.
 func (l *Log) Stream(from, limit int64, maxBytes int, committed bool) *Stream {
 	l.mu.Lock()
-	holes := l.cfg.Compact || from < l.purged.Load()
+	// Empty batches lie below the purged offset, but for what was stored before Open that may be only an estimate.
+	holes := from < l.purged.Load() || l.cfg.Compact && from < l.replayedFrom
 	if l.checkRange(from) != nil || l.tail.holds(from) || l.streamFailed || holes || committed && l.hasAborts {
 		l.mu.Unlock()
 		return nil

@@ -7,6 +7,7 @@ import (
 	"io"
 	"testing"
 
+	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
@@ -127,4 +128,39 @@ func TestStreamOfAFailingDisk(t *testing.T) {
 	if _, err := x.l.Read(0, 1, 200_000); !errors.Is(err, broken) {
 		t.Errorf("a read says %v", err)
 	}
+}
+
+// A compacted topic streams the batches that cannot have empty ones among them.
+func TestStreamOfACompactedLog(t *testing.T) {
+	cfg := Config{Compact: true}
+	k := newKit(t, cfg)
+	k.s.PersistPurgedOffsets(true)
+	fill := func() (from int64) {
+		from = k.l.EndOffset()
+		for i := range 20 {
+			k.add(rec(1, "key", value(i, 9000)))
+		}
+		k.checkpoint()
+		k.add(rec(1, "key", "evicts the others"))
+		return from
+	}
+	check := func(when string, from int64, want bool) {
+		t.Helper()
+		s := k.l.Stream(from, k.l.EndOffset(), 1<<20, false)
+		if s != nil {
+			s.Close()
+		}
+		if (s != nil) != want {
+			t.Errorf("%s: streamed %v, want %v", when, s != nil, want)
+		}
+	}
+	check("without holes", fill(), true)
+	hole := record.AppendHole(nil, k.l.EndOffset(), k.l.EndOffset()+7, 0)
+	k.l.Append(hole, mustHeader(hole))
+	after := fill()
+	check("before a replicated hole", 0, false)
+	check("after it", after, true)
+	k.crash(1, cfg)
+	check("stored before a restart", after, false)
+	check("appended since", fill(), true)
 }
