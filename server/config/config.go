@@ -101,7 +101,7 @@ type Limits struct {
 
 // Storage sizes what stands under the topics.
 type Storage struct {
-	TailCacheBytes         Bytes         `name:"tail-cache-bytes" env:"CHRONIK_TAIL_CACHE_BYTES" default:"0" help:"Cache for the newest batches of all partitions. 0 means 1/16 of the memory limit, at most 128MiB."`
+	TailCacheBytes         Bytes         `name:"tail-cache-bytes" env:"CHRONIK_TAIL_CACHE_BYTES" default:"0" help:"Cache for the newest batches of all partitions. 0 means 1/16 of the memory limit, at most 16MiB."`
 	JournalBytes           Bytes         `name:"journal-bytes" env:"CHRONIK_JOURNAL_BYTES" default:"64MiB" help:"Size of each file of the shared journal."`
 	MaxUnwrittenBytes      Bytes         `name:"max-unwritten-bytes" env:"CHRONIK_MAX_UNWRITTEN_BYTES" default:"0" help:"Maximum bytes that are in the journal but not yet in segment files. Producers wait at this limit. 0 means 1/8 of the memory limit, at most 256MiB."`
 	CompactionBytes        Bytes         `name:"compaction-bytes" env:"CHRONIK_COMPACTION_BYTES" default:"0" help:"Memory for the keys of one compaction pass. 0 means 1/16 of the memory limit, at most 64MiB."`

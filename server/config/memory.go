@@ -16,7 +16,7 @@ const (
 	remoteShare   = 16
 
 	mostInFlight  = 256 << 20
-	mostTail      = 128 << 20
+	mostTail      = 16 << 20
 	mostUnwritten = 256 << 20
 	mostKeys      = 64 << 20
 	mostObject    = 64 << 20

@@ -9,14 +9,14 @@ func TestFit(t *testing.T) {
 		given  func(*Config)
 		want   [4]Bytes // in flight, tail, unwritten, keys of compaction
 	}{
-		"a large machine":   {Unlimited, nil, [4]Bytes{256 * mib, 128 * mib, 256 * mib, 64 * mib}},
-		"just enough":       {4096 * mib, nil, [4]Bytes{256 * mib, 128 * mib, 256 * mib, 64 * mib}},
-		"a small container": {461 * mib, nil, [4]Bytes{28 * mib, 28 * mib, 57 * mib, 28 * mib}},
+		"a large machine":   {Unlimited, nil, [4]Bytes{256 * mib, 16 * mib, 256 * mib, 64 * mib}},
+		"just enough":       {4096 * mib, nil, [4]Bytes{256 * mib, 16 * mib, 256 * mib, 64 * mib}},
+		"a small container": {461 * mib, nil, [4]Bytes{28 * mib, 16 * mib, 57 * mib, 28 * mib}},
 		"less than a batch": {64 * mib, nil, [4]Bytes{10 * mib, 4 * mib, 10 * mib, 4 * mib}},
 		"given sizes stay": {461 * mib, func(c *Config) { c.TailCacheBytes, c.MaxUnwrittenBytes = 300*mib, 11*mib },
 			[4]Bytes{28 * mib, 300 * mib, 11 * mib, 28 * mib}},
 		"large batches": {461 * mib, func(c *Config) { c.MaxBatchBytes = 512 * mib },
-			[4]Bytes{512 * mib, 28 * mib, 512 * mib, 28 * mib}},
+			[4]Bytes{512 * mib, 16 * mib, 512 * mib, 28 * mib}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := Default()

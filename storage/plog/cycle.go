@@ -232,7 +232,7 @@ func (s *Store) take(l *Log, c *Cycle) {
 		return
 	}
 	p := part{log: l, owner: owner, from: l.taken, end: l.end.Load(), bytes: l.staged}
-	p.direct = s.wantsDirect(&p) && l.io.TryLock()
+	p.direct = s.wantsDirect(p.bytes, c.Bytes) && l.io.TryLock()
 	l.direct = p.direct
 	if p.locked = p.direct; p.direct {
 		s.directs++
@@ -347,27 +347,4 @@ func (s *Store) account() {
 	if s.writerHasWork() {
 		s.kickWriter()
 	}
-}
-
-// Direct writes: if a log has many bytes in one commit cycle, its batches bypass the journal and go
-// straight to its segments. The journal gets only an extent, a small frame that names the written range of
-// a segment. So the journal still orders all changes. The segments are synced in parallel with the journal.
-//
-// A log can switch between journaled and direct writes in any cycle. A direct write first stores the log's earlier
-// journaled batches in the segments, so its extent covers them too. Recovery replays later frames on top of it.
-
-// maxDirect limits the number of logs that one commit cycle writes directly to their segments, bypassing
-// the journal. Each needs its own sync, and more than a few syncs cost more than writing the bytes twice.
-const maxDirect = 4
-
-// wantsDirect reports whether a log's batches in this commit cycle are large enough to bypass the journal.
-//
-// The journal has the lower latency, because it overwrites existing blocks while a segment has to grow. On ext4,
-// syncing 512 KiB to 1 MiB took 1.2 to 1.3 ms in the journal and 1.6 to 1.9 ms in a segment (BenchmarkCrossover).
-//
-// But journaled bytes are written twice, which costs throughput. At 1 MiB per cycle, the journal
-// reached 650 MB/s, direct writes 930, and a plain append and sync 690. At 400 KiB, the journal reached
-// 390 MB/s and direct writes 260. The default of Options.DirectBytes lies between these two sizes.
-func (s *Store) wantsDirect(p *part) bool {
-	return s.opts.DirectBytes >= 0 && p.bytes >= s.opts.DirectBytes && p.bytes > 0 && s.directs < maxDirect
 }

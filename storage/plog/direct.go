@@ -11,9 +11,38 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// reserveStep is how much disk space is preallocated ahead of direct writes.
-// Preallocation reduces fragmentation and detects a full disk before the write.
-const reserveStep = 4 << 20
+// Direct writes: if a log has many bytes in one commit cycle, its batches bypass the journal and go
+// straight to its segments. The journal gets only an extent, a small frame that names the written range of
+// a segment. So the journal still orders all changes. The segments are synced in parallel with the journal.
+//
+// A log can switch between journaled and direct writes in any cycle. A direct write first stores the log's earlier
+// journaled batches in the segments, so its extent covers them too. Recovery replays later frames on top of it.
+
+const (
+	// maxDirect limits the logs that one commit cycle writes directly. Each keeps its files locked until the cycle ends.
+	maxDirect = 128
+	// directSyncs is how many of these logs are synced concurrently.
+	directSyncs = 32
+	// A direct write preallocates reserveFactor times its size, up to maxReserve bytes. Preallocation reduces
+	// fragmentation and detects a full disk before the write.
+	reserveFactor = 8
+	maxReserve    = 4 << 20
+)
+
+// wantsDirect reports whether a log with the given bytes in this commit cycle bypasses the journal. gathered is
+// what the cycle has collected from other logs so far.
+//
+// The journal has the lower latency, because it overwrites existing blocks while a segment has to grow. But
+// journaled bytes are written twice, which costs throughput. The default of Options.DirectBytes is where the
+// two meet for one log (BenchmarkCrossover). A cycle that is already long is limited by the disk's bandwidth, and
+// its syncs overlap, so there a much smaller write is worth its sync.
+func (s *Store) wantsDirect(bytes, gathered int64) bool {
+	least := s.opts.DirectBytes
+	if least < 0 || bytes == 0 || s.directs >= maxDirect {
+		return false
+	}
+	return bytes >= least || gathered/2 >= least && bytes >= least/8
+}
 
 // writeDirect writes the batches of the logs that bypass the journal in this commit cycle to their segments. It
 // records each written range in a journal frame (an extent). On a full disk, it journals the batches instead.
@@ -33,6 +62,9 @@ func (s *Store) writeDirect() error {
 			return err
 		}
 		s.addExtents(p.log)
+		if s.directs > 1 { // let the disk work while the other logs are written
+			p.log.startWriteback()
+		}
 	}
 	return nil
 }
@@ -62,10 +94,20 @@ func (l *Log) writeDirect(p *part) error {
 		saved = *last
 		l.mu.Unlock()
 	}
-	if err = l.flush(p.end, reserveStep); isDiskFull(err) {
+	if err = l.flush(p.end, min(reserveFactor*p.bytes, maxReserve)); isDiskFull(err) {
 		l.undoDirect(n, last, saved)
 	}
 	return err
+}
+
+// startWriteback lets the disk start on the log's last segment. The caller holds l.io.
+func (l *Log) startWriteback() {
+	l.mu.Lock()
+	last, ok := l.find(l.written() - 1)
+	l.mu.Unlock()
+	if ok {
+		last.StartWriteback(l.s.segFiles)
+	}
 }
 
 // undoDirect rolls back a direct write to the segments that ran out of space. The batches will be journaled
@@ -123,22 +165,23 @@ func (s *Store) persist() error {
 	if s.directs == 0 {
 		return s.writeJournal()
 	}
-	var wg sync.WaitGroup
-	errs := make([]error, len(s.parts))
+	logs := make([]*Log, 0, s.directs)
 	for i := range s.parts {
-		if p := &s.parts[i]; p.direct && !s.opts.Manual {
-			wg.Go(func() { errs[i] = p.log.syncSegs() })
+		if s.parts[i].direct {
+			logs = append(logs, s.parts[i].log)
 		}
+	}
+	var syncErr error
+	syncLogs := func() { syncErr = s.parallel(len(logs), directSyncs, func(i int) error { return logs[i].syncSegs() }) }
+	var wg sync.WaitGroup
+	if !s.opts.Manual {
+		wg.Go(syncLogs)
 	}
 	err := s.writeJournal()
-	wg.Wait()
-	for i := range s.parts {
-		// In a simulation, sync the segments after the journal, because that order is the harder one to recover.
-		if p := &s.parts[i]; p.direct && s.opts.Manual {
-			errs[i] = p.log.syncSegs()
-		}
+	if wg.Wait(); s.opts.Manual {
+		syncLogs() // a simulation syncs the segments after the journal, because that order is the harder one to recover
 	}
-	if err := errors.Join(append(errs, err)...); err != nil {
+	if err := errors.Join(syncErr, err); err != nil {
 		return err
 	}
 	s.markExtentsKnown()

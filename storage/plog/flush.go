@@ -3,6 +3,7 @@ package plog
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 
 	"github.com/chroniklog/chronik/storage/segment"
 )
@@ -22,8 +23,14 @@ func (s *Store) writeBehind() error {
 	if s.unwritten.Load() >= s.opts.MaxUnwritten/2 || s.opts.WriteBehindBytes < minWriteBehind {
 		minBytes = 1
 	}
-	err := s.eachLog(func(l *Log) error { return l.writeBack(minBytes) })
-	s.nextWriteBehind.Store(s.unwritten.Load() + s.opts.WriteBehindBytes/4)
+	var logs atomic.Int64
+	err := s.eachLog(func(l *Log) error {
+		logs.Add(1)
+		return l.writeBack(minBytes)
+	})
+	// A pass visits every log, so many logs make passes rarer. The upper limit keeps producers from blocking first.
+	step := max(s.opts.WriteBehindBytes/4, min(logs.Load()<<10, s.opts.MaxUnwritten/32))
+	s.nextWriteBehind.Store(s.unwritten.Load() + step)
 	return err
 }
 
@@ -75,7 +82,7 @@ func (s *Store) flushAll() error {
 		if err := s.failOnSyncError(s.segFiles.SyncAll()); err != nil {
 			return err
 		}
-	} else if err := s.parallel(len(todo), func(i int) error { return todo[i].sync() }); err != nil {
+	} else if err := s.parallel(len(todo), flushers, func(i int) error { return todo[i].sync() }); err != nil {
 		return err
 	}
 	var named [shards]bool
@@ -148,40 +155,38 @@ func (u *unsynced) publish() {
 // eachLog calls do for every log, several at a time, until a call fails.
 func (s *Store) eachLog(do func(*Log) error) error {
 	logs := s.allLogs()
-	return s.parallel(len(logs), func(i int) error { return do(logs[i]) })
+	return s.parallel(len(logs), flushers, func(i int) error { return do(logs[i]) })
 }
 
-// parallel calls do for 0 to n-1, several at a time, until a call fails.
-func (s *Store) parallel(n int, do func(int) error) error {
+// parallel calls do for 0 to n-1, up to workers at a time, until a call fails.
+func (s *Store) parallel(n, workers int, do func(int) error) error {
 	var (
 		wg   sync.WaitGroup
 		mu   sync.Mutex
 		next int
 		errs error
 	)
-	workers := min(flushers, n)
-	if s.opts.Manual {
-		workers = min(1, n)
-	}
-	for range workers {
-		wg.Go(func() {
-			for {
-				mu.Lock()
-				i := next
-				next++
-				stop := i >= n || errs != nil
-				mu.Unlock()
-				if stop {
-					return
-				}
-				if err := do(i); err != nil {
-					mu.Lock()
-					errs = errors.Join(errs, err)
-					mu.Unlock()
-				}
+	work := func() {
+		for {
+			mu.Lock()
+			i := next
+			next++
+			stop := i >= n || errs != nil
+			mu.Unlock()
+			if stop {
+				return
 			}
-		})
+			if err := do(i); err != nil {
+				mu.Lock()
+				errs = errors.Join(errs, err)
+				mu.Unlock()
+			}
+		}
 	}
+	for i := 1; i < min(workers, n) && !s.opts.Manual; i++ {
+		wg.Go(work)
+	}
+	work()
 	wg.Wait()
 	return errs
 }

@@ -30,13 +30,14 @@ type Options struct {
 	// memory. Reserve blocks at the limit. Default 256 MiB.
 	MaxUnwritten int64
 	// WriteBehindBytes is how many journaled bytes may accumulate before the background
-	// writer writes them to segments. Default MaxUnwritten/8.
+	// writer writes them to segments. Default MaxUnwritten/8, at most 8 MiB.
 	WriteBehindBytes int64
 	// CheckpointBytes limits how much recovery has to read. A checkpoint is taken each time this many
 	// bytes have been written, to the journal or directly to segments. Default 2 × JournalFileBytes.
 	CheckpointBytes int64
 	// DirectBytes is the size from which a log's batches in one commit cycle bypass the journal and are
-	// written directly to the log's segment. Default 512 KiB; negative disables direct writes.
+	// written directly to the log's segment. Once a cycle has twice this size, an eighth is enough for
+	// the remaining logs. Default 512 KiB; negative disables direct writes.
 	DirectBytes int64
 	// TailBytes is the memory budget for caching the most recent batches of all logs. Default 64 MiB.
 	TailBytes int64
@@ -128,7 +129,7 @@ func (o *Options) setDefaults() {
 func (o *Options) sizes() {
 	o.JournalFileBytes = cmp.Or(o.JournalFileBytes, 64<<20)
 	o.MaxUnwritten = cmp.Or(o.MaxUnwritten, 256<<20)
-	o.WriteBehindBytes = cmp.Or(o.WriteBehindBytes, o.MaxUnwritten/8)
+	o.WriteBehindBytes = cmp.Or(o.WriteBehindBytes, min(o.MaxUnwritten/8, 8<<20))
 	o.CheckpointBytes = cmp.Or(o.CheckpointBytes, 2*o.JournalFileBytes)
 	o.DirectBytes = cmp.Or(o.DirectBytes, 512<<10)
 	o.TailBytes = cmp.Or(o.TailBytes, 64<<20)

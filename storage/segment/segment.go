@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/storage/vfs"
 )
 
 // Segment is one segment of a log. See the package comment for its locking.
@@ -241,6 +242,14 @@ func (s *Segment) Reserve(files *Files, more, step int64) (int64, error) {
 	defer f.Release()
 	to := s.End.Pos + more + step
 	return to, f.Preallocate(to)
+}
+
+// StartWriteback lets the disk start on the bytes that are not synced yet; see vfs.StartWriteback.
+func (s *Segment) StartWriteback(files *Files) {
+	if f, err := files.Get(s.Name); err == nil { // otherwise Sync reports the error
+		vfs.StartWriteback(f.f, s.Synced.Pos, s.End.Pos-s.Synced.Pos)
+		f.Release()
+	}
 }
 
 // Sync makes the segment's contents durable. It does not sync the file's directory entry.

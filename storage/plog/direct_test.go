@@ -1,0 +1,45 @@
+package plog
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/chroniklog/chronik/storage/journal"
+)
+
+// A long commit cycle writes the bytes of many logs only once, and all of them survive a power loss.
+func TestManyLogsBypassTheJournal(t *testing.T) {
+	const logs, directBytes = maxDirect + 20, 16 << 10
+	for name, tc := range map[string]struct{ size, direct int }{
+		"large":     {directBytes, maxDirect},
+		"medium":    {directBytes / 2, maxDirect},
+		"the least": {directBytes / 8, maxDirect},
+		"small":     {directBytes / 16, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			k := newKit(t, Config{}, func(o *Options) { o.Manual, o.DirectBytes, o.MaxOpenFiles = true, directBytes, 16 })
+			var feeders []*feeder
+			for i := range logs {
+				f := newFeeder(createLog(t, k.s, testID(byte(2+i)), Config{}))
+				f.add(rec(1, "", value(i, tc.size)))
+				feeders = append(feeders, f)
+			}
+			u, extents := k.s.gather(), 0
+			for _, f := range k.s.frames {
+				if f.Kind == journal.Extent {
+					extents++
+				}
+			}
+			if err := k.s.complete(u); err != nil || extents != tc.direct {
+				t.Fatalf("%d logs were written directly, want %d; error %v", extents, tc.direct, err)
+			}
+			k.crash(1, Config{})
+			for _, f := range feeders {
+				l := createLog(t, k.s, f.l.ID(), Config{})
+				if got, err := l.Read(0, l.EndOffset(), 1<<20); err != nil || !bytes.Equal(got, f.model[0]) {
+					t.Fatalf("log %s has %d bytes after a crash, want %d; error %v", l.ID(), len(got), len(f.model[0]), err)
+				}
+			}
+		})
+	}
+}
