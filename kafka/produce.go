@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -304,7 +305,7 @@ func (a *appender) begin(ctx context.Context, topic string, part *producePart, r
 	// The log keeps a reference to the batch. Copy a small batch so that it does not pin a large request.
 	batch := records
 	if len(batch) < len(a.call.frame.b)/2 {
-		batch = append(make([]byte, 0, len(records)), records...)
+		batch = bytes.Clone(records)
 	}
 	for {
 		r := partition.BatchAppend{Batch: batch, Header: h, Acks: a.p.acks, Cond: cond}

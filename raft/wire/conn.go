@@ -107,13 +107,14 @@ func readFrame(r io.Reader, maxPayload int) (Frame, error) {
 	return Frame{Type: head[8], Stream: binary.LittleEndian.Uint32(head[12:]), Payload: payload}, nil
 }
 
-// readPayload grows its buffer as data arrives, so that a false length cannot force a large allocation.
+// readPayload allocates once for a payload of the usual size. For a larger one it doubles its buffer as data
+// arrives, so that a false length cannot force a large allocation.
 func readPayload(r io.Reader, n int) ([]byte, error) {
-	const step = 1 << 20
-	out := make([]byte, 0, min(n, step))
+	const first = 4 << 20
+	out := make([]byte, 0, min(n, first))
 	for len(out) < n {
 		from := len(out)
-		more := min(step, n-from)
+		more := min(max(from, first), n-from)
 		out = slices.Grow(out, more)[:from+more]
 		if _, err := io.ReadFull(r, out[from:]); err != nil {
 			return nil, err

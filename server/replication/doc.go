@@ -8,12 +8,12 @@
 // requests batches or only reports progress. The leader responds once to each request, as soon as it has
 // batches from that offset on, even unsynced ones.
 //
-// The follower appends the batches in memory, and requests more before it has synced them. So both disks and
-// the network work in parallel. After the sync, the follower reports the new Flushed, which lets the leader
-// advance the high watermark. A new high watermark or log start travels with the next batches, or alone at most
+// The follower appends the batches in memory. After the sync, it reports the new Flushed, which lets the leader
+// advance the high watermark, and requests more. After a large message it requests more before the sync, so
+// that both disks and the network work in parallel. A new high watermark or log start travels with the next batches, or alone at most
 // every 2 ms.
 //
-// On a busy connection a record thus costs two messages to the leader and one to the follower, each shared with
+// On a busy connection a record thus costs one message in each direction, which it shares with
 // other records. An idle partition costs no messages. Flow control comes from one response per request, the
 // size limit of a response, and TCP.
 //

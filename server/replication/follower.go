@@ -32,6 +32,9 @@ const (
 	diskProbeRounds = 4
 	// maxRepairs limits how many repairs (log truncations, log resets, snapshot installs) run concurrently.
 	maxRepairs = 16
+	// bulkBytes is the message size from which a follower requests more batches before it has synced these. After a
+	// smaller message, the request travels with the report of the sync, which saves one of three messages.
+	bulkBytes = 64 << 10
 )
 
 // Followed is a partition that this node follows, as its Fetcher uses it. If epoch is no longer the
@@ -390,12 +393,12 @@ func (f *Fetcher) receive(ctx context.Context, conn peer.Conn, wg runner) error 
 // handleMessage handles each response in a message. The partitions may retain parts of msg.
 func (f *Fetcher) handleMessage(ctx context.Context, msg []byte, wg runner) error {
 	var d Data
-	for len(msg) > 0 {
+	for bulk := len(msg) >= bulkBytes; len(msg) > 0; {
 		var err error
 		if msg, err = DecodeData(msg, &d); err != nil {
 			return err
 		}
-		if err := f.handleData(ctx, &d, wg); err != nil {
+		if err := f.handleData(ctx, &d, bulk, wg); err != nil {
 			return err
 		}
 	}
@@ -403,7 +406,7 @@ func (f *Fetcher) handleMessage(ctx context.Context, msg []byte, wg runner) erro
 }
 
 // handleData handles the response for one partition.
-func (f *Fetcher) handleData(ctx context.Context, d *Data, wg runner) error {
+func (f *Fetcher) handleData(ctx context.Context, d *Data, bulk bool, wg runner) error {
 	f.mu.Lock()
 	c := f.parts[d.ID]
 	skip := c == nil || c.repairing || len(d.Batches) > 0 && !c.requested
@@ -416,7 +419,7 @@ func (f *Fetcher) handleData(ctx context.Context, d *Data, wg runner) error {
 	}
 	switch d.Code {
 	case CodeOK:
-		return f.follow(ctx, c, d)
+		return f.follow(ctx, c, d, bulk)
 	case CodeDiverging:
 		// Copy the values, because d is reused while the repair runs.
 		epoch, end := d.LeaderEpoch, partition.EpochEnd{Epoch: d.DivergingEpoch, End: d.DivergingEnd}
@@ -445,8 +448,8 @@ func (f *Fetcher) handleData(ctx context.Context, d *Data, wg runner) error {
 	return nil
 }
 
-// follow appends a response's batches, and queues the request for the next ones.
-func (f *Fetcher) follow(ctx context.Context, c *fetchedPartition, d *Data) error {
+// follow appends a response's batches. It queues the request for the next ones, unless their sync will; see bulkBytes.
+func (f *Fetcher) follow(ctx context.Context, c *fetchedPartition, d *Data, bulk bool) error {
 	f.mu.Lock()
 	c.appending, c.resend = true, len(d.Batches) > 0
 	f.mu.Unlock()
@@ -462,6 +465,11 @@ func (f *Fetcher) follow(ctx context.Context, c *fetchedPartition, d *Data) erro
 	c.requested = c.requested && len(d.Batches) == 0
 	resend := c.resend
 	f.mu.Unlock()
+	if !bulk && err == nil && len(d.Batches) > 0 {
+		// Read the position only after appending is cleared, so that a sync that ends later is not missed.
+		p, ok := c.followed.Position()
+		resend = !ok || p.Flushed == p.Offset || p.Offset <= d.HighWatermark // synced already, or catching up
+	}
 	if resend {
 		f.enqueue(c)
 	}

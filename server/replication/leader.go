@@ -16,8 +16,9 @@ import (
 
 // These limit a leader's responses.
 const (
-	// maxResponseBytes is the size at which a message is sent without adding more partitions.
-	maxResponseBytes = 8 << 20
+	// maxResponseBytes is the size at which a message is sent without adding more partitions. Small messages stay
+	// in the CPU's cache between their copies and checksums, and let the follower start while the leader reads on.
+	maxResponseBytes = 1 << 20
 	// maxPartitionBytes limits the batches in one response for a partition, unless a single batch is larger.
 	maxPartitionBytes = 1 << 20
 	// maxStateBytes limits a state snapshot sent to a follower. A partition's own limits keep it far smaller.
@@ -578,7 +579,7 @@ func (s *session) markSent(pl *sessionPartition, p *Position, d *Data) {
 
 // shrink empties a message buffer for reuse, or drops it if it has grown unusually large.
 func shrink(msg []byte) []byte {
-	if cap(msg) > 2*maxResponseBytes {
+	if cap(msg) > 4*maxResponseBytes {
 		return nil
 	}
 	return msg[:0]

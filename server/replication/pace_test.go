@@ -81,11 +81,11 @@ func TestThrottledFollower(t *testing.T) {
 	p.fetcher.Add(partitionID(0), follower)
 	p.fetcher.Add(partitionID(1), copied)
 	wait.Until(t, "the other partition is copied", func() bool { r, _ := copied.snapshot(); return len(r) == 1<<20 })
-	wait.Until(t, "some of it", func() bool { r, _ := follower.snapshot(); return len(r) >= 64<<10 })
+	wait.Until(t, "some of it", func() bool { return len(follower.synced()) >= 64<<10 })
 	got, _ := follower.snapshot()
 	if most := time.Since(began).Seconds()*(128<<10) + 128<<10/burstsPerSecond; float64(len(got)) > most {
 		t.Errorf("%d bytes after %v", len(got), time.Since(began))
 	}
 	leader.change(func() { leader.rate = 0 })
-	wait.Until(t, "all of it", func() bool { r, _ := follower.snapshot(); return len(r) == 8<<20 })
+	wait.Until(t, "all of it", func() bool { return len(follower.synced()) == 8<<20 })
 }

@@ -112,7 +112,7 @@ func TestManyPartitionsAndReconnects(t *testing.T) {
 		p.cut(false)
 	}
 	for i, f := range followers {
-		wait.Until(t, fmt.Sprint("copied ", i), func() bool { r, _ := f.snapshot(); return r == want })
+		wait.Until(t, fmt.Sprint("copied ", i), func() bool { return f.synced() == want })
 	}
 }
 
@@ -183,7 +183,7 @@ func TestRemovedPartitionIsNotCopied(t *testing.T) {
 	})
 	leader.append(0, "b")
 	other.append(0, "c")
-	wait.Until(t, "the other goes on", func() bool { r, _ := copied.snapshot(); return r == "c" })
+	wait.Until(t, "the other goes on", func() bool { return copied.synced() == "c" })
 	if r, _ := follower.snapshot(); r != "a" {
 		t.Fatalf("copied %q", r)
 	}
@@ -293,7 +293,7 @@ func TestStateComesBeforeBatches(t *testing.T) {
 			p.fetcher.Add(partitionID(0), follower)
 			wait.Until(t, "copied", func() bool { r, _ := follower.snapshot(); return r == "abcd" })
 			leader.append(0, "e")
-			wait.Until(t, "copied", func() bool { r, _ := follower.snapshot(); return r == "abcde" })
+			wait.Until(t, "copied", func() bool { return follower.synced() == "abcde" })
 			follower.mu.Lock()
 			defer follower.mu.Unlock()
 			if got := fmt.Sprint(follower.repaired); got != tc.repaired {
@@ -532,5 +532,43 @@ func TestIdleLeaderSendsANewLogStart(t *testing.T) {
 	leader.change(func() {})
 	if again := f.Next(); len(again) > 0 {
 		t.Errorf("the log start was sent again: %v", again)
+	}
+}
+
+// synced syncs the log, as a store would, and returns its records.
+func (l *tape) synced() string {
+	l.sync()
+	records, _ := l.snapshot()
+	return records
+}
+
+// The next request waits for the follower's sync only after a small message with uncommitted batches.
+func TestRequestTravelsWithTheSync(t *testing.T) {
+	for name, tc := range map[string]struct {
+		bytes     int
+		committed int64
+		early     bool
+	}{
+		"small":       {bytes: 100},
+		"bulk":        {bytes: bulkBytes, early: true},
+		"catching up": {bytes: 100, committed: 500, early: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			follower := newTape(2)
+			f := NewFetcher(1, nil, func() uint64 { return 1 }, nil)
+			f.Add(partitionID(0), follower)
+			first := f.positions(nil)
+			d := Data{ID: partitionID(0), LeaderEpoch: first[0].LeaderEpoch, HighWatermark: tc.committed, Batches: make([]byte, tc.bytes)}
+			if err := f.handleMessage(t.Context(), AppendData(nil, &d), nil); err != nil {
+				t.Fatal(err)
+			}
+			if sent := f.positions(nil); (len(sent) == 1 && sent[0].Wants) != tc.early {
+				t.Errorf("before the sync: sent %+v", sent)
+			}
+			follower.sync()
+			if sent := f.positions(nil); len(sent) != 1 || sent[0].Wants == tc.early || sent[0].Flushed != int64(tc.bytes) {
+				t.Errorf("after the sync: sent %+v", sent)
+			}
+		})
 	}
 }
