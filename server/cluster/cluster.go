@@ -143,7 +143,7 @@ func (c *Cluster) Serve(local Local, groups forward.Groups) {
 
 // staged has what is begun in a row committed together.
 type staged struct {
-	peer.Handler
+	*forward.Handler
 	sync.Locker
 }
 

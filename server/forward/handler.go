@@ -19,35 +19,38 @@ type Handler struct {
 	Errors Errors
 }
 
-var _ peer.Handler = (*Handler)(nil)
+var (
+	_ peer.Handler = (*Handler)(nil)
+	_ peer.Grouper = (*Handler)(nil)
+)
 
 // Begin implements peer.Handler. Appends are staged before it returns, so the
 // order of a front node's appends is kept.
 func (h *Handler) Begin(ctx context.Context, m peer.Method, payload []byte, reply peer.Reply) func() {
+	if _, wait, ok := h.BeginGrouped(ctx, m, payload, reply); ok {
+		return wait
+	}
 	d := newDecoder(payload)
 	ctx, id := d.called(ctx)
-	var pending *replica.Pending
-	var err error
-	switch m {
-	case methodRecord:
-		r := d.record()
-		if err = d.End(ErrMalformed); err == nil {
-			pending, err = h.Local.BeginRecord(ctx, id, r)
-		}
-	case methodBatch, methodUpload:
-		pending, err = h.batch(ctx, m, id, d)
-	default:
-		rest := *d // d itself stays on the stack
-		if !d.Failed() {
-			rest.Reader = binread.New(bytes.Clone(d.Rest()))
-		}
-		return h.ask(ctx, m, id, &rest, reply)
+	if !d.Failed() {
+		d.Reader = binread.New(bytes.Clone(d.Rest()))
 	}
+	return h.ask(ctx, m, id, d, reply)
+}
+
+// BeginGrouped implements peer.Grouper for appends.
+func (h *Handler) BeginGrouped(ctx context.Context, m peer.Method, payload []byte, reply peer.Reply) (<-chan struct{}, func(), bool) {
+	if m != methodRecord && m != methodBatch && m != methodUpload {
+		return nil, nil, false
+	}
+	d := newDecoder(payload)
+	ctx, id := d.called(ctx)
+	pending, err := h.stage(ctx, m, id, d)
 	if err != nil {
 		reply(h.Errors.encode(err), true)
-		return nil
+		return nil, nil, true
 	}
-	return func() {
+	return pending.Done(), func() {
 		a, err := pending.Wait(ctx)
 		if err != nil {
 			reply(h.Errors.encode(err), true)
@@ -59,7 +62,18 @@ func (h *Handler) Begin(ctx context.Context, m peer.Method, payload []byte, repl
 			e.lineResults(a.Lines, h.Errors)
 		}
 		reply(e.b, false)
+	}, true
+}
+
+func (h *Handler) stage(ctx context.Context, m peer.Method, id plog.ID, d *decoder) (*replica.Pending, error) {
+	if m != methodRecord {
+		return h.batch(ctx, m, id, d)
 	}
+	r := d.record()
+	if err := d.End(ErrMalformed); err != nil {
+		return nil, err
+	}
+	return h.Local.BeginRecord(ctx, id, r)
 }
 
 func (h *Handler) batch(ctx context.Context, m peer.Method, id plog.ID, d *decoder) (*replica.Pending, error) {

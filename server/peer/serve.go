@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -23,6 +24,13 @@ type Handler interface {
 	// was called already. payload is valid until Begin returns. ctx ends when
 	// the caller gives up or its time is over.
 	Begin(ctx context.Context, m Method, payload []byte, reply Reply) (wait func())
+}
+
+// Grouper is a Handler with calls that callers never cancel and that often end together, such as appends to one batch.
+// Those in one message share a context and a goroutine, which cost more than such a call itself.
+type Grouper interface {
+	// BeginGrouped is Begin for such a call; ok is false for any other. wait returns promptly once done is closed.
+	BeginGrouped(ctx context.Context, m Method, payload []byte, reply Reply) (done <-chan struct{}, wait func(), ok bool)
 }
 
 // Serve carries out the calls of one connection until it fails or ctx ends.
@@ -51,6 +59,7 @@ type served struct {
 	turn    sync.Locker
 	out     *outbox
 	wg      sync.WaitGroup
+	grouped atomic.Int64 // calls of a Grouper without a response; they are not in calls
 
 	mu    sync.Mutex
 	calls map[uint64]context.CancelFunc
@@ -82,13 +91,17 @@ func (s *served) take(ctx context.Context, msg []byte) (err error) {
 	defer end()
 	defer time.AfterFunc(mostTurn, end).Stop()
 	var f frame
+	var group callGroup
+	defer s.await(&group)
 	for len(msg) > 0 {
 		if msg, err = f.decode(msg); err != nil {
 			return err
 		}
 		switch f.kind {
 		case kindCall:
-			s.begin(ctx, &f)
+			if !s.beginGrouped(ctx, &f, &group) {
+				s.begin(ctx, &f)
+			}
 		case kindCancel:
 			s.finish(f.id)
 		default:
@@ -111,15 +124,65 @@ func (s *served) begin(ctx context.Context, f *frame) {
 	s.calls[id] = cancel
 	s.mu.Unlock()
 	reply := func(payload []byte, refused bool) {
-		k := kindAnswer
-		if refused {
-			k = kindRefusal
-		}
 		s.finish(id)
-		s.out.put(&frame{kind: k, id: id, payload: payload})
+		s.respond(id, payload, refused)
 	}
 	if wait := s.handler.Begin(ctx, f.method, f.payload, reply); wait != nil {
 		s.wg.Go(wait)
+	}
+}
+
+func (s *served) respond(id uint64, payload []byte, refused bool) {
+	k := kindAnswer
+	if refused {
+		k = kindRefusal
+	}
+	s.out.put(&frame{kind: k, id: id, payload: payload})
+}
+
+// callGroup holds the calls of one message that a Grouper has begun.
+type callGroup struct {
+	ctx    context.Context // nil until the first call
+	cancel context.CancelFunc
+	waits  map[<-chan struct{}][]func() // by the channel that ends them
+}
+
+// beginGrouped starts a call as part of g, if it has no deadline of its own and the handler accepts it.
+func (s *served) beginGrouped(ctx context.Context, f *frame, g *callGroup) bool {
+	h, ok := s.handler.(Grouper)
+	if !ok || f.left != 0 || s.grouped.Load() >= maxCalls {
+		return false
+	}
+	if g.ctx == nil {
+		g.ctx, g.cancel = context.WithTimeout(ctx, maxTime)
+		g.waits = map[<-chan struct{}][]func(){}
+	}
+	id := f.id
+	done, wait, ok := h.BeginGrouped(g.ctx, f.method, f.payload, func(payload []byte, refused bool) { s.respond(id, payload, refused) })
+	if wait != nil {
+		s.grouped.Add(1)
+		g.waits[done] = append(g.waits[done], wait)
+	}
+	return ok
+}
+
+// await completes the calls of g, with one goroutine for all that end together.
+func (s *served) await(g *callGroup) {
+	if len(g.waits) == 0 && g.cancel != nil {
+		g.cancel()
+	}
+	cancel, running := g.cancel, new(atomic.Int64)
+	running.Store(int64(len(g.waits)))
+	for _, waits := range g.waits {
+		s.wg.Go(func() {
+			for _, wait := range waits {
+				wait()
+			}
+			s.grouped.Add(-int64(len(waits)))
+			if running.Add(-1) == 0 {
+				cancel()
+			}
+		})
 	}
 }
 
