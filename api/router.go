@@ -50,22 +50,31 @@ func trackWrites(h http.Handler) http.Handler {
 	})
 }
 
-// producePattern is the route that shortcut serves.
-const producePattern = "/v1/topics/{topic}/records"
+// These are the routes that shortcut serves.
+const (
+	producePattern = "/v1/topics/{topic}/records"
+	recordPattern  = "/v1/topics/{topic}/partitions/{partition}/records/{offset}"
+	keyPattern     = "/v1/topics/{topic}/keys/{key}"
+)
 
-// shortcut runs before the router. It routes single-record writes, by far the most frequent requests, without the
+// shortcut runs before the router. It routes single-record requests, by far the most frequent ones, without the
 // copy of the request that the router allocates. The schema registry has a router of its own.
 type shortcut struct {
-	router   http.Handler
-	produce  http.Handler
-	registry http.Handler
+	router               http.Handler
+	produce, record, key http.Handler
+	registry             http.Handler
 }
 
 // ServeHTTP implements http.Handler.
 func (s *shortcut) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	switch {
+	path, reads := readsRecord(r)
+	switch reads = reads && r.URL.RawPath == ""; {
 	case WritesRecord(r):
 		s.produce.ServeHTTP(w, r)
+	case reads && path.Key != "":
+		s.key.ServeHTTP(w, r)
+	case reads:
+		s.record.ServeHTTP(w, r)
 	case registry.Owns(r.URL.Path):
 		s.registry.ServeHTTP(w, r)
 	default:
@@ -81,6 +90,19 @@ func WritesRecord(r *http.Request) bool {
 	}
 	_, ok := request.ProducePath(r.URL.Path)
 	return ok
+}
+
+// SingleRecord reports whether r writes or reads a single record, by offset or by key. No such response is a stream.
+func SingleRecord(r *http.Request) bool {
+	_, reads := readsRecord(r)
+	return reads || WritesRecord(r)
+}
+
+func readsRecord(r *http.Request) (request.RecordPath, bool) {
+	if r.Method != http.MethodGet {
+		return request.RecordPath{}, false
+	}
+	return request.ParseRecordPath(cmp.Or(r.URL.RawPath, r.URL.Path))
 }
 
 // opsPath reports whether a path is that of health, metrics or the OpenAPI document.
@@ -147,8 +169,13 @@ func (s *Server) router(d Deps) http.Handler {
 	for _, rt := range routes {
 		_, pattern := rt.split()
 		patterns = append(patterns, pattern)
-		if h := s.register(mux, chain, rt); rt.name == "POST "+producePattern {
+		switch h := s.register(mux, chain, rt); rt.name {
+		case "POST " + producePattern:
 			front.produce = h
+		case "GET " + recordPattern:
+			front.record = h
+		case "GET " + keyPattern:
+			front.key = h
 		}
 	}
 	patterns = slices.Compact(slices.Sorted(slices.Values(patterns)))

@@ -66,6 +66,41 @@ func TestShortcutAgreesWithTheRouter(t *testing.T) {
 	}
 }
 
+// Reads of one record take the shortcut with the parameters that the router would find, and use the fast path.
+func TestReadShortcutAgreesWithTheRouter(t *testing.T) {
+	handler := func(route string) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
+			fmt.Fprint(w, route)
+			for _, name := range []string{"topic", "partition", "offset", "key"} {
+				v, err := request.PathParam(r, name)
+				fmt.Fprintf(w, " %q %v", v, err)
+			}
+		}
+	}
+	mux := chi.NewRouter()
+	mux.Get(recordPattern, handler("record"))
+	mux.Get(keyPattern, handler("key"))
+	front := &shortcut{router: mux, record: handler("record"), key: handler("key")}
+	segments := []string{"keys", "partitions", "records", "0", "a%2Fb", "a%20b%25", ".."}
+	var try func(path string, depth int)
+	try = func(path string, depth int) {
+		for _, path := range []string{path, path + "/"} {
+			r, want, got := httptest.NewRequest("GET", path, nil), httptest.NewRecorder(), httptest.NewRecorder()
+			mux.ServeHTTP(want, r)
+			front.ServeHTTP(got, r)
+			if got.Body.String() != want.Body.String() || SingleRecord(r) != (want.Code == http.StatusOK) {
+				t.Fatalf("%s: %q, fast path %v; the router says %q", path, got.Body, SingleRecord(r), want.Body)
+			}
+		}
+		for i := 0; i < len(segments) && depth > 0; i++ {
+			try(path+"/"+segments[i], depth-1)
+		}
+	}
+	try("/v1/topics", 3)
+	try("/v1/topics/t/partitions", 4)
+	try("/v1/topics/a%2Fb/keys", 2)
+}
+
 // routeAccess maps each route, as "METHOD pattern", to its access. Each GET route is also there as HEAD.
 func routeAccess(t *testing.T) map[string]authz.Access {
 	s, all := newServer(testDeps(t, &fakeBroker{})), make(map[string]authz.Access)

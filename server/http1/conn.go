@@ -53,12 +53,11 @@ type conn struct {
 	watch    watch
 	loop     *loopConn // the connection's state on an event loop; nil while it has its own goroutine
 	leftLoop bool      // the connection just left its event loop; serveRequests returns after this request
-	recent   int       // requests in the current second
+	recent   int       // consecutive POST requests in the current second
 	busyRate int       // requests per second at which the connection moves to an event loop
 
 	readDeadline time.Time // the current read deadline, to restore after a disconnect watch or an event loop
 	date         time.Time // time of the last request, truncated to the second
-	dateText     []byte    // date in the format of the Date header
 }
 
 // Connection states. Shutdown closes idle connections and marks them retired.
@@ -96,6 +95,7 @@ func newConn(l *Listener, nc net.Conn) *conn {
 // prepare allocates request state on the first fast-path request, which many connections never send.
 func (c *conn) prepare() {
 	c.remote, c.response.header = c.RemoteAddr().String(), make(http.Header)
+	c.response.send = c.send
 	c.ctx, c.cancel = context.WithCancel(c.l.Context)
 	if c.l.ConnContext != nil {
 		c.ctx = c.l.ConnContext(c.ctx, c.Conn)
@@ -282,26 +282,32 @@ func (c *conn) serve(payload []byte) (more bool) {
 	if left := c.readDeadline.Sub(now); left < c.l.IdleTimeout-deadlineSlack || left > c.l.IdleTimeout { // renew the idle timeout
 		c.setReadTimeout(c.l.IdleTimeout)
 	}
+	post := c.head.request.Method == http.MethodPost
+	if !post { // it may wait for a disk or another node, and has no commit to share with other connections
+		c.leaveLoop()
+	}
 	ctx := c.ctx
 	if c.loop != nil {
 		ctx = &c.loop.ctx
 	}
 	r := c.head.request.WithContext(ctx)
 	r.RemoteAddr, r.TLS = c.remote, c.tls
-	c.midRequest, c.lastWasPost = false, r.Method == http.MethodPost
+	c.midRequest, c.lastWasPost = false, post
 	if len(payload) > 0 {
 		c.body.rest = payload
 		r.Body = &c.body
 	}
-	if !c.handle(r) {
-		return false
-	}
 	if second := now.Truncate(time.Second); !second.Equal(c.date) {
-		c.date, c.dateText = second, second.UTC().AppendFormat(c.dateText[:0], http.TimeFormat)
+		c.date, c.response.date = second, second.UTC().AppendFormat(c.response.date[:0], http.TimeFormat)
 		c.recent = 0
 	}
-	c.recent++
-	c.response.finish(c.dateText, c.l.closing.Load())
+	if !c.handle(r) || c.response.err != nil {
+		return false
+	}
+	if c.recent++; !post {
+		c.recent = 0
+	}
+	c.response.finish(c.l.closing.Load())
 	if c.response.close {
 		c.flushLast()
 		return false
@@ -339,10 +345,23 @@ func (c *conn) flush() error {
 		c.setWriteTimeout()
 	}
 	_, err := c.Write(c.response.out)
-	c.response.out = c.response.out[:0]
+	c.response.out = emptied(c.response.out)
 	if c.tls != nil {
 		_ = c.SetWriteDeadline(time.Time{}) // a TLS read also writes when the client updates its keys
 	}
+	return err
+}
+
+// send flushes the buffered output and then writes p, from within a handler.
+func (c *conn) send(p []byte, deadline time.Time) error {
+	c.leaveLoop()
+	if deadline.IsZero() {
+		deadline = time.Now().Add(c.l.AnswerTimeout)
+	}
+	_ = c.SetWriteDeadline(deadline)
+	_, err := (&net.Buffers{c.response.out, p}).WriteTo(c.Conn)
+	c.response.out = emptied(c.response.out)
+	_ = c.SetWriteDeadline(time.Time{})
 	return err
 }
 

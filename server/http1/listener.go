@@ -17,7 +17,8 @@ import (
 // Options configures a Listener. All fields except ConnContext are required.
 type Options struct {
 	// Handler serves the requests that Mine selects for the fast path. It must not flush, hijack the
-	// connection, or retain any part of a request. Its response is buffered until it returns.
+	// connection, or retain any part of a request. Its response is buffered until it returns, unless
+	// it is large. Only POST requests run on an event loop, so others may block freely.
 	Handler http.Handler
 	Mine    func(*http.Request) bool // selects the requests for the fast path; sees only the method and URL
 	Context context.Context          // the parent of all request contexts

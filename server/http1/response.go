@@ -18,7 +18,25 @@ type response struct {
 	body      []byte
 	status    int // 0 until WriteHeader is called
 	hasLength bool
-	close     bool // the connection closes after this response
+	close     bool   // the connection closes after this response
+	date      []byte // the value of the Date header
+
+	// send writes out and then p to the client. A large body uses it, so that a slow client holds no copy.
+	send     func(p []byte, deadline time.Time) error
+	deadline time.Time // for send; zero if the handler has set none
+	sent     bool      // the head is complete, and the body is being sent in parts
+	err      error     // of send; the connection is then unusable
+}
+
+// maxKeptBytes limits the buffered part of a body, and each buffer that a connection keeps between responses.
+const maxKeptBytes = 16 << 10
+
+// emptied returns b for reuse, or nil if it is too large to keep.
+func emptied(b []byte) []byte {
+	if cap(b) > maxKeptBytes {
+		return nil
+	}
+	return b[:0]
 }
 
 // Header implements http.ResponseWriter.
@@ -27,8 +45,11 @@ func (w *response) Header() http.Header { return w.header }
 // SetReadDeadline supports http.ResponseController. It does nothing, because the body is already read.
 func (w *response) SetReadDeadline(time.Time) error { return nil }
 
-// SetWriteDeadline supports http.ResponseController. It does nothing, because writes are buffered.
-func (w *response) SetWriteDeadline(time.Time) error { return nil }
+// SetWriteDeadline supports http.ResponseController. It applies only to a body that is not buffered.
+func (w *response) SetWriteDeadline(t time.Time) error {
+	w.deadline = t
+	return nil
+}
 
 // WriteHeader implements http.ResponseWriter. As in net/http, later changes to the headers are not sent.
 func (w *response) WriteHeader(status int) {
@@ -74,28 +95,74 @@ func (w *response) Write(p []byte) (int, error) {
 	if w.status == http.StatusNoContent || w.status == http.StatusNotModified {
 		return 0, http.ErrBodyNotAllowed
 	}
-	w.body = append(w.body, p...)
+	if len(w.body)+len(p) < maxKeptBytes {
+		w.body = append(w.body, p...)
+		return len(p), nil
+	}
+	if !w.sent {
+		w.sent = true
+		w.endHead(p, false)
+	}
+	w.frameBody(len(p))
+	if w.err == nil {
+		w.err = w.send(p, w.deadline)
+	}
+	if w.err != nil {
+		return 0, w.err
+	}
+	w.endChunk()
 	return len(p), nil
 }
 
-// finish completes the response and resets the writer for the next one. date is the Date header's value.
-func (w *response) finish(date []byte, closing bool) {
+// frameBody moves body to out. If the response is chunked, it begins a chunk of body and more bytes.
+func (w *response) frameBody(more int) {
+	if w.chunked() {
+		w.out = append(strconv.AppendInt(w.out, int64(len(w.body)+more), 16), "\r\n"...)
+	}
+	w.out, w.body = append(w.out, w.body...), w.body[:0]
+}
+
+func (w *response) endChunk() {
+	if w.chunked() {
+		w.out = append(w.out, "\r\n"...)
+	}
+}
+
+func (w *response) chunked() bool { return w.sent && !w.hasLength }
+
+// finish completes the response and resets the writer for the next one.
+func (w *response) finish(closing bool) {
 	if w.status == 0 {
 		w.WriteHeader(http.StatusOK)
 	}
-	w.out = append(append(append(w.out, "Date: "...), date...), "\r\n"...)
-	if !w.hasLength && w.status != http.StatusNoContent && w.status != http.StatusNotModified {
+	if !w.sent {
+		w.endHead(nil, closing)
+	}
+	if len(w.body) > 0 {
+		w.frameBody(0)
+		w.endChunk()
+	}
+	w.frameBody(0) // the last chunk is empty
+	w.endChunk()
+	w.close = w.close || closing
+	clear(w.header)
+	w.body, w.status, w.sent, w.deadline = emptied(w.body), 0, false, time.Time{}
+}
+
+// endHead adds the remaining headers to out. next is what follows body.
+func (w *response) endHead(next []byte, closing bool) {
+	w.out = append(append(append(w.out, "Date: "...), w.date...), "\r\n"...)
+	if w.chunked() {
+		w.add("Transfer-Encoding", "chunked")
+	} else if !w.hasLength && w.status != http.StatusNoContent && w.status != http.StatusNotModified {
 		w.out = append(w.out, "Content-Length: "...)
 		w.out = append(strconv.AppendInt(w.out, int64(len(w.body)), 10), "\r\n"...)
 	}
-	if len(w.body) > 0 && w.header["Content-Type"] == nil {
-		w.add("Content-Type", http.DetectContentType(w.body))
+	if len(w.body)+len(next) > 0 && w.header["Content-Type"] == nil {
+		w.add("Content-Type", http.DetectContentType(slices.Concat(w.body, next[:min(len(next), 512)])))
 	}
 	if closing && !w.close {
 		w.add("Connection", "close")
 	}
-	w.out = append(append(w.out, "\r\n"...), w.body...)
-	w.close = w.close || closing
-	clear(w.header)
-	w.body, w.status = w.body[:0], 0
+	w.out = append(w.out, "\r\n"...)
 }

@@ -111,6 +111,23 @@ func (r *Reader) Next(rec *Record) bool {
 	return true
 }
 
+// SkipTo passes over the records below offset without decoding them. It may stop earlier, as in a batch with
+// offset gaps, so the caller must still check the offsets that Next returns.
+func (r *Reader) SkipTo(offset int64) {
+	if r.h.Count != r.h.LastOffsetDelta+1 {
+		return
+	}
+	for r.left > 0 && r.h.BaseOffset+int64(r.last)+1 < offset {
+		length, n := getVarint32(r.rest)
+		if n == 0 || length < minRecord-1 || int(length) > len(r.rest)-n {
+			return // Next reports the error
+		}
+		r.rest = r.rest[n+int(length):]
+		r.left--
+		r.last++
+	}
+}
+
 // Err is the error that ended the iteration, or nil after a good batch.
 func (r *Reader) Err() error { return r.err }
 

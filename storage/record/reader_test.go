@@ -218,3 +218,34 @@ func TestRecordSlicesDoNotOverlap(t *testing.T) {
 		t.Error("appending to a key overwrote the batch")
 	}
 }
+
+// SkipTo never passes a wanted record, and in a batch without gaps it passes all others.
+func TestSkipTo(t *testing.T) {
+	for _, c := range codecs {
+		for _, gaps := range []bool{false, true} {
+			batch := kafkaBatch(t, c, sample())
+			Place(batch, 10, 0)
+			if gaps { // compaction has removed a last record
+				binary.BigEndian.PutUint32(batch[23:], uint32(len(sample())))
+			}
+			all := readAll(t, batch)
+			for offset := int64(8); offset < int64(12+len(all)); offset++ {
+				var r Reader
+				if _, err := r.Reset(batch, 0); err != nil {
+					t.Fatal(err)
+				}
+				r.SkipTo(offset)
+				got, want := all[:0:0], all[min(max(int(offset-10), 0), len(all)):]
+				for rec := (Record{}); r.Next(&rec); {
+					got = append(got, rec.Clone())
+				}
+				if gaps {
+					want = all
+				}
+				if diff := cmp.Diff(want, got); diff != "" || r.Err() != nil {
+					t.Errorf("%s, gaps %v, offset %d: %v %s", c, gaps, offset, r.Err(), diff)
+				}
+			}
+		}
+	}
+}

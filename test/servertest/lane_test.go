@@ -71,6 +71,14 @@ func writeAnything(t *testing.T, header string) (answers []string) {
 			ask(line, headers, pick("hello", "hello", "", `{"a":1}`, "\xff\r\n\r\n", strings.Repeat("x", 900)))
 		}
 	}
+	for i, size := range []int{0, 900, 40_000, 700_000} {
+		ask(fmt.Sprint("PUT /v1/topics/kv/keys/a%2F", i), "Content-Type: text/plain\r\n", strings.Repeat("x", size))
+	}
+	for range 100 {
+		path := pick("t/partitions/0/records/", "kv/partitions/0/records/", "kv/keys/a%2F", "kv/keys/", "t/keys/", "none/keys/")
+		ask(fmt.Sprint("GET /v1/topics/", path, random.IntN(5), pick("", "", "?format=json", "?kye=1")),
+			pick("", "Accept-Encoding: identity\r\n", "Prefer: redirect\r\n"), "")
+	}
 	ask("GET /v1/topics/t/partitions/0/records?offset=0&limit=1000", "", "")
 	return answers
 }

@@ -234,6 +234,7 @@ func (r *Reader) decodeBatch(ps *partitionState, batch []byte, n int, to Sink) (
 	if err != nil {
 		return n, false, err
 	}
+	r.decoder.SkipTo(ps.next)
 	for rec, start := &r.rec, ps.next; r.decoder.Next(rec); {
 		if rec.Offset < ps.next {
 			continue

@@ -22,9 +22,8 @@ import (
 // so that they stay within one segment, and returns that form.
 func PathParam(r *http.Request, name string) (string, error) {
 	rctx := chi.RouteContext(r.Context())
-	if rctx == nil { // a single-record write, which bypasses chi
-		topic, _ := ProducePath(r.URL.Path)
-		return topic, nil
+	if rctx == nil {
+		return unroutedParam(r, name), nil
 	}
 	v := rctx.URLParam(name)
 	if r.URL.RawPath == "" {
@@ -114,6 +113,47 @@ func ProducePath(path string) (topic string, ok bool) {
 	}
 	topic = path[len(prefix) : len(path)-len(suffix)]
 	return topic, strings.IndexByte(topic, '/') < 0
+}
+
+// RecordPath holds the parameters of /v1/topics/{topic}/keys/{key} or
+// /v1/topics/{topic}/partitions/{partition}/records/{offset}. Those of the other form are empty.
+type RecordPath struct{ Topic, Key, Partition, Offset string }
+
+// ParseRecordPath splits a path of either form. It does not decode the parameters.
+func ParseRecordPath(path string) (p RecordPath, ok bool) {
+	rest, ok := strings.CutPrefix(path, "/v1/topics/")
+	if p.Topic, rest, _ = strings.Cut(rest, "/"); !ok || p.Topic == "" {
+		return p, false
+	}
+	if key, ok := strings.CutPrefix(rest, "keys/"); ok {
+		p.Key = key
+		return p, isSegment(key)
+	}
+	rest, ok = strings.CutPrefix(rest, "partitions/")
+	p.Partition, p.Offset, _ = strings.Cut(rest, "/records/")
+	return p, ok && isSegment(p.Partition) && isSegment(p.Offset)
+}
+
+func isSegment(s string) bool { return s != "" && strings.IndexByte(s, '/') < 0 }
+
+// unroutedParam returns a path parameter of a single-record request, which bypasses chi.
+func unroutedParam(r *http.Request, name string) string {
+	if r.Method == http.MethodPost {
+		topic, _ := ProducePath(r.URL.Path)
+		return topic
+	}
+	p, _ := ParseRecordPath(r.URL.Path)
+	switch name {
+	case "topic":
+		return p.Topic
+	case "key":
+		return p.Key
+	case "partition":
+		return p.Partition
+	case "offset":
+		return p.Offset
+	}
+	return ""
 }
 
 // IsPlainText reports whether s is 1 to maxBytes bytes of UTF-8 without control characters.
