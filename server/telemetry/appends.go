@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// maxFollowed bounds the appends that are followed at once, each with a
-	// goroutine; more are served without spans.
+	// maxFollowed limits the appends whose results are awaited at once. The spans of further ones end immediately.
 	maxFollowed = 4096
-	// maxLinks bounds the links of one commit span, maxCycles the cycles
-	// whose members are remembered for them.
-	maxLinks, maxCycles = 32, 64
+	// maxLinks limits the links of a cycle's first commit span, and fewLinks those of each other one.
+	maxLinks, fewLinks = 32, 2
+	// maxCycles limits the cycles whose members are remembered for links.
+	maxCycles = 64
 )
 
 // Pending is an append on its way; *replica.Pending satisfies it.
@@ -32,16 +32,16 @@ type Pending interface {
 // and below it "commit" with the times of the sync that made the records
 // durable. Nil makes none.
 //
-// An append that is being traced is followed by a goroutine until it is done,
-// so that an adapter need not end spans that it did not start, and so that a
-// client that left does not cut its append's span short.
+// One goroutine waits for the traced appends of a batch. An adapter thus need not end spans that it did not
+// start, and a client that disconnects does not cut its append's span short.
 type Appends struct {
 	tracer trace.Tracer
 	traced func(*partition.Cycle, trace.SpanContext) // nil: nobody wants to know
 	wg     sync.WaitGroup
 
 	mu       sync.Mutex
-	followed map[*Append]struct{}
+	waiting  map[<-chan struct{}][]*Append  // by Pending.Done
+	followed int                            // the appends in waiting
 	cycles   map[uint64][]trace.SpanContext // members, oldest cycle evicted first
 	order    []uint64
 }
@@ -53,7 +53,8 @@ type Append struct {
 	span    trace.Span
 	served  trace.Span // of a forwarded append: the leader's server span; else nil
 	pending Pending
-	noted   bool // among the members of its cycle; guarded by owner.mu
+	links   []trace.Link // of the commit span
+	noted   bool         // among the members of its cycle; guarded by owner.mu
 }
 
 // NewAppends returns nil when tracer is nil. traced, if not nil, is told of the
@@ -63,7 +64,7 @@ func NewAppends(tracer trace.Tracer, traced func(*partition.Cycle, trace.SpanCon
 		return nil
 	}
 	return &Appends{
-		tracer: tracer, traced: traced, followed: map[*Append]struct{}{}, cycles: map[uint64][]trace.SpanContext{},
+		tracer: tracer, traced: traced, waiting: map[<-chan struct{}][]*Append{}, cycles: map[uint64][]trace.SpanContext{},
 	}
 }
 
@@ -123,23 +124,25 @@ func (ap *Append) fail(err error, at ...trace.SpanEndOption) {
 // Follow ends the span when p is done.
 func (ap *Append) Follow(p Pending) {
 	ap.pending = p
-	a := ap.owner
+	a, done := ap.owner, p.Done()
 	a.mu.Lock()
-	full := len(a.followed) >= maxFollowed
-	if !full {
-		a.followed[ap] = struct{}{}
-		a.wg.Add(1)
-	}
-	a.mu.Unlock()
-	if full {
+	if a.followed >= maxFollowed {
+		a.mu.Unlock()
 		ap.end()
 		return
 	}
-	go func() {
-		defer a.wg.Done()
-		<-p.Done()
-		ap.finish(trace.WithTimestamp(time.Now()))
-	}()
+	defer a.mu.Unlock()
+	a.followed++
+	if a.waiting[done] = append(a.waiting[done], ap); len(a.waiting[done]) > 1 {
+		return
+	}
+	a.wg.Go(func() {
+		<-done
+		at := trace.WithTimestamp(time.Now())
+		for _, ap := range a.take(done) {
+			ap.finish(at)
+		}
+	})
 }
 
 // Wait returns when every followed append has ended; call it after the
@@ -155,7 +158,6 @@ func (a *Appends) Wait() {
 func (ap *Append) finish(at trace.SpanEndOption) {
 	appended, err := ap.pending.Wait(context.Background()) // is done: does not block
 	cycle := ap.pending.Cycle()
-	links := ap.owner.leave(ap, cycle)
 	if err != nil {
 		ap.fail(err, at)
 		return
@@ -166,17 +168,17 @@ func (ap *Append) finish(at trace.SpanEndOption) {
 		if ap.owner.traced != nil {
 			ap.owner.traced(cycle, ap.span.SpanContext())
 		}
-		ap.commitSpan(cycle, links)
+		ap.commitSpan(cycle)
 	}
 	ap.end(at)
 }
 
-func (ap *Append) commitSpan(c *partition.Cycle, links []trace.Link) {
+func (ap *Append) commitSpan(c *partition.Cycle) {
 	way := "direct"
 	if c.Journal {
 		way = "journal"
 	}
-	_, span := ap.owner.tracer.Start(ap.ctx, spanCommit, trace.WithTimestamp(c.Start), trace.WithLinks(links...),
+	_, span := ap.owner.tracer.Start(ap.ctx, spanCommit, trace.WithTimestamp(c.Start), trace.WithLinks(ap.links...),
 		trace.WithAttributes(attrCycle.Int64(int64(c.ID)), attrCycleBytes.Int64(c.Bytes),
 			attrCycleBatches.Int(c.Batches), attrCycleWay.String(way),
 			attrSyncMicros.Int64(c.End.Sub(c.SyncStart).Microseconds())))
@@ -184,51 +186,62 @@ func (ap *Append) commitSpan(c *partition.Cycle, links []trace.Link) {
 	span.End(trace.WithTimestamp(c.End))
 }
 
-// leave forgets ap and returns links to the appends that shared its cycle.
-func (a *Appends) leave(ap *Append, c *partition.Cycle) []trace.Link {
+// take removes and returns the appends that wait for done, and sets their links.
+func (a *Appends) take(done <-chan struct{}) []*Append {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if c == nil {
-		delete(a.followed, ap)
-		return nil
+	for other, group := range a.waiting { // the cycle may have had appends of other partitions
+		select {
+		case <-other:
+			a.note(group)
+		default:
+		}
 	}
-	for other := range a.followed {
-		a.note(other, c.ID)
+	group := a.waiting[done]
+	delete(a.waiting, done)
+	a.followed -= len(group)
+	for _, ap := range group {
+		if c := ap.pending.Cycle(); c != nil {
+			ap.links = linksOf(ap.span.SpanContext(), a.cycles[c.ID])
+		}
 	}
-	delete(a.followed, ap)
-	var links []trace.Link
-	self := ap.span.SpanContext()
-	for _, sc := range a.cycles[c.ID] {
-		if !sc.Equal(self) && len(links) < maxLinks {
+	return group
+}
+
+// linksOf returns the links from one member of a cycle to the others. If all linked to all, the links would
+// take more time than the spans. So only the first member has many, and all others lead to it.
+func linksOf(self trace.SpanContext, members []trace.SpanContext) []trace.Link {
+	most := fewLinks
+	if len(members) > 0 && members[0].Equal(self) {
+		most = maxLinks
+	}
+	links := make([]trace.Link, 0, min(most, len(members)))
+	for _, sc := range members {
+		if len(links) < most && !sc.Equal(self) {
 			links = append(links, trace.Link{SpanContext: sc})
 		}
 	}
 	return links
 }
 
-// note adds an append to its cycle's members if that is the given cycle.
-func (a *Appends) note(ap *Append, cycle uint64) {
-	if ap.noted {
-		return
-	}
-	select {
-	case <-ap.pending.Done():
-	default:
-		return
-	}
-	if c := ap.pending.Cycle(); c == nil || c.ID != cycle {
-		return
-	}
-	ap.noted = true
-	members, known := a.cycles[cycle]
-	if !known {
-		a.order = append(a.order, cycle)
-		if len(a.order) > maxCycles {
-			delete(a.cycles, a.order[0])
-			a.order = a.order[1:]
+// note adds appends that are done to the members of their cycles. The caller holds mu.
+func (a *Appends) note(group []*Append) {
+	for _, ap := range group {
+		c := ap.pending.Cycle()
+		if ap.noted || c == nil {
+			continue
 		}
-	}
-	if len(members) <= maxLinks {
-		a.cycles[cycle] = append(members, ap.span.SpanContext())
+		ap.noted = true
+		members, known := a.cycles[c.ID]
+		if !known {
+			a.order = append(a.order, c.ID)
+			if len(a.order) > maxCycles {
+				delete(a.cycles, a.order[0])
+				a.order = a.order[1:]
+			}
+		}
+		if len(members) <= maxLinks {
+			a.cycles[c.ID] = append(members, ap.span.SpanContext())
+		}
 	}
 }

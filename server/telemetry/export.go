@@ -24,8 +24,11 @@ func newExporter(ctx context.Context, log *slog.Logger) (sdktrace.SpanExporter, 
 	}
 	switch protocol {
 	case "grpc":
-		return otlptracegrpc.New(ctx)
-	case "", "http/protobuf", "http/json": // the exporter by HTTP knows which
+		return newProtobufExporter(ctx, otlptracegrpc.NewClient())
+	case "", "http/protobuf":
+		exporter, err := newProtobufExporter(ctx, otlptracehttp.NewClient())
+		return closingExporter{exporter}, err
+	case "http/json": // the exporter reads the variable too
 	default:
 		log.Warn("unknown protocol for traces: http/protobuf is used; http/json and grpc are the others",
 			"variable", name, "value", protocol)
