@@ -17,7 +17,7 @@ const preparedPath = "/prepared/"
 
 func getGoals() []goal {
 	row := func(what, metric string) goal {
-		return goal{id: "get", what: what, over: metric + " /s", under: "get noop /s", want: 0.7, unit: "req/s"}
+		return goal{id: "get", what: what, over: metric + " /s", under: "get noop /s", want: 0.8, unit: "req/s"}
 	}
 	return []goal{
 		row("GET of one record, written in batches of 10, over no-op net/http", "get record 10"),

@@ -171,6 +171,11 @@ func (b *bench) kafkaRound(ctx context.Context, phase *kafkaPhase) error {
 				return fmt.Errorf("%s, %s: %w", s.name, c, err)
 			}
 		}
+		if c.size == largeValue {
+			if err := b.overDisk(phase, c); err != nil {
+				return err
+			}
+		}
 	}
 	for _, c := range phase.steady {
 		for _, s := range phase.servers {
@@ -184,6 +189,20 @@ func (b *bench) kafkaRound(ctx context.Context, phase *kafkaPhase) error {
 			return fmt.Errorf("%s, kafka-producer-perf-test: %w", s.name, err)
 		}
 	}
+	return nil
+}
+
+// overDisk records the bytes that Chronik's replicas have just stored per second, over the disk's synced appends.
+func (b *bench) overDisk(phase *kafkaPhase, c cell) error {
+	unix.Sync()
+	d, err := measureDisk(b.dir, 1<<20, b.length/3)
+	if err != nil {
+		return err
+	}
+	s, produce := phase.servers[0], kafkaRow{phase: phase.id, what: c.String() + ": produce"}
+	rates := b.series[produce.metric(s.name)]
+	row := kafkaRow{phase: phase.id, what: "… all replicas' bytes over disk 1 MiB append+fdatasync", of: produce.what, own: 0.85}
+	b.measured(row, s, rates[len(rates)-1]*float64(c.size*len(s.nodes))/d.bytes)
 	return nil
 }
 

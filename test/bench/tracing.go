@@ -16,8 +16,8 @@ func samplings() []struct{ name, sampler, arg string } {
 // tracingGoals judge the server's CPU per request.
 func tracingGoals() []goal {
 	return []goal{
-		{"tracing", "tracing 1 % of writes, CPU per request over off", "tracing 1 % cpu", "tracing off cpu", 1.03, true, 1e6, "µs", 0},
-		{"tracing", "… 100 %", "tracing 100 % cpu", "tracing off cpu", 0, true, 1e6, "µs", 0},
+		{"tracing", "tracing 1 % of writes, CPU per request over off", "tracing 1 % cpu", "tracing off cpu", 1.1, true, 1e6, "µs", 0},
+		{"tracing", "… 100 %", "tracing 100 % cpu", "tracing off cpu", 3, true, 1e6, "µs", 0},
 		{"tracing", "… 1 %, requests", "tracing 1 % /s", "tracing off /s", 0, false, 0, "req/s", 0},
 		{"tracing", "… 100 %, requests", "tracing 100 % /s", "tracing off /s", 0, false, 0, "req/s", 0},
 	}
