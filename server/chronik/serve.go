@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/signal"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/chroniklog/chronik/server/config"
@@ -73,6 +74,11 @@ func (c ServeCmd) Run(ctx context.Context, streams Streams, strange []stranger) 
 	if isTerminal(streams.Err) {
 		o.Ready = func(n *node.Node) { greet(streams, n.URL(), c.DataDir, c.SecretFile) }
 	}
+	var releasing sync.WaitGroup
+	defer releasing.Wait()
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	releasing.Go(func() { releaseMemoryAfterBursts(running) })
 	return node.Run(ctx, cfg, o)
 }
 
