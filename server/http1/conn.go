@@ -95,7 +95,7 @@ func newConn(l *Listener, nc net.Conn) *conn {
 // prepare allocates request state on the first fast-path request, which many connections never send.
 func (c *conn) prepare() {
 	c.remote, c.response.header = c.RemoteAddr().String(), make(http.Header)
-	c.response.send = c.send
+	c.response.send, c.response.closing = c.send, &c.l.closing
 	c.ctx, c.cancel = context.WithCancel(c.l.Context)
 	if c.l.ConnContext != nil {
 		c.ctx = c.l.ConnContext(c.ctx, c.Conn)
@@ -273,7 +273,7 @@ func (c *conn) releaseBuffer() {
 	c.buf = nil
 }
 
-// serve handles one request and buffers its response. It returns false if the connection must close.
+// serve handles one request and buffers the end of its response. It returns false if the connection must close.
 func (c *conn) serve(payload []byte) (more bool) {
 	if c.served == 0 {
 		c.prepare()
@@ -307,7 +307,7 @@ func (c *conn) serve(payload []byte) (more bool) {
 	if c.recent++; !post {
 		c.recent = 0
 	}
-	c.response.finish(c.l.closing.Load())
+	c.response.finish()
 	if c.response.close {
 		c.flushLast()
 		return false

@@ -8,5 +8,6 @@
 // its connection is closed. An incomplete HTTP/1.0 response ends with a TCP reset.
 //
 // The fast path avoids net/http's costs per request: parsing the whole header, a goroutine that watches the
-// connection, several deadlines, and several allocations. Busy connections share one goroutine; see loop.
+// connection, several deadlines, and several allocations. Connections with many POST requests share one
+// goroutine; see loop.
 package http1

@@ -6,11 +6,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
-// response is the fast path's http.ResponseWriter. It buffers a response in the form that net/http would
-// send, with sorted headers, Date and Content-Length.
+// response is the fast path's http.ResponseWriter. It writes a response in the form that net/http would
+// send, with sorted headers and Date. A small one is buffered and gets a Content-Length.
 type response struct {
 	header    http.Header
 	names     []string // scratch space for sorting header names
@@ -18,8 +19,9 @@ type response struct {
 	body      []byte
 	status    int // 0 until WriteHeader is called
 	hasLength bool
-	close     bool   // the connection closes after this response
-	date      []byte // the value of the Date header
+	close     bool         // the connection closes after this response
+	date      []byte       // the value of the Date header
+	closing   *atomic.Bool // Listener.closing
 
 	// send writes out and then p to the client. A large body uses it, so that a slow client holds no copy.
 	send     func(p []byte, deadline time.Time) error
@@ -101,7 +103,7 @@ func (w *response) Write(p []byte) (int, error) {
 	}
 	if !w.sent {
 		w.sent = true
-		w.endHead(p, false)
+		w.endHead(p)
 	}
 	w.frameBody(len(p))
 	if w.err == nil {
@@ -131,12 +133,12 @@ func (w *response) endChunk() {
 func (w *response) chunked() bool { return w.sent && !w.hasLength }
 
 // finish completes the response and resets the writer for the next one.
-func (w *response) finish(closing bool) {
+func (w *response) finish() {
 	if w.status == 0 {
 		w.WriteHeader(http.StatusOK)
 	}
 	if !w.sent {
-		w.endHead(nil, closing)
+		w.endHead(nil)
 	}
 	if len(w.body) > 0 {
 		w.frameBody(0)
@@ -144,13 +146,13 @@ func (w *response) finish(closing bool) {
 	}
 	w.frameBody(0) // the last chunk is empty
 	w.endChunk()
-	w.close = w.close || closing
+	w.close = w.close || w.closing.Load()
 	clear(w.header)
 	w.body, w.status, w.sent, w.deadline = emptied(w.body), 0, false, time.Time{}
 }
 
 // endHead adds the remaining headers to out. next is what follows body.
-func (w *response) endHead(next []byte, closing bool) {
+func (w *response) endHead(next []byte) {
 	w.out = append(append(append(w.out, "Date: "...), w.date...), "\r\n"...)
 	if w.chunked() {
 		w.add("Transfer-Encoding", "chunked")
@@ -161,7 +163,8 @@ func (w *response) endHead(next []byte, closing bool) {
 	if len(w.body)+len(next) > 0 && w.header["Content-Type"] == nil {
 		w.add("Content-Type", http.DetectContentType(slices.Concat(w.body, next[:min(len(next), 512)])))
 	}
-	if closing && !w.close {
+	if !w.close && w.closing.Load() {
+		w.close = true
 		w.add("Connection", "close")
 	}
 	w.out = append(w.out, "\r\n"...)

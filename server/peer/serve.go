@@ -27,7 +27,7 @@ type Handler interface {
 }
 
 // Grouper is a Handler with calls that callers never cancel and that often end together, such as appends to one batch.
-// Those in one message share a context and a goroutine, which cost more than such a call itself.
+// Those in one message share a context, and a goroutine if they share done. Both cost more than such a call itself.
 type Grouper interface {
 	// BeginGrouped is Begin for such a call; ok is false for any other. wait returns promptly once done is closed.
 	BeginGrouped(ctx context.Context, m Method, payload []byte, reply Reply) (done <-chan struct{}, wait func(), ok bool)

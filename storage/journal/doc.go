@@ -18,8 +18,8 @@
 // # Cycles
 //
 // Write takes the frames of one commit cycle. They start on a new page, so a synced
-// page is never rewritten within a life and the page cache never has to read
-// before it writes. The last frame of a cycle is flagged.
+// page is never rewritten within a life, and writes can bypass the page cache
+// (O_DIRECT). The last frame of a cycle is flagged.
 //
 // # Torn or corrupt
 //

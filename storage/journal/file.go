@@ -97,8 +97,12 @@ type file struct {
 	nextLSN    uint64 // after the last frame; of the newest file: not kept up
 }
 
-// zeroBytes is how much zero writes and syncs at a time. A commit cycle may have to wait for one such piece.
-const zeroBytes = 256 << 10
+// zero writes zeroBytes at a time and syncs every zeroSyncBytes, because a commit cycle waits for all that is
+// ahead of it on the disk.
+const (
+	zeroBytes     = 256 << 10
+	zeroSyncBytes = 1 << 20
+)
 
 // zero fills the file with zeros, durably, so that its blocks exist.
 func (f *file) zero(noSync bool, stop func() bool) error {
@@ -114,7 +118,7 @@ func (f *file) zero(noSync bool, stop func() bool) error {
 		if _, err := f.f.WriteAt(chunk[:min(int64(len(chunk)), f.bytes-at)], at); err != nil {
 			return err
 		}
-		if noSync {
+		if end := at + int64(len(chunk)); noSync || end%zeroSyncBytes != 0 && end < f.bytes {
 			continue
 		}
 		if err := vfs.SyncFailed(f.name, f.f.Sync()); err != nil {

@@ -336,7 +336,7 @@ func (s *Store) account() {
 	s.sinceSpaceCheck += written
 	clear(s.frames)
 	clear(s.parts)
-	s.evict()
+	s.evict(written)
 	if s.sinceSpaceCheck >= spaceCheckBytes {
 		s.sinceSpaceCheck = 0
 		s.checkSpace()

@@ -23,10 +23,10 @@ const (
 	maxDirect = 128
 	// directSyncs is how many of these logs are synced concurrently.
 	directSyncs = 32
-	// A direct write preallocates reserveFactor times its size, up to maxReserve bytes. Preallocation reduces
-	// fragmentation and detects a full disk before the write.
-	reserveFactor = 8
-	maxReserve    = 4 << 20
+	// A cycle with at most maxReserving direct writes preallocates reserveStep bytes ahead of each large one, which
+	// reduces fragmentation. More would outgrow the disk's reserve, which is checked only between cycles.
+	maxReserving = 4
+	reserveStep  = 4 << 20
 )
 
 // wantsDirect reports whether a log with the given bytes in this commit cycle bypasses the journal. gathered is
@@ -52,7 +52,11 @@ func (s *Store) writeDirect() error {
 		if !p.direct {
 			continue
 		}
-		err := p.log.writeDirect(p)
+		reserve := int64(0)
+		if s.directs <= maxReserving && p.bytes >= s.opts.DirectBytes {
+			reserve = reserveStep
+		}
+		err := p.log.writeDirect(p, reserve)
 		if isDiskFull(err) {
 			s.noteDiskFull(err)
 			s.fallBackToJournal(p)
@@ -70,7 +74,7 @@ func (s *Store) writeDirect() error {
 }
 
 // writeDirect writes the batches of p to the log's segments. If the disk is full, it undoes the partial write.
-func (l *Log) writeDirect(p *part) error {
+func (l *Log) writeDirect(p *part, reserve int64) error {
 	err := l.flush(p.from, 0) // first write the older batches, which so far are durable only in the journal
 	var last *segment.Segment
 	l.mu.Lock()
@@ -94,7 +98,7 @@ func (l *Log) writeDirect(p *part) error {
 		saved = *last
 		l.mu.Unlock()
 	}
-	if err = l.flush(p.end, min(reserveFactor*p.bytes, maxReserve)); isDiskFull(err) {
+	if err = l.flush(p.end, reserve); isDiskFull(err) {
 		l.undoDirect(n, last, saved)
 	}
 	return err

@@ -7,7 +7,7 @@ import (
 	"github.com/chroniklog/chronik/storage/journal"
 )
 
-// A long commit cycle writes the bytes of many logs only once, and all of them survive a power loss.
+// A long commit cycle writes the bytes of many logs only once, without preallocation, and all of them survive a power loss.
 func TestManyLogsBypassTheJournal(t *testing.T) {
 	const logs, directBytes = maxDirect + 20, 16 << 10
 	for name, tc := range map[string]struct{ size, direct int }{
@@ -32,6 +32,13 @@ func TestManyLogsBypassTheJournal(t *testing.T) {
 			}
 			if err := k.s.complete(u); err != nil || extents != tc.direct {
 				t.Fatalf("%d logs were written directly, want %d; error %v", extents, tc.direct, err)
+			}
+			for _, f := range feeders {
+				for _, seg := range f.l.segs {
+					if seg.Reserved > seg.End.Pos {
+						t.Fatalf("log %s has %d bytes, and %d preallocated", f.l.ID(), seg.End.Pos, seg.Reserved)
+					}
+				}
 			}
 			k.crash(1, Config{})
 			for _, f := range feeders {

@@ -64,8 +64,8 @@ func TestDeletedLogHoldsNoMemory(t *testing.T) {
 // eviction of other logs' newer batches.
 func TestQuietLogHoldsOnlyItsOwnMemory(t *testing.T) {
 	k := newEvictKit(t)
-	logs := make([]*Log, 0, 2*maxPinned)
-	for i := range 2 * maxPinned {
+	logs := make([]*Log, 0, 2*minPinned)
+	for i := range 2 * minPinned {
 		logs = append(logs, quiet(t, k, byte(2+i)))
 	}
 	fill(t, k)
@@ -97,5 +97,23 @@ func TestEvictionQueueStaysSmall(t *testing.T) {
 	defer k.s.evictMu.Unlock()
 	if refs := len(k.s.cachedQueue.q) - k.s.cachedQueue.head; k.s.cachedQueue.cost > 2*budget || refs > 300 {
 		t.Errorf("%d refs tell of %d bytes, where tails may hold %d", refs, k.s.cachedQueue.cost, budget)
+	}
+}
+
+// Many quiet logs must not keep a busy log's batches in memory.
+func TestEvictionPassesManyQuietLogs(t *testing.T) {
+	const tailBytes = 2 << 20
+	k := newKit(t, Config{}, func(o *Options) {
+		o.Manual, o.TailBytes, o.JournalFileBytes, o.DirectBytes = true, tailBytes, 16<<20, 1<<17
+	})
+	x := faulty{kit: k}
+	for i := range 2000 {
+		newFeeder(createLog(t, k.s, ID{Partition: int32(i)}, Config{})).add(rec(1, "", "quiet"))
+	}
+	for range 40 {
+		k.f.add(rec(1, "", value(1, 256<<10)))
+		if x.cycle(); k.s.tailCost.Load() > 2*tailBytes {
+			t.Fatalf("the cache holds %d bytes, its limit is %d", k.s.tailCost.Load(), tailBytes)
+		}
 	}
 }

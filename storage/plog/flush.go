@@ -28,9 +28,10 @@ func (s *Store) writeBehind() error {
 		logs.Add(1)
 		return l.writeBack(minBytes)
 	})
-	// A pass visits every log, so many logs make passes rarer. The upper limit keeps producers from blocking first.
+	// A pass visits every log, so many logs make passes rarer.
 	step := max(s.opts.WriteBehindBytes/4, min(logs.Load()<<10, s.opts.MaxUnwritten/32))
-	s.nextWriteBehind.Store(s.unwritten.Load() + step)
+	// Producers block at MaxUnwritten, so a threshold near it might never be reached.
+	s.nextWriteBehind.Store(min(s.unwritten.Load()+step, s.opts.MaxUnwritten/2))
 	return err
 }
 

@@ -174,7 +174,7 @@ func TestEvictionDuringADirectWrite(t *testing.T) {
 	x.f.stage(40, 2000)
 	x.l.MarkDirty()
 	<-full.Entered()
-	x.s.evict()
+	x.s.evict(0)
 	full.Release()
 	x.f.wait(t, 50)
 	sameBatches(t, "acknowledged", readAll(t, x.l), x.f.model)

@@ -40,3 +40,19 @@ func (x *faulty) cycle() {
 	x.s.StartCycle()
 	x.s.EndCycle()
 }
+
+// Producers that fill the backlog during a pass of the background writer must get another pass, because they are
+// blocked and cannot trigger one.
+func TestFullBacklogIsAlwaysWritten(t *testing.T) {
+	x := newFaulty(t, func(o *Options) { o.Manual, o.DirectBytes, o.MaxUnwritten = true, -1, 100<<10 })
+	for i := 0; !x.s.Backlogged(); i++ {
+		x.arrive(i, 10<<10)
+	}
+	if err := x.s.writeBehind(); err != nil { // nothing is durable yet, so it writes nothing
+		t.Fatal(err)
+	}
+	x.cycle()
+	if x.s.Background(); x.s.Backlogged() {
+		t.Errorf("%d bytes remain unwritten", x.s.unwritten.Load())
+	}
+}

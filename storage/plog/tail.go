@@ -129,8 +129,12 @@ func (r *refQueue) pop() {
 	}
 }
 
-// maxPinned limits how many queue entries one call of evict skips because their batches are not in a segment yet.
-const maxPinned = 64
+// One call of evict skips minPinned queue entries whose batches are not in a segment yet, and one more for each
+// bytesPerPinned that the cache has grown. So eviction keeps up with a busy log behind many quiet ones.
+const (
+	minPinned      = 64
+	bytesPerPinned = 512
+)
 
 // evict drops the oldest in-memory batches of all logs until they fit Options.TailBytes. A batch that
 // is not in a segment yet must stay, and on a quiet log that can last until the next checkpoint. Its
@@ -138,10 +142,11 @@ const maxPinned = 64
 //
 // evict also limits the queue itself, because trims and deletions free batches but leave their entries behind. It
 // drops such entries from the front, and keeps evicting while all entries add up to over twice Options.TailBytes.
-func (s *Store) evict() {
+func (s *Store) evict(grown int64) {
 	s.evictMu.Lock()
 	defer s.evictMu.Unlock()
 	q := &s.cachedQueue
+	maxPinned := min(minPinned+int(grown/bytesPerPinned), len(q.q)-q.head)
 	for pinned := 0; !q.empty() && pinned < maxPinned; {
 		ref := q.first()
 		full := s.tailCost.Load() > s.opts.TailBytes || q.cost > 2*s.opts.TailBytes

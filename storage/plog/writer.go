@@ -124,7 +124,7 @@ func (s *Store) writerStep(ctx context.Context) error {
 	case s.needsWriteBehind():
 		err = s.writeBehind()
 	}
-	s.evict()
+	s.evict(0)
 	if isDiskFull(err) {
 		s.setDiskFull(true, 0) // set before the callers that requested the checkpoint see the error
 	}
