@@ -16,7 +16,7 @@ import (
 const (
 	// readBytes is the size of the read buffer, which a connection also holds while it is idle.
 	readBytes = 4 << 10
-	// maxUnsent is the size at which buffered responses to pipelined requests are flushed.
+	// maxUnsent is the size at which buffered responses to pipelined POST requests are flushed.
 	maxUnsent = 64 << 10
 	// partialTimeout is how long the fast path waits for the rest of a request before handing it off.
 	partialTimeout = time.Second
@@ -284,8 +284,11 @@ func (c *conn) serve(payload []byte) (more bool) {
 	}
 	post := c.head.request.Method == http.MethodPost
 	if !post { // it may wait for a disk or another node, and has no commit to share with other connections
-		c.leaveLoop()
+		if c.leaveLoop(); c.flush() != nil {
+			return false
+		}
 	}
+	c.response.deadline = time.Time{}
 	ctx := c.ctx
 	if c.loop != nil {
 		ctx = &c.loop.ctx
@@ -312,7 +315,7 @@ func (c *conn) serve(payload []byte) (more bool) {
 		c.flushLast()
 		return false
 	}
-	return len(c.response.out) < maxUnsent || c.flush() == nil
+	return post && len(c.response.out) < maxUnsent || c.flush() == nil
 }
 
 // handle calls the handler. It returns false if the handler panicked, which aborts the connection.
@@ -353,19 +356,23 @@ func (c *conn) flush() error {
 }
 
 // send flushes the buffered output and then writes p, from within a handler.
-func (c *conn) send(p []byte, deadline time.Time) error {
+func (c *conn) send(p []byte) error {
 	c.leaveLoop()
-	if deadline.IsZero() {
-		deadline = time.Now().Add(c.l.AnswerTimeout)
-	}
-	_ = c.SetWriteDeadline(deadline)
+	c.setWriteTimeout()
 	_, err := (&net.Buffers{c.response.out, p}).WriteTo(c.Conn)
 	c.response.out = emptied(c.response.out)
 	_ = c.SetWriteDeadline(time.Time{})
 	return err
 }
 
-func (c *conn) setWriteTimeout() { _ = c.SetWriteDeadline(time.Now().Add(c.l.AnswerTimeout)) }
+// setWriteTimeout applies the last handler's write deadline, or AnswerTimeout if it has set none.
+func (c *conn) setWriteTimeout() {
+	deadline := c.response.deadline
+	if deadline.IsZero() {
+		deadline = time.Now().Add(c.l.AnswerTimeout)
+	}
+	_ = c.SetWriteDeadline(deadline)
+}
 
 // flushLast sends the final response and gives the client time to read it.
 func (c *conn) flushLast() {

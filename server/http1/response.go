@@ -24,8 +24,8 @@ type response struct {
 	closing   *atomic.Bool // Listener.closing
 
 	// send writes out and then p to the client. A large body uses it, so that a slow client holds no copy.
-	send     func(p []byte, deadline time.Time) error
-	deadline time.Time // for send; zero if the handler has set none
+	send     func(p []byte) error
+	deadline time.Time // for writing this response; zero if the handler has set none
 	sent     bool      // the head is complete, and the body is being sent in parts
 	err      error     // of send; the connection is then unusable
 }
@@ -47,7 +47,7 @@ func (w *response) Header() http.Header { return w.header }
 // SetReadDeadline supports http.ResponseController. It does nothing, because the body is already read.
 func (w *response) SetReadDeadline(time.Time) error { return nil }
 
-// SetWriteDeadline supports http.ResponseController. It applies only to a body that is not buffered.
+// SetWriteDeadline supports http.ResponseController.
 func (w *response) SetWriteDeadline(t time.Time) error {
 	w.deadline = t
 	return nil
@@ -107,7 +107,7 @@ func (w *response) Write(p []byte) (int, error) {
 	}
 	w.frameBody(len(p))
 	if w.err == nil {
-		w.err = w.send(p, w.deadline)
+		w.err = w.send(p)
 	}
 	if w.err != nil {
 		return 0, w.err
@@ -148,7 +148,7 @@ func (w *response) finish() {
 	w.endChunk()
 	w.close = w.close || w.closing.Load()
 	clear(w.header)
-	w.body, w.status, w.sent, w.deadline = emptied(w.body), 0, false, time.Time{}
+	w.body, w.status, w.sent = emptied(w.body), 0, false
 }
 
 // endHead adds the remaining headers to out. next is what follows body.

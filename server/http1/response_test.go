@@ -121,3 +121,33 @@ func TestGetLeavesTheLoop(t *testing.T) {
 		}
 	}
 }
+
+// The handler's deadline also applies to small responses, which are written after it has returned.
+func TestUnreadSmallResponsesObeyTheWriteDeadline(t *testing.T) {
+	c := connect(t, func(w http.ResponseWriter, _ *http.Request) {
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(50 * time.Millisecond))
+		_, _ = w.Write(make([]byte, 10_000))
+	})
+	var err error
+	for err == nil { // ends at the connection's own deadline at the latest
+		_, err = io.WriteString(c, strings.Repeat("GET / HTTP/1.1\r\nHost: a\r\n\r\n", 100))
+	}
+	if os.IsTimeout(err) {
+		t.Error("the server has not closed the connection")
+	}
+}
+
+// Only the responses of consecutive POST requests wait for each other.
+func TestResponseDoesNotWaitForAPipelinedRead(t *testing.T) {
+	for _, methods := range [][2]string{{"POST", "GET"}, {"GET", "GET"}, {"GET", "POST"}} {
+		c := connect(t, func(_ http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/slow" {
+				<-r.Context().Done()
+			}
+		})
+		fmt.Fprintf(c, "%s / HTTP/1.1\r\nHost: a\r\n\r\n%s /slow HTTP/1.1\r\nHost: a\r\n\r\n", methods[0], methods[1])
+		if _, err := http.ReadResponse(bufio.NewReader(c), nil); err != nil {
+			t.Errorf("%v: %v", methods, err)
+		}
+	}
+}
