@@ -187,7 +187,7 @@ var definitions = []definition{
 	},
 	{
 		name: "preallocate", node: "log.preallocate", kind: KindBool, value: "false",
-		doc: "Any value is satisfied: the journal and segments always preallocate their space.",
+		doc: "Any value is accepted: the node decides when to preallocate.",
 	},
 	{
 		name: "remote.log.copy.disable", kind: KindBool, value: "false",

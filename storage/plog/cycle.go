@@ -238,7 +238,7 @@ func (s *Store) take(l *Log, c *Cycle) {
 		s.directs++
 		p.batches = len(l.tail.batches()) - l.tail.from(l.taken)
 	} else {
-		p.batches = s.addData(l, l.taken)
+		p.batches = s.addData(&p)
 	}
 	c.Batches += p.batches
 	c.Bytes += l.staged
@@ -246,9 +246,11 @@ func (s *Store) take(l *Log, c *Cycle) {
 	s.parts = append(s.parts, p)
 }
 
-// addData adds a journal frame for each batch at or after offset from, and returns their count. The caller holds l.mu.
-func (s *Store) addData(l *Log, from int64) int {
-	q := l.tail.batches()[l.tail.from(from):]
+// addData adds a journal frame for each batch of p, and returns their count. Batches that were appended after p
+// was taken belong to the next cycle. The caller holds the log's mu.
+func (s *Store) addData(p *part) int {
+	l := p.log
+	q := l.tail.batches()[l.tail.from(p.from):l.tail.from(p.end)]
 	for i := range q {
 		q[i].lsn = s.addFrame(l, journal.Frame{Kind: journal.Data, Epoch: q[i].epoch, Payload: q[i].b})
 	}

@@ -24,7 +24,7 @@ const (
 	// directSyncs is how many of these logs are synced concurrently.
 	directSyncs = 32
 	// A cycle with at most maxReserving direct writes preallocates reserveStep bytes ahead of each large one, which
-	// reduces fragmentation. More would outgrow the disk's reserve, which is checked only between cycles.
+	// reduces fragmentation. With more, unused space could exceed the disk's reserve before the next check.
 	maxReserving = 4
 	reserveStep  = 4 << 20
 )
@@ -47,13 +47,14 @@ func (s *Store) wantsDirect(bytes, gathered int64) bool {
 // writeDirect writes the batches of the logs that bypass the journal in this commit cycle to their segments. It
 // records each written range in a journal frame (an extent). On a full disk, it journals the batches instead.
 func (s *Store) writeDirect() error {
+	few := s.directs <= maxReserving
 	for i := range s.parts {
 		p := &s.parts[i]
 		if !p.direct {
 			continue
 		}
 		reserve := int64(0)
-		if s.directs <= maxReserving && p.bytes >= s.opts.DirectBytes {
+		if few && p.bytes >= s.opts.DirectBytes {
 			reserve = reserveStep
 		}
 		err := p.log.writeDirect(p, reserve)
@@ -137,7 +138,7 @@ func (l *Log) undoDirect(n int, last *segment.Segment, saved segment.Segment) {
 // fallBackToJournal sends the batches of p through the journal instead of a direct write, and unlocks the log's io.
 func (s *Store) fallBackToJournal(p *part) {
 	p.log.mu.Lock()
-	s.addData(p.log, p.from)
+	s.addData(p)
 	p.log.direct = false
 	p.log.mu.Unlock()
 	p.direct, p.locked = false, false

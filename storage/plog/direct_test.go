@@ -2,9 +2,12 @@ package plog
 
 import (
 	"bytes"
+	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/chroniklog/chronik/storage/journal"
+	"github.com/chroniklog/chronik/storage/vfs"
 )
 
 // A long commit cycle writes the bytes of many logs only once, without preallocation, and all of them survive a power loss.
@@ -48,5 +51,34 @@ func TestManyLogsBypassTheJournal(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// Direct writes that run out of space go to the journal. A batch that arrives meanwhile must get there only once.
+func TestFullDiskDuringManyDirectWrites(t *testing.T) {
+	for seed := range uint64(8) {
+		x := newFaulty(t, func(o *Options) { o.Manual, o.DirectBytes = true, 4<<10 })
+		var feeders []*feeder
+		for i := range 2 * maxReserving {
+			feeders = append(feeders, newFeeder(createLog(t, x.s, testID(byte(2+i)), Config{})))
+			feeders[i].add(rec(1, "", value(i, 8<<10)))
+		}
+		arrive := sync.OnceFunc(func() {
+			for _, f := range feeders {
+				f.add(rec(1, "", "meanwhile"))
+				f.Seal()
+			}
+		})
+		x.ft.Add(vfs.Rule{
+			Op: vfs.OpWrite, Glob: "*.seg", Skip: int(seed), Short: 5000, Err: syscall.ENOSPC,
+			If: func() bool { arrive(); return true },
+		})
+		x.cycle()
+		x.ft.Clear()
+		x.cycle()
+		x.crash(seed, Config{})
+		for _, f := range feeders {
+			sameBatches(t, "after a crash", readAll(t, createLog(t, x.s, f.l.ID(), Config{})), f.model)
+		}
 	}
 }

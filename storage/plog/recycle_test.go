@@ -44,15 +44,21 @@ func (x *faulty) cycle() {
 // Producers that fill the backlog during a pass of the background writer must get another pass, because they are
 // blocked and cannot trigger one.
 func TestFullBacklogIsAlwaysWritten(t *testing.T) {
-	x := newFaulty(t, func(o *Options) { o.Manual, o.DirectBytes, o.MaxUnwritten = true, -1, 100<<10 })
-	for i := 0; !x.s.Backlogged(); i++ {
-		x.arrive(i, 10<<10)
-	}
-	if err := x.s.writeBehind(); err != nil { // nothing is durable yet, so it writes nothing
-		t.Fatal(err)
-	}
-	x.cycle()
-	if x.s.Background(); x.s.Backlogged() {
-		t.Errorf("%d bytes remain unwritten", x.s.unwritten.Load())
+	for _, requested := range []bool{false, true} {
+		x := newFaulty(t, func(o *Options) { o.Manual, o.DirectBytes, o.MaxUnwritten = true, -1, 100<<10 })
+		for i := 0; !x.s.Backlogged(); i++ {
+			x.arrive(i, 10<<10)
+		}
+		if err := x.s.writeBehind(); err != nil { // nothing is durable yet, so it writes nothing
+			t.Fatal(err)
+		}
+		if x.cycle(); requested { // as retention does; this takes the cycle's signal to the writer
+			if err := x.s.requestCheckpoint(t.Context(), request{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if x.s.Background(); x.s.Backlogged() {
+			t.Errorf("checkpoint requested: %v; %d bytes remain unwritten", requested, x.s.unwritten.Load())
+		}
 	}
 }

@@ -130,7 +130,7 @@ func (r *refQueue) pop() {
 }
 
 // One call of evict skips minPinned queue entries whose batches are not in a segment yet, and one more for each
-// bytesPerPinned that the cache has grown. So eviction keeps up with a busy log behind many quiet ones.
+// bytesPerPinned that the last commit cycle wrote. So eviction keeps up with a busy log behind many quiet ones.
 const (
 	minPinned      = 64
 	bytesPerPinned = 512
@@ -142,11 +142,11 @@ const (
 //
 // evict also limits the queue itself, because trims and deletions free batches but leave their entries behind. It
 // drops such entries from the front, and keeps evicting while all entries add up to over twice Options.TailBytes.
-func (s *Store) evict(grown int64) {
+func (s *Store) evict(written int64) {
 	s.evictMu.Lock()
 	defer s.evictMu.Unlock()
 	q := &s.cachedQueue
-	maxPinned := min(minPinned+int(grown/bytesPerPinned), len(q.q)-q.head)
+	maxPinned := min(minPinned+int(written/bytesPerPinned), len(q.q)-q.head)
 	for pinned := 0; !q.empty() && pinned < maxPinned; {
 		ref := q.first()
 		full := s.tailCost.Load() > s.opts.TailBytes || q.cost > 2*s.opts.TailBytes

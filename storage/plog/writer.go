@@ -120,7 +120,9 @@ func (s *Store) writerStep(ctx context.Context) error {
 	var err error
 	switch {
 	case full || len(requests) > 0:
-		err = s.checkpoint(full, false)
+		if err = s.checkpoint(full, false); err == nil && s.needsWriteBehind() {
+			s.kickWriter() // this step has used the signal, and blocked producers would send no other
+		}
 	case s.needsWriteBehind():
 		err = s.writeBehind()
 	}

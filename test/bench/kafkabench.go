@@ -171,11 +171,6 @@ func (b *bench) kafkaRound(ctx context.Context, phase *kafkaPhase) error {
 				return fmt.Errorf("%s, %s: %w", s.name, c, err)
 			}
 		}
-		if c.size == largeValue {
-			if err := b.overDisk(phase, c); err != nil {
-				return err
-			}
-		}
 	}
 	for _, c := range phase.steady {
 		for _, s := range phase.servers {
@@ -193,15 +188,16 @@ func (b *bench) kafkaRound(ctx context.Context, phase *kafkaPhase) error {
 }
 
 // overDisk records the bytes that Chronik's replicas have just stored per second, over the disk's synced appends.
-func (b *bench) overDisk(phase *kafkaPhase, c cell) error {
+// Call it before the topic is deleted, because discarding its blocks slows the disk.
+func (b *bench) overDisk(phase string, s *kafkaServer, c cell) error {
 	unix.Sync()
 	d, err := measureDisk(b.dir, 1<<20, b.length/3)
 	if err != nil {
 		return err
 	}
-	s, produce := phase.servers[0], kafkaRow{phase: phase.id, what: c.String() + ": produce"}
+	produce := kafkaRow{phase: phase, what: c.String() + ": produce"}
 	rates := b.series[produce.metric(s.name)]
-	row := kafkaRow{phase: phase.id, what: "… all replicas' bytes over disk 1 MiB append+fdatasync", of: produce.what, own: 0.85}
+	row := kafkaRow{phase: phase, what: "… all replicas' bytes over disk 1 MiB append+fdatasync", of: produce.what, own: 0.85}
 	b.measured(row, s, rates[len(rates)-1]*float64(c.size*len(s.nodes))/d.bytes)
 	return nil
 }
@@ -250,7 +246,10 @@ func (b *bench) throughput(ctx context.Context, phase string, s *kafkaServer, c 
 				return err
 			}
 		}
-		return nil
+		if s.name != chronikName || c.size != largeValue {
+			return nil
+		}
+		return b.overDisk(phase, s, c)
 	})
 }
 
