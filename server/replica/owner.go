@@ -70,7 +70,11 @@ func (r *Replica) afterAdvance(moved bool) wakeups {
 	if r.batchHeld() {
 		r.releaseBatch()
 	}
-	return r.gates.commit(r.st.HighWatermark())
+	var now time.Time
+	if len(r.traced.list) > 0 {
+		now = r.opts.Now()
+	}
+	return r.gates.commit(r.st.HighWatermark(), now)
 }
 
 // updateRetentionLimit sets the offset up to which the log may compact and delete, normally the high watermark.

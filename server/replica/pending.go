@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sort"
 	"sync"
+	"time"
 
 	"github.com/chroniklog/chronik/server/partition"
 )
@@ -93,6 +94,19 @@ func (p *Pending) Cycle() *partition.Cycle {
 	return p.gate.cycle
 }
 
+// DoneAt returns when a sampled append was synced or committed, whichever it waited for. The result is zero
+// if that is not known. Call it after Done is closed.
+func (p *Pending) DoneAt() time.Time {
+	switch {
+	case p.gate == nil:
+	case p.atCommit:
+		return p.gate.committedAt
+	case p.gate.cycle != nil:
+		return p.gate.cycle.End
+	}
+	return time.Time{}
+}
+
 // NewRelayed returns a Pending for an append that was forwarded to another node. The first call of resolve
 // sets its result. Offset and LeaderEpoch are unknown until then.
 func NewRelayed() (p *Pending, resolve func(partition.Appended, error)) {
@@ -123,6 +137,7 @@ type gate struct {
 	flushed, committed  chan struct{} // created for the first waiter
 	flushErr, commitErr error
 	cycle               *partition.Cycle // the commit cycle that synced end
+	committedAt         time.Time        // zero unless the replica has sampled appends
 	isFlushed           bool
 }
 
@@ -200,9 +215,10 @@ func (x *gates) flush(end int64, cycle *partition.Cycle) (bytes int64, woken wak
 }
 
 // commit removes the gates up to the high watermark hw, and returns their waiters.
-func (x *gates) commit(hw int64) (woken wakeups) {
+func (x *gates) commit(hw int64, now time.Time) (woken wakeups) {
 	n := 0
 	for ; n < len(x.q) && x.q[n].end <= hw; n++ {
+		x.q[n].committedAt = now
 		woken.add(x.q[n].committed)
 	}
 	x.q = slices.Delete(x.q, 0, n)

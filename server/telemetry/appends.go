@@ -2,11 +2,13 @@ package telemetry
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/chroniklog/chronik/server/internal/wake"
 	"github.com/chroniklog/chronik/server/partition"
 )
 
@@ -17,6 +19,10 @@ const (
 	maxLinks, fewLinks = 32, 2
 	// maxCycles limits the cycles whose members are remembered for links.
 	maxCycles = 64
+	// Spans are ended every sweepInterval, and after every sweepAppends appends. Waking a goroutine for each commit
+	// instead would cost 15% of the CPU time of all writes when 1% is sampled.
+	sweepInterval = 50 * time.Millisecond
+	sweepAppends  = 128
 )
 
 // Pending is an append on its way; *replica.Pending satisfies it.
@@ -32,16 +38,17 @@ type Pending interface {
 // and below it "commit" with the times of the sync that made the records
 // durable. Nil makes none.
 //
-// One goroutine waits for the traced appends of a batch. An adapter thus need not end spans that it did not
+// One goroutine ends the spans of the appends that are done. An adapter thus need not end spans that it did not
 // start, and a client that disconnects does not cut its append's span short.
 type Appends struct {
-	tracer trace.Tracer
-	traced func(*partition.Cycle, trace.SpanContext) // nil: nobody wants to know
-	wg     sync.WaitGroup
+	tracer  trace.Tracer
+	traced  func(*partition.Cycle, trace.SpanContext) // nil: nobody wants to know
+	wg      sync.WaitGroup
+	crowded chan struct{} // starts a sweep early
 
 	mu       sync.Mutex
-	waiting  map[<-chan struct{}][]*Append  // by Pending.Done
-	followed int                            // the appends in waiting
+	waiting  []*Append
+	sweeping bool                           // a goroutine runs sweep
 	cycles   map[uint64][]trace.SpanContext // members, oldest cycle evicted first
 	order    []uint64
 }
@@ -54,7 +61,8 @@ type Append struct {
 	served  trace.Span // of a forwarded append: the leader's server span; else nil
 	pending Pending
 	links   []trace.Link // of the commit span
-	noted   bool         // among the members of its cycle; guarded by owner.mu
+	started time.Time
+	doneAt  time.Time // zero unless the append was done before Follow
 }
 
 // NewAppends returns nil when tracer is nil. traced, if not nil, is told of the
@@ -64,7 +72,7 @@ func NewAppends(tracer trace.Tracer, traced func(*partition.Cycle, trace.SpanCon
 		return nil
 	}
 	return &Appends{
-		tracer: tracer, traced: traced, waiting: map[<-chan struct{}][]*Append{}, cycles: map[uint64][]trace.SpanContext{},
+		tracer: tracer, traced: traced, crowded: make(chan struct{}, 1), cycles: map[uint64][]trace.SpanContext{},
 	}
 }
 
@@ -87,11 +95,12 @@ func (a *Appends) Start(ctx context.Context, topic string, p, count int32) *Appe
 			return nil
 		}
 	}
-	ctx, span := a.tracer.Start(ctx, spanAppend, trace.WithAttributes(
+	started := time.Now()
+	ctx, span := a.tracer.Start(ctx, spanAppend, trace.WithTimestamp(started), trace.WithAttributes(
 		attrSystem.String(ServiceName), attrDestination.String(topic), attrPartition.Int(int(p)),
 		attrOperation.String(operationSend), attrOperationType.String(operationSend),
 		attrBatchCount.Int(int(count))))
-	return &Append{owner: a, ctx: ctx, span: span, served: served}
+	return &Append{owner: a, ctx: ctx, span: span, served: served, started: started}
 }
 
 // Trace is what followers are told of the append; nil when ap is.
@@ -123,26 +132,62 @@ func (ap *Append) fail(err error, at ...trace.SpanEndOption) {
 
 // Follow ends the span when p is done.
 func (ap *Append) Follow(p Pending) {
-	ap.pending = p
-	a, done := ap.owner, p.Done()
+	if ap.pending = p; isDone(p) {
+		ap.doneAt = time.Now()
+	}
+	a := ap.owner
 	a.mu.Lock()
-	if a.followed >= maxFollowed {
+	if len(a.waiting) >= maxFollowed {
 		a.mu.Unlock()
 		ap.end()
 		return
 	}
 	defer a.mu.Unlock()
-	a.followed++
-	if a.waiting[done] = append(a.waiting[done], ap); len(a.waiting[done]) > 1 {
-		return
+	if a.waiting = append(a.waiting, ap); len(a.waiting)%sweepAppends == 0 {
+		wake.Signal(a.crowded)
 	}
-	a.wg.Go(func() {
-		<-done
-		at := trace.WithTimestamp(time.Now())
-		for _, ap := range a.take(done) {
-			ap.finish(at)
+	if !a.sweeping {
+		a.sweeping = true
+		a.wg.Go(a.sweep)
+	}
+}
+
+func isDone(p Pending) bool {
+	select {
+	case <-p.Done():
+		return true
+	default:
+		return false
+	}
+}
+
+// sweep ends the spans of the appends that are done, until none is left.
+func (a *Appends) sweep() {
+	ticker := time.NewTicker(sweepInterval)
+	defer ticker.Stop()
+	for more := true; more; {
+		select {
+		case <-ticker.C:
+		case <-a.crowded:
 		}
-	})
+		var done []*Append
+		done, more = a.takeDone()
+		for _, ap := range done {
+			ap.finish(trace.WithTimestamp(ap.endTime()))
+		}
+	}
+}
+
+// endTime returns when the append was done, or the current time if that is not known.
+func (ap *Append) endTime() time.Time {
+	now, at := time.Now(), ap.doneAt
+	if p, ok := ap.pending.(interface{ DoneAt() time.Time }); ok && at.IsZero() {
+		at = p.DoneAt()
+	}
+	if at.Before(ap.started) || at.After(now) {
+		return now
+	}
+	return at
 }
 
 // Wait returns when every followed append has ended; call it after the
@@ -153,8 +198,7 @@ func (a *Appends) Wait() {
 	}
 }
 
-// finish ends the spans of an append that is done. It takes longer than the
-// answer does, which went out at the same time.
+// finish ends the spans of an append that is done.
 func (ap *Append) finish(at trace.SpanEndOption) {
 	appended, err := ap.pending.Wait(context.Background()) // is done: does not block
 	cycle := ap.pending.Cycle()
@@ -186,26 +230,33 @@ func (ap *Append) commitSpan(c *partition.Cycle) {
 	span.End(trace.WithTimestamp(c.End))
 }
 
-// take removes and returns the appends that wait for done, and sets their links.
-func (a *Appends) take(done <-chan struct{}) []*Append {
+// takeDone removes and returns the appends that are done, and sets their links. If none remains, the sweep must end.
+func (a *Appends) takeDone() (done []*Append, more bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for other, group := range a.waiting { // the cycle may have had appends of other partitions
-		select {
-		case <-other:
-			a.note(group)
-		default:
+	a.waiting = slices.DeleteFunc(a.waiting, func(ap *Append) bool {
+		ended := isDone(ap.pending)
+		if ended {
+			done = append(done, ap)
 		}
+		return ended
+	})
+	for _, ap := range done {
+		a.note(ap)
 	}
-	group := a.waiting[done]
-	delete(a.waiting, done)
-	a.followed -= len(group)
-	for _, ap := range group {
+	for _, ap := range done {
 		if c := ap.pending.Cycle(); c != nil {
 			ap.links = linksOf(ap.span.SpanContext(), a.cycles[c.ID])
 		}
 	}
-	return group
+	if extra := len(a.order) - maxCycles; extra > 0 {
+		for _, id := range a.order[:extra] {
+			delete(a.cycles, id)
+		}
+		a.order = a.order[extra:]
+	}
+	a.sweeping = len(a.waiting) > 0
+	return done, a.sweeping
 }
 
 // linksOf returns the links from one member of a cycle to the others. If all linked to all, the links would
@@ -224,24 +275,17 @@ func linksOf(self trace.SpanContext, members []trace.SpanContext) []trace.Link {
 	return links
 }
 
-// note adds appends that are done to the members of their cycles. The caller holds mu.
-func (a *Appends) note(group []*Append) {
-	for _, ap := range group {
-		c := ap.pending.Cycle()
-		if ap.noted || c == nil {
-			continue
-		}
-		ap.noted = true
-		members, known := a.cycles[c.ID]
-		if !known {
-			a.order = append(a.order, c.ID)
-			if len(a.order) > maxCycles {
-				delete(a.cycles, a.order[0])
-				a.order = a.order[1:]
-			}
-		}
-		if len(members) <= maxLinks {
-			a.cycles[c.ID] = append(members, ap.span.SpanContext())
-		}
+// note adds an append that is done to the members of its cycle. The caller holds mu.
+func (a *Appends) note(ap *Append) {
+	c := ap.pending.Cycle()
+	if c == nil {
+		return
+	}
+	members, known := a.cycles[c.ID]
+	if !known {
+		a.order = append(a.order, c.ID)
+	}
+	if len(members) <= maxLinks {
+		a.cycles[c.ID] = append(members, ap.span.SpanContext())
 	}
 }

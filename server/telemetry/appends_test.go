@@ -3,6 +3,8 @@ package telemetry
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
@@ -24,8 +26,8 @@ func TestCommitLinksLeadToTheFirstAppend(t *testing.T) {
 	}
 	close(pending.done)
 	appends.Wait()
-	if len(recorder.Ended()) != 2*count || appends.followed != 0 {
-		t.Fatalf("%d spans ended, %d appends are still followed", len(recorder.Ended()), appends.followed)
+	if len(recorder.Ended()) != 2*count || len(appends.waiting) != 0 {
+		t.Fatalf("%d spans ended, %d appends are still followed", len(recorder.Ended()), len(appends.waiting))
 	}
 	first := all[0].span.SpanContext()
 	for _, span := range recorder.Ended() {
@@ -40,5 +42,37 @@ func TestCommitLinksLeadToTheFirstAppend(t *testing.T) {
 		case len(links) != fewLinks || !leads:
 			t.Errorf("a commit has %d links; to the first append: %v", len(links), leads)
 		}
+	}
+}
+
+type timedPending struct {
+	fakePending
+	at time.Time
+}
+
+func (p *timedPending) DoneAt() time.Time { return p.at }
+
+// A span ends at the time of its append's result, not at that of the sweep.
+func TestAppendSpanEndsWithItsResult(t *testing.T) {
+	for _, took := range []time.Duration{0, 3 * time.Millisecond, 3*sweepInterval + time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			recorder := tracetest.NewSpanRecorder()
+			tracer := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder)).Tracer("test")
+			appends, pending := NewAppends(tracer, nil), &timedPending{fakePending: fakePending{done: make(chan struct{})}}
+			ctx, _ := tracer.Start(t.Context(), "request")
+			if took == 0 {
+				close(pending.done)
+			}
+			appends.Start(ctx, "t", 0, 1).Follow(pending)
+			if took > 0 {
+				<-time.After(took)
+				pending.at = time.Now()
+				close(pending.done)
+			}
+			appends.Wait()
+			if span := recorder.Ended()[0]; span.EndTime().Sub(span.StartTime()) != took {
+				t.Errorf("the span lasts %v, want %v", span.EndTime().Sub(span.StartTime()), took)
+			}
+		})
 	}
 }
