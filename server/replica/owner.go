@@ -70,11 +70,7 @@ func (r *Replica) afterAdvance(moved bool) wakeups {
 	if r.batchHeld() {
 		r.releaseBatch()
 	}
-	var now time.Time
-	if len(r.traced.list) > 0 {
-		now = r.opts.Now()
-	}
-	return r.gates.commit(r.st.HighWatermark(), now)
+	return r.gates.commit(r.st.HighWatermark())
 }
 
 // updateRetentionLimit sets the offset up to which the log may compact and delete, normally the high watermark.

@@ -20,8 +20,9 @@ type Pending struct {
 	atCommit bool  // done waits for the commit, and not only for the local sync
 	appended bool  // the request appended records; false for a duplicate or a rejection
 	// relayed means that another node provides the result: res and err are unset until done is closed.
-	relayed bool
-	done    <-chan struct{}
+	relayed    bool
+	resolvedAt time.Time // of a relayed result
+	done       <-chan struct{}
 }
 
 // Decision previews the result of Wait without blocking. Wait can still fail, so do not send the preview to a
@@ -94,17 +95,16 @@ func (p *Pending) Cycle() *partition.Cycle {
 	return p.gate.cycle
 }
 
-// DoneAt returns when a sampled append was synced or committed, whichever it waited for. The result is zero
-// if that is not known. Call it after Done is closed.
+// DoneAt returns when Done was closed, by the machine's clock, or zero if it was closed from the start. Call it
+// after Done is closed.
 func (p *Pending) DoneAt() time.Time {
 	switch {
 	case p.gate == nil:
+		return p.resolvedAt
 	case p.atCommit:
 		return p.gate.committedAt
-	case p.gate.cycle != nil:
-		return p.gate.cycle.End
 	}
-	return time.Time{}
+	return p.gate.flushedAt
 }
 
 // NewRelayed returns a Pending for an append that was forwarded to another node. The first call of resolve
@@ -115,7 +115,7 @@ func NewRelayed() (p *Pending, resolve func(partition.Appended, error)) {
 	var once sync.Once
 	return p, func(a partition.Appended, err error) {
 		once.Do(func() {
-			p.res, p.err = a, err
+			p.res, p.err, p.resolvedAt = a, err, time.Now()
 			close(done)
 		})
 	}
@@ -134,11 +134,11 @@ type gate struct {
 	end   int64 // the requests wait for all offsets below end
 	bytes int64 // the size of the gate's batch, if it has one
 
-	flushed, committed  chan struct{} // created for the first waiter
-	flushErr, commitErr error
-	cycle               *partition.Cycle // the commit cycle that synced end
-	committedAt         time.Time        // zero unless the replica has sampled appends
-	isFlushed           bool
+	flushed, committed     chan struct{} // created for the first waiter
+	flushedAt, committedAt time.Time     // when these were closed
+	flushErr, commitErr    error
+	cycle                  *partition.Cycle // the commit cycle that synced end
+	isFlushed              bool
 }
 
 func (g *gate) flushedCh() chan struct{} {
@@ -168,9 +168,10 @@ func (w wakeups) wake() {
 	}
 }
 
-func (w *wakeups) add(ch chan struct{}) {
+// add adds ch if a request waits on it, and then sets closedAt.
+func (w *wakeups) add(ch chan struct{}, closedAt *time.Time) {
 	if ch != nil {
-		*w = append(*w, ch)
+		*w, *closedAt = append(*w, ch), time.Now()
 	}
 }
 
@@ -203,7 +204,7 @@ func (x *gates) flush(end int64, cycle *partition.Cycle) (bytes int64, woken wak
 		g := x.q[i]
 		g.cycle, g.isFlushed = cycle, true
 		bytes += g.bytes
-		woken.add(g.flushed)
+		woken.add(g.flushed, &g.flushedAt)
 		if g.committed != nil {
 			x.q[kept] = g
 			kept++
@@ -215,11 +216,10 @@ func (x *gates) flush(end int64, cycle *partition.Cycle) (bytes int64, woken wak
 }
 
 // commit removes the gates up to the high watermark hw, and returns their waiters.
-func (x *gates) commit(hw int64, now time.Time) (woken wakeups) {
+func (x *gates) commit(hw int64) (woken wakeups) {
 	n := 0
 	for ; n < len(x.q) && x.q[n].end <= hw; n++ {
-		x.q[n].committedAt = now
-		woken.add(x.q[n].committed)
+		woken.add(x.q[n].committed, &x.q[n].committedAt)
 	}
 	x.q = slices.Delete(x.q, 0, n)
 	x.synced = max(0, x.synced-n)
@@ -238,9 +238,9 @@ func (x *gates) fail(err error) (woken wakeups) {
 func (g *gate) fail(err error) (woken wakeups) {
 	if !g.isFlushed {
 		g.flushErr = err
-		woken.add(g.flushed)
+		woken.add(g.flushed, &g.flushedAt)
 	}
 	g.commitErr = err
-	woken.add(g.committed)
+	woken.add(g.committed, &g.committedAt)
 	return woken
 }

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -91,5 +92,33 @@ func TestSynced(t *testing.T) {
 	}
 	if p := f.r.Synced(0); !ready(p) {
 		t.Error("what is on disk already is waited for")
+	}
+}
+
+// DoneAt is the time of an append's result, however that came about.
+func TestDoneAt(t *testing.T) {
+	for name, tc := range map[string]struct {
+		acks partition.Acks
+		isr  []int32
+		end  func(*bench)
+	}{
+		"synced":    {partition.AcksLeader, []int32{1, 2}, func(b *bench) { b.log.cycle() }},
+		"committed": {partition.AcksAll, []int32{1}, func(b *bench) { b.log.cycle() }},
+		"deposed":   {partition.AcksAll, []int32{1, 2}, func(b *bench) { b.r.BecomeFollower(2, 2) }},
+		"unsynced":  {partition.AcksLeader, []int32{1, 2}, func(b *bench) { b.r.BecomeFollower(2, 2) }},
+	} {
+		b, a := openBench(t, &fakeLog{}, nil), rec("x")
+		b.r.BecomeLeader(1, 1, tc.isr, tc.isr)
+		a.Acks = tc.acks
+		relayed, resolve := NewRelayed()
+		local, before := b.begin(a), time.Now()
+		tc.end(b)
+		resolve(partition.Appended{}, nil)
+		for _, p := range []*Pending{local, relayed} {
+			if !ready(p) || p.DoneAt().Before(before) || p.DoneAt().After(time.Now()) {
+				t.Errorf("%s, relayed %v: done at %v, began at %v", name, p.relayed, p.DoneAt(), before)
+			}
+		}
+		b.log.cycle()
 	}
 }

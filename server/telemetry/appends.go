@@ -22,7 +22,7 @@ const (
 	// Spans are ended every sweepInterval, and after every sweepAppends appends. Waking a goroutine for each commit
 	// instead would cost 15% of the CPU time of all writes when 1% is sampled.
 	sweepInterval = 50 * time.Millisecond
-	sweepAppends  = 128
+	sweepAppends  = 64
 )
 
 // Pending is an append on its way; *replica.Pending satisfies it.
@@ -48,6 +48,7 @@ type Appends struct {
 
 	mu       sync.Mutex
 	waiting  []*Append
+	arrived  int                            // calls of Follow
 	sweeping bool                           // a goroutine runs sweep
 	cycles   map[uint64][]trace.SpanContext // members, oldest cycle evicted first
 	order    []uint64
@@ -61,8 +62,7 @@ type Append struct {
 	served  trace.Span // of a forwarded append: the leader's server span; else nil
 	pending Pending
 	links   []trace.Link // of the commit span
-	started time.Time
-	doneAt  time.Time // zero unless the append was done before Follow
+	doneAt  time.Time    // zero unless the append was done before Follow
 }
 
 // NewAppends returns nil when tracer is nil. traced, if not nil, is told of the
@@ -95,12 +95,11 @@ func (a *Appends) Start(ctx context.Context, topic string, p, count int32) *Appe
 			return nil
 		}
 	}
-	started := time.Now()
-	ctx, span := a.tracer.Start(ctx, spanAppend, trace.WithTimestamp(started), trace.WithAttributes(
+	ctx, span := a.tracer.Start(ctx, spanAppend, trace.WithAttributes(
 		attrSystem.String(ServiceName), attrDestination.String(topic), attrPartition.Int(int(p)),
 		attrOperation.String(operationSend), attrOperationType.String(operationSend),
 		attrBatchCount.Int(int(count))))
-	return &Append{owner: a, ctx: ctx, span: span, served: served, started: started}
+	return &Append{owner: a, ctx: ctx, span: span, served: served}
 }
 
 // Trace is what followers are told of the append; nil when ap is.
@@ -137,15 +136,16 @@ func (ap *Append) Follow(p Pending) {
 	}
 	a := ap.owner
 	a.mu.Lock()
+	if a.arrived++; a.arrived%sweepAppends == 0 {
+		wake.Signal(a.crowded)
+	}
 	if len(a.waiting) >= maxFollowed {
 		a.mu.Unlock()
 		ap.end()
 		return
 	}
 	defer a.mu.Unlock()
-	if a.waiting = append(a.waiting, ap); len(a.waiting)%sweepAppends == 0 {
-		wake.Signal(a.crowded)
-	}
+	a.waiting = append(a.waiting, ap)
 	if !a.sweeping {
 		a.sweeping = true
 		a.wg.Go(a.sweep)
@@ -180,12 +180,12 @@ func (a *Appends) sweep() {
 
 // endTime returns when the append was done, or the current time if that is not known.
 func (ap *Append) endTime() time.Time {
-	now, at := time.Now(), ap.doneAt
+	at := ap.doneAt
 	if p, ok := ap.pending.(interface{ DoneAt() time.Time }); ok && at.IsZero() {
 		at = p.DoneAt()
 	}
-	if at.Before(ap.started) || at.After(now) {
-		return now
+	if at.IsZero() {
+		return time.Now()
 	}
 	return at
 }
@@ -194,6 +194,7 @@ func (ap *Append) endTime() time.Time {
 // replicas were closed, which ends all of them.
 func (a *Appends) Wait() {
 	if a != nil {
+		wake.Signal(a.crowded)
 		a.wg.Wait()
 	}
 }
