@@ -90,7 +90,7 @@ func (b *Broker) beginTransactional(ctx context.Context, e *hosted.TopicEntry, r
 
 // newWaitingBatch returns a batch whose context is canceled with the client's, or by Close.
 func (b *Broker) newWaitingBatch(ctx context.Context, r partition.BatchAppend) (*replica.Pending, *waitingBatch) {
-	pending, resolve := replica.NewRelayed()
+	pending, resolve := replica.NewTimedRelayed(b.o.Now)
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(b.ctx, cancel)
 	return pending, &waitingBatch{ctx, r, func(a partition.Appended, err error) {

@@ -215,7 +215,7 @@ func (r *Replica) beginRepair() wakeups {
 	// Cancel a pending trim, because its offsets may be reused for other records.
 	r.snap.pendingTrim, r.snap.leaderStart = 0, partition.EpochEnd{}
 	r.wg.Add(1) // holding mu with down == nil guarantees that Close is not waiting yet
-	return r.gates.fail(errRepair)
+	return r.gates.fail(errRepair, r.opts.Now())
 }
 
 func (r *Replica) finishRepair(cut func(context.Context) error) error {

@@ -32,7 +32,7 @@ func (r *Replica) Flushed(end int64, c *plog.Cycle) {
 		Bytes: c.Bytes, Batches: c.Batches, Journal: c.Journal,
 	}
 	r.mu.Lock()
-	bytes, woken := r.gates.flush(end, cycle)
+	bytes, woken := r.gates.flush(end, cycle, r.opts.Now())
 	r.staged -= bytes
 	r.rate.add(bytes, c.End.Sub(c.Start))
 	advanced := r.st.Flushed(end)
@@ -70,7 +70,7 @@ func (r *Replica) afterAdvance(moved bool) wakeups {
 	if r.batchHeld() {
 		r.releaseBatch()
 	}
-	return r.gates.commit(r.st.HighWatermark())
+	return r.gates.commit(r.st.HighWatermark(), r.opts.Now())
 }
 
 // updateRetentionLimit sets the offset up to which the log may compact and delete, normally the high watermark.
@@ -122,9 +122,9 @@ func (r *Replica) Failed(err error) {
 }
 
 func (r *Replica) failWaiters(err error) wakeups {
-	woken := r.gates.fail(err)
+	woken := r.gates.fail(err, r.opts.Now())
 	if r.pack.b != nil { // the open batch keeps its records; later requests must not wait on its failed gate
-		woken = append(woken, r.pack.gate.fail(err)...)
+		woken = append(woken, r.pack.gate.fail(err, r.opts.Now())...)
 		r.pack.gate = &gate{}
 	}
 	r.staged = 0

@@ -95,8 +95,8 @@ func (p *Pending) Cycle() *partition.Cycle {
 	return p.gate.cycle
 }
 
-// DoneAt returns when Done was closed, by the machine's clock, or zero if it was closed from the start. Call it
-// after Done is closed.
+// DoneAt returns when Done was closed, or zero if it was closed from the start or the Pending is from NewRelayed.
+// Call it after Done is closed.
 func (p *Pending) DoneAt() time.Time {
 	switch {
 	case p.gate == nil:
@@ -110,12 +110,17 @@ func (p *Pending) DoneAt() time.Time {
 // NewRelayed returns a Pending for an append that was forwarded to another node. The first call of resolve
 // sets its result. Offset and LeaderEpoch are unknown until then.
 func NewRelayed() (p *Pending, resolve func(partition.Appended, error)) {
+	return NewTimedRelayed(func() time.Time { return time.Time{} })
+}
+
+// NewTimedRelayed is NewRelayed with a clock for DoneAt.
+func NewTimedRelayed(now func() time.Time) (p *Pending, resolve func(partition.Appended, error)) {
 	done := make(chan struct{})
 	p = &Pending{done: done, relayed: true}
 	var once sync.Once
 	return p, func(a partition.Appended, err error) {
 		once.Do(func() {
-			p.res, p.err, p.resolvedAt = a, err, time.Now()
+			p.res, p.err, p.resolvedAt = a, err, now()
 			close(done)
 		})
 	}
@@ -168,10 +173,9 @@ func (w wakeups) wake() {
 	}
 }
 
-// add adds ch if a request waits on it, and then sets closedAt.
-func (w *wakeups) add(ch chan struct{}, closedAt *time.Time) {
+func (w *wakeups) add(ch chan struct{}) {
 	if ch != nil {
-		*w, *closedAt = append(*w, ch), time.Now()
+		*w = append(*w, ch)
 	}
 }
 
@@ -198,13 +202,13 @@ func (x *gates) at(offset int64) *gate {
 
 // flush marks the gates up to end as synced, and removes those at which no request waits for the high
 // watermark. It returns the size of the synced batches and the waiters to wake.
-func (x *gates) flush(end int64, cycle *partition.Cycle) (bytes int64, woken wakeups) {
+func (x *gates) flush(end int64, cycle *partition.Cycle, now time.Time) (bytes int64, woken wakeups) {
 	i, kept := x.synced, x.synced
 	for ; i < len(x.q) && x.q[i].end <= end; i++ {
 		g := x.q[i]
-		g.cycle, g.isFlushed = cycle, true
+		g.cycle, g.isFlushed, g.flushedAt = cycle, true, now
 		bytes += g.bytes
-		woken.add(g.flushed, &g.flushedAt)
+		woken.add(g.flushed)
 		if g.committed != nil {
 			x.q[kept] = g
 			kept++
@@ -216,10 +220,11 @@ func (x *gates) flush(end int64, cycle *partition.Cycle) (bytes int64, woken wak
 }
 
 // commit removes the gates up to the high watermark hw, and returns their waiters.
-func (x *gates) commit(hw int64) (woken wakeups) {
+func (x *gates) commit(hw int64, now time.Time) (woken wakeups) {
 	n := 0
 	for ; n < len(x.q) && x.q[n].end <= hw; n++ {
-		woken.add(x.q[n].committed, &x.q[n].committedAt)
+		x.q[n].committedAt = now
+		woken.add(x.q[n].committed)
 	}
 	x.q = slices.Delete(x.q, 0, n)
 	x.synced = max(0, x.synced-n)
@@ -227,20 +232,20 @@ func (x *gates) commit(hw int64) (woken wakeups) {
 }
 
 // fail removes all gates, sets their error, and returns their waiters.
-func (x *gates) fail(err error) (woken wakeups) {
+func (x *gates) fail(err error, now time.Time) (woken wakeups) {
 	for _, g := range x.q {
-		woken = append(woken, g.fail(err)...)
+		woken = append(woken, g.fail(err, now)...)
 	}
 	x.q, x.synced = nil, 0
 	return woken
 }
 
-func (g *gate) fail(err error) (woken wakeups) {
+func (g *gate) fail(err error, now time.Time) (woken wakeups) {
 	if !g.isFlushed {
-		g.flushErr = err
-		woken.add(g.flushed, &g.flushedAt)
+		g.flushErr, g.flushedAt = err, now
+		woken.add(g.flushed)
 	}
-	g.commitErr = err
-	woken.add(g.committed, &g.committedAt)
+	g.commitErr, g.committedAt = err, now
+	woken.add(g.committed)
 	return woken
 }

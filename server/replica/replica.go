@@ -126,7 +126,7 @@ func (r *Replica) Close(ctx context.Context) error {
 	r.cancel()
 	r.wg.Wait()
 	r.mu.Lock()
-	woken := r.gates.fail(partition.ErrClosed)
+	woken := r.gates.fail(partition.ErrClosed, r.opts.Now())
 	r.mu.Unlock()
 	woken.wake()
 	r.notifyAll()

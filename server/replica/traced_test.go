@@ -2,7 +2,6 @@ package replica
 
 import (
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -110,12 +109,12 @@ func TestDoneAt(t *testing.T) {
 		b, a := openBench(t, &fakeLog{}, nil), rec("x")
 		b.r.BecomeLeader(1, 1, tc.isr, tc.isr)
 		a.Acks = tc.acks
-		relayed, resolve := NewRelayed()
-		local, before := b.begin(a), time.Now()
+		relayed, resolve := NewTimedRelayed(b.r.opts.Now)
+		local, before := b.begin(a), b.r.opts.Now()
 		tc.end(b)
 		resolve(partition.Appended{}, nil)
 		for _, p := range []*Pending{local, relayed} {
-			if !ready(p) || p.DoneAt().Before(before) || p.DoneAt().After(time.Now()) {
+			if !ready(p) || p.DoneAt().Before(before) || p.DoneAt().After(b.r.opts.Now()) {
 				t.Errorf("%s, relayed %v: done at %v, began at %v", name, p.relayed, p.DoneAt(), before)
 			}
 		}

@@ -61,6 +61,7 @@ type Append struct {
 	span    trace.Span
 	served  trace.Span // of a forwarded append: the leader's server span; else nil
 	pending Pending
+	started time.Time
 	links   []trace.Link // of the commit span
 	doneAt  time.Time    // zero unless the append was done before Follow
 }
@@ -95,11 +96,12 @@ func (a *Appends) Start(ctx context.Context, topic string, p, count int32) *Appe
 			return nil
 		}
 	}
-	ctx, span := a.tracer.Start(ctx, spanAppend, trace.WithAttributes(
+	started := time.Now()
+	ctx, span := a.tracer.Start(ctx, spanAppend, trace.WithTimestamp(started), trace.WithAttributes(
 		attrSystem.String(ServiceName), attrDestination.String(topic), attrPartition.Int(int(p)),
 		attrOperation.String(operationSend), attrOperationType.String(operationSend),
 		attrBatchCount.Int(int(count))))
-	return &Append{owner: a, ctx: ctx, span: span, served: served}
+	return &Append{owner: a, ctx: ctx, span: span, served: served, started: started}
 }
 
 // Trace is what followers are told of the append; nil when ap is.
@@ -180,12 +182,12 @@ func (a *Appends) sweep() {
 
 // endTime returns when the append was done, or the current time if that is not known.
 func (ap *Append) endTime() time.Time {
-	at := ap.doneAt
+	now, at := time.Now(), ap.doneAt
 	if p, ok := ap.pending.(interface{ DoneAt() time.Time }); ok && at.IsZero() {
 		at = p.DoneAt()
 	}
-	if at.IsZero() {
-		return time.Now()
+	if at.Before(ap.started) || at.After(now) { // zero, or from another clock
+		return now
 	}
 	return at
 }
