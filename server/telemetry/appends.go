@@ -62,8 +62,7 @@ type Append struct {
 	served  trace.Span // of a forwarded append: the leader's server span; else nil
 	pending Pending
 	started time.Time
-	links   []trace.Link // of the commit span
-	doneAt  time.Time    // zero unless the append was done before Follow
+	doneAt  time.Time // zero unless the append was done before Follow
 }
 
 // NewAppends returns nil when tracer is nil. traced, if not nil, is told of the
@@ -172,10 +171,10 @@ func (a *Appends) sweep() {
 		case <-ticker.C:
 		case <-a.crowded:
 		}
-		var done []*Append
+		var done []doneAppend
 		done, more = a.takeDone()
-		for _, ap := range done {
-			ap.finish(trace.WithTimestamp(ap.endTime()))
+		for _, d := range done {
+			d.finish(trace.WithTimestamp(d.endTime()), d.links)
 		}
 	}
 }
@@ -202,7 +201,7 @@ func (a *Appends) Wait() {
 }
 
 // finish ends the spans of an append that is done.
-func (ap *Append) finish(at trace.SpanEndOption) {
+func (ap *Append) finish(at trace.SpanEndOption, links []trace.Link) {
 	appended, err := ap.pending.Wait(context.Background()) // is done: does not block
 	cycle := ap.pending.Cycle()
 	if err != nil {
@@ -215,17 +214,17 @@ func (ap *Append) finish(at trace.SpanEndOption) {
 		if ap.owner.traced != nil {
 			ap.owner.traced(cycle, ap.span.SpanContext())
 		}
-		ap.commitSpan(cycle)
+		ap.commitSpan(cycle, links)
 	}
 	ap.end(at)
 }
 
-func (ap *Append) commitSpan(c *partition.Cycle) {
+func (ap *Append) commitSpan(c *partition.Cycle, links []trace.Link) {
 	way := "direct"
 	if c.Journal {
 		way = "journal"
 	}
-	_, span := ap.owner.tracer.Start(ap.ctx, spanCommit, trace.WithTimestamp(c.Start), trace.WithLinks(ap.links...),
+	_, span := ap.owner.tracer.Start(ap.ctx, spanCommit, trace.WithTimestamp(c.Start), trace.WithLinks(links...),
 		trace.WithAttributes(attrCycle.Int64(int64(c.ID)), attrCycleBytes.Int64(c.Bytes),
 			attrCycleBatches.Int(c.Batches), attrCycleWay.String(way),
 			attrSyncMicros.Int64(c.End.Sub(c.SyncStart).Microseconds())))
@@ -233,23 +232,29 @@ func (ap *Append) commitSpan(c *partition.Cycle) {
 	span.End(trace.WithTimestamp(c.End))
 }
 
-// takeDone removes and returns the appends that are done, and sets their links. If none remains, the sweep must end.
-func (a *Appends) takeDone() (done []*Append, more bool) {
+// doneAppend is an append that is done, with the links of its commit span.
+type doneAppend struct {
+	*Append
+	links []trace.Link
+}
+
+// takeDone removes and returns the appends that are done. If none remains, the sweep must end.
+func (a *Appends) takeDone() (done []doneAppend, more bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.waiting = slices.DeleteFunc(a.waiting, func(ap *Append) bool {
 		ended := isDone(ap.pending)
 		if ended {
-			done = append(done, ap)
+			done = append(done, doneAppend{Append: ap})
 		}
 		return ended
 	})
-	for _, ap := range done {
-		a.note(ap)
+	for _, d := range done {
+		a.note(d.Append)
 	}
-	for _, ap := range done {
-		if c := ap.pending.Cycle(); c != nil {
-			ap.links = linksOf(ap.span.SpanContext(), a.cycles[c.ID])
+	for i, d := range done {
+		if c := d.pending.Cycle(); c != nil {
+			done[i].links = linksOf(d.span.SpanContext(), a.cycles[c.ID])
 		}
 	}
 	if extra := len(a.order) - maxCycles; extra > 0 {
