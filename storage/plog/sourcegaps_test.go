@@ -31,7 +31,8 @@ func TestSourceGapsAreNeitherPurgedNorStreamed(t *testing.T) {
 	cfg := Config{SegmentBytes: 250_000}
 	for _, direct := range []int64{-1, 1} {
 		t.Run(fmt.Sprint("direct ", direct), func(t *testing.T) {
-			k := newKit(t, cfg, func(o *Options) { o.DirectBytes = direct })
+			// A checkpoint right after recovery could write the segments before the log has its SegmentBytes.
+			k := newKit(t, cfg, func(o *Options) { o.DirectBytes, o.CheckpointBytes = direct, 32<<20 })
 			k.add(rec(1, "", value(0, 100_000)))
 			k.checkpoint() // knows the segment, but not its hole
 			k.mirrorHole(1)
