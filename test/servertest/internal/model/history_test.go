@@ -105,6 +105,25 @@ func (h *history) begin(w *write) *write {
 	return w
 }
 
+// mayHaveTombstone reports whether the key of the record at an offset may have been deleted after that record.
+func (h *history) mayHaveTombstone(p partitionID, offset int64) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	keys := map[string]bool{} // those that the record may have
+	for _, w := range h.writes {
+		for _, e := range w.effects {
+			switch {
+			case e.partitionID != p || e.key == "" || w.outcome == notApplied && !w.ended.IsZero():
+			case e.value == "" && keys[e.key]:
+				return true
+			case e.offset == offset || e.floor <= offset && (e.offset == noOffset || w.mayRepeat):
+				keys[e.key] = true
+			}
+		}
+	}
+	return false
+}
+
 // attempt is the result of sending a write once.
 type attempt struct {
 	outcome outcome

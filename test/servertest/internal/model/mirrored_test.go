@@ -66,12 +66,24 @@ func (r *run) tombstonesMayExpire() bool {
 	return r.retentionChanges.Load() > 0 || r.clock.jumped(time.Time{}, time.Now())
 }
 
+// missedTombstone reports whether a copy has stopped because of a key whose tombstone expired before it was copied.
+// The mirror finds such a key whenever it compares a partition, which it also does by itself after a failover.
+func (r *run) missedTombstone(p partitionID, at apiclient.MirrorPartition) bool {
+	var offset int64
+	_, err := fmt.Sscanf(at.Detail, "the key of the record at offset %d is deleted at the source", &offset)
+	return err == nil && at.Reason == "diverged" && r.tombstonesMayExpire() && r.history.mayHaveTombstone(p, offset)
+}
+
 // awaitCaughtUp returns once the standby has reached the ends of an idle source.
 func (s *standby) awaitCaughtUp(source *logs) *apiclient.Mirror {
 	m := s.awaitStatus("the standby has caught up", func(m *apiclient.Mirror) error {
 		partitions := partitionsOf(m)
 		for p, there := range source.ranges {
-			if at, ok := partitions[p]; !ok || at.LocalEnd < there.End || at.State != "mirroring" {
+			at, ok := partitions[p]
+			if s.r.missedTombstone(p, at) {
+				s.copyTableAgain()
+			}
+			if !ok || at.LocalEnd < there.End || at.State != "mirroring" {
 				return fmt.Errorf("%v ends at %d, and its copy is %+v; %s", p, there.End, at, m.Error)
 			}
 		}
@@ -98,12 +110,16 @@ func (s *standby) verifyCaughtUp() {
 		s.r.violate("false report: verify misses that the standby has keys which the source has deleted")
 	}
 	if different {
-		s.r.note("  the standby has missed a tombstone, and copies %s again", table)
-		s.deleteTopic(s.client, table)
+		s.copyTableAgain()
 		s.awaitCaughtUp(source)
 		s.runVerify(func(partitionID) bool { return false })
 	}
 	s.r.wait(0)
+}
+
+func (s *standby) copyTableAgain() {
+	s.r.note("  the standby has missed a tombstone, and copies %s again", table)
+	s.deleteTopic(s.client, table)
 }
 
 func (s *standby) deleteTopic(c *client, topic string) {
