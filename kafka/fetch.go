@@ -100,9 +100,10 @@ func (r *fetchResult) drop() {
 type fetch struct {
 	k           *Listener
 	call        *call
-	replica     bool   // the client claims to be a replica
-	rack        string // the consumer's rack; empty if it may not read from followers
-	throttled   int32  // the throttle time of the response, in milliseconds
+	tracer      trace.Tracer // nil if the request is not sampled
+	replica     bool         // the client claims to be a replica
+	rack        string       // the consumer's rack; empty if it may not read from followers
+	throttled   int32        // the throttle time of the response, in milliseconds
 	version     int16
 	isolation   partition.Isolation
 	minBytes    int
@@ -133,7 +134,7 @@ func handleFetch(ctx context.Context, c *call, out *output) error {
 		maxBytes: c.allowance(consumerByteRate, min(int(max(req.MaxBytes, 1)), k.limits.FetchBytes)),
 		wait:     min(time.Duration(max(req.MaxWaitMillis, 0))*time.Millisecond, k.limits.Idle/2),
 	}
-	f.rack = f.rackOf(req)
+	f.rack, f.tracer = f.rackOf(req), telemetry.Sample(k.tracer)
 	if req.IsolationLevel == int8(partition.ReadCommitted) {
 		f.isolation = partition.ReadCommitted
 	}
@@ -168,7 +169,7 @@ func handleFetch(ctx context.Context, c *call, out *output) error {
 // trace records the spans of a response that contains records, and returns the span of the response
 // itself. Empty responses are not traced, because idle consumers cause an endless series of them.
 func (f *fetch) trace(ctx context.Context, client string) (sc trace.SpanContext) {
-	ctx, end := telemetry.StartFetch(ctx, f.k.tracer, client)
+	ctx, end := telemetry.StartFetch(ctx, f.tracer, client)
 	if end == nil {
 		return sc
 	}
@@ -182,7 +183,7 @@ func (f *fetch) trace(ctx context.Context, client string) (sc trace.SpanContext)
 		if t, err := f.k.broker.Topic(name); err == nil {
 			at.MaxDecompressed = f.k.broker.TopicLimits(t).MaxDecompressed
 		}
-		telemetry.Batches(ctx, f.k.tracer, at, f.results[i].batches)
+		telemetry.Batches(ctx, f.tracer, at, f.results[i].batches)
 	}
 	return trace.SpanContextFromContext(ctx)
 }
@@ -435,7 +436,7 @@ type readFunc func(context.Context, server.ReadRequest) (server.ReadResult, erro
 func (f *fetch) readRecords(ctx context.Context, read readFunc, topic string, p *fetchPart, r *fetchResult, left int) error {
 	found, err := f.readBatches(ctx, read, p, server.ReadRequest{
 		Topic: topic, Partition: p.index, Offset: p.offset, Isolation: f.isolation, ListAborted: true, NonBlocking: true,
-		MaxBytes: min(left, int(max(p.maxBytes, 1))), Stream: f.k.tracer == nil, // tracing needs the records in memory
+		MaxBytes: min(left, int(max(p.maxBytes, 1))), Stream: f.tracer == nil, // tracing needs the records in memory
 	})
 	r.offsets, r.batches, r.stream, r.aborted, r.remote = found.Offsets, found.Batches, found.Stream, found.Aborted, found.Downloading
 	return err

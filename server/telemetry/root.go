@@ -34,7 +34,21 @@ func rootBound() (bound uint64, ok bool) {
 // lets pass are the SDK's to judge again, by the same rule.
 type rootTracer struct {
 	trace.Tracer
-	bound uint64
+	bound   uint64
+	sampled bool // Sample has already decided
+}
+
+// Sample decides whether a root span that starts later is sampled, for requests that do more work if it is. It returns
+// nil if the span is not sampled, and otherwise the tracer to start it with.
+func Sample(tracer trace.Tracer) trace.Tracer {
+	t, ok := tracer.(*rootTracer)
+	switch {
+	case !ok:
+		return tracer
+	case rand.Uint64()>>1 >= t.bound:
+		return nil
+	}
+	return &rootTracer{Tracer: t.Tracer, bound: t.bound, sampled: true}
 }
 
 // Start implements trace.Tracer.
@@ -45,7 +59,9 @@ func (t *rootTracer) Start(ctx context.Context, name string, opts ...trace.SpanS
 		return t.Tracer.Start(ctx, name, opts...)
 	}
 	low := rand.Uint64()
-	if low>>1 >= t.bound {
+	if t.sampled {
+		low = rand.Uint64N(t.bound << 1)
+	} else if low>>1 >= t.bound {
 		return ctx, noop.Span{}
 	}
 	return t.Tracer.Start(context.WithValue(ctx, lowKey{}, low), name, opts...)
