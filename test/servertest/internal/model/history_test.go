@@ -105,8 +105,9 @@ func (h *history) begin(w *write) *write {
 	return w
 }
 
-// mayHaveTombstone reports whether the key of the record at an offset may have been deleted after that record.
-func (h *history) mayHaveTombstone(p partitionID, offset int64) bool {
+// mayHaveExpiredTombstone reports whether the key of the record at an offset may have been deleted after that record,
+// by a tombstone that has expired. That takes a later clock jump, unless delete.retention.ms was shortened.
+func (h *history) mayHaveExpiredTombstone(p partitionID, offset int64, shortened bool) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	keys := map[string]bool{} // those that the record may have
@@ -114,9 +115,9 @@ func (h *history) mayHaveTombstone(p partitionID, offset int64) bool {
 		for _, e := range w.effects {
 			switch {
 			case e.partitionID != p || e.key == "" || w.outcome == notApplied && !w.ended.IsZero():
-			case e.value == "" && keys[e.key]:
+			case e.value == "" && keys[e.key] && (shortened || h.clock.jumped(w.began, time.Now())):
 				return true
-			case e.offset == offset || e.floor <= offset && (e.offset == noOffset || w.mayRepeat):
+			case e.offset == offset || e.floor <= offset && (e.offset == noOffset || h.mayRepeat(w)):
 				keys[e.key] = true
 			}
 		}

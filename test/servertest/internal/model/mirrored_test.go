@@ -67,23 +67,19 @@ func (r *run) tombstonesMayExpire() bool {
 }
 
 // missedTombstone reports whether a copy has stopped because of a key whose tombstone expired before it was copied.
-// The mirror finds such a key whenever it compares a partition, which it also does by itself after a failover.
+// The mirror finds such a key whenever it compares a partition, which it can also do by itself when it reconnects.
 func (r *run) missedTombstone(p partitionID, at apiclient.MirrorPartition) bool {
 	var offset int64
 	_, err := fmt.Sscanf(at.Detail, "the key of the record at offset %d is deleted at the source", &offset)
-	return err == nil && at.Reason == "diverged" && r.tombstonesMayExpire() && r.history.mayHaveTombstone(p, offset)
+	return err == nil && at.Reason == "diverged" && r.history.mayHaveExpiredTombstone(p, offset, r.retentionChanges.Load() > 0)
 }
 
-// awaitCaughtUp returns once the standby has reached the ends of an idle source.
-func (s *standby) awaitCaughtUp(source *logs) *apiclient.Mirror {
+// awaitCaughtUp returns once each partition of the standby has reached the end of an idle source, or has an expected stop.
+func (s *standby) awaitCaughtUp(source *logs, expected func(partitionID, apiclient.MirrorPartition) bool) *apiclient.Mirror {
 	m := s.awaitStatus("the standby has caught up", func(m *apiclient.Mirror) error {
 		partitions := partitionsOf(m)
 		for p, there := range source.ranges {
-			at, ok := partitions[p]
-			if s.r.missedTombstone(p, at) {
-				s.copyTableAgain()
-			}
-			if !ok || at.LocalEnd < there.End || at.State != "mirroring" {
+			if at, ok := partitions[p]; !ok || (at.LocalEnd < there.End || at.State != "mirroring") && !expected(p, at) {
 				return fmt.Errorf("%v ends at %d, and its copy is %+v; %s", p, there.End, at, m.Error)
 			}
 		}
@@ -97,29 +93,28 @@ func (s *standby) awaitCaughtUp(source *logs) *apiclient.Mirror {
 // verifyCaughtUp compares the clusters. If the table has missed a tombstone, it is copied again, as an operator would.
 func (s *standby) verifyCaughtUp() {
 	source, ends := s.r.readLogs(s.r.cluster.client, 1), map[partitionID]int64{}
+	status, stopped := s.awaitCaughtUp(source, s.r.missedTombstone), false
 	for p, there := range source.ranges {
 		ends[p] = there.End
+		if at := partitionsOf(status)[p]; s.r.missedTombstone(p, at) {
+			ends[p], stopped = at.LocalEnd, true
+		}
 	}
-	status := s.awaitCaughtUp(source)
 	found, stale := s.compare(source, s.r.readLogs(s.client, s.anyNode()), ends, status)
 	s.r.report("standby", found)
 	s.r.wait(0)
 	// Another replica of either cluster may have compacted less, so only this direction is certain.
-	different := s.runVerify(func(p partitionID) bool { return p.topic == table && s.r.tombstonesMayExpire() })
+	different := stopped || s.runVerify(func(p partitionID) bool { return p.topic == table && s.r.tombstonesMayExpire() })
 	if stale && !different {
 		s.r.violate("false report: verify misses that the standby has keys which the source has deleted")
 	}
 	if different {
-		s.copyTableAgain()
-		s.awaitCaughtUp(source)
+		s.r.note("  the standby has missed a tombstone, and copies %s again", table)
+		s.deleteTopic(s.client, table)
+		s.awaitCaughtUp(source, func(partitionID, apiclient.MirrorPartition) bool { return false })
 		s.runVerify(func(partitionID) bool { return false })
 	}
 	s.r.wait(0)
-}
-
-func (s *standby) copyTableAgain() {
-	s.r.note("  the standby has missed a tombstone, and copies %s again", table)
-	s.deleteTopic(s.client, table)
 }
 
 func (s *standby) deleteTopic(c *client, topic string) {

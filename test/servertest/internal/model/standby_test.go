@@ -290,7 +290,7 @@ func (s *standby) checkStatus(m *apiclient.Mirror) (gaps []string) {
 			continue
 		case at.Reason == "gap" && s.r.mayHaveDeleted(p, s.copied[p]+1):
 			gaps = append(gaps, p.topic)
-		case s.r.missedTombstone(p, at): // awaitCaughtUp copies it again
+		case s.r.missedTombstone(p, at): // verifyCaughtUp copies it again
 		case at.Reason != "":
 			s.r.violate("stopped without a cause: %v had been copied to %d, and is %+v", p, s.copied[p], at)
 		default:
