@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -284,6 +285,44 @@ func TestTieredTopicDuringAnOutage(t *testing.T) {
 		t.Errorf("a fetch after the outage: %+v", p)
 	}
 	wantTiered(t, n, "t", numbers(0, 40))
+}
+
+// The controller records the store in the metadata before it writes the FORMAT object. If that write
+// fails, it or a later controller must retry it, long before any restore point or cleanup is due.
+func TestInterruptedInitializationIsFinished(t *testing.T) {
+	parallel(t)
+	for _, c := range []struct {
+		interval time.Duration
+		restart  bool
+	}{{0, false}, {0, true}, {time.Hour, true}} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+			s := s3test.Start(t)
+			var denied atomic.Bool
+			s.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+				if r.Method == http.MethodPut && strings.HasSuffix(r.URL.Path, "/FORMAT") {
+					denied.Store(true)
+					s3test.Fail(w, http.StatusForbidden, "AccessDenied", "")
+				} else {
+					store.ServeHTTP(w, r)
+				}
+			})
+			n := Start(t, append(withTiering(s), withStore(s.URL(""), c.interval, 24*time.Hour))...)
+			if c.interval == 0 { // otherwise the cluster stays empty, so that it needs no restore point
+				createTiered(t, n, "first", 1)
+			}
+			wait.Until(t, "the initialization fails", denied.Load)
+			if c.restart {
+				n.Restart()
+			}
+			s.Intercept(nil)
+			wait.Until(t, "the store is initialized", func() bool { return len(objectKeys(s, "/FORMAT")) > 0 })
+			createTiered(t, n, "t", 1)
+			fillTiered(t, n, "t", 0, 12)
+			awaitEviction(t, n, "t")
+			wantTiered(t, n, "t", numbers(0, 12))
+			wait.UntilState(t, "the status has no error", func() (bool, any) { st := storageStatus(t, n); return st.OK, st })
+		})
+	}
 }
 
 func TestTieredTopicWithDamagedObjects(t *testing.T) {

@@ -19,6 +19,8 @@ const stateKey = "state"
 // state is the metadata entry that controllers pass on.
 type state struct {
 	Store string `json:"store"` // a node with another URL neither uploads nor deletes
+	// Initializing is set until Store has its FORMAT object, so that any controller retries a failed write of it.
+	Initializing bool `json:"initializing,omitempty"`
 	// Attached is set if the cluster has taken over the directory of another one.
 	Attached attachment `json:"attached,omitzero"`
 	// The points from First to Newest are retained, even if a listing lacks one.
@@ -42,7 +44,11 @@ func (s *Service) state() (st state) {
 	return st
 }
 
-func (s *Service) bound() bool { return s.state().Store == s.o.Store.String() }
+// bound reports whether bind has finished for this node's store.
+func (s *Service) bound() bool {
+	st := s.state()
+	return st.Store == s.o.Store.String() && !st.Initializing
+}
 
 // directory returns where the cluster's objects are. It changes at most once, while the cluster has no topics.
 func (s *Service) directory() restorepoint.Directory {
@@ -138,13 +144,16 @@ func (c *scheduler) bind(ctx context.Context) error {
 	c.invalidateListings()
 	c.sweep = nil
 	err = c.update(ctx, func(st *state) {
-		*st = state{Store: c.o.Store.String(), Attached: st.Attached, First: 1, SweptAt: c.now(), version: st.version}
+		*st = state{Store: c.o.Store.String(), Initializing: true, Attached: st.Attached, First: 1, SweptAt: c.now(), version: st.version}
 		if len(ids) > 0 {
 			st.First = ids[0].Number
 		}
 	})
 	if err == nil {
 		err = c.store.Initialize(ctx)
+	}
+	if err == nil {
+		err = c.update(ctx, func(st *state) { st.Initializing = false })
 	}
 	if err == nil {
 		c.o.Logger.Info("continuous backup started", "store", c.store.String())
