@@ -69,9 +69,14 @@ func (r *run) tombstonesMayExpire() bool {
 // missedTombstone reports whether a copy has stopped because of a key whose tombstone expired before it was copied.
 // The mirror finds such a key whenever it compares a partition, which it can also do by itself when it reconnects.
 func (r *run) missedTombstone(p partitionID, at apiclient.MirrorPartition) bool {
-	var offset int64
+	offset, ok := undeletedOffset(at)
+	return ok && r.history.mayHaveExpiredTombstone(p, offset, r.retentionChanges.Load() > 0)
+}
+
+// undeletedOffset returns the record that has stopped a copy, if the reason is that the source has deleted its key.
+func undeletedOffset(at apiclient.MirrorPartition) (offset int64, ok bool) {
 	_, err := fmt.Sscanf(at.Detail, "the key of the record at offset %d is deleted at the source", &offset)
-	return err == nil && at.Reason == "diverged" && r.history.mayHaveExpiredTombstone(p, offset, r.retentionChanges.Load() > 0)
+	return offset, err == nil && at.Reason == "diverged"
 }
 
 // awaitCaughtUp returns once each partition of the standby has reached the end of an idle source, or has an expected stop.
@@ -93,14 +98,21 @@ func (s *standby) awaitCaughtUp(source *logs, expected func(partitionID, apiclie
 // verifyCaughtUp compares the clusters. If the table has missed a tombstone, it is copied again, as an operator would.
 func (s *standby) verifyCaughtUp() {
 	source, ends := s.r.readLogs(s.r.cluster.client, 1), map[partitionID]int64{}
-	status, stopped := s.awaitCaughtUp(source, s.r.missedTombstone), false
+	status := s.awaitCaughtUp(source, func(p partitionID, at apiclient.MirrorPartition) bool {
+		return at.LocalEnd >= 0 && s.r.missedTombstone(p, at) // the end is unknown while the copy has no leader
+	})
+	here, stopped := s.r.readLogs(s.client, s.anyNode()), false
 	for p, there := range source.ranges {
 		ends[p] = there.End
 		if at := partitionsOf(status)[p]; s.r.missedTombstone(p, at) {
 			ends[p], stopped = at.LocalEnd, true
+			offset, _ := undeletedOffset(at)
+			if !slices.ContainsFunc(liveRecords(plain(here.records[p])), func(r storedRecord) bool { return r.Offset == offset }) {
+				s.r.violate("false report: %v has stopped, but the record is not its key's value there: %s", p, at.Detail)
+			}
 		}
 	}
-	found, stale := s.compare(source, s.r.readLogs(s.client, s.anyNode()), ends, status)
+	found, stale := s.compare(source, here, ends, status)
 	s.r.report("standby", found)
 	s.r.wait(0)
 	// Another replica of either cluster may have compacted less, so only this direction is certain.
