@@ -293,8 +293,9 @@ func TestInterruptedInitializationIsFinished(t *testing.T) {
 	parallel(t)
 	for _, c := range []struct {
 		interval time.Duration
-		restart  bool
-	}{{0, false}, {0, true}, {time.Hour, true}} {
+		cause    string
+		then     string
+	}{{0, "topic", "wait"}, {0, "topic", "restart"}, {0, "topic", "request"}, {0, "request", "restart"}, {time.Hour, "schedule", "restart"}} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			s := s3test.Start(t)
 			var denied atomic.Bool
@@ -307,14 +308,21 @@ func TestInterruptedInitializationIsFinished(t *testing.T) {
 				}
 			})
 			n := Start(t, append(withTiering(s), withStore(s.URL(""), c.interval, 24*time.Hour))...)
-			if c.interval == 0 { // otherwise the cluster stays empty, so that it needs no restore point
+			switch c.cause { // with a schedule, the cluster stays empty, so that it needs no restore point
+			case "topic":
 				createTiered(t, n, "first", 1)
+			case "request":
+				wantProblem(t, call(t, n, "POST /v1/storage/points", ""), http.StatusServiceUnavailable, "AccessDenied")
 			}
 			wait.Until(t, "the initialization fails", denied.Load)
-			if c.restart {
+			if c.then == "restart" {
 				n.Restart()
 			}
+			awaitStorageError(t, n, "AccessDenied")
 			s.Intercept(nil)
+			if c.then == "request" { // it overtakes the retry, and must clear its error
+				createPoint(t, n)
+			}
 			wait.Until(t, "the store is initialized", func() bool { return len(objectKeys(s, "/FORMAT")) > 0 })
 			createTiered(t, n, "t", 1)
 			fillTiered(t, n, "t", 0, 12)

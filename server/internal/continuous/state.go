@@ -156,6 +156,7 @@ func (c *scheduler) bind(ctx context.Context) error {
 		err = c.update(ctx, func(st *state) { st.Initializing = false })
 	}
 	if err == nil {
+		c.locked(func() { c.sweepErr = nil })
 		c.o.Logger.Info("continuous backup started", "store", c.store.String())
 	}
 	return err

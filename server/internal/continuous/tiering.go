@@ -24,13 +24,14 @@ import (
 
 // This file has the controller's part in tiered storage, which also works without restore points.
 
-// bindForTiering initializes the store if a topic needs it, because no scheduled restore point will.
+// bindForTiering initializes the store if a topic needs it or that was interrupted, because no scheduled restore point will.
 func (c *scheduler) bindForTiering(ctx context.Context) {
 	if c.o.PointInterval > 0 || time.Now().Before(c.pointDue) {
 		return
 	}
 	c.pointDue = time.Now().Add(minBackoff)
-	if c.bound() || !slices.ContainsFunc(c.replicas.Cache().All(), func(e *hosted.TopicEntry) bool { return e.Values.Tiering.Enabled }) {
+	tiered := func(e *hosted.TopicEntry) bool { return e.Values.Tiering.Enabled }
+	if c.bound() || c.state().Store != c.o.Store.String() && !slices.ContainsFunc(c.replicas.Cache().All(), tiered) {
 		return
 	}
 	err := c.prepare(ctx)
