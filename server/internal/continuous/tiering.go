@@ -24,7 +24,8 @@ import (
 
 // This file has the controller's part in tiered storage, which also works without restore points.
 
-// bindForTiering initializes the store if a topic needs it or that was interrupted, because no scheduled restore point will.
+// bindForTiering initializes the store when no scheduled restore point will: for a tiered topic, or to finish an
+// interrupted initialization.
 func (c *scheduler) bindForTiering(ctx context.Context) {
 	if c.o.PointInterval > 0 || time.Now().Before(c.pointDue) {
 		return
