@@ -3492,6 +3492,43 @@ paths:
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
+  /v1/signed-urls:
+    post:
+      operationId: signURL
+      tags: [security]
+      summary: Create a signed URL
+      description: >-
+        Returns an expiring URL that allows one operation on a topic without credentials, from any origin. Each use is
+        authorized as the caller, and counts toward the caller's quotas. The cluster does not store the URL. It ends
+        early if the caller's API token is revoked, or, without a token, if the user's sessions are.
+
+
+        The URL is that of `readTopic`, `readPartition`, `getKey`, `produceRecord` or `produceToPartition`, with the
+        additional query parameters `expires` and `signature`. Its holder may add parameters that do not widen its scope,
+        such as `from`, `cursor` and `format`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/SignedURLSpec'}
+            example: {topic: greetings, operation: follow}
+      responses:
+        '201':
+          description: The signed URL.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SignedURL'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
   /v1/tokens/{token}:
     parameters:
       - {$ref: '#/components/parameters/TokenID'}
@@ -6021,6 +6058,44 @@ components:
         id: {type: string}
         token: {type: string, description: The token's secret. It cannot be retrieved later.}
         expires_at: {type: string, format: date-time}
+    SignedURLSpec:
+      type: object
+      additionalProperties: false
+      required: [topic]
+      properties:
+        topic: {type: string, description: The topic. It need not exist yet.}
+        operation:
+          type: string
+          enum: [read, follow, get_key, write]
+          description: >-
+            `read` (the default) allows pages and streams of records. `follow` allows the same, and its URL has
+            `format=messages` for `EventSource`. `get_key` allows reading the current value of `key` in a compacted topic.
+            `write` allows writing single records.
+        partition: {type: integer, format: int32, minimum: 0, description: Allow only this partition.}
+        key: {type: string, minLength: 1, description: Allow only the records with this key. A write gets this key.}
+        where:
+          type: string
+          maxLength: 4096
+          description: For `read` and `follow`, allow only the records for which this CEL expression is true.
+        schema:
+          type: string
+          description: For `write`, encode the values with this version of the topic's schema, or `latest`.
+        expires_in_seconds:
+          type: integer
+          format: int64
+          minimum: 1
+          maximum: 316224000
+          description: The URL's lifetime, in seconds. Defaults to an hour.
+    SignedURL:
+      type: object
+      required: [url, path, expires_at]
+      properties:
+        url: {type: string, description: 'The signed URL, with the scheme and `Host` of this request.'}
+        path: {type: string, description: The path and query of the URL. They are valid at every node.}
+        expires_at:
+          type: string
+          format: date-time
+          description: When the URL expires. This is earlier than requested if the caller's token or certificate expires first.
     PatternType:
       type: string
       description: >-
@@ -7925,6 +8000,7 @@ components:
         - transactional_batch
         - unauthenticated
         - invalid_credentials
+        - invalid_signature
         - credentials_expired
         - forbidden
         - weak_password
@@ -8268,12 +8344,18 @@ components:
       retryable: false
       outcome: not_applied
       description: Check the user name and password, or whether the token was revoked.
-    credentials_expired:
-      title: The token or session has expired
+    invalid_signature:
+      title: The signature of the URL is invalid
       status: 401
       retryable: false
       outcome: not_applied
-      description: Log in again, or create a new API token.
+      description: Use the whole signed URL and add parameters with `&`, or request a new one.
+    credentials_expired:
+      title: The token, session or signed URL has expired
+      status: 401
+      retryable: false
+      outcome: not_applied
+      description: Log in again, or create a new API token or signed URL.
     forbidden:
       title: Permission is denied
       status: 403

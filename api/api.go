@@ -7,8 +7,8 @@
 // router.go and package middleware.
 //
 // Handlers are in files named by resource: topics, partitions, records, batches, keys, groups, queues, mirrors,
-// transactions, cluster, backup, storage, sessions, users, tokens, acls, quotas, security and health. The exported methods of
-// Server implement the strict server of package gen, which is frozen. All other handlers are plain HTTP handlers.
+// transactions, cluster, backup, storage, sessions, users, tokens, signedurls, acls, quotas, security and health. The exported
+// methods of Server implement the strict server of package gen, which is frozen. All other handlers are plain HTTP handlers.
 //
 // The packages under internal/ do the work:
 //
@@ -18,6 +18,7 @@
 //	recordjson  records as JSON, and strict decoding of other bodies
 //	logheader   keys and headers of records as HTTP headers
 //	authz       authentication, permissions and the audit of denials
+//	signedurl   the format and scope of signed URLs
 //	quota       charging requests to quotas
 //	request     parsing of paths, queries, headers and bodies
 //	response    content negotiation and buffered writing
@@ -160,6 +161,12 @@ func newServer(d Deps) *Server {
 		_, err := d.Broker.Topic(name)
 		return err == nil
 	}
+	anonymousKey := func() []byte {
+		if d.Groups == nil { // see NewLocal
+			return nil
+		}
+		return d.Groups.Secret()
+	}
 	return &Server{
 		broker: d.Broker, groups: d.Groups, transactions: d.Transactions, logger: d.Logger, now: now, limits: limits, tracer: d.Tracer,
 		writer: write.Writer{Broker: write.Extend(d.Broker), Timeout: limits.AppendTimeout, Now: now},
@@ -170,7 +177,7 @@ func newServer(d Deps) *Server {
 		},
 		ready: d.Ready, version: d.Version, traceURL: optional(d.TraceURL), gather: d.Gatherer, specTag: specTag(),
 		security: d.Security, loadHistory: d.LoadHistory, queues: d.Queues, pushPolicy: d.PushPolicy, schemas: d.Schemas,
-		authz: authz.New(d.Security, topicExists, now), decoded: response.NewMemory(int(limits.MaxInFlightBytes / 2)),
+		authz: authz.New(d.Security, topicExists, anonymousKey, now), decoded: response.NewMemory(int(limits.MaxInFlightBytes / 2)),
 		ledger: quota.NewLedger(d.Security), ext: extensionsOf(&d), checkStore: d.CheckStore, backupKeys: d.BackupKeys,
 		backup: d.ContinuousBackup, mirrors: d.Mirrors,
 	}

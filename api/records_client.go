@@ -23,7 +23,7 @@ type readClient struct {
 
 // attach makes a read check the client's permissions and charge its quota.
 func (c *readClient) attach(opts *read.Options) {
-	if c.s.security != nil {
+	if c.s.security != nil || c.who.Signed() {
 		opts.Authorizer, opts.Quota, c.leases = c, c, c.inline[:0]
 	}
 }
@@ -40,7 +40,12 @@ func (c *readClient) authFor(on auth.Resource) *authz.Lease {
 }
 
 func (c *readClient) Authorize(on auth.Resource) error { return c.authFor(on).Check(c.s.authz) }
-func (c *readClient) Watch(changed func()) func()      { return c.s.security.Watch(changed) }
+func (c *readClient) Watch(changed func()) func() {
+	if c.s.security == nil {
+		return func() {}
+	}
+	return c.s.security.Watch(changed)
+}
 func (c *readClient) Cost(rec *record.Record) int {
 	return quota.RecordBytes(rec.Key, rec.Value, rec.Headers)
 }

@@ -16,11 +16,13 @@ type renderer struct {
 	scope  read.Scope
 	search bool
 	style  recordStyle
+	// hideFailure omits the reason of a search's first failure, which can quote a record that a signed URL hides.
+	hideFailure bool
 }
 
 func (p *readParams) renderer(reader *read.Reader) renderer {
 	style := recordStyle{withTopic: p.Scope == read.SeveralTopics, form: p.value}
-	return renderer{reader: reader, scope: p.Scope, search: p.Searches(), style: style}
+	return renderer{reader: reader, scope: p.Scope, search: p.Searches(), style: style, hideFailure: p.client.who.Signed()}
 }
 
 // appendNumber appends the text before a number, such as a field name, and the number.
@@ -75,7 +77,7 @@ func (rn *renderer) appendSearch(dst []byte) []byte {
 	dst = appendNumber(dst, `,"search":{"scanned_records":`, stats.Records)
 	dst = appendNumber(dst, `,"scanned_bytes":`, stats.Bytes)
 	dst = appendNumber(dst, `,"left_records":`, rn.reader.Remaining())
-	if dst = appendNumber(dst, `,"failed":`, stats.Failed); stats.Failed > 0 {
+	if dst = appendNumber(dst, `,"failed":`, stats.Failed); stats.Failed > 0 && !rn.hideFailure {
 		dst = recordjson.AppendText(append(dst, `,"first_failure":`...), stats.FirstFailure)
 	}
 	return append(dst, '}')

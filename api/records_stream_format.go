@@ -18,6 +18,10 @@ func appendRetry(dst []byte) []byte {
 	return append(appendNumber(dst, "retry: ", 1000+rand.Int64N(2000)), "\n\n"...)
 }
 
+func appendErrorEvent(dst []byte, w http.ResponseWriter, r *http.Request, err error) []byte {
+	return append(problem.AppendJSON(append(dst, "event: error\ndata: "...), w, r, err), "\n\n"...)
+}
+
 // Emit implements read.Sink.
 func (st *stream) Emit(topic string, partition int32, rec *record.Record) (size int, more bool) {
 	st.Acquire()
@@ -174,9 +178,7 @@ func (st *stream) fail(err error) {
 		middleware.NoteError(st.W, err) // the body cannot carry it
 		middleware.ReportError(st.W, st.r, err)
 	case st.Format.IsEventStream():
-		st.Buf.B = append(st.Buf.B, "event: error\ndata: "...)
-		st.Buf.B = problem.AppendJSON(st.Buf.B, st.W, st.r, err)
-		st.Buf.B = append(st.Buf.B, "\n\n"...)
+		st.Buf.B = appendErrorEvent(st.Buf.B, st.W, st.r, err)
 	default:
 		st.Buf.B = append(st.Buf.B, `{"error":`...)
 		st.Buf.B = problem.AppendJSON(st.Buf.B, st.W, st.r, err)

@@ -130,7 +130,8 @@ var keyTopic = map[string]string{"cleanup.policy": "compact"}
 
 // readRecord reads the body as the value of a single record, and hashes what the client sent.
 // It then adds the Content-Type as a record header, so that a read of the record can return
-// it, except for the type that curl -d sends by default. The broker adds the trace context.
+// it. The type that curl -d sends by default is kept only with a signed URL, where it is
+// more likely a real form. The broker adds the trace context.
 func (p *writeRequest) readRecord(s *Server, w http.ResponseWriter, r *http.Request, topic string) (err error) {
 	if p.body, err = request.ReadBody(w, r, p.body, s.limits.MaxRecordBytes); err != nil {
 		return err
@@ -147,7 +148,7 @@ func (p *writeRequest) readRecord(s *Server, w http.ResponseWriter, r *http.Requ
 	if p.Encoding.Value != 0 {
 		return nil // the stored value does not have the body's type
 	}
-	if v := r.Header["Content-Type"]; len(v) > 0 && v[0] != "" && v[0] != defaultForm && len(v[0]) <= logheader.MaxMediaType {
+	if v := r.Header["Content-Type"]; len(v) > 0 && v[0] != "" && (v[0] != defaultForm || p.who.Signed()) && len(v[0]) <= logheader.MaxMediaType {
 		if _, given := logheader.Find(p.headers, logheader.ContentType); !given {
 			p.headers = append(p.headers, record.HeaderKV{Key: logheader.ContentType, Value: []byte(v[0])})
 		}

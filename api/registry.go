@@ -31,7 +31,7 @@ func RegistryRequest(r *http.Request) *http.Request {
 func writeError(w http.ResponseWriter, r *http.Request, err error) {
 	if registry.Owns(r.URL.Path) {
 		registry.WriteError(w, r, err)
-	} else {
+	} else if !writeSignedStreamError(w, r, err) {
 		problem.Write(w, r, err)
 	}
 }

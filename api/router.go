@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/registry"
 	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/signedurl"
 	"github.com/chroniklog/chronik/api/internal/suggest"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
@@ -35,7 +36,9 @@ func (s *Server) register(mux *chi.Mux, chain *middleware.Chain, rt route) http.
 	if rt.input.checked {
 		h = s.checkInput(rt.input, h)
 	}
-	h = chain.Route(spec, h)
+	signed := spec
+	signed.Allow = s.authz.SignedGuard(rt.access)
+	h = &signedOr{signed: chain.Route(signed, h), plain: chain.Route(spec, h)}
 	mux.Method(method, pattern, h)
 	if method == http.MethodGet {
 		mux.Method(http.MethodHead, pattern, h) // net/http omits the body
@@ -131,7 +134,7 @@ func (s *Server) newChain(d Deps, draining <-chan struct{}) *middleware.Chain {
 		Logger: s.logger, Now: s.now, Registry: d.Registry, Buckets: telemetry.Buckets(), Tracer: s.tracer,
 		Draining: draining, AllowedHosts: d.AllowedHosts, AllowedOrigins: d.AllowedOrigins,
 		MaxInFlightBytes: s.limits.MaxInFlightBytes, MaxRatio: s.limits.MaxRatio,
-		BodyTimeout: s.limits.BodyTimeout, Fail: writeError, AnyHost: s.anyHost, Audit: s.authz.RecordDenial,
+		BodyTimeout: s.limits.BodyTimeout, Fail: writeError, AnyHost: s.anyHost, AnyOrigin: signedurl.Present, Audit: s.authz.RecordDenial,
 	})
 	if err != nil {
 		// server/config has checked the origins: this is a programming error.

@@ -202,6 +202,11 @@ func (s *Server) routes() []route {
 		{"POST /v1/tokens", g.CreateToken, ownAccount, optionalBody[gen.TokenSpec]()},
 		{"DELETE /v1/tokens/{token}", g.DeleteToken, ownAccount, noInput},
 
+		{
+			"POST /v1/signed-urls", handle(s.signURL),
+			anyUser.And("Read or Write on the topic, also at each use of the URL"), jsonBody[signedURLSpecJSON](),
+		},
+
 		{"GET /v1/acls", g.ListACLs, authz.OnCluster(auth.Describe).Strictly(), aclFilter},
 		{"POST /v1/acls", g.CreateACL, admin.Strictly(), jsonBody[gen.ACL]()},
 		{"DELETE /v1/acls", g.DeleteACLs, admin.Strictly(), aclFilter},

@@ -86,6 +86,7 @@ const (
 	InvalidReceipt              ErrorCode = "invalid_receipt"
 	InvalidReplicationFactor    ErrorCode = "invalid_replication_factor"
 	InvalidSchema               ErrorCode = "invalid_schema"
+	InvalidSignature            ErrorCode = "invalid_signature"
 	InvalidTopic                ErrorCode = "invalid_topic"
 	KeyPrecondition             ErrorCode = "key_precondition"
 	LockExpired                 ErrorCode = "lock_expired"
@@ -258,6 +259,8 @@ func (e ErrorCode) Valid() bool {
 	case InvalidReplicationFactor:
 		return true
 	case InvalidSchema:
+		return true
+	case InvalidSignature:
 		return true
 	case InvalidTopic:
 		return true
@@ -543,6 +546,30 @@ func (e ProblemOutcome) Valid() bool {
 	case NotApplied:
 		return true
 	case Unknown:
+		return true
+	default:
+		return false
+	}
+}
+
+// Defines values for SignedURLSpecOperation.
+const (
+	SignedURLSpecOperationFollow SignedURLSpecOperation = "follow"
+	SignedURLSpecOperationGetKey SignedURLSpecOperation = "get_key"
+	SignedURLSpecOperationRead   SignedURLSpecOperation = "read"
+	SignedURLSpecOperationWrite  SignedURLSpecOperation = "write"
+)
+
+// Valid indicates whether the value is a known member of the SignedURLSpecOperation enum.
+func (e SignedURLSpecOperation) Valid() bool {
+	switch e {
+	case SignedURLSpecOperationFollow:
+		return true
+	case SignedURLSpecOperationGetKey:
+		return true
+	case SignedURLSpecOperationRead:
+		return true
+	case SignedURLSpecOperationWrite:
 		return true
 	default:
 		return false
@@ -3685,6 +3712,45 @@ type SecurityState struct {
 	// Warnings Problems that require an administrator, each with its remedy.
 	Warnings *[]string `json:"warnings,omitempty"`
 }
+
+// SignedURL defines model for SignedURL.
+type SignedURL struct {
+	// ExpiresAt When the URL expires. This is earlier than requested if the caller's token or certificate expires first.
+	ExpiresAt time.Time `json:"expires_at"`
+
+	// Path The path and query of the URL. They are valid at every node.
+	Path string `json:"path"`
+
+	// Url The signed URL, with the scheme and `Host` of this request.
+	Url string `json:"url"`
+}
+
+// SignedURLSpec defines model for SignedURLSpec.
+type SignedURLSpec struct {
+	// ExpiresInSeconds The URL's lifetime, in seconds. Defaults to an hour.
+	ExpiresInSeconds *int64 `json:"expires_in_seconds,omitempty"`
+
+	// Key Allow only the records with this key. A write gets this key.
+	Key *string `json:"key,omitempty"`
+
+	// Operation `read` (the default) allows pages and streams of records. `follow` allows the same, and its URL has `format=messages` for `EventSource`. `get_key` allows reading the current value of `key` in a compacted topic. `write` allows writing single records.
+	Operation *SignedURLSpecOperation `json:"operation,omitempty"`
+
+	// Partition Allow only this partition.
+	Partition *int32 `json:"partition,omitempty"`
+
+	// Schema For `write`, encode the values with this version of the topic's schema, or `latest`.
+	Schema *string `json:"schema,omitempty"`
+
+	// Topic The topic. It need not exist yet.
+	Topic string `json:"topic"`
+
+	// Where For `read` and `follow`, allow only the records for which this CEL expression is true.
+	Where *string `json:"where,omitempty"`
+}
+
+// SignedURLSpecOperation `read` (the default) allows pages and streams of records. `follow` allows the same, and its URL has `format=messages` for `EventSource`. `get_key` allows reading the current value of `key` in a compacted topic. `write` allows writing single records.
+type SignedURLSpecOperation string
 
 // SpreadMove defines model for SpreadMove.
 type SpreadMove struct {

@@ -68,6 +68,7 @@ const (
 	InvalidReceipt              ErrorCode = "invalid_receipt"
 	InvalidReplicationFactor    ErrorCode = "invalid_replication_factor"
 	InvalidSchema               ErrorCode = "invalid_schema"
+	InvalidSignature            ErrorCode = "invalid_signature"
 	InvalidTopic                ErrorCode = "invalid_topic"
 	KeyPrecondition             ErrorCode = "key_precondition"
 	LockExpired                 ErrorCode = "lock_expired"
@@ -240,6 +241,8 @@ func (e ErrorCode) Valid() bool {
 	case InvalidReplicationFactor:
 		return true
 	case InvalidSchema:
+		return true
+	case InvalidSignature:
 		return true
 	case InvalidTopic:
 		return true

@@ -35,6 +35,9 @@ type Config struct {
 	// AnyHost tells that a request's Host header needs no judging: who has no
 	// credentials does nothing here, and a page on a rebound name has none. Nil: never.
 	AnyHost func(r *http.Request) bool
+	// AnyOrigin reports whether pages of every origin may send a request, because it carries its own authorization
+	// and uses no credentials of the browser. Nil: never.
+	AnyOrigin func(r *http.Request) bool
 	// Fail answers with the problem that describes err.
 	Fail func(w http.ResponseWriter, r *http.Request, err error)
 	// Audit is called by ReportError until it returns true for a request. It may be nil.
@@ -114,6 +117,9 @@ var nosniff = []string{"nosniff"}
 func (o *outer) check(w http.ResponseWriter, r *http.Request) (answered bool, err error) {
 	if !o.chain.hosts.allows(r.Host) && !o.open(r.URL.Path) && (o.chain.cfg.AnyHost == nil || !o.chain.cfg.AnyHost(r)) {
 		return false, fmt.Errorf("%w: %.80q; add the name to the node's --allowed-hosts", ErrHostNotAllowed, r.Host)
+	}
+	if o.chain.cfg.AnyOrigin != nil && o.chain.cfg.AnyOrigin(r) {
+		return allowOrigin(w, r, "*"), nil
 	}
 	return o.chain.origins.judge(w, r)
 }

@@ -70,24 +70,29 @@ func (o *origins) judge(w http.ResponseWriter, r *http.Request) (answered bool, 
 		return false, nil
 	}
 	if slices.ContainsFunc(o.allowed, func(p config.OriginPattern) bool { return p.Matches(origin) }) {
-		h := w.Header()
-		h.Set("Access-Control-Allow-Origin", origin)
-		if r.Method != http.MethodOptions || r.Header.Get("Access-Control-Request-Method") == "" {
-			h.Set("Access-Control-Expose-Headers", exposed)
-			return false, nil
-		}
-		// Never Allow-Credentials: what a browser adds by itself is not the page's.
-		h.Set("Access-Control-Allow-Methods", "GET, HEAD, POST, PUT, PATCH, DELETE")
-		if asked := r.Header.Get("Access-Control-Request-Headers"); asked != "" {
-			h.Set("Access-Control-Allow-Headers", asked)
-		}
-		h.Set("Access-Control-Max-Age", "600")
-		w.WriteHeader(http.StatusNoContent)
-		return true, nil
+		return allowOrigin(w, r, origin), nil
 	}
 	if r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Mode") == "navigate" {
 		return false, nil // a link, followed by somebody
 	}
 	origin = cmp.Or(origin, "another site")
 	return false, fmt.Errorf("%w: from %.80s; to allow it (CORS), add the origin to the node's --allowed-origins", ErrCrossOrigin, origin)
+}
+
+// allowOrigin sets the CORS headers, and responds to a preflight request.
+func allowOrigin(w http.ResponseWriter, r *http.Request, origin string) (responded bool) {
+	h := w.Header()
+	h.Set("Access-Control-Allow-Origin", origin)
+	if r.Method != http.MethodOptions || r.Header.Get("Access-Control-Request-Method") == "" {
+		h.Set("Access-Control-Expose-Headers", exposed)
+		return false
+	}
+	// Never Allow-Credentials: what a browser adds by itself is not the page's.
+	h.Set("Access-Control-Allow-Methods", "GET, HEAD, POST, PUT, PATCH, DELETE")
+	if asked := r.Header.Get("Access-Control-Request-Headers"); asked != "" {
+		h.Set("Access-Control-Allow-Headers", asked)
+	}
+	h.Set("Access-Control-Max-Age", "600")
+	w.WriteHeader(http.StatusNoContent)
+	return true
 }

@@ -18,6 +18,7 @@ const (
 	ReasonACL         Reason = "acl"         // no ACL allows the operation
 	ReasonDenyACL     Reason = "deny_acl"    // an ACL denies the operation
 	ReasonScope       Reason = "scope"       // the operation is outside the token's scope
+	ReasonSignedURL   Reason = "signed_url"  // the request is outside the scope of its signed URL
 	ReasonAdmin       Reason = "admin"       // the request needs the admin role
 	ReasonFiltered    Reason = "filtered"    // a list omits resources that the client may not describe
 	ReasonOther       Reason = "other"       // see Denial.Detail

@@ -33,6 +33,9 @@ type Identity struct {
 	External bool
 	// ExpiresMs is when the token, session or certificate expires, in Unix milliseconds, or 0 for never.
 	ExpiresMs int64
+	// SignedUntilMs is when the client's signed URL expires, or 0 without one. The other fields, except Host, then
+	// describe the URL's issuer.
+	SignedUntilMs int64 `json:"-"`
 	// Host is the client's IP address.
 	Host netip.Addr
 	// Trusted reports whether the node still accepts the certificate or key behind this identity. The key is
@@ -51,6 +54,9 @@ type Grant struct {
 
 // Known reports whether the client is authenticated.
 func (i *Identity) Known() bool { return i.Principal != "" && i.Principal != Anonymous }
+
+// Signed reports whether the client uses a signed URL. i may be nil.
+func (i *Identity) Signed() bool { return i != nil && i.SignedUntilMs != 0 }
 
 // Admin reports whether the client may manage users and ACLs. It is always false for a token.
 func (i *Identity) Admin() bool { return i.Token == "" && i.isSuperuser() }

@@ -17,6 +17,7 @@ type TopicCmd struct {
 	Alter    TopicAlterCmd    `cmd:"" help:"Change a topic's configs or add partitions."`
 	Delete   TopicDeleteCmd   `cmd:"" aliases:"rm" help:"Delete topics and their records."`
 	Restore  TopicRestoreCmd  `cmd:"" help:"Restore a topic from the continuous backup."`
+	Sign     TopicSignCmd     `cmd:"" help:"Print an expiring URL that reads or writes a topic without credentials."`
 }
 
 // TopicCreateCmd creates one topic.

@@ -21,6 +21,8 @@ type Event struct {
 	Token    string      `json:"token,omitempty"` // the token's ID
 	Protocol string      `json:"protocol,omitempty"`
 	Request  string      `json:"request,omitempty"`
+	// SignedURL is set if the denied request used a signed URL. Principal and Token are then those of its issuer.
+	SignedURL bool `json:"signed_url,omitempty"`
 
 	// Outcome is "unknown" for a change that may or may not have been applied.
 	Outcome string `json:"outcome,omitempty"`
@@ -112,7 +114,8 @@ func (l *eventLimiter) admit(e *Event, now time.Time) bool {
 	if l.start.IsZero() {
 		l.start = now
 	}
-	if e.Event == "login_failed" || e.Principal == auth.Anonymous {
+	// Holders of signed URLs can be anyone, so they must not use up their issuer's budget.
+	if e.Event == "login_failed" || e.Principal == auth.Anonymous || e.SignedURL {
 		return l.unauthenticated.admit(e, eventSource{kind: e.Event, host: e.Host})
 	}
 	return l.authenticated.admit(e, eventSource{kind: e.Event, principal: e.Principal})

@@ -58,7 +58,7 @@ func (s *Service) RecordDenial(d auth.Denial) {
 	}
 	e := Event{
 		Event: "refused", Principal: d.Who.Principal, Host: d.Who.Host, Detail: strings.Clone(d.Detail),
-		Reason: d.Reason, Token: d.Who.Token, Protocol: d.Protocol, Request: d.Request,
+		Reason: d.Reason, Token: d.Who.Token, Protocol: d.Protocol, Request: d.Request, SignedURL: d.Who.Signed(),
 	}
 	if d.Operation != 0 {
 		e.Detail = fmt.Sprintf("%s %s %.250s", d.Operation, d.Resource.Type, d.Resource.Name)

@@ -250,16 +250,15 @@ func (s *Service) Current(who *auth.Identity) *auth.Identity {
 }
 
 func (s *Service) current(a *auth.Accounts, who *auth.Identity) *auth.Identity {
-	if !who.Known() {
-		if a.Policy.Enforced {
-			return nil
-		}
-		return who
+	if !who.Known() && a.Policy.Enforced {
+		return nil
 	}
-	if t := a.Token(who.Token); t != nil && t.ExpiresMs != who.ExpiresMs { // a delegation token was renewed
-		renewed := *who
-		renewed.ExpiresMs = t.ExpiresMs
-		who = &renewed
+	if t := a.Token(who.Token); t != nil {
+		if expires := earlierExpiry(t.ExpiresMs, who.SignedUntilMs); expires != who.ExpiresMs { // a delegation token was renewed
+			renewed := *who
+			renewed.ExpiresMs = expires
+			who = &renewed
+		}
 	}
 	if who.Trusted != nil && !who.Trusted() {
 		return nil

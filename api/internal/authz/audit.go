@@ -41,6 +41,11 @@ func (z *Authorizer) RecordDenial(w http.ResponseWriter, r *http.Request, err er
 	switch p, _ := problem.From(err); {
 	case errors.As(err, &cause):
 		d.Reason, d.Operation, d.Resource = cause.reason, cause.op, cause.on
+		if d.Reason == auth.ReasonSignedURL {
+			d.Detail = p.Detail
+		}
+	case p.Code == problem.CodeInvalidSignature:
+		d.Reason, d.Detail = auth.ReasonCredentials, "invalid signed URL"
 	case p.Code == problem.CodeForbidden:
 		d.Reason, d.Detail = auth.ReasonOther, p.Detail
 	case p.Code == problem.CodeCredentialsExpired && d.Who != nil:

@@ -48,20 +48,24 @@ type Authorizer struct {
 	security    Security // nil: everything is allowed
 	topicExists func(name string) bool
 	now         func() time.Time
-	ledger      *quota.Ledger // nil: there are no quotas
+	// anonymousKey signs the URLs of anonymous clients, which need no secret file. It may return nil.
+	anonymousKey func() []byte
+	ledger       *quota.Ledger // nil: there are no quotas
 
 	// The optional methods of security. A field is nil if its methods are missing.
 	login   loginPolicy   // if nil, only an enforced cluster requires a login
 	denials auth.Auditor  // if nil, denials are not recorded
 	changes changeAuditor // if nil, changes of queues are not recorded
+	issuers urlIssuers    // if nil, users cannot sign URLs
 }
 
 // New returns an Authorizer. With a nil Security it allows everything.
-func New(s Security, topicExists func(name string) bool, now func() time.Time) *Authorizer {
-	z := &Authorizer{security: s, topicExists: topicExists, now: now, ledger: quota.NewLedger(s)}
+func New(s Security, topicExists func(name string) bool, anonymousKey func() []byte, now func() time.Time) *Authorizer {
+	z := &Authorizer{security: s, topicExists: topicExists, anonymousKey: anonymousKey, now: now, ledger: quota.NewLedger(s)}
 	z.login, _ = s.(loginPolicy)
 	z.denials, _ = s.(auth.Auditor)
 	z.changes, _ = s.(changeAuditor)
+	z.issuers, _ = s.(urlIssuers)
 	return z
 }
 

@@ -20,6 +20,9 @@ func (z *Authorizer) forbidDetail(who *auth.Identity, op auth.Operation, on auth
 	if on.Type != auth.Cluster {
 		what += " " + problem.Quote(on.Name)
 	}
+	if who.Signed() { // the holder must not learn the issuer's name
+		return "the issuer of the signed URL lacks " + what
+	}
 	lacks := fmt.Sprintf("%s lacks %s; an administrator can grant it with: %s",
 		who.Principal, what, auth.AllowCommand(who.Principal, op, on))
 	owner, scope := *who, *who
@@ -47,6 +50,9 @@ func (z *Authorizer) forbidDetail(who *auth.Identity, op auth.Operation, on auth
 
 // ForbidSchema returns the 403 for a schema id. It cannot name the missing ACL without revealing a subject.
 func ForbidSchema(who *auth.Identity, id int32) error {
+	if who.Signed() {
+		return problem.Errorf(problem.CodeForbidden, "the issuer of the signed URL lacks Describe on the subjects of schema %d", id)
+	}
 	return problem.Errorf(problem.CodeForbidden,
 		"%s lacks Describe on the subjects of schema %d; an administrator can list them at /registry/schemas/ids/%[2]d/subjects",
 		who.Principal, id)

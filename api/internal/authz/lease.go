@@ -10,7 +10,7 @@ import (
 // Lease is the permission of a long-running request. It is checked again when the
 // security data changes or the credentials expire.
 type Lease struct {
-	Who     *auth.Identity // nil: authentication is not enabled
+	Who     *auth.Identity // nil: authentication is not enabled, and the URL is not signed
 	Op      auth.Operation
 	On      auth.Resource
 	version uint64 // of the security data at the last successful check
@@ -21,7 +21,13 @@ type Lease struct {
 // Check returns an error if the permission or the credentials are no longer valid. It repeats
 // the error on every call, because a caller may continue with another partition.
 func (l *Lease) Check(z *Authorizer) error {
-	if z.security == nil || l.Who == nil {
+	if l.Who == nil {
+		return nil
+	}
+	if z.security == nil { // a signed URL expires even then
+		if z.current(l.Who) == nil {
+			return z.ended(l.Who)
+		}
 		return nil
 	}
 	version, ok := z.unchanged(l.Who, l.version)
@@ -29,9 +35,9 @@ func (l *Lease) Check(z *Authorizer) error {
 		z.previewStream(l)
 		return nil
 	}
-	now := z.security.Current(l.Who)
+	now := z.current(l.Who)
 	if now == nil {
-		return credentialsEnded()
+		return z.ended(l.Who)
 	}
 	l.Who, l.previewed = now, time.Time{}
 	if !z.security.Allowed(now, l.Op, l.On) {
@@ -45,10 +51,29 @@ func (l *Lease) Check(z *Authorizer) error {
 // unchanged reports whether a check of who under an earlier version of the security data still holds.
 func (z *Authorizer) unchanged(who *auth.Identity, checked uint64) (version uint64, ok bool) {
 	version = z.security.Version()
-	return version, version == checked && (who.ExpiresMs == 0 || z.now().UnixMilli() < who.ExpiresMs)
+	return version, version == checked && !z.expired(who)
 }
 
-func credentialsEnded() error {
+func (z *Authorizer) expired(who *auth.Identity) bool {
+	return who.ExpiresMs != 0 && z.now().UnixMilli() >= who.ExpiresMs
+}
+
+// current returns who with up-to-date roles and scope, or nil if its credentials have expired or were revoked.
+func (z *Authorizer) current(who *auth.Identity) *auth.Identity {
+	switch {
+	case z.security != nil:
+		return z.security.Current(who)
+	case z.expired(who):
+		return nil
+	}
+	return who
+}
+
+// ended returns the 401 for an identity that current has rejected.
+func (z *Authorizer) ended(who *auth.Identity) error {
+	if who.Signed() {
+		return z.signedURLEnded(who)
+	}
 	return problem.Errorf(problem.CodeCredentialsExpired,
 		"the credentials that started this request were revoked or have expired; authenticate again")
 }

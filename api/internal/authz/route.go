@@ -90,29 +90,32 @@ func (z *Authorizer) Guard(a Access) func(w http.ResponseWriter, r *http.Request
 	if z.security == nil || a.Public {
 		return nil
 	}
-	var recheck middleware.Recheck = func(w http.ResponseWriter, r *http.Request, checked uint64) (uint64, error) {
-		return z.recheck(w, r, &a, checked)
-	}
+	recheck := z.recheckOf(a)
 	return func(w http.ResponseWriter, r *http.Request) error {
 		middleware.SetRecheck(w, &recheck, z.security.Version()) // first, so that a change during Admit is noticed
 		return z.Admit(w, r, &a)
 	}
 }
 
-// recheck is the middleware.Recheck of a route. It also updates the request's identity.
-func (z *Authorizer) recheck(w http.ResponseWriter, r *http.Request, a *Access, checked uint64) (uint64, error) {
-	who := middleware.Identity(w)
-	version, ok := z.unchanged(who, checked)
-	if ok {
-		return version, nil
+// recheckOf returns the middleware.Recheck of a route, which also updates the request's identity.
+func (z *Authorizer) recheckOf(a Access) middleware.Recheck {
+	return func(w http.ResponseWriter, r *http.Request, checked uint64) (uint64, error) {
+		who := middleware.Identity(w)
+		version, ok := z.unchanged(who, checked)
+		if ok {
+			return version, nil
+		}
+		current := z.current(who)
+		if current == nil {
+			if !who.Signed() {
+				challenge(w, r)
+			}
+			return version, z.ended(who)
+		}
+		middleware.SetIdentity(w, current)
+		_, err := z.authorize(r, current, &a)
+		return version, err
 	}
-	if who = z.security.Current(who); who == nil {
-		challenge(w, r)
-		return version, credentialsEnded()
-	}
-	middleware.SetIdentity(w, who)
-	_, err := z.authorize(r, who, a)
-	return version, err
 }
 
 // Admit authenticates and authorizes a request, and charges it to its quotas.
@@ -127,6 +130,11 @@ func (z *Authorizer) Admit(w http.ResponseWriter, r *http.Request, a *Access) er
 		}
 		return err
 	}
+	return z.admitAs(w, r, who, a)
+}
+
+// admitAs is Admit for a request that is already authenticated.
+func (z *Authorizer) admitAs(w http.ResponseWriter, r *http.Request, who *auth.Identity, a *Access) error {
 	who = z.withTally(r, who)
 	middleware.SetIdentity(w, who)
 	on, err := z.authorize(r, who, a)

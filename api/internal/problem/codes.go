@@ -36,6 +36,7 @@ const (
 	CodeStaleProducerEpoch   = "stale_producer_epoch"
 	CodeUnauthenticated      = "unauthenticated"
 	CodeInvalidCredentials   = "invalid_credentials"
+	CodeInvalidSignature     = "invalid_signature"
 	CodeCredentialsExpired   = "credentials_expired"
 	CodeForbidden            = "forbidden"
 	CodeTLSRequired          = "tls_required"
@@ -192,7 +193,8 @@ var Table = [...]Row{
 	permanent(400, CodeTransactional, "Transactional and control batches are not accepted here"),
 	permanent(401, CodeUnauthenticated, "Authentication is required"),
 	permanent(401, CodeInvalidCredentials, "The user name, password or token is wrong"),
-	permanent(401, CodeCredentialsExpired, "The token or session has expired"),
+	permanent(401, CodeInvalidSignature, "The signature of the URL is invalid"),
+	permanent(401, CodeCredentialsExpired, "The token, session or signed URL has expired"),
 	permanent(403, CodeForbidden, "Permission is denied"),
 	permanent(403, CodeTLSRequired, "TLS is required"),
 	permanent(403, CodeCrossOrigin, "The cross-origin request is not allowed"),

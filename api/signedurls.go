@@ -1,0 +1,187 @@
+package api
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/chroniklog/chronik/api/internal/authz"
+	"github.com/chroniklog/chronik/api/internal/nodeurl"
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/api/internal/signedurl"
+	"github.com/chroniklog/chronik/api/internal/write"
+	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/search"
+)
+
+// The operations of a signed URL.
+const (
+	signRead   = "read"
+	signFollow = "follow" // read, with the format that EventSource expects
+	signGetKey = "get_key"
+	signWrite  = "write"
+)
+
+const (
+	defaultSignedSeconds = 3600
+	maxSignedSeconds     = 3660 * 24 * 3600
+)
+
+type signedURLSpecJSON struct {
+	Topic            string  `json:"topic"`
+	Operation        string  `json:"operation"`
+	Partition        *int32  `json:"partition"`
+	Key              *string `json:"key"`
+	Where            *string `json:"where"`
+	Schema           *string `json:"schema"`
+	ExpiresInSeconds *int64  `json:"expires_in_seconds"`
+}
+
+type signedURLJSON struct {
+	URL       string    `json:"url"`
+	Path      string    `json:"path"`
+	ExpiresAt time.Time `json:"expires_at"`
+}
+
+// signURL implements POST /v1/signed-urls.
+func (s *Server) signURL(w http.ResponseWriter, r *http.Request) error {
+	var spec signedURLSpecJSON
+	if err := json.NewDecoder(r.Body).Decode(&spec); err != nil {
+		return err
+	}
+	spec.Topic = strings.TrimSpace(spec.Topic)
+	spec.Operation = cmp.Or(strings.ToLower(strings.TrimSpace(spec.Operation)), signRead)
+	if err := spec.check(s.limits.MaxKeyBytes); err != nil {
+		return err
+	}
+	who, op := middleware.Identity(w), auth.Read
+	if spec.Operation == signWrite {
+		op = auth.Write
+	}
+	if err := s.authz.Require(who, op, authz.Topic(spec.Topic)); err != nil {
+		return err
+	}
+	path, expires, err := s.authz.Sign(r, who, spec.scope(s.now()))
+	if err != nil {
+		return err
+	}
+	if spec.Operation == signFollow {
+		path += "&format=" + response.Messages.String()
+	}
+	scheme := "http://"
+	if nodeurl.OverTLS(r) {
+		scheme = "https://"
+	}
+	h := w.Header()
+	h.Set("Cache-Control", cacheNever)
+	h.Set("Content-Type", response.TypeJSON)
+	w.WriteHeader(http.StatusCreated)
+	out := json.NewEncoder(w)
+	// People copy the URL from the response, so & must stay as it is.
+	out.SetEscapeHTML(false)
+	_ = out.Encode(signedURLJSON{URL: scheme + r.Host + path, Path: path, ExpiresAt: expires.UTC()}) // fails only if the client has disconnected
+	return nil
+}
+
+func (b *signedURLSpecJSON) check(maxKeyBytes int) error {
+	if b.Topic == "" {
+		return problem.InvalidField("topic", "is required")
+	}
+	if err := server.CheckTopicName(b.Topic); err != nil {
+		return err
+	}
+	reads, getsKey := b.Operation == signRead || b.Operation == signFollow, b.Operation == signGetKey
+	switch {
+	case !reads && !getsKey && b.Operation != signWrite:
+		return problem.InvalidField("operation", "expected read, follow, get_key or write, got %s", problem.Quote(b.Operation))
+	case b.ExpiresInSeconds != nil && (*b.ExpiresInSeconds < 1 || *b.ExpiresInSeconds > maxSignedSeconds):
+		return problem.InvalidField("expires_in_seconds", "expected 1 to %d (ten years)", maxSignedSeconds)
+	case b.Partition != nil && *b.Partition < 0:
+		return problem.InvalidField("partition", "must not be negative; omit it to allow all partitions")
+	case b.Key != nil && (*b.Key == "" || len(*b.Key) > maxKeyBytes):
+		return problem.InvalidField("key", "expected 1 to %d bytes, got %d", maxKeyBytes, len(*b.Key))
+	case getsKey && b.Key == nil:
+		return problem.InvalidField("key", "is required for get_key")
+	case getsKey && (*b.Key == "." || *b.Key == ".."):
+		return problem.InvalidField("key", "clients remove . and .. from a path; use the operation read for this key")
+	case getsKey && b.Partition != nil:
+		return problem.InvalidField("partition", "does not apply to get_key, because the key selects the partition")
+	case b.Where != nil && !reads:
+		return problem.InvalidField("where", "applies only to read and follow")
+	case b.Schema != nil && b.Operation != signWrite:
+		return problem.InvalidField("schema", "applies only to write; to decode records, add value=decoded to the URL")
+	case b.Schema != nil && new(write.Encoding).Set(write.SchemaParam, *b.Schema) != nil:
+		return problem.InvalidField("schema", "expected latest or a version number, got %s", problem.Quote(*b.Schema))
+	case b.Where != nil && strings.TrimSpace(*b.Where) == "":
+		return problem.InvalidField("where", "is empty; omit it to allow all records")
+	case b.Where != nil:
+		_, err := search.Compile(*b.Where)
+		if _, ok := errors.AsType[*search.SyntaxError](err); ok {
+			return problem.InvalidField("where", "%v", err)
+		}
+		return err
+	}
+	return nil
+}
+
+func (b *signedURLSpecJSON) scope(now time.Time) signedurl.Scope {
+	// URLs expire at whole seconds. Rounding up gives each at least its lifetime.
+	seconds := now.Add(time.Second-1).Unix() + cmp.Or(deref(b.ExpiresInSeconds), defaultSignedSeconds)
+	scope := signedurl.Scope{Write: b.Operation == signWrite, Path: "/v1/topics/" + b.Topic, Fixed: url.Values{}, Expires: time.Unix(seconds, 0)}
+	if b.Operation == signGetKey {
+		scope.Path += "/keys/" + url.PathEscape(*b.Key)
+		return scope
+	}
+	if b.Partition != nil {
+		scope.Path += fmt.Sprintf("/partitions/%d", *b.Partition)
+	}
+	scope.Path += "/records"
+	for name, value := range map[string]*string{"key": b.Key, "where": b.Where, write.SchemaParam: b.Schema} {
+		if value != nil {
+			scope.Fixed.Set(name, *value)
+		}
+	}
+	return scope
+}
+
+// signedOr sends the requests of a route that have a signed URL to signed, and all others to plain.
+type signedOr struct{ signed, plain http.Handler }
+
+// ServeHTTP implements http.Handler.
+func (h *signedOr) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if signedurl.Present(r) {
+		h.signed.ServeHTTP(w, r.Clone(r.Context())) // see SignedGuard
+		return
+	}
+	h.plain.ServeHTTP(w, r)
+}
+
+// writeSignedStreamError reports a retryable error that precedes the handler of a signed event stream, as failRead
+// does for later ones. It returns false for any other request or error.
+func writeSignedStreamError(w http.ResponseWriter, r *http.Request, err error) bool {
+	who := middleware.Identity(w) // the guard has removed the signature of a request that it has authenticated
+	if p, _ := problem.From(err); !p.Retryable || r.Method != http.MethodGet || !signedurl.Present(r) && !who.Signed() {
+		return false
+	}
+	format, invalid := response.Negotiate(r.Header["Accept"])
+	if name := r.URL.Query().Get(formatParam); name != "" {
+		format, invalid = response.ParseFormat(name)
+	}
+	if invalid != nil || !format.IsEventStream() {
+		return false
+	}
+	h := w.Header()
+	h.Set("Access-Control-Allow-Origin", "*") // a starting node has no middleware
+	h.Set("Cache-Control", cacheNever)
+	h.Set("Content-Type", "text/event-stream")
+	_, _ = w.Write(appendErrorEvent(appendRetry(nil), w, r, err)) // fails only if the client has disconnected
+	return true
+}

@@ -1,0 +1,56 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/config"
+)
+
+// TopicSignCmd creates a signed URL.
+type TopicSignCmd struct {
+	Remote    `embed:""`
+	Name      string  `arg:"" name:"topic" help:"Name of the topic."`
+	Operation string  `name:"operation" default:"read" help:"What the URL allows: read, follow, get-key or write."`
+	Partition *int32  `name:"partition" placeholder:"N" help:"Allow only this partition."`
+	Key       *string `name:"key" placeholder:"KEY" help:"Allow only the records with this key."`
+	Where     *string `name:"where" placeholder:"EXPRESSION" help:"Allow only the records for which this CEL expression is true."`
+	Schema    string  `name:"schema" placeholder:"VERSION" help:"Encode written values with this version of the topic's schema, or latest."`
+	Expires   string  `name:"expires" default:"1h" help:"Lifetime of the URL, such as 15m or 365d."`
+}
+
+// Help shows examples.
+func (TopicSignCmd) Help() string {
+	return `Prints a URL that allows one operation without credentials, for a browser or a service that
+sends webhooks. It has at most your permissions. Revoking your API token ends it, or, if you
+use a password, changing it or logging out everywhere. See docs/SIGNED-URLS.md.
+
+Examples:
+
+    chronik topic sign orders --operation follow --key customer-4
+    chronik topic sign payments --operation write --expires 365d`
+}
+
+// Run prints the URL.
+func (c TopicSignCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
+	lifetime, err := config.ParseSpan(c.Expires)
+	if err != nil || lifetime < time.Second {
+		return usagef("--expires %q: use a duration such as 15m or 365d", c.Expires)
+	}
+	signed, err := api.SignURL(ctx, client.SignedURLSpec{
+		Topic: c.Name, Operation: strings.ReplaceAll(c.Operation, "-", "_"), Partition: c.Partition, Key: c.Key, Where: c.Where,
+		Schema: c.Schema, Seconds: int64(lifetime / time.Second),
+	})
+	if err != nil {
+		return err
+	}
+	if c.JSON() {
+		return writeJSON(streams.Out, signed)
+	}
+	fmt.Fprintf(streams.Err, "the URL expires at %s\n", signed.ExpiresAt.Format(time.RFC3339))
+	_, err = fmt.Fprintln(streams.Out, signed.URL)
+	return err
+}
