@@ -1,0 +1,101 @@
+"""The client for Chronik, a durable log service. Start with Client or AsyncClient."""
+
+from . import types
+from ._async.client import AsyncClient
+from ._async.feed import AsyncFeed, AsyncRecords
+from ._async.group import AsyncGroup
+from ._async.job import AsyncJob
+from ._async.keys import AsyncKeys
+from ._async.member import AsyncGroupBatch
+from ._async.producer import AsyncDelivery, AsyncProducer
+from ._async.queue import AsyncQueue
+from ._async.schemas import AsyncSchemas
+from ._async.topic import AsyncTopic
+from ._async.transactions import AsyncTransactions
+from ._messages import Message
+from ._reads import ReadOptions, SearchOptions
+from ._records import Page, Record, WriteResult
+from ._sync.client import Client
+from ._sync.feed import Feed, Records
+from ._sync.group import Group
+from ._sync.job import Job
+from ._sync.keys import Keys
+from ._sync.member import GroupBatch
+from ._sync.producer import Delivery, Producer
+from ._sync.queue import Queue
+from ._sync.schemas import Schemas
+from ._sync.topic import Topic
+from ._sync.transactions import Transactions
+from ._webhooks import Webhook, verify_webhook
+from .errors import (
+    AuthenticationError,
+    BatchError,
+    ChronikError,
+    ClosedError,
+    ConflictError,
+    InvalidRequestError,
+    NetworkError,
+    NotFoundError,
+    PermissionDeniedError,
+    PreconditionFailedError,
+    RateLimitError,
+    Reject,
+    Release,
+    RequestTimeoutError,
+    UnavailableError,
+    WebhookVerificationError,
+)
+
+__all__ = [
+    "AsyncClient",
+    "AsyncDelivery",
+    "AsyncFeed",
+    "AsyncGroup",
+    "AsyncGroupBatch",
+    "AsyncJob",
+    "AsyncKeys",
+    "AsyncProducer",
+    "AsyncQueue",
+    "AsyncRecords",
+    "AsyncSchemas",
+    "AsyncTopic",
+    "AsyncTransactions",
+    "AuthenticationError",
+    "BatchError",
+    "ChronikError",
+    "Client",
+    "ClosedError",
+    "ConflictError",
+    "Delivery",
+    "Feed",
+    "Group",
+    "GroupBatch",
+    "InvalidRequestError",
+    "Job",
+    "Keys",
+    "Message",
+    "NetworkError",
+    "NotFoundError",
+    "Page",
+    "PermissionDeniedError",
+    "PreconditionFailedError",
+    "Producer",
+    "Queue",
+    "RateLimitError",
+    "ReadOptions",
+    "Record",
+    "Records",
+    "Reject",
+    "Release",
+    "RequestTimeoutError",
+    "Schemas",
+    "SearchOptions",
+    "Topic",
+    "Transactions",
+    "UnavailableError",
+    "Webhook",
+    "WebhookVerificationError",
+    "WriteResult",
+    "types",
+    "verify_webhook",
+]

@@ -1,0 +1,175 @@
+"""The entry point of the library."""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, cast
+
+from .._config import CA, connection, header_value
+from .._messages import Message, dump_json, encode_message, encode_value
+from .._requests import Request
+from .._times import Duration, seconds
+from ..errors import ChronikError
+from . import runtime
+from .group import AsyncGroup
+from .queue import AsyncQueue
+from .schemas import AsyncSchemas
+from .topic import AsyncTopic
+from .transactions import AsyncTransactions
+from .transport import AsyncTransport, Token, Traceparent
+
+if TYPE_CHECKING:
+    import httpx
+
+    from .. import types
+    from .._writes import SchemaVersion
+    from .member import AsyncGroupBatch
+
+
+class AsyncClient(runtime.Closable):
+    """A connection to a Chronik cluster. Create one, and share it between threads (Client) or tasks (AsyncClient).
+
+    Args:
+        servers: The HTTP addresses of one or more nodes, as a list or separated by commas. If this is omitted, the
+            defaults come from CHRONIK_SERVER (or http://localhost:8080), CHRONIK_CA, CHRONIK_TOKEN or
+            CHRONIK_TOKEN_FILE, CHRONIK_USER, and CHRONIK_PASSWORD or CHRONIK_PASSWORD_FILE.
+        token: An API token or a JWT, or a function that returns one for each request.
+        user: A user's name, together with `password`.
+        ca: The certificates of a private CA, as PEM text or a path. For a client certificate, pass an ssl.SSLContext.
+        timeout: The limit for one attempt, in addition to a long poll's wait. For a stream, it is the longest silence,
+            so keep it above the 15 seconds between heartbeats.
+        retry_for: For how long one call retries temporary errors. 0 turns retries off.
+        traceparent: The W3C trace context of each request, or a function that returns it.
+        headers: Additional HTTP headers for each request.
+        transport: Replaces the transport of httpx, for example in a test.
+    """
+
+    def __init__(
+        self,
+        servers: str | Sequence[str] | None = None,
+        *,
+        token: Token | None = None,
+        user: str | None = None,
+        password: str | None = None,
+        ca: CA | None = None,
+        timeout: Duration = 30,
+        retry_for: Duration = 60,
+        traceparent: Traceparent | None = None,
+        headers: Mapping[str, str] | None = None,
+        transport: httpx.AsyncBaseTransport | None = None,
+    ) -> None:
+        if callable(token):
+            runtime.check_callback("token", token)
+        self._transport = AsyncTransport(
+            connection(servers, token, user, password, ca),
+            token=token,
+            timeout=seconds("timeout", timeout, positive=True),
+            retry_for=seconds("retry_for", retry_for),
+            traceparent=traceparent,
+            headers=headers or {},
+            transport=transport,
+        )
+        self.schemas = AsyncSchemas(self._transport)
+        self.transactions = AsyncTransactions(self._transport)
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({','.join(self._transport.servers)!r})"
+
+    def topic(self, name: str) -> AsyncTopic:
+        """Return a topic, without a request."""
+        return AsyncTopic(self._transport, name)
+
+    def group(self, name: str) -> AsyncGroup:
+        """Return a consumer group, without a request."""
+        return AsyncGroup(self._transport, name)
+
+    def queue(self, name: str) -> AsyncQueue:
+        """Return a work queue, without a request."""
+        return AsyncQueue(self._transport, name)
+
+    def topics(self, prefix: str | None = None) -> AsyncIterator[types.Topic]:
+        """Iterate over the topics."""
+        return self._transport.items("/v1/topics", "topics", {"prefix": prefix})
+
+    def groups(self, prefix: str | None = None) -> AsyncIterator[types.GroupSummary]:
+        """Iterate over the consumer groups."""
+        return self._transport.items("/v1/groups", "groups", {"prefix": prefix})
+
+    def queues(self, prefix: str | None = None) -> AsyncIterator[types.Queue]:
+        """Iterate over the work queues."""
+        return self._transport.items("/v1/queues", "queues", {"prefix": prefix})
+
+    async def transaction(
+        self,
+        messages: Iterable[Message],
+        *,
+        id: str | None = None,
+        commit: AsyncGroupBatch | None = None,
+        schema: SchemaVersion | None = None,
+        key_schema: SchemaVersion | None = None,
+        traceparent: str | None = None,
+    ) -> types.TransactionResult:
+        """Write messages to their topics, all or none, once.
+
+        Args:
+            id: Random by default. Pass your own to make repeating this call safe too.
+            commit: A batch of Group.batches to commit in the same transaction, which processes it exactly once. If the
+                transaction fails, the batch stays uncommitted, and is delivered again.
+        """
+        envelope: dict[str, object] = {"id": str(uuid.uuid4()) if id is None else id}
+        if commit is not None:
+            envelope["commit"] = {"ack": commit._hand_over()}
+        lines = []
+        for message in messages:
+            if not isinstance(message, Message):
+                raise TypeError(f"messages must be Message objects, not {type(message).__name__}: write Message(value, topic=...)")
+            if not message.topic:
+                raise ValueError("each message of a transaction needs a topic")
+            lines.append(encode_message(message, message.topic))
+        body = dump_json(envelope)[:-1] + b',"produce":[' + b",".join(lines) + b"]}"
+        query = {"schema": schema, "key_schema": key_schema}
+        request = Request("POST", "/v1/transactions", query, body, traceparent=traceparent, idempotent=True)
+        return cast("types.TransactionResult", await self._transport.call(request))
+
+    async def request(
+        self,
+        method: str,
+        path: str,
+        *,
+        query: Mapping[str, object] | None = None,
+        body: object = None,
+        headers: Mapping[str, str] | None = None,
+        traceparent: str | None = None,
+    ) -> Any:
+        """Call any route, and return the parsed JSON, the bytes of another format, or None for an empty response.
+
+        `body` is encoded like a record's value. After an unknown outcome, only GET, HEAD, PUT, DELETE and requests with
+        an Idempotency-Key are repeated.
+        """
+        if not path.startswith("/"):
+            raise ValueError('path must begin with a slash, as in "/v1/cluster"')
+        content, content_type = (None, None) if body is None else encode_value(body)
+        lines = [(name, header_value(name, value)) for name, value in (headers or {}).items()]
+        idempotent = any(name.lower() == "idempotency-key" for name, _ in lines) or None
+        return await self._transport.call(
+            Request(method.upper(), path, query or {}, content, content_type, lines, traceparent, idempotent, raw=True)
+        )
+
+    async def close(self) -> None:
+        """Flush and close the producers, leave the groups, and end all other calls with ClosedError.
+
+        Raises the first failure of a producer that nobody has seen.
+        """
+        self._transport.closing = True
+        failure = None
+        try:
+            for resource in list(self._transport.unfinished):
+                try:
+                    await resource.close()
+                except ChronikError as error:
+                    failure = failure or error
+        finally:
+            await self._transport.close()
+        if failure is not None:
+            raise failure

@@ -1,0 +1,195 @@
+"""Iterators over pages and records."""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+from collections.abc import AsyncGenerator, Callable
+from contextlib import aclosing, suppress
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+import httpx
+
+from .._responses import parse, unexpected
+from .._retry import Interrupted, Retry
+from .._sse import EventParser
+from ..errors import ChronikError
+from . import runtime
+from .transport import AsyncTransport, OnError, read_body, report, shut_down
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+    from .. import types
+    from .._reads import Read
+    from .._records import Page, Record
+
+T = TypeVar("T")
+
+_ERROR_BODY_TIMEOUT = 10.0
+
+
+class Control:
+    """Lets close() end a generator that another thread or task is running."""
+
+    def __init__(self) -> None:
+        self.closed = False
+        self.stream: Any = None
+
+    def is_closed(self) -> bool:
+        return self.closed
+
+
+class AsyncFeed(runtime.Closable, Generic[T]):
+    """An iterator that holds resources until it is closed or dropped. After an error or a cancellation, it can be continued."""
+
+    def __init__(self, start: Callable[[Control], AsyncGenerator[T, None]]) -> None:
+        self._start = start
+        self._control = Control()
+        self._source: AsyncGenerator[T, None] | None = None
+        self._running = False
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> T:
+        if self._control.closed:
+            raise StopAsyncIteration
+        if self._running:
+            raise RuntimeError("the iterator is already waiting: use it from one thread or task at a time")
+        source = self._source = self._source or self._start(self._control)
+        self._running = True
+        try:
+            item = await anext(source)
+        except (StopAsyncIteration, Interrupted):
+            self._control.closed = True
+            raise StopAsyncIteration from None
+        except BaseException:
+            self._source = None
+            raise
+        finally:
+            self._running = False
+        if self._control.closed:
+            await source.aclose()
+            raise StopAsyncIteration
+        return item
+
+    async def close(self) -> None:
+        """End the iteration. This may be called while another thread or task waits for the next item."""
+        self._control.closed = True
+        if self._running:
+            if (stream := self._control.stream) is not None:
+                shut_down(stream)
+        elif self._source is not None:
+            with suppress(ValueError):  # another thread has just resumed it, and closes it when it returns
+                await self._source.aclose()
+
+
+class AsyncRecords(runtime.Closable):
+    """An iterator of records. The first request is sent by the first iteration, or on entering a `with` block."""
+
+    def __init__(self, read: Read, pages: AsyncFeed[Page]) -> None:
+        self._read = read
+        self._pages = pages
+        self._records: deque[Record] = deque()
+        self._cursor = self._next_cursor = read.cursor
+        self._closed = False
+
+    @property
+    def cursor(self) -> str | None:
+        """Where to resume, or None for the start. A read from here skips nothing, but may repeat records of the current page."""
+        return self._cursor if self._records else self._next_cursor
+
+    @property
+    def stats(self) -> types.Search | None:
+        """What a search has scanned so far, and on how many records its expression failed."""
+        return self._read.stats
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Record:
+        while not self._closed:
+            if self._records:
+                return self._records.popleft()
+            await self._fetch()
+        raise StopAsyncIteration
+
+    async def __aenter__(self) -> Self:
+        if self._next_cursor is None and not self._records:
+            with suppress(StopAsyncIteration):
+                await self._fetch()
+        return self
+
+    async def _fetch(self) -> None:
+        page = await anext(self._pages)
+        self._cursor = self._next_cursor
+        self._records.extend(page.records)
+        self._next_cursor = page.cursor
+
+    async def close(self) -> None:
+        """End the iteration. This may be called while another thread or task waits for the next record."""
+        self._closed = True
+        await self._pages.close()
+
+
+def paged(transport: AsyncTransport, read: Read) -> AsyncFeed[Page]:
+    """Read JSON pages until the end."""
+
+    async def pages(_: Control) -> AsyncGenerator[Page, None]:
+        while not read.done:
+            yield read.take_page(await transport.call(read.page_request()))
+
+    return AsyncFeed(pages)
+
+
+def followed(transport: AsyncTransport, read: Read, on_error: OnError | None) -> AsyncFeed[Page]:
+    """Read event streams, each from where the previous one broke."""
+
+    async def pages(control: Control) -> AsyncGenerator[Page, None]:
+        # With a position from the start, no break can move "latest" past a record.
+        if request := read.end_request():
+            read.cursor = (await transport.call_until(request, control.is_closed, on_error))["cursor"]
+            yield read.empty_page()
+        retry = Retry()
+        while not read.done and not control.closed:
+            try:
+                async with aclosing(_stream(transport, read, control)) as stream:
+                    async for page in stream:
+                        retry.reset()
+                        yield page
+            except ChronikError as error:
+                if control.closed:
+                    return
+                pause = retry.pause_after(error)
+                await report(on_error, error)
+                await transport.pause(pause, control.is_closed)
+
+    return AsyncFeed(pages)
+
+
+async def _stream(transport: AsyncTransport, read: Read, control: Control) -> AsyncGenerator[Page, None]:
+    request = read.stream_request()
+    async with transport.exchange(request) as response:
+        if response.status_code == 204:
+            read.ended = True
+            return
+        if not response.is_success:
+            parse(request, response, await read_body(response, time.monotonic() + _ERROR_BODY_TIMEOUT))
+        if not response.headers.get("Content-Type", "").startswith("text/event-stream"):
+            raise unexpected(request, "is not an event stream")
+        parser = EventParser()
+        control.stream = response.extensions.get("network_stream")
+        try:
+            if control.closed:
+                return
+            async for chunk in response.aiter_bytes():
+                for event in parser.feed(chunk):
+                    if page := read.take_event(event):
+                        yield page
+                    transport.check_open()
+                    if read.done:
+                        return
+        finally:
+            control.stream = None
+        raise httpx.ReadError("the stream ended")

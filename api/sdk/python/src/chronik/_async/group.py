@@ -1,0 +1,168 @@
+"""Consuming as a group, and administering it."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, cast
+
+from .._requests import Request, fields, names, segment, value_form
+from .._retry import Interrupted, Stopped
+from .._times import Duration, Time, millis, time_text
+from . import runtime
+from .feed import AsyncFeed, Control
+from .member import AsyncGroupBatch, AsyncMember
+
+if TYPE_CHECKING:
+    from .. import types
+    from .._records import Record
+    from .transport import AsyncTransport, OnError
+
+# A rebalance waits for each member's next poll, so a long session must not delay it.
+_MAX_POLL_INTERVAL = 5.0
+
+
+class AsyncGroup:
+    """A consumer group, which need not exist yet. Get it with Client.group."""
+
+    def __init__(self, transport: AsyncTransport, name: str) -> None:
+        self.name = name
+        self._transport = transport
+        self._path = "/v1/groups/" + segment("group", name)
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({self.name!r})"
+
+    async def describe(self) -> types.Group:
+        """Return the group's state, members, offsets and lag."""
+        return cast("types.Group", await self._transport.call(Request("GET", self._path)))
+
+    async def lag(self) -> types.GroupLag:
+        """Return how far the group is behind, in total and in each partition."""
+        return cast("types.GroupLag", await self._transport.call(Request("GET", self._path + "/lag")))
+
+    async def offsets(self) -> types.GroupOffsets:
+        """Return the committed offsets."""
+        return cast("types.GroupOffsets", await self._transport.call(Request("GET", self._path + "/offsets")))
+
+    async def reset(
+        self, topic: str, to: Time, *, offset: int | None = None, partitions: Sequence[int] | None = None, dry_run: bool = False
+    ) -> types.OffsetsReset:
+        """Move the offsets of a group without members to "earliest", "latest", a time, or "offset" with `offset`."""
+        if isinstance(to, int) and to < 10**11:
+            raise ValueError(f'to={to} would be a time in the early 1970s: for an offset, pass to="offset" and offset={to}')
+        chosen = None if partitions is None else list(partitions)
+        body = fields(topic=topic, to=time_text("to", to), offset=offset, partitions=chosen, dry_run=dry_run)
+        return cast("types.OffsetsReset", await self._transport.call(Request("PUT", self._path + "/offsets", body=body, harmless=dry_run)))
+
+    async def delete(self) -> None:
+        """Delete the group's offsets. It must have no members."""
+        await self._transport.delete(Request("DELETE", self._path))
+
+    async def consume(
+        self,
+        topics: str | Sequence[str],
+        handler: Callable[[Record], object],
+        *,
+        start: Time = "earliest",
+        limit: int | None = None,
+        session: Duration = 30,
+        instance: str | None = None,
+        decode: bool = False,
+        on_error: OnError | None = None,
+        stop: runtime.Event | None = None,
+    ) -> None:
+        """Call `handler` for each record, in order, and commit a record after the call has returned. Delivery is at least once.
+
+        If the handler raises an exception, the records before are committed, and the exception is raised here.
+
+        Args:
+            start: Where to begin in a partition without a committed offset.
+            limit: The most records of one poll.
+            session: The time without a poll after which other members take over. One call of the handler must be shorter.
+            instance: A name for static membership.
+            decode: Convert values that have a schema to JSON.
+            on_error: Gets the temporary errors, which are retried without limit. By default, they are logged.
+            stop: When it is set, finish the current record, commit, leave the group and return. In the main thread,
+                Client does the same on SIGINT or SIGTERM, and raises KeyboardInterrupt on a second signal.
+        """
+        runtime.check_callback("handler", handler)
+        settings = _settings(topics, start, limit, session, instance, decode, on_error)
+        with runtime.stop_requests(stop) as stopped:
+            async with AsyncMember(self._transport, self._path, settings, on_error) as member:
+                with suppress(Interrupted):
+                    await _consume(member, handler, stopped, settings["session_ms"] / 1000)
+            self._transport.check_open()
+
+    def batches(
+        self,
+        topics: str | Sequence[str],
+        *,
+        start: Time = "earliest",
+        limit: int | None = None,
+        session: Duration = 30,
+        instance: str | None = None,
+        decode: bool = False,
+        on_error: OnError | None = None,
+        stop: runtime.Event | None = None,
+    ) -> AsyncFeed[AsyncGroupBatch]:
+        """Iterate over batches of records. Asking for the next batch commits the previous one; leaving the loop does not.
+
+        Each batch must be processed within `session`, so choose `limit` accordingly. See consume() for the options.
+        """
+        settings = _settings(topics, start, limit, session, instance, decode, on_error)
+
+        async def generate(control: Control) -> AsyncGenerator[AsyncGroupBatch, None]:
+            def stopped() -> bool:
+                return control.closed or (stop is not None and stop.is_set())
+
+            async with AsyncMember(self._transport, self._path, settings, on_error) as member:
+                while not stopped():
+                    if batch := await member.poll(stopped):
+                        yield batch
+                        member.processed(len(batch.records))
+
+        return AsyncFeed(generate)
+
+
+async def _consume(member: AsyncMember, handler: Callable[[Record], object], stopped: Stopped, session: float) -> None:
+    interval = min(session / 3, _MAX_POLL_INTERVAL)
+    singly = 0
+    while not stopped():
+        batch = await member.poll(stopped, 1 if singly else None)
+        if batch is None:
+            continue
+        singly = max(singly - 1, 0)
+        received = time.monotonic()
+        for count, record in enumerate(batch.records, 1):
+            if stopped() or member.left:
+                break
+            await runtime.resolve(handler(record))
+            member.processed(count)
+            elapsed = time.monotonic() - received
+            if elapsed > session:  # these records come back, and together they would outlast the session again
+                singly = max(singly, count)
+            if elapsed > interval:
+                break
+
+
+def _settings(
+    topics: str | Sequence[str],
+    start: Time,
+    limit: int | None,
+    session: Duration,
+    instance: str | None,
+    decode: bool,
+    on_error: OnError | None,
+) -> dict[str, Any]:
+    if on_error is not None:
+        runtime.check_callback("on_error", on_error)
+    return {
+        "topics": names(topics),
+        "from": time_text("start", start),
+        "limit": limit,
+        "session_ms": millis("session", session),
+        "instance": instance,
+        "value": value_form(decode),
+    }

@@ -1,0 +1,78 @@
+"""A record that a worker has received from a queue."""
+
+from __future__ import annotations
+
+import math
+import time
+from typing import TYPE_CHECKING, Any
+
+from .._acks import Ack, ack_errors, ack_request
+from .._records import Record, record_fields
+from .._retry import Retry
+from .._times import Duration, millis
+
+if TYPE_CHECKING:
+    from ..errors import ChronikError
+    from .transport import AsyncTransport
+
+
+class AsyncJob(Record):
+    """A locked record. Its methods raise ConflictError with the code "lock_expired" if the lock was lost.
+
+    Attributes:
+        delivery: The number of deliveries, including this one.
+        receipt: Identifies this delivery.
+    """
+
+    def __init__(self, transport: AsyncTransport, queue_path: str, wire: dict[str, Any], lock_ms: int | None) -> None:
+        super().__init__(*record_fields(wire))
+        self.delivery: int = wire["delivery"]
+        self.receipt: str = wire["receipt"]
+        self._transport = transport
+        self._queue_path = queue_path
+        self._settled = False
+        self._lost = False
+        self._lock_ms = lock_ms
+        self._locked_at = time.monotonic()
+
+    @property
+    def lock_lost(self) -> bool:
+        """Whether another worker may have received the job. A long handler should check this, and give up."""
+        return self._lost or (not self._settled and time.monotonic() > self._locked_at + self._lock_seconds)
+
+    @property
+    def _lock_seconds(self) -> float:
+        return math.inf if self._lock_ms is None else self._lock_ms / 1000
+
+    async def accept(self) -> None:
+        """Mark the job as done."""
+        await self._send(Ack("accept", self.receipt))
+
+    async def release(self, *, delay: Duration | None = None, reason: str | None = None) -> None:
+        """Have the job delivered again after `delay`, or after the queue's backoff."""
+        await self._send(Ack("release", self.receipt, reason, millis("delay", delay)))
+
+    async def reject(self, reason: str | None = None) -> None:
+        """Make the job a dead letter."""
+        await self._send(Ack("reject", self.receipt, reason))
+
+    async def renew(self, lock: Duration | None = None) -> None:
+        """Keep the job for `lock` from now, by default for as long as before."""
+        lock_ms, sent = self._lock_ms if lock is None else millis("lock", lock), time.monotonic()
+        await self._send(Ack("renew", self.receipt, None, lock_ms))
+        self._lock_ms, self._locked_at = lock_ms, sent
+
+    async def _send(self, ack: Ack) -> None:
+        request, _ = ack_request(self._queue_path, [ack])
+        retry = Retry(self._transport.retry_for)
+        while error := ack_errors(await self._transport.call(request, retry)).get(self.receipt):
+            if retry.unknown and error.code == "lock_expired" and ack.action in ("release", "reject"):
+                if ack.action == "release":  # the job comes back whether or not the first attempt was applied
+                    break
+                self._settled = True
+            self._note(error)
+            await self._transport.pause(retry.pause_after(error))
+        self._settled = self._settled or ack.action != "renew"
+
+    def _note(self, error: ChronikError) -> None:
+        self._lost = self._lost or (error.code == "lock_expired" and not self._settled)

@@ -1,0 +1,146 @@
+"""Working on a queue, and administering it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, cast
+
+from .._messages import dump_json, whole_number
+from .._requests import Request, fields, names, segment, value_form
+from .._retry import Interrupted, Stopped
+from .._times import Duration, millis, seconds, time_text
+from ..errors import NotFoundError, PermissionDeniedError
+from . import runtime
+from .job import AsyncJob
+from .transport import POLL_WAIT, AsyncTransport, OnError
+from .worker import AsyncWorker
+
+if TYPE_CHECKING:
+    from .. import types
+
+_DEFAULT_LOCK_MS = 30_000
+
+
+class AsyncQueue:
+    """A work queue, which need not exist yet. Get it with Client.queue.
+
+    Settings have the names and units of types.QueueSettings, such as `lock_ms`. Write `from_` for "from".
+    """
+
+    def __init__(self, transport: AsyncTransport, name: str) -> None:
+        self.name = name
+        self._transport = transport
+        self._path = "/v1/queues/" + segment("queue", name)
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({self.name!r})"
+
+    async def create(self, topics: str | Sequence[str], **settings: Any) -> types.Queue:
+        """Create the queue, or raise PreconditionFailedError if it exists. With the outcome "unknown", it may be this call's."""
+        return await self._configure("PUT", {**settings, "topics": topics}, [("If-None-Match", "*")])
+
+    async def ensure(self, topics: str | Sequence[str], **settings: Any) -> types.Queue:
+        """Create the queue, or replace its settings. The state of its jobs is kept."""
+        return await self._configure("PUT", {**settings, "topics": topics})
+
+    async def alter(self, **settings: Any) -> types.Queue:
+        """Change the named settings. None resets one."""
+        return await self._configure("PATCH", settings)
+
+    async def _configure(self, method: str, settings: dict[str, Any], headers: Sequence[tuple[str, str]] = ()) -> types.Queue:
+        body = {name.removesuffix("_"): value for name, value in settings.items()}
+        if body.get("topics") is not None:
+            body["topics"] = names(body["topics"])
+        if body.get("from") is not None:
+            body["from"] = time_text("from_", body["from"])
+        # A second rotation would retire the secret that the endpoint still uses.
+        rotates = isinstance(body.get("push"), dict) and body["push"].get("rotate_secret")
+        request = Request(method, self._path, body=dump_json(body), headers=headers, idempotent=not rotates)
+        return cast("types.Queue", await self._transport.call(request))
+
+    async def describe(self) -> types.Queue:
+        """Return the queue's settings and counts."""
+        return cast("types.Queue", await self._transport.call(Request("GET", self._path)))
+
+    async def redrive(self) -> types.QueueRedriven:
+        """Deliver the dead jobs again."""
+        return cast("types.QueueRedriven", await self._transport.call(Request("POST", self._path + "/redrive")))
+
+    async def delete(self) -> None:
+        """Delete the queue and the state of its jobs. Its topics remain."""
+        await self._transport.delete(Request("DELETE", self._path))
+
+    async def receive(
+        self,
+        topics: str | Sequence[str] | None = None,
+        *,
+        limit: int = 1,
+        wait: Duration = 0,
+        lock: Duration | None = None,
+        decode: bool = False,
+    ) -> list[AsyncJob]:
+        """Lock and return up to `limit` jobs, and wait up to `wait` for the first. With `topics`, a missing queue is created.
+
+        The request is not repeated after a lost response, whose jobs stay locked for `lock` or the queue's lock_ms.
+        """
+        lock_ms = millis("lock", lock)
+        page = await self._transport.call(self._receive_request(topics, limit, seconds("wait", wait), lock_ms, decode))
+        return [AsyncJob(self._transport, self._path, wire, lock_ms) for wire in page["records"]]
+
+    async def work(
+        self,
+        handler: Callable[[AsyncJob], object],
+        *,
+        concurrency: int = 1,
+        topics: str | Sequence[str] | None = None,
+        lock: Duration | None = None,
+        decode: bool = False,
+        on_error: OnError | None = None,
+        stop: runtime.Event | None = None,
+    ) -> None:
+        """Call `handler` for each job, and renew the job's lock meanwhile. Delivery is at least once.
+
+        If the handler returns, the job is accepted. If it raises Reject, the job is a dead letter. After Release or any
+        other exception, it is delivered again. A permanent error, such as a revoked token, stops the worker and is raised.
+
+        Args:
+            concurrency: How many jobs run at once, each in its own thread or task.
+            topics: Creates the queue if it is missing.
+            lock: After how long the jobs of a crashed worker are delivered again. The default is the queue's lock_ms at the start.
+            decode: Convert values that have a schema to JSON.
+            on_error: Gets the handler's exceptions and temporary errors. By default, they are logged.
+            stop: When it is set, finish the running jobs, acknowledge them and return. In the main thread, Client does
+                the same on SIGINT or SIGTERM, and raises KeyboardInterrupt on a second signal.
+        """
+        runtime.check_callback("handler", handler)
+        if on_error is not None:
+            runtime.check_callback("on_error", on_error)
+        whole_number("concurrency", concurrency, 1)
+        with runtime.stop_requests(stop) as stopped, suppress(Interrupted):
+            # Each receive names the lock, so that a later change of the queue cannot make the renewals late.
+            lock_ms = millis("lock", lock)
+            if lock_ms is None:
+                lock_ms = await self._default_lock_ms(stopped, on_error)
+            worker = AsyncWorker(
+                self._transport,
+                self._path,
+                lambda limit: self._receive_request(topics, limit, POLL_WAIT, lock_ms, decode),
+                handler,
+                concurrency=concurrency,
+                lock_ms=lock_ms,
+                stopped=stopped,
+                on_error=on_error,
+            )
+            await worker.run()
+
+    async def _default_lock_ms(self, stopped: Stopped, on_error: OnError | None) -> int:
+        try:
+            return int((await self._transport.call_until(Request("GET", self._path), stopped, on_error))["lock_ms"])
+        except (NotFoundError, PermissionDeniedError):  # the first receive creates the queue, or reports the error
+            return _DEFAULT_LOCK_MS
+
+    def _receive_request(self, topics: str | Sequence[str] | None, limit: int, wait: float, lock_ms: int | None, decode: bool) -> Request:
+        chosen = None if topics is None else names(topics)
+        body = fields(topics=chosen, limit=limit, wait_ms=millis("wait", wait), lock_ms=lock_ms, value=value_form(decode))
+        return Request("POST", self._path + "/receive", body=body, wait=wait)

@@ -1,0 +1,138 @@
+"""Concurrency on asyncio. chronik._sync.runtime has the same names for threads."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any, Generic, TypeAlias, TypeVar
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+    from .._retry import Stopped
+
+T = TypeVar("T")
+
+Event: TypeAlias = asyncio.Event
+Returns: TypeAlias = T | Awaitable[T]
+"""The result of a function that the application provides."""
+Work: TypeAlias = Callable[[], Coroutine[Any, Any, T]]
+
+sleep = asyncio.sleep
+
+
+async def checkpoint() -> None:
+    """Let other tasks run."""
+    await asyncio.sleep(0)
+
+
+def check_callback(name: str, function: object) -> None:
+    """Reject a function whose body a call would not run."""
+    if not callable(function) or inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+        raise TypeError(f"{name} must be a function, and not a generator")
+
+
+async def resolve(result: Returns[T]) -> T:
+    """Return the result of a function that the application provides."""
+    return await result if inspect.isawaitable(result) else result
+
+
+@contextmanager
+def stop_requests(stop: Event | None) -> Iterator[Stopped]:
+    """Yield a function that reports whether a graceful stop was requested. Signals belong to the event loop's owner."""
+    yield (lambda: False) if stop is None else stop.is_set
+
+
+class Monitor:
+    """Guards shared state, and waits for changes to it. Tasks switch only while they wait, so there is no lock."""
+
+    def __init__(self) -> None:
+        self._waiters: dict[asyncio.Future[None], None] = {}
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, *_: object) -> None:
+        pass
+
+    def notify_all(self) -> None:
+        for waiter in self._waiters:
+            _wake(waiter)
+
+    async def wait_for(self, predicate: Callable[[], object], timeout: float | None = None) -> bool:
+        loop = asyncio.get_running_loop()
+        deadline = None if timeout is None else time.monotonic() + timeout
+        while not predicate():
+            if deadline is not None and time.monotonic() >= deadline:
+                return False
+            waiter = loop.create_future()
+            timer = None if deadline is None else loop.call_later(deadline - time.monotonic(), _wake, waiter)
+            self._waiters[waiter] = None
+            try:
+                await waiter
+            finally:
+                del self._waiters[waiter]
+                if timer is not None:
+                    timer.cancel()
+        return True
+
+
+def _wake(waiter: asyncio.Future[None]) -> None:
+    if not waiter.done():
+        waiter.set_result(None)
+
+
+class Task(Generic[T]):
+    """Runs a function concurrently. `daemon` has a meaning only for threads."""
+
+    def __init__(self, name: str, work: Work[T], *, daemon: bool = True) -> None:
+        self._task = asyncio.get_running_loop().create_task(work(), name=name)
+        self._task.add_done_callback(lambda task: task.cancelled() or task.exception())  # an abandoned task may fail unnoticed
+
+    async def join(self, timeout: float | None = None) -> bool:
+        """Wait for the end, and report whether it has come."""
+        done, _ = await asyncio.wait([self._task], timeout=timeout)
+        return bool(done)
+
+    def result(self) -> T:
+        """Return or raise what the finished function did."""
+        return self._task.result()
+
+    async def abandon(self) -> None:
+        """Cancel the function, and wait until it has cleaned up."""
+        # The HTTP library can swallow a cancellation that coincides with one of its own.
+        while self._task.cancel() and not await self.join(1):
+            pass
+
+
+class Pending(ABC, Generic[T]):
+    """A result that arrives later. Awaiting it is the same as awaiting result()."""
+
+    __slots__ = ()
+
+    @abstractmethod
+    async def result(self) -> T: ...
+
+    def __await__(self) -> Generator[Any, None, T]:
+        return self.result().__await__()
+
+
+class Closable(ABC):
+    """Closes at the end of an `async with` block."""
+
+    @abstractmethod
+    async def close(self) -> None: ...
+
+    async def aclose(self) -> None:
+        """The same as close(), for contextlib.aclosing."""
+        await self.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()

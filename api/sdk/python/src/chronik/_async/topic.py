@@ -1,0 +1,258 @@
+"""Writing, reading and administering one topic."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Literal, cast
+
+from .._messages import Headers, Key, Message, encode_message, encode_value, header_pairs, log_headers, placement, whole_number
+from .._reads import MAX_PAGE, ReadOptions, SearchOptions, plan_read
+from .._records import Page, Record, WriteResult, record_fields, write_result
+from .._requests import Request, fields, idempotency_header, segment, value_form
+from .._times import Duration, Time, seconds
+from .._writes import Acks, SchemaVersion, batch_request, public_result
+from ..errors import BatchError, ChronikError
+from . import runtime
+from .batch import write_batch
+from .feed import AsyncFeed, AsyncRecords, followed, paged
+from .keys import AsyncKeys
+from .producer import AsyncProducer
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+    from .. import types
+    from .transport import AsyncTransport, OnError
+
+
+class AsyncTopic:
+    """A topic, which need not exist yet. Get it with Client.topic."""
+
+    def __init__(self, transport: AsyncTransport, name: str) -> None:
+        self.name = name
+        self._transport = transport
+        self._path = "/v1/topics/" + segment("topic", name)
+        self.keys = AsyncKeys(transport, name, self._path)
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({self.name!r})"
+
+    async def create(
+        self, *, partitions: int | None = None, replication_factor: int | None = None, configs: Mapping[str, str | int | bool] | None = None
+    ) -> types.Topic:
+        """Create the topic, or raise ConflictError if it exists. With the outcome "unknown", it may be this call's."""
+        body = fields(name=self.name, partitions=partitions, replication_factor=replication_factor, configs=_configs(configs))
+        return cast("types.Topic", await self._transport.call(Request("POST", "/v1/topics", body=body, idempotent=True)))
+
+    async def ensure(
+        self, *, partitions: int | None = None, replication_factor: int | None = None, configs: Mapping[str, str | int | bool] | None = None
+    ) -> types.Topic:
+        """Create the topic if it is missing. Raise ConflictError if it exists with other settings."""
+        body = fields(partitions=partitions, replication_factor=replication_factor, configs=_configs(configs))
+        return cast("types.Topic", await self._transport.call(Request("PUT", self._path, body=body)))
+
+    async def describe(self) -> types.Topic:
+        """Return the topic's settings."""
+        return cast("types.Topic", await self._transport.call(Request("GET", self._path)))
+
+    async def alter(self, configs: Mapping[str, str | int | bool | None]) -> types.Topic:
+        """Change the named configs. None resets one to its default."""
+        request = Request("PATCH", self._path, body=fields(configs=_configs(configs)), idempotent=True)
+        return cast("types.Topic", await self._transport.call(request))
+
+    async def add_partitions(self, count: int, *, force: bool = False) -> types.Topic:
+        """Raise the number of partitions to `count`. A compacted topic requires `force`, because its keys move."""
+        request = Request("POST", self._path + "/partitions", body=fields(count=count, force=force), idempotent=True)
+        return cast("types.Topic", await self._transport.call(request))
+
+    async def partitions(self) -> list[types.Partition]:
+        """Return the leader, the replicas and the offsets of each partition."""
+        return cast("list[types.Partition]", (await self._transport.call(Request("GET", self._path + "/partitions")))["partitions"])
+
+    async def trim(self, partition: int, before: int) -> None:
+        """Delete the records of a partition that have an offset below `before`."""
+        await self._transport.call(Request("DELETE", self._records_path(partition), {"before": whole_number("before", before)}))
+
+    async def delete(self) -> None:
+        """Delete the topic and its records."""
+        await self._transport.delete(Request("DELETE", self._path))
+
+    async def write(
+        self,
+        value: object,
+        key: Key | None = None,
+        *,
+        headers: Headers | None = None,
+        partition: int | None = None,
+        timestamp: Time | None = None,
+        delay: Duration | None = None,
+        deliver_at: Time | None = None,
+        content_type: str | None = None,
+        idempotency_key: str | None = None,
+        expect_offset: int | None = None,
+        acks: Acks | None = None,
+        schema: SchemaVersion | None = None,
+        key_schema: SchemaVersion | None = None,
+        traceparent: str | None = None,
+    ) -> WriteResult:
+        """Store one record, once, however often the request is retried. Message describes the record's fields.
+
+        Args:
+            content_type: Stored in the header "content-type". Text and JSON have theirs by default.
+            idempotency_key: Random by default. Pass your own to make repeating this call safe too.
+            expect_offset: Raise PreconditionFailedError unless the record gets this offset. Requires `partition`.
+            acks: When the node responds. The default is "all".
+            schema: The version of the topic's schema that encodes the value, which must be JSON.
+            key_schema: The same for the key, which must be JSON text.
+            traceparent: Overrides that of the client.
+        """
+        query = {"expect_offset": expect_offset, "acks": acks, "schema": schema, "key_schema": key_schema}
+        message = Message(value, key, headers=headers, timestamp=timestamp, delay=delay, deliver_at=deliver_at)
+        if value is None:  # the body of a single write cannot be null
+            if content_type is not None:
+                message.headers = [*header_pairs(headers), ("content-type", content_type)]
+            request = batch_request(self._path, [encode_message(message)], {**query, "partition": partition}, idempotency_key, traceparent)
+            result = public_result((await write_batch(self._transport, request, 1))[0])
+            if isinstance(result, ChronikError):
+                raise result
+            return result
+        message.partition = partition
+        body, default_type = encode_value(value)
+        lines = [idempotency_header(idempotency_key), *log_headers(key, headers)]
+        request = Request(
+            "POST",
+            self._path + "/records",
+            {**query, **placement(message)},
+            body,
+            content_type or default_type,
+            lines,
+            traceparent,
+            idempotent=True,
+        )
+        return write_result(await self._transport.call(request))
+
+    async def write_batch(
+        self,
+        messages: Iterable[Message],
+        *,
+        partition: int | None = None,
+        idempotency_key: str | None = None,
+        expect_offset: int | None = None,
+        acks: Acks | None = None,
+        schema: SchemaVersion | None = None,
+        key_schema: SchemaVersion | None = None,
+        traceparent: str | None = None,
+    ) -> list[WriteResult]:
+        """Store up to 10,000 records with one request, each once. The options are those of write().
+
+        A batch is not atomic: BatchError means that only some records are stored. If a partition gets more than 3,000
+        records or the topic's max.message.bytes, a retry can change their order. A producer has no such limit.
+        """
+        lines = []
+        for message in messages:
+            if not isinstance(message, Message):
+                raise TypeError(f"messages must be Message objects, not {type(message).__name__}: write Message(value, key)")
+            if message.topic not in (None, self.name):
+                raise ValueError(f"a message names the topic {message.topic!r}: use Client.transaction to write to several topics")
+            lines.append(encode_message(message))
+        if not lines:
+            return []
+        query = {"partition": partition, "expect_offset": expect_offset, "acks": acks, "schema": schema, "key_schema": key_schema}
+        request = batch_request(self._path, lines, query, idempotency_key, traceparent)
+        results = [public_result(result) for result in await write_batch(self._transport, request, len(lines))]
+        if errors := [result for result in results if isinstance(result, ChronikError)]:
+            raise BatchError(f"{len(errors)} of {len(results)} records failed, the first with {errors[0]}", results=results)
+        return cast("list[WriteResult]", results)
+
+    def producer(
+        self,
+        *,
+        linger: Duration = 0.005,
+        max_batch_records: int = 3000,
+        max_batch_bytes: int = 512 << 10,
+        max_buffer_bytes: int = 16 << 20,
+        acks: Acks | None = None,
+        schema: SchemaVersion | None = None,
+        key_schema: SchemaVersion | None = None,
+    ) -> AsyncProducer:
+        """Return a producer, which collects records and writes them in batches.
+
+        Args:
+            linger: How long a record waits for others.
+            max_batch_records: The most records of a request. More than 3,000 has no effect.
+            max_batch_bytes: The size of a request. A larger record is sent alone.
+            max_buffer_bytes: The size of unacknowledged records at which send() waits.
+        """
+        return AsyncProducer(
+            self._transport,
+            self._path,
+            {"acks": acks, "schema": schema, "key_schema": key_schema},
+            linger=linger,
+            max_batch_records=max_batch_records,
+            max_batch_bytes=max_batch_bytes,
+            max_buffer_bytes=max_buffer_bytes,
+        )
+
+    def read(self, start: Time = "earliest", **options: Unpack[ReadOptions]) -> AsyncRecords:
+        """Iterate over the records from `start` to the end of the topic. See ReadOptions."""
+        read = plan_read(self.name, self._path, start, options)
+        return AsyncRecords(read, paged(self._transport, read))
+
+    def pages(self, start: Time = "earliest", *, page_size: int = MAX_PAGE, **options: Unpack[ReadOptions]) -> AsyncFeed[Page]:
+        """Like read(), but iterate over pages of up to `page_size` records. A page can be empty."""
+        return paged(self._transport, plan_read(self.name, self._path, start, options, page_size))
+
+    def search(self, where: str, start: Time = "earliest", **options: Unpack[SearchOptions]) -> AsyncRecords:
+        """Iterate over the records for which a CEL expression is true. The iterator's `stats` count those on which it failed."""
+        return self.read(start, where=where, **options)
+
+    def follow(self, start: Time = "latest", *, on_error: OnError | None = None, **options: Unpack[ReadOptions]) -> AsyncRecords:
+        """Iterate over records as they are written, and reconnect without a gap or a duplicate. See ReadOptions.
+
+        "latest" is the end of the topic at the first iteration, or when a `with` block is entered. Temporary errors
+        are retried without limit, and passed to `on_error` or else logged.
+        """
+        if on_error is not None:
+            runtime.check_callback("on_error", on_error)
+        read = plan_read(self.name, self._path, start, options)
+        return AsyncRecords(read, followed(self._transport, read, on_error))
+
+    async def get_record(self, partition: int, offset: int, *, decode: bool = False) -> Record:
+        """Return one record, or raise NotFoundError."""
+        path = f"{self._records_path(partition)}/{whole_number('offset', offset)}"
+        wire = await self._transport.call(Request("GET", path, {"format": "json", "value": value_form(decode)}))
+        return Record(*record_fields(wire, self.name))
+
+    async def sign(
+        self,
+        operation: Literal["read", "follow", "get_key", "write"] = "read",
+        *,
+        partition: int | None = None,
+        key: str | None = None,
+        where: str | None = None,
+        expires_in: Duration | None = None,
+        schema: SchemaVersion | None = None,
+    ) -> types.SignedURL:
+        """Return a URL that allows one operation without credentials, by default for an hour. It begins with this client's address."""
+        body = fields(
+            topic=self.name,
+            operation=operation,
+            partition=partition,
+            key=key,
+            where=where,
+            schema=None if schema is None else str(schema),
+            expires_in_seconds=None if expires_in is None else math.ceil(seconds("expires_in", expires_in)),
+        )
+        signed = cast("types.SignedURL", await self._transport.call(Request("POST", "/v1/signed-urls", body=body, harmless=True)))
+        signed["url"] = self._transport.server + signed["path"]
+        return signed
+
+    def _records_path(self, partition: int) -> str:
+        return f"{self._path}/partitions/{whole_number('partition', partition)}/records"
+
+
+def _configs(configs: Mapping[str, str | int | bool | None] | None) -> dict[str, str | None] | None:
+    if configs is None:
+        return None
+    return {name: value if value is None or isinstance(value, str) else str(value).lower() for name, value in configs.items()}

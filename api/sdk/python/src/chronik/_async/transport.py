@@ -1,0 +1,256 @@
+"""Sends requests to the nodes, with credentials, failover and retries."""
+
+from __future__ import annotations
+
+import math
+import os
+import socket
+import time
+import weakref
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping
+from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, TypeAlias
+
+import httpx
+
+from .._config import Connection, bearer, header_value
+from .._requests import Request
+from .._responses import parse, transport_error
+from .._retry import Interrupted, Retry, Stopped, logger
+from ..errors import ChronikError, ClosedError, NotFoundError
+from . import runtime
+
+if TYPE_CHECKING:
+    from .runtime import Closable
+
+OnError: TypeAlias = Callable[[Exception], object]
+Token: TypeAlias = str | Callable[[], runtime.Returns[str]]
+Traceparent: TypeAlias = str | Callable[[], str | None]
+
+POLL_WAIT = 1.0
+"""The seconds of a worker's or consumer's long poll. A stop waits for it, because a canceled poll can lose its records' locks."""
+TICK = 0.05
+"""How often a wait checks whether it should stop."""
+_CONNECT_TIMEOUT = 5.0
+_LIMITS = httpx.Limits(max_connections=1000, max_keepalive_connections=100)
+
+
+class AsyncTransport:
+    """The connections of one client."""
+
+    def __init__(
+        self,
+        connection: Connection,
+        *,
+        token: Token | None,
+        timeout: float,
+        retry_for: float,
+        traceparent: Traceparent | None,
+        headers: Mapping[str, str],
+        transport: httpx.AsyncBaseTransport | None,
+    ) -> None:
+        self.servers = connection.servers
+        self.server = self.servers[0]
+        self.retry_for = retry_for
+        self.closing = False
+        self.closed = False
+        self.unfinished: dict[Closable, None] = {}
+        """The producers and group members that have something to send before the client closes."""
+        self._connection = connection
+        self._token = token
+        self._timeout = timeout
+        self._traceparent = traceparent
+        self._headers = {"user-agent": "chronik-python", **{name.lower(): header_value(name, value) for name, value in headers.items()}}
+        self._custom = transport
+        self._open()
+
+    def _open(self) -> None:
+        self._http = httpx.AsyncClient(verify=self._connection.verify, limits=_LIMITS, transport=self._custom)
+        self._sockets: weakref.WeakSet[Any] = weakref.WeakSet()
+        self._pid = os.getpid()
+
+    def check_open(self) -> None:
+        if self.closed:
+            raise ClosedError("the client is closed: create a new one")
+
+    async def close(self) -> None:
+        """End all requests in flight."""
+        self.closed = True
+        if self._pid != os.getpid():  # the connections belong to the parent process
+            return
+        for stream in list(self._sockets):
+            shut_down(stream)
+        await self._http.aclose()
+
+    async def call(self, request: Request, retry: Retry | None = None) -> Any:
+        """Return the response's document, after as many attempts as are safe and fit into retry_for."""
+        retry = retry or Retry(self.retry_for)
+        while True:
+            try:
+                return await self.attempt(request)
+            except ChronikError as error:
+                pause = retry.pause_after(error, repeatable=request.repeatable)
+            await self.pause(pause)
+
+    async def call_until(self, request: Request, stopped: Stopped, on_error: OnError | None) -> Any:
+        """Retry without a time limit. Raise Interrupted after a stop, also if the node hangs."""
+        retry = Retry()
+        while not stopped():
+            try:
+                return await self._attempt_until(request, stopped)
+            except ChronikError as error:
+                pause = retry.pause_after(error)
+                await report(on_error, error)
+            await self.pause(pause, stopped)
+        raise Interrupted
+
+    async def poll(self, request: Request, stopped: Stopped, on_error: OnError | None) -> Any:
+        """Like call_until, for a long poll. A node that responds at once without records does not cause a busy loop."""
+        started = time.monotonic()
+        page = await self.call_until(request, stopped, on_error)
+        if not page["records"]:
+            await self.pause(started + TICK - time.monotonic(), stopped)
+        return page
+
+    async def _attempt_until(self, request: Request, stopped: Stopped) -> Any:
+        task = runtime.Task("chronik-poll", lambda: self.attempt(request))
+        give_up = time.monotonic() + request.wait + POLL_WAIT / 2
+        try:
+            while not await task.join(TICK):
+                if stopped() and time.monotonic() > give_up:
+                    raise Interrupted
+        except BaseException:
+            await task.abandon()
+            raise
+        return task.result()
+
+    async def delete(self, request: Request) -> Any:
+        """Like call. If the resource is missing after an attempt with an unknown outcome, the deletion has succeeded."""
+        try:
+            return await self.call(request)
+        except NotFoundError as error:
+            if error.outcome != "unknown":
+                raise
+            return None
+
+    async def items(self, path: str, field: str, query: Mapping[str, object]) -> AsyncIterator[Any]:
+        """Yield the items of all pages of a list."""
+        request = Request("GET", path, query)
+        while True:
+            page = await self.call(request)
+            for item in page[field]:
+                yield item
+            if not page.get("next_page_token"):
+                return
+            request = replace(request, query={**query, "page_token": page["next_page_token"]})
+
+    async def pause(self, seconds: float, stopped: Stopped | None = None) -> None:
+        """Sleep, but no longer than until a stop or until the client is closed."""
+        deadline = time.monotonic() + seconds
+        while not self.closed and not (stopped and stopped()) and (left := deadline - time.monotonic()) > 0:
+            await runtime.sleep(min(left, TICK))
+
+    async def attempt(self, request: Request) -> Any:
+        """Send a request once."""
+        deadline = time.monotonic() + self._timeout_of(request)
+        async with self.exchange(request) as response:
+            return parse(request, response, await read_body(response, deadline))
+
+    @asynccontextmanager
+    async def exchange(self, request: Request) -> AsyncGenerator[httpx.Response, None]:
+        """Send a request once, and yield the response before its body is read. A failure moves the client to the next node."""
+        self.check_open()
+        if self._pid != os.getpid():  # sharing connections with the parent process would mix up the responses
+            self._open()
+        server = self.server
+        outgoing = await self._build(server, request)
+        try:
+            try:
+                response = await self._http.send(outgoing, stream=True)
+                try:
+                    yield response
+                finally:
+                    await response.aclose()
+            except (httpx.RequestError, OSError, RuntimeError) as cause:
+                if isinstance(cause, RuntimeError) and not self.closed:  # httpx raises it for a client that was just closed
+                    raise
+                error = transport_error(request, server, cause)
+                if self.closed:
+                    raise ClosedError("the client was closed during the request", outcome=error.outcome) from None
+                raise error from (None if isinstance(cause, httpx.LocalProtocolError) else cause)
+        except ChronikError as error:
+            if error.status is None or error.status in (502, 503, 504):
+                self._leave(server)
+            raise
+
+    def _leave(self, server: str) -> None:
+        if self.server == server:  # concurrent failures of one node advance only once
+            self.server = self.servers[(self.servers.index(server) + 1) % len(self.servers)]
+
+    def _timeout_of(self, request: Request) -> float:
+        return min(self._timeout, request.timeout or math.inf) + request.wait
+
+    async def _build(self, server: str, request: Request) -> httpx.Request:
+        headers = dict(self._headers)
+        if callable(self._token):
+            headers["authorization"] = bearer(await runtime.resolve(self._token()))
+        elif self._connection.authorization:
+            headers["authorization"] = self._connection.authorization
+        traceparent = request.traceparent or (self._traceparent() if callable(self._traceparent) else self._traceparent)
+        if traceparent:
+            headers["traceparent"] = header_value("traceparent", traceparent)
+        if request.body is not None and request.content_type:
+            headers["content-type"] = header_value("content_type", request.content_type)
+        for name, _ in request.headers:
+            headers.pop(name.lower(), None)
+        lines = [(name.encode(), value.encode()) for name, value in (*headers.items(), *request.headers)]
+        limit = self._timeout_of(request)
+        timeout = httpx.Timeout(None if math.isinf(limit) else limit, connect=min(limit, _CONNECT_TIMEOUT))
+        try:
+            return self._http.build_request(
+                request.method,
+                server + request.target(),
+                content=request.body,
+                headers=lines,
+                timeout=timeout,
+                extensions={"trace": self._trace},
+            )
+        except httpx.InvalidURL as error:
+            raise ValueError(f"the request's path or query is not valid: {error}") from None
+
+    async def _trace(self, event: str, info: dict[str, Any]) -> None:
+        if event.endswith((".connect_tcp.complete", ".start_tls.complete")):
+            self._sockets.add(info["return_value"])
+            if self.closed:
+                shut_down(info["return_value"])
+
+
+async def read_body(response: httpx.Response, deadline: float) -> bytes:
+    """Read a whole body. The timeouts of httpx apply to each read, so a body that trickles in would never exceed them."""
+    chunks = []
+    async for chunk in response.aiter_bytes():
+        chunks.append(chunk)
+        if time.monotonic() > deadline:
+            raise httpx.ReadTimeout("the response was too slow")
+    return b"".join(chunks)
+
+
+def shut_down(stream: Any) -> None:
+    """Wake whoever is reading from a connection. Closing its socket would leave another thread blocked."""
+    with suppress(OSError, LookupError):
+        raw = stream.get_extra_info("socket")
+        if isinstance(raw, socket.socket):
+            socket.socket.shutdown(raw, socket.SHUT_RDWR)  # the override of a TLS socket discards state that the reader uses
+        elif raw is not None:
+            raw.shutdown(socket.SHUT_RDWR)
+
+
+async def report(on_error: OnError | None, error: Exception) -> None:
+    """Pass on an error that does not stop the caller."""
+    if on_error is not None:
+        await runtime.resolve(on_error(error))
+    elif isinstance(error, ChronikError):
+        logger.warning("continuing after %s", error)
+    else:
+        logger.error("continuing after %r", error, exc_info=error)

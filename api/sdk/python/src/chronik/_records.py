@@ -1,0 +1,115 @@
+"""Records as they are read, and the results of writes."""
+
+from __future__ import annotations
+
+import json
+from binascii import a2b_base64
+from dataclasses import dataclass
+from typing import Any
+
+
+@dataclass(frozen=True, slots=True)
+class WriteResult:
+    """Where a record is stored. With acks="none", `offset` and `timestamp` are -1.
+
+    `duplicate` is true if an earlier attempt with the same idempotency key had already stored it.
+    """
+
+    partition: int
+    offset: int
+    timestamp: int
+    duplicate: bool
+
+
+def write_result(wire: dict[str, Any]) -> WriteResult:
+    """Convert the server's result for one record."""
+    return WriteResult(wire.get("partition", -1), wire.get("offset", -1), wire.get("timestamp", -1), wire.get("duplicate", False))
+
+
+class Payload:
+    """Access to the key, the value and the headers of a record."""
+
+    __slots__ = ()
+    key: bytes | None
+    value: bytes | None
+    headers: list[tuple[str, bytes | None]]
+
+    def text(self) -> str | None:
+        """Return the value as UTF-8 text, or None for a tombstone."""
+        return None if self.value is None else self.value.decode()
+
+    def json(self) -> Any:
+        """Return the value parsed as JSON, or None for a tombstone."""
+        return None if self.value is None else json.loads(self.value)
+
+    def key_text(self) -> str | None:
+        """Return the key as UTF-8 text, or None if there is none."""
+        return None if self.key is None else self.key.decode()
+
+    def header(self, name: str) -> str | None:
+        """Return the last header of this name as text, or None. `headers` has the exact bytes."""
+        for candidate, value in reversed(self.headers):
+            if candidate == name:
+                return None if value is None else value.decode(errors="replace")
+        return None
+
+    @property
+    def traceparent(self) -> str | None:
+        """The W3C trace context of the write."""
+        return self.header("traceparent")
+
+
+@dataclass(slots=True)
+class Record(Payload):
+    """A stored record. `timestamp` is in Unix milliseconds, and `value` is None for a tombstone.
+
+    After a read with decode=True, `value` is the decoded document as JSON, and `schema_id` names its schema.
+    If the value could not be decoded, it is the stored bytes, and `schema_error` has the reason.
+    """
+
+    topic: str
+    partition: int
+    offset: int
+    timestamp: int
+    key: bytes | None
+    value: bytes | None
+    headers: list[tuple[str, bytes | None]]
+    schema_id: int | None = None
+    schema_error: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Page:
+    """One response of a read. `cursor` continues after its records, and `more` says whether there are any."""
+
+    records: list[Record]
+    cursor: str | None
+    more: bool
+
+
+def record_fields(wire: dict[str, Any], topic: str = "") -> tuple[Any, ...]:
+    """Convert the server's record to the arguments of Record."""
+    if "value" in wire:
+        value = _decode(wire["value"], wire.get("encoding"))
+    else:  # a lone surrogate can only be inside a string, where its backslash form is the JSON escape
+        value = json.dumps(wire["json"], ensure_ascii=False, separators=(",", ":")).encode(errors="backslashreplace")
+    headers = wire["headers"]
+    if headers:
+        headers = [(header["name"], _decode(header["value"], header.get("encoding"))) for header in headers]
+    return (
+        wire.get("topic", topic),
+        wire["partition"],
+        wire["offset"],
+        wire["timestamp"],
+        _decode(wire["key"], wire.get("key_encoding")),
+        value,
+        headers,
+        wire.get("schema_id"),
+        wire.get("schema_error"),
+    )
+
+
+def _decode(text: str | None, encoding: str | None) -> bytes | None:
+    if text is None:
+        return None
+    return a2b_base64(text) if encoding == "base64" else text.encode()

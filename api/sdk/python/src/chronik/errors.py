@@ -1,0 +1,138 @@
+"""The exceptions of the client."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Literal
+
+from ._times import millis
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from ._records import WriteResult
+    from ._times import Duration
+
+Outcome = Literal["not_applied", "unknown"]
+
+
+class ChronikError(Exception):
+    """A request has failed.
+
+    Attributes:
+        code: The server's stable error code, or one of the client's, such as "network_error".
+        status: The HTTP status, or None if there was no response.
+        detail: What is wrong and how to fix it.
+        retryable: Whether the same request can succeed later.
+        outcome: "not_applied" if nothing has changed, or "unknown" if any attempt may have been applied.
+        trace_id: Identifies the request in the node's log.
+        problem: The whole error body, with fields such as "current_offset".
+        retry_after: The seconds for which the server asked the client to wait.
+    """
+
+    def __init__(
+        self,
+        detail: str,
+        *,
+        code: str = "error",
+        status: int | None = None,
+        retryable: bool = False,
+        outcome: Outcome = "not_applied",
+        problem: dict[str, Any] | None = None,
+        retry_after: float | None = None,
+    ) -> None:
+        super().__init__(detail)
+        self.detail = detail
+        self.code = code
+        self.status = status
+        self.retryable = retryable
+        self.outcome: Outcome = outcome
+        self.problem = problem or {}
+        self.trace_id: str | None = self.problem.get("trace_id")
+        self.retry_after = retry_after
+
+    def __str__(self) -> str:
+        text = f"{self.code}: {self.detail}"
+        if self.outcome == "unknown":
+            text += " (the request may have been applied)"
+        return f"{text} [trace_id {self.trace_id}]" if self.trace_id else text
+
+
+class InvalidRequestError(ChronikError):
+    """The request or a record in it is not valid (400, 413, 415, 422)."""
+
+
+class AuthenticationError(ChronikError):
+    """The credentials are missing, wrong, expired or revoked (401)."""
+
+
+class PermissionDeniedError(ChronikError):
+    """The caller lacks a permission (403)."""
+
+
+class NotFoundError(ChronikError):
+    """The resource does not exist, or the records were deleted (404, 410)."""
+
+
+class ConflictError(ChronikError):
+    """The request conflicts with the state of the resource (409)."""
+
+
+class PreconditionFailedError(ChronikError):
+    """A condition such as if_offset or expect_offset does not hold (412)."""
+
+
+class RateLimitError(ChronikError):
+    """A quota or a limit of the node is exceeded (429)."""
+
+
+class UnavailableError(ChronikError):
+    """The cluster, or a proxy in front of it, cannot serve the request (5xx)."""
+
+
+class NetworkError(ChronikError):
+    """The connection could not be established, or it broke. The code is "network_error"."""
+
+
+class RequestTimeoutError(ChronikError):
+    """The node did not respond in time. The code is "timeout"."""
+
+
+class BatchError(ChronikError):
+    """Some records of a batch have failed. `results` has a WriteResult or an error for each record, in order."""
+
+    def __init__(self, detail: str, *, results: Sequence[WriteResult | ChronikError] = ()) -> None:
+        errors = [result for result in results if isinstance(result, ChronikError)]
+        # Repeating the call would store the other records twice, so it is never "not_applied".
+        super().__init__(detail, code="batch_failed", status=207, retryable=all(e.retryable for e in errors), outcome="unknown")
+        self.results = list(results)
+
+
+class WebhookVerificationError(ChronikError):
+    """The request is not a current webhook that was signed with the secret. Respond with 401."""
+
+    def __init__(self, detail: str) -> None:
+        super().__init__(detail, code="invalid_webhook")
+
+
+class ClosedError(ChronikError):
+    """The client or the producer was closed."""
+
+    def __init__(self, detail: str, *, outcome: Outcome = "not_applied") -> None:
+        super().__init__(detail, code="closed", outcome=outcome)
+
+
+class Reject(Exception):
+    """Raise this in a queue's handler to make the job a dead letter without further deliveries."""
+
+    def __init__(self, reason: str = "") -> None:
+        super().__init__(reason)
+        self.reason = reason
+
+
+class Release(Exception):
+    """Raise this in a queue's handler to have the job delivered again after `delay`, or after the queue's backoff."""
+
+    def __init__(self, reason: str = "", delay: Duration | None = None) -> None:
+        super().__init__(reason)
+        self.reason = reason
+        self.delay_ms = millis("delay", delay)
