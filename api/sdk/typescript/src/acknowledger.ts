@@ -1,0 +1,102 @@
+import { type ChronikError, ConflictError, problemError, withOutcome } from "./errors.js";
+import { invalidResponse, Retries, type RetryOptions, type Transport } from "./transport.js";
+import type { Wire } from "./wire.js";
+
+/** What happens to a job. */
+export interface Acknowledgement {
+  kind: "accept" | "release" | "reject" | "renew";
+  receipt: string;
+  reason?: string;
+  delay_ms?: number;
+  lock_ms?: number;
+}
+
+interface Pending {
+  ack: Acknowledgement;
+  resolve(): void;
+  reject(error: unknown): void;
+}
+
+// The order of the results in a response.
+const kinds = ["accept", "release", "reject", "renew"] as const;
+// The server accepts 1,000 receipts in 1 MiB. The second limit is in characters, which have up to three bytes.
+const maxReceipts = 1000;
+const maxCharacters = 256 << 10;
+// More than one, so that a partition without a leader does not hold up the others.
+const maxRequests = 4;
+
+/** Sends the acknowledgements of a queue. Those that arrive while requests are in flight share the next one. */
+export class Acknowledger {
+  readonly #transport: Transport;
+  readonly #path: string;
+  readonly #options: RetryOptions;
+  readonly #waiting: Pending[] = [];
+  #requests = 0;
+
+  constructor(transport: Transport, queuePath: string, options: RetryOptions) {
+    this.#transport = transport;
+    this.#path = `${queuePath}/ack`;
+    this.#options = options;
+  }
+
+  /** Resolves when the acknowledgement is applied. Rejects with `lock_expired` if the job is no longer held. */
+  send(ack: Acknowledgement): Promise<void> {
+    return new Promise((resolve, reject) => {
+      if (this.#waiting.push({ ack, resolve, reject }) === 1 && this.#requests < maxRequests) void this.#drain();
+    });
+  }
+
+  async #drain(): Promise<void> {
+    this.#requests++;
+    await Promise.resolve(); // jobs that finish together share a request
+    while (this.#waiting.length > 0) {
+      let room = maxCharacters;
+      const over = this.#waiting.findIndex(({ ack }, i) => i >= maxReceipts || (room -= JSON.stringify(ack).length) < 0);
+      await this.#deliver(this.#waiting.splice(0, over < 0 ? maxReceipts : Math.max(over, 1)));
+    }
+    this.#requests--;
+  }
+
+  async #deliver(batch: Pending[]): Promise<void> {
+    let open = kinds.flatMap((kind) => batch.filter(({ ack }) => ack.kind === kind));
+    try {
+      for (const retries = new Retries(this.#transport, this.#options); open.length > 0; ) {
+        try {
+          const results = await this.#request(open);
+          let temporary: ChronikError | undefined;
+          open = open.filter((pending, i) => {
+            const error = errorOf(results[i] as Wire["QueueAckResult"]);
+            if (error?.retryable) temporary = temporary?.outcome === "unknown" ? temporary : error;
+            else if (error) pending.reject(retries.unknown ? withOutcome(error, "unknown") : error);
+            else pending.resolve();
+            return error?.retryable;
+          });
+          if (temporary) throw temporary;
+        } catch (error) {
+          await retries.after(error);
+        }
+      }
+    } catch (error) {
+      for (const pending of open) pending.reject(error);
+    }
+  }
+
+  async #request(batch: Pending[]): Promise<Wire["QueueAckResult"][]> {
+    const json: Partial<Record<Acknowledgement["kind"], unknown[]>> = {};
+    for (const { ack: { kind, ...fields } } of batch) (json[kind] ??= []).push(kind === "accept" ? fields.receipt : fields);
+    const call = { method: "POST", path: this.#path, json };
+    const { body, server } = await this.#transport.attempt<Wire["QueueAckResults"]>(call, this.#options);
+    if (body.results?.length !== batch.length) throw invalidResponse(call, server);
+    return body.results;
+  }
+}
+
+function errorOf({ status, error }: Wire["QueueAckResult"]): ChronikError | undefined {
+  if (status === "ok") return undefined;
+  return error ? problemError(error) : lockExpired();
+}
+
+export function lockExpired(): ChronikError {
+  const detail = "the worker no longer holds the job, because its lock expired or its partition's leader changed; the job may be delivered again";
+  return new ConflictError({ code: "lock_expired", status: 409, detail });
+}

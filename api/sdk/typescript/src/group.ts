@@ -1,0 +1,78 @@
+import { batches, consume, type ConsumeOptions, type GroupBatch } from "./consumer.js";
+import type { CallOptions } from "./options.js";
+import type { ChronikRecord } from "./record.js";
+import { toMillis } from "./time.js";
+import type { Transport } from "./transport.js";
+import { segment } from "./url.js";
+import type { Wire } from "./wire.js";
+
+/** Options of {@link Group.reset}. */
+export interface ResetOptions extends CallOptions {
+  /** Default: all partitions. */
+  partitions?: readonly number[];
+  /** Returns the result without changing any offset. */
+  dryRun?: boolean;
+}
+
+/** A consumer group, which divides partitions among its members and stores their offsets. The first poll creates it. */
+export class Group {
+  readonly name: string;
+  readonly #transport: Transport;
+  readonly #path: string;
+
+  /** @internal */
+  constructor(transport: Transport, name: string) {
+    this.name = name;
+    this.#transport = transport;
+    this.#path = `/v1/groups/${segment(name, "the group's name")}`;
+  }
+
+  describe(options?: CallOptions): Promise<Wire["Group"]> {
+    return this.#transport.json({ method: "GET", path: this.#path }, options);
+  }
+
+  lag(options?: CallOptions): Promise<Wire["GroupLag"]> {
+    return this.#transport.json({ method: "GET", path: `${this.#path}/lag` }, options);
+  }
+
+  offsets(options?: CallOptions): Promise<Wire["GroupOffsets"]> {
+    return this.#transport.json({ method: "GET", path: `${this.#path}/offsets` }, options);
+  }
+
+  /**
+   * Sets the committed offsets in a topic. The group must have no members.
+   *
+   * @param to `"earliest"`, `"latest"`, an offset, or a time as a `Date` or a string such as `"-2h"`.
+   */
+  async reset(topic: string, to: string | number | Date, options: ResetOptions = {}): Promise<Wire["OffsetsReset"]> {
+    let target: object = { to };
+    if (typeof to === "number" || typeof to === "bigint") target = { to: "offset", offset: to };
+    else if (to !== "earliest" && to !== "latest") target = { to: "timestamp", timestamp: toMillis(to) };
+    const json = { topic, ...target, partitions: options.partitions, dry_run: options.dryRun };
+    return this.#transport.json({ method: "PUT", path: `${this.#path}/offsets`, json }, options);
+  }
+
+  /** Deletes the group and its offsets. It must have no members. */
+  delete(options?: CallOptions): Promise<void> {
+    return this.#transport.delete(this.#path, options);
+  }
+
+  /**
+   * Joins the group and calls `handler` for each record, in order. A record is committed only after its handler has
+   * finished, so delivery is at least once.
+   *
+   * It resolves after `signal` has stopped it. If the handler throws, it commits the earlier records, leaves the group
+   * and rejects with that error. Temporary errors are retried without limit.
+   */
+  consume(topics: string | readonly string[], handler: (record: ChronikRecord) => unknown, options: ConsumeOptions = {}): Promise<void> {
+    return consume(this.#transport, this.#path, topics, handler, options);
+  }
+
+  /**
+   * Joins the group and returns the records of each poll. Asking for the next batch commits the previous one, and
+   * leaving the loop does not. Process each batch within `sessionMs`.
+   */
+  batches(topics: string | readonly string[], options: ConsumeOptions = {}): AsyncGenerator<GroupBatch, void, undefined> {
+    return batches(this.#transport, this.#path, topics, options);
+  }
+}

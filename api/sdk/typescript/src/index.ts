@@ -1,0 +1,31 @@
+// The declarations use Symbol.asyncDispose, which the default libraries of TypeScript lack.
+/// <reference lib="esnext.disposable" preserve="true" />
+
+export type { Binary } from "./bytes.js";
+export { Client, type ListOptions, type RequestOptions } from "./client.js";
+export type { ConsumeOptions, GroupBatch } from "./consumer.js";
+export {
+  AuthenticationError, BatchError, ChronikError, ClosedError, ConflictError, type ErrorCode, InvalidRequestError, NetworkError, NotFoundError,
+  type Outcome, PermissionDeniedError, PreconditionFailedError, RateLimitError, RequestTimeoutError, UnavailableError, WebhookVerificationError,
+} from "./errors.js";
+export type { Group, ResetOptions } from "./group.js";
+export type { Page, RecordIterator } from "./iterator.js";
+export { type Job, Reject, Release } from "./job.js";
+export type { Int64 } from "./json.js";
+export type { DeleteKeyOptions, GetOptions, Keys, ListKeysOptions, PutOptions, UpdateOptions } from "./keys.js";
+export type { Message, MessageOptions, RecordHeaders } from "./message.js";
+export type { CallOptions, ClientOptions, ErrorListener } from "./options.js";
+export type { Delivery, Producer, ProducerOptions } from "./producer.js";
+export type { Queue, ReceiveOptions } from "./queue.js";
+export type { DecodeOptions, FollowOptions, ReadOptions } from "./read.js";
+export type { ChronikRecord } from "./record.js";
+export type { Fetch } from "./runtime.js";
+export type { Compatibility, RegisterOptions, Schemas } from "./schemas.js";
+export type { Time } from "./time.js";
+export type { SignOptions, Topic, TopicOptions } from "./topic.js";
+export type { TransactionOptions, Transactions } from "./transactions.js";
+export type { Query } from "./url.js";
+export { type RequestHeaders, verifyWebhook, type Webhook } from "./webhook.js";
+export type { Wire } from "./wire.js";
+export type { WorkOptions } from "./worker.js";
+export type { BatchOptions, WriteOptions, WriteResult } from "./write.js";

@@ -1,0 +1,118 @@
+import type { Binary } from "./bytes.js";
+import { ChronikError, hasCode } from "./errors.js";
+import type { RecordIterator } from "./iterator.js";
+import type { CallOptions } from "./options.js";
+import { type DecodeOptions, iterate, type ReadOptions, readPages, valueForm } from "./read.js";
+import { ChronikRecord } from "./record.js";
+import type { Transport } from "./transport.js";
+import { segment } from "./url.js";
+import type { Wire } from "./wire.js";
+import { recordCall, type SchemaOptions, type WriteOptions, writeResult, type WriteResult } from "./write.js";
+
+/** Options of {@link Keys.get}. */
+export interface GetOptions extends DecodeOptions, Pick<SchemaOptions, "keySchema"> {}
+
+/** Options of {@link Keys.delete}. */
+export interface DeleteKeyOptions extends CallOptions, Pick<SchemaOptions, "keySchema"> {
+  /** Changes the key only if its last write has this offset. Otherwise the call throws `key_precondition`. */
+  ifOffset?: number;
+}
+
+/** Options of {@link Keys.put}. */
+export interface PutOptions extends DeleteKeyOptions, Omit<WriteOptions, "key" | "partition" | "timestamp" | "expectOffset"> {
+  /** Writes only if the key has no value. */
+  ifAbsent?: boolean;
+}
+
+/** Options of {@link Keys.update}. */
+export interface UpdateOptions extends GetOptions, Omit<PutOptions, "ifOffset" | "ifAbsent" | "idempotencyKey" | "acks"> {}
+
+/** Options of {@link Keys.list}. */
+export interface ListKeysOptions extends DecodeOptions, Pick<ReadOptions, "where" | "limit" | "cursor" | "pageSize"> {
+  prefix?: string;
+}
+
+function etag(offset: number | undefined): string | undefined {
+  return offset === undefined ? undefined : `"${offset}"`;
+}
+
+/** A compacted topic as a key-value store. A key cannot be empty, `.` or `..`. */
+export class Keys {
+  readonly #transport: Transport;
+  readonly #topic: string;
+  readonly #path: string;
+
+  /** @internal */
+  constructor(transport: Transport, topic: string, topicPath: string) {
+    this.#transport = transport;
+    this.#topic = topic;
+    this.#path = `${topicPath}/keys`;
+  }
+
+  /** Returns the key's latest record, or null if it has no value. A missing topic is an error. */
+  async get(key: string | Binary, options: GetOptions = {}): Promise<ChronikRecord | null> {
+    const query = { format: "json", value: valueForm(options), key_schema: options.keySchema };
+    try {
+      return new ChronikRecord(this.#topic, await this.#transport.json({ method: "GET", path: this.#pathOf(key), query }, options));
+    } catch (error) {
+      if (hasCode(error, "unknown_key")) return null;
+      throw error;
+    }
+  }
+
+  /** Sets the key's value. A missing topic is created as a compacted one. */
+  async put(key: string | Binary, value: unknown, options: PutOptions = {}): Promise<WriteResult> {
+    if (value === null) throw new TypeError("the value is null; use keys.delete to write a tombstone");
+    const call = recordCall("PUT", this.#pathOf(key), value, options);
+    const headers = { ...call.headers, "if-match": etag(options.ifOffset), "if-none-match": options.ifAbsent ? "*" : undefined };
+    return writeResult(await this.#transport.json<Wire["Produced"]>({ ...call, headers }, options));
+  }
+
+  /** Deletes the key. It is no error if the key has no value, unless `ifOffset` is set. */
+  async delete(key: string | Binary, options: DeleteKeyOptions = {}): Promise<void> {
+    const call = { method: "DELETE", path: this.#pathOf(key), query: { key_schema: options.keySchema }, headers: { "if-match": etag(options.ifOffset) } };
+    try {
+      await this.#transport.send(call, options);
+    } catch (error) {
+      if (!hasCode(error, "unknown_key")) throw error;
+    }
+  }
+
+  /** Returns the latest record of each key. Pass the iterator's last `cursor` to `follow` for all later changes. */
+  list(options: ListKeysOptions = {}): RecordIterator {
+    const source = { topic: this.#topic, path: this.#path, query: { prefix: options.prefix, where: options.where, value: valueForm(options) } };
+    return iterate(this.#transport, options, (signal) => readPages(this.#transport, source, { ...options, signal }));
+  }
+
+  /**
+   * Replaces the key's value with the result of `change`, which is called again whenever another writer was faster, for
+   * up to `retryForMs`. Exactly one result is applied, even if a response is lost.
+   *
+   * If `change` returns null, the key is deleted and the result is null. A delete has no idempotency key, so it can
+   * fail with the outcome `unknown` if its response is lost.
+   */
+  async update(key: string | Binary, change: (current: ChronikRecord | null) => unknown, options: UpdateOptions = {}): Promise<WriteResult | null> {
+    const deadline = performance.now() + (options.retryForMs ?? this.#transport.retryForMs);
+    for (let conflicts = 0; ; conflicts++) {
+      const current = await this.get(key, options).catch((error: unknown) => {
+        if (hasCode(error, "unknown_topic")) return null; // the put creates it
+        throw error;
+      });
+      const value = await change(current);
+      try {
+        if (value !== null) return await this.put(key, value, { ...options, ifOffset: current?.offset, ifAbsent: !current });
+        if (current) await this.delete(key, { ...options, ifOffset: current.offset });
+        return null;
+      } catch (error) {
+        if (!(error instanceof ChronikError) || error.code !== "key_precondition") throw error;
+        // The server looks for a put's idempotency key before it checks the condition, so no attempt was applied.
+        if ((value === null && error.outcome === "unknown") || performance.now() >= deadline) throw error;
+      }
+      await this.#transport.scopes.sleep(Math.random() * Math.min(2 ** conflicts, 100), options.signal);
+    }
+  }
+
+  #pathOf(key: string | Binary): string {
+    return `${this.#path}/${segment(key, "the key")}`;
+  }
+}

@@ -1,0 +1,339 @@
+import { utf8Length, uuid } from "./bytes.js";
+import { ChronikError, ClosedError, withOutcome } from "./errors.js";
+import { encodeMessage, type MessageOptions } from "./message.js";
+import type { CallOptions, ErrorListener } from "./options.js";
+import { onAbort } from "./scope.js";
+import { atLeast } from "./time.js";
+import type { Transport } from "./transport.js";
+import type { Wire } from "./wire.js";
+import { type BatchOptions, type SchemaOptions, writeLines, type WriteResult } from "./write.js";
+
+/** Options of a {@link Producer}. */
+export interface ProducerOptions extends SchemaOptions, Pick<BatchOptions, "acks">, Omit<CallOptions, "signal"> {
+  /** How long a batch waits for more records. Default: 5. */
+  lingerMs?: number;
+  /** Default and maximum: 2,000. */
+  maxBatchRecords?: number;
+  /** The size of a request. A larger record is sent alone. Default: 512 KiB, or the topic's `max.message.bytes` if that is less. */
+  maxBatchBytes?: number;
+  /** The size of the unacknowledged records at which `send` waits. Default: 8 MiB. */
+  maxBufferBytes?: number;
+  /** Receives the errors that are retried, and one failure of each batch whose `result()` nobody has asked for. */
+  onError?: ErrorListener;
+}
+
+/** A record that a producer has accepted. */
+export interface Delivery {
+  /** Waits until the record is stored, or rejects with the reason why it was not. */
+  result(): Promise<WriteResult>;
+}
+
+// The server splits the records of a partition into several appends if they exceed max.message.bytes, or 24 KiB of
+// deduplication data at up to 8 bytes each. One append can fail while the next succeeds, and the retry would then
+// change the order. These limits keep the records of each partition in one append.
+const maxOrderedRecords = 2000;
+const appendOverheadBytes = 256;
+// For each record: its framing, its deduplication data, and the trace context that the server may add.
+const recordOverheadBytes = 96;
+
+// Takes the place of an invalid record, so that the others keep the positions by which the server recognizes a retry.
+// The server rejects an invalid timestamp without rejecting the request.
+const placeholder = '{"value":null,"timestamp":false}';
+
+const maxFailedBatches = 16;
+
+type Result = WriteResult | Error;
+
+class Batch {
+  lines: string[] = [];
+  bytes = 0;
+  results: Result[] = [];
+  /** The records whose result the application has asked for. */
+  readonly seen = new Set<number>();
+  readonly openedAt = performance.now();
+  finish!: () => void;
+  readonly finished = new Promise<void>((resolve) => (this.finish = resolve));
+
+  unseenFailure(): Error | undefined {
+    return this.results.find((result, i): result is Error => result instanceof Error && !this.seen.has(i));
+  }
+}
+
+class BatchDelivery implements Delivery {
+  readonly #batch: Batch;
+  readonly #index: number;
+
+  constructor(batch: Batch, index: number) {
+    this.#batch = batch;
+    this.#index = index;
+  }
+
+  async result(): Promise<WriteResult> {
+    this.#batch.seen.add(this.#index);
+    await this.#batch.finished;
+    const result = this.#batch.results[this.#index] as Result;
+    if (result instanceof Error) throw result;
+    return result;
+  }
+}
+
+/** A `send` that waits for room, or a `flush` that waits for such sends. */
+interface Waiter {
+  bytes: number;
+  admit(): void;
+}
+
+/**
+ * Writes records to one topic in batches. One batch is in flight while the next ones fill, so records with the same key
+ * are stored once and in the order of the `send` calls, also through failovers.
+ *
+ * A record that the server rejects fails alone. If a batch still fails after `retryForMs`, the records behind it fail too.
+ */
+export class Producer {
+  readonly #transport: Transport;
+  readonly #path: string;
+  readonly #options: ProducerOptions;
+  readonly #report: ErrorListener;
+  readonly #onClosed: () => void;
+  readonly #lingerMs: number;
+  readonly #maxRecords: number;
+  readonly #maxBatchBytes: number;
+  readonly #maxBufferBytes: number;
+  readonly #queue: Batch[] = [];
+  readonly #waiters = new Set<Waiter>();
+  #failed: Batch[] = [];
+  #last: Batch | undefined;
+  #bufferedBytes = 0;
+  #appendBytes: number | undefined;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #sending = false;
+  #flushes = 0;
+  #closed = false;
+
+  /** @internal */
+  constructor(transport: Transport, topicPath: string, options: ProducerOptions, onClosed: () => void) {
+    this.#transport = transport;
+    this.#path = topicPath;
+    this.#options = options;
+    this.#report = transport.reporter(options.onError);
+    this.#onClosed = onClosed;
+    this.#lingerMs = atLeast(0, options.lingerMs ?? 5, "lingerMs");
+    this.#maxRecords = Math.min(atLeast(1, options.maxBatchRecords ?? Infinity, "maxBatchRecords"), maxOrderedRecords);
+    this.#maxBatchBytes = atLeast(1, options.maxBatchBytes ?? 512 << 10, "maxBatchBytes");
+    this.#maxBufferBytes = atLeast(1, options.maxBufferBytes ?? 8 << 20, "maxBufferBytes");
+  }
+
+  /**
+   * Adds a record to the buffer, and waits only if that is full. The record is not stored yet: use `flush`, `close` or
+   * the delivery's `result`. If `signal` ends the wait, the record is not sent.
+   */
+  async send(value: unknown, options: MessageOptions & Pick<CallOptions, "signal"> = {}): Promise<Delivery> {
+    if (this.#closed) throw new ClosedError("producer");
+    options.signal?.throwIfAborted();
+    const line = encodeMessage(value, options);
+    const bytes = utf8Length(line) + 1;
+    if (this.#waiters.size === 0 && this.#hasRoom(bytes)) return this.#add(line, bytes);
+    return this.#waitForRoom(bytes, () => this.#add(line, bytes), options.signal);
+  }
+
+  /**
+   * Waits for all records that were sent before. It rejects with the first failure since the last flush, except those of
+   * deliveries whose `result` was called. `signal` ends only the wait.
+   */
+  async flush({ signal }: Pick<CallOptions, "signal"> = {}): Promise<void> {
+    if (this.#waiters.size > 0 || this.#last) {
+      const scope = this.#transport.scopes.open(signal);
+      this.#flushes++;
+      try {
+        this.#schedule();
+        const last = this.#waiters.size > 0 ? await this.#waitForRoom(0, () => this.#last, signal) : this.#last;
+        await scope.race(last?.finished);
+      } finally {
+        this.#flushes--;
+        scope.end();
+      }
+    }
+    const failure = this.#failed.splice(0).map((batch) => batch.unseenFailure()).find(Boolean);
+    if (failure) throw failure;
+  }
+
+  /** Refuses further records, and flushes. */
+  async close(options: Pick<CallOptions, "signal"> = {}): Promise<void> {
+    this.#closed = true;
+    try {
+      await this.flush(options);
+    } finally {
+      // After an aborted wait, the client's close still has to flush.
+      if (!this.#last) this.#onClosed();
+    }
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #hasRoom(bytes: number): boolean {
+    return bytes === 0 || this.#bufferedBytes === 0 || this.#bufferedBytes + bytes <= this.#maxBufferBytes;
+  }
+
+  /** Waiters are admitted in order, so that sends that are not awaited keep theirs. */
+  #waitForRoom<T>(bytes: number, admit: () => T, signal: AbortSignal | undefined): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const scope = signal && this.#transport.scopes.open(signal);
+      const waiter = {
+        bytes,
+        admit: () => {
+          scope?.end();
+          resolve(admit());
+        },
+      };
+      this.#waiters.add(waiter);
+      if (scope) {
+        onAbort(scope.signal, () => {
+          this.#waiters.delete(waiter);
+          reject(scope.signal.reason);
+          queueMicrotask(() => this.#admitWaiters()); // after the other waiters with this signal have left
+        });
+      }
+      this.#schedule();
+    });
+  }
+
+  #admitWaiters(): void {
+    for (const waiter of this.#waiters) {
+      if (!this.#hasRoom(waiter.bytes)) return;
+      this.#waiters.delete(waiter);
+      waiter.admit();
+    }
+  }
+
+  #add(line: string, bytes: number): Delivery {
+    let batch = this.#queue.at(-1);
+    if (!batch || batch.lines.length >= this.#maxRecords || batch.bytes + bytes > this.#maxBatchBytes) {
+      this.#queue.push((this.#last = batch = new Batch()));
+    }
+    const count = batch.lines.push(line);
+    batch.bytes += bytes;
+    this.#bufferedBytes += bytes;
+    if (count === 1 || count >= this.#maxRecords) this.#schedule();
+    return new BatchDelivery(batch, count - 1);
+  }
+
+  /** Sends the first batch if it is due, and otherwise sets the timer. The timer keeps the process alive until then. */
+  #schedule(): void {
+    clearTimeout(this.#timer);
+    const batch = this.#queue[0];
+    if (!batch || this.#sending) return;
+    const full = this.#queue.length > 1 || batch.lines.length >= this.#maxRecords || this.#waiters.size > 0;
+    if (full || this.#flushes > 0 || this.#closed) {
+      void this.#sendFirst();
+    } else {
+      this.#timer = setTimeout(() => void this.#sendFirst(), Math.min(batch.openedAt + this.#lingerMs - performance.now(), 2 ** 31 - 1));
+    }
+  }
+
+  async #sendFirst(): Promise<void> {
+    this.#sending = true;
+    await Promise.resolve(); // lets the waiters that are being admitted join the batch
+    const batch = this.#queue.shift() as Batch;
+    const gaveUp = await this.#store(batch);
+    this.#finish(batch);
+    if (gaveUp) {
+      // Storing later records would leave a gap, and trying each batch for as long would hold up close for hours.
+      for (const behind of this.#queue.splice(0)) {
+        behind.results = behind.lines.map(() => gaveUp);
+        this.#finish(behind);
+      }
+    }
+    this.#admitWaiters();
+    this.#sending = false;
+    this.#schedule();
+  }
+
+  #finish(batch: Batch): void {
+    this.#bufferedBytes -= batch.bytes;
+    batch.lines = [];
+    if (batch === this.#last) this.#last = undefined;
+    const failure = batch.unseenFailure();
+    if (failure) {
+      this.#report(failure);
+      this.#failed = this.#failed.filter((earlier) => earlier.unseenFailure());
+      if (this.#failed.length < maxFailedBatches) this.#failed.push(batch);
+      else (this.#failed.at(-1) as Batch).results.push(failure); // no delivery can mark this one as seen
+    }
+    batch.finish();
+  }
+
+  /** Sets the results of a batch. If it gave up on a temporary error, it returns the error for the records behind. */
+  async #store(batch: Batch): Promise<ChronikError | undefined> {
+    const { lines, results } = batch;
+    let gaveUp: ChronikError | undefined;
+    while (results.length < lines.length) {
+      const rest = lines.slice(results.length);
+      let part: Result[];
+      try {
+        if (gaveUp) throw gaveUp;
+        part = await this.#write(rest.length > 1 ? fitting(rest, batch.bytes, (this.#appendBytes ??= await this.#topicLimit())) : rest);
+      } catch (error) {
+        part = rest.map(() => asError(error));
+      }
+      results.push(...part);
+      const temporary = part.find((result): result is ChronikError => result instanceof ChronikError && result.retryable);
+      if (temporary) gaveUp = withOutcome(temporary, "not_applied");
+    }
+    return gaveUp;
+  }
+
+  /** Returns the topic's `max.message.bytes`, or the default if the topic is missing or the caller may not see it. */
+  async #topicLimit(): Promise<number> {
+    const fallback = 1 << 20;
+    try {
+      const topic = await this.#transport.json<Wire["Topic"]>({ method: "GET", path: this.#path }, { ...this.#options, onRetry: this.#report });
+      return Number(topic.effective_configs?.find(({ name }) => name === "max.message.bytes")?.value ?? fallback);
+    } catch (error) {
+      if (error instanceof ChronikError && !error.retryable) return fallback;
+      throw error;
+    }
+  }
+
+  /** Writes `lines` or, if the request is too large, the first of them. Returns a result for each that it has tried. */
+  async #write(lines: string[]): Promise<Result[]> {
+    const options = { ...this.#options, idempotencyKey: uuid(), onRetry: this.#report };
+    const rejected = new Map<number, Error>();
+    let unknown = false;
+    for (;;) {
+      let results: Result[];
+      try {
+        results = await writeLines(this.#transport, this.#path, lines, options);
+      } catch (error) {
+        results = lines.map(() => asError(error));
+        if (error instanceof ChronikError && !error.retryable) {
+          unknown ||= error.outcome === "unknown";
+          const index = error.problem?.index;
+          if (index !== undefined && index < lines.length && !rejected.has(index)) {
+            rejected.set(index, withOutcome(error, unknown ? "unknown" : "not_applied"));
+            lines[index] = placeholder;
+            if (rejected.size < lines.length) continue;
+          } else if (error.status === 413 && !unknown && rejected.size === 0 && lines.length > 1) {
+            lines = lines.slice(0, lines.length >> 1);
+            continue;
+          }
+        }
+      }
+      if (rejected.size === 0) return results;
+      return results.map((result, i) => rejected.get(i) ?? (unknown && result instanceof ChronikError ? withOutcome(result, "unknown") : result));
+    }
+  }
+}
+
+/** Returns the first lines that fit into one append, and at least one. `bytes` is at least their total size. */
+function fitting(lines: string[], bytes: number, limit: number): string[] {
+  let room = limit - appendOverheadBytes;
+  if (bytes + lines.length * recordOverheadBytes <= room) return lines.slice();
+  const count = lines.findIndex((line) => (room -= utf8Length(line) + recordOverheadBytes) < 0);
+  return lines.slice(0, count < 0 ? undefined : Math.max(count, 1));
+}
+
+function asError(error: unknown): Error {
+  return error instanceof Error ? error : new Error(`the write failed: ${String(error)}`, { cause: error });
+}

@@ -1,0 +1,179 @@
+import { type Binary, toBytes } from "./bytes.js";
+import { NetworkError, problemError } from "./errors.js";
+import { type Page, RecordIterator } from "./iterator.js";
+import { parseJson } from "./json.js";
+import type { CallOptions, ErrorListener } from "./options.js";
+import { ChronikRecord } from "./record.js";
+import { onAbort } from "./scope.js";
+import { EventParser } from "./sse.js";
+import { atLeast, formatTime, type Time } from "./time.js";
+import { type Call, type Exchange, invalidResponse, Retries, type Transport } from "./transport.js";
+import { type Query, segment } from "./url.js";
+import type { Wire } from "./wire.js";
+
+/** Options of all calls that return records. */
+export interface DecodeOptions extends CallOptions {
+  /** Converts values that have a registered schema to JSON. */
+  decode?: boolean;
+}
+
+/** Selects the records of a read. */
+export interface RangeOptions extends DecodeOptions {
+  /** `"earliest"`, `"latest"` or a time. Default: `"latest"` for `follow`, otherwise `"earliest"`. */
+  start?: Time;
+  /** Stops before this time. */
+  until?: Time;
+  /** Reads only this partition. */
+  partition?: number;
+  /** Starts at this offset instead of `start`. Requires `partition`. */
+  offset?: number;
+  /** Starts this many offsets before the end of each partition, instead of `start`. */
+  tail?: number;
+  /** Continues an earlier read, whatever the start is. Pass the same partition, filters and order again. */
+  cursor?: string;
+  /** Returns only the records with this key. */
+  key?: string | Binary;
+  /** Returns only the records for which this CEL expression is true, such as `json.total > 100`. */
+  where?: string;
+  /** The total number of records. */
+  limit?: number;
+  /** Merges the partitions by timestamp: oldest first (`time`) or newest first. */
+  order?: "time" | "newest";
+  /** Default: `read_committed`. */
+  isolation?: "read_committed" | "read_uncommitted";
+  /** Continues after records that were deleted before they were read, instead of throwing `offset_trimmed`. */
+  clamp?: boolean;
+}
+
+/** Options of a read that ends at the end of the topic. */
+export interface ReadOptions extends RangeOptions {
+  /** The number of records in a response. Default and maximum: 1,000. */
+  pageSize?: number;
+}
+
+/** Options of a live read. */
+export interface FollowOptions extends Omit<RangeOptions, "retryForMs"> {
+  /** Receives the errors after which the stream reconnects. */
+  onError?: ErrorListener;
+}
+
+/** A read of a topic, a partition or a list of keys. */
+export interface Source {
+  topic: string;
+  path: string;
+  query: Query;
+}
+
+const maxPageSize = 1000;
+// The server scans for this long before it returns a page without a match.
+const scanMs = 30_000;
+
+export function valueForm({ decode }: DecodeOptions): "decoded" | undefined {
+  return decode ? "decoded" : undefined;
+}
+
+export function recordSource(topic: string, topicPath: string, options: RangeOptions, defaultStart?: string): Source {
+  const { partition, offset, tail, key, where, order, isolation, clamp } = options;
+  if (offset !== undefined && partition === undefined) throw new TypeError("offset requires partition, because each partition has its own offsets");
+  const start = options.start ?? (offset === undefined && tail === undefined ? defaultStart : undefined);
+  return {
+    topic,
+    path: partition === undefined ? `${topicPath}/records` : `${topicPath}/partitions/${segment(String(partition), "partition")}/records`,
+    query: {
+      from: formatTime(start), until: formatTime(options.until), offset, tail, where, order, isolation, clamp, value: valueForm(options),
+      key: key === undefined || typeof key === "string" ? key : toBytes(key, "the key"),
+    },
+  };
+}
+
+export async function* readPages(transport: Transport, { topic, path, query }: Source, options: ReadOptions): AsyncGenerator<Page, void, undefined> {
+  const pageSize = Math.min(atLeast(1, options.pageSize ?? maxPageSize, "pageSize"), maxPageSize);
+  const waitMs = options.where !== undefined || options.key !== undefined || path.endsWith("/keys") ? scanMs : 0;
+  let { cursor } = options;
+  for (let left = atLeast(0, options.limit ?? Infinity, "limit"); left > 0; ) {
+    const call = { method: "GET", path, query: { ...query, cursor, limit: Math.min(left, pageSize) }, waitMs };
+    const page = await transport.json<Wire["TopicPage"]>(call, options);
+    const more = page.more ?? false;
+    cursor = page.cursor;
+    left = more ? left - page.records.length : 0;
+    yield { records: page.records.map((record) => new ChronikRecord(topic, record)), cursor, more, stats: page.search };
+  }
+}
+
+/** Returns the records of pages. The signal that `pages` gets is aborted by the caller's signal, or by closing the iterator. */
+export function iterate(
+  transport: Transport, options: RangeOptions, pages: (signal: AbortSignal) => AsyncGenerator<Page, void, undefined>,
+): RecordIterator {
+  atLeast(0, options.limit ?? 0, "limit");
+  return new RecordIterator(async function* (stop) {
+    const scope = transport.scopes.open(options.signal);
+    onAbort(stop, () => scope.abort());
+    try {
+      yield* pages(scope.signal);
+    } finally {
+      scope.end();
+    }
+  }, options);
+}
+
+/** Returns the events of a live stream as pages, and reconnects after the last complete event. */
+export async function* followPages(transport: Transport, { topic, path, query }: Source, options: FollowOptions): AsyncGenerator<Page, void, undefined> {
+  const retries = new Retries(transport, { ...options, retryForMs: Infinity, onRetry: transport.reporter(options.onError) });
+  let { cursor } = options;
+  for (;;) {
+    let exchange: Exchange | undefined;
+    try {
+      // With Last-Event-ID instead of cursor, the server would skip deleted records without an error.
+      const call = { method: "GET", path, query: { ...query, cursor, format: "sse" } };
+      exchange = await transport.open(call, options);
+      if (exchange.response.status === 204) return;
+      for await (const { type, id, body } of events(call, exchange)) {
+        if (id !== undefined) {
+          // A stream that fails right after its first heartbeat has made no progress.
+          if (id !== cursor) retries.reset();
+          cursor = id;
+          yield { records: (body.records ?? []).map((record) => new ChronikRecord(topic, record)), cursor, more: true };
+        }
+        if (type !== "end") continue;
+        if (body.reason === "end" || body.reason === "limit") return;
+        if (body.reason === "slow_reader") break;
+        throw exchange.failure(new Error(`the stream ended with the reason ${body.reason}`));
+      }
+    } catch (error) {
+      exchange?.scope.abort();
+      await retries.after(error);
+    } finally {
+      exchange?.scope.abort();
+    }
+  }
+}
+
+interface StreamEvent {
+  type: string;
+  id: string | undefined;
+  body: { records?: Wire["Record"][]; reason?: string };
+}
+
+/** Returns the events of one connection. It never ends without an error. */
+async function* events(call: Call, exchange: Exchange): AsyncGenerator<StreamEvent, never, undefined> {
+  const { response, server, scope } = exchange;
+  if (!response.body || !response.headers.get("content-type")?.startsWith("text/event-stream")) throw invalidResponse(call, server);
+  // Safari's ReadableStream is not async iterable.
+  const reader = response.body.getReader();
+  const parser = new EventParser();
+  try {
+    for (;;) {
+      // The timer runs only while the client waits, so a slow consumer is not taken for a silent server.
+      exchange.startTimer();
+      const { done, value } = await reader.read();
+      scope.stopTimer();
+      if (done) throw new NetworkError({ code: "network_error", detail: `${server} closed the stream`, retryable: true });
+      for (const { type, id, data } of parser.push(value)) {
+        if (type === "error") throw problemError(parseJson(data) as Wire["Problem"]);
+        yield { type, id, body: parseJson(data) as StreamEvent["body"] };
+      }
+    }
+  } catch (error) {
+    throw exchange.failure(error);
+  }
+}

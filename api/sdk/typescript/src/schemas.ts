@@ -1,0 +1,84 @@
+import { stringifyJson } from "./json.js";
+import type { CallOptions } from "./options.js";
+import type { Transport } from "./transport.js";
+import { segment } from "./url.js";
+import type { Wire } from "./wire.js";
+
+/** Describes a schema. */
+export interface RegisterOptions extends CallOptions {
+  /** Default: `AVRO`. */
+  type?: "AVRO" | "PROTOBUF" | "JSON";
+  references?: readonly Wire["RegistryReference"][];
+}
+
+/** Which changes a subject accepts. */
+export type Compatibility = "NONE" | `${"BACKWARD" | "FORWARD" | "FULL"}${"" | "_TRANSITIVE"}`;
+
+function subjectPath(subject: string): string {
+  return `subjects/${segment(subject, "the subject")}`;
+}
+
+function versionPath(subject: string, version: number | "latest"): string {
+  return `${subjectPath(subject)}/versions/${segment(String(version), "the version")}`;
+}
+
+function schemaRequest(schema: string | object, { type, references }: RegisterOptions): object {
+  return { schema: typeof schema === "string" ? schema : stringifyJson(schema), schemaType: type, references };
+}
+
+/** The schema registry. Its errors have the code `registry_error`, and its own number in `problem.error_code`. */
+export class Schemas {
+  readonly #transport: Transport;
+
+  /** @internal */
+  constructor(transport: Transport) {
+    this.#transport = transport;
+  }
+
+  /** Registers a schema, as text or as an object, and returns its id. The same schema always has the same id. */
+  async register(subject: string, schema: string | object, options: RegisterOptions = {}): Promise<number> {
+    const call = { method: "POST", path: `/registry/${subjectPath(subject)}/versions`, json: schemaRequest(schema, options) };
+    return (await this.#transport.json<Wire["RegistryRegistered"]>(call, options)).id;
+  }
+
+  /** Returns a version of a subject. Default: the latest. */
+  async get(subject: string, options: CallOptions & { version?: number | "latest" } = {}): Promise<Wire["RegistrySchema"]> {
+    return this.#get(versionPath(subject, options.version ?? "latest"), options);
+  }
+
+  async getById(id: number, options?: CallOptions): Promise<Wire["RegistrySchema"]> {
+    return this.#get(`schemas/ids/${segment(String(id), "the id")}`, options);
+  }
+
+  subjects(options?: CallOptions): Promise<string[]> {
+    return this.#get("subjects", options);
+  }
+
+  async versions(subject: string, options?: CallOptions): Promise<number[]> {
+    return this.#get(`${subjectPath(subject)}/versions`, options);
+  }
+
+  /** Tests whether the subject would accept a schema, without registering it. */
+  async check(subject: string, schema: string | object, options: RegisterOptions = {}): Promise<Required<Wire["RegistryCompatibility"]>> {
+    const path = `/registry/compatibility/${subjectPath(subject)}/versions`;
+    const call = { method: "POST", path, query: { verbose: true }, json: schemaRequest(schema, options) };
+    return { messages: [], ...(await this.#transport.json<Wire["RegistryCompatibility"]>(call, options)) };
+  }
+
+  async setCompatibility(subject: string, level: Compatibility, options?: CallOptions): Promise<void> {
+    await this.#transport.send({ method: "PUT", path: `/registry/config/${segment(subject, "the subject")}`, json: { compatibility: level } }, options);
+  }
+
+  /** Deletes a subject or one version. `permanent` removes what an earlier call has deleted. */
+  async delete(subject: string, options: CallOptions & { version?: number | "latest"; permanent?: boolean } = {}): Promise<void> {
+    let { version } = options;
+    // A retry with "latest" would delete the previous version too.
+    if (version === "latest") version = (await this.get(subject, options)).version ?? NaN;
+    const path = version === undefined ? subjectPath(subject) : versionPath(subject, version);
+    await this.#transport.delete(`/registry/${path}`, options, { permanent: options.permanent });
+  }
+
+  #get<T>(path: string, options: CallOptions | undefined): Promise<T> {
+    return this.#transport.json({ method: "GET", path: `/registry/${path}` }, options);
+  }
+}

@@ -1,0 +1,64 @@
+import { utf8, uuid } from "./bytes.js";
+import { GroupBatch } from "./consumer.js";
+import { stringifyJson } from "./json.js";
+import { encodeMessage, type Message } from "./message.js";
+import type { CallOptions } from "./options.js";
+import type { Transport } from "./transport.js";
+import { segment } from "./url.js";
+import type { Wire } from "./wire.js";
+import type { SchemaOptions } from "./write.js";
+
+/** Options of {@link Client.transaction}. */
+export interface TransactionOptions extends SchemaOptions, CallOptions {
+  /** Identifies the transaction, so that it is applied once. Default: a random id for all attempts of this call. */
+  id?: string;
+  /**
+   * The offsets to commit with the records. Asking for the next batch no longer commits this one, so it is delivered
+   * again if the transaction fails.
+   */
+  commit?: GroupBatch | Wire["TransactionCommit"];
+}
+
+export async function transact(transport: Transport, messages: Iterable<Message>, options: TransactionOptions): Promise<Wire["TransactionResult"]> {
+  let { commit } = options;
+  if (commit instanceof GroupBatch) {
+    commit.commitsOnNext = false;
+    commit = { ack: commit.ack };
+  }
+  const lines = Array.from(messages, (message) => {
+    if (typeof message.topic !== "string") throw new TypeError("each message of a transaction needs a topic");
+    return encodeMessage(message.value, message, message.topic);
+  });
+  const head = stringifyJson({ id: options.id ?? uuid(), commit }).slice(0, -1);
+  return transport.json({
+    method: "POST",
+    path: "/v1/transactions",
+    query: { schema: options.schema, key_schema: options.keySchema },
+    headers: { "content-type": "application/json" },
+    body: utf8(`${head},"produce":[${lines.join(",")}]}`),
+  }, options);
+}
+
+/** Inspects and aborts transactions, including those of Kafka producers. */
+export class Transactions {
+  readonly #transport: Transport;
+
+  /** @internal */
+  constructor(transport: Transport) {
+    this.#transport = transport;
+  }
+
+  /** Returns all transactions, or only the `open` ones. */
+  list(options: CallOptions & { prefix?: string; open?: boolean } = {}): AsyncGenerator<Wire["Transaction"], void, undefined> {
+    return this.#transport.list("/v1/transactions", "transactions", { prefix: options.prefix, open: options.open }, options);
+  }
+
+  async describe(id: string, options?: CallOptions): Promise<Wire["Transaction"]> {
+    return this.#transport.json({ method: "GET", path: `/v1/transactions/${segment(id, "the id")}` }, options);
+  }
+
+  /** Aborts the transaction if it is open, and fences its producer. */
+  async abort(id: string, options?: CallOptions): Promise<void> {
+    await this.#transport.send({ method: "DELETE", path: `/v1/transactions/${segment(id, "the id")}` }, options);
+  }
+}

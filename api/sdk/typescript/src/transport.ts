@@ -1,0 +1,246 @@
+import type { Bytes } from "./bytes.js";
+import { ChronikError, hasCode, networkError, NotFoundError, RequestTimeoutError, responseError, withOutcome } from "./errors.js";
+import { parseJson, stringifyJson } from "./json.js";
+import { type Authorize, type CallOptions, type ClientOptions, credentials, type ErrorListener, httpHeaders } from "./options.js";
+import { type Connections, environment, requirePrivateCaSupport, trusting } from "./runtime.js";
+import { type Scope, Scopes } from "./scope.js";
+import { atLeast } from "./time.js";
+import { parseServers, type Query, withQuery } from "./url.js";
+
+/** One HTTP request. */
+export interface Call {
+  method: string;
+  path: string;
+  query?: Query;
+  headers?: Readonly<Record<string, string | undefined>>;
+  /** A JSON document. */
+  json?: unknown;
+  body?: string | Bytes;
+  /** Whether the request is repeated after an unknown outcome. Default: true. */
+  idempotent?: boolean;
+  /** How long the server may hold the request. */
+  waitMs?: number;
+}
+
+/** Options of a call, and the listener for the errors that are retried. */
+export type RetryOptions = CallOptions & { onRetry?: ErrorListener };
+
+/** A response whose body is not read yet. Its owner ends or aborts the scope. */
+export interface Exchange {
+  response: Response;
+  server: string;
+  scope: Scope;
+  /** Starts the timeout again. */
+  startTimer(): void;
+  /** Converts an exception of the body, and moves the client to the next server. */
+  failure(cause: unknown): unknown;
+}
+
+/** The outcome of a successful request. */
+export interface Reply<T> {
+  body: T;
+  headers: Headers;
+  server: string;
+}
+
+const firstBackoffMs = 50;
+const maxBackoffMs = 2000;
+
+/** The attempts of one call: its deadline, its backoff, and whether any of them may have been applied. */
+export class Retries {
+  unknown = false;
+  readonly #transport: Transport;
+  readonly #options: RetryOptions;
+  readonly #deadline: number;
+  #failures = 0;
+
+  constructor(transport: Transport, options: RetryOptions) {
+    this.#transport = transport;
+    this.#options = options;
+    this.#deadline = performance.now() + atLeast(0, options.retryForMs ?? transport.retryForMs, "retryForMs");
+  }
+
+  /** Waits for the next attempt, or throws the error if there must be none. */
+  async after(error: unknown, idempotent = true): Promise<void> {
+    if (!(error instanceof ChronikError)) throw error;
+    this.unknown ||= error.outcome === "unknown";
+    const leftMs = this.#deadline - performance.now();
+    const asked = error.retryAfterMs ?? 0;
+    try {
+      if (!error.retryable || (this.unknown && !idempotent) || leftMs <= asked) throw error;
+      this.#options.onRetry?.(error);
+      // The backoff grows only after each server has had its turn.
+      const round = Math.floor(this.#failures++ / this.#transport.servers.length);
+      const backoff = Math.min(firstBackoffMs * 2 ** round, maxBackoffMs) * (0.5 + Math.random() / 2);
+      await this.#transport.scopes.sleep(Math.min(asked + backoff, leftMs), this.#options.signal);
+    } catch (last) {
+      throw this.unknown && last instanceof ChronikError ? withOutcome(last, "unknown") : last;
+    }
+  }
+
+  /** Starts the backoff again, after a stream has made progress. */
+  reset(): void {
+    this.#failures = 0;
+  }
+}
+
+/** Sends requests, with credentials, timeouts, retries and failover. */
+export class Transport {
+  readonly servers: readonly string[];
+  readonly retryForMs: number;
+  readonly scopes = new Scopes();
+  readonly #timeoutMs: number;
+  readonly #authorize: Authorize | undefined;
+  readonly #headers: Record<string, string>;
+  readonly #traceparent: CallOptions["traceparent"];
+  readonly #onError: ErrorListener;
+  readonly #connect: () => Promise<Connections>;
+  #connections: Connections | undefined;
+  #connecting: Promise<Connections> | undefined;
+  #current = 0;
+
+  constructor(servers: Parameters<typeof parseServers>[0] | undefined, options: ClientOptions) {
+    // Credentials from the environment go only to the server from the environment.
+    const useEnvironment = servers === undefined;
+    const { fetch: custom, ca = useEnvironment && !custom ? environment("CHRONIK_CA") : undefined } = options;
+    if (ca !== undefined) {
+      if (typeof ca !== "string") throw new TypeError("ca must be a string: PEM text or the path of a PEM file");
+      if (custom) throw new TypeError("pass either ca or fetch; a custom fetch decides itself which CAs it trusts");
+      requirePrivateCaSupport();
+    }
+    // A browser's fetch fails if it is called as a method of another object.
+    this.#connect = async () => (ca === undefined ? { fetch: (url, init) => (custom ?? fetch)(url, init) } : trusting(ca));
+    this.#authorize = credentials(options, useEnvironment);
+    this.#headers = httpHeaders(options.headers);
+    this.servers = parseServers(servers ?? environment("CHRONIK_SERVER") ?? "http://localhost:8080", {
+      ca: ca !== undefined,
+      credentials: this.#authorize !== undefined || "authorization" in this.#headers,
+    });
+    this.#timeoutMs = atLeast(1, options.timeoutMs ?? 30_000, "timeoutMs");
+    this.retryForMs = atLeast(0, options.retryForMs ?? 60_000, "retryForMs");
+    this.#traceparent = options.traceparent;
+    this.#onError = options.onError ?? ((error) => console.warn("chronik:", error instanceof ChronikError ? error.message : error));
+  }
+
+  /** Returns a listener that never throws, so that it cannot break the background work that calls it. */
+  reporter(listener: ErrorListener = this.#onError): ErrorListener {
+    const failed = (error: unknown): void => console.error("chronik: onError failed:", error);
+    return (error) => void new Promise((resolve) => resolve(listener(error))).catch(failed);
+  }
+
+  /** Sends a request with retries, and returns the parsed body. */
+  async json<T>(call: Call, options: RetryOptions = {}): Promise<T> {
+    return (await this.send<T>(call, options)).body;
+  }
+
+  /** Sends a request with retries. */
+  async send<T>(call: Call, options: RetryOptions = {}): Promise<Reply<T>> {
+    for (const retries = new Retries(this, options); ; ) {
+      try {
+        return await this.attempt<T>(call, options);
+      } catch (error) {
+        await retries.after(error, call.idempotent);
+      }
+    }
+  }
+
+  /** Deletes a resource. If it is gone after an attempt whose response was lost, the call has succeeded. */
+  async delete(path: string, options?: RetryOptions, query?: Query): Promise<void> {
+    try {
+      await this.send({ method: "DELETE", path, query }, options);
+    } catch (error) {
+      if (!(error instanceof NotFoundError && error.outcome === "unknown")) throw error;
+    }
+  }
+
+  /** Iterates over all pages of a listing. */
+  async *list<Field extends string, Item>(path: string, field: Field, query: Query, options?: CallOptions): AsyncGenerator<Item, void, undefined> {
+    let token: string | undefined;
+    do {
+      const call = { method: "GET", path, query: { ...query, page_token: token } };
+      const page = await this.json<Record<Field, Item[]> & { next_page_token?: string }>(call, options);
+      yield* page[field];
+      token = page.next_page_token;
+    } while (token);
+  }
+
+  /** Sends a request once. A body that is not JSON is returned as bytes if `raw` is set, and is otherwise an error. */
+  async attempt<T>(call: Call, options: CallOptions, raw = false): Promise<Reply<T>> {
+    const exchange = await this.open(call, options);
+    const { response, server } = exchange;
+    const isJson = /^application\/([\w.]+\+)?json\b/.test(response.headers.get("content-type") ?? "");
+    try {
+      if (raw && !isJson) {
+        const bytes = new Uint8Array(await response.arrayBuffer());
+        return { body: (bytes.length > 0 ? bytes : undefined) as T, headers: response.headers, server };
+      }
+      const text = await response.text();
+      if (!isJson && response.status !== 204) throw invalidResponse(call, server);
+      const empty = response.status === 204 || call.method === "HEAD";
+      return { body: (empty ? undefined : parseJson(text)) as T, headers: response.headers, server };
+    } catch (error) {
+      // This includes a syntax error: over HTTP/1.0, a truncated body looks complete.
+      throw hasCode(error, "invalid_response") ? error : exchange.failure(error);
+    } finally {
+      exchange.scope.end();
+    }
+  }
+
+  /** Sends a request once, and returns a response with a 2xx status. Its timer is still running. */
+  async open(call: Call, options: CallOptions): Promise<Exchange> {
+    const index = this.#current;
+    const server = this.servers[index] as string;
+    const url = server + withQuery(call.path, call.query);
+    const body = call.json === undefined ? call.body : stringifyJson(call.json);
+    const timeoutMs = atLeast(1, options.timeoutMs ?? this.#timeoutMs, "timeoutMs") + (call.waitMs ?? 0);
+    const trace = options.traceparent ?? this.#traceparent;
+    const headers = httpHeaders({
+      ...this.#headers,
+      "content-type": call.json === undefined ? undefined : "application/json",
+      traceparent: (typeof trace === "function" ? trace() : trace) || undefined,
+      ...call.headers,
+    });
+    const scope = this.scopes.open(options.signal);
+    const startTimer = (): void =>
+      scope.abortAfter(timeoutMs, () => new RequestTimeoutError({ code: "timeout", detail: `${server} did not respond within ${timeoutMs} ms`, retryable: true }));
+    const settle = (error: ChronikError): ChronikError => {
+      // Concurrent calls that fail at the same server move on only once.
+      const unavailable = error.retryable && (error.status ?? 503) >= 502;
+      if (unavailable && this.#current === index) this.#current = (index + 1) % this.servers.length;
+      return call.method === "GET" || call.method === "HEAD" ? withOutcome(error, "not_applied") : error;
+    };
+    const failure = (cause: unknown): unknown => {
+      if (!scope.signal.aborted) return settle(cause instanceof ChronikError ? cause : networkError(server, cause));
+      const reason: unknown = scope.signal.reason;
+      return reason instanceof ChronikError ? settle(withOutcome(reason, "unknown")) : reason;
+    };
+    try {
+      startTimer();
+      if (this.#authorize) headers["authorization"] = await scope.race(this.#authorize());
+      const { fetch } = (this.#connections ??= await (this.#connecting ??= this.#connect().finally(() => (this.#connecting = undefined))));
+      try {
+        // Following a redirect could send the credentials to another origin, or turn a write into a GET.
+        const response = await fetch(url, { method: call.method, headers, body, signal: scope.signal, redirect: "manual" });
+        if (!response.ok) throw responseError(response, await response.text());
+        return { response, server, scope, startTimer, failure };
+      } catch (cause) {
+        throw failure(cause);
+      }
+    } catch (error) {
+      scope.end();
+      throw error;
+    }
+  }
+
+  /** Aborts all calls with a ClosedError. */
+  close(): void {
+    this.scopes.close();
+    this.#connections?.close?.();
+    this.#connections = undefined;
+  }
+}
+
+export function invalidResponse(call: Call, server: string): ChronikError {
+  const outcome = call.method === "GET" ? "not_applied" : "unknown";
+  return new ChronikError({ code: "invalid_response", detail: `${server} did not respond like a Chronik node; check the address and its path`, outcome });
+}
