@@ -96,7 +96,7 @@ func withKafkaPython(b *testing.B, d driver) driver {
 	dir := b.TempDir()
 	output(b, d.argv[0], "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--target", dir,
 		"--constraint", kafkaDrivers+"/python/requirements.txt", "kafka-python", crc32c)
-	d.env = []string{d.env[0] + string(filepath.ListSeparator) + dir}
+	d.env = append(d.env, "PYTHONPATH="+absolute(b, pythonDir+"/src")+string(filepath.ListSeparator)+dir)
 	return d
 }
 

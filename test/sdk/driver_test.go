@@ -102,9 +102,15 @@ func drivers(t *testing.T) (selected []driver) {
 
 func python(t testing.TB, script string) driver {
 	t.Helper()
+	cache, err := os.UserCacheDir()
+	check(t, err)
 	return driver{
 		argv: []string{output(t, pythonDir+"/run", "python"), absolute(t, pythonDir+"/scenarios/"+script)},
-		env:  []string{"PYTHONPATH=" + absolute(t, pythonDir+"/src")},
+		env: []string{
+			"PYTHONPATH=" + absolute(t, pythonDir+"/src"),
+			// Without cached bytecode, each of the many processes spends most of its time compiling.
+			"PYTHONDONTWRITEBYTECODE=", "PYTHONPYCACHEPREFIX=" + filepath.Join(cache, "chronik/sdk-python/pycache"),
+		},
 	}
 }
 
