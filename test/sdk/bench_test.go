@@ -22,8 +22,8 @@ const (
 	benchSettings = `One node, one partition, 100 B ASCII values without keys, acks=all, no compression. Producers are idempotent.
 Both readers read the records that the Kafka client wrote, and take the length of each value.
 Chronik's clients use their defaults.
-kafka-python: with crc32c, linger_ms=5, batch_size=512 KiB; no group, max_poll_records=10000, check_crcs=False.
-KafkaJS: 5,000 records per send; eachBatch without commits.`
+kafka-python: with crc32c, linger_ms=5, batch_size=64 KiB; no group, max_poll_records=10000, check_crcs=False.
+KafkaJS: 1,000 records per send; eachBatch without commits.`
 )
 
 // BenchmarkClients prints a table of the clients' records per second, next to those of Kafka clients.
@@ -48,8 +48,8 @@ func BenchmarkClients(b *testing.B) {
 		driver     driver
 		count      int
 	}{
-		{"Python", "kafka-python", withKafkaPython(b, python(b, "bench.py")), 150_000 / divisor},
-		{"TypeScript", "KafkaJS", withKafkaJS(b, typescript(b, "bench.mjs")), 500_000 / divisor},
+		{"Python", "kafka-python", withKafkaPython(b, python(b, "bench.py")), 75_000 / divisor},
+		{"TypeScript", "KafkaJS", withKafkaJS(b, typescript(b, "bench.mjs")), 250_000 / divisor},
 	} {
 		rates := map[string][]float64{}
 		libraries := []string{"chronik", "kafka"}

@@ -47,7 +47,7 @@ def measure_kafka(workload: str, address: str, topic: str, count: int) -> float:
         consumer = kafka.KafkaConsumer(bootstrap_servers=address, auto_offset_reset="earliest", max_poll_records=10_000, check_crcs=False)
         consumer.assign([kafka.TopicPartition(topic, 0)])
         return read(consumer, count)
-    producer = kafka.KafkaProducer(bootstrap_servers=address, acks="all", enable_idempotence=True, linger_ms=5, batch_size=512 << 10)
+    producer = kafka.KafkaProducer(bootstrap_servers=address, acks="all", enable_idempotence=True, linger_ms=5, batch_size=64 << 10)
     return produce(partial(producer.send, topic), producer.flush, count)
 
 

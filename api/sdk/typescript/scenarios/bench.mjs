@@ -40,9 +40,9 @@ const measurements = {
     return rateSince(start);
   },
 
-  // KafkaJS has no linger: the application forms the batches.
+  // KafkaJS has no linger: the application forms the batches. Larger ones make it slower.
   async "kafka produce"() {
-    const batchRecords = 5000;
+    const batchRecords = 1000;
     const producer = kafka().producer({ idempotent: true });
     await producer.connect();
     await producer.send({ topic, acks: -1, messages: [{ value }] });
