@@ -26,6 +26,7 @@ TEST   := $(TOOLGC) $(GOTEST) -vet=off -exec 'env -u GOGC'
 .PHONY: bench bench-cluster bench-failover bench-tracing bench-accounts bench-kafka jaeger jaeger-stop jaeger-test trace-demo demo
 .PHONY: api-check check-full cross docs lint-scripts race-full test-docs test-long test-proxies test-s3
 .PHONY: compat compat-full chaos chaos-reference upgrade test-root helm tools release release-check check-clean clean
+.PHONY: sdk sdk-check sdk-scenarios sdk-gen bench-sdk
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## / {printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -46,9 +47,9 @@ cluster-stop: ## stop the three nodes
 LONG_ONLY  := ./test/servertest ./server/chronik ./server/client ./api/client ./test/servertest/internal/model
 CORE_TESTS := ^Test(Cluster|DefaultReplicationFactor|Reference)
 
-# The longest packages start first. test/chaos and kafka/compat have their own targets.
+# The longest packages start first. test/chaos, test/sdk and kafka/compat have their own targets.
 TESTED = ./api ./kafka ./raft ./storage/plog ./server/http1 ./server/transactions ./storage/kv \
-	$(filter-out $(addprefix %,$(LONG_ONLY:.%=%) /test/chaos /kafka/compat),$(shell go list -e -find ./...))
+	$(filter-out $(addprefix %,$(LONG_ONLY:.%=%) /test/chaos /test/sdk /kafka/compat),$(shell go list -e -find ./...))
 
 # Tests of whole nodes mostly wait: more of them at once than there are processors.
 WAITING := -parallel 8 -p $(shell expr $$(getconf _NPROCESSORS_ONLN) + 3)
@@ -129,6 +130,9 @@ bench-accounts: build ## measure the cost of authentication, ACLs and TLS (BENCH
 bench-kafka: build ## compare the Kafka listener with Apache Kafka (needs a JDK, Maven; BENCH_SHORT=1 for four minutes)
 	cd test/bench && go run . -kafka -chronik ../../bin/chronik
 
+bench-sdk: ## compare the Python and TypeScript clients with kafka-python and KafkaJS (needs python3, npm; BENCH_SHORT=1 for one round)
+	go test -vet=off -run '^$$' -bench '^BenchmarkClients$$' -benchtime 1x ./test/sdk
+
 bench-failover: ## measure the time from SIGKILL to the next acknowledged write, 20 times per node role (about two minutes)
 	CHRONIK_FAILOVER=$${CHRONIK_FAILOVER:-20} $(TEST) -count=1 -timeout 30m -v -run '^TestFailover$$' ./test/chaos
 
@@ -193,6 +197,20 @@ docs: ## regenerate the tables in docs/ from the code
 
 clients: build ## test generated Go, Java, Python and TypeScript clients against live nodes (needs a JDK, Maven, node, python3)
 	bash api/clients/run
+
+sdk: sdk-check ## check the Python and TypeScript clients, then run the scenarios (needs python3, npm, nginx)
+	@$(MAKE) --no-print-directory sdk-scenarios
+
+sdk-check: build ## lint, type-check, test, package and install the Python and TypeScript clients (needs python3, npm)
+	api/sdk/python/run check
+	api/sdk/typescript/run check
+
+sdk-scenarios: ## run the Python, TypeScript and Go clients through faults of real nodes (needs python3, npm, nginx)
+	CHRONIK_TEST_SDK=1 $(TEST) -count=1 -parallel 3 ./test/sdk
+
+sdk-gen: ## regenerate the generated code of the Python and TypeScript clients (needs python3, npm)
+	api/sdk/python/run generate
+	api/sdk/typescript/run generate
 
 realrun: build ## write Go's source tree to a node that is killed halfway, and read it back (REALRUN_SHORT=1 for a subset)
 	go run ./test/realrun -chronik bin/chronik
