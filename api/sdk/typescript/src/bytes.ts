@@ -4,8 +4,12 @@ export type Binary = ArrayBuffer | ArrayBufferView;
 /** Bytes that `fetch` and WebCrypto accept. */
 export type Bytes = ReturnType<typeof Uint8Array.of>;
 
+type NodeBytes = Bytes & { toString(encoding: "base64"): string };
+
 interface NodeBuffer {
-  from(buffer: ArrayBufferLike, offset: number, length: number): { toString(encoding: "base64"): string };
+  from(buffer: ArrayBufferLike, offset: number, length: number): NodeBytes;
+  from(text: string, encoding?: "base64"): NodeBytes;
+  isBuffer(value: unknown): value is NodeBytes;
   byteLength(text: string): number;
 }
 
@@ -31,17 +35,23 @@ export function wellFormed(text: string, what: string): string {
 
 /** Returns a copy of binary data, or the UTF-8 of text. */
 export function toBytes(data: string | Binary, what: string): Bytes {
-  return typeof data === "string" ? utf8(wellFormed(data, what)) : view(data, what).slice();
+  return typeof data === "string" ? utf8(wellFormed(data, what)) : new Uint8Array(view(data, what));
 }
 
 /** Returns the bytes of binary data without copying them. */
 export function view(data: Binary, what: string): Uint8Array {
+  if (data instanceof Uint8Array) return data;
   if (!isBinary(data)) throw new TypeError(`${what} must be a string or a Uint8Array`);
   return ArrayBuffer.isView(data) ? new Uint8Array(data.buffer, data.byteOffset, data.byteLength) : new Uint8Array(data);
 }
 
 export function utf8(text: string): Bytes {
-  return encoder.encode(text);
+  return nodeBuffer ? plain(nodeBuffer.from(text)) : encoder.encode(text);
+}
+
+/** A Buffer is allocated twice as fast, from a pool. The view gives it the same methods in every runtime. */
+function plain(buffer: NodeBytes): Bytes {
+  return new Uint8Array(buffer.buffer, buffer.byteOffset, buffer.length);
 }
 
 export function utf8Length(text: string): number {
@@ -64,7 +74,7 @@ export function lenientText(bytes: Uint8Array): string {
 }
 
 export function toBase64(bytes: Uint8Array): string {
-  if (nodeBuffer) return nodeBuffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64");
+  if (nodeBuffer) return (nodeBuffer.isBuffer(bytes) ? bytes : nodeBuffer.from(bytes.buffer, bytes.byteOffset, bytes.length)).toString("base64");
   const maxArguments = 8192;
   let binary = "";
   for (let i = 0; i < bytes.length; i += maxArguments) binary += String.fromCharCode(...bytes.subarray(i, i + maxArguments));
@@ -72,6 +82,7 @@ export function toBase64(bytes: Uint8Array): string {
 }
 
 export function fromBase64(text: string): Bytes {
+  if (nodeBuffer) return plain(nodeBuffer.from(text, "base64"));
   const binary = atob(text);
   const bytes = new Uint8Array(binary.length);
   for (let i = 0; i < bytes.length; i++) bytes[i] = binary.charCodeAt(i);

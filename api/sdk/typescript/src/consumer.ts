@@ -68,7 +68,7 @@ class Member {
         if (ack) return { records: records.map((record) => new ChronikRecord(record.topic, record)), ack };
         if (performance.now() - began < minEmptyPollMs) await this.#transport.scopes.sleep(minEmptyPollMs, signal);
       } catch (error) {
-        if (signal?.aborted && error === signal.reason) break;
+        if (signal?.aborted) break;
         this.#ignoreFenced(error);
       }
     }

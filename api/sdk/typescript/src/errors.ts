@@ -4,10 +4,10 @@ import type { WriteResult } from "./write.js";
 /** Whether a failed call changed nothing (`not_applied`), or may have been applied (`unknown`). */
 export type Outcome = Wire["Problem"]["outcome"];
 
-/** A code of the server, or one of the client's own. A newer server can have more. */
+/** A code of the server or of the client, `registry_40401` for the schema registry, or `http_502` for a proxy. */
 export type ErrorCode =
   | Wire["ErrorCode"]
-  | "network_error" | "timeout" | "http_error" | "invalid_response" | "registry_error" | "batch_failed" | "invalid_webhook" | "closed"
+  | "network_error" | "timeout" | "invalid_response" | "batch_failed" | "invalid_webhook" | "closed"
   | (string & {});
 
 /** The fields of a {@link ChronikError}. */
@@ -180,14 +180,12 @@ export function responseError({ status, headers }: Response, text: string): Chro
   }
   const fields = { status, retryAfterMs, retryable: [408, 429, 502, 503, 504].includes(status), outcome: status >= 500 ? "unknown" : "not_applied" } as const;
   if (typeof body?.error_code === "number") {
-    // The registry reports a timeout (50002) and a missing leader (50003, 50004) with status 500, as Confluent's does.
-    const retryable = fields.retryable || [50002, 50003, 50004].includes(body.error_code);
-    return new (classOf(status))({ ...fields, retryable, code: "registry_error", detail: body.message ?? "", problem: body });
+    return new (classOf(status))({ ...fields, code: `registry_${body.error_code}`, detail: body.message ?? "", problem: body });
   }
   const detail = status < 400 // a browser reports a redirect as status 0
     ? "the server responded with a redirect, which the client does not follow; use the final address"
     : `status ${status} from a proxy or another server: ${text.replace(/(<[^<>]*>|\s)+/g, " ").trim().slice(0, 200)}`;
-  return new (classOf(status))({ ...fields, code: "http_error", detail });
+  return new (classOf(status))({ ...fields, code: `http_${status}`, detail });
 }
 
 function parseErrorBody(text: string): ErrorFields["problem"] {

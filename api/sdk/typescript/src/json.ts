@@ -8,7 +8,19 @@ const mayHaveUnsafeInteger = /(?:^|[:,[\s])-?\d{16}/;
 
 /** `JSON.parse`, except that an integer that a `number` cannot hold becomes a `bigint`. */
 export function parseJson(text: string): unknown {
-  const rounded: unknown = JSON.parse(text);
+  return exact(text, JSON.parse(text));
+}
+
+/** `parseJson` for a response. In a list of records or write results, checking the few wide fields is faster than scanning the text. */
+export function parseResponse(text: string): unknown {
+  type Item = { timestamp?: number; json?: unknown } | null;
+  const body = JSON.parse(text) as { records?: Item[]; results?: Item[] } | null;
+  const items = body?.records ?? body?.results;
+  const narrow = Array.isArray(items) && items.every((item) => item?.json === undefined && Number.isSafeInteger(item?.timestamp));
+  return narrow && items.length > 0 ? body : exact(text, body);
+}
+
+function exact(text: string, rounded: unknown): unknown {
   if (!mayHaveUnsafeInteger.test(text)) return rounded;
   const quoted = quoteUnsafeIntegers(text);
   return quoted.length === text.length ? rounded : restoreIntegers(rounded, JSON.parse(quoted));

@@ -14,7 +14,7 @@ export interface MessageOptions {
   key?: string | Binary | null;
   headers?: RecordHeaders;
   partition?: number;
-  /** Default: the node's clock. */
+  /** Default: the node's clock. The server reads a number with 10 digits as seconds, and one with 16 as microseconds. */
   timestamp?: Time;
   /** How long queues wait before they deliver the record. */
   delayMs?: number;
@@ -53,8 +53,10 @@ export function delayFields({ delayMs, deliverAt }: MessageOptions): { delay?: s
 /** Formats a record's timestamp as a number. */
 export function formatTimestamp(time: Time): string {
   const digits = BigInt(toMillis(time)).toString();
-  // The server reads an integer of ten digits as seconds, but seconds with a fraction are exact.
-  return /^\d{10}$/.test(digits) ? `${digits.slice(0, -3)}.${digits.slice(-3)}` : digits;
+  if (typeof time !== "number" && typeof time !== "bigint" && /^(\d{10}|\d{16})$/.test(digits)) {
+    throw new RangeError(`the server would not read the timestamp ${digits} as milliseconds; use another time`);
+  }
+  return digits;
 }
 
 function field(name: string, encodingName: string, data: string | Binary | null, what: string): string {

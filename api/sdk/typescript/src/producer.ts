@@ -16,7 +16,7 @@ export interface ProducerOptions extends SchemaOptions, Pick<BatchOptions, "acks
   maxBatchRecords?: number;
   /** The size of a request. A larger record is sent alone. Default: 512 KiB, or the topic's `max.message.bytes` if that is less. */
   maxBatchBytes?: number;
-  /** The size of the unacknowledged records at which `send` waits. Default: 8 MiB. */
+  /** The size of the unacknowledged records at which `send` waits. Default: 4 MiB. */
   maxBufferBytes?: number;
   /** Receives the errors that are retried, and one failure of each batch whose `result()` nobody has asked for. */
   onError?: ErrorListener;
@@ -40,6 +40,8 @@ const recordOverheadBytes = 96;
 // The server rejects an invalid timestamp without rejecting the request.
 const placeholder = '{"value":null,"timestamp":false}';
 
+// One large record must not make all later requests tiny.
+const minRequestBytes = 16 << 10;
 const maxFailedBatches = 16;
 
 type Result = WriteResult | Error;
@@ -102,6 +104,8 @@ export class Producer {
   readonly #queue: Batch[] = [];
   readonly #waiters = new Set<Waiter>();
   #failed: Batch[] = [];
+  /** The first failure that did not fit into `#failed`. It is thrown even if its delivery reports it too. */
+  #overflow: Error | undefined;
   #last: Batch | undefined;
   #bufferedBytes = 0;
   #appendBytes: number | undefined;
@@ -120,7 +124,7 @@ export class Producer {
     this.#lingerMs = atLeast(0, options.lingerMs ?? 5, "lingerMs");
     this.#maxRecords = Math.min(atLeast(1, options.maxBatchRecords ?? Infinity, "maxBatchRecords"), maxOrderedRecords);
     this.#maxBatchBytes = atLeast(1, options.maxBatchBytes ?? 512 << 10, "maxBatchBytes");
-    this.#maxBufferBytes = atLeast(1, options.maxBufferBytes ?? 8 << 20, "maxBufferBytes");
+    this.#maxBufferBytes = atLeast(1, options.maxBufferBytes ?? 4 << 20, "maxBufferBytes");
   }
 
   /**
@@ -153,7 +157,8 @@ export class Producer {
         scope.end();
       }
     }
-    const failure = this.#failed.splice(0).map((batch) => batch.unseenFailure()).find(Boolean);
+    const failure = this.#failed.splice(0).map((batch) => batch.unseenFailure()).find(Boolean) ?? this.#overflow;
+    this.#overflow = undefined;
     if (failure) throw failure;
   }
 
@@ -259,7 +264,7 @@ export class Producer {
       this.#report(failure);
       this.#failed = this.#failed.filter((earlier) => earlier.unseenFailure());
       if (this.#failed.length < maxFailedBatches) this.#failed.push(batch);
-      else (this.#failed.at(-1) as Batch).results.push(failure); // no delivery can mark this one as seen
+      else this.#overflow ??= failure;
     }
     batch.finish();
   }
@@ -289,7 +294,9 @@ export class Producer {
     const fallback = 1 << 20;
     try {
       const topic = await this.#transport.json<Wire["Topic"]>({ method: "GET", path: this.#path }, { ...this.#options, onRetry: this.#report });
-      return Number(topic.effective_configs?.find(({ name }) => name === "max.message.bytes")?.value ?? fallback);
+      // A caller that may write but not see the configs gets write_rules instead.
+      const config = topic.effective_configs?.find(({ name }) => name === "max.message.bytes");
+      return Number(config?.value ?? topic.write_rules?.max_message_bytes ?? fallback);
     } catch (error) {
       if (error instanceof ChronikError && !error.retryable) return fallback;
       throw error;
@@ -309,13 +316,15 @@ export class Producer {
         results = lines.map(() => asError(error));
         if (error instanceof ChronikError && !error.retryable) {
           unknown ||= error.outcome === "unknown";
-          const index = error.problem?.index;
+          const index = invalidRecord(error);
           if (index !== undefined && index < lines.length && !rejected.has(index)) {
             rejected.set(index, withOutcome(error, unknown ? "unknown" : "not_applied"));
             lines[index] = placeholder;
             if (rejected.size < lines.length) continue;
           } else if (error.status === 413 && !unknown && rejected.size === 0 && lines.length > 1) {
+            // A proxy's limit, which later requests stay below too.
             lines = lines.slice(0, lines.length >> 1);
+            this.#appendBytes = Math.min(this.#appendBytes ?? Infinity, Math.max(sizeOf(lines), minRequestBytes));
             continue;
           }
         }
@@ -326,12 +335,22 @@ export class Producer {
   }
 }
 
+function sizeOf(lines: readonly string[]): number {
+  return lines.reduce((bytes, line) => bytes + utf8Length(line) + recordOverheadBytes, appendOverheadBytes);
+}
+
 /** Returns the first lines that fit into one append, and at least one. `bytes` is at least their total size. */
 function fitting(lines: string[], bytes: number, limit: number): string[] {
   let room = limit - appendOverheadBytes;
   if (bytes + lines.length * recordOverheadBytes <= room) return lines.slice();
   const count = lines.findIndex((line) => (room -= utf8Length(line) + recordOverheadBytes) < 0);
   return lines.slice(0, count < 0 ? undefined : Math.max(count, 1));
+}
+
+/** Returns the index of the record for which the server has rejected a whole request. */
+function invalidRecord({ problem }: ChronikError): number | undefined {
+  const index = /^records\[(\d+)\]/.exec(problem?.field ?? "")?.[1];
+  return index === undefined ? undefined : Number(index);
 }
 
 function asError(error: unknown): Error {

@@ -1,7 +1,7 @@
 import { type Binary, toBytes } from "./bytes.js";
 import { NetworkError, problemError } from "./errors.js";
 import { type Page, RecordIterator } from "./iterator.js";
-import { parseJson } from "./json.js";
+import { parseResponse } from "./json.js";
 import type { CallOptions, ErrorListener } from "./options.js";
 import { ChronikRecord } from "./record.js";
 import { onAbort } from "./scope.js";
@@ -123,8 +123,14 @@ export async function* followPages(transport: Transport, { topic, path, query }:
   for (;;) {
     let exchange: Exchange | undefined;
     try {
+      if (cursor === undefined && query["from"] === "latest") {
+        // Fixes the position first, so that a stream that breaks before its first event skips nothing.
+        const page = await transport.attempt<Wire["TopicPage"]>({ method: "GET", path, query }, options);
+        ({ cursor } = page.body);
+        yield { records: page.body.records.map((record) => new ChronikRecord(topic, record)), cursor, more: true };
+      }
       // With Last-Event-ID instead of cursor, the server would skip deleted records without an error.
-      const call = { method: "GET", path, query: { ...query, cursor, format: "sse" } };
+      const call = { method: "GET", path, query: { ...query, cursor: cursor || undefined, format: "sse" } };
       exchange = await transport.open(call, options);
       if (exchange.response.status === 204) return;
       for await (const { type, id, body } of events(call, exchange)) {
@@ -169,8 +175,8 @@ async function* events(call: Call, exchange: Exchange): AsyncGenerator<StreamEve
       scope.stopTimer();
       if (done) throw new NetworkError({ code: "network_error", detail: `${server} closed the stream`, retryable: true });
       for (const { type, id, data } of parser.push(value)) {
-        if (type === "error") throw problemError(parseJson(data) as Wire["Problem"]);
-        yield { type, id, body: parseJson(data) as StreamEvent["body"] };
+        if (type === "error") throw problemError(parseResponse(data) as Wire["Problem"]);
+        yield { type, id, body: parseResponse(data) as StreamEvent["body"] };
       }
     }
   } catch (error) {

@@ -7,7 +7,7 @@ function decode(text: string | null | undefined, encoding: string | undefined): 
   return encoding === "base64" ? fromBase64(text) : utf8(text);
 }
 
-/** A record that was read. Its key, value and headers are converted when they are first used. */
+/** A record that was read. Its bytes are converted when they are first used, and can be views of a larger buffer. */
 export class ChronikRecord {
   readonly topic: string;
   readonly partition: number;

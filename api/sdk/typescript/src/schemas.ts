@@ -26,7 +26,7 @@ function schemaRequest(schema: string | object, { type, references }: RegisterOp
   return { schema: typeof schema === "string" ? schema : stringifyJson(schema), schemaType: type, references };
 }
 
-/** The schema registry. Its errors have the code `registry_error`, and its own number in `problem.error_code`. */
+/** The schema registry. The codes of its errors have Confluent's numbers, as in `registry_40401`. */
 export class Schemas {
   readonly #transport: Transport;
 

@@ -27,7 +27,7 @@ export interface TopicOptions extends CallOptions {
 /** What a signed URL allows. */
 export interface SignOptions extends CallOptions {
   /** Default: `read`. */
-  operation?: "read" | "follow" | "get_key" | "write";
+  operation?: Wire["SignedURLSpec"]["operation"];
   partition?: number;
   key?: string;
   /** A filter that the holder cannot remove. */
@@ -165,11 +165,11 @@ export class Topic {
   }
 
   /** Returns an expiring URL that allows one operation without credentials. `url` has the address that this client uses. */
-  async sign(options: SignOptions = {}): Promise<{ url: string; path: string; expires_at: string }> {
+  async sign(options: SignOptions = {}): Promise<Wire["SignedURL"]> {
     const { operation = "read", partition, key, where, schema, expiresInMs } = options;
     const seconds = expiresInMs === undefined ? undefined : Math.ceil(atLeast(1, expiresInMs, "expiresInMs") / 1000);
     const json = { topic: this.name, operation, partition, key, where, schema: schema?.toString(), expires_in_seconds: seconds };
-    const { body, server } = await this.#transport.send<{ url: string; path: string; expires_at: string }>({ method: "POST", path: "/v1/signed-urls", json }, options);
+    const { body, server } = await this.#transport.send<Wire["SignedURL"]>({ method: "POST", path: "/v1/signed-urls", json }, options);
     return { ...body, url: server + body.path };
   }
 

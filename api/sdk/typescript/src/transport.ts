@@ -1,6 +1,6 @@
 import type { Bytes } from "./bytes.js";
-import { ChronikError, hasCode, networkError, NotFoundError, RequestTimeoutError, responseError, withOutcome } from "./errors.js";
-import { parseJson, stringifyJson } from "./json.js";
+import { AuthenticationError, ChronikError, hasCode, networkError, NotFoundError, RequestTimeoutError, responseError, withOutcome } from "./errors.js";
+import { parseJson, parseResponse, stringifyJson } from "./json.js";
 import { type Authorize, type CallOptions, type ClientOptions, credentials, type ErrorListener, httpHeaders } from "./options.js";
 import { type Connections, environment, requirePrivateCaSupport, trusting } from "./runtime.js";
 import { type Scope, Scopes } from "./scope.js";
@@ -62,6 +62,7 @@ export class Retries {
 
   /** Waits for the next attempt, or throws the error if there must be none. */
   async after(error: unknown, idempotent = true): Promise<void> {
+    this.#options.signal?.throwIfAborted();
     if (!(error instanceof ChronikError)) throw error;
     this.unknown ||= error.outcome === "unknown";
     const leftMs = this.#deadline - performance.now();
@@ -87,9 +88,9 @@ export class Retries {
 /** Sends requests, with credentials, timeouts, retries and failover. */
 export class Transport {
   readonly servers: readonly string[];
+  readonly timeoutMs: number;
   readonly retryForMs: number;
   readonly scopes = new Scopes();
-  readonly #timeoutMs: number;
   readonly #authorize: Authorize | undefined;
   readonly #headers: Record<string, string>;
   readonly #traceparent: CallOptions["traceparent"];
@@ -116,7 +117,7 @@ export class Transport {
       ca: ca !== undefined,
       credentials: this.#authorize !== undefined || "authorization" in this.#headers,
     });
-    this.#timeoutMs = atLeast(1, options.timeoutMs ?? 30_000, "timeoutMs");
+    this.timeoutMs = atLeast(1, options.timeoutMs ?? 30_000, "timeoutMs");
     this.retryForMs = atLeast(0, options.retryForMs ?? 60_000, "retryForMs");
     this.#traceparent = options.traceparent;
     this.#onError = options.onError ?? ((error) => console.warn("chronik:", error instanceof ChronikError ? error.message : error));
@@ -177,7 +178,7 @@ export class Transport {
       const text = await response.text();
       if (!isJson && response.status !== 204) throw invalidResponse(call, server);
       const empty = response.status === 204 || call.method === "HEAD";
-      return { body: (empty ? undefined : parseJson(text)) as T, headers: response.headers, server };
+      return { body: (empty ? undefined : (raw ? parseJson : parseResponse)(text)) as T, headers: response.headers, server };
     } catch (error) {
       // This includes a syntax error: over HTTP/1.0, a truncated body looks complete.
       throw hasCode(error, "invalid_response") ? error : exchange.failure(error);
@@ -192,7 +193,7 @@ export class Transport {
     const server = this.servers[index] as string;
     const url = server + withQuery(call.path, call.query);
     const body = call.json === undefined ? call.body : stringifyJson(call.json);
-    const timeoutMs = atLeast(1, options.timeoutMs ?? this.#timeoutMs, "timeoutMs") + (call.waitMs ?? 0);
+    const timeoutMs = atLeast(1, options.timeoutMs ?? this.timeoutMs, "timeoutMs") + (call.waitMs ?? 0);
     const trace = options.traceparent ?? this.#traceparent;
     const headers = httpHeaders({
       ...this.#headers,
@@ -203,7 +204,13 @@ export class Transport {
     const scope = this.scopes.open(options.signal);
     const startTimer = (): void =>
       scope.abortAfter(timeoutMs, () => new RequestTimeoutError({ code: "timeout", detail: `${server} did not respond within ${timeoutMs} ms`, retryable: true }));
+    const began = performance.now();
+    let accepted = false;
     const settle = (error: ChronikError): ChronikError => {
+      // A token can expire during a stream or a long poll. The next request has a new one, or fails immediately.
+      if (error.code === "credentials_expired" && (accepted || (call.waitMs && performance.now() - began > 1000))) {
+        return new AuthenticationError({ ...error, retryable: true });
+      }
       // Concurrent calls that fail at the same server move on only once.
       const unavailable = error.retryable && (error.status ?? 503) >= 502;
       if (unavailable && this.#current === index) this.#current = (index + 1) % this.servers.length;
@@ -222,6 +229,7 @@ export class Transport {
         // Following a redirect could send the credentials to another origin, or turn a write into a GET.
         const response = await fetch(url, { method: call.method, headers, body, signal: scope.signal, redirect: "manual" });
         if (!response.ok) throw responseError(response, await response.text());
+        accepted = true;
         return { response, server, scope, startTimer, failure };
       } catch (cause) {
         throw failure(cause);

@@ -36,10 +36,12 @@ export class Webhook extends ChronikRecord {
   }
 }
 
+const base64 = /^(?:[A-Za-z\d+/]{4})*(?:[A-Za-z\d+/]{2}(?:==)?|[A-Za-z\d+/]{3}=?)?$/;
+
 /** Returns the base64 of a value of the form `:BASE64:`. */
 function betweenColons(text: string | undefined): string | null {
-  const base64 = /^:([A-Za-z0-9+/]*={0,2}):$/.exec(text ?? "")?.[1];
-  return base64 !== undefined && base64.length % 4 === 0 ? base64 : null;
+  const inner = /^:(.*):$/.exec(text ?? "")?.[1];
+  return inner !== undefined && base64.test(inner) ? inner : null;
 }
 
 function recordHeader(item: string): Wire["Header"][] {
@@ -50,11 +52,7 @@ function recordHeader(item: string): Wire["Header"][] {
 }
 
 function decodeBase64(text: string): Bytes | undefined {
-  try {
-    return fromBase64(text);
-  } catch {
-    return undefined;
-  }
+  return base64.test(text) ? fromBase64(text) : undefined;
 }
 
 /**
@@ -87,7 +85,7 @@ export async function verifyWebhook(
 
   const value = typeof body === "string" ? utf8(body) : toBytes(body, "the body");
   const signed = concat([utf8(`${id}.${time}.`), value]);
-  const candidates = Array.from(signatures.matchAll(/(?:^|\s)v1,([\w+/=]+)/g), ([, base64 = ""]) => decodeBase64(base64));
+  const candidates = Array.from(signatures.matchAll(/(?:^|\s)v1,([\w+/=]+)/g), ([, signature = ""]) => decodeBase64(signature));
   for (const bytes of keys as Bytes[]) {
     const key = await subtle.importKey("raw", bytes, { name: "HMAC", hash: "SHA-256" }, false, ["sign"]);
     // One HMAC for each secret, however many signatures the request has.

@@ -914,6 +914,42 @@ export interface components {
             /** @description The first skipped record and the reason. */
             first_failure?: string;
         };
+        SignedURL: {
+            /** @description The signed URL, with the scheme and `Host` of this request. */
+            url: string;
+            /** @description The path and query of the URL. They are valid at every node. */
+            path: string;
+            /**
+             * Format: date-time
+             * @description When the URL expires. This is earlier than requested if the caller's token or certificate expires first.
+             */
+            expires_at: string;
+        };
+        SignedURLSpec: {
+            /** @description The topic. It need not exist yet. */
+            topic: string;
+            /**
+             * @description `read` (the default) allows pages and streams of records. `follow` allows the same, and its URL has `format=messages` for `EventSource`. `get_key` allows reading the current value of `key` in a compacted topic. `write` allows writing single records.
+             * @enum {string}
+             */
+            operation?: "read" | "follow" | "get_key" | "write";
+            /**
+             * Format: int32
+             * @description Allow only this partition.
+             */
+            partition?: number;
+            /** @description Allow only the records with this key. A write gets this key. */
+            key?: string;
+            /** @description For `read` and `follow`, allow only the records for which this CEL expression is true. */
+            where?: string;
+            /** @description For `write`, encode the values with this version of the topic's schema, or `latest`. */
+            schema?: string;
+            /**
+             * Format: int64
+             * @description The URL's lifetime, in seconds. Defaults to an hour.
+             */
+            expires_in_seconds?: number;
+        };
         Topic: {
             /**
              * Format: uuid

@@ -54,8 +54,6 @@ export class Worker {
   /** Aborted when the worker must send no more. */
   readonly #acknowledging: Scope;
   readonly #settlements: Acknowledger;
-  // Separate, so that a renewal never waits behind other acknowledgements.
-  readonly #renewals: Acknowledger;
   #running = 0;
   #unconfirmed = 0;
   #failure: { error: unknown } | undefined;
@@ -72,7 +70,6 @@ export class Worker {
     this.#receiving = transport.scopes.open(options.signal);
     this.#acknowledging = transport.scopes.open();
     this.#settlements = new Acknowledger(transport, queuePath, this.#untilAborted(this.#acknowledging));
-    this.#renewals = new Acknowledger(transport, queuePath, this.#untilAborted(this.#acknowledging));
   }
 
   async run(): Promise<void> {
@@ -80,17 +77,20 @@ export class Worker {
     onAbort(stop, () => this.#wake?.());
     try {
       const lockMs = wholeMs(this.#options.lockMs, "lockMs") ?? (await this.#queueLockMs());
+      // Renewals never wait behind other acknowledgements, and one at a node that hangs leaves time to try the next.
+      const timeoutMs = Math.min(this.#options.timeoutMs ?? this.#transport.timeoutMs, Math.max(lockMs / 3, 1000));
+      const renewals = new Acknowledger(this.#transport, this.#path, { ...this.#untilAborted(this.#acknowledging), timeoutMs });
       for (;;) {
         await this.#until(() => stop.aborted || (this.#running < this.#concurrency && this.#unconfirmed < maxUnconfirmed));
         stop.throwIfAborted();
         for (const record of await this.#receive(lockMs)) {
-          const job = new Job(record, lockMs, (ack, options) => this.#send(ack, options));
+          const job = new Job(record, lockMs, (ack, options) => this.#send(ack.kind === "renew" ? renewals : this.#settlements, ack, options));
           if (stop.aborted) void this.#confirm(() => job.release({ delayMs: 0, reason: "the worker stopped" }));
           else void this.#process(job, lockMs);
         }
       }
     } catch (error) {
-      if (!this.#options.signal?.aborted || (error !== this.#options.signal.reason && error !== stop.reason)) this.#fail(error);
+      if (!this.#options.signal?.aborted) this.#fail(error);
     }
     await this.#until(() => this.#running === 0);
     const retryForMs = Math.max(this.#options.retryForMs ?? this.#transport.retryForMs, 1000);
@@ -143,9 +143,9 @@ export class Worker {
   }
 
   /** Acknowledgements share requests, so of a call's options only the signal applies, which ends the wait. */
-  async #send(ack: Acknowledgement, options: CallOptions | undefined): Promise<void> {
+  async #send(acknowledger: Acknowledger, ack: Acknowledgement, options: CallOptions | undefined): Promise<void> {
     const scope = options?.signal && this.#transport.scopes.open(options.signal);
-    const sent = (ack.kind === "renew" ? this.#renewals : this.#settlements).send(ack);
+    const sent = acknowledger.send(ack);
     await (scope ? scope.race(sent).finally(() => scope.end()) : sent);
   }
 

@@ -106,7 +106,8 @@ export async function writeLines(
     method: "POST",
     path: `${topicPath}/batches`,
     query: batchQuery(options),
-    headers: { "content-type": "application/json", "idempotency-key": options.idempotencyKey ?? uuid() },
+    // Compressing the results would cost more time than sending them.
+    headers: { "accept-encoding": "identity", "content-type": "application/json", "idempotency-key": options.idempotencyKey ?? uuid() },
     body: utf8(`{"records":[${lines.join(",")}]}`),
   };
   let results: (WriteResult | ChronikError)[] | undefined;

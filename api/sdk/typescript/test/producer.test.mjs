@@ -1,0 +1,101 @@
+import assert from "node:assert/strict";
+import { after, test } from "node:test";
+import { setImmediate as turn } from "node:timers/promises";
+import { Client, ClosedError } from "../dist/index.js";
+import { gate, ignore, lossy, problem, range, unique, values } from "./kit.mjs";
+import { startNode } from "./node.mjs";
+
+const node = await startNode();
+after(() => node.stop());
+const isBatch = (url) => url.includes("/batches");
+const topicWith = (fetch, options) => new Client(node.url, { fetch, onError: ignore, ...options }).topic(unique());
+
+test("records are stored once and in order per key, through lost responses and without awaiting", async () => {
+  const topic = topicWith(lossy(isBatch));
+  await topic.create({ partitions: 3 });
+  const producer = topic.producer({ maxBatchRecords: 100, maxBufferBytes: 5000 });
+  const sends = range(600).map((n) => producer.send(n, { key: `k${n % 7}` }));
+  await producer.close();
+  const records = await topic.read().toArray();
+  for (const key of range(7)) {
+    assert.deepEqual(records.filter((record) => record.keyText() === `k${key}`).map((record) => record.json()), range(600).filter((n) => n % 7 === key));
+  }
+  const { partition, offset } = await (await sends[321]).result();
+  assert.equal((await topic.getRecord(partition, offset)).json(), 321);
+  await assert.rejects(producer.send(1), ClosedError);
+});
+
+test("an invalid record fails alone, also after a lost response", async () => {
+  for (const fetch of [undefined, lossy(isBatch)]) {
+    const topic = topicWith(fetch);
+    const producer = topic.producer({ maxBatchBytes: 4 << 20 });
+    const messages = [[0], [1, { partition: 9 }], [2], ["x".repeat(1_100_000)], [4, { key: "k".repeat(40_000) }], [5, { timestamp: 2 ** 52 }], [6]];
+    const deliveries = await Promise.all(messages.map((message) => producer.send(...message)));
+    const results = await Promise.all(deliveries.map((delivery) => delivery.result().then(({ offset }) => offset, ({ code }) => code)));
+    assert.deepEqual(results, [0, "unknown_partition", 1, "record_too_large", "record_too_large", "bad_request", 2]);
+    await producer.close();
+    assert.deepEqual(await values(topic.read()), [0, 2, 6]);
+  }
+});
+
+test("requests stay below the limits of the topic and of a proxy", async () => {
+  const sizes = [];
+  const topic = topicWith(async (url, init) => {
+    if (isBatch(url) && sizes.push(init.body.length) && init.body.length > 1500) return new Response("Too Large", { status: 413 });
+    return fetch(url, init);
+  });
+  await topic.create({ configs: { "max.message.bytes": 4096 } });
+  const producer = topic.producer();
+  const sent = range(60).map((n) => [n, "x".repeat(200)]);
+  for (const value of sent) await producer.send(value);
+  await producer.close();
+  assert.ok(Math.max(...sizes) > 1500 && Math.max(...sizes) < 4096, String(sizes));
+  assert.deepEqual(await values(topic.read()), sent);
+});
+
+test("send waits for room, and a signal withdraws its record", async () => {
+  const slow = gate();
+  const topic = topicWith(async (url, init) => (await slow, fetch(url, init)));
+  const producer = topic.producer({ maxBufferBytes: 20, lingerMs: 60_000 });
+  await producer.send(0);
+  const controller = new AbortController();
+  const withdrawn = producer.send(1, { signal: controller.signal });
+  const waiting = producer.send(2);
+  assert.equal(await Promise.race([withdrawn, waiting, turn("waits")]), "waits");
+  controller.abort();
+  await assert.rejects(withdrawn, { name: "AbortError" });
+  await assert.rejects(producer.flush({ signal: AbortSignal.timeout(1) }), { name: "TimeoutError" });
+  const flushed = producer.flush();
+  slow.open();
+  await flushed;
+  assert.deepEqual(await values(topic.read()), [0, 2]);
+});
+
+test("a failure that nobody has seen is reported, and thrown once", async () => {
+  const reported = [];
+  const client = new Client(node.url, { onError: (error) => reported.push(error.code) });
+  const topic = client.topic(unique());
+  const producer = topic.producer({ lingerMs: 60_000 });
+  await producer.send(0, { partition: 9 });
+  await assert.rejects(producer.flush(), { code: "unknown_partition" });
+  await producer.flush();
+  await producer.send(1);
+  await producer.send(2, { partition: 9 });
+  await assert.rejects(client.close(), { code: "unknown_partition" });
+  assert.deepEqual(reported, ["unknown_partition", "unknown_partition"]);
+  assert.deepEqual(await values(new Client(node.url).topic(topic.name).read()), [1]);
+  assert.throws(() => topic.producer(), ClosedError);
+});
+
+test("when a batch gives up, the records behind it fail too, and later ones are stored", async () => {
+  let down = true;
+  const topic = topicWith(async (url, init) => (down ? problem(504, "outcome_unknown", { outcome: "unknown" }) : fetch(url, init)), { retryForMs: 0 });
+  const producer = topic.producer({ maxBatchRecords: 1 });
+  const deliveries = await Promise.all(range(40).map((n) => producer.send(n)));
+  await assert.rejects(producer.flush(), { outcome: "unknown" });
+  await assert.rejects(deliveries[39].result(), { code: "outcome_unknown", outcome: "not_applied" });
+  down = false;
+  await producer.send(40);
+  await producer.close();
+  assert.deepEqual(await values(topic.read()), [40]);
+});
