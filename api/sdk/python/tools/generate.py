@@ -63,12 +63,13 @@ def generate_types(sources: str, scratch: Path) -> str:
     return NOTICE.format("openapi.yaml") + '"""The bodies of administration requests and responses."""\n' + code
 
 
-def generate_sync(modules: list[Path], scratch: Path) -> dict[Path, str]:
+def blocking_source(modules: list[Path], scratch: Path) -> dict[Path, str]:
+    """Return the blocking form of each module, with the same line numbers."""
     names = {name for module in modules for name in re.findall(r"\bAsync[A-Z]\w+", module.read_text())}
     replacements = {name: name.removeprefix("Async") for name in names}
-    replacements |= {"aclose": "close", "aclosing": "closing", "aiter_bytes": "iter_bytes", "anext": "next"}
-    unasync.unasync_files([str(module) for module in modules], [unasync.Rule(str(PACKAGE / "_async"), str(scratch), replacements)])
-    return {PACKAGE / "_sync" / m.name: NOTICE.format(f"_async/{m.name}") + (scratch / m.name).read_text() for m in modules}
+    replacements |= {"_async": "_sync", "aclose": "close", "aiter_bytes": "iter_bytes", "anext": "next"}
+    unasync.unasync_files([str(module) for module in modules], [unasync.Rule(str(modules[0].parent), str(scratch), replacements)])
+    return {module: (scratch / module.name).read_text() for module in modules}
 
 
 def tidy(path: Path, code: str) -> str:
@@ -82,7 +83,8 @@ def main() -> None:
     by_hand = ("__init__.py", "runtime.py")
     modules = sorted(path for path in (PACKAGE / "_async").glob("*.py") if path.name not in by_hand)
     with tempfile.TemporaryDirectory() as scratch:
-        files = generate_sync(modules, Path(scratch))
+        sources = blocking_source(modules, Path(scratch))
+        files = {PACKAGE / "_sync" / path.name: NOTICE.format(f"_async/{path.name}") + code for path, code in sources.items()}
         files[PACKAGE / "types.py"] = generate_types("".join(files.values()), Path(scratch))
     files = {path: tidy(path, code) for path, code in files.items()}
     changed = [path for path, code in files.items() if not path.exists() or path.read_text() != code]

@@ -48,10 +48,10 @@ def connection(servers: str | Sequence[str] | None, token: object, user: str | N
         authorization = bearer(token)
     addresses = [part.strip() for entry in ([servers] if isinstance(servers, str) else servers) for part in entry.split(",")]
     has_credentials = token is not None or user is not None
-    urls = tuple(_url(address, has_ca=ca is not None, has_credentials=has_credentials) for address in addresses if address)
+    urls = [_url(address, has_ca=ca is not None, has_credentials=has_credentials) for address in addresses if address]
     if not urls:
         raise ValueError('servers is empty: pass an address such as "http://localhost:8080"')
-    return Connection(urls, True if ca is None else _tls(ca), authorization)
+    return Connection(tuple(dict.fromkeys(urls)), True if ca is None else _tls(ca), authorization)
 
 
 def bearer(token: object) -> str:

@@ -77,6 +77,12 @@ def header_pairs(headers: Headers | None) -> list[tuple[str, bytes | None]]:
     return pairs
 
 
+def with_traceparent(headers: Headers | None, traceparent: str) -> Headers:
+    """Add a trace context to a record's headers, unless they have one."""
+    pairs = header_pairs(headers)
+    return pairs if any(name.lower() == "traceparent" for name, _ in pairs) else [*pairs, ("traceparent", traceparent)]
+
+
 def log_headers(key: Key | None, headers: Headers | None) -> list[tuple[str, str]]:
     """Return the HTTP headers that carry the key and the headers of a single record."""
     lines = [] if key is None else [("Log-Key", _sequence(to_bytes("key", key)))]

@@ -129,7 +129,7 @@ class Read:
                 records, cursor = records[: self.remaining], self.cursor
             self.remaining -= len(records)
         self.cursor = cursor or self.cursor
-        return Page(records, self.cursor, not self.ended)
+        return Page(records, self.cursor, not self.ended, wire.get("search"))
 
 
 def plan_read(topic: str, topic_path: str, start: Time, options: ReadOptions, page_size: int = MAX_PAGE) -> Read:

@@ -5,7 +5,12 @@ from __future__ import annotations
 import json
 from binascii import a2b_base64
 from dataclasses import dataclass
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+from .errors import ChronikError
+
+if TYPE_CHECKING:
+    from . import types
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,7 +28,11 @@ class WriteResult:
 
 def write_result(wire: dict[str, Any]) -> WriteResult:
     """Convert the server's result for one record."""
-    return WriteResult(wire.get("partition", -1), wire.get("offset", -1), wire.get("timestamp", -1), wire.get("duplicate", False))
+    if "partition" not in wire:
+        raise ChronikError(
+            "the response is not the result of a write: check the server's address", code="invalid_response", outcome="unknown"
+        )
+    return WriteResult(wire["partition"], wire.get("offset", -1), wire.get("timestamp", -1), wire.get("duplicate", False))
 
 
 class Payload:
@@ -80,11 +89,15 @@ class Record(Payload):
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """One response of a read. `cursor` continues after its records, and `more` says whether there are any."""
+    """One response of a read. `cursor` continues after its records, and `more` says whether there are any.
+
+    In a search, `stats` describes what was scanned for this page.
+    """
 
     records: list[Record]
     cursor: str | None
     more: bool
+    stats: types.Search | None = None
 
 
 def record_fields(wire: dict[str, Any], topic: str = "") -> tuple[Any, ...]:

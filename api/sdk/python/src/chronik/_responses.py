@@ -57,13 +57,18 @@ def parse(request: Request, response: httpx.Response, body: bytes) -> Any:
         if request.is_read:
             error.outcome = "not_applied"
         raise error
-    if request.raw and (not body or not response.headers.get("Content-Type", "").partition(";")[0].endswith(("/json", "+json"))):
+    is_json = response.headers.get("Content-Type", "").partition(";")[0].endswith(("/json", "+json"))
+    if request.raw and not (body and is_json):
         return body or None
     if response.status_code == 204:
         return None
     try:
         return json.loads(body)
     except ValueError:
+        if request.raw:  # a record has whatever content type its writer gave it
+            return body
+        if is_json:  # without a length, a connection that breaks looks like the end of the body
+            raise httpx.ReadError("the response is incomplete") from None
         raise unexpected(request, "is not JSON") from None
 
 

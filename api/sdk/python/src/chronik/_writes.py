@@ -35,12 +35,20 @@ def batch_request(
     return Request("POST", topic_path + "/batches", query, body, headers=headers, traceparent=traceparent, idempotent=True)
 
 
-def ordered_runs(lines: list[bytes], max_message_bytes: int) -> Iterator[list[bytes]]:
+def max_message_bytes(topic: dict[str, Any]) -> int:
+    """Return a topic's limit for one append. Which field has it depends on the caller's permissions."""
+    for config in topic.get("effective_configs", ()):
+        if config["name"] == "max.message.bytes":
+            return int(config["value"])
+    return int(topic.get("write_rules", {}).get("max_message_bytes", DEFAULT_MAX_MESSAGE_BYTES))
+
+
+def ordered_runs(lines: list[bytes], limit: int) -> Iterator[list[bytes]]:
     """Split encoded records into runs that the server stores with one append per partition."""
     start, size = 0, _BATCH_OVERHEAD
     for index, line in enumerate(lines):
         size += len(line) + _RECORD_OVERHEAD
-        if size > max_message_bytes and index > start:
+        if size > limit and index > start:
             yield lines[start:index]
             start, size = index, _BATCH_OVERHEAD + len(line) + _RECORD_OVERHEAD
     yield lines[start:]

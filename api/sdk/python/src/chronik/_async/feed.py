@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import AsyncGenerator, Callable
-from contextlib import aclosing, suppress
+from collections.abc import AsyncGenerator, Callable, Iterator
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 import httpx
@@ -15,7 +15,7 @@ from .._retry import Interrupted, Retry
 from .._sse import EventParser
 from ..errors import ChronikError
 from . import runtime
-from .transport import AsyncTransport, OnError, read_body, report, shut_down
+from .transport import AsyncExchange, AsyncTransport, OnError, read_body, report, shut_down
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from .. import types
     from .._reads import Read
     from .._records import Page, Record
+    from .._requests import Request
 
 T = TypeVar("T")
 
@@ -38,6 +39,17 @@ class Control:
 
     def is_closed(self) -> bool:
         return self.closed
+
+    @contextmanager
+    def watching(self, response: httpx.Response) -> Iterator[None]:
+        """Have close() break the connection while the block reads from it."""
+        self.stream = response.extensions.get("network_stream")
+        try:
+            if self.closed:
+                raise Interrupted
+            yield
+        finally:
+            self.stream = None
 
 
 class AsyncFeed(runtime.Closable, Generic[T]):
@@ -153,11 +165,22 @@ def followed(transport: AsyncTransport, read: Read, on_error: OnError | None) ->
             yield read.empty_page()
         retry = Retry()
         while not read.done and not control.closed:
+            request = read.stream_request()
             try:
-                async with aclosing(_stream(transport, read, control)) as stream:
-                    async for page in stream:
-                        retry.reset()
-                        yield page
+                async with AsyncExchange(transport, request) as response:
+                    if response.status_code == 204:
+                        return
+                    await _check_stream(request, response)
+                    parser = EventParser()
+                    with control.watching(response):
+                        async for chunk in response.aiter_bytes():
+                            for page in filter(None, map(read.take_event, parser.feed(chunk))):
+                                retry.reset()
+                                yield page
+                                if read.done:
+                                    return
+                                transport.check_open()
+                    raise httpx.ReadError("the stream ended")
             except ChronikError as error:
                 if control.closed:
                     return
@@ -168,28 +191,8 @@ def followed(transport: AsyncTransport, read: Read, on_error: OnError | None) ->
     return AsyncFeed(pages)
 
 
-async def _stream(transport: AsyncTransport, read: Read, control: Control) -> AsyncGenerator[Page, None]:
-    request = read.stream_request()
-    async with transport.exchange(request) as response:
-        if response.status_code == 204:
-            read.ended = True
-            return
-        if not response.is_success:
-            parse(request, response, await read_body(response, time.monotonic() + _ERROR_BODY_TIMEOUT))
-        if not response.headers.get("Content-Type", "").startswith("text/event-stream"):
-            raise unexpected(request, "is not an event stream")
-        parser = EventParser()
-        control.stream = response.extensions.get("network_stream")
-        try:
-            if control.closed:
-                return
-            async for chunk in response.aiter_bytes():
-                for event in parser.feed(chunk):
-                    if page := read.take_event(event):
-                        yield page
-                    transport.check_open()
-                    if read.done:
-                        return
-        finally:
-            control.stream = None
-        raise httpx.ReadError("the stream ended")
+async def _check_stream(request: Request, response: httpx.Response) -> None:
+    if not response.is_success:
+        parse(request, response, await read_body(response, time.monotonic() + _ERROR_BODY_TIMEOUT))
+    if not response.headers.get("Content-Type", "").startswith("text/event-stream"):
+        raise unexpected(request, "is not an event stream")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import time
 import uuid
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
@@ -10,10 +11,10 @@ from urllib.parse import quote
 
 from .._records import Record, record_fields
 from .._requests import Request, fields
-from .._retry import Retry, Stopped
+from .._retry import Interrupted, Retry, Stopped, logger
 from ..errors import ChronikError, ClosedError
 from . import runtime
-from .transport import POLL_WAIT, AsyncTransport, OnError, report
+from .transport import POLL_WAIT, TICK, AsyncTransport, OnError, report
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
 # A member that shuts down during an outage gives up after these times. Its records are then delivered again.
 _LAST_COMMIT_TIME = 10.0
 _LEAVE_TIME = 2.0
+_HEARTBEAT_CHECK = 0.25
 
 
 @dataclass(eq=False)
@@ -56,6 +58,12 @@ class AsyncMember(runtime.Closable):
         self._id = None if settings["instance"] else f"http.{uuid.uuid4()}"
         self._ack: str | None = None  # of the last batch, while this member is responsible for committing it
         self._processed = 0
+        self._latest_ack: str | None = None
+        self._state = runtime.Monitor()
+        self._polling = False
+        self._polled_at = time.monotonic()
+        self._heartbeat: runtime.Task[None] | None = None
+        self.session: float = settings["session_ms"] / 1000
         self.left = False
         self._pid = os.getpid()
 
@@ -67,28 +75,79 @@ class AsyncMember(runtime.Closable):
         if ack == self._ack:
             self._ack = None
 
-    async def poll(self, stopped: Stopped, limit: int | None = None) -> AsyncGroupBatch | None:
+    async def poll(self, stopped: Stopped) -> AsyncGroupBatch | None:
         """Return the next records, or None if there are none yet."""
-        if self.left:
-            raise ClosedError("the client is closed: create a new one")
+        self.check_open()
         self._transport.unfinished[self] = None
         ack = self._ack if self._processed else None
-        request = self._request(ack, self._processed if ack else None, limit or self._settings["limit"], POLL_WAIT)
+        request = self._request(ack, self._processed if ack else None, self._settings["limit"], POLL_WAIT)
         try:
-            page = await self._transport.poll(request, lambda: self.left or stopped(), self._on_error)
+            page = await self._send_poll(request, stopped)
         except ChronikError as error:
             if error.code != "fenced_generation" or ack is None:
                 raise
             self._ack = None
             await report(self._on_error, error)
             return None
-        self._id, self._ack, self._processed = page["member"], page.get("ack"), 0
+        self.check_open()
         return AsyncGroupBatch([Record(*record_fields(item)) for item in page["records"]], page["ack"], self) if page["records"] else None
+
+    async def _send_poll(self, request: Request, stopped: Stopped) -> Any:
+        with self._state:
+            await self._state.wait_for(lambda: not self._polling)
+            self._polling = True
+        try:
+            page = await self._transport.poll(request, lambda: self.left or stopped(), self._on_error)
+            self._id, self._processed = page["member"], 0
+            self._ack = self._latest_ack = page.get("ack")
+            return page
+        except Interrupted:
+            self.check_open()
+            raise
+        finally:
+            self._end_poll()
+
+    def _end_poll(self) -> None:
+        with self._state:
+            self._polling = False
+            self._polled_at = time.monotonic()
+            self._state.notify_all()
+
+    def keep_alive(self) -> None:
+        """Until close(), poll in the background whenever the handler has run for half a session. Polls are the only heartbeat."""
+        self._heartbeat = runtime.Task("chronik-heartbeat", self._beat)
+
+    async def _beat(self) -> None:
+        retrying = False
+        while True:
+            with self._state:
+                if await self._state.wait_for(lambda: self.left, _HEARTBEAT_CHECK):
+                    return
+                if self._polling or self._id is None or (not retrying and time.monotonic() < self._polled_at + self.session / 2):
+                    continue
+                self._polling = True
+            # With the ack, the progress is committed before a rebalance hands the partitions to another member.
+            request = self._request(self._ack, self._processed if self._ack else None, 1, 0)
+            request.timeout = self.session / 6
+            try:
+                await self._transport.attempt(request)
+                retrying = False
+            except ChronikError as error:  # the next regular poll reports it, if it persists
+                logger.debug("a heartbeat failed: %s", error)
+                retrying = error.retryable
+                if error.code == "fenced_generation":
+                    self._ack, retrying = None, True
+            finally:
+                self._end_poll()
+
+    def check_open(self) -> None:
+        if self._transport.closing:
+            raise ClosedError("the client is closed: create a new one")
 
     async def commit(self, ack: str) -> None:
         if self.left:  # the poll would join the group again
             raise ClosedError("the consumer has left the group: commit inside the loop")
-        if ack == self._ack:
+        if ack == self._latest_ack:
             await self._transport.call(self._request(ack, None, 1, 0))
             self.forget(ack)
 
@@ -98,6 +157,11 @@ class AsyncMember(runtime.Closable):
             return
         self.left = True
         try:
+            with self._state:  # Client.close() may have been called during a poll, which would join the group again
+                self._state.notify_all()
+                await self._state.wait_for(lambda: not self._polling, 2 * POLL_WAIT)
+            if self._heartbeat is not None and not await self._heartbeat.join(TICK):
+                await self._heartbeat.abandon()
             if self._ack and self._processed:
                 await self._try(self._request(self._ack, self._processed, 1, 0), _LAST_COMMIT_TIME)
             if self._id and self in self._transport.unfinished:
@@ -117,5 +181,4 @@ class AsyncMember(runtime.Closable):
         """Return a poll. Records that it returns are delivered again until they are acknowledged, so they may be ignored."""
         body = fields(**{**self._settings, "limit": limit}, member=self._id, ack=ack, ack_records=count, wait_ms=round(wait * 1000))
         # A node that hangs must be replaced before the session ends.
-        timeout = self._settings["session_ms"] / 2000
-        return Request("POST", self._path + "/poll", body=body, idempotent=True, harmless=ack is None, wait=wait, timeout=timeout)
+        return Request("POST", self._path + "/poll", body=body, idempotent=True, harmless=ack is None, wait=wait, timeout=self.session / 2)

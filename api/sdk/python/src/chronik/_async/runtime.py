@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-import time
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterator
 from contextlib import contextmanager
+from itertools import islice
 from typing import TYPE_CHECKING, Any, Generic, TypeAlias, TypeVar
 
 if TYPE_CHECKING:
@@ -28,6 +28,11 @@ sleep = asyncio.sleep
 async def checkpoint() -> None:
     """Let other tasks run."""
     await asyncio.sleep(0)
+
+
+def exiting() -> bool:
+    """Report whether the process waits only for the client before it exits. An event loop cancels its tasks instead."""
+    return False
 
 
 def check_callback(name: str, function: object) -> None:
@@ -51,7 +56,7 @@ class Monitor:
     """Guards shared state, and waits for changes to it. Tasks switch only while they wait, so there is no lock."""
 
     def __init__(self) -> None:
-        self._waiters: dict[asyncio.Future[None], None] = {}
+        self._waiters: dict[object, asyncio.Future[None]] = {}
 
     def __enter__(self) -> None:
         pass
@@ -59,26 +64,36 @@ class Monitor:
     def __exit__(self, *_: object) -> None:
         pass
 
+    def notify(self, count: int) -> None:
+        for waiter in islice((waiter for waiter in self._waiters.values() if not waiter.done()), count):
+            waiter.set_result(None)
+
     def notify_all(self) -> None:
-        for waiter in self._waiters:
+        for waiter in self._waiters.values():
             _wake(waiter)
 
     async def wait_for(self, predicate: Callable[[], object], timeout: float | None = None) -> bool:
         loop = asyncio.get_running_loop()
-        deadline = None if timeout is None else time.monotonic() + timeout
-        while not predicate():
-            if deadline is not None and time.monotonic() >= deadline:
-                return False
-            waiter = loop.create_future()
-            timer = None if deadline is None else loop.call_later(deadline - time.monotonic(), _wake, waiter)
-            self._waiters[waiter] = None
-            try:
-                await waiter
-            finally:
-                del self._waiters[waiter]
-                if timer is not None:
-                    timer.cancel()
-        return True
+        place = object()  # a task that must wait again keeps its place, so tasks proceed in the order of their arrival
+        expired = False
+
+        def expire() -> None:
+            nonlocal expired
+            expired = True
+            _wake(self._waiters[place])
+
+        timer = None if timeout is None else loop.call_later(timeout, expire)
+        try:
+            while not predicate():
+                if expired:
+                    return False
+                self._waiters[place] = loop.create_future()
+                await self._waiters[place]
+            return True
+        finally:
+            self._waiters.pop(place, None)
+            if timer is not None:
+                timer.cancel()
 
 
 def _wake(waiter: asyncio.Future[None]) -> None:

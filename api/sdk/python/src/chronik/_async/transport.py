@@ -7,8 +7,8 @@ import os
 import socket
 import time
 import weakref
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, TypeAlias
 
@@ -60,7 +60,7 @@ class AsyncTransport:
         self._connection = connection
         self._token = token
         self._timeout = timeout
-        self._traceparent = traceparent
+        self.traceparent = traceparent
         self._headers = {"user-agent": "chronik-python", **{name.lower(): header_value(name, value) for name, value in headers.items()}}
         self._custom = transport
         self._open()
@@ -122,6 +122,7 @@ class AsyncTransport:
                     raise Interrupted
         except BaseException:
             await task.abandon()
+            await task.join(max(give_up - time.monotonic(), 0))  # a poll that outlives its member would join the group again
             raise
         return task.result()
 
@@ -154,35 +155,32 @@ class AsyncTransport:
     async def attempt(self, request: Request) -> Any:
         """Send a request once."""
         deadline = time.monotonic() + self._timeout_of(request)
-        async with self.exchange(request) as response:
+        async with AsyncExchange(self, request) as response:
             return parse(request, response, await read_body(response, deadline))
 
-    @asynccontextmanager
-    async def exchange(self, request: Request) -> AsyncGenerator[httpx.Response, None]:
-        """Send a request once, and yield the response before its body is read. A failure moves the client to the next node."""
+    async def send(self, server: str, request: Request) -> httpx.Response:
+        """Return a response whose body is not read yet. Use it through Exchange."""
         self.check_open()
         if self._pid != os.getpid():  # sharing connections with the parent process would mix up the responses
             self._open()
-        server = self.server
         outgoing = await self._build(server, request)
         try:
-            try:
-                response = await self._http.send(outgoing, stream=True)
-                try:
-                    yield response
-                finally:
-                    await response.aclose()
-            except (httpx.RequestError, OSError, RuntimeError) as cause:
-                if isinstance(cause, RuntimeError) and not self.closed:  # httpx raises it for a client that was just closed
-                    raise
-                error = transport_error(request, server, cause)
-                if self.closed:
-                    raise ClosedError("the client was closed during the request", outcome=error.outcome) from None
-                raise error from (None if isinstance(cause, httpx.LocalProtocolError) else cause)
-        except ChronikError as error:
-            if error.status is None or error.status in (502, 503, 504):
-                self._leave(server)
+            return await self._http.send(outgoing, stream=True)
+        except Exception as cause:
+            self.failed(server, request, cause)
             raise
+
+    def failed(self, server: str, request: Request, cause: BaseException) -> None:
+        """Move to the next node if this one is at fault, and raise a failure of the connection as a ChronikError."""
+        if isinstance(cause, ChronikError):
+            if cause.status in (502, 503, 504):
+                self._leave(server)
+        elif self.closed and isinstance(cause, Exception):
+            outcome = transport_error(request, server, cause).outcome
+            raise ClosedError("the client was closed during the request", outcome=outcome) from None
+        elif isinstance(cause, (httpx.RequestError, OSError)):
+            self._leave(server)
+            raise transport_error(request, server, cause) from (None if isinstance(cause, httpx.LocalProtocolError) else cause)
 
     def _leave(self, server: str) -> None:
         if self.server == server:  # concurrent failures of one node advance only once
@@ -197,7 +195,7 @@ class AsyncTransport:
             headers["authorization"] = bearer(await runtime.resolve(self._token()))
         elif self._connection.authorization:
             headers["authorization"] = self._connection.authorization
-        traceparent = request.traceparent or (self._traceparent() if callable(self._traceparent) else self._traceparent)
+        traceparent = request.traceparent or (self.traceparent() if callable(self.traceparent) else self.traceparent)
         if traceparent:
             headers["traceparent"] = header_value("traceparent", traceparent)
         if request.body is not None and request.content_type:
@@ -224,6 +222,28 @@ class AsyncTransport:
             self._sockets.add(info["return_value"])
             if self.closed:
                 shut_down(info["return_value"])
+
+
+class AsyncExchange:
+    """One attempt, as a context manager for its response.
+
+    This is not a generator, because an event loop that ends closes all generators at once, in no particular order.
+    """
+
+    def __init__(self, transport: AsyncTransport, request: Request) -> None:
+        self._transport = transport
+        self._server = transport.server
+        self._request = request
+
+    async def __aenter__(self) -> httpx.Response:
+        self._response = await self._transport.send(self._server, self._request)
+        return self._response
+
+    async def __aexit__(self, _: object, error: BaseException | None, __: object) -> None:
+        with suppress(httpx.RequestError, OSError):
+            await self._response.aclose()
+        if error is not None:
+            self._transport.failed(self._server, self._request, error)
 
 
 async def read_body(response: httpx.Response, deadline: float) -> bytes:

@@ -53,10 +53,12 @@ class AsyncWorker:
         self._stop_requested = stopped
         self._on_error = on_error
         self._state = runtime.Monitor()
+        # Idle runners wait apart from the other tasks, so that a job wakes only one. This may be entered inside _state.
+        self._arrivals = runtime.Monitor()
         self._ready: deque[AsyncJob] = deque()
+        self._receiving = True
         self._held: dict[str, AsyncJob] = {}  # ready or running, by receipt
         self._acks: deque[Ack] = deque()  # the first ones may be in flight
-        self._receiving = True
         self._ack_deadline = math.inf  # set when no handler runs any longer
         self._ended = False
         self._failure: BaseException | None = None
@@ -88,14 +90,21 @@ class AsyncWorker:
             raise self._failure
 
     async def _drain(self, acker: runtime.Task[None], budget: float, wait: float | None = None) -> None:
-        """Release the jobs that were not started, and send the remaining acknowledgements."""
+        """Send the remaining acknowledgements."""
+        self._stop_runners()
         with self._state:
-            while self._ready:
-                job = self._ready.popleft()
-                self._finish(job, Ack("release", job.receipt, "the worker stopped", 0))
             self._ack_deadline = time.monotonic() + budget
             self._state.notify_all()
         await acker.join(wait)
+
+    def _stop_runners(self) -> None:
+        """Start no further jobs, and release those that wait."""
+        with self._state, self._arrivals:
+            self._receiving = False
+            self._arrivals.notify_all()
+            while self._ready:
+                job = self._ready.popleft()
+                self._finish(job, Ack("release", job.receipt, "the worker stopped", 0))
 
     def _start(self, name: str, work: runtime.Work[None]) -> runtime.Task[None]:
         return runtime.Task(f"chronik-{name}", partial(self._guard, work))
@@ -108,7 +117,8 @@ class AsyncWorker:
 
     def _fail(self, error: BaseException) -> None:
         with self._state:
-            self._failure = self._failure or error
+            if not self._ended:  # afterward, the error is the cancellation of a task
+                self._failure = self._failure or error
             self._state.notify_all()
 
     def _stopping(self) -> bool:
@@ -129,19 +139,17 @@ class AsyncWorker:
                         continue
                     page = await self._transport.poll(self._receive_request(free), self._stopping, self._on_error)
                     jobs = [AsyncJob(self._transport, self._path, wire, self._lock_ms) for wire in page["records"]]
-                    with self._state:
+                    with self._state, self._arrivals:
                         self._held.update((job.receipt, job) for job in jobs)
                         self._ready.extend(jobs)
-                        self._state.notify_all()
+                        self._arrivals.notify(len(jobs))
         finally:
-            with self._state:
-                self._receiving = False
-                self._state.notify_all()
+            self._stop_runners()
 
     async def _run_jobs(self) -> None:
         while True:
-            with self._state:
-                await self._state.wait_for(lambda: self._ready or not self._receiving)
+            with self._arrivals:
+                await self._arrivals.wait_for(lambda: self._ready or not self._receiving)
                 if self._stopping() or not self._ready:
                     return
                 job = self._ready.popleft()
@@ -164,6 +172,7 @@ class AsyncWorker:
     def _finish(self, job: AsyncJob, ack: Ack) -> None:
         self._held.pop(job.receipt, None)
         if not job._settled:
+            job._settled = True
             self._acks.append(ack)
         self._state.notify_all()
 
@@ -213,8 +222,10 @@ class AsyncWorker:
                     job = due.pop(ack.receipt)
                     if error := errors.get(ack.receipt):
                         job._note(error)
-                    else:
+                    elif job._lock_ms == ack.millis:
                         job._locked_at = now
+                    else:  # this may have overwritten the handler's own renewal, so repeat that one
+                        job._locked_at = now - job._lock_seconds / 3
 
     async def _attempt(self, request: Request, sent: list[Ack]) -> dict[str, ChronikError]:
         """Send acknowledgements once, and return their errors by receipt. Raise an error that no later request can avoid."""

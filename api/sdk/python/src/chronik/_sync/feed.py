@@ -5,8 +5,8 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable, Generator
-from contextlib import closing, suppress
+from collections.abc import Callable, Generator, Iterator
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 import httpx
@@ -16,7 +16,7 @@ from .._retry import Interrupted, Retry
 from .._sse import EventParser
 from ..errors import ChronikError
 from . import runtime
-from .transport import OnError, Transport, read_body, report, shut_down
+from .transport import Exchange, OnError, Transport, read_body, report, shut_down
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from .. import types
     from .._reads import Read
     from .._records import Page, Record
+    from .._requests import Request
 
 T = TypeVar("T")
 
@@ -39,6 +40,17 @@ class Control:
 
     def is_closed(self) -> bool:
         return self.closed
+
+    @contextmanager
+    def watching(self, response: httpx.Response) -> Iterator[None]:
+        """Have close() break the connection while the block reads from it."""
+        self.stream = response.extensions.get("network_stream")
+        try:
+            if self.closed:
+                raise Interrupted
+            yield
+        finally:
+            self.stream = None
 
 
 class Feed(runtime.Closable, Generic[T]):
@@ -154,11 +166,22 @@ def followed(transport: Transport, read: Read, on_error: OnError | None) -> Feed
             yield read.empty_page()
         retry = Retry()
         while not read.done and not control.closed:
+            request = read.stream_request()
             try:
-                with closing(_stream(transport, read, control)) as stream:
-                    for page in stream:
-                        retry.reset()
-                        yield page
+                with Exchange(transport, request) as response:
+                    if response.status_code == 204:
+                        return
+                    _check_stream(request, response)
+                    parser = EventParser()
+                    with control.watching(response):
+                        for chunk in response.iter_bytes():
+                            for page in filter(None, map(read.take_event, parser.feed(chunk))):
+                                retry.reset()
+                                yield page
+                                if read.done:
+                                    return
+                                transport.check_open()
+                    raise httpx.ReadError("the stream ended")
             except ChronikError as error:
                 if control.closed:
                     return
@@ -169,28 +192,8 @@ def followed(transport: Transport, read: Read, on_error: OnError | None) -> Feed
     return Feed(pages)
 
 
-def _stream(transport: Transport, read: Read, control: Control) -> Generator[Page, None]:
-    request = read.stream_request()
-    with transport.exchange(request) as response:
-        if response.status_code == 204:
-            read.ended = True
-            return
-        if not response.is_success:
-            parse(request, response, read_body(response, time.monotonic() + _ERROR_BODY_TIMEOUT))
-        if not response.headers.get("Content-Type", "").startswith("text/event-stream"):
-            raise unexpected(request, "is not an event stream")
-        parser = EventParser()
-        control.stream = response.extensions.get("network_stream")
-        try:
-            if control.closed:
-                return
-            for chunk in response.iter_bytes():
-                for event in parser.feed(chunk):
-                    if page := read.take_event(event):
-                        yield page
-                    transport.check_open()
-                    if read.done:
-                        return
-        finally:
-            control.stream = None
-        raise httpx.ReadError("the stream ended")
+def _check_stream(request: Request, response: httpx.Response) -> None:
+    if not response.is_success:
+        parse(request, response, read_body(response, time.monotonic() + _ERROR_BODY_TIMEOUT))
+    if not response.headers.get("Content-Type", "").startswith("text/event-stream"):
+        raise unexpected(request, "is not an event stream")

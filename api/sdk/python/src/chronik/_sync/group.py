@@ -5,12 +5,11 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Generator, Sequence
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any, cast
 
 from .._requests import Request, fields, names, segment, value_form
 from .._retry import Interrupted, Stopped
-from .._times import Duration, Time, millis, time_text
+from .._times import Duration, Time, seconds, time_text
 from . import runtime
 from .feed import Control, Feed
 from .member import GroupBatch, Member
@@ -47,14 +46,11 @@ class Group:
         """Return the committed offsets."""
         return cast("types.GroupOffsets", self._transport.call(Request("GET", self._path + "/offsets")))
 
-    def reset(
-        self, topic: str, to: Time, *, offset: int | None = None, partitions: Sequence[int] | None = None, dry_run: bool = False
-    ) -> types.OffsetsReset:
-        """Move the offsets of a group without members to "earliest", "latest", a time, or "offset" with `offset`."""
-        if isinstance(to, int) and to < 10**11:
-            raise ValueError(f'to={to} would be a time in the early 1970s: for an offset, pass to="offset" and offset={to}')
+    def reset(self, topic: str, to: Time, *, partitions: Sequence[int] | None = None, dry_run: bool = False) -> types.OffsetsReset:
+        """Move the offsets of a group without members to "earliest", "latest", a datetime, a time as text, or an offset (an int)."""
+        target, offset = ("offset", to) if isinstance(to, int) else (time_text("to", to), None)
         chosen = None if partitions is None else list(partitions)
-        body = fields(topic=topic, to=time_text("to", to), offset=offset, partitions=chosen, dry_run=dry_run)
+        body = fields(topic=topic, to=target, offset=offset, partitions=chosen, dry_run=dry_run)
         return cast("types.OffsetsReset", self._transport.call(Request("PUT", self._path + "/offsets", body=body, harmless=dry_run)))
 
     def delete(self) -> None:
@@ -81,7 +77,7 @@ class Group:
         Args:
             start: Where to begin in a partition without a committed offset.
             limit: The most records of one poll.
-            session: The time without a poll after which other members take over. One call of the handler must be shorter.
+            session: After how long other members take over from one that has crashed. A slow handler keeps its partitions.
             instance: A name for static membership.
             decode: Convert values that have a schema to JSON.
             on_error: Gets the temporary errors, which are retried without limit. By default, they are logged.
@@ -91,10 +87,14 @@ class Group:
         runtime.check_callback("handler", handler)
         settings = _settings(topics, start, limit, session, instance, decode, on_error)
         with runtime.stop_requests(stop) as stopped:
-            with Member(self._transport, self._path, settings, on_error) as member:
-                with suppress(Interrupted):
-                    _consume(member, handler, stopped, settings["session_ms"] / 1000)
-            self._transport.check_open()
+            member = Member(self._transport, self._path, settings, on_error)
+            try:
+                member.keep_alive()
+                _consume(member, handler, stopped)
+            except Interrupted:
+                pass
+            finally:
+                member.close()
 
     def batches(
         self,
@@ -127,24 +127,19 @@ class Group:
         return Feed(generate)
 
 
-def _consume(member: Member, handler: Callable[[Record], object], stopped: Stopped, session: float) -> None:
-    interval = min(session / 3, _MAX_POLL_INTERVAL)
-    singly = 0
+def _consume(member: Member, handler: Callable[[Record], object], stopped: Stopped) -> None:
     while not stopped():
-        batch = member.poll(stopped, 1 if singly else None)
+        batch = member.poll(stopped)
         if batch is None:
             continue
-        singly = max(singly - 1, 0)
-        received = time.monotonic()
+        # Polling again soon commits the progress, and lets a rebalance proceed before the handler gets the next record.
+        poll_again = time.monotonic() + min(member.session / 3, _MAX_POLL_INTERVAL)
         for count, record in enumerate(batch.records, 1):
             if stopped() or member.left:
                 break
             runtime.resolve(handler(record))
             member.processed(count)
-            elapsed = time.monotonic() - received
-            if elapsed > session:  # these records come back, and together they would outlast the session again
-                singly = max(singly, count)
-            if elapsed > interval:
+            if time.monotonic() > poll_again:
                 break
 
 
@@ -163,7 +158,7 @@ def _settings(
         "topics": names(topics),
         "from": time_text("start", start),
         "limit": limit,
-        "session_ms": millis("session", session),
+        "session_ms": round(seconds("session", session, positive=True) * 1000),
         "instance": instance,
         "value": value_form(decode),
     }

@@ -62,7 +62,7 @@ class Keys:
         `if_absent`. The other arguments are those of Topic.write.
         """
         if value is None:
-            raise ValueError("value is None: use delete() to remove a key")
+            raise TypeError("value is None: use delete() to remove a key")
         if if_absent and if_offset is not None:
             raise ValueError("pass either if_offset or if_absent")
         body, default_type = encode_value(value)
@@ -74,9 +74,12 @@ class Keys:
         return write_result(self._transport.call(request))
 
     def delete(self, key: Key, *, if_offset: int | None = None, key_schema: SchemaVersion | None = None) -> None:
-        """Remove the key's value. With `if_offset`, raise PreconditionFailedError unless its latest record is there."""
+        """Remove the key's value, if it has one. With `if_offset`, raise PreconditionFailedError unless its latest record is there."""
         try:
-            self._transport.delete(Request("DELETE", self._path_of(key), {"key_schema": key_schema}, headers=_if_match(if_offset)))
+            self._transport.call(Request("DELETE", self._path_of(key), {"key_schema": key_schema}, headers=_if_match(if_offset)))
+        except NotFoundError as error:
+            if error.code != "unknown_key" or (if_offset is not None and error.outcome != "unknown"):
+                raise
         except PreconditionFailedError as error:
             # After a lost response, the condition may have failed because of the first attempt.
             if error.outcome != "unknown" or self.get(key, key_schema=key_schema) is not None:

@@ -8,20 +8,25 @@ import os
 import time
 from collections import deque
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
-from .._messages import Headers, Key, Message, encode_message, whole_number
+from .._messages import Headers, Key, Message, encode_message, whole_number, with_traceparent
 from .._records import WriteResult, write_result
 from .._requests import Request
 from .._retry import logger
 from .._times import Duration, Time, seconds
-from .._writes import DEFAULT_MAX_MESSAGE_BYTES, MAX_ORDERED_RECORDS, Result, batch_request, blames_a_record, ordered_runs
+from .._writes import (
+    DEFAULT_MAX_MESSAGE_BYTES,
+    MAX_ORDERED_RECORDS,
+    Result,
+    batch_request,
+    blames_a_record,
+    max_message_bytes,
+    ordered_runs,
+)
 from ..errors import ChronikError, ClosedError
 from . import runtime
 from .batch import write_batch
-
-if TYPE_CHECKING:
-    from .transport import Transport
+from .transport import TICK, Transport
 
 _MAX_FAILED_BATCHES = 1000
 _LIMIT_MAX_AGE = 60.0
@@ -109,16 +114,19 @@ class Producer(runtime.Closable):
         timestamp: Time | None = None,
         delay: Duration | None = None,
         deliver_at: Time | None = None,
+        traceparent: str | None = None,
     ) -> Delivery:
         """Add a record to the buffer, and wait only if that is full. See Message for the arguments."""
+        if traceparent is None and callable(self._transport.traceparent):  # the batch is sent outside the caller's span
+            traceparent = self._transport.traceparent()
+        if traceparent:
+            headers = with_traceparent(headers, traceparent)
         line = encode_message(
             Message(value, key, headers=headers, partition=partition, timestamp=timestamp, delay=delay, deliver_at=deliver_at)
         )
         size = len(line) + 1
         if self._pid != os.getpid():
             self._reset()
-        if self._filling is None:
-            runtime.checkpoint()
         with self._state:
             if self._buffered >= self._max_buffer:
                 self._seal()
@@ -134,6 +142,8 @@ class Producer(runtime.Closable):
             batch.lines.append(line)
             if index + 1 >= self._max_records:
                 self._seal()
+        if index == 0:  # yielding before the record has its place would let a later send overtake it
+            runtime.checkpoint()
         return Delivery(self, batch, index)
 
     def flush(self) -> None:
@@ -174,8 +184,9 @@ class Producer(runtime.Closable):
         raise copy.copy(result) from result.__cause__  # records share an error, whose traceback would grow with each raise
 
     def _seal(self) -> None:
-        self._filling = None
-        self._state.notify_all()
+        if self._filling is not None:
+            self._filling = None
+            self._state.notify_all()
 
     def _begin_batch(self) -> _Batch:
         if self._sender is None:
@@ -214,8 +225,8 @@ class Producer(runtime.Closable):
                 self._release_if_idle()
                 return None
             batch = self._batches[0]
-            while batch is self._filling and (left := batch.due - time.monotonic()) > 0:
-                self._state.wait_for(lambda: batch is not self._filling, min(left, _LIMIT_MAX_AGE))
+            while batch is self._filling and not runtime.exiting() and (left := batch.due - time.monotonic()) > 0:
+                self._state.wait_for(lambda: batch is not self._filling, min(left, TICK))
             if batch is self._filling:
                 self._filling = None
             return batch
@@ -250,7 +261,7 @@ class Producer(runtime.Closable):
             return
         try:
             topic = self._transport.attempt(Request("GET", self._path, timeout=_LIMIT_TIMEOUT))
-            self._max_message_bytes = topic.get("write_rules", {}).get("max_message_bytes", self._max_message_bytes)
+            self._max_message_bytes = max_message_bytes(topic)
         except ChronikError as error:
             if error.retryable:
                 return

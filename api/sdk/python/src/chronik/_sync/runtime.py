@@ -34,6 +34,11 @@ def checkpoint() -> None:
     """Do nothing, because threads are preempted."""
 
 
+def exiting() -> bool:
+    """Report whether the main thread has ended, so that the process is about to exit."""
+    return not threading.main_thread().is_alive()
+
+
 def check_callback(name: str, function: object) -> None:
     """Reject a function whose body a call would not run."""
     if not callable(function) or inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):

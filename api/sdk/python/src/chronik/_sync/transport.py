@@ -8,8 +8,8 @@ import os
 import socket
 import time
 import weakref
-from collections.abc import Callable, Generator, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, TypeAlias
 
@@ -61,7 +61,7 @@ class Transport:
         self._connection = connection
         self._token = token
         self._timeout = timeout
-        self._traceparent = traceparent
+        self.traceparent = traceparent
         self._headers = {"user-agent": "chronik-python", **{name.lower(): header_value(name, value) for name, value in headers.items()}}
         self._custom = transport
         self._open()
@@ -123,6 +123,7 @@ class Transport:
                     raise Interrupted
         except BaseException:
             task.abandon()
+            task.join(max(give_up - time.monotonic(), 0))  # a poll that outlives its member would join the group again
             raise
         return task.result()
 
@@ -155,35 +156,32 @@ class Transport:
     def attempt(self, request: Request) -> Any:
         """Send a request once."""
         deadline = time.monotonic() + self._timeout_of(request)
-        with self.exchange(request) as response:
+        with Exchange(self, request) as response:
             return parse(request, response, read_body(response, deadline))
 
-    @contextmanager
-    def exchange(self, request: Request) -> Generator[httpx.Response, None]:
-        """Send a request once, and yield the response before its body is read. A failure moves the client to the next node."""
+    def send(self, server: str, request: Request) -> httpx.Response:
+        """Return a response whose body is not read yet. Use it through Exchange."""
         self.check_open()
         if self._pid != os.getpid():  # sharing connections with the parent process would mix up the responses
             self._open()
-        server = self.server
         outgoing = self._build(server, request)
         try:
-            try:
-                response = self._http.send(outgoing, stream=True)
-                try:
-                    yield response
-                finally:
-                    response.close()
-            except (httpx.RequestError, OSError, RuntimeError) as cause:
-                if isinstance(cause, RuntimeError) and not self.closed:  # httpx raises it for a client that was just closed
-                    raise
-                error = transport_error(request, server, cause)
-                if self.closed:
-                    raise ClosedError("the client was closed during the request", outcome=error.outcome) from None
-                raise error from (None if isinstance(cause, httpx.LocalProtocolError) else cause)
-        except ChronikError as error:
-            if error.status is None or error.status in (502, 503, 504):
-                self._leave(server)
+            return self._http.send(outgoing, stream=True)
+        except Exception as cause:
+            self.failed(server, request, cause)
             raise
+
+    def failed(self, server: str, request: Request, cause: BaseException) -> None:
+        """Move to the next node if this one is at fault, and raise a failure of the connection as a ChronikError."""
+        if isinstance(cause, ChronikError):
+            if cause.status in (502, 503, 504):
+                self._leave(server)
+        elif self.closed and isinstance(cause, Exception):
+            outcome = transport_error(request, server, cause).outcome
+            raise ClosedError("the client was closed during the request", outcome=outcome) from None
+        elif isinstance(cause, (httpx.RequestError, OSError)):
+            self._leave(server)
+            raise transport_error(request, server, cause) from (None if isinstance(cause, httpx.LocalProtocolError) else cause)
 
     def _leave(self, server: str) -> None:
         if self.server == server:  # concurrent failures of one node advance only once
@@ -198,7 +196,7 @@ class Transport:
             headers["authorization"] = bearer(runtime.resolve(self._token()))
         elif self._connection.authorization:
             headers["authorization"] = self._connection.authorization
-        traceparent = request.traceparent or (self._traceparent() if callable(self._traceparent) else self._traceparent)
+        traceparent = request.traceparent or (self.traceparent() if callable(self.traceparent) else self.traceparent)
         if traceparent:
             headers["traceparent"] = header_value("traceparent", traceparent)
         if request.body is not None and request.content_type:
@@ -225,6 +223,28 @@ class Transport:
             self._sockets.add(info["return_value"])
             if self.closed:
                 shut_down(info["return_value"])
+
+
+class Exchange:
+    """One attempt, as a context manager for its response.
+
+    This is not a generator, because an event loop that ends closes all generators at once, in no particular order.
+    """
+
+    def __init__(self, transport: Transport, request: Request) -> None:
+        self._transport = transport
+        self._server = transport.server
+        self._request = request
+
+    def __enter__(self) -> httpx.Response:
+        self._response = self._transport.send(self._server, self._request)
+        return self._response
+
+    def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
+        with suppress(httpx.RequestError, OSError):
+            self._response.close()
+        if error is not None:
+            self._transport.failed(self._server, self._request, error)
 
 
 def read_body(response: httpx.Response, deadline: float) -> bytes:

@@ -1,0 +1,58 @@
+import pytest
+from servers import lose_response
+
+import chronik
+from chronik._async import runtime
+
+
+async def test_odd_keys(topic):
+    keys = ["a/b", "%", "%2F", "a b+c?d#e", "é😀", "...", "/", "a//b/", b"\xff\x00"]
+    for number, key in enumerate(keys):
+        await topic.keys.put(key, number)
+    assert [(await topic.keys.get(key)).json() for key in keys] == list(range(len(keys)))
+    assert [record.key async for record in topic.keys.list(prefix="%")] == [b"%", b"%2F"]
+    for key in ("", ".", "..", "a/../..", b".."):
+        with pytest.raises(ValueError, match="key"):
+            await topic.keys.delete(key)
+
+
+async def test_conditions(topic):
+    with pytest.raises(chronik.NotFoundError, match="unknown_topic"):
+        await topic.keys.get("k")
+    first = await topic.keys.put("k", 1, if_absent=True)
+    second = await topic.keys.put("k", 2, if_offset=first.offset)
+    for condition in ({"if_absent": True}, {"if_offset": first.offset}):
+        with pytest.raises(chronik.PreconditionFailedError):
+            await topic.keys.put("k", 3, **condition)
+    with pytest.raises(chronik.PreconditionFailedError):
+        await topic.keys.delete("k", if_offset=first.offset)
+    await topic.keys.delete("k", if_offset=second.offset)
+    await topic.keys.delete("k")
+    with pytest.raises(chronik.PreconditionFailedError):
+        await topic.keys.delete("k", if_offset=second.offset)
+    assert await topic.keys.get("k") is None
+
+
+async def test_concurrent_updates_apply_once_despite_lost_responses(connect, proxy, name):
+    keys = connect(proxy.url).topic(name).keys
+    proxy.on("PUT", *[lose_response] * 6)
+
+    async def count():
+        for _ in range(5):
+            await keys.update("n", lambda record: (record.json() if record else 0) + 1)
+
+    for task in [runtime.Task("count", count) for _ in range(3)]:
+        await task.join()
+        task.result()
+    assert (await keys.get("n")).json() == 15
+    proxy.on("DELETE", lose_response)
+    assert await keys.update("n", lambda _: None) is None
+    assert await keys.get("n") is None
+
+
+async def test_listing_continues_as_a_stream(topic):
+    await topic.keys.put("a", 1)
+    listing = topic.keys.list()
+    assert [record.key async for record in listing] == [b"a"]
+    await topic.keys.delete("a")
+    assert [(record.key, record.value) async for record in topic.follow(cursor=listing.cursor, limit=1)] == [(b"a", None)]

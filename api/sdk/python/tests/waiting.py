@@ -1,0 +1,21 @@
+"""A bounded wait for a condition, for the tests in tests/both. The conversion turns AsyncWait into Wait."""
+
+import asyncio
+import time
+
+LIMIT = 20
+
+
+class Wait:
+    @staticmethod
+    def until(condition):
+        deadline = time.monotonic() + LIMIT
+        while not condition():
+            assert time.monotonic() < deadline, "the condition did not come true"
+            time.sleep(0.01)
+
+
+class AsyncWait:
+    @staticmethod
+    async def until(condition):
+        await asyncio.to_thread(Wait.until, condition)
