@@ -6191,7 +6191,7 @@ components:
           type: string
           description: >-
             Why the request was denied: `login`, `credentials`, `revoked`, `acl`, `deny_acl`, `scope`, `admin`,
-            `filtered` or `other`.
+            `signed_url`, `filtered` or `other`.
         token: {type: string, description: The ID of the client's token.}
         protocol: {type: string, description: '`http` or `kafka`.'}
         request: {type: string, description: 'The route or Kafka API of the latest occurrence, if known.'}

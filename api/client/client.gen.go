@@ -3476,7 +3476,7 @@ type Refusal struct {
 	// Protocol `http` or `kafka`.
 	Protocol *string `json:"protocol,omitempty"`
 
-	// Reason Why the request was denied: `login`, `credentials`, `revoked`, `acl`, `deny_acl`, `scope`, `admin`, `filtered` or `other`.
+	// Reason Why the request was denied: `login`, `credentials`, `revoked`, `acl`, `deny_acl`, `scope`, `admin`, `signed_url`, `filtered` or `other`.
 	Reason *string `json:"reason,omitempty"`
 
 	// Request The route or Kafka API of the latest occurrence, if known.

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -53,6 +54,24 @@ func TestProxies(t *testing.T) {
 			t.Run("shutdown", func(t *testing.T) { proxied{t, address}.shutdown(n) })
 		})
 	}
+}
+
+// TestProxiesLogNoSignature checks the access log of the provided nginx configuration.
+func TestProxiesLogNoSignature(t *testing.T) {
+	needProxies(t)
+	node, front := strings.TrimPrefix(servertest.Start(t).URL, "http://"), freeAddress(t)
+	log := filepath.Join(t.TempDir(), "access.log")
+	startProxy(t, front, nginx(t, shippedConfig(t, "nginx.conf",
+		"listen 80;", "listen "+front+";", "127.0.0.1:8080", node, "/var/log/nginx/access.log", log)))
+	signed := strings.TrimSpace(must(t, "", "topic", "sign", "hooks", "--operation", "write"))
+	resp, err := http.Post(signed, "text/plain", strings.NewReader("paid"))
+	if err != nil || resp.Body.Close() != nil || resp.StatusCode != http.StatusCreated || resp.Request.Host != front {
+		t.Fatalf("%+v: %v", resp, err)
+	}
+	wait.UntilState(t, "the write is logged without its query", func() (bool, any) {
+		text, _ := os.ReadFile(log)
+		return strings.Contains(string(text), `"POST /v1/topics/hooks/records HTTP/1.1" 201`) && !strings.Contains(string(text), "signature"), string(text)
+	})
 }
 
 // TestProxiesInAChain checks the setting that docs/PROXIES.md requires of an outer nginx.
@@ -135,6 +154,7 @@ func shippedConfig(t *testing.T, name string, pairs ...string) string {
 func nginx(t *testing.T, block string) []string {
 	t.Helper()
 	dir := t.TempDir()
+	block = strings.ReplaceAll(block, "/var/log/nginx/", dir+"/")
 	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
 		block += fmt.Sprintf("\n%s_temp_path %s/%[1]s;", kind, dir)
 	}

@@ -2,13 +2,16 @@ package proof
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
+	"net/netip"
 	"time"
 
 	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/kafka"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/security"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -84,6 +87,25 @@ func (j *httpJudge) EndSessionsOf(ctx context.Context, who *auth.Identity, name 
 		return errors.ErrUnsupported
 	}
 	return ender.EndSessionsOf(ctx, who, name)
+}
+
+func (j *httpJudge) SigningKeys() [][]byte {
+	if s, ok := j.Security.(*security.Service); ok {
+		return s.SigningKeys()
+	}
+	return nil
+}
+
+func (j *httpJudge) IssuerOf(who *auth.Identity, state *tls.ConnectionState, expires time.Time) (security.Issuer, time.Time, error) {
+	if s, ok := j.Security.(*security.Service); ok {
+		return s.IssuerOf(who, state, expires)
+	}
+	return security.Issuer{}, expires, errors.ErrUnsupported
+}
+
+// HolderOf is called only with a key of SigningKeys.
+func (j *httpJudge) HolderOf(issuer security.Issuer, key []byte, expires time.Time, from netip.Addr) *auth.Identity {
+	return j.Security.(*security.Service).HolderOf(issuer, key, expires, from)
 }
 
 // PlanUpload is an optional method, and part of choosing partitions.

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"crypto/tls"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -35,8 +36,13 @@ func (r *revocations) probes(c *credential) map[string]probe {
 		// Dialed at its first use: the node closes a connection whose first request is late.
 		open := sync.OnceValue(func() probe { return r.httpRequests(c, secure) })
 		probes[scheme+" open connection"] = func(marker string) error { return open()(marker) }
-		probes[scheme+" read stream"] = r.readStream(c, secure)
+		probes[scheme+" read stream"] = r.readStream(c, secure, "/v1/topics/t/records?from=earliest")
 		probes[scheme+" write stream"] = r.writeStream(c, secure)
+	}
+	if c.user != "" { // the secret file cannot sign
+		holder, path := new(credential), r.signedPath(c)
+		probes["signed URL, open stream"] = r.readStream(holder, true, path)
+		probes["signed URL, new stream"] = func(marker string) error { return r.readStream(holder, true, path)(marker) }
 	}
 	for name, mechanism := range c.kafka {
 		probes["Kafka "+name+" new connection"] = func(marker string) error { return r.kafkaRequests(c, mechanism)(marker) }
@@ -101,7 +107,7 @@ func (h *httpConn) send(format string, args ...any) {
 	}
 }
 
-// body reads the head of a response, which must be 200.
+// body reads the head of a response, which must be a success.
 func (h *httpConn) body() io.Reader {
 	if h.err != nil {
 		return nil
@@ -110,7 +116,7 @@ func (h *httpConn) body() io.Reader {
 	if resp, h.err = http.ReadResponse(h.in, nil); h.err != nil {
 		return nil
 	}
-	if resp.StatusCode != http.StatusOK {
+	if resp.StatusCode >= http.StatusMultipleChoices {
 		text, _ := io.ReadAll(resp.Body)
 		h.err = fmt.Errorf("%s: %s", resp.Status, text)
 	}
@@ -129,9 +135,21 @@ func (r *revocations) httpRequests(c *credential, secure bool) probe {
 	}
 }
 
-func (r *revocations) readStream(c *credential, secure bool) probe {
+// signedPath returns a URL that c has signed for a day.
+func (r *revocations) signedPath(c *credential) string {
+	const spec = `{"topic":"t","expires_in_seconds":86400}`
+	h := r.dialHTTP(c, true)
+	h.send("POST /v1/signed-urls HTTP/1.1\r\nContent-Type: application/json\r\nContent-Length: %d\r\n%s\r\n%s", len(spec), h.header, spec)
+	body := h.body()
+	r.must(h.err)
+	var signed struct{ Path string }
+	r.must(json.NewDecoder(body).Decode(&signed))
+	return signed.Path
+}
+
+func (r *revocations) readStream(c *credential, secure bool, path string) probe {
 	h := r.dialHTTP(c, secure)
-	h.send("GET /v1/topics/t/records?from=earliest HTTP/1.1\r\nAccept: text/event-stream\r\n%s\r\n", h.header)
+	h.send("GET %s HTTP/1.1\r\nAccept: text/event-stream\r\n%s\r\n", path, h.header)
 	events := bufio.NewReader(h.body())
 	return func(marker string) error {
 		for line := ""; h.err == nil && !strings.Contains(line, marker); {

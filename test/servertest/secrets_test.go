@@ -25,7 +25,7 @@ import (
 	"github.com/chroniklog/chronik/server/config"
 )
 
-// Passwords, tokens and logins, good ones and wrong ones, go through every route and
+// Passwords, tokens, logins and signatures, good ones and wrong ones, go through every route and
 // both protocols. None is in an answer, the log, a span, the metrics, or on the disk.
 func TestSecretsStaySecret(t *testing.T) {
 	told := map[string]*lockedBuffer{"an answer": {}, "the log": {}, "a span": {}}
@@ -55,7 +55,14 @@ func TestSecretsStaySecret(t *testing.T) {
 		return answer.Token
 	}
 	token, login := made("POST /v1/tokens"), made("POST /v1/login")
-	secrets := []string{chosen, guess, other, token, login}
+	var signed struct{ Path string }
+	created := call(t, n, "POST /v1/signed-urls", `{"topic":"hooks","operation":"write"}`, jsonType, "Authorization: "+admin)
+	if err := json.Unmarshal(created.want(t, http.StatusCreated).body, &signed); err != nil {
+		t.Fatal(err)
+	}
+	_, query, _ := strings.Cut(signed.Path, "?")
+	_, signature, _ := strings.Cut(query, "signature=")
+	secrets := []string{chosen, guess, other, token, login, signature[:60]}
 	for _, s := range secrets { // as they come in a header, too
 		secrets = append(secrets, strings.TrimPrefix(basic(s), "Basic "))
 	}
@@ -76,11 +83,15 @@ func TestSecretsStaySecret(t *testing.T) {
 			}
 			// Who fails often waits: each guess is about somebody else.
 			wrong := "Basic " + base64.StdEncoding.EncodeToString(fmt.Appendf(nil, "eve%d:%s", asked, guess))
-			for _, header := range []string{wrong, basic(chosen), "Bearer " + token} {
+			for _, header := range []string{wrong, basic(chosen), "Bearer " + token, ""} {
+				target := n.URL + path
+				if header == "" {
+					target += "?" + query
+				}
 				if path == "/v1/login" && method != "GET" && header == basic(chosen) {
 					continue // it tells a login, or ends them
 				}
-				r, err := http.NewRequestWithContext(ctx, method, n.URL+path, strings.NewReader(body))
+				r, err := http.NewRequestWithContext(ctx, method, target, strings.NewReader(body))
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -116,6 +127,9 @@ func TestSecretsStaySecret(t *testing.T) {
 	}
 	for _, wrong := range []string{basic(guess), "Bearer " + token + "x", "Bearer " + login + "x", "Bearer " + login} {
 		_, _ = told["an answer"].Write(call(t, n, "GET /v1/topics", "", "Authorization: "+wrong).body)
+	}
+	for _, suffix := range []string{"?acks=all", "%zz", "&acks=maybe", "&signature=x"} {
+		_, _ = told["an answer"].Write(call(t, n, "POST "+signed.Path+suffix, "x").body)
 	}
 	for _, route := range []string{"GET /metrics", "GET /v1/security", "GET /v1/users/eve", "GET /v1/tokens"} {
 		_, _ = told["an answer"].Write(call(t, n, route, "", "Authorization: "+admin).want(t, http.StatusOK).body)

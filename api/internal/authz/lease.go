@@ -51,22 +51,18 @@ func (l *Lease) Check(z *Authorizer) error {
 // unchanged reports whether a check of who under an earlier version of the security data still holds.
 func (z *Authorizer) unchanged(who *auth.Identity, checked uint64) (version uint64, ok bool) {
 	version = z.security.Version()
-	return version, version == checked && !z.expired(who)
-}
-
-func (z *Authorizer) expired(who *auth.Identity) bool {
-	return who.ExpiresMs != 0 && z.now().UnixMilli() >= who.ExpiresMs
+	return version, version == checked && (who.ExpiresMs == 0 || z.now().UnixMilli() < who.ExpiresMs)
 }
 
 // current returns who with up-to-date roles and scope, or nil if its credentials have expired or were revoked.
 func (z *Authorizer) current(who *auth.Identity) *auth.Identity {
 	switch {
-	case z.security != nil:
-		return z.security.Current(who)
-	case z.expired(who):
+	case who.Signed() && z.now().UnixMilli() >= who.SignedUntilMs:
 		return nil
+	case z.security == nil:
+		return who
 	}
-	return who
+	return z.security.Current(who)
 }
 
 // ended returns the 401 for an identity that current has rejected.

@@ -13,7 +13,7 @@
 //	operations_test.go  the table of operations; they are in http_test.go, keys_test.go,
 //	                    sequence_test.go, kafka_test.go, stream_test.go, group_test.go,
 //	                    queue_test.go, admin_test.go, resize_test.go, backup_test.go, points_test.go,
-//	                    topicrestore_test.go and tiering_test.go
+//	                    topicrestore_test.go, tiering_test.go and signed_test.go
 //	faults_test.go      the table of faults; those of the network are in cuts_test.go,
 //	                    and those of disks in disks_test.go
 //	standby_test.go     a second cluster that mirrors the first, its faults and its writers;

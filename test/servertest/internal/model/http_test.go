@@ -54,6 +54,7 @@ func attemptOf(res *response) attempt {
 // attempt sends a write to any node, once.
 func (w *worker) attempt(wr *write, req *request) *response {
 	res := w.cluster.send(w.ctx, w.anyNode(), req.line, req.body, req.header...)
+	w.checkSigned(res.node, req.line, res.status)
 	w.record(wr, attemptOf(res))
 	return res
 }
@@ -110,7 +111,13 @@ func idempotentAppends(w *worker) {
 	var recent []*write
 	for w.next(50) {
 		e := w.logRecord()
-		wr, _ := w.sendIdempotent(appendRequest(e, "", "Idempotency-Key: "+e.value), e)
+		req := appendRequest(e, "", "Idempotency-Key: "+e.value)
+		if w.values%3 == 0 {
+			if path := w.sign("write", partitionID{e.topic, e.partition}); path != "" {
+				req.line = "POST " + path
+			}
+		}
+		wr, _ := w.sendIdempotent(req, e)
 		recent = w.retryRecent(recent, wr)
 	}
 }

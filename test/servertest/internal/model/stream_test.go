@@ -106,12 +106,18 @@ func streamClients(w *worker) {
 		return
 	}
 	node, p := int32(w.index%3+1), int32((w.index-1)/3)
+	var signed string // kept for the whole run
 	for w.next(400) {
-		path, partitions := partitionID{feed, p}.path(), []int32{p}
-		if w.chance(0.15) {
-			path, partitions = "/v1/topics/"+feed, []int32{0, 1, 2}
+		if signed == "" && w.index%2 == 0 {
+			signed = w.sign("read", partitionID{feed, p})
 		}
-		w.follow(node, path+"/records?tail=3&follow&format="+pick(w.rng, "ndjson", "messages"), partitions)
+		path, partitions := partitionID{feed, p}.path()+"/records?", []int32{p}
+		if w.chance(0.15) {
+			path, partitions = "/v1/topics/"+feed+"/records?", []int32{0, 1, 2}
+		} else if signed != "" {
+			path = signed + "&"
+		}
+		w.follow(node, path+"tail=3&follow&format="+pick(w.rng, "ndjson", "messages"), partitions)
 	}
 }
 
@@ -183,6 +189,7 @@ func (w *worker) openStream(ctx context.Context, node int32, path string) <-chan
 		return nil
 	}
 	if resp.StatusCode != http.StatusOK {
+		w.checkSigned(node, path, resp.StatusCode)
 		_ = resp.Body.Close()
 		return nil
 	}
