@@ -72,7 +72,7 @@ func (p *lossyProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func shippedNginx(w *world, front, node string) string {
 	text, err := os.ReadFile("../../deploy/proxy/nginx.conf")
 	check(w, err)
-	pairs := []string{"listen 80;", "listen " + front + ";", "127.0.0.1:8080", node}
+	pairs := []string{"listen 80;", "listen " + front + ";", "127.0.0.1:8080", node, "/var/log/nginx", w.TempDir()}
 	if !strings.Contains(string(text), pairs[0]) || !strings.Contains(string(text), pairs[2]) {
 		w.Fatalf("nginx.conf does not contain %q and %q", pairs[0], pairs[2])
 	}
