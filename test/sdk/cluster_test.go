@@ -15,8 +15,8 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// stepTimeout ends a step that hangs. It is no assertion about speed.
-const stepTimeout = time.Minute
+// stepTimeout ends a step that hangs. It is no assertion about speed: dozens of processes share the processors.
+const stepTimeout = 90 * time.Second
 
 // world is the cluster of one scenario, and the clients that use it.
 type world struct {
@@ -42,7 +42,10 @@ func newWorld(t *testing.T, bin string, drivers []driver, nodes int, secured boo
 	check(t, err)
 	t.Cleanup(func() {
 		if m := w.cluster.Died(); m != nil {
-			t.Errorf("node %d exited\n%s", m.ID, w.cluster.Logs())
+			t.Errorf("node %d exited", m.ID)
+		}
+		if t.Failed() {
+			t.Log(w.cluster.Logs())
 		}
 		w.cluster.Close()
 	})

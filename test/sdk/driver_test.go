@@ -14,6 +14,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -47,6 +48,8 @@ const (
 	headerName = "h"
 	// concurrency is the number of jobs that a worker runs at once.
 	concurrency = 64
+	// pollLimit keeps pages short, because a rebalance waits until each member has handled its page.
+	pollLimit = 50
 )
 
 func (r record) String() string {
@@ -240,19 +243,26 @@ func (p *process) try(c command) bool {
 // run runs a command that must succeed.
 func (p *process) run(c command) {
 	p.t.Helper()
-	p.begin(c).await("finishes "+c.Op, func() bool { return len(p.done) > 0 })
-	<-p.done
+	timeout := time.AfterFunc(stepTimeout, func() { _ = p.cmd.Process.Kill() })
+	defer timeout.Stop()
+	if !p.try(c) {
+		p.t.Fatalf("%s failed or timed out (%v): %v", c.Op, p.cmd.ProcessState, p)
+	}
 }
 
 // await waits for a condition, which must come true while the driver runs.
 func (p *process) await(what string, cond func() bool) {
 	p.t.Helper()
-	wait.UntilState(p.t, p.name+" "+what, func() (bool, any) {
-		if p.hasEnded() {
+	for deadline := time.Now().Add(stepTimeout); ; time.Sleep(10 * time.Millisecond) {
+		switch {
+		case p.hasEnded():
 			p.t.Fatalf("exited while the test waited until it %s: %v", what, p)
+		case cond():
+			return
+		case time.Now().After(deadline):
+			p.t.Fatalf("timed out waiting until it %s: %v", what, p)
 		}
-		return cond(), p
-	})
+	}
 }
 
 func (p *process) awaitRecords(count int) {
@@ -260,6 +270,7 @@ func (p *process) awaitRecords(count int) {
 	p.await(fmt.Sprintf("has %d records", count), func() bool { return len(p.printed()) >= count })
 }
 
+// awaitExit waits for 30 seconds, which is less than a client retries a request.
 func (p *process) awaitExit() {
 	p.t.Helper()
 	wait.UntilState(p.t, p.name+" exits", func() (bool, any) { return p.hasEnded(), p })

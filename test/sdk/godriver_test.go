@@ -236,7 +236,7 @@ func (c goClient) consume(stop context.Context, cmd command, handle func(*client
 	poll := struct {
 		client.Poll
 		SessionMs int `json:"session_ms,omitempty"`
-	}{client.Poll{Topics: []string{cmd.Topic}, Member: client.NewMember(), Limit: 100, WaitMs: 500}, cmd.SessionMs}
+	}{client.Poll{Topics: []string{cmd.Topic}, Member: client.NewMember(), Limit: pollLimit, WaitMs: 500}, cmd.SessionMs}
 	for {
 		var page client.GroupPage
 		stopping := stop.Err() != nil

@@ -65,6 +65,13 @@ type traffic struct {
 func (w *world) startTraffic(d driver) *traffic {
 	tr := &traffic{topic: d.name, written: sequence{name: "write"}, sent: sequence{name: "send"}}
 	w.createTopic(tr.topic, 3, nil)
+	w.Cleanup(func() {
+		if w.Failed() {
+			partitions, err := w.admin.Partitions(context.Background(), tr.topic)
+			w.Logf("%s: %d writes and %d sends were begun; %v; partitions %+v, %v",
+				tr.topic, tr.written.count(), tr.sent.count(), tr.follower, partitions, err)
+		}
+	})
 	tr.writer, tr.producer = w.start(d, "writer"), w.start(d, "producer")
 	tr.follower = w.start(d, "follower").begin(command{Op: "follow", Topic: tr.topic})
 	tr.stops = []func(){
@@ -218,7 +225,13 @@ func rebalance(w *world, d driver) {
 		})
 		return g
 	}
-	stopWriting := feed(w.T, func() bool { return w.admin.batch(w.Context(), topic, records.next(8)) == nil })
+	stopWriting := feed(w.T, func() bool {
+		err := w.admin.batch(w.Context(), topic, records.next(8))
+		if err != nil && w.Context().Err() == nil {
+			w.Error(err)
+		}
+		return err == nil
+	})
 
 	first := join("first member", 3*time.Millisecond, time.Minute, 20)
 	second := join("second member", time.Millisecond, time.Minute, 20)

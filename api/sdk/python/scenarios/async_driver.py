@@ -6,7 +6,7 @@ import signal
 import sys
 from typing import Any
 
-from protocol import CONCURRENCY, emit, increment, messages, report, reporting_errors, writes
+from protocol import CONCURRENCY, POLL_LIMIT, emit, increment, messages, report, reporting_errors, writes
 
 from chronik import AsyncClient, AsyncProducer, Record
 
@@ -45,7 +45,7 @@ async def execute(client: AsyncClient, producers: dict[str, AsyncProducer], comm
                 report(record)
         case "consume":
             session = command["session_ms"] / 1000
-            await client.group(command["group"]).consume([name], handle, session=session, stop=sigterm())
+            await client.group(command["group"]).consume([name], handle, limit=POLL_LIMIT, session=session, stop=sigterm())
         case "work":
             await client.queue(name).work(handle, concurrency=CONCURRENCY, stop=sigterm())
         case op:

@@ -5,7 +5,7 @@ import sys
 import time
 from typing import Any
 
-from protocol import CONCURRENCY, emit, increment, messages, report, reporting_errors, writes
+from protocol import CONCURRENCY, POLL_LIMIT, emit, increment, messages, report, reporting_errors, writes
 
 from chronik import Client, Producer, Record
 
@@ -43,7 +43,7 @@ def execute(client: Client, producers: dict[str, Producer], command: dict[str, A
             for record in topic.follow(start="earliest"):
                 report(record)
         case "consume":
-            client.group(command["group"]).consume([name], handle, session=command["session_ms"] / 1000)
+            client.group(command["group"]).consume([name], handle, limit=POLL_LIMIT, session=command["session_ms"] / 1000)
         case "work":
             client.queue(name).work(handle, concurrency=CONCURRENCY)
         case op:

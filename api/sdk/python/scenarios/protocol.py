@@ -11,6 +11,7 @@ from chronik import ChronikError, Message, Record
 
 CONCURRENCY = 64
 HEADER = "h"
+POLL_LIMIT = 50
 
 
 def emit(**event: object) -> None:

@@ -9,6 +9,7 @@ import { ChronikError, Client } from "chronik";
 
 const CONCURRENCY = 64;
 const HEADER = "h";
+const POLL_LIMIT = 50;
 
 const emit = (event) => process.stdout.write(JSON.stringify(event) + "\n");
 const encode = (bytes) => (bytes ? Buffer.from(bytes).toString("base64") : null);
@@ -60,7 +61,7 @@ async function execute(client, producers, command) {
       for await (const record of topic.follow({ start: "earliest" })) report(record);
       return;
     case "consume":
-      return client.group(command.group).consume([name], handle, { sessionMs: command.session_ms, signal: sigterm() });
+      return client.group(command.group).consume([name], handle, { limit: POLL_LIMIT, sessionMs: command.session_ms, signal: sigterm() });
     case "work":
       return client.queue(name).work(handle, { concurrency: CONCURRENCY, signal: sigterm() });
     default:
