@@ -15,6 +15,7 @@ from typing import Any
 
 import unasync
 import yaml
+from ruff import find_ruff_bin
 
 ROOT = Path(__file__).resolve().parent.parent
 PACKAGE = ROOT / "src" / "chronik"
@@ -74,7 +75,7 @@ def blocking_source(modules: list[Path], scratch: Path) -> dict[Path, str]:
 
 def tidy(path: Path, code: str) -> str:
     for command in (["check", "--select", "I", "--fix-only"], ["format"]):
-        arguments = [sys.executable, "-m", "ruff", *command, "--quiet", "--no-cache", "--stdin-filename", str(path)]
+        arguments = [find_ruff_bin(), *command, "--quiet", "--no-cache", "--stdin-filename", str(path)]
         code = subprocess.run(arguments, cwd=ROOT, input=code, stdout=subprocess.PIPE, text=True, check=True).stdout
     return code
 

@@ -75,7 +75,7 @@ async def test_unsafe_request_is_repeated_only_if_not_applied(connect, proxy):
 async def test_timeout(connect, proxy):
     proxy.on("/", proxy.hang)
     with pytest.raises(chronik.RequestTimeoutError) as caught:
-        await connect(proxy.url, timeout=0.1, retry_for=0).topic("t").write("x")
+        await connect(proxy.url, timeout=2, retry_for=0).topic("t").write("x")
     assert (caught.value.code, caught.value.outcome) == ("timeout", "unknown")
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 import time
 import uuid
 from dataclasses import dataclass, field
@@ -58,7 +59,7 @@ class AsyncMember(runtime.Closable):
         self._id = None if settings["instance"] else f"http.{uuid.uuid4()}"
         self._ack: str | None = None  # of the last batch, while this member is responsible for committing it
         self._processed = 0
-        self._latest_ack: str | None = None
+        self._latest_ack: str | None = None  # the same, but also after it was handed to a transaction
         self._state = runtime.Monitor()
         self._polling = False
         self._polled_at = time.monotonic()
@@ -149,11 +150,11 @@ class AsyncMember(runtime.Closable):
             raise ClosedError("the consumer has left the group: commit inside the loop")
         if ack == self._latest_ack:
             await self._transport.call(self._request(ack, None, 1, 0))
-            self.forget(ack)
+            self._ack = self._latest_ack = None
 
     async def close(self) -> None:
         """Commit what is processed, and leave, so that the other members need not wait for the session to end."""
-        if self.left or self._pid != os.getpid():
+        if self.left or self._pid != os.getpid() or sys.is_finalizing():
             return
         self.left = True
         try:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import os
 import socket
+import sys
 import time
 import weakref
 from collections.abc import AsyncIterator, Callable, Mapping
@@ -240,6 +241,8 @@ class AsyncExchange:
         return self._response
 
     async def __aexit__(self, _: object, error: BaseException | None, __: object) -> None:
+        if sys.is_finalizing():  # an iterator was still open at exit, and closing its response can crash Python 3.13.0
+            return
         with suppress(httpx.RequestError, OSError):
             await self._response.aclose()
         if error is not None:

@@ -6,6 +6,7 @@ from __future__ import annotations
 import math
 import os
 import socket
+import sys
 import time
 import weakref
 from collections.abc import Callable, Iterator, Mapping
@@ -241,6 +242,8 @@ class Exchange:
         return self._response
 
     def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
+        if sys.is_finalizing():  # an iterator was still open at exit, and closing its response can crash Python 3.13.0
+            return
         with suppress(httpx.RequestError, OSError):
             self._response.close()
         if error is not None:

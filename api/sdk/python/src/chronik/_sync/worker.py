@@ -61,6 +61,7 @@ class Worker:
         self._held: dict[str, Job] = {}  # ready or running, by receipt
         self._acks: deque[Ack] = deque()  # the first ones may be in flight
         self._ack_deadline = math.inf  # set when no handler runs any longer
+        self._stopped = False
         self._ended = False
         self._failure: BaseException | None = None
 
@@ -123,7 +124,9 @@ class Worker:
             self._state.notify_all()
 
     def _stopping(self) -> bool:
-        return self._failure is not None or self._stop_requested()
+        if self._stop_requested():  # remembered, because the application may clear its event before every task has seen it
+            self._stopped = True
+        return self._stopped or self._failure is not None
 
     def _free_slots(self) -> int:
         return 0 if len(self._acks) >= MAX_RECEIPTS else min(self._concurrency - len(self._held), MAX_RECEIPTS)
