@@ -89,6 +89,11 @@ export function fromBase64(text: string): Bytes {
   return bytes;
 }
 
+/** The `indexOf` of a Buffer compares many bytes at once. */
+export function indexOfByte(bytes: Uint8Array, byte: number, start: number): number {
+  return (nodeBuffer?.from(bytes.buffer, bytes.byteOffset, bytes.length) ?? bytes).indexOf(byte, start);
+}
+
 export function concat(parts: readonly Uint8Array[]): Bytes {
   const all = new Uint8Array(parts.reduce((size, part) => size + part.length, 0));
   let offset = 0;

@@ -1,6 +1,6 @@
 import { utf8Length, uuid } from "./bytes.js";
 import { ChronikError, ClosedError, withOutcome } from "./errors.js";
-import { encodeMessage, type MessageOptions } from "./message.js";
+import { encodeMessage, headerPairs, type MessageOptions } from "./message.js";
 import type { CallOptions, ErrorListener } from "./options.js";
 import { onAbort } from "./scope.js";
 import { atLeast } from "./time.js";
@@ -95,6 +95,7 @@ export class Producer {
   readonly #transport: Transport;
   readonly #path: string;
   readonly #options: ProducerOptions;
+  readonly #traceparent: CallOptions["traceparent"];
   readonly #report: ErrorListener;
   readonly #onClosed: () => void;
   readonly #lingerMs: number;
@@ -118,7 +119,9 @@ export class Producer {
   constructor(transport: Transport, topicPath: string, options: ProducerOptions, onClosed: () => void) {
     this.#transport = transport;
     this.#path = topicPath;
-    this.#options = options;
+    // A request has the records of many traces, so each record gets its own context instead.
+    this.#options = { ...options, traceparent: "" };
+    this.#traceparent = options.traceparent;
     this.#report = transport.reporter(options.onError);
     this.#onClosed = onClosed;
     this.#lingerMs = atLeast(0, options.lingerMs ?? 5, "lingerMs");
@@ -131,10 +134,11 @@ export class Producer {
    * Adds a record to the buffer, and waits only if that is full. The record is not stored yet: use `flush`, `close` or
    * the delivery's `result`. If `signal` ends the wait, the record is not sent.
    */
-  async send(value: unknown, options: MessageOptions & Pick<CallOptions, "signal"> = {}): Promise<Delivery> {
+  async send(value: unknown, options: MessageOptions & Pick<CallOptions, "signal" | "traceparent"> = {}): Promise<Delivery> {
     if (this.#closed) throw new ClosedError("producer");
     options.signal?.throwIfAborted();
-    const line = encodeMessage(value, options);
+    const trace = this.#transport.traceparent(options.traceparent ?? this.#traceparent);
+    const line = encodeMessage(value, trace ? withTrace(options, trace) : options);
     const bytes = utf8Length(line) + 1;
     if (this.#waiters.size === 0 && this.#hasRoom(bytes)) return this.#add(line, bytes);
     return this.#waitForRoom(bytes, () => this.#add(line, bytes), options.signal);
@@ -333,6 +337,12 @@ export class Producer {
       return results.map((result, i) => rejected.get(i) ?? (unknown && result instanceof ChronikError ? withOutcome(result, "unknown") : result));
     }
   }
+}
+
+function withTrace(options: MessageOptions, trace: string): MessageOptions {
+  const headers = headerPairs(options.headers);
+  if (!headers.some(([name]) => name.toLowerCase() === "traceparent")) headers.push(["traceparent", trace]);
+  return { ...options, headers };
 }
 
 function sizeOf(lines: readonly string[]): number {

@@ -1,9 +1,10 @@
-import { type Binary, toBytes } from "./bytes.js";
+import { type Binary, lenientText, toBytes } from "./bytes.js";
 import { NetworkError, problemError } from "./errors.js";
 import { type Page, RecordIterator } from "./iterator.js";
 import { parseResponse } from "./json.js";
 import type { CallOptions, ErrorListener } from "./options.js";
 import { ChronikRecord } from "./record.js";
+import { type RecordSpan, scanRecords } from "./scan.js";
 import { onAbort } from "./scope.js";
 import { EventParser } from "./sse.js";
 import { atLeast, formatTime, type Time } from "./time.js";
@@ -157,7 +158,7 @@ export async function* followPages(transport: Transport, { topic, path, query }:
 interface StreamEvent {
   type: string;
   id: string | undefined;
-  body: { records?: Wire["Record"][]; reason?: string };
+  body: { records?: (Wire["Record"] | RecordSpan)[]; reason?: string };
 }
 
 /** Returns the events of one connection. It never ends without an error. */
@@ -175,8 +176,9 @@ async function* events(call: Call, exchange: Exchange): AsyncGenerator<StreamEve
       scope.stopTimer();
       if (done) throw new NetworkError({ code: "network_error", detail: `${server} closed the stream`, retryable: true });
       for (const { type, id, data } of parser.push(value)) {
-        if (type === "error") throw problemError(parseResponse(data) as Wire["Problem"]);
-        yield { type, id, body: parseResponse(data) as StreamEvent["body"] };
+        if (type === "error") throw problemError(parseResponse(lenientText(data)) as Wire["Problem"]);
+        const records = type === "records" ? scanRecords(data) : undefined;
+        yield { type, id, body: records ? { records } : (parseResponse(lenientText(data)) as StreamEvent["body"]) };
       }
     }
   } catch (error) {

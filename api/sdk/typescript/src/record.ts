@@ -1,5 +1,6 @@
 import { fromBase64, lenientText, strictText, utf8 } from "./bytes.js";
 import { type Int64, parseJson, stringifyJson } from "./json.js";
+import { RecordSpan } from "./scan.js";
 import type { Wire } from "./wire.js";
 
 function decode(text: string | null | undefined, encoding: string | undefined): Uint8Array | null {
@@ -7,26 +8,34 @@ function decode(text: string | null | undefined, encoding: string | undefined): 
   return encoding === "base64" ? fromBase64(text) : utf8(text);
 }
 
-/** A record that was read. Its bytes are converted when they are first used, and can be views of a larger buffer. */
+/** A record that was read. Its bytes are converted when they are first used, and can be views of a larger buffer: copy them to change them. */
 export class ChronikRecord {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
   /** Unix milliseconds, or -1 if the record has no timestamp. */
   readonly timestamp: Int64;
-  readonly #wire: Wire["Record"];
+  #source: Wire["Record"] | RecordSpan;
   #key: Uint8Array | null | undefined;
   #value: Uint8Array | null | undefined;
   #headers: [string, Uint8Array | null][] | undefined;
 
   /** @internal */
-  constructor(topic: string, wire: Wire["Record"], value?: Uint8Array) {
+  constructor(topic: string, source: Wire["Record"] | RecordSpan, value?: Uint8Array) {
     this.topic = topic;
-    this.partition = wire.partition;
-    this.offset = wire.offset;
-    this.timestamp = wire.timestamp;
-    this.#wire = wire;
+    this.partition = source.partition;
+    this.offset = source.offset;
+    this.timestamp = source.timestamp;
+    this.#source = source;
     this.#value = value;
+  }
+
+  get #wire(): Wire["Record"] {
+    return this.#source instanceof RecordSpan ? (this.#source = this.#source.parse()) : this.#source;
+  }
+
+  #plainValue(): Uint8Array | undefined {
+    return this.#source instanceof RecordSpan ? this.#source.plainValue() : undefined;
   }
 
   get key(): Uint8Array | null {
@@ -35,8 +44,9 @@ export class ChronikRecord {
 
   /** The stored bytes, or null for a tombstone. With `decode`, it is the JSON text of the decoded document. */
   get value(): Uint8Array | null {
+    if ((this.#value ??= this.#plainValue())) return this.#value;
     const { json, value, encoding } = this.#wire;
-    return (this.#value ??= json === undefined ? decode(value, encoding) : utf8(stringifyJson(json)));
+    return (this.#value = json === undefined ? decode(value, encoding) : utf8(stringifyJson(json)));
   }
 
   /** All headers, in order. A name can occur several times. */
@@ -61,6 +71,8 @@ export class ChronikRecord {
 
   /** Returns the value as text, or null for a tombstone. Throws a `TypeError` if it is not UTF-8. */
   text(): string | null {
+    const plain = this.#plainValue();
+    if (plain) return lenientText(plain);
     const { value, encoding } = this.#wire;
     if (typeof value === "string" && encoding !== "base64") return value;
     return this.value && strictText(this.value, "value");

@@ -129,6 +129,11 @@ export class Transport {
     return (error) => void new Promise((resolve) => resolve(listener(error))).catch(failed);
   }
 
+  /** Returns the current trace context of a call. */
+  traceparent(source = this.#traceparent): string | undefined {
+    return (typeof source === "function" ? source() : source) || undefined;
+  }
+
   /** Sends a request with retries, and returns the parsed body. */
   async json<T>(call: Call, options: RetryOptions = {}): Promise<T> {
     return (await this.send<T>(call, options)).body;
@@ -194,11 +199,10 @@ export class Transport {
     const url = server + withQuery(call.path, call.query);
     const body = call.json === undefined ? call.body : stringifyJson(call.json);
     const timeoutMs = atLeast(1, options.timeoutMs ?? this.timeoutMs, "timeoutMs") + (call.waitMs ?? 0);
-    const trace = options.traceparent ?? this.#traceparent;
     const headers = httpHeaders({
       ...this.#headers,
       "content-type": call.json === undefined ? undefined : "application/json",
-      traceparent: (typeof trace === "function" ? trace() : trace) || undefined,
+      traceparent: this.traceparent(options.traceparent),
       ...call.headers,
     });
     const scope = this.scopes.open(options.signal);

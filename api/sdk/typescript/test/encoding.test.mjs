@@ -3,6 +3,7 @@ import { createHmac } from "node:crypto";
 import { test } from "node:test";
 import { verifyWebhook, WebhookVerificationError } from "../dist/index.js";
 import { parseJson, parseResponse, stringifyJson } from "../dist/json.js";
+import { scanRecords } from "../dist/scan.js";
 import { EventParser } from "../dist/sse.js";
 import { formatTime } from "../dist/time.js";
 import { parseServers } from "../dist/url.js";
@@ -46,8 +47,33 @@ test("the event parser returns the complete events, however the stream is split 
     const parsed = [];
     for (let at = 0; at < stream.length; ) parsed.push(...parser.push(stream.subarray(at, (at += random(1 + (seed % 80)) + 1))));
     const complete = events.filter((_, i) => Buffer.concat(encoded.slice(0, i + 1)).length <= stream.length);
-    assert.deepEqual(parsed, complete, `seed ${seed}`);
+    assert.deepEqual(parsed.map((event) => ({ ...event, data: Buffer.from(event.data).toString() })), complete, `seed ${seed}`);
   }
+});
+
+test("scanning an event finds the same records as parsing it, or gives up", () => {
+  let plainValues = 0;
+  for (const seed of range(2000)) {
+    const random = seeded(seed * 7919);
+    const text = () => [randomText(random), ',"value":"x","encoding":"utf8"}]', "value", "]}"][random(4)];
+    const data = () => ({ value: random(5) ? text() : null, encoding: random(3) ? "utf8" : "base64" });
+    const records = range(1 + random(4)).map((offset) => ({
+      partition: random(99), offset, timestamp: random(20) ? 10 ** 15 - 1 - random(99) : [-1, 2n ** 60n][random(2)], key: text(),
+      ...(random(4) ? data() : { json: { name: randomDocument(random), ...data() } }),
+      headers: range(random(3)).map(() => ({ name: text(), ...data() })),
+    }));
+    const list = stringifyJson(records);
+    const spans = scanRecords(Buffer.from(`{"records":${list},"cursor":"c"}`));
+    assert.equal(spans !== undefined, records.every(({ timestamp }) => timestamp >= 0 && timestamp < 1e15), `seed ${seed}`);
+    assert.equal(scanRecords(Buffer.from(`{"records":${list.slice(0, random(list.length))}`)), undefined, `seed ${seed}`);
+    if (!spans) continue;
+    assert.deepEqual(spans.map((span) => [span.partition, span.offset, span.timestamp, span.parse(), span.plainValue()?.toString()]), records.map((record) => {
+      const plain = record.encoding === "utf8" && JSON.stringify(record.value) === `"${record.value}"`;
+      plainValues += plain;
+      return [record.partition, record.offset, record.timestamp, record, plain ? record.value : undefined];
+    }), `seed ${seed}`);
+  }
+  assert.ok(plainValues > 500);
 });
 
 test("the byte functions give the same results without Buffer", async (t) => {

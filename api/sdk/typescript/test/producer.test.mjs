@@ -38,6 +38,18 @@ test("an invalid record fails alone, also after a lost response", async () => {
   }
 });
 
+test("each record has the trace context of its send", async () => {
+  let current;
+  const topic = topicWith(undefined, { traceparent: () => current });
+  const traces = [1, 2, 3].map((n) => `00-${String(n).repeat(32)}-b7ad6b7169203331-01`);
+  const producer = topic.producer({ lingerMs: 60_000 });
+  await producer.send(0);
+  for (current of traces.slice(0, 2)) await producer.send(0);
+  await producer.send(0, { traceparent: traces[2] });
+  await producer.close();
+  assert.deepEqual((await topic.read().toArray()).map((record) => record.traceparent), [null, ...traces]);
+});
+
 test("requests stay below the limits of the topic and of a proxy", async () => {
   const sizes = [];
   const topic = topicWith(async (url, init) => {

@@ -172,8 +172,9 @@ test("schemas", async () => {
   const deliveries = [await producer.send({ total: true }), await producer.send(sale)];
   await assert.rejects(deliveries[0].result(), { code: "invalid_schema" });
   await producer.close();
-  const records = await topic.read({ decode: true }).toArray();
-  assert.deepEqual(records.map((record) => [record.json(), record.schemaId]), [[sale, id], [sale, id]]);
+  for (const records of [topic.read({ decode: true }), topic.follow({ decode: true, start: "earliest", limit: 2 })]) {
+    assert.deepEqual((await records.toArray()).map((record) => [record.json(), record.schemaId]), [[sale, id], [sale, id]]);
+  }
   assert.equal((await schemas.check(subject, schema("string"))).is_compatible, false);
   await assert.rejects(schemas.register(subject, schema("string")), { name: "ConflictError" });
   await schemas.setCompatibility(subject, "NONE");

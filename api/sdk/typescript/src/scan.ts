@@ -1,0 +1,162 @@
+// Finds the records in an event of a stream without parsing them. JSON.parse alone would take as long as all the rest of
+// a read, and a value without escapes is already in the event as the bytes that the application wants.
+import { lenientText, utf8 } from "./bytes.js";
+import { type Int64, parseJson } from "./json.js";
+import type { Wire } from "./wire.js";
+
+const [quote, backslash, comma, openBracket, closeBracket, openBrace, closeBrace, zero] = [0x22, 0x5c, 0x2c, 0x5b, 0x5d, 0x7b, 0x7d, 0x30];
+
+/** Text of at least four bytes, as little-endian words. The last word can overlap the one before it. */
+interface Literal {
+  length: number;
+  words: Int32Array;
+}
+
+function literal(text: string): Literal {
+  const view = viewOf(utf8(text));
+  const words = Int32Array.from({ length: Math.ceil(text.length / 4) }, (_, i) => view.getInt32(Math.min(i * 4, text.length - 4), true));
+  return { length: text.length, words };
+}
+
+function viewOf(bytes: Uint8Array): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+}
+
+const beforeRecords = literal('{"records":[');
+const beforePartition = literal('{"partition":');
+const beforeOffset = literal(',"offset":');
+const beforeTimestamp = literal(',"timestamp":');
+const beforeValue = literal(',"value":"');
+const afterText = literal('","encoding":"utf8"');
+const maxSafeDigits = 15;
+
+/** A record's position in the log, and in the bytes of its event. */
+export class RecordSpan {
+  partition = 0;
+  offset = 0;
+  timestamp: Int64 = 0;
+  readonly bytes: Uint8Array;
+  readonly start: number;
+  end: number;
+  valueStart = 0;
+  valueEnd = 0;
+
+  constructor(bytes: Uint8Array, start: number) {
+    this.bytes = bytes;
+    this.start = this.end = start;
+  }
+
+  /** Returns the value if the event has it as text without escapes. */
+  plainValue(): Uint8Array | undefined {
+    return this.valueEnd > 0 ? this.bytes.subarray(this.valueStart, this.valueEnd) : undefined;
+  }
+
+  parse(): Wire["Record"] {
+    return parseJson(lenientText(this.bytes.subarray(this.start, this.end))) as Wire["Record"];
+  }
+}
+
+/** Returns the records of an event, or undefined if it does not have the usual form and must be parsed as JSON. */
+export function scanRecords(bytes: Uint8Array): RecordSpan[] | undefined {
+  return new Scanner(bytes).records();
+}
+
+/** Reads four bytes at a time where it can. */
+class Scanner {
+  readonly #bytes: Uint8Array;
+  readonly #view: DataView;
+  #at = 0;
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes;
+    this.#view = viewOf(bytes);
+  }
+
+  records(): RecordSpan[] | undefined {
+    if (!this.#skip(beforeRecords)) return undefined;
+    const spans = [];
+    for (let span; (span = this.#record()); ) {
+      spans.push(span);
+      const next = this.#bytes[this.#at++];
+      if (next !== comma) return next === closeBracket ? spans : undefined;
+    }
+    return undefined;
+  }
+
+  #record(): RecordSpan | undefined {
+    const span = new RecordSpan(this.#bytes, this.#at);
+    if ((span.partition = this.#integer(beforePartition)) < 0) return undefined;
+    if ((span.offset = this.#integer(beforeOffset)) < 0) return undefined;
+    if ((span.timestamp = this.#integer(beforeTimestamp)) < 0) return undefined;
+    for (let depth = 1; this.#at < this.#bytes.length; ) {
+      const byte = this.#bytes[this.#at];
+      if (byte === comma && depth === 1 && this.#skip(beforeValue)) {
+        const start = this.#at;
+        const plain = this.#skipText();
+        if (plain && this.#skip(afterText)) {
+          span.valueStart = start;
+          span.valueEnd = this.#at - afterText.length;
+        } else {
+          this.#at++;
+        }
+        continue;
+      }
+      this.#at++;
+      if (byte === quote) {
+        this.#skipText();
+        this.#at++;
+      } else if (byte === openBrace || byte === openBracket) {
+        depth++;
+      } else if ((byte === closeBrace || byte === closeBracket) && --depth === 0) {
+        span.end = this.#at;
+        return span;
+      }
+    }
+    return undefined;
+  }
+
+  /** Moves past a literal if it is next. */
+  #skip({ length, words }: Literal): boolean {
+    const at = this.#at;
+    if (at + length > this.#bytes.length) return false;
+    for (let i = 0; i < words.length; i++) if (this.#view.getInt32(at + Math.min(i * 4, length - 4), true) !== words[i]) return false;
+    this.#at += length;
+    return true;
+  }
+
+  /** Reads a field, and returns its number, or -1 unless that is a natural number and safe. */
+  #integer(before: Literal): number {
+    if (!this.#skip(before)) return -1;
+    const bytes = this.#bytes;
+    const start = this.#at;
+    let at = start;
+    let value = 0;
+    for (let digit; (digit = (bytes[at] ?? 0) - zero) >= 0 && digit <= 9; at++) value = value * 10 + digit;
+    this.#at = at;
+    return at > start && at - start <= maxSafeDigits && bytes[at] === comma ? value : -1;
+  }
+
+  /** Moves to the quote that closes a string. Returns whether the string has no escapes. */
+  #skipText(): boolean {
+    const bytes = this.#bytes;
+    const view = this.#view;
+    const { length } = bytes;
+    let at = this.#at;
+    while (at + 4 <= length && !hasQuoteOrBackslash(view.getInt32(at, true))) at += 4;
+    let plain = true;
+    for (let byte; at < length && (byte = bytes[at]) !== quote; at++) {
+      if (byte !== backslash) continue;
+      plain = false;
+      at++;
+    }
+    this.#at = at;
+    return plain;
+  }
+}
+
+function hasQuoteOrBackslash(word: number): boolean {
+  // The XOR turns such a byte into zero, and (x - 0x01010101) & ~x has a high bit set only if x has a zero byte.
+  const quotes = word ^ 0x22222222;
+  const backslashes = word ^ 0x5c5c5c5c;
+  return ((((quotes - 0x01010101) & ~quotes) | ((backslashes - 0x01010101) & ~backslashes)) & 0x80808080) !== 0;
+}
