@@ -16,7 +16,7 @@ export interface ConsumeOptions extends DecodeOptions {
   limit?: number;
   /** How long the group waits for a silent member before it reassigns the partitions. Default: 30,000. */
   sessionMs?: number;
-  /** A name for static membership: a restarted process takes over its partitions without a rebalance. */
+  /** A name for static membership: a process that restarts after a crash takes over its partitions without a rebalance. */
   instance?: string;
   /** Stops gracefully: the member commits what it has processed, and leaves the group. */
   signal?: AbortSignal;

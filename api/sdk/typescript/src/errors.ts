@@ -178,7 +178,8 @@ export function responseError({ status, headers }: Response, text: string): Chro
   if (typeof body?.code === "string" && typeof body.retryable === "boolean" && body.outcome) {
     return problemError({ ...(body as Wire["Problem"]), status }, retryAfterMs);
   }
-  const fields = { status, retryAfterMs, retryable: [408, 429, 502, 503, 504].includes(status), outcome: status >= 500 ? "unknown" : "not_applied" } as const;
+  const retryable = [408, 429, 502, 503, 504].includes(status);
+  const fields = { status, retryAfterMs, retryable, outcome: status >= 500 ? "unknown" : "not_applied" } as const;
   if (typeof body?.error_code === "number") {
     return new (classOf(status))({ ...fields, code: `registry_${body.error_code}`, detail: body.message ?? "", problem: body });
   }

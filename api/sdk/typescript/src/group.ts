@@ -59,7 +59,7 @@ export class Group {
 
   /**
    * Joins the group and calls `handler` for each record, in order. A record is committed only after its handler has
-   * finished, so delivery is at least once.
+   * finished, so delivery is at least once. The member keeps its partitions for as long as a handler runs.
    *
    * It resolves after `signal` has stopped it. If the handler throws, it commits the earlier records, leaves the group
    * and rejects with that error. Temporary errors are retried without limit.

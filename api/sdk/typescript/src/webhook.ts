@@ -1,6 +1,6 @@
 import { type Binary, type Bytes, concat, fromBase64, isBinary, lenientText, toBytes, utf8 } from "./bytes.js";
 import { WebhookVerificationError } from "./errors.js";
-import { parseJson, type Int64 } from "./json.js";
+import { type Int64, parseJson } from "./json.js";
 import { ChronikRecord } from "./record.js";
 import { atLeast } from "./time.js";
 import type { Wire } from "./wire.js";

@@ -160,7 +160,8 @@ export class Worker {
     } catch (error) {
       if (!(error instanceof Reject || error instanceof Release)) this.#report(error);
       const reason = describe(error);
-      settle = error instanceof Reject ? () => job.reject({ reason }) : () => job.release({ reason, delayMs: error instanceof Release ? error.delayMs : undefined });
+      const delayMs = error instanceof Release ? error.delayMs : undefined;
+      settle = error instanceof Reject ? () => job.reject({ reason }) : () => job.release({ reason, delayMs });
     }
     stopRenewing();
     // The handler's own settlement stands. If it has failed, the job comes back when its lock expires.
