@@ -117,6 +117,7 @@ func TestReferenceLimits(t *testing.T) {
 		{Name: "Metadata of a committed offset", Value: manual.Size(maxCommitMetadata)},
 		{Name: "Records per receive from a queue", Value: manual.Count(min(l.MaxReadRecords, recordjson.MaxReceipts))},
 		{Name: "Receipts per request", Value: manual.Count(recordjson.MaxReceipts)},
+		{Name: "Lifetime of a signed URL", Value: manual.Count(maxSignedSeconds/(24*3600)) + " days"},
 		{Name: "Transaction id", Value: manual.Size(recordjson.MaxTransactionID)},
 		{Name: "Partitions per transaction", Value: manual.Count(write.MaxTransactionPartitions)},
 	}))

@@ -19,8 +19,11 @@ const (
 	// Without this package, kafka-python computes checksums in Python and is several times slower.
 	crc32c = "crc32c==2.7.1"
 
-	benchSettings = `One node, one partition, 100 B ASCII values without keys, acks=all, no compression. Producers are idempotent.
-Both readers read the records that the Kafka client wrote, and take the length of each value.
+	textValue = "0123456789012345678901234567890123456789012345678901234567890123456789012345678901234567890123456789"
+	jsonValue = `{"id":1234567,"customer":"c-4711","item":"blue widget, 12 mm","quantity":3,"price":19.9,"paid":true}`
+
+	benchSettings = `One node, one partition, 100 B values without keys, acks=all, no compression. Producers are idempotent.
+Both readers read the records that the Kafka client wrote, and take the length of each text or parse each JSON document.
 Chronik's clients use their defaults.
 kafka-python: with crc32c, linger_ms=5, batch_size=64 KiB; no group, max_poll_records=10000, check_crcs=False.
 KafkaJS: 1,000 records per send; eachBatch without commits.`
@@ -43,22 +46,28 @@ func BenchmarkClients(b *testing.B) {
 	check(b, err)
 
 	table := "| Client | Workload | Records/s | Kafka client | Records/s | Ratio |\n|-|-|-:|-|-:|-:|\n"
+	py, ts := withKafkaPython(b, python(b, "bench.py")), withKafkaJS(b, typescript(b, "bench.mjs"))
 	for _, language := range []struct {
-		name, peer string
-		driver     driver
-		count      int
+		name, peer  string
+		driver      driver
+		count       int
+		kind, value string
 	}{
-		{"Python", "kafka-python", withKafkaPython(b, python(b, "bench.py")), 75_000 / divisor},
-		{"TypeScript", "KafkaJS", withKafkaJS(b, typescript(b, "bench.mjs")), 250_000 / divisor},
+		{"Python", "kafka-python", py, 100_000 / divisor, "text", textValue},
+		{"Python", "kafka-python", py, 100_000 / divisor, "JSON", jsonValue},
+		{"TypeScript", "KafkaJS", ts, 400_000 / divisor, "text", textValue},
+		{"TypeScript", "KafkaJS", ts, 400_000 / divisor, "JSON", jsonValue},
 	} {
 		rates := map[string][]float64{}
 		libraries := []string{"chronik", "kafka"}
 		for round := range rounds {
-			topic := func(library string) string { return fmt.Sprint(language.name, "-", library, "-", round) }
+			topic := func(library string) string {
+				return fmt.Sprint(language.name, "-", language.kind, "-", library, "-", round)
+			}
 			measure := func(library, workload, topic string) {
 				ctx, cancel := context.WithTimeout(b.Context(), stepTimeout)
 				defer cancel()
-				cmd := language.driver.command(ctx, nil, library, workload, addresses[library], topic, strconv.Itoa(language.count))
+				cmd := language.driver.command(ctx, nil, library, workload, addresses[library], topic, strconv.Itoa(language.count), language.value)
 				rate, err := strconv.ParseFloat(outputOf(b, cmd), 64)
 				check(b, err)
 				rates[library+workload] = append(rates[library+workload], rate)
@@ -79,7 +88,7 @@ func BenchmarkClients(b *testing.B) {
 		for _, workload := range []string{"produce", "read"} {
 			ours, theirs := rates["chronik"+workload], rates["kafka"+workload]
 			table += fmt.Sprintf("| %s | %s | %s | %s | %s | %.2f |\n",
-				language.name, workload, summary(ours), language.peer, summary(theirs), median(ours)/median(theirs))
+				language.name, workload+" "+language.kind, summary(ours), language.peer, summary(theirs), median(ours)/median(theirs))
 		}
 	}
 	fmt.Printf("\n%s\nMedians of %d interleaved rounds, with the lowest and the highest.\n%s\n\n", table, rounds, benchSettings)

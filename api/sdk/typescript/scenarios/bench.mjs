@@ -1,4 +1,4 @@
-// One measurement of "make bench-sdk": bench.mjs chronik|kafka produce|read ADDRESS TOPIC COUNT prints records per second.
+// One measurement of "make bench-sdk": bench.mjs chronik|kafka produce|read ADDRESS TOPIC COUNT VALUE prints records per second.
 import { Buffer } from "node:buffer";
 import { createRequire } from "node:module";
 import { performance } from "node:perf_hooks";
@@ -6,20 +6,21 @@ import process from "node:process";
 
 import { Client } from "chronik";
 
-const [library, workload, address, topic, countText] = process.argv.slice(2);
+const [library, workload, address, topic, countText, text] = process.argv.slice(2);
 const count = Number(countText);
-const value = Buffer.from("0123456789".repeat(10));
+const value = Buffer.from(text);
+const isJson = text.startsWith("{");
 
 // Each measurement starts its clock after the first record, when the client has connected.
 const rateSince = (start) => ((count - 1) * 1000) / (performance.now() - start);
 
 /** Returns a function that takes each record, and returns the rate after the last one. */
-function reader() {
-  let remaining = count * value.length;
+function reader(parse) {
+  let remaining = count * (isJson ? JSON.parse(text).quantity : value.length);
   let start;
   return (record) => {
     start ??= performance.now();
-    remaining -= record.value.length;
+    remaining -= isJson ? parse(record).quantity : record.value.length;
     return remaining === 0 ? rateSince(start) : undefined;
   };
 }
@@ -55,7 +56,7 @@ const measurements = {
   },
 
   async "chronik read"() {
-    const take = reader();
+    const take = reader((record) => record.json());
     for await (const record of new Client(address).topic(topic).follow({ start: "earliest" })) {
       const rate = take(record);
       if (rate) return rate;
@@ -63,7 +64,7 @@ const measurements = {
   },
 
   async "kafka read"() {
-    const take = reader();
+    const take = reader((record) => JSON.parse(record.value));
     const consumer = kafka().consumer({ groupId: topic });
     await consumer.connect();
     await consumer.subscribe({ topic, fromBeginning: true });
