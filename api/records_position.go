@@ -16,13 +16,13 @@ type renderer struct {
 	scope  read.Scope
 	search bool
 	style  recordStyle
-	// hideFailure omits the reason of a search's first failure, which can quote a record that a signed URL hides.
-	hideFailure bool
+	// hideSearch omits the statistics, which describe the records that a signed URL hides.
+	hideSearch bool
 }
 
 func (p *readParams) renderer(reader *read.Reader) renderer {
 	style := recordStyle{withTopic: p.Scope == read.SeveralTopics, form: p.value}
-	return renderer{reader: reader, scope: p.Scope, search: p.Searches(), style: style, hideFailure: p.client.who.Signed()}
+	return renderer{reader: reader, scope: p.Scope, search: p.Searches(), style: style, hideSearch: p.client.who.Signed()}
 }
 
 // appendNumber appends the text before a number, such as a field name, and the number.
@@ -70,14 +70,14 @@ func appendOffsets(dst []byte, pos read.Position) []byte {
 
 // appendSearch appends the field "search", if the read is one.
 func (rn *renderer) appendSearch(dst []byte) []byte {
-	if !rn.search {
+	if !rn.search || rn.hideSearch {
 		return dst
 	}
 	stats := rn.reader.SearchStats()
 	dst = appendNumber(dst, `,"search":{"scanned_records":`, stats.Records)
 	dst = appendNumber(dst, `,"scanned_bytes":`, stats.Bytes)
 	dst = appendNumber(dst, `,"left_records":`, rn.reader.Remaining())
-	if dst = appendNumber(dst, `,"failed":`, stats.Failed); stats.Failed > 0 && !rn.hideFailure {
+	if dst = appendNumber(dst, `,"failed":`, stats.Failed); stats.Failed > 0 {
 		dst = recordjson.AppendText(append(dst, `,"first_failure":`...), stats.FirstFailure)
 	}
 	return append(dst, '}')

@@ -37,7 +37,8 @@ func (s *Server) readPartition(w http.ResponseWriter, r *http.Request) error {
 	}
 	t, err := s.pinnedTopic(name, p.topicID)
 	if err != nil {
-		return err
+		writeError(w, r, err) // see writeSignedStreamError
+		return nil
 	}
 	if p.Partition = number; number >= t.Partitions {
 		return problem.UnknownPartition(t.Name, number, t.Partitions)
@@ -64,7 +65,8 @@ func (s *Server) readTopic(w http.ResponseWriter, r *http.Request) error {
 	}
 	t, err := s.pinnedTopic(name, p.topicID)
 	if err != nil {
-		return err
+		writeError(w, r, err) // see writeSignedStreamError
+		return nil
 	}
 	if err := s.requireTopicLeader(r, t); err != nil {
 		return err

@@ -164,11 +164,14 @@ func (h *signedOr) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.plain.ServeHTTP(w, r)
 }
 
-// writeSignedStreamError reports a retryable error that precedes the handler of a signed event stream, as failRead
-// does for later ones. It returns false for any other request or error.
+// writeSignedStreamError reports an error that precedes a signed event stream as an event, so that EventSource
+// tries again; see failRead. The topic may be missing only so far. It returns false for any other request or error.
 func writeSignedStreamError(w http.ResponseWriter, r *http.Request, err error) bool {
 	who := middleware.Identity(w) // the guard has removed the signature of a request that it has authenticated
-	if p, _ := problem.From(err); !p.Retryable || r.Method != http.MethodGet || !signedurl.Present(r) && !who.Signed() {
+	if r.Method != http.MethodGet || !signedurl.Present(r) && !who.Signed() {
+		return false
+	}
+	if p, _ := problem.From(err); !p.Retryable && p.Code != problem.CodeUnknownTopic {
 		return false
 	}
 	format, invalid := response.Negotiate(r.Header["Accept"])

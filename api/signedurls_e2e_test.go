@@ -73,13 +73,21 @@ func TestSignedURLs(t *testing.T) {
 		}
 		bad(t, n, "GET "+one+"&format=recordbatch", nil).problem(http.StatusBadRequest, "invalid_parameter")
 		failing := signURL(t, n, `{"topic":"orders","where":"json[value] == 1"}`, alice)
-		if got := bad(t, n, "GET "+failing, nil).want(200).body; strings.Contains(string(got), "first_failure") {
+		if got := bad(t, n, "GET "+failing, nil).want(200).body; strings.Contains(string(got), `"search"`) {
 			t.Errorf("a hidden record is described: %s", got)
 		}
 		call(t, n, "PUT /v1/topics/carts/keys/a%2F%C3%A9", []byte("full"), alice).want(201)
 		if got := bad(t, n, "GET "+signURL(t, n, `{"topic":"carts","operation":"get_key","key":"a/é"}`, alice), nil).want(200).body; string(got) != "full" {
 			t.Errorf("get_key: %s", got)
 		}
+	})
+
+	t.Run("missing topic", func(t *testing.T) {
+		path := signURL(t, n, `{"topic":"later","operation":"follow"}`, alice)
+		if got := string(bad(t, n, "GET "+path, nil).want(200).body); !strings.Contains(got, "retry:") || !strings.Contains(got, "unknown_topic") {
+			t.Errorf("EventSource gets %s", got)
+		}
+		bad(t, n, "GET "+strings.TrimSuffix(path, "&format=messages"), nil).problem(http.StatusNotFound, "unknown_topic")
 	})
 
 	t.Run("writes", func(t *testing.T) {
@@ -108,7 +116,7 @@ func TestSignedURLs(t *testing.T) {
 				t.Errorf("%s names the issuer: %s", what, p.Detail)
 			}
 		}
-		for _, suffix := range []string{"A", "?from=earliest", "&signature=x", "&from=%zz"} {
+		for _, suffix := range []string{"A", "?from=earliest", "&signature=x", "&from=%zz", "&amp;signature=x"} {
 			a := bad(t, n, "GET "+path+suffix, nil, admin)
 			if a.problem(http.StatusUnauthorized, "invalid_signature"); a.Header.Get("WWW-Authenticate") != "" {
 				t.Error("a browser would ask for a password")

@@ -3,6 +3,7 @@ package api
 import (
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -22,6 +23,14 @@ type expiringWriter struct {
 
 func (w expiringWriter) Flush() { w.clock.advance(time.Millisecond) }
 
+// lateBody takes two hours.
+type lateBody struct{ clock *clock }
+
+func (b lateBody) Read(p []byte) (int, error) {
+	b.clock.advance(2 * time.Hour)
+	return copy(p, "1"), io.EOF
+}
+
 // Package servertest gives every node a Security, so only this test covers a node without one.
 func TestSignedURLWithoutSecurity(t *testing.T) {
 	t.Parallel()
@@ -29,17 +38,26 @@ func TestSignedURLWithoutSecurity(t *testing.T) {
 	b.add("t", 1)
 	b.fill("t", 1, 10, 100)
 	h := testHandler(t, b, func(d *Deps) { d.Groups, d.Now, d.Limits.Heartbeat = groupsWithSecret{}, c.now, 40*time.Millisecond })
-	r := httptest.NewRequest(http.MethodPost, "http://localhost/v1/signed-urls", strings.NewReader(`{"topic":"t","operation":"follow"}`))
-	r.Header.Set("Content-Type", "application/json")
-	w := httptest.NewRecorder()
-	h.ServeHTTP(w, r)
-	var signed signedURLJSON
-	if err := json.Unmarshal(w.Body.Bytes(), &signed); err != nil || !signed.ExpiresAt.Equal(c.now().Add(time.Hour)) {
-		t.Fatalf("%s: %v", w.Body, err)
+	post := func(path string, body io.Reader) *httptest.ResponseRecorder {
+		r, w := httptest.NewRequest(http.MethodPost, "http://localhost"+path, body), httptest.NewRecorder()
+		r.Header.Set("Content-Type", "application/json")
+		h.ServeHTTP(w, r)
+		return w
+	}
+	sign := func(operation string) (signed signedURLJSON) {
+		w := post("/v1/signed-urls", strings.NewReader(`{"topic":"t","operation":"`+operation+`"}`))
+		if err := json.Unmarshal(w.Body.Bytes(), &signed); err != nil || !signed.ExpiresAt.Equal(c.now().Add(time.Hour)) {
+			t.Fatalf("%s: %v", w.Body, err)
+		}
+		return signed
+	}
+	if w := post(sign("write").Path, lateBody{c}); w.Code != http.StatusUnauthorized {
+		t.Errorf("a body that ends after the URL has expired gets %d", w.Code)
 	}
 
+	signed := sign("follow")
 	c.advance(time.Hour - time.Millisecond)
-	w = httptest.NewRecorder()
+	w := httptest.NewRecorder()
 	h.ServeHTTP(expiringWriter{w, c}, get(signed.Path))
 	if body := w.Body.String(); !strings.Contains(body, `"offset":0`) || !strings.Contains(body, "the signed URL expired") {
 		t.Errorf("the stream: %s", body)

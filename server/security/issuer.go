@@ -1,6 +1,7 @@
 package security
 
 import (
+	"context"
 	"crypto/hmac"
 	"crypto/tls"
 	"crypto/x509"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/http1"
 	"github.com/chroniklog/chronik/server/oidc"
 )
 
@@ -24,6 +26,8 @@ type Issuer struct {
 	Provider string   `json:"i,omitempty"`
 	// Certificates is the chain of a client certificate, in DER. Each use checks it against the current CAs and CRLs.
 	Certificates [][]byte `json:"c,omitempty"`
+	// Index is that of the security data which allowed the URL.
+	Index uint64 `json:"n,omitempty"`
 }
 
 // SigningKeys returns the keys of users' signed URLs. The first one signs, and all verify.
@@ -32,7 +36,7 @@ func (s *Service) SigningKeys() [][]byte { return s.keys("signed-url") }
 // IssuerOf describes an authenticated caller as the issuer of a signed URL, and limits the URL's expiry to that of the
 // caller's credential. A session sets no limit, because it stands for a password. state is the caller's TLS state.
 func (s *Service) IssuerOf(who *auth.Identity, state *tls.ConnectionState, expires time.Time) (Issuer, time.Time, error) {
-	issuer, limitMs := Issuer{Principal: who.Principal, Token: who.Token}, who.ExpiresMs
+	issuer, limitMs := Issuer{Principal: who.Principal, Token: who.Token, Index: s.Accounts().Index}, who.ExpiresMs
 	switch {
 	case who.User() == "":
 		return issuer, expires, fmt.Errorf("%w: the secret file cannot sign URLs, because they could not be revoked; "+
@@ -74,6 +78,21 @@ func (s *Service) HolderOf(issuer Issuer, key []byte, expires time.Time, from ne
 		return true
 	}
 	return who
+}
+
+// catchUpTimeout limits the wait of CatchUp.
+const catchUpTimeout = 3 * time.Second
+
+// CatchUp waits until this node knows the changes that the node of an issuer knew.
+func (s *Service) CatchUp(ctx context.Context, issuer Issuer) error {
+	if s.Accounts().Index >= issuer.Index {
+		return nil
+	}
+	// A restart or a restore can lower the index, so the controller decides whether this node is behind.
+	http1.Leave(ctx)
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	return s.Fresh(ctx)
 }
 
 func (s *Service) acceptsChain(chain [][]byte) bool {

@@ -103,7 +103,11 @@ func (j *httpJudge) IssuerOf(who *auth.Identity, state *tls.ConnectionState, exp
 	return security.Issuer{}, expires, errors.ErrUnsupported
 }
 
-// HolderOf is called only with a key of SigningKeys.
+func (j *httpJudge) CatchUp(ctx context.Context, issuer security.Issuer) error {
+	return j.Security.(*security.Service).CatchUp(ctx, issuer)
+}
+
+// HolderOf, like CatchUp, is called only for a URL that a key of SigningKeys has verified.
 func (j *httpJudge) HolderOf(issuer security.Issuer, key []byte, expires time.Time, from netip.Addr) *auth.Identity {
 	return j.Security.(*security.Service).HolderOf(issuer, key, expires, from)
 }

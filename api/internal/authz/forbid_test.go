@@ -30,7 +30,7 @@ func TestDenialNamesTheRemedy(t *testing.T) {
 		return auth.Pattern{Type: auth.Topic, Name: name, Kind: auth.Literal}
 	}
 	rules := auth.NewRules([]auth.ACL{{Principal: "User:alice", Operation: auth.Read, Pattern: topic("orders"), Host: "*"}})
-	z := New(&ruled{rules: rules}, nil, nil)
+	z := New(&ruled{rules: rules}, nil, nil, nil)
 	alice := auth.Identity{Principal: "User:alice"}
 	token := func(scope ...string) auth.Identity {
 		who := auth.Identity{Principal: "User:alice", Token: "t1"}

@@ -24,12 +24,6 @@ func (l *Lease) Check(z *Authorizer) error {
 	if l.Who == nil {
 		return nil
 	}
-	if z.security == nil { // a signed URL expires even then
-		if z.current(l.Who) == nil {
-			return z.ended(l.Who)
-		}
-		return nil
-	}
 	version, ok := z.unchanged(l.Who, l.version)
 	if ok {
 		z.previewStream(l)
@@ -40,7 +34,7 @@ func (l *Lease) Check(z *Authorizer) error {
 		return z.ended(l.Who)
 	}
 	l.Who, l.previewed = now, time.Time{}
-	if !z.security.Allowed(now, l.Op, l.On) {
+	if z.security != nil && !z.security.Allowed(now, l.Op, l.On) {
 		return z.Forbid(now, l.Op, l.On)
 	}
 	l.version = version
@@ -50,14 +44,22 @@ func (l *Lease) Check(z *Authorizer) error {
 
 // unchanged reports whether a check of who under an earlier version of the security data still holds.
 func (z *Authorizer) unchanged(who *auth.Identity, checked uint64) (version uint64, ok bool) {
-	version = z.security.Version()
+	version = z.version()
 	return version, version == checked && (who.ExpiresMs == 0 || z.now().UnixMilli() < who.ExpiresMs)
+}
+
+// version identifies the security data. Without any, only the expiry of a signed URL can end a request.
+func (z *Authorizer) version() uint64 {
+	if z.security == nil {
+		return 0
+	}
+	return z.security.Version()
 }
 
 // current returns who with up-to-date roles and scope, or nil if its credentials have expired or were revoked.
 func (z *Authorizer) current(who *auth.Identity) *auth.Identity {
 	switch {
-	case who.Signed() && z.now().UnixMilli() >= who.SignedUntilMs:
+	case z.signedURLExpired(who):
 		return nil
 	case z.security == nil:
 		return who

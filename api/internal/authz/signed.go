@@ -1,6 +1,7 @@
 package authz
 
 import (
+	"context"
 	"crypto/tls"
 	"net/http"
 	"net/netip"
@@ -20,6 +21,7 @@ type urlIssuers interface {
 	SigningKeys() [][]byte
 	IssuerOf(who *auth.Identity, state *tls.ConnectionState, expires time.Time) (security.Issuer, time.Time, error)
 	HolderOf(issuer security.Issuer, key []byte, expires time.Time, from netip.Addr) *auth.Identity
+	CatchUp(ctx context.Context, issuer security.Issuer) error
 }
 
 var _ urlIssuers = (*security.Service)(nil)
@@ -51,12 +53,11 @@ func (z *Authorizer) Sign(r *http.Request, who *auth.Identity, scope signedurl.S
 func (z *Authorizer) SignedGuard(a Access) func(w http.ResponseWriter, r *http.Request) error {
 	recheck := z.recheckOf(a)
 	return func(w http.ResponseWriter, r *http.Request) error {
-		if z.security != nil {
-			middleware.SetRecheck(w, &recheck, z.security.Version())
-		}
+		middleware.SetRecheck(w, &recheck, z.version())
 		query, err := url.ParseQuery(r.URL.RawQuery)
 		if err != nil {
-			return problem.Errorf(problem.CodeInvalidSignature, "the query of the signed URL is malformed: percent-encode the values that you add")
+			return problem.Errorf(problem.CodeInvalidSignature, "the query of the signed URL is malformed: "+
+				"separate its parameters with & instead of &amp;, and percent-encode the values that you add")
 		}
 		claims, who := z.verify(query[signedurl.SignatureParam], remoteAddr(r))
 		if claims == nil {
@@ -64,6 +65,13 @@ func (z *Authorizer) SignedGuard(a Access) func(w http.ResponseWriter, r *http.R
 		}
 		middleware.SetIdentity(w, who) // so that a denial is attributed to the issuer
 		current := z.current(who)
+		if who.Known() && !z.signedURLExpired(who) && !z.mayUse(r, current, &a) {
+			// EventSource never retries a denial, so it must not come from a node that is only behind.
+			if z.issuers.CatchUp(r.Context(), claims.Issuer) != nil {
+				return problem.Errorf(problem.CodeUnavailable, "this node may not know the issuer of the signed URL yet; retry, or use another node")
+			}
+			current = z.current(who)
+		}
 		if current == nil || !who.Known() && z.LoginRequired() {
 			return z.ended(who)
 		}
@@ -79,6 +87,15 @@ func (z *Authorizer) SignedGuard(a Access) func(w http.ResponseWriter, r *http.R
 		}
 		return z.admitAs(w, r, current, &a)
 	}
+}
+
+func (z *Authorizer) mayUse(r *http.Request, who *auth.Identity, a *Access) bool {
+	on, err := a.resource(r)
+	return err == nil && z.May(who, a.Op, on)
+}
+
+func (z *Authorizer) signedURLExpired(who *auth.Identity) bool {
+	return who.Signed() && z.now().UnixMilli() >= who.SignedUntilMs
 }
 
 // verify returns the claims of a signature and the identity of its holder, or nil.
@@ -111,8 +128,9 @@ func invalidSignature(signature string) error {
 
 // signedURLEnded says why the signed URL of who is no longer valid.
 func (z *Authorizer) signedURLEnded(who *auth.Identity) error {
-	if at := time.UnixMilli(who.SignedUntilMs); !z.now().Before(at) {
-		return problem.Errorf(problem.CodeCredentialsExpired, "the signed URL expired at %s; request a new one", at.UTC().Format(time.RFC3339))
+	if z.signedURLExpired(who) {
+		at := time.UnixMilli(who.SignedUntilMs).UTC().Format(time.RFC3339)
+		return problem.Errorf(problem.CodeCredentialsExpired, "the signed URL expired at %s; request a new one", at)
 	}
 	return problem.Errorf(problem.CodeCredentialsExpired, "the credentials that issued the signed URL are no longer valid; request a new URL")
 }

@@ -31,7 +31,7 @@ func (c *Claims) Restrict(r *http.Request, query url.Values) error {
 	optional := c.optionalParams()
 	for _, name := range slices.Sorted(maps.Keys(query)) {
 		if !slices.Contains(c.Fixed, name) && !slices.Contains(optional, name) {
-			return fmt.Errorf("the signed URL does not allow the parameter %s; it allows %s", problem.Quote(name), strings.Join(optional, ", "))
+			return fmt.Errorf("the signed URL does not allow the parameter %s: omit it", problem.Quote(name))
 		}
 	}
 	r.URL.RawQuery = query.Encode() // so that the handler parses exactly what was checked
@@ -59,7 +59,7 @@ func (c *Claims) optionalParams() []string {
 		"clamp", "cursor", "end", "follow", "format", "from", "limit", "linearizable", "max_bytes", "min_bytes", "offset", "order",
 		"strict", "tail", "timestamp", "topic_id", "until", "value", "wait",
 	}
-	if !keyed && !slices.Contains(c.Fixed, "where") { // the counters of a second filter could describe hidden records
+	if !keyed && !slices.Contains(c.Fixed, "where") { // the cost of a second filter could describe hidden records
 		names = append(names, "key", "where")
 	}
 	return names

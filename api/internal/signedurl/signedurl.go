@@ -125,6 +125,7 @@ func (c *Claims) unchanged(path string, query url.Values) bool {
 // Present reports whether a request uses a signed URL. Only the signature authenticates such a request.
 func Present(r *http.Request) bool {
 	query := r.URL.RawQuery
-	return (strings.HasPrefix(query, SignatureParam+"=") || strings.Contains(query, "&"+SignatureParam+"=")) &&
-		strings.HasPrefix(r.URL.Path, "/v1/")
+	found := strings.HasPrefix(query, SignatureParam+"=") || strings.Contains(query, "&"+SignatureParam+"=") ||
+		strings.Contains(query, "&amp;"+SignatureParam+"=") // copied from HTML; the error says so
+	return found && strings.HasPrefix(r.URL.Path, "/v1/")
 }
