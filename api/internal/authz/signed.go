@@ -68,7 +68,7 @@ func (z *Authorizer) SignedGuard(a Access) func(w http.ResponseWriter, r *http.R
 		if who.Known() && !z.signedURLExpired(who) && !z.mayUse(r, current, &a) {
 			// EventSource never retries a denial, so it must not come from a node that is only behind.
 			if z.issuers.CatchUp(r.Context(), claims.Issuer) != nil {
-				return problem.Errorf(problem.CodeUnavailable, "this node may not know the issuer of the signed URL yet; retry, or use another node")
+				return problem.Errorf(problem.CodeNoController, "this node may not know the issuer of the signed URL yet; retry, or use another node")
 			}
 			current = z.current(who)
 		}
