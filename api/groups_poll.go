@@ -107,7 +107,7 @@ const maxJoinWait = 2 * time.Second
 func (s *Server) poll(w http.ResponseWriter, r *http.Request, p *pollParams) error {
 	ctx := r.Context()
 	deadline := s.now().Add(p.Wait)
-	acks, newMember := s.acked(p.ack), p.newMember
+	acks, attend := s.acked(p.ack), p.attend(p.newMember)
 	member := authz.Lease{Who: middleware.Identity(w), Op: auth.Read, On: auth.Resource{Type: auth.Group, Name: p.group}}
 	if err := s.authorizeAcks(member.Who, p, acks); err != nil {
 		return err
@@ -118,20 +118,22 @@ func (s *Server) poll(w http.ResponseWriter, r *http.Request, p *pollParams) err
 		}
 		seat, err := s.groups.Attend(ctx, coordinator.Attendance{
 			Group: p.group, Acks: acks, Generation: p.generation(),
-			Wait: min(max(deadline.Sub(s.now()), 0), maxJoinWait), Attend: p.attend(newMember),
+			Wait: min(max(deadline.Sub(s.now()), 0), maxJoinWait), Attend: attend,
 		})
 		if err == nil {
 			p.ackCommitted = p.ackCommitted || len(acks) > 0
 			err = s.authorizeAssignment(&member, p, &seat)
 		}
-		if err != nil && p.ackCommitted { // the next poll gets the error
+		// A client that leaves abandons its poll. If that joined again, its partitions would be idle for a session.
+		left := errors.Is(err, group.ErrUnknownMember) && len(acks) == 0
+		if left || err != nil && p.ackCommitted { // the next poll gets the error
 			_, err = s.serveAssignment(w, r, p, &coordinator.Seat{}, deadline)
 			return err
 		}
 		if err != nil {
 			return p.fenced(err)
 		}
-		acks, newMember = nil, false
+		acks, attend.New, attend.Continued = nil, false, true
 		if seat.Generation == 0 && deadline.After(s.now()) && !s.reads.Draining() {
 			continue
 		}

@@ -241,3 +241,31 @@ func TestOnlyWorkerIsNotToldAcknowledged(t *testing.T) {
 		t.Errorf("second ack again: %s, want 409 acknowledged", got)
 	}
 }
+
+// A consumer that stops abandons its poll, and a proxy may keep that open.
+func TestWaitingPollDoesNotRejoinAfterItsMemberHasLeft(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	create(t, n, `{"name":"t"}`)
+	const member = "http.00000000-0000-4000-8000-000000000001"
+	members := func() int {
+		var g struct{ Members []any }
+		if a := call(t, n, "GET /v1/groups/g", nil); a.StatusCode == http.StatusOK {
+			a.decode(&g)
+		}
+		return len(g.Members)
+	}
+	r := request(t, n, "POST /v1/groups/g/poll", []byte(`{"topics":["t"],"member":"`+member+`","wait_ms":60000}`), asJSON)
+	status := make(chan int, 1)
+	go func() {
+		defer close(status)
+		if resp, err := n.Client.Do(r); err == nil && resp.Body.Close() == nil {
+			status <- resp.StatusCode
+		}
+	}()
+	wait.Until(t, "the member has joined", func() bool { return members() == 1 })
+	call(t, n, "DELETE /v1/groups/g/members/"+member, nil).want(http.StatusNoContent)
+	if got := <-status; got != http.StatusOK || members() != 0 {
+		t.Errorf("the poll ends with %d, and the group has %d members", got, members())
+	}
+}

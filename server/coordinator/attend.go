@@ -82,7 +82,7 @@ func (s *shard) awaitSeat(ctx context.Context, a *Attendance) (Seat, error) {
 			if err = s.startRecreated(a.Group, seat.Assigned); err != nil {
 				return Seat{}, err
 			}
-			a.Attend.New = false
+			a.Attend.New, a.Attend.Continued = false, true
 			continue
 		}
 		if !errors.Is(err, group.ErrRebalance) {
@@ -91,7 +91,7 @@ func (s *shard) awaitSeat(ctx context.Context, a *Attendance) (Seat, error) {
 		if ok, err := s.Wait(ctx, changed, wait.C); !ok {
 			return Seat{}, err
 		}
-		a.Attend.New = false // it has been taken in
+		a.Attend.New, a.Attend.Continued = false, true // it has been taken in
 	}
 }
 

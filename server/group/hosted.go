@@ -42,6 +42,9 @@ type Attend struct {
 	// Renew makes the poll a pure heartbeat: it extends an existing member's session, and leaves the member's
 	// topics and session timeout unchanged. A coordinator of an older release ignores this field.
 	Renew bool `json:",omitempty"`
+	// Continued is set if the same poll has attended before. It then gets ErrUnknownMember instead of adding a
+	// member that has left meanwhile. A coordinator of an older release ignores this field.
+	Continued bool `json:",omitempty"`
 }
 
 // Reshare requests a rebalance because the subscribed topics' partitions have changed. It affects only a group
@@ -129,6 +132,8 @@ func (g *Group) checkAttend(e *Attend, m *member, owner string) error {
 		return ErrFencedInstance
 	case m != nil:
 		return nil
+	case e.Continued:
+		return ErrUnknownMember
 	case owner == "" && len(g.members)+len(g.pending) >= g.cfg.MaxMembers:
 		return ErrFull
 	}
