@@ -125,7 +125,7 @@ func (s *Server) poll(w http.ResponseWriter, r *http.Request, p *pollParams) err
 			err = s.authorizeAssignment(&member, p, &seat)
 		}
 		// A client that leaves abandons its poll. If that joined again, its partitions would be idle for a session.
-		left := errors.Is(err, group.ErrUnknownMember) && len(acks) == 0
+		left := attend.Continued && errors.Is(err, group.ErrUnknownMember)
 		if left || err != nil && p.ackCommitted { // the next poll gets the error
 			_, err = s.serveAssignment(w, r, p, &coordinator.Seat{}, deadline)
 			return err

@@ -41,7 +41,8 @@ func (s *Server) readPartition(w http.ResponseWriter, r *http.Request) error {
 		return nil
 	}
 	if p.Partition = number; number >= t.Partitions {
-		return problem.UnknownPartition(t.Name, number, t.Partitions)
+		writeError(w, r, problem.UnknownPartition(t.Name, number, t.Partitions))
+		return nil
 	}
 	if responded, err := s.routeToLeader(w, r, t.Name, number); responded || err != nil {
 		return err

@@ -165,13 +165,14 @@ func (h *signedOr) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // writeSignedStreamError reports an error that precedes a signed event stream as an event, so that EventSource
-// tries again; see failRead. The topic may be missing only so far. It returns false for any other request or error.
+// tries again; see failRead. A topic or partition may be missing only so far. It returns false for any other request
+// or error.
 func writeSignedStreamError(w http.ResponseWriter, r *http.Request, err error) bool {
 	who := middleware.Identity(w) // the guard has removed the signature of a request that it has authenticated
 	if r.Method != http.MethodGet || !signedurl.Present(r) && !who.Signed() {
 		return false
 	}
-	if p, _ := problem.From(err); !p.Retryable && p.Code != problem.CodeUnknownTopic {
+	if p, _ := problem.From(err); !p.Retryable && p.Code != problem.CodeUnknownTopic && p.Code != problem.CodeUnknownPartition {
 		return false
 	}
 	format, invalid := response.Negotiate(r.Header["Accept"])

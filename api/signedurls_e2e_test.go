@@ -82,12 +82,14 @@ func TestSignedURLs(t *testing.T) {
 		}
 	})
 
-	t.Run("missing topic", func(t *testing.T) {
-		path := signURL(t, n, `{"topic":"later","operation":"follow"}`, alice)
-		if got := string(bad(t, n, "GET "+path, nil).want(200).body); !strings.Contains(got, "retry:") || !strings.Contains(got, "unknown_topic") {
-			t.Errorf("EventSource gets %s", got)
+	t.Run("missing topic or partition", func(t *testing.T) {
+		for code, spec := range map[string]string{"unknown_topic": `"topic":"later"`, "unknown_partition": `"topic":"orders","partition":2`} {
+			path := signURL(t, n, `{"operation":"follow",`+spec+`}`, alice)
+			if got := string(bad(t, n, "GET "+path, nil).want(200).body); !strings.Contains(got, "retry:") || !strings.Contains(got, code) {
+				t.Errorf("EventSource gets %s", got)
+			}
+			bad(t, n, "GET "+strings.TrimSuffix(path, "&format=messages"), nil).problem(http.StatusNotFound, code)
 		}
-		bad(t, n, "GET "+strings.TrimSuffix(path, "&format=messages"), nil).problem(http.StatusNotFound, "unknown_topic")
 	})
 
 	t.Run("writes", func(t *testing.T) {
@@ -205,7 +207,15 @@ func TestAnonymousSignedURLEndsWithAnonymousAccess(t *testing.T) {
 	t.Parallel()
 	n := servertest.Start(t, servertest.WithSecret(t))
 	path, admin := signURL(t, n, `{"topic":"t","operation":"write"}`), header{"Authorization", n.Administrator()}
-	bad(t, n, "POST "+path, []byte("x")).want(http.StatusCreated)
+	bad(t, n, "POST "+path, []byte("x"), header{"Authorization", "Bearer of the sender"}).want(http.StatusCreated)
+	if status := string(call(t, n, "GET /v1/security", nil, admin).want(200).body); !strings.Contains(status, `"reason":"login"`) {
+		t.Errorf("the status does not show an anonymous client: %s", status)
+	}
+	bad(t, n, "POST "+path+"&fence=f", []byte("x")).problem(http.StatusForbidden, "forbidden")
+	wait.UntilState(t, "the denial is audited", func() (bool, any) {
+		log := string(call(t, n, "GET /v1/topics/__audit/records?format=value", nil, admin).body)
+		return strings.Contains(log, `"reason":"signed_url"`), log
+	})
 	call(t, n, "PUT /v1/security", []byte(`{"enforced":true}`), asJSON, admin).want(200)
 	bad(t, n, "POST "+path, []byte("x")).problem(http.StatusUnauthorized, "credentials_expired")
 }

@@ -76,8 +76,11 @@ func (c *Coordinator) Attend(ctx context.Context, a Attendance) (Seat, error) {
 func (s *shard) awaitSeat(ctx context.Context, a *Attendance) (Seat, error) {
 	wait := time.NewTimer(a.Wait)
 	defer wait.Stop()
-	for {
+	for first := true; ; first = false {
 		seat, changed, err := s.attend(a.Group, &a.Attend)
+		if !first && errors.Is(err, group.ErrUnknownMember) { // it has left during the wait; an older node expects no error
+			return Seat{}, nil
+		}
 		if errors.Is(err, errRecreated) {
 			if err = s.startRecreated(a.Group, seat.Assigned); err != nil {
 				return Seat{}, err
@@ -154,7 +157,10 @@ func (s *shard) lockAcks(ctx context.Context, id, member string) error {
 func (s *shard) attend(id string, a *group.Attend) (Seat, <-chan struct{}, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e, err := s.entry(id, true)
+	e, err := s.entry(id, !a.Continued)
+	if errors.Is(err, group.ErrUnknownGroup) {
+		err = group.ErrUnknownMember
+	}
 	if err != nil {
 		return Seat{}, nil, err
 	}

@@ -49,7 +49,7 @@ func (s *Service) RecordDenial(d auth.Denial) {
 	switch {
 	case d.Reason == auth.ReasonFiltered && (!d.Who.Known() || isInternalTopic(d.Resource)):
 		return // an anonymous client gets a ReasonLogin denial anyway, and hiding internal topics is harmless
-	case !d.Who.Known() && d.Reason != auth.ReasonCredentials:
+	case !d.Who.Known() && d.Reason != auth.ReasonCredentials && (d.Served || !d.Who.Signed()):
 		d.Reason = auth.ReasonLogin // the client must log in; granting a permission would not help
 	}
 	s.denials.add(&d, s.o.Now())

@@ -66,8 +66,8 @@ func (c *Claims) optionalParams() []string {
 }
 
 func (c *Claims) restrictHeaders(h http.Header) error {
-	// The holder must not choose the issuer's quota, or be redirected without the signature.
-	for _, name := range [...]string{quota.ClientIDHeader, "Prefer", "Log-Hop"} {
+	// The holder must not choose the issuer's quota, or be redirected without the signature. Its own credentials do not count.
+	for _, name := range [...]string{quota.ClientIDHeader, "Prefer", "Log-Hop", "Authorization"} {
 		h.Del(name)
 	}
 	if h["Producer-Id"] != nil { // a higher epoch would fence the issuer's own producer
