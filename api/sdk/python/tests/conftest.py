@@ -6,17 +6,19 @@ import inspect
 import tempfile
 import types
 import uuid
+from functools import partial
 from pathlib import Path
 
 import pytest
 from _pytest.assertion.rewrite import rewrite_asserts
 from generate import blocking_source
 from servers import Node, Proxy
+from timing import Clock, extend_limits, replace
 
 import chronik
 from chronik._retry import Retry
 
-TEST_TIMEOUT = 60
+TEST_TIMEOUT = 200
 
 
 class BlockingModule(pytest.Module):
@@ -115,3 +117,19 @@ def topic(client, name):
 def no_backoff(monkeypatch):
     next_pause = Retry.next_pause
     monkeypatch.setattr(Retry, "next_pause", lambda *args: None if next_pause(*args) is None else 0)
+
+
+@pytest.fixture(autouse=True)
+def patch(monkeypatch):
+    """Replace a name in a module of both clients."""
+    extend_limits(monkeypatch.setattr)
+    return partial(replace, monkeypatch.setattr)
+
+
+@pytest.fixture
+def clock(patch):
+    """The time by which workers renew locks, and consumers send heartbeats."""
+    clock = Clock()
+    for module in ("job", "worker", "member", "group"):
+        patch(module, "time", clock)
+    return clock

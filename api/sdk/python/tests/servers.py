@@ -27,7 +27,7 @@ class Node:
         with log.open("w") as output:
             command = [BINARY, "serve", "--data-dir", "data", "--log-format", "json", *listeners, *self._flags]
             self._process = subprocess.Popen(command, cwd=self.directory, stdout=output, stderr=output)
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + 120
         while time.monotonic() < deadline and self._process.poll() is None:
             for line in log.read_text().splitlines(keepends=True):
                 if '"msg":"ready"' in line and line.endswith("\n"):
@@ -70,7 +70,7 @@ class Exchange:
     upstream: str
 
     def forward(self):
-        with closing(http.client.HTTPConnection(self.upstream.removeprefix("http://"), timeout=60)) as connection:
+        with closing(http.client.HTTPConnection(self.upstream.removeprefix("http://"), timeout=120)) as connection:
             headers = {name: value for name, value in self.headers.items() if name.lower() not in ("host", "accept-encoding")}
             connection.request(self.method, self.path, self.body or None, headers)
             response = connection.getresponse()
@@ -105,7 +105,7 @@ class Proxy:
                     self.end_headers()
                     self.wfile.write(result.body)
                     if int(result.headers.get("Content-Length", 0)) > len(result.body):
-                        proxy.closing.wait(60)
+                        proxy.closing.wait(600)
 
             do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = respond  # noqa: N815
 
@@ -124,7 +124,7 @@ class Proxy:
             self._faults += [(path_part, fault if callable(fault) else lambda _, fault=fault: fault) for fault in faults]
 
     def hang(self, _):
-        self.closing.wait(60)
+        self.closing.wait(600)
 
     def requests(self, path_part):
         return [exchange for exchange in list(self.seen) if path_part in f"{exchange.method} {exchange.path}"]

@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from chronik import Message
+from chronik._async import runtime
 
 
 async def cancel(task):
@@ -39,7 +40,7 @@ async def test_canceled_worker_releases_its_jobs(client, topic):
     await started.get()
     await cancel(task)
     assert client_tasks() == []
-    assert sorted(job.json() for job in await queue.receive(limit=2, wait=10)) == [0, 1]
+    assert sorted(job.json() for job in await queue.receive(limit=2, wait=60)) == [0, 1]
 
 
 async def test_canceled_consumer_commits_what_is_done_and_leaves(client, topic):
@@ -59,7 +60,7 @@ async def test_canceled_consumer_commits_what_is_done_and_leaves(client, topic):
 
 
 async def test_canceled_wait_does_not_cancel_the_delivery(topic):
-    async with topic.producer(linger=60) as producer:
+    async with topic.producer(linger=600) as producer:
         delivery = await producer.send("x")
         with pytest.raises(asyncio.TimeoutError):
             await asyncio.wait_for(delivery, 0.01)
@@ -70,3 +71,46 @@ async def test_concurrent_sends_keep_their_order_under_backpressure(topic):
     async with topic.producer(max_buffer_bytes=1000, max_batch_records=20) as producer:
         await asyncio.gather(*(producer.send(n, "key") for n in range(300)))
     assert [record.json() async for record in topic.read()] == list(range(300))
+
+
+async def await_canceled():
+    subtask = asyncio.create_task(asyncio.Event().wait())
+    subtask.cancel()
+    await subtask
+
+
+async def test_cancellation_inside_a_handler_is_its_failure(client, topic):
+    await topic.write(0)
+    queue, stop, errors = client.queue(topic.name), asyncio.Event(), []
+    await queue.ensure(topic.name, backoff_ms=[])
+    await queue.work(lambda job: await_canceled() if job.delivery == 1 else stop.set(), stop=stop, on_error=errors.append)
+    assert [type(error.__cause__) for error in errors] == [asyncio.CancelledError]
+    with pytest.raises(RuntimeError, match="CancelledError"):
+        await client.group(topic.name + "g").consume(topic.name, lambda _: await_canceled())
+
+
+@pytest.mark.parametrize("resolve", [runtime.resolve, runtime.resolve_in_task])
+async def test_the_two_cancellations_are_told_apart(resolve):
+    started = asyncio.Event()
+
+    async def block():
+        started.set()
+        await asyncio.Event().wait()
+
+    with pytest.raises(RuntimeError):
+        await resolve(await_canceled())
+    task = asyncio.create_task(resolve(block()))
+    await started.wait()
+    await cancel(task)
+    assert client_tasks() == []
+
+
+async def test_gate_loses_no_place_to_a_cancellation():
+    gate = runtime.Gate(1)
+    assert await gate.enter(0)
+    before, after, last = (asyncio.create_task(gate.enter(600)) for _ in range(3))
+    await runtime.checkpoint()
+    await cancel(before)
+    gate.leave()
+    await cancel(after)
+    assert (await last, await gate.enter(0)) == (True, False)

@@ -1,5 +1,6 @@
 """Threads, signals, fork and the exit of a process."""
 
+import gc
 import os
 import signal
 import subprocess
@@ -8,7 +9,10 @@ import textwrap
 import threading
 from pathlib import Path
 
+import httpx
 import pytest
+from servers import Reply
+from waiting import Wait
 
 import chronik
 
@@ -18,9 +22,15 @@ def run(node, name, program, returncode=0):
     prelude = (
         f"import asyncio, os, signal, chronik\nclient = chronik.Client({node.url!r})\ntopic = client.topic({name!r})\nurl = {node.url!r}\n"
     )
-    environment = {**os.environ, "PYTHONPATH": str(Path(chronik.__file__).parent.parent)}
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(map(str, (Path(chronik.__file__).parent.parent, Path(__file__).parent)))}
+    prelude += "import timing\ntiming.extend_limits()\n"
     result = subprocess.run(
-        [sys.executable, "-c", prelude + textwrap.dedent(program)], env=environment, capture_output=True, text=True, timeout=60, check=False
+        [sys.executable, "-c", prelude + textwrap.dedent(program)],
+        env=environment,
+        capture_output=True,
+        text=True,
+        timeout=200,
+        check=False,
     )
     assert result.returncode == returncode, result.stderr
     return result.stdout + result.stderr
@@ -87,7 +97,7 @@ def test_second_signal_interrupts_and_releases(client, topic):
     queue = client.queue(topic.name)
     with pytest.raises(KeyboardInterrupt):
         queue.work(lambda _: [signal.raise_signal(signal.SIGINT) for _ in range(2)], topics=topic.name, lock=600)
-    assert [job.delivery for job in queue.receive(wait=10)] == [2]
+    assert [job.delivery for job in queue.receive(wait=60)] == [2]
 
 
 def test_async_handler_is_rejected(client, topic):
@@ -101,7 +111,7 @@ def test_async_handler_is_rejected(client, topic):
             queue.work(handler, topics=topic.name)
         with pytest.raises(TypeError, match="AsyncClient"):
             group.consume(topic.name, handler)
-    assert (len(queue.receive(wait=10)), [entry for entry in group.offsets()["offsets"] if entry["offset"]]) == (1, [])
+    assert (len(queue.receive(wait=60)), [entry for entry in group.offsets()["offsets"] if entry["offset"]]) == (1, [])
 
 
 def test_threads_share_a_producer(topic):
@@ -114,3 +124,66 @@ def test_threads_share_a_producer(topic):
     records = list(topic.read())
     for key in "abcd":
         assert [record.json() for record in records if record.key_text() == key] == list(range(1000))
+
+
+def test_send_in_an_exit_function_is_stored(node, topic):
+    assert run(node, topic.name, "import atexit; p = topic.producer(linger=600); p.send('a'); atexit.register(p.send, 'b')") == ""
+    assert [record.text() for record in topic.read()] == ["a", "b"]
+
+
+def test_process_forked_by_a_handler_can_be_terminated(node, topic):
+    topic.write("x")
+    program = """
+        import multiprocessing, threading, warnings
+        warnings.simplefilter("ignore", DeprecationWarning)
+
+        def handle(_):
+            child = multiprocessing.get_context("fork").Process(target=threading.Event().wait, args=(100,))
+            child.start()
+            child.terminate()
+            child.join()
+            print(child.exitcode)
+            signal.raise_signal(signal.SIGTERM)
+
+        client.queue(topic.name).work(handle, topics=topic.name, lock=600)
+    """
+    assert run(node, topic.name, program) == f"{-signal.SIGTERM}\n"
+
+
+def test_interrupt_limits_the_flush(connect, proxy, name, patch):
+    patch("producer", "_INTERRUPT_PATIENCE", 0)
+    proxy.on("/batches", *[Reply(503)] * 1000)
+    with pytest.raises(chronik.ClosedError, match="interrupted"), connect(proxy.url, retry_for=600).topic(name).producer() as producer:
+        delivery = producer.send("x")
+        raise KeyboardInterrupt
+    with pytest.raises(chronik.ClosedError):
+        delivery.result()
+
+
+def test_interrupt_still_flushes_to_a_working_node(topic):
+    with pytest.raises(KeyboardInterrupt), topic.producer(linger=600) as producer:
+        producer.send("kept")
+        raise KeyboardInterrupt
+    assert [record.text() for record in topic.read()] == ["kept"]
+
+
+def test_garbage_collector_closes_no_response(connect, node, topic, monkeypatch):
+    topic.write("x")
+    cycle, closers = [connect(node.url).topic(topic.name).follow("earliest")], []
+    cycle.append(cycle)
+    next(cycle[0])
+    close = httpx.Response.close
+    monkeypatch.setattr(httpx.Response, "close", lambda response: (closers.append(threading.current_thread()), close(response)))
+    del cycle
+    gc.collect()
+    assert threading.current_thread() not in closers
+    Wait.until(lambda: any(thread.name == "chronik-reaper" and not thread.is_alive() for thread in closers))
+
+
+def test_dropped_batches_leave_the_group(node, client, topic):
+    topic.write("x")
+    run(node, topic.name, "for _ in client.group(topic.name).batches(topic.name, session=600): break")
+    group = client.group(topic.name)
+    assert group.describe()["members"] == []
+    next(group.batches(topic.name, session=600))
+    assert group.describe()["members"] == []

@@ -1,6 +1,8 @@
 import hmac
+import json
 import pickle
 import random
+import ssl
 import time
 from base64 import b64encode
 
@@ -9,6 +11,9 @@ import pytest
 import chronik
 from chronik._acks import Ack, ack_request
 from chronik._config import connection
+from chronik._decoded import load_decoded
+from chronik._proxies import proxy_for
+from chronik._routes import Routes
 from chronik._sse import Event, EventParser
 from chronik._times import time_text, unix_millis
 
@@ -82,6 +87,61 @@ def test_credentials_of_the_environment_go_only_to_its_servers(monkeypatch, tmp_
     found = connection(None, None, None, None, None)
     assert (found.servers, found.authorization) == (("https://a:1", "https://b:2"), "Bearer secret")
     assert connection("other:1", None, None, None, None).authorization is None
+
+
+@pytest.mark.parametrize(
+    ("server", "variables", "expected"),
+    [
+        ("https://a.test", {}, "http://proxy.test:1"),
+        ("http://a.test", {}, None),
+        ("https://localhost", {}, None),
+        ("https://[::1]:1", {}, None),
+        ("https://a.test", {"HTTPS_PROXY": "http://[bad"}, None),
+        ("https://a.test", {"HTTPS_PROXY": "ftp://proxy.test"}, None),
+        ("https://a.test", {"NO_PROXY": "*"}, None),
+        ("https://b.a.test", {"NO_PROXY": "fd00::/8, [, A.test"}, None),
+        ("https://a.test", {"NO_PROXY": "a.test:443"}, None),
+        ("https://ba.test", {"NO_PROXY": "a.test,ba.test:1,.ba.test,,"}, "http://proxy.test:1"),
+        ("https://[fd00::1]", {"NO_PROXY": "fd00::/8"}, None),
+        ("https://192.0.2.1", {"NO_PROXY": "192.0.2.0/24"}, None),
+    ],
+)
+def test_choice_of_a_proxy(monkeypatch, server, variables, expected):
+    for name, value in {"HTTP_PROXY": "proxy.test:1", "HTTPS_PROXY": "proxy.test:1", "NO_PROXY": ",", **variables}.items():
+        monkeypatch.setenv(name, value)
+    proxy = proxy_for(server, has_credentials=True)
+    assert (proxy and str(proxy.url)) == expected
+
+
+def test_the_systems_cas_are_trusted(monkeypatch):
+    for variable in ("SSL_CERT_FILE", "SSL_CERT_DIR"):
+        monkeypatch.delenv(variable, raising=False)
+    trusted = set(connection("https://node", None, None, None, None).verify.get_ca_certs(True))
+    assert trusted and trusted >= set(ssl.create_default_context().get_ca_certs(True))
+
+
+def test_unavailable_topic_moves_other_requests_only_to_a_node_that_responds():
+    routes, unavailable = Routes(("a", "b", "c")), chronik.UnavailableError("", code="no_leader", status=503)
+    path, other = "/v1/topics/t/records", "/v1/topics/u/records"
+    routes.failed("a", path, unavailable)
+    assert (routes.server_for(path), routes.server_for(other)) == ("b", "a")
+    routes.failed("b", path, chronik.RequestTimeoutError(""))
+    assert (routes.server_for(path), routes.server_for(other)) == ("c", "a")
+    routes.failed("c", path, unavailable)
+    routes.failed("a", path, unavailable)
+    assert routes.server_for(path) == "c"
+    routes.responded("c", path)
+    assert routes.server_for(other) == "c"
+
+
+@pytest.mark.parametrize("depth", [1, 1500])
+def test_decoded_response_that_is_cut_off_is_not_json(depth):
+    document = b" " + b"[" * depth + b'{"json":"]"}' + b"]" * depth
+    body = b'{"key_json":{"json":1},"json":' + document + b"}"
+    assert load_decoded(body)["value"] == b64encode(document).decode()
+    for length in range(0, len(body), 1 + depth // 10):
+        with pytest.raises(json.JSONDecodeError):
+            load_decoded(body[:length])
 
 
 def test_times():

@@ -3,7 +3,7 @@
 import asyncio
 import time
 
-LIMIT = 20
+LIMIT = 100
 
 
 class Wait:

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-import ipaddress
 import os
 import re
 import ssl
 from base64 import b64encode
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TypeAlias
 
 import httpx
+
+from ._proxies import is_loopback, proxy_for
 
 CA: TypeAlias = str | os.PathLike[str] | ssl.SSLContext
 
@@ -22,7 +23,8 @@ class Connection:
     """Where to connect, and as whom."""
 
     servers: tuple[str, ...]
-    verify: ssl.SSLContext | bool
+    verify: ssl.SSLContext
+    proxies: Mapping[str, httpx.Proxy | None] = field(repr=False)
     authorization: str | None = field(repr=False)
 
 
@@ -51,7 +53,8 @@ def connection(servers: str | Sequence[str] | None, token: object, user: str | N
     urls = [_url(address, has_ca=ca is not None, has_credentials=has_credentials) for address in addresses if address]
     if not urls:
         raise ValueError('servers is empty: pass an address such as "http://localhost:8080"')
-    return Connection(tuple(dict.fromkeys(urls)), True if ca is None else _tls(ca), authorization)
+    proxies = {url: proxy_for(url, has_credentials=has_credentials) for url in urls}
+    return Connection(tuple(proxies), _default_tls(urls) if ca is None else _tls(ca), proxies, authorization)
 
 
 def bearer(token: object) -> str:
@@ -89,16 +92,17 @@ def _url(address: str, *, has_ca: bool, has_credentials: bool) -> str:
         raise ValueError(f"{address!r} is not a server's address: {error}") from None
     if url.scheme not in ("http", "https") or not url.host or url.query or url.fragment:
         raise ValueError('a server\'s address must look like "https://host:8080", with an optional path and no query')
-    if "://" not in address and (has_ca or (has_credentials and not _is_loopback(url.host))):
+    if "://" not in address and (has_ca or (has_credentials and not is_loopback(url.host))):
         url = httpx.URL("https://" + address)
     return str(url).rstrip("/")
 
 
-def _is_loopback(host: str) -> bool:
-    try:
-        return ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"
+def _default_tls(urls: list[str]) -> ssl.SSLContext:
+    if not any(url.startswith("https:") for url in urls):  # loading the CAs takes longer than a request
+        return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context = httpx.create_ssl_context()  # certifi's CAs, unless SSL_CERT_FILE or SSL_CERT_DIR is set
+    context.load_default_certs()
+    return context
 
 
 def _tls(ca: CA) -> ssl.SSLContext:

@@ -6,6 +6,7 @@ import json
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal, TypedDict
 
+from ._decoded import load_decoded
 from ._messages import Key, to_bytes, whole_number
 from ._records import Page, Record, record_fields
 from ._requests import Request, value_form
@@ -19,6 +20,8 @@ if TYPE_CHECKING:
     from ._sse import Event
 
 MAX_PAGE = 1000
+STREAM_PATIENCE = 3.0
+"""The seconds for the start of a stream, at which a node sends a heartbeat."""
 
 
 class SearchOptions(TypedDict, total=False):
@@ -75,11 +78,15 @@ class Read:
     def done(self) -> bool:
         return self.ended or self.remaining == 0
 
+    @property
+    def _decoded(self) -> bool:
+        return self.query.get("value") is not None
+
     def page_request(self) -> Request:
         limit = min(self.page_size, self.remaining or MAX_PAGE)
         # The server holds the page of a search for up to 30 seconds while nothing matches.
         wait = 30 if self.query.get("where") is not None or self.query.get("key") is not None else 0
-        return Request("GET", self.path, {**self.query, "cursor": self.cursor, "limit": limit}, wait=wait)
+        return Request("GET", self.path, {**self.query, "cursor": self.cursor, "limit": limit}, wait=wait, decoded=self._decoded)
 
     def take_page(self, wire: dict[str, Any]) -> Page:
         """Advance past a JSON page."""
@@ -92,21 +99,23 @@ class Read:
         """Return the request for the current end of the log, if a stream starts there and has no position yet."""
         if self.cursor is not None or self.query.get("from") != "latest":
             return None
-        return Request("GET", self.path, {"from": "latest", "limit": 1, "order": self.query["order"], "isolation": self.query["isolation"]})
+        query = {"from": "latest", "limit": 1, "order": self.query["order"], "isolation": self.query["isolation"]}
+        return Request("GET", self.path, query, patience=STREAM_PATIENCE)
 
     def empty_page(self) -> Page:
         return Page([], self.cursor, True)
 
-    def stream_request(self) -> Request:
+    def stream_request(self, patience: float | None = None) -> Request:
         # With Last-Event-ID in place of cursor, the server would skip deleted records.
-        return Request("GET", self.path, {**self.query, "cursor": self.cursor, "format": "sse"})
+        query = {**self.query, "cursor": self.cursor, "limit": self.remaining, "format": "sse"}
+        return Request("GET", self.path, query, patience=patience or STREAM_PATIENCE)
 
     def take_event(self, event: Event) -> Page | None:
         """Advance past an event, or raise the reason for which the stream has ended early."""
         if event.name not in ("records", "heartbeat", "end", "error"):
             return None
         try:
-            wire = json.loads(event.data)
+            wire = load_decoded(event.data) if self._decoded else json.loads(event.data)
         except ValueError:
             raise unexpected(self.stream_request(), "has an event that is not JSON") from None
         if event.name == "error":

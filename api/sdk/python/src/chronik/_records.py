@@ -102,10 +102,6 @@ class Page:
 
 def record_fields(wire: dict[str, Any], topic: str = "") -> tuple[Any, ...]:
     """Convert the server's record to the arguments of Record."""
-    if "value" in wire:
-        value = _decode(wire["value"], wire.get("encoding"))
-    else:  # a lone surrogate can only be inside a string, where its backslash form is the JSON escape
-        value = json.dumps(wire["json"], ensure_ascii=False, separators=(",", ":")).encode(errors="backslashreplace")
     headers = wire["headers"]
     if headers:
         headers = [(header["name"], _decode(header["value"], header.get("encoding"))) for header in headers]
@@ -115,7 +111,7 @@ def record_fields(wire: dict[str, Any], topic: str = "") -> tuple[Any, ...]:
         wire["offset"],
         wire["timestamp"],
         _decode(wire["key"], wire.get("key_encoding")),
-        value,
+        _decode(wire["value"], wire.get("encoding")),
         headers,
         wire.get("schema_id"),
         wire.get("schema_error"),

@@ -21,6 +21,8 @@ class Request:
         harmless: It changes nothing, although its method is not GET.
         wait: The seconds for which the server may hold it, in addition to the timeout.
         timeout: Lowers the client's timeout.
+        patience: With several servers, the seconds after which a node that has not begun to respond is left. Each timeout doubles it.
+        decoded: The response has records that were requested with decode=True.
         raw: The response may be something other than JSON.
     """
 
@@ -35,6 +37,8 @@ class Request:
     harmless: bool = False
     wait: float = 0
     timeout: float | None = None
+    patience: float | None = None
+    decoded: bool = False
     raw: bool = False
 
     @property

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 import httpx
 
 from . import errors
+from ._decoded import load_decoded
 from .errors import ChronikError, Outcome
 
 if TYPE_CHECKING:
@@ -63,11 +64,12 @@ def parse(request: Request, response: httpx.Response, body: bytes) -> Any:
     if response.status_code == 204:
         return None
     try:
-        return json.loads(body)
-    except ValueError:
+        return load_decoded(body) if request.decoded else json.loads(body)
+    except (ValueError, RecursionError) as error:
         if request.raw:  # a record has whatever content type its writer gave it
             return body
-        if is_json:  # without a length, a connection that breaks looks like the end of the body
+        # Without a length, a connection that breaks looks like the end of the body.
+        if is_json and isinstance(error, (json.JSONDecodeError, UnicodeDecodeError)):
             raise httpx.ReadError("the response is incomplete") from None
         raise unexpected(request, "is not JSON") from None
 
@@ -82,7 +84,7 @@ def _status_error(response: httpx.Response, body: bytes) -> ChronikError:
     status = response.status_code
     try:
         document = json.loads(body)
-    except ValueError:
+    except (ValueError, RecursionError):
         document = None
     problem = document if isinstance(document, dict) else {}
     if isinstance(problem.get("code"), str) and "retryable" in problem:

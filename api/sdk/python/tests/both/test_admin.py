@@ -37,7 +37,7 @@ async def test_schemas(client, topic):
 
     await topic.write(document, schema="latest")
     await topic.write_batch([Message(document), Message(b'{"total":9223372036854775807}')], schema=1)
-    async with topic.producer(schema="latest", linger=60) as producer:
+    async with topic.producer(schema="latest", linger=600) as producer:
         invalid = await producer.send({"total": "x"})
         await producer.send(document)
         with pytest.raises(chronik.InvalidRequestError, match="invalid_schema"):

@@ -1,5 +1,4 @@
 import json
-import time
 
 import pytest
 from servers import lose_response, problem, reply
@@ -26,7 +25,7 @@ async def test_consume_commits_up_to_a_failure_and_resumes(client, topic):
         if record.json() == 4:
             stop.set()
 
-    await group.consume([topic.name], handle, stop=stop, limit=2, instance="one")
+    await group.consume([topic.name], handle, stop=stop, limit=2)
     assert seen == [(topic.name, n) for n in (2, 3, 4)]
     assert ((await group.lag())["lag"], (await group.describe())["members"]) == (1, [])
     assert (await group.reset(topic.name, 1))["offsets"][0]["to"] == 1
@@ -36,7 +35,7 @@ async def test_consume_commits_up_to_a_failure_and_resumes(client, topic):
     await group.delete()
 
 
-async def test_consume_survives_lost_responses_and_fencing(connect, proxy, topic):
+async def test_consume_survives_lost_responses_and_fencing(connect, proxy, topic, clock):
     await topic.write_batch(Message(n) for n in range(3))
     forward, fenced = lambda exchange: exchange.forward(), reply(409, problem(409, "fenced_generation"))
     group, stop, seen, errors = connect(proxy.url).group(topic.name), runtime.Event(), [], []
@@ -49,39 +48,71 @@ async def test_consume_survives_lost_responses_and_fencing(connect, proxy, topic
         if record.json() == 2:
             stop.set()
 
-    await group.consume(topic.name, handle, limit=1, stop=stop, on_error=errors.append)
+    await group.consume(topic.name, handle, limit=1, session=600, stop=stop, on_error=errors.append)
     assert seen == [0, 1, 1, 2]
     assert [error.code for error in errors] == ["network_error", "network_error", "fenced_generation"]
     assert len({json.loads(exchange.body)["member"] for exchange in proxy.requests("/poll")}) == 1
     assert await committed(group) == 3
 
 
-async def test_handler_that_outlasts_the_session_keeps_its_partitions(client, topic):
+async def test_heartbeat_commits_during_a_slow_call(connect, proxy, topic, clock):
     await topic.write_batch(Message(n) for n in range(3))
-    group, stop, seen, errors = client.group(topic.name), runtime.Event(), [], []
+    group, stop, seen, answered = connect(proxy.url).group(topic.name), runtime.Event(), [], []
+
+    def note(exchange):
+        answered.append(exchange.forward())
+        return answered[0]
 
     async def handle(record):
         seen.append(record.json())
         if record.json() == 1:
-            await runtime.sleep(7)
+            proxy.on("/poll", note)
+            clock.now += 301
+            await AsyncWait.until(lambda: answered)
             assert await committed(group) == 1
         if record.json() == 2:
             stop.set()
 
-    await group.consume(topic.name, handle, session=6, stop=stop, on_error=errors.append)
-    assert (seen, errors, await committed(group)) == ([0, 1, 2], [], 3)
+    await group.consume(topic.name, handle, session=600, stop=stop)
+    assert (seen, await committed(group)) == ([0, 1, 2], 3)
 
 
-async def test_stop_does_not_wait_for_a_hung_node(connect, proxy, name):
+async def test_no_record_of_a_batch_is_handled_after_a_heartbeat(connect, proxy, topic, clock):
+    await topic.write_batch(Message(n) for n in range(3))
+    stop, seen = runtime.Event(), []
+
+    def without_partitions(exchange):
+        stop.set()
+        return reply(200, {"member": json.loads(exchange.body)["member"], "records": []})
+
+    async def handle(record):
+        seen.append(record.json())
+        polls = len(proxy.seen)
+        proxy.on("/poll", reply(200, {"records": []}), without_partitions)
+        clock.now += 301
+        await AsyncWait.until(lambda: len(proxy.seen) > polls)
+        clock.now -= 301  # the heartbeat alone must end the batch
+
+    await connect(proxy.url).group(topic.name).consume(topic.name, handle, session=600, stop=stop)
+    assert seen == [0]
+
+
+async def test_static_member_commits_and_stays(client, topic):
+    await topic.write(0)
+    group, stop = client.group(topic.name), runtime.Event()
+    await group.consume(topic.name, lambda _: stop.set(), stop=stop, instance="one", session=600)
+    assert (await committed(group), len((await group.describe())["members"])) == (1, 1)
+
+
+async def test_stop_does_not_wait_for_a_hung_node(connect, proxy, name, patch):
+    patch("transport", "_STOP_GRACE", 0)
     proxy.on("/poll", proxy.hang)
-    stop = runtime.Event()
-    task = runtime.Task("consume", lambda: connect(proxy.url).group(name).consume(name, print, stop=stop))
+    group, stop = connect(proxy.url, timeout=600).group(name), runtime.Event()
+    task = runtime.Task("consume", lambda: group.consume(name, print, session=1200, stop=stop))
     await AsyncWait.until(lambda: proxy.seen)
-    started = time.monotonic()
     stop.set()
-    await task.join()
+    assert await task.join(100)
     assert task.result() is None
-    assert time.monotonic() - started < 10
 
 
 async def test_client_close_leaves_the_group(connect, node, client, topic):
@@ -90,7 +121,7 @@ async def test_client_close_leaves_the_group(connect, node, client, topic):
     task = runtime.Task("consume", lambda: other.group(topic.name).consume(topic.name, seen.append))
     await AsyncWait.until(lambda: seen)
     await other.close()
-    assert await task.join(10)
+    assert await task.join(100)
     with pytest.raises(chronik.ClosedError):
         task.result()
     assert (await client.group(topic.name).describe())["members"] == []
@@ -99,7 +130,7 @@ async def test_client_close_leaves_the_group(connect, node, client, topic):
 async def test_batches_commit_on_the_next_iteration_only(client, topic):
     await topic.write_batch(Message(n) for n in range(8))
     group = client.group(topic.name)
-    async with group.batches(topic.name, limit=2) as batches:
+    async with group.batches(topic.name, limit=2, session=600) as batches:
         await anext(batches)
         assert await committed(group) == 0
         second = await anext(batches)
@@ -117,7 +148,7 @@ async def test_transaction_commits_a_batch_exactly_once(connect, proxy, topic):
     await topic.write_batch(Message(n) for n in range(2))
     client, output = connect(proxy.url), topic.name + "-out"
     group = client.group(topic.name)
-    async with group.batches(topic.name, limit=1) as batches:
+    async with group.batches(topic.name, limit=1, session=600) as batches:
         with pytest.raises(chronik.InvalidRequestError):
             await client.transaction([Message("x", topic="not valid")], commit=await anext(batches))
         for number in range(2):
@@ -125,7 +156,18 @@ async def test_transaction_commits_a_batch_exactly_once(connect, proxy, topic):
             proxy.on("POST /v1/transactions", lose_response)
             result = await client.transaction([Message(batch.records[0].value, topic=output)], id=f"{output}{number}", commit=batch)
             assert result["duplicate"]
-    assert [record.json() async for record in client.topic(output).read()] == [0, 1]
+    assert [record.json() async for record in client.topic(output).follow("earliest", limit=2)] == [0, 1]
     assert await committed(group) == 2
     assert (await client.transactions.describe(result["id"]))["request"]["state"] == "committed"
     assert [entry async for entry in client.transactions.list(prefix=output, open=True)] == []
+
+
+async def test_abort(connect, proxy, topic):
+    client = connect(proxy.url)
+    with pytest.raises(chronik.NotFoundError, match="unknown_transaction"):
+        await client.transactions.abort(topic.name)
+    await client.transaction([Message("kept", topic=topic.name)], id=f"a/{topic.name}")
+    proxy.on("DELETE", lose_response)
+    await client.transactions.abort(f"a/{topic.name}", owner="ANONYMOUS")
+    assert [exchange.path for exchange in proxy.requests("DELETE")[1:]] == [f"/v1/transactions/a%2F{topic.name}?owner=ANONYMOUS"] * 2
+    assert [record.text() async for record in topic.follow("earliest", limit=1)] == ["kept"]

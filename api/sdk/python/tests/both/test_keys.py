@@ -1,3 +1,5 @@
+from dataclasses import replace
+
 import pytest
 from servers import lose_response
 
@@ -56,3 +58,31 @@ async def test_listing_continues_as_a_stream(topic):
     assert [record.key async for record in listing] == [b"a"]
     await topic.keys.delete("a")
     assert [(record.key, record.value) async for record in topic.follow(cursor=listing.cursor, limit=1)] == [(b"a", None)]
+
+
+async def test_listing_in_parts(topic):
+    for key in "abc":
+        await topic.keys.update(key, lambda _: 1, headers={"by": "me"}, content_type="x/y")
+    first = topic.keys.list(limit=2, page_size=1)
+    assert [(record.key, record.header("by"), record.header("content-type")) async for record in first] == [
+        (b"a", "me", "x/y"),
+        (b"b", "me", "x/y"),
+    ]
+    assert [record.key async for record in topic.keys.list(cursor=first.cursor)] == [b"c"]
+    written = await topic.keys.put("d", 1, delay=60)
+    assert (await topic.get_record(0, written.offset, isolation="read_uncommitted")).header("chronik-deliver-at").isdigit()
+
+
+async def test_delete_after_a_lost_response_spares_a_newer_value(connect, proxy, topic):
+    def then_write(exchange):
+        exchange.forward()
+        replace(exchange, method="PUT", body=b"newer", headers={}).forward()
+
+    await topic.keys.put("k", "old")
+    keys = connect(proxy.url).topic(topic.name).keys
+    proxy.on("DELETE", then_write, lose_response)
+    with pytest.raises(chronik.NetworkError) as caught:
+        await keys.delete("k")
+    assert (caught.value.outcome, (await keys.get("k")).text()) == ("unknown", "newer")
+    await keys.delete("k")
+    assert await keys.get("k") is None

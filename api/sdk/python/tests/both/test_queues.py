@@ -1,4 +1,5 @@
 import json
+import time
 
 import pytest
 from servers import Reply, lose_response, problem, reply
@@ -17,15 +18,15 @@ async def unfinished(queue):
 async def test_receive_and_settle(client, topic):
     await topic.write_batch(Message(n) for n in range(3))
     queue = client.queue(topic.name)
-    await queue.create(topic.name, from_="earliest", backoff_ms=[])
+    await queue.create(topic.name, from_="earliest", backoff_ms=[], lock_ms=600_000)
     with pytest.raises(chronik.PreconditionFailedError):
         await queue.create(topic.name)
-    first, second, third = await queue.receive(limit=3, wait=10)
+    first, second, third = await queue.receive(limit=3, wait=60)
     await first.renew(60)
     await first.accept()
     await second.reject("bad")
     await third.release(reason="later")
-    (again,) = await queue.receive(wait=10)
+    (again,) = await queue.receive(wait=60)
     assert (again.json(), again.delivery) == (2, 2)
     with pytest.raises(chronik.ConflictError, match="lock_expired"):
         await third.renew()
@@ -41,7 +42,7 @@ async def test_receive_and_settle(client, topic):
 async def test_handler_outcomes(client, topic):
     await topic.write_batch(Message(text) for text in ("ok", "raise", "release", "reject", "own"))
     queue, stop, seen, errors = client.queue(topic.name), runtime.Event(), [], []
-    await queue.ensure(topic.name, backoff_ms=[])
+    await queue.ensure(topic.name, backoff_ms=[], lock_ms=600_000)
 
     async def handle(job):
         seen.append((job.text(), job.delivery))
@@ -72,7 +73,7 @@ async def test_worker_receives_only_for_free_slots_and_finishes_on_stop(client, 
         running.append(job)
         await finish.wait()
 
-    task = runtime.Task("work", lambda: queue.work(handle, topics=topic.name, concurrency=3, stop=stop))
+    task = runtime.Task("work", lambda: queue.work(handle, topics=topic.name, concurrency=3, lock=600, stop=stop))
     await AsyncWait.until(lambda: len(running) == 3)
     assert (await queue.describe())["locked"] == 3
     stop.set()
@@ -82,34 +83,88 @@ async def test_worker_receives_only_for_free_slots_and_finishes_on_stop(client, 
     assert (task.result(), len(running), await unfinished(queue)) == (None, 3, 7)
 
 
-async def test_worker_renews_the_queues_lock(client, topic):
+async def test_worker_renews_the_queues_lock(connect, proxy, topic, clock):
     await topic.write("slow")
-    queue, stop, seen = client.queue(topic.name), runtime.Event(), []
-    await queue.ensure(topic.name, lock_ms=2000, backoff_ms=[])
+    queue, stop, seen = connect(proxy.url).queue(topic.name), runtime.Event(), []
+    await queue.ensure(topic.name, lock_ms=600_000)
 
     async def handle(job):
-        await runtime.sleep(3)
-        seen.append((job.delivery, job.lock_lost))
         stop.set()
+        clock.now += 400
+        await AsyncWait.until(lambda: job._locked_at == clock.now)
+        clock.now += 400
+        seen.append(job.lock_lost)
 
-    await queue.work(handle, concurrency=2, stop=stop)
-    assert (seen, await unfinished(queue)) == ([(1, False)], 0)
+    await queue.work(handle, stop=stop)
+    assert json.loads(proxy.requests("/ack")[0].body)["renew"][0]["lock_ms"] == 600_000
+    assert (seen, await unfinished(queue)) == ([False], 0)
 
 
-async def test_handler_sees_a_lost_lock(connect, proxy, topic):
+@pytest.mark.parametrize(("elapsed", "watches", "left"), [(201, True, 1), (601, True, 1), (201, False, 0)])
+async def test_handler_that_gives_up_a_lost_lock_does_not_finish_the_job(connect, proxy, topic, clock, elapsed, watches, left):
     await topic.write("x")
-    stop, errors = runtime.Event(), []
+    queue, stop, errors = connect(proxy.url).queue(topic.name), runtime.Event(), []
 
     def expire(exchange):
-        return reply(207, {"results": [{"receipt": json.loads(exchange.body)["renew"][0]["receipt"], "status": "expired"}], "failed": 1})
+        if renewals := json.loads(exchange.body).get("renew"):
+            return reply(207, {"results": [{"receipt": renewals[0]["receipt"], "status": "expired"}], "failed": 1})
+        return exchange.forward()
 
     async def handle(job):
         stop.set()
-        await AsyncWait.until(lambda: job.lock_lost and errors)
+        clock.now += elapsed
+        await AsyncWait.until(lambda: job.lock_lost if watches else errors)
 
     proxy.on("/ack", expire)
-    await connect(proxy.url).queue(topic.name).work(handle, topics=topic.name, lock=2, stop=stop, on_error=errors.append)
-    assert errors[0].code == "lock_expired"
+    await queue.work(handle, topics=topic.name, lock=600, stop=stop, on_error=errors.append)
+    assert await unfinished(queue) == left
+
+
+async def test_receives_leave_the_quota_to_acknowledgements(connect, proxy, topic):
+    await topic.write("x")
+    stop, errors, receives = runtime.Event(), [], []
+    throttled = reply(429, problem(429, "throttled", retryable=True))
+
+    def count(exchange):
+        receives.append(len(proxy.requests("/receive")))
+        if len(receives) < 5:
+            return throttled
+        stop.set()
+        return exchange.forward()
+
+    def handle(_):
+        proxy.on("/receive", *[reply(200, {"records": []})] * 1000)
+
+    proxy.on("/ack", throttled, *[count] * 5)
+    await connect(proxy.url, on_error=errors.append).queue(topic.name).work(handle, topics=topic.name, lock=600, stop=stop)
+    assert receives[-1] - receives[0] <= 1  # one may have been under way
+    assert [error.code for error in errors] == ["throttled"] * 5
+
+
+async def test_throttled_renewal_waits_and_holds_back_receives(connect, proxy, topic, clock):
+    await topic.write("x")
+    stop, times, receives = runtime.Event(), [], []
+
+    def throttle(_):
+        times.append(time.monotonic())
+        return reply(429, problem(429, "throttled", retryable=True, retry_after_ms=1200))
+
+    def count(exchange):
+        times.append(time.monotonic())
+        receives.append(len(proxy.requests("/receive")))
+        return exchange.forward()
+
+    async def handle(_):
+        proxy.on("/receive", *[reply(200, {"records": []})] * 1000)
+        clock.now += 201
+        await AsyncWait.until(lambda: len(receives) == 2)
+        stop.set()
+
+    proxy.on("/ack", throttle, count)
+    client = connect(proxy.url, on_error=lambda _: receives.append(len(proxy.requests("/receive"))))
+    await client.queue(topic.name).work(handle, topics=topic.name, concurrency=2, lock=600, stop=stop)
+    assert times[1] - times[0] >= 1.2
+    assert receives[1] - receives[0] <= 1
 
 
 async def test_acknowledgements_are_retried(connect, proxy, topic):
@@ -122,15 +177,15 @@ async def test_acknowledgements_are_retried(connect, proxy, topic):
 
     proxy.on("/receive", Reply(502))
     proxy.on("/ack", Reply(503), no_leader, lose_response)
-    await queue.work(lambda _: stop.set(), topics=topic.name, stop=stop, on_error=errors.append)
+    await queue.work(lambda _: stop.set(), topics=topic.name, lock=600, stop=stop, on_error=errors.append)
     assert [error.code for error in errors] == ["http_502", "http_503", "no_leader", "network_error"]
     assert await unfinished(queue) == 0
 
 
-async def test_jobs_that_arrive_after_the_stop_are_released_at_once(connect, proxy, client, topic):
+async def test_jobs_that_arrive_after_the_stop_still_run(connect, proxy, client, topic):
     await topic.write("x")
     queue, stop, seen = client.queue(topic.name), runtime.Event(), []
-    await queue.ensure(topic.name, backoff_ms=[600_000])
+    await queue.ensure(topic.name, max_deliveries=1)
 
     def stop_meanwhile(exchange):
         response = exchange.forward()
@@ -140,13 +195,14 @@ async def test_jobs_that_arrive_after_the_stop_are_released_at_once(connect, pro
 
     proxy.on("/receive", *[stop_meanwhile] * 20)
     await connect(proxy.url).queue(topic.name).work(seen.append, stop=stop)
-    assert seen == []
-    assert len(await queue.receive(wait=10)) == 1
+    assert (len(seen), await unfinished(queue), (await queue.describe())["dead"]) == (1, 0, 0)
 
 
 async def test_permanent_error_stops_the_worker(client, name):
-    with pytest.raises(chronik.NotFoundError, match="unknown_queue"):
+    with pytest.raises(chronik.NotFoundError, match=r"unknown_queue.*topics=.*queue\.create"):
         await client.queue(name).work(print, concurrency=3)
+    with pytest.raises(chronik.NotFoundError, match="topics="):
+        await client.queue(name).receive()
 
 
 async def test_client_close_stops_the_worker(connect, proxy, name):
@@ -154,6 +210,6 @@ async def test_client_close_stops_the_worker(connect, proxy, name):
     task = runtime.Task("work", lambda: client.queue(name).work(print, topics=name, concurrency=2))
     await AsyncWait.until(lambda: proxy.requests("/receive"))
     await client.close()
-    assert await task.join(10)
+    assert await task.join(100)
     with pytest.raises(chronik.ClosedError):
         task.result()

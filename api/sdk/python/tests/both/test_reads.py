@@ -1,9 +1,10 @@
 import json
+import socket
 from datetime import datetime, timezone
 
 import httpx
 import pytest
-from servers import Reply, problem
+from servers import Reply, problem, reply
 
 import chronik
 from chronik import Message
@@ -57,7 +58,7 @@ async def test_follow_from_latest_and_close_from_elsewhere(topic):
         task = runtime.Task("rest", lambda: values(records))
         assert not await task.join(0.1)
         await records.close()
-        assert await task.join(10)
+        assert await task.join(100)
         assert task.result() == []
 
 
@@ -118,19 +119,19 @@ async def test_latest_does_not_move_when_the_first_stream_breaks(connect, proxy,
     assert [record.text() async for record in topic.read(cursor=start)] == ["new"]
 
 
-async def test_follow_survives_stalls_and_temporary_errors_only(connect, proxy, no_backoff):
+async def test_follow_survives_temporary_errors_only(connect, proxy, no_backoff):
     sse = {"Content-Type": "text/event-stream"}
-    stalled = Reply(200, stream_from(0)[:-20], {**sse, "Content-Length": 9999})
+    broken = Reply(200, stream_from(0)[:-20], sse)
     retryable = Reply(200, event("error", "", problem(503, "no_leader", retryable=True)), sse)
     shutdown = Reply(200, event("end", 2, {"reason": "shutdown"}), sse)
     last = Reply(200, stream_from(2) + event("error", "", problem(403, "forbidden")), sse)
-    proxy.on("/", stalled, Reply(502), retryable, shutdown, last)
+    proxy.on("/", broken, Reply(502), retryable, shutdown, last)
     seen, errors = [], []
     with pytest.raises(chronik.PermissionDeniedError):
-        async for record in connect(proxy.url, timeout=1, retry_for=0).topic("t").follow("earliest", on_error=errors.append):
+        async for record in connect(proxy.url, retry_for=0).topic("t").follow("earliest", on_error=errors.append):
             seen.append(record.json())
     assert seen == [0, 1, 2, 3]
-    assert [error.code for error in errors] == ["timeout", "http_502", "no_leader", "stream_ended"]
+    assert [error.code for error in errors] == ["network_error", "http_502", "no_leader", "stream_ended"]
     assert all("cursor=2" in exchange.path for exchange in proxy.seen[1:])
 
 
@@ -142,3 +143,59 @@ async def test_read_continues_after_an_error(connect, proxy, topic):
     with pytest.raises(chronik.UnavailableError):
         await anext(pages)
     assert [page.records[0].offset async for page in pages] == [1]
+
+
+async def test_follow_notices_a_stall(connect, proxy):
+    def fail(error):
+        raise LookupError(error.code)
+
+    proxy.on("/", Reply(200, stream_from(0)[:20], {"Content-Type": "text/event-stream", "Content-Length": 9999}))
+    with pytest.raises(LookupError, match="timeout"):
+        await anext(connect(proxy.url, timeout=0.2, on_error=fail).topic("t").follow("earliest"))
+
+
+@pytest.mark.parametrize("start", ["earliest", "latest"])
+async def test_follow_leaves_a_silent_node_early(connect, node, topic, monkeypatch, start):
+    monkeypatch.setattr("chronik._reads.STREAM_PATIENCE", 0.05)
+    await topic.create()
+    errors = []
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        client = connect([f"127.0.0.1:{silent.getsockname()[1]}", node.url], timeout=600, on_error=errors.append)
+        async with client.topic(topic.name).follow(start) as records:
+            await topic.write(0)
+            await anext(records)
+            before = len(errors)
+            task = runtime.Task("next", lambda: anext(records))
+            assert not await task.join(0.3)  # a stream that has begun may be silent for longer
+            await topic.write(1)
+            assert await task.join(100)
+    assert (task.result().json(), errors[0].code, len(errors)) == (1, "timeout", before)
+
+
+async def test_follow_with_a_limit_resumes_after_its_last_record(topic):
+    await topic.write_batch(Message(n) for n in range(10))
+    cursor = None
+    for first in (0, 3, 6):
+        records = topic.follow("earliest", limit=3, cursor=cursor)
+        assert await values(records) == [first, first + 1, first + 2]
+        cursor = records.cursor
+
+
+async def test_follow_sends_no_empty_cursor(connect, proxy):
+    proxy.on("/", reply(200, {"records": [], "cursor": ""}), reply(400, problem(400, "invalid_partitions")))
+    with pytest.raises(chronik.InvalidRequestError):
+        await anext(connect(proxy.url).topic("t").follow())
+    assert "cursor" not in proxy.seen[1].path
+
+
+async def test_decoding_keeps_the_text_of_documents(client, topic):
+    documents = ['{"json":0.123456789012345678901,"b":1e400}', "9" * 5000, "[" * 2000 + '"]\\""' + "]" * 2000, '"é"', "null", 'x,"json":']
+    expected = [document.encode() for document in documents]
+    for number, document in enumerate(documents):
+        await topic.keys.put(str(number), document)
+    for records in (topic.read(decode=True), topic.follow("earliest", limit=6, decode=True), topic.keys.list(decode=True)):
+        assert [record.value async for record in records] == expected
+    assert (await topic.keys.get("0", decode=True)).value == (await topic.get_record(0, 0, decode=True)).value == expected[0]
+    async with client.group(topic.name + "g").batches(topic.name, decode=True) as batches:
+        assert [record.value for record in await anext(batches)] == expected
+    assert [job.value for job in await client.queue(topic.name).receive(topic.name, limit=6, wait=60, decode=True)] == expected

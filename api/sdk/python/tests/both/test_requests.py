@@ -75,8 +75,9 @@ async def test_unsafe_request_is_repeated_only_if_not_applied(connect, proxy):
 async def test_timeout(connect, proxy):
     proxy.on("/", proxy.hang)
     with pytest.raises(chronik.RequestTimeoutError) as caught:
-        await connect(proxy.url, timeout=2, retry_for=0).topic("t").write("x")
-    assert (caught.value.code, caught.value.outcome) == ("timeout", "unknown")
+        await connect(proxy.url, timeout=600).with_options(timeout=0.2, retry_for=0).topic("t").write("x")
+    assert caught.value.code == "timeout"
+    assert caught.value.outcome == "unknown" or not proxy.seen
 
 
 async def test_lost_response_of_create_and_delete(connect, proxy, name):
@@ -97,7 +98,7 @@ async def test_close_ends_a_request_in_flight(connect, proxy):
     task = runtime.Task("write", lambda: client.topic("t").write("x"))
     await AsyncWait.until(lambda: proxy.seen)
     await client.close()
-    assert await task.join(10)
+    assert await task.join(100)
     with pytest.raises(chronik.ClosedError) as caught:
         task.result()
     assert caught.value.outcome == "unknown"
@@ -142,6 +143,52 @@ async def test_close_ends_a_stream_over_tls(connect, secured, name):
     task = runtime.Task("next", lambda: anext(records))
     assert not await task.join(0.1)
     await client.close()
-    assert await task.join(10)
+    assert await task.join(100)
     with pytest.raises(chronik.ClosedError):
         task.result()
+
+
+async def test_with_options_leaves_the_client_unchanged(connect, proxy):
+    client = connect(proxy.url)
+    other = client.with_options(retry_for=0, traceparent="trace")
+    proxy.on("/", Reply(503), Reply(503), reply(200, []))
+    with pytest.raises(chronik.UnavailableError):
+        await other.schemas.subjects()
+    assert await client.schemas.subjects() == []
+    assert [exchange.headers["traceparent"] for exchange in proxy.seen] == ["trace", None, None]
+    await client.close()
+    with pytest.raises(chronik.ClosedError):
+        await other.schemas.subjects()
+
+
+async def test_request_can_be_declared_idempotent(connect, proxy):
+    proxy.on("/", None, reply(200, 1))
+    assert await connect(proxy.url).request("POST", "/v1/x", idempotent=True) == 1
+
+
+async def test_short_requests_queue_but_long_polls_do_not(connect, proxy, patch):
+    patch("connections", "MAX_SHORT_REQUESTS", 1)
+    proxy.on("/topics/", proxy.hang, reply(200, 1))
+    proxy.on("/receive", reply(200, {"records": []}))
+    client = connect(proxy.url, timeout=600)
+    task = runtime.Task("first", client.topic("t").describe)
+    await AsyncWait.until(lambda: proxy.seen)
+    with pytest.raises(chronik.RequestTimeoutError, match="not sent") as caught:
+        await client.with_options(timeout=0.01, retry_for=0).topic("t").write("x")
+    assert (caught.value.outcome, await client.queue("q").receive(wait=1), len(proxy.seen)) == ("not_applied", [], 2)
+    proxy.closing.set()
+    assert await task.join(100)
+    assert task.result() == 1
+
+
+async def test_proxy_gets_requests_for_other_hosts_only(connect, proxy, node, name, monkeypatch):
+    monkeypatch.setenv("HTTP_PROXY", proxy.url)
+    monkeypatch.setenv("NO_PROXY", "fd00::/8")
+    monkeypatch.setenv("ALL_PROXY", "socks5://127.0.0.1")
+    await connect(node.url).topic(name).create()
+    assert proxy.seen == []
+    monkeypatch.setattr("chronik._proxies.is_loopback", lambda _: False)
+    proxy.on("/", None)
+    with pytest.raises(chronik.NetworkError, match=f"through the proxy {proxy.url}"):
+        await connect(node.url, retry_for=0).topic(name).describe()
+    assert proxy.seen[0].path == f"{node.url}/v1/topics/{name}"

@@ -129,7 +129,7 @@ async def test_producer_keeps_order_through_faults(connect, proxy, topic):
     await topic.create(partitions=3)
     throttled = problem(429, "throttled", retryable=True)
     proxy.on("/batches", lose_response, store_only_first(throttled), Reply(502), lambda exchange: exchange.forward(), lose_response)
-    async with connect(proxy.url).topic(topic.name).producer(max_batch_records=50, linger=60) as producer:
+    async with connect(proxy.url).topic(topic.name).producer(max_batch_records=50, linger=600) as producer:
         deliveries = [await producer.send(n, key=str(n % 7)) for n in range(500)]
     records = [record async for record in topic.read()]
     for key in range(7):
@@ -142,7 +142,7 @@ async def test_producer_keeps_order_through_faults(connect, proxy, topic):
 
 async def test_producer_gives_each_record_the_trace_of_its_send(connect, node, topic):
     traces = [f"00-{digit * 32}-{digit * 16}-01" for digit in "12"]
-    async with connect(node.url, traceparent=lambda: trace).topic(topic.name).producer(linger=60) as producer:
+    async with connect(node.url, traceparent=lambda: trace).topic(topic.name).producer(linger=600) as producer:
         trace = traces[0]
         await producer.send(0)
         trace = traces[1]
@@ -152,7 +152,7 @@ async def test_producer_gives_each_record_the_trace_of_its_send(connect, node, t
 
 async def test_producer_stays_below_the_topics_limit(connect, proxy, topic):
     await topic.create(configs={"max.message.bytes": 4096})
-    async with connect(proxy.url).topic(topic.name).producer(linger=60) as producer:
+    async with connect(proxy.url).topic(topic.name).producer(linger=600) as producer:
         for _ in range(50):
             await producer.send("x" * 300)
     assert max(len(exchange.body) for exchange in proxy.requests("/batches")) < 4096
@@ -161,7 +161,7 @@ async def test_producer_stays_below_the_topics_limit(connect, proxy, topic):
 
 async def test_invalid_records_fail_alone(topic):
     await topic.create(configs={"cleanup.policy": "compact"})
-    producer = topic.producer(linger=60)
+    producer = topic.producer(linger=600)
     await producer.send("a", "a")
     keyless = await producer.send("no key")
     await producer.send("b", "b")
@@ -185,19 +185,38 @@ async def test_backpressure_and_failure_of_the_records_behind(connect, proxy, to
     await AsyncWait.until(lambda: proxy.requests("/batches"))
     assert not await blocked.join(0.1)
     proxy.closing.set()
+    assert await blocked.join(100)
     for delivery, outcome in ((first, "unknown"), (second, "not_applied")):
         with pytest.raises(chronik.NetworkError) as caught:
             await delivery.result()
         assert caught.value.outcome == outcome
-    assert await blocked.join(10)
+    with pytest.raises(chronik.NetworkError, match="not sent"):
+        blocked.result()
+    await producer.send("later")
     await producer.close()
-    assert [record.text() async for record in topic.read()] == ["z"]
+    assert [record.text() async for record in topic.read()] == ["later"]
+
+
+async def test_no_record_follows_a_failure_that_nobody_has_seen(connect, proxy, topic):
+    proxy.on("/batches", Reply(502))
+    errors = []
+    producer = connect(proxy.url, retry_for=0).topic(topic.name).producer(on_error=errors.append)
+    await producer.send(0)
+    await AsyncWait.until(lambda: errors)
+    with pytest.raises(chronik.UnavailableError, match="call flush") as caught:
+        await producer.send(1)
+    assert (errors[0].outcome, caught.value.outcome) == ("unknown", "not_applied")
+    with pytest.raises(chronik.UnavailableError):
+        await producer.flush()
+    await producer.send(2)
+    await producer.close()
+    assert [record.json() async for record in topic.read()] == [2]
 
 
 async def test_client_close_flushes_and_raises_an_unseen_failure(connect, node, topic):
     client = connect(node.url)
     await client.topic("not valid").producer().send("lost")
-    await client.topic(topic.name).producer(linger=60).send("kept")
+    await client.topic(topic.name).producer(linger=600).send("kept")
     with pytest.raises(chronik.InvalidRequestError):
         await client.close()
     assert [record.text() async for record in topic.read()] == ["kept"]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import uuid
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
@@ -12,12 +13,13 @@ from .._requests import Request
 from .._times import Duration, seconds
 from ..errors import ChronikError
 from . import runtime
+from .connections import AsyncConnections
 from .group import AsyncGroup
 from .queue import AsyncQueue
 from .schemas import AsyncSchemas
 from .topic import AsyncTopic
 from .transactions import AsyncTransactions
-from .transport import AsyncTransport, Token, Traceparent
+from .transport import AsyncTransport, OnError, Token, Traceparent
 
 if TYPE_CHECKING:
     import httpx
@@ -37,12 +39,16 @@ class AsyncClient(runtime.Closable):
         token: An API token or a JWT, or a function that returns one for each request.
         user: A user's name, together with `password`.
         ca: The certificates of a private CA, as PEM text or a path. For a client certificate, pass an ssl.SSLContext.
+            The default is the CAs of the system and of certifi.
         timeout: The limit for one attempt, in addition to a long poll's wait. For a stream, it is the longest silence,
             so keep it above the 15 seconds between heartbeats.
         retry_for: For how long one call retries temporary errors. 0 turns retries off.
         traceparent: The W3C trace context of each request, or a function that returns it.
         headers: Additional HTTP headers for each request.
+        on_error: The default for streams, producers, consumers and workers. Without one, their errors are logged.
         transport: Replaces the transport of httpx, for example in a test.
+
+    As in the CLI, HTTPS_PROXY, HTTP_PROXY and NO_PROXY apply, except to loopback addresses and to credentials without TLS.
     """
 
     def __init__(
@@ -57,24 +63,45 @@ class AsyncClient(runtime.Closable):
         retry_for: Duration = 60,
         traceparent: Traceparent | None = None,
         headers: Mapping[str, str] | None = None,
+        on_error: OnError | None = None,
         transport: httpx.AsyncBaseTransport | None = None,
     ) -> None:
         if callable(token):
             runtime.check_callback("token", token)
+        if on_error is not None:
+            runtime.check_callback("on_error", on_error)
         self._transport = AsyncTransport(
-            connection(servers, token, user, password, ca),
+            AsyncConnections(connection(servers, token, user, password, ca), transport),
             token=token,
             timeout=seconds("timeout", timeout, positive=True),
             retry_for=seconds("retry_for", retry_for),
             traceparent=traceparent,
             headers=headers or {},
-            transport=transport,
+            on_error=on_error,
         )
         self.schemas = AsyncSchemas(self._transport)
         self.transactions = AsyncTransactions(self._transport)
 
     def __repr__(self) -> str:
-        return f"{type(self).__name__}({','.join(self._transport.servers)!r})"
+        return f"{type(self).__name__}({','.join(self._transport.connections.routes.servers)!r})"
+
+    def with_options(
+        self, *, timeout: Duration | None = None, retry_for: Duration | None = None, traceparent: Traceparent | None = None
+    ) -> AsyncClient:
+        """Return a client with other options, as in `client.with_options(timeout=2).topic("t").write(value)`.
+
+        This is cheap. The two clients share their connections, so closing either closes both.
+        """
+        other = copy.copy(self)
+        transport = other._transport = self._transport.copy()
+        if timeout is not None:
+            transport.timeout = seconds("timeout", timeout, positive=True)
+        if retry_for is not None:
+            transport.retry_for = seconds("retry_for", retry_for)
+        if traceparent is not None:
+            transport.traceparent = traceparent
+        other.schemas, other.transactions = AsyncSchemas(transport), AsyncTransactions(transport)
+        return other
 
     def topic(self, name: str) -> AsyncTopic:
         """Return a topic, without a request."""
@@ -141,17 +168,19 @@ class AsyncClient(runtime.Closable):
         body: object = None,
         headers: Mapping[str, str] | None = None,
         traceparent: str | None = None,
+        idempotent: bool | None = None,
     ) -> Any:
         """Call any route, and return the parsed JSON, the bytes of another format, or None for an empty response.
 
         `body` is encoded like a record's value. After an unknown outcome, only GET, HEAD, PUT, DELETE and requests with
-        an Idempotency-Key are repeated.
+        an Idempotency-Key are repeated, unless `idempotent` says otherwise.
         """
         if not path.startswith("/"):
             raise ValueError('path must begin with a slash, as in "/v1/cluster"')
         content, content_type = (None, None) if body is None else encode_value(body)
         lines = [(name, header_value(name, value)) for name, value in (headers or {}).items()]
-        idempotent = any(name.lower() == "idempotency-key" for name, _ in lines) or None
+        if idempotent is None and any(name.lower() == "idempotency-key" for name, _ in lines):
+            idempotent = True
         return await self._transport.call(
             Request(method.upper(), path, query or {}, content, content_type, lines, traceparent, idempotent, raw=True)
         )
@@ -159,17 +188,20 @@ class AsyncClient(runtime.Closable):
     async def close(self) -> None:
         """Flush and close the producers, leave the groups, and end all other calls with ClosedError.
 
-        Raises the first failure of a producer that nobody has seen.
+        Raises the first failure of a producer that nobody has seen. The running jobs of a worker stay locked until their
+        locks expire, so stop it first.
         """
-        self._transport.closing = True
+        connections = self._transport.connections
+        connections.closing = True
         failure = None
         try:
-            for resource in list(self._transport.unfinished):
+            connections.reaper.reap()
+            for resource in list(connections.unfinished):
                 try:
                     await resource.close()
                 except ChronikError as error:
                     failure = failure or error
         finally:
-            await self._transport.close()
+            await connections.close()
         if failure is not None:
             raise failure

@@ -15,7 +15,8 @@ from .._retry import Interrupted, Retry
 from .._sse import EventParser
 from ..errors import ChronikError
 from . import runtime
-from .transport import AsyncExchange, AsyncTransport, OnError, read_body, report, shut_down
+from .connections import shut_down
+from .transport import AsyncExchange, AsyncTransport, OnError, read_body, report
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -53,9 +54,15 @@ class Control:
 
 
 class AsyncFeed(runtime.Closable, Generic[T]):
-    """An iterator that holds resources until it is closed or dropped. After an error or a cancellation, it can be continued."""
+    """An iterator that holds resources until it is closed, or until shortly after it is dropped.
 
-    def __init__(self, start: Callable[[Control], AsyncGenerator[T, None]]) -> None:
+    After an error or a cancellation, it can be continued.
+    """
+
+    def __init__(self, transport: AsyncTransport, start: Callable[[Control], AsyncGenerator[T, None]], *, holds: bool = True) -> None:
+        self._transport = transport
+        self._holds = holds
+        self._unwatch: Callable[[], object] = lambda: None
         self._start = start
         self._control = Control()
         self._source: AsyncGenerator[T, None] | None = None
@@ -69,20 +76,28 @@ class AsyncFeed(runtime.Closable, Generic[T]):
             raise StopAsyncIteration
         if self._running:
             raise RuntimeError("the iterator is already waiting: use it from one thread or task at a time")
-        source = self._source = self._source or self._start(self._control)
+        self._transport.check_open()
+        if self._source is None:
+            self._source = self._start(self._control)
+            if self._holds:
+                self._unwatch = self._transport.connections.reaper.watch(self, self._source)
+        source = self._source
         self._running = True
         try:
             item = await anext(source)
         except (StopAsyncIteration, Interrupted):
             self._control.closed = True
+            self._unwatch()
             raise StopAsyncIteration from None
         except BaseException:
             self._source = None
+            self._unwatch()
             raise
         finally:
             self._running = False
         if self._control.closed:
             await source.aclose()
+            self._unwatch()
             raise StopAsyncIteration
         return item
 
@@ -95,6 +110,7 @@ class AsyncFeed(runtime.Closable, Generic[T]):
         elif self._source is not None:
             with suppress(ValueError):  # another thread has just resumed it, and closes it when it returns
                 await self._source.aclose()
+                self._unwatch()
 
 
 class AsyncRecords(runtime.Closable):
@@ -152,7 +168,7 @@ def paged(transport: AsyncTransport, read: Read) -> AsyncFeed[Page]:
         while not read.done:
             yield read.take_page(await transport.call(read.page_request()))
 
-    return AsyncFeed(pages)
+    return AsyncFeed(transport, pages, holds=False)
 
 
 def followed(transport: AsyncTransport, read: Read, on_error: OnError | None) -> AsyncFeed[Page]:
@@ -161,11 +177,11 @@ def followed(transport: AsyncTransport, read: Read, on_error: OnError | None) ->
     async def pages(control: Control) -> AsyncGenerator[Page, None]:
         # With a position from the start, no break can move "latest" past a record.
         if request := read.end_request():
-            read.cursor = (await transport.call_until(request, control.is_closed, on_error))["cursor"]
+            read.cursor = (await transport.call_until(request, control.is_closed, on_error))["cursor"] or None
             yield read.empty_page()
-        retry = Retry()
+        retry, patience = Retry(), None
         while not read.done and not control.closed:
-            request = read.stream_request()
+            request = read.stream_request(patience)
             try:
                 async with AsyncExchange(transport, request) as response:
                     if response.status_code == 204:
@@ -176,6 +192,7 @@ def followed(transport: AsyncTransport, read: Read, on_error: OnError | None) ->
                         async for chunk in response.aiter_bytes():
                             for page in filter(None, map(read.take_event, parser.feed(chunk))):
                                 retry.reset()
+                                request.patience = None
                                 yield page
                                 if read.done:
                                     return
@@ -184,11 +201,11 @@ def followed(transport: AsyncTransport, read: Read, on_error: OnError | None) ->
             except ChronikError as error:
                 if control.closed:
                     return
-                pause = retry.pause_after(error)
+                pause, patience = retry.pause_after(error), request.patience
                 await report(on_error, error)
                 await transport.pause(pause, control.is_closed)
 
-    return AsyncFeed(pages)
+    return AsyncFeed(transport, pages)
 
 
 async def _check_stream(request: Request, response: httpx.Response) -> None:

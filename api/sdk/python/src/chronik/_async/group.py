@@ -35,6 +35,7 @@ class AsyncGroup:
 
     async def describe(self) -> types.Group:
         """Return the group's state, members, offsets and lag."""
+        self._transport.connections.reaper.reap()  # an iterator of batches that was just dropped is no member any longer
         return cast("types.Group", await self._transport.call(Request("GET", self._path)))
 
     async def lag(self) -> types.GroupLag:
@@ -47,6 +48,7 @@ class AsyncGroup:
 
     async def reset(self, topic: str, to: Time, *, partitions: Sequence[int] | None = None, dry_run: bool = False) -> types.OffsetsReset:
         """Move the offsets of a group without members to "earliest", "latest", a datetime, a time as text, or an offset (an int)."""
+        self._transport.connections.reaper.reap()
         target, offset = ("offset", to) if isinstance(to, int) else (time_text("to", to), None)
         chosen = None if partitions is None else list(partitions)
         body = fields(topic=topic, to=target, offset=offset, partitions=chosen, dry_run=dry_run)
@@ -54,6 +56,7 @@ class AsyncGroup:
 
     async def delete(self) -> None:
         """Delete the group's offsets. It must have no members."""
+        self._transport.connections.reaper.reap()
         await self._transport.delete(Request("DELETE", self._path))
 
     async def consume(
@@ -73,18 +76,23 @@ class AsyncGroup:
 
         If the handler raises an exception, the records before are committed, and the exception is raised here.
 
+        Background polls keep the session alive during a slow call, but they also let a rebalance complete. If that moves
+        the partition, its new owner gets the same record while the call still runs. No further record of it is handled here.
+
         Args:
             start: Where to begin in a partition without a committed offset.
             limit: The most records of one poll.
-            session: After how long other members take over from one that has crashed. A slow handler keeps its partitions.
-            instance: A name for static membership.
+            session: After how long other members take over from one that has crashed.
+            instance: A name for static membership. Such a member does not leave when it stops: its partitions wait for
+                `session`, so that a restart causes no rebalance.
             decode: Convert values that have a schema to JSON.
-            on_error: Gets the temporary errors, which are retried without limit. By default, they are logged.
+            on_error: Gets the temporary errors, which are retried without limit. The default is the client's.
             stop: When it is set, finish the current record, commit, leave the group and return. In the main thread,
                 Client does the same on SIGINT or SIGTERM, and raises KeyboardInterrupt on a second signal.
         """
         runtime.check_callback("handler", handler)
-        settings = _settings(topics, start, limit, session, instance, decode, on_error)
+        settings = _settings(topics, start, limit, session, instance, decode)
+        on_error = self._transport.listener(on_error)
         with runtime.stop_requests(stop) as stopped:
             member = AsyncMember(self._transport, self._path, settings, on_error)
             try:
@@ -111,7 +119,8 @@ class AsyncGroup:
 
         Each batch must be processed within `session`, so choose `limit` accordingly. See consume() for the options.
         """
-        settings = _settings(topics, start, limit, session, instance, decode, on_error)
+        settings = _settings(topics, start, limit, session, instance, decode)
+        on_error = self._transport.listener(on_error)
 
         async def generate(control: Control) -> AsyncGenerator[AsyncGroupBatch, None]:
             def stopped() -> bool:
@@ -123,7 +132,7 @@ class AsyncGroup:
                         yield batch
                         member.processed(len(batch.records))
 
-        return AsyncFeed(generate)
+        return AsyncFeed(self._transport, generate)
 
 
 async def _consume(member: AsyncMember, handler: Callable[[Record], object], stopped: Stopped) -> None:
@@ -134,7 +143,7 @@ async def _consume(member: AsyncMember, handler: Callable[[Record], object], sto
         # Polling again soon commits the progress, and lets a rebalance proceed before the handler gets the next record.
         poll_again = time.monotonic() + min(member.session / 3, _MAX_POLL_INTERVAL)
         for count, record in enumerate(batch.records, 1):
-            if stopped() or member.left:
+            if stopped() or member.left or member.stale:
                 break
             await runtime.resolve(handler(record))
             member.processed(count)
@@ -149,10 +158,7 @@ def _settings(
     session: Duration,
     instance: str | None,
     decode: bool,
-    on_error: OnError | None,
 ) -> dict[str, Any]:
-    if on_error is not None:
-        runtime.check_callback("on_error", on_error)
     return {
         "topics": names(topics),
         "from": time_text("start", start),

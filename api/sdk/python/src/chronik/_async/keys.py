@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from .._messages import Headers, Key, encode_value, log_headers, to_bytes, whole_number
-from .._reads import Read
+from .._messages import Headers, Key, Message, encode_value, log_headers, placement, to_bytes, whole_number
+from .._reads import MAX_PAGE, Read
 from .._records import Record, WriteResult, record_fields, write_result
 from .._requests import Request, idempotency_header, segment, value_form
 from .._retry import Retry
-from ..errors import NotFoundError, PreconditionFailedError
+from ..errors import ChronikError, NotFoundError, PreconditionFailedError
 from . import runtime
 from .feed import AsyncRecords, paged
 
 if TYPE_CHECKING:
+    from .._times import Duration, Time
     from .._writes import Acks, SchemaVersion
     from .transport import AsyncTransport
 
@@ -34,7 +36,8 @@ class AsyncKeys:
         """Return the key's latest record, or None if it has no value. A missing topic is an error."""
         query = {"format": "json", "value": value_form(decode), "key_schema": key_schema}
         try:
-            return Record(*record_fields(await self._transport.call(Request("GET", self._path_of(key), query)), self._topic))
+            wire = await self._transport.call(Request("GET", self._path_of(key), query, decoded=decode))
+            return Record(*record_fields(wire, self._topic))
         except NotFoundError as error:
             if error.code != "unknown_key":
                 raise
@@ -48,6 +51,8 @@ class AsyncKeys:
         if_offset: int | None = None,
         if_absent: bool = False,
         headers: Headers | None = None,
+        delay: Duration | None = None,
+        deliver_at: Time | None = None,
         content_type: str | None = None,
         idempotency_key: str | None = None,
         acks: Acks | None = None,
@@ -68,30 +73,56 @@ class AsyncKeys:
         lines = [idempotency_header(idempotency_key), *log_headers(None, headers), *_if_match(if_offset)]
         if if_absent:
             lines.append(("If-None-Match", "*"))
-        query = {"acks": acks, "schema": schema, "key_schema": key_schema}
+        query = {"acks": acks, "schema": schema, "key_schema": key_schema, **placement(Message(value, delay=delay, deliver_at=deliver_at))}
         request = Request("PUT", self._path_of(key), query, body, content_type or default_type, lines, traceparent)
         return write_result(await self._transport.call(request))
 
     async def delete(self, key: Key, *, if_offset: int | None = None, key_schema: SchemaVersion | None = None) -> None:
-        """Remove the key's value, if it has one. With `if_offset`, raise PreconditionFailedError unless its latest record is there."""
-        try:
-            await self._transport.call(Request("DELETE", self._path_of(key), {"key_schema": key_schema}, headers=_if_match(if_offset)))
-        except NotFoundError as error:
-            if error.code != "unknown_key" or (if_offset is not None and error.outcome != "unknown"):
-                raise
-        except PreconditionFailedError as error:
-            # After a lost response, the condition may have failed because of the first attempt.
-            if error.outcome != "unknown" or await self.get(key, key_schema=key_schema) is not None:
-                raise
+        """Remove the key's value, if it has one. With `if_offset`, raise PreconditionFailedError unless its latest record is there.
 
-    def list(self, *, prefix: Key | None = None, where: str | None = None, decode: bool = False) -> AsyncRecords:
+        Without `if_offset`, a delete whose response is lost is not repeated, because it could remove a newer value. If the
+        key then has a value, the error is raised with the outcome "unknown".
+        """
+        conditional = if_offset is not None
+        request = Request("DELETE", self._path_of(key), {"key_schema": key_schema}, headers=_if_match(if_offset), idempotent=conditional)
+        try:
+            await self._transport.call(request)
+        except ChronikError as error:
+            if error.code == "unknown_key" and (not conditional or error.outcome == "unknown"):
+                return
+            # After a lost response, the condition may have failed because of the first attempt.
+            if error.outcome == "unknown" and (isinstance(error, PreconditionFailedError) or (error.retryable and not conditional)):
+                with suppress(ChronikError):
+                    if await self.get(key, key_schema=key_schema) is None:
+                        return
+            raise
+
+    def list(
+        self,
+        *,
+        prefix: Key | None = None,
+        where: str | None = None,
+        decode: bool = False,
+        limit: int | None = None,
+        cursor: str | None = None,
+        page_size: int = MAX_PAGE,
+    ) -> AsyncRecords:
         """Iterate over the latest record of each key. Pass the final `cursor` to Topic.follow to get all later changes."""
         query: dict[str, object] = {"prefix": to_bytes("prefix", prefix) if prefix else None, "where": where, "value": value_form(decode)}
-        read = Read(self._topic, self._path, query)
+        remaining = None if limit is None else whole_number("limit", limit)
+        read = Read(self._topic, self._path, query, cursor or None, remaining, whole_number("page_size", page_size, 1))
         return AsyncRecords(read, paged(self._transport, read))
 
     async def update(
-        self, key: Key, fn: Callable[[Record | None], object], *, decode: bool = False, schema: SchemaVersion | None = None
+        self,
+        key: Key,
+        fn: Callable[[Record | None], object],
+        *,
+        decode: bool = False,
+        headers: Headers | None = None,
+        content_type: str | None = None,
+        schema: SchemaVersion | None = None,
+        key_schema: SchemaVersion | None = None,
     ) -> WriteResult | None:
         """Replace the key's value by `fn(record)`, exactly once. If `fn` returns None, delete the key and return None.
 
@@ -101,7 +132,7 @@ class AsyncKeys:
         retry = Retry(self._transport.retry_for, first=0.005, longest=0.2)
         while True:
             try:
-                current = await self.get(key, decode=decode)
+                current = await self.get(key, decode=decode, key_schema=key_schema)
             except NotFoundError as error:
                 if error.code != "unknown_topic":
                     raise
@@ -110,9 +141,18 @@ class AsyncKeys:
             value = await runtime.resolve(fn(current))
             try:
                 if value is not None:
-                    return await self.put(key, value, if_offset=offset, if_absent=offset is None, schema=schema)
+                    return await self.put(
+                        key,
+                        value,
+                        if_offset=offset,
+                        if_absent=offset is None,
+                        headers=headers,
+                        content_type=content_type,
+                        schema=schema,
+                        key_schema=key_schema,
+                    )
                 if offset is not None:
-                    await self.delete(key, if_offset=offset)
+                    await self.delete(key, if_offset=offset, key_schema=key_schema)
                 return None
             except PreconditionFailedError as error:
                 # The server recognizes a repeated put before it checks the condition. A delete has no idempotency key.

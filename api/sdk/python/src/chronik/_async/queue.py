@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, cast
 
 from .._messages import dump_json, whole_number
@@ -85,7 +85,8 @@ class AsyncQueue:
         The request is not repeated after a lost response, whose jobs stay locked for `lock` or the queue's lock_ms.
         """
         lock_ms = millis("lock", lock)
-        page = await self._transport.call(self._receive_request(topics, limit, seconds("wait", wait), lock_ms, decode))
+        with self._explaining_absence():
+            page = await self._transport.call(self._receive_request(topics, limit, seconds("wait", wait), lock_ms, decode))
         return [AsyncJob(self._transport, self._path, wire, lock_ms) for wire in page["records"]]
 
     async def work(
@@ -103,21 +104,21 @@ class AsyncQueue:
 
         If the handler returns, the job is accepted. If it raises Reject, the job is a dead letter. After Release or any
         other exception, it is delivered again. A permanent error, such as a revoked token, stops the worker and is raised.
+        If the handler has read `job.lock_lost` and returns after the lock was lost, the job is released, because it may be unfinished.
 
         Args:
             concurrency: How many jobs run at once, each in its own thread or task.
             topics: Creates the queue if it is missing.
             lock: After how long the jobs of a crashed worker are delivered again. The default is the queue's lock_ms at the start.
             decode: Convert values that have a schema to JSON.
-            on_error: Gets the handler's exceptions and temporary errors. By default, they are logged.
-            stop: When it is set, finish the running jobs, acknowledge them and return. In the main thread, Client does
-                the same on SIGINT or SIGTERM, and raises KeyboardInterrupt on a second signal.
+            on_error: Gets the handler's exceptions and temporary errors. The default is the client's.
+            stop: When it is set, finish the jobs that were received, acknowledge them and return. In the main thread, Client
+                does the same on SIGINT or SIGTERM, and raises KeyboardInterrupt on a second signal.
         """
         runtime.check_callback("handler", handler)
-        if on_error is not None:
-            runtime.check_callback("on_error", on_error)
+        on_error = self._transport.listener(on_error)
         whole_number("concurrency", concurrency, 1)
-        with runtime.stop_requests(stop) as stopped, suppress(Interrupted):
+        with runtime.stop_requests(stop) as stopped, suppress(Interrupted), self._explaining_absence():
             # Each receive names the lock, so that a later change of the queue cannot make the renewals late.
             lock_ms = millis("lock", lock)
             if lock_ms is None:
@@ -134,6 +135,17 @@ class AsyncQueue:
             )
             await worker.run()
 
+    @contextmanager
+    def _explaining_absence(self) -> Iterator[None]:
+        """Replace the server's advice, which is about the request's body."""
+        try:
+            yield
+        except NotFoundError as error:
+            if error.code == "unknown_queue":
+                error.detail = f'queue {self.name!r} does not exist: pass topics=["TOPIC"] to create it, or call queue.create(topics) first'
+                error.args = (error.detail,)
+            raise
+
     async def _default_lock_ms(self, stopped: Stopped, on_error: OnError | None) -> int:
         try:
             return int((await self._transport.call_until(Request("GET", self._path), stopped, on_error))["lock_ms"])
@@ -143,4 +155,4 @@ class AsyncQueue:
     def _receive_request(self, topics: str | Sequence[str] | None, limit: int, wait: float, lock_ms: int | None, decode: bool) -> Request:
         chosen = None if topics is None else names(topics)
         body = fields(topics=chosen, limit=limit, wait_ms=millis("wait", wait), lock_ms=lock_ms, value=value_form(decode))
-        return Request("POST", self._path + "/receive", body=body, wait=wait)
+        return Request("POST", self._path + "/receive", body=body, wait=wait, decoded=decode)

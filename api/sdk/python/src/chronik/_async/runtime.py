@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import sys
 from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterator
+from collections import deque
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Iterator
 from contextlib import contextmanager
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Generic, TypeAlias, TypeVar
@@ -21,6 +23,8 @@ Event: TypeAlias = asyncio.Event
 Returns: TypeAlias = T | Awaitable[T]
 """The result of a function that the application provides."""
 Work: TypeAlias = Callable[[], Coroutine[Any, Any, T]]
+
+_CANCELED = "the function raised CancelledError, although its caller was not canceled"
 
 sleep = asyncio.sleep
 
@@ -42,8 +46,44 @@ def check_callback(name: str, function: object) -> None:
 
 
 async def resolve(result: Returns[T]) -> T:
-    """Return the result of a function that the application provides."""
-    return await result if inspect.isawaitable(result) else result
+    """Return the result of a function that the application provides.
+
+    If it awaits something that was canceled, that is its own failure, and must not look like the caller's cancellation.
+    """
+    if not inspect.isawaitable(result):
+        return result
+    if sys.version_info >= (3, 11):
+        try:
+            return await result
+        except asyncio.CancelledError as error:
+            task = asyncio.current_task()
+            if task is None or task.cancelling():
+                raise
+            raise RuntimeError(_CANCELED) from error
+    return await resolve_in_task(result)
+
+
+async def resolve_in_task(result: Awaitable[T]) -> T:
+    """Tell the two cancellations apart without Task.cancelling, which Python 3.10 lacks."""
+
+    async def work() -> T:
+        return await result
+
+    task = Task("chronik-callback", work)
+    try:
+        await task.join()
+    except asyncio.CancelledError:
+        await task.abandon()
+        raise
+    try:
+        return task.result()
+    except asyncio.CancelledError as error:
+        raise RuntimeError(_CANCELED) from error
+
+
+def start_sender(name: str, work: Work[None]) -> Task[None] | None:
+    """Start a task. Only threads can be unavailable."""
+    return Task(name, work)
 
 
 @contextmanager
@@ -101,10 +141,55 @@ def _wake(waiter: asyncio.Future[None]) -> None:
         waiter.set_result(None)
 
 
-class Task(Generic[T]):
-    """Runs a function concurrently. `daemon` has a meaning only for threads."""
+class Gate:
+    """Admits a limited number of tasks, in the order of their arrival."""
 
-    def __init__(self, name: str, work: Work[T], *, daemon: bool = True) -> None:
+    def __init__(self, places: int) -> None:
+        self._free = places
+        self._waiters: deque[asyncio.Future[bool]] = deque()
+
+    async def enter(self, timeout: float) -> bool:
+        if self._free:
+            self._free -= 1
+            return True
+        loop = asyncio.get_running_loop()
+        waiter: asyncio.Future[bool] = loop.create_future()
+        self._waiters.append(waiter)
+        timer = loop.call_later(min(timeout, 1e9), lambda: None if waiter.done() else waiter.set_result(False))
+        try:
+            return await waiter
+        except asyncio.CancelledError:
+            if not waiter.cancelled() and waiter.result():
+                self.leave()
+            raise
+        finally:
+            timer.cancel()
+
+    def leave(self) -> None:
+        while self._waiters:
+            if not (waiter := self._waiters.popleft()).done():
+                waiter.set_result(True)
+                return
+        self._free += 1
+
+
+class Reaper:
+    """Does nothing, because the event loop closes a dropped generator in a task of its own."""
+
+    def watch(self, owner: object, source: AsyncGenerator[Any, None]) -> Callable[[], object]:
+        return lambda: None
+
+    def reap(self) -> None:
+        pass
+
+    def close(self) -> None:
+        pass
+
+
+class Task(Generic[T]):
+    """Runs a function concurrently."""
+
+    def __init__(self, name: str, work: Work[T]) -> None:
         self._task = asyncio.get_running_loop().create_task(work(), name=name)
         self._task.add_done_callback(lambda task: task.cancelled() or task.exception())  # an abandoned task may fail unnoticed
 

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
+import copy
 import math
-import os
-import socket
 import sys
 import time
-import weakref
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -15,15 +13,15 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 
 import httpx
 
-from .._config import Connection, bearer, header_value
+from .._config import bearer, header_value
 from .._requests import Request
 from .._responses import parse, transport_error
 from .._retry import Interrupted, Retry, Stopped, logger
-from ..errors import ChronikError, ClosedError, NotFoundError
+from ..errors import ChronikError, ClosedError, NotFoundError, RequestTimeoutError
 from . import runtime
 
 if TYPE_CHECKING:
-    from .runtime import Closable
+    from .connections import AsyncConnections
 
 OnError: TypeAlias = Callable[[Exception], object]
 Token: TypeAlias = str | Callable[[], runtime.Returns[str]]
@@ -34,55 +32,51 @@ POLL_WAIT = 1.0
 TICK = 0.05
 """How often a wait checks whether it should stop."""
 _CONNECT_TIMEOUT = 5.0
-_LIMITS = httpx.Limits(max_connections=1000, max_keepalive_connections=100)
+_STOP_GRACE = 0.5
 
 
 class AsyncTransport:
-    """The connections of one client."""
+    """The options of one client, and its connections."""
 
     def __init__(
         self,
-        connection: Connection,
+        connections: AsyncConnections,
         *,
         token: Token | None,
         timeout: float,
         retry_for: float,
         traceparent: Traceparent | None,
         headers: Mapping[str, str],
-        transport: httpx.AsyncBaseTransport | None,
+        on_error: OnError | None,
     ) -> None:
-        self.servers = connection.servers
-        self.server = self.servers[0]
+        self.connections = connections
+        self.timeout = timeout
         self.retry_for = retry_for
-        self.closing = False
-        self.closed = False
-        self.unfinished: dict[Closable, None] = {}
-        """The producers and group members that have something to send before the client closes."""
-        self._connection = connection
-        self._token = token
-        self._timeout = timeout
         self.traceparent = traceparent
+        self.abandoned = False
+        """Ends the retries of this copy only."""
+        self._token = token
         self._headers = {"user-agent": "chronik-python", **{name.lower(): header_value(name, value) for name, value in headers.items()}}
-        self._custom = transport
-        self._open()
+        self._on_error = on_error
 
-    def _open(self) -> None:
-        self._http = httpx.AsyncClient(verify=self._connection.verify, limits=_LIMITS, transport=self._custom)
-        self._sockets: weakref.WeakSet[Any] = weakref.WeakSet()
-        self._pid = os.getpid()
+    def copy(self) -> AsyncTransport:
+        """Return a transport with options of its own and the same connections."""
+        return copy.copy(self)
+
+    def listener(self, on_error: OnError | None) -> OnError | None:
+        """Return a call's on_error, or else the client's."""
+        if on_error is None:
+            return self._on_error
+        runtime.check_callback("on_error", on_error)
+        return on_error
+
+    @property
+    def closed(self) -> bool:
+        return self.connections.closed or self.abandoned
 
     def check_open(self) -> None:
         if self.closed:
-            raise ClosedError("the client is closed: create a new one")
-
-    async def close(self) -> None:
-        """End all requests in flight."""
-        self.closed = True
-        if self._pid != os.getpid():  # the connections belong to the parent process
-            return
-        for stream in list(self._sockets):
-            shut_down(stream)
-        await self._http.aclose()
+            raise ClosedError("the producer was interrupted" if self.abandoned else "the client is closed: create a new one")
 
     async def call(self, request: Request, retry: Retry | None = None) -> Any:
         """Return the response's document, after as many attempts as are safe and fit into retry_for."""
@@ -94,10 +88,13 @@ class AsyncTransport:
                 pause = retry.pause_after(error, repeatable=request.repeatable)
             await self.pause(pause)
 
-    async def call_until(self, request: Request, stopped: Stopped, on_error: OnError | None) -> Any:
-        """Retry without a time limit. Raise Interrupted after a stop, also if the node hangs."""
+    async def call_until(self, request: Request, stopped: Stopped, on_error: OnError | None, held: Stopped | None = None) -> Any:
+        """Retry without a time limit, but not while `held`. Raise Interrupted after a stop, also if the node hangs."""
         retry = Retry()
         while not stopped():
+            if held and held() and not self.closed:
+                await self.pause(TICK)
+                continue
             try:
                 return await self._attempt_until(request, stopped)
             except ChronikError as error:
@@ -106,17 +103,17 @@ class AsyncTransport:
             await self.pause(pause, stopped)
         raise Interrupted
 
-    async def poll(self, request: Request, stopped: Stopped, on_error: OnError | None) -> Any:
+    async def poll(self, request: Request, stopped: Stopped, on_error: OnError | None, held: Stopped | None = None) -> Any:
         """Like call_until, for a long poll. A node that responds at once without records does not cause a busy loop."""
         started = time.monotonic()
-        page = await self.call_until(request, stopped, on_error)
+        page = await self.call_until(request, stopped, on_error, held)
         if not page["records"]:
             await self.pause(started + TICK - time.monotonic(), stopped)
         return page
 
     async def _attempt_until(self, request: Request, stopped: Stopped) -> Any:
         task = runtime.Task("chronik-poll", lambda: self.attempt(request))
-        give_up = time.monotonic() + request.wait + POLL_WAIT / 2
+        give_up = time.monotonic() + request.wait + _STOP_GRACE
         try:
             while not await task.join(TICK):
                 if stopped() and time.monotonic() > give_up:
@@ -155,6 +152,19 @@ class AsyncTransport:
 
     async def attempt(self, request: Request) -> Any:
         """Send a request once."""
+        if request.wait or request.timeout or request.patience:  # long polls, renewals and heartbeats never queue
+            return await self._exchange(request)
+        self.connections.check_process()
+        gate = self.connections.gate
+        if not await gate.enter(self.timeout):
+            detail = "the request was not sent, because earlier ones did not finish in time: send fewer at once, or use a producer"
+            raise RequestTimeoutError(detail, code="timeout", retryable=True)
+        try:
+            return await self._exchange(request)
+        finally:
+            gate.leave()
+
+    async def _exchange(self, request: Request) -> Any:
         deadline = time.monotonic() + self._timeout_of(request)
         async with AsyncExchange(self, request) as response:
             return parse(request, response, await read_body(response, deadline))
@@ -162,40 +172,48 @@ class AsyncTransport:
     async def send(self, server: str, request: Request) -> httpx.Response:
         """Return a response whose body is not read yet. Use it through Exchange."""
         self.check_open()
-        if self._pid != os.getpid():  # sharing connections with the parent process would mix up the responses
-            self._open()
+        self.connections.check_process()
         outgoing = await self._build(server, request)
+        # httpx looks up the read timeout once for the headers, and again for the body.
+        timeouts = outgoing.extensions["timeout"]
+        for_body = timeouts["read"]
+        if request.patience and len(self.connections.routes.servers) > 1:
+            timeouts.update({phase: min(request.patience, timeouts[phase] or math.inf) for phase in ("connect", "read")})
         try:
-            return await self._http.send(outgoing, stream=True)
+            response = await self.connections.http[server].send(outgoing, stream=True)
         except Exception as cause:
+            if request.patience and isinstance(cause, httpx.TimeoutException):  # all nodes may be slow
+                request.patience = min(2 * request.patience, self.timeout)
             self.failed(server, request, cause)
             raise
+        timeouts["read"] = for_body
+        if not response.is_server_error:
+            self.connections.routes.responded(server, request.path)
+        return response
 
     def failed(self, server: str, request: Request, cause: BaseException) -> None:
         """Move to the next node if this one is at fault, and raise a failure of the connection as a ChronikError."""
         if isinstance(cause, ChronikError):
             if cause.status in (502, 503, 504):
-                self._leave(server)
-        elif self.closed and isinstance(cause, Exception):
+                self.connections.routes.failed(server, request.path, cause)
+        elif self.connections.closed and isinstance(cause, Exception):
             outcome = transport_error(request, server, cause).outcome
             raise ClosedError("the client was closed during the request", outcome=outcome) from None
         elif isinstance(cause, (httpx.RequestError, OSError)):
-            self._leave(server)
-            raise transport_error(request, server, cause) from (None if isinstance(cause, httpx.LocalProtocolError) else cause)
-
-    def _leave(self, server: str) -> None:
-        if self.server == server:  # concurrent failures of one node advance only once
-            self.server = self.servers[(self.servers.index(server) + 1) % len(self.servers)]
+            proxy = self.connections.settings.proxies[server]
+            error = transport_error(request, f"{server} (through the proxy {proxy.url})" if proxy else server, cause)
+            self.connections.routes.failed(server, request.path, error)
+            raise error from (None if isinstance(cause, httpx.LocalProtocolError) else cause)
 
     def _timeout_of(self, request: Request) -> float:
-        return min(self._timeout, request.timeout or math.inf) + request.wait
+        return min(self.timeout, request.timeout or math.inf) + request.wait
 
     async def _build(self, server: str, request: Request) -> httpx.Request:
         headers = dict(self._headers)
         if callable(self._token):
             headers["authorization"] = bearer(await runtime.resolve(self._token()))
-        elif self._connection.authorization:
-            headers["authorization"] = self._connection.authorization
+        elif self.connections.settings.authorization:
+            headers["authorization"] = self.connections.settings.authorization
         traceparent = request.traceparent or (self.traceparent() if callable(self.traceparent) else self.traceparent)
         if traceparent:
             headers["traceparent"] = header_value("traceparent", traceparent)
@@ -207,22 +225,16 @@ class AsyncTransport:
         limit = self._timeout_of(request)
         timeout = httpx.Timeout(None if math.isinf(limit) else limit, connect=min(limit, _CONNECT_TIMEOUT))
         try:
-            return self._http.build_request(
+            return self.connections.http[server].build_request(
                 request.method,
                 server + request.target(),
                 content=request.body,
                 headers=lines,
                 timeout=timeout,
-                extensions={"trace": self._trace},
+                extensions={"trace": self.connections.trace},
             )
         except httpx.InvalidURL as error:
             raise ValueError(f"the request's path or query is not valid: {error}") from None
-
-    async def _trace(self, event: str, info: dict[str, Any]) -> None:
-        if event.endswith((".connect_tcp.complete", ".start_tls.complete")):
-            self._sockets.add(info["return_value"])
-            if self.closed:
-                shut_down(info["return_value"])
 
 
 class AsyncExchange:
@@ -233,7 +245,7 @@ class AsyncExchange:
 
     def __init__(self, transport: AsyncTransport, request: Request) -> None:
         self._transport = transport
-        self._server = transport.server
+        self._server = transport.connections.routes.server_for(request.path)
         self._request = request
 
     async def __aenter__(self) -> httpx.Response:
@@ -257,16 +269,6 @@ async def read_body(response: httpx.Response, deadline: float) -> bytes:
         if time.monotonic() > deadline:
             raise httpx.ReadTimeout("the response was too slow")
     return b"".join(chunks)
-
-
-def shut_down(stream: Any) -> None:
-    """Wake whoever is reading from a connection. Closing its socket would leave another thread blocked."""
-    with suppress(OSError, LookupError):
-        raw = stream.get_extra_info("socket")
-        if isinstance(raw, socket.socket):
-            socket.socket.shutdown(raw, socket.SHUT_RDWR)  # the override of a TLS socket discards state that the reader uses
-        elif raw is not None:
-            raw.shutdown(socket.SHUT_RDWR)
 
 
 async def report(on_error: OnError | None, error: Exception) -> None:

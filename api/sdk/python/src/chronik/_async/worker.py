@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from .._acks import MAX_RECEIPTS, Ack, ack_errors, ack_for, ack_request
 from .._retry import HandlerTypeError, Interrupted, Retry, Stopped
-from ..errors import ChronikError, Reject, Release
+from ..errors import ChronikError, RateLimitError, Reject, Release
 from . import runtime
 from .job import AsyncJob
 from .transport import TICK, AsyncTransport, OnError, report
@@ -60,6 +60,7 @@ class AsyncWorker:
         self._held: dict[str, AsyncJob] = {}  # ready or running, by receipt
         self._acks: deque[Ack] = deque()  # the first ones may be in flight
         self._ack_deadline = math.inf  # set when no handler runs any longer
+        self._throttled: set[str] = set()  # the tasks that wait for a quota, which receives must leave to them
         self._stopped = False
         self._ended = False
         self._failure: BaseException | None = None
@@ -127,6 +128,9 @@ class AsyncWorker:
             self._stopped = True
         return self._stopped or self._failure is not None
 
+    def _is_throttled(self) -> bool:
+        return bool(self._throttled)
+
     def _free_slots(self) -> int:
         return 0 if len(self._acks) >= MAX_RECEIPTS else min(self._concurrency - len(self._held), MAX_RECEIPTS)
 
@@ -140,25 +144,29 @@ class AsyncWorker:
                         free = self._free_slots()
                     if not free:
                         continue
-                    page = await self._transport.poll(self._receive_request(free), self._stopping, self._on_error)
+                    page = await self._transport.poll(self._receive_request(free), self._stopping, self._on_error, self._is_throttled)
                     jobs = [AsyncJob(self._transport, self._path, wire, self._lock_ms) for wire in page["records"]]
                     with self._state, self._arrivals:
                         self._held.update((job.receipt, job) for job in jobs)
                         self._ready.extend(jobs)
                         self._arrivals.notify(len(jobs))
         finally:
-            self._stop_runners()
+            with self._arrivals:
+                self._receiving = False
+                self._arrivals.notify_all()
 
     async def _run_jobs(self) -> None:
         while True:
             with self._arrivals:
                 await self._arrivals.wait_for(lambda: self._ready or not self._receiving)
-                if self._stopping() or not self._ready:
+                # A job that was received has a slot, and runs even after a stop: a release would use up a delivery.
+                if self._failure is not None or not self._ready:
                     return
                 job = self._ready.popleft()
-            ack = Ack("accept", job.receipt)
+            ack = Ack("release", job.receipt, "the worker stopped", 0)
             try:
                 await runtime.resolve(self._handler(job))
+                ack = job._ack_after_return()
             except (Reject, Release) as verdict:
                 ack = ack_for(job.receipt, verdict)
             except BaseException as error:
@@ -188,7 +196,7 @@ class AsyncWorker:
                 if not self._acks or self._ended:
                     return
                 request, sent = ack_request(self._path, self._acks, timeout)
-            errors = await self._attempt(request, sent)
+            errors = await self._attempt("ack", request, sent)
             again = [ack for ack in sent if ack.receipt in errors and errors[ack.receipt].retryable]
             with self._state:
                 for _ in sent:
@@ -207,30 +215,34 @@ class AsyncWorker:
         # Each job is renewed after a third of its lock, which leaves time for several attempts.
         interval = min(self._lock_ms / 12_000, 1.0)
         timeout = max(self._lock_ms / 4000, _MIN_RENEW_TIMEOUT)
+        pause = interval
         while True:
             with self._state:
-                if await self._state.wait_for(lambda: self._ended, interval):
+                if await self._state.wait_for(lambda: self._ended, pause):
                     return
-                now = time.monotonic()
+                now, pause = time.monotonic(), interval
                 due = {
                     receipt: job
                     for receipt, job in self._held.items()
                     if not job._settled and not job._lost and now >= job._locked_at + job._lock_seconds / 3
                 }
+            if not due:
+                self._throttled.discard("renew")
             while due:
                 request, sent = ack_request(self._path, (Ack("renew", job.receipt, None, job._lock_ms) for job in due.values()), timeout)
                 now = time.monotonic()
-                errors = await self._attempt(request, sent)
+                errors = await self._attempt("renew", request, sent)
                 for ack in sent:
                     job = due.pop(ack.receipt)
                     if error := errors.get(ack.receipt):
                         job._note(error)
+                        pause = max(pause, error.retry_after or 0)
                     elif job._lock_ms == ack.millis:
                         job._locked_at = now
                     else:  # this may have overwritten the handler's own renewal, so repeat that one
                         job._locked_at = now - job._lock_seconds / 3
 
-    async def _attempt(self, request: Request, sent: list[Ack]) -> dict[str, ChronikError]:
+    async def _attempt(self, task: str, request: Request, sent: list[Ack]) -> dict[str, ChronikError]:
         """Send acknowledgements once, and return their errors by receipt. Raise an error that no later request can avoid."""
         try:
             errors = ack_errors(await self._transport.attempt(request))
@@ -238,6 +250,10 @@ class AsyncWorker:
             if not error.retryable:
                 raise
             errors = {ack.receipt: error for ack in sent}
+        if any(isinstance(error, RateLimitError) and error.retryable for error in errors.values()):
+            self._throttled.add(task)
+        else:
+            self._throttled.discard(task)
         by_code = {}
         for ack in sent:
             job = self._held.get(ack.receipt)

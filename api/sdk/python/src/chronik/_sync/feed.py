@@ -16,7 +16,8 @@ from .._retry import Interrupted, Retry
 from .._sse import EventParser
 from ..errors import ChronikError
 from . import runtime
-from .transport import Exchange, OnError, Transport, read_body, report, shut_down
+from .connections import shut_down
+from .transport import Exchange, OnError, Transport, read_body, report
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -54,9 +55,15 @@ class Control:
 
 
 class Feed(runtime.Closable, Generic[T]):
-    """An iterator that holds resources until it is closed or dropped. After an error or a cancellation, it can be continued."""
+    """An iterator that holds resources until it is closed, or until shortly after it is dropped.
 
-    def __init__(self, start: Callable[[Control], Generator[T, None]]) -> None:
+    After an error or a cancellation, it can be continued.
+    """
+
+    def __init__(self, transport: Transport, start: Callable[[Control], Generator[T, None]], *, holds: bool = True) -> None:
+        self._transport = transport
+        self._holds = holds
+        self._unwatch: Callable[[], object] = lambda: None
         self._start = start
         self._control = Control()
         self._source: Generator[T, None] | None = None
@@ -70,20 +77,28 @@ class Feed(runtime.Closable, Generic[T]):
             raise StopIteration
         if self._running:
             raise RuntimeError("the iterator is already waiting: use it from one thread or task at a time")
-        source = self._source = self._source or self._start(self._control)
+        self._transport.check_open()
+        if self._source is None:
+            self._source = self._start(self._control)
+            if self._holds:
+                self._unwatch = self._transport.connections.reaper.watch(self, self._source)
+        source = self._source
         self._running = True
         try:
             item = next(source)
         except (StopIteration, Interrupted):
             self._control.closed = True
+            self._unwatch()
             raise StopIteration from None
         except BaseException:
             self._source = None
+            self._unwatch()
             raise
         finally:
             self._running = False
         if self._control.closed:
             source.close()
+            self._unwatch()
             raise StopIteration
         return item
 
@@ -96,6 +111,7 @@ class Feed(runtime.Closable, Generic[T]):
         elif self._source is not None:
             with suppress(ValueError):  # another thread has just resumed it, and closes it when it returns
                 self._source.close()
+                self._unwatch()
 
 
 class Records(runtime.Closable):
@@ -153,7 +169,7 @@ def paged(transport: Transport, read: Read) -> Feed[Page]:
         while not read.done:
             yield read.take_page(transport.call(read.page_request()))
 
-    return Feed(pages)
+    return Feed(transport, pages, holds=False)
 
 
 def followed(transport: Transport, read: Read, on_error: OnError | None) -> Feed[Page]:
@@ -162,11 +178,11 @@ def followed(transport: Transport, read: Read, on_error: OnError | None) -> Feed
     def pages(control: Control) -> Generator[Page, None]:
         # With a position from the start, no break can move "latest" past a record.
         if request := read.end_request():
-            read.cursor = (transport.call_until(request, control.is_closed, on_error))["cursor"]
+            read.cursor = (transport.call_until(request, control.is_closed, on_error))["cursor"] or None
             yield read.empty_page()
-        retry = Retry()
+        retry, patience = Retry(), None
         while not read.done and not control.closed:
-            request = read.stream_request()
+            request = read.stream_request(patience)
             try:
                 with Exchange(transport, request) as response:
                     if response.status_code == 204:
@@ -177,6 +193,7 @@ def followed(transport: Transport, read: Read, on_error: OnError | None) -> Feed
                         for chunk in response.iter_bytes():
                             for page in filter(None, map(read.take_event, parser.feed(chunk))):
                                 retry.reset()
+                                request.patience = None
                                 yield page
                                 if read.done:
                                     return
@@ -185,11 +202,11 @@ def followed(transport: Transport, read: Read, on_error: OnError | None) -> Feed
             except ChronikError as error:
                 if control.closed:
                     return
-                pause = retry.pause_after(error)
+                pause, patience = retry.pause_after(error), request.patience
                 report(on_error, error)
                 transport.pause(pause, control.is_closed)
 
-    return Feed(pages)
+    return Feed(transport, pages)
 
 
 def _check_stream(request: Request, response: httpx.Response) -> None:

@@ -33,13 +33,31 @@ class Job(Record):
         self._queue_path = queue_path
         self._settled = False
         self._lost = False
+        self._watched = False
         self._lock_ms = lock_ms
         self._locked_at = time.monotonic()
 
     @property
     def lock_lost(self) -> bool:
-        """Whether another worker may have received the job. A long handler should check this, and give up."""
-        return self._lost or (not self._settled and time.monotonic() > self._locked_at + self._lock_seconds)
+        """Whether another worker may have received the job. A long handler should check this, and give up.
+
+        If a handler has read this and returns after the lock was lost, the job is released instead of accepted.
+        For a job of Queue.receive without `lock`, the lock's end is unknown, so only a failed renew() sets this.
+        """
+        self._watched = True
+        return self._check_lost()
+
+    def _check_lost(self) -> bool:
+        # It stays lost even if a late renewal succeeds, because the handler may have given up.
+        if not self._settled and time.monotonic() > self._locked_at + self._lock_seconds:
+            self._lost = True
+        return self._lost
+
+    def _ack_after_return(self) -> Ack:
+        """Return the acknowledgement for a handler that has returned. The server would apply a late accept."""
+        if self._watched and self._check_lost():
+            return Ack("release", self.receipt, "the lock was lost", 0)
+        return Ack("accept", self.receipt)
 
     @property
     def _lock_seconds(self) -> float:

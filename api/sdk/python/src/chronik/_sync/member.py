@@ -9,7 +9,6 @@ import time
 import uuid
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
-from urllib.parse import quote
 
 from .._records import Record, record_fields
 from .._requests import Request, fields
@@ -24,6 +23,7 @@ if TYPE_CHECKING:
 # A member that shuts down during an outage gives up after these times. Its records are then delivered again.
 _LAST_COMMIT_TIME = 10.0
 _LEAVE_TIME = 2.0
+_POLL_END_TIME = 2 * POLL_WAIT
 _HEARTBEAT_CHECK = 0.25
 
 
@@ -67,6 +67,8 @@ class Member(runtime.Closable):
         self._heartbeat: runtime.Task[None] | None = None
         self.session: float = settings["session_ms"] / 1000
         self.left = False
+        self.stale = False
+        """Whether a background poll has followed the last batch. Any poll can complete a rebalance that takes its partitions."""
         self._pid = os.getpid()
 
     def processed(self, count: int) -> None:
@@ -80,7 +82,7 @@ class Member(runtime.Closable):
     def poll(self, stopped: Stopped) -> GroupBatch | None:
         """Return the next records, or None if there are none yet."""
         self.check_open()
-        self._transport.unfinished[self] = None
+        self._transport.connections.unfinished[self] = None
         ack = self._ack if self._processed else None
         request = self._request(ack, self._processed if ack else None, self._settings["limit"], POLL_WAIT)
         try:
@@ -100,7 +102,7 @@ class Member(runtime.Closable):
             self._polling = True
         try:
             page = self._transport.poll(request, lambda: self.left or stopped(), self._on_error)
-            self._id, self._processed = page["member"], 0
+            self._id, self._processed, self.stale = page["member"], 0, False
             self._ack = self._latest_ack = page.get("ack")
             return page
         except Interrupted:
@@ -125,9 +127,10 @@ class Member(runtime.Closable):
             with self._state:
                 if self._state.wait_for(lambda: self.left, _HEARTBEAT_CHECK):
                     return
+                retrying = retrying and self.stale
                 if self._polling or self._id is None or (not retrying and time.monotonic() < self._polled_at + self.session / 2):
                     continue
-                self._polling = True
+                self._polling = self.stale = True
             # With the ack, the progress is committed before a rebalance hands the partitions to another member.
             request = self._request(self._ack, self._processed if self._ack else None, 1, 0)
             request.timeout = self.session / 6
@@ -143,7 +146,7 @@ class Member(runtime.Closable):
                 self._end_poll()
 
     def check_open(self) -> None:
-        if self._transport.closing:
+        if self._transport.connections.closing:
             raise ClosedError("the client is closed: create a new one")
 
     def commit(self, ack: str) -> None:
@@ -154,22 +157,25 @@ class Member(runtime.Closable):
             self._ack = self._latest_ack = None
 
     def close(self) -> None:
-        """Commit what is processed, and leave, so that the other members need not wait for the session to end."""
+        """Commit what is processed, and leave, so that the other members need not wait for the session to end.
+
+        A static member stays, so that its successor takes over without a rebalance.
+        """
         if self.left or self._pid != os.getpid() or sys.is_finalizing():
             return
         self.left = True
         try:
             with self._state:  # Client.close() may have been called during a poll, which would join the group again
                 self._state.notify_all()
-                self._state.wait_for(lambda: not self._polling, 2 * POLL_WAIT)
-            if self._heartbeat is not None and not self._heartbeat.join(TICK):
+                self._state.wait_for(lambda: not self._polling, _POLL_END_TIME)
+            if self._heartbeat is not None and not self._heartbeat.join(TICK if self._polling else _POLL_END_TIME):
                 self._heartbeat.abandon()
             if self._ack and self._processed:
                 self._try(self._request(self._ack, self._processed, 1, 0), _LAST_COMMIT_TIME)
-            if self._id and self in self._transport.unfinished:
-                self._try(Request("DELETE", f"{self._path}/members/{quote(self._id, safe='')}"), _LEAVE_TIME)
+            if not self._settings["instance"] and self in self._transport.connections.unfinished:
+                self._try(Request("DELETE", f"{self._path}/members/{self._id}"), _LEAVE_TIME)
         finally:
-            self._transport.unfinished.pop(self, None)
+            self._transport.connections.unfinished.pop(self, None)
 
     def _try(self, request: Request, budget: float) -> None:
         request.timeout = budget / 2
@@ -183,4 +189,6 @@ class Member(runtime.Closable):
         """Return a poll. Records that it returns are delivered again until they are acknowledged, so they may be ignored."""
         body = fields(**{**self._settings, "limit": limit}, member=self._id, ack=ack, ack_records=count, wait_ms=round(wait * 1000))
         # A node that hangs must be replaced before the session ends.
-        return Request("POST", self._path + "/poll", body=body, idempotent=True, harmless=ack is None, wait=wait, timeout=self.session / 2)
+        timeout, decoded = self.session / 2, self._settings["value"] is not None
+        path = self._path + "/poll"
+        return Request("POST", path, body=body, idempotent=True, harmless=ack is None, wait=wait, timeout=timeout, decoded=decoded)

@@ -5,9 +5,11 @@ from __future__ import annotations
 
 import copy
 import os
+import sys
 import time
 from collections import deque
 from collections.abc import Mapping
+from functools import partial
 
 from .._messages import Headers, Key, Message, encode_message, whole_number, with_traceparent
 from .._records import WriteResult, write_result
@@ -26,17 +28,18 @@ from .._writes import (
 from ..errors import ChronikError, ClosedError
 from . import runtime
 from .batch import write_batch
-from .transport import TICK, Transport
+from .transport import TICK, OnError, Transport
 
 _MAX_FAILED_BATCHES = 1000
 _LIMIT_MAX_AGE = 60.0
 _LIMIT_TIMEOUT = 2.0
+_INTERRUPT_PATIENCE = 5.0
 
 
 class _Batch:
     """Records that are sent together. Their deliveries share it."""
 
-    __slots__ = ("done", "due", "lines", "pid", "results", "size", "unseen")
+    __slots__ = ("done", "due", "gap", "lines", "pid", "results", "size", "unseen")
 
     def __init__(self, due: float, pid: int) -> None:
         self.due = due
@@ -45,6 +48,7 @@ class _Batch:
         self.size = 0
         self.results: list[Result] = []
         self.unseen: dict[int, ChronikError] = {}
+        self.gap: ChronikError | None = None
         self.done = False
 
 
@@ -67,7 +71,8 @@ class Producer(runtime.Closable):
     """Writes records in batches, one request at a time, so that the records of a key are stored once and in order.
 
     Create it with Topic.producer. If a batch still fails after the client's retry_for, the records that wait behind it
-    fail too, so that they do not overtake it.
+    fail too, so that they do not overtake it. For the same reason, send() then raises until flush() or result() has
+    reported the failure.
     """
 
     def __init__(
@@ -80,8 +85,11 @@ class Producer(runtime.Closable):
         max_batch_records: int,
         max_batch_bytes: int,
         max_buffer_bytes: int,
+        on_error: OnError | None,
     ) -> None:
-        self._transport = transport
+        self._transport = transport.copy()
+        self._connections = transport.connections
+        self._on_error = on_error
         self._path = topic_path
         self._query = query
         self._linger = seconds("linger", linger)
@@ -99,7 +107,10 @@ class Producer(runtime.Closable):
         self._batches: deque[_Batch] = deque()  # the first one may be in flight
         self._filling: _Batch | None = None
         self._buffered = 0
+        self._sending = False
         self._sender: runtime.Task[None] | None = None
+        self._gap: ChronikError | None = None  # why the producer last gave up
+        self._gap_unseen = False
         self._failed: dict[_Batch, None] = {}
         self._overflow: ChronikError | None = None
         self._pid = os.getpid()
@@ -128,11 +139,14 @@ class Producer(runtime.Closable):
         if self._pid != os.getpid():
             self._reset()
         with self._state:
+            gap = self._gap
             if self._buffered >= self._max_buffer:
                 self._seal()
-                self._state.wait_for(lambda: self._buffered < self._max_buffer or self._closed)
-            if self._closed or self._transport.closing:
+                self._state.wait_for(lambda: self._buffered < self._max_buffer or self._closed or self._gap is not gap)
+            if self._closed or self._connections.closing:
                 raise ClosedError("the producer or its client is closed: create a new one")
+            if self._gap is not None and (self._gap_unseen or self._gap is not gap):
+                raise _not_sent(self._gap, "; call flush() before you send again") from self._gap.__cause__
             batch = self._filling
             if batch is None or batch.size + size > self._max_bytes:
                 batch = self._begin_batch()
@@ -142,7 +156,10 @@ class Producer(runtime.Closable):
             batch.lines.append(line)
             if index + 1 >= self._max_records:
                 self._seal()
-        if index == 0:  # yielding before the record has its place would let a later send overtake it
+            no_thread = index == 0 and not self._sending and not self._start_sender()
+        if no_thread:
+            self._send_batches()
+        elif index == 0:  # yielding before the record has its place would let a later send overtake it
             runtime.checkpoint()
         return Delivery(self, batch, index)
 
@@ -157,15 +174,38 @@ class Producer(runtime.Closable):
                 self._state.wait_for(lambda: last.done)
             error = next((error for batch in self._failed for error in batch.unseen.values()), self._overflow)
             self._failed.clear()
-            self._overflow = None
+            self._overflow, self._gap_unseen = None, False
             self._release_if_idle()
         if error is not None:
             raise copy.copy(error) from error.__cause__
 
     def close(self) -> None:
-        """Reject further records, and flush."""
+        """Reject further records, and flush.
+
+        While a KeyboardInterrupt is being handled, give up after 5 seconds without progress. One during the call gives up at once.
+        """
         self._closed = True
-        self.flush()
+        if self._transport.abandoned:
+            return
+        try:
+            if isinstance(sys.exc_info()[1], KeyboardInterrupt) and not self._drains():
+                self._transport.abandoned = True
+                raise ClosedError("the producer was interrupted before all records were acknowledged", outcome="unknown")
+            self.flush()
+        except KeyboardInterrupt:
+            self._transport.abandoned = True
+            raise
+
+    def _drains(self) -> bool:
+        """Wait for all batches, unless one takes too long."""
+        if self._pid != os.getpid():
+            self._reset()
+        with self._state:
+            self._seal()
+            for batch in list(self._batches):
+                if not self._state.wait_for(partial(getattr, batch, "done"), _INTERRUPT_PATIENCE):
+                    return False
+        return True
 
     def _result(self, batch: _Batch, index: int) -> WriteResult:
         if batch.pid != os.getpid():
@@ -178,6 +218,8 @@ class Producer(runtime.Closable):
             return write_result(result)
         with self._state:
             batch.unseen.pop(index, None)
+            if batch.gap is self._gap:
+                self._gap_unseen = False
             if not batch.unseen:
                 self._failed.pop(batch, None)
                 self._release_if_idle()
@@ -188,11 +230,14 @@ class Producer(runtime.Closable):
             self._filling = None
             self._state.notify_all()
 
+    def _start_sender(self) -> bool:
+        """Start the sender, which lives only while there are records. If that is impossible, the caller must take its place."""
+        self._sender = runtime.start_sender("chronik-producer", self._send_batches)
+        self._sending = True
+        self._connections.unfinished[self] = None
+        return self._sender is not None
+
     def _begin_batch(self) -> _Batch:
-        if self._sender is None:
-            # The sender lives only while there are records. It is no daemon, so a process that exits sends them first.
-            self._sender = runtime.Task("chronik-producer", self._send_batches, daemon=False)
-            self._transport.unfinished[self] = None
         batch = _Batch(time.monotonic() + self._linger, self._pid)
         self._batches.append(batch)
         self._filling = batch
@@ -200,8 +245,8 @@ class Producer(runtime.Closable):
         return batch
 
     def _release_if_idle(self) -> None:
-        if self._sender is None and not self._failed and self._overflow is None:
-            self._transport.unfinished.pop(self, None)
+        if not self._sending and not self._failed and self._overflow is None:
+            self._connections.unfinished.pop(self, None)
 
     def _send_batches(self) -> None:
         try:
@@ -212,20 +257,26 @@ class Producer(runtime.Closable):
                         self._fail_all(error)
                     else:
                         self._finish(self._batches.popleft())
+                    failure = next(iter(batch.unseen.values()), None)
+                if failure is not None and self._on_error is not None:
+                    try:
+                        runtime.resolve(self._on_error(copy.copy(failure)))
+                    except Exception:
+                        logger.exception("on_error of the producer for %s failed", self._path)
         except BaseException:
             with self._state:
                 self._fail_all(ClosedError("the producer was canceled: close it before the event loop ends", outcome="unknown"))
-                self._sender = None
+                self._sending = False
             raise
 
     def _next_batch(self) -> _Batch | None:
         with self._state:
             if not self._batches:
-                self._sender = None
+                self._sending = False
                 self._release_if_idle()
                 return None
             batch = self._batches[0]
-            while batch is self._filling and not runtime.exiting() and (left := batch.due - time.monotonic()) > 0:
+            while batch is self._filling and self._sender and not runtime.exiting() and (left := batch.due - time.monotonic()) > 0:
                 self._state.wait_for(lambda: batch is not self._filling, min(left, TICK))
             if batch is self._filling:
                 self._filling = None
@@ -248,7 +299,7 @@ class Producer(runtime.Closable):
                 batch.results += results
                 for result in results:
                     if isinstance(result, ChronikError) and result.retryable:
-                        return _not_sent(result)
+                        return result
         except Exception as cause:  # for example from the application's token function
             failure = ChronikError(f"the batch could not be sent: {cause!r}", code="producer_failed", outcome="unknown")
             failure.__cause__ = cause
@@ -269,16 +320,20 @@ class Producer(runtime.Closable):
 
     def _fail_all(self, error: ChronikError) -> None:
         self._filling = None
+        self._gap, self._gap_unseen = error, True
+        unsent = _not_sent(error) if error.retryable else error
         while self._batches:
             batch = self._batches.popleft()
-            batch.results += [error] * (len(batch.lines) - len(batch.results))
+            batch.gap = error
+            batch.results += [unsent] * (len(batch.lines) - len(batch.results))
             self._finish(batch)
 
     def _finish(self, batch: _Batch) -> None:
         batch.unseen = {index: result for index, result in enumerate(batch.results) if isinstance(result, ChronikError)}
         if batch.unseen:
             first = next(iter(batch.unseen.values()))
-            logger.warning("%d of %d records for %s failed: %s", len(batch.unseen), len(batch.results), self._path, first)
+            if self._on_error is None:
+                logger.warning("%d of %d records for %s failed: %s", len(batch.unseen), len(batch.results), self._path, first)
             if len(self._failed) < _MAX_FAILED_BATCHES:
                 self._failed[batch] = None
             else:
@@ -289,8 +344,8 @@ class Producer(runtime.Closable):
         self._state.notify_all()
 
 
-def _not_sent(cause: ChronikError) -> ChronikError:
+def _not_sent(cause: ChronikError, advice: str = "") -> ChronikError:
     error = copy.copy(cause)
-    error.detail = f"the record was not sent, because an earlier one failed: {cause.detail}"
+    error.detail = f"the record was not sent, because an earlier one failed: {cause.detail}{advice}"
     error.outcome = "not_applied"
     return error

@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
+import atexit
 import contextvars
 import inspect
+import os
 import signal
 import threading
 import time
+import weakref
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from concurrent.futures import Future
-from contextlib import contextmanager
-from typing import TYPE_CHECKING, Annotated, Generic, TypeAlias, TypeVar
+from contextlib import contextmanager, suppress
+from queue import SimpleQueue
+from typing import TYPE_CHECKING, Annotated, Any, Generic, TypeAlias, TypeVar
 
-from .._retry import HandlerTypeError
+from .._retry import HandlerTypeError, logger
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -26,6 +30,8 @@ Event: TypeAlias = threading.Event
 Returns: TypeAlias = Annotated[T, "the result of a function that the application provides"]
 Work: TypeAlias = Callable[[], T]
 Monitor = threading.Condition
+
+_STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
 
 sleep = time.sleep
 
@@ -56,25 +62,154 @@ def resolve(result: T) -> T:
     return result
 
 
+def start_sender(name: str, work: Work[None]) -> Task[None] | None:
+    """Start a thread for which the process waits before it exits. Return None if it is too late, as in an atexit function."""
+    if exiting() and threading.current_thread() is threading.main_thread():
+        return None
+    try:
+        return Task(name, work, daemon=False)
+    except RuntimeError:  # since Python 3.12, no thread starts during the shutdown
+        return None
+
+
+class _StopSignal:
+    """The signal handler of a worker or consumer."""
+
+    def __init__(self) -> None:
+        self.received = False  # a signal handler must not take a lock, so this is not an Event
+        # None is a handler that was not installed from Python, which could not be restored.
+        self.previous = {number: handler for number in _STOP_SIGNALS if (handler := signal.getsignal(number)) is not None}
+
+    def __call__(self, *_: object) -> None:
+        if self.received:
+            raise KeyboardInterrupt
+        self.received = True
+
+
+class _ForkHooks(threading.local):
+    """Gives a forked process the application's signal handlers. Until it has them, the signals are blocked, so none is lost."""
+
+    mask: set[int | signal.Signals] | None = None
+
+    def before(self) -> None:
+        if any(isinstance(signal.getsignal(number), _StopSignal) for number in _STOP_SIGNALS):
+            self.mask = signal.pthread_sigmask(signal.SIG_BLOCK, _STOP_SIGNALS)
+
+    def after(self) -> None:
+        mask, self.mask = self.mask, None
+        if mask is not None:
+            signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+
+    def in_child(self) -> None:
+        for number in _STOP_SIGNALS:
+            while isinstance(handler := signal.getsignal(number), _StopSignal):
+                signal.signal(number, handler.previous[number])
+        self.after()
+
+    def register(self) -> None:
+        os.register_at_fork(before=self.before, after_in_parent=self.after, after_in_child=self.in_child)
+
+
+if hasattr(os, "register_at_fork"):
+    _ForkHooks().register()
+
+
 @contextmanager
 def stop_requests(stop: Event | None) -> Iterator[Stopped]:
     """Yield a function that reports whether a graceful stop was requested, by `stop` or by the first SIGINT or SIGTERM."""
-    signaled = False
-
-    def on_signal(*_: object) -> None:
-        nonlocal signaled
-        if signaled:
-            raise KeyboardInterrupt
-        signaled = True  # a signal handler must not take a lock, so this is not an Event
-
-    numbers = (signal.SIGINT, signal.SIGTERM) if threading.current_thread() is threading.main_thread() else ()
-    # None is a handler that was not installed from Python, which could not be restored.
-    previous = {number: signal.signal(number, on_signal) for number in numbers if signal.getsignal(number) is not None}
+    on_signal = _StopSignal()
+    previous = on_signal.previous if threading.current_thread() is threading.main_thread() else {}
     try:
-        yield lambda: signaled or (stop is not None and stop.is_set())
+        for number in previous:
+            signal.signal(number, on_signal)
+        yield lambda: on_signal.received or (stop is not None and stop.is_set())
     finally:
         for number, handler in previous.items():
             signal.signal(number, handler)
+
+
+class Gate:
+    """Admits a limited number of threads."""
+
+    def __init__(self, places: int) -> None:
+        self._places = threading.Semaphore(places)
+
+    def enter(self, timeout: float) -> bool:
+        return self._places.acquire(timeout=min(timeout, threading.TIMEOUT_MAX))
+
+    def leave(self) -> None:
+        self._places.release()
+
+
+class Reaper:
+    """Closes the generators of dropped iterators in a thread, which lives while there are any to watch.
+
+    The garbage collector must not close one: it can run while its thread holds the lock that closing a response takes.
+    """
+
+    def __init__(self) -> None:
+        self._reset()
+
+    def _reset(self) -> None:
+        self._pid = os.getpid()
+        self._watched: dict[Generator[Any, None, None], weakref.finalize[Any, Any]] = {}
+        self._changes: SimpleQueue[None] = SimpleQueue()  # its put() is safe in a finalizer
+        self._lock = threading.Lock()  # for the two fields below, and to add to _watched
+        self._thread: Task[None] | None = None
+        self._closed = False
+        self._reaping = threading.RLock()
+
+    def watch(self, owner: object, source: Generator[Any, None, None]) -> Callable[[], object]:
+        """Close `source` after `owner` is dropped. Return the function to call when `source` has ended."""
+        if self._pid != os.getpid():
+            self._reset()
+        changes = self._changes
+        # The registry of finalizers keeps the generator reachable, even if the whole client is dropped.
+        finalizer = weakref.finalize(owner, lambda _: changes.put(None), source)
+        finalizer.atexit = False
+        with self._lock:
+            self._watched[source] = finalizer
+            if self._thread is None and not self._closed:
+                with suppress(RuntimeError):  # the process is exiting
+                    self._thread = Task("chronik-reaper", self._run)
+                    atexit.register(self.reap)
+        return finalizer
+
+    def _run(self) -> None:
+        while True:
+            self._changes.get()
+            self.reap()
+            with self._lock:
+                if self._closed or not self._watched:
+                    self._thread = None
+                    atexit.unregister(self.reap)
+                    return
+
+    def reap(self) -> None:
+        """Return when the iterators that were dropped so far are closed."""
+        if self._pid != os.getpid():
+            return
+        with self._reaping:
+            for source, finalizer in self._watched.copy().items():
+                if not finalizer.alive and source in self._watched:
+                    del self._watched[source]
+                    try:
+                        source.close()
+                    except Exception as error:
+                        if not source.gi_running:  # type: ignore[attr-defined]
+                            logger.warning("closing a dropped iterator failed: %r", error)
+
+    def close(self) -> None:
+        """Close all generators that are not running, and end the thread."""
+        if self._pid != os.getpid():
+            return
+        with self._lock:
+            self._closed, thread = True, self._thread
+        for finalizer in self._watched.copy().values():
+            finalizer()
+        self._changes.put(None)
+        if thread is not None:
+            thread.join(1)
 
 
 class Task(Generic[T]):

@@ -14,7 +14,6 @@ from .._requests import Request, fields, idempotency_header, segment, value_form
 from .._times import Duration, Time, seconds
 from .._writes import Acks, SchemaVersion, batch_request, public_result
 from ..errors import BatchError, ChronikError
-from . import runtime
 from .batch import write_batch
 from .feed import Feed, Records, followed, paged
 from .keys import Keys
@@ -176,6 +175,7 @@ class Topic:
         acks: Acks | None = None,
         schema: SchemaVersion | None = None,
         key_schema: SchemaVersion | None = None,
+        on_error: OnError | None = None,
     ) -> Producer:
         """Return a producer, which collects records and writes them in batches.
 
@@ -184,6 +184,8 @@ class Topic:
             max_batch_records: The most records of a request. More than 3,000 has no effect.
             max_batch_bytes: The size of a request. A larger record is sent alone.
             max_buffer_bytes: The size of unacknowledged records at which send() waits.
+            on_error: Gets the first error of each batch that has failed, and must not wait for the producer. The default
+                is the client's.
         """
         return Producer(
             self._transport,
@@ -193,36 +195,38 @@ class Topic:
             max_batch_records=max_batch_records,
             max_batch_bytes=max_batch_bytes,
             max_buffer_bytes=max_buffer_bytes,
+            on_error=self._transport.listener(on_error),
         )
 
-    def read(self, start: Time = "earliest", **options: Unpack[ReadOptions]) -> Records:
+    def read(self, start: Time = "earliest", *, page_size: int = MAX_PAGE, **options: Unpack[ReadOptions]) -> Records:
         """Iterate over the records from `start` to the end of the topic. See ReadOptions."""
-        read = plan_read(self.name, self._path, start, options)
+        read = plan_read(self.name, self._path, start, options, page_size)
         return Records(read, paged(self._transport, read))
 
     def pages(self, start: Time = "earliest", *, page_size: int = MAX_PAGE, **options: Unpack[ReadOptions]) -> Feed[Page]:
         """Like read(), but iterate over pages of up to `page_size` records. A page can be empty."""
         return paged(self._transport, plan_read(self.name, self._path, start, options, page_size))
 
-    def search(self, where: str, start: Time = "earliest", **options: Unpack[SearchOptions]) -> Records:
+    def search(self, where: str, start: Time = "earliest", *, page_size: int = MAX_PAGE, **options: Unpack[SearchOptions]) -> Records:
         """Iterate over the records for which a CEL expression is true. The iterator's `stats` count those on which it failed."""
-        return self.read(start, where=where, **options)
+        return self.read(start, where=where, page_size=page_size, **options)
 
     def follow(self, start: Time = "latest", *, on_error: OnError | None = None, **options: Unpack[ReadOptions]) -> Records:
         """Iterate over records as they are written, and reconnect without a gap or a duplicate. See ReadOptions.
 
         "latest" is the end of the topic at the first iteration, or when a `with` block is entered. Temporary errors
-        are retried without limit, and passed to `on_error` or else logged.
+        are retried without limit, and passed to `on_error`, by default the client's.
         """
-        if on_error is not None:
-            runtime.check_callback("on_error", on_error)
         read = plan_read(self.name, self._path, start, options)
-        return Records(read, followed(self._transport, read, on_error))
+        return Records(read, followed(self._transport, read, self._transport.listener(on_error)))
 
-    def get_record(self, partition: int, offset: int, *, decode: bool = False) -> Record:
+    def get_record(
+        self, partition: int, offset: int, *, decode: bool = False, isolation: Literal["read_committed", "read_uncommitted"] | None = None
+    ) -> Record:
         """Return one record, or raise NotFoundError."""
         path = f"{self._records_path(partition)}/{whole_number('offset', offset)}"
-        wire = self._transport.call(Request("GET", path, {"format": "json", "value": value_form(decode)}))
+        query = {"format": "json", "value": value_form(decode), "isolation": isolation}
+        wire = self._transport.call(Request("GET", path, query, decoded=decode))
         return Record(*record_fields(wire, self.name))
 
     def sign(
@@ -246,7 +250,7 @@ class Topic:
             expires_in_seconds=None if expires_in is None else math.ceil(seconds("expires_in", expires_in)),
         )
         signed = cast("types.SignedURL", self._transport.call(Request("POST", "/v1/signed-urls", body=body, harmless=True)))
-        signed["url"] = self._transport.server + signed["path"]
+        signed["url"] = self._transport.connections.routes.current + signed["path"]
         return signed
 
     def _records_path(self, partition: int) -> str:
