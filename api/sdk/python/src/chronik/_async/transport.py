@@ -153,34 +153,37 @@ class AsyncTransport:
     async def attempt(self, request: Request) -> Any:
         """Send a request once."""
         if request.wait or request.timeout or request.patience:  # long polls, renewals and heartbeats never queue
-            return await self._exchange(request)
+            return await self._exchange(request, None)
         self.connections.check_process()
-        gate = self.connections.gate
+        gate, lanes = self.connections.gate, self.connections.free_lanes
         if not await gate.enter(self.timeout):
             detail = "the request was not sent, because earlier ones did not finish in time: send fewer at once, or use a producer"
             raise RequestTimeoutError(detail, code="timeout", retryable=True)
+        lane = lanes.pop()
         try:
-            return await self._exchange(request)
+            return await self._exchange(request, lane)
         finally:
+            lanes.append(lane)
             gate.leave()
 
-    async def _exchange(self, request: Request) -> Any:
+    async def _exchange(self, request: Request, lane: int | None) -> Any:
         deadline = time.monotonic() + self._timeout_of(request)
-        async with AsyncExchange(self, request) as response:
+        async with AsyncExchange(self, request, lane) as response:
             return parse(request, response, await read_body(response, deadline))
 
-    async def send(self, server: str, request: Request) -> httpx.Response:
+    async def send(self, server: str, request: Request, lane: int | None) -> httpx.Response:
         """Return a response whose body is not read yet. Use it through Exchange."""
         self.check_open()
         self.connections.check_process()
-        outgoing = await self._build(server, request)
+        http = self.connections.http(server, lane)
+        outgoing = await self._build(http, server, request)
         # httpx looks up the read timeout once for the headers, and again for the body.
         timeouts = outgoing.extensions["timeout"]
         for_body = timeouts["read"]
         if request.patience and len(self.connections.routes.servers) > 1:
             timeouts.update({phase: min(request.patience, timeouts[phase] or math.inf) for phase in ("connect", "read")})
         try:
-            response = await self.connections.http[server].send(outgoing, stream=True)
+            response = await http.send(outgoing, stream=True)
         except Exception as cause:
             if request.patience and isinstance(cause, httpx.TimeoutException):  # all nodes may be slow
                 request.patience = min(2 * request.patience, self.timeout)
@@ -208,7 +211,7 @@ class AsyncTransport:
     def _timeout_of(self, request: Request) -> float:
         return min(self.timeout, request.timeout or math.inf) + request.wait
 
-    async def _build(self, server: str, request: Request) -> httpx.Request:
+    async def _build(self, http: httpx.AsyncClient, server: str, request: Request) -> httpx.Request:
         headers = dict(self._headers)
         if callable(self._token):
             headers["authorization"] = bearer(await runtime.resolve(self._token()))
@@ -225,7 +228,7 @@ class AsyncTransport:
         limit = self._timeout_of(request)
         timeout = httpx.Timeout(None if math.isinf(limit) else limit, connect=min(limit, _CONNECT_TIMEOUT))
         try:
-            return self.connections.http[server].build_request(
+            return http.build_request(
                 request.method,
                 server + request.target(),
                 content=request.body,
@@ -243,13 +246,14 @@ class AsyncExchange:
     This is not a generator, because an event loop that ends closes all generators at once, in no particular order.
     """
 
-    def __init__(self, transport: AsyncTransport, request: Request) -> None:
+    def __init__(self, transport: AsyncTransport, request: Request, lane: int | None = None) -> None:
+        self._lane = lane
         self._transport = transport
         self._server = transport.connections.routes.server_for(request.path)
         self._request = request
 
     async def __aenter__(self) -> httpx.Response:
-        self._response = await self._transport.send(self._server, self._request)
+        self._response = await self._transport.send(self._server, self._request, self._lane)
         return self._response
 
     async def __aexit__(self, _: object, error: BaseException | None, __: object) -> None:

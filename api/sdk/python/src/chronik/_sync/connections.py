@@ -18,12 +18,15 @@ if TYPE_CHECKING:
     from .._config import Connection
 
 _LIMITS = httpx.Limits(max_connections=1000, max_keepalive_connections=100)
-# For each request, the pool of httpx spends time in proportion to the square of its size.
-MAX_SHORT_REQUESTS = 32
+MAX_SHORT_REQUESTS = 64
 
 
 class Connections:
-    """The connections to the nodes, and what must end before they do."""
+    """The connections to the nodes, and what must end before they do.
+
+    A pool of httpx scans all its connections for each request, and concurrent requests compete for the same idle one. So a
+    short request passes the gate and takes a lane, which is a pool of its own. The other requests share the lane None.
+    """
 
     def __init__(self, settings: Connection, custom: httpx.BaseTransport | None) -> None:
         self.settings = settings
@@ -37,10 +40,19 @@ class Connections:
         self._open()
 
     def _open(self) -> None:
-        self.http = {server: httpx.Client(transport=self._pool(server), trust_env=False) for server in self.settings.servers}
+        self._http: dict[tuple[str, int | None], httpx.Client] = {}
         self.gate = runtime.Gate(MAX_SHORT_REQUESTS)
+        self.free_lanes = list(range(MAX_SHORT_REQUESTS))  # a stack, so that few connections are in use
         self._sockets: weakref.WeakSet[Any] = weakref.WeakSet()
         self._pid = os.getpid()
+        for server in self.settings.servers:  # an unusable proxy is reported at once
+            self.http(server, None)
+
+    def http(self, server: str, lane: int | None) -> httpx.Client:
+        key = server, None if self._custom else lane
+        if key not in self._http:
+            self._http[key] = httpx.Client(transport=self._pool(server), trust_env=False)
+        return self._http[key]
 
     def _pool(self, server: str) -> httpx.BaseTransport:
         try:
@@ -68,7 +80,7 @@ class Connections:
         for stream in list(self._sockets):
             shut_down(stream)
         self.reaper.close()
-        for http in self.http.values():
+        for http in list(self._http.values()):
             http.close()
 
 
