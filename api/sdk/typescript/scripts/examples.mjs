@@ -1,7 +1,7 @@
 // Compiles and runs the first TypeScript example of each README against a new node.
 // Usage: node scripts/examples.mjs DIRECTORY_WITH_THE_PACKAGE CLIENT_README [OTHER_README...]
 import { execFile } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
+import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
@@ -21,8 +21,10 @@ try {
     writeFileSync(join(app, `${name}.ts`), source.replaceAll("http://localhost:8080", node.url));
   }
   // This also checks the package's declarations, with a user's default libraries.
+  copyFileSync(new URL("../test/types.ts", import.meta.url), join(app, "types.ts"));
   const tsc = fileURLToPath(import.meta.resolve("typescript/bin/tsc"));
-  await run(tsc, "--strict", "--target", "es2022", "--module", "nodenext", "--skipDefaultLibCheck", ...found.map(({ name }) => `${name}.ts`));
+  await run(tsc, "--strict", "--exactOptionalPropertyTypes", "--target", "es2022", "--module", "nodenext", "--skipDefaultLibCheck", "types.ts",
+    ...found.map(({ name }) => `${name}.ts`));
   for (const { path, name } of found) console.log(`The example of ${path} printed:\n${(await run(`${name}.js`)).stdout}`);
 } finally {
   await Promise.all(nodes.map((node) => node.stop()));

@@ -1,4 +1,4 @@
-import { type ChronikError, ConflictError, problemError, withOutcome } from "./errors.js";
+import { type ChronikError, ConflictError, problemError, RateLimitError, withOutcome } from "./errors.js";
 import { invalidResponse, Retries, type RetryOptions, type Transport } from "./transport.js";
 import type { Wire } from "./wire.js";
 
@@ -31,38 +31,58 @@ export class Acknowledger {
   readonly #path: string;
   readonly #options: RetryOptions;
   readonly #waiting: Pending[] = [];
+  readonly #onAdmitted: (() => void) | undefined;
   #requests = 0;
+  #throttled = 0;
 
-  constructor(transport: Transport, queuePath: string, options: RetryOptions) {
+  /** `onAdmitted` is called when a request no longer waits for a quota. */
+  constructor(transport: Transport, queuePath: string, options: RetryOptions, onAdmitted?: () => void) {
     this.#transport = transport;
     this.#path = `${queuePath}/ack`;
     this.#options = options;
+    this.#onAdmitted = onAdmitted;
+  }
+
+  /** Whether a request waits for a quota, which any other request would use up. */
+  get throttled(): boolean {
+    return this.#throttled > 0;
   }
 
   /** Resolves when the acknowledgement is applied. Rejects with `lock_expired` if the job is no longer held. */
   send(ack: Acknowledgement): Promise<void> {
     return new Promise((resolve, reject) => {
-      if (this.#waiting.push({ ack, resolve, reject }) === 1 && this.#requests < maxRequests) void this.#drain();
+      if (this.#waiting.push({ ack, resolve, reject }) === 1 && this.#requests < maxRequests && !this.throttled) void this.#drain();
     });
   }
 
   async #drain(): Promise<void> {
     this.#requests++;
     await Promise.resolve(); // jobs that finish together share a request
-    while (this.#waiting.length > 0) {
-      let room = maxCharacters;
-      const over = this.#waiting.findIndex(({ ack }, i) => i >= maxReceipts || (room -= JSON.stringify(ack).length) < 0);
-      await this.#deliver(this.#waiting.splice(0, over < 0 ? maxReceipts : Math.max(over, 1)));
-    }
+    while (this.#waiting.length > 0) await this.#deliver();
     this.#requests--;
   }
 
-  async #deliver(batch: Pending[]): Promise<void> {
-    let open = kinds.flatMap((kind) => batch.filter(({ ack }) => ack.kind === kind));
+  /** Removes as many waiting acknowledgements as fit into a request. */
+  #take(): Pending[] {
+    let room = maxCharacters;
+    const over = this.#waiting.findIndex(({ ack }, i) => i >= maxReceipts || (room -= JSON.stringify(ack).length) < 0);
+    const batch = this.#waiting.splice(0, over < 0 ? maxReceipts : Math.max(over, 1));
+    return kinds.flatMap((kind) => batch.filter(({ ack }) => ack.kind === kind));
+  }
+
+  async #deliver(): Promise<void> {
+    let open = this.#take();
+    let throttled = false;
+    const setThrottled = (now: boolean): void => {
+      this.#throttled += Number(now) - Number(throttled);
+      if (throttled && !now) this.#onAdmitted?.();
+      throttled = now;
+    };
     try {
       for (const retries = new Retries(this.#transport, this.#options); open.length > 0; ) {
         try {
           const results = await this.#request(open);
+          setThrottled(false);
           let temporary: ChronikError | undefined;
           open = open.filter((pending, i) => {
             const error = errorOf(results[i] as Wire["QueueAckResult"]);
@@ -73,12 +93,19 @@ export class Acknowledger {
           });
           if (temporary) throw temporary;
         } catch (error) {
+          setThrottled(error instanceof RateLimitError);
           await retries.after(error);
+          if (throttled) {
+            // The quota may allow only this request, so it takes along what has arrived meanwhile.
+            this.#waiting.unshift(...open);
+            open = this.#take();
+          }
         }
       }
     } catch (error) {
       for (const pending of open) pending.reject(error);
     }
+    setThrottled(false);
   }
 
   async #request(batch: Pending[]): Promise<Wire["QueueAckResult"][]> {

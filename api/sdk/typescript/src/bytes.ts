@@ -1,7 +1,7 @@
 /** Binary data. A Node.js `Buffer` is a `Uint8Array`, so it is accepted too. */
 export type Binary = ArrayBuffer | ArrayBufferView;
 
-/** Bytes that `fetch` and WebCrypto accept. */
+/** A `Uint8Array` that `Response`, `Blob` and WebCrypto accept, in every version of TypeScript. */
 export type Bytes = ReturnType<typeof Uint8Array.of>;
 
 type NodeBytes = Bytes & { toString(encoding: "base64"): string };

@@ -1,4 +1,5 @@
 import { isBinary, toBytes } from "./bytes.js";
+import type { Member } from "./consumer.js";
 import { Group } from "./group.js";
 import type { Message } from "./message.js";
 import type { CallOptions, ClientOptions } from "./options.js";
@@ -14,17 +15,17 @@ import type { Wire } from "./wire.js";
 /** Options of a listing. */
 export interface ListOptions extends CallOptions {
   /** Returns only the names that begin with this. */
-  prefix?: string;
+  prefix?: string | undefined;
 }
 
 /** Options of {@link Client.request}. */
 export interface RequestOptions extends CallOptions {
-  query?: Query;
+  query?: Query | undefined;
   /** Bytes and strings are sent as they are, and anything else as JSON. */
   body?: unknown;
-  headers?: Readonly<Record<string, string>>;
+  headers?: Readonly<Record<string, string>> | undefined;
   /** Whether the request is repeated after an unknown outcome. Default: for GET, HEAD, PUT, DELETE, and with an `Idempotency-Key`. */
-  idempotent?: boolean;
+  idempotent?: boolean | undefined;
 }
 
 /** A client of a Chronik cluster. Create one and share it. It sends nothing until it is used. */
@@ -33,6 +34,7 @@ export class Client {
   readonly transactions: Transactions;
   readonly #transport: Transport;
   readonly #producers = new Set<Producer>();
+  readonly #members = new Set<Member>();
 
   /**
    * @param servers The addresses of one or more nodes, as an array or separated by commas. The client moves to the next
@@ -53,7 +55,7 @@ export class Client {
   }
 
   group(name: string): Group {
-    return new Group(this.#transport, name);
+    return new Group(this.#transport, this.#members, name);
   }
 
   queue(name: string): Queue {
@@ -103,16 +105,19 @@ export class Client {
   }
 
   /**
-   * Flushes and closes the producers, and rejects with their first unseen failure. All other calls, streams, consumers
-   * and workers then fail with a {@link ClosedError}, so stop those first. `signal` gives up on the flush.
+   * Flushes and closes the producers, and rejects with their first unseen failure. Consumers commit what they have
+   * processed and leave their groups, without waiting for a handler. They and all other calls, streams and workers then
+   * fail with a {@link ClosedError}, so stop those first. `signal` gives up on the flush.
    */
   async close(options: Pick<CallOptions, "signal"> = {}): Promise<void> {
     const failures: unknown[] = [];
-    // A producer can be created while others are flushed.
-    const closing = new Set<Producer>();
-    for (let open; (open = [...this.#producers].filter((producer) => !closing.has(producer))).length > 0; ) {
-      open.forEach((producer) => closing.add(producer));
-      await Promise.all(open.map((producer) => producer.close(options).catch((error: unknown) => failures.push(error))));
+    const closing = new Set<Producer | Member>();
+    // More can be created meanwhile. Producers go first, so that a handler's output is stored before its input is committed.
+    for (;;) {
+      const open = [this.#producers, this.#members].map((all) => [...all].filter((item) => !closing.has(item))).find(({ length }) => length > 0);
+      if (!open) break;
+      open.forEach((item) => closing.add(item));
+      await Promise.all(open.map((item) => item.close(options).catch((error: unknown) => failures.push(error))));
     }
     this.#producers.clear();
     this.#transport.close();

@@ -7,7 +7,7 @@ export type Outcome = Wire["Problem"]["outcome"];
 /** A code of the server or of the client, `registry_40401` for the schema registry, or `http_502` for a proxy. */
 export type ErrorCode =
   | Wire["ErrorCode"]
-  | "network_error" | "timeout" | "invalid_response" | "batch_failed" | "invalid_webhook" | "closed"
+  | "network_error" | "timeout" | "invalid_response" | "batch_failed" | "invalid_webhook" | "closed" | "producer_failed" | "callback_failed"
   | (string & {});
 
 /** The fields of a {@link ChronikError}. */
@@ -169,6 +169,11 @@ export function withOutcome(error: ChronikError, outcome: Outcome): ChronikError
   const copy = error instanceof ClosedError ? new ClosedError("client") : new (error.constructor as typeof ChronikError)(error);
   copy.outcome = outcome;
   return copy;
+}
+
+/** Gives an outcome to an exception that is not the client's, such as one of a token function. */
+export function wrapped(code: ErrorCode, what: string, cause: unknown, outcome: Outcome): ChronikError {
+  return new ChronikError({ code, detail: `${what}: ${cause instanceof Error ? cause.message : "see cause"}`, outcome, cause });
 }
 
 /** Converts an error response of a node, of its schema registry, or of a proxy. */

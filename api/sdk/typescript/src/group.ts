@@ -1,4 +1,4 @@
-import { batches, consume, type ConsumeOptions, type GroupBatch } from "./consumer.js";
+import { batches, consume, type ConsumeOptions, type GroupBatch, Member } from "./consumer.js";
 import type { CallOptions } from "./options.js";
 import type { ChronikRecord } from "./record.js";
 import { toMillis } from "./time.js";
@@ -9,21 +9,23 @@ import type { Wire } from "./wire.js";
 /** Options of {@link Group.reset}. */
 export interface ResetOptions extends CallOptions {
   /** Default: all partitions. */
-  partitions?: readonly number[];
+  partitions?: readonly number[] | undefined;
   /** Returns the result without changing any offset. */
-  dryRun?: boolean;
+  dryRun?: boolean | undefined;
 }
 
 /** A consumer group, which divides partitions among its members and stores their offsets. The first poll creates it. */
 export class Group {
   readonly name: string;
   readonly #transport: Transport;
+  readonly #members: Set<Member>;
   readonly #path: string;
 
   /** @internal */
-  constructor(transport: Transport, name: string) {
+  constructor(transport: Transport, members: Set<Member>, name: string) {
     this.name = name;
     this.#transport = transport;
+    this.#members = members;
     this.#path = `/v1/groups/${segment(name, "the group's name")}`;
   }
 
@@ -59,20 +61,24 @@ export class Group {
 
   /**
    * Joins the group and calls `handler` for each record, in order. A record is committed only after its handler has
-   * finished, so delivery is at least once. The member keeps its partitions for as long as a handler runs.
+   * finished, so delivery is at least once.
+   *
+   * The session stays alive for as long as a handler runs. But a rebalance waits for a handler only until the next heartbeat,
+   * at most a third of `sessionMs`: another member may then handle the same record at the same time. This member starts
+   * no further record of a partition that it has lost.
    *
    * It resolves after `signal` has stopped it. If the handler throws, it commits the earlier records, leaves the group
    * and rejects with that error. Temporary errors are retried without limit.
    */
-  consume(topics: string | readonly string[], handler: (record: ChronikRecord) => unknown, options: ConsumeOptions = {}): Promise<void> {
-    return consume(this.#transport, this.#path, topics, handler, options);
+  async consume(topics: string | readonly string[], handler: (record: ChronikRecord) => unknown, options: ConsumeOptions = {}): Promise<void> {
+    return consume(new Member(this.#transport, this.#members, this.#path, topics, options), handler);
   }
 
   /**
    * Joins the group and returns the records of each poll. Asking for the next batch commits the previous one, and
    * leaving the loop does not. Process each batch within `sessionMs`.
    */
-  batches(topics: string | readonly string[], options: ConsumeOptions = {}): AsyncGenerator<GroupBatch, void, undefined> {
-    return batches(this.#transport, this.#path, topics, options);
+  async *batches(topics: string | readonly string[], options: ConsumeOptions = {}): AsyncGenerator<GroupBatch, void, undefined> {
+    yield* batches(new Member(this.#transport, this.#members, this.#path, topics, options));
   }
 }

@@ -1,7 +1,7 @@
 // The declarations use Symbol.asyncDispose, which the default libraries of TypeScript lack.
 /// <reference lib="esnext.disposable" preserve="true" />
 
-export type { Binary } from "./bytes.js";
+export type { Binary, Bytes } from "./bytes.js";
 export { Client, type ListOptions, type RequestOptions } from "./client.js";
 export type { ConsumeOptions, GroupBatch } from "./consumer.js";
 export {
@@ -23,7 +23,7 @@ export type { Fetch } from "./runtime.js";
 export type { Compatibility, RegisterOptions, Schemas } from "./schemas.js";
 export type { Time } from "./time.js";
 export type { SignOptions, Topic, TopicOptions } from "./topic.js";
-export type { TransactionOptions, Transactions } from "./transactions.js";
+export type { OwnerOptions, TransactionOptions, Transactions } from "./transactions.js";
 export type { Query } from "./url.js";
 export { type RequestHeaders, verifyWebhook, type Webhook } from "./webhook.js";
 export type { Wire } from "./wire.js";

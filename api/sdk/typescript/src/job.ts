@@ -16,7 +16,7 @@ export class Release extends Error {
   override name = "Release";
   readonly delayMs: number | undefined;
 
-  constructor(reason?: string, options: { delayMs?: number } = {}) {
+  constructor(reason?: string, options: { delayMs?: number | undefined } = {}) {
     super(reason);
     this.delayMs = wholeMs(options.delayMs, "delayMs");
     if (this.delayMs === Infinity) throw new RangeError("delayMs must be finite; throw Reject to end the deliveries");
@@ -60,7 +60,8 @@ export class Job extends ChronikRecord {
 
   /**
    * Aborted when the lock is lost, so that another worker may get the job. If a handler has used the signal and returns
-   * after that, the job is not accepted.
+   * after that, the job is not accepted. Only `work` watches the time: after `receive`, it takes a failed `renew` or
+   * settlement to abort the signal.
    */
   get signal(): AbortSignal {
     this.watched = true;
@@ -73,18 +74,18 @@ export class Job extends ChronikRecord {
   }
 
   /** Has the job delivered again, after `delayMs` or the queue's backoff. After `max_deliveries`, it is dead instead. */
-  async release(options: CallOptions & { delayMs?: number; reason?: string } = {}): Promise<void> {
+  async release(options: CallOptions & { delayMs?: number | undefined; reason?: string | undefined } = {}): Promise<void> {
     const delay_ms = wholeMs(options.delayMs, "delayMs");
     return this.#settle({ kind: "release", receipt: this.receipt, delay_ms, reason: clip(options.reason) }, options);
   }
 
   /** Moves the job to the dead letters. */
-  async reject(options: CallOptions & { reason?: string } = {}): Promise<void> {
+  async reject(options: CallOptions & { reason?: string | undefined } = {}): Promise<void> {
     return this.#settle({ kind: "reject", receipt: this.receipt, reason: clip(options.reason) }, options);
   }
 
   /** Makes the lock last `lockMs` from now. Default: as long as when the job was received. `work` does this itself. */
-  async renew(options: CallOptions & { lockMs?: number } = {}): Promise<void> {
+  async renew(options: CallOptions & { lockMs?: number | undefined } = {}): Promise<void> {
     return this.#acknowledge({ kind: "renew", receipt: this.receipt, lock_ms: wholeMs(options.lockMs, "lockMs") ?? this.#lockMs }, options);
   }
 

@@ -3,21 +3,54 @@ import { uuid } from "./bytes.js";
 /** An integer of up to 64 bits: a `number` if that is exact, and otherwise a `bigint`. */
 export type Int64 = number | bigint;
 
-// Every unsafe integer has at least 16 digits. A match inside a string only costs time.
-const mayHaveUnsafeInteger = /(?:^|[:,[\s])-?\d{16}/;
+// Every unsafe integer has at least 16 digits. Other matches only cost time. Unlike \d{16}, this form lets V8 skip ahead.
+const mayHaveUnsafeInteger = new RegExp("\\d".repeat(16));
 
 /** `JSON.parse`, except that an integer that a `number` cannot hold becomes a `bigint`. */
 export function parseJson(text: string): unknown {
   return exact(text, JSON.parse(text));
 }
 
-/** `parseJson` for a response. In a list of records or write results, checking the few wide fields is faster than scanning the text. */
-export function parseResponse(text: string): unknown {
-  type Item = { timestamp?: number; json?: unknown } | null;
+/**
+ * `parseJson` for a response. If its records are `decoded`, their field `json` becomes the document's text, because
+ * parsing would round its numbers.
+ */
+export function parseResponse(text: string, decoded = false): unknown {
+  if (decoded) text = quoteDocuments(text);
+  type Item = { timestamp?: number } | null;
   const body = JSON.parse(text) as { records?: Item[]; results?: Item[] } | null;
   const items = body?.records ?? body?.results;
-  const narrow = Array.isArray(items) && items.every((item) => item?.json === undefined && Number.isSafeInteger(item?.timestamp));
-  return narrow && items.length > 0 ? body : exact(text, body);
+  // In a list of records or write results, checking the only wide field is faster than scanning the text.
+  const narrow = Array.isArray(items) && items.length > 0 && items.every((item) => Number.isSafeInteger(item?.timestamp));
+  return narrow ? body : exact(text, body);
+}
+
+/** Turns the values of the fields `json` and `key_json` into strings. Their names cannot occur in a string, where quotes are escaped. */
+function quoteDocuments(text: string): string {
+  const field = /,"(?:key_)?json":/g;
+  const token = /["{}[\],]/g;
+  let quoted = "";
+  let copied = 0;
+  while (field.test(text)) {
+    const start = (token.lastIndex = field.lastIndex);
+    let end = text.length;
+    for (let depth = 0; token.test(text); ) {
+      const found = text[token.lastIndex - 1];
+      if (found === '"') {
+        token.lastIndex = endOfString(text, token.lastIndex);
+      } else if (found === "{" || found === "[") {
+        depth++;
+      } else if (depth === 0) {
+        end = token.lastIndex - 1;
+        break;
+      } else if (found !== ",") {
+        depth--;
+      }
+    }
+    quoted += text.slice(copied, start) + JSON.stringify(text.slice(start, end));
+    copied = field.lastIndex = end;
+  }
+  return quoted + text.slice(copied);
 }
 
 function exact(text: string, rounded: unknown): unknown {
@@ -46,6 +79,7 @@ function quoteUnsafeIntegers(text: string): string {
 /** Returns the position after the quote that closes a string. A regular expression could overflow its stack here. */
 function endOfString(text: string, start: number): number {
   for (let end = text.indexOf('"', start); ; end = text.indexOf('"', end + 1)) {
+    if (end < 0) return text.length;
     let backslashes = 0;
     while (text[end - backslashes - 1] === "\\") backslashes++;
     if (backslashes % 2 === 0) return end + 1;

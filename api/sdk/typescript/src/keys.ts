@@ -15,13 +15,13 @@ export interface GetOptions extends DecodeOptions, Pick<SchemaOptions, "keySchem
 /** Options of {@link Keys.delete}. */
 export interface DeleteKeyOptions extends CallOptions, Pick<SchemaOptions, "keySchema"> {
   /** Changes the key only if its last write has this offset. Otherwise the call throws `key_precondition`. */
-  ifOffset?: number;
+  ifOffset?: number | undefined;
 }
 
 /** Options of {@link Keys.put}. */
 export interface PutOptions extends DeleteKeyOptions, Omit<WriteOptions, "key" | "partition" | "timestamp" | "expectOffset"> {
   /** Writes only if the key has no value. */
-  ifAbsent?: boolean;
+  ifAbsent?: boolean | undefined;
 }
 
 /** Options of {@link Keys.update}. */
@@ -29,7 +29,7 @@ export interface UpdateOptions extends GetOptions, Omit<PutOptions, "ifOffset" |
 
 /** Options of {@link Keys.list}. */
 export interface ListKeysOptions extends DecodeOptions, Pick<ReadOptions, "where" | "limit" | "cursor" | "pageSize"> {
-  prefix?: string;
+  prefix?: string | undefined;
 }
 
 function etag(offset: number | undefined): string | undefined {
@@ -68,13 +68,23 @@ export class Keys {
     return writeResult(await this.#transport.json<Wire["Produced"]>({ ...call, headers }, options));
   }
 
-  /** Deletes the key. It is no error if the key has no value, unless `ifOffset` is set. */
+  /**
+   * Deletes the key. It is no error if the key has no value, unless `ifOffset` is set.
+   *
+   * Without `ifOffset`, a delete whose response is lost is not repeated, because it could remove a later value. If the
+   * key then has a value, the call fails with the outcome `unknown`.
+   */
   async delete(key: string | Binary, options: DeleteKeyOptions = {}): Promise<void> {
-    const call = { method: "DELETE", path: this.#pathOf(key), query: { key_schema: options.keySchema }, headers: { "if-match": etag(options.ifOffset) } };
+    const { ifOffset, keySchema } = options;
+    const call = { method: "DELETE", path: this.#pathOf(key), query: { key_schema: keySchema }, headers: { "if-match": etag(ifOffset) } };
     try {
-      await this.#transport.send(call, options);
+      await this.#transport.send({ ...call, idempotent: ifOffset !== undefined }, options);
     } catch (error) {
-      if (!hasCode(error, "unknown_key")) throw error;
+      if (hasCode(error, "unknown_key")) return;
+      // After a lost response, the condition may have failed because of the first attempt.
+      const undecided = error instanceof ChronikError && error.outcome === "unknown" && (ifOffset === undefined ? error.retryable : error.status === 412);
+      if (undecided && (await this.get(key, options).catch(() => options.signal?.throwIfAborted())) === null) return;
+      throw error;
     }
   }
 

@@ -11,15 +11,15 @@ export type RecordHeaders = Readonly<Record<string, HeaderValue | undefined>> | 
 /** The parts of a record besides its value. */
 export interface MessageOptions {
   /** Records with the same key go to the same partition, and keep their order. */
-  key?: string | Binary | null;
-  headers?: RecordHeaders;
-  partition?: number;
+  key?: string | Binary | null | undefined;
+  headers?: RecordHeaders | undefined;
+  partition?: number | undefined;
   /** Default: the node's clock. The server reads a number with 10 digits as seconds, and one with 16 as microseconds. */
-  timestamp?: Time;
+  timestamp?: Time | undefined;
   /** How long queues wait before they deliver the record. */
-  delayMs?: number;
+  delayMs?: number | undefined;
   /** When queues deliver the record. */
-  deliverAt?: Time;
+  deliverAt?: Time | undefined;
 }
 
 /** A record to write. */
@@ -27,7 +27,7 @@ export interface Message extends MessageOptions {
   /** Bytes are stored as they are, a string as UTF-8, null as a tombstone, and anything else as JSON. */
   value: unknown;
   /** The destination in a transaction. */
-  topic?: string;
+  topic?: string | undefined;
 }
 
 export function encodeValue(value: unknown): string | Uint8Array | null {

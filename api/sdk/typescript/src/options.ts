@@ -7,32 +7,32 @@ export type ErrorListener = (error: unknown) => void;
 /** Options of every call. They override those of the client. */
 export interface CallOptions {
   /** Cancels the call, which then rejects with the signal's reason. A canceled write may still be stored. */
-  signal?: AbortSignal;
+  signal?: AbortSignal | undefined;
   /**
    * The time limit of one attempt, in addition to the wait of a long poll. For a stream, it is the longest silence, and
    * should exceed the heartbeat interval of 15 seconds. Default: 30,000.
    */
-  timeoutMs?: number;
+  timeoutMs?: number | undefined;
   /** How long a call starts new attempts. 0 turns retries off. Default: 60,000. */
-  retryForMs?: number;
+  retryForMs?: number | undefined;
   /** The W3C trace context, or a function that returns the current one. Written records keep it. */
-  traceparent?: string | (() => string | undefined);
+  traceparent?: string | (() => string | undefined) | undefined;
 }
 
 /** Options of a {@link Client}. */
 export interface ClientOptions extends Omit<CallOptions, "signal"> {
   /** An API token or a JWT. A function is called for each request. */
-  token?: string | (() => string | Promise<string>);
-  user?: string;
-  password?: string;
+  token?: string | (() => string | Promise<string>) | undefined;
+  user?: string | undefined;
+  password?: string | undefined;
   /** A private CA's certificate, as PEM text or a path. Not available in browsers and edge runtimes. */
-  ca?: string;
+  ca?: string | undefined;
   /** HTTP headers for every request. */
-  headers?: Readonly<Record<string, string>>;
+  headers?: Readonly<Record<string, string>> | undefined;
   /** Replaces the global `fetch`. It must honor `signal`. */
-  fetch?: Fetch;
+  fetch?: Fetch | undefined;
   /** The default for streams, consumers, workers and producers. Default: `console.warn`. */
-  onError?: ErrorListener;
+  onError?: ErrorListener | undefined;
 }
 
 /** Returns the value of the `Authorization` header. */

@@ -1,5 +1,5 @@
 import { utf8Length, uuid } from "./bytes.js";
-import { ChronikError, ClosedError, withOutcome } from "./errors.js";
+import { ChronikError, ClosedError, withOutcome, wrapped } from "./errors.js";
 import { encodeMessage, headerPairs, type MessageOptions } from "./message.js";
 import type { CallOptions, ErrorListener } from "./options.js";
 import { onAbort } from "./scope.js";
@@ -11,15 +11,15 @@ import { type BatchOptions, type SchemaOptions, writeLines, type WriteResult } f
 /** Options of a {@link Producer}. */
 export interface ProducerOptions extends SchemaOptions, Pick<BatchOptions, "acks">, Omit<CallOptions, "signal"> {
   /** How long a batch waits for more records. Default: 5. */
-  lingerMs?: number;
+  lingerMs?: number | undefined;
   /** Default and maximum: 2,000. */
-  maxBatchRecords?: number;
+  maxBatchRecords?: number | undefined;
   /** The size of a request. A larger record is sent alone. Default: 512 KiB, or the topic's `max.message.bytes` if that is less. */
-  maxBatchBytes?: number;
+  maxBatchBytes?: number | undefined;
   /** The size of the unacknowledged records at which `send` waits. Default: 4 MiB. */
-  maxBufferBytes?: number;
+  maxBufferBytes?: number | undefined;
   /** Receives the errors that are retried, and one failure of each batch whose `result()` nobody has asked for. */
-  onError?: ErrorListener;
+  onError?: ErrorListener | undefined;
 }
 
 /** A record that a producer has accepted. */
@@ -36,15 +36,22 @@ const appendOverheadBytes = 256;
 // For each record: its framing, its deduplication data, and the trace context that the server may add.
 const recordOverheadBytes = 96;
 
-// Takes the place of an invalid record, so that the others keep the positions by which the server recognizes a retry.
+// Takes the place of an invalid record after a lost response, so that the others keep the positions by which the server
+// recognizes a retry.
 // The server rejects an invalid timestamp without rejecting the request.
 const placeholder = '{"value":null,"timestamp":false}';
+// Each costs a whole request.
+const maxPlaceholders = 10;
+
+const defaultMaxMessageBytes = 1 << 20;
+const limitMaxAgeMs = 60_000;
+const limitTimeoutMs = 2000;
 
 // One large record must not make all later requests tiny.
 const minRequestBytes = 16 << 10;
 const maxFailedBatches = 16;
 
-type Result = WriteResult | Error;
+type Result = WriteResult | ChronikError;
 
 class Batch {
   lines: string[] = [];
@@ -56,8 +63,8 @@ class Batch {
   finish!: () => void;
   readonly finished = new Promise<void>((resolve) => (this.finish = resolve));
 
-  unseenFailure(): Error | undefined {
-    return this.results.find((result, i): result is Error => result instanceof Error && !this.seen.has(i));
+  unseenFailure(): ChronikError | undefined {
+    return this.results.find((result, i): result is ChronikError => result instanceof Error && !this.seen.has(i));
   }
 }
 
@@ -89,7 +96,8 @@ interface Waiter {
  * Writes records to one topic in batches. One batch is in flight while the next ones fill, so records with the same key
  * are stored once and in the order of the `send` calls, also through failovers.
  *
- * A record that the server rejects fails alone. If a batch still fails after `retryForMs`, the records behind it fail too.
+ * A record that the server rejects fails alone. If a batch fails for another reason, such as an outage of more than
+ * `retryForMs`, no record overtakes it: those behind it fail too, and `send` rejects until you have called `flush`.
  */
 export class Producer {
   readonly #transport: Transport;
@@ -109,7 +117,11 @@ export class Producer {
   #overflow: Error | undefined;
   #last: Batch | undefined;
   #bufferedBytes = 0;
-  #appendBytes: number | undefined;
+  /** Why the producer has given up, until the next flush. */
+  #gaveUp: ChronikError | undefined;
+  #topicBytes: number | undefined;
+  #topicBytesExpireAt = 0;
+  #proxyBytes = Infinity;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #sending = false;
   #flushes = 0;
@@ -136,6 +148,7 @@ export class Producer {
    */
   async send(value: unknown, options: MessageOptions & Pick<CallOptions, "signal" | "traceparent"> = {}): Promise<Delivery> {
     if (this.#closed) throw new ClosedError("producer");
+    if (this.#gaveUp) throw this.#gaveUp;
     options.signal?.throwIfAborted();
     const trace = this.#transport.traceparent(options.traceparent ?? this.#traceparent);
     const line = encodeMessage(value, trace ? withTrace(options, trace) : options);
@@ -162,7 +175,7 @@ export class Producer {
       }
     }
     const failure = this.#failed.splice(0).map((batch) => batch.unseenFailure()).find(Boolean) ?? this.#overflow;
-    this.#overflow = undefined;
+    this.#overflow = this.#gaveUp = undefined;
     if (failure) throw failure;
   }
 
@@ -182,7 +195,7 @@ export class Producer {
   }
 
   #hasRoom(bytes: number): boolean {
-    return bytes === 0 || this.#bufferedBytes === 0 || this.#bufferedBytes + bytes <= this.#maxBufferBytes;
+    return bytes === 0 || this.#bufferedBytes === 0 || this.#gaveUp !== undefined || this.#bufferedBytes + bytes <= this.#maxBufferBytes;
   }
 
   /** Waiters are admitted in order, so that sends that are not awaited keep theirs. */
@@ -245,8 +258,11 @@ export class Producer {
     this.#sending = true;
     await Promise.resolve(); // lets the waiters that are being admitted join the batch
     const batch = this.#queue.shift() as Batch;
-    const gaveUp = await this.#store(batch);
+    const failure = await this.#store(batch);
+    const gaveUp = failure && (this.#gaveUp = notSent(failure));
+    if (gaveUp) batch.results = batch.lines.map((_, i) => batch.results[i] ?? gaveUp);
     this.#finish(batch);
+    this.#admitWaiters();
     if (gaveUp) {
       // Storing later records would leave a gap, and trying each batch for as long would hold up close for hours.
       for (const behind of this.#queue.splice(0)) {
@@ -254,7 +270,6 @@ export class Producer {
         this.#finish(behind);
       }
     }
-    this.#admitWaiters();
     this.#sending = false;
     this.#schedule();
   }
@@ -273,68 +288,73 @@ export class Producer {
     batch.finish();
   }
 
-  /** Sets the results of a batch. If it gave up on a temporary error, it returns the error for the records behind. */
-  async #store(batch: Batch): Promise<ChronikError | undefined> {
-    const { lines, results } = batch;
-    let gaveUp: ChronikError | undefined;
-    while (results.length < lines.length) {
-      const rest = lines.slice(results.length);
+  /** Adds results to a batch, until it has all or the producer must give up. Then it returns the reason. */
+  async #store({ lines, bytes, results }: Batch): Promise<ChronikError | undefined> {
+    // A rejected request halves the next one and an accepted one doubles it, so invalid records cost linear work.
+    for (let count = lines.length; results.length < lines.length; ) {
+      let run = lines.slice(results.length, results.length + count);
       let part: Result[];
       try {
-        if (gaveUp) throw gaveUp;
-        part = await this.#write(rest.length > 1 ? fitting(rest, batch.bytes, (this.#appendBytes ??= await this.#topicLimit())) : rest);
-      } catch (error) {
-        part = rest.map(() => asError(error));
+        if (run.length > 1) run = fitting(run, bytes, Math.min(await this.#topicLimit(), this.#proxyBytes));
+        part = await this.#write(run);
+        count = run.length * 2;
+      } catch (cause) {
+        // After an attempt that may have been applied, the transport has wrapped the exception already.
+        const error = cause instanceof ChronikError ? cause : wrapped("producer_failed", "the batch could not be sent", cause, "not_applied");
+        count = Math.max(run.length >> 1, 1);
+        if (run.length > 1 && error.outcome === "not_applied" && blamesRecord(error)) {
+          // A proxy's limit, which later requests stay below too.
+          if (error.code === "http_413") this.#proxyBytes = Math.min(this.#proxyBytes, Math.max(sizeOf(run.slice(0, count)), minRequestBytes));
+          continue;
+        }
+        part = run.map(() => error);
+        if (run.length > 1 || !blamesRecord(error)) return (results.push(...part), error);
       }
       results.push(...part);
       const temporary = part.find((result): result is ChronikError => result instanceof ChronikError && result.retryable);
-      if (temporary) gaveUp = withOutcome(temporary, "not_applied");
+      if (temporary) return temporary;
     }
-    return gaveUp;
+    return undefined;
   }
 
   /** Returns the topic's `max.message.bytes`, or the default if the topic is missing or the caller may not see it. */
   async #topicLimit(): Promise<number> {
-    const fallback = 1 << 20;
+    const known = this.#topicBytes;
+    if (known !== undefined && performance.now() < this.#topicBytesExpireAt) return known;
+    // A refresh must not hold up the write, and keeps the last value if it fails.
+    const patience = known === undefined ? { onRetry: this.#report } : { retryForMs: 0, timeoutMs: this.#transport.timeoutWithin(limitTimeoutMs, this.#options) };
     try {
-      const topic = await this.#transport.json<Wire["Topic"]>({ method: "GET", path: this.#path }, { ...this.#options, onRetry: this.#report });
+      const topic = await this.#transport.json<Wire["Topic"]>({ method: "GET", path: this.#path }, { ...this.#options, ...patience });
       // A caller that may write but not see the configs gets write_rules instead.
       const config = topic.effective_configs?.find(({ name }) => name === "max.message.bytes");
-      return Number(config?.value ?? topic.write_rules?.max_message_bytes ?? fallback);
+      this.#topicBytes = Number(config?.value ?? topic.write_rules?.max_message_bytes ?? defaultMaxMessageBytes);
     } catch (error) {
-      if (error instanceof ChronikError && !error.retryable) return fallback;
-      throw error;
+      if (known === undefined && !(error instanceof ChronikError && !error.retryable)) throw error;
     }
+    this.#topicBytesExpireAt = performance.now() + limitMaxAgeMs;
+    return (this.#topicBytes ??= defaultMaxMessageBytes);
   }
 
-  /** Writes `lines` or, if the request is too large, the first of them. Returns a result for each that it has tried. */
+  /** Returns the results of all lines or the first, or throws the error of the whole request. */
   async #write(lines: string[]): Promise<Result[]> {
     const options = { ...this.#options, idempotencyKey: uuid(), onRetry: this.#report };
-    const rejected = new Map<number, Error>();
-    let unknown = false;
+    const rejected = new Map<number, ChronikError>();
     for (;;) {
-      let results: Result[];
       try {
-        results = await writeLines(this.#transport, this.#path, lines, options);
-      } catch (error) {
-        results = lines.map(() => asError(error));
-        if (error instanceof ChronikError && !error.retryable) {
-          unknown ||= error.outcome === "unknown";
-          const index = invalidRecord(error);
-          if (index !== undefined && index < lines.length && !rejected.has(index)) {
-            rejected.set(index, withOutcome(error, unknown ? "unknown" : "not_applied"));
-            lines[index] = placeholder;
-            if (rejected.size < lines.length) continue;
-          } else if (error.status === 413 && !unknown && rejected.size === 0 && lines.length > 1) {
-            // A proxy's limit, which later requests stay below too.
-            lines = lines.slice(0, lines.length >> 1);
-            this.#appendBytes = Math.min(this.#appendBytes ?? Infinity, Math.max(sizeOf(lines), minRequestBytes));
-            continue;
-          }
-        }
+        const results = await writeLines(this.#transport, this.#path, lines, options);
+        if (rejected.size === 0) return results;
+        return results.map((result, i) => rejected.get(i) ?? (result instanceof ChronikError ? withOutcome(result, "unknown") : result));
+      } catch (cause) {
+        if (rejected.size === 0 && !(cause instanceof ChronikError && cause.outcome === "unknown")) throw cause;
+        // An attempt may have been applied, so only the same key and positions are safe.
+        const error = cause instanceof ChronikError ? withOutcome(cause, "unknown") : wrapped("producer_failed", "the batch could not be sent again", cause, "unknown");
+        const index = invalidRecord(error);
+        if (index === undefined || index >= lines.length || rejected.size >= maxPlaceholders) throw error;
+        // The server names a placeholder, the first, only if no record is valid. The others get their errors from the next requests.
+        if (rejected.has(index)) return [rejected.get(0) ?? error];
+        rejected.set(index, error);
+        lines = lines.with(index, placeholder);
       }
-      if (rejected.size === 0) return results;
-      return results.map((result, i) => rejected.get(i) ?? (unknown && result instanceof ChronikError ? withOutcome(result, "unknown") : result));
     }
   }
 }
@@ -352,7 +372,7 @@ function sizeOf(lines: readonly string[]): number {
 /** Returns the first lines that fit into one append, and at least one. `bytes` is at least their total size. */
 function fitting(lines: string[], bytes: number, limit: number): string[] {
   let room = limit - appendOverheadBytes;
-  if (bytes + lines.length * recordOverheadBytes <= room) return lines.slice();
+  if (bytes + lines.length * recordOverheadBytes <= room) return lines;
   const count = lines.findIndex((line) => (room -= utf8Length(line) + recordOverheadBytes) < 0);
   return lines.slice(0, count < 0 ? undefined : Math.max(count, 1));
 }
@@ -363,6 +383,14 @@ function invalidRecord({ problem }: ChronikError): number | undefined {
   return index === undefined ? undefined : Number(index);
 }
 
-function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(`the write failed: ${String(error)}`, { cause: error });
+/** Reports whether a request might succeed without one of its records. */
+function blamesRecord(error: ChronikError): boolean {
+  if (error.retryable || error.code === "invalid_topic" || error.problem?.parameter !== undefined) return false;
+  return [400, 413, 422].includes(error.status ?? 0) || error.code === "unknown_partition" || invalidRecord(error) !== undefined;
+}
+
+/** Returns the error of the records behind a failure. */
+function notSent(cause: ChronikError): ChronikError {
+  const detail = `the record was not sent, because an earlier one failed; call flush before you send more. The failure was: ${cause.detail}`;
+  return new (cause instanceof ClosedError ? ChronikError : (cause.constructor as typeof ChronikError))({ ...cause, detail, outcome: "not_applied", cause });
 }

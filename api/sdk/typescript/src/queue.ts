@@ -5,14 +5,14 @@ import { wholeMs } from "./time.js";
 import type { Transport } from "./transport.js";
 import { segment } from "./url.js";
 import type { Wire } from "./wire.js";
-import { type JobOptions, receiveCall, Worker, type WorkOptions } from "./worker.js";
+import { explainMissingQueue, type JobOptions, receiveCall, Worker, type WorkOptions } from "./worker.js";
 
 /** Options of {@link Queue.receive}. */
 export interface ReceiveOptions extends JobOptions {
   /** The number of jobs, up to 1,000. Default: 1. */
-  limit?: number;
+  limit?: number | undefined;
   /** How long to wait for the first job, up to 60,000. Default: 0. */
-  waitMs?: number;
+  waitMs?: number | undefined;
 }
 
 /** A work queue, which hands out the records of its topics as jobs. Its settings have the field names of the HTTP API. */
@@ -63,7 +63,7 @@ export class Queue {
   /** Locks and returns jobs. A lost response is not retried, because its jobs stay locked. */
   async receive(options: ReceiveOptions = {}): Promise<Job[]> {
     const call = receiveCall(this.#path, options, options.limit, wholeMs(options.waitMs, "waitMs"));
-    const { records } = await this.#transport.json<Wire["QueuePage"]>({ ...call, idempotent: false }, options);
+    const { records } = await this.#transport.json<Wire["QueuePage"]>({ ...call, idempotent: false }, options).catch(explainMissingQueue);
     const lockMs = wholeMs(options.lockMs, "lockMs");
     return records.map((record) => new Job(record, lockMs, (ack, own = {}) => new Acknowledger(this.#transport, this.#path, own).send(ack)));
   }

@@ -1,5 +1,5 @@
 import { type Binary, lenientText, toBytes } from "./bytes.js";
-import { NetworkError, problemError } from "./errors.js";
+import { hasCode, NetworkError, problemError } from "./errors.js";
 import { type Page, RecordIterator } from "./iterator.js";
 import { parseResponse } from "./json.js";
 import type { CallOptions, ErrorListener } from "./options.js";
@@ -15,47 +15,47 @@ import type { Wire } from "./wire.js";
 /** Options of all calls that return records. */
 export interface DecodeOptions extends CallOptions {
   /** Converts values that have a registered schema to JSON. */
-  decode?: boolean;
+  decode?: boolean | undefined;
 }
 
 /** Selects the records of a read. */
 export interface RangeOptions extends DecodeOptions {
   /** `"earliest"`, `"latest"` or a time. Default: `"latest"` for `follow`, otherwise `"earliest"`. */
-  start?: Time;
+  start?: Time | undefined;
   /** Stops before this time. */
-  until?: Time;
+  until?: Time | undefined;
   /** Reads only this partition. */
-  partition?: number;
+  partition?: number | undefined;
   /** Starts at this offset instead of `start`. Requires `partition`. */
-  offset?: number;
+  offset?: number | undefined;
   /** Starts this many offsets before the end of each partition, instead of `start`. */
-  tail?: number;
+  tail?: number | undefined;
   /** Continues an earlier read, whatever the start is. Pass the same partition, filters and order again. */
-  cursor?: string;
+  cursor?: string | undefined;
   /** Returns only the records with this key. */
-  key?: string | Binary;
+  key?: string | Binary | undefined;
   /** Returns only the records for which this CEL expression is true, such as `json.total > 100`. */
-  where?: string;
+  where?: string | undefined;
   /** The total number of records. */
-  limit?: number;
+  limit?: number | undefined;
   /** Merges the partitions by timestamp: oldest first (`time`) or newest first. */
-  order?: "time" | "newest";
+  order?: "time" | "newest" | undefined;
   /** Default: `read_committed`. */
-  isolation?: "read_committed" | "read_uncommitted";
+  isolation?: "read_committed" | "read_uncommitted" | undefined;
   /** Continues after records that were deleted before they were read, instead of throwing `offset_trimmed`. */
-  clamp?: boolean;
+  clamp?: boolean | undefined;
 }
 
 /** Options of a read that ends at the end of the topic. */
 export interface ReadOptions extends RangeOptions {
   /** The number of records in a response. Default and maximum: 1,000. */
-  pageSize?: number;
+  pageSize?: number | undefined;
 }
 
 /** Options of a live read. */
 export interface FollowOptions extends Omit<RangeOptions, "retryForMs"> {
   /** Receives the errors after which the stream reconnects. */
-  onError?: ErrorListener;
+  onError?: ErrorListener | undefined;
 }
 
 /** A read of a topic, a partition or a list of keys. */
@@ -68,6 +68,8 @@ export interface Source {
 const maxPageSize = 1000;
 // The server scans for this long before it returns a page without a match.
 const scanMs = 30_000;
+// A node starts a stream with records or a heartbeat immediately.
+const firstResponseMs = 5000;
 
 export function valueForm({ decode }: DecodeOptions): "decoded" | undefined {
   return decode ? "decoded" : undefined;
@@ -121,25 +123,35 @@ export function iterate(
 export async function* followPages(transport: Transport, { topic, path, query }: Source, options: FollowOptions): AsyncGenerator<Page, void, undefined> {
   const retries = new Retries(transport, { ...options, retryForMs: Infinity, onRetry: transport.reporter(options.onError) });
   let { cursor } = options;
-  for (;;) {
+  let left = Math.ceil(options.limit ?? Infinity);
+  const pageOf = (records: readonly (Wire["Record"] | RecordSpan)[], position: string): Page => {
+    left -= records.length;
+    return { records: records.map((record) => new ChronikRecord(topic, record)), cursor: (cursor = position), more: true };
+  };
+  for (let timeouts = 0; ; ) {
+    // A silent node is left early if there is another. If all are that slow, the limit doubles.
+    const { length } = transport.servers;
+    const firstTimeoutMs = length > 1 ? firstResponseMs * 2 ** Math.floor(timeouts / length) : undefined;
     let exchange: Exchange | undefined;
     try {
       if (cursor === undefined && query["from"] === "latest") {
         // Fixes the position first, so that a stream that breaks before its first event skips nothing.
-        const page = await transport.attempt<Wire["TopicPage"]>({ method: "GET", path, query }, options);
-        ({ cursor } = page.body);
-        yield { records: page.body.records.map((record) => new ChronikRecord(topic, record)), cursor, more: true };
+        const first = { method: "GET", path, query: { ...query, limit: Math.min(left, maxPageSize) }, firstTimeoutMs };
+        const { body } = await transport.attempt<Wire["TopicPage"]>(first, options);
+        yield pageOf(body.records, body.cursor);
       }
       // With Last-Event-ID instead of cursor, the server would skip deleted records without an error.
-      const call = { method: "GET", path, query: { ...query, cursor: cursor || undefined, format: "sse" } };
+      // The limit makes the last record end its event, so that the cursor passes it.
+      const limit = Number.isSafeInteger(left) ? left : undefined;
+      const call = { method: "GET", path, query: { ...query, cursor: cursor || undefined, limit, format: "sse" }, firstTimeoutMs };
       exchange = await transport.open(call, options);
       if (exchange.response.status === 204) return;
       for await (const { type, id, body } of events(call, exchange)) {
         if (id !== undefined) {
           // A stream that fails right after its first heartbeat has made no progress.
           if (id !== cursor) retries.reset();
-          cursor = id;
-          yield { records: (body.records ?? []).map((record) => new ChronikRecord(topic, record)), cursor, more: true };
+          timeouts = 0;
+          yield pageOf(body.records ?? [], id);
         }
         if (type !== "end") continue;
         if (body.reason === "end" || body.reason === "limit") return;
@@ -148,6 +160,7 @@ export async function* followPages(transport: Transport, { topic, path, query }:
       }
     } catch (error) {
       exchange?.scope.abort();
+      if (hasCode(error, "timeout")) timeouts++;
       await retries.after(error);
     } finally {
       exchange?.scope.abort();
@@ -169,16 +182,15 @@ async function* events(call: Call, exchange: Exchange): AsyncGenerator<StreamEve
   const reader = response.body.getReader();
   const parser = new EventParser();
   try {
-    for (;;) {
-      // The timer runs only while the client waits, so a slow consumer is not taken for a silent server.
-      exchange.startTimer();
+    // The timer runs only while the client waits, so a slow consumer is not taken for a silent server.
+    for (; ; exchange.startTimer()) {
       const { done, value } = await reader.read();
       scope.stopTimer();
       if (done) throw new NetworkError({ code: "network_error", detail: `${server} closed the stream`, retryable: true });
       for (const { type, id, data } of parser.push(value)) {
         if (type === "error") throw problemError(parseResponse(lenientText(data)) as Wire["Problem"]);
         const records = type === "records" ? scanRecords(data) : undefined;
-        yield { type, id, body: records ? { records } : (parseResponse(lenientText(data)) as StreamEvent["body"]) };
+        yield { type, id, body: records ? { records } : (parseResponse(lenientText(data), true) as StreamEvent["body"]) };
       }
     }
   } catch (error) {

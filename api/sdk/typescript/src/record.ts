@@ -1,11 +1,19 @@
-import { fromBase64, lenientText, strictText, utf8 } from "./bytes.js";
-import { type Int64, parseJson, stringifyJson } from "./json.js";
+import { type Bytes, fromBase64, lenientText, strictText, toBase64, utf8 } from "./bytes.js";
+import { type Int64, parseJson } from "./json.js";
 import { RecordSpan } from "./scan.js";
 import type { Wire } from "./wire.js";
 
-function decode(text: string | null | undefined, encoding: string | undefined): Uint8Array | null {
+function decode(text: string | null | undefined, encoding: string | undefined): Bytes | null {
   if (text === null || text === undefined) return null;
   return encoding === "base64" ? fromBase64(text) : utf8(text);
+}
+
+function printable(bytes: Bytes | null): string | { base64: string } | null {
+  try {
+    return bytes && strictText(bytes, "data");
+  } catch {
+    return bytes && { base64: toBase64(bytes) };
+  }
 }
 
 /** A record that was read. Its bytes are converted when they are first used, and can be views of a larger buffer: copy them to change them. */
@@ -16,12 +24,12 @@ export class ChronikRecord {
   /** Unix milliseconds, or -1 if the record has no timestamp. */
   readonly timestamp: Int64;
   #source: Wire["Record"] | RecordSpan;
-  #key: Uint8Array | null | undefined;
-  #value: Uint8Array | null | undefined;
-  #headers: [string, Uint8Array | null][] | undefined;
+  #key: Bytes | null | undefined;
+  #value: Bytes | null | undefined;
+  #headers: [string, Bytes | null][] | undefined;
 
   /** @internal */
-  constructor(topic: string, source: Wire["Record"] | RecordSpan, value?: Uint8Array) {
+  constructor(topic: string, source: Wire["Record"] | RecordSpan, value?: Bytes) {
     this.topic = topic;
     this.partition = source.partition;
     this.offset = source.offset;
@@ -34,23 +42,31 @@ export class ChronikRecord {
     return this.#source instanceof RecordSpan ? (this.#source = this.#source.parse()) : this.#source;
   }
 
-  #plainValue(): Uint8Array | undefined {
+  #plainValue(): Bytes | undefined {
     return this.#source instanceof RecordSpan ? this.#source.plainValue() : undefined;
   }
 
-  get key(): Uint8Array | null {
+  /** Returns the value if the response has it as text. With `decode`, the field `json` is text too. */
+  #text(): string | undefined {
+    const plain = this.#plainValue();
+    if (plain) return lenientText(plain);
+    const { json, value, encoding } = this.#wire;
+    return (json as string | undefined) ?? (encoding === "base64" ? undefined : (value ?? undefined));
+  }
+
+  get key(): Bytes | null {
     return (this.#key ??= decode(this.#wire.key, this.#wire.key_encoding));
   }
 
   /** The stored bytes, or null for a tombstone. With `decode`, it is the JSON text of the decoded document. */
-  get value(): Uint8Array | null {
+  get value(): Bytes | null {
     if ((this.#value ??= this.#plainValue())) return this.#value;
-    const { json, value, encoding } = this.#wire;
-    return (this.#value = json === undefined ? decode(value, encoding) : utf8(stringifyJson(json)));
+    const text = this.#text();
+    return (this.#value = text === undefined ? decode(this.#wire.value, "base64") : utf8(text));
   }
 
   /** All headers, in order. A name can occur several times. */
-  get headers(): readonly (readonly [name: string, value: Uint8Array | null])[] {
+  get headers(): readonly (readonly [name: string, value: Bytes | null])[] {
     return (this.#headers ??= this.#wire.headers.map(({ name, value, encoding }) => [name, decode(value, encoding)]));
   }
 
@@ -71,16 +87,11 @@ export class ChronikRecord {
 
   /** Returns the value as text, or null for a tombstone. Throws a `TypeError` if it is not UTF-8. */
   text(): string | null {
-    const plain = this.#plainValue();
-    if (plain) return lenientText(plain);
-    const { value, encoding } = this.#wire;
-    if (typeof value === "string" && encoding !== "base64") return value;
-    return this.value && strictText(this.value, "value");
+    return this.#text() ?? (this.value && strictText(this.value, "value"));
   }
 
   /** Parses the value. An integer that a `number` cannot hold is a `bigint`, and a tombstone is null. `T` is not checked. */
   json<T = unknown>(): T {
-    if (this.#wire.json !== undefined) return this.#wire.json as T;
     const text = this.text();
     return (text === null ? null : parseJson(text.startsWith("\ufeff") ? text.slice(1) : text)) as T;
   }
@@ -95,5 +106,21 @@ export class ChronikRecord {
     const header = this.#wire.headers.findLast((candidate) => candidate.name === name);
     if (typeof header?.value !== "string") return null;
     return header.encoding === "base64" ? lenientText(fromBase64(header.value)) : header.value;
+  }
+
+  /** The form in which `JSON.stringify` and `console.log` show the record. Bytes are text, or `{ base64 }` if they are not UTF-8. */
+  toJSON(): Record<string, unknown> {
+    return {
+      ...Object.fromEntries(Object.entries(this)),
+      timestamp: typeof this.timestamp === "bigint" ? String(this.timestamp) : this.timestamp,
+      key: printable(this.key),
+      value: printable(this.value),
+      headers: this.headers.map(([name, value]) => [name, printable(value)]),
+    };
+  }
+
+  /** @internal */
+  [Symbol.for("nodejs.util.inspect.custom")](): Record<string, unknown> {
+    return this.toJSON();
   }
 }

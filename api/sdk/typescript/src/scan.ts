@@ -1,7 +1,7 @@
 // Finds the records in an event of a stream without parsing them. JSON.parse alone would take as long as all the rest of
-// a read, and a value without escapes is already in the event as the bytes that the application wants.
-import { lenientText, utf8 } from "./bytes.js";
-import { type Int64, parseJson } from "./json.js";
+// a read, and a text value is already in the event as the bytes that the application wants, except for its escapes.
+import { type Bytes, lenientText, utf8 } from "./bytes.js";
+import { type Int64, parseResponse } from "./json.js";
 import type { Wire } from "./wire.js";
 
 const [quote, backslash, comma, openBracket, closeBracket, openBrace, closeBrace, zero] = [0x22, 0x5c, 0x2c, 0x5b, 0x5d, 0x7b, 0x7d, 0x30];
@@ -29,45 +29,51 @@ const beforeTimestamp = literal(',"timestamp":');
 const beforeValue = literal(',"value":"');
 const afterText = literal('","encoding":"utf8"');
 const maxSafeDigits = 15;
+// For the byte after a backslash, the byte that the two stand for, or zero.
+const unescaped = Uint8Array.from({ length: 256 }, (_, byte) => '"\\\n\r\t'.charCodeAt('"\\nrt'.indexOf(String.fromCharCode(byte))) || 0);
 
 /** A record's position in the log, and in the bytes of its event. */
 export class RecordSpan {
   partition = 0;
   offset = 0;
   timestamp: Int64 = 0;
-  readonly bytes: Uint8Array;
+  readonly bytes: Bytes;
   readonly start: number;
   end: number;
+  valueBytes: Bytes | undefined;
   valueStart = 0;
   valueEnd = 0;
 
-  constructor(bytes: Uint8Array, start: number) {
+  constructor(bytes: Bytes, start: number) {
     this.bytes = bytes;
     this.start = this.end = start;
   }
 
-  /** Returns the value if the event has it as text without escapes. */
-  plainValue(): Uint8Array | undefined {
-    return this.valueEnd > 0 ? this.bytes.subarray(this.valueStart, this.valueEnd) : undefined;
+  /** Returns the value if it is text with only the common escapes. */
+  plainValue(): Bytes | undefined {
+    return this.valueBytes?.subarray(this.valueStart, this.valueEnd);
   }
 
   parse(): Wire["Record"] {
-    return parseJson(lenientText(this.bytes.subarray(this.start, this.end))) as Wire["Record"];
+    return parseResponse(lenientText(this.bytes.subarray(this.start, this.end)), true) as Wire["Record"];
   }
 }
 
 /** Returns the records of an event, or undefined if it does not have the usual form and must be parsed as JSON. */
-export function scanRecords(bytes: Uint8Array): RecordSpan[] | undefined {
+export function scanRecords(bytes: Bytes): RecordSpan[] | undefined {
   return new Scanner(bytes).records();
 }
 
 /** Reads four bytes at a time where it can. */
 class Scanner {
-  readonly #bytes: Uint8Array;
+  readonly #bytes: Bytes;
   readonly #view: DataView;
   #at = 0;
+  /** The values that had escapes, without them. The event stays intact, so that it can be parsed. */
+  #copies: Bytes | undefined;
+  #copied = 0;
 
-  constructor(bytes: Uint8Array) {
+  constructor(bytes: Bytes) {
     this.#bytes = bytes;
     this.#view = viewOf(bytes);
   }
@@ -91,20 +97,12 @@ class Scanner {
     for (let depth = 1; this.#at < this.#bytes.length; ) {
       const byte = this.#bytes[this.#at];
       if (byte === comma && depth === 1 && this.#skip(beforeValue)) {
-        const start = this.#at;
-        const plain = this.#skipText();
-        if (plain && this.#skip(afterText)) {
-          span.valueStart = start;
-          span.valueEnd = this.#at - afterText.length;
-        } else {
-          this.#at++;
-        }
+        this.#value(span);
         continue;
       }
       this.#at++;
       if (byte === quote) {
         this.#skipText();
-        this.#at++;
       } else if (byte === openBrace || byte === openBracket) {
         depth++;
       } else if ((byte === closeBrace || byte === closeBracket) && --depth === 0) {
@@ -136,21 +134,39 @@ class Scanner {
     return at > start && at - start <= maxSafeDigits && bytes[at] === comma ? value : -1;
   }
 
-  /** Moves to the quote that closes a string. Returns whether the string has no escapes. */
-  #skipText(): boolean {
+  /** Moves past the string of a value, and gives the span its bytes if it can. */
+  #value(span: RecordSpan): void {
     const bytes = this.#bytes;
     const view = this.#view;
     const { length } = bytes;
-    let at = this.#at;
+    const start = this.#at;
+    let at = start;
     while (at + 4 <= length && !hasQuoteOrBackslash(view.getInt32(at, true))) at += 4;
-    let plain = true;
-    for (let byte; at < length && (byte = bytes[at]) !== quote; at++) {
-      if (byte !== backslash) continue;
-      plain = false;
-      at++;
+    while (at < length && bytes[at] !== quote && bytes[at] !== backslash) at++;
+    let source = bytes;
+    span.valueStart = start;
+    span.valueEnd = at;
+    if (bytes[at] === backslash) {
+      source = this.#copies ??= new Uint8Array(length - start);
+      let to = (span.valueStart = this.#copied);
+      for (at = start; at < length; at++) {
+        let byte = bytes[at] as number;
+        if (byte === quote || (byte === backslash && (byte = unescaped[bytes[++at] ?? 0] as number) === 0)) break;
+        source[to++] = byte;
+      }
+      span.valueEnd = this.#copied = to;
     }
     this.#at = at;
-    return plain;
+    if (this.#skip(afterText)) span.valueBytes = source;
+    else this.#skipText();
+  }
+
+  /** Moves past the quote that closes a string. */
+  #skipText(): void {
+    const bytes = this.#bytes;
+    let at = this.#at;
+    for (let byte; at < bytes.length && (byte = bytes[at]) !== quote; at++) if (byte === backslash) at++;
+    this.#at = at + 1;
   }
 }
 

@@ -7,8 +7,8 @@ import type { Wire } from "./wire.js";
 /** Describes a schema. */
 export interface RegisterOptions extends CallOptions {
   /** Default: `AVRO`. */
-  type?: "AVRO" | "PROTOBUF" | "JSON";
-  references?: readonly Wire["RegistryReference"][];
+  type?: "AVRO" | "PROTOBUF" | "JSON" | undefined;
+  references?: readonly Wire["RegistryReference"][] | undefined;
 }
 
 /** Which changes a subject accepts. */
@@ -42,7 +42,7 @@ export class Schemas {
   }
 
   /** Returns a version of a subject. Default: the latest. */
-  async get(subject: string, options: CallOptions & { version?: number | "latest" } = {}): Promise<Wire["RegistrySchema"]> {
+  async get(subject: string, options: CallOptions & { version?: number | "latest" | undefined } = {}): Promise<Wire["RegistrySchema"]> {
     return this.#get(versionPath(subject, options.version ?? "latest"), options);
   }
 
@@ -70,7 +70,7 @@ export class Schemas {
   }
 
   /** Deletes a subject or one version. `permanent` removes what an earlier call has deleted. */
-  async delete(subject: string, options: CallOptions & { version?: number | "latest"; permanent?: boolean } = {}): Promise<void> {
+  async delete(subject: string, options: CallOptions & { version?: number | "latest" | undefined; permanent?: boolean | undefined } = {}): Promise<void> {
     let { version } = options;
     // A retry with "latest" would delete the previous version too.
     if (version === "latest") version = (await this.get(subject, options)).version ?? NaN;

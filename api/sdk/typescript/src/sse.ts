@@ -1,10 +1,10 @@
-import { concat, indexOfByte, lenientText } from "./bytes.js";
+import { type Bytes, concat, indexOfByte, lenientText } from "./bytes.js";
 import { ChronikError } from "./errors.js";
 
 /** A server-sent event. */
 export interface ServerEvent {
   type: string;
-  data: Uint8Array;
+  data: Bytes;
   id: string | undefined;
 }
 
@@ -17,7 +17,7 @@ export class EventParser {
   #partialLine: Uint8Array[] = [];
   #eventBytes = 0;
   #type = "message";
-  #data: Uint8Array | undefined;
+  #data: Bytes | undefined;
   #id: string | undefined;
 
   /** Returns the events that a chunk completes. */
@@ -37,7 +37,7 @@ export class EventParser {
     return events;
   }
 
-  #line(line: Uint8Array, events: ServerEvent[]): void {
+  #line(line: Bytes, events: ServerEvent[]): void {
     if (line.length === 0) {
       if (this.#data) events.push({ type: this.#type, data: this.#data, id: this.#id });
       this.#type = "message";

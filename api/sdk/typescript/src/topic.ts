@@ -18,24 +18,24 @@ type ConfigValue = string | number | bigint | boolean;
 
 /** The settings of a new topic. The cluster has a default for each. */
 export interface TopicOptions extends CallOptions {
-  partitions?: number;
-  replicationFactor?: number;
+  partitions?: number | undefined;
+  replicationFactor?: number | undefined;
   /** Topic configs, such as `{ "cleanup.policy": "compact" }`. */
-  configs?: Readonly<Record<string, ConfigValue>>;
+  configs?: Readonly<Record<string, ConfigValue>> | undefined;
 }
 
 /** What a signed URL allows. */
 export interface SignOptions extends CallOptions {
   /** Default: `read`. */
-  operation?: Wire["SignedURLSpec"]["operation"];
-  partition?: number;
-  key?: string;
+  operation?: Wire["SignedURLSpec"]["operation"] | undefined;
+  partition?: number | undefined;
+  key?: string | undefined;
   /** A filter that the holder cannot remove. */
-  where?: string;
+  where?: string | undefined;
   /** For a write, the schema version that encodes the values. */
-  schema?: "latest" | number;
+  schema?: "latest" | number | undefined;
   /** Rounded up to seconds. Default: one hour. */
-  expiresInMs?: number;
+  expiresInMs?: number | undefined;
 }
 
 function configStrings(configs: Readonly<Record<string, ConfigValue | null>>): Record<string, string | null> {
@@ -84,7 +84,7 @@ export class Topic {
   }
 
   /** Raises the number of partitions to `count`. A compacted topic requires `force`, because its keys move. */
-  addPartitions(count: number, options: CallOptions & { force?: boolean } = {}): Promise<Wire["Topic"]> {
+  addPartitions(count: number, options: CallOptions & { force?: boolean | undefined } = {}): Promise<Wire["Topic"]> {
     return this.#transport.json({ method: "POST", path: `${this.#path}/partitions`, json: { count, force: options.force } }, options);
   }
 

@@ -11,12 +11,12 @@ import type { SchemaOptions } from "./write.js";
 /** Options of {@link Client.transaction}. */
 export interface TransactionOptions extends SchemaOptions, CallOptions {
   /** Identifies the transaction, so that it is applied once. Default: a random id for all attempts of this call. */
-  id?: string;
+  id?: string | undefined;
   /**
    * The offsets to commit with the records. Asking for the next batch no longer commits this one, so it is delivered
    * again if the transaction fails.
    */
-  commit?: GroupBatch | Wire["TransactionCommit"];
+  commit?: GroupBatch | Wire["TransactionCommit"] | undefined;
 }
 
 export async function transact(transport: Transport, messages: Iterable<Message>, options: TransactionOptions): Promise<Wire["TransactionResult"]> {
@@ -39,6 +39,12 @@ export async function transact(transport: Transport, messages: Iterable<Message>
   }, options);
 }
 
+/** Options of {@link Transactions}. */
+export interface OwnerOptions extends CallOptions {
+  /** Selects the HTTP transactions of this user. */
+  owner?: string | undefined;
+}
+
 /** Inspects and aborts transactions, including those of Kafka producers. */
 export class Transactions {
   readonly #transport: Transport;
@@ -49,16 +55,16 @@ export class Transactions {
   }
 
   /** Returns all transactions, or only the `open` ones. */
-  list(options: CallOptions & { prefix?: string; open?: boolean } = {}): AsyncGenerator<Wire["Transaction"], void, undefined> {
-    return this.#transport.list("/v1/transactions", "transactions", { prefix: options.prefix, open: options.open }, options);
+  list(options: OwnerOptions & { prefix?: string | undefined; open?: boolean | undefined } = {}): AsyncGenerator<Wire["Transaction"], void, undefined> {
+    return this.#transport.list("/v1/transactions", "transactions", { prefix: options.prefix, open: options.open, owner: options.owner }, options);
   }
 
-  async describe(id: string, options?: CallOptions): Promise<Wire["Transaction"]> {
-    return this.#transport.json({ method: "GET", path: `/v1/transactions/${segment(id, "the id")}` }, options);
+  async describe(id: string, options: OwnerOptions = {}): Promise<Wire["Transaction"]> {
+    return this.#transport.json({ method: "GET", path: `/v1/transactions/${segment(id, "the id")}`, query: { owner: options.owner } }, options);
   }
 
   /** Aborts the transaction if it is open, and fences its producer. */
-  async abort(id: string, options?: CallOptions): Promise<void> {
-    await this.#transport.send({ method: "DELETE", path: `/v1/transactions/${segment(id, "the id")}` }, options);
+  async abort(id: string, options: OwnerOptions = {}): Promise<void> {
+    await this.#transport.send({ method: "DELETE", path: `/v1/transactions/${segment(id, "the id")}`, query: { owner: options.owner } }, options);
   }
 }

@@ -1,5 +1,5 @@
 import type { Bytes } from "./bytes.js";
-import { AuthenticationError, ChronikError, hasCode, networkError, NotFoundError, RequestTimeoutError, responseError, withOutcome } from "./errors.js";
+import { AuthenticationError, ChronikError, hasCode, networkError, NotFoundError, RequestTimeoutError, responseError, withOutcome, wrapped } from "./errors.js";
 import { parseJson, parseResponse, stringifyJson } from "./json.js";
 import { type Authorize, type CallOptions, type ClientOptions, credentials, type ErrorListener, httpHeaders } from "./options.js";
 import { type Connections, environment, requirePrivateCaSupport, trusting } from "./runtime.js";
@@ -20,6 +20,8 @@ export interface Call {
   idempotent?: boolean;
   /** How long the server may hold the request. */
   waitMs?: number;
+  /** A shorter time limit, until the exchange's timer is started again. */
+  firstTimeoutMs?: number;
 }
 
 /** Options of a call, and the listener for the errors that are retried. */
@@ -45,6 +47,8 @@ export interface Reply<T> {
 
 const firstBackoffMs = 50;
 const maxBackoffMs = 2000;
+// Enough for a failover, and well below the 30 seconds after which Kubernetes kills a process.
+const maxStopMs = 10_000;
 
 /** The attempts of one call: its deadline, its backoff, and whether any of them may have been applied. */
 export class Retries {
@@ -63,7 +67,9 @@ export class Retries {
   /** Waits for the next attempt, or throws the error if there must be none. */
   async after(error: unknown, idempotent = true): Promise<void> {
     this.#options.signal?.throwIfAborted();
-    if (!(error instanceof ChronikError)) throw error;
+    if (!(error instanceof ChronikError)) {
+      throw this.unknown ? wrapped("callback_failed", "an attempt may have been applied, and the next could not be sent", error, "unknown") : error;
+    }
     this.unknown ||= error.outcome === "unknown";
     const leftMs = this.#deadline - performance.now();
     const asked = error.retryAfterMs ?? 0;
@@ -79,8 +85,9 @@ export class Retries {
     }
   }
 
-  /** Starts the backoff again, after a stream has made progress. */
+  /** Starts again, after a stream or a worker has made progress. */
   reset(): void {
+    this.unknown = false;
     this.#failures = 0;
   }
 }
@@ -134,6 +141,16 @@ export class Transport {
     return (typeof source === "function" ? source() : source) || undefined;
   }
 
+  /** Returns how long a graceful stop tries to report finished work. */
+  stopMs(options: CallOptions): number {
+    return Math.min(Math.max(options.retryForMs ?? this.retryForMs, 1000), maxStopMs);
+  }
+
+  /** Returns the timeout of a call that must not take longer than `ms`. */
+  timeoutWithin(ms: number, options: CallOptions): number {
+    return Math.min(options.timeoutMs ?? this.timeoutMs, ms);
+  }
+
   /** Sends a request with retries, and returns the parsed body. */
   async json<T>(call: Call, options: RetryOptions = {}): Promise<T> {
     return (await this.send<T>(call, options)).body;
@@ -171,7 +188,7 @@ export class Transport {
   }
 
   /** Sends a request once. A body that is not JSON is returned as bytes if `raw` is set, and is otherwise an error. */
-  async attempt<T>(call: Call, options: CallOptions, raw = false): Promise<Reply<T>> {
+  async attempt<T>(call: Call, options: CallOptions & { decode?: boolean }, raw = false): Promise<Reply<T>> {
     const exchange = await this.open(call, options);
     const { response, server } = exchange;
     const isJson = /^application\/([\w.]+\+)?json\b/.test(response.headers.get("content-type") ?? "");
@@ -183,7 +200,7 @@ export class Transport {
       const text = await response.text();
       if (!isJson && response.status !== 204) throw invalidResponse(call, server);
       const empty = response.status === 204 || call.method === "HEAD";
-      return { body: (empty ? undefined : (raw ? parseJson : parseResponse)(text)) as T, headers: response.headers, server };
+      return { body: (empty ? undefined : raw ? parseJson(text) : parseResponse(text, options.decode)) as T, headers: response.headers, server };
     } catch (error) {
       // This includes a syntax error: over HTTP/1.0, a truncated body looks complete.
       throw hasCode(error, "invalid_response") ? error : exchange.failure(error);
@@ -206,8 +223,8 @@ export class Transport {
       ...call.headers,
     });
     const scope = this.scopes.open(options.signal);
-    const startTimer = (): void =>
-      scope.abortAfter(timeoutMs, () => new RequestTimeoutError({ code: "timeout", detail: `${server} did not respond within ${timeoutMs} ms`, retryable: true }));
+    const startTimer = (ms = timeoutMs): void =>
+      scope.abortAfter(ms, () => new RequestTimeoutError({ code: "timeout", detail: `${server} did not respond within ${ms} ms`, retryable: true }));
     const began = performance.now();
     let accepted = false;
     const settle = (error: ChronikError): ChronikError => {
@@ -226,7 +243,7 @@ export class Transport {
       return reason instanceof ChronikError ? settle(withOutcome(reason, "unknown")) : reason;
     };
     try {
-      startTimer();
+      startTimer(Math.min(call.firstTimeoutMs ?? Infinity, timeoutMs));
       if (this.#authorize) headers["authorization"] = await scope.race(this.#authorize());
       const { fetch } = (this.#connections ??= await (this.#connecting ??= this.#connect().finally(() => (this.#connecting = undefined))));
       try {

@@ -19,7 +19,7 @@ export class Webhook extends ChronikRecord {
   readonly delivery: number;
 
   /** @internal */
-  constructor(headers: Map<string, string>, body: Uint8Array) {
+  constructor(headers: Map<string, string>, body: Bytes) {
     const integer = (name: string): Int64 => (/^(0|-?[1-9]\d{0,18})$/.test(headers.get(name) ?? "") ? (parseJson(headers.get(name) ?? "") as Int64) : -1);
     super(headers.get("log-topic") ?? "", {
       partition: Number(integer("log-partition")),
@@ -64,7 +64,7 @@ function decodeBase64(text: string): Bytes | undefined {
  * @param options `toleranceMs` is how far the request's time may be from this clock. Default: five minutes.
  */
 export async function verifyWebhook(
-  secret: string | readonly string[], body: string | Binary, headers: RequestHeaders, options: { toleranceMs?: number } = {},
+  secret: string | readonly string[], body: string | Binary, headers: RequestHeaders, options: { toleranceMs?: number | undefined } = {},
 ): Promise<Webhook> {
   const toleranceMs = atLeast(0, options.toleranceMs ?? 300_000, "toleranceMs");
   const keys = [secret].flat().map((text) => (typeof text === "string" ? decodeBase64(text.trim().replace(/^whsec_/, "")) : undefined));

@@ -1,30 +1,30 @@
 import { type Acknowledgement, Acknowledger, lockExpired } from "./acknowledger.js";
 import { minEmptyPollMs } from "./consumer.js";
-import { AuthenticationError, hasCode, PermissionDeniedError } from "./errors.js";
+import { AuthenticationError, hasCode, NotFoundError, PermissionDeniedError } from "./errors.js";
 import { Job, Reject, Release } from "./job.js";
 import type { CallOptions, ErrorListener } from "./options.js";
 import { type DecodeOptions, valueForm } from "./read.js";
 import { onAbort, type Scope } from "./scope.js";
 import { atLeast, wholeMs } from "./time.js";
-import type { Call, RetryOptions, Transport } from "./transport.js";
+import { type Call, Retries, type RetryOptions, type Transport } from "./transport.js";
 import type { Wire } from "./wire.js";
 
 /** Options of receiving jobs. */
 export interface JobOptions extends DecodeOptions {
   /** Creates the queue with these topics if it is missing. Otherwise they must be the queue's topics. */
-  topics?: string | readonly string[];
+  topics?: string | readonly string[] | undefined;
   /** How long a job is locked. Default: the queue's `lock_ms`. */
-  lockMs?: number;
+  lockMs?: number | undefined;
 }
 
 /** Options of {@link Queue.work}. */
 export interface WorkOptions extends JobOptions {
   /** The number of jobs that run at once. Default: 1. */
-  concurrency?: number;
-  /** Stops gracefully: the worker receives nothing more, finishes the running jobs and acknowledges them. */
-  signal?: AbortSignal;
+  concurrency?: number | undefined;
+  /** Stops gracefully: the worker receives nothing more, finishes the jobs that it has, and tries for 10 seconds to acknowledge them. */
+  signal?: AbortSignal | undefined;
   /** Receives the errors of the handler, and those after which the worker continues. */
-  onError?: ErrorListener;
+  onError?: ErrorListener | undefined;
 }
 
 export function receiveCall(queuePath: string, options: JobOptions, limit: number | undefined, waitMs: number | undefined): Call {
@@ -33,12 +33,19 @@ export function receiveCall(queuePath: string, options: JobOptions, limit: numbe
   return { method: "POST", path: `${queuePath}/receive`, json, waitMs };
 }
 
+/** Throws the error of a receive. The server's advice for a missing queue is about the request's body. */
+export function explainMissingQueue(error: unknown): never {
+  if (!(error instanceof NotFoundError) || error.code !== "unknown_queue") throw error;
+  const detail = `${error.detail.split(";")[0]}; to create it, pass the option topics, as in { topics: ["orders"] }, or call queue.ensure`;
+  throw new NotFoundError({ ...error, detail });
+}
+
 const defaultLockMs = 30_000;
 const receiveWaitMs = 20_000;
 const maxReceive = 1000;
 // Finished jobs whose acknowledgement is not confirmed yet.
 const maxUnconfirmed = 1000;
-// A younger receive may have locked jobs, so a stop lets it finish and releases them. An older one is only waiting.
+// A younger receive may have locked jobs, so a stop lets it finish and runs them. An older one is only waiting.
 const receiveGraceMs = 500;
 
 /** One run of {@link Queue.work}. */
@@ -69,7 +76,7 @@ export class Worker {
     this.#report = transport.reporter(options.onError);
     this.#receiving = transport.scopes.open(options.signal);
     this.#acknowledging = transport.scopes.open();
-    this.#settlements = new Acknowledger(transport, queuePath, this.#untilAborted(this.#acknowledging));
+    this.#settlements = new Acknowledger(transport, queuePath, this.#untilAborted(this.#acknowledging), () => this.#wake?.());
   }
 
   async run(): Promise<void> {
@@ -78,23 +85,29 @@ export class Worker {
     try {
       const lockMs = wholeMs(this.#options.lockMs, "lockMs") ?? (await this.#queueLockMs());
       // Renewals never wait behind other acknowledgements, and one at a node that hangs leaves time to try the next.
-      const timeoutMs = Math.min(this.#options.timeoutMs ?? this.#transport.timeoutMs, Math.max(lockMs / 3, 1000));
-      const renewals = new Acknowledger(this.#transport, this.#path, { ...this.#untilAborted(this.#acknowledging), timeoutMs });
-      for (;;) {
-        await this.#until(() => stop.aborted || (this.#running < this.#concurrency && this.#unconfirmed < maxUnconfirmed));
+      const timeoutMs = this.#transport.timeoutWithin(Math.max(lockMs / 3, 1000), this.#options);
+      const renewals = new Acknowledger(this.#transport, this.#path, { ...this.#untilAborted(this.#acknowledging), timeoutMs }, () => this.#wake?.());
+      const mayReceive = (): boolean =>
+        this.#running < this.#concurrency && this.#unconfirmed < maxUnconfirmed && !renewals.throttled && !this.#settlements.throttled;
+      for (const retries = new Retries(this.#transport, this.#untilAborted(this.#receiving)); ; ) {
+        await this.#until(() => stop.aborted || mayReceive());
         stop.throwIfAborted();
-        for (const record of await this.#receive(lockMs)) {
-          const job = new Job(record, lockMs, (ack, options) => this.#send(ack.kind === "renew" ? renewals : this.#settlements, ack, options));
-          if (stop.aborted) void this.#confirm(() => job.release({ delayMs: 0, reason: "the worker stopped" }));
-          else void this.#process(job, lockMs);
+        try {
+          // Also after a stop: a release would use up a delivery of a job that never ran.
+          for (const record of await this.#receive(lockMs)) {
+            void this.#process(new Job(record, lockMs, (ack, options) => this.#send(ack.kind === "renew" ? renewals : this.#settlements, ack, options)), lockMs);
+          }
+          retries.reset();
+        } catch (error) {
+          // A lost response is retried too: its jobs are delivered again when their locks expire.
+          await retries.after(error).catch(explainMissingQueue);
         }
       }
     } catch (error) {
       if (!this.#options.signal?.aborted) this.#fail(error);
     }
     await this.#until(() => this.#running === 0);
-    const retryForMs = Math.max(this.#options.retryForMs ?? this.#transport.retryForMs, 1000);
-    this.#acknowledging.abortAfter(retryForMs, () => new Error("the worker stopped before it could acknowledge a job, which will be delivered again"));
+    this.#acknowledging.abortAfter(this.#transport.stopMs(this.#options), () => new Error("the worker stopped before it could acknowledge a job, which will be delivered again"));
     await this.#until(() => this.#unconfirmed === 0);
     this.#acknowledging.abort();
     if (this.#failure) throw this.#failure.error;
@@ -123,7 +136,6 @@ export class Worker {
     }
   }
 
-  /** A lost response is retried: its jobs are delivered again when their locks expire. */
   async #receive(lockMs: number): Promise<Wire["QueueRecord"][]> {
     await Promise.resolve(); // jobs that finish together free their slots first
     const began = performance.now();
@@ -133,7 +145,7 @@ export class Worker {
     const unlisten = onAbort(stop, () => scope.abortAfter(Math.max(began + receiveGraceMs - performance.now(), 0), () => stop.reason));
     try {
       const call = receiveCall(this.#path, { ...this.#options, lockMs }, Math.min(this.#concurrency - this.#running, maxReceive), receiveWaitMs);
-      const { records } = await this.#transport.json<Wire["QueuePage"]>(call, this.#untilAborted(scope));
+      const { records } = (await this.#transport.attempt<Wire["QueuePage"]>(call, { ...this.#options, signal: scope.signal })).body;
       if (records.length === 0 && performance.now() - began < minEmptyPollMs) await this.#transport.scopes.sleep(minEmptyPollMs, stop);
       return records;
     } finally {

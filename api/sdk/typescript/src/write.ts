@@ -19,27 +19,27 @@ export interface WriteResult {
 /** Makes the server encode JSON with registered schemas. */
 export interface SchemaOptions {
   /** The version of the topic's subject for values. */
-  schema?: "latest" | number;
+  schema?: "latest" | number | undefined;
   /** The version of the topic's subject for keys, which must then be JSON text. */
-  keySchema?: "latest" | number;
+  keySchema?: "latest" | number | undefined;
 }
 
 /** Options of a write of one or more records. */
 export interface BatchOptions extends SchemaOptions, CallOptions {
   /** When the write is acknowledged. Default: `all`, after every in-sync replica has synced it. */
-  acks?: "all" | "leader" | "none";
+  acks?: "all" | "leader" | "none" | undefined;
   /** Identifies the write, so that it is stored once. Default: a random key for all attempts of this call. */
-  idempotencyKey?: string;
+  idempotencyKey?: string | undefined;
   /** The partition of the records that name none. */
-  partition?: number;
+  partition?: number | undefined;
   /** Writes only if the first record gets this offset. Requires `partition`. */
-  expectOffset?: number;
+  expectOffset?: number | undefined;
 }
 
 /** Options of a write of one record. */
 export interface WriteOptions extends MessageOptions, BatchOptions {
   /** Stored in the header `content-type`. Default: `application/json` for JSON, `text/plain` for a string, and none for bytes. */
-  contentType?: string;
+  contentType?: string | undefined;
 }
 
 export function writeResult({ partition = -1, offset = -1, timestamp = -1, duplicate = false }: Wire["BatchResultItem"]): WriteResult {
@@ -140,7 +140,7 @@ export async function writeLines(
     try {
       await retries.after(failure);
     } catch (error) {
-      if (results && error instanceof ChronikError) return finish(results);
+      if (results && !options.signal?.aborted) return finish(results);
       throw error;
     }
   }

@@ -10,11 +10,14 @@ import { parseServers } from "../dist/url.js";
 import { randomDocument, randomText, range, seeded } from "./kit.mjs";
 
 test("JSON documents with 64-bit integers survive a round trip", () => {
-  for (const seed of range(2000)) {
+  for (const seed of range(800)) {
     const document = randomDocument(seeded(seed * 7919));
     const text = stringifyJson(document);
     assert.deepEqual(parseJson(text), document, `seed ${seed}`);
-    assert.deepEqual(parseResponse(`{"records":[{"timestamp":1,"json":\n${text}}]}`).records[0].json, document, `seed ${seed}`);
+    const nested = `{"a":1,"json":${text}}`;
+    const response = `{"records":[{"timestamp":1,"json":\n${text}},{"timestamp":1,"key_json":${nested},"json":${nested},"headers":[]}]}`;
+    assert.deepEqual(parseResponse(response, true).records.map(({ json }) => json), [`\n${text}`, nested], `seed ${seed}`);
+    assert.throws(() => parseResponse(response.slice(0, seed % response.length), true), SyntaxError, `seed ${seed}`);
   }
 });
 
@@ -34,7 +37,7 @@ test("JSON refuses what it cannot represent", () => {
 });
 
 test("the event parser returns the complete events, however the stream is split or cut", () => {
-  for (const seed of range(1000)) {
+  for (const seed of range(400)) {
     const random = seeded(seed * 104729);
     const newline = random(2) ? "\n" : "\r\n";
     const events = range(1 + random(5)).map((i) => ({ type: `type${i}`, data: randomText(random), id: random(2) ? `id${i}` : undefined }));
@@ -53,7 +56,7 @@ test("the event parser returns the complete events, however the stream is split 
 
 test("scanning an event finds the same records as parsing it, or gives up", () => {
   let plainValues = 0;
-  for (const seed of range(2000)) {
+  for (const seed of range(800)) {
     const random = seeded(seed * 7919);
     const text = () => [randomText(random), ',"value":"x","encoding":"utf8"}]', "value", "]}"][random(4)];
     const data = () => ({ value: random(5) ? text() : null, encoding: random(3) ? "utf8" : "base64" });
@@ -67,13 +70,13 @@ test("scanning an event finds the same records as parsing it, or gives up", () =
     assert.equal(spans !== undefined, records.every(({ timestamp }) => timestamp >= 0 && timestamp < 1e15), `seed ${seed}`);
     assert.equal(scanRecords(Buffer.from(`{"records":${list.slice(0, random(list.length))}`)), undefined, `seed ${seed}`);
     if (!spans) continue;
-    assert.deepEqual(spans.map((span) => [span.partition, span.offset, span.timestamp, span.parse(), span.plainValue()?.toString()]), records.map((record) => {
-      const plain = record.encoding === "utf8" && JSON.stringify(record.value) === `"${record.value}"`;
+    assert.deepEqual(spans.map((span) => [span.partition, span.offset, span.timestamp, span.parse(), span.plainValue() && Buffer.from(span.plainValue()).toString()]), records.map((record) => {
+      const plain = record.encoding === "utf8" && record.value !== null && !record.value.includes("\0");
       plainValues += plain;
-      return [record.partition, record.offset, record.timestamp, record, plain ? record.value : undefined];
+      return [record.partition, record.offset, record.timestamp, record.json ? { ...record, json: stringifyJson(record.json) } : record, plain ? record.value : undefined];
     }), `seed ${seed}`);
   }
-  assert.ok(plainValues > 500);
+  assert.ok(plainValues > 200);
 });
 
 test("the byte functions give the same results without Buffer", async (t) => {

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Client } from "../dist/index.js";
-import { gate, ignore, problemBody, range, values } from "./kit.mjs";
+import { simulated } from "./clock.mjs";
+import { gate, hang, ignore, problemBody, range, values } from "./kit.mjs";
 
 const record = (offset) => ({ partition: 0, offset, timestamp: 1, key: null, value: `"é${offset}😀"`, encoding: "utf8", headers: [] });
 const event = (type, body, id) => `event: ${type}\ndata: ${JSON.stringify(body)}\n${id === undefined ? "" : `id: ${id}\n`}\n`;
@@ -15,7 +16,7 @@ function streamFrom(url) {
 
 /** A response that sends bytes, and then closes, breaks or stalls. */
 function respond(bytes, ending, signal) {
-  const chunks = [bytes];
+  const chunks = bytes.length > 0 ? [bytes] : [];
   return new Response(new ReadableStream({
     start: (controller) => signal.addEventListener("abort", () => controller.error(signal.reason)),
     pull(controller) {
@@ -38,15 +39,44 @@ function topicWith(first, ending) {
 
 const all = [10, 11, 12, 13].map((offset) => `é${offset}😀`);
 
-for (const ending of ["close", "break", "stall"]) {
-  test(`a stream resumes exactly after a ${ending} at any byte`, async () => {
-    await Promise.all(range(streamFrom("http://a.invalid?cursor=10").length).map(async (cut) => {
+// The endings share the positions of the cut.
+const endings = ["close", "break", "stall"];
+for (const [index, ending] of endings.entries()) {
+  test(`a stream resumes exactly after a ${ending} at any byte`, simulated(async () => {
+    const cuts = range(streamFrom("http://a.invalid?cursor=10").length);
+    await Promise.all(cuts.filter((cut) => cut % endings.length === index).map(async (cut) => {
       const { topic, urls } = topicWith((bytes) => bytes.subarray(0, cut), ending);
       assert.deepEqual(await values(topic.follow({ limit: 4, timeoutMs: 50 })), all, `cut at ${cut}`);
       assert.notEqual(new URL(urls[1]).host, new URL(urls[0]).host);
     }));
-  });
+  }));
 }
+
+test("a stream leaves a silent node early if there is another, and becomes more patient if all are slow", simulated(async () => {
+  const silentBody = (_url, { signal }) => respond(Buffer.of(), "stall", signal);
+  for (const [servers, start, silent, expected] of [
+    ["a.invalid,b.invalid", "latest", hang, [5, 5, 10]], ["a.invalid,b.invalid", "earliest", hang, [5, 5, 10]],
+    ["a.invalid,b.invalid", "earliest", silentBody, [5, 5, 10]], ["a.invalid", "earliest", hang, [30, 30, 30]],
+  ]) {
+    const waits = [];
+    let began;
+    const fetch = async (url, init) => {
+      began = performance.now();
+      if (waits.length < 3) return silent(url, init);
+      return url.includes("format=sse") ? respond(streamFrom("http://a.invalid?cursor=10"), "stall", init.signal) : Response.json({ records: [], cursor: "10" });
+    };
+    const onError = () => waits.push(Math.round((performance.now() - began) / 1000));
+    assert.deepEqual([await values(new Client(servers, { fetch }).topic("t").follow({ start, limit: 4, onError })), waits], [all, expected]);
+  }
+}));
+
+test("a stream continues with a new token when the old one expires", async () => {
+  const tokens = ["old", "new"];
+  const expired = Buffer.from(event("heartbeat", {}, 10) + event("error", problemBody(401, "credentials_expired")));
+  const fetch = async (url, { headers, signal }) => respond(headers.authorization === "Bearer old" ? expired : streamFrom(url), "stall", signal);
+  const client = new Client("a.invalid", { fetch, token: () => tokens.shift(), onError: ignore });
+  assert.deepEqual([await values(client.topic("t").follow({ start: "earliest", limit: 4 })), tokens], [all, []]);
+});
 
 test("a stream continues after a temporary error or an early end, and throws a permanent error", async () => {
   const ending = (last) => topicWith(() => Buffer.from(event("heartbeat", {}, 10) + last), "stall").topic;

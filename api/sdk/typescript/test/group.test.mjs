@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { after, describe, test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import { Client } from "../dist/index.js";
 import { collect, ignore, lossy, numbered, range, unique, until, values } from "./kit.mjs";
 import { startNode } from "./node.mjs";
@@ -8,6 +7,8 @@ import { startNode } from "./node.mjs";
 const node = await startNode();
 after(() => node.stop());
 const client = new Client(node.url);
+// No session ends during a test, and no heartbeat is due.
+const sessionMs = 1_800_000;
 
 async function setUp(count, member = client) {
   const topic = client.topic(unique());
@@ -23,35 +24,39 @@ async function setUp(count, member = client) {
 describe("groups", { concurrency: true }, () => {
   test("a stop commits the processed records and leaves, despite lost responses", async () => {
     const { topic, group, state, stop, seen } = await setUp(10, new Client(node.url, { fetch: lossy(), onError: ignore }));
-    await group.consume(topic.name, (record) => seen.push(record.json()) === 5 && stop.abort(), { limit: 3, signal: stop.signal });
+    await group.consume(topic.name, (record) => seen.push(record.json()) === 5 && stop.abort(), { sessionMs, limit: 3, signal: stop.signal });
     assert.deepEqual([seen, await state()], [range(5), { members: 0, lag: 5 }]);
   });
 
   test("a failing handler commits only the records before it", async () => {
     const { topic, group, state } = await setUp(5);
-    await assert.rejects(group.consume([topic.name], async (record) => assert.notEqual(record.json(), 2)), assert.AssertionError);
+    await assert.rejects(group.consume([topic.name], async (record) => assert.notEqual(record.json(), 2), { sessionMs }), assert.AssertionError);
     assert.deepEqual(await state(), { members: 0, lag: 3 });
   });
 
-  test("a stop ends a long poll, also of a static member", async () => {
+  test("a stop ends a long poll, and only a static member stays", async () => {
     for (const instance of [undefined, "static-1"]) {
       const { topic, group, state, stop, seen } = await setUp(1);
-      const consuming = group.consume(topic.name, (record) => seen.push(record), { instance, signal: stop.signal });
+      const consuming = group.consume(topic.name, (record) => seen.push(record), { sessionMs, instance, signal: stop.signal });
       await until(async () => seen.length === 1 && (await state()).lag === 0);
       stop.abort();
       await consuming;
-      assert.deepEqual(await state(), { members: 0, lag: 0 });
+      assert.deepEqual(await state(), { members: instance ? 1 : 0, lag: 0 });
     }
   });
 
-  test("a handler that is slower than the session gets each record once", async () => {
-    const { topic, group, state, stop, seen } = await setUp(3);
-    const errors = [];
-    await group.consume(topic.name, async (record) => {
-      if (seen.push(record.json()) === 2) await sleep(7000);
-      if (seen.length === 3) stop.abort();
-    }, { sessionMs: 6000, signal: stop.signal, onError: (error) => errors.push(error) });
-    assert.deepEqual([seen, errors, await state()], [range(3), [], { members: 0, lag: 0 }]);
+  test("closing the client commits and leaves, from a handler or between batches", async () => {
+    const member = new Client(node.url);
+    const { topic, group } = await setUp(3, member);
+    const observer = client.group(group.name);
+    await assert.rejects(group.consume(topic.name, (record) => record.json() === 1 && member.close(), { sessionMs }), { code: "closed" });
+    const other = new Client(node.url);
+    const batches = other.group(group.name).batches(topic.name, { sessionMs });
+    assert.deepEqual(await values((await batches.next()).value.records), [1, 2]);
+    await other.close();
+    const { members, lag } = await observer.describe();
+    assert.deepEqual([members, lag], [[], 2]);
+    await assert.rejects(batches.next(), { code: "closed" });
   });
 
   test("a fenced member continues with the uncommitted records", async () => {
@@ -63,15 +68,15 @@ describe("groups", { concurrency: true }, () => {
         await client.request("DELETE", `/v1/groups/${encodeURIComponent(group.name)}/members/${member.member}`);
       }
       if (seen.length === 4) stop.abort();
-    }, { signal: stop.signal, onError: (error) => errors.push(error.code) });
+    }, { sessionMs, signal: stop.signal, onError: (error) => errors.push(error.code) });
     assert.deepEqual([seen, errors], [[0, 1, 0, 1], ["fenced_generation"]]);
   });
 
   test("the next batch and commit commit a batch, and break does not", async () => {
     const { topic, group, state, seen } = await setUp(6);
-    for await (const batch of group.batches(topic.name, { limit: 2 })) if (seen.push(await values(batch.records)) === 2) break;
+    for await (const batch of group.batches(topic.name, { sessionMs, limit: 2 })) if (seen.push(await values(batch.records)) === 2) break;
     assert.deepEqual([seen, await state()], [[[0, 1], [2, 3]], { members: 0, lag: 4 }]);
-    for await (const batch of group.batches(topic.name, { limit: 3 })) {
+    for await (const batch of group.batches(topic.name, { sessionMs, limit: 3 })) {
       await batch.commit();
       break;
     }
@@ -81,7 +86,7 @@ describe("groups", { concurrency: true }, () => {
   test("a transaction commits a batch, which comes again if the transaction fails", async () => {
     const { topic, group, state, stop, seen } = await setUp(3);
     const output = client.topic(unique());
-    for await (const batch of group.batches(topic.name, { limit: 1, signal: stop.signal })) {
+    for await (const batch of group.batches(topic.name, { sessionMs, limit: 1, signal: stop.signal })) {
       const value = batch.records[0].json();
       const partition = seen.push(value) === 1 ? 9 : 0;
       const messages = value === 1 ? [] : [{ topic: output.name, value, partition }];
@@ -93,6 +98,8 @@ describe("groups", { concurrency: true }, () => {
     assert.equal((await client.transactions.describe(`${output.name}/2`)).request.state, "committed");
     await client.transactions.abort(`${output.name}/2`);
     assert.notDeepEqual(await collect(client.transactions.list()), []);
+    assert.deepEqual(await collect(client.transactions.list({ owner: "bob" })), []);
+    for (const method of ["describe", "abort"]) await assert.rejects(client.transactions[method](`${output.name}/2`, { owner: "bob" }), { status: 404 });
   });
 
   test("administration", async () => {

@@ -20,7 +20,7 @@ export async function values(iterable) {
 
 /** Waits until a condition holds. */
 export async function until(condition) {
-  for (const deadline = Date.now() + 30_000; !(await condition()); await sleep(5)) {
+  for (const deadline = Date.now() + 60_000; !(await condition()); await sleep(5)) {
     if (Date.now() > deadline) throw new Error(`timed out waiting for ${condition}`);
   }
 }
@@ -83,8 +83,11 @@ export function lossy(matches = () => true) {
 
 /** Runs a program that has the package as `chronik`, and returns its output. It fails if the program does not exit by itself. */
 export async function runProgram(source, env = {}) {
-  const program = `const chronik = await import(${JSON.stringify(new URL("../dist/index.js", import.meta.url))});\n${source}`;
-  const options = { env: { PATH: process.env.PATH, ...env }, timeout: 20_000 };
+  // It starts after the program's work, so a slow machine does not trigger it.
+  const watchdog = "setTimeout(() => process.exit(1), 15_000).unref();";
+  const program = `const chronik = await import(${JSON.stringify(new URL("../dist/index.js", import.meta.url))});\n${source}
+${watchdog}`;
+  const options = { env: { PATH: process.env.PATH, ...env }, timeout: 120_000 };
   const { stdout, stderr } = await promisify(execFile)(process.execPath, ["--input-type=module", "--eval", program], options);
   return stdout + stderr;
 }

@@ -99,15 +99,56 @@ test("a failure that nobody has seen is reported, and thrown once", async () => 
   assert.throws(() => topic.producer(), ClosedError);
 });
 
-test("when a batch gives up, the records behind it fail too, and later ones are stored", async () => {
-  let down = true;
-  const topic = topicWith(async (url, init) => (down ? problem(504, "outcome_unknown", { outcome: "unknown" }) : fetch(url, init)), { retryForMs: 0 });
-  const producer = topic.producer({ maxBatchRecords: 1 });
-  const deliveries = await Promise.all(range(40).map((n) => producer.send(n)));
-  await assert.rejects(producer.flush(), { outcome: "unknown" });
-  await assert.rejects(deliveries[39].result(), { code: "outcome_unknown", outcome: "not_applied" });
-  down = false;
-  await producer.send(40);
-  await producer.close();
-  assert.deepEqual(await values(topic.read()), [40]);
+test("when a batch gives up, no record overtakes it until flush", async () => {
+  for (const [code, outcome, fail] of [
+    ["outcome_unknown", "unknown", () => problem(504, "outcome_unknown", { outcome: "unknown" })],
+    ["forbidden", "not_applied", () => problem(403, "forbidden")],
+  ]) {
+    let failures = 1;
+    const topic = topicWith(async (url, init) => (isBatch(url) && failures-- > 0 ? fail() : fetch(url, init)), { retryForMs: 0 });
+    // Some of the records wait for room.
+    const producer = topic.producer({ maxBatchRecords: 1, maxBufferBytes: 100 });
+    const deliveries = await Promise.all(range(40).map((n) => producer.send(n)));
+    await assert.rejects(deliveries[0].result(), { code, outcome });
+    await assert.rejects(deliveries[39].result(), { code, outcome: "not_applied" });
+    await assert.rejects(producer.send(40), { code, outcome: "not_applied", message: /call flush/ });
+    await assert.rejects(producer.flush(), { code });
+    await producer.send(41);
+    await producer.close();
+    assert.deepEqual(await values(topic.read()), [41]);
+  }
+});
+
+test("a token function that throws ends the batches behind too, and its error has the outcome", async () => {
+  for (const [failAt, code, outcome] of [[1, "producer_failed", "not_applied"], [2, "callback_failed", "unknown"]]) {
+    const cause = new Error("the vault is down");
+    let calls = 0;
+    const topic = topicWith(() => Promise.reject(new TypeError("lost")), { token: () => (++calls === failAt ? Promise.reject(cause) : "t") });
+    const producer = topic.producer({ maxBatchRecords: 1 });
+    const [, behind] = await Promise.all([producer.send(0), producer.send(1)]);
+    await assert.rejects(producer.close(), { code, outcome, cause });
+    await assert.rejects(behind.result(), { outcome: "not_applied" });
+    assert.equal(calls, failAt);
+  }
+});
+
+test("invalid records cost linear work, also after a lost response", async () => {
+  for (const [every, lose] of [[1, false], [2, false], [37, false], [1, true]]) {
+    const stored = [];
+    let sent = 0;
+    const topic = topicWith(async (url, init) => {
+      if (!isBatch(url)) return Response.json({});
+      const records = JSON.parse(Buffer.from(init.body)).records.map(({ value }) => JSON.parse(value));
+      if ((sent += records.length) === records.length && lose) throw new TypeError("lost");
+      const index = records.findIndex((n) => n !== null && n % every === 0);
+      if (index >= 0) return problem(422, "invalid_schema", { field: `records[${index}].value` });
+      return Response.json({ results: records.map((n) => ({ partition: 0, offset: stored.push(n), timestamp: 1 })) });
+    });
+    const producer = topic.producer();
+    const deliveries = await Promise.all(range(100).map((n) => producer.send(n)));
+    const outcomes = await Promise.all(deliveries.map((delivery) => delivery.result().then(() => "stored", (error) => error.outcome)));
+    assert.deepEqual(outcomes, range(100).map((n) => (n % every ? "stored" : lose ? "unknown" : "not_applied")));
+    assert.deepEqual(stored, range(100).filter((n) => n % every));
+    assert.ok(sent <= 100 * 12, `${sent} records were sent`);
+  }
 });

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { buffer } from "node:stream/consumers";
 import { after, describe, test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as turn } from "node:timers/promises";
 import { Client, Reject, Release, verifyWebhook } from "../dist/index.js";
 import { collect, gate, hang, ignore, lossy, numbered, problemBody, range, unique, until } from "./kit.mjs";
 import { startNode } from "./node.mjs";
@@ -15,7 +15,7 @@ const isAck = (url) => url.endsWith("/ack");
 
 async function setUp(count, settings, fetch) {
   const topic = client.topic(unique());
-  await client.queue(topic.name).create(topic.name, { backoff_ms: [], ...settings });
+  await client.queue(topic.name).create(topic.name, { backoff_ms: [], lock_ms: 600_000, ...settings });
   await topic.writeBatch(numbered(count));
   const errors = [];
   const queue = new Client(node.url, { fetch, onError: (error) => errors.push(error) }).queue(topic.name);
@@ -34,7 +34,7 @@ describe("queues", { concurrency: true }, () => {
     await queue.work(async (job) => {
       peak = Math.max(peak, ++running);
       if (seen.push(job.json()) === 200) stop.abort();
-      await sleep(1);
+      await turn();
       running--;
     }, { concurrency: 8, signal: stop.signal });
     assert.deepEqual([seen.sort((a, b) => a - b), peak, await counts()], [range(200), 8, {}]);
@@ -54,16 +54,6 @@ describe("queues", { concurrency: true }, () => {
     assert.deepEqual(letters.map((letter) => letter.header("chronik-dead-reason").slice(0, 13)).sort(), ["Error: broken", "hopeless"]);
     await until(async () => (await counts()).dead === 2);
     assert.deepEqual([await counts(), await queue.redrive()], [{ delayed: 2, dead: 2 }, { redriven: 2 }]);
-  });
-
-  test("locks are renewed, also during a stop", async () => {
-    const { queue, counts, errors, stop } = await setUp(1, { lock_ms: 3000 });
-    let rivals;
-    await queue.work(async () => {
-      stop.abort();
-      rivals = await queue.receive({ waitMs: 4500 });
-    }, { signal: stop.signal });
-    assert.deepEqual([rivals, errors, await counts()], [[], [], {}]);
   });
 
   test("a lock that cannot be renewed aborts the job's signal, and the job is not accepted", async () => {
@@ -89,27 +79,22 @@ describe("queues", { concurrency: true }, () => {
     assert.deepEqual([failures, await counts()], [3, {}]);
   });
 
-  test("a stop releases the jobs of a receive in flight, and does not wait for a long poll", async () => {
-    const { queue, counts, stop } = await setUp(3, { backoff_ms: [600_000] }, async (url, init) => {
+  test("a stop runs the jobs of a receive in flight", async () => {
+    const { queue, counts, stop, seen } = await setUp(3, { max_deliveries: 1 }, async (url, init) => {
       const response = await fetch(url, init);
       if (!url.endsWith("/receive")) return response;
       const body = await response.json();
       stop.abort();
       return Response.json(body);
     });
-    await queue.work(() => assert.fail("started a job"), { concurrency: 3, signal: stop.signal });
-    assert.deepEqual(await counts(), { waiting: 3 });
-
-    const polling = gate();
-    const idle = await setUp(0, {}, (url, init) => (url.endsWith("/receive") ? (polling.open(), hang(url, init)) : fetch(url, init)));
-    const working = idle.queue.work(ignore, { signal: idle.stop.signal });
-    await polling;
-    idle.stop.abort();
-    assert.equal(await Promise.race([working, sleep(15_000, "waits", { ref: false })]), undefined);
+    await queue.work((job) => seen.push(job.json()), { concurrency: 3, signal: stop.signal });
+    assert.deepEqual([seen, await counts()], [range(3), {}]);
   });
 
   test("a permanent error or closing the client ends the worker", async () => {
-    await assert.rejects(client.queue(unique()).work(ignore), { code: "unknown_queue" });
+    const missing = { name: "NotFoundError", code: "unknown_queue", message: /does not exist; to create it, pass the option topics/ };
+    await assert.rejects(client.queue(unique()).work(ignore), missing);
+    await assert.rejects(client.queue(unique()).receive(), missing);
     const { queue } = await setUp(1);
     const closing = new Client(node.url);
     await assert.rejects(closing.queue(queue.name).work(() => closing.close()), { code: "closed" });

@@ -41,17 +41,6 @@ test("revoking a token ends its stream and its worker", async () => {
   await Promise.all(rejected);
 });
 
-test("a stream continues with a new token when the old one expires", async () => {
-  const topic = admin.topic(unique());
-  await topic.ensure();
-  const tokens = [(await issue()).token, (await issue({ expires_in_seconds: 3 })).token];
-  const client = new Client(address, { ca, token: () => tokens.pop(), onError: ignore });
-  const received = values(client.topic(topic.name).follow({ start: "earliest", limit: 1 }));
-  await Promise.race([received, until(() => tokens.length === 0)]);
-  await topic.write(1);
-  assert.deepEqual(await received, [1]);
-});
-
 test("a signed URL needs no credentials", async () => {
   const topic = admin.topic(unique());
   await topic.writeBatch([{ key: "a", value: 1 }, { key: "b", value: 2 }]);

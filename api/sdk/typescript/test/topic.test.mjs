@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
+import { inspect } from "node:util";
 import { BatchError, Client } from "../dist/index.js";
 import { stringifyJson } from "../dist/json.js";
 import { collect, lossy, numbered, randomDocument, randomText, range, runProgram, seeded, unique, until, values } from "./kit.mjs";
@@ -58,6 +59,35 @@ test("a record has its text, headers, trace context and exact timestamp", async 
   assert.throws(() => binary.text(), TypeError);
 });
 
+test("logging a record shows its contents", async () => {
+  const topic = client.topic(unique());
+  await topic.writeBatch([{ value: "hello", key: Uint8Array.of(255), headers: { a: null }, timestamp: 5 }]);
+  const record = await topic.getRecord(0, 0);
+  const shown = { topic: topic.name, partition: 0, offset: 0, timestamp: 5, key: { base64: "/w==" }, value: "hello", headers: [["a", null]] };
+  assert.deepEqual([JSON.parse(JSON.stringify(record)), inspect(record)], [shown, inspect(shown)]);
+});
+
+test("decode keeps the text of a document, however it is read", async () => {
+  const topic = client.topic(unique());
+  const texts = ['{"price":0.1234567890123456789012, "json":[1e400,"\\"]"]}', "1.0", "null", '"a,\\"json\\":"', "not JSON"];
+  for (const [i, text] of texts.entries()) await topic.keys.put(String(i), text);
+  const decode = true;
+  const batches = client.group(`g${topic.name}`).batches(topic.name, { decode });
+  for (const records of [
+    await topic.read({ decode }).toArray(), await topic.follow({ decode, start: "earliest", limit: 5 }).toArray(), await topic.keys.list({ decode }).toArray(),
+    await Promise.all(range(5).map((i) => topic.getRecord(0, i, { decode }))), await Promise.all(range(5).map((i) => topic.keys.get(String(i), { decode }))),
+    (await batches.next()).value.records, await client.queue(topic.name).receive({ decode, topics: topic.name, limit: 5, waitMs: 60_000 }),
+  ]) assert.deepEqual(records.map((record) => [record.text(), record.value]), texts.map((text) => [text, bytesOf(text)]));
+  await batches.return();
+});
+
+test("the cursor of a stream passes the last record of its limit", async () => {
+  const topic = client.topic(unique());
+  await topic.writeBatch(numbered(4));
+  const first = topic.follow({ start: "earliest", limit: 2 });
+  assert.deepEqual([await values(first), await values(topic.follow({ cursor: first.cursor, limit: 2 }))], [[0, 1], [2, 3]]);
+});
+
 test("conditions, acks and partial failures", async () => {
   const topic = client.topic(unique());
   const first = await topic.write("a", { idempotencyKey: "k" });
@@ -85,6 +115,22 @@ test("lost responses duplicate nothing", async () => {
   for (const expected of [1, 2, 3]) {
     await keys.update("n", (record) => (record?.json() ?? 0) + 1);
     assert.equal((await keys.get("n")).json(), expected);
+  }
+});
+
+test("a delete whose response is lost removes no later value", async () => {
+  const topic = client.topic(unique());
+  const { keys } = topic;
+  for (const [conditional, later] of [[false, false], [false, true], [true, false], [true, true]]) {
+    const { offset } = await keys.put("k", "first");
+    const lose = lossy((_url, { method }) => method === "DELETE");
+    const fetch = (url, init) => lose(url, init).catch(async (error) => {
+      if (later) await keys.put("k", "later");
+      throw error;
+    });
+    const deleting = new Client(node.url, { fetch }).topic(topic.name).keys.delete("k", { ifOffset: conditional ? offset : undefined });
+    await (later ? assert.rejects(deleting, { outcome: "unknown" }) : deleting);
+    assert.equal((await keys.get("k"))?.text(), later ? "later" : undefined);
   }
 });
 

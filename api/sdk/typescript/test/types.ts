@@ -1,0 +1,16 @@
+// Uses of the installed package that must compile, with the DOM library and exactOptionalPropertyTypes.
+import { type ChronikRecord, Client } from "chronik";
+
+export function bytesAreAccepted({ key, value, headers }: ChronikRecord): unknown[] {
+  return [new Response(value), key && new Blob([key]), headers.map(([, data]) => data && crypto.subtle.digest("SHA-256", data))];
+}
+
+export function optionsMayBeUndefined(text?: string, count?: number, signal?: AbortSignal): unknown[] {
+  const client = new Client(text, { token: text, ca: text, timeoutMs: count });
+  return [
+    client.topic("t").follow({ cursor: text, limit: count, signal }),
+    client.topic("t").writeBatch([{ value: 1, key: text }], { idempotencyKey: text }),
+    client.queue("q").work((job) => job.release({ delayMs: count }), { concurrency: count }),
+    client.transactions.list({ owner: text, prefix: text }),
+  ];
+}
