@@ -28,6 +28,8 @@ const beforeOffset = literal(',"offset":');
 const beforeTimestamp = literal(',"timestamp":');
 const beforeValue = literal(',"value":"');
 const afterText = literal('","encoding":"utf8"');
+const noKey = literal(',"key":null');
+const noHeaders = literal(',"headers":[]');
 const maxSafeDigits = 15;
 // For the byte after a backslash, the byte that the two stand for, or zero.
 const unescaped = Uint8Array.from({ length: 256 }, (_, byte) => '"\\\n\r\t'.charCodeAt('"\\nrt'.indexOf(String.fromCharCode(byte))) || 0);
@@ -71,6 +73,7 @@ class Scanner {
   #at = 0;
   /** The values that had escapes, without them. The event stays intact, so that it can be parsed. */
   #copies: Bytes | undefined;
+  #copiesView: DataView | undefined;
   #copied = 0;
 
   constructor(bytes: Bytes) {
@@ -94,10 +97,12 @@ class Scanner {
     if ((span.partition = this.#integer(beforePartition)) < 0) return undefined;
     if ((span.offset = this.#integer(beforeOffset)) < 0) return undefined;
     if ((span.timestamp = this.#integer(beforeTimestamp)) < 0) return undefined;
+    this.#skip(noKey);
     for (let depth = 1; this.#at < this.#bytes.length; ) {
       const byte = this.#bytes[this.#at];
       if (byte === comma && depth === 1 && this.#skip(beforeValue)) {
         this.#value(span);
+        this.#skip(noHeaders);
         continue;
       }
       this.#at++;
@@ -136,23 +141,30 @@ class Scanner {
 
   /** Moves past the string of a value, and gives the span its bytes if it can. */
   #value(span: RecordSpan): void {
-    const bytes = this.#bytes;
     const view = this.#view;
-    const { length } = bytes;
-    const start = this.#at;
-    let at = start;
-    while (at + 4 <= length && !hasQuoteOrBackslash(view.getInt32(at, true))) at += 4;
-    while (at < length && bytes[at] !== quote && bytes[at] !== backslash) at++;
-    let source = bytes;
-    span.valueStart = start;
+    const lastWord = this.#bytes.length - 4;
+    let at = (span.valueStart = this.#at);
+    let plain = 4;
+    for (; plain === 4 && at <= lastWord; at += plain) plain = plainBytes(view.getInt32(at, true));
     span.valueEnd = at;
-    if (bytes[at] === backslash) {
-      source = this.#copies ??= new Uint8Array(length - start);
+    let source = this.#bytes;
+    if (source[at] === backslash) {
+      source = this.#copies ??= new Uint8Array(source.length);
+      const target = (this.#copiesView ??= viewOf(source));
+      at = span.valueStart;
       let to = (span.valueStart = this.#copied);
-      for (at = start; at < length; at++) {
-        let byte = bytes[at] as number;
-        if (byte === quote || (byte === backslash && (byte = unescaped[bytes[++at] ?? 0] as number) === 0)) break;
+      while (at <= lastWord) {
+        const word = view.getInt32(at, true);
+        target.setInt32(to, word, true);
+        plain = plainBytes(word);
+        at += plain;
+        to += plain;
+        if (plain === 4) continue;
+        const pair = at <= lastWord ? view.getUint16(at, true) : 0;
+        const byte = (pair & 0xff) === backslash ? (unescaped[pair >> 8] as number) : 0;
+        if (byte === 0) break;
         source[to++] = byte;
+        at += 2;
       }
       span.valueEnd = this.#copied = to;
     }
@@ -170,9 +182,11 @@ class Scanner {
   }
 }
 
-function hasQuoteOrBackslash(word: number): boolean {
-  // The XOR turns such a byte into zero, and (x - 0x01010101) & ~x has a high bit set only if x has a zero byte.
+/** Returns the number of bytes in a little-endian word before its first quote or backslash. */
+function plainBytes(word: number): number {
+  // The XOR turns such a byte into zero, and (x - 0x01010101) & ~x has its lowest high bit in the first zero byte of x.
   const quotes = word ^ 0x22222222;
   const backslashes = word ^ 0x5c5c5c5c;
-  return ((((quotes - 0x01010101) & ~quotes) | ((backslashes - 0x01010101) & ~backslashes)) & 0x80808080) !== 0;
+  const found = (((quotes - 0x01010101) & ~quotes) | ((backslashes - 0x01010101) & ~backslashes)) & 0x80808080;
+  return found === 0 ? 4 : (31 - Math.clz32(found & -found)) >> 3;
 }
