@@ -92,7 +92,7 @@ export class ChronikRecord {
 
   /** Parses the value. An integer that a `number` cannot hold is a `bigint`, and a tombstone is null. `T` is not checked. */
   json<T = unknown>(): T {
-    const text = this.text();
+    const text = (this.#source instanceof RecordSpan ? this.#source.sharedText() : undefined) ?? this.text();
     return (text === null ? null : parseJson(text.startsWith("\ufeff") ? text.slice(1) : text)) as T;
   }
 

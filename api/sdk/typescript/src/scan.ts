@@ -43,6 +43,8 @@ export class RecordSpan {
   readonly start: number;
   end: number;
   valueBytes: Bytes | undefined;
+  /** Set if the value had escapes. */
+  scanner: Scanner | undefined;
   valueStart = 0;
   valueEnd = 0;
 
@@ -54,6 +56,11 @@ export class RecordSpan {
   /** Returns the value if it is text with only the common escapes. */
   plainValue(): Bytes | undefined {
     return this.valueBytes?.subarray(this.valueStart, this.valueEnd);
+  }
+
+  /** Returns the value as a slice of a text that it shares with its neighbors, and keeps alive: use it only for parsing. */
+  sharedText(): string | undefined {
+    return this.valueBytes && this.scanner?.asciiCopies()?.slice(this.valueStart, this.valueEnd);
   }
 
   parse(): Wire["Record"] {
@@ -75,6 +82,7 @@ class Scanner {
   #copies: Bytes | undefined;
   #copiesView: DataView | undefined;
   #copied = 0;
+  #copiesText: string | undefined;
 
   constructor(bytes: Bytes) {
     this.#bytes = bytes;
@@ -90,6 +98,12 @@ class Scanner {
       if (next !== comma) return next === closeBracket ? spans : undefined;
     }
     return undefined;
+  }
+
+  /** Returns the copies as text, if that has the same positions. Decoding them at once is several times faster than one by one. */
+  asciiCopies(): string | undefined {
+    this.#copiesText ??= this.#copies && lenientText(this.#copies.subarray(0, this.#copied));
+    return this.#copiesText?.length === this.#copied ? this.#copiesText : undefined;
   }
 
   #record(): RecordSpan | undefined {
@@ -167,6 +181,7 @@ class Scanner {
         at += 2;
       }
       span.valueEnd = this.#copied = to;
+      span.scanner = this;
     }
     this.#at = at;
     if (this.#skip(afterText)) span.valueBytes = source;

@@ -56,6 +56,7 @@ test("the event parser returns the complete events, however the stream is split 
 
 test("scanning an event finds the same records as parsing it, or gives up", () => {
   let plainValues = 0;
+  let sharedValues = 0;
   for (const seed of range(800)) {
     const random = seeded(seed * 7919);
     const text = () => [randomText(random), ',"value":"x","encoding":"utf8"}]', "value", "]}"][random(4)];
@@ -70,13 +71,16 @@ test("scanning an event finds the same records as parsing it, or gives up", () =
     assert.equal(spans !== undefined, records.every(({ timestamp }) => timestamp >= 0 && timestamp < 1e15), `seed ${seed}`);
     assert.equal(scanRecords(Buffer.from(`{"records":${list.slice(0, random(list.length))}`)), undefined, `seed ${seed}`);
     if (!spans) continue;
+    for (const [i, text] of spans.map((span) => span.sharedText()).entries()) {
+      if (text !== undefined && ++sharedValues) assert.equal(text, records[i].value, `seed ${seed}`);
+    }
     assert.deepEqual(spans.map((span) => [span.partition, span.offset, span.timestamp, span.parse(), span.plainValue() && Buffer.from(span.plainValue()).toString()]), records.map((record) => {
       const plain = record.encoding === "utf8" && record.value !== null && !record.value.includes("\0");
       plainValues += plain;
       return [record.partition, record.offset, record.timestamp, record.json ? { ...record, json: stringifyJson(record.json) } : record, plain ? record.value : undefined];
     }), `seed ${seed}`);
   }
-  assert.ok(plainValues > 200);
+  assert.ok(plainValues > 200 && sharedValues > 20);
 });
 
 test("the byte functions give the same results without Buffer", async (t) => {
