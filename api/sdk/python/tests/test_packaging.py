@@ -2,17 +2,16 @@
 
 import os
 import re
+import shutil
 import subprocess
 import sys
 import venv
 import zipfile
 from pathlib import Path
 
-import pytest
-
 PROJECT = Path(__file__).resolve().parent.parent
 CHECKOUT = PROJECT.parents[2]
-ENVIRONMENT = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
+ENVIRONMENT = {name: value for name, value in os.environ.items() if name != "PYTHONPATH" and not name.startswith("GIT_")}
 
 
 def run(*command, cwd):
@@ -42,8 +41,14 @@ def test_wheel_runs_the_examples(node, tmp_path):
         run(python, "-c", example.replace("http://localhost:8080", node.url), cwd=tmp_path)
 
 
-@pytest.mark.skipif(not (CHECKOUT / ".git").exists(), reason="the source is not a git checkout")
-def test_installs_from_a_git_url(tmp_path):
-    url = f"git+{CHECKOUT.as_uri()}#subdirectory=api/sdk/python"
+def test_installs_from_a_git_url(tmp_path, tmp_path_factory):
+    # git refuses to clone a checkout that has another owner, so the test has a repository of its own.
+    repository = tmp_path_factory.mktemp("repository")
+    shutil.copytree(PROJECT, repository / "api/sdk/python", ignore=shutil.ignore_patterns(".*", "__pycache__"))
+    shutil.copy(CHECKOUT / ".gitignore", repository)
+    git = ("git", "-c", "user.name=Test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false")
+    for command in (["init"], ["add", "."], ["commit", "--message", "Add the client"]):
+        run(*git, *command, cwd=repository)
+    url = f"git+{repository.as_uri()}#subdirectory=api/sdk/python"
     run(sys.executable, "-m", "pip", "install", "--no-build-isolation", "--no-deps", "--no-compile", "--target", ".", url, cwd=tmp_path)
     assert run(sys.executable, "-c", "import chronik; print(chronik.__file__)", cwd=tmp_path).startswith(str(tmp_path))

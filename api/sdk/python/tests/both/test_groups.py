@@ -97,6 +97,60 @@ async def test_no_record_of_a_batch_is_handled_after_a_heartbeat(connect, proxy,
     assert seen == [0]
 
 
+async def test_heartbeats_continue_after_fencing_and_a_failed_token_function(connect, proxy, topic, clock):
+    await topic.write(0)
+    stop, handling, failures, beats = runtime.Event(), runtime.Event(), [], []
+
+    def token():
+        if failures:
+            raise failures.pop()
+        return "token"
+
+    def fence(exchange):
+        del exchange.headers["Authorization"]
+        if handling.is_set():
+            beats.append(json.loads(exchange.body or "{}"))
+        return reply(409, problem(409, "fenced_generation")) if len(beats) == 1 else exchange.forward()
+
+    def beat_twice_more():
+        clock.now += 301
+        return len(beats) >= 3
+
+    async def handle(_):
+        failures.append(OSError("no token"))
+        handling.set()
+        await AsyncWait.until(beat_twice_more)
+        stop.set()
+
+    proxy.on("/", *[fence] * 1000)
+    await connect(proxy.url, token=token).group(topic.name).consume(topic.name, handle, session=600, stop=stop)
+    assert ["ack" in beat for beat in beats[:3]] == [True, False, False]
+
+
+async def test_client_close_waits_for_a_consumer_that_is_leaving(connect, proxy, client, topic):
+    await topic.write(0)
+    other, stop, committing = connect(proxy.url), runtime.Event(), []
+
+    def delay(exchange):
+        committing.append(exchange)
+        proxy.hang(exchange)
+        return exchange.forward()
+
+    def handle(_):
+        proxy.on("/poll", delay)
+        stop.set()
+
+    consumer = runtime.Task("consume", lambda: other.group(topic.name).consume(topic.name, handle, session=600, stop=stop))
+    await AsyncWait.until(lambda: committing)
+    closing = runtime.Task("close", other.close)
+    assert not await closing.join(0.1)
+    proxy.closing.set()
+    assert await closing.join(100)
+    assert await consumer.join(100)
+    group = client.group(topic.name)
+    assert (consumer.result(), await committed(group), (await group.describe())["members"]) == (None, 1, [])
+
+
 async def test_static_member_commits_and_stays(client, topic):
     await topic.write(0)
     group, stop = client.group(topic.name), runtime.Event()

@@ -213,6 +213,25 @@ async def test_no_record_follows_a_failure_that_nobody_has_seen(connect, proxy, 
     assert [record.json() async for record in topic.read()] == [2]
 
 
+@pytest.mark.parametrize("partly", [False, True])
+async def test_no_record_overtakes_a_denied_request(connect, proxy, topic, partly):
+    def deny(_):
+        proxy.hang(None)
+        return reply(401, problem(401, "credentials_expired"))
+
+    if partly:
+        proxy.on("/batches", store_only_first(problem(503, "no_leader", retryable=True)))
+    proxy.on("/batches", deny)
+    producer = connect(proxy.url).topic(topic.name).producer(max_batch_records=2, linger=600)
+    deliveries = [await producer.send(n, "key") for n in range(4)]
+    proxy.closing.set()
+    with pytest.raises(chronik.AuthenticationError):
+        await producer.flush()
+    with pytest.raises(chronik.AuthenticationError, match="not sent") as caught:
+        await deliveries[2].result()
+    assert (caught.value.outcome, len(proxy.requests("/batches"))) == ("not_applied", 1 + partly)
+
+
 async def test_client_close_flushes_and_raises_an_unseen_failure(connect, node, topic):
     client = connect(node.url)
     await client.topic("not valid").producer().send("lost")

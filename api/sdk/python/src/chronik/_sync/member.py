@@ -67,6 +67,7 @@ class Member(runtime.Closable):
         self._heartbeat: runtime.Task[None] | None = None
         self.session: float = settings["session_ms"] / 1000
         self.left = False
+        self._closed = False
         self.stale = False
         """Whether a background poll has followed the last batch. Any poll can complete a rebalance that takes its partitions."""
         self._pid = os.getpid()
@@ -140,8 +141,11 @@ class Member(runtime.Closable):
             except ChronikError as error:  # the next regular poll reports it, if it persists
                 logger.debug("a heartbeat failed: %s", error)
                 retrying = error.retryable
-                if error.code == "fenced_generation":
+                if error.code == "fenced_generation":  # it stays a member, because its expiry would fence all others again
                     self._ack, retrying = None, True
+            except Exception as error:  # for example from the application's token function
+                logger.debug("a heartbeat failed: %r", error)
+                retrying = True
             finally:
                 self._end_poll()
 
@@ -161,9 +165,13 @@ class Member(runtime.Closable):
 
         A static member stays, so that its successor takes over without a rebalance.
         """
-        if self.left or self._pid != os.getpid() or sys.is_finalizing():
+        if self._pid != os.getpid() or sys.is_finalizing():
             return
-        self.left = True
+        with self._state:
+            if self.left:  # Client.close() must not end the connections while the consumer still commits and leaves
+                self._state.wait_for(lambda: self._closed, _POLL_END_TIME + _LAST_COMMIT_TIME + _LEAVE_TIME)
+                return
+            self.left = True
         try:
             with self._state:  # Client.close() may have been called during a poll, which would join the group again
                 self._state.notify_all()
@@ -176,6 +184,9 @@ class Member(runtime.Closable):
                 self._try(Request("DELETE", f"{self._path}/members/{self._id}"), _LEAVE_TIME)
         finally:
             self._transport.connections.unfinished.pop(self, None)
+            with self._state:
+                self._closed = True
+                self._state.notify_all()
 
     def _try(self, request: Request, budget: float) -> None:
         request.timeout = budget / 2

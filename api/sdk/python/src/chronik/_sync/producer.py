@@ -70,9 +70,9 @@ class Delivery(runtime.Pending[WriteResult]):
 class Producer(runtime.Closable):
     """Writes records in batches, one request at a time, so that the records of a key are stored once and in order.
 
-    Create it with Topic.producer. If a batch still fails after the client's retry_for, the records that wait behind it
-    fail too, so that they do not overtake it. For the same reason, send() then raises until flush() or result() has
-    reported the failure.
+    Create it with Topic.producer. An invalid record fails alone. If a request is denied, or still fails after the client's
+    retry_for, the records that wait behind it fail too, so that they do not overtake it. For the same reason, send() then
+    raises until flush() or result() has reported the failure.
     """
 
     def __init__(
@@ -292,13 +292,16 @@ class Producer(runtime.Closable):
                 try:
                     results = write_batch(self._transport, batch_request(self._path, run, self._query), len(run))
                 except ChronikError as error:
-                    if len(run) > 1 and blames_a_record(error):  # halve the run until the invalid records are alone
+                    if not blames_a_record(error):
+                        batch.results += [error] * len(run)
+                        return error
+                    if len(run) > 1:  # halve the run until the invalid records are alone
                         runs.extendleft((run[len(run) // 2 :], run[: len(run) // 2]))
                         continue
-                    results = [error] * len(run)
+                    results = [error]
                 batch.results += results
                 for result in results:
-                    if isinstance(result, ChronikError) and result.retryable:
+                    if isinstance(result, ChronikError) and (result.retryable or result.status in (401, 403)):
                         return result
         except Exception as cause:  # for example from the application's token function
             failure = ChronikError(f"the batch could not be sent: {cause!r}", code="producer_failed", outcome="unknown")
@@ -321,7 +324,8 @@ class Producer(runtime.Closable):
     def _fail_all(self, error: ChronikError) -> None:
         self._filling = None
         self._gap, self._gap_unseen = error, True
-        unsent = _not_sent(error) if error.retryable else error
+        # These two failures can leave the records in flight without a result.
+        unsent = error if error.code in ("producer_failed", "closed") else _not_sent(error)
         while self._batches:
             batch = self._batches.popleft()
             batch.gap = error
