@@ -86,3 +86,14 @@ async def test_delete_after_a_lost_response_spares_a_newer_value(connect, proxy,
     assert (caught.value.outcome, (await keys.get("k")).text()) == ("unknown", "newer")
     await keys.delete("k")
     assert await keys.get("k") is None
+
+
+async def test_failing_token_function_keeps_an_unknown_outcome(connect, proxy, topic):
+    tokens = ["first"]
+    keys = connect(proxy.url, token=tokens.pop).topic(topic.name).keys
+    proxy.on("PUT", lose_response)
+    with pytest.raises(chronik.ChronikError, match="callback_failed") as caught:
+        await keys.put("k", "stored")
+    assert (caught.value.outcome, (await topic.keys.get("k")).text()) == ("unknown", "stored")
+    with pytest.raises(IndexError):
+        await keys.put("k", "never sent")

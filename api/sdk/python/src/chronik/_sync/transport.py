@@ -87,6 +87,11 @@ class Transport:
                 return self.attempt(request)
             except ChronikError as error:
                 pause = retry.pause_after(error, repeatable=request.repeatable)
+            except Exception as cause:  # from the application's token or traceparent function
+                if not retry.unknown:
+                    raise
+                detail = f"a retry could not be sent, and an earlier attempt may have been applied: {cause!r}"
+                raise ChronikError(detail, code="callback_failed", outcome="unknown") from cause
             self.pause(pause)
 
     def call_until(self, request: Request, stopped: Stopped, on_error: OnError | None, held: Stopped | None = None) -> Any:
