@@ -86,7 +86,9 @@ export class Job extends ChronikRecord {
 
   /** Makes the lock last `lockMs` from now. Default: as long as when the job was received. `work` does this itself. */
   async renew(options: CallOptions & { lockMs?: number | undefined } = {}): Promise<void> {
-    return this.#acknowledge({ kind: "renew", receipt: this.receipt, lock_ms: wholeMs(options.lockMs, "lockMs") ?? this.#lockMs }, options);
+    const lock_ms = wholeMs(options.lockMs, "lockMs") ?? this.#lockMs;
+    // A worker retries without limit, so the loss of the lock must end the wait.
+    return this.#acknowledge({ kind: "renew", receipt: this.receipt, lock_ms }, { ...options, signal: options.signal ?? this.lock.signal });
   }
 
   #settle(ack: Acknowledgement, options: CallOptions | undefined): Promise<void> {

@@ -112,6 +112,8 @@ export class Producer {
   readonly #maxBufferBytes: number;
   readonly #queue: Batch[] = [];
   readonly #waiters = new Set<Waiter>();
+  /** The flushes that wait. Each has its own failed batch, because the first to return empties `#failed`. */
+  readonly #flushes = new Set<{ failed?: Batch }>();
   #failed: Batch[] = [];
   /** The first failure that did not fit into `#failed`. It is thrown even if its delivery reports it too. */
   #overflow: Error | undefined;
@@ -124,7 +126,6 @@ export class Producer {
   #proxyBytes = Infinity;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #sending = false;
-  #flushes = 0;
   #closed = false;
 
   /** @internal */
@@ -159,22 +160,23 @@ export class Producer {
 
   /**
    * Waits for all records that were sent before. It rejects with the first failure since the last flush, except those of
-   * deliveries whose `result` was called. `signal` ends only the wait.
+   * deliveries whose `result` was called. All flushes that wait for a failing record reject. `signal` ends only the wait.
    */
   async flush({ signal }: Pick<CallOptions, "signal"> = {}): Promise<void> {
+    const own: { failed?: Batch } = {};
     if (this.#waiters.size > 0 || this.#last) {
       const scope = this.#transport.scopes.open(signal);
-      this.#flushes++;
+      this.#flushes.add(own);
       try {
         this.#schedule();
         const last = this.#waiters.size > 0 ? await this.#waitForRoom(0, () => this.#last, signal) : this.#last;
         await scope.race(last?.finished);
       } finally {
-        this.#flushes--;
+        this.#flushes.delete(own);
         scope.end();
       }
     }
-    const failure = this.#failed.splice(0).map((batch) => batch.unseenFailure()).find(Boolean) ?? this.#overflow;
+    const failure = this.#failed.splice(0).map((batch) => batch.unseenFailure()).find(Boolean) ?? this.#overflow ?? own.failed?.unseenFailure();
     this.#overflow = this.#gaveUp = undefined;
     if (failure) throw failure;
   }
@@ -247,7 +249,7 @@ export class Producer {
     const batch = this.#queue[0];
     if (!batch || this.#sending) return;
     const full = this.#queue.length > 1 || batch.lines.length >= this.#maxRecords || this.#waiters.size > 0;
-    if (full || this.#flushes > 0 || this.#closed) {
+    if (full || this.#flushes.size > 0 || this.#closed) {
       void this.#sendFirst();
     } else {
       this.#timer = setTimeout(() => void this.#sendFirst(), Math.min(batch.openedAt + this.#lingerMs - performance.now(), 2 ** 31 - 1));
@@ -281,6 +283,7 @@ export class Producer {
     const failure = batch.unseenFailure();
     if (failure) {
       this.#report(failure);
+      for (const flush of this.#flushes) if (!flush.failed?.unseenFailure()) flush.failed = batch;
       this.#failed = this.#failed.filter((earlier) => earlier.unseenFailure());
       if (this.#failed.length < maxFailedBatches) this.#failed.push(batch);
       else this.#overflow ??= failure;

@@ -61,7 +61,7 @@ export class Worker {
   /** Aborted when the worker must send no more. */
   readonly #acknowledging: Scope;
   readonly #settlements: Acknowledger;
-  #running = 0;
+  readonly #running = new Set<Job>();
   #unconfirmed = 0;
   #failure: { error: unknown } | undefined;
   #wake: (() => void) | undefined;
@@ -88,7 +88,7 @@ export class Worker {
       const timeoutMs = this.#transport.timeoutWithin(Math.max(lockMs / 3, 1000), this.#options);
       const renewals = new Acknowledger(this.#transport, this.#path, { ...this.#untilAborted(this.#acknowledging), timeoutMs }, () => this.#wake?.());
       const mayReceive = (): boolean =>
-        this.#running < this.#concurrency && this.#unconfirmed < maxUnconfirmed && !renewals.throttled && !this.#settlements.throttled;
+        this.#running.size < this.#concurrency && this.#unconfirmed < maxUnconfirmed && !renewals.throttled && !this.#settlements.throttled;
       for (const retries = new Retries(this.#transport, this.#untilAborted(this.#receiving)); ; ) {
         await this.#until(() => stop.aborted || mayReceive());
         stop.throwIfAborted();
@@ -106,9 +106,10 @@ export class Worker {
     } catch (error) {
       if (!this.#options.signal?.aborted) this.#fail(error);
     }
-    await this.#until(() => this.#running === 0);
+    // A handler that has settled its job may be waiting for the acknowledgement, which only the time limit ends.
+    await this.#until(() => [...this.#running].every((job) => job.settlement !== undefined));
     this.#acknowledging.abortAfter(this.#transport.stopMs(this.#options), () => new Error("the worker stopped before it could acknowledge a job, which will be delivered again"));
-    await this.#until(() => this.#unconfirmed === 0);
+    await this.#until(() => this.#running.size === 0 && this.#unconfirmed === 0);
     this.#acknowledging.abort();
     if (this.#failure) throw this.#failure.error;
   }
@@ -144,7 +145,7 @@ export class Worker {
     const scope = this.#transport.scopes.open();
     const unlisten = onAbort(stop, () => scope.abortAfter(Math.max(began + receiveGraceMs - performance.now(), 0), () => stop.reason));
     try {
-      const call = receiveCall(this.#path, { ...this.#options, lockMs }, Math.min(this.#concurrency - this.#running, maxReceive), receiveWaitMs);
+      const call = receiveCall(this.#path, { ...this.#options, lockMs }, Math.min(this.#concurrency - this.#running.size, maxReceive), receiveWaitMs);
       const { records } = (await this.#transport.attempt<Wire["QueuePage"]>(call, { ...this.#options, signal: scope.signal })).body;
       if (records.length === 0 && performance.now() - began < minEmptyPollMs) await this.#transport.scopes.sleep(minEmptyPollMs, stop);
       return records;
@@ -158,11 +159,12 @@ export class Worker {
   async #send(acknowledger: Acknowledger, ack: Acknowledgement, options: CallOptions | undefined): Promise<void> {
     const scope = options?.signal && this.#transport.scopes.open(options.signal);
     const sent = acknowledger.send(ack);
+    if (this.#receiving.signal.aborted) this.#wake?.();
     await (scope ? scope.race(sent).finally(() => scope.end()) : sent);
   }
 
   async #process(job: Job, lockMs: number): Promise<void> {
-    this.#running++;
+    this.#running.add(job);
     const stopRenewing = this.#keepLocked(job, lockMs);
     let settle: () => Promise<void>;
     try {
@@ -178,7 +180,7 @@ export class Worker {
     stopRenewing();
     // The handler's own settlement stands. If it has failed, the job comes back when its lock expires.
     void this.#confirm(() => job.settlement ?? settle());
-    this.#running--;
+    this.#running.delete(job);
     this.#wake?.();
   }
 

@@ -14,7 +14,8 @@ export function simulated(body) {
     performance.now = () => now;
     globalThis.clearTimeout = (timer) => timers.delete(timer);
     globalThis.setTimeout = (run, ms) => {
-      const timer = { run, at: now + Math.max(ms, 0) };
+      // Whole milliseconds, because random backoffs would add rounding errors to differences of times.
+      const timer = { run, at: now + Math.ceil(Math.max(ms, 0)) };
       timers.add(timer);
       return timer;
     };

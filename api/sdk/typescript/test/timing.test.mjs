@@ -89,6 +89,30 @@ test("a stop during an outage ends in time, and reports what it could not commit
   }
 }));
 
+test("a stop during an outage also ends a handler's own acknowledgement", simulated(async () => {
+  for (const [method, ms] of [["accept", 10_000], ["renew", 40_000]]) {
+    const { client, requests, stop } = scripted((_, count) => (count === 1 ? page(1) : never()));
+    let failure;
+    await client.queue("q").work(async (job) => {
+      stop.abort();
+      await elapse(1000);
+      await job[method]().catch((error) => (failure = error));
+    }, { lockMs: 30_000, signal: stop.signal });
+    assert.match(failure.message, /delivered again/);
+    assert.ok(performance.now() - requests[0].at <= ms + 1000, method);
+  }
+}));
+
+test("a stop waits for a handler that continues after it has settled its job", simulated(async () => {
+  const { client, errors, stop } = scripted((_, count) => (count === 1 ? page(1) : Response.json({ results: [{ status: "ok" }] })));
+  await client.queue("q").work(async (job) => {
+    stop.abort();
+    await job.accept();
+    await elapse(60_000);
+  }, { lockMs: 30_000, signal: stop.signal });
+  assert.deepEqual([performance.now(), errors], [60_000, []]);
+}));
+
 test("a worker's stop does not wait for a long poll", simulated(async () => {
   const { client, stop } = scripted(never);
   setTimeout(() => stop.abort(), 5000);
@@ -135,4 +159,12 @@ test("a producer learns a new max.message.bytes, and keeps the last one if that 
     await Promise.all([producer.send(0), producer.send(1), producer.flush()]);
   }
   assert.deepEqual(requests.map(({ route, records }) => records?.length ?? route), ["GET", 2, 2, "GET", 1, 1, "GET", 1, 1]);
+}));
+
+test("each flush that waits for a failing batch rejects", simulated(async () => {
+  const { client } = scripted(() => problem(403, "forbidden"));
+  const producer = client.topic("t").producer();
+  const flushes = await Promise.allSettled(range(3).map((n) => producer.send(n).then(() => producer.flush())));
+  assert.deepEqual(flushes.map(({ reason }) => reason?.code), range(3).map(() => "forbidden"));
+  await producer.close();
 }));
