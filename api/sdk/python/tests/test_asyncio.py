@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from chronik import Message
+from chronik import InvalidRequestError, Message
 from chronik._async import runtime
 
 
@@ -114,3 +114,11 @@ async def test_gate_loses_no_place_to_a_cancellation():
     gate.leave()
     await cancel(after)
     assert (await last, await gate.enter(0)) == (True, False)
+
+
+async def test_every_waiting_flush_reports_a_failure(topic):
+    producer = topic.producer(linger=600)
+    await producer.send(b"x" * (2 << 20))
+    results = await asyncio.gather(producer.flush(), producer.flush(), return_exceptions=True)
+    assert [type(result) for result in results] == [InvalidRequestError] * 2
+    await producer.close()

@@ -164,15 +164,14 @@ class Producer(runtime.Closable):
         return Delivery(self, batch, index)
 
     def flush(self) -> None:
-        """Wait for all records that were sent before. Raise the first failure that no result() or flush() has raised."""
+        """Wait for all records that were sent before. Raise the first failure that no result() or earlier flush() has raised."""
         if self._pid != os.getpid():
             self._reset()
         with self._state:
-            if self._batches:
-                last = self._batches[-1]
-                self._seal()
-                self._state.wait_for(lambda: last.done)
-            error = next((error for batch in self._failed for error in batch.unseen.values()), self._overflow)
+            awaited = list(self._batches)  # a concurrent flush may clear their failures from _failed first
+            self._seal()
+            self._state.wait_for(lambda: not awaited or awaited[-1].done)
+            error = next((error for batch in (*self._failed, *awaited) for error in batch.unseen.values()), self._overflow)
             self._failed.clear()
             self._overflow, self._gap_unseen = None, False
             self._release_if_idle()
