@@ -163,7 +163,7 @@ func TestBashCompletes(t *testing.T) {
 	script := chronik(t, "", "completion", "bash").out
 	for line, want := range map[string]string{
 		"chronik top":                         "topic",
-		"chronik topic ":                      "create list describe alter delete restore --help",
+		"chronik topic ":                      "create list describe alter delete restore sign --help",
 		"chronik topic create --par":          "--partitions",
 		"chronik produce x --acks ":           "all leader none",
 		"chronik topic list --output ":        "text json",

@@ -92,7 +92,8 @@ func (r *run) retryRestored(where string, c *client, check *checker) {
 		if left == 0 || r.clock.jumped(w.began, time.Now()) {
 			return
 		}
-		if w.request == nil || w.request.summary || !check.seen[w] {
+		// A restored cluster has another key for the signed URLs of anonymous clients.
+		if w.request == nil || w.request.summary || isSigned(w.request.line) || !check.seen[w] {
 			continue
 		}
 		left--

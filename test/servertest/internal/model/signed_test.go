@@ -16,9 +16,11 @@ func (w *worker) sign(operation string, p partitionID) string {
 	return signed.Path
 }
 
+func isSigned(path string) bool { return strings.Contains(path, "signature=") }
+
 // checkSigned requires that every node accepts a signed URL, also after restarts and the loss of its disk.
 func (w *worker) checkSigned(node int32, path string, status int) {
-	if strings.Contains(path, "signature=") && (status == http.StatusUnauthorized || status == http.StatusForbidden) {
+	if isSigned(path) && (status == http.StatusUnauthorized || status == http.StatusForbidden) {
 		w.violate("signed URL rejected: node %d responds with %d to %s", node, status, path)
 	}
 }
