@@ -113,7 +113,7 @@ func testMigration(t *testing.T, source *kafkaSource, target *processCluster, gr
 	}
 	target.verify(t, "old", len(topics)*workloadPartitions+1)
 	original := source.readAll(t, append(topics, avroTopic)...)
-	checkWorkload(t, original)
+	checkWorkload(t, source, original)
 	wantSameLogs(t, original, target.readAll(t, append(topics, avroTopic)...))
 
 	for _, c := range groups {
@@ -140,7 +140,7 @@ func testMigration(t *testing.T, source *kafkaSource, target *processCluster, gr
 }
 
 // checkWorkload fails if the logs lack a case that the workload is meant to cover.
-func checkWorkload(t *testing.T, l logs) {
+func checkWorkload(t *testing.T, source *kafkaSource, l logs) {
 	t.Helper()
 	has := func(topic string, match func(fullRecord) bool) bool { return slices.ContainsFunc(l[topic+"/0"], match) }
 	for codec := range uint8(5) {
@@ -151,8 +151,13 @@ func checkWorkload(t *testing.T, l logs) {
 	if !has(compactedTopic, func(r fullRecord) bool { return r.Tombstone }) {
 		t.Error("the compacted topic has no tombstone")
 	}
-	if has(transactionalTopic, func(r fullRecord) bool { return strings.HasPrefix(r.Value, abortedValue) }) {
-		t.Error("an aborted record is visible")
+	// The copy must match what Kafka shows. After its SIGKILL, that can include records whose producer asked for an abort.
+	stored, _, err := source.fetchAll(t, transactionalTopic, 0, 0, false)
+	noError(t, err)
+	if !slices.ContainsFunc(stored, func(s *kgo.Record) bool {
+		return strings.HasPrefix(string(s.Value), abortedValue) && !has(transactionalTopic, func(r fullRecord) bool { return r.Offset == s.Offset })
+	}) {
+		t.Error("the source hides no aborted record")
 	}
 }
 
