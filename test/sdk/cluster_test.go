@@ -15,8 +15,8 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// stepTimeout ends a step that hangs. It is no assertion about speed: dozens of processes share the processors.
-const stepTimeout = 90 * time.Second
+// stepTimeout ends a step that hangs. It is no assertion about speed.
+const stepTimeout = time.Minute
 
 // world is the cluster of one scenario, and the clients that use it.
 type world struct {

@@ -14,7 +14,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -243,26 +242,19 @@ func (p *process) try(c command) bool {
 // run runs a command that must succeed.
 func (p *process) run(c command) {
 	p.t.Helper()
-	timeout := time.AfterFunc(stepTimeout, func() { _ = p.cmd.Process.Kill() })
-	defer timeout.Stop()
-	if !p.try(c) {
-		p.t.Fatalf("%s failed or timed out (%v): %v", c.Op, p.cmd.ProcessState, p)
-	}
+	p.begin(c).await("finishes "+c.Op, func() bool { return len(p.done) > 0 })
+	<-p.done
 }
 
 // await waits for a condition, which must come true while the driver runs.
 func (p *process) await(what string, cond func() bool) {
 	p.t.Helper()
-	for deadline := time.Now().Add(stepTimeout); ; time.Sleep(10 * time.Millisecond) {
-		switch {
-		case p.hasEnded():
+	wait.UntilState(p.t, p.name+" "+what, func() (bool, any) {
+		if p.hasEnded() {
 			p.t.Fatalf("exited while the test waited until it %s: %v", what, p)
-		case cond():
-			return
-		case time.Now().After(deadline):
-			p.t.Fatalf("timed out waiting until it %s: %v", what, p)
 		}
-	}
+		return cond(), p
+	})
 }
 
 func (p *process) awaitRecords(count int) {
