@@ -148,7 +148,11 @@ func (p *writeRequest) readRecord(s *Server, w http.ResponseWriter, r *http.Requ
 	if p.Encoding.Value != 0 {
 		return nil // the stored value does not have the body's type
 	}
-	if v := r.Header["Content-Type"]; len(v) > 0 && v[0] != "" && (v[0] != defaultForm || p.who.Signed()) && len(v[0]) <= logheader.MaxMediaType {
+	v := r.Header["Content-Type"]
+	if len(v) > 0 && len(v[0]) > logheader.MaxMediaType && p.who.Signed() { // a multipart body is unreadable without its type
+		return problem.InvalidParameter("Content-Type", "must not exceed %d bytes", logheader.MaxMediaType)
+	}
+	if len(v) > 0 && v[0] != "" && (v[0] != defaultForm || p.who.Signed()) && len(v[0]) <= logheader.MaxMediaType {
 		if _, given := logheader.Find(p.headers, logheader.ContentType); !given {
 			p.headers = append(p.headers, record.HeaderKV{Key: logheader.ContentType, Value: []byte(v[0])})
 		}

@@ -102,6 +102,8 @@ func TestSignedURLs(t *testing.T) {
 			t.Errorf("stored %q with %v", stored.body, h)
 		}
 		bad(t, n, "POST "+first, []byte("a=1"), key, header{"Content-Type", form}).want(http.StatusOK)
+		long := header{"Content-Type", "multipart/form-data; boundary=" + strings.Repeat("b", 256)}
+		bad(t, n, "POST "+first, []byte("a=1"), long).problem(http.StatusBadRequest, "invalid_parameter")
 		bad(t, n, "POST "+second, []byte("a=2"), key).want(http.StatusCreated)
 		call(t, n, "POST /v1/topics/hooks/records?key=shop", []byte("a=3"), key, alice).want(http.StatusCreated)
 	})
@@ -153,13 +155,14 @@ func TestSignedURLs(t *testing.T) {
 		})
 		call(t, n, "GET /v1/topics/orders/records", nil, alice).problem(http.StatusTooManyRequests, "quota_exceeded")
 		// After any status but 200, EventSource would never reconnect.
-		if got := string(bad(t, n, "GET "+path, nil).want(200).body); !strings.Contains(got, "event: error") || !strings.Contains(got, "quota_exceeded") {
+		if got := string(bad(t, n, "GET "+path, nil).want(200).body); !strings.Contains(got, "event: error") || !strings.Contains(got, "quota_exceeded") ||
+			strings.Contains(got, "alice") {
 			t.Errorf("a stream over its quota: %s", got)
 		}
 	})
 }
 
-// A URL's own expiry ends its stream, whoever has issued it.
+// A URL's expiry ends its stream, for every kind of issuer.
 func TestSignedURLExpires(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"no secret file", "open", "token"} {

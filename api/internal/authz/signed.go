@@ -110,7 +110,7 @@ func (z *Authorizer) verify(signatures []string, from netip.Addr) (*signedurl.Cl
 			}
 		}
 	}
-	// Backups contain this key, so the issuer in its claims is ignored.
+	// This key is less protected than the secret file, so the issuer in its claims is ignored.
 	if c := signedurl.Verify(z.anonymousKey(), signatures[0]); c != nil {
 		return c, &auth.Identity{Principal: auth.Anonymous, Host: from, ExpiresMs: c.Expires * 1000, SignedUntilMs: c.Expires * 1000}
 	}
