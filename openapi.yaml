@@ -65,6 +65,8 @@ tags:
     description: >-
       Process records as jobs, with an acknowledgement for each record, retries, delays and dead letters. A queue is a
       Kafka share group, so it can have both HTTP and Kafka workers.
+  - name: schedules
+    description: Write a record at the times of a cron expression. A queue turns it into a recurring job or webhook.
   - name: mirrors
     description: >-
       Copy topics from a Kafka or Chronik cluster into read-only topics with the same names and offsets, and promote them
@@ -2301,6 +2303,12 @@ paths:
       description: >-
         Makes the dead records available again, with a delivery count of zero. Nothing is written to the queue's topics,
         so their other readers see no duplicates. The dead-letter topic keeps its copies. The request is safe to retry.
+        Without a body, it applies to all dead records.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/QueueRedrive'}
+            example: {where: json.total > 6000}
       responses:
         '200':
           description: The records are available again.
@@ -2313,12 +2321,507 @@ paths:
         '403': {$ref: '#/components/responses/Problem403'}
         '404': {$ref: '#/components/responses/Problem404'}
         '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '410': {$ref: '#/components/responses/Problem410'}
         '413': {$ref: '#/components/responses/Problem413'}
         '415': {$ref: '#/components/responses/Problem415'}
         '429': {$ref: '#/components/responses/Problem429'}
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/purge:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+    post:
+      operationId: purgeQueue
+      tags: [queues]
+      summary: Cancel all jobs of a queue
+      description: >-
+        Cancels every waiting, delayed and locked job. The records stay in their topics, and later records are delivered
+        as usual.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/QueuePurge'}
+            example: {include_dead: false}
+      responses:
+        '200':
+          description: The jobs are canceled.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueuePurged'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/dead-letters:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+    get:
+      operationId: listDeadLetters
+      tags: [queues]
+      summary: List or search a queue's dead jobs
+      description: >-
+        Lists the jobs that are dead now, newest first, with their records. `where` also sees the `chronik-dead-*`
+        headers of a dead letter. A search can return a short or empty page, so continue until `next_page_token` is
+        absent.
+      parameters:
+        - {$ref: '#/components/parameters/Where'}
+        - {$ref: '#/components/parameters/Value'}
+        - name: limit
+          in: query
+          description: Maximum number of jobs per page. Defaults to 50.
+          schema: {type: integer, format: int32, minimum: 1, maximum: 1000}
+        - name: page_token
+          in: query
+          description: The `next_page_token` of the previous page.
+          schema: {type: string, maxLength: 1024}
+      responses:
+        '200':
+          description: A page of dead jobs.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueDeadLetters'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/jobs/{topic}/{partition}/{offset}:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+      - {$ref: '#/components/parameters/TopicName'}
+      - {$ref: '#/components/parameters/PartitionPath'}
+      - {$ref: '#/components/parameters/OffsetPath'}
+    get:
+      operationId: describeJob
+      tags: [queues]
+      summary: Get the state of a job
+      description: >-
+        Returns what has happened to one record in this queue.
+      responses:
+        '200':
+          description: The job.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueJob'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '410': {$ref: '#/components/responses/Problem410'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/jobs/{topic}/{partition}/{offset}/cancel:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+      - {$ref: '#/components/parameters/TopicName'}
+      - {$ref: '#/components/parameters/PartitionPath'}
+      - {$ref: '#/components/parameters/OffsetPath'}
+    post:
+      operationId: cancelJob
+      tags: [queues]
+      summary: Cancel a job
+      description: >-
+        Cancels a waiting, delayed, locked or dead job, so that it is not delivered again. A worker that holds it loses
+        its lock. A job that has ended in another way gets 409 `job_state`. The request is safe to retry.
+      responses:
+        '200':
+          description: The job after the change.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueJob'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '410': {$ref: '#/components/responses/Problem410'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/jobs/{topic}/{partition}/{offset}/deliver-now:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+      - {$ref: '#/components/parameters/TopicName'}
+      - {$ref: '#/components/parameters/PartitionPath'}
+      - {$ref: '#/components/parameters/OffsetPath'}
+    post:
+      operationId: deliverJobNow
+      tags: [queues]
+      summary: Make a job due now
+      description: >-
+        Ends the delay or the backoff of a job, which keeps its count of deliveries. A waiting or locked job is left as
+        it is, and any other gets 409 `job_state`. The request is safe to retry.
+      responses:
+        '200':
+          description: The job after the change.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueJob'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '410': {$ref: '#/components/responses/Problem410'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/jobs/{topic}/{partition}/{offset}/resend:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+      - {$ref: '#/components/parameters/TopicName'}
+      - {$ref: '#/components/parameters/PartitionPath'}
+      - {$ref: '#/components/parameters/OffsetPath'}
+    post:
+      operationId: resendJob
+      tags: [queues]
+      summary: Deliver a job again
+      description: >-
+        Delivers a finished or dead job again, to this queue only, with a new count of deliveries and a new
+        `webhook-id`. A delayed job becomes due now, and a waiting one is left as it is. A locked job, and a record that
+        the queue's `where` does not match, get 409 `job_state`. A retry can deliver the job once more.
+      responses:
+        '200':
+          description: The job after the change.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueJob'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '410': {$ref: '#/components/responses/Problem410'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/jobs/{topic}/{partition}/{offset}/attempts:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+      - {$ref: '#/components/parameters/TopicName'}
+      - {$ref: '#/components/parameters/PartitionPath'}
+      - {$ref: '#/components/parameters/OffsetPath'}
+    get:
+      operationId: listJobAttempts
+      tags: [queues]
+      summary: List a job's webhook attempts
+      description: >-
+        Lists the attempts in the queue's history that sent this record, newest first.
+      parameters:
+        - name: result
+          in: query
+          description: Return only the attempts that have `failed`, or only those that have `succeeded`.
+          schema: {type: string}
+        - name: limit
+          in: query
+          description: Maximum number of attempts per page. Defaults to 50.
+          schema: {type: integer, format: int32, minimum: 1, maximum: 1000}
+        - name: page_token
+          in: query
+          description: The `next_page_token` of the previous page.
+          schema: {type: string, maxLength: 512}
+      responses:
+        '200':
+          description: A page of attempts.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/WebhookAttempts'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/attempts:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+    get:
+      operationId: listQueueAttempts
+      tags: [queues]
+      summary: List a queue's webhook attempts
+      description: >-
+        Lists recent webhook requests, newest first. A queue keeps up to 1,000 failed and 1,000 successful attempts. An
+        attempt appears within about a second of its end.
+      parameters:
+        - name: result
+          in: query
+          description: Return only the attempts that have `failed`, or only those that have `succeeded`.
+          schema: {type: string}
+        - name: limit
+          in: query
+          description: Maximum number of attempts per page. Defaults to 50.
+          schema: {type: integer, format: int32, minimum: 1, maximum: 1000}
+        - name: page_token
+          in: query
+          description: The `next_page_token` of the previous page.
+          schema: {type: string, maxLength: 512}
+      responses:
+        '200':
+          description: A page of attempts.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/WebhookAttempts'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/test:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+    post:
+      operationId: testWebhook
+      tags: [queues]
+      summary: Send a test webhook
+      description: >-
+        Sends one signed request with the header `Log-Test: true` to the queue's endpoint, even if the queue is paused,
+        and returns the result. The status is 200 whatever the endpoint responds. A queue without `push` gets 409
+        `push_not_configured`.
+      responses:
+        '200':
+          description: The attempt.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/WebhookAttempt'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/schedules:
+    get:
+      operationId: listSchedules
+      tags: [schedules]
+      summary: List schedules
+      description: >-
+        Lists the schedules whose topics the user may describe.
+      parameters:
+        - name: prefix
+          in: query
+          description: Return only schedules whose name starts with this prefix.
+          schema: {type: string, maxLength: 249}
+        - name: topic
+          in: query
+          description: Return only schedules that write to this topic.
+          schema: {type: string}
+        - name: limit
+          in: query
+          description: Maximum number of schedules per page. Defaults to 100.
+          schema: {type: integer, format: int32, minimum: 1, maximum: 1000}
+        - name: page_token
+          in: query
+          description: The `next_page_token` of the previous page.
+          schema: {type: string, maxLength: 512}
+      responses:
+        '200':
+          description: A page of schedules, sorted by name.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ScheduleList'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/schedules/{schedule}:
+    parameters:
+      - {$ref: '#/components/parameters/ScheduleName'}
+    get:
+      operationId: describeSchedule
+      tags: [schedules]
+      summary: Get a schedule
+      description: >-
+        Returns the schedule's settings, its next runs and its last runs.
+      responses:
+        '200':
+          description: The schedule.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Schedule'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+    put:
+      operationId: putSchedule
+      tags: [schedules]
+      summary: Create a schedule or replace its settings
+      description: >-
+        `cron`, `topic` and `record` are required, and omitted settings get their defaults. An existing schedule keeps
+        its runs and, unless the body sets it, `paused`. The caller becomes the owner. The body may be the response of
+        GET.
+      parameters:
+        - name: If-None-Match
+          in: header
+          description: With `*`, only create the schedule. If it exists, the response is 412 `schedule_exists`.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ScheduleSettings'}
+            example: {cron: '0 6 * * *', timezone: Europe/Berlin, topic: greetings, record: {value: good morning}}
+      responses:
+        '200':
+          description: The schedule, which already existed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Schedule'}
+        '201':
+          description: The created schedule.
+          headers:
+            Location: {$ref: '#/components/headers/Location'}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Schedule'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '412': {$ref: '#/components/responses/Problem412'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '422': {$ref: '#/components/responses/Problem422'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+    patch:
+      operationId: alterSchedule
+      tags: [schedules]
+      summary: Change a schedule's settings
+      description: >-
+        Omitted settings stay as they are, null resets a setting to its default, and `record` is replaced whole. The
+        caller becomes the owner.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ScheduleSettings'}
+            example: {paused: false}
+          application/merge-patch+json:
+            schema: {$ref: '#/components/schemas/ScheduleSettings'}
+      responses:
+        '200':
+          description: The changed schedule.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Schedule'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '422': {$ref: '#/components/responses/Problem422'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+    delete:
+      operationId: deleteSchedule
+      tags: [schedules]
+      summary: Delete a schedule
+      description: >-
+        The records that it has written remain.
+      responses:
+        '204':
+          description: The schedule is deleted.
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/schedules/{schedule}/run:
+    parameters:
+      - {$ref: '#/components/parameters/ScheduleName'}
+    post:
+      operationId: runSchedule
+      tags: [schedules]
+      summary: Run a schedule now
+      description: >-
+        Writes the schedule's record once, even if it is paused. Its due times do not change.
+      parameters:
+        - name: Idempotency-Key
+          in: header
+          description: Makes the request safe to retry. A retry with the same key writes nothing, and returns the same record.
+          schema: {type: string, minLength: 1, maxLength: 255}
+      responses:
+        '200':
+          description: The record is written.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ScheduleRun'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '422': {$ref: '#/components/responses/Problem422'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+        '507': {$ref: '#/components/responses/Problem507'}
   /v1/mirrors:
     get:
       operationId: listMirrors
@@ -4531,6 +5034,20 @@ components:
       description: The queue's name, which is also its Kafka share group ID. A consumer group cannot have the same name.
       schema: {type: string}
       example: mailers
+    OffsetPath:
+      name: offset
+      in: path
+      required: true
+      description: The record's offset.
+      schema: {$ref: '#/components/schemas/Offset'}
+      example: 0
+    ScheduleName:
+      name: schedule
+      in: path
+      required: true
+      description: The schedule's name, of 1 to 249 bytes of UTF-8 without control characters.
+      schema: {type: string}
+      example: morning
     MirrorName:
       name: mirror
       in: path
@@ -6891,6 +7408,12 @@ components:
           type: [boolean, 'null']
           description: >-
             A paused queue delivers nothing, but still takes acknowledgements. PUT changes it only if it is true or false.
+        where:
+          type: [string, 'null']
+          description: >-
+            Deliver only the records that match this expression, in the language of a read's `where` parameter. The others
+            are skipped, as are records for which it fails, for example because a field is missing. Defaults to null.
+        rate_limit: {$ref: '#/components/schemas/QueueRateLimit'}
         push: {$ref: '#/components/schemas/QueuePushSettings'}
         name: {type: string, readOnly: true, description: Ignored.}
         dead_letter_owner: {type: string, readOnly: true, description: Ignored.}
@@ -6904,6 +7427,16 @@ components:
         blocked: {type: string, readOnly: true, description: Ignored.}
         incomplete: {type: boolean, readOnly: true, description: Ignored.}
         partitions: {type: array, items: {$ref: '#/components/schemas/QueuePartition'}, readOnly: true, description: Ignored.}
+    QueueRateLimit:
+      type: [object, 'null']
+      description: >-
+        Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread
+        evenly over the period. Null means no limit.
+      additionalProperties: false
+      required: [deliveries]
+      properties:
+        deliveries: {type: integer, format: int32, minimum: 1, maximum: 1000000, description: Deliveries per period.}
+        period_ms: {type: integer, format: int64, minimum: 1000, maximum: 86400000, description: 'Defaults to 1,000.'}
     QueuePushSettings:
       type: [object, 'null']
       # has_authorization is not among the properties, because a generated Go client has a method HasAuthorization.
@@ -6916,7 +7449,7 @@ components:
           type: string
           description: >-
             The endpoint, which the node's `--push-allow` must permit. Required when push is turned on. Changing it
-            discards the stored `authorization`.
+            discards the stored `authorization` and `headers`.
         concurrency:
           type: [integer, 'null']
           format: int32
@@ -6936,6 +7469,21 @@ components:
           type: [string, 'null']
           description: >-
             `raw` (default) sends each value as stored. `decoded` sends Avro, Protobuf and JSON Schema records as JSON.
+        headers:
+          type: [object, 'null']
+          additionalProperties: {type: [string, 'null']}
+          description: >-
+            Up to 20 headers to add to each request, by name. Their values are never returned. PATCH changes only the headers
+            that it names, and null removes one.
+        header_names:
+          type: array
+          items: {type: string}
+          description: As GET returns it. A PUT keeps the stored headers with these names, unless it changes `url`.
+        secret:
+          type: [string, 'null']
+          description: >-
+            The signing secret to use instead of a generated one: `whsec_` and the base64 of 24 to 64 bytes. If it replaces
+            another, requests are signed with both for 24 hours. It is never returned.
         rotate_secret:
           type: [boolean, 'null']
           description: If true, generate a new signing secret. Requests are also signed with the previous one for 24 hours.
@@ -6952,6 +7500,7 @@ components:
         concurrency: {type: integer, format: int32}
         timeout_ms: {type: integer, format: int64}
         has_authorization: {type: boolean}
+        header_names: {type: array, items: {type: string}, description: The names of the custom headers. Absent if there are none.}
         value: {type: string, description: '`decoded` if records are sent as JSON. Otherwise absent.'}
         owner:
           type: string
@@ -6987,6 +7536,8 @@ components:
           description: The user whose permission and quota apply to dead letters. Absent if none is known, or with the topic.
         ordering: {type: string}
         paused: {type: boolean}
+        where: {type: string, description: Absent if the queue delivers all records.}
+        rate_limit: {$ref: '#/components/schemas/QueueRateLimit'}
         push: {$ref: '#/components/schemas/QueuePush'}
         created_at: {type: string, format: date-time}
         waiting:
@@ -7231,6 +7782,211 @@ components:
       required: [redriven]
       properties:
         redriven: {type: integer, format: int64, description: The number of records that are available again.}
+        next_page_token:
+          type: string
+          description: Present if a search has not reached its end. Repeat the request with it as `page_token`.
+    QueueRedrive:
+      type: object
+      description: Selects dead records with either `jobs` or `where`. With neither, all are selected.
+      additionalProperties: false
+      properties:
+        jobs:
+          type: array
+          minItems: 1
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueueJobID'}
+          description: If one of them is not dead, and has not been redriven before, the request fails and changes nothing.
+        where: {type: string, description: An expression as in a search of the queue's dead letters.}
+        page_token: {type: string, maxLength: 1024, description: Continues a request with the same `where`.}
+    QueueJobID:
+      type: object
+      description: A record in one of the queue's topics.
+      additionalProperties: false
+      required: [topic, partition, offset]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32, minimum: 0}
+        offset: {$ref: '#/components/schemas/Offset'}
+    QueueJob:
+      type: object
+      description: The state of one record in a queue.
+      required: [topic, partition, offset, state]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        offset: {$ref: '#/components/schemas/Offset'}
+        state:
+          type: string
+          description: >-
+            `waiting`, `delayed`, `locked`, `accepted`, `dead`, `canceled` (also by a purge), `skipped` (it precedes the
+            queue's start, or does not match `where`), or `done` if it has ended and the queue no longer knows how.
+        detail: {type: string, description: 'Why the job is skipped, or what else it waits for, such as its key.'}
+        deliveries:
+          type: integer
+          format: int32
+          description: Deliveries that counted since the last redrive or resend, including a current lock. Absent if unknown.
+        redrives: {type: integer, format: int32, description: How often the job was redriven or resent. Absent if never.}
+        due_at: {type: string, format: date-time, description: When a delayed job becomes due.}
+        locked_until: {type: string, format: date-time, description: When the lock of a locked job expires.}
+        last_error: {type: string, description: 'The reason of the latest failed delivery, truncated to 256 bytes.'}
+        last_error_at: {type: string, format: date-time}
+        record:
+          $ref: '#/components/schemas/Record'
+          description: Present in a list of dead letters, unless the record can no longer be read.
+    QueueDeadLetters:
+      type: object
+      required: [jobs]
+      properties:
+        jobs:
+          type: array
+          items: {$ref: '#/components/schemas/QueueJob'}
+        failed:
+          type: integer
+          format: int64
+          description: The number of records that this request skipped because `where` could not be evaluated.
+        first_failure: {type: string, description: The first skipped record and the reason.}
+        next_page_token:
+          type: string
+          description: Pass as `page_token` to get the next page. Absent on the last page.
+    QueuePurge:
+      type: object
+      additionalProperties: false
+      properties:
+        include_dead: {type: boolean, description: 'If true, dead jobs are canceled too. Their dead letters stay in their topic.'}
+    QueuePurged:
+      type: object
+      required: [purged]
+      properties:
+        purged: {type: integer, format: int64, description: 'The number of canceled jobs. In a long backlog, this counts offsets.'}
+    WebhookAttempt:
+      type: object
+      description: One request to a queue's endpoint.
+      required: [time, duration_ms, result, url, node, webhook_id]
+      properties:
+        time: {type: string, format: date-time, description: When the request began.}
+        duration_ms: {type: integer, format: int64}
+        result: {type: string, description: '`succeeded` after a 2xx response, and otherwise `failed`.'}
+        url: {type: string, description: The endpoint at that time.}
+        node: {type: integer, format: int32, description: The node that sent the request.}
+        webhook_id: {type: string}
+        test: {type: boolean, description: 'True for a test request, which has no record.'}
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        offset: {$ref: '#/components/schemas/Offset'}
+        delivery: {type: integer, format: int32, description: The request's `Log-Delivery` header.}
+        status: {type: integer, format: int32, description: The response's status code. Absent if there was no response.}
+        error: {type: string, description: Why the attempt failed.}
+        response:
+          type: string
+          description: >-
+            Up to 1,024 bytes of the response body, with invalid UTF-8 replaced and the queue's credentials removed. It is
+            untrusted: escape it before you show it.
+        response_truncated: {type: boolean, description: True if the body was longer.}
+    WebhookAttempts:
+      type: object
+      required: [attempts]
+      properties:
+        attempts:
+          type: array
+          items: {$ref: '#/components/schemas/WebhookAttempt'}
+        next_page_token:
+          type: string
+          description: Pass as `page_token` to get the next page. Absent on the last page.
+    ScheduleSettings:
+      type: object
+      additionalProperties: false
+      properties:
+        cron:
+          type: string
+          description: >-
+            Five fields: minute, hour, day of the month, month and day of the week. `@hourly`, `@daily`, `@weekly`,
+            `@monthly` and `@yearly` also work.
+        timezone: {type: [string, 'null'], description: An IANA time zone such as `Europe/Berlin`. Defaults to `UTC`.}
+        topic:
+          type: string
+          description: As with a write, a missing topic is created if automatic creation is allowed.
+        record: {$ref: '#/components/schemas/ScheduleRecord'}
+        missed:
+          type: [string, 'null']
+          description: >-
+            Which due times are written after downtime: the `latest` one (the default), `all` (the latest 1,000), or `none`.
+        paused:
+          type: [boolean, 'null']
+          description: Due times during a pause are never written. PUT changes it only if it is true or false.
+        name: {type: string, readOnly: true, description: Ignored.}
+        owner: {type: string, readOnly: true, description: Ignored.}
+        created_at: {type: string, format: date-time, readOnly: true, description: Ignored.}
+        next_runs: {type: array, items: {type: string, format: date-time}, readOnly: true, description: Ignored.}
+        last_runs: {type: array, items: {$ref: '#/components/schemas/ScheduleRun'}, readOnly: true, description: Ignored.}
+        error: {type: string, readOnly: true, description: Ignored.}
+        error_since: {type: string, format: date-time, readOnly: true, description: Ignored.}
+    ScheduleRecord:
+      type: object
+      description: >-
+        The record that each run writes, of up to 16 KiB, with fields as in `BatchRecord`. Set either `value` or `json`. A run
+        adds the headers `chronik-schedule`, with the schedule's name, and `chronik-schedule-time`, with the due time in Unix
+        milliseconds. In a response, the value is always the string `value`.
+      additionalProperties: false
+      properties:
+        key: {type: [string, 'null']}
+        key_encoding: {$ref: '#/components/schemas/Encoding'}
+        value: {description: 'A string is stored as text, null as a tombstone, and any other JSON value as compact JSON text.'}
+        json: {description: The value as any JSON document.}
+        encoding: {$ref: '#/components/schemas/Encoding'}
+        headers:
+          type: array
+          items: {$ref: '#/components/schemas/Header'}
+        partition: {type: integer, format: int32, minimum: 0, maximum: 2147483647}
+    Schedule:
+      type: object
+      description: A schedule's settings, which `ScheduleSettings` describes, and its runs.
+      required: [name, cron, timezone, topic, missed, paused, created_at, next_runs, last_runs]
+      properties:
+        name: {type: string}
+        cron: {type: string}
+        timezone: {type: string}
+        topic: {type: string}
+        record:
+          $ref: '#/components/schemas/ScheduleRecord'
+          description: Absent in a list, and for a user who is not the owner and may not read the topic.
+        missed: {type: string}
+        paused: {type: boolean}
+        owner:
+          type: string
+          description: The user who last changed the schedule, and whose current permissions and quota apply to its writes.
+        created_at: {type: string, format: date-time}
+        next_runs:
+          type: array
+          items: {type: string, format: date-time}
+          description: The next five due times, or one in a list, with the offset of `timezone`. Empty while paused.
+        last_runs:
+          type: array
+          items: {$ref: '#/components/schemas/ScheduleRun'}
+          description: The last five runs, or one in a list, newest first.
+        error: {type: string, description: Why a due record cannot be written. Absent unless the schedule is failing.}
+        error_since: {type: string, format: date-time}
+    ScheduleRun:
+      type: object
+      description: A record that a schedule has written.
+      required: [due_at, written_at, topic, partition, offset]
+      properties:
+        due_at: {type: string, format: date-time}
+        written_at: {type: string, format: date-time}
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        offset: {$ref: '#/components/schemas/Offset'}
+        manual: {type: boolean, description: True if a user has started the run.}
+        skipped: {type: integer, format: int64, description: The number of due times before this one that were missed and not written.}
+    ScheduleList:
+      type: object
+      required: [schedules]
+      properties:
+        schedules:
+          type: array
+          items: {$ref: '#/components/schemas/Schedule'}
+        next_page_token:
+          type: string
+          description: Pass as `page_token` to get the next page. Absent on the last page.
     MirrorSettings:
       type: object
       additionalProperties: false
@@ -8873,6 +9629,41 @@ components:
       retryable: false
       outcome: not_applied
       description: Choose another name, or delete the group or queue that has this one.
+    job_state:
+      title: The job's state does not allow this
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: >-
+        The job has ended, or is locked. `detail` names its state. Look it up before you try again.
+    push_not_configured:
+      title: The queue has no push endpoint
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: >-
+        Set the queue's `push.url` first.
+    unknown_schedule:
+      title: The schedule does not exist
+      status: 404
+      retryable: false
+      outcome: not_applied
+      description: >-
+        Check the name, or create the schedule with PUT.
+    schedule_exists:
+      title: The schedule already exists
+      status: 412
+      retryable: false
+      outcome: not_applied
+      description: >-
+        The request had `If-None-Match: *`. Use PATCH to change the schedule.
+    too_many_schedules:
+      title: The cluster has reached its limit of schedules
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: >-
+        Delete schedules that are no longer used.
     too_many_queues:
       title: The cluster has reached its limit of queues
       status: 409

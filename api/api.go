@@ -88,6 +88,8 @@ type Deps struct {
 	Mirrors Mirrors
 	// PushPolicy checks the URLs of push queues. Nil: none is allowed.
 	PushPolicy PushPolicy
+	// Webhooks has the history of push queues, and sends test requests. Nil: there is neither.
+	Webhooks Webhooks
 	// Schemas is the schema registry. Nil: there is none.
 	Schemas *schema.Registry
 	// CheckStore tests the object store from every node. Nil: there is no store.
@@ -119,6 +121,7 @@ type Server struct {
 	queues       Queues
 	mirrors      Mirrors
 	pushPolicy   PushPolicy
+	webhooks     Webhooks
 	schemas      *schema.Registry
 	logger       *slog.Logger
 	now          func() time.Time
@@ -179,7 +182,7 @@ func newServer(d Deps) *Server {
 		security: d.Security, loadHistory: d.LoadHistory, queues: d.Queues, pushPolicy: d.PushPolicy, schemas: d.Schemas,
 		authz: authz.New(d.Security, topicExists, anonymousKey, now), decoded: response.NewMemory(int(limits.MaxInFlightBytes / 2)),
 		ledger: quota.NewLedger(d.Security), ext: extensionsOf(&d), checkStore: d.CheckStore, backupKeys: d.BackupKeys,
-		backup: d.ContinuousBackup, mirrors: d.Mirrors,
+		backup: d.ContinuousBackup, mirrors: d.Mirrors, webhooks: d.Webhooks,
 	}
 }
 

@@ -35,6 +35,8 @@ func (s *Server) routes() []route {
 		key       = topic + "/keys/{key}"
 		group     = "/v1/groups/{group}"
 		queue     = "/v1/queues/{queue}"
+		job       = queue + "/jobs/{topic}/{partition}/{offset}"
+		schedule  = "/v1/schedules/{schedule}"
 		mirror    = "/v1/mirrors/{mirror}"
 		node      = "/v1/cluster/nodes/{node}"
 		user      = "/v1/users/{user}"
@@ -56,9 +58,13 @@ func (s *Server) routes() []route {
 		commits       = authz.OnGroup(auth.Read).And("Read on the topics")
 		works         = authz.OnGroup(auth.Read).And("Read on the queue's topics")
 		configures    = authz.OnGroup(auth.Read).And("Read on the old and new topics; Write on the dead-letter topic if it or the topics change")
+		schedules     = anyUser.And("Write on the schedule's topic")
+		reschedules   = anyUser.And("Write on the old and the new topic; Create on the topic or the cluster if the request creates the topic")
 		ownAccount    = anyUser.Strictly().And("the `admin` role to act for another user")
 
 		noInput   = params()
+		noFields  = optionalBody[struct{}]()
+		attempts  = params("result", "limit", "page_token")
 		aclFilter = params("principal", "operation", "type", "name", "pattern", "host", "deny")
 		raw       = input{} // the handler checks its query and body
 		oneRecord = input{maxBody: s.limits.MaxRecordBytes, appends: true}
@@ -117,15 +123,34 @@ func (s *Server) routes() []route {
 
 		{"GET /v1/queues", s.withQueues(s.listQueues), filtered, params("prefix", "limit", "page_token")},
 		{"GET " + queue, s.withQueues(s.describeQueue), describeGroup, noInput},
-		{"PUT " + queue, s.withQueues(s.putQueue), configures, jsonBody[queueSettingsJSON]()},
-		{"PATCH " + queue, s.withQueues(s.alterQueue), configures, mergePatch[queueSettingsJSON]()},
+		{"PUT " + queue, s.withQueues(s.putQueue), configures, jsonBody[queueSettingsJSON]().withSecrets()},
+		{"PATCH " + queue, s.withQueues(s.alterQueue), configures, mergePatch[queueSettingsJSON]().withSecrets()},
 		{"DELETE " + queue, s.withQueues(s.deleteQueue), authz.OnGroup(auth.Delete), noInput},
 		{
 			"POST " + queue + "/receive", s.withQueues(s.receiveFromQueue),
 			works.And(works.Note + "; Write on the dead-letter topic if the request creates the queue"), raw,
 		},
 		{"POST " + queue + "/ack", s.withQueues(s.acknowledgeInQueue), works, raw},
-		{"POST " + queue + "/redrive", s.withQueues(s.redriveQueue), works, optionalBody[struct{}]()},
+		{"POST " + queue + "/redrive", s.withQueues(s.redriveQueue), works, optionalBody[redriveJSON]()},
+		{"POST " + queue + "/purge", s.withQueues(s.purgeQueue), authz.OnGroup(auth.Delete).And(works.Note), optionalBody[purgeJSON]()},
+		{"GET " + queue + "/dead-letters", s.withQueues(s.listDeadLetters), works, params("where", "value", "limit", "page_token")},
+		{"GET " + job, s.withQueues(s.describeJob), works, noInput},
+		{"POST " + job + "/cancel", s.withQueues(s.cancelJob), works, noFields},
+		{"POST " + job + "/deliver-now", s.withQueues(s.deliverJobNow), works, noFields},
+		{"POST " + job + "/resend", s.withQueues(s.resendJob), works, noFields},
+		{"GET " + job + "/attempts", s.withQueues(s.listJobAttempts), works, attempts},
+		{"GET " + queue + "/attempts", s.withQueues(s.listQueueAttempts), works, attempts},
+		{"POST " + queue + "/test", s.withQueues(s.testWebhook), works, noFields.withoutTimeout()},
+
+		{
+			"GET /v1/schedules", handle(s.listSchedules),
+			anyUser.And("lists only the schedules whose topics the user may describe"), params("prefix", "topic", "limit", "page_token"),
+		},
+		{"GET " + schedule, s.withSchedules(s.describeSchedule), anyUser.And("Describe on the schedule's topic"), noInput},
+		{"PUT " + schedule, s.withSchedules(s.putSchedule), reschedules, jsonBody[scheduleSettingsJSON]()},
+		{"PATCH " + schedule, s.withSchedules(s.alterSchedule), reschedules, mergePatch[scheduleSettingsJSON]()},
+		{"DELETE " + schedule, s.withSchedules(s.deleteSchedule), schedules, noInput},
+		{"POST " + schedule + "/run", s.withSchedules(s.runSchedule), schedules, noFields},
 
 		{"GET /v1/mirrors", handle(s.listMirrors), authz.OnCluster(auth.Describe), params("prefix")},
 		{"GET " + mirror, s.withMirrors(s.describeMirror), authz.OnCluster(auth.Describe), noInput},

@@ -3045,11 +3045,17 @@ type Queue struct {
 	Paused     bool              `json:"paused"`
 
 	// Push Push delivery, or null if it is off.
-	Push   *QueuePush `json:"push,omitempty"`
-	Topics []string   `json:"topics"`
+	Push *QueuePush `json:"push,omitempty"`
+
+	// RateLimit Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread evenly over the period. Null means no limit.
+	RateLimit *QueueRateLimit `json:"rate_limit,omitempty"`
+	Topics    []string        `json:"topics"`
 
 	// Waiting Records that wait for a worker. For the part of the log that the queue has not examined yet, this counts offsets, which can include delayed records and transaction markers.
 	Waiting int64 `json:"waiting"`
+
+	// Where Absent if the queue delivers all records.
+	Where *string `json:"where,omitempty"`
 }
 
 // QueueAck defines model for QueueAck.
@@ -3082,6 +3088,55 @@ type QueueAckResults struct {
 
 // QueueBlocked `max_locked` or `max_delayed` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked.
 type QueueBlocked = string
+
+// QueueDeadLetters defines model for QueueDeadLetters.
+type QueueDeadLetters struct {
+	// Failed The number of records that this request skipped because `where` could not be evaluated.
+	Failed *int64 `json:"failed,omitempty"`
+
+	// FirstFailure The first skipped record and the reason.
+	FirstFailure *string    `json:"first_failure,omitempty"`
+	Jobs         []QueueJob `json:"jobs"`
+
+	// NextPageToken Pass as `page_token` to get the next page. Absent on the last page.
+	NextPageToken *string `json:"next_page_token,omitempty"`
+}
+
+// QueueJob The state of one record in a queue.
+type QueueJob struct {
+	// Deliveries Deliveries that counted since the last redrive or resend, including a current lock. Absent if unknown.
+	Deliveries *int32 `json:"deliveries,omitempty"`
+
+	// Detail Why the job is skipped, or what else it waits for, such as its key.
+	Detail *string `json:"detail,omitempty"`
+
+	// DueAt When a delayed job becomes due.
+	DueAt *time.Time `json:"due_at,omitempty"`
+
+	// LastError The reason of the latest failed delivery, truncated to 256 bytes.
+	LastError   *string    `json:"last_error,omitempty"`
+	LastErrorAt *time.Time `json:"last_error_at,omitempty"`
+
+	// LockedUntil When the lock of a locked job expires.
+	LockedUntil *time.Time `json:"locked_until,omitempty"`
+	Offset      Offset     `json:"offset"`
+	Partition   int32      `json:"partition"`
+	Record      *Record    `json:"record,omitempty"`
+
+	// Redrives How often the job was redriven or resent. Absent if never.
+	Redrives *int32 `json:"redrives,omitempty"`
+
+	// State `waiting`, `delayed`, `locked`, `accepted`, `dead`, `canceled` (also by a purge), `skipped` (it precedes the queue's start, or does not match `where`), or `done` if it has ended and the queue no longer knows how.
+	State string `json:"state"`
+	Topic string `json:"topic"`
+}
+
+// QueueJobID A record in one of the queue's topics.
+type QueueJobID struct {
+	Offset    Offset `json:"offset"`
+	Partition int32  `json:"partition"`
+	Topic     string `json:"topic"`
+}
 
 // QueueList defines model for QueueList.
 type QueueList struct {
@@ -3124,6 +3179,18 @@ type QueuePartition struct {
 	Waiting     *int64 `json:"waiting,omitempty"`
 }
 
+// QueuePurge defines model for QueuePurge.
+type QueuePurge struct {
+	// IncludeDead If true, dead jobs are canceled too. Their dead letters stay in their topic.
+	IncludeDead *bool `json:"include_dead,omitempty"`
+}
+
+// QueuePurged defines model for QueuePurged.
+type QueuePurged struct {
+	// Purged The number of canceled jobs. In a long backlog, this counts offsets.
+	Purged int64 `json:"purged"`
+}
+
 // QueuePush Push delivery, or null if it is off.
 type QueuePush struct {
 	Concurrency int32 `json:"concurrency"`
@@ -3134,6 +3201,9 @@ type QueuePush struct {
 	// ErrorSince When the endpoint began to fail.
 	ErrorSince       *time.Time `json:"error_since,omitempty"`
 	HasAuthorization bool       `json:"has_authorization"`
+
+	// HeaderNames The names of the custom headers. Absent if there are none.
+	HeaderNames *[]string `json:"header_names,omitempty"`
 
 	// Owner The user who last changed the queue, and whose permissions and quota apply to push delivery.
 	Owner *string `json:"owner,omitempty"`
@@ -3164,6 +3234,12 @@ type QueuePushSettings struct {
 	// ErrorSince Ignored.
 	ErrorSince *time.Time `json:"error_since,omitempty"`
 
+	// HeaderNames As GET returns it. A PUT keeps the stored headers with these names, unless it changes `url`.
+	HeaderNames *[]string `json:"header_names,omitempty"`
+
+	// Headers Up to 20 headers to add to each request, by name. Their values are never returned. PATCH changes only the headers that it names, and null removes one.
+	Headers *map[string]*string `json:"headers,omitempty"`
+
 	// Owner Ignored.
 	Owner *string `json:"owner,omitempty"`
 
@@ -3173,14 +3249,26 @@ type QueuePushSettings struct {
 	// RotateSecret If true, generate a new signing secret. Requests are also signed with the previous one for 24 hours.
 	RotateSecret *bool `json:"rotate_secret,omitempty"`
 
+	// Secret The signing secret to use instead of a generated one: `whsec_` and the base64 of 24 to 64 bytes. If it replaces another, requests are signed with both for 24 hours. It is never returned.
+	Secret *string `json:"secret,omitempty"`
+
 	// TimeoutMs The timeout of each request, in milliseconds. Defaults to 15,000.
 	TimeoutMs *int64 `json:"timeout_ms,omitempty"`
 
-	// Url The endpoint, which the node's `--push-allow` must permit. Required when push is turned on. Changing it discards the stored `authorization`.
+	// Url The endpoint, which the node's `--push-allow` must permit. Required when push is turned on. Changing it discards the stored `authorization` and `headers`.
 	Url *string `json:"url,omitempty"`
 
 	// Value `raw` (default) sends each value as stored. `decoded` sends Avro, Protobuf and JSON Schema records as JSON.
 	Value *string `json:"value,omitempty"`
+}
+
+// QueueRateLimit Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread evenly over the period. Null means no limit.
+type QueueRateLimit struct {
+	// Deliveries Deliveries per period.
+	Deliveries int32 `json:"deliveries"`
+
+	// PeriodMs Defaults to 1,000.
+	PeriodMs *int64 `json:"period_ms,omitempty"`
 }
 
 // QueueReceive defines model for QueueReceive.
@@ -3246,8 +3334,23 @@ type QueueRecord struct {
 	Value     *string `json:"value,omitempty"`
 }
 
+// QueueRedrive Selects dead records with either `jobs` or `where`. With neither, all are selected.
+type QueueRedrive struct {
+	// Jobs If one of them is not dead, and has not been redriven before, the request fails and changes nothing.
+	Jobs *[]QueueJobID `json:"jobs,omitempty"`
+
+	// PageToken Continues a request with the same `where`.
+	PageToken *string `json:"page_token,omitempty"`
+
+	// Where An expression as in a search of the queue's dead letters.
+	Where *string `json:"where,omitempty"`
+}
+
 // QueueRedriven defines model for QueueRedriven.
 type QueueRedriven struct {
+	// NextPageToken Present if a search has not reached its end. Repeat the request with it as `page_token`.
+	NextPageToken *string `json:"next_page_token,omitempty"`
+
 	// Redriven The number of records that are available again.
 	Redriven int64 `json:"redriven"`
 }
@@ -3338,11 +3441,17 @@ type QueueSettings struct {
 	// Push Sends each record to an HTTP endpoint as a signed webhook. The only other field that is accepted is `has_authorization`, as GET returns it. If it is true, a PUT without `authorization` keeps the stored one, unless it changes `url`.
 	Push *QueuePushSettings `json:"push,omitempty"`
 
+	// RateLimit Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread evenly over the period. Null means no limit.
+	RateLimit *QueueRateLimit `json:"rate_limit,omitempty"`
+
 	// Topics The topics to read: at least one, unless the queue exists and has none. As with a write, a missing topic is created if automatic creation is allowed.
 	Topics *[]string `json:"topics,omitempty"`
 
 	// Waiting Ignored.
 	Waiting *int64 `json:"waiting,omitempty"`
+
+	// Where Deliver only the records that match this expression, in the language of a read's `where` parameter. The others are skipped, as are records for which it fails, for example because a field is missing. Defaults to null.
+	Where *string `json:"where,omitempty"`
 }
 
 // Quota defines model for Quota.
@@ -3673,6 +3782,112 @@ type RestorePointList struct {
 type RestorePointRequest struct {
 	Point       *RestorePoint `json:"point,omitempty"`
 	RequestedAt time.Time     `json:"requested_at"`
+}
+
+// Schedule A schedule's settings, which `ScheduleSettings` describes, and its runs.
+type Schedule struct {
+	CreatedAt time.Time `json:"created_at"`
+	Cron      string    `json:"cron"`
+
+	// Error Why a due record cannot be written. Absent unless the schedule is failing.
+	Error      *string    `json:"error,omitempty"`
+	ErrorSince *time.Time `json:"error_since,omitempty"`
+
+	// LastRuns The last five runs, or one in a list, newest first.
+	LastRuns []ScheduleRun `json:"last_runs"`
+	Missed   string        `json:"missed"`
+	Name     string        `json:"name"`
+
+	// NextRuns The next five due times, or one in a list, with the offset of `timezone`. Empty while paused.
+	NextRuns []time.Time `json:"next_runs"`
+
+	// Owner The user who last changed the schedule, and whose current permissions and quota apply to its writes.
+	Owner  *string `json:"owner,omitempty"`
+	Paused bool    `json:"paused"`
+
+	// Record The record that each run writes, of up to 16 KiB, with fields as in `BatchRecord`. Set either `value` or `json`. A run adds the headers `chronik-schedule`, with the schedule's name, and `chronik-schedule-time`, with the due time in Unix milliseconds. In a response, the value is always the string `value`.
+	Record   *ScheduleRecord `json:"record,omitempty"`
+	Timezone string          `json:"timezone"`
+	Topic    string          `json:"topic"`
+}
+
+// ScheduleList defines model for ScheduleList.
+type ScheduleList struct {
+	// NextPageToken Pass as `page_token` to get the next page. Absent on the last page.
+	NextPageToken *string    `json:"next_page_token,omitempty"`
+	Schedules     []Schedule `json:"schedules"`
+}
+
+// ScheduleRecord The record that each run writes, of up to 16 KiB, with fields as in `BatchRecord`. Set either `value` or `json`. A run adds the headers `chronik-schedule`, with the schedule's name, and `chronik-schedule-time`, with the due time in Unix milliseconds. In a response, the value is always the string `value`.
+type ScheduleRecord struct {
+	Encoding *Encoding `json:"encoding,omitempty"`
+	Headers  *[]Header `json:"headers,omitempty"`
+
+	// Json The value as any JSON document.
+	Json        interface{} `json:"json,omitempty"`
+	Key         *string     `json:"key,omitempty"`
+	KeyEncoding *Encoding   `json:"key_encoding,omitempty"`
+	Partition   *int32      `json:"partition,omitempty"`
+
+	// Value A string is stored as text, null as a tombstone, and any other JSON value as compact JSON text.
+	Value interface{} `json:"value,omitempty"`
+}
+
+// ScheduleRun A record that a schedule has written.
+type ScheduleRun struct {
+	DueAt time.Time `json:"due_at"`
+
+	// Manual True if a user has started the run.
+	Manual    *bool  `json:"manual,omitempty"`
+	Offset    Offset `json:"offset"`
+	Partition int32  `json:"partition"`
+
+	// Skipped The number of due times before this one that were missed and not written.
+	Skipped   *int64    `json:"skipped,omitempty"`
+	Topic     string    `json:"topic"`
+	WrittenAt time.Time `json:"written_at"`
+}
+
+// ScheduleSettings defines model for ScheduleSettings.
+type ScheduleSettings struct {
+	// CreatedAt Ignored.
+	CreatedAt *time.Time `json:"created_at,omitempty"`
+
+	// Cron Five fields: minute, hour, day of the month, month and day of the week. `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly` also work.
+	Cron *string `json:"cron,omitempty"`
+
+	// Error Ignored.
+	Error *string `json:"error,omitempty"`
+
+	// ErrorSince Ignored.
+	ErrorSince *time.Time `json:"error_since,omitempty"`
+
+	// LastRuns Ignored.
+	LastRuns *[]ScheduleRun `json:"last_runs,omitempty"`
+
+	// Missed Which due times are written after downtime: the `latest` one (the default), `all` (the latest 1,000), or `none`.
+	Missed *string `json:"missed,omitempty"`
+
+	// Name Ignored.
+	Name *string `json:"name,omitempty"`
+
+	// NextRuns Ignored.
+	NextRuns *[]time.Time `json:"next_runs,omitempty"`
+
+	// Owner Ignored.
+	Owner *string `json:"owner,omitempty"`
+
+	// Paused Due times during a pause are never written. PUT changes it only if it is true or false.
+	Paused *bool `json:"paused,omitempty"`
+
+	// Record The record that each run writes, of up to 16 KiB, with fields as in `BatchRecord`. Set either `value` or `json`. A run adds the headers `chronik-schedule`, with the schedule's name, and `chronik-schedule-time`, with the due time in Unix milliseconds. In a response, the value is always the string `value`.
+	Record *ScheduleRecord `json:"record,omitempty"`
+
+	// Timezone An IANA time zone such as `Europe/Berlin`. Defaults to `UTC`.
+	Timezone *string `json:"timezone,omitempty"`
+
+	// Topic As with a write, a missing topic is created if automatic creation is allowed.
+	Topic *string `json:"topic,omitempty"`
 }
 
 // Search The progress of a search since the start of this request.
@@ -4257,6 +4472,52 @@ type UserSpec struct {
 	Roles    *[]string `json:"roles,omitempty"`
 }
 
+// WebhookAttempt One request to a queue's endpoint.
+type WebhookAttempt struct {
+	// Delivery The request's `Log-Delivery` header.
+	Delivery   *int32 `json:"delivery,omitempty"`
+	DurationMs int64  `json:"duration_ms"`
+
+	// Error Why the attempt failed.
+	Error *string `json:"error,omitempty"`
+
+	// Node The node that sent the request.
+	Node      int32   `json:"node"`
+	Offset    *Offset `json:"offset,omitempty"`
+	Partition *int32  `json:"partition,omitempty"`
+
+	// Response Up to 1,024 bytes of the response body, with invalid UTF-8 replaced and the queue's credentials removed. It is untrusted: escape it before you show it.
+	Response *string `json:"response,omitempty"`
+
+	// ResponseTruncated True if the body was longer.
+	ResponseTruncated *bool `json:"response_truncated,omitempty"`
+
+	// Result `succeeded` after a 2xx response, and otherwise `failed`.
+	Result string `json:"result"`
+
+	// Status The response's status code. Absent if there was no response.
+	Status *int32 `json:"status,omitempty"`
+
+	// Test True for a test request, which has no record.
+	Test *bool `json:"test,omitempty"`
+
+	// Time When the request began.
+	Time  time.Time `json:"time"`
+	Topic *string   `json:"topic,omitempty"`
+
+	// Url The endpoint at that time.
+	Url       string `json:"url"`
+	WebhookId string `json:"webhook_id"`
+}
+
+// WebhookAttempts defines model for WebhookAttempts.
+type WebhookAttempts struct {
+	Attempts []WebhookAttempt `json:"attempts"`
+
+	// NextPageToken Pass as `page_token` to get the next page. Absent on the last page.
+	NextPageToken *string `json:"next_page_token,omitempty"`
+}
+
 // WriteRules Returned instead of `effective_configs` if the caller has the Write permission on the topic but not DescribeConfigs.
 type WriteRules struct {
 	// Compacted Whether the topic is compacted. If so, every record requires a key.
@@ -4356,6 +4617,9 @@ type MirrorName = string
 // NodePath defines model for NodePath.
 type NodePath = int32
 
+// OffsetPath defines model for OffsetPath.
+type OffsetPath = Offset
+
 // Order defines model for Order.
 type Order string
 
@@ -4451,6 +4715,9 @@ type RegistryVerbose = bool
 
 // RegistryVersion defines model for RegistryVersion.
 type RegistryVersion = string
+
+// ScheduleName defines model for ScheduleName.
+type ScheduleName = string
 
 // SchemaMessage defines model for SchemaMessage.
 type SchemaMessage = string

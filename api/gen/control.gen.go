@@ -1628,6 +1628,9 @@ type MirrorName = string
 // NodePath defines model for NodePath.
 type NodePath = int32
 
+// OffsetPath defines model for OffsetPath.
+type OffsetPath = Offset
+
 // PartitionPath defines model for PartitionPath.
 type PartitionPath = int32
 
@@ -1645,6 +1648,9 @@ type RegistrySubject = string
 
 // RegistryVersion defines model for RegistryVersion.
 type RegistryVersion = string
+
+// ScheduleName defines model for ScheduleName.
+type ScheduleName = string
 
 // TokenID defines model for TokenID.
 type TokenID = string

@@ -298,7 +298,7 @@ func (n *Node) open(ctx context.Context) error {
 	if err := n.openMirrors(); err != nil {
 		return err
 	}
-	n.peers.run(n.broker.Local(), coordinators{n.groups, n.txns, n.queues, &n.objects, n.mirrors})
+	n.peers.run(n.broker.Local(), coordinators{n.groups, n.txns, n.queues, &n.objects, n.mirrors, &n.push})
 	if err := n.broker.Start(ctx, n.raft, n.store); err != nil {
 		return err
 	}

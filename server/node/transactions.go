@@ -66,6 +66,7 @@ type coordinators struct {
 	queues       *queue.Service
 	objects      *objectStorage
 	mirrors      *mirror.Service
+	push         *pushDelivery
 }
 
 // These are found by type assertion, so a missing method would otherwise still compile.

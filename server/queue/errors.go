@@ -25,6 +25,10 @@ var (
 	ErrInvalidReceipt = errors.New("invalid receipt")
 	// ErrLockExpired means that the sender of an acknowledgement no longer holds the record.
 	ErrLockExpired = errors.New("the lock has expired")
+	// ErrUnknownJob means that a queue's topics have no record at a position.
+	ErrUnknownJob = errors.New("unknown job")
+	// ErrJobState means that a job is in a state in which the request does not apply.
+	ErrJobState = errors.New("the job's state does not allow this")
 	// ErrBeyondRetention means that retention may delete a record before its delay ends.
 	ErrBeyondRetention = errors.New("the record would expire first")
 )

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/format"
 	"github.com/chroniklog/chronik/server/internal/wake"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
@@ -147,6 +148,7 @@ func (p *ledPartition) config(q *Queue) delivery.Config {
 		Lock: s.Lock, MaxDeliveries: s.MaxDeliveries, MaxLocked: s.MaxLocked, MaxDelayed: MaxDelayed, MaxDead: MaxDead, MaxHeld: maxHeld,
 		Backoff: s.Backoff, OrderByKey: s.OrderByKey, DeadLetters: s.DeadLetterTopic != "", Mutation: p.l.o.Mutation,
 		Mirrored: topic.Configs[topicconfig.Mirror] != "",
+		Outcomes: p.l.catalog.entries.Allows(format.JobOutcomes), Filter: delivery.HashKey([]byte(s.Where)),
 	}
 }
 

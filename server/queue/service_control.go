@@ -19,6 +19,7 @@ type controlRequest struct {
 	AwaitRecords *queueRef       `json:",omitempty"`
 	Status       []queueRef      `json:",omitempty"`
 	Redrive      *redriveRequest `json:",omitempty"`
+	Permits      *permitRequest  `json:",omitempty"`
 }
 
 type redriveRequest struct {
@@ -28,9 +29,10 @@ type redriveRequest struct {
 }
 
 type controlResponse struct {
-	Ready    bool     `json:",omitempty"`
-	Status   []Status `json:",omitempty"` // of the node's own partitions, without the sums
-	Redriven int64    `json:",omitempty"`
+	Ready    bool            `json:",omitempty"`
+	Status   []Status        `json:",omitempty"` // of the node's own partitions, without the sums
+	Redriven int64           `json:",omitempty"`
+	Permits  *permitResponse `json:",omitempty"`
 }
 
 func (s *Service) newRouter() route.Router[controlRequest, controlResponse] {
@@ -55,6 +57,8 @@ func (s *Service) serveControl(ctx context.Context, r *controlRequest) (response
 		if _, err = s.resolve(ctx, r.Redrive.Queue); err == nil {
 			response.Redriven, err = s.leader.Redrive(ctx, Partition{r.Redrive.Queue.Name, r.Redrive.TopicID, r.Redrive.Index})
 		}
+	case r.Permits != nil:
+		response.Permits, err = s.servePermits(ctx, r.Permits)
 	case len(r.Status) > 0 && len(r.Status) <= MaxQueues:
 		response.Status = s.localStatus(ctx, r.Status)
 	default:

@@ -22,7 +22,10 @@ type Settings struct {
 	OrderByKey      bool   `json:"order_by_key,omitempty"`
 	Paused          bool   `json:"paused,omitempty"`
 	ReadUncommitted bool   `json:"read_uncommitted,omitempty"`
-	Push            *Push  `json:"push,omitempty"`
+	// Where is a search expression that records must match to be delivered. Empty: all are.
+	Where     string     `json:"where,omitempty"`
+	RateLimit *RateLimit `json:"rate_limit,omitempty"`
+	Push      *Push      `json:"push,omitempty"`
 	// KafkaConfigs are the share.* configs that were set and have no field above.
 	KafkaConfigs map[string]string `json:"kafka_configs,omitempty"`
 }
@@ -36,14 +39,24 @@ type Start struct {
 	Age time.Duration `json:"age,omitempty"`
 }
 
+// RateLimit limits the deliveries of a queue in the whole cluster. It is immutable.
+type RateLimit struct {
+	Deliveries int           `json:"deliveries"`
+	Period     time.Duration `json:"period"`
+}
+
+// PushHeaders are the custom headers of webhooks, by canonical name. They are immutable, and their values are secret.
+type PushHeaders map[string]string
+
 // Push configures delivery to an HTTP endpoint.
 type Push struct {
 	URL string `json:"url"`
 	// Secret signs requests. PreviousSecret also does until PreviousExpires (Unix milliseconds).
-	Secret          string `json:"secret"`
-	PreviousSecret  string `json:"previous_secret,omitempty"`
-	PreviousExpires int64  `json:"previous_expires,omitempty"`
-	Authorization   string `json:"authorization,omitempty"`
+	Secret          string       `json:"secret"`
+	PreviousSecret  string       `json:"previous_secret,omitempty"`
+	PreviousExpires int64        `json:"previous_expires,omitempty"`
+	Authorization   string       `json:"authorization,omitempty"`
+	Headers         *PushHeaders `json:"headers,omitempty"` // a pointer keeps Push comparable
 	// Concurrency limits the requests in flight from each node.
 	Concurrency int           `json:"concurrency"`
 	Timeout     time.Duration `json:"timeout"`

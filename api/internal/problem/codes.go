@@ -63,6 +63,11 @@ const (
 	CodeQueueExists          = "queue_exists"
 	CodeNameInUse            = "name_in_use"
 	CodeTooManyQueues        = "too_many_queues"
+	CodeJobState             = "job_state"
+	CodePushNotConfigured    = "push_not_configured"
+	CodeUnknownSchedule      = "unknown_schedule"
+	CodeScheduleExists       = "schedule_exists"
+	CodeTooManySchedules     = "too_many_schedules"
 	CodeNotUpgraded          = "not_upgraded"
 	CodeLockExpired          = "lock_expired"
 	CodeNodeState            = "node_state"
@@ -212,6 +217,7 @@ var Table = [...]Row{
 	permanent(404, CodeUnknownRecord, "There is no record at the offset"),
 	permanent(404, CodeRecordAborted, "The record's transaction was aborted"),
 	permanent(404, CodeUnknownQueue, "The queue does not exist"),
+	permanent(404, CodeUnknownSchedule, "The schedule does not exist"),
 	permanent(404, CodeUnknownMirror, "The mirror does not exist"),
 	permanent(404, CodeSchemaNotFound, "The subject or version does not exist"),
 	permanent(404, CodeUnknownNode, "The node does not exist"),
@@ -240,6 +246,9 @@ var Table = [...]Row{
 	permanent(409, CodeGroupFull, "The group has reached its member limit"),
 	permanent(409, CodeNameInUse, "A queue and a consumer group cannot have the same name"),
 	permanent(409, CodeTooManyQueues, "The cluster has reached its limit of queues"),
+	permanent(409, CodeJobState, "The job's state does not allow this"),
+	permanent(409, CodePushNotConfigured, "The queue has no push endpoint"),
+	permanent(409, CodeTooManySchedules, "The cluster has reached its limit of schedules"),
 	permanent(409, CodeMirroredTopic, "The topic is a read-only mirror"),
 	permanent(409, CodeMirrorActive, "The mirror has topics that are not promoted"),
 	permanent(409, CodePromotionBlocked, "The promotion is blocked"),
@@ -253,6 +262,7 @@ var Table = [...]Row{
 	permanent(412, CodeFenced, "The fence token does not match"),
 	permanent(412, CodeKeyPrecondition, "The precondition on the key failed"),
 	permanent(412, CodeQueueExists, "The queue already exists"),
+	permanent(412, CodeScheduleExists, "The schedule already exists"),
 	permanent(412, CodeMirrorExists, "The mirror already exists"),
 	permanent(412, CodeTopicIDMismatch, "The topic was deleted and re-created"),
 	permanent(413, CodeBodyTooLarge, "The body is too large"),

@@ -138,6 +138,8 @@ var sentinels = [...]mapping{
 	{queue.ErrNotUpgraded, CodeNotUpgraded},
 	{queue.ErrNotSubscribed, CodeInvalidQueue},
 	{queue.ErrInvalidReceipt, CodeInvalidReceipt},
+	{queue.ErrJobState, CodeJobState},
+	{queue.ErrUnknownJob, CodeUnknownRecord},
 	{queue.ErrLockExpired, CodeLockExpired},
 	{queue.ErrBeyondRetention, CodeInvalidField},
 

@@ -94,6 +94,14 @@ func (q *Queues) Allowed(ctx context.Context) bool {
 	return q.meta.Allows(format.Queues) || q.meta.AwaitAllowed(ctx, format.Queues)
 }
 
+// Allows reports whether every node supports a later feature of queues.
+func (q *Queues) Allows(f format.Feature) bool { return q.meta.Allows(f) }
+
+// AwaitAllowed is Allows, but waits briefly in a cluster that has just started.
+func (q *Queues) AwaitAllowed(ctx context.Context, f format.Feature) bool {
+	return q.meta.Allows(f) || q.meta.AwaitAllowed(ctx, f)
+}
+
 // AwaitedNodes names the nodes that keep Allowed false.
 func (q *Queues) AwaitedNodes(ctx context.Context) string {
 	return q.meta.AwaitedNodes(ctx)

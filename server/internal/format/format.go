@@ -73,6 +73,15 @@ const (
 	// Mirrors are their metadata entries, and what they write to logs and groups, which includes version 5
 	// checkpoints. An older node would accept clients' writes to a mirrored topic.
 	Mirrors Feature = 7
+	// JobOutcomes are version 2 pages of delivery state, which an older node cannot load.
+	JobOutcomes Feature = 7
+	// DeliveryControls are a queue's filter, rate limit and custom headers. An older node would deliver
+	// without them, and remove them when it changes the queue.
+	DeliveryControls Feature = 7
+	// WebhookHistory is the internal topic with the attempts of push queues, which an older node would not serve.
+	WebhookHistory Feature = 7
+	// Schedules are their metadata entries. An older controller would not run them.
+	Schedules Feature = 7
 )
 
 // Allowed reports whether f may be stored under the agreed version.

@@ -31,6 +31,10 @@ type Config struct {
 	DeadLetters bool
 	// Mirrored logs begin with a hole up to their source's start, which is then trimmed.
 	Mirrored bool
+	// Outcomes allows version 2 pages, which keep errors and how records have ended.
+	Outcomes bool
+	// Filter identifies the queue's filter, whose result for a finished record holds only while it is unchanged.
+	Filter   uint64
 	Mutation Mutation
 }
 
