@@ -138,6 +138,8 @@ func TestEveryRouteAuthorizesAfterItsBody(t *testing.T) {
 	for _, topic := range []string{"greetings", "profiles"} {
 		call(t, n, "PUT /v1/topics/"+topic, nil, admin).want(201)
 	}
+	call(t, n, "PUT /v1/schedules/morning", []byte(`{"cron":"@daily","topic":"greetings","record":{"value":"x"},"paused":true}`),
+		asJSON, admin).want(201)
 	requests := bodyRequests(t)
 	for i, frame := range []framing{lateLastByte, lateLastChunk, lateGzipTrailer} {
 		for _, want := range []int{http.StatusUnauthorized, http.StatusForbidden} {

@@ -118,7 +118,8 @@ func tryAll(t *testing.T, n *servertest.Node, ops map[string]map[string]describe
 	skipped := []string{
 		"DELETE /v1/cluster/nodes/{node}",              // a node can't remove itself
 		"DELETE /v1/tokens/{token}", "DELETE /v1/acls", // their examples name nothing that exists
-		"POST /v1/login/oidc", // a code is valid once; test/servertest does it
+		"POST /v1/login/oidc",          // a code is valid once; test/servertest does it
+		"POST /v1/queues/{queue}/test", // it needs an endpoint; test/servertest does it
 		// They need a source: test/servertest does them.
 		"PUT /v1/mirrors/{mirror}", "GET /v1/mirrors/{mirror}", "DELETE /v1/mirrors/{mirror}", "POST /v1/mirrors/{mirror}/pause",
 		"POST /v1/mirrors/{mirror}/resume", "POST /v1/mirrors/{mirror}/verify", "POST /v1/mirrors/{mirror}/promote",
@@ -129,12 +130,14 @@ func tryAll(t *testing.T, n *servertest.Node, ops map[string]map[string]describe
 		"POST /v1/topics/{topic}/partitions/{partition}/restore",
 		"DELETE /v1/topics/{topic}/partitions/{partition}/restore",
 	}
+	const job = "/v1/queues/{queue}/jobs/{topic}/{partition}/{offset}"
 	order := []string{ // a bare method stands for its operations that are not listed
 		"POST /v1/topics", "PUT /v1/topics/{topic}", "PATCH /v1/topics/{topic}", "POST /v1/topics/{topic}/partitions",
 		"POST /v1/topics/{topic}/partitions/{partition}/records", "POST /v1/topics/{topic}/records",
 		"POST /v1/topics/{topic}/batches", "PUT /v1/topics/{topic}/partitions/{partition}/fence",
 		"PUT /v1/topics/{topic}/keys/{key}", "POST /v1/groups/{group}/poll", "POST /v1/transactions",
-		"PUT /v1/queues/{queue}", "POST /registry/subjects/{subject}/versions",
+		"PUT /v1/queues/{queue}", "POST " + job + "/deliver-now", "POST " + job + "/cancel", "POST " + job + "/resend",
+		"PUT /v1/schedules/{schedule}", "POST /v1/schedules/{schedule}/run", "POST /registry/subjects/{subject}/versions",
 		"PUT /v1/users/{user}", "PATCH /v1/users/{user}", "PUT /v1/users/{user}/password", "POST /v1/tokens", "POST /v1/acls",
 		"POST /v1/acls/check", "PUT /v1/security", "PATCH /v1/quotas", "POST /v1/login", "DELETE /v1/login",
 		"DELETE /v1/logins/{user}", "PUT", "POST", "PATCH", "GET", "HEAD", "DELETE",
@@ -198,7 +201,8 @@ func fill(path string, op described) string {
 	}
 	path = strings.NewReplacer("{topic}", topic, "{partition}", "0", "{key}", "u1", "{offset}", "0",
 		"{node}", "1", "{user}", "alice", "{group}", "workers", "{member}", "http.5f3c1c76-8f0e-4a27-9f0b-6f1f9a1f4c55",
-		"{queue}", "mailers", "{mirror}", "old", "{subject}", "greetings-value", "{version}", "latest", "/ids/{id}", "/ids/1").Replace(path)
+		"{queue}", "mailers", "{schedule}", "morning", "{mirror}", "old",
+		"{subject}", "greetings-value", "{version}", "latest", "/ids/{id}", "/ids/1").Replace(path)
 	if op.OperationID == "trimPartition" {
 		path += "?before=1"
 	}
