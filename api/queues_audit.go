@@ -52,6 +52,17 @@ func auditedSettings(s *queue.Settings) []auditedSetting {
 	if letterOwner.Principal != "" {
 		letterLogin = fmt.Sprintln(letterOwner.Principal, letterOwner.UserCreated, letterOwner.Token)
 	}
+	var rate, headers, where string
+	if s.RateLimit != nil {
+		rate = fmt.Sprintf("%d/%v", s.RateLimit.Deliveries, s.RateLimit.Period)
+	}
+	if p.Headers != nil {
+		headers = fmt.Sprintf("%q", *p.Headers)
+	}
+	if s.Where != "" {
+		where = fmt.Sprintf("%q", s.Where)
+	}
+	whereOwner := deref(s.WhereOwner).Principal
 	return []auditedSetting{
 		plain("topics", strings.Join(s.Topics, ",")), plain("from", startText(s.From)), plain("lock_ms", s.Lock.Milliseconds()),
 		plain("max_deliveries", s.MaxDeliveries), plain("max_locked", s.MaxLocked), plain("backoff_ms", millisOf(s.Backoff)),
@@ -61,5 +72,8 @@ func auditedSettings(s *queue.Settings) []auditedSetting {
 		concealed("push.url", p.URL, origin), plain("push.concurrency", p.Concurrency), plain("push.timeout_ms", p.Timeout.Milliseconds()),
 		concealed("push.authorization", p.Authorization, "(set)"), concealed("push.secret", p.Secret, "(new)"),
 		concealed("push.owner", p.Owner, p.Owner), concealed("push.value", pushValue(&p), pushValue(&p)),
+		concealed("push.headers", headers, strings.Join(p.Headers.Names(), ",")), concealed("rate_limit", rate, rate),
+		concealed("where_owner", whereOwner, whereOwner),
+		concealed("where", where, where), // last, because its text can look like other settings
 	}
 }

@@ -32,12 +32,14 @@ type queueJSON struct {
 	MaxLocked     int      `json:"max_locked"`
 	BackoffMs     []int64  `json:"backoff_ms"`
 	// DeadLetterTopic is nil if the topic is hidden, and points to nil if there is none.
-	DeadLetterTopic **string  `json:"dead_letter_topic,omitempty"`
-	DeadLetterOwner string    `json:"dead_letter_owner,omitempty"`
-	Ordering        string    `json:"ordering"`
-	Paused          bool      `json:"paused"`
-	Push            *pushJSON `json:"push"`
-	CreatedAt       time.Time `json:"created_at"`
+	DeadLetterTopic **string       `json:"dead_letter_topic,omitempty"`
+	DeadLetterOwner string         `json:"dead_letter_owner,omitempty"`
+	Ordering        string         `json:"ordering"`
+	Paused          bool           `json:"paused"`
+	Where           string         `json:"where,omitempty"`
+	RateLimit       *rateLimitJSON `json:"rate_limit,omitempty"`
+	Push            *pushJSON      `json:"push"`
+	CreatedAt       time.Time      `json:"created_at"`
 	queueCountsJSON
 	Incomplete bool                 `json:"incomplete,omitempty"`
 	Partitions []queuePartitionJSON `json:"partitions,omitzero"`
@@ -69,6 +71,7 @@ type pushJSON struct {
 	Concurrency      int       `json:"concurrency"`
 	TimeoutMs        int64     `json:"timeout_ms"`
 	HasAuthorization bool      `json:"has_authorization"`
+	HeaderNames      []string  `json:"header_names,omitempty"`
 	Value            string    `json:"value,omitempty"`
 	Owner            string    `json:"owner,omitempty"`
 	Secret           string    `json:"secret,omitempty"`
@@ -85,6 +88,10 @@ func (s *Server) queueJSON(who *auth.Identity, q *queue.Queue, status *queue.Sta
 		Name: q.Name, Topics: slices.DeleteFunc(append([]string{}, set.Topics...), hidden), From: startText(set.From),
 		LockMs: set.Lock.Milliseconds(), MaxDeliveries: set.MaxDeliveries, MaxLocked: set.MaxLocked, BackoffMs: millisOf(set.Backoff),
 		Ordering: orderingText(set.OrderByKey), Paused: set.Paused, CreatedAt: q.CreatedAt.UTC(), Partitions: []queuePartitionJSON{},
+		Where: set.Where,
+	}
+	if limit := set.RateLimit; limit != nil {
+		out.RateLimit = &rateLimitJSON{new(limit.Deliveries), new(limit.Period.Milliseconds())}
 	}
 	if set.DeadLetterTopic == "" || !hidden(set.DeadLetterTopic) {
 		out.DeadLetterTopic, out.DeadLetterOwner = new(optional(set.DeadLetterTopic)), deref(set.DeadLetterOwner).Principal
@@ -93,7 +100,7 @@ func (s *Server) queueJSON(who *auth.Identity, q *queue.Queue, status *queue.Sta
 		out.Push = &pushJSON{
 			URL: p.URL, Concurrency: p.Concurrency, TimeoutMs: p.Timeout.Milliseconds(), HasAuthorization: p.Authorization != "",
 			Owner: p.Owner, Error: status.Push.Error, ErrorSince: deref(unixTime(status.Push.Since)), Probing: status.Push.Probing,
-			Value: pushValue(p),
+			Value: pushValue(p), HeaderNames: p.Headers.Names(),
 		}
 	}
 	now := s.now().UnixMilli()

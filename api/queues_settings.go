@@ -35,6 +35,8 @@ type queueSettingsJSON struct {
 	DeadLetterTopic *string           `json:"dead_letter_topic"`
 	Ordering        *string           `json:"ordering"`
 	Paused          *bool             `json:"paused"`
+	Where           *string           `json:"where"`
+	RateLimit       *rateLimitJSON    `json:"rate_limit"`
 	Push            *pushSettingsJSON `json:"push"`
 	queueReadOnlyJSON
 }
@@ -49,25 +51,35 @@ type queueReadOnlyJSON struct {
 	Partitions []json.RawMessage `json:"partitions"`
 }
 
+// rateLimitJSON is schema QueueRateLimit.
+type rateLimitJSON struct {
+	Deliveries *int   `json:"deliveries"`
+	PeriodMs   *int64 `json:"period_ms"`
+}
+
 // pushSettingsJSON is schema QueuePushSettings.
 type pushSettingsJSON struct {
-	URL           *string `json:"url"`
-	Concurrency   *int    `json:"concurrency"`
-	TimeoutMs     *int64  `json:"timeout_ms"`
-	Authorization *string `json:"authorization"`
-	Value         *string `json:"value"`
-	RotateSecret  bool    `json:"rotate_secret"`
+	URL           *string            `json:"url"`
+	Concurrency   *int               `json:"concurrency"`
+	TimeoutMs     *int64             `json:"timeout_ms"`
+	Authorization *string            `json:"authorization"`
+	Value         *string            `json:"value"`
+	Headers       map[string]*string `json:"headers"`
+	Secret        *string            `json:"secret"`
+	RotateSecret  bool               `json:"rotate_secret"`
 	pushReadOnlyJSON
 }
 
 // pushReadOnlyJSON is queueReadOnlyJSON for pushJSON.
 type pushReadOnlyJSON struct {
 	// HasAuthorization stands for the stored header, which responses omit. It keeps PUT from removing it.
-	HasAuthorization bool   `json:"has_authorization"`
-	Owner            string `json:"owner"`
-	Error            string `json:"error"`
-	ErrorSince       any    `json:"error_since"`
-	Probing          bool   `json:"probing"`
+	HasAuthorization bool `json:"has_authorization"`
+	// HeaderNames does the same for the custom headers.
+	HeaderNames []string `json:"header_names"`
+	Owner       string   `json:"owner"`
+	Error       string   `json:"error"`
+	ErrorSince  any      `json:"error_since"`
+	Probing     bool     `json:"probing"`
 }
 
 // settingsChange is what a request does to the settings of a queue. apply depends only on these
@@ -159,6 +171,9 @@ func (c *settingsChange) apply(current *queue.Settings) (s queue.Settings, err e
 	if c.DeadLetterTopic != nil && *c.DeadLetterTopic == "" {
 		return s, problem.InvalidField("dead_letter_topic", "is empty: use a topic name, or null to turn dead letters off")
 	}
+	if c.Where != nil && strings.TrimSpace(*c.Where) == "" {
+		return s, problem.InvalidField("where", `is empty: use a condition such as json.type == "paid", or null to deliver all records`)
+	}
 	if c.nulls["dead_letter_topic"] {
 		defaults.DeadLetterTopic = ""
 	} else if current != nil && s.DeadLetterTopic != "" && c.hidden(s.DeadLetterTopic) {
@@ -173,8 +188,34 @@ func (c *settingsChange) apply(current *queue.Settings) (s queue.Settings, err e
 	merge(&s.OrderByKey, byKey, c.resets("ordering"), defaults.OrderByKey)
 	// An operator, a 410 response or a restore pauses a queue, and the next deployment's PUT must not undo that.
 	merge(&s.Paused, c.Paused, !c.replace && c.nulls["paused"], defaults.Paused)
+	merge(&s.Where, trimmed(c.Where), c.resets("where"), "")
+	if s.Where == "" {
+		s.WhereOwner = nil
+	} else if c.Where != nil {
+		s.WhereOwner = queue.NewOwner(c.owner, c.accounts)
+	}
+	if s.RateLimit, err = c.applyRateLimit(s.RateLimit); err != nil {
+		return s, err
+	}
 	s.Push, err = c.applyPush(s.Push)
 	return s, err
+}
+
+func (c *settingsChange) applyRateLimit(current *queue.RateLimit) (*queue.RateLimit, error) {
+	if c.resets("rate_limit") {
+		current = nil
+	}
+	in := c.RateLimit
+	if in == nil {
+		return current, nil
+	}
+	if in.Deliveries == nil && (current == nil || c.nulls["rate_limit.deliveries"]) {
+		return nil, problem.InvalidField("rate_limit.deliveries", `is required; to remove the limit, send "rate_limit": null`)
+	}
+	limit := deref(current)
+	merge(&limit.Deliveries, in.Deliveries, false, 0)
+	merge(&limit.Period, durationOf(in.PeriodMs), current == nil || c.nulls["rate_limit.period_ms"], time.Second)
+	return &limit, nil
 }
 
 // applyPush returns the changed push settings. The caller becomes the owner with any change of the
@@ -203,16 +244,20 @@ func (c *settingsChange) applyPush(current *queue.Push) (*queue.Push, error) {
 	removed := c.nulls["push.authorization"] || c.replace && !in.HasAuthorization
 	// Another endpoint must not receive the credentials of this one.
 	merge(&p.Authorization, trimmed(in.Authorization), removed || p.URL != previousURL, "")
+	if p.URL != previousURL {
+		p.Headers = nil
+	}
 	switch {
 	case p.URL == "":
 		return nil, problem.InvalidField("push.url", `is required; to turn push off, send "push": null`)
 	case p.Authorization != "" && !request.IsPlainText(p.Authorization, maxAuthorization):
 		return nil, problem.InvalidField("push.authorization",
 			`expected a header value such as "Bearer TOKEN": at most %d bytes, without line breaks or control characters`, maxAuthorization)
-	case in.RotateSecret && current != nil:
-		p.Secret, p.PreviousSecret, p.PreviousExpires = c.secret, current.Secret, c.now.Add(secretOverlap).UnixMilli()
 	}
-	return &p, nil
+	if p.Headers, err = c.applyHeaders(p.Headers); err != nil {
+		return nil, err
+	}
+	return &p, c.applySecret(&p, current == nil)
 }
 
 // parseStart parses the setting "from". A relative time stays relative, so that repeating a PUT changes nothing.

@@ -48,7 +48,7 @@ func secretKindOf(e *client.EntryBackup) *secretKind {
 	case e.Space == queueSpace:
 		return &secretKind{
 			noun: "queue", secrets: "webhook secrets", path: []string{"settings", "push"},
-			fields:         []string{"secret", "previous_secret", "previous_expires", "authorization"},
+			fields:         []string{"secret", "previous_secret", "previous_expires", "authorization", "headers"},
 			associatedData: queueDestination,
 		}
 	case isMirror(e):

@@ -14,7 +14,7 @@ import (
 func PrepareBackup(entries []server.Entry, withSecrets bool) []server.Entry {
 	return editPush(entries, withSecrets, func(p *Push) {
 		if !withSecrets {
-			p.Secret, p.PreviousSecret, p.PreviousExpires, p.Authorization = "", "", 0, ""
+			p.Secret, p.PreviousSecret, p.PreviousExpires, p.Authorization, p.Headers = "", "", 0, "", nil
 		}
 	})
 }

@@ -115,6 +115,9 @@ func decodeQueue(name string, value []byte) (*Queue, error) {
 	if s.Lock <= 0 || s.MaxDeliveries <= 0 || s.MaxLocked <= 0 || s.Push != nil && (s.Push.Concurrency <= 0 || s.Push.Timeout <= 0) {
 		return nil, errors.New("a required setting is missing")
 	}
+	if r := s.RateLimit; r != nil && (r.Deliveries <= 0 || r.Period <= 0) {
+		return nil, errors.New("the rate limit is not positive")
+	}
 	if !slices.Equal(s.Topics, slices.Sorted(maps.Keys(q.Subscriptions))) {
 		return nil, errors.New("the subscriptions do not match the topics")
 	}

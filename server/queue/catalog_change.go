@@ -13,7 +13,9 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/format"
 	"github.com/chroniklog/chronik/server/internal/retry"
+	"github.com/chroniklog/chronik/server/internal/wireerr"
 )
 
 const (
@@ -180,6 +182,10 @@ func (c *Catalog) withSettings(ctx context.Context, name string, old *Queue, s S
 
 // check applies the rules that involve other queues, groups or topics.
 func (c *Catalog) check(ctx context.Context, old, q *Queue) error {
+	if setting := q.Settings.deliveryControl(); setting != "" && !c.entries.AwaitAllowed(ctx, format.DeliveryControls) {
+		return wireerr.New(fmt.Sprintf("%s is not available until every node is upgraded: upgrade and start all nodes, "+
+			"and remove those that are permanently down; %s", setting, c.entries.AwaitedNodes(ctx)), ErrNotUpgraded)
+	}
 	if size := len(encodeQueue(q)); size > meta.MaxEntry {
 		return invalid("the definition of queue %q needs %d bytes, and the limit is %d; divide its topics among several queues",
 			q.Name, size, meta.MaxEntry)

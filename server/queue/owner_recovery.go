@@ -170,6 +170,7 @@ func (s ownerSearch) add(e *security.Event) {
 	if !ok || found == nil || e.Time.Before(found.queue.CreatedAt.Add(-auditClockSkew)) {
 		return
 	}
+	changes, _, _ = strings.Cut(changes, " where=") // the rest is the user's text
 	for change := range strings.FieldsSeq(changes) {
 		if found.apply(change) {
 			found.set, found.deleted = e, false

@@ -23,9 +23,11 @@ type Settings struct {
 	Paused          bool   `json:"paused,omitempty"`
 	ReadUncommitted bool   `json:"read_uncommitted,omitempty"`
 	// Where is a search expression that records must match to be delivered. Empty: all are.
-	Where     string     `json:"where,omitempty"`
-	RateLimit *RateLimit `json:"rate_limit,omitempty"`
-	Push      *Push      `json:"push,omitempty"`
+	Where string `json:"where,omitempty"`
+	// WhereOwner has set Where, which may use the schemas that this user may read.
+	WhereOwner *Owner     `json:"where_owner,omitempty"`
+	RateLimit  *RateLimit `json:"rate_limit,omitempty"`
+	Push       *Push      `json:"push,omitempty"`
 	// KafkaConfigs are the share.* configs that were set and have no field above.
 	KafkaConfigs map[string]string `json:"kafka_configs,omitempty"`
 }

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/search"
 )
 
 // Limits of queues and their settings. The ranges include those of Kafka's share.* configs.
@@ -32,6 +33,9 @@ const (
 	maxPushTimeout     = 5 * time.Minute
 	maxPushURLBytes    = 2048
 	maxPushAuthBytes   = 8192
+	maxRateDeliveries  = 1_000_000
+	minRatePeriod      = time.Second
+	maxRatePeriod      = 24 * time.Hour
 )
 
 func invalid(format string, args ...any) error {
@@ -64,6 +68,8 @@ func (s *Settings) check(name string) error {
 		checkRange("max_locked", s.MaxLocked, 1, maxLockedLimit),
 		s.checkBackoff(),
 		s.checkDeadLetterTopic(name),
+		s.checkWhere(),
+		s.RateLimit.check(),
 		s.Push.check(),
 	)
 }
@@ -132,6 +138,39 @@ func (s *Settings) checkDeadLetterTopic(queue string) error {
 	return nil
 }
 
+func (s *Settings) checkWhere() error {
+	if s.Where == "" {
+		return nil
+	}
+	if _, err := search.Compile(s.Where); err != nil {
+		return invalid("where %.200q: %v", s.Where, err)
+	}
+	return nil
+}
+
+func (r *RateLimit) check() error {
+	if r == nil {
+		return nil
+	}
+	return cmp.Or(
+		checkRange("rate_limit.deliveries", r.Deliveries, 1, maxRateDeliveries),
+		checkMillis("rate_limit.period_ms", r.Period, minRatePeriod, maxRatePeriod),
+	)
+}
+
+// deliveryControl names a setting that needs format.DeliveryControls, or returns "".
+func (s *Settings) deliveryControl() string {
+	switch {
+	case s.Where != "":
+		return "where"
+	case s.RateLimit != nil:
+		return "rate_limit"
+	case s.Push != nil && s.Push.Headers != nil:
+		return "push.headers"
+	}
+	return ""
+}
+
 // check leaves the URL's syntax and destination to package push.
 func (p *Push) check() error {
 	if p == nil {
@@ -145,5 +184,6 @@ func (p *Push) check() error {
 		checkLength("push.authorization", len(p.Authorization), maxPushAuthBytes, "bytes"),
 		checkRange("push.concurrency", p.Concurrency, 1, maxPushConcurrency),
 		checkMillis("push.timeout_ms", p.Timeout, minPushTimeout, maxPushTimeout),
+		p.checkHeaders(),
 	)
 }

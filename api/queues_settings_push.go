@@ -1,0 +1,78 @@
+package api
+
+import (
+	"encoding/base64"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/server/queue"
+)
+
+// The format of a signing secret in Standard Webhooks.
+const (
+	secretPrefix                   = "whsec_"
+	minSecretBytes, maxSecretBytes = 24, 64
+)
+
+// applySecret replaces the signing secret of p if the request asks for that. isNew means that none is in use yet.
+func (c *settingsChange) applySecret(p *queue.Push, isNew bool) (err error) {
+	next := p.Secret
+	switch in := c.Push; {
+	case in.Secret != nil && in.RotateSecret:
+		return problem.InvalidField("push.secret", "cannot be combined with rotate_secret, which generates a secret; send one of them")
+	case in.Secret != nil:
+		if next, err = parseSecret(*in.Secret); err != nil {
+			return err
+		}
+	case in.RotateSecret:
+		next = c.secret
+	}
+	if next != p.Secret && !isNew {
+		p.PreviousSecret, p.PreviousExpires = p.Secret, c.now.Add(secretOverlap).UnixMilli()
+	}
+	p.Secret = next
+	return nil
+}
+
+// parseSecret returns a secret in its canonical form. Its error does not quote the secret.
+func parseSecret(text string) (string, error) {
+	encoded, prefixed := strings.CutPrefix(strings.TrimSpace(text), secretPrefix)
+	key, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(encoded, "="))
+	if !prefixed || err != nil || len(key) < minSecretBytes || len(key) > maxSecretBytes {
+		return "", problem.InvalidField("push.secret", "expected %s and the base64 of %d to %d bytes; "+
+			"generate one with: echo %[1]s$(openssl rand -base64 32)", secretPrefix, minSecretBytes, maxSecretBytes)
+	}
+	return secretPrefix + base64.StdEncoding.EncodeToString(key), nil
+}
+
+// applyHeaders returns the changed custom headers, or nil if none remain. The catalog checks their names and values.
+func (c *settingsChange) applyHeaders(current *queue.PushHeaders) (*queue.PushHeaders, error) {
+	canonical := func(name string) string { return http.CanonicalHeaderKey(strings.TrimSpace(name)) }
+	headers := queue.PushHeaders{}
+	for name, value := range deref(current) {
+		listed := slices.ContainsFunc(c.Push.HeaderNames, func(kept string) bool { return canonical(kept) == name })
+		if !c.nulls["push.headers"] && (listed || !c.replace) {
+			headers[name] = value
+		}
+	}
+	seen := map[string]bool{}
+	for _, written := range slices.Sorted(maps.Keys(c.Push.Headers)) {
+		name := canonical(written)
+		if seen[name] {
+			return nil, problem.InvalidField("push.headers", "has %s twice; header names ignore case", problem.Quote(name))
+		}
+		seen[name] = true
+		if value := c.Push.Headers[written]; value != nil {
+			headers[name] = strings.TrimSpace(*value)
+		} else {
+			delete(headers, name)
+		}
+	}
+	if len(headers) == 0 {
+		return nil, nil
+	}
+	return &headers, nil
+}
