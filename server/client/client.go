@@ -5,6 +5,8 @@
 //   - Write with [Client.Append], [Client.AppendBatch] or [Client.Stream].
 //   - Read as a group member with [Client.Poll], without a group with [Client.Lines], or as stored batches with [Client.Fetch].
 //   - Process the records of a work queue with [Client.Receive] and [Client.Ack].
+//   - Look into a queue with [Client.Job], [Client.DeadLetters] and [Client.Attempts].
+//   - Write a record at recurring times with [Client.PutSchedule].
 //   - Copy topics from another cluster with [Client.CreateMirror].
 //   - Register and look up schemas with [Client.Registry].
 //   - [Client.Call] sends any JSON operation that has no method of its own.

@@ -21,11 +21,19 @@ type Queue struct {
 	DeadLetterOwner string     `json:"dead_letter_owner,omitempty"` // whose permission and quota apply to dead letters
 	Ordering        string     `json:"ordering"`                    // none or key
 	Paused          bool       `json:"paused"`
+	Where           string     `json:"where,omitempty"` // only matching records are delivered
+	RateLimit       *RateLimit `json:"rate_limit,omitempty"`
 	Push            *QueuePush `json:"push"`
 	CreatedAt       time.Time  `json:"created_at"`
 	QueueCounts
 	Incomplete bool             `json:"incomplete,omitempty"` // the counts omit partitions that are unavailable
 	Partitions []QueuePartition `json:"partitions,omitempty"` // only from Client.Queue
+}
+
+// RateLimit limits the deliveries of a queue in the whole cluster.
+type RateLimit struct {
+	Deliveries int   `json:"deliveries"`
+	PeriodMs   int64 `json:"period_ms,omitempty"` // 0: one second
 }
 
 // QueueCounts describe the records of a queue or of one partition.
@@ -55,6 +63,7 @@ type QueuePush struct {
 	TimeoutMs        int64     `json:"timeout_ms"`
 	Value            string    `json:"value,omitempty"`
 	HasAuthorization bool      `json:"has_authorization"`
+	HeaderNames      *[]string `json:"header_names,omitempty"` // nil: no custom headers; a pointer keeps QueuePush comparable
 	Owner            string    `json:"owner,omitempty"`
 	Secret           string    `json:"secret,omitempty"` // only in the response that generated it
 	Error            string    `json:"error,omitempty"`
@@ -64,38 +73,49 @@ type QueuePush struct {
 
 // QueueSpec holds the settings to send. A zero field has its default in a new queue, and is unchanged in an existing one.
 type QueueSpec struct {
-	Topics          []string  `json:"topics,omitempty"`
-	From            string    `json:"from,omitempty"` // earliest, latest or a time
-	LockMs          int64     `json:"lock_ms,omitempty"`
-	MaxDeliveries   int       `json:"max_deliveries,omitempty"`
-	MaxLocked       int       `json:"max_locked,omitempty"`
-	BackoffMs       []int64   `json:"backoff_ms,omitzero"` // empty but not nil: no backoff
-	DeadLetterTopic string    `json:"dead_letter_topic,omitempty"`
-	Ordering        string    `json:"ordering,omitempty"`
-	Paused          *bool     `json:"paused,omitempty"`
-	Push            *PushSpec `json:"push,omitempty"`
+	Topics          []string   `json:"topics,omitempty"`
+	From            string     `json:"from,omitempty"` // earliest, latest or a time
+	LockMs          int64      `json:"lock_ms,omitempty"`
+	MaxDeliveries   int        `json:"max_deliveries,omitempty"`
+	MaxLocked       int        `json:"max_locked,omitempty"`
+	BackoffMs       []int64    `json:"backoff_ms,omitzero"` // empty but not nil: no backoff
+	DeadLetterTopic string     `json:"dead_letter_topic,omitempty"`
+	Ordering        string     `json:"ordering,omitempty"`
+	Paused          *bool      `json:"paused,omitempty"`
+	Where           string     `json:"where,omitempty"` // a search expression
+	RateLimit       *RateLimit `json:"rate_limit,omitempty"`
+	Push            *PushSpec  `json:"push,omitempty"`
 
 	NoDeadLetters bool `json:"-"` // overrides DeadLetterTopic
 	NoPush        bool `json:"-"` // overrides Push
+	NoWhere       bool `json:"-"` // overrides Where
+	NoRateLimit   bool `json:"-"` // overrides RateLimit
 }
 
 // PushSpec is the part of a QueueSpec that configures push delivery.
 type PushSpec struct {
-	URL           string `json:"url,omitempty"`
-	Concurrency   int    `json:"concurrency,omitempty"`
-	TimeoutMs     int64  `json:"timeout_ms,omitempty"`
-	Authorization string `json:"authorization,omitempty"` // the value of the Authorization header
-	Value         string `json:"value,omitempty"`         // ValueDecoded sends records as JSON
-	RotateSecret  bool   `json:"rotate_secret,omitempty"`
+	URL           string       `json:"url,omitempty"`
+	Concurrency   int          `json:"concurrency,omitempty"`
+	TimeoutMs     int64        `json:"timeout_ms,omitempty"`
+	Authorization string       `json:"authorization,omitempty"` // the value of the Authorization header
+	Value         string       `json:"value,omitempty"`         // ValueDecoded sends records as JSON
+	RotateSecret  bool         `json:"rotate_secret,omitempty"`
+	Secret        string       `json:"secret,omitempty"`  // "whsec_" and base64, instead of a generated signing secret
+	Headers       *PushHeaders `json:"headers,omitempty"` // a pointer keeps PushSpec comparable
 
 	NoAuthorization bool `json:"-"` // overrides Authorization
 	NoDecoding      bool `json:"-"` // overrides Value
 }
 
+// PushHeaders are custom request headers by name. A nil value removes a header, and those that are not named stay.
+type PushHeaders map[string]*string
+
 // MarshalJSON writes null for the settings that are turned off.
 func (s QueueSpec) MarshalJSON() ([]byte, error) {
 	type fields QueueSpec
-	return marshalWithNulls(fields(s), map[string]bool{"dead_letter_topic": s.NoDeadLetters, "push": s.NoPush})
+	return marshalWithNulls(fields(s), map[string]bool{
+		"dead_letter_topic": s.NoDeadLetters, "push": s.NoPush, "where": s.NoWhere, "rate_limit": s.NoRateLimit,
+	})
 }
 
 // MarshalJSON writes null for the settings that are turned off.
@@ -148,11 +168,16 @@ func (c *Client) DeleteQueue(ctx context.Context, name string) error {
 	return c.Call(ctx, http.MethodDelete, Path("queues", name), nil, nil)
 }
 
-// RedriveQueue delivers the dead records of a queue again, and returns their number.
+// RedriveQueue delivers all dead records of a queue again, and returns their number.
 func (c *Client) RedriveQueue(ctx context.Context, name string) (int64, error) {
-	var response struct {
-		Redriven int64 `json:"redriven"`
-	}
-	err := c.Call(ctx, http.MethodPost, Path("queues", name, "redrive"), nil, &response)
+	response, err := c.redrive(ctx, name, nil)
 	return response.Redriven, err
+}
+
+// PurgeQueue cancels the waiting, delayed and locked jobs of a queue, and with includeDead the dead ones. It returns their
+// number. A retry also cancels the records that were written in between.
+func (c *Client) PurgeQueue(ctx context.Context, name string, includeDead bool) (int64, error) {
+	body := map[string]bool{"include_dead": includeDead}
+	response, err := callFor[struct{ Purged int64 }](ctx, c, http.MethodPost, Path("queues", name, "purge"), body)
+	return response.Purged, err
 }
