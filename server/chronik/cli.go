@@ -29,6 +29,7 @@ type CLI struct {
 	Consume     ConsumeCmd     `cmd:"" help:"Read records and print them to stdout."`
 	Group       GroupCmd       `cmd:"" help:"List, describe, reset and delete consumer groups."`
 	Queue       QueueCmd       `cmd:"" help:"Manage work queues, and run a command for each of their records."`
+	Schedule    ScheduleCmd    `cmd:"" help:"Write records at the times of a cron expression."`
 	Schema      SchemaCmd      `cmd:"" help:"Register, check, list, delete and import schemas."`
 	Transaction TransactionCmd `cmd:"" help:"List, describe and abort transactions."`
 	Cluster     ClusterCmd     `cmd:"" help:"Show cluster status, drain or remove nodes, spread replicas, back up and restore."`

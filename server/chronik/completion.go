@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/alecthomas/kong"
 
@@ -48,7 +47,7 @@ func (c CompletionCmd) Run(streams Streams, parser *kong.Kong) error {
 // NamesCmd prints the names that completion offers, one on each line.
 type NamesCmd struct {
 	Remote `embed:""`
-	Of     string `arg:"" enum:"topic,group,queue,subject,mirror"`
+	Of     string `arg:"" enum:"topic,group,queue,schedule,subject,mirror"`
 	Prefix string `arg:"" optional:""`
 }
 
@@ -75,7 +74,7 @@ func (c NamesCmd) Run(ctx context.Context, streams Streams) error {
 			return errEnoughNames
 		}
 		internal := strings.HasPrefix(name, "__") && c.Prefix == ""
-		if internal || strings.ContainsFunc(name, unicode.IsControl) { // these would be several words, or move the cursor
+		if internal || strings.ContainsFunc(name, controlsTerminal) { // these would be several words, or move the cursor
 			return nil
 		}
 		_, err := fmt.Fprintln(streams.Out, name)
@@ -86,6 +85,8 @@ func (c NamesCmd) Run(ctx context.Context, streams Streams) error {
 		_ = api.Topics(ctx, c.Prefix, func(t client.Topic) error { return show(t.Name) })
 	case "queue":
 		_ = api.Queues(ctx, c.Prefix, func(q client.Queue) error { return show(q.Name) })
+	case "schedule":
+		_ = api.Schedules(ctx, c.Prefix, "", func(s client.Schedule) error { return show(s.Name) })
 	case "mirror":
 		mirrors, _ := api.Mirrors(ctx, c.Prefix)
 		for i := range mirrors {
@@ -142,10 +143,10 @@ func (n completionNode) words() []string {
 	return words
 }
 
-// names are of what names may stand after the command: topic, group, queue, subject, mirror.
+// names are of what names may stand after the command: topic, group, queue, schedule, subject, mirror.
 func (n completionNode) names() (of []string) {
 	for _, p := range n.positional {
-		if p.Name == "topic" || p.Name == "group" || p.Name == "queue" || p.Name == "subject" || p.Name == "mirror" {
+		if slices.Contains([]string{"topic", "group", "queue", "schedule", "subject", "mirror"}, p.Name) {
 			of = append(of, p.Name)
 		}
 	}

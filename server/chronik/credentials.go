@@ -17,7 +17,10 @@ import (
 const maxSecret = 16 << 10
 
 // readSecret reads a password or a token from a file that only some may read.
-func readSecret(flag, name string) (string, error) {
+func readSecret(flag, name string) (string, error) { return readPrivate(flag, name, readLine) }
+
+// readPrivate calls read with a file, unless every user may read or change it.
+func readPrivate(flag, name string, read func(io.Reader) (string, error)) (string, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", flag, err)
@@ -31,7 +34,7 @@ func readSecret(flag, name string) (string, error) {
 		return "", fmt.Errorf("%s: every user on this machine can read or change %s (mode %04o); run: chmod 600 %s "+
 			"(in Kubernetes, set defaultMode: 0440 on the Secret's volume)", flag, name, info.Mode().Perm(), shellWord(name))
 	}
-	text, err := readLine(f)
+	text, err := read(f)
 	if err != nil {
 		return "", fmt.Errorf("%s: %s: %w", flag, name, err)
 	}

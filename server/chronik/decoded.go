@@ -40,8 +40,13 @@ func (s *sink) summarizeUndecoded() {
 	}
 }
 
-// writeDecoded writes a record of a decoded read with the fields that the HTTP API gives it.
+// writeDecoded writes a record of a decoded read.
 func writeDecoded(w io.Writer, r *client.GroupRecord, withTopic bool) error {
+	return encodeJSON(w, recordFields(r, withTopic))
+}
+
+// recordFields returns a value whose JSON has the fields that the HTTP API gives a record.
+func recordFields(r *client.GroupRecord, withTopic bool) any {
 	line := struct {
 		Topic string `json:"topic,omitempty"`
 		*client.GroupRecord
@@ -59,5 +64,5 @@ func writeDecoded(w io.Writer, r *client.GroupRecord, withTopic bool) error {
 	case r.JSON == nil:
 		line.Value = json.RawMessage("null")
 	}
-	return writeJSON(w, line)
+	return line
 }

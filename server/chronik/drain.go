@@ -6,11 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
-
-	"golang.org/x/term"
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/config"
@@ -110,7 +107,7 @@ func (c ClusterDrainCmd) mind(ctx context.Context, api *client.Client, streams S
 	fmt.Fprintf(streams.Err, "%d topic(s) have more replicas than the %d remaining node(s). Topics with the default replication\n"+
 		"factor keep %d, and acks=all may then need fewer in-sync replicas. If a topic has an explicit one, the drain is rejected.\n",
 		topics, left, left)
-	if in, ok := streams.In.(*os.File); !ok || !term.IsTerminal(int(in.Fd())) || !isTerminal(streams.Err) {
+	if !isInteractive(streams) {
 		return nil
 	}
 	return agreed(streams.In, streams.Err)

@@ -100,6 +100,10 @@ func commandEquivalents() []commandEquivalent {
 		{"schema check-compatibility", "schema check", ""},
 		{"schema describe", "schema get", ""},
 
+		{"queue pause", "queue alter --pause", ""},
+		{"queue resume", "queue alter --resume", ""},
+		{"schedules|cron", "schedule", ""},
+
 		{"cluster info|metadata|health|describe", "cluster status", ""},
 
 		{"acl --list", "acl list", ""},

@@ -7,12 +7,24 @@ import (
 	"os"
 	"strings"
 	"text/tabwriter"
+	"time"
+	"unicode"
 
 	"golang.org/x/term"
 )
 
-// writeJSON writes one value on one line.
+// writeJSON writes one value on one line. It also escapes the control characters that JSON allows in a string.
 func writeJSON(w io.Writer, v any) error {
+	var text strings.Builder
+	if err := encodeJSON(&text, v); err != nil {
+		return err
+	}
+	_, err := io.WriteString(w, escapeControls(text.String()))
+	return err
+}
+
+// encodeJSON is writeJSON for records that are printed as the HTTP API returns them.
+func encodeJSON(w io.Writer, v any) error {
 	enc := json.NewEncoder(w)
 	enc.SetEscapeHTML(false)
 	return enc.Encode(v)
@@ -36,6 +48,30 @@ func writeTable(w io.Writer, header string, rows [][]any) error {
 func isTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+// isInteractive reports whether a command can ask for confirmation.
+func isInteractive(streams Streams) bool {
+	in, ok := streams.In.(*os.File)
+	return ok && term.IsTerminal(int(in.Fd())) && isTerminal(streams.Err)
+}
+
+// controlsTerminal reports whether r can move the cursor, start an escape sequence or reorder text.
+func controlsTerminal(r rune) bool { return unicode.In(r, unicode.Cc, unicode.Bidi_Control) }
+
+// writeField writes one line of a description, unless the value is empty.
+func writeField(w io.Writer, name string, value any) {
+	if value != "" {
+		fmt.Fprintf(w, "%-19s %v\n", name, value)
+	}
+}
+
+// localTime returns t in the user's time zone, and nothing for the zero time.
+func localTime(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.Local().Format(time.DateTime)
 }
 
 // list joins numbers with commas, "-" for none.

@@ -35,6 +35,14 @@ type Retry struct {
 	For *time.Duration `name:"retry-for" placeholder:"DURATION" help:"How long to retry while the cluster is unavailable. Default: 1h, but the first connection is retried only if this flag is set."`
 }
 
+// checkDeduplicated rejects a limit after which a retried write could be stored twice.
+func (r Retry) checkDeduplicated() error {
+	if r.For != nil && *r.For > mostPatience {
+		return usagef("--retry-for %v: the maximum is 24h, because nodes deduplicate retries for that long", *r.For)
+	}
+	return nil
+}
+
 // errImpatient is the end of waiting.
 var errImpatient = errors.New("gave up waiting")
 

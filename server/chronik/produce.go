@@ -86,8 +86,8 @@ func (c ProduceCmd) Run(ctx context.Context, streams Streams) error {
 		return err
 	}
 	defer api.Close()
-	if c.For != nil && *c.For > mostPatience {
-		return usagef("--retry-for %v: the maximum is 24h, because nodes deduplicate retries for that long", *c.For)
+	if err := c.checkDeduplicated(); err != nil {
+		return err
 	}
 	o := client.ProduceOptions{
 		Partition: int32(c.Partition), Acks: c.Acks, Delay: c.Delay.duration(),
@@ -128,14 +128,21 @@ func (c ProduceCmd) template() (client.OutRecord, error) {
 	if c.Key != "" {
 		r.Key = []byte(c.Key)
 	}
-	for _, h := range c.Header {
+	var err error
+	r.Headers, err = parseHeaders(c.Header)
+	return r, err
+}
+
+// parseHeaders parses the values of --header.
+func parseHeaders(flags []string) (headers []client.Header, err error) {
+	for _, h := range flags {
 		name, value, ok := strings.Cut(h, "=")
 		if !ok || name == "" {
-			return r, usagef("--header %q: use NAME=VALUE", h)
+			return nil, usagef("--header %q: use NAME=VALUE", h)
 		}
-		r.Headers = append(r.Headers, client.Header{Name: name, Value: []byte(value)})
+		headers = append(headers, client.Header{Name: name, Value: []byte(value)})
 	}
-	return r, nil
+	return headers, nil
 }
 
 // producer is one run of ProduceCmd.

@@ -18,8 +18,17 @@ type QueueCmd struct {
 	Describe QueueDescribeCmd `cmd:"" help:"Show a queue's settings, counts and failures."`
 	Alter    QueueAlterCmd    `cmd:"" help:"Change a queue's settings, or pause or resume it."`
 	Delete   QueueDeleteCmd   `cmd:"" aliases:"rm" help:"Delete queues and their delivery state."`
-	Redrive  QueueRedriveCmd  `cmd:"" help:"Deliver a queue's dead records again."`
 	Work     QueueWorkCmd     `cmd:"" help:"Run a command for each record of a queue."`
+
+	Job         QueueJobCmd         `cmd:"" help:"Show what has happened to one record in a queue."`
+	Cancel      QueueCancelCmd      `cmd:"" help:"Cancel a job, so that it is not delivered again."`
+	DeliverNow  QueueDeliverNowCmd  `cmd:"" help:"End the delay or the backoff of a job."`
+	Resend      QueueResendCmd      `cmd:"" help:"Deliver a finished or dead job again."`
+	Purge       QueuePurgeCmd       `cmd:"" help:"Cancel all unfinished jobs of a queue."`
+	DeadLetters QueueDeadLettersCmd `cmd:"" help:"List or search a queue's dead jobs."`
+	Redrive     QueueRedriveCmd     `cmd:"" help:"Deliver all or some of a queue's dead jobs again."`
+	Attempts    QueueAttemptsCmd    `cmd:"" help:"List recent webhook requests and their responses."`
+	Test        QueueTestCmd        `cmd:"" help:"Send a test request to a queue's endpoint."`
 }
 
 // QueueCreateCmd creates one queue.
@@ -38,18 +47,19 @@ func (QueueCreateCmd) Help() string {
 5 times with a backoff of 1s, 10s, 1m and 10m, and then copies it to the topic QUEUE.dead.
 
 With --push-url, the nodes send each record to that URL. The secret that signs the requests
-is printed once, to stdout.
+is printed once, to stdout, unless you supply it with --push-secret-file.
 
 Examples:
 
     chronik queue create workers --topic jobs
     chronik queue create mail --topic orders --ordering key --max-deliveries 10 --backoff 5s,1m
-    chronik queue create billing --topic orders --push-url http://localhost:3000/hook`
+    chronik queue create billing --topic orders --push-url http://localhost:3000/hook
+    chronik queue create europe --topic orders --where 'json.region == "eu"' --rate-limit 100/1m`
 }
 
 // Run creates the queue unless it exists.
 func (c QueueCreateCmd) Run(ctx context.Context, streams Streams) error {
-	spec, err := c.spec(streams.In)
+	spec, err := c.spec(streams.In, nil)
 	if err != nil {
 		return err
 	}
@@ -102,34 +112,39 @@ type QueueAlterCmd struct {
 	Name            string   `arg:"" name:"queue" help:"Name of the queue."`
 	Topics          []string `name:"topic" short:"t" placeholder:"TOPIC" help:"Replace the queue's topics. Repeatable."`
 	QueueFlags      `embed:""`
-	NoAuthorization bool `name:"no-push-authorization" xor:"authorization" help:"Stop sending an Authorization header."`
-	RotateSecret    bool `name:"rotate-push-secret" help:"Generate a new signing secret and print it."`
-	NoDecode        bool `name:"no-decode" xor:"decode" help:"Push records as they are stored."`
-	NoPush          bool `name:"no-push" help:"Turn push delivery off."`
-	Pause           bool `name:"pause" xor:"pause" help:"Stop delivering records. Locked records can still be acknowledged."`
-	Resume          bool `name:"resume" xor:"pause" help:"Deliver records again."`
+	NoWhere         bool     `name:"no-where" xor:"where" help:"Deliver all records."`
+	NoRateLimit     bool     `name:"no-rate-limit" xor:"rate-limit" help:"Remove the rate limit."`
+	NoHeaders       []string `name:"no-push-header" sep:"none" placeholder:"NAME" help:"Stop sending this header. Repeatable."`
+	NoAuthorization bool     `name:"no-push-authorization" xor:"authorization" help:"Stop sending an Authorization header."`
+	RotateSecret    bool     `name:"rotate-push-secret" xor:"secret" help:"Generate a new signing secret and print it."`
+	NoDecode        bool     `name:"no-decode" xor:"decode" help:"Push records as they are stored."`
+	NoPush          bool     `name:"no-push" help:"Turn push delivery off."`
+	Pause           bool     `name:"pause" xor:"pause" help:"Stop delivering records. Locked records can still be acknowledged."`
+	Resume          bool     `name:"resume" xor:"pause" help:"Deliver records again."`
 }
 
 // Help shows examples.
 func (QueueAlterCmd) Help() string {
 	return `Settings that you do not name stay as they are. --from applies only to topics that are added.
-A new --push-url discards the Authorization header unless you set it again.
+A new --push-url discards the Authorization header and the custom headers unless you set them
+again. After the secret changes, requests are signed with both secrets for 24 hours.
 
 Examples:
 
     chronik queue alter workers --max-deliveries 10 --lock 2m
     chronik queue alter workers --pause
     chronik queue alter billing --push-authorization-file authorization.txt
+    chronik queue alter billing --push-header 'X-Tenant: acme' --no-push-header X-Debug
     chronik queue alter billing --rotate-push-secret`
 }
 
 // Run sends the settings that were given.
 func (c QueueAlterCmd) Run(ctx context.Context, streams Streams) error {
-	spec, err := c.spec(streams.In)
+	spec, err := c.spec(streams.In, c.NoHeaders)
 	if err != nil {
 		return err
 	}
-	spec.Topics, spec.NoPush = c.Topics, c.NoPush
+	spec.Topics, spec.NoPush, spec.NoWhere, spec.NoRateLimit = c.Topics, c.NoPush, c.NoWhere, c.NoRateLimit
 	if c.Pause || c.Resume {
 		spec.Paused = new(c.Pause)
 	}
@@ -243,33 +258,4 @@ func (c QueueDeleteCmd) Run(ctx context.Context, streams Streams, api *client.Cl
 	return deleteEach(ctx, streams, "queue", c.Names, api.DeleteQueue, func(err error) bool {
 		return c.IfExists && isCode(err, "unknown_queue")
 	})
-}
-
-// QueueRedriveCmd redrives one queue.
-type QueueRedriveCmd struct {
-	Remote `embed:""`
-	Name   string `arg:"" name:"queue" help:"Name of the queue."`
-}
-
-// Help shows examples.
-func (QueueRedriveCmd) Help() string {
-	return `The records are delivered to this queue only, and their delivery count starts again. Their
-copies stay in the dead-letter topic.
-
-Examples:
-
-    chronik queue redrive workers`
-}
-
-// Run redrives the queue and prints the number of records.
-func (c QueueRedriveCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
-	n, err := api.RedriveQueue(ctx, c.Name)
-	if err != nil {
-		return err
-	}
-	if c.JSON() {
-		return writeJSON(streams.Out, map[string]int64{"redriven": n})
-	}
-	_, err = fmt.Fprintf(streams.Err, "queue %s: %d record(s) redriven\n", c.Name, n)
-	return err
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/server/internal/textinput"
 	"github.com/chroniklog/chronik/server/when"
 )
 
@@ -23,18 +25,26 @@ type QueueFlags struct {
 	DeadLetterTopic   string       `name:"dead-letter-topic" xor:"dead-letters" placeholder:"TOPIC" help:"Topic to copy dead records to."`
 	NoDeadLetters     bool         `name:"no-dead-letter-topic" xor:"dead-letters" help:"Do not copy dead records to a topic."`
 	Ordering          string       `name:"ordering" placeholder:"none|key" help:"With key, a record is delivered only after earlier records with its key are done or dead."`
+	Where             nonEmpty     `name:"where" short:"w" xor:"where" placeholder:"EXPRESSION" help:"Deliver only records that match this CEL expression, such as 'json.total > 6000'."`
+	RateLimit         rateLimit    `name:"rate-limit" xor:"rate-limit" placeholder:"N/DURATION" help:"Limit of deliveries in the whole cluster, including retries, such as 10/s or 100/1m."`
 	PushURL           string       `name:"push-url" placeholder:"URL" help:"Send each record to this URL. The nodes must allow it with --push-allow."`
 	PushConcurrency   count        `name:"push-concurrency" placeholder:"N" help:"Limit of push requests in flight from each node."`
 	PushTimeout       milliseconds `name:"push-timeout" placeholder:"DURATION" help:"Timeout of a push request."`
 	Decode            bool         `name:"decode" xor:"decode" help:"Push Avro, Protobuf and JSON Schema records as JSON."`
 	AuthorizationFile string       `name:"push-authorization-file" xor:"authorization" placeholder:"FILE" help:"File containing the value of the Authorization header for push requests. Use - for stdin."`
+	PushHeaders       []string     `name:"push-header" sep:"none" placeholder:"HEADER" help:"Add a header to push requests, as 'Name: value'. Repeatable. For a secret value, use --push-header-file."`
+	PushHeaderFile    nonEmpty     `name:"push-header-file" placeholder:"FILE" help:"File containing one such header on each line. Use - for stdin."`
+	PushSecretFile    nonEmpty     `name:"push-secret-file" xor:"secret" placeholder:"FILE" help:"File containing the signing secret: whsec_ and the base64 of 24 to 64 bytes. Use - for stdin."`
 }
 
 // spec returns the settings that were given.
-func (f *QueueFlags) spec(stdin io.Reader) (client.QueueSpec, error) {
+func (f *QueueFlags) spec(stdin io.Reader, removedHeaders []string) (client.QueueSpec, error) {
 	spec := client.QueueSpec{
 		From: f.From, LockMs: int64(f.Lock), MaxDeliveries: int(f.MaxDeliveries), MaxLocked: int(f.MaxLocked), BackoffMs: f.Backoff,
-		DeadLetterTopic: f.DeadLetterTopic, NoDeadLetters: f.NoDeadLetters, Ordering: f.Ordering,
+		DeadLetterTopic: f.DeadLetterTopic, NoDeadLetters: f.NoDeadLetters, Ordering: f.Ordering, Where: string(f.Where),
+	}
+	if f.RateLimit.Deliveries > 0 {
+		spec.RateLimit = new(client.RateLimit(f.RateLimit))
 	}
 	if f.Ordering != "" && f.Ordering != "none" && f.Ordering != "key" {
 		return spec, usagef("--ordering %q: use none or key", f.Ordering)
@@ -46,32 +56,31 @@ func (f *QueueFlags) spec(stdin io.Reader) (client.QueueSpec, error) {
 		}
 		spec.From = t.UTC().Format(time.RFC3339Nano)
 	}
-	authorization, err := f.authorization(stdin)
-	push := client.PushSpec{
-		URL: f.PushURL, Concurrency: int(f.PushConcurrency), TimeoutMs: int64(f.PushTimeout), Authorization: authorization,
-	}
-	if f.Decode {
-		push.Value = client.ValueDecoded
-	}
+	push, err := f.pushSpec(stdin, removedHeaders)
 	if push != (client.PushSpec{}) {
 		spec.Push = &push
 	}
 	return spec, err
 }
 
-func (f *QueueFlags) authorization(stdin io.Reader) (string, error) {
-	const flag = "--push-authorization-file"
-	switch f.AuthorizationFile {
-	case "":
-		return "", nil
-	case "-":
-		value, err := readLine(stdin)
-		if err != nil {
-			return "", fmt.Errorf("%s: stdin: %w", flag, err)
-		}
-		return value, nil
+// rateLimit is a flag such as 100/1m, 10/s or 10, which is per second. It is zero if the flag is not given.
+type rateLimit client.RateLimit
+
+// UnmarshalText is called by kong.
+func (r *rateLimit) UnmarshalText(text []byte) error {
+	number, period, hasPeriod := strings.Cut(strings.ToLower(string(text)), "/")
+	if period = textinput.Trim(period); !hasPeriod {
+		period = "1s"
+	} else if !strings.ContainsAny(period, "0123456789") {
+		period = "1" + period
 	}
-	return readSecret(flag, f.AuthorizationFile)
+	n, err := strconv.ParseInt(textinput.Trim(number), 10, 32)
+	d, periodErr := config.ParseSpan(period)
+	if err != nil || n < 1 || periodErr != nil || d < time.Millisecond {
+		return fmt.Errorf("%q: use a positive number of deliveries and a period, such as 10/s or 100/1m", text)
+	}
+	*r = rateLimit{Deliveries: int(n), PeriodMs: d.Milliseconds()}
+	return nil
 }
 
 // milliseconds is a flag that takes a duration of at least 1ms. It is 0 if the flag is not given.

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/chroniklog/chronik/server/client"
 )
@@ -45,7 +46,7 @@ func blockedStatus(reason string) string {
 
 // writeQueue prints the output of "queue describe".
 func writeQueue(w io.Writer, q *client.Queue) error {
-	field := func(name string, value any) { fmt.Fprintf(w, "%-19s %v\n", name, value) }
+	field := func(name string, value any) { writeField(w, name, value) }
 	delays := make([]string, len(q.BackoffMs))
 	for i, ms := range q.BackoffMs {
 		delays[i] = milliseconds(ms).duration().String()
@@ -59,20 +60,25 @@ func writeQueue(w io.Writer, q *client.Queue) error {
 	field("max locked", q.MaxLocked)
 	field("backoff", cmp.Or(strings.Join(delays, ","), "none"))
 	field("dead-letter topic", *cmp.Or(q.DeadLetterTopic, new("-")))
-	if q.DeadLetterOwner != "" {
-		field("dead-letter owner", printable(q.DeadLetterOwner))
-	}
+	field("dead-letter owner", printable(q.DeadLetterOwner))
 	field("ordering", q.Ordering)
+	field("where", printable(q.Where))
+	if r := q.RateLimit; r != nil {
+		field("rate limit", fmt.Sprintf("%d/%v", r.Deliveries, milliseconds(r.PeriodMs).duration()))
+	}
 	if p := q.Push; p != nil {
 		field("push url", printable(p.URL))
 		field("push concurrency", p.Concurrency)
 		field("push timeout", milliseconds(p.TimeoutMs).duration())
 		field("push authorization", p.HasAuthorization)
+		if p.HeaderNames != nil {
+			field("push headers", printable(strings.Join(*p.HeaderNames, ",")))
+		}
 		field("push decoded", p.Value == client.ValueDecoded)
 		field("push owner", orDash(printable(p.Owner)))
 		if p.Error != "" {
 			field("push error", printable(p.Error))
-			field("push failing since", p.ErrorSince.Local().Format(time.DateTime))
+			field("push failing since", localTime(p.ErrorSince))
 			field("push probing", p.Probing)
 		}
 	}
@@ -86,7 +92,7 @@ func writeQueue(w io.Writer, q *client.Queue) error {
 			cells, status = slices.Repeat([]any{"-"}, len(cells)), "unavailable"
 		}
 		if p.LastFailure != "" {
-			failure = p.LastFailureAt.Local().Format(time.DateTime) + " " + printable(p.LastFailure)
+			failure = localTime(p.LastFailureAt) + " " + printable(p.LastFailure)
 		}
 		rows = append(rows, slices.Concat([]any{p.Topic, p.Partition}, cells, []any{status, failure}))
 	}
@@ -98,8 +104,19 @@ func writeQueue(w io.Writer, q *client.Queue) error {
 
 // printable quotes text from other users if it could break a table or control the terminal.
 func printable(text string) string {
-	if strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
+	if !utf8.ValidString(text) || strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
 		return strconv.Quote(text)
 	}
 	return text
+}
+
+// excerptLength is the number of characters that a table shows of a long text.
+const excerptLength = 60
+
+// excerpt returns the start of untrusted text for a table cell.
+func excerpt(text string) string {
+	if start := fmt.Sprintf("%.*s", excerptLength, text); len(start) < len(text) {
+		return printable(start) + "..."
+	}
+	return orDash(printable(text))
 }

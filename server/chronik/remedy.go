@@ -326,7 +326,7 @@ func (t *translation) distinctFlags() (words []string, ok bool) {
 
 // hasCredentials reports whether a command line contains a password or a token, which errors never repeat.
 func hasCredentials(words []string) bool {
-	password := regexp.MustCompile(`--user[=\x00][^\x00]*:|--server[=\x00][^\x00]*@|(?i:password=)`)
+	password := regexp.MustCompile(`--user[=\x00][^\x00]*:|--server[=\x00][^\x00]*@|--push-header[=\x00]|(?i:password=)`)
 	return password.MatchString(strings.Join(words, "\x00")) || slices.ContainsFunc(words, func(word string) bool {
 		_, _, token := auth.SplitToken(word)
 		return token

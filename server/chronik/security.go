@@ -3,9 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
-
-	"golang.org/x/term"
 
 	"github.com/chroniklog/chronik/server/client"
 )
@@ -75,8 +72,7 @@ Examples:
 
 // Run closes the cluster.
 func (c SecurityEnforceCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
-	in, ok := streams.In.(*os.File)
-	interactive := ok && term.IsTerminal(int(in.Fd())) && isTerminal(streams.Err)
+	interactive := isInteractive(streams)
 	s, err := api.ClusterSecurity(ctx)
 	breaks := false
 	if err == nil {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/server/internal/textinput"
 )
 
 // Types of flags whose values the grammar alone does not restrict enough. What
@@ -54,6 +56,21 @@ func (s *topicSettings) Decode(ctx *kong.DecodeContext) error {
 		*s = make(topicSettings)
 	}
 	(*s)[name] = plain(name, value)
+	return nil
+}
+
+// nonEmpty is a flag that is empty only if it is not given, so that an unset shell variable is not taken for the default.
+type nonEmpty string
+
+// Decode is called by kong.
+func (s *nonEmpty) Decode(ctx *kong.DecodeContext) error {
+	var text string
+	if err := ctx.Scan.PopValueInto("text", &text); err != nil {
+		return err
+	}
+	if *s = nonEmpty(textinput.Trim(text)); *s == "" {
+		return errors.New("must not be empty")
+	}
 	return nil
 }
 

@@ -1,0 +1,238 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/textinput"
+)
+
+// jobID is an argument of the form TOPIC/PARTITION/OFFSET. Its topic is empty only if it is not given.
+type jobID client.JobID
+
+// UnmarshalText is called by kong.
+func (id *jobID) UnmarshalText(text []byte) error {
+	parts := strings.Split(textinput.Trim(string(text)), "/")
+	if len(parts) != 3 || parts[0] == "" {
+		return fmt.Errorf("%q: use TOPIC/PARTITION/OFFSET, such as orders/0/17", text)
+	}
+	partition, err := strconv.ParseUint(parts[1], 10, 31)
+	if err != nil {
+		return fmt.Errorf("%q: %q is not a partition: use a number from 0, as in orders/0/17", text, parts[1])
+	}
+	offset, err := strconv.ParseUint(parts[2], 10, 63)
+	if err != nil {
+		return fmt.Errorf("%q: %q is not an offset: use a number from 0, as in orders/0/17", text, parts[2])
+	}
+	*id = jobID{Topic: parts[0], Partition: int32(partition), Offset: int64(offset)}
+	return nil
+}
+
+func (id jobID) String() string { return fmt.Sprintf("%s/%d/%d", id.Topic, id.Partition, id.Offset) }
+
+// JobSelection names one job of a queue.
+type JobSelection struct {
+	Remote `embed:""`
+	Name   string `arg:"" name:"queue" help:"Name of the queue."`
+	Job    jobID  `arg:"" name:"job" help:"The record, as TOPIC/PARTITION/OFFSET."`
+}
+
+// change calls a method of the client, and prints the job's state after it.
+func (s JobSelection) change(ctx context.Context, streams Streams, method func(context.Context, string, client.JobID) (client.Job, error)) error {
+	j, err := method(ctx, s.Name, client.JobID(s.Job))
+	if err != nil {
+		return err
+	}
+	if s.JSON() {
+		return writeJSON(streams.Out, j)
+	}
+	state := j.State
+	if j.Detail != "" {
+		state += ": " + printable(j.Detail)
+	}
+	_, err = fmt.Fprintf(streams.Err, "job %s is %s\n", s.Job, state)
+	return err
+}
+
+// QueueJobCmd shows one job.
+type QueueJobCmd struct {
+	JobSelection `embed:""`
+}
+
+// Help shows examples.
+func (QueueJobCmd) Help() string {
+	return `The state is waiting, delayed, locked, accepted, dead or canceled. A record is skipped if it
+precedes the queue's start or does not match its --where. It is done if it has ended and the
+queue no longer knows how.
+
+Examples:
+
+    chronik queue job workers jobs/0/17
+    chronik queue job workers jobs/0/17 --output json`
+}
+
+// Run shows the job.
+func (c QueueJobCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
+	j, err := api.Job(ctx, c.Name, client.JobID(c.Job))
+	if err != nil {
+		return err
+	}
+	if c.JSON() {
+		return writeJSON(streams.Out, j)
+	}
+	writeJob(streams.Out, &j)
+	return nil
+}
+
+func writeJob(w io.Writer, j *client.Job) {
+	writeField(w, "job", jobID(j.JobID))
+	writeField(w, "state", j.State)
+	writeField(w, "detail", printable(j.Detail))
+	writeField(w, "deliveries", deliveries(j))
+	if j.Redrives > 0 {
+		writeField(w, "redrives", j.Redrives)
+	}
+	writeField(w, "due at", localTime(j.DueAt))
+	writeField(w, "locked until", localTime(j.LockedUntil))
+	writeField(w, "last error", printable(j.LastError))
+	writeField(w, "last error at", localTime(j.LastErrorAt))
+}
+
+// deliveries returns a job's number of deliveries, and nothing if it is unknown.
+func deliveries(j *client.Job) string {
+	if j.Deliveries == nil {
+		return ""
+	}
+	return strconv.Itoa(*j.Deliveries)
+}
+
+// QueueCancelCmd cancels one job.
+type QueueCancelCmd struct {
+	JobSelection `embed:""`
+}
+
+// Help shows examples.
+func (QueueCancelCmd) Help() string {
+	return `The job can be waiting, delayed, locked or dead. A worker that holds it loses its lock. The
+record stays in its topic, and "chronik queue resend" delivers it after all.
+
+Examples:
+
+    chronik queue cancel workers jobs/0/17`
+}
+
+// Run cancels the job.
+func (c QueueCancelCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
+	return c.change(ctx, streams, api.CancelJob)
+}
+
+// QueueDeliverNowCmd makes one job due.
+type QueueDeliverNowCmd struct {
+	JobSelection `embed:""`
+}
+
+// Help shows examples.
+func (QueueDeliverNowCmd) Help() string {
+	return `The job keeps its count of deliveries. A waiting or locked job is left as it is.
+
+Examples:
+
+    chronik queue deliver-now workers jobs/0/17`
+}
+
+// Run makes the job due.
+func (c QueueDeliverNowCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
+	return c.change(ctx, streams, api.DeliverJobNow)
+}
+
+// QueueResendCmd delivers one job again.
+type QueueResendCmd struct {
+	JobSelection `embed:""`
+}
+
+// Help shows examples.
+func (QueueResendCmd) Help() string {
+	return `The job is delivered to this queue only, with a new count of deliveries and a new webhook-id.
+A locked job is rejected. The command does not retry, because a retry can deliver the job twice.
+
+Examples:
+
+    chronik queue resend billing orders/0/17`
+}
+
+// Run sends the request once.
+func (c QueueResendCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
+	err := c.change(ctx, streams, api.ResendJob)
+	if mayBeApplied(err) {
+		return fmt.Errorf("%w\nthe job may have been resent; before you retry, check its redrives with: chronik queue job %s %s",
+			err, shellWord(c.Name), shellWord(c.Job.String()))
+	}
+	return err
+}
+
+// mayBeApplied reports whether a request that failed can still have had its effect.
+func mayBeApplied(err error) bool {
+	if p, ok := errors.AsType[*client.Problem](err); ok {
+		return p.Outcome == "unknown" || p.Code == "" && p.Status >= 500 // the second is a proxy's response
+	}
+	unsent := errors.Is(err, client.ErrNoNode) || errors.Is(err, client.ErrUntrusted) ||
+		errors.Is(err, client.ErrPlaintext) || errors.Is(err, client.ErrNoTLS)
+	return err != nil && !unsent
+}
+
+// QueuePurgeCmd cancels the jobs of one queue.
+type QueuePurgeCmd struct {
+	Remote      `embed:""`
+	Name        string `arg:"" name:"queue" help:"Name of the queue."`
+	IncludeDead bool   `name:"include-dead" help:"Also cancel the dead jobs. Their copies stay in the dead-letter topic."`
+}
+
+// Help shows examples.
+func (QueuePurgeCmd) Help() string {
+	return `Cancels every waiting, delayed and locked job. The records stay in their topics, and later
+records are delivered as usual. In a terminal, the command asks for confirmation.
+
+Examples:
+
+    chronik queue purge workers
+    chronik queue purge workers --include-dead`
+}
+
+// Run purges the queue and prints the number of jobs.
+func (c QueuePurgeCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
+	if isInteractive(streams) {
+		if err := c.confirm(ctx, streams, api); err != nil {
+			return err
+		}
+	}
+	n, err := api.PurgeQueue(ctx, c.Name, c.IncludeDead)
+	if err != nil {
+		return err
+	}
+	if c.JSON() {
+		return writeJSON(streams.Out, map[string]int64{"purged": n})
+	}
+	_, err = fmt.Fprintf(streams.Err, "queue %s: %d job(s) canceled\n", c.Name, n)
+	return err
+}
+
+func (c QueuePurgeCmd) confirm(ctx context.Context, streams Streams, api *client.Client) error {
+	q, err := api.Queue(ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	counts := fmt.Sprintf("%d waiting, %d delayed, %d locked", q.Waiting, q.Delayed, q.Locked)
+	if c.IncludeDead {
+		counts += fmt.Sprintf(", %d dead", q.Dead)
+	}
+	if q.Incomplete {
+		counts += ", and more in partitions that are unavailable"
+	}
+	fmt.Fprintf(streams.Err, "This cancels the jobs of queue %s: %s.\n", c.Name, counts)
+	return agreed(streams.In, streams.Err)
+}
