@@ -31,6 +31,9 @@ const (
 	reasonMemberLeft  = "the consumer left"
 )
 
+// maxMemberCanceled limits the offsets of a Kafka member's range that are looked up one by one.
+const maxMemberCanceled = 10_000
+
 // Ack acknowledges the offsets from First to Last.
 type Ack struct {
 	First, Last int64
@@ -55,10 +58,12 @@ func (s *State) Acknowledge(a Ack) bool {
 			held++
 		case e.phase == locked || e.phase == dying:
 			return false
+		case e.unfinished() && e.redrives > 0 && s.outcomes.resendLease != 0 && !issuedAfter(a.Lease, s.outcomes.resendLease):
+			return false
 		}
 	}
 	// Only an accept is valid without the lock: the work has been done.
-	if held <= a.Last-a.First && (a.Action != Accept || s.dead.anyBetween(a.First, a.Last)) {
+	if held <= a.Last-a.First && (a.Action != Accept || s.dead.anyBetween(a.First, a.Last) || s.countCanceled(a.First, a.Last) > 0) {
 		return false
 	}
 	for i := range list {
@@ -69,9 +74,21 @@ func (s *State) Acknowledge(a Ack) bool {
 	return true
 }
 
+// countCanceled returns how many of the examined offsets from first to last are known to be canceled.
+func (s *State) countCanceled(first, last int64) (n int64) {
+	for offset := first; offset <= last; offset++ {
+		if s.wasCanceled(offset) {
+			n++
+		}
+	}
+	return n
+}
+
 // AcknowledgeMember applies all acknowledgements of a Kafka member, or none if it does not hold
-// all of their records. As in Kafka, offsets below the log's start are ignored.
+// all of their records. As in Kafka, offsets below the log's start are ignored. A canceled record
+// makes it return false too, but the others are applied, so that they are not delivered twice.
 func (s *State) AcknowledgeMember(member string, acks []Ack) bool {
+	valid := true
 	for _, a := range acks {
 		if a.First < 0 || a.First > a.Last || a.Last >= s.next {
 			return false
@@ -85,7 +102,9 @@ func (s *State) AcknowledgeMember(member string, acks []Ack) bool {
 			}
 		}
 		if unheld > 0 && a.Action != Gap {
-			return false
+			if valid = false; unheld > maxMemberCanceled || s.countCanceled(max(a.First, s.logStart), a.Last) < unheld {
+				return false
+			}
 		}
 	}
 	for _, a := range acks {
@@ -96,13 +115,16 @@ func (s *State) AcknowledgeMember(member string, acks []Ack) bool {
 			}
 		}
 	}
-	return true
+	return valid
 }
 
 func (s *State) apply(e *entry, a *Ack) {
 	switch a.Action {
 	case Accept, Gap:
 		s.events.Accepted++
+		if e.failures > 0 || e.redrives > 0 || e.offset < s.outcomes.plainFrom {
+			s.noteEnding(e.offset, Accepted, max(e.deliveries(), 1), e.redrives)
+		}
 		s.finish(e)
 		if !s.cfg.Mutation.UnstoredAccepts {
 			s.changed(e.offset)
@@ -115,10 +137,10 @@ func (s *State) apply(e *entry, a *Ack) {
 	case Return:
 		s.events.Released++
 		if a.Reason != "" {
-			s.NoteFailure(a.Reason)
+			s.noteError(e, s.now, a.Reason)
 		}
 		if a.Delay == 0 {
-			s.schedule(e) // as before the lock: the record keeps its age, and there is nothing to store
+			s.schedule(e) // as before the lock: the record keeps its age
 		} else {
 			s.retry(e, s.now, a.Delay)
 		}
@@ -126,7 +148,7 @@ func (s *State) apply(e *entry, a *Ack) {
 		s.events.Rejected++
 		e.countFailure()
 		reason := cmp.Or(a.Reason, reasonRejected)
-		s.NoteFailure(reason)
+		s.noteError(e, s.now, reason)
 		s.kill(e, reason)
 	}
 }
@@ -167,7 +189,7 @@ func (s *State) lockedWhere(match func(lock) bool) (offsets []int64) {
 
 // fail ends a delivery that failed at a time.
 func (s *State) fail(e *entry, at int64, delay time.Duration, reason string) {
-	s.NoteFailure(reason)
+	s.noteError(e, at, reason)
 	if !s.locks.get(e.offset).probe {
 		if e.countFailure(); int(e.failures) >= s.cfg.MaxDeliveries {
 			s.kill(e, reason)

@@ -52,6 +52,7 @@ type pendingLetter struct {
 
 type deadRecords struct {
 	pages       map[int64][]deadRecord // by page number, sorted by offset
+	ranks       map[int64]rankRange    // of the same pages
 	count       int
 	pending     map[int64]pendingLetter
 	held        int                // the pending letters that have failed
@@ -68,6 +69,32 @@ func (d *deadRecords) add(r deadRecord) {
 	n := pageOf(r.offset)
 	d.pages[n] = slices.Insert(d.pages[n], searchDead(d.pages[n], r.offset), r)
 	d.count++
+	ranks, ok := d.ranks[n]
+	if !ok {
+		ranks = rankRange{r.rank(), r.rank()}
+	}
+	ranks.include(r.rank())
+	d.ranks[n] = ranks
+}
+
+func findDead(list []deadRecord, offset int64) (deadRecord, bool) {
+	if i := searchDead(list, offset); i < len(list) && list[i].offset == offset {
+		return list[i], true
+	}
+	return deadRecord{}, false
+}
+
+func (d *deadRecords) find(offset int64) (deadRecord, bool) {
+	return findDead(d.pages[pageOf(offset)], offset)
+}
+
+// all returns a copy in offset order.
+func (d *deadRecords) all() []deadRecord {
+	list := make([]deadRecord, 0, d.count)
+	for _, number := range slices.Sorted(maps.Keys(d.pages)) {
+		list = append(list, d.pages[number]...)
+	}
+	return list
 }
 
 func (d *deadRecords) anyBetween(first, last int64) bool {
@@ -94,11 +121,18 @@ func (s *State) kill(e *entry, reason string) {
 func (s *State) bury(e *entry, at Location) {
 	s.events.DeadLettered++
 	s.dead.add(deadRecord{offset: e.offset, key: e.key, redrives: e.redrives, letterPartition: at.Partition, letterOffset: at.Offset})
+	s.noteEnding(e.offset, Dead, e.failures, e.redrives)
 	s.finish(e)
 	s.changed(e.offset)
 	if s.dead.count > s.cfg.MaxDead {
 		excess := s.dead.count - s.cfg.MaxDead + s.cfg.MaxDead/100 // in bulk, because forget visits every page
-		s.forget(func(deadRecord) bool { excess--; return excess >= 0 })
+		s.forget(func(d deadRecord) bool {
+			if excess--; excess >= 0 {
+				s.outcomes.forget(note{offset: d.offset, ending: Done, redrives: d.redrives})
+			}
+			return excess >= 0
+		})
+		s.outcomes.update()
 	}
 }
 
@@ -162,30 +196,50 @@ func (s *State) AwaitsLetter(first, last int64) bool {
 }
 
 // Redrive makes the dead records available with a delivery count of zero, and returns their number.
-func (s *State) Redrive() int64 {
-	s.forget(func(d deadRecord) bool { return d.offset < s.logStart && !d.letter().Exists() })
-	n := s.dead.count
-	if n == 0 {
-		return 0
-	}
-	// A record whose death is not stored yet still has an entry.
-	isDead := func(offset int64) bool { return s.dead.anyBetween(offset, offset) }
-	s.entries = slices.DeleteFunc(s.entries, func(e entry) bool { return isDead(e.offset) })
-	s.store.finished = slices.DeleteFunc(s.store.finished, isDead)
-	s.store.flushed = slices.DeleteFunc(s.store.flushed, isDead)
-	for number, list := range s.dead.pages {
-		s.store.dirty[number] = struct{}{}
-		for _, d := range list {
-			s.entries = append(s.entries, entry{offset: d.offset, due: s.now, key: d.key, redrives: max(d.redrives+1, 1)})
-			if d.letter().Exists() {
-				s.dead.redriven[d.offset] = d.letter()
-			}
+func (s *State) Redrive() int64 { return s.redrive(s.dead.all()) }
+
+// RedriveOffsets is Redrive for those of the offsets that are dead.
+func (s *State) RedriveOffsets(offsets []int64) int64 {
+	var list []deadRecord
+	for _, offset := range slices.Compact(slices.Sorted(slices.Values(offsets))) {
+		if d, ok := s.dead.find(offset); ok {
+			list = append(list, d)
 		}
 	}
-	s.dead.pages, s.dead.count = map[int64][]deadRecord{}, 0
+	return s.redrive(list)
+}
+
+// redrive takes dead records in offset order, and forgets those that can no longer be read.
+func (s *State) redrive(list []deadRecord) int64 {
+	s.removeDead(list)
+	if list = slices.DeleteFunc(list, func(d deadRecord) bool { return d.offset < s.logStart && !d.letter().Exists() }); len(list) > 0 {
+		s.revive(list)
+	}
+	return int64(len(list))
+}
+
+// revive adds entries for finished records, which are in offset order. It takes time in proportion to all entries.
+func (s *State) revive(list []deadRecord) {
+	// A record whose end is not stored yet still has an entry.
+	listed := func(offset int64) bool { _, ok := findDead(list, offset); return ok }
+	s.entries = slices.DeleteFunc(s.entries, func(e entry) bool { return listed(e.offset) })
+	s.store.finished = slices.DeleteFunc(s.store.finished, listed)
+	s.store.flushed = slices.DeleteFunc(s.store.flushed, listed)
+	for _, d := range list {
+		s.entries = append(s.entries, entry{offset: d.offset, due: s.now, key: d.key, redrives: max(d.redrives+1, 1)})
+		if d.letter().Exists() {
+			s.dead.redriven[d.offset] = d.letter()
+		}
+	}
 	slices.SortFunc(s.entries, func(a, b entry) int { return cmp.Compare(a.offset, b.offset) })
 	s.reindex()
-	return int64(n)
+	for _, d := range list {
+		if n := s.notes.get(d.offset); n.ending != Waiting {
+			n.ending = Waiting
+			s.setNote(n)
+		}
+		s.changed(d.offset)
+	}
 }
 
 // TrimmedDead returns the partitions with the letters of dead or redriven records below the log's
@@ -224,15 +278,30 @@ func (s *State) ForgetDead(letterStarts map[int32]int64) {
 // forget drops the matching dead records, which it visits in offset order.
 func (s *State) forget(match func(deadRecord) bool) {
 	for _, number := range slices.Sorted(maps.Keys(s.dead.pages)) {
-		before := len(s.dead.pages[number])
-		list := slices.DeleteFunc(s.dead.pages[number], match)
-		if len(list) == before {
-			continue
-		}
-		s.dead.count -= before - len(list)
-		s.store.dirty[number] = struct{}{}
-		if s.dead.pages[number] = list; len(list) == 0 {
-			delete(s.dead.pages, number)
-		}
+		s.forgetIn(number, match)
+	}
+}
+
+// removeDead drops dead records, which are in offset order.
+func (s *State) removeDead(list []deadRecord) {
+	for len(list) > 0 {
+		number := pageOf(list[0].offset)
+		end := searchDead(list, firstOffset(number+1))
+		s.forgetIn(number, func(d deadRecord) bool { _, ok := findDead(list[:end], d.offset); return ok })
+		list = list[end:]
+	}
+}
+
+func (s *State) forgetIn(number int64, match func(deadRecord) bool) {
+	before := len(s.dead.pages[number])
+	list := slices.DeleteFunc(s.dead.pages[number], match)
+	if len(list) == before {
+		return
+	}
+	s.dead.count -= before - len(list)
+	s.store.dirty[number] = struct{}{}
+	if s.dead.pages[number] = list; len(list) == 0 {
+		delete(s.dead.pages, number)
+		delete(s.dead.ranks, number)
 	}
 }

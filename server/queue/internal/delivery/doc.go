@@ -1,13 +1,17 @@
 // Package delivery is the pure state machine of one queue in one partition.
 //
 // The state is sparse. Every record from State.Next on is unexamined. Below that offset, the state
-// lists only the unfinished and the dead records, and all others are done.
+// lists only the unfinished and the dead records, and all others are finished. Bounded notes
+// keep errors, and the endings that differ from an accept at the first delivery.
 //
 //	Examine, SkipTo          the caller reports what the log contains
 //	Candidate, Lock          a worker receives records
 //	Acknowledge              a worker reports the outcome
 //	Advance, Trim            time passes, and the log start moves
 //	TakeLetters, LetterDone  dead letters are written
+//	Job, DeadJobs            an operator looks at records
+//	Cancel, MakeDue, Resend  or changes one of them
+//	Redrive, Purge           or many
 //	Flush, Stored            changes are written as pages, from which Load restores the state
 //
 // Times are Unix nanoseconds. A State is not safe for concurrent use.

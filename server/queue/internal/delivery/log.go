@@ -24,7 +24,7 @@ func (s *State) AnyAvailable(first, end int64) bool {
 // Examine adds the first record at or after Next. It returns false, and adds nothing, if
 // MaxDelayed holds the record back.
 func (s *State) Examine(r Record) bool {
-	if waiting := s.count[delayed] + s.count[queued]; waiting >= s.cfg.MaxDelayed {
+	if waiting := s.count[delayed] + s.count[queued]; waiting >= s.cfg.MaxDelayed && !s.passesLimit(r.Offset, waiting) {
 		_, behind := s.keys.last[r.Key]
 		if waiting > s.cfg.MaxDelayed || behind || r.DeliverAt > s.now {
 			s.stalled = true
@@ -35,14 +35,30 @@ func (s *State) Examine(r Record) bool {
 	return true
 }
 
+// passesLimit reports whether a record is canceled, or must be examined to reach one that was made due.
+func (s *State) passesLimit(offset int64, waiting int) bool {
+	return offset < s.notes.dueEnd && waiting < overdueFactor*s.cfg.MaxDelayed ||
+		offset < s.notes.marksEnd && s.notes.get(offset).ending == Canceled
+}
+
 // Admit is Examine without the limit, for the records that a previous leader has examined.
 func (s *State) Admit(r Record) {
 	s.SkipTo(r.Offset)
+	var mark note
+	if r.Offset < s.notes.marksEnd {
+		if mark = s.notes.get(r.Offset); mark.ending == Canceled {
+			s.SkipTo(r.Offset + 1)
+			s.blank = false
+			return
+		} else if mark.dueNow {
+			r.DeliverAt = 0
+		}
+	}
 	due := s.now
 	if r.Timestamp > 0 {
 		due = min(due, r.Timestamp)
 	}
-	s.entries = append(s.entries, entry{offset: r.Offset, due: max(due, r.DeliverAt), key: r.Key})
+	s.entries = append(s.entries, entry{offset: r.Offset, due: max(due, r.DeliverAt), key: r.Key, redrives: mark.redrives})
 	s.count[ready]++
 	e := &s.entries[len(s.entries)-1]
 	s.link(e)
@@ -81,7 +97,8 @@ func (s *State) Trim(logStart int64) {
 		}
 	}
 	if logStart > s.next {
-		s.countExpired(logStart - s.next)
+		_, canceled := s.notes.countMarks(s.next, logStart)
+		s.countExpired(logStart - s.next - canceled)
 		s.advanceFrontier(logStart)
 		s.next, s.stalled = logStart, false
 	}

@@ -49,7 +49,7 @@ func TestPageFormat(t *testing.T) {
 func TestCorruptPages(t *testing.T) {
 	head := Page{headerPage, header{frontier: 100}.encode()}
 	for name, pages := range map[string][]Page{
-		"newer version":   {{headerPage, []byte{2, 0, 0, 0}}},
+		"newer version":   {{headerPage, []byte{3, 0, 0, 0}}},
 		"no header":       {{1, []byte{1, flagDead, 0}}},
 		"unknown flag":    {head, {1, []byte{1, 0x80, 0, 0, 0}}},
 		"cut short":       {head, {1, []byte{1, flagKey, 0, 1, 2}}},

@@ -23,6 +23,7 @@ func (s *State) Expiring(first, end, at int64) {
 		}
 		s.NoteFailure(reasonRetention)
 		if s.cfg.DeadLetters {
+			s.noteError(e, s.now, reasonRetention)
 			s.kill(e, reasonRetention)
 		} else if e.failures > 0 || e.tried {
 			s.retry(e, s.now, 0)

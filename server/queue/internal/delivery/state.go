@@ -34,7 +34,11 @@ type Config struct {
 	// Outcomes allows version 2 pages, which keep errors and how records have ended.
 	Outcomes bool
 	// Filter identifies the queue's filter, whose result for a finished record holds only while it is unchanged.
-	Filter   uint64
+	// It is 0 without a filter.
+	Filter uint64
+	// MaxNotes limits each of these: the canceled or skipped records that are remembered one by one, the other
+	// records with notes, and the changed records that have not been examined. 0: defaultMaxNotes.
+	MaxNotes int
 	Mutation Mutation
 }
 
@@ -111,6 +115,9 @@ type State struct {
 	dead  deadRecords
 	store storeState
 
+	notes    noteTable
+	outcomes outcomes
+
 	events      Events
 	lastFailure Failure
 }
@@ -119,6 +126,7 @@ type State struct {
 func (s *State) Configure(cfg Config) {
 	reorder := cfg.OrderByKey != s.cfg.OrderByKey
 	s.cfg = cfg
+	s.configureOutcomes()
 	if reorder {
 		s.reindex()
 	}

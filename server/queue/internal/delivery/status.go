@@ -3,6 +3,7 @@ package delivery
 // Status describes the examined records.
 type Status struct {
 	// Waiting are due and not locked. That includes those that wait for their key or dead letter.
+	// It is lowered by the canceled records from Next on, because the caller adds those offsets.
 	Waiting, Locked, Delayed, Dead, Expired int64
 	// Start is the first offset that is not finished.
 	Start int64
@@ -32,6 +33,8 @@ func (s *State) Status() Status {
 		}
 		st.Oldest = min(st.Oldest, e.due)
 	}
+	_, canceled := s.notes.countMarks(s.next, maxOffset)
+	st.Waiting -= canceled
 	st.LetterFailing = s.dead.held > 0
 	return st
 }

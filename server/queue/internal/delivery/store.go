@@ -48,7 +48,7 @@ func StoredEpoch(pages []Page) (int32, bool) {
 	if len(pages) == 0 || pages[0].Number != headerPage {
 		return 0, false
 	}
-	h, err := decodeHeader(pages[0].Data)
+	h, _, err := decodeHeader(pages[0].Data)
 	return h.epoch, err == nil
 }
 
@@ -67,7 +67,9 @@ func Load(cfg Config, session Session, pages []Page) (*State, error) {
 		locks: lockTable{blocks: map[int64]*lockBlock{}}, nextExpiry: Never, lastProbe: -1,
 		dead: deadRecords{
 			pages: map[int64][]deadRecord{}, pending: map[int64]pendingLetter{}, redriven: map[int64]Location{}, nextAttempt: Never,
+			ranks: map[int64]rankRange{},
 		},
+		notes: noteTable{pages: map[int64][]note{}},
 		store: storeState{epoch: session.Epoch, header: header{frontier: -1}, dirty: map[int64]struct{}{}},
 	}
 	s.next = min(session.Origin, session.LogEnd)
@@ -75,18 +77,19 @@ func Load(cfg Config, session Session, pages []Page) (*State, error) {
 		var err error
 		switch {
 		case i == 0 && page.Number == headerPage:
-			s.store.header, err = decodeHeader(page.Data)
+			s.store.header, s.outcomes, err = decodeHeader(page.Data)
 			s.next, s.expired = min(s.store.header.frontier, session.LogEnd), s.store.header.expired
 		case i == 0 || page.Number <= pages[i-1].Number || page.Number > pageOf(maxOffset):
 			err = fmt.Errorf("%w: unexpected page number", ErrCorrupt)
 		default:
-			err = s.decodePage(page)
+			err = s.decodePage(page, session.LogEnd)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("page %d: %w", page.Number, err)
 		}
 	}
 	s.store.frontier, s.blank = s.next, s.next == 0
+	s.outcomes.restart(s.next, s.lease)
 	s.reindex()
 	s.Configure(cfg)
 	return s, nil
@@ -101,8 +104,8 @@ func Truncate(pages map[int64][]byte, end int64) (map[int64][]byte, error) {
 	for _, number := range slices.Sorted(maps.Keys(pages)) {
 		list = append(list, Page{number, pages[number]})
 	}
-	epoch, _ := StoredEpoch(list) // Load reports a corrupt header
-	s, err := Load(Config{DeadLetters: true}, Session{Epoch: epoch, LogEnd: end}, list)
+	h, o, _ := decodeHeader(pages[headerPage]) // Load reports a corrupt header
+	s, err := Load(Config{DeadLetters: true, Filter: o.filter}, Session{Epoch: h.epoch, LogEnd: end}, list)
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +143,9 @@ func (s *State) Dirty() bool {
 	return len(s.store.dirty) > 0 || s.store.header != s.header()
 }
 
-func (s *State) header() header { return header{s.store.frontier, s.expired, s.store.epoch} }
+func (s *State) header() header {
+	return header{s.store.frontier, s.expired, s.store.epoch, s.outcomes.encoded}
+}
 
 // Flush returns the changed pages, to be written atomically. If they exceed maxBytes, it returns
 // the first of them and complete is false. Call Stored before the next Flush. If the write fails,
@@ -154,7 +159,7 @@ func (s *State) Flush(maxBytes int) (pages []Page, complete bool) {
 	}
 	h := s.header()
 	pages, complete = []Page{{Number: headerPage}}, true
-	size := 2 * pageOverhead // the header
+	size := 2*pageOverhead + len(h.outcomes) // the header
 	for _, number := range slices.Sorted(maps.Keys(s.store.dirty)) {
 		data := s.encodePage(number)
 		if size += len(data) + pageOverhead; size > maxBytes && len(pages) > 1 {

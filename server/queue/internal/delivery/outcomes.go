@@ -1,0 +1,93 @@
+package delivery
+
+import (
+	"cmp"
+	"slices"
+)
+
+// maxSpans limits the purged ranges, which are part of every write.
+const maxSpans = 64
+
+// span is the offsets from first to end-1.
+type span struct{ first, end int64 }
+
+// outcomes says how the finished records without a note have ended. Call update after a change.
+type outcomes struct {
+	kept bool // the state has version 2
+	// Below knownFrom their ending is unknown, and below exactFrom their deliveries and redrives.
+	knownFrom, exactFrom int64
+	// filter has selected the records from filterFrom on. Between knownFrom and that, there was none.
+	filter     uint64
+	filterFrom int64
+	purged     []span // sorted by their ends; they may overlap
+	// lostRedrives is the highest count of redrives that was forgotten. A resend counts on from it, so
+	// that no two deliveries have the same identity.
+	lostRedrives uint16
+	resendLease  uint64 // the last lease before the latest resend
+
+	plainFrom int64  // from here on, a record that is accepted at its first delivery needs no note
+	encoded   string // for the header; empty unless kept
+}
+
+func (o *outcomes) update() {
+	if !o.kept {
+		return
+	}
+	slices.SortFunc(o.purged, func(a, b span) int { return cmp.Or(cmp.Compare(a.end, b.end), cmp.Compare(a.first, b.first)) })
+	if excess := len(o.purged) - maxSpans; excess > 0 {
+		o.knownFrom = max(o.knownFrom, o.purged[excess-1].end)
+	}
+	o.purged = slices.DeleteFunc(o.purged, func(s span) bool { return s.end <= max(s.first, o.knownFrom) })
+	if o.plainFrom = max(o.knownFrom, o.exactFrom); len(o.purged) > 0 {
+		o.plainFrom = max(o.plainFrom, o.purged[len(o.purged)-1].end)
+	}
+	o.encoded = string(o.encode())
+}
+
+func (o *outcomes) wasPurged(offset int64) bool {
+	return offset >= o.knownFrom && slices.ContainsFunc(o.purged, func(s span) bool { return s.first <= offset && offset < s.end })
+}
+
+// forget gives up what a note says.
+func (o *outcomes) forget(n note) {
+	if n.ending == Waiting || n.ending == Dead { // the entry or the dead record has the rest
+		return
+	}
+	o.lostRedrives, o.exactFrom = max(o.lostRedrives, n.redrives), max(o.exactFrom, n.offset+1)
+	implied := Accepted
+	if o.wasPurged(n.offset) {
+		implied = Canceled
+	}
+	if n.ending != implied {
+		o.knownFrom = max(o.knownFrom, n.offset+1)
+	}
+}
+
+// restart drops what concerns the records from an offset on, which are examined again.
+func (o *outcomes) restart(next int64, firstLease uint64) {
+	o.knownFrom, o.exactFrom, o.filterFrom = min(o.knownFrom, next), min(o.exactFrom, next), min(o.filterFrom, next)
+	for i := range o.purged {
+		o.purged[i].end = min(o.purged[i].end, next)
+	}
+	if o.resendLease != 0 && !issuedAfter(firstLease, o.resendLease) { // a restored cluster counts epochs from 0
+		o.resendLease = firstLease
+	}
+}
+
+func issuedAfter(lease, other uint64) bool { return int64(lease-other) > 0 }
+
+// KeepsOutcomes reports whether the state has version 2, which the operations on jobs require.
+func (s *State) KeepsOutcomes() bool { return s.outcomes.kept }
+
+func (s *State) configureOutcomes() {
+	switch o := &s.outcomes; {
+	case !o.kept && s.cfg.Outcomes:
+		*o = outcomes{kept: true, knownFrom: s.next, filter: s.cfg.Filter, filterFrom: s.next}
+	case o.kept && o.filter != s.cfg.Filter:
+		if o.filter != 0 {
+			o.knownFrom = s.next
+		}
+		o.filter, o.filterFrom = s.cfg.Filter, s.next
+	}
+	s.outcomes.update()
+}
