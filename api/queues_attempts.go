@@ -1,21 +1,236 @@
 package api
 
 import (
-	"errors"
+	"context"
+	"fmt"
 	"net/http"
+	"strings"
+	"time"
+
+	"github.com/chroniklog/chronik/api/internal/authz"
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/queue/push"
 )
 
-// Webhooks reports and tests the push delivery of queues.
-type Webhooks interface{}
-
-func (s *Server) listJobAttempts(w http.ResponseWriter, r *http.Request, name string) error {
-	return errors.ErrUnsupported
+// Webhooks reports and tests the push delivery of queues; *push.Service implements it. It checks no permissions.
+type Webhooks interface {
+	Attempts(ctx context.Context, q push.AttemptQuery) ([]push.Attempt, error)
+	Test(ctx context.Context, q *queue.Queue) (push.Attempt, error)
 }
 
+const (
+	resultFailed    = "failed"
+	resultSucceeded = "succeeded"
+
+	defaultAttempts, maxAttempts = 50, 1000
+	// attemptToken is the format of a push.AttemptPosition in a page token.
+	attemptToken = "attempt %d %d"
+)
+
+// attemptJSON is schema WebhookAttempt.
+type attemptJSON struct {
+	Time              time.Time `json:"time"`
+	DurationMs        int64     `json:"duration_ms"`
+	Result            string    `json:"result"`
+	URL               string    `json:"url"`
+	Node              int32     `json:"node"`
+	WebhookID         string    `json:"webhook_id"`
+	Test              bool      `json:"test,omitempty"`
+	Topic             string    `json:"topic,omitempty"`
+	Partition         *int32    `json:"partition,omitempty"`
+	Offset            *int64    `json:"offset,omitempty"`
+	Delivery          int32     `json:"delivery,omitempty"`
+	Status            int32     `json:"status,omitempty"`
+	Error             string    `json:"error,omitempty"`
+	Response          string    `json:"response,omitempty"`
+	ResponseTruncated bool      `json:"response_truncated,omitempty"`
+}
+
+// attemptsJSON is schema WebhookAttempts.
+type attemptsJSON struct {
+	Attempts      []attemptJSON `json:"attempts"`
+	NextPageToken *string       `json:"next_page_token,omitempty"`
+}
+
+func newAttemptJSON(q *queue.Queue, a *push.Attempt, topic string) attemptJSON {
+	out := attemptJSON{
+		Time: time.UnixMicro(a.Time).Truncate(time.Millisecond).UTC(), DurationMs: a.DurationMs, Result: resultSucceeded, URL: a.URL,
+		Node: a.Node, WebhookID: a.WebhookID, Test: a.Test(), Topic: topic, Delivery: a.Delivery, Status: a.Status, Error: a.Error,
+		Response: a.Response, ResponseTruncated: a.Truncated,
+	}
+	if a.Failed() {
+		out.Result = resultFailed
+	}
+	if !a.Test() {
+		out.Partition, out.Offset = &a.Partition, &a.Offset
+	}
+	if a.URL != deref(q.Settings.Push).URL { // the URL may have been changed to withdraw a token
+		out.URL, _, _ = strings.Cut(a.URL, "?")
+	}
+	return out
+}
+
+// attemptsQuery holds the query parameters of a list of attempts.
+type attemptsQuery struct {
+	listQuery
+	failed *bool
+}
+
+func (q *attemptsQuery) Names() []string { return []string{"result", "limit", "page_token"} }
+
+func (q *attemptsQuery) Set(name, value string) error {
+	if name != "result" {
+		return q.listQuery.Set(name, value)
+	}
+	result := strings.ToLower(strings.TrimSpace(value))
+	if result != resultFailed && result != resultSucceeded {
+		return problem.InvalidParameter(name, "expected %s or %s, got %s", resultFailed, resultSucceeded, problem.Quote(value))
+	}
+	q.failed = new(result == resultFailed)
+	return nil
+}
+
+// attemptPosition parses the content of a page token. It returns nil for the first page.
+func attemptPosition(token string) (*push.AttemptPosition, error) {
+	if token == "" {
+		return nil, nil
+	}
+	var p push.AttemptPosition
+	if _, err := fmt.Sscanf(token, attemptToken, &p.Time, &p.Serial); err != nil {
+		_, err = parsePageToken("") // the error of any other invalid token
+		return nil, err
+	}
+	return &p, nil
+}
+
+// webhookQueue returns the latest version of a queue if the caller may read all of its topics.
+func (s *Server) webhookQueue(ctx context.Context, who *auth.Identity, name string) (*queue.Queue, error) {
+	if s.webhooks == nil {
+		return nil, problem.Errorf(problem.CodeNotFound, "this node does not send webhooks")
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.limits.AppendTimeout)
+	defer cancel()
+	q, err := s.queues.Latest(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return q, s.requireQueueTopics(who, q.Settings.Topics)
+}
+
+// listQueueAttempts implements GET /v1/queues/{queue}/attempts.
 func (s *Server) listQueueAttempts(w http.ResponseWriter, r *http.Request, name string) error {
-	return errors.ErrUnsupported
+	q, err := s.webhookQueue(r.Context(), middleware.Identity(w), name)
+	if err != nil {
+		return err
+	}
+	return s.writeAttempts(w, r, q, nil)
 }
 
+// listJobAttempts implements GET /v1/queues/{queue}/jobs/{topic}/{partition}/{offset}/attempts.
+func (s *Server) listJobAttempts(w http.ResponseWriter, r *http.Request, name string) error {
+	q, err := s.webhookQueue(r.Context(), middleware.Identity(w), name)
+	if err != nil {
+		return err
+	}
+	job, err := s.attemptedJob(r, q)
+	if err != nil {
+		return err
+	}
+	return s.writeAttempts(w, r, q, &job)
+}
+
+// attemptedJob returns the job of the path. Its record need not exist any longer.
+func (s *Server) attemptedJob(r *http.Request, q *queue.Queue) (job push.Job, err error) {
+	name, err := request.PathTopic(r)
+	if err != nil {
+		return job, err
+	}
+	if job.Partition, err = request.PathPartition(r); err != nil {
+		return job, err
+	}
+	offset, err := request.PathParam(r, "offset")
+	if err != nil {
+		return job, err
+	}
+	if job.Offset, err = request.ParseOffset("offset", offset); err != nil {
+		return job, err
+	}
+	if _, ok := q.Subscriptions[name]; !ok {
+		return job, fmt.Errorf("%w: queue %s does not read topic %s", queue.ErrUnknownJob, problem.Quote(q.Name), problem.Quote(name))
+	}
+	t, err := s.broker.Topic(name)
+	if err != nil {
+		return job, err
+	}
+	job.TopicID = t.ID
+	offsets, err := s.broker.Offsets(r.Context(), name, job.Partition)
+	if err == nil && job.Offset >= offsets.HighWatermark {
+		err = fmt.Errorf("%w: %s/%d has no record at offset %d; its next offset is %d",
+			queue.ErrUnknownJob, name, job.Partition, job.Offset, offsets.HighWatermark)
+	}
+	return job, err
+}
+
+// writeAttempts responds with a page of a queue's attempts, or of those of one job.
+func (s *Server) writeAttempts(w http.ResponseWriter, r *http.Request, q *queue.Queue, job *push.Job) error {
+	query, who := attemptsQuery{listQuery: listQuery{limit: defaultAttempts, maxLimit: maxAttempts}}, middleware.Identity(w)
+	if err := request.ParseQuery(r.URL.RawQuery, &query); err != nil {
+		return err
+	}
+	// A topic may have left the queue, or have been deleted. Then its name may belong to other records.
+	readable := map[[16]byte]string{}
+	topicOf := func(a *push.Attempt) string {
+		name, known := readable[a.TopicID]
+		if !known && !a.Test() {
+			if t, err := s.broker.TopicByID(a.TopicID); err == nil && s.authz.May(who, auth.Read, authz.Topic(t.Name)) {
+				name = t.Name
+			}
+			readable[a.TopicID] = name
+		}
+		return name
+	}
+	page, next, err := listing[push.Attempt]{
+		fetch: func(after string, n int) ([]push.Attempt, bool, error) {
+			before, err := attemptPosition(after)
+			if err != nil {
+				return nil, false, err
+			}
+			n = max(n, defaultAttempts) // so that hidden attempts take few requests
+			list, err := s.webhooks.Attempts(r.Context(), push.AttemptQuery{Queue: q.ID, Job: job, Failed: query.failed, Before: before, Limit: n})
+			return list, len(list) == n, err
+		},
+		name:    func(a push.Attempt) string { return fmt.Sprintf(attemptToken, a.Time, a.Serial) },
+		visible: func(a push.Attempt) bool { return a.Test() || topicOf(&a) != "" },
+	}.page(query.after, query.limit)
+	if err != nil {
+		return err
+	}
+	out := attemptsJSON{Attempts: make([]attemptJSON, len(page)), NextPageToken: next}
+	for i := range page {
+		out.Attempts[i] = newAttemptJSON(q, &page[i], topicOf(&page[i]))
+	}
+	return response.WriteJSON(w, out)
+}
+
+// testWebhook implements POST /v1/queues/{queue}/test.
 func (s *Server) testWebhook(w http.ResponseWriter, r *http.Request, name string) error {
-	return errors.ErrUnsupported
+	who := middleware.Identity(w)
+	q, err := s.webhookQueue(r.Context(), who, name)
+	if err != nil {
+		return err
+	}
+	if q.Settings.Push == nil {
+		return problem.Errorf(problem.CodePushNotConfigured, "queue %s has no endpoint to test; set push.url first", problem.Quote(name))
+	}
+	a, err := s.webhooks.Test(r.Context(), q)
+	if err != nil {
+		return err
+	}
+	s.authz.RecordChange(r.Context(), who, fmt.Sprintf("test the webhook of queue %q: status=%d", name, a.Status), nil)
+	return response.WriteJSON(w, newAttemptJSON(q, &a, ""))
 }

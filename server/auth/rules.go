@@ -182,7 +182,8 @@ func evaluate(rules []rule, who *Identity, op Operation, on Resource) (allowed, 
 // ACL with the topic's full name allows access.
 func isInternalTopic(on Resource) bool {
 	return on.Type == Topic &&
-		(on.Name == "__consumer_offsets" || on.Name == "__transaction_state" || on.Name == "__share_group_state" || on.Name == "__audit")
+		(on.Name == "__consumer_offsets" || on.Name == "__transaction_state" || on.Name == "__share_group_state" || on.Name == "__audit" ||
+			on.Name == "__webhook_history")
 }
 
 // AllowedAny reports whether who may perform an operation on at least one resource name of a type. It

@@ -210,7 +210,7 @@ var table = []row{
 	&Confirmed, &Remembers, &yield, &trimmed, &KeyOffsets, &describeLogs, &moving, &load, &Point, &beginRestore, &restore,
 	&DescribeUpload, &UploadLines, &RemembersFor, &logStats, &listOffsets, &listTimes, &queues, &queueState, &checkStore,
 	&continuousBackup,
-	&mirrors,
+	&mirrors, &webhookHistory,
 }
 
 type row interface {

@@ -121,6 +121,7 @@ func TestWire(t *testing.T) {
 		func() { _, _ = c.CheckStore(ctx, []byte("probe")) },
 		func() { _, _ = c.ContinuousBackup(ctx, []byte("upload")) },
 		func() { _, _ = c.Mirrors(ctx, []byte("report")) },
+		func() { _, _ = c.WebhookHistory(ctx, []byte("list")) },
 	}
 	for _, call := range calls {
 		call()
@@ -159,6 +160,10 @@ func (someGroups) ServeQueueState(_ context.Context, request []byte) ([]byte, er
 }
 
 func (someGroups) ServeContinuousBackup(_ context.Context, request []byte) ([]byte, error) {
+	return request, nil
+}
+
+func (someGroups) ServeWebhookHistory(_ context.Context, request []byte) ([]byte, error) {
 	return request, nil
 }
 

@@ -2,14 +2,17 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"net"
 	"slices"
 	"sync/atomic"
 
 	"github.com/chroniklog/chronik/api"
+	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/queue/push"
+	"github.com/chroniklog/chronik/server/shard"
 )
 
 // pushDelivery is the node's part in delivering webhooks.
@@ -25,6 +28,7 @@ func (n *Node) openPush() (err error) {
 	}
 	n.push.service.Store(push.Start(push.Options{
 		Queues: n.queues, Broker: n.broker, Security: n.Security(), Schemas: n.schemas, Policy: n.push.policy,
+		Node: n.cfg.NodeID, Peers: peerMethod{n.peers.cluster, (*forward.Client).WebhookHistory},
 		DescribeWithin: api.DescribeRecordWithin,
 		Version:        n.o.Version, Now: n.o.Now, Logger: n.log.With("part", "push"), Tracer: n.tracing.Tracer(), Registry: n.registry,
 	}))
@@ -43,6 +47,14 @@ func (p *pushDelivery) status(name string) queue.PushStatus {
 		return s.Status(name)
 	}
 	return queue.PushStatus{}
+}
+
+// ServeWebhookHistory implements forward.WebhookHistory.
+func (c coordinators) ServeWebhookHistory(ctx context.Context, request []byte) ([]byte, error) {
+	if s := c.push.service.Load(); s != nil {
+		return s.ServeHistory(ctx, request)
+	}
+	return nil, fmt.Errorf("%w: the node is still starting", shard.ErrUnavailable)
 }
 
 // boundListeners returns the addresses that this node has bound, or none while webhooks and mirrors are off.

@@ -73,6 +73,7 @@ type coordinators struct {
 var (
 	_ forward.Transactions     = coordinators{}
 	_ forward.Queues           = coordinators{}
+	_ forward.WebhookHistory   = coordinators{}
 	_ forward.Mirrors          = coordinators{}
 	_ forward.StoreChecker     = coordinators{}
 	_ forward.ContinuousBackup = coordinators{}

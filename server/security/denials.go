@@ -72,7 +72,8 @@ func (s *Service) RecordDenial(d auth.Denial) {
 // isInternalTopic reports whether a resource is one of the topics that wildcard ACLs do not cover.
 func isInternalTopic(on auth.Resource) bool {
 	return on.Type == auth.Topic &&
-		(on.Name == auditTopic || on.Name == "__consumer_offsets" || on.Name == "__transaction_state" || on.Name == "__share_group_state")
+		(on.Name == auditTopic || on.Name == "__consumer_offsets" || on.Name == "__transaction_state" || on.Name == "__share_group_state" ||
+			on.Name == "__webhook_history")
 }
 
 // Refusals returns the requests that this node denied or would deny, newest first. It omits requests whose

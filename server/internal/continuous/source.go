@@ -78,8 +78,10 @@ func (s *Service) fingerprint(ctx context.Context) (_ string, empty bool, err er
 			partitions = append(partitions, server.PartitionOffsets{Topic: t.Name, Partition: p})
 		}
 	}
-	if audit, err := s.o.Broker.Topic(domain.AuditTopic); err == nil && audit.Internal {
-		partitions = slices.DeleteFunc(partitions, func(p server.PartitionOffsets) bool { return p.Topic == audit.Name })
+	for _, name := range [...]string{domain.AuditTopic, domain.WebhookHistoryTopic} { // no point contains them
+		if t, err := s.o.Broker.Topic(name); err == nil && t.Internal {
+			partitions = slices.DeleteFunc(partitions, func(p server.PartitionOffsets) bool { return p.Topic == name })
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, partitionTimeout)
 	defer cancel()

@@ -14,7 +14,10 @@ const MaxTopicName = 249
 // reserved lists the names that only the broker may create. Kafka clients treat them as
 // internal topics, whether or not Chronik uses them. Clients may use other names that begin
 // with "__", as Debezium and Kafka Connect do.
-var reserved = [...]string{"__cluster_metadata", "__consumer_offsets", "__share_group_state", "__transaction_state"}
+var reserved = [...]string{"__cluster_metadata", "__consumer_offsets", "__share_group_state", "__transaction_state", WebhookHistoryTopic}
+
+// WebhookHistoryTopic stores the attempts of webhooks. A client of release 4fbd93f2 may have created a topic of this name.
+const WebhookHistoryTopic = "__webhook_history"
 
 // AuditTopic stores security events. The name is reserved only with Options.Audited.
 const AuditTopic = "__audit"

@@ -21,7 +21,7 @@ func (d *dispatcher) startDecoded(ctx context.Context, p *partition, deliveries 
 			d.queueAck(ticketOf(p, &delivery), queue.Outcome{Action: queue.Return})
 			continue
 		}
-		m := message{queue: d.queue, partition: p, Delivery: delivery}
+		m := message{queue: d.queue, credentials: d.credentials, partition: p, Delivery: delivery}
 		m.decoded = decoder.Value(p.topic, &m.Record)
 		if d.expands = m.decoded.ID != 0 && len(m.decoded.JSON) > schema.LargeDocument; d.awaitsMemory() {
 			d.queueAck(ticketOf(p, &delivery), queue.Outcome{Action: queue.Return})

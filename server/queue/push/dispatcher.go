@@ -62,6 +62,7 @@ type dispatcher struct {
 
 	queue           *queue.Queue
 	breaker         *breaker.Breaker // of this version of the queue
+	credentials     credentials      // of this version of the queue
 	owner           *auth.Identity   // nil while denied is set
 	denied          queue.PushStatus
 	securityVersion uint64
@@ -77,7 +78,7 @@ type dispatcher struct {
 
 func newDispatcher(s *Service, q *queue.Queue) *dispatcher {
 	d := &dispatcher{
-		s: s, leader: s.o.Queues.Leader(), queue: q, breaker: breaker.New(),
+		s: s, leader: s.o.Queues.Leader(), queue: q, breaker: breaker.New(), credentials: credentialsOf(q.Settings.Push),
 		accepted: s.metrics.requests.WithLabelValues(q.Name, "accepted"), failed: s.metrics.requests.WithLabelValues(q.Name, "failed"),
 		omitted: s.metrics.omitted.WithLabelValues(q.Name),
 		started: make(chan *request, queue.DefaultPushConcurrency), finished: make(chan *request, queue.DefaultPushConcurrency),
@@ -162,7 +163,7 @@ func (d *dispatcher) refresh(ctx context.Context) bool {
 		return false
 	}
 	if q != d.queue { // the change may have fixed what was failing
-		d.queue, d.breaker, d.gone = q, breaker.New(), false
+		d.queue, d.breaker, d.credentials, d.gone = q, breaker.New(), credentialsOf(q.Settings.Push), false
 	}
 	d.authorize()
 	var led []queue.Partition
@@ -266,7 +267,7 @@ func (d *dispatcher) dispatch(running, requests context.Context) {
 			continue
 		}
 		for _, delivery := range deliveries {
-			d.start(requests, message{queue: d.queue, partition: p, Delivery: delivery}, probe)
+			d.start(requests, message{queue: d.queue, credentials: d.credentials, partition: p, Delivery: delivery}, probe)
 		}
 	}
 }

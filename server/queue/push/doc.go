@@ -5,5 +5,5 @@
 //
 // Every node pushes the partitions that it leads, as a worker of its own queue.Leader. A dispatcher
 // locks records only for requests that it can start at once. internal/breaker decides which failed
-// requests count as deliveries.
+// requests count as deliveries, and internal/history stores the attempts.
 package push

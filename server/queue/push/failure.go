@@ -20,7 +20,9 @@ const (
 	// The delays between probes of new records, after a status that bad records may get, or typically get.
 	slowSearch, fastSearch = time.Second, 100 * time.Millisecond
 
-	goneReason = "the endpoint responded with 410 Gone, which paused the queue; set paused to false to resume"
+	goneReason     = "the endpoint responded with 410 Gone, which paused the queue; set paused to false to resume"
+	invalidReason  = "the push URL or secret is invalid; set push again"
+	canceledReason = "the request was canceled before the endpoint responded"
 )
 
 // responseFailure classifies a response. Its reason has no text from the endpoint, because reasons

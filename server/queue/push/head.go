@@ -9,6 +9,7 @@ const (
 	// was omitted, which take up to 320 bytes, and for the headers that proxies add.
 	reservedHeadBytes = 768
 	// maxRecordHeaders leaves 20 lines for the other headers and 10 for proxies: Tomcat and Apache httpd accept 100.
+	// Custom headers count toward it.
 	maxRecordHeaders = 70
 	// maxTracestateBytes is how much of a tracestate W3C Trace Context expects to be propagated.
 	maxTracestateBytes = 512
@@ -24,7 +25,7 @@ func (s *Service) describe(req *http.Request, m *message) (omitted int) {
 	if s.o.DescribeWithin == nil {
 		s.o.Describe(h, m.partition.Index, &m.Record, m.decoded)
 	} else {
-		s.o.DescribeWithin(h, m.partition.Index, &m.Record, m.decoded, headRoom(req), maxRecordHeaders)
+		s.o.DescribeWithin(h, m.partition.Index, &m.Record, m.decoded, headRoom(req), maxRecordHeaders-len(customHeaders(m.queue.Settings.Push)))
 	}
 	if m.Key != nil && h["Log-Key"] == nil {
 		omitted++

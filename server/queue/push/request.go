@@ -2,6 +2,7 @@ package push
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -25,8 +26,9 @@ import (
 
 // message is a locked record that is being sent.
 type message struct {
-	queue     *queue.Queue
-	partition *partition
+	queue       *queue.Queue
+	credentials credentials // of queue
+	partition   *partition
 	queue.Delivery
 	decoded schema.Decoded // zero unless the queue decodes; its JSON has replaced Value
 }
@@ -52,11 +54,16 @@ func size(rec *record.Record) int {
 	return max(n, 1)
 }
 
-// send posts a message. The status is 0 without a response, and the failure is zero after a 2xx.
+// send posts a message, and adds the attempt to the history. The status is 0 without a response, and the
+// failure is zero after a 2xx.
 func (s *Service) send(ctx context.Context, id string, m *message, omitted prometheus.Counter) (status int, failure breaker.Failure) {
-	req, err := s.newRequest(ctx, id, m)
+	a := s.newAttempt(m.queue, id)
+	a.Job, a.Delivery = Job{TopicID: m.partition.TopicID, Partition: m.partition.Index, Offset: m.Offset}, int32(m.Count)
+	defer s.history.Record(&a)
+	req, err := s.newRequest(ctx, m.queue, &a, m.Value, [...]string{"Log-Topic", m.partition.topic, "Log-Delivery", strconv.Itoa(m.Count)})
 	if err != nil {
-		return 0, breaker.Failure{Kind: breaker.Unprocessed, Reason: "the push URL or secret is invalid; set push again"}
+		a.Error = invalidReason
+		return 0, breaker.Failure{Kind: breaker.Unprocessed, Reason: invalidReason}
 	}
 	traced, span := telemetry.StartPush(ctx, s.o.Tracer, telemetry.Pushed{
 		Queue: m.queue.Name, Topic: m.partition.topic, Partition: m.partition.Index, Record: &m.Record,
@@ -66,42 +73,73 @@ func (s *Service) send(ctx context.Context, id string, m *message, omitted prome
 	if n := s.describe(req, m); n > 0 {
 		omitted.Add(float64(n))
 	}
-	defer func() { span.End(status, failure.Reason) }()
-
-	resp, failure := roundTrip(s.transport, req, m.queue.Settings.Push.Timeout)
-	if resp == nil {
-		return 0, failure
-	}
-	return resp.StatusCode, responseFailure(resp, s.o.Now())
+	failure = s.post(req, m.queue.Settings.Push.Timeout, m.credentials, &a)
+	span.End(int(a.Status), failure.Reason)
+	return int(a.Status), failure
 }
 
-func (s *Service) newRequest(ctx context.Context, id string, m *message) (*http.Request, error) {
-	p, now := m.queue.Settings.Push, s.o.Now()
-	signature, err := sign(p, id, now, m.Value)
+func (s *Service) newAttempt(q *queue.Queue, id string) Attempt {
+	return Attempt{
+		Queue: q.ID, Position: AttemptPosition{Time: s.o.Now().UnixMicro()}, Node: s.o.Node, URL: q.Settings.Push.URL, WebhookID: id,
+	}
+}
+
+// post makes a request, and completes its attempt with the result.
+func (s *Service) post(req *http.Request, timeout time.Duration, secrets credentials, a *Attempt) breaker.Failure {
+	body := s.bodies.Get().(*responseBody)
+	defer s.bodies.Put(body)
+	began := time.Now()
+	resp, failure := roundTrip(s.transport, req, timeout, body)
+	a.DurationMs = time.Since(began).Milliseconds()
+	if resp != nil {
+		a.Status, failure = int32(resp.StatusCode), responseFailure(resp, s.o.Now())
+		a.Response, a.Truncated = secrets.excerpt(body.buf[:body.n], body.incomplete)
+	}
+	if a.Failed() {
+		a.Error = cmp.Or(failure.Reason, canceledReason)
+	}
+	return failure
+}
+
+// newRequest returns the signed request of an attempt. The pairs of extra are the names and values of two more headers.
+func (s *Service) newRequest(ctx context.Context, q *queue.Queue, a *Attempt, body []byte, extra [4]string) (*http.Request, error) {
+	p, now := q.Settings.Push, time.UnixMicro(a.Time)
+	signature, err := sign(p, a.WebhookID, now, body)
 	if err != nil {
 		return nil, err
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.URL, bytes.NewReader(m.Value))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.URL, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
 	fields := []string{
 		"User-Agent", "chronik/" + s.o.Version,
-		"Webhook-Id", id,
+		"Webhook-Id", a.WebhookID,
 		"Webhook-Timestamp", strconv.FormatInt(now.Unix(), 10),
 		"Webhook-Signature", signature,
-		"Log-Queue", url.PathEscape(m.queue.Name),
-		"Log-Topic", m.partition.topic,
-		"Log-Delivery", strconv.Itoa(m.Count),
+		"Log-Queue", url.PathEscape(q.Name),
+		extra[0], extra[1],
+		extra[2], extra[3],
 	}
-	req.Header = make(http.Header, len(fields)) // with room for as many of the record
+	custom := customHeaders(p)
+	req.Header = make(http.Header, len(fields)+len(custom)) // with room for as many of the record
 	for field := range slices.Chunk(fields, 2) {
 		req.Header[field[0]] = field[1:]
+	}
+	for name, value := range custom {
+		req.Header[name] = []string{value}
 	}
 	if p.Authorization != "" {
 		req.Header["Authorization"] = []string{p.Authorization}
 	}
 	return req, nil
+}
+
+func customHeaders(p *queue.Push) queue.PushHeaders {
+	if p.Headers == nil {
+		return nil
+	}
+	return *p.Headers
 }
 
 // sign returns the webhook-signature, which has a second signature while a secret is being rotated.

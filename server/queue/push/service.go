@@ -11,7 +11,9 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/route"
 	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/queue/push/internal/history"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/security"
 	"github.com/chroniklog/chronik/storage/record"
@@ -35,6 +37,9 @@ type Options struct {
 	Security *security.Service
 	Schemas  *schema.Registry
 	Policy   *Policy
+	Node     server.NodeID
+	// Peers delivers a request to Service.ServeHistory on another node. If it is nil, no history is stored.
+	Peers route.Peers
 	// DescribeWithin adds the content type and the Log-* headers of a single-record read, in at most
 	// maxBytes and with at most maxHeaders of the record's headers.
 	DescribeWithin func(h http.Header, partition int32, rec *record.Record, value schema.Decoded, maxBytes, maxHeaders int)
@@ -62,12 +67,16 @@ type Service struct {
 	transport *http.Transport
 	metrics   metrics
 	budget    budget
+	history   *history.Store
+	tests     testSlots
+	bodies    sync.Pool // of *responseBody
 
 	schemaSync schema.SyncBackoff
 
-	stop  context.CancelFunc // no more requests start
-	abort context.CancelFunc // requests in flight are canceled
-	wg    sync.WaitGroup
+	running context.Context    // ends with stop
+	stop    context.CancelFunc // no more requests start
+	abort   context.CancelFunc // requests in flight are canceled
+	wg      sync.WaitGroup
 
 	mu          sync.Mutex
 	dispatchers map[queue.ID]*dispatcher
@@ -77,16 +86,24 @@ type Service struct {
 func Start(o Options) *Service {
 	s := &Service{o: o, topics: o.Broker, transport: newTransport(o.Policy), dispatchers: map[queue.ID]*dispatcher{}}
 	s.metrics = newMetrics(o.Registry, s)
-	var running, requests context.Context
-	running, s.stop = context.WithCancel(context.Background())
+	s.history, s.tests.byQueue = s.startHistory(), map[queue.ID]int{}
+	s.bodies.New = func() any { return new(responseBody) }
+	var requests context.Context
+	s.running, s.stop = context.WithCancel(context.Background())
 	requests, s.abort = context.WithCancel(context.Background())
-	s.wg.Go(func() { s.supervise(running, requests) })
+	s.wg.Go(func() { s.supervise(s.running, requests) })
 	return s
 }
 
-// Close stops delivery. Requests that outlast ctx or a short grace period are canceled, and do not
-// count as deliveries. It returns at most abortGrace later.
+// Close stops delivery, and stores the last attempts. Requests that outlast ctx or a short grace period are
+// canceled, and do not count as deliveries.
 func (s *Service) Close(ctx context.Context) {
+	s.stopDelivery(ctx)
+	s.history.Close(ctx)
+}
+
+// stopDelivery returns at most abortGrace after it has canceled the requests.
+func (s *Service) stopDelivery(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, shutdownGrace)
 	defer cancel()
 	defer s.transport.CloseIdleConnections()

@@ -76,8 +76,26 @@ func (c tlsConn) Close() error {
 	return c.Conn.Close()
 }
 
-// roundTrip returns a response whose body is closed, or why there is none. It ends within the timeout.
-func roundTrip(t *http.Transport, req *http.Request, timeout time.Duration) (*http.Response, breaker.Failure) {
+// responseBody is the start of a response's body.
+type responseBody struct {
+	buf        [maxResponseBody]byte
+	n          int
+	incomplete bool // its end was not reached
+}
+
+func (b *responseBody) read(r io.Reader) {
+	var err error
+	for b.n = 0; err == nil && b.n < len(b.buf); {
+		var n int
+		n, err = r.Read(b.buf[b.n:])
+		b.n += n
+	}
+	b.incomplete = err != io.EOF
+}
+
+// roundTrip returns a response whose body is closed, and whose start is in body, or why there is none.
+// It ends within the timeout.
+func roundTrip(t *http.Transport, req *http.Request, timeout time.Duration, body *responseBody) (*http.Response, breaker.Failure) {
 	deadline := time.Now().Add(timeout)
 	ctx, cancel := context.WithDeadline(context.WithValue(req.Context(), deadlineKey{}, deadline), deadline)
 	defer cancel()
@@ -89,8 +107,10 @@ func roundTrip(t *http.Transport, req *http.Request, timeout time.Duration) (*ht
 	}
 	// Reading a short body lets the connection be reused. The body of a 101 is the connection itself,
 	// which ignores the context.
-	if resp.StatusCode != http.StatusSwitchingProtocols {
-		_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, maxResponseBody))
+	if resp.StatusCode == http.StatusSwitchingProtocols {
+		body.read(http.NoBody)
+	} else {
+		body.read(resp.Body)
 	}
 	_ = resp.Body.Close()
 	return resp, breaker.Failure{}

@@ -91,7 +91,7 @@ func TestRequestsEndWithinTheTimeout(t *testing.T) {
 					transport.TLSClientConfig.Time = func() time.Time { return serverTLS.Certificates[0].Leaf.NotBefore }
 					req, _ := http.NewRequest(http.MethodPost, scheme+"://example.com", bytes.NewReader(make([]byte, 64<<10)))
 					began, status := time.Now(), 0
-					resp, failure := roundTrip(transport, req, timeout)
+					resp, failure := roundTrip(transport, req, timeout, new(responseBody))
 					if resp != nil {
 						status = resp.StatusCode
 					}
@@ -123,7 +123,7 @@ func TestCertificatesAreVerified(t *testing.T) {
 	}
 	transport := newTransport(policy)
 	req, _ := http.NewRequest(http.MethodPost, s.URL, nil)
-	if _, failure := roundTrip(transport, req, time.Minute); !strings.Contains(failure.Reason, "certificate is not trusted") {
+	if _, failure := roundTrip(transport, req, time.Minute, new(responseBody)); !strings.Contains(failure.Reason, "certificate is not trusted") {
 		t.Errorf("%+v", failure)
 	}
 }
@@ -138,7 +138,7 @@ func TestCloseDoesNotWaitForAStuckDispatcher(t *testing.T) {
 			stop: func() {}, abort: func() { aborted = time.Since(began) },
 		}
 		s.wg.Go(func() { <-stuck })
-		s.Close(t.Context())
+		s.stopDelivery(t.Context())
 		if took := time.Since(began); aborted != shutdownGrace || took != shutdownGrace+abortGrace {
 			t.Errorf("requests were canceled after %s, and Close took %s", aborted, took)
 		}
