@@ -8736,6 +8736,11 @@ components:
         - invalid_receipt
         - name_in_use
         - too_many_queues
+        - job_state
+        - push_not_configured
+        - unknown_schedule
+        - schedule_exists
+        - too_many_schedules
         - not_upgraded
         - lock_expired
         - queue_exists

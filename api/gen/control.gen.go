@@ -70,6 +70,7 @@ const (
 	InvalidSchema               ErrorCode = "invalid_schema"
 	InvalidSignature            ErrorCode = "invalid_signature"
 	InvalidTopic                ErrorCode = "invalid_topic"
+	JobState                    ErrorCode = "job_state"
 	KeyPrecondition             ErrorCode = "key_precondition"
 	LockExpired                 ErrorCode = "lock_expired"
 	MethodNotAllowed            ErrorCode = "method_not_allowed"
@@ -99,12 +100,14 @@ const (
 	OutcomeUnknown              ErrorCode = "outcome_unknown"
 	PartitionRequired           ErrorCode = "partition_required"
 	PromotionBlocked            ErrorCode = "promotion_blocked"
+	PushNotConfigured           ErrorCode = "push_not_configured"
 	QueueExists                 ErrorCode = "queue_exists"
 	QuotaExceeded               ErrorCode = "quota_exceeded"
 	RecordAborted               ErrorCode = "record_aborted"
 	RecordTooLarge              ErrorCode = "record_too_large"
 	RequestTimeout              ErrorCode = "request_timeout"
 	ReservedTopic               ErrorCode = "reserved_topic"
+	ScheduleExists              ErrorCode = "schedule_exists"
 	SchemaNotFound              ErrorCode = "schema_not_found"
 	SecurityNotReady            ErrorCode = "security_not_ready"
 	SequenceGap                 ErrorCode = "sequence_gap"
@@ -117,6 +120,7 @@ const (
 	TooManyBytesInFlight        ErrorCode = "too_many_bytes_in_flight"
 	TooManyLogins               ErrorCode = "too_many_logins"
 	TooManyQueues               ErrorCode = "too_many_queues"
+	TooManySchedules            ErrorCode = "too_many_schedules"
 	TopicExists                 ErrorCode = "topic_exists"
 	TopicIdMismatch             ErrorCode = "topic_id_mismatch"
 	TransactionalBatch          ErrorCode = "transactional_batch"
@@ -133,6 +137,7 @@ const (
 	UnknownQueue                ErrorCode = "unknown_queue"
 	UnknownRecord               ErrorCode = "unknown_record"
 	UnknownRestorePoint         ErrorCode = "unknown_restore_point"
+	UnknownSchedule             ErrorCode = "unknown_schedule"
 	UnknownTopic                ErrorCode = "unknown_topic"
 	UnknownTransaction          ErrorCode = "unknown_transaction"
 	UnknownUser                 ErrorCode = "unknown_user"
@@ -246,6 +251,8 @@ func (e ErrorCode) Valid() bool {
 		return true
 	case InvalidTopic:
 		return true
+	case JobState:
+		return true
 	case KeyPrecondition:
 		return true
 	case LockExpired:
@@ -304,6 +311,8 @@ func (e ErrorCode) Valid() bool {
 		return true
 	case PromotionBlocked:
 		return true
+	case PushNotConfigured:
+		return true
 	case QueueExists:
 		return true
 	case QuotaExceeded:
@@ -315,6 +324,8 @@ func (e ErrorCode) Valid() bool {
 	case RequestTimeout:
 		return true
 	case ReservedTopic:
+		return true
+	case ScheduleExists:
 		return true
 	case SchemaNotFound:
 		return true
@@ -339,6 +350,8 @@ func (e ErrorCode) Valid() bool {
 	case TooManyLogins:
 		return true
 	case TooManyQueues:
+		return true
+	case TooManySchedules:
 		return true
 	case TopicExists:
 		return true
@@ -371,6 +384,8 @@ func (e ErrorCode) Valid() bool {
 	case UnknownRecord:
 		return true
 	case UnknownRestorePoint:
+		return true
+	case UnknownSchedule:
 		return true
 	case UnknownTopic:
 		return true
