@@ -32,6 +32,12 @@ func TestPushHeadFitsDefaultServers(t *testing.T) {
 	long := fmt.Sprintf(`{"push":{"url":"http://%s/%s","authorization":%q,"rotate_secret":true}}`,
 		e.addr, strings.Repeat("é", 300), strings.Repeat("a", 3000))
 
+	var custom []string
+	for i := range 20 {
+		custom = append(custom, fmt.Sprintf(`"X-%d":%q`, i, strings.Repeat("c", 200)))
+	}
+	customized := fmt.Sprintf(`{"push":{"url":"http://%s/","headers":{%s}}}`, e.addr, strings.Join(custom, ","))
+
 	var total int
 	for i, tc := range []struct {
 		name, patch      string
@@ -46,6 +52,8 @@ func TestPushHeadFitsDefaultServers(t *testing.T) {
 		{name: "many", key: 1, headers: headers(99, 1), kept: 69},
 		{name: "long tracestate", key: 1, headers: traced, kept: 1},
 		{name: "long settings", patch: long, key: 1, headers: headers(3, 1000), kept: 1},
+		{name: "custom headers", patch: customized, key: 1, headers: headers(3, 1100), kept: 1},
+		{name: "many with custom headers", key: 1, headers: headers(99, 1), kept: 49},
 	} {
 		if tc.patch != "" {
 			pushAwait(t, n, "the accepts", pushQueue.finished)
