@@ -35,16 +35,15 @@ func TestWebhookHistorySurvivesFailovers(t *testing.T) {
 	}
 	for i, victim := range c.Nodes { // one of them leads the queue's partition of the history
 		survivor := c.Nodes[(i+1)%3]
-		expectPlaced(t, c, historyTopic)
-		victim.Kill()
-		wait.Until(t, "the history has leaders", func() bool {
+		wait.Until(t, "all replicas of the history are in sync", func() bool {
 			for _, p := range partitions(t, survivor, historyTopic) {
-				if p.Leader == 0 || int(p.Leader) == i+1 {
+				if len(p.ISR) < 3 {
 					return false
 				}
 			}
 			return true
 		})
+		victim.Kill()
 		want = slices.Insert(want, 0, testWebhook(t, survivor))
 		got := awaitAttempts(t, c.Nodes[(i+2)%3], len(want))
 		if !slices.EqualFunc(got, want, func(a, b attempt) bool { return a.WebhookID == b.WebhookID && a.Response == b.Response }) {
@@ -237,7 +236,7 @@ func TestWebhookHistoryLeavesAClientsTopicAlone(t *testing.T) {
 	}))
 	pushCreate(t, n, e, "", "")
 	testWebhook(t, n)
-	for p := range 4 {
+	for p := range int32(4) {
 		if got := read(t, n, historyTopic, p, "offset=0").values(); got != "" {
 			t.Errorf("the client's topic has %q", got)
 		}
