@@ -5,15 +5,18 @@ import (
 	"errors"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/cluster"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
 // openQueues creates the node's queue service. The broker has not started yet.
 func (n *Node) openQueues() {
+	backoff := new(schema.SyncBackoff)
 	n.queues = queue.New(queue.Options{
 		Cluster: n.broker, Node: n.cfg.NodeID, Now: n.o.Now, Logger: n.log.With("part", "queues"), Tracer: n.tracing.Tracer(),
 		Peers:       peerMethod{n.peers.cluster, (*forward.Client).Queues},
@@ -23,6 +26,9 @@ func (n *Node) openQueues() {
 		Security:    n.Security(),
 		Validator: func(ctx context.Context, topic string, v topicconfig.Validation) queue.RecordCheck {
 			return n.schemas.NewFinder(ctx).Validator(topic, v).Check
+		},
+		FilterDecoder: func(ctx context.Context, may func(auth.Operation, string) bool) queue.FilterDecoder {
+			return n.schemas.NewDecoder(ctx, schema.DecoderOptions{Topics: n.broker, May: may, Backoff: backoff, Confirm: true})
 		},
 		Mutation: n.o.Tuning.QueueMutation,
 	})

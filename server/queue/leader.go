@@ -3,6 +3,7 @@ package queue
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"sync"
 	"sync/atomic"
 
@@ -25,6 +26,8 @@ type Leader struct {
 	states  *statelog.Store
 	logs    *server.LedLogs
 
+	requestPermits permitSource
+
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -32,6 +35,7 @@ type Leader struct {
 	cachedBytes atomic.Int64  // of all batchCaches
 	wakeAt      atomic.Int64  // no partition's wakeAt is earlier
 	letterSlots chan struct{} // limits the partitions that write dead letters at the same time
+	scanSlots   chan struct{} // limits those that filter in the background
 	added       chan struct{} // signals that led has grown
 	watchers    watchers
 
@@ -39,14 +43,25 @@ type Leader struct {
 
 	mu     sync.RWMutex // never acquired before a ledPartition's
 	led    map[Partition]*ledPartition
-	totals map[string]*queueTotals
+	queues map[string]*ledQueue
 }
 
-func newLeader(o Options, catalog *Catalog, states *statelog.Store) *Leader {
+// permitSource asks for permits to deliver the records of a queue that has a rate limit.
+type permitSource func(ctx context.Context, q *Queue, want int) (permitResponse, error)
+
+// ledQueue is what the partitions of a queue share on one node.
+type ledQueue struct {
+	totals queueTotals
+	where  compiledWhere
+	gate   permitGate
+}
+
+func newLeader(o Options, catalog *Catalog, states *statelog.Store, permits permitSource) *Leader {
 	l := &Leader{
 		o: o, catalog: catalog, states: states, logs: o.Cluster.LedLogs(),
 		letterSlots: make(chan struct{}, maxLetterWriters), added: make(chan struct{}, 1),
-		led: map[Partition]*ledPartition{}, totals: map[string]*queueTotals{},
+		led: map[Partition]*ledPartition{}, queues: map[string]*ledQueue{},
+		requestPermits: permits, scanSlots: make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 1)),
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.wg.Go(l.runClock)
@@ -142,10 +157,10 @@ func (l *Leader) partition(ctx context.Context, id Partition) (*ledPartition, er
 		return nil, errLeaderClosed
 	}
 	if l.led[id] == nil {
-		if l.totals[id.Queue] == nil {
-			l.totals[id.Queue] = new(queueTotals)
+		if l.queues[id.Queue] == nil {
+			l.queues[id.Queue] = &ledQueue{gate: permitGate{watchers: &l.watchers, now: l.o.Now}}
 		}
-		p := newLedPartition(l, id, current, l.totals[id.Queue])
+		p := newLedPartition(l, id, current, l.queues[id.Queue])
 		l.led[id] = p
 		l.wg.Go(p.load)
 		wake.Signal(l.added)

@@ -24,14 +24,14 @@ type acquired struct {
 
 // Acquire locks the records that are available now, and returns them. It does not wait for more.
 func (l *Leader) Acquire(ctx context.Context, id Partition, r AcquireRequest) ([]Delivery, error) {
-	p, err := l.enterToDeliver(ctx, id, r.HoldsRecords)
+	p, allowed, err := l.enterToDeliver(ctx, id, &r)
 	if p == nil {
 		return nil, err
 	}
 	defer p.leave()
 	r.WholeBatches = false
 	list := make([]acquired, 0, min(r.MaxRecords, p.state.Ready()))
-	err = p.acquire(r, located.size, func(a acquired) { list = append(list, a) })
+	err = p.acquire(r, allowed, located.size, func(a acquired) { list = append(list, a) })
 	if len(list) == 0 {
 		return nil, err
 	}
@@ -48,26 +48,39 @@ func (l *Leader) Acquire(ctx context.Context, id Partition, r AcquireRequest) ([
 
 // AcquireBatches is Acquire for a Kafka consumer, which decodes the batches itself.
 func (l *Leader) AcquireBatches(ctx context.Context, id Partition, r AcquireRequest) (Batches, error) {
-	p, err := l.enterToDeliver(ctx, id, r.HoldsRecords)
+	p, allowed, err := l.enterToDeliver(ctx, id, &r)
 	if p == nil {
 		return Batches{}, err
 	}
 	defer p.leave()
 	var selected batchSelection
-	if err := p.acquire(r, selected.cost, selected.add); len(selected.runs) == 0 {
+	if err := p.acquire(r, allowed, selected.cost, selected.add); len(selected.runs) == 0 {
 		return Batches{}, err
 	}
 	return Batches{Data: selected.encode(p.epoch), Runs: selected.runs}, nil
 }
 
-// enterToDeliver is enter for a leader that has confirmed that it was not replaced: its successor may
+// enterToDeliver is enterConfirmed under the queue's rate limit.
+func (l *Leader) enterToDeliver(ctx context.Context, id Partition, r *AcquireRequest) (*ledPartition, permits, error) {
+	p, err := l.enterConfirmed(ctx, id, r.HoldsRecords)
+	if p == nil {
+		return nil, permits{}, err
+	}
+	allowed, err := p.takePermits(ctx, r)
+	if allowed.left == 0 {
+		return nil, allowed, err
+	}
+	return p, allowed, nil
+}
+
+// enterConfirmed is enter for a leader that has confirmed that it was not replaced: its successor may
 // have stored accepts that it does not know. It returns nil if there is nothing to deliver.
-func (l *Leader) enterToDeliver(ctx context.Context, id Partition, holdsRecords bool) (*ledPartition, error) {
+func (l *Leader) enterConfirmed(ctx context.Context, id Partition, holdsRecords bool) (*ledPartition, error) {
 	p, err := l.enter(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	if err := p.refresh(); err != nil || !p.mayDeliver() || p.state.Ready() == 0 && p.state.Next() >= p.end {
+	if err := p.refresh(); err != nil || !p.mayDeliver() || p.state.Ready() == 0 && p.state.Next() >= p.end || p.shared.gate.postpone(id) {
 		p.leave()
 		return nil, err
 	}
@@ -123,7 +136,7 @@ func (p *ledPartition) startConfirming() (wait func(context.Context) error) {
 
 // acquire locks records in offset order, and passes them to take. cost returns the bytes that a record
 // adds to the response. The error says why it could not continue.
-func (p *ledPartition) acquire(r AcquireRequest, cost func(located) int, take func(acquired)) (err error) {
+func (p *ledPartition) acquire(r AcquireRequest, allowed permits, cost func(located) int, take func(acquired)) (err error) {
 	req := delivery.Request{
 		Member: r.Member, MaxRecords: r.MaxRecords, Through: -1, Lock: r.Lock, Probe: r.Probe, ReturnOnExpiry: r.ReturnOnExpiry,
 	}
@@ -136,7 +149,7 @@ func (p *ledPartition) acquire(r AcquireRequest, cost func(located) int, take fu
 	}
 	var previous *storedBatch
 	taken := 0
-	for size, batchBytes := 0, 0; p.mayDeliver(); x.ready = 1 {
+	for size, batchBytes := 0, 0; p.mayDeliver() && taken < allowed.left; x.ready = 1 {
 		if err == nil && p.state.Ready() < x.ready && !req.Full(p.state.Next()) {
 			err = p.examine(&x)
 		}
@@ -145,12 +158,21 @@ func (p *ledPartition) acquire(r AcquireRequest, cost func(located) int, take fu
 			break
 		}
 		next, found, readErr := p.locate(it)
+		matches := true
+		if found {
+			matches, readErr = p.stillMatches(it, next)
+		}
 		if readErr != nil {
 			p.state.NoteFailure(fmt.Sprintf("cannot read offset %d: %v", it.Offset, readErr))
 			p.state.Postpone(it.Offset, p.now+int64(readRetry))
 			break
 		} else if !found {
 			p.state.Missing(it.Offset)
+			continue
+		} else if !matches {
+			if p.outOfTime(&x) {
+				break
+			}
 			continue
 		}
 		if size += cost(next); size > r.MaxBytes && taken > 0 && cost(next) > 0 {
@@ -167,6 +189,8 @@ func (p *ledPartition) acquire(r AcquireRequest, cost func(located) int, take fu
 			req.Through = next.batch.header.LastOffset()
 		}
 	}
+	allowed.left -= taken
+	p.shared.gate.settle(p.id, allowed, taken > 0)
 	if taken < r.MaxRecords && err == nil {
 		p.open = false // the result looks like the end, so leave wakes the watchers if it is not
 	}

@@ -49,14 +49,20 @@ type storedBatch struct {
 	chunk    *chunk
 	position int // in chunk.data
 	indexed  bool
-	body     []byte // the decompressed records
-	slots    []recordSlot
+	body     []byte       // the decompressed records
+	slots    []recordSlot // until it is indexed, only those that a filter has matched
 }
 
 // recordSlot is a record of a storedBatch.
 type recordSlot struct {
 	delivery.Record
 	start, end uint32 // in the body
+}
+
+const slotBytes = int64(unsafe.Sizeof(recordSlot{}))
+
+func summarize(r *record.Record) delivery.Record {
+	return delivery.Record{Offset: r.Offset, Key: delivery.HashKey(r.Key), Timestamp: nanos(r.Timestamp), DeliverAt: deliverAt(r.Headers)}
 }
 
 func newChunk(log logName, from int64, data []byte) (*chunk, error) {
@@ -94,12 +100,21 @@ func (b *storedBatch) from(offset int64) []recordSlot {
 	return b.slots[sort.Search(len(b.slots), func(i int) bool { return b.slots[i].Offset >= offset }):]
 }
 
+// find returns the record at an offset, if that has a slot.
+func (b *storedBatch) find(offset int64) (located, bool) {
+	if slots := b.from(offset); len(slots) > 0 && slots[0].Offset == offset {
+		return located{batch: b, encoded: b.body[slots[0].start:slots[0].end]}, true
+	}
+	return located{}, false
+}
+
 // batchCache keeps the recent reads of a ledPartition, so that a request for one record neither
 // reads nor decompresses its batch again.
 type batchCache struct {
 	chunks    []*chunk // the most recently used first
 	nodeBytes *atomic.Int64
 	decoder   record.Reader
+	cursor    batchCursor
 }
 
 func (c *batchCache) find(log logName, offset int64) *chunk {
@@ -149,17 +164,14 @@ func (c *batchCache) index(b *storedBatch) error {
 	var r record.Record
 	for start := uint32(0); reader.Next(&r); {
 		end := uint32(len(body) - len(reader.Rest()))
-		summary := delivery.Record{
-			Offset: r.Offset, Key: delivery.HashKey(r.Key), Timestamp: nanos(r.Timestamp), DeliverAt: deliverAt(r.Headers),
-		}
-		slots = append(slots, recordSlot{summary, start, end})
+		slots = append(slots, recordSlot{summarize(&r), start, end})
 		start = end
 	}
 	if err := reader.Err(); err != nil {
 		return err
 	}
 	b.body, b.slots, b.indexed = body, slots, true
-	size := int64(len(slots)) * int64(unsafe.Sizeof(recordSlot{}))
+	size := int64(len(slots)) * slotBytes
 	if compressed {
 		size += int64(cap(body))
 	}
@@ -199,6 +211,9 @@ func (c *batchCache) drop(match func(*chunk) bool) {
 		}
 		c.nodeBytes.Add(-dropped.size)
 		c.decoder = record.Reader{} // it may refer to the chunk
+		if b := c.cursor.batch; b != nil && b.chunk == dropped {
+			c.cursor = batchCursor{}
+		}
 		return true
 	})
 }

@@ -36,12 +36,12 @@ const stateTimeout = 15 * time.Second
 var errSuperseded = fmt.Errorf("%w: the partition's leader or its queue has changed", server.ErrNotLeader)
 
 // ledPartition runs the state machine of one queue and partition for one leadership. It has
-// goroutines only while it loads, writes its state or writes dead letters.
+// goroutines only while it loads, writes its state, writes dead letters or filters a backlog.
 type ledPartition struct {
 	l  *Leader
 	id Partition
 	leadership
-	totals *queueTotals
+	shared *ledQueue
 	ctx    context.Context // ends when the partition stops
 	cancel context.CancelFunc
 	loaded chan struct{} // closed when loading has ended, also by an error
@@ -65,6 +65,10 @@ type ledPartition struct {
 	forgetNext  int64
 	removals    removalScan
 
+	filter   *recordFilter // nil: all records match
+	scan     scanState
+	scanning bool // runScan is running
+
 	session  *statelog.Session
 	writing  bool
 	flushed  *writeRound // of the changes that are being written
@@ -75,8 +79,8 @@ type ledPartition struct {
 	lettersEnded chan struct{} // closed when attempts to write dead letters end; nil if nobody waits
 }
 
-func newLedPartition(l *Leader, id Partition, current leadership, totals *queueTotals) *ledPartition {
-	p := &ledPartition{l: l, id: id, leadership: current, totals: totals, loaded: make(chan struct{})}
+func newLedPartition(l *Leader, id Partition, current leadership, shared *ledQueue) *ledPartition {
+	p := &ledPartition{l: l, id: id, leadership: current, shared: shared, loaded: make(chan struct{})}
 	p.ctx, p.cancel = context.WithCancel(l.ctx)
 	p.cache.nodeBytes = &l.cachedBytes
 	p.wakeAt.Store(delivery.Never)
@@ -138,6 +142,7 @@ func (p *ledPartition) loadState() error {
 	defer p.mu.Unlock()
 	p.session, p.state, p.queue = session, state, q
 	p.noteOffsets(offsets)
+	p.adoptFilter()
 	return nil
 }
 
@@ -148,7 +153,7 @@ func (p *ledPartition) config(q *Queue) delivery.Config {
 		Lock: s.Lock, MaxDeliveries: s.MaxDeliveries, MaxLocked: s.MaxLocked, MaxDelayed: MaxDelayed, MaxDead: MaxDead, MaxHeld: maxHeld,
 		Backoff: s.Backoff, OrderByKey: s.OrderByKey, DeadLetters: s.DeadLetterTopic != "", Mutation: p.l.o.Mutation,
 		Mirrored: topic.Configs[topicconfig.Mirror] != "",
-		Outcomes: p.l.catalog.entries.Allows(format.JobOutcomes), Filter: delivery.HashKey([]byte(s.Where)),
+		Outcomes: p.l.catalog.entries.Allows(format.JobOutcomes), Filter: s.filterID(),
 	}
 }
 
@@ -181,8 +186,15 @@ func (p *ledPartition) enterLocked() error {
 		if q.Settings.ReadUncommitted != p.queue.Settings.ReadUncommitted {
 			p.cache.clear()
 		}
+		was := &p.queue.Settings
 		p.queue = q
 		p.state.Configure(p.config(q))
+		if q.Settings.Where != was.Where {
+			p.adoptFilter()
+		}
+		if was.RateLimit != nil {
+			p.shared.gate.open() // the limit may have been raised
+		}
 		p.l.watchers.notify(p.id)
 	}
 	p.now = p.l.o.Now().UnixNano()
@@ -192,7 +204,8 @@ func (p *ledPartition) enterLocked() error {
 
 // leave starts the work that the state machine asks for, unlocks the partition and wakes its watchers.
 func (p *ledPartition) leave() {
-	if !p.writing && p.state.Dirty() {
+	p.followFilter()
+	if !p.writing && p.mustWrite() {
 		p.writing = true
 		p.l.wg.Go(p.writeState)
 	}
@@ -203,15 +216,21 @@ func (p *ledPartition) leave() {
 	wakeAt := p.state.WakeAt()
 	p.wakeAt.Store(wakeAt)
 	p.l.wakeBy(wakeAt)
-	p.totals.add(p.state.TakeEvents())
+	p.shared.totals.add(p.state.TakeEvents())
 	p.cache.limit()
 	wasOpen := p.open
-	p.open = p.mayDeliver() && (p.state.Ready() > 0 || p.state.Next() < p.end && !p.state.Stalled() && p.examineErr == nil)
-	opened := p.open && !wasOpen
+	mayFindMore := p.state.Next() < p.end && !p.state.Stalled() && p.examineErr == nil && !p.scanning
+	p.open = p.mayDeliver() && (p.state.Ready() > 0 || mayFindMore)
+	opened := p.open && !wasOpen && !p.shared.gate.postpone(p.id)
 	p.mu.Unlock()
 	if opened {
 		p.l.watchers.notify(p.id)
 	}
+}
+
+// mustWrite lets progress over filtered records wait, or each write to a topic would cause one for each of its queues.
+func (p *ledPartition) mustWrite() bool {
+	return p.state.Dirty() && (p.filter == nil || p.upcoming != nil || !p.state.OnlySkipped())
 }
 
 func (p *ledPartition) mayDeliver() bool { return !p.queue.Settings.Paused && p.state.HasRoom() }
@@ -240,6 +259,7 @@ func (p *ledPartition) stop(cause error) {
 	p.upcoming.end(cause)
 	p.flushed, p.upcoming = nil, nil
 	p.endLetterWait()
+	p.shared.gate.forget(p.id)
 	p.l.mu.Lock()
 	delete(p.l.led, p.id)
 	p.l.mu.Unlock()
@@ -291,7 +311,7 @@ func (p *ledPartition) writeState() {
 	if p.enter() != nil {
 		return
 	}
-	for p.state.Dirty() {
+	for p.mustWrite() {
 		round := p.currentRound()
 		changed, complete := p.state.Flush(statelog.MaxWriteBytes)
 		if complete {

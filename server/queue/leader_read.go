@@ -140,7 +140,8 @@ type examination struct {
 	ready int // until this many records are ready, and then up to lookahead more of the batch
 	// through is an offset that a previous leader has delivered. No limit applies before it.
 	through int64
-	budget  int // bytes; examine lowers it
+	budget  int       // bytes; examine lowers it
+	slice   timeSlice // takes the place of budget if the queue has a filter
 }
 
 // examine passes new records to the state machine. It never skips a batch that it cannot read.
@@ -151,7 +152,9 @@ func (p *ledPartition) examine(x *examination) error {
 	p.examineErr = nil
 	for more := true; more && p.wants(x) && p.state.Next() < p.end && x.budget > 0; {
 		c, err := p.chunkAt(p.source(), p.state.Next(), examineReadBytes)
-		if err == nil {
+		if err == nil && p.filter != nil {
+			more, err = p.filterChunk(c, x)
+		} else if err == nil {
 			more, err = p.examineChunk(c, x)
 		}
 		if err == nil || errors.Is(err, server.ErrOffsetTrimmed) {
@@ -174,8 +177,16 @@ func (p *ledPartition) examine(x *examination) error {
 // examineInBackground does not wait for the object store, because its callers visit many partitions in turn.
 // A failure becomes LastFailure.
 func (p *ledPartition) examineInBackground(ready int) {
+	if p.scanning {
+		return
+	}
+	x := examination{ready: ready, through: -1, budget: backgroundBudget, slice: timeSlice{length: backgroundSlice}}
 	p.background = true
-	_ = p.examine(&examination{ready: ready, through: -1, budget: backgroundBudget})
+	if p.filter != nil {
+		x.ready = max(ready, lookahead) // offsets that are not examined count as waiting, or as expired
+		p.recheckInherited(&x)
+	}
+	_ = p.examine(&x)
 	p.background = false
 }
 
@@ -253,12 +264,13 @@ func (p *ledPartition) locateIn(log logName, offset int64) (r located, found boo
 		return r, false, err
 	}
 	b := &c.from(offset)[0]
+	if r, found = b.find(offset); found {
+		return r, true, nil
+	}
 	if err := p.cache.index(b); err != nil {
 		p.cache.clear()
 		return r, false, err
 	}
-	if slots := b.from(offset); len(slots) > 0 && slots[0].Offset == offset {
-		return located{batch: b, encoded: b.body[slots[0].start:slots[0].end]}, true, nil
-	}
-	return r, false, nil
+	r, found = b.find(offset)
+	return r, found, nil
 }

@@ -21,6 +21,9 @@ func (l *Leader) Status(ctx context.Context, id Partition) (PartitionStatus, err
 	// Only examined records are known to be delayed.
 	p.examineInBackground(lookahead)
 	s := p.state.Status()
+	if !p.scan.matched && p.scan.failure.At > s.LastFailure.At {
+		s.LastFailure = p.scan.failure
+	}
 	status := PartitionStatus{
 		Topic: p.topic, TopicID: id.TopicID, Index: id.Index, Start: s.Start, End: p.end, LeaderEpoch: p.epoch,
 		Counts: Counts{
@@ -63,15 +66,25 @@ func (t *queueTotals) add(e delivery.Events) {
 	t.sum.Expired += e.Expired
 }
 
-// Totals returns the events of a queue on this node.
-func (l *Leader) Totals(queue string) Totals {
-	l.mu.RLock()
-	t := l.totals[queue]
-	l.mu.RUnlock()
-	if t == nil {
-		return Totals{}
+func (t *queueTotals) addSkipped(skipped, failed uint64) {
+	if skipped == 0 {
+		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.sum
+	t.sum.Skipped += skipped
+	t.sum.FilterFailed += failed
+}
+
+// Totals returns the events of a queue on this node.
+func (l *Leader) Totals(queue string) Totals {
+	l.mu.RLock()
+	q := l.queues[queue]
+	l.mu.RUnlock()
+	if q == nil {
+		return Totals{}
+	}
+	q.totals.mu.Lock()
+	defer q.totals.mu.Unlock()
+	return q.totals.sum
 }

@@ -131,7 +131,7 @@ func (l *Leader) tendAll() {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	maps.DeleteFunc(l.totals, func(name string, _ *queueTotals) bool {
+	maps.DeleteFunc(l.queues, func(name string, _ *ledQueue) bool {
 		_, exists := l.catalog.Lookup(name)
 		return !exists
 	})

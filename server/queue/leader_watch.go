@@ -31,11 +31,13 @@ func (w *watchers) remove(id Partition, changed *func()) {
 	}
 }
 
-func (w *watchers) notify(id Partition) {
+func (w *watchers) notify(ids ...Partition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for changed := range w.byPartition[id] {
-		(*changed)()
+	for _, id := range ids {
+		for changed := range w.byPartition[id] {
+			(*changed)()
+		}
 	}
 }
 
@@ -47,7 +49,12 @@ func (l *Leader) Watch(ctx context.Context, id Partition, changed func()) (cance
 	if err != nil {
 		return nil, err
 	}
-	unwatchLog, err := l.o.Cluster.Watch(p.topic, id.Index, changed)
+	gate := &p.shared.gate
+	unwatchLog, err := l.o.Cluster.Watch(p.topic, id.Index, func() {
+		if !gate.postpone(id) {
+			changed()
+		}
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/internal/route"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
@@ -69,6 +70,9 @@ type Options struct {
 	// Validator returns the check of a topic's records, for one group of dead letters. If it is nil,
 	// a topic that validates its records takes no dead letters.
 	Validator func(ctx context.Context, topic string, v topicconfig.Validation) RecordCheck
+	// FilterDecoder returns a decoder for the filter of one partition, which uses the schemas of the topics for which may
+	// returns true. If it is nil, filters see values as they are stored.
+	FilterDecoder func(ctx context.Context, may func(op auth.Operation, topic string) bool) FilterDecoder
 	// Mutation is for tests that check that other tests detect a bug.
 	Mutation Mutation
 }

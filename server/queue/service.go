@@ -5,16 +5,18 @@ import (
 	"sync"
 
 	"github.com/chroniklog/chronik/server/internal/route"
+	"github.com/chroniklog/chronik/server/queue/internal/pace"
 	"github.com/chroniklog/chronik/server/queue/internal/statelog"
 )
 
 // Service accepts requests about any queue on any node.
 type Service struct {
 	*Catalog
-	leader  *Leader
-	states  *statelog.Store
-	router  route.Router[controlRequest, controlResponse]
-	signers sync.Pool // of *receiptSigner
+	leader   *Leader
+	states   *statelog.Store
+	router   route.Router[controlRequest, controlResponse]
+	limiters limiters
+	signers  sync.Pool // of *receiptSigner
 
 	ctx        context.Context // ends with Close
 	cancel     context.CancelFunc
@@ -37,7 +39,8 @@ func New(o Options) *Service {
 	s.states = statelog.New(statelog.Options{
 		Cluster: o.Cluster, Logs: o.Cluster.LedLogs(), Node: o.Node, Now: o.Now, Logger: o.Logger, Peers: o.StatePeers, Obsolete: s.obsolete,
 	})
-	s.leader = newLeader(o, s.Catalog, s.states)
+	s.limiters.byQueue = map[queueRef]*pace.Limiter{}
+	s.leader = newLeader(o, s.Catalog, s.states, s.requestPermits)
 	s.spawn(s.followMetadata)
 	return s
 }

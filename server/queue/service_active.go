@@ -80,6 +80,7 @@ func (s *Service) followMetadata() {
 			retry.Sleep(s.ctx, refreshPause)
 		case <-idle.C:
 			s.dropIdle()
+			s.dropLimiters()
 		case <-s.ctx.Done():
 			return
 		}

@@ -164,4 +164,6 @@ type Status struct {
 // Totals count events on this node since it started.
 type Totals struct {
 	Delivered, Accepted, Released, Rejected, LocksExpired, DeadLettered, Expired uint64
+	// Skipped did not match the filter. For FilterFailed of them, its evaluation failed.
+	Skipped, FilterFailed uint64
 }

@@ -39,6 +39,9 @@ type DecoderOptions struct {
 	// May reports whether the reader has a permission on a topic name. It must not block.
 	May     func(op auth.Operation, topic string) bool
 	Backoff *SyncBackoff
+	// Confirm makes Document ask the controller even if this node knows of no schema. It is for a reader that
+	// cannot evaluate a record again.
+	Confirm bool
 }
 
 // Decoder converts the records of one reader to JSON, with the schemas that the reader may read.
@@ -94,7 +97,7 @@ func (d *Decoder) Document(topic string, rec *record.Record) ([]byte, error) {
 	if !named && (!mayHavePrefix(rec.Value) || d.schemas.prefixes.excludes(rec.Value)) {
 		return nil, nil
 	}
-	if d.schemas.highestID() == 0 || !named && !d.schemas.mayBeNamedBy(rec.Value) {
+	if d.schemas.unused() || !named && !d.schemas.mayBeNamedBy(rec.Value) {
 		return nil, nil
 	}
 	value := d.decode(&d.value, topic, rec.Value, rec.Headers, ValueHeader)
@@ -102,6 +105,15 @@ func (d *Decoder) Document(topic string, rec *record.Record) ([]byte, error) {
 		return nil, nil // a failure would reveal that the GUID is registered
 	}
 	return value.JSON, value.Err
+}
+
+// Transient reports whether an error of Document may not recur: the schema could not be looked up or loaded.
+func (d *Decoder) Transient(err error) bool {
+	if unknown, ok := err.(unknownSchemaError); ok {
+		return unknown.stale
+	}
+	_, failed := err.(lookupError)
+	return failed
 }
 
 func (d *Decoder) decode(buf *[]byte, topic string, data []byte, headers []record.HeaderKV, headerName string) Decoded {

@@ -9,7 +9,7 @@ import (
 
 // MayDecode reports whether a value in an uncompressed batch may have a schema.
 func (d *Decoder) MayDecode(batch []byte) bool {
-	return d.schemas.highestID() != 0 && mayHaveSchemaIDs(batch[record.HeaderLen:], &d.schemas.prefixes, d.schemas.mayBeNamedBy)
+	return !d.schemas.unused() && mayHaveSchemaIDs(batch[record.HeaderLen:], &d.schemas.prefixes, d.schemas.mayBeNamedBy)
 }
 
 // mayHaveSchemaIDs checks the encoded records of a batch, and returns true if it cannot parse them.

@@ -80,17 +80,19 @@ func (rs *readableSchemas) find(topic string, ref schemaRef) *readableSchema {
 	if found == nil && err == nil && rs.syncOnce() {
 		found, err = rs.lookUp(topic, ref)
 	}
-	s := readableSchema{topic: topic, ref: ref, err: err}
+	s := readableSchema{topic: topic, ref: ref}
 	switch {
 	case found != nil && !ref.fits(found.Type):
 		s.err = fmt.Errorf("the header that names schema %d has extra bytes", found.ID)
 	case found != nil:
 		s.id = found.ID
 		if s.codec, err = rs.registry.codec(found); err != nil {
-			s.err = fmt.Errorf("cannot load schema %d: %w", s.id, err)
+			s.err = lookupError{fmt.Errorf("cannot load schema %d: %w", s.id, err)}
 		}
 	case err == nil:
 		s.err = unknownSchemaError{ref, rs.stale}
+	default:
+		s.err = lookupError{err}
 	}
 	rs.known = append(rs.known[:min(len(rs.known), maxReaderSchemas-1)], s)
 	return &rs.known[len(rs.known)-1]
@@ -134,6 +136,11 @@ func (rs *readableSchemas) lookUp(topic string, ref schemaRef) (found *Schema, e
 	return found, err
 }
 
+// unused reports whether no value can have a schema.
+func (rs *readableSchemas) unused() bool {
+	return rs.highestID() == 0 && (!rs.o.Confirm || rs.registry == nil)
+}
+
 // highestID returns 0 if no schema was ever registered.
 func (rs *readableSchemas) highestID() int32 {
 	if rs.registry == nil {
@@ -162,6 +169,11 @@ func (rs *readableSchemas) assigned(ref *schemaRef) (found bool) {
 	err := rs.registry.View(func(c *Catalog) error { found = len(c.IDsOfGUID(ref.guid)) > 0; return nil })
 	return found || err != nil
 }
+
+// lookupError is a failure of the registry, which says nothing about the record.
+type lookupError struct{ error }
+
+func (e lookupError) Unwrap() error { return e.error }
 
 // unknownSchemaError does not reveal whether a schema exists. It is formatted lazily, because a
 // search may fail on millions of records and reports only the first.

@@ -1,0 +1,6 @@
+package entries
+
+import "github.com/chroniklog/chronik/server/internal/domain"
+
+// Controller returns the node that keeps the rate limits of queues, or 0 if none is known.
+func (q *Queues) Controller() domain.NodeID { return q.meta.Status().Leader }
