@@ -13,7 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/secret"
 )
 
-const pushEntry = `{"settings":{"push":{"authorization":"hidden","secret":"hidden","unknown":9007199254740993,"url":"https://a.test"}}}`
+const pushEntry = `{"settings":{"push":{"authorization":"hidden","headers":{"X-Key":"hidden"},"secret":"hidden","unknown":9007199254740993,"url":"https://a.test"}}}`
 
 func TestSecretsAreBoundToTheirQueue(t *testing.T) {
 	key, other := secret.BackupKey{Key: make([]byte, 32)}, secret.BackupKey{Key: bytes.Repeat([]byte{1}, 32)}

@@ -156,7 +156,7 @@ func (p *ledPartition) stillMatches(it delivery.Item, r located) (bool, error) {
 	}
 	matches, err := p.matches(r)
 	if err == nil && !matches {
-		p.state.Missing(it.Offset)
+		p.state.Skip(it.Offset)
 		p.scan.skipped++
 	}
 	return matches, err

@@ -163,7 +163,7 @@ func TestPushQueueIsRestoredPaused(t *testing.T) {
 	admin := "Authorization: " + n.Administrator() // the cluster stays open
 	create(t, n, `{"name":"jobs"}`)
 	var created struct{ Push struct{ Secret string } }
-	spec := fmt.Sprintf(`{"topics":["jobs"],"push":{"url":%q,"authorization":"Bearer hidden"}}`, endpoint.URL)
+	spec := fmt.Sprintf(`{"topics":["jobs"],"push":{"url":%q,"authorization":"Bearer hidden","headers":{"X-Key":"concealed"}}}`, endpoint.URL)
 	call(t, n, "PUT /v1/queues/hook", spec, jsonType).want(t, http.StatusCreated).decode(t, &created)
 
 	for _, route := range []string{"GET /v1/cluster/backup", "GET /v1/cluster/backup/known"} {
@@ -171,7 +171,7 @@ func TestPushQueueIsRestoredPaused(t *testing.T) {
 			var m client.ClusterBackup
 			call(t, n, route, "", headers...).want(t, http.StatusOK).decode(t, &m)
 			i := slices.IndexFunc(m.Entries, func(e client.EntryBackup) bool { return e.Space == server.QueueSpace })
-			for _, secret := range []string{created.Push.Secret, "hidden"} {
+			for _, secret := range []string{created.Push.Secret, "hidden", "concealed"} {
 				if visible := bytes.Contains(m.Entries[i].Value, []byte(secret)); visible != (headers != nil) {
 					t.Errorf("%s with %d credentials: secret visible: %v", route, len(headers), visible)
 				}
