@@ -123,7 +123,8 @@ func TestQueueRateLimitFailsClosed(t *testing.T) {
 	q.configure(limitedTo(1000, time.Second))
 	produce(t, c.Nodes[0], "jobs", "job")
 	q.expect(queue.Counts{Waiting: 1})
-	c.Kill(c.Nodes[1:]...)
+	c.Nodes[1].Kill()
+	c.Nodes[2].Kill()
 	wait.Until(t, "there is no controller", func() bool { return q.n.Node().MetadataStatus().Leader == 0 })
 	q.receive()
 	if failure := q.expect(queue.Counts{Waiting: 1}).LastFailure; !strings.Contains(failure, "rate limit") {

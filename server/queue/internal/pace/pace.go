@@ -38,7 +38,7 @@ type Limiter struct {
 
 type waiter struct {
 	node  int32
-	share int
+	share int       // the permits that it gets before it goes to the end of the line
 	told  time.Time // when it was told to ask again
 }
 
@@ -56,17 +56,18 @@ func (l *Limiter) Take(now time.Time, interval time.Duration, node int32, want i
 	for _, w := range l.line[:place] {
 		free -= w.share
 	}
-	if granted = min(max(free, 0), want); granted > 0 {
-		l.next = l.next.Add(time.Duration(granted) * interval)
+	granted = min(max(free, 0), want)
+	l.next = l.next.Add(time.Duration(granted) * interval)
+	if l.line[place].share -= granted; l.line[place].share <= 0 || granted == want {
 		if l.line = slices.Delete(l.line, place, place+1); granted == want {
 			return granted, 0
 		}
-		place, l.line = len(l.line), append(l.line, waiter{node: node})
+		place, l.line = len(l.line), append(l.line, waiter{node: node, share: min(want-granted, max(int(MinWait/interval), 1))})
 	}
 	if wait = max(l.next.Sub(now), 0); place > 0 || wait < MinWait {
 		wait += MinWait
 	}
-	l.line[place].share, l.line[place].told = min(want-granted, max(int(MinWait/interval), 1)), now.Add(wait)
+	l.line[place].told = now.Add(wait)
 	l.line = l.line[:min(len(l.line), maxWaiters)]
 	return granted, wait
 }
