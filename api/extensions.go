@@ -8,11 +8,12 @@ import (
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/security"
 	"github.com/chroniklog/chronik/server/transactions"
 )
 
-// extensions holds the optional methods of Broker, Groups, Security and Transactions, which cannot join
+// extensions holds the optional methods of Broker, Groups, Security, Transactions and Queues, which cannot join
 // those released interfaces. A field is nil if its methods are missing, so a wrapper must forward them.
 // Packages read, write, authz and quota look up the optional methods that they call.
 type extensions struct {
@@ -27,6 +28,7 @@ type extensions struct {
 	sessions     sessionEnder      // if nil, administrators cannot revoke other users' sessions
 	denials      denialCounter     // if nil, the security state omits the number of dropped denials
 	transactions ownedTransactions // if nil, transactions cannot be selected by owner
+	jobs         queueJobs         // if nil, the routes of jobs respond with 404
 }
 
 type electionPlanner interface {
@@ -74,8 +76,8 @@ type ownedTransactions interface {
 
 // This compiles only if the node's types have every optional method. The literal has no keys, so that a
 // new field must be added to it.
-func _(b *server.Broker, g *coordinator.Front, s *security.Service, t *transactions.Front) extensions {
-	return extensions{b, b, b, b, b, g, g, g, s, s, t}
+func _(b *server.Broker, g *coordinator.Front, s *security.Service, t *transactions.Front, q *queue.Service) extensions {
+	return extensions{b, b, b, b, b, g, g, g, s, s, t, q}
 }
 
 func extensionsOf(d *Deps) (e extensions) {
@@ -90,5 +92,6 @@ func extensionsOf(d *Deps) (e extensions) {
 	e.sessions, _ = d.Security.(sessionEnder)
 	e.denials, _ = d.Security.(denialCounter)
 	e.transactions, _ = d.Transactions.(ownedTransactions)
+	e.jobs, _ = d.Queues.(queueJobs)
 	return e
 }

@@ -125,25 +125,3 @@ func (s *Server) deleteQueue(w http.ResponseWriter, r *http.Request, name string
 	}
 	return err
 }
-
-// redriveQueue implements POST /v1/queues/{queue}/redrive.
-func (s *Server) redriveQueue(w http.ResponseWriter, r *http.Request, name string) error {
-	who := middleware.Identity(w)
-	q, err := s.queues.Latest(r.Context(), name) // or the dead records of a new topic could be omitted
-	if err == nil {
-		err = s.requireQueueTopics(who, q.Settings.Topics)
-	}
-	if err != nil {
-		return err
-	}
-	n, err := s.queues.Redrive(r.Context(), q)
-	if n > 0 || err != nil {
-		s.authz.RecordChange(r.Context(), who, fmt.Sprintf("redrive queue %q: records=%d", name, n), err)
-	}
-	if err != nil {
-		return err
-	}
-	return response.WriteJSON(w, struct {
-		Redriven int64 `json:"redriven"`
-	}{n})
-}

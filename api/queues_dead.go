@@ -1,12 +1,231 @@
 package api
 
 import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
 	"errors"
+	"fmt"
+	"hash/crc32"
 	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/api/internal/read"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/search"
+	"github.com/chroniklog/chronik/storage/record"
 )
 
-type redriveJSON struct{}
+const (
+	defaultDeadLetters = 50
+	maxDeadLetters     = 1000
+	// deadScanBytes limits the records that one request reads to search them.
+	deadScanBytes = 1 << 30
+)
 
-func (s *Server) listDeadLetters(w http.ResponseWriter, r *http.Request, name string) error {
-	return errors.ErrUnsupported
+// deadToken is the content of a page_token of dead jobs.
+type deadToken struct {
+	After queue.DeadPosition
+	Began int64  // Unix milliseconds, at the first page
+	Scope uint32 // see deadSearch.scope
+}
+
+// deadSearch is one request's pass over the dead jobs of a queue.
+type deadSearch struct {
+	queue *queue.Queue
+	text  string // of where
+	where *search.Expression
+	token *deadToken // nil on the first page
+
+	stats read.SearchStats
+	next  string // the token of the next page, if there is one
+}
+
+// setWhere returns the error of a wrong expression through invalid, which names a field or a parameter.
+func (d *deadSearch) setWhere(text string, invalid func(name, format string, args ...any) *problem.Error) (err error) {
+	if d.text = strings.TrimSpace(text); d.text == "" {
+		return invalid("where", "is empty; omit it to select all dead jobs")
+	}
+	d.where, err = search.Compile(text)
+	if _, ok := errors.AsType[*search.SyntaxError](err); ok {
+		return invalid("where", "%v", err)
+	}
+	return err
+}
+
+// scope ties a token to its queue and expression.
+func (d *deadSearch) scope() uint32 {
+	return crc32.ChecksumIEEE(slices.Concat(d.queue.ID[:], []byte(d.text)))
+}
+
+func (d *deadSearch) setToken(text string, invalid func(name, format string, args ...any) *problem.Error) error {
+	if text = strings.TrimSpace(text); text == "" {
+		return nil
+	}
+	d.token = new(deadToken)
+	b, err := base64.RawURLEncoding.DecodeString(text)
+	if err != nil || json.Unmarshal(b, d.token) != nil || d.token.Scope != d.scope() ||
+		d.token.After.Offset < 0 || d.token.After.Offset > server.MaxOffset {
+		return invalid("page_token", "%s is not the next_page_token of a request with this queue and the same where", problem.Quote(text))
+	}
+	return nil
+}
+
+// searchDead passes the matching jobs to take until that reports a full page, or the request has used its time or
+// bytes. An error after the first job only ends the page: the next one starts at that error.
+func (s *Server) searchDead(ctx context.Context, who *auth.Identity, d *deadSearch, expected int, take func(*queue.DeadJob) (full bool)) error {
+	token := deadToken{Began: s.now().UnixMilli(), Scope: d.scope()}
+	var after *queue.DeadPosition
+	if d.token != nil {
+		token, after = *d.token, &d.token.After
+	}
+	var scan *read.Scan
+	if d.where != nil {
+		scan, expected = s.reads.NewScan(search.Query{Where: d.where, Decoder: s.newDecoder(ctx, who)}), max(expected, maxDeadLetters)
+		defer func() { d.stats = scan.Close() }()
+	}
+	deadline := time.NewTimer(s.limits.AppendTimeout / 3) // leaves time to respond or to redrive
+	defer deadline.Stop()
+	progressed, over, size := false, false, 0
+	for job, err := range s.ext.jobs.DeadJobs(ctx, d.queue, after, expected) {
+		matches := true
+		if err == nil && !over && scan != nil {
+			matches, err = scan.Match(ctx, job.Topic, job.Partition, job.Offset, withDeadHeaders(&job))
+		}
+		if err != nil && !progressed {
+			return err
+		}
+		if err != nil || over {
+			b, err := json.Marshal(token)
+			d.next = base64.RawURLEncoding.EncodeToString(b)
+			return err
+		}
+		token.After, progressed, size = job.Position, true, size+deadJobBytes(&job)
+		over = matches && take(&job) || size >= deadScanBytes || scan != nil && scan.Over()
+		select {
+		case <-deadline.C:
+			over = true
+		default:
+		}
+	}
+	return nil
+}
+
+func withDeadHeaders(job *queue.DeadJob) *record.Record {
+	if job.Record == nil {
+		return nil
+	}
+	rec := *job.Record
+	rec.Headers = slices.Concat(rec.Headers, job.DeadHeaders)
+	return &rec
+}
+
+func deadJobBytes(job *queue.DeadJob) int {
+	if job.Record == nil {
+		return 0
+	}
+	return quota.RecordBytes(job.Record.Key, job.Record.Value, job.Record.Headers)
+}
+
+// deadLettersQuery is the query of a list of dead jobs.
+type deadLettersQuery struct {
+	deadSearch
+	form      recordjson.ValueForm
+	limit     int64
+	pageToken string
+}
+
+func (q *deadLettersQuery) Names() []string { return []string{"where", "value", "limit", "page_token"} }
+
+func (q *deadLettersQuery) Set(name, v string) (err error) {
+	switch name {
+	case "where":
+		err = q.setWhere(v, problem.InvalidParameter)
+	case "value":
+		var reason string
+		if q.form, reason = recordjson.ParseValueForm(v); reason != "" {
+			return problem.InvalidParameter(name, "%s", reason)
+		}
+	case "limit":
+		q.limit, err = parseCount(name, v, maxDeadLetters)
+	case "page_token":
+		q.pageToken = v
+	}
+	return err
+}
+
+// listDeadLetters implements GET /v1/queues/{queue}/dead-letters.
+func (s *Server) listDeadLetters(w http.ResponseWriter, r *http.Request, name string) (err error) {
+	query, who := deadLettersQuery{limit: defaultDeadLetters}, middleware.Identity(w)
+	if err := request.ParseQuery(r.URL.RawQuery, &query); err != nil {
+		return err
+	}
+	if query.queue, err = s.queueForJobs(w, r, name, func(*queue.Queue) bool { return false }); err != nil {
+		return err
+	}
+	if err := query.setToken(query.pageToken, problem.InvalidParameter); err != nil {
+		return err
+	}
+	account := s.readAccountOf(r, who)
+	if err := account.Admit(auth.ConsumerByteRate); err != nil {
+		return err
+	}
+	var jobs []queue.DeadJob
+	size, maxBytes := 0, int(account.PageSize(s.limits.MaxReadBytes))
+	err = s.searchDead(r.Context(), who, &query.deadSearch, int(query.limit), func(job *queue.DeadJob) bool {
+		jobs, size = append(jobs, *job), size+deadJobBytes(job)
+		return len(jobs) == int(query.limit) || size >= maxBytes
+	})
+	if err != nil {
+		return err
+	}
+	account.Charge(auth.ConsumerByteRate, size)
+	return s.writeDeadLetters(w, r, &query, jobs)
+}
+
+func (s *Server) writeDeadLetters(w http.ResponseWriter, r *http.Request, query *deadLettersQuery, jobs []queue.DeadJob) error {
+	setReadHeaders(w.Header())
+	pg := page{out: s.newResponse(w, response.JSON)}
+	defer pg.out.Release()
+	style := recordStyle{withTopic: true, form: query.form}
+	style.decoder = s.decoderFor(r.Context(), pg.out, query.form, s.newDecoder(r.Context(), middleware.Identity(w)))
+	buf := pg.out.Buf
+	buf.B = append(buf.B, `{"jobs":[`...)
+	for i := range jobs {
+		job := &jobs[i]
+		fields, err := json.Marshal(newJobJSON(&job.Job))
+		if err != nil {
+			return err
+		}
+		if i > 0 {
+			buf.B = append(buf.B, ',')
+		}
+		if buf.B = append(buf.B, fields...); job.Record != nil {
+			b := append(buf.B[:len(buf.B)-1], `,"record":`...)
+			buf.B = append(style.AppendRecord(b, job.Topic, job.Partition, job.Record), '}')
+		}
+		if !pg.EndRound() {
+			break
+		}
+	}
+	if buf.B = append(buf.B, ']'); query.stats.Failed > 0 {
+		buf.B = appendNumber(buf.B, `,"failed":`, query.stats.Failed)
+		buf.B = recordjson.AppendText(append(buf.B, `,"first_failure":`...), query.stats.FirstFailure)
+	}
+	if query.next != "" {
+		buf.B = fmt.Appendf(buf.B, `,"next_page_token":%q`, query.next)
+	}
+	buf.B = append(buf.B, "}\n"...)
+	pg.out.Finish()
+	return nil
 }

@@ -38,6 +38,6 @@ var (
 func ForwardedErrors() forward.Errors {
 	return forward.Errors{
 		128: statelog.ErrFenced, 129: ErrUnknownQueue, 130: ErrNotSubscribed, 131: ErrInvalidReceipt, 132: ErrLockExpired,
-		133: ErrNotUpgraded,
+		133: ErrNotUpgraded, 134: ErrUnknownJob, 135: ErrJobState,
 	}
 }

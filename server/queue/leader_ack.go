@@ -12,7 +12,8 @@ import (
 )
 
 // Acknowledge applies acknowledgements and starts to store them. Those of a Kafka member are
-// applied all or not at all, and only to records that the member holds.
+// applied all or not at all, and only to records that the member holds. If it has lost
+// only canceled ones, all fail with ErrLockExpired, but the others are applied.
 func (l *Leader) Acknowledge(ctx context.Context, id Partition, member string, acks []Ack) (*PendingAcks, error) {
 	return l.acknowledge(ctx, id, member, acks, false)
 }
@@ -24,6 +25,7 @@ func (l *Leader) acknowledge(ctx context.Context, id Partition, member string, a
 		return nil, err
 	}
 	defer p.leave()
+	p.keepOutcomes()
 	pending := &PendingAcks{p: p, results: make([]error, len(acks))}
 	if checkRetention {
 		if err := p.rejectBeyondRetention(acks, pending.results); err != nil {

@@ -99,7 +99,7 @@ func (p *ledPartition) letterOf(r record.Record, letter delivery.Letter) partiti
 	headers := slices.DeleteFunc(r.Headers, func(h record.HeaderKV) bool {
 		return h.Key == DeliverAtHeader || h.Key == partition.IdempotencyHeader || strings.HasPrefix(h.Key, deadHeaderPrefix)
 	})
-	headers = append(append(headers, p.originHeaders(r.Offset)...),
+	headers = append(append(headers, originHeaders(p.id.Queue, p.jobID(r.Offset))...),
 		record.HeaderKV{Key: DeadDeliveriesHeader, Value: []byte(strconv.Itoa(letter.Count))},
 		record.HeaderKV{Key: DeadReasonHeader, Value: []byte(letter.Reason)})
 	// The key has no BodyHash, because another leader may repeat the letter with another reason. The
@@ -113,12 +113,12 @@ func (p *ledPartition) letterOf(r record.Record, letter delivery.Letter) partiti
 }
 
 // originHeaders identify the record of a dead letter.
-func (p *ledPartition) originHeaders(offset int64) []record.HeaderKV {
+func originHeaders(queue string, id JobID) []record.HeaderKV {
 	return []record.HeaderKV{
-		{Key: DeadQueueHeader, Value: []byte(p.id.Queue)},
-		{Key: DeadTopicHeader, Value: []byte(p.topic)},
-		{Key: DeadPartitionHeader, Value: strconv.AppendInt(nil, int64(p.id.Index), 10)},
-		{Key: DeadOffsetHeader, Value: strconv.AppendInt(nil, offset, 10)},
+		{Key: DeadQueueHeader, Value: []byte(queue)},
+		{Key: DeadTopicHeader, Value: []byte(id.Topic)},
+		{Key: DeadPartitionHeader, Value: strconv.AppendInt(nil, int64(id.Partition), 10)},
+		{Key: DeadOffsetHeader, Value: strconv.AppendInt(nil, id.Offset, 10)},
 	}
 }
 
@@ -229,22 +229,31 @@ func (p *ledPartition) readLetter(it delivery.Item) (r record.Record, found bool
 	if !found {
 		return r, false, err
 	}
-	if r, err = p.decode(letter); err != nil {
+	if r, err = p.decode(letter); err != nil || !isLetterOf(&r, p.id.Queue, p.jobID(it.Offset)) {
 		return r, false, err
 	}
-	// The offset has another record if the queue's dead-letter topic was replaced.
-	for _, want := range p.originHeaders(it.Offset) {
+	return restoreLetter(r, it.Offset, it.HasKey), true, nil
+}
+
+// isLetterOf is false for the record at a letter's offset if the queue's dead-letter topic was replaced.
+func isLetterOf(r *record.Record, queue string, id JobID) bool {
+	for _, want := range originHeaders(queue, id) {
 		same := func(h record.HeaderKV) bool { return h.Key == want.Key && string(h.Value) == string(want.Value) }
 		if !slices.ContainsFunc(r.Headers, same) {
-			return r, false, nil
+			return false
 		}
 	}
-	r.Offset = it.Offset
+	return true
+}
+
+// restoreLetter turns a dead letter back into its record.
+func restoreLetter(r record.Record, offset int64, hasKey bool) record.Record {
+	r.Offset = offset
 	r.Headers = slices.DeleteFunc(r.Headers, func(h record.HeaderKV) bool { return strings.HasPrefix(h.Key, deadHeaderPrefix) })
-	if !it.HasKey {
+	if !hasKey {
 		r.Key = nil
 	}
-	return r, true, nil
+	return r
 }
 
 func letterLogGone(err error) bool {

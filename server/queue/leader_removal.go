@@ -31,6 +31,7 @@ type removalScan struct {
 
 // followRemovals handles what retention and compaction have done to the log, or are about to.
 func (p *ledPartition) followRemovals() {
+	p.keepOutcomes()
 	topic, err := p.l.o.Cluster.TopicByID(p.id.TopicID)
 	if err != nil {
 		return

@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/route"
 	"github.com/chroniklog/chronik/server/shard"
+	"github.com/chroniklog/chronik/storage/plog"
 )
 
 // controlRequest is any request between nodes that carries no records. Exactly one field is set.
@@ -19,6 +20,7 @@ type controlRequest struct {
 	AwaitRecords *queueRef       `json:",omitempty"`
 	Status       []queueRef      `json:",omitempty"`
 	Redrive      *redriveRequest `json:",omitempty"`
+	Jobs         *jobRequest     `json:",omitempty"`
 	Permits      *permitRequest  `json:",omitempty"`
 }
 
@@ -32,6 +34,7 @@ type controlResponse struct {
 	Ready    bool            `json:",omitempty"`
 	Status   []Status        `json:",omitempty"` // of the node's own partitions, without the sums
 	Redriven int64           `json:",omitempty"`
+	Jobs     jobResponse     `json:",omitzero"`
 	Permits  *permitResponse `json:",omitempty"`
 }
 
@@ -56,6 +59,10 @@ func (s *Service) serveControl(ctx context.Context, r *controlRequest) (response
 	case r.Redrive != nil:
 		if _, err = s.resolve(ctx, r.Redrive.Queue); err == nil {
 			response.Redriven, err = s.leader.Redrive(ctx, Partition{r.Redrive.Queue.Name, r.Redrive.TopicID, r.Redrive.Index})
+		}
+	case r.Jobs != nil:
+		if _, err = s.resolve(ctx, r.Jobs.Queue); err == nil {
+			response.Jobs, err = s.leader.serveJobs(ctx, r.Jobs)
 		}
 	case r.Permits != nil:
 		response.Permits, err = s.servePermits(ctx, r.Permits)
@@ -99,28 +106,45 @@ func (s *Service) partitionsOf(q *Queue) iter.Seq[placedPartition] {
 // repeated after an error.
 func (s *Service) Redrive(ctx context.Context, q *Queue) (total int64, err error) {
 	partitions := slices.Collect(s.partitionsOf(q))
-	var mu sync.Mutex
-	forEachPartition(len(partitions), func(i int) {
-		mu.Lock()
-		failed := err != nil // each of the remaining partitions might take as long to fail
-		mu.Unlock()
-		if failed {
-			return
+	return redriveResult(sumOfPartitions(len(partitions), func(i int) (int64, error) {
+		p := &partitions[i]
+		response, err := s.sendToLeader(ctx, p, &controlRequest{Redrive: &redriveRequest{refOf(q), p.TopicID, p.Index}}, true)
+		if err != nil {
+			return 0, fmt.Errorf("redrive %s/%d: %w", p.topic.Name, p.Index, err)
 		}
-		n, failure := s.redrive(ctx, q, partitions[i])
-		mu.Lock()
-		defer mu.Unlock()
-		if total += n; failure != nil {
-			err = failure
-		}
-	})
+		return response.Redriven, nil
+	}))
+}
+
+func redriveResult(total int64, err error) (int64, error) {
 	if err != nil && total > 0 {
 		err = fmt.Errorf("%w: %d records were redriven; redrive again for the others: %v", server.ErrOutcomeUnknown, total, err)
 	}
 	return total, err
 }
 
-func (s *Service) redrive(ctx context.Context, q *Queue, p placedPartition) (int64, error) {
+// sumOfPartitions calls f concurrently. It starts no call after an error, because each might take as long to fail.
+func sumOfPartitions(n int, f func(i int) (int64, error)) (total int64, err error) {
+	var mu sync.Mutex
+	forEachPartition(n, func(i int) {
+		mu.Lock()
+		failed := err != nil
+		mu.Unlock()
+		if failed {
+			return
+		}
+		count, failure := f(i)
+		mu.Lock()
+		defer mu.Unlock()
+		if total += count; failure != nil {
+			err = failure
+		}
+	})
+	return total, err
+}
+
+// sendToLeader follows a partition through a failover.
+func (s *Service) sendToLeader(ctx context.Context, p *placedPartition, request *controlRequest, changes bool) (controlResponse, error) {
 	router := s.router
 	router.Find = func(context.Context, string) (server.NodeID, error) {
 		leader, err := s.o.Cluster.Leader(p.topic.Name, p.Index)
@@ -129,13 +153,25 @@ func (s *Service) redrive(ctx context.Context, q *Queue, p placedPartition) (int
 		}
 		return leader.Node, err
 	}
-	request := &controlRequest{Redrive: &redriveRequest{refOf(q), p.TopicID, p.Index}}
-	res, err := router.Do(ctx, route.Call[controlRequest]{Request: request, Timeout: redriveTimeout, Write: true})
-	if err != nil {
-		return 0, fmt.Errorf("redrive %s/%d: %w", p.topic.Name, p.Index, err)
+	call := route.Call[controlRequest]{Request: request, Timeout: leaderTimeout, Write: changes}
+	if changes && request.Jobs != nil {
+		call.Rejected = jobsUnchanged
 	}
-	return res.Response.Redriven, nil
+	res, err := router.Do(ctx, call)
+	if err != nil {
+		return controlResponse{}, err
+	}
+	return res.Response, nil
 }
 
-// redriveTimeout limits one attempt on one partition.
-const redriveTimeout = 3 * callTimeout
+// jobsUnchanged reports the errors that precede a change. Leader.serveJobs turns later ones into ErrOutcomeUnknown.
+func jobsUnchanged(_ *controlRequest, err error) bool {
+	before := []error{
+		ErrJobState, ErrUnknownJob, ErrUnknownQueue, ErrNotSubscribed, ErrNotUpgraded, server.ErrOffsetTrimmed, server.ErrUnknownTopic,
+		server.ErrNotLeader, shard.ErrLoading, forward.ErrUnreachable, plog.ErrCorrupt,
+	}
+	return slices.ContainsFunc(before, func(e error) bool { return errors.Is(err, e) })
+}
+
+// leaderTimeout limits one attempt on one partition.
+const leaderTimeout = 3 * callTimeout

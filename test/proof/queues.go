@@ -2,6 +2,7 @@ package proof
 
 import (
 	"context"
+	"iter"
 
 	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/server/queue"
@@ -82,4 +83,43 @@ func (j *httpQueues) Status(ctx context.Context, queues ...*queue.Queue) []queue
 func (j *httpQueues) Redrive(ctx context.Context, q *queue.Queue) (int64, error) {
 	j.touchQueue(ctx, "Queues.Redrive", q.Name, q.Settings.Topics)
 	return j.Queues.Redrive(ctx, q)
+}
+
+// queueJobs has the optional methods of api.Queues. Those that read or change jobs need the permissions of Redrive.
+type queueJobs interface {
+	Job(ctx context.Context, q *queue.Queue, id queue.JobID) (queue.Job, error)
+	ChangeJob(ctx context.Context, q *queue.Queue, id queue.JobID, change queue.JobChange) (queue.Job, error)
+	Purge(ctx context.Context, q *queue.Queue, includeDead bool) (int64, error)
+	DeadJobs(ctx context.Context, q *queue.Queue, after *queue.DeadPosition, expected int) iter.Seq2[queue.DeadJob, error]
+	RedriveJobs(ctx context.Context, q *queue.Queue, jobs []queue.JobID, strict bool) (int64, error)
+}
+
+func (j *httpQueues) jobs(ctx context.Context, q *queue.Queue) queueJobs {
+	j.touchQueue(ctx, "Queues.Redrive", q.Name, q.Settings.Topics)
+	return j.Queues.(queueJobs)
+}
+
+func (j *httpQueues) Job(ctx context.Context, q *queue.Queue, id queue.JobID) (queue.Job, error) {
+	return j.jobs(ctx, q).Job(ctx, q, id)
+}
+
+func (j *httpQueues) ChangeJob(ctx context.Context, q *queue.Queue, id queue.JobID, change queue.JobChange) (queue.Job, error) {
+	return j.jobs(ctx, q).ChangeJob(ctx, q, id, change)
+}
+
+func (j *httpQueues) DeadJobs(ctx context.Context, q *queue.Queue, after *queue.DeadPosition, expected int) iter.Seq2[queue.DeadJob, error] {
+	return j.jobs(ctx, q).DeadJobs(ctx, q, after, expected)
+}
+
+func (j *httpQueues) RedriveJobs(ctx context.Context, q *queue.Queue, jobs []queue.JobID, strict bool) (int64, error) {
+	return j.jobs(ctx, q).RedriveJobs(ctx, q, jobs, strict)
+}
+
+// Purge needs Delete on the group, and Read on the topics.
+func (j *httpQueues) Purge(ctx context.Context, q *queue.Queue, includeDead bool) (int64, error) {
+	j.book.touch(ctx, "Queues.Delete", q.Name)
+	for _, topic := range q.Settings.Topics {
+		j.book.touch(ctx, "Queues.Redrive/topics", topic)
+	}
+	return j.Queues.(queueJobs).Purge(ctx, q, includeDead)
 }

@@ -30,6 +30,8 @@ var (
 	ErrCursorOrder     = errors.New("the cursor has a different order")
 )
 
+var errRecordGone = errors.New("the record can no longer be read")
+
 // Error adds details to one of the errors above.
 type Error struct {
 	Err        error

@@ -110,9 +110,14 @@ func (r *Reader) Start(ctx context.Context) error {
 	if _, err := r.Refresh(ctx); err != nil || r.Remaining() <= smallSearch {
 		return err
 	}
-	r.search.runnable = []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
-	err := r.search.admit(ctx)
-	r.search.cpuPressure(r.engine.Now())
+	return r.search.begin(ctx)
+}
+
+// begin makes the search a scan.
+func (s *searchState) begin(ctx context.Context) error {
+	s.runnable = []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
+	err := s.admit(ctx)
+	s.cpuPressure(s.engine.Now())
 	return err
 }
 
@@ -224,26 +229,37 @@ func (s *searchState) run(ctx context.Context, work func() (int, error)) (int, e
 	if s.decodeStart, s.overtime = (time.Time{}), false; !s.hasSlot {
 		return work()
 	}
-	select {
-	case s.engine.Scans.cores <- struct{}{}:
-	case <-ctx.Done():
-		return 0, context.Cause(ctx)
+	if err := s.takeCore(ctx); err != nil {
+		return 0, err
 	}
-	s.hasCore = true
 	defer s.freeCore()
 	start := s.engine.Now()
 	n, err := work()
 	end := s.engine.Now()
-	if !s.cpuPressure(end) {
-		return n, err
+	s.yield(ctx, end.Sub(start), end)
+	return n, err
+}
+
+func (s *searchState) takeCore(ctx context.Context) error {
+	select {
+	case s.engine.Scans.cores <- struct{}{}:
+		s.hasCore = true
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
-	t := time.NewTimer(min(4*end.Sub(start), maxYield))
+}
+
+func (s *searchState) yield(ctx context.Context, worked time.Duration, now time.Time) {
+	if !s.cpuPressure(now) {
+		return
+	}
+	t := time.NewTimer(min(4*worked, maxYield))
 	defer t.Stop()
 	select {
 	case <-t.C:
 	case <-ctx.Done():
 	}
-	return n, err
 }
 
 // matches evaluates a record for a search. A record that cannot be evaluated does not match.
@@ -260,14 +276,18 @@ func (r *Reader) matches(ps *partitionState, rec *record.Record) bool {
 	if err == nil {
 		return found
 	}
+	s.countFailure(ps.topic.Name, ps.partition, rec.Offset, err)
+	return false
+}
+
+func (s *searchState) countFailure(topic string, partition int32, offset int64, err error) {
 	if s.Failed++; s.Failed == 1 {
 		reason := err.Error()
 		if len(reason) > maxFailureBytes {
 			reason = reason[:maxFailureBytes] + "…"
 		}
-		s.FirstFailure = fmt.Sprintf("%s/%d offset %d: %s", ps.topic.Name, ps.partition, rec.Offset, reason)
+		s.FirstFailure = fmt.Sprintf("%s/%d offset %d: %s", topic, partition, offset, reason)
 	}
-	return false
 }
 
 func (s *searchState) checkDecodeTime() {

@@ -123,7 +123,7 @@ func (s *State) limitNotes() {
 func (s *State) noteError(e *entry, at int64, reason string) {
 	s.NoteFailure(reason)
 	n := s.notes.get(e.offset)
-	n.reason, n.errorAt = storedReason(reason), at/int64(time.Millisecond)
+	n.reason, n.errorAt = StoredReason(reason), at/int64(time.Millisecond)
 	s.setNote(n)
 }
 
@@ -133,7 +133,8 @@ func (s *State) noteEnding(offset int64, ending JobState, deliveries, redrives u
 	s.setNote(n)
 }
 
-func storedReason(reason string) string {
+// StoredReason truncates a reason to MaxStoredReason.
+func StoredReason(reason string) string {
 	if len(reason) <= MaxStoredReason {
 		return reason
 	}

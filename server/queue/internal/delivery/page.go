@@ -92,7 +92,7 @@ func (s *State) encodePage(number int64) []byte {
 		b = binary.AppendUvarint(b, uint64(e.failures))
 		b, due = binary.AppendVarint(b, e.due-due), e.due
 		if e.phase == dying {
-			reason := storedReason(s.dead.pending[e.offset].reason)
+			reason := StoredReason(s.dead.pending[e.offset].reason)
 			b = append(binary.AppendUvarint(b, uint64(len(reason))), reason...)
 		}
 	}

@@ -1,0 +1,161 @@
+package queue
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/queue/internal/delivery"
+)
+
+// jobRequest concerns the jobs of one partition. Exactly one of the optional fields is set.
+type jobRequest struct {
+	Queue   queueRef
+	TopicID server.TopicID
+	Index   int32
+
+	One          *oneJobRequest   `json:",omitempty"`
+	Purge        *purgeRequest    `json:",omitempty"`
+	Dead         *deadJobsRequest `json:",omitempty"`
+	CheckRedrive []int64          `json:",omitempty"`
+	Redrive      []int64          `json:",omitempty"`
+}
+
+type oneJobRequest struct {
+	Offset int64
+	Change JobChange
+}
+
+type purgeRequest struct{ IncludeDead bool }
+
+type deadJobsRequest struct {
+	Below delivery.DeadRank
+	Limit int
+}
+
+type jobResponse struct {
+	Job   delivery.Job   `json:",omitzero"`
+	Dead  []delivery.Job `json:",omitempty"`
+	Count int64          `json:",omitempty"`
+}
+
+func (c *Catalog) checkJobsAllowed(ctx context.Context) error {
+	if c.entries.AwaitAllowed(ctx, format.JobOutcomes) {
+		return nil
+	}
+	return fmt.Errorf("operations on jobs of %w: upgrade and start all nodes, and remove those that are permanently down; %s",
+		ErrNotUpgraded, c.entries.AwaitedNodes(ctx))
+}
+
+func (s *Service) sendJobs(ctx context.Context, q *Queue, p *placedPartition, r jobRequest) (jobResponse, error) {
+	r.Queue, r.TopicID, r.Index = refOf(q), p.TopicID, p.Index
+	changes := r.Purge != nil || len(r.Redrive) > 0 || r.One != nil && r.One.Change != noChange
+	response, err := s.sendToLeader(ctx, p, &controlRequest{Jobs: &r}, changes)
+	return response.Jobs, err
+}
+
+func (s *Service) partitionOf(q *Queue, id JobID) (*placedPartition, error) {
+	if !slices.Contains(q.Settings.Topics, id.Topic) {
+		return nil, fmt.Errorf("%w: topic %.249q is not one of the topics of queue %q", ErrUnknownJob, id.Topic, q.Name)
+	}
+	t, err := s.o.Cluster.Topic(id.Topic)
+	if err != nil {
+		return nil, err
+	}
+	if id.Partition < 0 || id.Partition >= t.Partitions {
+		return nil, fmt.Errorf("%w: topic %s has no partition %d: it has %d, numbered from 0",
+			server.ErrUnknownPartition, t.Name, id.Partition, t.Partitions)
+	}
+	if id.Offset < 0 {
+		return nil, fmt.Errorf("%w: offset %d is negative", ErrUnknownJob, id.Offset)
+	}
+	return &placedPartition{Partition: Partition{q.Name, t.ID, id.Partition}, topic: t}, nil
+}
+
+// Job returns the state of a record. It fails with ErrUnknownJob or server.ErrOffsetTrimmed if there is none.
+func (s *Service) Job(ctx context.Context, q *Queue, id JobID) (Job, error) {
+	return s.ChangeJob(ctx, q, id, noChange)
+}
+
+// ChangeJob returns the job once the change is durable. It fails with ErrJobState if the change does not apply.
+func (s *Service) ChangeJob(ctx context.Context, q *Queue, id JobID, change JobChange) (Job, error) {
+	if !slices.Contains([]JobChange{noChange, CancelJob, DeliverJobNow, ResendJob}, change) {
+		return Job{}, fmt.Errorf("%w: the change %q of a job", errors.ErrUnsupported, change)
+	}
+	if err := s.checkJobsAllowed(ctx); err != nil {
+		return Job{}, err
+	}
+	p, err := s.partitionOf(q, id)
+	if err != nil {
+		return Job{}, err
+	}
+	response, err := s.sendJobs(ctx, q, p, jobRequest{One: &oneJobRequest{id.Offset, change}})
+	if errors.Is(err, server.ErrOffsetTrimmed) {
+		return Job{}, fmt.Errorf("job %s: %w", id, err)
+	} else if err != nil {
+		return Job{}, err
+	}
+	job := newJob(p, &response.Job)
+	if j := &response.Job; j.State == delivery.Dead && j.LastError == "" && j.Letter.Exists() {
+		reader := newDeadReader(s.o.Cluster, q)
+		if letter, found, _ := reader.letter(ctx, job.JobID, j); found { // the state is known without it
+			job.completeFrom(&letter)
+		}
+	}
+	return job, nil
+}
+
+// Purge cancels the unfinished jobs of a queue, and the dead ones if includeDead is set. It returns their number,
+// and can be repeated after an error.
+func (s *Service) Purge(ctx context.Context, q *Queue, includeDead bool) (int64, error) {
+	if err := s.checkJobsAllowed(ctx); err != nil {
+		return 0, err
+	}
+	partitions := slices.Collect(s.partitionsOf(q))
+	total, err := sumOfPartitions(len(partitions), func(i int) (int64, error) {
+		response, err := s.sendJobs(ctx, q, &partitions[i], jobRequest{Purge: &purgeRequest{includeDead}})
+		if err != nil {
+			err = fmt.Errorf("purge %s/%d: %w", partitions[i].topic.Name, partitions[i].Index, err)
+		}
+		return response.Count, err
+	})
+	if err != nil && total > 0 {
+		err = fmt.Errorf("%w: %d jobs were canceled; purge again for the others: %v", server.ErrOutcomeUnknown, total, err)
+	}
+	return total, err
+}
+
+// RedriveJobs is Redrive for those of the jobs that are dead. With strict, it first checks that each is dead
+// or has been redriven, and otherwise fails without a change.
+func (s *Service) RedriveJobs(ctx context.Context, q *Queue, jobs []JobID, strict bool) (int64, error) {
+	if err := s.checkJobsAllowed(ctx); err != nil {
+		return 0, err
+	}
+	var partitions []*placedPartition
+	offsets := map[Partition][]int64{}
+	for _, id := range jobs {
+		p, err := s.partitionOf(q, id)
+		if err != nil {
+			return 0, err
+		}
+		if offsets[p.Partition] == nil {
+			partitions = append(partitions, p)
+		}
+		offsets[p.Partition] = append(offsets[p.Partition], id.Offset)
+	}
+	send := func(request func(offsets []int64) jobRequest) (int64, error) {
+		return sumOfPartitions(len(partitions), func(i int) (int64, error) {
+			response, err := s.sendJobs(ctx, q, partitions[i], request(offsets[partitions[i].Partition]))
+			return response.Count, err
+		})
+	}
+	if strict {
+		if _, err := send(func(offsets []int64) jobRequest { return jobRequest{CheckRedrive: offsets} }); err != nil {
+			return 0, err
+		}
+	}
+	return redriveResult(send(func(offsets []int64) jobRequest { return jobRequest{Redrive: offsets} }))
+}
