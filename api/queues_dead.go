@@ -170,7 +170,7 @@ func (s *Server) listDeadLetters(w http.ResponseWriter, r *http.Request, name st
 	if err := request.ParseQuery(r.URL.RawQuery, &query); err != nil {
 		return err
 	}
-	if query.queue, err = s.queueForJobs(w, r, name, func(*queue.Queue) bool { return false }); err != nil {
+	if query.queue, err = s.queueForJobs(w, r, name, func(*queue.Queue) bool { return true }); err != nil {
 		return err
 	}
 	if err := query.setToken(query.pageToken, problem.InvalidParameter); err != nil {

@@ -58,14 +58,17 @@ func errNoJobs() error {
 	return problem.Errorf(problem.CodeNotFound, "this node does not serve operations on jobs")
 }
 
-// queueForJobs returns a queue if the caller may read all of its topics. This node first catches up if
-// its definition may lack a topic that the request concerns.
-func (s *Server) queueForJobs(w http.ResponseWriter, r *http.Request, name string, outdated func(*queue.Queue) bool) (*queue.Queue, error) {
+// queueForJobs returns a queue if the caller may read all of its topics. This node catches up first, unless
+// suffices accepts the definition that it has. suffices may be nil.
+func (s *Server) queueForJobs(w http.ResponseWriter, r *http.Request, name string, suffices func(*queue.Queue) bool,
+) (q *queue.Queue, err error) {
 	if s.ext.jobs == nil {
 		return nil, errNoJobs()
 	}
-	q, err := s.queues.Get(r.Context(), name)
-	if err == nil && outdated(q) {
+	if suffices != nil {
+		q, err = s.queues.Get(r.Context(), name)
+	}
+	if suffices == nil || err == nil && !suffices(q) {
 		q, err = s.queues.Latest(r.Context(), name)
 	}
 	if err != nil {
@@ -89,7 +92,7 @@ func (s *Server) jobOfPath(w http.ResponseWriter, r *http.Request, name string) 
 	if err != nil {
 		return nil, id, err
 	}
-	q, err = s.queueForJobs(w, r, name, func(q *queue.Queue) bool { return !slices.Contains(q.Settings.Topics, id.Topic) })
+	q, err = s.queueForJobs(w, r, name, func(q *queue.Queue) bool { return slices.Contains(q.Settings.Topics, id.Topic) })
 	return q, id, err
 }
 
@@ -139,7 +142,7 @@ func (s *Server) purgeQueue(w http.ResponseWriter, r *http.Request, name string)
 			return err
 		}
 	}
-	q, err := s.queueForJobs(w, r, name, func(*queue.Queue) bool { return true })
+	q, err := s.queueForJobs(w, r, name, nil)
 	if err != nil {
 		return err
 	}
