@@ -86,6 +86,8 @@ type Deps struct {
 	Queues Queues
 	// Mirrors are those of the cluster. Nil: there are none.
 	Mirrors Mirrors
+	// Schedules are those of the cluster. Nil: there are none.
+	Schedules Schedules
 	// PushPolicy checks the URLs of push queues. Nil: none is allowed.
 	PushPolicy PushPolicy
 	// Webhooks has the history of push queues, and sends test requests. Nil: there is neither.
@@ -120,6 +122,7 @@ type Server struct {
 	transactions Transactions
 	queues       Queues
 	mirrors      Mirrors
+	schedules    Schedules
 	pushPolicy   PushPolicy
 	webhooks     Webhooks
 	schemas      *schema.Registry
@@ -182,7 +185,7 @@ func newServer(d Deps) *Server {
 		security: d.Security, loadHistory: d.LoadHistory, queues: d.Queues, pushPolicy: d.PushPolicy, schemas: d.Schemas,
 		authz: authz.New(d.Security, topicExists, anonymousKey, now), decoded: response.NewMemory(int(limits.MaxInFlightBytes / 2)),
 		ledger: quota.NewLedger(d.Security), ext: extensionsOf(&d), checkStore: d.CheckStore, backupKeys: d.BackupKeys,
-		backup: d.ContinuousBackup, mirrors: d.Mirrors, webhooks: d.Webhooks,
+		backup: d.ContinuousBackup, mirrors: d.Mirrors, schedules: d.Schedules, webhooks: d.Webhooks,
 	}
 }
 

@@ -98,6 +98,10 @@ func (s *Server) checkInput(in input, next http.Handler) http.Handler {
 	})
 }
 
+// verbatimBody is a body with a record in it. Its handler gets the bytes that were sent, because
+// recordjson.Decode would respell the record's value.
+type verbatimBody interface{ decode(data []byte) error }
+
 // checkBody reads the whole body, whose size the middleware limits, decodes it strictly and
 // puts it back for the handler.
 func (in *input) checkBody(w http.ResponseWriter, r *http.Request) error {
@@ -114,7 +118,13 @@ func (in *input) checkBody(w http.ResponseWriter, r *http.Request) error {
 		e.Detail += " (with curl, use --json)"
 		return e
 	}
-	if data, err = recordjson.Decode(data, in.body()); err != nil {
+	body := in.body()
+	if v, ok := body.(verbatimBody); ok {
+		err = v.decode(data)
+	} else {
+		data, err = recordjson.Decode(data, body)
+	}
+	if err != nil {
 		if p, ok := errors.AsType[*problem.Error](err); ok && in.secrets {
 			if position, _, quotes := strings.Cut(p.Detail, "invalid character"); quotes {
 				p.Detail = position + "invalid JSON; put strings in double quotes, and escape their quotes, backslashes and line breaks"

@@ -5,6 +5,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/entries"
 	"github.com/chroniklog/chronik/server/internal/format"
 	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/internal/metalog"
@@ -321,6 +322,9 @@ func (b *Broker) QueueEntries() *QueueEntries { return &b.entries.Queues }
 
 // SchemaEntries returns the metadata entries of the schema registry. It may be called before Start.
 func (b *Broker) SchemaEntries() *SchemaEntries { return &b.entries.Schemas }
+
+// ScheduleEntries reports changes of schedules. It is not for use outside this module, and may be called before Start.
+func (b *Broker) ScheduleEntries() *entries.Schedules { return &b.entries.Schedules }
 
 // Internals returns the parts of the broker that the node's other services build on. It may be called before Start.
 func (b *Broker) Internals() (*metalog.Log, *hosted.Replicas, *restore.Restorer) {

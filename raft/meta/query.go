@@ -124,5 +124,13 @@ func (m *Image) Entries(space string) []Entry {
 	return out
 }
 
+// SpaceSize returns the number of entries in a space, and the bytes of their values.
+func (m *Image) SpaceSize(space string) (entries, bytes int) {
+	for _, e := range m.entries[space] {
+		bytes += len(e.Value)
+	}
+	return len(m.entries[space]), bytes
+}
+
 // Seq returns the number of deduplicated requests applied so far; see Request.Seq.
 func (m *Image) Seq() uint64 { return m.dedup.seq }

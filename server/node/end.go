@@ -66,6 +66,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	stopEnding := n.endStalledWaits()
 	n.objects.backup.Close()
 	n.mirrors.Close()
+	n.schedules.Close()
 	n.push.close(ctx)
 	n.handOver(ctx)
 	n.broker.Drain()
@@ -187,6 +188,7 @@ func (n *Node) Abort(ctx context.Context) error {
 	cancel()
 	n.push.close(gone)
 	n.mirrors.Close()
+	n.schedules.Close()
 	var errs []error
 	for _, w := range []*webServer{n.web, n.ops} {
 		if w != nil {

@@ -46,6 +46,7 @@ import (
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/internal/mirror"
 	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/schedule"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/server/transactions"
@@ -127,46 +128,53 @@ type Tuning struct {
 	MirrorMutation mirror.Mutation
 	// DialMirror connects to an allowed address of a mirror's source; nil: TCP.
 	DialMirror func(context.Context, netip.AddrPort) (net.Conn, error)
+	// ScheduleMutation disables safeguards of schedules, to check that tests then fail.
+	ScheduleMutation schedule.Mutation
+	// ClockMoved returns a channel that is closed when the test next moves the clock, which wakes the scheduler.
+	ClockMoved func() <-chan struct{}
+	// ScheduleStep is called after each step of a scheduled run. It may block until ctx is done.
+	ScheduleStep func(ctx context.Context, step schedule.Step)
 }
 
 // Node is a running node.
 type Node struct {
-	cfg      config.Config
-	o        Options
-	log      *slog.Logger
-	started  time.Time
-	dir      *dataDir
-	expected string // cluster id, from --cluster-id
-	tracing  *telemetry.Tracing
-	registry *prometheus.Registry
-	metrics  *telemetry.Metrics
-	store    *plog.Store
-	staging  sync.RWMutex // of plog.Options: the HTTP listeners, and what serves peers, hold it for reading
-	raft     *raft.Node
-	broker   *server.Broker
-	peers    *peers
-	secured  *secured
-	accounts atomic.Pointer[accounts]
-	auditor  *auditor // nil without a secret file
-	joined   atomic.Pointer[cluster.Cluster]
-	metadata atomic.Pointer[raft.Node] // raft, from when it is open
-	entering atomic.Pointer[raft.Node] // raft, from when the node looks for its cluster
-	web, ops *webServer
-	kafka    *kafkaServer
-	groups   *coordinator.Coordinator
-	txns     *transactions.Coordinator
-	front    *transactions.Front // of the transactions of all nodes
-	queues   *queue.Service
-	schemas  *schema.Registry
-	push     pushDelivery
-	objects  objectStorage
-	mirrors  *mirror.Service
-	progress *progress
-	history  *loadHistory
-	ready    atomic.Bool
-	fatal    atomic.Bool
-	leaving  atomic.Bool // it serves, but not for long
-	caughtUp atomic.Bool // its replicas have been in sync since the start
+	cfg       config.Config
+	o         Options
+	log       *slog.Logger
+	started   time.Time
+	dir       *dataDir
+	expected  string // cluster id, from --cluster-id
+	tracing   *telemetry.Tracing
+	registry  *prometheus.Registry
+	metrics   *telemetry.Metrics
+	store     *plog.Store
+	staging   sync.RWMutex // of plog.Options: the HTTP listeners, and what serves peers, hold it for reading
+	raft      *raft.Node
+	broker    *server.Broker
+	peers     *peers
+	secured   *secured
+	accounts  atomic.Pointer[accounts]
+	auditor   *auditor // nil without a secret file
+	joined    atomic.Pointer[cluster.Cluster]
+	metadata  atomic.Pointer[raft.Node] // raft, from when it is open
+	entering  atomic.Pointer[raft.Node] // raft, from when the node looks for its cluster
+	web, ops  *webServer
+	kafka     *kafkaServer
+	groups    *coordinator.Coordinator
+	txns      *transactions.Coordinator
+	front     *transactions.Front // of the transactions of all nodes
+	queues    *queue.Service
+	schemas   *schema.Registry
+	push      pushDelivery
+	objects   objectStorage
+	mirrors   *mirror.Service
+	schedules *schedule.Service
+	progress  *progress
+	history   *loadHistory
+	ready     atomic.Bool
+	fatal     atomic.Bool
+	leaving   atomic.Bool // it serves, but not for long
+	caughtUp  atomic.Bool // its replicas have been in sync since the start
 }
 
 // Start opens everything and returns when the node is ready. ctx bounds the
@@ -294,6 +302,7 @@ func (n *Node) open(ctx context.Context) error {
 	n.openTransactions()
 	n.openSchemas()
 	n.openQueues()
+	n.openSchedules()
 	n.openContinuousBackup()
 	if err := n.openMirrors(); err != nil {
 		return err
@@ -307,6 +316,7 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	n.objects.backup.Start()
 	n.mirrors.Start()
+	n.schedules.Start()
 	return nil
 }
 

@@ -151,7 +151,7 @@ func (n *Node) serve() {
 		AllowedOrigins: n.cfg.AllowedOrigins, Ready: n.checks, LoadHistory: n.history.list,
 		Version: n.o.Version, SplitOps: n.ops != nil, TraceURL: n.cfg.TraceURL, Console: console(),
 		Queues: n.queues, PushPolicy: n.push.policy, Schemas: n.schemas, CheckStore: n.checkObjectStore, BackupKeys: n.backupKeys,
-		ContinuousBackup: n.objects.backup, Mirrors: n.mirrors, Webhooks: n.push.service.Load(),
+		ContinuousBackup: n.objects.backup, Mirrors: n.mirrors, Schedules: n.schedules, Webhooks: n.push.service.Load(),
 		Limits: api.Limits{
 			MaxRecordBytes: int64(n.cfg.MaxRecordBytes), MaxBatchBytes: int64(n.cfg.MaxBatchBytes),
 			MaxBatchRecords: n.cfg.MaxBatchRecords, MaxInFlightBytes: int64(n.cfg.MaxInFlightBytes),

@@ -15,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/queue/push"
 	"github.com/chroniklog/chronik/server/replica"
+	"github.com/chroniklog/chronik/server/schedule"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/security"
 	"github.com/chroniklog/chronik/server/shard"
@@ -142,6 +143,11 @@ var sentinels = [...]mapping{
 	{queue.ErrUnknownJob, CodeUnknownRecord},
 	{queue.ErrLockExpired, CodeLockExpired},
 	{queue.ErrBeyondRetention, CodeInvalidField},
+
+	{schedule.ErrUnknown, CodeUnknownSchedule},
+	{schedule.ErrTooMany, CodeTooManySchedules},
+	{schedule.ErrNotUpgraded, CodeNotUpgraded},
+	{schedule.ErrOwnerDenied, CodeForbidden},
 
 	{transactions.ErrUnsupported, CodeNoCoordinator},
 	{transactions.ErrOtherRequest, CodeIdempotencyMismatch},

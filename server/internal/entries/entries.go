@@ -1,4 +1,4 @@
-// Package entries gives the queues and the schema registry access to their metadata entries.
+// Package entries gives the queues, the schedules and the schema registry access to their metadata entries.
 // Package server exports Queues and Schemas, so their exported methods are released API.
 package entries
 
@@ -14,10 +14,11 @@ type Nodes interface {
 	AwaitAllNodes(ctx context.Context, index uint64) error
 }
 
-// Set holds a node's Queues and Schemas.
+// Set holds a node's Queues, Schedules and Schemas.
 type Set struct {
-	Queues  Queues
-	Schemas Schemas
+	Schedules Schedules
+	Queues    Queues
+	Schemas   Schemas
 }
 
 // New returns a Set that has no entries until Start.
@@ -34,5 +35,6 @@ func (s *Set) Start() {
 // Applied receives the events of each applied entry of the metadata log. It does not block.
 func (s *Set) Applied(events []meta.Event) {
 	s.Queues.applied(events)
+	s.Schedules.applied(events)
 	s.Schemas.applied(events)
 }

@@ -111,3 +111,6 @@ func AlterConfig(id domain.TopicID, configs map[string]*string) *meta.AlterConfi
 	}
 	return cmd
 }
+
+// EntryOverhead is about how many bytes an entry adds to a transaction of the metadata store, besides its key and value.
+const EntryOverhead = 128

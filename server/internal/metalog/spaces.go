@@ -45,6 +45,10 @@ const (
 	// partition leaders know about the source. server/internal/mirror/FORMAT.md defines both.
 	MirrorSpace         = "mirrors"
 	MirrorProgressSpace = "mirror-progress"
+	// ScheduleSpace has the definitions of schedules, and ScheduleStateSpace the state of their runs.
+	// server/schedule/FORMAT.md defines both.
+	ScheduleSpace      = "schedules"
+	ScheduleStateSpace = "schedule-state"
 	// BarrierSpace never has an entry. Deleting one is a metadata write that changes nothing.
 	BarrierSpace = "barrier"
 	// RestoreSpace has the entry RestoreKey, with the backup's id, while a restore is in progress.

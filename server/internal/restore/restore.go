@@ -88,6 +88,9 @@ func (rs *Restorer) Begin(ctx context.Context, id string, m BackupMetadata) (res
 	if err := rs.checkRestoredMirrors(ctx, m.Entries); err != nil {
 		return false, fmt.Errorf("restore backup %s: %w", id, err)
 	}
+	if err := rs.checkRestoredSchedules(ctx, m.Entries); err != nil {
+		return false, fmt.Errorf("restore backup %s: %w", id, err)
+	}
 	while, err := rs.checkRestoredSchemas(ctx, m.Entries)
 	if err != nil {
 		return false, fmt.Errorf("restore backup %s: %w", id, err)
@@ -196,7 +199,7 @@ func (rs *Restorer) restoreCluster(ctx context.Context, m BackupMetadata) error 
 		if isMirrorDefinition(e) {
 			e.Value = restoredMirror(e.Value)
 		}
-		if metalog.OfThisCluster(e.Space) || isSchemaEntry(e) {
+		if metalog.OfThisCluster(e.Space) || isSchemaEntry(e) || isScheduleEntry(e) {
 			continue
 		}
 		// Existing users and permissions are newer than the backup's, so they are kept.
@@ -209,6 +212,9 @@ func (rs *Restorer) restoreCluster(ctx context.Context, m BackupMetadata) error 
 		}
 	}
 	if err := rs.restoreSchemas(ctx, m.Entries); err != nil {
+		return err
+	}
+	if err := rs.restoreSchedules(ctx, m.Entries); err != nil {
 		return err
 	}
 	for rest := m.Producers; ; rest = rest[min(len(rest), producersPerCommand):] {

@@ -1,0 +1,202 @@
+package api
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"reflect"
+	"strings"
+
+	"github.com/chroniklog/chronik/api/internal/authz"
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/schedule"
+)
+
+// scheduleChange is what a request does to a schedule.
+type scheduleChange struct {
+	scheduleSettingsJSON
+	replace    bool // omitted settings get their defaults
+	createOnly bool
+	record     *schedule.Record // nil if the body has none
+}
+
+// putSchedule implements PUT /v1/schedules/{schedule}.
+func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, name string) error {
+	createOnly, err := onlyIfAbsent(r, "schedule")
+	if err != nil {
+		return err
+	}
+	return s.changeSchedule(w, r, name, &scheduleChange{replace: true, createOnly: createOnly})
+}
+
+// alterSchedule implements PATCH /v1/schedules/{schedule}.
+func (s *Server) alterSchedule(w http.ResponseWriter, r *http.Request, name string) error {
+	return s.changeSchedule(w, r, name, &scheduleChange{})
+}
+
+func (s *Server) changeSchedule(w http.ResponseWriter, r *http.Request, name string, c *scheduleChange) error {
+	if err := s.readScheduleChange(r, c); err != nil {
+		return err
+	}
+	who := middleware.Identity(w)
+	var before *schedule.Schedule // of the latest attempt
+	var audited string
+	sc, err := s.schedules.Configure(r.Context(), name, schedule.Change{
+		Owner: *queue.NewOwner(who, s.knownAccounts()),
+		Settings: func(current *schedule.Schedule) (next schedule.Settings, err error) {
+			switch before = current; {
+			case current == nil && !c.replace:
+				return next, problem.Errorf(problem.CodeUnknownSchedule, "schedule %s does not exist; create it with PUT", problem.Quote(name))
+			case current != nil && c.createOnly:
+				return next, problem.Errorf(problem.CodeScheduleExists, "schedule %s already exists; to change its settings, use PATCH", problem.Quote(name))
+			}
+			next = c.apply(current, s.authorOf(who))
+			return next, s.authorizeSchedule(who, current, &next)
+		},
+		Prepare: func(next *schedule.Schedule) error {
+			audited = describeScheduleChange(before, next)
+			if c.Topic == nil && c.record == nil { // a topic that rejects the record must not prevent a pause
+				return nil
+			}
+			return s.prepareScheduleTopic(r, who, next)
+		},
+	})
+	if audited != "" {
+		s.authz.RecordChange(r.Context(), who, audited, err)
+	}
+	switch {
+	case err != nil:
+		return err
+	case before == nil:
+		return response.WriteJSONStatus(w, http.StatusCreated, "/v1/schedules/"+url.PathEscape(name), s.scheduleInFull(who, sc))
+	}
+	return response.WriteJSON(w, s.scheduleInFull(who, sc))
+}
+
+func (s *Server) readScheduleChange(r *http.Request, c *scheduleChange) error {
+	body, err := io.ReadAll(r.Body)
+	if err == nil {
+		err = c.decode(body)
+	}
+	if err != nil {
+		return err
+	}
+	for _, f := range []struct {
+		name, example string
+		absent        bool
+	}{
+		{"cron", `"0 6 * * *"`, c.Cron == nil}, {"topic", `"jobs"`, c.Topic == nil}, {"record", `{"value":"hello"}`, c.rawRecord == nil},
+	} {
+		if f.absent && c.resets(f.name) {
+			return problem.InvalidField(f.name, "is required, for example %s", f.example)
+		}
+	}
+	if c.Topic != nil {
+		*c.Topic = strings.TrimSpace(*c.Topic)
+		if err := server.CheckTopicName(*c.Topic); err != nil {
+			return problem.InField(problem.Translate(err), "topic")
+		}
+	}
+	if c.rawRecord != nil {
+		c.record, err = parseScheduleRecord(c.rawRecord, s.limits.record())
+	}
+	return err
+}
+
+// resets reports whether a setting gets its default unless the request has a value for it.
+func (c *scheduleChange) resets(field string) bool { return c.replace || c.nulls[field] }
+
+// apply returns the changed settings. current is nil for a new schedule.
+func (c *scheduleChange) apply(current *schedule.Schedule, author string) schedule.Settings {
+	defaults := schedule.Defaults()
+	next := defaults
+	if current != nil {
+		next = current.Settings
+	}
+	merge(&next.Cron, c.Cron, false, "")
+	merge(&next.Topic, c.Topic, false, "")
+	merge(&next.Timezone, c.Timezone, c.resets("timezone"), defaults.Timezone)
+	merge(&next.Missed, c.Missed, c.resets("missed"), defaults.Missed)
+	merge(&next.Paused, c.Paused, !c.replace && c.nulls["paused"], false)
+	if c.record != nil {
+		next.Record, next.Author = *c.record, author
+	}
+	return next
+}
+
+// authorOf distinguishes a user from others, and from an earlier user of the same name.
+func (s *Server) authorOf(who *auth.Identity) string {
+	owner := queue.NewOwner(who, s.knownAccounts())
+	if owner.Principal == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s/%d", owner.Principal, owner.UserCreated)
+}
+
+func (s *Server) authorizeSchedule(who *auth.Identity, current *schedule.Schedule, next *schedule.Settings) error {
+	if current != nil {
+		if err := s.requireScheduleTopic(who, auth.Write, current); err != nil {
+			return err
+		}
+		// Otherwise a user could read another's record by sending it to a topic of their own.
+		if next.Topic != current.Topic && next.Author != s.authorOf(who) {
+			if err := s.requireScheduleTopic(who, auth.Read, current); err != nil {
+				return err
+			}
+		}
+	}
+	return s.authz.Require(who, auth.Write, authz.Topic(next.Topic))
+}
+
+// prepareScheduleTopic checks the record against the topic, and then creates the topic if it is missing.
+func (s *Server) prepareScheduleTopic(r *http.Request, who *auth.Identity, sc *schedule.Schedule) error {
+	t, err := s.broker.ResolveSpec(r.Context(), server.TopicSpec{Name: sc.Topic, ValidateOnly: true}, true)
+	if err != nil {
+		return err
+	}
+	missing := t.ID == server.TopicID{}
+	if missing {
+		if err := s.authz.RequireCreate(who, sc.Topic); err != nil {
+			return err
+		}
+	}
+	if err := s.schedules.CheckTopic(r.Context(), sc, t); err != nil || !missing {
+		return err
+	}
+	_, err = s.resolveTopic(r.Context(), &quota.Mutations{Account: s.accountOf(r, who)}, sc.Topic, true)
+	return err
+}
+
+// describeScheduleChange returns the audit log's text for a change, or "" if there is none. It omits the
+// record's content. before is nil for a new schedule.
+func describeScheduleChange(before, after *schedule.Schedule) string {
+	verb := "alter"
+	if before == nil {
+		verb, before = "create", &schedule.Schedule{}
+	}
+	var changed []string
+	note := func(name string, old, value, shown any) {
+		if !reflect.DeepEqual(old, value) {
+			changed = append(changed, fmt.Sprintf("%s=%v", name, shown))
+		}
+	}
+	note("cron", before.Cron, after.Cron, fmt.Sprintf("%q", after.Cron))
+	note("timezone", before.Timezone, after.Timezone, after.Timezone)
+	note("topic", before.Topic, after.Topic, after.Topic)
+	note("record", before.Record, after.Record, "(set)")
+	note("missed", before.Missed, after.Missed, after.Missed)
+	note("paused", before.Paused, after.Paused, after.Paused)
+	login := func(o *queue.Owner) string { return fmt.Sprintln(o.Principal, o.UserCreated, o.Token) }
+	note("owner", login(&before.Owner), login(&after.Owner), after.Owner.Principal)
+	if len(changed) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s schedule %q: %s", verb, after.Name, strings.Join(changed, " "))
+}

@@ -1,0 +1,123 @@
+package timetable
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Missed says which due times are written late.
+type Missed string
+
+// The values of Missed.
+const (
+	MissedLatest Missed = "latest" // a due time is written until a later one is due
+	MissedAll    Missed = "all"    // until MaxBacklog later ones are due
+	MissedNone   Missed = "none"   // until it is more than a minute late
+)
+
+// Valid reports whether m is one of the constants.
+func (m Missed) Valid() bool { return m == MissedLatest || m == MissedAll || m == MissedNone }
+
+// Settings are what a user chooses.
+type Settings struct {
+	Cron     string `json:"cron"`
+	Timezone string `json:"timezone"`
+	Topic    string `json:"topic"`
+	Record   Record `json:"record"`
+	Missed   Missed `json:"missed"`
+	Paused   bool   `json:"paused,omitempty"`
+	// Author identifies the user who has supplied Record, and may therefore see it.
+	Author string `json:"author,omitempty"`
+}
+
+// Record is what each run writes. A nil Key or Value is null.
+type Record struct {
+	Key       []byte   `json:"key"`
+	Value     []byte   `json:"value"`
+	Headers   []Header `json:"headers,omitempty"`
+	Partition *int32   `json:"partition,omitempty"`
+}
+
+// Header is a record header.
+type Header struct {
+	Name  string `json:"name"`
+	Value []byte `json:"value"`
+}
+
+// Size returns the bytes of the key, the value and the headers.
+func (r *Record) Size() int {
+	size := len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		size += len(h.Name) + len(h.Value)
+	}
+	return size
+}
+
+// Definition is the part of a schedule that requests change.
+type Definition struct {
+	// ID distinguishes the schedule from earlier ones of the same name.
+	ID        string `json:"id"`
+	CreatedAt int64  `json:"created_at"`
+	// Revision counts the changes of the settings and the owner.
+	Revision int64 `json:"revision"`
+	// Since is when Cron, Timezone or Paused last changed. Only later times become due.
+	Since int64 `json:"since"`
+	Settings
+	// Manual has the last runs that users have started, newest first.
+	Manual []Run `json:"manual,omitempty"`
+}
+
+// IDLength is the length of Definition.ID.
+const IDLength = 32
+
+// Change returns the next revision.
+func (d Definition) Change(s Settings, now int64) Definition {
+	if s.Cron != d.Cron || s.Timezone != d.Timezone || s.Paused != d.Paused {
+		d.Since = now
+	}
+	d.Settings = s
+	d.Revision++
+	return d
+}
+
+// AddManual returns the definition with another manual run.
+func (d Definition) AddManual(r Run) Definition {
+	d.Manual = latestRuns([]Run{r}, d.Manual)
+	return d
+}
+
+// ManualRun finds the manual run that a request with this key has started.
+func (d *Definition) ManualRun(key string) (Run, bool) {
+	if i := slices.IndexFunc(d.Manual, func(r Run) bool { return r.Key == key }); i >= 0 {
+		return d.Manual[i], true
+	}
+	return Run{}, false
+}
+
+// DecodeDefinition decodes and checks a stored definition, except for its time zone.
+func DecodeDefinition(value []byte) (d Definition, err error) {
+	if err := json.Unmarshal(value, &d); err != nil {
+		return d, err
+	}
+	if err := d.Check(); err != nil {
+		return d, err
+	}
+	if _, err := ParseCron(d.Cron, time.UTC); err != nil {
+		return d, fmt.Errorf("cron: %w", err)
+	}
+	return d, nil
+}
+
+// Check rejects a decoded definition that no request can have stored. It does not parse Cron and Timezone.
+func (d *Definition) Check() error {
+	if len(d.ID) != IDLength || d.Topic == "" || !d.Missed.Valid() || !plausible(d.Since) || d.Record.Partition != nil && *d.Record.Partition < 0 {
+		return errors.New("a field is missing or out of range")
+	}
+	return nil
+}
+
+// plausible reports whether t is from 1970 to the year 9999.
+func plausible(t int64) bool { return t >= 0 && t < 253402300800000 }

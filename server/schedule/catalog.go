@@ -1,0 +1,187 @@
+package schedule
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"iter"
+	"strings"
+	"time"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/metalog"
+	"github.com/chroniklog/chronik/server/internal/timetable"
+	"github.com/chroniklog/chronik/server/queue"
+)
+
+const (
+	// maxSchedules and maxCatalogBytes limit the definitions, which every node keeps in memory and
+	// a restore sends in one request. Concurrent requests can exceed them by one schedule each.
+	maxSchedules    = 20_000
+	maxCatalogBytes = 16 << 20
+	// readSyncTimeout is how long a read waits for the controller before it uses what this node knows.
+	readSyncTimeout = time.Second
+)
+
+// syncBriefly waits for the changes that were made through other nodes.
+func (s *Service) syncBriefly(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, readSyncTimeout)
+	defer cancel()
+	return s.sync(ctx)
+}
+
+func (s *Service) sync(ctx context.Context) error {
+	err := s.meta.AwaitCommitted(ctx)
+	if err == nil {
+		err = s.meta.AwaitApplied(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %v", server.ErrUnavailable, err)
+	}
+	return nil
+}
+
+// Get returns a schedule. It may be outdated if there is no controller.
+func (s *Service) Get(ctx context.Context, name string) (*Schedule, error) {
+	if s.syncBriefly(ctx) != nil {
+		if sc, err := s.lookup(name); err == nil {
+			return sc, nil
+		}
+		return s.latest(ctx, name)
+	}
+	return s.lookup(name)
+}
+
+func (s *Service) latest(ctx context.Context, name string) (*Schedule, error) {
+	if err := s.sync(ctx); err != nil {
+		return nil, err
+	}
+	return s.lookup(name)
+}
+
+// List yields the schedules whose names have the prefix and sort after the given name, in order.
+// They may be outdated if there is no controller.
+func (s *Service) List(ctx context.Context, prefix, after string) iter.Seq2[*Schedule, error] {
+	return func(yield func(*Schedule, error) bool) {
+		_ = s.syncBriefly(ctx)
+		for _, e := range s.entries(metalog.ScheduleSpace) {
+			if e.Key > after && strings.HasPrefix(e.Key, prefix) && !yield(decode(e)) {
+				return
+			}
+		}
+	}
+}
+
+func (s *Service) entries(space string) (list []meta.Entry) {
+	s.meta.View(func(img *meta.Image) { list = img.Entries(space) })
+	return list
+}
+
+// Change is a request to create or alter a schedule. Its functions are called again after a concurrent change.
+type Change struct {
+	Owner queue.Owner
+	// Settings returns the new settings. current is nil for a new schedule.
+	Settings func(current *Schedule) (Settings, error)
+	// Prepare checks the topic and creates it. It is called last, so that an invalid request leaves no topic behind.
+	Prepare func(next *Schedule) error
+}
+
+// Configure creates or alters a schedule. If nothing differs, it stores nothing.
+func (s *Service) Configure(ctx context.Context, name string, c Change) (*Schedule, error) {
+	if err := s.awaitUpgraded(ctx); err != nil {
+		return nil, err
+	}
+	for {
+		current, err := s.latest(ctx, name)
+		if err != nil && !errors.Is(err, ErrUnknown) {
+			return nil, err
+		}
+		next, err := s.change(name, current, c)
+		if err == nil {
+			err = c.Prepare(next)
+		}
+		if err == nil && next != current {
+			err = s.store(ctx, next)
+		}
+		if !errors.Is(err, meta.ErrConflict) {
+			return next, err
+		}
+	}
+}
+
+// change returns current if the request changes nothing.
+func (s *Service) change(name string, current *Schedule, c Change) (*Schedule, error) {
+	settings, err := c.Settings(current)
+	if err == nil {
+		err = s.normalize(&settings)
+	}
+	if err != nil {
+		return nil, err
+	}
+	next, was := Schedule{Name: name, Definition: timetable.Definition{ID: randomID(), CreatedAt: s.now()}}, []byte(nil)
+	if current != nil {
+		next, was = *current, current.encode()
+	}
+	same := next
+	if same.Settings, same.Owner = settings, c.Owner; bytes.Equal(same.encode(), was) {
+		return current, nil
+	}
+	next.Definition, next.Owner = next.Change(settings, s.now()), c.Owner
+	return &next, s.checkRoom(current == nil, current == nil || settings.Record.Size() > current.Record.Size(), len(next.encode())-len(was))
+}
+
+func (s *Service) checkRoom(created, grown bool, addedBytes int) error {
+	var count, size int
+	s.meta.View(func(img *meta.Image) { count, size = img.SpaceSize(metalog.ScheduleSpace) })
+	switch {
+	case created && count >= maxSchedules:
+		return fmt.Errorf("%w: it has %d; delete those that are no longer used", ErrTooMany, count)
+	case grown && size+addedBytes > maxCatalogBytes:
+		return fmt.Errorf("%w: their definitions would exceed %d MiB; delete some, or use smaller records", ErrTooMany, maxCatalogBytes>>20)
+	}
+	return nil
+}
+
+// store fails with meta.ErrConflict if the entry has changed since sc was read.
+func (s *Service) store(ctx context.Context, sc *Schedule) error {
+	_, err := s.meta.Commit(ctx, &meta.SetEntry{Space: metalog.ScheduleSpace, Key: sc.Name, Value: sc.encode(), Check: true, IfVersion: sc.version})
+	return err
+}
+
+// Delete deletes a schedule if authorize accepts it. The controller then deletes its state.
+func (s *Service) Delete(ctx context.Context, name string, authorize func(*Schedule) error) error {
+	for {
+		sc, err := s.latest(ctx, name)
+		if err == nil {
+			err = authorize(sc)
+		}
+		if err == nil {
+			_, err = s.meta.Commit(ctx, &meta.SetEntry{Space: metalog.ScheduleSpace, Key: name, Delete: true, Check: true, IfVersion: sc.version})
+		}
+		if !errors.Is(err, meta.ErrConflict) {
+			return err
+		}
+	}
+}
+
+func (s *Service) awaitUpgraded(ctx context.Context) error {
+	if !s.meta.Allows(format.Schedules) && !s.meta.AwaitAllowed(ctx, format.Schedules) {
+		return fmt.Errorf("%w: %s", ErrNotUpgraded, s.meta.ExplainUpgrade(ctx))
+	}
+	// An upgraded single node allows a feature before its first heartbeat, but the controller's commands need the agreed version.
+	if err := s.meta.AwaitCondition(ctx, func() bool { return s.meta.AgreedOn(format.Schedules) }); err != nil {
+		return fmt.Errorf("%w: the cluster has not agreed on a version yet: %v", server.ErrUnavailable, err)
+	}
+	return nil
+}
+
+func randomID() string {
+	var id [timetable.IDLength / 2]byte
+	_, _ = rand.Read(id[:]) // never fails (crypto/rand since Go 1.24)
+	return hex.EncodeToString(id[:])
+}
