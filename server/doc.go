@@ -36,7 +36,7 @@
 //	internal/clusteradmin  describes the cluster, drains nodes, reassigns partitions, elects leaders
 //	internal/spreader      moves replicas to spread them across racks and nodes
 //	internal/restore       the node's side of package backup
-//	internal/entries       the metadata entries of queues and the schema registry
+//	internal/entries       the metadata entries of queues, schedules and the schema registry
 //	internal/producerids   allocates producer ids, and maps producer names to them
 //	internal/watch         notifies a partition's readers of changes, and shares their reads
 //	internal/confirm       shares one leadership check between concurrent requests
@@ -94,6 +94,11 @@
 //	queue/membership         the pure state machine of a Kafka share group's members
 //	queue/push               delivers records as webhooks
 //	queue/push/internal/breaker  the pure state machine that tells outages from bad records
+//
+// Schedules:
+//
+//	schedule            definitions, and the writes at their due times on the controller
+//	internal/timetable  the pure rules: cron expressions, missed times and the state of runs
 //
 // The schema registry:
 //

@@ -98,13 +98,17 @@ func (r *restoring) checkRelease(ctx context.Context) error {
 	return err
 }
 
-// checkSupport rejects a node of a release without queues or mirrors, which would store their
-// definitions but not their state. Later releases check their cluster themselves.
+// checkSupport rejects a node of a release without queues, mirrors or schedules, which would store their
+// definitions but not use them. Later releases check their cluster themselves.
 func (r *restoring) checkSupport(ctx context.Context) error {
 	for _, kind := range []struct {
 		noun, path string
 		count      int
-	}{{"queue", client.Path("queues") + "?limit=1", r.m.Queues()}, {"mirror", client.Path("mirrors"), r.m.Mirrors()}} {
+	}{
+		{"queue", client.Path("queues") + "?limit=1", r.m.Queues()},
+		{"mirror", client.Path("mirrors"), r.m.Mirrors()},
+		{"schedule", client.Path("schedules") + "?limit=1", r.m.Schedules()},
+	} {
 		if kind.count == 0 {
 			continue
 		}

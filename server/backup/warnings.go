@@ -25,6 +25,7 @@ func (r *restoring) warn(ctx context.Context) error {
 	}
 	r.warnQueues()
 	r.warnMirrors()
+	r.warnSchedules()
 	return r.warnRacks(ctx)
 }
 

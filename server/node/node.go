@@ -130,6 +130,8 @@ type Tuning struct {
 	DialMirror func(context.Context, netip.AddrPort) (net.Conn, error)
 	// ScheduleMutation disables safeguards of schedules, to check that tests then fail.
 	ScheduleMutation schedule.Mutation
+	// ScheduleClock is a clock for schedules alone; nil: that of the node.
+	ScheduleClock func() time.Time
 	// ClockMoved returns a channel that is closed when the test next moves the clock, which wakes the scheduler.
 	ClockMoved func() <-chan struct{}
 	// ScheduleStep is called after each step of a scheduled run. It may block until ctx is done.

@@ -11,12 +11,16 @@ import (
 // openSchedules creates the node's schedule service. The broker has not started yet.
 func (n *Node) openSchedules() {
 	log, _, _ := n.broker.Internals()
+	now := n.o.Now
+	if n.o.Tuning.ScheduleClock != nil {
+		now = n.o.Tuning.ScheduleClock
+	}
 	n.schedules = schedule.New(schedule.Options{
 		Broker: n.broker, Metadata: log, Watch: n.broker.ScheduleEntries().Watch, Security: n.Security(),
 		Validator: func(ctx context.Context, topic string, v topicconfig.Validation) queue.RecordCheck {
 			return n.schemas.NewFinder(ctx).Validator(topic, v).Check
 		},
-		Now: n.o.Now, Logger: n.log.With("part", "schedules"), Registry: n.registry,
+		Now: now, Logger: n.log.With("part", "schedules"), Registry: n.registry,
 		Mutation: n.o.Tuning.ScheduleMutation, ClockMoved: n.o.Tuning.ClockMoved, AfterStep: n.o.Tuning.ScheduleStep,
 	})
 }

@@ -72,7 +72,7 @@ type Options struct {
 	AfterStep  func(ctx context.Context, step Step)
 }
 
-// Mutation disables safeguards, to check that tests then fail. Either one alone is enough for a short failover.
+// Mutation disables safeguards, to check that tests then fail.
 type Mutation struct {
 	// SkipsSearch assumes that the record of an open intent is not in the log.
 	SkipsSearch bool

@@ -39,6 +39,9 @@ func API(t testing.TB, d api.Deps) http.Handler {
 	if d.Queues != nil {
 		d.Queues = &httpQueues{Queues: d.Queues, book: book}
 	}
+	if d.Schedules != nil {
+		d.Schedules = &httpSchedules{Schedules: d.Schedules, book: book}
+	}
 	h := api.New(d)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, end := book.Begin(r.Context())

@@ -62,6 +62,9 @@ func TestEveryMethodTakesProof(t *testing.T) {
 	for method := range reflect.TypeFor[spreader]().Methods() {
 		seen["Broker."+method.Name] = true
 	}
+	for method := range reflect.TypeFor[api.Schedules]().Methods() { // their topic is known only during the call
+		seen["Schedules."+method.Name] = true
+	}
 	for name := range rows {
 		if method, _, _ := strings.Cut(name, "/"); !seen[method] {
 			t.Errorf("there is no method %s", name)

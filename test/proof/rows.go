@@ -156,8 +156,15 @@ func methodRows() map[string]row {
 		"Transactions.List":                 transactional(describe).found(),
 		"Transactions.AbortIn":              cluster(auth.ClusterAction),
 
+		"Schedules.Get":        topic(describe, write).found(),
+		"Schedules.Status":     topic(describe, write),
+		"Schedules.CheckTopic": topic(write),
+		"Schedules.Configure":  topic(write),
+		"Schedules.Delete":     topic(write),
+		"Schedules.RunNow":     topic(write),
+
 		"Queues.Get":              group(describe, read),
-		"Queues.Latest":           group(read),
+		"Queues.Latest":           group(read, remove),
 		"Queues.Validate":         group(read),
 		"Queues.Validate/topics":  topic(read),
 		"Queues.Configure":        group(read),
