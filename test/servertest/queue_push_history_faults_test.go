@@ -8,12 +8,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 	"unicode/utf8"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/test/long"
+	"github.com/chroniklog/chronik/test/s3test"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -83,6 +85,23 @@ func TestWebhookHistoryLimitsRestartAndBackup(t *testing.T) {
 	}
 	testWebhook(t, restored)
 	awaitAttempts(t, restored, 1)
+}
+
+func TestWebhookHistoryCausesNoRestorePoint(t *testing.T) {
+	parallel(t)
+	e, s := newPushEndpoint(t).listen(), s3test.Start(t)
+	n := Start(t, pushAllow(e.addr), withStore(s.URL(""), shortest, time.Hour))
+	create(t, n, `{"name":"t"}`)
+	pushCreate(t, n, e, `"paused":true,`, "")
+	testWebhook(t, n)
+	before := awaitBackup(t, n)
+	testWebhook(t, n)
+	if after := awaitBackup(t, n); after.Number != before.Number {
+		t.Errorf("an attempt has caused the restore point %+v", after)
+	}
+	if list := attemptsOf(t, restorePoint(t, s.URL(""), backupOptions()), allAttempts); len(list) != 0 {
+		t.Errorf("the restore point has %d attempts", len(list))
+	}
 }
 
 func TestWebhookHistoryOfHostileResponses(t *testing.T) {

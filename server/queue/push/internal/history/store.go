@@ -1,6 +1,6 @@
 // Package history stores the attempts of webhooks in a compacted internal topic.
 //
-// The id of a queue hashes to a partition of the topic, whose leader keeps an attempts.Table in memory (shard.go).
+// The id of a queue selects a partition of the topic, whose leader keeps an attempts.Table in memory (shard.go).
 // Each node collects its attempts in a table for each partition, and sends them to that leader in batches
 // (outbox.go). Recording an attempt never waits and never fails: a full outbox forgets older attempts.
 package history
@@ -9,7 +9,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"log/slog"
 	"math/rand/v2"
 	"sync"
@@ -107,7 +106,8 @@ func Start(o Options) *Store {
 	return s
 }
 
-func partitionOf(queue [16]byte) int32 { return int32(crc32.ChecksumIEEE(queue[:]) % partitions) }
+// partitionOf needs no hash, because ids are random.
+func partitionOf(queue [16]byte) int32 { return int32(queue[0] % partitions) }
 
 // Close stores the attempts that are waiting, unless ctx ends or callTimeout passes first.
 func (s *Store) Close(ctx context.Context) {
