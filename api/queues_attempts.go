@@ -108,10 +108,14 @@ func attemptPosition(token string) (*push.AttemptPosition, error) {
 	return &p, nil
 }
 
+func errNoWebhooks() error {
+	return problem.Errorf(problem.CodeNotFound, "this node does not send webhooks")
+}
+
 // webhookQueue returns the latest version of a queue if the caller may read all of its topics.
 func (s *Server) webhookQueue(ctx context.Context, who *auth.Identity, name string) (*queue.Queue, error) {
 	if s.webhooks == nil {
-		return nil, problem.Errorf(problem.CodeNotFound, "this node does not send webhooks")
+		return nil, errNoWebhooks()
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.limits.AppendTimeout)
 	defer cancel()
@@ -132,48 +136,31 @@ func (s *Server) listQueueAttempts(w http.ResponseWriter, r *http.Request, name 
 }
 
 // listJobAttempts implements GET /v1/queues/{queue}/jobs/{topic}/{partition}/{offset}/attempts.
+// The job's record need not exist any longer.
 func (s *Server) listJobAttempts(w http.ResponseWriter, r *http.Request, name string) error {
-	q, err := s.webhookQueue(r.Context(), middleware.Identity(w), name)
+	if s.webhooks == nil {
+		return errNoWebhooks()
+	}
+	q, id, err := s.jobOfPath(w, r, name)
 	if err != nil {
 		return err
 	}
-	job, err := s.attemptedJob(r, q)
+	if _, ok := q.Subscriptions[id.Topic]; !ok {
+		return fmt.Errorf("%w: topic %.249q is not one of the topics of queue %q", queue.ErrUnknownJob, id.Topic, q.Name)
+	}
+	t, err := s.broker.Topic(id.Topic)
 	if err != nil {
 		return err
 	}
-	return s.writeAttempts(w, r, q, &job)
-}
-
-// attemptedJob returns the job of the path. Its record need not exist any longer.
-func (s *Server) attemptedJob(r *http.Request, q *queue.Queue) (job push.Job, err error) {
-	name, err := request.PathTopic(r)
+	offsets, err := s.broker.Offsets(r.Context(), id.Topic, id.Partition)
 	if err != nil {
-		return job, err
+		return err
 	}
-	if job.Partition, err = request.PathPartition(r); err != nil {
-		return job, err
+	if id.Offset >= offsets.HighWatermark {
+		return fmt.Errorf("%w: %s/%d has no record at offset %d; its next offset is %d",
+			queue.ErrUnknownJob, id.Topic, id.Partition, id.Offset, offsets.HighWatermark)
 	}
-	offset, err := request.PathParam(r, "offset")
-	if err != nil {
-		return job, err
-	}
-	if job.Offset, err = request.ParseOffset("offset", offset); err != nil {
-		return job, err
-	}
-	if _, ok := q.Subscriptions[name]; !ok {
-		return job, fmt.Errorf("%w: queue %s does not read topic %s", queue.ErrUnknownJob, problem.Quote(q.Name), problem.Quote(name))
-	}
-	t, err := s.broker.Topic(name)
-	if err != nil {
-		return job, err
-	}
-	job.TopicID = t.ID
-	offsets, err := s.broker.Offsets(r.Context(), name, job.Partition)
-	if err == nil && job.Offset >= offsets.HighWatermark {
-		err = fmt.Errorf("%w: %s/%d has no record at offset %d; its next offset is %d",
-			queue.ErrUnknownJob, name, job.Partition, job.Offset, offsets.HighWatermark)
-	}
-	return job, err
+	return s.writeAttempts(w, r, q, &push.Job{TopicID: t.ID, Partition: id.Partition, Offset: id.Offset})
 }
 
 // writeAttempts responds with a page of a queue's attempts, or of those of one job.

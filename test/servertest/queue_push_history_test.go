@@ -132,6 +132,12 @@ func TestWebhookHistory(t *testing.T) {
 	if url := attemptsOf(t, n, allAttempts)[0].URL; url != "http://"+e.addr+"/hook" {
 		t.Errorf("the former URL is shown as %s", url)
 	}
+	pushAwait(t, n, "the accepts", pushQueue.finished)
+	call(t, n, "POST /v1/queues/q/jobs/t/0/0/resend", "").want(t, http.StatusOK)
+	awaitAttempts(t, n, 4)
+	if list := attemptsOf(t, n, "jobs/t/0/0/attempts?limit=9"); len(list) != 3 || list[0].WebhookID == list[1].WebhookID {
+		t.Errorf("after a resend: %+v", list)
+	}
 	call(t, n, "DELETE /v1/topics/t", "").want(t, http.StatusNoContent)
 	create(t, n, `{"name":"t","partitions":1}`)
 	produce(t, n, "t", "another record at offset 0")
@@ -152,7 +158,7 @@ func TestWebhookHistory(t *testing.T) {
 			call(t, n, fmt.Sprintf("GET /v1/topics/%s/partitions/%d/records?offset=0", historyTopic, p), "").want(t, http.StatusOK).decode(t, &page)
 			tombstones += len(slices.DeleteFunc(page.Records, func(r struct{ Value *string }) bool { return r.Value != nil }))
 		}
-		return tombstones == 4, tombstones
+		return tombstones == 5, tombstones
 	})
 }
 
