@@ -55,7 +55,7 @@ func TestBrowserQueues(t *testing.T) {
 	s.shot("queues")
 
 	s.press("workers")
-	cells("[data-dead-letter]", "bad "+markup, "jobs / 0, offset 0", "1", markup)
+	cells("[data-dead-letter]", "bad "+markup, "1", markup)
 	s.checkAccessibility("queue")
 	s.shot("queue")
 

@@ -312,10 +312,10 @@ func (s *schemaSite) queue(endpoint string) {
 	s.call("PATCH", "/v1/queues/packers", fmt.Sprintf(`{"push":{"url":%q}}`, endpoint))
 	s.show("queues/packers")
 	s.awaitAll("[data-dead-letter] .clip", "9007199254740995", bigOrder)
-	s.openDialog("Change")
+	s.openDialog("Edit")
 	s.choose("value", "decoded")
 	s.press("Save")
-	s.awaitText("decoded Change")
+	s.await(`[...document.querySelectorAll(".facts dd")].some((e) => e.innerText === "decoded")`)
 	s.shot("queue")
 }
 

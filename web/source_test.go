@@ -45,7 +45,8 @@ func layer(t *testing.T, name string) int {
 	t.Helper()
 	folder, _, _ := strings.Cut(name, "/")
 	folders := []string{
-		"lib", "api", "ui", "groups", "transactions", "cluster", "access", "records", "queues", "mirrors", "schemas", "topics", "app.js",
+		"lib", "api", "ui", "groups", "transactions", "cluster", "access", "records", "queues", "schedules",
+		"mirrors", "schemas", "topics", "app.js",
 	}
 	rank := slices.Index(folders, folder)
 	if rank < 0 {

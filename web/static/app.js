@@ -15,7 +15,11 @@ import {Groups} from './groups/list.js';
 import {Mirror} from './mirrors/detail.js';
 import {Mirrors} from './mirrors/list.js';
 import {Queue} from './queues/detail.js';
+import {Job} from './queues/job.js';
 import {Queues} from './queues/list.js';
+import {QueueHealth} from './queues/overview.js';
+import {Schedule} from './schedules/detail.js';
+import {Schedules} from './schedules/list.js';
 import {SchemaByID} from './schemas/byid.js';
 import {Subject} from './schemas/detail.js';
 import {Subjects} from './schemas/list.js';
@@ -37,6 +41,7 @@ const sections = [
   ['topics', 'Topics'],
   ['groups', 'Groups'],
   ['queues', 'Queues'],
+  ['schedules', 'Schedules'],
   ['schemas', 'Schemas'],
   ['transactions', 'Transactions'],
   ['mirrors', 'Mirrors'],
@@ -56,13 +61,18 @@ function View({path, query}) {
   const [section = '', name] = path;
   const [failure, retry] = useErrorBoundary();
   if (failure) return html`<${Notice} problem=${failure} retry=${retry} />`;
-  if (section === '' && path.length === 0) return html`<${Overview} query=${query} />`;
+  if (section === '' && path.length === 0) return html`<${Overview} query=${query}><${QueueHealth} /><//>`;
   if (section === 'topics' && name === undefined) return html`<${Topics} query=${query} />`;
   if (section === 'topics') return html`<${Topic} key=${name} name=${name} part=${path[2]} query=${query} />`;
   if (section === 'groups' && name === undefined) return html`<${Groups} query=${query} />`;
   if (section === 'groups') return html`<${Group} key=${name} name=${name} query=${query} />`;
   if (section === 'queues' && name === undefined) return html`<${Queues} query=${query} />`;
-  if (section === 'queues') return html`<${Queue} key=${name} name=${name} />`;
+  if (section === 'queues' && path[2] === 'jobs') {
+    return html`<${Job} key=${JSON.stringify(path)} name=${name} parts=${path.slice(3)} query=${query} />`;
+  }
+  if (section === 'queues') return html`<${Queue} key=${name} name=${name} part=${path[2]} query=${query} />`;
+  if (section === 'schedules' && name === undefined) return html`<${Schedules} query=${query} />`;
+  if (section === 'schedules') return html`<${Schedule} key=${name} name=${name} />`;
   if (section === 'schemas' && query.id) return html`<${SchemaByID} key=${query.id} query=${query} />`;
   if (section === 'schemas' && name === undefined) return html`<${Subjects} query=${query} />`;
   if (section === 'schemas') return html`<${Subject} key=${name} name=${name} query=${query} />`;
@@ -170,7 +180,7 @@ function Console() {
         class=${`${section === 'topics' && path[1] ? 'wide' : ''} ${lost ? 'old' : ''}`}>
         ${lost && html`<${UnreachableBanner} since=${lost} cluster=${cluster.data} />`}
         <${UnconfirmedBanner} />
-        ${cluster.data && ['topics', 'groups', 'queues', 'schemas', 'mirrors'].includes(section) && html`
+        ${cluster.data && ['topics', 'groups', 'queues', 'schedules', 'schemas', 'mirrors'].includes(section) && html`
           <${NoControllerNotice} cluster=${cluster.data} />`}
         <${View} key=${section} path=${path} query=${query} />
       </main>

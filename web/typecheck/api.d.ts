@@ -68,13 +68,36 @@ declare namespace API {
   }
   interface QueuePush {
     url: string; concurrency: number; timeout_ms: number; has_authorization: boolean; owner?: string; error?: string;
-    error_since?: string; probing?: boolean; value?: string;
+    error_since?: string; probing?: boolean; value?: string; header_names?: string[]; secret?: string;
   }
+  interface QueueRateLimit { deliveries: number; period_ms?: number }
   interface Queue extends QueueCounts {
     name: string; topics: string[]; from: string; lock_ms: number; max_deliveries: number; max_locked: number;
     backoff_ms: number[]; dead_letter_topic?: string | null; dead_letter_owner?: string;
-    ordering: string; paused: boolean; push?: QueuePush | null;
+    ordering: string; paused: boolean; push?: QueuePush | null; where?: string; rate_limit?: QueueRateLimit | null;
     incomplete?: boolean; partitions?: QueuePartition[];
+  }
+  // A job's numbers are text if they come from the page's URL.
+  interface JobID { topic: string; partition: number | string; offset: number | string }
+  interface Job extends TopicPartition {
+    offset: number; state: string; detail?: string; deliveries?: number; redrives?: number; due_at?: string;
+    locked_until?: string; last_error?: string; last_error_at?: string; record?: Record;
+  }
+  interface DeadLetters { jobs: Job[]; failed?: number; first_failure?: string; next_page_token?: string }
+  interface Attempt extends Partial<JobID> {
+    time: string; duration_ms: number; result: string; url: string; node: number; webhook_id: string;
+    delivery?: number; status?: number; error?: string; response?: string; response_truncated?: boolean;
+  }
+  interface Attempts { attempts: Attempt[]; next_page_token?: string }
+
+  type ScheduleRecord = Partial<Pick<Record, 'key' | 'key_encoding' | 'value' | 'encoding' | 'headers' | 'partition'>>;
+  interface ScheduleRun extends TopicPartition {
+    offset: number; due_at: string; written_at: string; manual?: boolean; skipped?: number;
+  }
+  interface Schedule {
+    name: string; cron: string; timezone: string; topic: string; record?: ScheduleRecord; missed: string;
+    paused: boolean; owner?: string; next_runs: string[]; last_runs: ScheduleRun[]; error?: string;
+    error_since?: string;
   }
 
   interface MirrorLag { state: string; lag_records: number; lag_seconds: number }

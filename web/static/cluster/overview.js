@@ -17,8 +17,9 @@ import {Plot} from './plot.js';
 import {RackNotices} from './racks.js';
 import {now, plotSamples, Rates, sampleMs} from './rates.js';
 
-// Overview plots the rates of the node in the URL parameter node, or of all nodes together.
-export function Overview({query}) {
+// Overview plots the rates of the node in the URL parameter node, or of all nodes together. Its children
+// follow the cluster's health.
+export function Overview({query, children}) {
   const load = useLoad(readCluster, [], sampleMs);
   const rates = useRef(new Rates());
   const rateLoad = useLoad((signal) => rates.current.read(signal), [], sampleMs);
@@ -38,6 +39,7 @@ export function Overview({query}) {
       <${RackNotices} cluster=${cluster} />
       ${rateLoad.data && html`<${MirrorNotices} />`}
       <${Health} cluster=${cluster} />
+      ${children}
       <h2>Nodes</h2>
       <${NodeTable} cluster=${cluster} />
       ${rateLoad.data && html`<${Backup} />`}

@@ -1,62 +1,116 @@
-// The newest dead letters of a queue, read from its dead-letter topic.
+// The dead jobs of a queue: pages, search, and the redrive of selected or matching ones.
+import {useState} from 'preact/hooks';
 import {getDecoded} from '../api/decoded.js';
 import {keyOf, Preview, valueOf} from '../records/content.js';
+import {SearchForm} from '../records/search/form.js';
+import {filterParams, searchErrorOf, searchOf} from '../records/search/query.js';
 import {Loaded, Table} from '../ui/components.js';
-import {clock} from '../ui/format.js';
+import {curl, CurlButton} from '../ui/curl.js';
+import {clock, count} from '../ui/format.js';
 import {html} from '../ui/html.js';
 import {useLoad} from '../ui/load.js';
-import {requirePermission} from '../ui/permissions.js';
+import {GuardedButton} from '../ui/permissions.js';
 import {href} from '../ui/route.js';
+import {requireRead, toOperate} from './access.js';
+import {Redrive} from './actions.js';
+import {jobHref, jobName, TokenPages} from './links.js';
 
-const limit = 50;
+const path = '/v1/queues/{queue}/dead-letters';
+const pageLength = 50;
 
-// deadHeader returns the last header of its name, because a record that died in several queues has one from each.
-const deadHeader = (/** @type {API.Record} */ record, /** @type {string} */ name) =>
-  record.headers.findLast((header) => header.name === 'chronik-dead-' + name)?.value ?? '';
+// maxRequests limits the requests for one page of a search.
+const maxRequests = 20;
 
-// DeadLetters explains why there is no list if the queue has no dead-letter topic that the user may see.
-export function DeadLetters(/** @type {{queue: API.Queue}} */ {queue: {name, dead_letter_topic: topic}}) {
+// whereOf returns the expression for the search in a URL, if it has one.
+function whereOf(/** @type {UI.Query} */ query) {
+  const search = searchOf(query);
+  return search?.kind === 'key' ? `key == ${JSON.stringify(search.text)}` : filterParams(search).where;
+}
+
+// readPage joins responses, because those of a search can be short or empty.
+/** @type {(queue: API.Queue, query: UI.Query, signal: AbortSignal) => Promise<API.DeadLetters>} */
+async function readPage(queue, query, signal) {
+  await requireRead(queue);
+  const where = whereOf(query);
+  /** @type {API.DeadLetters} */
+  let all = {jobs: [], next_page_token: query.page_token};
+  for (let i = 0; i < maxRequests && all.jobs.length < pageLength && (i === 0 || all.next_page_token); i++) {
+    /** @type {API.DeadLetters} */
+    const page = await getDecoded(path, {vars: {queue: queue.name}, signal,
+      query: {where, limit: pageLength - all.jobs.length, page_token: all.next_page_token}});
+    all = {jobs: [...all.jobs, ...page.jobs], failed: (all.failed ?? 0) + (page.failed ?? 0),
+      first_failure: all.first_failure ?? page.first_failure, next_page_token: page.next_page_token};
+  }
+  return all;
+}
+
+/** @typedef {{queue: API.Queue, query: UI.Query, version: number, report: (result: string) => void}} Props */
+
+// DeadLetters reloads when version changes. URL parameters: those of a search of records, and page_token.
+export function DeadLetters(/** @type {Props} */ {queue, query, version, report}) {
+  const where = whereOf(query), view = JSON.stringify([where, query.page_token]);
+  /** @type {UI.Link} */
+  const to = (change) => href(['queues', queue.name], {...query, page_token: '', ...change});
+  const loaded = useLoad(async (signal) => ({view, page: await readPage(queue, query, signal)}), [view, version],
+    where ? 0 : 5000);
+  // The rows of an earlier search must not appear as the matches of this one.
+  const load = {...loaded, data: loaded.data?.view === view ? loaded.data.page : undefined};
+  const [selected, setSelected] = useState(/** @type {string[]} */ ([]));
+  const [redriving, setRedriving] = /** @type {UI.State<{jobs?: API.JobID[], where?: string} | undefined>} */ (
+    useState());
+  /** @type {API.Job[]} */
+  const jobs = load.data?.jobs ?? [];
+  const chosen = jobs.filter((job) => selected.includes(jobName(job)))
+    .map(({topic, partition, offset}) => ({topic, partition, offset}));
+  const fault = searchErrorOf(load.error), sampled = queue.dead_letter_topic ?? queue.topics[0];
+  const needs = toOperate(queue.name), all = jobs.length > 0 && chosen.length === jobs.length;
+  const command = curl('GET', path, {vars: {queue: queue.name}, query: {where, page_token: query.page_token}});
   return html`
-    <h2>Dead letters</h2>
-    ${topic ? html`<${Newest} queue=${name} topic=${topic} />` : html`<p class="empty">${topic === null
-      ? 'This queue has no dead-letter topic. Dead records are counted, and can be redriven.'
-      : 'You do not have permission to see the dead-letter topic.'}</p>`}`;
-}
-
-function Newest(/** @type {{queue: string, topic: string}} */ {queue, topic}) {
-  const load = useLoad(async (signal) => {
-    await requirePermission(['Read', 'Topic', topic], {unlessOpen: true});
-    const query = {order: 'newest', limit};
-    return (await getDecoded('/v1/topics/{topic}/records', {vars: {topic}, query, signal})).records;
-  }, [], 5000);
-  return html`<${Loaded} load=${load}>${(/** @type {API.Record[]} */ records) => {
-    if (records.length === 0) return html`<p class="empty">No dead letters.</p>`;
-    const own = records.filter((record) => deadHeader(record, 'queue') === queue); // queues can share the topic
-    return html`
-      ${own.length > 0 && html`
-        <${Table} label="Dead letters" lines head=${['Time', 'Reason', 'Origin', '#Deliveries', 'Key', 'Value']}>
-          ${own.map((record) => html`<${Row} key=${record.partition + '/' + record.offset} topic=${topic}
-            record=${record} />`)}
+    <div class="bar tools">
+      ${sampled && html`<${SearchForm} topic=${{name: sampled}} ...${{query, to, fault}} retry=${load.reload} />`}
+      <${CurlButton} commands=${[['List the dead jobs', command]]} />
+      ${where && html`<${GuardedButton} needs=${needs} disabled=${jobs.length === 0}
+        onClick=${() => setRedriving({where})}>Redrive all matches<//>`}
+      <${GuardedButton} needs=${needs} disabled=${chosen.length === 0}
+        onClick=${() => setRedriving({jobs: chosen})}>Redrive selected<//>
+    </div>
+    ${!fault && html`<${Loaded} load=${load}>${(/** @type {API.DeadLetters} */ page) => html`
+      ${jobs.length === 0 ? html`<p class="empty">${emptyText(where, page)}</p>` : html`
+        <label class="check"><input type="checkbox" name="all" checked=${all}
+          onChange=${() => setSelected(all ? [] : jobs.map(jobName))} /> Select all ${jobs.length} on this page</label>
+        <${Table} label="Dead letters" lines head=${['Job', 'Time', 'Reason', '#Deliveries', 'Key', 'Value']}>
+          ${jobs.map((job) => html`<${Row} key=${jobName(job)} queue=${queue.name} ...${{job, selected, setSelected}}
+            />`)}
         <//>`}
-      <p class="muted small">${own.length > 0 ? 'Showing' : 'There are no'} dead letters of this queue among the newest
-        ${' ' + limit} records of <a href=${href(['topics', topic])}>${topic}</a>. Redrive does not remove them.</p>`;
-  }}<//>`;
+      ${Boolean(page.failed) && html`<p class="muted small name">Records for which the expression could not be
+        ${' '}evaluated: ${count(page.failed)}. The first: ${page.first_failure}</p>`}
+      <${TokenPages} query=${query} next=${page.next_page_token} to=${to} />`}
+    <//>`}
+    ${queue.dead_letter_topic === null && html`<p class="muted small">This queue has no dead-letter topic, so a dead
+      ${' '}job is kept only as long as its record.</p>`}
+    ${redriving && html`<${Redrive} queue=${queue} ...${redriving} report=${report}
+      close=${() => { setRedriving(undefined); setSelected([]); }} />`}`;
 }
 
-/** @type {(topic: string, partition: string | number, offset: string | number) => string} */
-const recordLink = (topic, partition, offset) => href(['topics', topic], {partition, offset, open: offset});
+function emptyText(/** @type {string | undefined} */ where, /** @type {API.DeadLetters} */ page) {
+  if (page.next_page_token) return 'No matches so far. Select Older to continue the search.';
+  return where ? 'No dead letter matches.' : 'No dead letters.';
+}
 
-function Row(/** @type {{topic: string, record: API.Record}} */ {topic, record}) {
-  const [origin, partition, offset] = ['topic', 'partition', 'offset'].map((name) => deadHeader(record, name));
+/** @typedef {{queue: string, job: API.Job, selected: string[], setSelected: (names: string[]) => void}} RowProps */
+
+function Row(/** @type {RowProps} */ {queue, job, selected, setSelected}) {
+  const name = jobName(job), checked = selected.includes(name), {record, last_error_at: at} = job;
+  const toggle = () => setSelected(checked ? selected.filter((other) => other !== name) : [...selected, name]);
   return html`
     <tr data-dead-letter>
-      <th scope="row"><a data-row href=${recordLink(topic, record.partition, record.offset)}><time>${
-        clock(record.timestamp)}</time></a></th>
-      <td class="name" data-of="Reason">${deadHeader(record, 'reason') || '–'}</td>
-      <td class="name" data-of="Origin"><a href=${recordLink(origin, partition, offset)}>${
-        `${origin} / ${partition}, offset ${offset}`}</a></td>
-      <td class="number" data-of="Deliveries">${deadHeader(record, 'deliveries')}</td>
-      <td class="clip" data-of="Key"><${Preview} ...${keyOf(record)} none="–" /></td>
-      <td class="clip" data-of="Value"><${Preview} ...${valueOf(record)} none="null" /></td>
+      <th scope="row" class="job"><input type="checkbox" aria-label=${'Select ' + name} checked=${checked}
+        onChange=${toggle} /> <a data-row href=${jobHref(queue, job)}>${name}</a></th>
+      <td data-of="Time">${at ? html`<time title=${at}>${clock(Date.parse(at))}</time>` : '–'}</td>
+      <td class="name" data-of="Reason">${job.last_error || '–'}</td>
+      <td class="number" data-of="Deliveries">${count(job.deliveries)}</td>
+      <td class="clip" data-of="Key"><${Preview} ...${record && keyOf(record)} none="–" /></td>
+      <td class="clip" data-of="Value"><${Preview} ...${record && valueOf(record)}
+        none=${record ? 'null' : 'no longer available'} /></td>
     </tr>`;
 }

@@ -1,57 +1,84 @@
-// The screen for one queue: its counts, failures, settings and partitions, with pause and redrive.
+// The screen for one queue: its counts, failures and settings, the actions on it, and tabs for its dead letters,
+// webhook attempts and partitions.
 import {useState} from 'preact/hooks';
-import {get, patch, post} from '../api/client.js';
-import {Facts, Field, Loaded, NameHeading, Notice, Table} from '../ui/components.js';
+import {get, patch} from '../api/client.js';
+import {Facts, Loaded, NameHeading, Notice, Table, Tabs} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
 import {clock, count} from '../ui/format.js';
-import {FormDialog, useForm} from '../ui/forms.js';
 import {html} from '../ui/html.js';
 import {useAction, useLoad} from '../ui/load.js';
 import {GuardedButton} from '../ui/permissions.js';
 import {href} from '../ui/route.js';
-import {valueText} from '../ui/units.js';
+import {toOperate} from './access.js';
+import {DeleteQueue, Purge, Redrive, RotateSecret} from './actions.js';
+import {Attempts, TestRequest} from './attempts.js';
 import {CountCells, countColumns, CountTiles} from './counts.js';
 import {DeadLetters} from './deadletters.js';
+import {QueueForm} from './form.js';
+import {FindJob} from './job.js';
+import {rateText, span} from './settings.js';
 import {describeBlocked, Status} from './status.js';
 
-// Queue refreshes every two seconds.
-export function Queue(/** @type {{name: string}} */ {name}) {
+// Queue refreshes every two seconds, and shows the tab named in the path: "#/queues/NAME/attempts".
+export function Queue(/** @type {{name: string, part?: string, query: UI.Query}} */ {name, part = 'dead', query}) {
   const vars = {queue: name};
-  const load = useLoad((signal) => get('/v1/queues/{queue}', {vars, signal}), [], 2000);
-  const [redriving, setRedriving] = useState(false);
-  const [redriven, setRedriven] = /** @type {UI.State<number | undefined>} */ (useState());
+  const [version, setVersion] = useState(0);
+  const load = useLoad((signal) => get('/v1/queues/{queue}', {vars, signal}), [version], 2000);
+  const [open, setOpen] = /** @type {UI.State<{dialog: Function} | undefined>} */ (useState());
+  const [result, setResult] = useState('');
   const {act, error} = useAction();
   /** @type {API.Queue | undefined} */
   const current = load.data;
+  const reload = () => setVersion((n) => n + 1);
   const change = {vars, body: {paused: !current?.paused}};
-  const togglePause = () => act(() => patch('/v1/queues/{queue}', change).then(load.reload));
-  const close = () => { setRedriving(false); load.reload(); };
+  const togglePause = () => act(() => patch('/v1/queues/{queue}', change).then(reload));
+  const opens = (/** @type {Function} */ dialog) => () => { setOpen({dialog}); setResult(''); };
+  const close = () => { setOpen(undefined); reload(); };
+  const report = (/** @type {string} */ text) => { setResult(text); reload(); };
   const toggleName = current?.paused ? 'Resume' : 'Pause';
   const canRedrive = current && (current.dead > 0 || current.incomplete);
+  const operates = {needs: toOperate(name), disabled: !current};
+  const deletes = {needs: ['Delete', 'Group', name], disabled: !current};
   const commands = [
     ['Describe the queue', curl('GET', '/v1/queues/{queue}', {vars})],
     [`${toggleName} it`, curl('PATCH', '/v1/queues/{queue}', change)],
+  ];
+  const tabs = [
+    ['dead', 'Dead letters', href(['queues', name])],
+    ...(current?.push || part === 'attempts' ? [['attempts', 'Attempts', href(['queues', name, 'attempts'])]] : []),
+    ['partitions', 'Partitions', href(['queues', name, 'partitions'])],
   ];
   return html`
     <p class="crumbs"><a href=${href(['queues'])}>Queues</a> /</p>
     <div class="title">
       <${NameHeading} name=${name} />
       <${CurlButton} commands=${commands} />
-      <${GuardedButton} needs=${['Read', 'Group', name]} disabled=${!current} onClick=${togglePause}>${toggleName}<//>
-      <${GuardedButton} needs=${['Read', 'Group', name]} disabled=${!canRedrive}
-        title=${current && !canRedrive ? 'No dead records' : ''} onClick=${() => setRedriving(true)}>Redrive<//>
+      <${GuardedButton} ...${deletes} class="danger" onClick=${opens(DeleteQueue)}>Delete<//>
+      <${GuardedButton} ...${deletes} onClick=${opens(Purge)}>Purge<//>
+      <${GuardedButton} ...${operates} onClick=${togglePause}>${toggleName}<//>
+      <${GuardedButton} ...${operates} disabled=${!canRedrive}
+        title=${current && !canRedrive ? 'No dead records' : ''} onClick=${opens(Redrive)}>Redrive<//>
+      <${GuardedButton} ...${operates} disabled=${!current?.topics.length} onClick=${opens(FindJob)}>Look up a job<//>
+      <${GuardedButton} ...${operates} class="main" onClick=${opens(QueueForm)}>Edit<//>
     </div>
     <${Notice} problem=${error} />
-    ${redriven !== undefined && html`<p role="status" class="notice good">Redriven records: ${count(redriven)}</p>`}
+    ${result && html`<p role="status" class="notice good">${result}</p>`}
     <${Loaded} load=${load}>${(/** @type {API.Queue} */ queue) => html`
       <${Warnings} queue=${queue} />
       <${CountTiles} of=${queue} />
       <${Settings} queue=${queue} />
-      ${queue.push && html`<${PushSettings} queue=${name} push=${queue.push} changed=${load.reload} />`}
-      <${Partitions} partitions=${queue.partitions ?? []} />
-      <${DeadLetters} key=${queue.dead_letter_topic} queue=${queue} />`}
+      ${queue.push && html`
+        <${PushSettings} push=${queue.push} />
+        <div class="bar">
+          <${GuardedButton} ...${operates} onClick=${opens(TestRequest)}>Send a test request<//>
+          <${GuardedButton} ...${operates} onClick=${opens(RotateSecret)}>Rotate secret<//>
+        </div>`}
+      <div class="spaced"><${Tabs} tabs=${tabs} at=${part} /></div>
+      ${part === 'partitions' ? html`<${Partitions} partitions=${queue.partitions ?? []} />`
+        : part === 'attempts' ? html`<${Attempts} queue=${queue} query=${query} />`
+          : html`<${DeadLetters} ...${{queue, query, version, report}} />`}`}
     <//>
-    ${redriving && html`<${Redrive} queue=${current} done=${setRedriven} close=${close} />`}`;
+    ${open && html`<${open.dialog} queue=${current} report=${report} saved=${close} close=${close} />`}`;
 }
 
 function Warning(/** @type {{title: string, cause: string, action: string}} */ {title, cause, action}) {
@@ -72,8 +99,6 @@ function Warnings(/** @type {{queue: API.Queue}} */ {queue: {push, blocked, inco
       cause="The leader of a partition did not respond." action="Check that all nodes are running." />`}`;
 }
 
-const span = (/** @type {number} */ ms) => valueText('.ms', String(ms));
-
 const topicLink = (/** @type {string} */ topic) => html`<a href=${href(['topics', topic])}>${topic}</a>`;
 
 function Settings(/** @type {{queue: API.Queue}} */ {queue}) {
@@ -81,7 +106,9 @@ function Settings(/** @type {{queue: API.Queue}} */ {queue}) {
   return html`<${Facts} title="Settings" facts=${[
     ['Status', html`<${Status} of=${queue} />`],
     ['Topics', queue.topics.map((topic, i) => html`${i > 0 && ', '}${topicLink(topic)}`)],
+    ['Filter', queue.where ? html`<code>${queue.where}</code>` : 'none'],
     ['From', queue.from],
+    ['Rate limit', queue.rate_limit ? rateText(queue.rate_limit) : 'none'],
     ['Lock', span(queue.lock_ms)],
     ['Max deliveries', count(queue.max_deliveries)],
     ['Max locked', count(queue.max_locked)],
@@ -92,41 +119,21 @@ function Settings(/** @type {{queue: API.Queue}} */ {queue}) {
   ]} />`;
 }
 
-function PushSettings(/** @type {{queue: string, push: API.QueuePush, changed: () => void}} */ {queue, push, changed}) {
-  const [editing, setEditing] = useState(false);
-  const value = push.value ?? 'raw', close = () => { setEditing(false); changed(); };
+function PushSettings(/** @type {{push: API.QueuePush}} */ {push}) {
   return html`<${Facts} title="Push delivery" facts=${[
     ['URL', html`<code>${push.url}</code>`],
     ['Concurrency per node', count(push.concurrency)],
     ['Timeout', span(push.timeout_ms)],
     ['Authorization header', push.has_authorization ? 'set' : 'none'],
+    ['Custom headers', push.header_names?.join(', ') || 'none'],
     ['Runs as', push.owner ?? '–'],
-    ['Value', html`${value} <${GuardedButton} needs=${['Read', 'Group', queue]} class="link"
-      onClick=${() => setEditing(true)}>Change<//>`],
-  ]} />
-  ${editing && html`<${PushValue} queue=${queue} value=${value} close=${close} />`}`;
-}
-
-function PushValue(/** @type {UI.Dialog & {queue: string, value: string}} */ {queue, value, close}) {
-  const [push, set] = useForm({value});
-  const change = {vars: {queue}, body: {push}};
-  return html`
-    <${FormDialog} title="Push delivery" button="Save" close=${close}
-      submit=${() => patch('/v1/queues/{queue}', change).then(close)}
-      commands=${[['Change the setting', curl('PATCH', '/v1/queues/{queue}', change)]]}>
-      <${Field} label="Value" hint="What the endpoint receives for Avro, Protobuf and JSON Schema records">
-        <select name="value" autofocus value=${push.value} onChange=${set('value')}>
-          <option value="raw">raw: the stored bytes</option>
-          <option value="decoded">decoded: JSON</option>
-        </select>
-      <//>
-    <//>`;
+    ['Value', push.value ?? 'raw'],
+  ]} />`;
 }
 
 function Partitions(/** @type {{partitions: API.QueuePartition[]}} */ {partitions}) {
-  if (partitions.length === 0) return html`<h2>Partitions</h2><p class="empty">This queue reads no partitions.</p>`;
+  if (partitions.length === 0) return html`<p class="empty">This queue reads no partitions.</p>`;
   return html`
-    <h2>Partitions</h2>
     <${Table} label="Partitions" lines head=${['Topic', '#Partition', 'Status', ...countColumns, 'Last failure']}>
       ${partitions.map((p) => html`
         <tr key=${p.topic + '/' + p.partition}>
@@ -137,20 +144,5 @@ function Partitions(/** @type {{partitions: API.QueuePartition[]}} */ {partition
           <td class="name" data-of="Last failure">${p.last_failure_at && html`
             <time class="muted">${clock(Date.parse(p.last_failure_at))}</time>${' '}`}${p.last_failure ?? '–'}</td>
         </tr>`)}
-    <//>`;
-}
-
-function Redrive(/** @type {UI.Dialog & {queue: API.Queue, done: (records: number) => void}} */ {queue, done, close}) {
-  const vars = {queue: queue.name};
-  const submit = async () => {
-    done((await post('/v1/queues/{queue}/redrive', {vars})).redriven);
-    close();
-  };
-  return html`
-    <${FormDialog} title="Redrive dead records" button="Deliver again" submit=${submit} close=${close}
-      commands=${[['Redrive the queue', curl('POST', '/v1/queues/{queue}/redrive', {vars})]]}>
-      <p>This delivers ${count(queue.dead)} dead ${queue.dead === 1 ? 'record' : 'records'} again, with a new delivery
-        count. Fix the cause of the failures first.</p>
-      <p>Other readers of the queue's topics see no duplicates, and the dead-letter topic keeps its copies.</p>
     <//>`;
 }

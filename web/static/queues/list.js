@@ -1,4 +1,5 @@
 // The list of queues.
+import {useState} from 'preact/hooks';
 import {fetchAll} from '../api/bulk.js';
 import {FilterInput, Loaded, Table} from '../ui/components.js';
 import {curl, CurlButton, Example} from '../ui/curl.js';
@@ -7,6 +8,7 @@ import {filterByName, listPollMs, pageOf, Pagination, TruncationNote} from '../u
 import {useLoad} from '../ui/load.js';
 import {href, navigate} from '../ui/route.js';
 import {CountCells, countColumns} from './counts.js';
+import {QueueForm} from './form.js';
 import {Status} from './status.js';
 
 // Queues lists the queues by name. URL parameters: q (part of a name), page.
@@ -14,10 +16,12 @@ export function Queues(/** @type {{query: UI.Query}} */ {query}) {
   const {q = '', page} = query;
   const load = useLoad((signal) => fetchAll('/v1/queues', 'queues', signal), [],
     (list) => listPollMs(list?.items.length ?? 0));
+  const [creating, setCreating] = useState(false);
   return html`
     <div class="title">
       <h1>Queues</h1>
       <${CurlButton} commands=${[['List queues', curl('GET', '/v1/queues')]]} />
+      <button type="button" class="main" onClick=${() => setCreating(true)}>New queue</button>
     </div>
     <${FilterInput} label="Filter by name" value=${q}
       changed=${(/** @type {string} */ value) => navigate(href(['queues'], {q: value}), true)} />
@@ -27,11 +31,18 @@ export function Queues(/** @type {{query: UI.Query}} */ {query}) {
       return html`
         ${found.length === 0
           ? html`<p class="empty">No queues match “${q}”.</p>`
-          : html`<${Table} label="Queues" lines head=${['Name', 'Status', ...countColumns, '~Topics']}>
-              ${pageOf(found, page).map((queue) => html`<${Row} key=${queue.name} queue=${queue} />`)}<//>`}
+          : html`<${QueueTable} label="Queues" queues=${pageOf(found, page)} />`}
         <${Pagination} section="queues" q=${q} page=${page} length=${found.length} />
         <${TruncationNote} more=${more} />`;
-    }}<//>`;
+    }}<//>
+    ${creating && html`<${QueueForm} close=${() => setCreating(false)}
+      saved=${(/** @type {string} */ name) => navigate(href(['queues', name]))} />`}`;
+}
+
+// QueueTable shows the status and the counts of queues.
+export function QueueTable(/** @type {{label: string, queues: API.Queue[]}} */ {label, queues}) {
+  return html`<${Table} label=${label} lines head=${['Name', 'Status', ...countColumns, '~Topics']}>
+    ${queues.map((queue) => html`<${Row} key=${queue.name} queue=${queue} />`)}<//>`;
 }
 
 function Row(/** @type {{queue: API.Queue}} */ {queue}) {

@@ -15,13 +15,13 @@ const blockedReasons = {
   },
   dead_letter_failed: {
     label: 'dead letter failed', cause: 'A dead record could not be written to the dead-letter topic.',
-    action: 'See the last failure below. The dead-letter owner needs Write, and the record must be valid there.',
+    action: 'See the last failure under Partitions. The dead-letter owner needs Write, and the record must be valid.',
   },
 };
 
 // describeBlocked also handles a reason from a newer release.
 export const describeBlocked = (/** @type {string} */ reason) =>
-  blockedReasons[reason] ?? {label: reason, cause: reason, action: 'See the last failure below.'};
+  blockedReasons[reason] ?? {label: reason, cause: reason, action: 'See the last failure under Partitions.'};
 
 /** @typedef {Partial<API.Queue> & {unavailable?: boolean}} State */
 

@@ -1,4 +1,4 @@
-// The headers that frameworks add to a dead letter: its original topic, and details of the error.
+// The headers that Chronik's queues and frameworks add to a dead letter: its original topic, and details of the error.
 
 // conventions lists [header prefix, header with the topic] for Spring, Kafka Connect, Kafka Streams, SmallRye, and
 // two common custom forms.
@@ -14,10 +14,24 @@ const conventions = [
 const headerValue = (/** @type {API.Record} */ record, /** @type {string} */ name) =>
   record.headers.findLast((h) => h.name.toLowerCase() === name && h.value)?.value;
 
+const queuePrefix = 'chronik-dead-';
+
+// deadInQueue returns the queue that wrote this dead letter, if one did. A record can fail in turn in a queue and in
+// a framework. Each appends its headers, so the last header with a topic belongs to the latest failure.
+export function deadInQueue(/** @type {{headers: API.Header[]}} */ {headers}) {
+  const origin = headers.findLast((h) => h.value &&
+    (h.name === queuePrefix + 'topic' || conventions.some(([, name]) => h.name.toLowerCase() === name)));
+  return origin?.name === queuePrefix + 'topic'
+    ? {topic: origin.value, queue: headers.findLast((h) => h.name === queuePrefix + 'queue')?.value} : undefined;
+}
+
 // originalTopic returns undefined if no header names one.
 export const originalTopic = (/** @type {API.Record} */ record) =>
-  conventions.map(([, name]) => headerValue(record, name)).find(Boolean);
+  deadInQueue(record)?.topic ?? conventions.map(([, name]) => headerValue(record, name)).find(Boolean);
 
-// withoutErrorHeaders returns the headers that the record had before it failed.
-export const withoutErrorHeaders = (/** @type {API.Header[]} */ headers) =>
-  headers.filter((h) => !conventions.some(([prefix]) => h.name.toLowerCase().startsWith(prefix)));
+// withoutErrorHeaders returns the headers that the record had before it failed. A queue adds only its own headers,
+// and has already removed chronik-deliver-at, so all others are the producer's.
+export function withoutErrorHeaders(/** @type {API.Header[]} */ headers) {
+  const prefixes = deadInQueue({headers}) ? [queuePrefix] : conventions.map(([prefix]) => prefix);
+  return headers.filter((h) => !prefixes.some((prefix) => h.name.toLowerCase().startsWith(prefix)));
+}

@@ -5,12 +5,15 @@ import {Modal, Notice, Table} from '../ui/components.js';
 import {count} from '../ui/format.js';
 import {html} from '../ui/html.js';
 import {useAction, useLoad} from '../ui/load.js';
-import {originalTopic, withoutErrorHeaders} from './deadletterheaders.js';
+import {href} from '../ui/route.js';
+import {deadInQueue, originalTopic, withoutErrorHeaders} from './deadletterheaders.js';
 import {copyOf, newIdempotencyKey} from './produce.js';
 
 // Limits of one request: records, and characters of JSON.
 const maxBatchRecords = 500;
 const maxBatchLength = 1_000_000;
+
+const maxQueueLinks = 10;
 
 // batchesOf splits records into requests, in order. Each has an idempotency key, so a retry writes nothing twice.
 function batchesOf(topic, records) {
@@ -36,11 +39,13 @@ export function ReplayDeadLetters({read, close}) {
     const topics = Map.groupBy(records, originalTopic);
     const skipped = topics.get(undefined)?.length ?? 0;
     topics.delete(undefined);
-    return {topics, homeless: skipped, more, batches: [...topics].flatMap(([topic, list]) => batchesOf(topic, list))};
+    const queues = [...new Set(records.map((record) => deadInQueue(record)?.queue).filter(Boolean))];
+    return {topics, queues, homeless: skipped, more,
+      batches: [...topics].flatMap(([topic, list]) => batchesOf(topic, list))};
   }, []);
   const [sent, setSent] = useState(0); // batches
   const {act, busy, error} = useAction();
-  const {topics, homeless: skipped, more, batches} = load.data ?? {batches: []};
+  const {topics, queues, homeless: skipped, more, batches} = load.data ?? {batches: []};
   const all = batches.reduce((sum, batch) => sum + batch.records.length, 0);
   const done = batches.slice(0, sent).reduce((sum, batch) => sum + batch.records.length, 0);
   const send = () => act(async () => {
@@ -60,13 +65,18 @@ export function ReplayDeadLetters({read, close}) {
       ${load.data && html`
         ${topics.size === 0
           ? html`<p>None of these records has a header with its original topic, such as${' '}
-              <code>kafka_dlt-original-topic</code> or <code>__connect.errors.topic</code>.</p>`
+              <code>chronik-dead-topic</code>, <code>kafka_dlt-original-topic</code> or${' '}
+              <code>__connect.errors.topic</code>.</p>`
           : html`
             <p>Each record is written to its original topic, without the error headers. It also remains in this
               topic.</p>
             <${Table} label="Topics" head=${['Original topic', '#Records']}>${[...topics].map(([to, list]) => html`
               <tr data-back=${to}><th scope="row">${to}</th><td class="number">${count(list.length)}</td></tr>`)}<//>
             ${skipped > 0 && html`<p class="muted">Skipped (no original topic header): ${count(skipped)}</p>`}`}
+        ${queues.length > 0 && html`<p class="notice warn" data-redrive>A replay writes new records, so every reader of
+          ${' '}the original topic gets them again, including jobs that were already redriven. To deliver dead jobs to
+          ${' '}their queue only, redrive them instead: ${queues.slice(0, maxQueueLinks).map((queue, i) =>
+            html`${i > 0 && ', '}<a href=${href(['queues', queue])}>${queue}</a>`)}</p>`}
         ${more && html`<p class="notice warn">The topic has more records than one replay can handle. Narrow them down
           with a search, or start from a later position.</p>`}`}
       <${Notice} problem=${error} />

@@ -25,7 +25,7 @@ function parseHeaders(text) {
   });
 }
 
-const headersText = (headers) =>
+export const headersText = (headers) =>
   headers.map(({name, value}) => (value === null ? name : `${name}: ${value}`)).join('\n');
 
 // jsonWarning returns the syntax error of a value that looks like JSON. It can still be written, as any text can.
@@ -48,7 +48,7 @@ export function copyOf({key, key_encoding, value, encoding, headers}) {
 }
 
 // readOnlyFields reports which parts of a record would not survive editing as text.
-function readOnlyFields(record) {
+export function readOnlyFields(record) {
   if (!record) return {};
   const plain = JSON.stringify(record.headers.map(({name, value}) => ({name, value})));
   return {
@@ -59,7 +59,7 @@ function readOnlyFields(record) {
   };
 }
 
-const readOnlyHint = 'Cannot be edited as text; copied unchanged';
+export const readOnlyHint = 'Cannot be edited as text; copied unchanged';
 
 // In the form, changed lists the fields that the user has edited.
 function initialForm(topic, record) {
@@ -78,7 +78,7 @@ function initialForm(topic, record) {
 }
 
 // recordOf builds the record to write. Fields that were not edited are copied from the original.
-function recordOf({partition, key, value, headers, none, changed}, original) {
+export function recordOf({partition, key, value, headers, none, changed}, original) {
   const kept = original ? copyOf(original) : {};
   const edited = (field) => !original || changed.includes(field);
   if (edited('value') || none !== (original.value === null)) {

@@ -13,6 +13,8 @@ import {useAction} from './load.js';
  * @property {() => void} close
  * @property {UI.Children} children
  * @property {UI.Command[]} [commands] For CurlButton.
+ * @property {string} [dismiss] The label of the button that closes the dialog. Defaults to Cancel.
+ * @property {boolean} [wide] The form is long, so it is wide and a click on the backdrop does not discard it.
  * @property {boolean} [danger] The action destroys something.
  * @property {boolean} [disabled] The form cannot be submitted yet.
  * @property {Error} [problem] An error to show while the request has none.
@@ -29,20 +31,20 @@ export function useForm(/** @type {Form} */ initial) {
 
 // FormDialog is a modal form with Cancel and submit buttons. It sends one request at a time.
 export function FormDialog(/** @type {DialogProps} */ props) {
-  const {title, button, submit, close, children, commands, danger, disabled, problem} = props;
+  const {title, button, submit, close, children, commands, danger, disabled, problem, dismiss, wide} = props;
   const {act, busy, error} = useAction();
   const onSubmit = (/** @type {Event} */ event) => {
     event.preventDefault();
     if (!disabled) act(submit);
   };
   return html`
-    <${Modal} title=${title} close=${close}>
+    <${Modal} title=${title} close=${close} wide=${wide} persistent=${wide}>
       <form onSubmit=${onSubmit}>
         ${children}
         <${Notice} problem=${error ?? problem} />
         <footer>
           ${commands && html`<${CurlButton} commands=${commands} />`}
-          <button type="button" onClick=${close}>Cancel</button>
+          <button type="button" onClick=${close}>${dismiss ?? 'Cancel'}</button>
           <button class=${danger ? 'danger' : 'main'} disabled=${busy || disabled}>${button}</button>
         </footer>
       </form>
