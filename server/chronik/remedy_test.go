@@ -23,6 +23,9 @@ func mistakes() [][2]string {
 		{"serve missing.yaml", "Instead of the extra argument, use --config."},
 		{"status", "Use: chronik cluster status"},
 		{"cluster info -X brokers=n1:9092", "Use: chronik cluster status --server n1:8080"},
+		{"queue pause q", "Use: chronik queue alter q --pause"},
+		{"queue resume q", "Use: chronik queue alter q --resume"},
+		{"cron list", "Use: chronik schedule list"},
 		{"secret create s", "Use: chronik secret new s"},
 		{"token revoke abc", "Instead of token revoke, use token delete."},
 

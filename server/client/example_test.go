@@ -200,3 +200,31 @@ func ExampleClient_Receive() {
 	// delivery 1: resize 17.png
 	// ok
 }
+
+// Write a record every morning, and once now.
+func ExampleClient_PutSchedule() {
+	ctx := context.Background()
+	c, err := client.New(os.Getenv("CHRONIK_SERVER"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+	s, err := c.PutSchedule(ctx, "report", client.ScheduleSpec{
+		Cron: "0 6 * * *", Timezone: "Europe/Berlin", Topic: "reports",
+		Record: &client.ScheduleRecord{OutRecord: client.OutRecord{Value: []byte("send the daily report")}},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("next run at", s.NextRuns[0].Format("15:04"))
+
+	// The key makes the call safe to retry.
+	run, err := c.RunSchedule(ctx, "report", "first-report")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("written to", run.Topic)
+	// Output:
+	// next run at 06:00
+	// written to reports
+}

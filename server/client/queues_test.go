@@ -18,6 +18,8 @@ func TestQueueSpecJSON(t *testing.T) {
 		`{"backoff_ms":[],"paused":false}`:       {BackoffMs: []int64{}, Paused: new(false)},
 		`{"dead_letter_topic":null,"push":null}`: {DeadLetterTopic: "d", NoDeadLetters: true, NoPush: true},
 		`{"push":{"authorization":null}}`:        {Push: &PushSpec{NoAuthorization: true}},
+		`{"rate_limit":null,"where":null}`:       {NoWhere: true, NoRateLimit: true},
+		`{"push":{"headers":{"A":"","B":null}}}`: {Push: &PushSpec{Headers: &PushHeaders{"A": new(""), "B": nil}}},
 	} {
 		if got, err := json.Marshal(spec); err != nil || string(got) != want {
 			t.Errorf("got %s, %v; want %s", got, err, want)
