@@ -227,7 +227,7 @@ func (f *PointFlags) reportBackup(r Remote, streams Streams, m *backup.Manifest,
 		out := map[string]any{
 			"id": m.ID, "cluster_id": m.Cluster.ClusterID, "began": m.Began, "ended": m.Ended,
 			"topics": len(m.Cluster.Topics), "partitions": partitions, "records": records, "bytes": bytes,
-			"groups": len(m.Groups), "queues": m.Queues(), "schemas": m.Schemas(), "mirrors": m.Mirrors(),
+			"groups": len(m.Groups), "queues": m.Queues(), "schedules": m.Schedules(), "schemas": m.Schemas(), "mirrors": m.Mirrors(),
 			"skipped": len(m.Skipped), "warnings": append([]string{}, warnings...),
 		}
 		if a := f.attached; a != nil {
@@ -238,6 +238,9 @@ func (f *PointFlags) reportBackup(r Remote, streams Streams, m *backup.Manifest,
 	others := ""
 	if n := m.Queues(); n > 0 {
 		others = fmt.Sprintf("; %d queue(s)", n)
+	}
+	if n := m.Schedules(); n > 0 {
+		others += fmt.Sprintf("; %d schedule(s)", n)
 	}
 	if n := m.Schemas(); n > 0 {
 		others += fmt.Sprintf("; %d schema(s)", n)

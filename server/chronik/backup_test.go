@@ -27,6 +27,7 @@ func TestBackupCommands(t *testing.T) {
 	must(t, "", "topic", "create", "t", "--replication-factor", "1")
 	must(t, "a\nb\nc\n", "produce", "t")
 	must(t, "", "consume", "t", "--group", "g", "--limit", "2")
+	must(t, "", "schedule", "create", "s", "--cron", "@daily", "--topic", "t", "--paused")
 	dir := servertest.TempDir(t) + "/backup"
 	taken, err := exec.Command(installCommand(t, t.TempDir()), "cluster", "backup", dir).CombinedOutput()
 	if err != nil || !strings.Contains(string(taken), "has 3 record(s)") {
@@ -37,7 +38,8 @@ func TestBackupCommands(t *testing.T) {
 		want string
 	}{
 		{[]string{"cluster", "backup", dir, "--verify"}, "is intact: it has 3 record(s)"},
-		{[]string{"cluster", "backup", dir, "--verify", "-o", "json"}, `"records":3`},
+		{[]string{"cluster", "backup", dir, "--verify", "-o", "json"}, `"records":3,"schedules":1`},
+		{[]string{"cluster", "backup", dir, "--verify"}, "; 1 schedule(s)"},
 	} {
 		if out, err := command(n, step.args...); err != nil || !strings.Contains(out, step.want) {
 			t.Fatalf("%v: %v: %s", step.args, err, out)

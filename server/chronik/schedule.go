@@ -194,7 +194,7 @@ type ScheduleDescribeCmd struct {
 
 // Help shows examples.
 func (ScheduleDescribeCmd) Help() string {
-	return `Times are in the schedule's time zone. SKIPPED is the number of due times before a run that were
+	return `Runs are in the schedule's time zone. SKIPPED is the number of due times before a run that were
 missed and not written. To see what became of a RECORD, pass it to "chronik queue job".
 
 Examples:

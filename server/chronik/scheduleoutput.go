@@ -17,7 +17,7 @@ func scheduleRow(s *client.Schedule) []any {
 		next = s.NextRuns[0].Format(time.RFC3339)
 	}
 	if len(s.LastRuns) > 0 {
-		last = scheduleTime(s, s.LastRuns[0].DueAt)
+		last = s.LastRuns[0].DueAt.Format(time.RFC3339)
 	}
 	return []any{printable(s.Name), printable(s.Cron), s.Timezone, s.Topic, scheduleStatus(s), next, last}
 }
@@ -32,21 +32,13 @@ func scheduleStatus(s *client.Schedule) string {
 	return "active"
 }
 
-// scheduleTime formats t in the schedule's time zone, or with its own offset if this program does not know that zone.
-func scheduleTime(s *client.Schedule, t time.Time) string {
-	if zone, err := time.LoadLocation(s.Timezone); err == nil {
-		t = t.In(zone)
-	}
-	return t.Format(time.RFC3339)
-}
-
 // writeSchedule prints the output of "schedule describe".
 func writeSchedule(w io.Writer, s *client.Schedule) error {
 	writeField(w, "schedule", printable(s.Name))
 	writeField(w, "status", scheduleStatus(s))
 	if s.Error != "" {
 		writeField(w, "error", printable(s.Error))
-		writeField(w, "failing since", scheduleTime(s, s.ErrorSince))
+		writeField(w, "failing since", s.ErrorSince.Format(time.RFC3339))
 	}
 	writeField(w, "cron", printable(s.Cron))
 	writeField(w, "timezone", s.Timezone)
@@ -75,7 +67,8 @@ func writeSchedule(w io.Writer, s *client.Schedule) error {
 	fmt.Fprintln(w)
 	var rows [][]any
 	for _, run := range s.LastRuns {
-		rows = append(rows, []any{scheduleTime(s, run.DueAt), scheduleTime(s, run.WrittenAt), jobID(run.JobID), run.Manual, run.Skipped})
+		due, written := run.DueAt.Format(time.RFC3339), run.WrittenAt.Format(time.RFC3339)
+		rows = append(rows, []any{due, written, jobID(run.JobID), run.Manual, run.Skipped})
 	}
 	return writeTable(w, "DUE WRITTEN RECORD MANUAL SKIPPED", rows)
 }
