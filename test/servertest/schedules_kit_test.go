@@ -20,6 +20,8 @@ import (
 
 // scheduleRig is a clock that moves only when the test moves it, and a way to stop a scheduler at a step.
 type scheduleRig struct {
+	ignoresStop bool // a held run waits for its release even if its scheduler stops
+
 	mu    sync.Mutex
 	at    time.Time
 	moved chan struct{}
@@ -76,6 +78,9 @@ func (r *scheduleRig) step(ctx context.Context, id int32, step schedule.Step) {
 	r.trap = nil
 	r.mu.Unlock()
 	trap.caught <- id
+	if r.ignoresStop {
+		ctx = context.WithoutCancel(ctx)
+	}
 	select {
 	case <-trap.released:
 	case <-ctx.Done():
@@ -91,7 +96,7 @@ func (r *scheduleRig) holdAt(t *testing.T, minute int, step schedule.Step) (id i
 	r.mu.Unlock()
 	r.set(minute)
 	wait.Until(t, fmt.Sprint("a run reaches step ", step), func() bool { return len(trap.caught) > 0 })
-	return <-trap.caught, func() { close(trap.released) }
+	return <-trap.caught, sync.OnceFunc(func() { close(trap.released) })
 }
 
 type scheduleRun struct {

@@ -1,0 +1,150 @@
+package timetable
+
+import (
+	"encoding/json"
+	"math/rand/v2"
+	"os"
+	"reflect"
+	"strings"
+	"testing"
+)
+
+func TestAdvance(t *testing.T) {
+	intent := func(due int64) State { return State{Intent: Intent{Due: due * minute, TopicID: "t"}} }
+	const year, none = 365 * 24 * 60, Never / minute
+	for name, tt := range map[string]struct {
+		missed            Missed
+		paused            bool
+		since             int64 // all times are minutes
+		state             State
+		now, due, skipped int64
+		open              bool
+	}{
+		"early":                       {missed: MissedLatest, now: 4, due: none},
+		"late but the latest":         {missed: MissedLatest, now: 9, due: 5},
+		"the latest of a year":        {missed: MissedLatest, now: year + 1, due: year, skipped: year/5 - 1},
+		"all":                         {missed: MissedAll, now: 5000, due: 5},
+		"more than the backlog":       {missed: MissedAll, now: 5010, due: 15, skipped: 2},
+		"one minute late":             {missed: MissedNone, now: 6, due: 5},
+		"two minutes late":            {missed: MissedNone, now: 7, due: none, skipped: 1},
+		"paused":                      {missed: MissedAll, paused: true, now: 20, due: none},
+		"resumed":                     {missed: MissedAll, since: 15, now: 20, due: 20},
+		"the clock has gone back":     {missed: MissedAll, state: State{Through: 20 * minute}, now: 10, due: none},
+		"an intent":                   {missed: MissedLatest, state: intent(5), now: 9, due: 5, open: true},
+		"an intent that is missed":    {missed: MissedLatest, state: intent(5), now: 10, due: 10, skipped: 1},
+		"an intent that is too late":  {missed: MissedNone, state: intent(5), now: 7, due: none, skipped: 1},
+		"an intent before a pause":    {missed: MissedLatest, paused: true, since: 6, state: intent(5), now: 7, due: 5, open: true},
+		"an intent during a pause":    {missed: MissedLatest, paused: true, since: 4, state: intent(5), now: 5, due: none},
+		"an intent before a new cron": {missed: MissedLatest, since: 3, state: intent(2), now: 3, due: 2, open: true},
+		"an intent after a new cron":  {missed: MissedLatest, since: 1, state: intent(2), now: 3, due: none},
+	} {
+		d := &Definition{Since: tt.since * minute, Settings: Settings{Missed: tt.missed, Paused: tt.paused}}
+		s, due := Timetable{d, mustParse(t, "*/5 * * * *", "UTC")}.Advance(tt.state, tt.now*minute)
+		if due/minute != tt.due || s.Skipped != tt.skipped || s.Intent.Open() != tt.open {
+			t.Errorf("%s: minute %d is due, with %+v", name, due/minute, s)
+		}
+	}
+}
+
+// The clock jumps both ways, and runs are interrupted before their append.
+func TestEachDueTimeIsWrittenOrCountedOnce(t *testing.T) {
+	random := rand.New(rand.NewPCG(3, 4))
+	for _, missed := range []Missed{MissedLatest, MissedAll, MissedNone} {
+		table := Timetable{&Definition{Settings: Settings{Missed: missed}}, mustParse(t, "* * * * *", "Europe/Berlin")}
+		var s State
+		var now, accounted int64
+		for range 2000 {
+			now = max(now+random.Int64N(5*minute)-2*minute, 0)
+			wake := table.WakeAt(s)
+			next, due := table.Advance(s, now)
+			if wake > now && (due != Never || !reflect.DeepEqual(next, s)) {
+				t.Fatalf("%s: work at %d before the wake-up at %d", missed, now, wake)
+			}
+			if s = next; due == Never {
+				continue
+			}
+			if s.Intent = (Intent{Due: due, TopicID: "t"}); random.IntN(3) > 0 {
+				s = s.Complete(Run{})
+				if accounted += 1 + s.Runs[0].Skipped; due != accounted*minute {
+					t.Fatalf("%s: wrote %d as due time number %d", missed, due, accounted)
+				}
+			}
+			var err error
+			if s, err = DecodeState(s.Encode()); err != nil || len(s.Runs) > KeptRuns {
+				t.Fatalf("%s: %+v, %v", missed, s, err)
+			}
+		}
+		if accounted < 500 {
+			t.Errorf("%s: only %d due times", missed, accounted)
+		}
+	}
+}
+
+func TestOnlyChangesOfTheTimingCountFromNow(t *testing.T) {
+	for want, changes := range map[int64][]Settings{
+		1: {{Topic: "t"}, {Missed: MissedAll}, {Record: Record{Value: []byte("v")}}},
+		2: {{Cron: "@daily"}, {Timezone: "UTC"}, {Paused: true}},
+	} {
+		for _, s := range changes {
+			if d := (Definition{Since: 1}).Change(s, 2); d.Since != want || d.Revision != 1 {
+				t.Errorf("%+v", d)
+			}
+		}
+	}
+}
+
+func TestFailureKeepsItsStartUntilAChange(t *testing.T) {
+	d := &Definition{Revision: 1}
+	s := State{}.Fail(d, "a", 10).Fail(d, "b", 20)
+	if f := s.FailureOf(d); f == nil || f.Reason != "b" || f.Since != 10 {
+		t.Errorf("%+v", f)
+	}
+	if s.FailureOf(&Definition{Revision: 2}) != nil || s.Complete(Run{}).FailureOf(d) != nil {
+		t.Error("the failure has remained")
+	}
+}
+
+func readFixture(t testing.TB, name string) []byte {
+	t.Helper()
+	value, err := os.ReadFile("testdata/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return []byte(strings.TrimSpace(string(value)))
+}
+
+func TestStoredFormats(t *testing.T) {
+	value := readFixture(t, "state.json")
+	if s, err := DecodeState(value); err != nil || string(s.Encode()) != string(value) {
+		t.Errorf("%s, %v", s.Encode(), err)
+	}
+	for _, bad := range []string{``, `{"through":-1}`, `{"intent":{"due":5}}`, `{"through":5,"intent":{"due":5,"topic_id":"t"}}`} {
+		if _, err := DecodeState([]byte(bad)); err == nil {
+			t.Errorf("the state %s is accepted", bad)
+		}
+	}
+	definition := string(readFixture(t, "definition.json"))
+	for old, with := range map[string]string{`"latest"`: `"some"`, `"30 2`: `"30 25`, `"id":"0`: `"id":"`, `"partition":2}`: `"partition":-1}`} {
+		if _, err := DecodeDefinition([]byte(strings.Replace(definition, old, with, 1))); err == nil {
+			t.Errorf("a definition with %s is accepted", with)
+		}
+	}
+}
+
+func FuzzDecode(f *testing.F) {
+	f.Add(readFixture(f, "state.json"))
+	f.Add(readFixture(f, "definition.json"))
+	f.Fuzz(func(t *testing.T, value []byte) {
+		if s, err := DecodeState(value); err == nil {
+			if _, err := DecodeState(s.Encode()); err != nil {
+				t.Error(err)
+			}
+		}
+		if d, err := DecodeDefinition(value); err == nil {
+			encoded, _ := json.Marshal(d)
+			if _, err := DecodeDefinition(encoded); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+}

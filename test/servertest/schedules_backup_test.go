@@ -1,0 +1,103 @@
+package servertest
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chroniklog/chronik/api"
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/backup"
+	"github.com/chroniklog/chronik/server/schedule"
+)
+
+// otherEntries is a broker whose backups have metadata entries of another time than their logs.
+type otherEntries struct {
+	api.Broker
+	entries func() []server.Entry
+}
+
+func (b otherEntries) BackupMetadata(ctx context.Context) (server.BackupMetadata, error) {
+	m, err := b.Broker.BackupMetadata(ctx)
+	m.Entries = b.entries()
+	return m, err
+}
+
+// The restored partition has forgotten the idempotency keys, so only the search prevents duplicates.
+func TestRestoredSchedulesRepeatNoRun(t *testing.T) {
+	parallel(t)
+	rig := newScheduleRig()
+	clock := WithClock(rig.now)
+	entries := make(chan []server.Entry, 1)
+	n := Start(t, rig.option(schedule.Mutation{}), clock, WithAPIDeps(func(d *api.Deps) {
+		d.Broker = otherEntries{d.Broker, func() []server.Entry { list := <-entries; entries <- list; return list }}
+	}))
+	create(t, n, `{"name":"t","partitions":3}`)
+	putSchedule(t, n, "s", `{"cron":"1-4 0 22 * *","topic":"t","record":{"value":"tick"},"missed":"all"}`)
+	rig.set(1)
+	awaitRun(t, n, "s", 1)
+	entries <- n.Broker.KnownMetadata().Entries
+	rig.set(3)
+	awaitRun(t, n, "s", 3)
+	dir := TempDir(t)
+	if m, err := backup.Take(t.Context(), checked(t, n), dir, backupOptions()); err != nil || m.Schedules() != 1 {
+		t.Fatalf("%+v, %v", m, err)
+	}
+	n.Kill()
+
+	rig.set(3 * 24 * 60)
+	restored := Start(t, rig.option(schedule.Mutation{}), clock)
+	if warnings := storedRestore(t, dir, restored); !strings.Contains(warnings, "1 schedule(s) continue") {
+		t.Errorf("warnings: %s", warnings)
+	}
+	if s := awaitRun(t, restored, "s", 4); len(s.LastRuns) != 4 {
+		t.Errorf("%+v", s)
+	}
+	wantMinutes(t, restored, "t", "s", 1, 2, 3, 4)
+}
+
+func TestSchedulesAreInRestorePoints(t *testing.T) {
+	parallel(t)
+	rig, store := newScheduleRig(), "file://"+TempDir(t)
+	n := Start(t, rig.option(schedule.Mutation{}), withStore(store, 0, time.Hour))
+	putSchedule(t, n, "s", everyMinute)
+	rig.holdAt(t, 1, schedule.StepAppended)
+	createPoint(t, n)
+	n.Kill()
+
+	rig.set(2)
+	restored := Start(t, rig.option(schedule.Mutation{}))
+	storedRestore(t, store, restored)
+	awaitRun(t, restored, "s", 2)
+	wantMinutes(t, restored, "t", "s", 1, 2)
+}
+
+func TestSchedulesWaitForTheRestore(t *testing.T) {
+	parallel(t)
+	rig := newScheduleRig()
+	n := Start(t, rig.option(schedule.Mutation{}))
+	putSchedule(t, n, "s", everyMinute)
+	m := n.Broker.KnownMetadata()
+	n.Kill()
+	rig.set(1)
+
+	restored := Start(t, rig.option(schedule.Mutation{}))
+	damaged := m
+	damaged.Entries = append(slices.Clone(m.Entries), server.Entry{Space: "schedules", Key: "bad", Value: []byte(`{}`)})
+	if _, err := restored.Broker.BeginRestore(t.Context(), "b", damaged); !errors.Is(err, meta.ErrInvalidCommand) {
+		t.Fatalf("a damaged schedule: %v", err)
+	}
+	_, err := restored.Broker.BeginRestore(t.Context(), "b", m)
+	restored.must(err)
+	create(t, restored, `{"name":"t"}`)
+	call(t, restored, "POST /v1/schedules/s/run", "").want(t, http.StatusConflict)
+	rig.set(2)
+	restored.must(restored.Broker.EndRestore(t.Context()))
+	awaitRun(t, restored, "s", 2)
+	wantMinutes(t, restored, "t", "s", 2)
+}
