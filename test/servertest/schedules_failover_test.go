@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/schedule"
 	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
@@ -104,7 +105,8 @@ func TestInterruptedRunSurvivesChanges(t *testing.T) {
 			"topic":  func(name string) { patchSchedule(t, n, name, `{"topic":"u"}`) },
 			"record": func(name string) { patchSchedule(t, n, name, `{"record":{"key":"k","value":"new"}}`) },
 			"partitions": func(name string) {
-				call(t, n, "PATCH /v1/topics/"+name, `{"partitions":8}`, jsonType).want(t, http.StatusOK)
+				_, err := n.Broker.AddPartitions(t.Context(), name, server.Growth{Total: 8})
+				n.must(err)
 			},
 			"recreate": func(name string) {
 				call(t, n, "DELETE /v1/topics/"+name, "").want(t, http.StatusNoContent)
