@@ -5832,8 +5832,8 @@ components:
           type: string
           description: >-
             The topic name: 1 to 249 characters from `a-z`, `A-Z`, `0-9`, `.`, `_` and `-`. Cannot be `.` or `..`. The
-            names `__consumer_offsets`, `__transaction_state`, `__share_group_state` and `__cluster_metadata` are
-            reserved.
+            names `__consumer_offsets`, `__transaction_state`, `__share_group_state`, `__webhook_history` and
+            `__cluster_metadata` are reserved.
           examples: [orders]
         partitions:
           type: integer

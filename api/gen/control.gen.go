@@ -1558,7 +1558,7 @@ type TopicSpec struct {
 	// Examples: {"cleanup.policy":"compact","retention.ms":"604800000"}
 	Configs *Configs `json:"configs,omitempty"`
 
-	// Name The topic name: 1 to 249 characters from `a-z`, `A-Z`, `0-9`, `.`, `_` and `-`. Cannot be `.` or `..`. The names `__consumer_offsets`, `__transaction_state`, `__share_group_state` and `__cluster_metadata` are reserved.
+	// Name The topic name: 1 to 249 characters from `a-z`, `A-Z`, `0-9`, `.`, `_` and `-`. Cannot be `.` or `..`. The names `__consumer_offsets`, `__transaction_state`, `__share_group_state`, `__webhook_history` and `__cluster_metadata` are reserved.
 	//
 	// Examples: orders
 	Name string `json:"name"`

@@ -313,6 +313,15 @@ groups:
           summary: 'Queue {{ $labels.queue }} has not been able to push its records for 10 minutes.'
           runbook: 'docs/OPERATIONS.md#chronikqueuepushfailing'
           runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueuepushfailing'
+      - alert: ChronikScheduleFailing
+        expr: >-
+          max by (job) (chronik_schedules_failing) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} schedule(s) cannot write their due records.'
+          runbook: 'docs/OPERATIONS.md#chronikschedulefailing'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikschedulefailing'
       - alert: ChronikTransactionHangs
         expr: >-
           chronik_transaction_oldest_seconds > 960

@@ -828,6 +828,23 @@ tests:
               runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueuepushfailing'
       - {alertname: ChronikQueuePushFailing, eval_time: 25m, exp_alerts: []}
 
+  - name: failing schedules, and a new controller
+    interval: 1m
+    input_series:
+      - {series: 'chronik_schedules_failing{job="chronik",instance="a"}', values: '2x5 0x30'}
+      - {series: 'chronik_schedules_failing{job="chronik",instance="b"}', values: '0x5 2x14 0x15'}
+    alert_rule_test:
+      - {alertname: ChronikScheduleFailing, eval_time: 9m, exp_alerts: []}
+      - alertname: ChronikScheduleFailing
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik}
+            exp_annotations:
+              summary: '2 schedule(s) cannot write their due records.'
+              runbook: 'docs/OPERATIONS.md#chronikschedulefailing'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikschedulefailing'
+      - {alertname: ChronikScheduleFailing, eval_time: 25m, exp_alerts: []}
+
   - name: a backup that has stopped
     interval: 1m
     input_series:

@@ -15,6 +15,7 @@ var pure = []string{
 	"server/auth", "server/internal/election", "server/internal/spread", "server/topicconfig", "storage/binread", "server/internal/suggest",
 	"server/internal/textinput", "server/internal/mirror/convert",
 	"server/queue/membership", "server/queue/staterecord", "server/queue/internal/delivery", "server/schema/internal/catalog",
+	"server/queue/internal/pace", "server/queue/push/internal/attempts", "server/internal/timetable",
 }
 
 // impureImports reach a clock, a device, a log or chance.
