@@ -30,7 +30,7 @@ func TestScheduleRunsForAWeekThroughControllerKills(t *testing.T) {
 	parallel(t)
 	const day, week, kills = 24 * 60, 7 * 24 * 60, 9
 	rig := newScheduleRig()
-	c := startSchemaCluster(t, rig.option(schedule.Mutation{}))
+	c := startSchemaCluster(t, rig.option(schedule.Mutation{}), WithLargeMetadata())
 	n := c.Nodes[0]
 	create(t, n, `{"name":"t","partitions":2,"replication_factor":3}`)
 	create(t, n, `{"name":"daily","replication_factor":3}`)
