@@ -2,18 +2,24 @@ package queue
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/internal/wireerr"
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 	"github.com/chroniklog/chronik/server/search"
 	"github.com/chroniklog/chronik/server/shard"
+	"github.com/chroniklog/chronik/server/topicconfig"
 	"github.com/chroniklog/chronik/storage/record"
 )
+
+// mirroredSchemaWait is how long a mirrored record waits for its schema, which the mirror copies separately.
+const mirroredSchemaWait = time.Minute
 
 // FilterDecoder lets a filter see values with a schema as JSON; *schema.Decoder implements it.
 type FilterDecoder interface {
@@ -23,6 +29,7 @@ type FilterDecoder interface {
 	Continue()
 	// Transient reports whether Document may succeed later for the record that caused an error.
 	Transient(err error) bool
+	NamesSchema(r *record.Record) bool
 }
 
 // compiledWhere compiles a queue's expression once for all of its partitions.
@@ -53,6 +60,10 @@ type recordFilter struct {
 	fetched   int64         // the records below it were written before the last Refresh
 	ownerGone error         // why a schema was denied for the current record
 	undecided error         // why the current record cannot be decoded yet
+
+	mirrored bool
+	// The mirrored records below awaitedEnd wait for their schemas until awaitedUntil.
+	awaitedEnd, awaitedUntil int64
 }
 
 func (p *ledPartition) newRecordFilter(ctx context.Context) *recordFilter {
@@ -92,17 +103,32 @@ func (f *recordFilter) Document(topic string, r *record.Record) ([]byte, error) 
 	doc, err := f.schemas.Document(topic, r)
 	if err != nil && f.schemas.Transient(err) {
 		f.undecided = err
+	} else if doc == nil && f.mirrored && f.awaitsSchema(r) {
+		f.undecided, f.fetched = errors.New("the mirror has not copied the record's schema"), 0
 	} else if doc == nil {
 		f.undecided = f.ownerGone
 	}
 	return doc, err
 }
 
+// awaitsSchema gives all records that have arrived one deadline, because other binary values can look as if they had a schema.
+func (f *recordFilter) awaitsSchema(r *record.Record) bool {
+	if r.Offset < f.p.state.Next() || !f.schemas.NamesSchema(r) {
+		return false
+	}
+	if r.Offset >= f.awaitedEnd {
+		f.awaitedEnd, f.awaitedUntil = max(f.p.end, r.Offset+1), f.p.now+int64(mirroredSchemaWait)
+	}
+	return f.p.now < f.awaitedUntil
+}
+
 // MayDecode implements search.Decoder.
-func (f *recordFilter) MayDecode(batch []byte) bool { return f.schemas.MayDecode(batch) }
+func (f *recordFilter) MayDecode(batch []byte) bool { return f.mirrored || f.schemas.MayDecode(batch) }
 
 // prepare precedes the evaluation of records below end, which have been read.
 func (f *recordFilter) prepare(end int64) {
+	topic, _ := f.p.l.o.Cluster.TopicByID(f.p.id.TopicID) // the partition stops if it is gone
+	f.mirrored = topic.Configs[topicconfig.Mirror] != ""
 	switch {
 	case f.schemas == nil:
 	case end > f.fetched:

@@ -107,6 +107,12 @@ func (d *Decoder) Document(topic string, rec *record.Record) ([]byte, error) {
 	return value.JSON, value.Err
 }
 
+// NamesSchema reports whether a record's value looks as if it was written with a schema, which need not be registered.
+func (d *Decoder) NamesSchema(rec *record.Record) bool {
+	ref, _, ok := parseFrame(rec.Value, lastHeader(rec.Headers, ValueHeader))
+	return rec.Value != nil && ok && (ref.id > 0 || ref.guid != [16]byte{})
+}
+
 // Transient reports whether an error of Document may not recur: the schema could not be looked up or loaded.
 func (d *Decoder) Transient(err error) bool {
 	if unknown, ok := err.(unknownSchemaError); ok {

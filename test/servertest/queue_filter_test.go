@@ -16,6 +16,7 @@ import (
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -111,6 +112,7 @@ func TestQueueFilterChange(t *testing.T) {
 
 // Nothing but the leader's own sweeps visits the queue.
 func TestQueueFilterStoresItsProgressWithoutWorkers(t *testing.T) {
+	long.Only(t)
 	parallel(t)
 	n := Start(t)
 	q := newLedQueue(t, n, filteredBy(`value == "first"`))
@@ -178,7 +180,33 @@ func TestQueueFilterWaitsForAnOwner(t *testing.T) {
 	})
 }
 
+func TestQueueFilterWaitsForMirroredSchemas(t *testing.T) {
+	long.Only(t)
+	parallel(t)
+	clock, advance := ledClock()
+	source, n := Start(t), Start(t, withMirrors(t), clock)
+	create(t, source, `{"name":"jobs","partitions":1}`)
+	for _, value := range []string{"\x00\x00\x00\x00\x01\x08paid", "\x00\x00\x00\x00\x09 is never registered", `"paid"`} {
+		produce(t, source, "jobs", value)
+	}
+	createMirror(t, n, mirrorSettings([]*Node{source}, "jobs"))
+	awaitCopied(t, source, n, "jobs")
+	topic, err := n.Broker.Topic("jobs")
+	q := &ledQueue{t: t, n: n, id: queue.Partition{Queue: "q", TopicID: topic.ID}}
+	q.must(err)
+	q.configure(filteredBy(`json == "paid"`))
+	if failure := q.expect(queue.Counts{Waiting: 3}).LastFailure; !strings.Contains(failure, "has not copied") {
+		t.Errorf("last failure: %q", failure)
+	}
+	addVersion(t, n, "jobs-value", schema.Avro, `"string"`)
+	advance(2 * time.Second)
+	q.receive(0)
+	advance(time.Minute)
+	q.receive(0, 2) // the lock has expired
+}
+
 func TestQueueFilterForPushAndKafkaThroughAFailover(t *testing.T) {
+	long.Only(t)
 	parallel(t)
 	e := newPushEndpoint(t).listen()
 	c := startSchemaCluster(t, pushAllow(e.addr))

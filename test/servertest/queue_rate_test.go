@@ -11,6 +11,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -38,6 +39,7 @@ func TestQueueRateLimitOnOneNode(t *testing.T) {
 }
 
 func TestQueueRateLimitInACluster(t *testing.T) {
+	long.Only(t)
 	parallel(t)
 	c := startServiceCluster(t)
 	controller := knownController(t, c.Cluster)
@@ -115,6 +117,7 @@ func TestQueueRateLimitCoversPushAndKafka(t *testing.T) {
 
 // A partition with one replica stays available without a controller.
 func TestQueueRateLimitFailsClosed(t *testing.T) {
+	long.Only(t)
 	parallel(t)
 	c := startSchemaCluster(t)
 	topic, err := c.Nodes[0].Broker.CreateTopic(t.Context(), server.TopicSpec{Name: "jobs", Assignment: [][]server.NodeID{{1}}})

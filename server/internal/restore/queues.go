@@ -1,0 +1,30 @@
+package restore
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/metalog"
+)
+
+// checkRestoredQueueControls rejects queues with settings that some node would ignore.
+func (rs *Restorer) checkRestoredQueueControls(ctx context.Context, entries []domain.Entry) error {
+	for _, e := range entries {
+		var q struct {
+			Settings struct {
+				Where     string
+				RateLimit any `json:"rate_limit"`
+				Push      struct{ Headers any }
+			}
+		}
+		if e.Space != metalog.QueueSpace || json.Unmarshal(e.Value, &q) != nil {
+			continue
+		}
+		if s := &q.Settings; s.Where != "" || s.RateLimit != nil || s.Push.Headers != nil {
+			return rs.checkRestoreAllowed(ctx, format.DeliveryControls, "queues with a filter, a rate limit or custom headers")
+		}
+	}
+	return nil
+}

@@ -1,0 +1,45 @@
+package chaos
+
+import (
+	"encoding/json"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/chroniklog/chronik/server/client"
+)
+
+// A node of 4fbd93f2 would deliver without a filter, a rate limit or custom headers, so they are rejected while one is present.
+func TestUpgradeToDeliveryControls(t *testing.T) {
+	o := startOld(t, thirdRelease)
+	members := o.cluster.Members
+	upgrade := func(m *Member) {
+		m.args = append(m.args, "--push-allow", "127.0.0.1:1")
+		o.renew(m)
+	}
+	upgrade(members[0])
+	upgrade(members[1])
+	api := clientOf(t, members[0])
+	_, err := api.BeginRestore(o.ctx, "b", client.ClusterBackup{
+		Configs: map[string]string{}, Producers: []client.ProducerBackup{},
+		Entries: []client.EntryBackup{{Space: "queues", Key: "q", Value: []byte(`{"settings":{"where":"true"}}`)}},
+	})
+	if err == nil || !strings.Contains(err.Error(), "upgrade") {
+		t.Errorf("restoring a queue with a filter: %v", err)
+	}
+	put := func(setting string) error {
+		return api.Call(o.ctx, "PUT", "/v1/queues/q", json.RawMessage(`{"topics":["t"],"paused":true,`+setting+`}`), nil)
+	}
+	o.await(func() error { return put(`"where":null`) })
+	settings := []string{`"where":"true"`, `"rate_limit":{"deliveries":1}`, `"push":{"url":"http://127.0.0.1:1","headers":{"A":"a"}}`}
+	for _, setting := range settings {
+		err := put(setting)
+		if p, ok := errors.AsType[*client.Problem](err); !ok || p.Code != "not_upgraded" {
+			t.Errorf("%s: %v", setting, err)
+		}
+	}
+	upgrade(members[2])
+	for _, setting := range settings {
+		o.await(func() error { return put(setting) })
+	}
+}
