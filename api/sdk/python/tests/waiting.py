@@ -14,8 +14,16 @@ class Wait:
             assert time.monotonic() < deadline, "the condition did not come true"
             time.sleep(0.01)
 
+    until_true = until
+
 
 class AsyncWait:
     @staticmethod
     async def until(condition):
         await asyncio.to_thread(Wait.until, condition)
+
+    @staticmethod
+    async def until_true(condition):
+        """Like until, for an async condition."""
+        loop = asyncio.get_running_loop()
+        await AsyncWait.until(lambda: asyncio.run_coroutine_threadsafe(condition(), loop).result())

@@ -124,6 +124,6 @@ function errorOf({ status, error }: Wire["QueueAckResult"]): ChronikError | unde
 }
 
 export function lockExpired(): ChronikError {
-  const detail = "the worker no longer holds the job, because its lock expired or its partition's leader changed; the job may be delivered again";
+  const detail = "the worker no longer holds the job, because its lock expired, its partition's leader changed or it was canceled; it may be delivered again";
   return new ConflictError({ code: "lock_expired", status: 409, detail });
 }

@@ -5,6 +5,7 @@ import type { Message } from "./message.js";
 import type { CallOptions, ClientOptions } from "./options.js";
 import type { Producer } from "./producer.js";
 import { Queue } from "./queue.js";
+import { Schedule } from "./schedule.js";
 import { Schemas } from "./schemas.js";
 import { Topic } from "./topic.js";
 import { transact, type TransactionOptions, Transactions } from "./transactions.js";
@@ -62,6 +63,10 @@ export class Client {
     return new Queue(this.#transport, name);
   }
 
+  schedule(name: string): Schedule {
+    return new Schedule(this.#transport, name);
+  }
+
   topics(options: ListOptions = {}): AsyncGenerator<Wire["Topic"], void, undefined> {
     return this.#transport.list("/v1/topics", "topics", { prefix: options.prefix }, options);
   }
@@ -72,6 +77,11 @@ export class Client {
 
   queues(options: ListOptions = {}): AsyncGenerator<Wire["Queue"], void, undefined> {
     return this.#transport.list("/v1/queues", "queues", { prefix: options.prefix }, options);
+  }
+
+  /** Iterates over the schedules, or those that write to `topic`. */
+  schedules(options: ListOptions & { topic?: string | undefined } = {}): AsyncGenerator<Wire["Schedule"], void, undefined> {
+    return this.#transport.list("/v1/schedules", "schedules", { prefix: options.prefix, topic: options.topic }, options);
   }
 
   /** Writes records to several topics, and commits a group's offsets, all or nothing. */

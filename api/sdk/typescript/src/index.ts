@@ -11,15 +11,17 @@ export {
 export type { Group, ResetOptions } from "./group.js";
 export type { Page, RecordIterator } from "./iterator.js";
 export { type Job, Reject, Release } from "./job.js";
+export type { AttemptOptions, DeadLetter, DeadLetterOptions, DeadLetters, JobHandle, JobID } from "./jobs.js";
 export type { Int64 } from "./json.js";
 export type { DeleteKeyOptions, GetOptions, Keys, ListKeysOptions, PutOptions, UpdateOptions } from "./keys.js";
 export type { Message, MessageOptions, RecordHeaders } from "./message.js";
 export type { CallOptions, ClientOptions, ErrorListener } from "./options.js";
 export type { Delivery, Producer, ProducerOptions } from "./producer.js";
-export type { Queue, ReceiveOptions } from "./queue.js";
+export type { Queue, ReceiveOptions, RedriveOptions } from "./queue.js";
 export type { DecodeOptions, FollowOptions, ReadOptions } from "./read.js";
 export type { ChronikRecord } from "./record.js";
 export type { Fetch } from "./runtime.js";
+export type { RunOptions, Schedule, ScheduleSettings } from "./schedule.js";
 export type { Compatibility, RegisterOptions, Schemas } from "./schemas.js";
 export type { Time } from "./time.js";
 export type { SignOptions, Topic, TopicOptions } from "./topic.js";

@@ -59,9 +59,9 @@ export class Job extends ChronikRecord {
   }
 
   /**
-   * Aborted when the lock is lost, so that another worker may get the job. If a handler has used the signal and returns
-   * after that, the job is not accepted. Only `work` watches the time: after `receive`, it takes a failed `renew` or
-   * settlement to abort the signal.
+   * Aborted when the lock is lost: the job was canceled, or another worker may get it. If a handler has used the signal
+   * and returns after that, the job is not accepted. Only `work` watches the time: after `receive`, it takes a failed
+   * `renew` or settlement to abort the signal.
    */
   get signal(): AbortSignal {
     this.watched = true;

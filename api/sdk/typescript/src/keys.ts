@@ -65,7 +65,7 @@ export class Keys {
     if (value === null) throw new TypeError("the value is null; use keys.delete to write a tombstone");
     const call = recordCall("PUT", this.#pathOf(key), value, options);
     const headers = { ...call.headers, "if-match": etag(options.ifOffset), "if-none-match": options.ifAbsent ? "*" : undefined };
-    return writeResult(await this.#transport.json<Wire["Produced"]>({ ...call, headers }, options));
+    return writeResult(this.#topic, await this.#transport.json<Wire["Produced"]>({ ...call, headers }, options));
   }
 
   /**

@@ -5,6 +5,7 @@ import type { CallOptions, ErrorListener } from "./options.js";
 import { onAbort } from "./scope.js";
 import { atLeast } from "./time.js";
 import type { Transport } from "./transport.js";
+import { topicPath } from "./url.js";
 import type { Wire } from "./wire.js";
 import { type BatchOptions, type SchemaOptions, writeLines, type WriteResult } from "./write.js";
 
@@ -101,7 +102,7 @@ interface Waiter {
  */
 export class Producer {
   readonly #transport: Transport;
-  readonly #path: string;
+  readonly #topic: string;
   readonly #options: ProducerOptions;
   readonly #traceparent: CallOptions["traceparent"];
   readonly #report: ErrorListener;
@@ -129,9 +130,9 @@ export class Producer {
   #closed = false;
 
   /** @internal */
-  constructor(transport: Transport, topicPath: string, options: ProducerOptions, onClosed: () => void) {
+  constructor(transport: Transport, topic: string, options: ProducerOptions, onClosed: () => void) {
     this.#transport = transport;
-    this.#path = topicPath;
+    this.#topic = topic;
     // A request has the records of many traces, so each record gets its own context instead.
     this.#options = { ...options, traceparent: "" };
     this.#traceparent = options.traceparent;
@@ -327,7 +328,7 @@ export class Producer {
     // A refresh must not hold up the write, and keeps the last value if it fails.
     const patience = known === undefined ? { onRetry: this.#report } : { retryForMs: 0, timeoutMs: this.#transport.timeoutWithin(limitTimeoutMs, this.#options) };
     try {
-      const topic = await this.#transport.json<Wire["Topic"]>({ method: "GET", path: this.#path }, { ...this.#options, ...patience });
+      const topic = await this.#transport.json<Wire["Topic"]>({ method: "GET", path: topicPath(this.#topic) }, { ...this.#options, ...patience });
       // A caller that may write but not see the configs gets write_rules instead.
       const config = topic.effective_configs?.find(({ name }) => name === "max.message.bytes");
       this.#topicBytes = Number(config?.value ?? topic.write_rules?.max_message_bytes ?? defaultMaxMessageBytes);
@@ -344,7 +345,7 @@ export class Producer {
     const rejected = new Map<number, ChronikError>();
     for (;;) {
       try {
-        const results = await writeLines(this.#transport, this.#path, lines, options);
+        const results = await writeLines(this.#transport, this.#topic, lines, options);
         if (rejected.size === 0) return results;
         return results.map((result, i) => rejected.get(i) ?? (result instanceof ChronikError ? withOutcome(result, "unknown") : result));
       } catch (cause) {

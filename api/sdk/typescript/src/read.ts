@@ -67,7 +67,7 @@ export interface Source {
 
 const maxPageSize = 1000;
 // The server scans for this long before it returns a page without a match.
-const scanMs = 30_000;
+export const scanMs = 30_000;
 // A node starts a stream with records or a heartbeat immediately.
 const firstResponseMs = 5000;
 

@@ -10,7 +10,7 @@ import {
 import { ChronikRecord } from "./record.js";
 import { atLeast } from "./time.js";
 import type { Transport } from "./transport.js";
-import { segment } from "./url.js";
+import { segment, topicPath } from "./url.js";
 import type { Wire } from "./wire.js";
 import { type BatchOptions, writeLines, type WriteOptions, writeRecord, type WriteResult } from "./write.js";
 
@@ -60,7 +60,7 @@ export class Topic {
     this.name = name;
     this.#transport = transport;
     this.#producers = producers;
-    this.#path = `/v1/topics/${segment(name, "the topic's name")}`;
+    this.#path = topicPath(name);
     this.keys = new Keys(transport, name, this.#path);
   }
 
@@ -109,7 +109,7 @@ export class Topic {
    * @param value Bytes are stored as they are, a string as UTF-8, null as a tombstone, and anything else as JSON.
    */
   write(value: unknown, options: WriteOptions = {}): Promise<WriteResult> {
-    return writeRecord(this.#transport, this.#path, value, options);
+    return writeRecord(this.#transport, this.name, value, options);
   }
 
   /** Writes records in one request, which is not atomic. Throws a {@link BatchError} if only some are stored. */
@@ -119,7 +119,7 @@ export class Topic {
       return encodeMessage(message.value, message);
     });
     if (lines.length === 0) return [];
-    const results = await writeLines(this.#transport, this.#path, lines, options);
+    const results = await writeLines(this.#transport, this.name, lines, options);
     if (results.some((result) => result instanceof ChronikError)) throw new BatchError(results);
     return results as WriteResult[];
   }
@@ -127,7 +127,7 @@ export class Topic {
   /** Returns a producer that writes in batches. Close it, or the client, when you are done. */
   producer(options: ProducerOptions = {}): Producer {
     this.#transport.scopes.open().end(); // throws if the client is closed
-    const producer = new Producer(this.#transport, this.#path, options, () => this.#producers.delete(producer));
+    const producer = new Producer(this.#transport, this.name, options, () => this.#producers.delete(producer));
     this.#producers.add(producer);
     return producer;
   }

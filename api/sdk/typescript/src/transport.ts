@@ -45,6 +45,10 @@ export interface Reply<T> {
   server: string;
 }
 
+interface Listing {
+  next_page_token?: string;
+}
+
 const firstBackoffMs = 50;
 const maxBackoffMs = 2000;
 // Enough for a failover, and well below the 30 seconds after which Kubernetes kills a process.
@@ -176,13 +180,17 @@ export class Transport {
     }
   }
 
-  /** Iterates over all pages of a listing. */
+  /** Iterates over the items of all pages of a listing. */
   async *list<Field extends string, Item>(path: string, field: Field, query: Query, options?: CallOptions): AsyncGenerator<Item, void, undefined> {
+    for await (const page of this.pages<Record<Field, Item[]> & Listing>({ method: "GET", path, query }, options)) yield* page[field];
+  }
+
+  /** Iterates over the pages of a listing. One that is empty need not be the last. */
+  async *pages<Page extends Listing>(call: Call, options?: CallOptions): AsyncGenerator<Page, void, undefined> {
     let token: string | undefined;
     do {
-      const call = { method: "GET", path, query: { ...query, page_token: token } };
-      const page = await this.json<Record<Field, Item[]> & { next_page_token?: string }>(call, options);
-      yield* page[field];
+      const page = await this.json<Page>({ ...call, query: { ...call.query, page_token: token } }, options);
+      yield page;
       token = page.next_page_token;
     } while (token);
   }

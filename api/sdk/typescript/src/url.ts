@@ -18,6 +18,10 @@ export function segment(name: string | Binary, what: string): string {
   return encoded;
 }
 
+export function topicPath(topic: string): string {
+  return `/v1/topics/${segment(topic, "the topic's name")}`;
+}
+
 /** Appends query parameters to a path. */
 export function withQuery(path: string, query: Query = {}): string {
   for (const [name, values] of Object.entries(query)) {

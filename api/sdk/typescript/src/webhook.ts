@@ -17,6 +17,8 @@ export class Webhook extends ChronikRecord {
   readonly id: string;
   /** The number of this delivery, from 1. */
   readonly delivery: number;
+  /** True for a request of {@link Queue.test}, which has no record. */
+  readonly test: boolean;
 
   /** @internal */
   constructor(headers: Map<string, string>, body: Bytes) {
@@ -33,6 +35,7 @@ export class Webhook extends ChronikRecord {
     }, body);
     this.id = headers.get("webhook-id") ?? "";
     this.delivery = Number(integer("log-delivery"));
+    this.test = headers.get("log-test") === "true";
   }
 }
 

@@ -64,7 +64,7 @@ export interface components {
          * @description A stable, machine-readable error code. `components.x-problems` lists the status, retryability, outcome and remedy of each code.
          * @enum {string}
          */
-        ErrorCode: "bad_request" | "invalid_json" | "unknown_field" | "invalid_field" | "unknown_parameter" | "invalid_parameter" | "invalid_encoding" | "invalid_topic" | "invalid_config" | "invalid_partitions" | "invalid_replication_factor" | "invalid_page_token" | "invalid_cursor" | "invalid_producer" | "invalid_group" | "invalid_ack" | "unknown_queue" | "invalid_queue" | "invalid_receipt" | "name_in_use" | "too_many_queues" | "not_upgraded" | "lock_expired" | "queue_exists" | "invalid_mirror" | "unknown_mirror" | "mirrored_topic" | "mirror_active" | "promotion_blocked" | "mirror_exists" | "source_unavailable" | "invalid_schema" | "schema_not_found" | "corrupt_batch" | "invalid_batch" | "invalid_compression" | "truncated_body" | "partition_required" | "transactional_batch" | "unauthenticated" | "invalid_credentials" | "invalid_signature" | "credentials_expired" | "forbidden" | "weak_password" | "unknown_user" | "user_exists" | "tls_required" | "quota_exceeded" | "security_not_ready" | "too_many_logins" | "identity_provider_unavailable" | "cross_origin" | "host_not_allowed" | "reserved_topic" | "stale_producer_epoch" | "not_found" | "unknown_topic" | "unknown_partition" | "unknown_key" | "unknown_record" | "record_aborted" | "unknown_group" | "unknown_member" | "unknown_node" | "method_not_allowed" | "not_acceptable" | "request_timeout" | "topic_exists" | "not_compacted" | "sequence_gap" | "duplicate_sequence" | "conflict" | "fenced_generation" | "fenced_instance" | "group_not_empty" | "inconsistent_protocol" | "group_full" | "acknowledged" | "in_progress" | "in_transaction" | "unknown_restore_point" | "unknown_transaction" | "node_state" | "cluster_not_empty" | "not_restoring" | "unusable_restore_point" | "object_store_not_configured" | "object_store_taken" | "offset_trimmed" | "offset_conflict" | "fenced" | "key_precondition" | "topic_id_mismatch" | "body_too_large" | "record_too_large" | "decompressed_too_large" | "unsupported_media_type" | "unsupported_content_encoding" | "offset_beyond_end" | "idempotency_mismatch" | "throttled" | "too_many_bytes_in_flight" | "internal" | "corrupt_log" | "not_leader" | "no_leader" | "no_controller" | "not_enough_brokers" | "not_enough_replicas" | "offset_not_available" | "coordinator_unavailable" | "coordinator_loading" | "group_rebalancing" | "object_store_unavailable" | "shutting_down" | "not_ready" | "canceled" | "store_failed" | "outcome_unknown" | "disk_full";
+        ErrorCode: "bad_request" | "invalid_json" | "unknown_field" | "invalid_field" | "unknown_parameter" | "invalid_parameter" | "invalid_encoding" | "invalid_topic" | "invalid_config" | "invalid_partitions" | "invalid_replication_factor" | "invalid_page_token" | "invalid_cursor" | "invalid_producer" | "invalid_group" | "invalid_ack" | "unknown_queue" | "invalid_queue" | "invalid_receipt" | "name_in_use" | "too_many_queues" | "job_state" | "push_not_configured" | "unknown_schedule" | "schedule_exists" | "too_many_schedules" | "not_upgraded" | "lock_expired" | "queue_exists" | "invalid_mirror" | "unknown_mirror" | "mirrored_topic" | "mirror_active" | "promotion_blocked" | "mirror_exists" | "source_unavailable" | "invalid_schema" | "schema_not_found" | "corrupt_batch" | "invalid_batch" | "invalid_compression" | "truncated_body" | "partition_required" | "transactional_batch" | "unauthenticated" | "invalid_credentials" | "invalid_signature" | "credentials_expired" | "forbidden" | "weak_password" | "unknown_user" | "user_exists" | "tls_required" | "quota_exceeded" | "security_not_ready" | "too_many_logins" | "identity_provider_unavailable" | "cross_origin" | "host_not_allowed" | "reserved_topic" | "stale_producer_epoch" | "not_found" | "unknown_topic" | "unknown_partition" | "unknown_key" | "unknown_record" | "record_aborted" | "unknown_group" | "unknown_member" | "unknown_node" | "method_not_allowed" | "not_acceptable" | "request_timeout" | "topic_exists" | "not_compacted" | "sequence_gap" | "duplicate_sequence" | "conflict" | "fenced_generation" | "fenced_instance" | "group_not_empty" | "inconsistent_protocol" | "group_full" | "acknowledged" | "in_progress" | "in_transaction" | "unknown_restore_point" | "unknown_transaction" | "node_state" | "cluster_not_empty" | "not_restoring" | "unusable_restore_point" | "object_store_not_configured" | "object_store_taken" | "offset_trimmed" | "offset_conflict" | "fenced" | "key_precondition" | "topic_id_mismatch" | "body_too_large" | "record_too_large" | "decompressed_too_large" | "unsupported_media_type" | "unsupported_content_encoding" | "offset_beyond_end" | "idempotency_mismatch" | "throttled" | "too_many_bytes_in_flight" | "internal" | "corrupt_log" | "not_leader" | "no_leader" | "no_controller" | "not_enough_brokers" | "not_enough_replicas" | "offset_not_available" | "coordinator_unavailable" | "coordinator_loading" | "group_rebalancing" | "object_store_unavailable" | "shutting_down" | "not_ready" | "canceled" | "store_failed" | "outcome_unknown" | "disk_full";
         Group: {
             group: string;
             type: components["schemas"]["GroupType"];
@@ -527,6 +527,9 @@ export interface components {
             dead_letter_owner?: string;
             ordering: string;
             paused: boolean;
+            /** @description Absent if the queue delivers all records. */
+            where?: string;
+            rate_limit?: components["schemas"]["QueueRateLimit"];
             push?: components["schemas"]["QueuePush"];
             /** Format: date-time */
             created_at: string;
@@ -583,6 +586,62 @@ export interface components {
         };
         /** @description `max_locked` or `max_delayed` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked. */
         QueueBlocked: string;
+        QueueDeadLetters: {
+            jobs: components["schemas"]["QueueJob"][];
+            /**
+             * Format: int64
+             * @description The number of records that this request skipped because `where` could not be evaluated.
+             */
+            failed?: number;
+            /** @description The first skipped record and the reason. */
+            first_failure?: string;
+            /** @description Pass as `page_token` to get the next page. Absent on the last page. */
+            next_page_token?: string;
+        };
+        /** @description The state of one record in a queue. */
+        QueueJob: {
+            topic: string;
+            /** Format: int32 */
+            partition: number;
+            offset: components["schemas"]["Offset"];
+            /** @description `waiting`, `delayed`, `locked`, `accepted`, `dead`, `canceled` (also by a purge), `skipped` (it precedes the queue's start, or does not match `where`), or `done` if it has ended and the queue no longer knows how. */
+            state: string;
+            /** @description Why the job is skipped, or what else it waits for, such as its key. */
+            detail?: string;
+            /**
+             * Format: int32
+             * @description Deliveries that counted since the last redrive or resend, including a current lock. Absent if unknown.
+             */
+            deliveries?: number;
+            /**
+             * Format: int32
+             * @description How often the job was redriven or resent. Absent if never.
+             */
+            redrives?: number;
+            /**
+             * Format: date-time
+             * @description When a delayed job becomes due.
+             */
+            due_at?: string;
+            /**
+             * Format: date-time
+             * @description When the lock of a locked job expires.
+             */
+            locked_until?: string;
+            /** @description The reason of the latest failed delivery, truncated to 256 bytes. */
+            last_error?: string;
+            /** Format: date-time */
+            last_error_at?: string;
+            /** @description Present in a list of dead letters, unless the record can no longer be read. */
+            record?: components["schemas"]["Record"];
+        };
+        /** @description A record in one of the queue's topics. */
+        QueueJobID: {
+            topic: string;
+            /** Format: int32 */
+            partition: number;
+            offset: components["schemas"]["Offset"];
+        };
         /** @description `results` and `failed` are present if the request had acknowledgements. */
         QueuePage: {
             records: components["schemas"]["QueueRecord"][];
@@ -624,6 +683,13 @@ export interface components {
             /** Format: date-time */
             last_failure_at?: string;
         };
+        QueuePurged: {
+            /**
+             * Format: int64
+             * @description The number of canceled jobs. In a long backlog, this counts offsets.
+             */
+            purged: number;
+        };
         /** @description Push delivery, or null if it is off. */
         QueuePush: {
             url: string;
@@ -632,6 +698,8 @@ export interface components {
             /** Format: int64 */
             timeout_ms: number;
             has_authorization: boolean;
+            /** @description The names of the custom headers. Absent if there are none. */
+            header_names?: string[];
             /** @description `decoded` if records are sent as JSON. Otherwise absent. */
             value?: string;
             /** @description The user who last changed the queue, and whose permissions and quota apply to push delivery. */
@@ -650,7 +718,7 @@ export interface components {
         } | null;
         /** @description Sends each record to an HTTP endpoint as a signed webhook. The only other field that is accepted is `has_authorization`, as GET returns it. If it is true, a PUT without `authorization` keeps the stored one, unless it changes `url`. */
         QueuePushSettings: {
-            /** @description The endpoint, which the node's `--push-allow` must permit. Required when push is turned on. Changing it discards the stored `authorization`. */
+            /** @description The endpoint, which the node's `--push-allow` must permit. Required when push is turned on. Changing it discards the stored `authorization` and `headers`. */
             url?: string;
             /**
              * Format: int32
@@ -666,6 +734,14 @@ export interface components {
             authorization?: string | null;
             /** @description `raw` (default) sends each value as stored. `decoded` sends Avro, Protobuf and JSON Schema records as JSON. */
             value?: string | null;
+            /** @description Up to 20 headers to add to each request, by name. Their values are never returned. PATCH changes only the headers that it names, and null removes one. */
+            headers?: {
+                [key: string]: string | null;
+            } | null;
+            /** @description As GET returns it. A PUT keeps the stored headers with these names, unless it changes `url`. */
+            header_names?: string[];
+            /** @description The signing secret to use instead of a generated one: `whsec_` and the base64 of 24 to 64 bytes. If it replaces another, requests are signed with both for 24 hours. It is never returned. */
+            secret?: string | null;
             /** @description If true, generate a new signing secret. Requests are also signed with the previous one for 24 hours. */
             rotate_secret?: boolean | null;
             /** @description Ignored. */
@@ -679,6 +755,19 @@ export interface components {
             readonly error_since?: string;
             /** @description Ignored. */
             readonly probing?: boolean;
+        } | null;
+        /** @description Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread evenly over the period. Null means no limit. */
+        QueueRateLimit: {
+            /**
+             * Format: int32
+             * @description Deliveries per period.
+             */
+            deliveries: number;
+            /**
+             * Format: int64
+             * @description Defaults to 1,000.
+             */
+            period_ms?: number;
         } | null;
         /** @description A record, as in `GroupRecord`, with its delivery count and receipt. */
         QueueRecord: {
@@ -719,12 +808,23 @@ export interface components {
             /** @description Acknowledges this delivery on any node. */
             receipt: string;
         };
+        /** @description Selects dead records with either `jobs` or `where`. With neither, all are selected. */
+        QueueRedrive: {
+            /** @description If one of them is not dead, and has not been redriven before, the request fails and changes nothing. */
+            jobs?: components["schemas"]["QueueJobID"][];
+            /** @description An expression as in a search of the queue's dead letters. */
+            where?: string;
+            /** @description Continues a request with the same `where`. */
+            page_token?: string;
+        };
         QueueRedriven: {
             /**
              * Format: int64
              * @description The number of records that are available again.
              */
             redriven: number;
+            /** @description Present if a search has not reached its end. Repeat the request with it as `page_token`. */
+            next_page_token?: string;
         };
         QueueSettings: {
             /** @description The topics to read: at least one, unless the queue exists and has none. As with a write, a missing topic is created if automatic creation is allowed. */
@@ -754,6 +854,9 @@ export interface components {
             ordering?: string | null;
             /** @description A paused queue delivers nothing, but still takes acknowledgements. PUT changes it only if it is true or false. */
             paused?: boolean | null;
+            /** @description Deliver only the records that match this expression, in the language of a read's `where` parameter. The others are skipped, as are records for which it fails, for example because a field is missing. Defaults to null. */
+            where?: string | null;
+            rate_limit?: components["schemas"]["QueueRateLimit"];
             push?: components["schemas"]["QueuePushSettings"];
             /** @description Ignored. */
             readonly name?: string;
@@ -891,6 +994,93 @@ export interface components {
              * @description The highest id that the registry has assigned.
              */
             maxId?: number;
+        };
+        /** @description A schedule's settings, which `ScheduleSettings` describes, and its runs. */
+        Schedule: {
+            name: string;
+            cron: string;
+            timezone: string;
+            topic: string;
+            /** @description Absent in a list, and for a user who is not the owner and may not read the topic. */
+            record?: components["schemas"]["ScheduleRecord"];
+            missed: string;
+            paused: boolean;
+            /** @description The user who last changed the schedule, and whose current permissions and quota apply to its writes. */
+            owner?: string;
+            /** Format: date-time */
+            created_at: string;
+            /** @description The next five due times, or one in a list, with the offset of `timezone`. Empty while paused. */
+            next_runs: string[];
+            /** @description The last five runs, or one in a list, newest first. */
+            last_runs: components["schemas"]["ScheduleRun"][];
+            /** @description Why a due record cannot be written. Absent unless the schedule is failing. */
+            error?: string;
+            /** Format: date-time */
+            error_since?: string;
+        };
+        /** @description The record that each run writes, of up to 16 KiB, with fields as in `BatchRecord`. Set either `value` or `json`. A run adds the headers `chronik-schedule`, with the schedule's name, and `chronik-schedule-time`, with the due time in Unix milliseconds. In a response, the value is always the string `value`. */
+        ScheduleRecord: {
+            key?: string | null;
+            key_encoding?: components["schemas"]["Encoding"];
+            /** @description A string is stored as text, null as a tombstone, and any other JSON value as compact JSON text. */
+            value?: unknown;
+            /** @description The value as any JSON document. */
+            json?: unknown;
+            encoding?: components["schemas"]["Encoding"];
+            headers?: components["schemas"]["Header"][];
+            /** Format: int32 */
+            partition?: number;
+        };
+        /** @description A record that a schedule has written. */
+        ScheduleRun: {
+            /** Format: date-time */
+            due_at: string;
+            /** Format: date-time */
+            written_at: string;
+            topic: string;
+            /** Format: int32 */
+            partition: number;
+            offset: components["schemas"]["Offset"];
+            /** @description True if a user has started the run. */
+            manual?: boolean;
+            /**
+             * Format: int64
+             * @description The number of due times before this one that were missed and not written.
+             */
+            skipped?: number;
+        };
+        ScheduleSettings: {
+            /** @description Five fields: minute, hour, day of the month, month and day of the week. `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly` also work. */
+            cron?: string;
+            /** @description An IANA time zone such as `Europe/Berlin`. Defaults to `UTC`. */
+            timezone?: string | null;
+            /** @description As with a write, a missing topic is created if automatic creation is allowed. */
+            topic?: string;
+            record?: components["schemas"]["ScheduleRecord"];
+            /** @description Which due times are written after downtime: the `latest` one (the default), `all` (the latest 1,000), or `none`. */
+            missed?: string | null;
+            /** @description Due times during a pause are never written. PUT changes it only if it is true or false. */
+            paused?: boolean | null;
+            /** @description Ignored. */
+            readonly name?: string;
+            /** @description Ignored. */
+            readonly owner?: string;
+            /**
+             * Format: date-time
+             * @description Ignored.
+             */
+            readonly created_at?: string;
+            /** @description Ignored. */
+            readonly next_runs?: string[];
+            /** @description Ignored. */
+            readonly last_runs?: components["schemas"]["ScheduleRun"][];
+            /** @description Ignored. */
+            readonly error?: string;
+            /**
+             * Format: date-time
+             * @description Ignored.
+             */
+            readonly error_since?: string;
         };
         /** @description The progress of a search since the start of this request. */
         Search: {
@@ -1094,6 +1284,48 @@ export interface components {
             owner?: string;
             /** @description The positions of the records, in request order. Present once the transaction is committed. */
             records?: components["schemas"]["TransactionPlace"][];
+        };
+        /** @description One request to a queue's endpoint. */
+        WebhookAttempt: {
+            /**
+             * Format: date-time
+             * @description When the request began.
+             */
+            time: string;
+            /** Format: int64 */
+            duration_ms: number;
+            /** @description `succeeded` after a 2xx response, and otherwise `failed`. */
+            result: string;
+            /** @description The endpoint at that time. */
+            url: string;
+            /**
+             * Format: int32
+             * @description The node that sent the request.
+             */
+            node: number;
+            webhook_id: string;
+            /** @description True for a test request, which has no record. */
+            test?: boolean;
+            topic?: string;
+            /** Format: int32 */
+            partition?: number;
+            offset?: components["schemas"]["Offset"];
+            /**
+             * Format: int32
+             * @description The request's `Log-Delivery` header.
+             */
+            delivery?: number;
+            /**
+             * Format: int32
+             * @description The response's status code. Absent if there was no response.
+             */
+            status?: number;
+            /** @description Why the attempt failed. */
+            error?: string;
+            /** @description Up to 1,024 bytes of the response body, with invalid UTF-8 replaced and the queue's credentials removed. It is untrusted: escape it before you show it. */
+            response?: string;
+            /** @description True if the body was longer. */
+            response_truncated?: boolean;
         };
         /** @description Returned instead of `effective_configs` if the caller has the Write permission on the topic but not DescribeConfigs. */
         WriteRules: {

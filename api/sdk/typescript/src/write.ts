@@ -4,11 +4,12 @@ import type { Int64 } from "./json.js";
 import { delayFields, encodeMessage, encodeValue, formatTimestamp, headerPairs, type MessageOptions } from "./message.js";
 import type { CallOptions } from "./options.js";
 import { type Call, invalidResponse, Retries, type RetryOptions, type Transport } from "./transport.js";
-import type { Query } from "./url.js";
+import { type Query, topicPath } from "./url.js";
 import type { Wire } from "./wire.js";
 
 /** Where a record is stored. With `acks: "none"`, `offset` and `timestamp` are -1. */
 export interface WriteResult {
+  topic: string;
   partition: number;
   offset: number;
   timestamp: Int64;
@@ -42,8 +43,8 @@ export interface WriteOptions extends MessageOptions, BatchOptions {
   contentType?: string | undefined;
 }
 
-export function writeResult({ partition = -1, offset = -1, timestamp = -1, duplicate = false }: Wire["BatchResultItem"]): WriteResult {
-  return { partition, offset, timestamp, duplicate };
+export function writeResult(topic: string, { partition = -1, offset = -1, timestamp = -1, duplicate = false }: Wire["BatchResultItem"]): WriteResult {
+  return { topic, partition, offset, timestamp, duplicate };
 }
 
 function batchQuery({ acks, partition, expectOffset, schema, keySchema }: BatchOptions): Query {
@@ -77,18 +78,18 @@ export function recordCall(method: string, path: string, value: unknown, options
 // nginx limits the request line and each header to 8 KiB, and percent-encoding can triple the size.
 const maxMetadataBytes = 2048;
 
-export async function writeRecord(transport: Transport, topicPath: string, value: unknown, options: WriteOptions): Promise<WriteResult> {
+export async function writeRecord(transport: Transport, topic: string, value: unknown, options: WriteOptions): Promise<WriteResult> {
   const headers = headerPairs(options.headers);
-  const call = recordCall("POST", `${topicPath}/records`, value, { ...options, headers });
+  const call = recordCall("POST", `${topicPath(topic)}/records`, value, { ...options, headers });
   if (value !== null && JSON.stringify([call.query, call.headers]).length <= maxMetadataBytes) {
-    return writeResult(await transport.json<Wire["Produced"]>(call, options));
+    return writeResult(topic, await transport.json<Wire["Produced"]>(call, options));
   }
   // Only a batch can hold a tombstone, or a large key or headers.
   const type = call.headers?.["content-type"];
   if (type && value !== null && options.schema === undefined && !headers.some(([name]) => name.toLowerCase() === "content-type")) {
     headers.push(["content-type", type]);
   }
-  const [result] = await writeLines(transport, topicPath, [encodeMessage(value, { ...options, headers })], options);
+  const [result] = await writeLines(transport, topic, [encodeMessage(value, { ...options, headers })], options);
   if (result instanceof ChronikError) throw result;
   return result as WriteResult;
 }
@@ -100,11 +101,11 @@ export async function writeRecord(transport: Transport, topicPath: string, value
  * those that are missing.
  */
 export async function writeLines(
-  transport: Transport, topicPath: string, lines: readonly string[], options: BatchOptions & RetryOptions,
+  transport: Transport, topic: string, lines: readonly string[], options: BatchOptions & RetryOptions,
 ): Promise<(WriteResult | ChronikError)[]> {
   const call = {
     method: "POST",
-    path: `${topicPath}/batches`,
+    path: `${topicPath(topic)}/batches`,
     query: batchQuery(options),
     // Compressing the results would cost more time than sending them.
     headers: { "accept-encoding": "identity", "content-type": "application/json", "idempotency-key": options.idempotencyKey ?? uuid() },
@@ -126,7 +127,7 @@ export async function writeLines(
       results = body.results.map((item, i) => {
         const stored = earlier?.[i];
         if (stored && !(stored instanceof ChronikError)) return stored;
-        if (!item.error) return writeResult(item);
+        if (!item.error) return writeResult(topic, item);
         const error = problemError(item.error);
         if (error.outcome === "unknown") uncertain.add(i);
         if (error.retryable) failure ??= error;

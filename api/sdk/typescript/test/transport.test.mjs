@@ -101,7 +101,7 @@ test("a finished call leaves no listener on its signal", async () => {
 });
 
 test("a batch retries its temporary failures, and reports each record", async () => {
-  const at = (offset, duplicate = false) => ({ partition: 0, offset, timestamp: 1, duplicate });
+  const at = (offset, duplicate = false) => ({ topic: "t", partition: 0, offset, timestamp: 1, duplicate });
   const results = (...items) => () => Response.json({ results: items }, { status: 207 });
   const [invalid, unsure] = [{ error: problemBody(400, "invalid_field") }, { error: problemBody(504, "outcome_unknown", { outcome: "unknown" }) }];
   const { topic, requests } = scripted([results(at(0), unsure, invalid, unsure), results(unsure, at(1), invalid, invalid)]);

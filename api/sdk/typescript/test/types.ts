@@ -5,6 +5,12 @@ export function bytesAreAccepted({ key, value, headers }: ChronikRecord): unknow
   return [new Response(value), key && new Blob([key]), headers.map(([, data]) => data && crypto.subtle.digest("SHA-256", data))];
 }
 
+export async function resultsAreAccepted(client: Client): Promise<unknown[]> {
+  const [queue, schedule] = [client.queue("q"), client.schedule("s")];
+  for await (const letter of queue.deadLetters()) await queue.redrive({ jobs: [letter, await schedule.run()] });
+  return [queue.job(await client.topic("t").write(1)), schedule.alter(await schedule.describe()), schedule.alter({ record: { value: 1, headers: { a: "1" } } })];
+}
+
 export function optionsMayBeUndefined(text?: string, count?: number, signal?: AbortSignal): unknown[] {
   const client = new Client(text, { token: text, ca: text, timeoutMs: count });
   return [

@@ -5,13 +5,16 @@ from ._async.client import AsyncClient
 from ._async.feed import AsyncFeed, AsyncRecords
 from ._async.group import AsyncGroup
 from ._async.job import AsyncJob
+from ._async.jobs import AsyncDeadLetters, AsyncJobHandle
 from ._async.keys import AsyncKeys
 from ._async.member import AsyncGroupBatch
 from ._async.producer import AsyncDelivery, AsyncProducer
 from ._async.queue import AsyncQueue
+from ._async.schedule import AsyncSchedule
 from ._async.schemas import AsyncSchemas
 from ._async.topic import AsyncTopic
 from ._async.transactions import AsyncTransactions
+from ._jobs import DeadLetter, JobID
 from ._messages import Message
 from ._reads import ReadOptions, SearchOptions
 from ._records import Page, Record, WriteResult
@@ -19,10 +22,12 @@ from ._sync.client import Client
 from ._sync.feed import Feed, Records
 from ._sync.group import Group
 from ._sync.job import Job
+from ._sync.jobs import DeadLetters, JobHandle
 from ._sync.keys import Keys
 from ._sync.member import GroupBatch
 from ._sync.producer import Delivery, Producer
 from ._sync.queue import Queue
+from ._sync.schedule import Schedule
 from ._sync.schemas import Schemas
 from ._sync.topic import Topic
 from ._sync.transactions import Transactions
@@ -48,15 +53,18 @@ from .errors import (
 
 __all__ = [
     "AsyncClient",
+    "AsyncDeadLetters",
     "AsyncDelivery",
     "AsyncFeed",
     "AsyncGroup",
     "AsyncGroupBatch",
     "AsyncJob",
+    "AsyncJobHandle",
     "AsyncKeys",
     "AsyncProducer",
     "AsyncQueue",
     "AsyncRecords",
+    "AsyncSchedule",
     "AsyncSchemas",
     "AsyncTopic",
     "AsyncTransactions",
@@ -66,12 +74,16 @@ __all__ = [
     "Client",
     "ClosedError",
     "ConflictError",
+    "DeadLetter",
+    "DeadLetters",
     "Delivery",
     "Feed",
     "Group",
     "GroupBatch",
     "InvalidRequestError",
     "Job",
+    "JobHandle",
+    "JobID",
     "Keys",
     "Message",
     "NetworkError",
@@ -88,6 +100,7 @@ __all__ = [
     "Reject",
     "Release",
     "RequestTimeoutError",
+    "Schedule",
     "Schemas",
     "SearchOptions",
     "Topic",

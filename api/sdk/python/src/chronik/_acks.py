@@ -70,5 +70,5 @@ def ack_errors(wire: dict[str, Any]) -> dict[str, ChronikError]:
 
 
 def _expired() -> ChronikError:
-    detail = "the job's lock was lost, so it is delivered again; renew locks in time, or use a longer lock"
+    detail = "the job's lock was lost, so it is delivered again unless it was canceled; renew locks in time, or use a longer lock"
     return ConflictError(detail, code="lock_expired", status=409)

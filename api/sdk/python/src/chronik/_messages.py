@@ -49,6 +49,11 @@ def dump_json(document: object) -> bytes:
     return _dumps(document).encode()
 
 
+def is_document(value: object) -> bool:
+    """Report whether a value is stored as JSON."""
+    return value is not None and not isinstance(value, (str, *_BINARY))
+
+
 def encode_value(value: object) -> tuple[bytes, str | None]:
     """Return the stored bytes of a value that is not a tombstone, and their content type."""
     if isinstance(value, _BINARY):

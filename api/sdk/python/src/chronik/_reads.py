@@ -20,6 +20,8 @@ if TYPE_CHECKING:
     from ._sse import Event
 
 MAX_PAGE = 1000
+SCAN_WAIT = 30.0
+"""The seconds for which the server holds the page of a search while nothing matches."""
 STREAM_PATIENCE = 3.0
 """The seconds for the start of a stream, at which a node sends a heartbeat."""
 
@@ -84,8 +86,7 @@ class Read:
 
     def page_request(self) -> Request:
         limit = min(self.page_size, self.remaining or MAX_PAGE)
-        # The server holds the page of a search for up to 30 seconds while nothing matches.
-        wait = 30 if self.query.get("where") is not None or self.query.get("key") is not None else 0
+        wait = SCAN_WAIT if self.query.get("where") is not None or self.query.get("key") is not None else 0
         return Request("GET", self.path, {**self.query, "cursor": self.cursor, "limit": limit}, wait=wait, decoded=self._decoded)
 
     def take_page(self, wire: dict[str, Any]) -> Page:

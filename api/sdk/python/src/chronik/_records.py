@@ -24,15 +24,16 @@ class WriteResult:
     offset: int
     timestamp: int
     duplicate: bool
+    topic: str
 
 
-def write_result(wire: dict[str, Any]) -> WriteResult:
+def write_result(wire: dict[str, Any], topic: str) -> WriteResult:
     """Convert the server's result for one record."""
     if "partition" not in wire:
         raise ChronikError(
             "the response is not the result of a write: check the server's address", code="invalid_response", outcome="unknown"
         )
-    return WriteResult(wire["partition"], wire.get("offset", -1), wire.get("timestamp", -1), wire.get("duplicate", False))
+    return WriteResult(wire["partition"], wire.get("offset", -1), wire.get("timestamp", -1), wire.get("duplicate", False), topic)
 
 
 class Payload:

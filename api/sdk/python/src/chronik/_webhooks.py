@@ -27,6 +27,7 @@ class Webhook(Payload):
     """A record that a queue has pushed. `id` is the same in every attempt, so use it to ignore duplicates.
 
     The signature covers only `id` and `value`. The other fields are None if their HTTP header is missing.
+    `test` is true for a request of Queue.test, which has no record.
     """
 
     id: str
@@ -38,6 +39,7 @@ class Webhook(Payload):
     value: bytes
     headers: list[tuple[str, bytes | None]]
     delivery: int | None
+    test: bool = False
 
 
 def verify_webhook(secret: str | Sequence[str], body: bytes | str, headers: _HeaderMap | _Pairs, tolerance: Duration = 300) -> Webhook:
@@ -73,7 +75,9 @@ def verify_webhook(secret: str | Sequence[str], body: bytes | str, headers: _Hea
     partition, offset, timestamp, delivery = (
         _integer(found.get("log-" + name)) for name in ("partition", "offset", "timestamp", "delivery")
     )
-    return Webhook(webhook_id, found.get("log-topic"), partition, offset, timestamp, key, value, pairs, delivery)
+    return Webhook(
+        webhook_id, found.get("log-topic"), partition, offset, timestamp, key, value, pairs, delivery, found.get("log-test") == "true"
+    )
 
 
 def _signing_key(secret: str) -> bytes:

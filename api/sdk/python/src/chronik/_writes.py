@@ -61,8 +61,8 @@ def blames_a_record(error: ChronikError) -> bool:
     return error.status in (400, 413, 422) or error.code == "unknown_partition"
 
 
-def public_result(result: Result) -> WriteResult | ChronikError:
-    return result if isinstance(result, ChronikError) else write_result(result)
+def public_result(result: Result, topic: str) -> WriteResult | ChronikError:
+    return result if isinstance(result, ChronikError) else write_result(result, topic)
 
 
 class BatchAttempts:

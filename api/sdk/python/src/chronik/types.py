@@ -19,6 +19,9 @@ class ConfigEntry(TypedDict):
     is_default: bool
 
 
+Encoding: TypeAlias = Literal["utf8", "base64"]
+
+
 class GroupOffset(TypedDict):
     topic: str
     partition: int
@@ -85,6 +88,12 @@ GroupType: TypeAlias = Literal["classic", "consumer"]
 """
 The group's rebalance protocol. With `classic`, one member assigns the partitions. With `consumer` (KIP-848), the coordinator does. HTTP members belong to `classic` groups.
 """
+
+
+class Header(TypedDict):
+    name: str
+    value: str | None
+    encoding: NotRequired[Encoding]
 
 
 Offset: TypeAlias = int
@@ -166,6 +175,16 @@ QueueBlocked: TypeAlias = str
 """
 
 
+class QueueJobID(TypedDict):
+    """
+    A record in one of the queue's topics.
+    """
+
+    topic: str
+    partition: int
+    offset: Offset
+
+
 class QueuePartition(TypedDict):
     """
     The counts of one partition, as in `Queue`. They are absent if the partition is unavailable.
@@ -191,6 +210,13 @@ class QueuePartition(TypedDict):
     last_failure_at: NotRequired[str]
 
 
+class QueuePurged(TypedDict):
+    purged: int
+    """
+    The number of canceled jobs. In a long backlog, this counts offsets.
+    """
+
+
 class QueuePush(TypedDict):
     """
     Push delivery, or null if it is off.
@@ -200,6 +226,10 @@ class QueuePush(TypedDict):
     concurrency: int
     timeout_ms: int
     has_authorization: bool
+    header_names: NotRequired[list[str]]
+    """
+    The names of the custom headers. Absent if there are none.
+    """
     value: NotRequired[str]
     """
     `decoded` if records are sent as JSON. Otherwise absent.
@@ -233,7 +263,7 @@ class QueuePushSettings(TypedDict):
 
     url: NotRequired[str]
     """
-    The endpoint, which the node's `--push-allow` must permit. Required when push is turned on. Changing it discards the stored `authorization`.
+    The endpoint, which the node's `--push-allow` must permit. Required when push is turned on. Changing it discards the stored `authorization` and `headers`.
     """
     concurrency: NotRequired[int | None]
     """
@@ -250,6 +280,18 @@ class QueuePushSettings(TypedDict):
     value: NotRequired[str | None]
     """
     `raw` (default) sends each value as stored. `decoded` sends Avro, Protobuf and JSON Schema records as JSON.
+    """
+    headers: NotRequired[dict[str, Any] | None]
+    """
+    Up to 20 headers to add to each request, by name. Their values are never returned. PATCH changes only the headers that it names, and null removes one.
+    """
+    header_names: NotRequired[list[str]]
+    """
+    As GET returns it. A PUT keeps the stored headers with these names, unless it changes `url`.
+    """
+    secret: NotRequired[str | None]
+    """
+    The signing secret to use instead of a generated one: `whsec_` and the base64 of 24 to 64 bytes. If it replaces another, requests are signed with both for 24 hours. It is never returned.
     """
     rotate_secret: NotRequired[bool | None]
     """
@@ -273,10 +315,48 @@ class QueuePushSettings(TypedDict):
     """
 
 
+class QueueRateLimit(TypedDict):
+    """
+    Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread evenly over the period. Null means no limit.
+    """
+
+    deliveries: int
+    """
+    Deliveries per period.
+    """
+    period_ms: NotRequired[int]
+    """
+    Defaults to 1,000.
+    """
+
+
+class QueueRedrive(TypedDict):
+    """
+    Selects dead records with either `jobs` or `where`. With neither, all are selected.
+    """
+
+    jobs: NotRequired[list[QueueJobID]]
+    """
+    If one of them is not dead, and has not been redriven before, the request fails and changes nothing.
+    """
+    where: NotRequired[str]
+    """
+    An expression as in a search of the queue's dead letters.
+    """
+    page_token: NotRequired[str]
+    """
+    Continues a request with the same `where`.
+    """
+
+
 class QueueRedriven(TypedDict):
     redriven: int
     """
     The number of records that are available again.
+    """
+    next_page_token: NotRequired[str]
+    """
+    Present if a search has not reached its end. Repeat the request with it as `page_token`.
     """
 
 
@@ -295,6 +375,8 @@ QueueSettings = TypedDict(
         "dead_letter_topic": NotRequired[str | None],
         "ordering": NotRequired[str | None],
         "paused": NotRequired[bool | None],
+        "where": NotRequired[str | None],
+        "rate_limit": NotRequired[QueueRateLimit | None],
         "push": NotRequired[QueuePushSettings | None],
         "name": NotRequired[str],
         "dead_letter_owner": NotRequired[str],
@@ -310,6 +392,51 @@ QueueSettings = TypedDict(
         "partitions": NotRequired[list[QueuePartition]],
     },
 )
+
+
+class Record(TypedDict):
+    topic: NotRequired[str]
+    """
+    The topic name. Present in reads of several topics.
+    """
+    partition: int
+    offset: Offset
+    timestamp: int
+    """
+    The record's timestamp, in Unix milliseconds.
+    """
+    key: str | None
+    key_encoding: NotRequired[Encoding]
+    value: NotRequired[str | None]
+    """
+    The record's value, or null for a tombstone.
+    """
+    encoding: NotRequired[Encoding]
+    json: NotRequired[Any]
+    """
+    The value as a JSON document. Present if the request has `value=json` and the value is valid JSON, or `value=decoded` and the value is valid JSON or was decoded.
+    """
+    schema_id: NotRequired[int]
+    """
+    The ID of the schema that `json` was decoded with.
+    """
+    schema_error: NotRequired[str]
+    """
+    Why the value could not be decoded. It is in `value` as stored.
+    """
+    key_json: NotRequired[Any]
+    """
+    The decoded key, if it has a schema ID. `key` has the key as stored.
+    """
+    key_schema_id: NotRequired[int]
+    """
+    The ID of the schema that `key_json` was decoded with.
+    """
+    key_schema_error: NotRequired[str]
+    """
+    Why a key with a schema ID could not be decoded.
+    """
+    headers: list[Header]
 
 
 class RegistryCompatibility(TypedDict):
@@ -353,6 +480,98 @@ class RegistrySchema(TypedDict):
     maxId: NotRequired[int]
     """
     The highest id that the registry has assigned.
+    """
+
+
+class ScheduleRecord(TypedDict):
+    """
+    The record that each run writes, of up to 16 KiB, with fields as in `BatchRecord`. Set either `value` or `json`. A run adds the headers `chronik-schedule`, with the schedule's name, and `chronik-schedule-time`, with the due time in Unix milliseconds. In a response, the value is always the string `value`.
+    """
+
+    key: NotRequired[str | None]
+    key_encoding: NotRequired[Encoding]
+    value: NotRequired[Any]
+    """
+    A string is stored as text, null as a tombstone, and any other JSON value as compact JSON text.
+    """
+    json: NotRequired[Any]
+    """
+    The value as any JSON document.
+    """
+    encoding: NotRequired[Encoding]
+    headers: NotRequired[list[Header]]
+    partition: NotRequired[int]
+
+
+class ScheduleRun(TypedDict):
+    """
+    A record that a schedule has written.
+    """
+
+    due_at: str
+    written_at: str
+    topic: str
+    partition: int
+    offset: Offset
+    manual: NotRequired[bool]
+    """
+    True if a user has started the run.
+    """
+    skipped: NotRequired[int]
+    """
+    The number of due times before this one that were missed and not written.
+    """
+
+
+class ScheduleSettings(TypedDict):
+    cron: NotRequired[str]
+    """
+    Five fields: minute, hour, day of the month, month and day of the week. `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly` also work.
+    """
+    timezone: NotRequired[str | None]
+    """
+    An IANA time zone such as `Europe/Berlin`. Defaults to `UTC`.
+    """
+    topic: NotRequired[str]
+    """
+    As with a write, a missing topic is created if automatic creation is allowed.
+    """
+    record: NotRequired[ScheduleRecord]
+    missed: NotRequired[str | None]
+    """
+    Which due times are written after downtime: the `latest` one (the default), `all` (the latest 1,000), or `none`.
+    """
+    paused: NotRequired[bool | None]
+    """
+    Due times during a pause are never written. PUT changes it only if it is true or false.
+    """
+    name: NotRequired[str]
+    """
+    Ignored.
+    """
+    owner: NotRequired[str]
+    """
+    Ignored.
+    """
+    created_at: NotRequired[str]
+    """
+    Ignored.
+    """
+    next_runs: NotRequired[list[str]]
+    """
+    Ignored.
+    """
+    last_runs: NotRequired[list[ScheduleRun]]
+    """
+    Ignored.
+    """
+    error: NotRequired[str]
+    """
+    Ignored.
+    """
+    error_since: NotRequired[str]
+    """
+    Ignored.
     """
 
 
@@ -466,6 +685,58 @@ class TransactionStatus(TypedDict):
     """
 
 
+class WebhookAttempt(TypedDict):
+    """
+    One request to a queue's endpoint.
+    """
+
+    time: str
+    """
+    When the request began.
+    """
+    duration_ms: int
+    result: str
+    """
+    `succeeded` after a 2xx response, and otherwise `failed`.
+    """
+    url: str
+    """
+    The endpoint at that time.
+    """
+    node: int
+    """
+    The node that sent the request.
+    """
+    webhook_id: str
+    test: NotRequired[bool]
+    """
+    True for a test request, which has no record.
+    """
+    topic: NotRequired[str]
+    partition: NotRequired[int]
+    offset: NotRequired[Offset]
+    delivery: NotRequired[int]
+    """
+    The request's `Log-Delivery` header.
+    """
+    status: NotRequired[int]
+    """
+    The response's status code. Absent if there was no response.
+    """
+    error: NotRequired[str]
+    """
+    Why the attempt failed.
+    """
+    response: NotRequired[str]
+    """
+    Up to 1,024 bytes of the response body, with invalid UTF-8 replaced and the queue's credentials removed. It is untrusted: escape it before you show it.
+    """
+    response_truncated: NotRequired[bool]
+    """
+    True if the body was longer.
+    """
+
+
 class WriteRules(TypedDict):
     """
     Returned instead of `effective_configs` if the caller has the Write permission on the topic but not DescribeConfigs.
@@ -560,6 +831,8 @@ Queue = TypedDict(
         "dead_letter_owner": NotRequired[str],
         "ordering": str,
         "paused": bool,
+        "where": NotRequired[str],
+        "rate_limit": NotRequired[QueueRateLimit | None],
         "push": NotRequired[QueuePush | None],
         "created_at": str,
         "waiting": int,
@@ -573,6 +846,84 @@ Queue = TypedDict(
         "partitions": NotRequired[list[QueuePartition]],
     },
 )
+
+
+class QueueJob(TypedDict):
+    """
+    The state of one record in a queue.
+    """
+
+    topic: str
+    partition: int
+    offset: Offset
+    state: str
+    """
+    `waiting`, `delayed`, `locked`, `accepted`, `dead`, `canceled` (also by a purge), `skipped` (it precedes the queue's start, or does not match `where`), or `done` if it has ended and the queue no longer knows how.
+    """
+    detail: NotRequired[str]
+    """
+    Why the job is skipped, or what else it waits for, such as its key.
+    """
+    deliveries: NotRequired[int]
+    """
+    Deliveries that counted since the last redrive or resend, including a current lock. Absent if unknown.
+    """
+    redrives: NotRequired[int]
+    """
+    How often the job was redriven or resent. Absent if never.
+    """
+    due_at: NotRequired[str]
+    """
+    When a delayed job becomes due.
+    """
+    locked_until: NotRequired[str]
+    """
+    When the lock of a locked job expires.
+    """
+    last_error: NotRequired[str]
+    """
+    The reason of the latest failed delivery, truncated to 256 bytes.
+    """
+    last_error_at: NotRequired[str]
+    record: NotRequired[Record]
+    """
+    Present in a list of dead letters, unless the record can no longer be read.
+    """
+
+
+class Schedule(TypedDict):
+    """
+    A schedule's settings, which `ScheduleSettings` describes, and its runs.
+    """
+
+    name: str
+    cron: str
+    timezone: str
+    topic: str
+    record: NotRequired[ScheduleRecord]
+    """
+    Absent in a list, and for a user who is not the owner and may not read the topic.
+    """
+    missed: str
+    paused: bool
+    owner: NotRequired[str]
+    """
+    The user who last changed the schedule, and whose current permissions and quota apply to its writes.
+    """
+    created_at: str
+    next_runs: list[str]
+    """
+    The next five due times, or one in a list, with the offset of `timezone`. Empty while paused.
+    """
+    last_runs: list[ScheduleRun]
+    """
+    The last five runs, or one in a list, newest first.
+    """
+    error: NotRequired[str]
+    """
+    Why a due record cannot be written. Absent unless the schedule is failing.
+    """
+    error_since: NotRequired[str]
 
 
 class Topic(TypedDict):

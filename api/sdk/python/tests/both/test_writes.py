@@ -59,7 +59,7 @@ async def test_write_options(topic):
     await topic.create(partitions=2)
     options = {"partition": 1, "timestamp": moment, "content_type": "image/png", "idempotency_key": "k", "traceparent": trace}
     first = await topic.write(b"x", expect_offset=0, delay=timedelta(minutes=1), **options)
-    assert first == chronik.WriteResult(1, 0, 1577934245006, False)
+    assert first == chronik.WriteResult(1, 0, 1577934245006, False, topic.name)
     record = await topic.get_record(1, 0)
     assert (record.header("content-type"), record.traceparent[:35]) == ("image/png", trace[:35])
     assert record.header("chronik-deliver-at").isdigit()

@@ -16,6 +16,7 @@ from . import runtime
 from .connections import AsyncConnections
 from .group import AsyncGroup
 from .queue import AsyncQueue
+from .schedule import AsyncSchedule
 from .schemas import AsyncSchemas
 from .topic import AsyncTopic
 from .transactions import AsyncTransactions
@@ -115,6 +116,10 @@ class AsyncClient(runtime.Closable):
         """Return a work queue, without a request."""
         return AsyncQueue(self._transport, name)
 
+    def schedule(self, name: str) -> AsyncSchedule:
+        """Return a schedule, without a request."""
+        return AsyncSchedule(self._transport, name)
+
     def topics(self, prefix: str | None = None) -> AsyncIterator[types.Topic]:
         """Iterate over the topics."""
         return self._transport.items("/v1/topics", "topics", {"prefix": prefix})
@@ -126,6 +131,10 @@ class AsyncClient(runtime.Closable):
     def queues(self, prefix: str | None = None) -> AsyncIterator[types.Queue]:
         """Iterate over the work queues."""
         return self._transport.items("/v1/queues", "queues", {"prefix": prefix})
+
+    def schedules(self, prefix: str | None = None, *, topic: str | None = None) -> AsyncIterator[types.Schedule]:
+        """Iterate over the schedules, or those that write to `topic`."""
+        return self._transport.items("/v1/schedules", "schedules", {"prefix": prefix, "topic": topic})
 
     async def transaction(
         self,

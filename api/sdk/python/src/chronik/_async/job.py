@@ -38,7 +38,7 @@ class AsyncJob(Record):
 
     @property
     def lock_lost(self) -> bool:
-        """Whether another worker may have received the job. A long handler should check this, and give up.
+        """Whether the job was canceled, or another worker may have received it. A long handler should check this, and give up.
 
         If a handler has read this and returns after the lock was lost, the job is released instead of accepted.
         For a job of Queue.receive without `lock`, the lock's end is unknown, so only a failed renew() sets this.

@@ -75,7 +75,7 @@ class AsyncKeys:
             lines.append(("If-None-Match", "*"))
         query = {"acks": acks, "schema": schema, "key_schema": key_schema, **placement(Message(value, delay=delay, deliver_at=deliver_at))}
         request = Request("PUT", self._path_of(key), query, body, content_type or default_type, lines, traceparent)
-        return write_result(await self._transport.call(request))
+        return write_result(await self._transport.call(request), self._topic)
 
     async def delete(self, key: Key, *, if_offset: int | None = None, key_schema: SchemaVersion | None = None) -> None:
         """Remove the key's value, if it has one. With `if_offset`, raise PreconditionFailedError unless its latest record is there.

@@ -77,6 +77,7 @@ class AsyncProducer(runtime.Closable):
     def __init__(
         self,
         transport: AsyncTransport,
+        topic: str,
         topic_path: str,
         query: Mapping[str, object],
         *,
@@ -89,6 +90,7 @@ class AsyncProducer(runtime.Closable):
         self._transport = transport.copy()
         self._connections = transport.connections
         self._on_error = on_error
+        self._topic = topic
         self._path = topic_path
         self._query = query
         self._linger = seconds("linger", linger)
@@ -213,7 +215,7 @@ class AsyncProducer(runtime.Closable):
                 await self._state.wait_for(lambda: batch.done)
         result = batch.results[index]
         if not isinstance(result, ChronikError):
-            return write_result(result)
+            return write_result(result, self._topic)
         with self._state:
             batch.unseen.pop(index, None)
             if batch.gap is self._gap:

@@ -112,7 +112,7 @@ class AsyncTopic:
             if content_type is not None:
                 message.headers = [*header_pairs(headers), ("content-type", content_type)]
             request = batch_request(self._path, [encode_message(message)], {**query, "partition": partition}, idempotency_key, traceparent)
-            result = public_result((await write_batch(self._transport, request, 1))[0])
+            result = public_result((await write_batch(self._transport, request, 1))[0], self.name)
             if isinstance(result, ChronikError):
                 raise result
             return result
@@ -129,7 +129,7 @@ class AsyncTopic:
             traceparent,
             idempotent=True,
         )
-        return write_result(await self._transport.call(request))
+        return write_result(await self._transport.call(request), self.name)
 
     async def write_batch(
         self,
@@ -159,7 +159,7 @@ class AsyncTopic:
             return []
         query = {"partition": partition, "expect_offset": expect_offset, "acks": acks, "schema": schema, "key_schema": key_schema}
         request = batch_request(self._path, lines, query, idempotency_key, traceparent)
-        results = [public_result(result) for result in await write_batch(self._transport, request, len(lines))]
+        results = [public_result(result, self.name) for result in await write_batch(self._transport, request, len(lines))]
         if errors := [result for result in results if isinstance(result, ChronikError)]:
             raise BatchError(f"{len(errors)} of {len(results)} records failed, the first with {errors[0]}", results=results)
         return cast("list[WriteResult]", results)
@@ -188,6 +188,7 @@ class AsyncTopic:
         """
         return AsyncProducer(
             self._transport,
+            self.name,
             self._path,
             {"acks": acks, "schema": schema, "key_schema": key_schema},
             linger=linger,

@@ -17,6 +17,7 @@ from . import runtime
 from .connections import Connections
 from .group import Group
 from .queue import Queue
+from .schedule import Schedule
 from .schemas import Schemas
 from .topic import Topic
 from .transactions import Transactions
@@ -116,6 +117,10 @@ class Client(runtime.Closable):
         """Return a work queue, without a request."""
         return Queue(self._transport, name)
 
+    def schedule(self, name: str) -> Schedule:
+        """Return a schedule, without a request."""
+        return Schedule(self._transport, name)
+
     def topics(self, prefix: str | None = None) -> Iterator[types.Topic]:
         """Iterate over the topics."""
         return self._transport.items("/v1/topics", "topics", {"prefix": prefix})
@@ -127,6 +132,10 @@ class Client(runtime.Closable):
     def queues(self, prefix: str | None = None) -> Iterator[types.Queue]:
         """Iterate over the work queues."""
         return self._transport.items("/v1/queues", "queues", {"prefix": prefix})
+
+    def schedules(self, prefix: str | None = None, *, topic: str | None = None) -> Iterator[types.Schedule]:
+        """Iterate over the schedules, or those that write to `topic`."""
+        return self._transport.items("/v1/schedules", "schedules", {"prefix": prefix, "topic": topic})
 
     def transaction(
         self,

@@ -78,6 +78,7 @@ class Producer(runtime.Closable):
     def __init__(
         self,
         transport: Transport,
+        topic: str,
         topic_path: str,
         query: Mapping[str, object],
         *,
@@ -90,6 +91,7 @@ class Producer(runtime.Closable):
         self._transport = transport.copy()
         self._connections = transport.connections
         self._on_error = on_error
+        self._topic = topic
         self._path = topic_path
         self._query = query
         self._linger = seconds("linger", linger)
@@ -214,7 +216,7 @@ class Producer(runtime.Closable):
                 self._state.wait_for(lambda: batch.done)
         result = batch.results[index]
         if not isinstance(result, ChronikError):
-            return write_result(result)
+            return write_result(result, self._topic)
         with self._state:
             batch.unseen.pop(index, None)
             if batch.gap is self._gap:

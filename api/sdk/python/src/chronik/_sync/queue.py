@@ -3,17 +3,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, Literal, cast, overload
 
+from .._jobs import JobID, expression, job_id
 from .._messages import dump_json, whole_number
+from .._reads import SCAN_WAIT
 from .._requests import Request, fields, names, segment, value_form
 from .._retry import Interrupted, Stopped
 from .._times import Duration, millis, seconds, time_text
-from ..errors import NotFoundError, PermissionDeniedError
+from ..errors import ChronikError, NotFoundError, PermissionDeniedError
 from . import runtime
 from .job import Job
+from .jobs import DeadLetters, JobHandle
 from .transport import POLL_WAIT, OnError, Transport
 from .worker import Worker
 
@@ -21,6 +24,8 @@ if TYPE_CHECKING:
     from .. import types
 
 _DEFAULT_LOCK_MS = 30_000
+_MAX_PUSH_TIMEOUT = 300.0
+_OMITTED: Any = object()  # not None, which a variable can be by mistake
 
 
 class Queue:
@@ -64,9 +69,68 @@ class Queue:
         """Return the queue's settings and counts."""
         return cast("types.Queue", self._transport.call(Request("GET", self._path)))
 
-    def redrive(self) -> types.QueueRedriven:
-        """Deliver the dead jobs again."""
-        return cast("types.QueueRedriven", self._transport.call(Request("POST", self._path + "/redrive")))
+    @overload
+    def job(self, job: JobID, /) -> JobHandle: ...
+    @overload
+    def job(self, topic: str, partition: int, offset: int, /) -> JobHandle: ...
+    def job(self, *position: object) -> JobHandle:
+        """Return one job, without a request: `queue.job("orders", 0, 17)`, or the job of a write's result, a record or a dead letter."""
+        return JobHandle(self._transport, self._path, job_id(position[0] if len(position) == 1 else position))
+
+    def dead_letters(self, *, where: str | None = None, decode: bool = False, page_size: int | None = None) -> DeadLetters:
+        """Iterate over the dead jobs, newest first.
+
+        Args:
+            where: Return only the jobs for which this CEL expression is true. It also sees the chronik-dead-* headers.
+            decode: Convert values that have a schema to JSON.
+            page_size: The number of jobs in a response, up to 1,000. The default is 50.
+        """
+        query = {"where": None if where is None else expression(where), "value": value_form(decode), "limit": page_size}
+        request = Request("GET", self._path + "/dead-letters", query, wait=SCAN_WAIT if where else 0, decoded=decode)
+        return DeadLetters(self._transport.pages(request))
+
+    def redrive(self, *, jobs: Iterable[JobID] = _OMITTED, where: str = _OMITTED) -> types.QueueRedriven:
+        """Deliver dead jobs again: up to 1,000 `jobs`, those that dead_letters(where=where) finds, or without arguments all.
+
+        An empty `jobs` selects nothing. None and an empty `where` are errors.
+        """
+        body: types.QueueRedrive = {}
+        if jobs is not _OMITTED:
+            if where is not _OMITTED:
+                raise ValueError("pass either jobs or where")
+            if jobs is None:
+                raise TypeError("jobs must be a list, not None: omit it to select all dead jobs")
+            body["jobs"] = [job_id(job) for job in jobs]
+            if not body["jobs"]:
+                return {"redriven": 0}
+        elif where is not _OMITTED:
+            body["where"] = expression(where)
+        redriven = 0
+        while True:
+            request = Request("POST", self._path + "/redrive", body=dump_json(body), wait=SCAN_WAIT if "where" in body else 0)
+            try:
+                page = self._transport.call(request)
+            except ChronikError as error:
+                if redriven:  # the earlier pages are applied
+                    error.outcome = "unknown"
+                raise
+            redriven += page["redriven"]
+            if not page.get("next_page_token"):
+                return {"redriven": redriven}
+            body["page_token"] = page["next_page_token"]
+
+    def purge(self, *, include_dead: bool = False) -> types.QueuePurged:
+        """Cancel all unfinished jobs. The request is not repeated after a lost response, which would also cancel newer jobs."""
+        request = Request("POST", self._path + "/purge", body=fields(include_dead=include_dead))
+        return cast("types.QueuePurged", self._transport.call(request))
+
+    def attempts(self, *, result: Literal["failed", "succeeded"] | None = None) -> Iterator[types.WebhookAttempt]:
+        """Iterate over the recent webhook requests, newest first. Their `response` is untrusted, so escape it before you show it."""
+        return self._transport.items(self._path + "/attempts", "attempts", {"result": result})
+
+    def test(self) -> types.WebhookAttempt:
+        """Send one test webhook, and return the attempt, also if it has failed. The request is not repeated after a lost response."""
+        return cast("types.WebhookAttempt", self._transport.call(Request("POST", self._path + "/test", wait=_MAX_PUSH_TIMEOUT)))
 
     def delete(self) -> None:
         """Delete the queue and the state of its jobs. Its topics remain."""

@@ -113,7 +113,7 @@ class Topic:
             if content_type is not None:
                 message.headers = [*header_pairs(headers), ("content-type", content_type)]
             request = batch_request(self._path, [encode_message(message)], {**query, "partition": partition}, idempotency_key, traceparent)
-            result = public_result((write_batch(self._transport, request, 1))[0])
+            result = public_result((write_batch(self._transport, request, 1))[0], self.name)
             if isinstance(result, ChronikError):
                 raise result
             return result
@@ -130,7 +130,7 @@ class Topic:
             traceparent,
             idempotent=True,
         )
-        return write_result(self._transport.call(request))
+        return write_result(self._transport.call(request), self.name)
 
     def write_batch(
         self,
@@ -160,7 +160,7 @@ class Topic:
             return []
         query = {"partition": partition, "expect_offset": expect_offset, "acks": acks, "schema": schema, "key_schema": key_schema}
         request = batch_request(self._path, lines, query, idempotency_key, traceparent)
-        results = [public_result(result) for result in write_batch(self._transport, request, len(lines))]
+        results = [public_result(result, self.name) for result in write_batch(self._transport, request, len(lines))]
         if errors := [result for result in results if isinstance(result, ChronikError)]:
             raise BatchError(f"{len(errors)} of {len(results)} records failed, the first with {errors[0]}", results=results)
         return cast("list[WriteResult]", results)
@@ -189,6 +189,7 @@ class Topic:
         """
         return Producer(
             self._transport,
+            self.name,
             self._path,
             {"acks": acks, "schema": schema, "key_schema": key_schema},
             linger=linger,

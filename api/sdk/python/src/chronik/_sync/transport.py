@@ -141,14 +141,18 @@ class Transport:
 
     def items(self, path: str, field: str, query: Mapping[str, object]) -> Iterator[Any]:
         """Yield the items of all pages of a list."""
-        request = Request("GET", path, query)
-        while True:
-            page = self.call(request)
+        for page in self.pages(Request("GET", path, query)):
             for item in page[field]:
                 yield item
+
+    def pages(self, request: Request) -> Iterator[Any]:
+        """Yield the pages of a list. One that is empty need not be the last."""
+        while True:
+            page = self.call(request)
+            yield page
             if not page.get("next_page_token"):
                 return
-            request = replace(request, query={**query, "page_token": page["next_page_token"]})
+            request = replace(request, query={**request.query, "page_token": page["next_page_token"]})
 
     def pause(self, seconds: float, stopped: Stopped | None = None) -> None:
         """Sleep, but no longer than until a stop or until the client is closed."""
