@@ -132,14 +132,20 @@ func (b *bench) run(ctx context.Context) error {
 func (b *bench) inRounds(began time.Time, round func() error) error {
 	for i := range b.rounds {
 		b.say("round %d of %d, %.0f s so far", i+1, b.rounds, time.Since(began).Seconds())
-		busy, own, from := busyCPU(), b.ownCPU(), time.Now()
-		if err := round(); err != nil {
+		if err := b.countingForeign(round); err != nil {
 			return err
 		}
-		all := time.Since(from).Seconds() * float64(runtime.NumCPU())
-		b.foreign = append(b.foreign, max(0, (busyCPU()-busy)-(b.ownCPU()-own))/all)
 	}
 	return nil
+}
+
+// countingForeign notes the share of the CPUs that other processes use during work.
+func (b *bench) countingForeign(work func() error) error {
+	busy, own, from := busyCPU(), b.ownCPU(), time.Now()
+	err := work()
+	all := time.Since(from).Seconds() * float64(runtime.NumCPU())
+	b.foreign = append(b.foreign, max(0, (busyCPU()-busy)-(b.ownCPU()-own))/all)
+	return err
 }
 
 // ownCPU is what we and our servers have used; a server that has ended counts
@@ -240,6 +246,10 @@ func (b *bench) startNoop(ctx context.Context) (*process, error) {
 // startNode starts a node on the directory of that name; one that exists is
 // opened again.
 func (b *bench) startNode(ctx context.Context, name string, flags ...string) (*process, error) {
+	return b.startBinary(ctx, b.chronik, name, flags...)
+}
+
+func (b *bench) startBinary(ctx context.Context, binary, name string, flags ...string) (*process, error) {
 	address, err := freeAddress()
 	if err != nil {
 		return nil, err
@@ -248,7 +258,7 @@ func (b *bench) startNode(ctx context.Context, name string, flags ...string) (*p
 		"serve", "--data-dir", b.file("data-" + name), "--http", address,
 		"--kafka", "127.0.0.1:0", "--peer", "127.0.0.1:0", "--log-level", "warn",
 	}
-	p, err := b.start(name, address, b.chronik, append(args, flags...)...)
+	p, err := b.start(name, address, binary, append(args, flags...)...)
 	if err != nil {
 		return nil, err
 	}

@@ -78,6 +78,7 @@ func run(ctx context.Context, args []string) error {
 	pom := flags.String("pom", "../../kafka/compat/testdata/pom.xml", "what Maven fetches")
 	tracing := flags.Bool("tracing", false, "measure what tracing costs")
 	before := flags.String("before", "", "the binary of another release: compare what records cost both")
+	queues := flags.Bool("queues", false, "measure only filter and schedules; with -before, also jobs and push on both binaries")
 	accounts := flags.Bool("accounts", false, "measure what users, rights and TLS cost")
 	if err := flags.Parse(args); err != nil {
 		return err
@@ -88,6 +89,9 @@ func run(ctx context.Context, args []string) error {
 	}
 	b.only, b.keep = *only, *keep
 	defer b.close()
+	if *queues {
+		return b.runQueues(ctx, *before)
+	}
 	if *before != "" {
 		return b.runBefore(ctx, *before)
 	}

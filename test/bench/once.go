@@ -10,12 +10,15 @@ import (
 	"time"
 )
 
+// workload is what -only selects by its name.
+type workload struct {
+	name string
+	run  func(context.Context, servers) error
+}
+
 // once runs what is measured a single time, after the rounds. The restart workload kills the servers.
 func (b *bench) once(ctx context.Context, s servers) error {
-	for _, w := range []struct {
-		name string
-		run  func(context.Context, servers) error
-	}{
+	return b.runWanted(ctx, s, []workload{
 		{"get", b.gets},
 		{"sse", b.eventStreams},
 		{"poll", b.polls},
@@ -23,6 +26,8 @@ func (b *bench) once(ctx context.Context, s servers) error {
 		{"jobs", b.jobs},
 		{"delayed", b.delayed},
 		{"push", b.pushes},
+		{"filter", b.filters},
+		{"schedules", b.idleSchedules},
 		{"schemas", b.schemas},
 		{"merge", b.merges},
 		{"store", b.objectStore},
@@ -31,7 +36,11 @@ func (b *bench) once(ctx context.Context, s servers) error {
 		{"memory", b.idleMemory},
 		{"search", b.searches},
 		{"restart", b.restarts},
-	} {
+	})
+}
+
+func (b *bench) runWanted(ctx context.Context, s servers, workloads []workload) error {
+	for _, w := range workloads {
 		if !b.wanted(w.name) {
 			continue
 		}

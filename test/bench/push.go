@@ -27,9 +27,24 @@ func pushGoals() []goal {
 
 // endpoint accepts webhooks, and reports when it has received as many as expected.
 type endpoint struct {
-	left atomic.Int64
-	done chan struct{}
+	server  *http.Server
+	address string
+	left    atomic.Int64
+	done    chan struct{}
 }
+
+func startEndpoint() (*endpoint, error) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, err
+	}
+	e := &endpoint{address: listener.Addr().String(), done: make(chan struct{}, 1)}
+	e.server = &http.Server{Handler: e, ReadHeaderTimeout: time.Minute}
+	go func() { _ = e.server.Serve(listener) }() // ends with Close
+	return e, nil
+}
+
+func (e *endpoint) url() string { return "http://" + e.address + "/hook" }
 
 func (e *endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.Copy(io.Discard, r.Body)
@@ -39,23 +54,43 @@ func (e *endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// receive returns the records per second with which a new queue pushes all records of a topic.
+func (e *endpoint) receive(ctx context.Context, node *process, topic, queue string, records int) (float64, error) {
+	e.left.Store(int64(records))
+	settings := map[string]any{"topics": []string{topic}, "push": map[string]any{"url": e.url(), "concurrency": pushConcurrency}}
+	began := time.Now()
+	if err := putQueue(ctx, node, queue, settings); err != nil {
+		return 0, err
+	}
+	select {
+	case <-e.done:
+		return float64(records) / time.Since(began).Seconds(), nil
+	case <-time.After(time.Minute):
+		return 0, fmt.Errorf("%d records were not pushed", e.left.Load())
+	}
+}
+
+// awaitHistory fails unless the node has kept attempts of a queue.
+func awaitHistory(ctx context.Context, node *process, queue string) error {
+	return await(ctx, "the webhook history", func(ctx context.Context) (bool, error) {
+		var page struct{ Attempts []struct{} }
+		err := getJSON(ctx, queueURL(node, queue)+"/attempts", &page)
+		return len(page.Attempts) > 0, err
+	})
+}
+
 // pushes delivers the same number of records from a queue and from a plain client.
 func (b *bench) pushes(ctx context.Context, _ servers) error {
 	records := 50_000
 	if b.short {
 		records = 5000
 	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	hook, err := startEndpoint()
 	if err != nil {
 		return err
 	}
-	hook := &endpoint{done: make(chan struct{}, 1)}
-	server := &http.Server{Handler: hook, ReadHeaderTimeout: time.Minute}
-	defer server.Close()
-	go func() { _ = server.Serve(listener) }() // ends with Close
-	url := "http://" + listener.Addr().String() + "/hook"
-
-	node, err := b.startNode(ctx, "push", "--push-allow", listener.Addr().String())
+	defer hook.server.Close()
+	node, err := b.startNode(ctx, "push", "--push-allow", hook.address)
 	if err != nil {
 		return err
 	}
@@ -65,21 +100,12 @@ func (b *bench) pushes(ctx context.Context, _ servers) error {
 		return err
 	}
 	for round := range b.rounds {
-		hook.left.Store(int64(records))
-		settings := map[string]any{"topics": []string{"jobs"}, "push": map[string]any{"url": url, "concurrency": pushConcurrency}}
-		began := time.Now()
-		if err := putQueue(ctx, node, fmt.Sprint("hook", round), settings); err != nil {
+		rate, err := hook.receive(ctx, node, "jobs", fmt.Sprint("hook", round), records)
+		if err != nil {
 			return err
 		}
-		select {
-		case <-hook.done:
-		case <-time.After(time.Minute):
-			return fmt.Errorf("%d records were not pushed", hook.left.Load())
-		}
-		b.add("push chronik /s", float64(records)/time.Since(began).Seconds())
-
-		var rate float64
-		if err := child(ctx, &rate, "post", url, fmt.Sprint(records)); err != nil {
+		b.add("push chronik /s", rate)
+		if err := child(ctx, &rate, "post", hook.url(), fmt.Sprint(records)); err != nil {
 			return err
 		}
 		b.add("push client /s", rate)

@@ -14,10 +14,7 @@ import (
 
 // round runs every workload once, servers and limits in turn.
 func (b *bench) round(ctx context.Context, s servers) error {
-	for _, w := range []struct {
-		name string
-		run  func(context.Context, servers) error
-	}{
+	for _, w := range []workload{
 		{"disk", b.disk}, {"write", b.singleWrites}, {"batch", b.batchWrites}, {"latency", b.writeLatency},
 		{"read", b.catchUpReads}, {"wide", b.wideWrites},
 	} {
