@@ -41,6 +41,12 @@ func (w *worker) anyPartitions() []partitionID {
 	if w.usesQueue() && w.chance(0.5) {
 		topic = pick(w.rng, jobs, queueStates)
 	}
+	if w.uses("job-control") && w.chance(0.3) {
+		topic = pick(w.rng, tasks, queueStates)
+	}
+	if w.uses("schedule") && w.chance(0.15) {
+		topic = ticks
+	}
 	return []partitionID{{topic, 0}, {topic, 1}}
 }
 

@@ -81,6 +81,10 @@ func (r *run) verifyBackups(kind string, saved []savedBackup) {
 		r.wait(0)
 		r.retryRestored(where, c, check)
 		r.verifyQueue(where, c, r.jobs.inBackup(b))
+		r.verifyTasks(where, c, r.tasks.inBackup(b))
+		if r.uses("schedule") { // due times may be missing, because the metadata can be newer than the logs
+			r.awaitTicks(where, c)
+		}
 		n.Kill()
 	}
 }

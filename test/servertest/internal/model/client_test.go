@@ -44,6 +44,9 @@ func newClient(r *run, httpAddrs, kafkaAddrs []string, dial dialer) *client {
 	}
 	r.t.Cleanup(transport.CloseIdleConnections)
 	topics := []string{events, expiring, table, input, feed, resized, jobs, deadJobs, groupOffsets, transactions, queueStates}
+	for _, spec := range r.optionalTopics() {
+		topics = append(topics, spec.Name)
+	}
 	return &client{ctx: r.ctx, topics: topics, httpAddrs: httpAddrs, kafkaAddrs: kafkaAddrs, dial: dial, transport: transport}
 }
 

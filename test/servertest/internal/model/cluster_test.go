@@ -53,7 +53,8 @@ const (
 type clock struct {
 	mu      sync.Mutex
 	skipped time.Duration
-	jumps   []time.Time // in real time
+	jumps   []time.Time   // in real time
+	next    chan struct{} // closed by the next jump; nil until it is needed
 }
 
 func (c *clock) now() time.Time {
@@ -66,9 +67,23 @@ func (c *clock) jump(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.skipped += d
+	if c.next != nil {
+		close(c.next)
+		c.next = nil
+	}
 	if d >= retention {
 		c.jumps = append(c.jumps, time.Now())
 	}
+}
+
+// nextJump returns a channel that the next jump closes.
+func (c *clock) nextJump() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.next == nil {
+		c.next = make(chan struct{})
+	}
+	return c.next
 }
 
 // jumped reports whether the clock skipped at least retention between two real times.
@@ -161,6 +176,10 @@ func (r *run) smallLimits(changes ...func(*node.Tuning)) servertest.Option {
 		RestoreSkipsPartitions: mutations()[r.plan.mutation].restoreSkipsPartitions,
 		DirectBytes:            r.plan.directBytes,
 		QueueMutation:          mutations()[r.plan.mutation].Mutation,
+		ScheduleMutation:       mutations()[r.plan.mutation].schedule,
+		ScheduleClock:          r.schedules.clock.now,
+		ClockMoved:             r.schedules.clock.nextJump,
+		ScheduleStep:           r.delayScheduleStep,
 		// Logs read the wall clock once per monotonic second. This makes that ten times a second.
 		Monotonic: func() time.Duration { return r.clock.now().Sub(began) + 9*time.Since(realBegan) },
 	}
@@ -180,6 +199,20 @@ func all(opts ...servertest.Option) servertest.Option {
 	return servertest.PerNode(func(int32) []servertest.Option { return opts })
 }
 
+// optionalTopics exist only in the runs whose operations need them.
+func (r *run) optionalTopics() (specs []server.TopicSpec) {
+	add := func(operation, name string, partitions int32) {
+		if r.uses(operation) {
+			specs = append(specs, server.TopicSpec{Name: name, Partitions: partitions, Configs: map[string]string{"retention.ms": "-1"}})
+		}
+	}
+	add("job-control", tasks, taskPartitions)
+	add("job-control", deadTasks, 1)
+	add("rate-limit", limitedJobs, limitedPartitions)
+	add("schedule", ticks, tickPartitions)
+	return specs
+}
+
 func (r *run) createTopics() {
 	hour := fmt.Sprint(retention.Milliseconds())
 	compacted := func(ratio string) map[string]string {
@@ -191,7 +224,7 @@ func (r *run) createTopics() {
 		return configs
 	}
 	broker := r.cluster.Nodes[0].Broker
-	for _, spec := range []server.TopicSpec{
+	for _, spec := range append([]server.TopicSpec{
 		{Name: events, Partitions: initialEventPartitions, Configs: map[string]string{"retention.ms": "-1"}},
 		{Name: expiring, Partitions: 1, Configs: map[string]string{"retention.ms": hour}},
 		{Name: table, Partitions: tablePartitions, Configs: compacted(r.plan.dirtyRatio)},
@@ -203,7 +236,7 @@ func (r *run) createTopics() {
 		{Name: queueStates, Partitions: 2, Configs: compacted(eagerCompaction)},
 		{Name: groupOffsets, Partitions: 2, Configs: compacted(eagerCompaction)},
 		{Name: transactions, Partitions: 2, Configs: compacted(eagerCompaction)},
-	} {
+	}, r.optionalTopics()...) {
 		spec.ReplicationFactor = 3
 		spec.Configs["segment.bytes"], spec.Configs["segment.ms"] = "65536", "150"
 		if spec.Name != resized {

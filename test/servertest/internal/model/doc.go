@@ -13,7 +13,8 @@
 //	operations_test.go  the table of operations; they are in http_test.go, keys_test.go,
 //	                    sequence_test.go, kafka_test.go, stream_test.go, group_test.go,
 //	                    queue_test.go, admin_test.go, resize_test.go, backup_test.go, points_test.go,
-//	                    topicrestore_test.go, tiering_test.go and signed_test.go
+//	                    topicrestore_test.go, tiering_test.go, signed_test.go, control_test.go,
+//	                    ratelimit_test.go and schedules_test.go
 //	faults_test.go      the table of faults; those of the network are in cuts_test.go,
 //	                    and those of disks in disks_test.go
 //	standby_test.go     a second cluster that mirrors the first, its faults and its writers;
@@ -22,6 +23,7 @@
 //	client_test.go      requests and their outcomes
 //	history_test.go     the model: every write and what is known about it
 //	jobs_test.go        the model of the queue: every job and how it ended
+//	tasks_test.go       the model of the filtered queue: the states that each job may have
 //	observe_test.go     reads the state of a cluster
 //	check_test.go       compares a state with the model
 //	verify_test.go      recovery, every replica as leader, resource bounds

@@ -190,7 +190,7 @@ func (r *run) verifyQueue(where string, c *client, model *jobModel) {
 		return err
 	})
 	// The Idempotency-Key of a dead letter prevents a second copy only while it is remembered.
-	end.mayRepeat = r.plan.fewIdempotencyKeys || r.clock.jumped(time.Time{}, time.Now())
+	end.mayRepeat = r.mayForgetKeys()
 	r.note("%s: the queue has ended with %+v", where, end.counts)
 	r.report(where, model.check(end))
 	r.wait(0)

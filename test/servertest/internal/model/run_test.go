@@ -33,6 +33,7 @@ type run struct {
 	cluster *cluster
 	history *history
 	jobs    *jobModel
+	tasks   *taskModel
 	readers *readers
 	group   *groupModel
 	backups []savedBackup // written by the backup operation, read after it has stopped
@@ -42,6 +43,9 @@ type run struct {
 	bucket  *bucket
 	tiering tieringModel
 	stores  []*s3test.Server // their objects are not the nodes' memory
+
+	rate      rateModel
+	schedules scheduleModel
 
 	eventPartitions atomic.Int32 // known to exist
 	// replicaCounts has the number of replicas of each partition of resized. It is negative
@@ -66,7 +70,7 @@ type run struct {
 }
 
 func newRun(t *testing.T, p plan) *run {
-	r := &run{t: t, plan: p, jobs: newJobModel(), readers: newReaders(), group: &groupModel{}}
+	r := &run{t: t, plan: p, jobs: newJobModel(), tasks: newTaskModel(), readers: newReaders(), group: &groupModel{}}
 	for i := range r.replicaCounts {
 		r.replicaCounts[i].Store(3)
 	}
@@ -91,6 +95,15 @@ func (r *run) execute() {
 	r.createTopics()
 	if r.usesQueue() {
 		r.createQueue()
+	}
+	if r.uses("job-control") {
+		r.createTaskQueue()
+	}
+	if r.uses("rate-limit") {
+		r.createLimitedQueue()
+	}
+	if r.uses("schedule") {
+		r.createSchedules()
 	}
 	baseline := r.measureUsage()
 
@@ -118,12 +131,15 @@ func (r *run) execute() {
 	r.stop()
 	r.workers.Wait()
 	r.note("operations have stopped: %s", r.history.summary())
+	r.verifyRateLimit()
 
 	r.clock.jump(transactionTimeout + time.Second) // abandoned transactions expire while leaders move
 	r.verifyTiering()
 	r.verifyReplicas()
 	r.verifyGroup()
 	r.verifyQueue("after the faults", r.cluster.client, r.jobs)
+	r.verifyTasks("after the faults", r.cluster.client, r.tasks)
+	r.verifySchedules()
 	r.verifyCopies()
 	r.verifyMirror()
 	r.verifyUsage(baseline)
