@@ -124,7 +124,7 @@ func (s *operator) findQueue() {
 	s.show("")
 	s.awaitAll(`[data-tile="Dead letters"] dd, [data-queue] th`, "60", "workers")
 	s.inspect("overview")
-	for _, width := range []int64{768, 1001, 1121, 1261} { // the top bar is fullest just above each breakpoint
+	for _, width := range []int64{768, 1001, 1121, 1381} { // the top bar is fullest just above each breakpoint
 		s.resize(width)
 		s.fits("top bar", width)
 	}
@@ -150,6 +150,19 @@ func (s *operator) replayDeadLetters() {
 	got := s.call("GET", "/v1/topics/jobs/partitions/0/records?offset=61", "")
 	if !strings.Contains(got, "original-name") || strings.Contains(got, "chronik-") {
 		s.t.Errorf("replayed %s", got)
+	}
+
+	// A record that has failed in a queue and in a framework returns to where it failed last.
+	const queue, spring = `{name: "chronik-dead-topic", value: "q"}`, `{name: "kafka_dlt-original-topic", value: "s"}`
+	for headers, want := range map[string]string{
+		spring + "," + queue: "q,kafka_dlt-original-topic",
+		queue + "," + spring: "s,chronik-dead-topic",
+	} {
+		got, err := chromedp.Run(s.ctx, chromedp.Evaluate[string](fmt.Sprintf(`import("/assets/records/deadletterheaders.js").then((m) =>
+			String([m.originalTopic({headers: [%s]}), m.withoutErrorHeaders([%[1]s]).map((h) => h.name)]))`, headers), chromedp.EvalAwaitPromise))
+		if err != nil || got != want {
+			s.t.Errorf("the topic and the kept headers of %s are %q, want %q: %v", headers, got, want, err)
+		}
 	}
 }
 

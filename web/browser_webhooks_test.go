@@ -23,6 +23,7 @@ type webhookEndpoint struct {
 
 	mu      sync.Mutex
 	bodies  []string
+	failed  int
 	headers http.Header // of the latest request
 }
 
@@ -37,6 +38,7 @@ func (e *webhookEndpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Path == "/v2":
 		e.bodies = append(e.bodies, string(body))
 	case strings.Contains(string(body), "refund"):
+		e.failed++
 		w.Header().Set("Content-Type", "text/html")
 		w.WriteHeader(http.StatusUnprocessableEntity)
 		_, _ = io.WriteString(w, "<h1>Refunds have moved to /v2</h1>"+hostileHTML)
@@ -96,6 +98,7 @@ func (s *operator) createWebhook(e *webhookEndpoint) {
 	}
 	s.press("Create")
 	s.awaitText("Backoff is not valid", "“soon”")
+	s.shot("invalid backoff")
 	s.fill("backoff", "None")
 	s.press("Create")
 	s.await(`document.querySelector("dialog [role=alert]")?.innerText.includes("where")`)
@@ -151,7 +154,10 @@ func (s *operator) repairWebhook(e *webhookEndpoint) {
 	s.press("Attempts")
 	s.await(`document.querySelector("[name=result]")`)
 	s.choose("result", "failed")
-	s.await(`document.querySelector("[data-attempt=failed]") && !document.querySelector("[data-attempt=succeeded]")`)
+	e.mu.Lock()
+	failed := e.failed
+	e.mu.Unlock()
+	s.awaitAll("[data-attempt] .badge", slices.Repeat([]string{"422 failed"}, failed)...)
 	s.inspect("attempts")
 	s.press("orders / 0, offset 1")
 	s.awaitAll("[data-state]", "dead")

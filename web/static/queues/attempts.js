@@ -55,7 +55,7 @@ function List(/** @type {{queue: API.Queue, attempts: API.Attempt[], linked: boo
   return html`
     <div ...${linked && hoverHandlers}><${Table} label="Webhook attempts" lines head=${head}>
       ${shown.map((/** @type {API.Attempt} */ attempt) => html`
-        <tr data-attempt=${attempt.result}>
+        <tr key=${attempt.time + attempt.webhook_id} data-attempt=${attempt.result}>
           ${linked && html`<th scope="row" class="job"><${JobLink} queue=${queue.name} attempt=${attempt} /></th>`}
           <td><time title=${attempt.time}>${clock(Date.parse(attempt.time))}</time></td>
           <td><${Result} of=${attempt} /></td>

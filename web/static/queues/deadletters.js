@@ -1,5 +1,5 @@
 // The dead jobs of a queue: pages, search, and the redrive of selected or matching ones.
-import {useState} from 'preact/hooks';
+import {useLayoutEffect, useState} from 'preact/hooks';
 import {getDecoded} from '../api/decoded.js';
 import {keyOf, Preview, valueOf} from '../records/content.js';
 import {SearchForm} from '../records/search/form.js';
@@ -51,11 +51,13 @@ export function DeadLetters(/** @type {Props} */ {queue, query, version, report}
   const where = whereOf(query), view = JSON.stringify([where, query.page_token]);
   /** @type {UI.Link} */
   const to = (change) => href(['queues', queue.name], {...query, page_token: '', ...change});
-  const loaded = useLoad(async (signal) => ({view, page: await readPage(queue, query, signal)}), [view, version],
-    where ? 0 : 5000);
+  const [selected, setSelected] = useState(/** @type {string[]} */ ([]));
+  useLayoutEffect(() => setSelected([]), [view]);
+  const polls = !where && selected.length === 0; // new dead jobs would push the selected ones off the page
+  const loaded = useLoad(async (signal) => ({view, page: await readPage(queue, query, signal)}),
+    [view, version, polls], polls ? 5000 : 0);
   // The rows of an earlier search must not appear as the matches of this one.
   const load = {...loaded, data: loaded.data?.view === view ? loaded.data.page : undefined};
-  const [selected, setSelected] = useState(/** @type {string[]} */ ([]));
   const [redriving, setRedriving] = /** @type {UI.State<{jobs?: API.JobID[], where?: string} | undefined>} */ (
     useState());
   /** @type {API.Job[]} */

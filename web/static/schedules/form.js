@@ -88,7 +88,7 @@ export function ScheduleForm(/** @type {UI.Dialog & {schedule?: API.Schedule, sa
           ${text('partition', 'Partition', {type: 'number', min: 0, placeholder: 'automatic (by key, if set)'})}
         </div>
         ${text('headers', 'Headers', {rows: 2, disabled: readOnly.headers,
-          hint: readOnly.headers ? readOnlyHint : 'One per line, for example Source: nightly'})}
+          hint: readOnly.headers ? readOnlyHint : 'One per line, for example content-type: application/json'})}
       </fieldset>
       ${!schedule && checkbox('paused', 'Start paused')}
       <p class="muted small">A schedule writes with the permissions and quota of the user who last changed it.</p>

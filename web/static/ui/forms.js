@@ -1,5 +1,5 @@
 // Dialogs that send a form to the API.
-import {useState} from 'preact/hooks';
+import {useEffect, useRef, useState} from 'preact/hooks';
 import {Field, Modal, Notice} from './components.js';
 import {CurlButton} from './curl.js';
 import {html} from './html.js';
@@ -33,13 +33,17 @@ export function useForm(/** @type {Form} */ initial) {
 export function FormDialog(/** @type {DialogProps} */ props) {
   const {title, button, submit, close, children, commands, danger, disabled, problem, dismiss, wide} = props;
   const {act, busy, error} = useAction();
+  const form = /** @type {UI.Ref<HTMLFormElement>} */ (useRef());
+  useEffect(() => {
+    if (error) form.current.querySelector('footer')?.previousElementSibling?.scrollIntoView({block: 'nearest'});
+  }, [error]);
   const onSubmit = (/** @type {Event} */ event) => {
     event.preventDefault();
     if (!disabled) act(submit);
   };
   return html`
     <${Modal} title=${title} close=${close} wide=${wide} persistent=${wide}>
-      <form onSubmit=${onSubmit}>
+      <form ref=${form} onSubmit=${onSubmit}>
         ${children}
         <${Notice} problem=${error ?? problem} />
         <footer>
