@@ -17,19 +17,21 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
-	"github.com/chroniklog/chronik/server/schedule"
 )
 
-// Schedules are the cluster's schedules; *schedule.Service implements it. It does not check the caller's permissions.
+// Schedules are the cluster's schedules. It does not check the caller's permissions.
 type Schedules interface {
-	Get(ctx context.Context, name string) (*schedule.Schedule, error)
-	List(ctx context.Context, prefix, after string) iter.Seq2[*schedule.Schedule, error]
-	Status(sc *schedule.Schedule, runs int) schedule.Status
-	CheckTopic(ctx context.Context, sc *schedule.Schedule, t server.Topic) error
-	Configure(ctx context.Context, name string, c schedule.Change) (*schedule.Schedule, error)
-	Delete(ctx context.Context, name string, authorize func(*schedule.Schedule) error) error
-	RunNow(ctx context.Context, sc *schedule.Schedule, user, idempotencyKey string) (run schedule.Run, repeated bool, err error)
+	Get(ctx context.Context, name string) (*server.Schedule, error)
+	List(ctx context.Context, prefix, after string) iter.Seq2[*server.Schedule, error]
+	Status(sc *server.Schedule, runs int) server.ScheduleStatus
+	CheckTopic(ctx context.Context, sc *server.Schedule, t server.Topic) error
+	Configure(ctx context.Context, name string, c server.ScheduleChange) (*server.Schedule, error)
+	Delete(ctx context.Context, name string, authorize func(*server.Schedule) error) error
+	RunNow(ctx context.Context, sc *server.Schedule, user, idempotencyKey string) (run server.ScheduleRun, repeated bool, err error)
 }
+
+// maxScheduleName is the length of the longest name, in bytes.
+const maxScheduleName = 249
 
 // withSchedules adapts the handler of a route with {schedule} in its path.
 func (s *Server) withSchedules(h func(w http.ResponseWriter, r *http.Request, name string) error) http.HandlerFunc {
@@ -41,20 +43,20 @@ func (s *Server) withSchedules(h func(w http.ResponseWriter, r *http.Request, na
 		if err != nil {
 			return err
 		}
-		if !request.IsPlainText(name, schedule.MaxName) || name == "." || name == ".." {
+		if !request.IsPlainText(name, maxScheduleName) || name == "." || name == ".." {
 			return problem.InvalidParameter("schedule", "expected a name of 1 to %d bytes of UTF-8 without control characters, other than . and .., got %s",
-				schedule.MaxName, problem.Quote(name))
+				maxScheduleName, problem.Quote(name))
 		}
 		return scheduleProblem(h(w, r, name))
 	})
 }
 
-// scheduleProblem translates the errors of package schedule that have no sentinel.
+// scheduleProblem translates the errors of schedules that have no sentinel.
 func scheduleProblem(err error) error {
-	if e, ok := errors.AsType[*schedule.SettingError](err); ok {
+	if e, ok := errors.AsType[*server.ScheduleSettingError](err); ok {
 		return problem.InvalidField(e.Field, "%s", e.Reason)
 	}
-	if e, ok := errors.AsType[*schedule.QuotaError](err); ok {
+	if e, ok := errors.AsType[*server.ScheduleQuotaError](err); ok {
 		exceeded := quota.Exceeded(auth.ProducerByteRate, e.Wait)
 		if p, ok := errors.AsType[*problem.Error](exceeded); ok {
 			p.Detail = e.Error()
@@ -66,7 +68,7 @@ func scheduleProblem(err error) error {
 
 // requireScheduleTopic requires an operation on the stored topic of a schedule. The caller has not
 // named it, so the error names it only if the caller may describe it.
-func (s *Server) requireScheduleTopic(who *auth.Identity, op auth.Operation, sc *schedule.Schedule) error {
+func (s *Server) requireScheduleTopic(who *auth.Identity, op auth.Operation, sc *server.Schedule) error {
 	err := s.authz.Require(who, op, authz.Topic(sc.Topic))
 	if denial, ok := errors.AsType[*problem.Error](err); ok && !s.authz.MayDescribe(who, auth.Topic, sc.Topic) {
 		denial.Detail = fmt.Sprintf("schedule %s writes to a topic on which you do not have %s; an administrator can grant it", problem.Quote(sc.Name), op)
@@ -131,7 +133,7 @@ func (s *Server) describeSchedule(w http.ResponseWriter, r *http.Request, name s
 // describedRuns is how many next and last runs the description of one schedule has.
 const describedRuns = 5
 
-func (s *Server) scheduleInFull(who *auth.Identity, sc *schedule.Schedule) scheduleJSON {
+func (s *Server) scheduleInFull(who *auth.Identity, sc *server.Schedule) scheduleJSON {
 	out := newScheduleJSON(sc, s.schedules.Status(sc, describedRuns))
 	if sc.Author == s.authorOf(who) || s.authz.May(who, auth.Read, authz.Topic(sc.Topic)) {
 		out.Record = newScheduleRecordJSON(&sc.Record)
@@ -142,7 +144,7 @@ func (s *Server) scheduleInFull(who *auth.Identity, sc *schedule.Schedule) sched
 // deleteSchedule implements DELETE /v1/schedules/{schedule}.
 func (s *Server) deleteSchedule(w http.ResponseWriter, r *http.Request, name string) error {
 	who := middleware.Identity(w)
-	err := s.schedules.Delete(r.Context(), name, func(sc *schedule.Schedule) error { return s.requireScheduleTopic(who, auth.Write, sc) })
+	err := s.schedules.Delete(r.Context(), name, func(sc *server.Schedule) error { return s.requireScheduleTopic(who, auth.Write, sc) })
 	s.authz.RecordChange(r.Context(), who, fmt.Sprintf("delete schedule %q", name), err)
 	if err == nil {
 		w.WriteHeader(http.StatusNoContent)
@@ -164,7 +166,7 @@ func (s *Server) runSchedule(w http.ResponseWriter, r *http.Request, name string
 		return err
 	}
 	var account quota.Account // the service charges the owner; another user must not write more through it than directly
-	if userOf(who) != sc.Owner.Principal {
+	if userOf(who) != sc.Owner {
 		account = s.accountOf(r, who)
 	}
 	if err := account.Admit(auth.ProducerByteRate); err != nil {

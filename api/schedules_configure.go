@@ -16,7 +16,6 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/queue"
-	"github.com/chroniklog/chronik/server/schedule"
 )
 
 // scheduleChange is what a request does to a schedule.
@@ -24,7 +23,7 @@ type scheduleChange struct {
 	scheduleSettingsJSON
 	replace    bool // omitted settings get their defaults
 	createOnly bool
-	record     *schedule.Record // nil if the body has none
+	record     *server.ScheduleRecord // nil if the body has none
 }
 
 // putSchedule implements PUT /v1/schedules/{schedule}.
@@ -46,11 +45,11 @@ func (s *Server) changeSchedule(w http.ResponseWriter, r *http.Request, name str
 		return err
 	}
 	who := middleware.Identity(w)
-	var before *schedule.Schedule // of the latest attempt
+	var before *server.Schedule // of the latest attempt
 	var audited string
-	sc, err := s.schedules.Configure(r.Context(), name, schedule.Change{
-		Owner: *queue.NewOwner(who, s.knownAccounts()),
-		Settings: func(current *schedule.Schedule) (next schedule.Settings, err error) {
+	owner := queue.NewOwner(who, s.knownAccounts())
+	sc, err := s.schedules.Configure(r.Context(), name, server.ScheduleChange{
+		Settings: func(current *server.Schedule) (next server.ScheduleSettings, err error) {
 			switch before = current; {
 			case current == nil && !c.replace:
 				return next, problem.Errorf(problem.CodeUnknownSchedule, "schedule %s does not exist; create it with PUT", problem.Quote(name))
@@ -58,9 +57,10 @@ func (s *Server) changeSchedule(w http.ResponseWriter, r *http.Request, name str
 				return next, problem.Errorf(problem.CodeScheduleExists, "schedule %s already exists; to change its settings, use PATCH", problem.Quote(name))
 			}
 			next = c.apply(current, s.authorOf(who))
+			next.Owner, next.Login = owner.Principal, server.ScheduleLogin(owner.Login)
 			return next, s.authorizeSchedule(who, current, &next)
 		},
-		Prepare: func(next *schedule.Schedule) error {
+		Prepare: func(next *server.Schedule) error {
 			audited = describeScheduleChange(before, next)
 			if c.Topic == nil && c.record == nil { // a topic that rejects the record must not prevent a pause
 				return nil
@@ -114,8 +114,8 @@ func (s *Server) readScheduleChange(r *http.Request, c *scheduleChange) error {
 func (c *scheduleChange) resets(field string) bool { return c.replace || c.nulls[field] }
 
 // apply returns the changed settings. current is nil for a new schedule.
-func (c *scheduleChange) apply(current *schedule.Schedule, author string) schedule.Settings {
-	defaults := schedule.Defaults()
+func (c *scheduleChange) apply(current *server.Schedule, author string) server.ScheduleSettings {
+	defaults := server.ScheduleSettings{Timezone: "UTC", Missed: "latest"}
 	next := defaults
 	if current != nil {
 		next = current.Settings
@@ -140,7 +140,7 @@ func (s *Server) authorOf(who *auth.Identity) string {
 	return fmt.Sprintf("%s/%d", owner.Principal, owner.UserCreated)
 }
 
-func (s *Server) authorizeSchedule(who *auth.Identity, current *schedule.Schedule, next *schedule.Settings) error {
+func (s *Server) authorizeSchedule(who *auth.Identity, current *server.Schedule, next *server.ScheduleSettings) error {
 	if current != nil {
 		if err := s.requireScheduleTopic(who, auth.Write, current); err != nil {
 			return err
@@ -156,7 +156,7 @@ func (s *Server) authorizeSchedule(who *auth.Identity, current *schedule.Schedul
 }
 
 // prepareScheduleTopic checks the record against the topic, and then creates the topic if it is missing.
-func (s *Server) prepareScheduleTopic(r *http.Request, who *auth.Identity, sc *schedule.Schedule) error {
+func (s *Server) prepareScheduleTopic(r *http.Request, who *auth.Identity, sc *server.Schedule) error {
 	t, err := s.broker.ResolveSpec(r.Context(), server.TopicSpec{Name: sc.Topic, ValidateOnly: true}, true)
 	if err != nil {
 		return err
@@ -176,10 +176,10 @@ func (s *Server) prepareScheduleTopic(r *http.Request, who *auth.Identity, sc *s
 
 // describeScheduleChange returns the audit log's text for a change, or "" if there is none. It omits the
 // record's content. before is nil for a new schedule.
-func describeScheduleChange(before, after *schedule.Schedule) string {
+func describeScheduleChange(before, after *server.Schedule) string {
 	verb := "alter"
 	if before == nil {
-		verb, before = "create", &schedule.Schedule{}
+		verb, before = "create", &server.Schedule{}
 	}
 	var changed []string
 	note := func(name string, old, value, shown any) {
@@ -193,8 +193,8 @@ func describeScheduleChange(before, after *schedule.Schedule) string {
 	note("record", before.Record, after.Record, "(set)")
 	note("missed", before.Missed, after.Missed, after.Missed)
 	note("paused", before.Paused, after.Paused, after.Paused)
-	login := func(o *queue.Owner) string { return fmt.Sprintln(o.Principal, o.UserCreated, o.Token) }
-	note("owner", login(&before.Owner), login(&after.Owner), after.Owner.Principal)
+	login := func(sc *server.Schedule) string { return fmt.Sprintln(sc.Owner, sc.Login.UserCreated, sc.Login.Token) }
+	note("owner", login(before), login(after), after.Owner)
 	if len(changed) == 0 {
 		return ""
 	}

@@ -16,17 +16,16 @@ import (
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/suggest"
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/server/schedule"
 )
 
 // scheduleSettingsJSON is schema ScheduleSettings.
 type scheduleSettingsJSON struct {
-	Cron     *string          `json:"cron"`
-	Timezone *string          `json:"timezone"`
-	Topic    *string          `json:"topic"`
-	Record   *struct{}        `json:"record"` // its fields are in rawRecord
-	Missed   *schedule.Missed `json:"missed"`
-	Paused   *bool            `json:"paused"`
+	Cron     *string   `json:"cron"`
+	Timezone *string   `json:"timezone"`
+	Topic    *string   `json:"topic"`
+	Record   *struct{} `json:"record"` // its fields are in rawRecord
+	Missed   *string   `json:"missed"`
+	Paused   *bool     `json:"paused"`
 
 	// These are ignored, so that a client can send back what it got.
 	Name       string            `json:"name"`
@@ -82,7 +81,7 @@ func cutObject(body []byte, field string) (rest, object []byte) {
 }
 
 // parseScheduleRecord parses schema ScheduleRecord, which has some of the fields of a record in a batch.
-func parseScheduleRecord(object []byte, limits recordjson.Limits) (*schedule.Record, error) {
+func parseScheduleRecord(object []byte, limits recordjson.Limits) (*server.ScheduleRecord, error) {
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(object, &fields); err != nil {
 		return nil, problem.InvalidField("record", "expected a JSON object")
@@ -101,9 +100,9 @@ func parseScheduleRecord(object []byte, limits recordjson.Limits) (*schedule.Rec
 	if err := recordjson.NewScanner(limits).Line(object, &r); err != nil {
 		return nil, problem.InField(err, "record")
 	}
-	out := &schedule.Record{Key: r.Key, Value: r.Value}
+	out := &server.ScheduleRecord{Key: r.Key, Value: r.Value}
 	for _, h := range r.Headers {
-		out.Headers = append(out.Headers, schedule.Header{Name: h.Key, Value: h.Value})
+		out.Headers = append(out.Headers, server.ScheduleHeader{Name: h.Key, Value: h.Value})
 	}
 	if r.Partition != server.AnyPartition {
 		out.Partition = &r.Partition
@@ -118,7 +117,7 @@ type scheduleJSON struct {
 	Timezone   string              `json:"timezone"`
 	Topic      string              `json:"topic"`
 	Record     *scheduleRecordJSON `json:"record,omitempty"`
-	Missed     schedule.Missed     `json:"missed"`
+	Missed     string              `json:"missed"`
 	Paused     bool                `json:"paused"`
 	Owner      string              `json:"owner,omitempty"`
 	CreatedAt  time.Time           `json:"created_at"`
@@ -163,10 +162,10 @@ type scheduleHeaderJSON struct {
 }
 
 // newScheduleJSON omits the record.
-func newScheduleJSON(sc *schedule.Schedule, status schedule.Status) scheduleJSON {
+func newScheduleJSON(sc *server.Schedule, status server.ScheduleStatus) scheduleJSON {
 	out := scheduleJSON{
 		Name: sc.Name, Cron: sc.Cron, Timezone: sc.Timezone, Topic: sc.Topic, Missed: sc.Missed, Paused: sc.Paused,
-		Owner: sc.Owner.Principal, CreatedAt: time.UnixMilli(sc.CreatedAt).UTC(), NextRuns: []time.Time{}, LastRuns: []scheduleRunJSON{},
+		Owner: sc.Owner, CreatedAt: time.UnixMilli(sc.CreatedAt).UTC(), NextRuns: []time.Time{}, LastRuns: []scheduleRunJSON{},
 	}
 	for _, due := range status.Next {
 		out.NextRuns = append(out.NextRuns, time.UnixMilli(due).In(status.Zone))
@@ -180,14 +179,14 @@ func newScheduleJSON(sc *schedule.Schedule, status schedule.Status) scheduleJSON
 	return out
 }
 
-func newScheduleRunJSON(r schedule.Run, zone *time.Location) scheduleRunJSON {
+func newScheduleRunJSON(r server.ScheduleRun, zone *time.Location) scheduleRunJSON {
 	return scheduleRunJSON{
 		DueAt: time.UnixMilli(r.Due).In(zone), WrittenAt: time.UnixMilli(r.Written).In(zone),
 		Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Manual: r.Key != "", Skipped: r.Skipped,
 	}
 }
 
-func newScheduleRecordJSON(r *schedule.Record) *scheduleRecordJSON {
+func newScheduleRecordJSON(r *server.ScheduleRecord) *scheduleRecordJSON {
 	text := func(b []byte) (_ *string, encoding string) {
 		switch {
 		case b == nil:

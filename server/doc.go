@@ -94,11 +94,14 @@
 //	queue/membership         the pure state machine of a Kafka share group's members
 //	queue/push               delivers records as webhooks
 //	queue/push/internal/breaker  the pure state machine that tells outages from bad records
+//	queue/push/internal/attempts  the pure rules and the encoding of webhook history
+//	queue/push/internal/history   stores webhook attempts in an internal topic
 //
 // Schedules:
 //
-//	schedule            definitions, and the writes at their due times on the controller
-//	internal/timetable  the pure rules: cron expressions, missed times and the state of runs
+//	internal/schedule      definitions, and the writes at their due times on the controller
+//	internal/schedulespec  arguments, results and errors
+//	internal/timetable     the pure rules: cron expressions, missed times and the state of runs
 //
 // The schema registry:
 //

@@ -12,7 +12,9 @@ import (
 	"github.com/chroniklog/chronik/server/internal/nodes"
 	"github.com/chroniklog/chronik/server/internal/producerids"
 	"github.com/chroniklog/chronik/server/internal/restore"
+	"github.com/chroniklog/chronik/server/internal/schedulespec"
 	"github.com/chroniklog/chronik/server/internal/storestatus"
+	"github.com/chroniklog/chronik/server/internal/timetable"
 	"github.com/chroniklog/chronik/server/partition"
 )
 
@@ -175,4 +177,26 @@ var (
 	ErrPromotionBlocked  = mirrorspec.ErrPromotionBlocked  // a planned promotion cannot succeed
 	ErrSourceUnavailable = mirrorspec.ErrSourceUnavailable // the source is unreachable or rejects the login
 	ErrMirroredTopic     = partition.ErrMirrored           // only the topic's mirror may change it
+)
+
+// The arguments and results of requests about schedules. openapi.yaml documents the fields.
+type (
+	Schedule             = schedulespec.Schedule     // a stored definition
+	ScheduleChange       = schedulespec.Change       // a request to create or alter one
+	ScheduleStatus       = schedulespec.Status       // its next and last runs
+	ScheduleSettingError = schedulespec.SettingError // an invalid setting
+	ScheduleQuotaError   = schedulespec.QuotaError   // its owner has used up a quota
+	ScheduleSettings     = timetable.Settings        // what a request sets
+	ScheduleLogin        = timetable.Login           // how its owner had authenticated
+	ScheduleRecord       = timetable.Record          // what each run writes
+	ScheduleHeader       = timetable.Header          // a header of that record
+	ScheduleRun          = timetable.Run             // a record that was written
+)
+
+// The errors of requests about schedules.
+var (
+	ErrUnknownSchedule      = schedulespec.ErrUnknown     // no schedule has that name
+	ErrTooManySchedules     = schedulespec.ErrTooMany     // the cluster has reached a limit
+	ErrSchedulesNotUpgraded = schedulespec.ErrNotUpgraded // some node does not support schedules
+	ErrScheduleOwnerDenied  = schedulespec.ErrOwnerDenied // the owner may not write to the topic
 )

@@ -45,8 +45,8 @@ import (
 	"github.com/chroniklog/chronik/server/controller"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/internal/mirror"
+	"github.com/chroniklog/chronik/server/internal/schedule"
 	"github.com/chroniklog/chronik/server/queue"
-	"github.com/chroniklog/chronik/server/schedule"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/server/transactions"
@@ -134,8 +134,8 @@ type Tuning struct {
 	ScheduleClock func() time.Time
 	// ClockMoved returns a channel that is closed when the test next moves the clock, which wakes the scheduler.
 	ClockMoved func() <-chan struct{}
-	// ScheduleStep is called after each step of a scheduled run. It may block until ctx is done.
-	ScheduleStep func(ctx context.Context, step schedule.Step)
+	// ScheduleStep is called at the steps "due", "intended" and "appended" of a scheduled run. It may block until ctx is done.
+	ScheduleStep func(ctx context.Context, step string)
 }
 
 // Node is a running node.

@@ -3,8 +3,8 @@ package node
 import (
 	"context"
 
+	"github.com/chroniklog/chronik/server/internal/schedule"
 	"github.com/chroniklog/chronik/server/queue"
-	"github.com/chroniklog/chronik/server/schedule"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 

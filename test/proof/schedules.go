@@ -5,7 +5,6 @@ import (
 
 	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/server/schedule"
 )
 
 // httpSchedules checks the calls of the HTTP API to the schedule service. A schedule's permissions are
@@ -15,7 +14,7 @@ type httpSchedules struct {
 	book *Book
 }
 
-func (j *httpSchedules) Get(ctx context.Context, name string) (*schedule.Schedule, error) {
+func (j *httpSchedules) Get(ctx context.Context, name string) (*server.Schedule, error) {
 	sc, err := j.Schedules.Get(ctx, name)
 	if err == nil {
 		j.book.touch(ctx, "Schedules.Get", sc.Topic)
@@ -23,19 +22,19 @@ func (j *httpSchedules) Get(ctx context.Context, name string) (*schedule.Schedul
 	return sc, err
 }
 
-func (j *httpSchedules) Status(sc *schedule.Schedule, runs int) schedule.Status {
+func (j *httpSchedules) Status(sc *server.Schedule, runs int) server.ScheduleStatus {
 	j.book.touch(context.Background(), "Schedules.Status", sc.Topic)
 	return j.Schedules.Status(sc, runs)
 }
 
-func (j *httpSchedules) CheckTopic(ctx context.Context, sc *schedule.Schedule, t server.Topic) error {
+func (j *httpSchedules) CheckTopic(ctx context.Context, sc *server.Schedule, t server.Topic) error {
 	j.book.touch(ctx, "Schedules.CheckTopic", t.Name)
 	return j.Schedules.CheckTopic(ctx, sc, t)
 }
 
-func (j *httpSchedules) Configure(ctx context.Context, name string, c schedule.Change) (*schedule.Schedule, error) {
+func (j *httpSchedules) Configure(ctx context.Context, name string, c server.ScheduleChange) (*server.Schedule, error) {
 	settings := c.Settings
-	c.Settings = func(current *schedule.Schedule) (schedule.Settings, error) {
+	c.Settings = func(current *server.Schedule) (server.ScheduleSettings, error) {
 		next, err := settings(current)
 		if err == nil {
 			j.book.touch(ctx, "Schedules.Configure", next.Topic)
@@ -48,8 +47,8 @@ func (j *httpSchedules) Configure(ctx context.Context, name string, c schedule.C
 	return j.Schedules.Configure(ctx, name, c)
 }
 
-func (j *httpSchedules) Delete(ctx context.Context, name string, authorize func(*schedule.Schedule) error) error {
-	return j.Schedules.Delete(ctx, name, func(sc *schedule.Schedule) error {
+func (j *httpSchedules) Delete(ctx context.Context, name string, authorize func(*server.Schedule) error) error {
+	return j.Schedules.Delete(ctx, name, func(sc *server.Schedule) error {
 		err := authorize(sc)
 		if err == nil {
 			j.book.touch(ctx, "Schedules.Delete", sc.Topic)
@@ -58,7 +57,7 @@ func (j *httpSchedules) Delete(ctx context.Context, name string, authorize func(
 	})
 }
 
-func (j *httpSchedules) RunNow(ctx context.Context, sc *schedule.Schedule, user, idempotencyKey string) (schedule.Run, bool, error) {
+func (j *httpSchedules) RunNow(ctx context.Context, sc *server.Schedule, user, idempotencyKey string) (server.ScheduleRun, bool, error) {
 	j.book.touch(ctx, "Schedules.RunNow", sc.Topic)
 	return j.Schedules.RunNow(ctx, sc, user, idempotencyKey)
 }

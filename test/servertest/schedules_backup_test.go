@@ -13,7 +13,6 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/backup"
-	"github.com/chroniklog/chronik/server/schedule"
 )
 
 // otherEntries is a broker whose backups have metadata entries of another time than their logs.
@@ -34,7 +33,7 @@ func TestRestoredSchedulesRepeatNoRun(t *testing.T) {
 	rig := newScheduleRig()
 	clock := WithClock(rig.now)
 	entries := make(chan []server.Entry, 1)
-	n := Start(t, rig.option(schedule.Mutation{}), clock, WithAPIDeps(func(d *api.Deps) {
+	n := Start(t, rig.option(), clock, WithAPIDeps(func(d *api.Deps) {
 		d.Broker = otherEntries{d.Broker, func() []server.Entry { list := <-entries; entries <- list; return list }}
 	}))
 	create(t, n, `{"name":"t","partitions":3}`)
@@ -51,7 +50,7 @@ func TestRestoredSchedulesRepeatNoRun(t *testing.T) {
 	n.Kill()
 
 	rig.set(3 * 24 * 60)
-	restored := Start(t, rig.option(schedule.Mutation{}), clock)
+	restored := Start(t, rig.option(), clock)
 	if warnings := storedRestore(t, dir, restored); !strings.Contains(warnings, "1 schedule(s) continue") {
 		t.Errorf("warnings: %s", warnings)
 	}
@@ -64,14 +63,14 @@ func TestRestoredSchedulesRepeatNoRun(t *testing.T) {
 func TestSchedulesAreInRestorePoints(t *testing.T) {
 	parallel(t)
 	rig, store := newScheduleRig(), "file://"+TempDir(t)
-	n := Start(t, rig.option(schedule.Mutation{}), withStore(store, 0, time.Hour))
+	n := Start(t, rig.option(), withStore(store, 0, time.Hour))
 	putSchedule(t, n, "s", everyMinute)
-	rig.holdAt(t, 1, schedule.StepAppended)
+	rig.holdAt(t, 1, stepAppended)
 	createPoint(t, n)
 	n.Kill()
 
 	rig.set(2)
-	restored := Start(t, rig.option(schedule.Mutation{}))
+	restored := Start(t, rig.option())
 	storedRestore(t, store, restored)
 	awaitRun(t, restored, "s", 2)
 	wantMinutes(t, restored, "t", "s", 1, 2)
@@ -80,13 +79,13 @@ func TestSchedulesAreInRestorePoints(t *testing.T) {
 func TestSchedulesWaitForTheRestore(t *testing.T) {
 	parallel(t)
 	rig := newScheduleRig()
-	n := Start(t, rig.option(schedule.Mutation{}))
+	n := Start(t, rig.option())
 	putSchedule(t, n, "s", everyMinute)
 	m := n.Broker.KnownMetadata()
 	n.Kill()
 	rig.set(1)
 
-	restored := Start(t, rig.option(schedule.Mutation{}))
+	restored := Start(t, rig.option())
 	damaged := m
 	damaged.Entries = append(slices.Clone(m.Entries), server.Entry{Space: "schedules", Key: "bad", Value: []byte(`{}`)})
 	if _, err := restored.Broker.BeginRestore(t.Context(), "b", damaged); !errors.Is(err, meta.ErrInvalidCommand) {

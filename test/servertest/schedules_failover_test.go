@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/server/schedule"
 	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -30,7 +29,7 @@ func TestScheduleRunsForAWeekThroughControllerKills(t *testing.T) {
 	parallel(t)
 	const day, week, kills = 24 * 60, 7 * 24 * 60, 9
 	rig := newScheduleRig()
-	c := startSchemaCluster(t, rig.option(schedule.Mutation{}), WithLargeMetadata())
+	c := startSchemaCluster(t, rig.option(), WithLargeMetadata())
 	n := c.Nodes[0]
 	create(t, n, `{"name":"t","partitions":2,"replication_factor":3}`)
 	create(t, n, `{"name":"daily","replication_factor":3}`)
@@ -38,9 +37,9 @@ func TestScheduleRunsForAWeekThroughControllerKills(t *testing.T) {
 	putSchedule(t, n, "daily", `{"cron":"30 2 * * *","timezone":"Europe/Berlin","topic":"daily","record":{"value":"report"}}`)
 
 	random := rand.New(rand.NewPCG(54, 1))
-	steps := map[int]schedule.Step{3*day + 30: schedule.StepAppended, 3*day + 60: schedule.StepIntended} // 02:30, and the change
+	steps := map[int]string{3*day + 30: stepAppended, 3*day + 60: stepIntended} // 02:30, and the change
 	for len(steps) < kills {
-		steps[1+random.IntN(week)] = schedule.Step(len(steps) % 3)
+		steps[1+random.IntN(week)] = []string{stepDue, stepIntended, stepAppended}[len(steps)%3]
 	}
 	for minute := 1; minute <= week; minute++ {
 		if step, kill := steps[minute]; kill {
@@ -78,11 +77,12 @@ func allInSync(t *testing.T, n *Node, topic string) bool {
 // The node stops after the append, and returns when the partition has forgotten the idempotency key.
 func TestInterruptedRunIsFoundInTheLog(t *testing.T) {
 	parallel(t)
-	for mutation, want := range map[schedule.Mutation][]int{{}: {1}, {SkipsSearch: true}: {1, 1}, {OmitsKey: true}: {1, 1}} {
+	for disabled, want := range map[string][]int{"nothing": {1}, "search": {1, 1}, "key": {1, 1}} {
 		rig := newScheduleRig()
-		n := Start(t, rig.option(mutation), WithClock(func() time.Time { return time.Now().Add(rig.now().Sub(scheduleStart())) }))
+		rig.tuning.ScheduleMutation.SkipsSearch, rig.tuning.ScheduleMutation.OmitsKey = disabled == "search", disabled == "key"
+		n := Start(t, rig.option(), WithClock(func() time.Time { return time.Now().Add(rig.now().Sub(scheduleStart())) }))
 		putSchedule(t, n, "s", strings.Replace(everyMinute, "* * * * *", "1 0 22 * *", 1))
-		rig.holdAt(t, 1, schedule.StepAppended)
+		rig.holdAt(t, 1, stepAppended)
 		produce(t, n, "t", "other")
 		n.Kill()
 		rig.set(3 * 24 * 60)
@@ -95,10 +95,10 @@ func TestInterruptedRunIsFoundInTheLog(t *testing.T) {
 func TestInterruptedRunSurvivesChanges(t *testing.T) {
 	parallel(t)
 	rig := newScheduleRig()
-	n := Start(t, rig.option(schedule.Mutation{}))
+	n := Start(t, rig.option())
 	create(t, n, `{"name":"u"}`)
 	minute := 0
-	for _, step := range []schedule.Step{schedule.StepIntended, schedule.StepAppended} {
+	for _, step := range []string{stepIntended, stepAppended} {
 		for name, change := range map[string]func(name string){
 			"pause":  func(name string) { patchSchedule(t, n, name, `{"paused":true}`) },
 			"cron":   func(name string) { patchSchedule(t, n, name, `{"cron":"@yearly"}`) },
@@ -134,10 +134,10 @@ func TestReplacedControllerRepeatsNoRun(t *testing.T) {
 	parallel(t)
 	rig := newScheduleRig()
 	rig.ignoresStop = true
-	c := startSchemaCluster(t, rig.option(schedule.Mutation{}))
+	c := startSchemaCluster(t, rig.option())
 	create(t, c.Nodes[0], `{"name":"t","partitions":4,"replication_factor":3}`)
 	putSchedule(t, c.Nodes[0], "s", everyMinute)
-	for i, step := range []schedule.Step{schedule.StepDue, schedule.StepIntended, schedule.StepAppended} {
+	for i, step := range []string{stepDue, stepIntended, stepAppended} {
 		id, release := rig.holdAt(t, i+1, step)
 		t.Cleanup(release)
 		next := c.Nodes[id%3]
@@ -154,10 +154,10 @@ func TestManySchedulesAreDueAtOnce(t *testing.T) {
 	parallel(t)
 	count := long.Size(600, 2000)
 	rig := newScheduleRig()
-	n := Start(t, rig.option(schedule.Mutation{}), Unchecked(), WithLargeMetadata())
+	n := Start(t, rig.option(), Unchecked(), WithLargeMetadata())
 	putManySchedules(t, n, count)
 	// A run that hangs delays no other.
-	_, release := rig.holdAt(t, 1, schedule.StepIntended)
+	_, release := rig.holdAt(t, 1, stepIntended)
 	wait.Until(t, "the other records", func() bool { return recordCount(t.Context(), n, "t") == int64(count-1) })
 	release()
 	wait.Until(t, "the last record", func() bool { return recordCount(t.Context(), n, "t") == int64(count) })

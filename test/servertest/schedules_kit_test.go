@@ -13,13 +13,13 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/node"
-	"github.com/chroniklog/chronik/server/schedule"
 	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
 // scheduleRig is a clock that moves only when the test moves it, and a way to stop a scheduler at a step.
 type scheduleRig struct {
+	tuning      node.Tuning
 	ignoresStop bool // a held run waits for its release even if its scheduler stops
 
 	mu    sync.Mutex
@@ -30,10 +30,13 @@ type scheduleRig struct {
 
 // scheduleTrap holds the first run that reaches its step, until it is released or the scheduler stops.
 type scheduleTrap struct {
-	step     schedule.Step
+	step     string
 	caught   chan int32 // the node's id
 	released chan struct{}
 }
+
+// The steps of node.Tuning.ScheduleStep.
+const stepDue, stepIntended, stepAppended = "due", "intended", "appended"
 
 // scheduleStart is three days before daylight saving time ends in Berlin.
 func scheduleStart() time.Time { return time.Date(2026, 10, 22, 0, 0, 0, 0, time.UTC) }
@@ -56,19 +59,21 @@ func (r *scheduleRig) set(minute int) {
 	r.at, r.moved = scheduleStart().Add(time.Duration(minute)*time.Minute), make(chan struct{})
 }
 
-func (r *scheduleRig) option(m schedule.Mutation) Option {
+func (r *scheduleRig) option() Option {
 	moved := func() <-chan struct{} {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		return r.moved
 	}
 	return PerNode(func(id int32) []Option {
-		step := func(ctx context.Context, step schedule.Step) { r.step(ctx, id, step) }
-		return []Option{WithTuning(node.Tuning{ScheduleClock: r.now, ClockMoved: moved, ScheduleStep: step, ScheduleMutation: m})}
+		step := func(ctx context.Context, step string) { r.step(ctx, id, step) }
+		tuning := r.tuning
+		tuning.ScheduleClock, tuning.ClockMoved, tuning.ScheduleStep = r.now, moved, step
+		return []Option{WithTuning(tuning)}
 	})
 }
 
-func (r *scheduleRig) step(ctx context.Context, id int32, step schedule.Step) {
+func (r *scheduleRig) step(ctx context.Context, id int32, step string) {
 	r.mu.Lock()
 	trap := r.trap
 	if trap == nil || trap.step != step {
@@ -88,7 +93,7 @@ func (r *scheduleRig) step(ctx context.Context, id int32, step schedule.Step) {
 }
 
 // holdAt moves the clock, and returns once a run is held at the step.
-func (r *scheduleRig) holdAt(t *testing.T, minute int, step schedule.Step) (id int32, release func()) {
+func (r *scheduleRig) holdAt(t *testing.T, minute int, step string) (id int32, release func()) {
 	t.Helper()
 	trap := &scheduleTrap{step, make(chan int32, 1), make(chan struct{})}
 	r.mu.Lock()
@@ -173,7 +178,7 @@ func scheduledMinutes(t *testing.T, n *Node, topic string) map[string][]int {
 			h, err := reader.Reset(res.Batches, 0)
 			n.must(err)
 			for r := (record.Record{}); reader.Next(&r); {
-				if last := len(r.Headers) - 1; last > 0 && r.Headers[last].Key == schedule.TimeHeader {
+				if last := len(r.Headers) - 1; last > 0 && r.Headers[last].Key == "chronik-schedule-time" {
 					due, err := strconv.ParseInt(string(r.Headers[last].Value), 10, 64)
 					n.must(err)
 					name := string(r.Headers[last-1].Value)

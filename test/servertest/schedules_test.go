@@ -8,13 +8,12 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/server/auth"
-	"github.com/chroniklog/chronik/server/schedule"
 )
 
 func TestScheduleLifecycle(t *testing.T) {
 	parallel(t)
 	rig := newScheduleRig()
-	n := Start(t, rig.option(schedule.Mutation{}))
+	n := Start(t, rig.option())
 	const value = `{"price":10.0,"timestamp":1.5,"a":1,"A":2}`
 	body := "\ufeff" + `{"cron":" *  * * * *\r\n","timezone":"europe/berlin ","topic":"t","missed":"Latest",
 		"record": {"json": ` + value + `, "key":"/w==","key_encoding":"base64","headers":[{"name":"h","value":null}]}}`
@@ -25,7 +24,7 @@ func TestScheduleLifecycle(t *testing.T) {
 	}
 
 	// Sending the response back neither changes the schedule nor loses the due time.
-	_, release := rig.holdAt(t, 1, schedule.StepDue)
+	_, release := rig.holdAt(t, 1, stepDue)
 	got := call(t, n, "GET /v1/schedules/s", "").want(t, http.StatusOK)
 	if again := call(t, n, "PUT /v1/schedules/s", string(got.body), jsonType).want(t, http.StatusOK); string(again.body) != string(got.body) {
 		t.Errorf("%s became %s", got.body, again.body)
@@ -88,7 +87,7 @@ func TestInvalidSchedulesChangeNothing(t *testing.T) {
 		{`"t"`, `"keyed"`, "record.key"},
 		{`"t"`, `"checked"`, "invalid_schema"},
 		{`"t","record":{"value":"`, `"small","record":{"value":"` + strings.Repeat("x", 1000), "max.message.bytes"},
-		{`tick`, strings.Repeat("x", schedule.MaxRecordBytes+1), "limit is 16384"},
+		{`tick`, strings.Repeat("x", 16<<10+1), "limit is 16384"},
 		{`{"value":"tick"}`, `null`, "record: is required"},
 		{`{"value":"tick"}`, `"tick"`, "record: expected an object"},
 		{`{"value":"tick"}`, `{}`, "record.value"},
@@ -131,7 +130,7 @@ func listSchedules(t *testing.T, n *Node, query string, header ...string) (names
 func TestSchedulesAfterDowntime(t *testing.T) {
 	parallel(t)
 	rig := newScheduleRig()
-	n := Start(t, rig.option(schedule.Mutation{}))
+	n := Start(t, rig.option())
 	for _, missed := range []string{"all", "latest", "none"} {
 		putSchedule(t, n, missed, `{"cron":"*/5 * * * *","topic":"t","record":{"value":null},"missed":"`+missed+`"}`)
 	}
@@ -165,7 +164,7 @@ func TestSchedulesAfterDowntime(t *testing.T) {
 func TestScheduleWritesAsItsOwner(t *testing.T) {
 	parallel(t)
 	rig := newScheduleRig()
-	n := Start(t, rig.option(schedule.Mutation{}), WithSecret(t))
+	n := Start(t, rig.option(), WithSecret(t))
 	admin, alice, bob := "Authorization: "+n.Administrator(), "Authorization: "+n.Login("alice"), "Authorization: "+n.Login("bob")
 	security, root, ctx := n.Node().Security(), &auth.Identity{Principal: auth.RootPrincipal}, t.Context()
 	allow := func(user, topic string) {

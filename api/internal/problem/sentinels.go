@@ -15,7 +15,6 @@ import (
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/queue/push"
 	"github.com/chroniklog/chronik/server/replica"
-	"github.com/chroniklog/chronik/server/schedule"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/security"
 	"github.com/chroniklog/chronik/server/shard"
@@ -144,10 +143,10 @@ var sentinels = [...]mapping{
 	{queue.ErrLockExpired, CodeLockExpired},
 	{queue.ErrBeyondRetention, CodeInvalidField},
 
-	{schedule.ErrUnknown, CodeUnknownSchedule},
-	{schedule.ErrTooMany, CodeTooManySchedules},
-	{schedule.ErrNotUpgraded, CodeNotUpgraded},
-	{schedule.ErrOwnerDenied, CodeForbidden},
+	{server.ErrUnknownSchedule, CodeUnknownSchedule},
+	{server.ErrTooManySchedules, CodeTooManySchedules},
+	{server.ErrSchedulesNotUpgraded, CodeNotUpgraded},
+	{server.ErrScheduleOwnerDenied, CodeForbidden},
 
 	{transactions.ErrUnsupported, CodeNoCoordinator},
 	{transactions.ErrOtherRequest, CodeIdempotencyMismatch},

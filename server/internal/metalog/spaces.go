@@ -46,7 +46,7 @@ const (
 	MirrorSpace         = "mirrors"
 	MirrorProgressSpace = "mirror-progress"
 	// ScheduleSpace has the definitions of schedules, and ScheduleStateSpace the state of their runs.
-	// server/schedule/FORMAT.md defines both.
+	// server/internal/schedule/FORMAT.md defines both.
 	ScheduleSpace      = "schedules"
 	ScheduleStateSpace = "schedule-state"
 	// BarrierSpace never has an entry. Deleting one is a metadata write that changes nothing.

@@ -85,6 +85,9 @@ func (rs *Restorer) Begin(ctx context.Context, id string, m BackupMetadata) (res
 			return false, fmt.Errorf("restore backup %s: %w", id, err)
 		}
 	}
+	if err := rs.checkRestoredQueueControls(ctx, m.Entries); err != nil {
+		return false, fmt.Errorf("restore backup %s: %w", id, err)
+	}
 	if err := rs.checkRestoredMirrors(ctx, m.Entries); err != nil {
 		return false, fmt.Errorf("restore backup %s: %w", id, err)
 	}

@@ -1,6 +1,6 @@
 // Package timetable has the rules of schedules: when they are due, which missed times are written, and
 // the state of their runs. It is pure; package schedule runs it. All times are Unix milliseconds.
-// server/schedule/FORMAT.md describes how definitions and state are stored.
+// server/internal/schedule/FORMAT.md describes how definitions and state are stored.
 package timetable
 
 import (

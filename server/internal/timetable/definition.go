@@ -4,33 +4,43 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 )
 
-// Missed says which due times are written late.
-type Missed string
-
-// The values of Missed.
+// The values of Settings.Missed, which says how long a due time is still written.
 const (
-	MissedLatest Missed = "latest" // a due time is written until a later one is due
-	MissedAll    Missed = "all"    // until MaxBacklog later ones are due
-	MissedNone   Missed = "none"   // until it is more than a minute late
+	MissedLatest = "latest" // until a later one is due
+	MissedAll    = "all"    // until MaxBacklog later ones are due
+	MissedNone   = "none"   // until it is more than a minute late
 )
 
-// Valid reports whether m is one of the constants.
-func (m Missed) Valid() bool { return m == MissedLatest || m == MissedAll || m == MissedNone }
+// ValidMissed reports whether m is one of those values.
+func ValidMissed(m string) bool { return m == MissedLatest || m == MissedAll || m == MissedNone }
 
-// Settings are what a user chooses.
+// Settings are what a request sets.
 type Settings struct {
 	Cron     string `json:"cron"`
 	Timezone string `json:"timezone"`
 	Topic    string `json:"topic"`
 	Record   Record `json:"record"`
-	Missed   Missed `json:"missed"`
+	Missed   string `json:"missed"`
 	Paused   bool   `json:"paused,omitempty"`
 	// Author identifies the user who has supplied Record, and may therefore see it.
 	Author string `json:"author,omitempty"`
+	// Owner is the principal whose permissions and quota apply. It is empty for an anonymous client.
+	Owner string `json:"owner,omitempty"`
+	Login Login  `json:"login,omitzero"`
+}
+
+// Login is how the owner had authenticated. It converts to and from queue.Login, which documents the fields.
+type Login struct {
+	UserCreated int64      `json:"user_created,omitempty"`
+	Token       string     `json:"token,omitempty"`
+	External    bool       `json:"external,omitempty"`
+	Roles       []string   `json:"roles,omitempty"`
+	Host        netip.Addr `json:"host,omitzero"`
 }
 
 // Record is what each run writes. A nil Key or Value is null.
@@ -61,7 +71,7 @@ type Definition struct {
 	// ID distinguishes the schedule from earlier ones of the same name.
 	ID        string `json:"id"`
 	CreatedAt int64  `json:"created_at"`
-	// Revision counts the changes of the settings and the owner.
+	// Revision counts the changes of the settings.
 	Revision int64 `json:"revision"`
 	// Since is when Cron, Timezone or Paused last changed. Only later times become due.
 	Since int64 `json:"since"`
@@ -113,7 +123,7 @@ func DecodeDefinition(value []byte) (d Definition, err error) {
 
 // Check rejects a decoded definition that no request can have stored. It does not parse Cron and Timezone.
 func (d *Definition) Check() error {
-	if len(d.ID) != IDLength || d.Topic == "" || !d.Missed.Valid() || !plausible(d.Since) || d.Record.Partition != nil && *d.Record.Partition < 0 {
+	if len(d.ID) != IDLength || d.Topic == "" || !ValidMissed(d.Missed) || !plausible(d.Since) || d.Record.Partition != nil && *d.Record.Partition < 0 {
 		return errors.New("a field is missing or out of range")
 	}
 	return nil

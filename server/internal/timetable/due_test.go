@@ -13,7 +13,7 @@ func TestAdvance(t *testing.T) {
 	intent := func(due int64) State { return State{Intent: Intent{Due: due * minute, TopicID: "t"}} }
 	const year, none = 365 * 24 * 60, Never / minute
 	for name, tt := range map[string]struct {
-		missed            Missed
+		missed            string
 		paused            bool
 		since             int64 // all times are minutes
 		state             State
@@ -49,7 +49,7 @@ func TestAdvance(t *testing.T) {
 // The clock jumps both ways, and runs are interrupted before their append.
 func TestEachDueTimeIsWrittenOrCountedOnce(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
-	for _, missed := range []Missed{MissedLatest, MissedAll, MissedNone} {
+	for _, missed := range []string{MissedLatest, MissedAll, MissedNone} {
 		table := Timetable{&Definition{Settings: Settings{Missed: missed}}, mustParse(t, "* * * * *", "Europe/Berlin")}
 		var s State
 		var now, accounted int64

@@ -26,7 +26,7 @@ func TestZoneNames(t *testing.T) {
 
 // A later release must recognize the records of this one's open intents.
 func TestStoredDefinitionAndItsKey(t *testing.T) {
-	value, err := os.ReadFile("../internal/timetable/testdata/definition.json")
+	value, err := os.ReadFile("../timetable/testdata/definition.json")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,8 +34,8 @@ func TestStoredDefinitionAndItsKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Equal(sc.encode(), bytes.TrimSpace(value)) {
-		t.Errorf("encoded as %s", sc.encode())
+	if !bytes.Equal(encode(sc), bytes.TrimSpace(value)) {
+		t.Errorf("encoded as %s", encode(sc))
 	}
 	r := scheduledRecord(sc, 60_000)
 	if r.IdempotencyKey != "schedule-0123456789abcdef0123456789abcdef-60000" || r.Owner != partition.OwnerOf("Schedule:report") || r.Key != nil || r.Value == nil {

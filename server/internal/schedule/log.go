@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/timetable"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -31,7 +32,7 @@ type search struct {
 }
 
 // find returns the run whose record has the idempotency key of want, or nil. Users cannot forge that key's owner.
-func (s *Service) find(ctx context.Context, q *search, want *partition.RecordAppend) (*Run, error) {
+func (s *Service) find(ctx context.Context, q *search, want *partition.RecordAppend) (*timetable.Run, error) {
 	suffix := slices.Concat(want.Owner[:], []byte(want.IdempotencyKey))
 	for q.from < q.end {
 		before := q.from
@@ -50,7 +51,7 @@ func (s *Service) find(ctx context.Context, q *search, want *partition.RecordApp
 	return nil, nil
 }
 
-func (s *Service) findInNextRead(ctx context.Context, q *search, suffix []byte) (*Run, error) {
+func (s *Service) findInNextRead(ctx context.Context, q *search, suffix []byte) (*timetable.Run, error) {
 	select {
 	case s.searches <- struct{}{}:
 		defer func() { <-s.searches }()
@@ -85,7 +86,7 @@ func (s *Service) findInNextRead(ctx context.Context, q *search, suffix []byte) 
 	return nil, ctx.Err()
 }
 
-func (q *search) findInBatch(batch, suffix []byte) (*Run, error) {
+func (q *search) findInBatch(batch, suffix []byte) (*timetable.Run, error) {
 	var reader record.Reader
 	if _, err := reader.Reset(batch, 0); err != nil {
 		return nil, err
@@ -94,9 +95,9 @@ func (q *search) findInBatch(batch, suffix []byte) (*Run, error) {
 		if len(r.Headers) == 0 || r.Headers[0].Key != partition.IdempotencyHeader || !bytes.HasSuffix(r.Headers[0].Value, suffix) {
 			continue
 		}
-		run := &Run{Due: r.Timestamp, Written: r.Timestamp, Topic: q.topic.Name, Partition: q.partition, Offset: r.Offset}
+		run := &timetable.Run{Due: r.Timestamp, Written: r.Timestamp, Topic: q.topic.Name, Partition: q.partition, Offset: r.Offset}
 		for _, h := range r.Headers {
-			if due, err := strconv.ParseInt(string(h.Value), 10, 64); h.Key == TimeHeader && err == nil {
+			if due, err := strconv.ParseInt(string(h.Value), 10, 64); h.Key == timeHeader && err == nil {
 				run.Due = due
 			}
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/metalog"
+	"github.com/chroniklog/chronik/server/internal/schedulespec"
 	"github.com/chroniklog/chronik/server/internal/timetable"
 )
 
@@ -38,7 +39,7 @@ type attempt struct {
 // attempt returns why the due record could not be written. ctx is that of the writer.
 func (s *Service) attempt(ctx context.Context, writer *stateWriter, name string) (err error) {
 	a := attempt{Service: s}
-	if a.schedule, err = s.lookup(name); errors.Is(err, ErrUnknown) {
+	if a.schedule, err = s.lookup(name); errors.Is(err, schedulespec.ErrUnknown) {
 		return nil
 	} else if err != nil {
 		return err
@@ -73,7 +74,7 @@ func (s *Service) attempt(ctx context.Context, writer *stateWriter, name string)
 }
 
 func (a *attempt) run(ctx context.Context) error {
-	a.afterStep(ctx, StepDue)
+	a.afterStep(ctx, stepDue)
 	if found, err := a.resolveIntent(ctx); found || err != nil {
 		return err
 	}
@@ -93,7 +94,7 @@ func (a *attempt) run(ctx context.Context) error {
 	if err := a.save(); err != nil {
 		return err
 	}
-	a.afterStep(ctx, StepIntended)
+	a.afterStep(ctx, stepIntended)
 	// The metadata is now at least as new as the intent, even on a controller that has been replaced.
 	if current, err := a.lookup(a.schedule.Name); err != nil || current.ID != a.schedule.ID || current.Revision != a.schedule.Revision {
 		return errChanged
@@ -102,12 +103,12 @@ func (a *attempt) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a.afterStep(ctx, StepAppended)
+	a.afterStep(ctx, stepAppended)
 	a.complete(a.runOf(&w, appended))
 	return nil
 }
 
-func (a *attempt) complete(run Run) {
+func (a *attempt) complete(run timetable.Run) {
 	a.state = a.state.Complete(run)
 	a.metrics.runs.Inc()
 }
@@ -155,7 +156,7 @@ func (a *attempt) resolveIntent(ctx context.Context) (found bool, err error) {
 	if err != nil || intent.Partition >= topic.Partitions { // deleted, or not in the backup
 		return false, nil
 	}
-	var run *Run
+	var run *timetable.Run
 	offsets, err := a.o.Broker.Confirmed(ctx, topic.Name, intent.Partition)
 	if err == nil {
 		// The search includes uncommitted records. A restored log may end before the intent's offset.
@@ -172,7 +173,7 @@ func (a *attempt) resolveIntent(ctx context.Context) (found bool, err error) {
 	return run != nil, nil
 }
 
-func (a *attempt) afterStep(ctx context.Context, step Step) {
+func (a *attempt) afterStep(ctx context.Context, step string) {
 	if a.o.AfterStep != nil {
 		a.o.AfterStep(ctx, step)
 	}

@@ -8,77 +8,43 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/metalog"
+	"github.com/chroniklog/chronik/server/internal/schedulespec"
 	"github.com/chroniklog/chronik/server/internal/timetable"
-	"github.com/chroniklog/chronik/server/queue"
 )
 
-// The parts of a schedule. Their times are Unix milliseconds.
-type (
-	Settings = timetable.Settings // what a user chooses
-	Record   = timetable.Record   // what each run writes
-	Header   = timetable.Header   // a header of that record
-	Missed   = timetable.Missed   // which due times are written late
-	Run      = timetable.Run      // a record that was written
-	Failure  = timetable.Failure  // why a due record cannot be written
-)
+// Schedule is what most functions of this package work on.
+type Schedule = schedulespec.Schedule
 
 const (
-	// MaxName is the length of the longest name, in bytes.
-	MaxName = 249
-	// MaxRecordBytes limits the key, value and headers of a schedule's record.
-	MaxRecordBytes = 16 << 10
+	// maxRecordBytes limits the key, value and headers of a schedule's record.
+	maxRecordBytes = 16 << 10
 
-	// NameHeader and TimeHeader are added to each record. The time is in Unix milliseconds.
-	NameHeader = "chronik-schedule"
-	TimeHeader = "chronik-schedule-time"
+	// nameHeader and timeHeader are added to each record. The time is in Unix milliseconds.
+	nameHeader = "chronik-schedule"
+	timeHeader = "chronik-schedule-time"
 
 	reservedHeaders = "chronik-"
 )
 
-// Defaults returns the settings that a new schedule has unless it sets them.
-func Defaults() Settings { return Settings{Timezone: "UTC", Missed: timetable.MissedLatest} }
-
-// Schedule is a stored definition. It is immutable.
-type Schedule struct {
-	Name string `json:"-"`
-	timetable.Definition
-	Owner queue.Owner `json:"owner"`
-
-	version uint64 // of the metadata entry
-}
-
-// Status is what a schedule has done and will do.
-type Status struct {
-	Zone    *time.Location
-	Next    []int64
-	Last    []Run    // newest first
-	Failure *Failure // nil unless it is failing
-}
-
-// SettingError reports an invalid setting.
-type SettingError struct{ Field, Reason string }
-
-func (e *SettingError) Error() string { return e.Field + ": " + e.Reason }
-
 func invalidf(field, format string, args ...any) error {
-	return &SettingError{field, fmt.Sprintf(format, args...)}
+	return &schedulespec.SettingError{Field: field, Reason: fmt.Sprintf(format, args...)}
 }
 
 // normalize checks the settings that do not depend on the topic, and gives them their usual spelling.
-func (s *Service) normalize(set *Settings) error {
+func (s *Service) normalize(set *timetable.Settings) error {
 	set.Cron, set.Timezone = strings.Join(strings.Fields(set.Cron), " "), strings.TrimSpace(set.Timezone)
 	c, err := s.parseCron(set)
 	if err != nil {
 		return err
 	}
 	set.Timezone = c.Zone().String()
-	missed := Missed(strings.ToLower(strings.TrimSpace(string(set.Missed))))
-	if !missed.Valid() {
+	missed := strings.ToLower(strings.TrimSpace(set.Missed))
+	if !timetable.ValidMissed(missed) {
 		return invalidf("missed", "expected latest, all or none, got %.64q", set.Missed)
 	}
 	set.Missed = missed
-	if size := set.Record.Size(); size > MaxRecordBytes {
-		return invalidf("record", "has %d bytes, but the limit is %d; store large data elsewhere and refer to it", size, MaxRecordBytes)
+	if size := set.Record.Size(); size > maxRecordBytes {
+		return invalidf("record", "has %d bytes, but the limit is %d; store large data elsewhere and refer to it", size, maxRecordBytes)
 	}
 	for i, h := range set.Record.Headers {
 		if strings.HasPrefix(strings.ToLower(h.Name), reservedHeaders) {
@@ -88,7 +54,7 @@ func (s *Service) normalize(set *Settings) error {
 	return nil
 }
 
-func (s *Service) parseCron(set *Settings) (*timetable.Cron, error) {
+func (s *Service) parseCron(set *timetable.Settings) (*timetable.Cron, error) {
 	zone, ok := s.zones.load(set.Timezone)
 	if !ok {
 		return nil, invalidf("timezone", "unknown time zone %.64q; use an IANA name, such as Europe/Berlin, America/New_York or UTC", set.Timezone)
@@ -100,14 +66,14 @@ func (s *Service) parseCron(set *Settings) (*timetable.Cron, error) {
 	return c, nil
 }
 
-func (sc *Schedule) encode() []byte {
-	value, _ := json.Marshal(sc) // every field can be encoded
+func encode(sc *Schedule) []byte {
+	value, _ := json.Marshal(sc.Definition) // every field can be encoded
 	return value
 }
 
 func decode(e meta.Entry) (*Schedule, error) {
-	sc := &Schedule{Name: e.Key, version: e.Version}
-	err := json.Unmarshal(e.Value, sc)
+	sc := &Schedule{Name: e.Key, Version: e.Version}
+	err := json.Unmarshal(e.Value, &sc.Definition)
 	if err == nil {
 		err = sc.Check()
 	}
@@ -121,7 +87,7 @@ func decode(e meta.Entry) (*Schedule, error) {
 func (s *Service) lookup(name string) (*Schedule, error) {
 	e, ok := s.meta.Entry(metalog.ScheduleSpace, name)
 	if !ok {
-		return nil, fmt.Errorf("%w: %q", ErrUnknown, name)
+		return nil, fmt.Errorf("%w: %q", schedulespec.ErrUnknown, name)
 	}
 	return decode(e)
 }
@@ -141,11 +107,11 @@ func (s *Service) timetableOf(sc *Schedule) (t timetable.Timetable, state timeta
 }
 
 // Status returns up to n next and last runs of a schedule. A schedule that this node cannot evaluate is failing.
-func (s *Service) Status(sc *Schedule, n int) Status {
+func (s *Service) Status(sc *Schedule, n int) schedulespec.Status {
 	t, state, err := s.timetableOf(sc)
 	if err != nil {
-		return Status{Zone: time.UTC, Failure: &Failure{Reason: err.Error(), Since: s.now()}}
+		return schedulespec.Status{Zone: time.UTC, Failure: &timetable.Failure{Reason: err.Error(), Since: s.now()}}
 	}
 	last := state.LastRuns(&sc.Definition)
-	return Status{Zone: t.Cron.Zone(), Next: t.Upcoming(state, s.now(), n), Last: last[:min(n, len(last))], Failure: state.FailureOf(&sc.Definition)}
+	return schedulespec.Status{Zone: t.Cron.Zone(), Next: t.Upcoming(state, s.now(), n), Last: last[:min(n, len(last))], Failure: state.FailureOf(&sc.Definition)}
 }

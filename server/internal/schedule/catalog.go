@@ -15,8 +15,8 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/format"
 	"github.com/chroniklog/chronik/server/internal/metalog"
+	"github.com/chroniklog/chronik/server/internal/schedulespec"
 	"github.com/chroniklog/chronik/server/internal/timetable"
-	"github.com/chroniklog/chronik/server/queue"
 )
 
 const (
@@ -82,23 +82,14 @@ func (s *Service) entries(space string) (list []meta.Entry) {
 	return list
 }
 
-// Change is a request to create or alter a schedule. Its functions are called again after a concurrent change.
-type Change struct {
-	Owner queue.Owner
-	// Settings returns the new settings. current is nil for a new schedule.
-	Settings func(current *Schedule) (Settings, error)
-	// Prepare checks the topic and creates it. It is called last, so that an invalid request leaves no topic behind.
-	Prepare func(next *Schedule) error
-}
-
 // Configure creates or alters a schedule. If nothing differs, it stores nothing.
-func (s *Service) Configure(ctx context.Context, name string, c Change) (*Schedule, error) {
+func (s *Service) Configure(ctx context.Context, name string, c schedulespec.Change) (*Schedule, error) {
 	if err := s.awaitUpgraded(ctx); err != nil {
 		return nil, err
 	}
 	for {
 		current, err := s.latest(ctx, name)
-		if err != nil && !errors.Is(err, ErrUnknown) {
+		if err != nil && !errors.Is(err, schedulespec.ErrUnknown) {
 			return nil, err
 		}
 		next, err := s.change(name, current, c)
@@ -115,7 +106,7 @@ func (s *Service) Configure(ctx context.Context, name string, c Change) (*Schedu
 }
 
 // change returns current if the request changes nothing.
-func (s *Service) change(name string, current *Schedule, c Change) (*Schedule, error) {
+func (s *Service) change(name string, current *Schedule, c schedulespec.Change) (*Schedule, error) {
 	settings, err := c.Settings(current)
 	if err == nil {
 		err = s.normalize(&settings)
@@ -125,14 +116,14 @@ func (s *Service) change(name string, current *Schedule, c Change) (*Schedule, e
 	}
 	next, was := Schedule{Name: name, Definition: timetable.Definition{ID: randomID(), CreatedAt: s.now()}}, []byte(nil)
 	if current != nil {
-		next, was = *current, current.encode()
+		next, was = *current, encode(current)
 	}
 	same := next
-	if same.Settings, same.Owner = settings, c.Owner; bytes.Equal(same.encode(), was) {
+	if same.Settings = settings; bytes.Equal(encode(&same), was) {
 		return current, nil
 	}
-	next.Definition, next.Owner = next.Change(settings, s.now()), c.Owner
-	return &next, s.checkRoom(current == nil, current == nil || settings.Record.Size() > current.Record.Size(), len(next.encode())-len(was))
+	next.Definition = next.Change(settings, s.now())
+	return &next, s.checkRoom(current == nil, current == nil || settings.Record.Size() > current.Record.Size(), len(encode(&next))-len(was))
 }
 
 func (s *Service) checkRoom(created, grown bool, addedBytes int) error {
@@ -140,16 +131,16 @@ func (s *Service) checkRoom(created, grown bool, addedBytes int) error {
 	s.meta.View(func(img *meta.Image) { count, size = img.SpaceSize(metalog.ScheduleSpace) })
 	switch {
 	case created && count >= maxSchedules:
-		return fmt.Errorf("%w: it has %d; delete those that are no longer used", ErrTooMany, count)
+		return fmt.Errorf("%w: it has %d; delete those that are no longer used", schedulespec.ErrTooMany, count)
 	case grown && size+addedBytes > maxCatalogBytes:
-		return fmt.Errorf("%w: their definitions would exceed %d MiB; delete some, or use smaller records", ErrTooMany, maxCatalogBytes>>20)
+		return fmt.Errorf("%w: their definitions would exceed %d MiB; delete some, or use smaller records", schedulespec.ErrTooMany, maxCatalogBytes>>20)
 	}
 	return nil
 }
 
 // store fails with meta.ErrConflict if the entry has changed since sc was read.
 func (s *Service) store(ctx context.Context, sc *Schedule) error {
-	_, err := s.meta.Commit(ctx, &meta.SetEntry{Space: metalog.ScheduleSpace, Key: sc.Name, Value: sc.encode(), Check: true, IfVersion: sc.version})
+	_, err := s.meta.Commit(ctx, &meta.SetEntry{Space: metalog.ScheduleSpace, Key: sc.Name, Value: encode(sc), Check: true, IfVersion: sc.Version})
 	return err
 }
 
@@ -161,7 +152,7 @@ func (s *Service) Delete(ctx context.Context, name string, authorize func(*Sched
 			err = authorize(sc)
 		}
 		if err == nil {
-			_, err = s.meta.Commit(ctx, &meta.SetEntry{Space: metalog.ScheduleSpace, Key: name, Delete: true, Check: true, IfVersion: sc.version})
+			_, err = s.meta.Commit(ctx, &meta.SetEntry{Space: metalog.ScheduleSpace, Key: name, Delete: true, Check: true, IfVersion: sc.Version})
 		}
 		if !errors.Is(err, meta.ErrConflict) {
 			return err
@@ -171,7 +162,7 @@ func (s *Service) Delete(ctx context.Context, name string, authorize func(*Sched
 
 func (s *Service) awaitUpgraded(ctx context.Context) error {
 	if !s.meta.Allows(format.Schedules) && !s.meta.AwaitAllowed(ctx, format.Schedules) {
-		return fmt.Errorf("%w: %s", ErrNotUpgraded, s.meta.ExplainUpgrade(ctx))
+		return fmt.Errorf("%w: %s", schedulespec.ErrNotUpgraded, s.meta.ExplainUpgrade(ctx))
 	}
 	// An upgraded single node allows a feature before its first heartbeat, but the controller's commands need the agreed version.
 	if err := s.meta.AwaitCondition(ctx, func() bool { return s.meta.AgreedOn(format.Schedules) }); err != nil {

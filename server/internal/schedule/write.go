@@ -12,7 +12,10 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/internal/outcome"
+	"github.com/chroniklog/chronik/server/internal/schedulespec"
+	"github.com/chroniklog/chronik/server/internal/timetable"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -31,8 +34,8 @@ func recordOf(sc *Schedule, due int64, run string) partition.RecordAppend {
 		headers = append(headers, record.HeaderKV{Key: h.Name, Value: h.Value})
 	}
 	headers = append(headers,
-		record.HeaderKV{Key: NameHeader, Value: []byte(sc.Name)},
-		record.HeaderKV{Key: TimeHeader, Value: strconv.AppendInt(nil, due, 10)})
+		record.HeaderKV{Key: nameHeader, Value: []byte(sc.Name)},
+		record.HeaderKV{Key: timeHeader, Value: strconv.AppendInt(nil, due, 10)})
 	// There is no BodyHash, because the record may have been changed between two attempts.
 	return partition.RecordAppend{
 		Key: sc.Record.Key, Value: sc.Record.Value, Headers: headers, Timestamp: -1, Acks: partition.AcksAll, Cond: partition.NoConditions,
@@ -74,7 +77,7 @@ func (s *Service) checkRecord(ctx context.Context, sc *Schedule, t server.Topic,
 
 // prepare checks that a record may be written now, and chooses its partition. It audits a denial
 // unless that is the known failure, because retries would flood the audit log.
-func (s *Service) prepare(ctx context.Context, sc *Schedule, r partition.RecordAppend, known *Failure) (w write, err error) {
+func (s *Service) prepare(ctx context.Context, sc *Schedule, r partition.RecordAppend, known *timetable.Failure) (w write, err error) {
 	w.RecordAppend = r
 	var denial auth.Denial
 	if w.owner, denial, err = s.authorize(sc); err != nil {
@@ -90,7 +93,7 @@ func (s *Service) prepare(ctx context.Context, sc *Schedule, r partition.RecordA
 		return w, err
 	}
 	if wait := s.charge(&w, 0); wait > 0 {
-		return w, &QuotaError{w.owner.Principal, wait}
+		return w, &schedulespec.QuotaError{Owner: w.owner.Principal, Wait: wait}
 	}
 	if p := sc.Record.Partition; p != nil {
 		w.partition = *p
@@ -100,35 +103,26 @@ func (s *Service) prepare(ctx context.Context, sc *Schedule, r partition.RecordA
 	return w, err
 }
 
-// QuotaError reports that the owner has used up the quota for writes.
-type QuotaError struct {
-	Owner string
-	Wait  time.Duration
-}
-
-func (e *QuotaError) Error() string {
-	return fmt.Sprintf("the owner %s has exceeded the quota %s", e.Owner, auth.ProducerByteRate)
-}
-
 // authorize returns the owner as it is now, if it may write to the topic.
 func (s *Service) authorize(sc *Schedule) (*auth.Identity, auth.Denial, error) {
 	const takeOver = "change the schedule as a user who may write to the topic"
 	denial := auth.Denial{Protocol: "http", Request: "scheduled write", Detail: "schedule " + sc.Name}
 	topic := auth.Resource{Type: auth.Topic, Name: sc.Topic}
-	who, err := sc.Owner.Identity(s.o.Security)
+	owner := queue.Owner{Principal: sc.Owner, Login: queue.Login(sc.Login)}
+	who, err := owner.Identity(s.o.Security)
 	if err != nil {
 		who = s.o.Security.Anonymous(netip.Addr{}) // where anyone may write, as after a restore without the users
 	}
 	switch {
 	case who == nil:
-		if sc.Owner.Principal == "" {
+		if sc.Owner == "" {
 			err = errors.New("it has no owner, and authentication is required")
 		}
-		denial.Who, denial.Reason = &auth.Identity{Principal: cmp.Or(sc.Owner.Principal, auth.Anonymous)}, auth.ReasonRevoked
-		return nil, denial, fmt.Errorf("%w: %v; %s", ErrOwnerDenied, err, takeOver)
+		denial.Who, denial.Reason = &auth.Identity{Principal: cmp.Or(sc.Owner, auth.Anonymous)}, auth.ReasonRevoked
+		return nil, denial, fmt.Errorf("%w: %v; %s", schedulespec.ErrOwnerDenied, err, takeOver)
 	case !s.o.Security.Allowed(who, auth.Write, topic):
 		denial.Who, denial.Reason, denial.Operation, denial.Resource = who, auth.ReasonACL, auth.Write, topic
-		return nil, denial, fmt.Errorf("%w: the owner %s does not have Write on topic %s; grant it, or %s", ErrOwnerDenied, who.Principal, sc.Topic, takeOver)
+		return nil, denial, fmt.Errorf("%w: the owner %s does not have Write on topic %s; grant it, or %s", schedulespec.ErrOwnerDenied, who.Principal, sc.Topic, takeOver)
 	}
 	return who, denial, nil
 }
@@ -181,11 +175,11 @@ func (s *Service) appendOnce(ctx context.Context, w *write) (partition.Appended,
 }
 
 // runOf describes an appended record.
-func (s *Service) runOf(w *write, a partition.Appended) Run {
+func (s *Service) runOf(w *write, a partition.Appended) timetable.Run {
 	if a.Timestamp < 0 {
 		a.Timestamp = s.now()
 	}
-	return Run{Written: a.Timestamp, Topic: w.topic.Name, Partition: w.partition, Offset: a.Offset}
+	return timetable.Run{Written: a.Timestamp, Topic: w.topic.Name, Partition: w.partition, Offset: a.Offset}
 }
 
 // reasonOf is the stored text of a failure.

@@ -15,7 +15,6 @@ package schedule
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -30,14 +29,6 @@ import (
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/security"
 	"github.com/chroniklog/chronik/server/topicconfig"
-)
-
-// The errors of requests about schedules. An invalid setting is a *SettingError.
-var (
-	ErrUnknown     = errors.New("the schedule does not exist")
-	ErrTooMany     = errors.New("the cluster has reached its limit of schedules")
-	ErrNotUpgraded = errors.New("schedules are not available yet")
-	ErrOwnerDenied = errors.New("the schedule may not write")
 )
 
 // Broker is what schedules need of *server.Broker.
@@ -69,7 +60,7 @@ type Options struct {
 	// For tests; see node.Tuning.
 	Mutation   Mutation
 	ClockMoved func() <-chan struct{}
-	AfterStep  func(ctx context.Context, step Step)
+	AfterStep  func(ctx context.Context, step string)
 }
 
 // Mutation disables safeguards, to check that tests then fail.
@@ -80,14 +71,11 @@ type Mutation struct {
 	OmitsKey bool
 }
 
-// Step is a point of a run at which a test can stop the controller.
-type Step int
-
-// The steps, in order.
+// The steps of a run at which a test can stop the controller, in order.
 const (
-	StepDue      Step = iota // nothing is stored yet
-	StepIntended             // the intent is stored
-	StepAppended             // the record is written, but the result is not stored
+	stepDue      = "due"      // nothing is stored yet
+	stepIntended = "intended" // the intent is stored
+	stepAppended = "appended" // the record is written, but the result is not stored
 )
 
 // Service is a node's access to the cluster's schedules. It checks the permissions of owners, but not of callers.

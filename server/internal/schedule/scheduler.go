@@ -11,6 +11,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/internal/metalog"
 	"github.com/chroniklog/chronik/server/internal/retry"
+	"github.com/chroniklog/chronik/server/internal/schedulespec"
 	"github.com/chroniklog/chronik/server/internal/timetable"
 	"github.com/chroniklog/chronik/server/internal/wake"
 )
@@ -193,7 +194,7 @@ func (sc *scheduler) reload(ctx context.Context, name string) {
 		heap.Remove(&sc.sleeping, sl.index)
 	}
 	d, err := sc.lookup(name)
-	deleted := errors.Is(err, ErrUnknown)
+	deleted := errors.Is(err, schedulespec.ErrUnknown)
 	if sl.id != "" && (deleted || err == nil && d.ID != sl.id) {
 		sc.deleteState(ctx, sl.id)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/timetable"
 )
 
 // manualRun identifies the run that a user's request starts.
@@ -22,7 +23,7 @@ func manualRun(user, idempotencyKey string) string {
 
 // RunNow writes a schedule's record once. A retry by the same user with the same idempotencyKey, which
 // may be empty, returns the first run with repeated set.
-func (s *Service) RunNow(ctx context.Context, sc *Schedule, user, idempotencyKey string) (run Run, repeated bool, err error) {
+func (s *Service) RunNow(ctx context.Context, sc *Schedule, user, idempotencyKey string) (run timetable.Run, repeated bool, err error) {
 	key, now := manualRun(user, idempotencyKey), s.now()
 	if run, ok := sc.ManualRun(key); ok {
 		return run, true, nil
@@ -53,7 +54,7 @@ func (s *Service) RunNow(ctx context.Context, sc *Schedule, user, idempotencyKey
 	return run, appended.Duplicate, nil
 }
 
-func (s *Service) noteManual(ctx context.Context, sc *Schedule, run Run) error {
+func (s *Service) noteManual(ctx context.Context, sc *Schedule, run timetable.Run) error {
 	for id := sc.ID; ; {
 		if _, noted := sc.ManualRun(run.Key); noted || sc.ID != id {
 			return nil
