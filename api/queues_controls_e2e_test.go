@@ -35,7 +35,8 @@ func TestQueueControlsAreChanged(t *testing.T) {
 	q, stored := startPausedHook(t, `"headers":{" x-api-key ":" hidden ","X-Tenant":"hidden too"},`)
 	before := stored()
 	got := q.send("GET", "").wantFields(`["X-Api-Key","X-Tenant"]`, "push.header_names")
-	if q.send("PUT", "%s", got.body).want(http.StatusOK); !reflect.DeepEqual(stored(), before) || strings.Contains(string(got.body), "hidden") {
+	q.send("PUT", "%s", got.body).want(http.StatusOK)
+	if !reflect.DeepEqual(stored(), before) || strings.Contains(string(got.body), "hidden") {
 		t.Fatalf("PUT of %s changed %+v to %+v", got.body, before, stored())
 	}
 	const kept, a = `"topics":["t"],"rate_limit":{"deliveries":7},`, `"url":"http://127.0.0.1:1/a"`

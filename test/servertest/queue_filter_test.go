@@ -110,6 +110,35 @@ func TestQueueFilterChange(t *testing.T) {
 	q.receive(5)
 }
 
+func TestQueueFilterScansInTheBackground(t *testing.T) {
+	parallel(t)
+	const digits = "[0,1,2,3,4,5,6,7,8,9]"
+	slow := func(depth int) string {
+		return strings.Repeat(digits+".exists(i, ", depth) + "offset < i - 9" + strings.Repeat(")", depth)
+	}
+	n := Start(t)
+	q := newLedQueue(t, n, filteredBy(`value == "match" || `+slow(3)))
+	produce(t, n, "jobs", "match")
+	first := q.receive(0)
+	q.writeBatch(record.CodecNone, 30_000)
+	q.writeBatch(record.CodecNone, 30_000)
+	produce(t, n, "jobs", "match")
+
+	// This filter needs many seconds for the backlog.
+	q.receive()
+	q.must(q.ack(queue.Outcome{Action: queue.Accept}, first...))
+	if skipped := q.leader().Totals("q").Skipped; skipped == 0 || skipped >= 60_000 {
+		t.Fatalf("the accept returned after %d skipped records", skipped)
+	}
+	// This one needs several time slices.
+	q.configure(filteredBy(`value == "match" || ` + slow(1)))
+	current, _ := n.Node().Queues().Lookup("q")
+	list, _, err := n.Node().Queues().Receive(t.Context(), current, queue.ReceiveRequest{Wait: time.Minute})
+	if err != nil || len(list) != 1 || list[0].Offset != 60_001 {
+		t.Errorf("a waiting receive got %+v, %v", list, err)
+	}
+}
+
 // Nothing but the leader's own sweeps visits the queue.
 func TestQueueFilterStoresItsProgressWithoutWorkers(t *testing.T) {
 	long.Only(t)
