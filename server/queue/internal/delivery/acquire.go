@@ -45,8 +45,12 @@ func (s *State) item(e *entry, count int) Item {
 	return it
 }
 
-// HasRoom reports whether MaxLocked allows another lock.
+// HasRoom reports whether MaxLocked allows another lock. With OrderByKey, there is also none until a purge is
+// stored: a crash would bring back earlier records, whose keys are not known.
 func (s *State) HasRoom() bool {
+	if s.store.storedPurges != s.store.purges && s.cfg.OrderByKey {
+		return false
+	}
 	return s.count[locked]+s.count[dying]-min(s.dead.held, s.cfg.MaxHeld) < s.cfg.MaxLocked
 }
 

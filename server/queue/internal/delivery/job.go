@@ -229,6 +229,9 @@ func (s *State) Purge(end int64, includeDead bool) int64 {
 	s.ready, s.delayed = offsetHeap{}, nil
 	backlog := span{s.next, max(end, s.next)}
 	_, canceled := s.notes.countMarks(backlog.first, backlog.end)
+	if end > s.next {
+		s.store.purges++
+	}
 	s.SkipTo(end)
 	s.advanceFrontier(s.next)
 	s.notePurge(list, backlog)

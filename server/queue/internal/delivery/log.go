@@ -46,11 +46,7 @@ func (s *State) Admit(r Record) {
 	s.SkipTo(r.Offset)
 	var mark note
 	if r.Offset < s.notes.marksEnd {
-		if mark = s.notes.get(r.Offset); mark.ending == Canceled {
-			s.SkipTo(r.Offset + 1)
-			s.blank = false
-			return
-		} else if mark.dueNow {
+		if mark = s.notes.get(r.Offset); mark.dueNow {
 			r.DeliverAt = 0
 		}
 	}
@@ -62,7 +58,12 @@ func (s *State) Admit(r Record) {
 	s.count[ready]++
 	e := &s.entries[len(s.entries)-1]
 	s.link(e)
-	s.schedule(e)
+	if mark.ending == Canceled {
+		s.finish(e) // it blocks its key until that is stored, because its mark may not be
+		s.changed(r.Offset)
+	} else {
+		s.schedule(e)
+	}
 	s.next, s.stalled, s.blank = r.Offset+1, false, false
 }
 

@@ -98,6 +98,8 @@ func TestPartialWriteLosesNoRecord(t *testing.T) {
 func FuzzLoad(f *testing.F) {
 	d := sample(f).disk
 	f.Add(d[0], d[1], d[2])
+	d = notedSample(f).disk
+	f.Add(d[0], d[1], d[2])
 	f.Fuzz(func(t *testing.T, head, one, two []byte) {
 		cfg, session := testConfig(), Session{Now: epoch, LogEnd: maxOffset}
 		cfg.OrderByKey = true

@@ -21,6 +21,13 @@ type modelRecord struct {
 	lettered   bool
 	holder     uint64 // the lease, under the current leader
 	lockedTo   int64
+
+	changes                   int // by an operator
+	canceled, cancelConfirmed bool
+	madeDue                   bool
+	dueUntil                  int // it is not delayed while it has fewer deliveries
+	// leases are all that it has had. The stale ones precede its latest resend.
+	leases, stale, staleConfirmed []uint64
 }
 
 // simulation races workers, time, state writes, dead letters, crashes and trims on one State.
@@ -69,7 +76,7 @@ func (m *simulation) crash() {
 	m.session++
 	m.state, m.writing, m.inWrite, m.unwritten, m.letters = m.load(), false, nil, nil, nil
 	for _, r := range m.log {
-		r.holder, r.lockedTo = 0, 0
+		r.holder, r.lockedTo, r.stale = 0, 0, r.staleConfirmed
 	}
 }
 
@@ -108,7 +115,9 @@ func (m *simulation) receive() {
 		switch {
 		case r.confirmed:
 			m.fail("offset %d was delivered after its accept was confirmed", r.Offset)
-		case m.now < max(r.DeliverAt, r.notBefore):
+		case r.cancelConfirmed:
+			m.fail("offset %d was delivered after it was canceled", r.Offset)
+		case m.now < r.notBefore || m.now < r.DeliverAt && !r.madeDue:
 			m.fail("offset %d was delivered early", r.Offset)
 		case m.now < r.lockedTo:
 			m.fail("offset %d was delivered while it was locked", r.Offset)
@@ -119,7 +128,7 @@ func (m *simulation) receive() {
 		}
 		m.checkOrder(r)
 		r.holder, r.lockedTo = m.state.Lock(&req, r.Offset), m.now+int64(m.cfg.Lock)
-		r.deliveries++
+		r.deliveries, r.leases = r.deliveries+1, append(r.leases, r.holder)
 		m.receipts = append(m.receipts, Ack{First: r.Offset, Last: r.Offset, Lease: r.holder})
 	}
 	if locked := m.state.Status().Locked; locked > int64(m.cfg.MaxLocked) {
@@ -155,7 +164,11 @@ func (m *simulation) send(a Ack) {
 	m.examine(a.Last)
 	locked := m.now < r.lockedTo
 	held := locked && r.holder == a.Lease
+	before := m.state.Job(r.Record).State
 	valid := m.state.Acknowledge(a)
+	if valid && (before == Canceled || before.Unfinished() && slices.Contains(r.stale, a.Lease)) {
+		m.fail("%+v is valid for a job that is %s", a, before)
+	}
 	if r.Offset >= m.logStart && (held && !valid || !held && valid && (locked || a.Action != Accept)) {
 		m.fail("%+v: valid is %v, held %v, locked %v", a, valid, held, locked)
 	}
@@ -167,13 +180,13 @@ func (m *simulation) send(a Ack) {
 	case Accept:
 		r.accepted = true
 		if r.Offset >= m.logStart { // otherwise it may be an accept of an expired record, which changes nothing
-			m.confirm(func() { r.confirmed = true })
+			m.confirmFor(r, func() { r.confirmed = true })
 		}
 	case Renew:
 		r.lockedTo = m.now + int64(m.cfg.Lock)
 	case Release:
 		if due, e := m.now+int64(a.Delay), m.state.find(r.Offset); e != nil && e.phase == delayed {
-			m.confirm(func() { r.notBefore = due })
+			m.confirmFor(r, func() { r.notBefore = due })
 		}
 	}
 }
@@ -232,6 +245,10 @@ func (m *simulation) pass(d int64) {
 }
 
 func (m *simulation) step() {
+	if m.cfg.Outcomes && m.rng.IntN(10) == 0 {
+		m.operate()
+		m.checkJobs()
+	}
 	switch n := m.rng.IntN(200); {
 	case n < 20:
 		m.produce()
@@ -256,7 +273,7 @@ func (m *simulation) step() {
 		m.state.Redrive()
 		for _, r := range m.log {
 			if e := m.state.find(r.Offset); e != nil && e.redrives > 0 {
-				r.notBefore, r.DeliverAt = 0, 0
+				r.changes, r.notBefore, r.DeliverAt = r.changes+1, 0, 0
 			}
 		}
 	default:
@@ -286,9 +303,9 @@ func (m *simulation) drain() {
 	m.crash()
 	status, unaccounted := m.state.Status(), int64(0)
 	for _, r := range m.log {
-		if !r.accepted && !r.lettered {
+		if !r.accepted && !r.lettered && !r.canceled {
 			if unaccounted++; r.Offset >= m.logStart {
-				m.fail("offset %d is neither accepted, dead-lettered nor expired", r.Offset)
+				m.fail("offset %d is neither accepted, canceled, dead-lettered nor expired", r.Offset)
 			}
 		}
 	}
@@ -304,6 +321,7 @@ func simulate(seed uint64, mutation Mutation) error {
 		cfg: Config{
 			Lock: 20 * time.Second, MaxDeliveries: 3, MaxLocked: 5, MaxHeld: 2, MaxDelayed: 8, MaxDead: 1000,
 			Backoff: []time.Duration{5 * time.Second}, OrderByKey: seed%4 < 2, DeadLetters: true, Mutation: mutation,
+			Outcomes: seed%3 > 0, MaxNotes: []int{0, 0, 3}[seed%3],
 		},
 	}
 	m.crash()

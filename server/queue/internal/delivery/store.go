@@ -26,6 +26,8 @@ type storeState struct {
 	dirty    map[int64]struct{}
 	// finished and flushed are the entries whose end is in no write yet, and in the current one.
 	finished, flushed []int64
+	// purges counts all purges, and the others those up to the current write and the last one.
+	purges, flushedPurges, storedPurges int
 }
 
 // Session describes the leader that loads a state.
@@ -172,6 +174,7 @@ func (s *State) Flush(maxBytes int) (pages []Page, complete bool) {
 	}
 	if complete {
 		s.store.flushed, s.store.finished = s.store.finished, s.store.flushed
+		s.store.flushedPurges = s.store.purges
 		if len(pages) > 8 {
 			s.store.dirty = map[int64]struct{}{} // a map keeps its size, and iterating takes that long
 		}
@@ -188,6 +191,6 @@ func (s *State) Stored() {
 	for _, offset := range s.store.flushed {
 		s.retire(s.find(offset))
 	}
-	s.store.flushed = shrink(s.store.flushed[:0])
+	s.store.flushed, s.store.storedPurges = shrink(s.store.flushed[:0]), s.store.flushedPurges
 	s.compact()
 }
