@@ -1,6 +1,7 @@
 package servertest
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"strings"
@@ -117,7 +118,13 @@ func TestJobsOfAShareConsumer(t *testing.T) {
 	accept := func(want string, beforeAck func()) error {
 		t.Helper()
 		got := ""
-		records := consumer.PollFetches(t.Context()).Records()
+		var records []*kgo.Record
+		wait.UntilState(t, "the records "+want, func() (bool, any) {
+			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+			defer cancel()
+			records = append(records, consumer.PollFetches(ctx).Records()...)
+			return len(records) >= len(want), string(call(t, n, "GET /v1/queues/work", "").body)
+		})
 		beforeAck()
 		for _, r := range records {
 			got += string(r.Value)
