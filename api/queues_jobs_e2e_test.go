@@ -313,3 +313,44 @@ func TestJobPermissionsAndAudit(t *testing.T) {
 		return !slices.ContainsFunc(want, func(text string) bool { return !strings.Contains(events, text) }), events
 	})
 }
+
+func TestJobsOfAFilteredQueue(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	q := newJobQueue(t, n, 1, `,"where":"json.n != 1"`)
+	q.writeJobs("", 0, 2)
+	q.writeJobs("delay=1h", 2, 1)
+	q.ack("ok", `{"accept":[%q]}`, q.receive(`{"n":0}#1`, `{"wait_ms":20000}`).Records[0].Receipt)
+	q.awaitCounts(queueCounts{Delayed: 1})
+	q.wantJob(0, "", "accepted 1")
+	q.wantJob(1, "", "skipped 0")
+	q.job(1, "cancel").wantProblem(http.StatusConflict, "job_state", "is skipped")
+	q.job(1, "resend").wantProblem(http.StatusConflict, "job_state", "does not match")
+
+	q.send("PATCH", `{"where":"json.n == 1"}`).want(http.StatusOK)
+	for offset, want := range []string{"done", "done", "skipped 0"} {
+		q.wantJob(offset, "", want)
+	}
+	q.awaitCounts(queueCounts{})
+	q.job(0, "resend").wantProblem(http.StatusConflict, "job_state", "does not match")
+	q.wantJob(1, "resend", "waiting 0 1")
+	q.send("PATCH", `{"where":null}`).want(http.StatusOK)
+	q.wantJob(2, "", "skipped 0")
+	q.wantJob(2, "resend", "waiting 0 1")
+	q.receive(`{"n":1}#1 {"n":2}#1`, `{"limit":9,"wait_ms":20000}`)
+}
+
+// A job that dies again can get a place in the list that the search has not reached.
+func TestRedriveWithATokenOmitsJobsThatDiedAgain(t *testing.T) {
+	t.Parallel()
+	n, clock := startWithSteppedClock(t)
+	q := newJobQueue(t, n, 1, `,"dead_letter_topic":null`)
+	q.writeJobs("", 0, 3)
+	q.rejectJobs(3, "no")
+	clock.advance(time.Second)
+	token := q.send("GET /dead-letters?limit=1&where=true", "").want(http.StatusOK).fields("next_page_token")
+	q.wantJob(0, "resend", "waiting 0 1 no")
+	q.rejectJobs(1, "again")
+	q.send("POST /redrive", `{"where":"true","page_token":%s}`, token).want(http.StatusOK).wantFields("1", "redriven")
+	q.receive(`{"n":1}#1`, `{"limit":9,"wait_ms":20000}`)
+}

@@ -115,11 +115,11 @@ func (r *deadReader) record(ctx context.Context, log logName, topicID server.Top
 	if r.cache.index(b) != nil {
 		return rec, false, nil
 	}
-	slots := b.from(offset)
-	if len(slots) == 0 || slots[0].Offset != offset {
+	at, found := b.find(offset)
+	if !found {
 		return rec, false, nil
 	}
-	rec, err = r.cache.decode(b, b.body[slots[0].start:slots[0].end])
+	rec, err = r.cache.decode(b, at.encoded)
 	return rec, err == nil, nil
 }
 

@@ -32,13 +32,12 @@ type Item struct {
 	Count    int // of deliveries, including the one that is offered or has just ended
 	Redrives int
 	HasKey   bool
-	Fresh    bool // it has never been delivered or redriven
 	// Letter is where a redriven record was dead-lettered, or NoLetter.
 	Letter Location
 }
 
 func (s *State) item(e *entry, count int) Item {
-	it := Item{Offset: e.offset, Count: count, Redrives: int(e.redrives), HasKey: e.key != 0, Fresh: e.fresh(), Letter: NoLetter()}
+	it := Item{Offset: e.offset, Count: count, Redrives: int(e.redrives), HasKey: e.key != 0, Letter: NoLetter()}
 	if at, ok := s.dead.redriven[e.offset]; ok {
 		it.Letter = at
 	}

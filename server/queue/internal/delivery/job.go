@@ -63,8 +63,6 @@ func (e *entry) deliveries() uint16 {
 	return n
 }
 
-func (e *entry) fresh() bool { return e.failures == 0 && e.redrives == 0 && !e.tried }
-
 // Job describes a record that is in the log or dead. It assumes that the record does not precede the queue's origin.
 func (s *State) Job(r Record) Job {
 	n, o := s.notes.get(r.Offset), &s.outcomes
@@ -106,7 +104,8 @@ func (s *State) Job(r Record) Job {
 
 func (s *State) describeEntry(j *Job, e *entry) {
 	it := s.item(e, int(e.deliveries()))
-	j.Deliveries, j.Redrives, j.Letter, j.HasKey, j.IfMatches = it.Count, it.Redrives, it.Letter, it.HasKey, e.available() && it.Fresh
+	j.Deliveries, j.Redrives, j.Letter, j.HasKey = it.Count, it.Redrives, it.Letter, it.HasKey
+	j.IfMatches = e.available() && e.failures == 0 && e.redrives == 0
 	switch {
 	case e.phase == locked:
 		j.State, j.Until = Locked, s.locks.get(e.offset).deadline
