@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -322,6 +323,9 @@ func (r Remote) advise(err error) string {
 	case "not_found":
 		if problem.Detail == releasedAuthDisabled {
 			return "authentication is not enabled: start the nodes with --secret-file"
+		}
+		if regexp.MustCompile(`no operation has the path \S*/[/;]`).MatchString(problem.Detail) {
+			return "a name in the command is empty"
 		}
 		if strings.Contains(problem.Detail, "no operation has the path") {
 			return "that node runs an earlier release, which does not support this command: upgrade it first"

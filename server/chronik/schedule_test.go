@@ -55,6 +55,7 @@ func TestScheduleCommands(t *testing.T) {
 	}
 	must(t, "", "schedule", "delete", "my/report", "tick")
 	must(t, "", "schedule", "delete", "tick", "--if-exists")
+	refused(t, "a name in the command is empty", "schedule", "describe", "")
 	refused(t, "unknown_schedule", "schedule", "delete", "tick")
 }
 
