@@ -64,7 +64,7 @@ func TestReadmeWorks(t *testing.T) {
 	for page, least := range map[string]int{
 		"README.md": 4, "docs/TUTORIAL.md": 25, "docs/WRITING.md": 20, "docs/READING.md": 15,
 		"docs/GROUPS.md": 25, "docs/TOPICS.md": 25, "docs/TRANSACTIONS.md": 7, "docs/QUEUES.md": 20,
-		"docs/SCHEMAS.md": 8, "docs/VALIDATION.md": 7, "docs/SIGNED-URLS.md": 7,
+		"docs/SCHEMAS.md": 8, "docs/VALIDATION.md": 7, "docs/SIGNED-URLS.md": 7, "docs/SCHEDULES.md": 10,
 	} {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			t.Parallel()
@@ -88,7 +88,7 @@ func runPage(t *testing.T, address, page string, least int) {
 			continue // make compat runs other projects' Kafka clients
 		}
 		got := strings.TrimRight(sh.run(c), "\r\n")
-		if want := strings.Join(c.want, "\n"); len(c.want) > 0 && timeless(got) != timeless(want) {
+		if want := strings.Join(c.want, "\n"); len(c.want) > 0 && !matchesShown(timeless(got), timeless(want)) {
 			t.Errorf("%s\ngives %s\n%s shows %s", c.line, got, page, want)
 		}
 		ran++
@@ -96,6 +96,11 @@ func runPage(t *testing.T, address, page string, least int) {
 	if ran < least {
 		t.Errorf("only %d commands were found in %s", ran, page)
 	}
+}
+
+// matchesShown reports whether output is what a page shows, in which … stands for any part of a line.
+func matchesShown(output, shown string) bool {
+	return regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(shown), "…", ".*") + "$").MatchString(output)
 }
 
 // timeless replaces what differs from one run to the next.
