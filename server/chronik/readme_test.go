@@ -64,7 +64,7 @@ func TestReadmeWorks(t *testing.T) {
 	for page, least := range map[string]int{
 		"README.md": 4, "docs/TUTORIAL.md": 25, "docs/WRITING.md": 20, "docs/READING.md": 15,
 		"docs/GROUPS.md": 25, "docs/TOPICS.md": 25, "docs/TRANSACTIONS.md": 7, "docs/QUEUES.md": 20,
-		"docs/SCHEMAS.md": 8, "docs/VALIDATION.md": 7, "docs/SIGNED-URLS.md": 7, "docs/SCHEDULES.md": 10,
+		"docs/SCHEMAS.md": 8, "docs/VALIDATION.md": 7, "docs/SIGNED-URLS.md": 7, "docs/JOBS.md": 20, "docs/SCHEDULES.md": 10,
 	} {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			t.Parallel()

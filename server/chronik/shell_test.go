@@ -39,7 +39,7 @@ func (sh *shell) check(err error) {
 // run returns a command's output. A request may fail only if the page shows the output.
 func (sh *shell) run(c command) (out string) {
 	sh.t.Helper()
-	if m := regexp.MustCompile(`^(\w+)=(?:\$\((.*)\)|([\w:/]+))$`).FindStringSubmatch(c.line); m != nil {
+	if m := regexp.MustCompile(`^(\w+)=(?:\$\((.*)\)|([\w:/-]+))$`).FindStringSubmatch(c.line); m != nil {
 		if sh.variables[m[1]] = m[3]; m[2] != "" {
 			sh.variables[m[1]] = strings.TrimRight(sh.run(command{line: m[2]}), "\n")
 		}
