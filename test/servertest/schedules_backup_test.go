@@ -3,6 +3,7 @@ package servertest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/backup"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // otherEntries is a broker whose backups have metadata entries of another time than their logs.
@@ -99,4 +101,25 @@ func TestSchedulesWaitForTheRestore(t *testing.T) {
 	restored.must(restored.Broker.EndRestore(t.Context()))
 	awaitRun(t, restored, "s", 2)
 	wantMinutes(t, restored, "t", "s", 2)
+}
+
+// A restore is the quickest way to fill a cluster.
+func TestScheduleLimit(t *testing.T) {
+	long.Only(t)
+	parallel(t)
+	n := Start(t, WithLargeMetadata())
+	var m server.BackupMetadata
+	for i := range 19_999 {
+		value := fmt.Appendf(nil, `{"id":"%032x","cron":"@daily","timezone":"UTC","topic":"t","missed":"latest","paused":true}`, i)
+		m.Entries = append(m.Entries, server.Entry{Space: "schedules", Key: fmt.Sprint("s", i), Value: value})
+	}
+	_, err := n.Broker.BeginRestore(t.Context(), "b", m)
+	n.must(errors.Join(err, n.Broker.EndRestore(t.Context())))
+	putSchedule(t, n, "last", everyMinute)
+	body := strings.Replace(everyMinute, `"t"`, `"u"`, 1)
+	if code := call(t, n, "PUT /v1/schedules/more", body, jsonType).want(t, http.StatusConflict).code(t); code != "too_many_schedules" {
+		t.Errorf("code %s", code)
+	}
+	call(t, n, "GET /v1/topics/u", "").want(t, http.StatusNotFound)
+	patchSchedule(t, n, "last", `{"record":{"value":"a larger record"}}`)
 }

@@ -1,6 +1,7 @@
 package servertest
 
 import (
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
@@ -190,4 +192,25 @@ func putManySchedules(t testing.TB, n *Node, count int) {
 		})
 	}
 	n.must(g.Wait())
+}
+
+// Another controller passes a due time while this one, which has not noticed that it was replaced, is about to write it.
+func TestOutdatedSchedulerStoresNoIntent(t *testing.T) {
+	parallel(t)
+	rig := newScheduleRig()
+	n := Start(t, rig.option())
+	putSchedule(t, n, "s", strings.Replace(everyMinute, `"topic"`, `"missed":"all","topic"`, 1))
+	_, release := rig.holdAt(t, 1, stepDue)
+	log, _, _ := n.Broker.Internals()
+	entry, _ := log.Entry("schedules", "s")
+	var definition struct{ ID string }
+	n.must(json.Unmarshal(entry.Value, &definition))
+	_, err := log.Commit(t.Context(), &meta.SetEntries{Space: "schedule-state", Changes: []meta.EntryChange{
+		{Key: "guard", Value: []byte{1}}, {Key: definition.ID, Value: fmt.Appendf(nil, `{"through":%d}`, rig.now().UnixMilli())},
+	}})
+	n.must(err)
+	release()
+	rig.set(2)
+	awaitRun(t, n, "s", 2)
+	wantMinutes(t, n, "t", "s", 2)
 }
