@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -88,7 +89,7 @@ func (c *call) shareTopic(p sharePart) (server.Topic, *shareError) {
 }
 
 // shareLeader returns the CurrentLeader field for a partition in a share response. As in Kafka, it is zero
-// unless one of errs is a leadership error.
+// without an error. Other errors than those of leadership name no leader: franz-go would move to node 0, and stay there.
 func (k *Listener) shareLeader(p sharePart, errs ...*shareError) leader {
 	for _, e := range errs {
 		if e != nil && (e.code == codeNotLeader || e.code == codeFencedLeaderEpoch) {
@@ -98,6 +99,9 @@ func (k *Listener) shareLeader(p sharePart, errs ...*shareError) leader {
 			}
 			return leader{id: -1, epoch: -1} // name no leader, so that the client refreshes its metadata
 		}
+	}
+	if cmp.Or(errs...) != nil {
+		return leader{id: -1, epoch: -1}
 	}
 	return leader{}
 }
