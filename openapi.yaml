@@ -7785,6 +7785,11 @@ components:
         next_page_token:
           type: string
           description: Present if a search has not reached its end. Repeat the request with it as `page_token`.
+        failed:
+          type: integer
+          format: int64
+          description: The number of records that this request skipped because `where` could not be evaluated.
+        first_failure: {type: string, description: The first skipped record and the reason.}
     QueueRedrive:
       type: object
       description: Selects dead records with either `jobs` or `where`. With neither, all are selected.
@@ -7948,7 +7953,7 @@ components:
         topic: {type: string}
         record:
           $ref: '#/components/schemas/ScheduleRecord'
-          description: Absent in a list, and for a user who is not the owner and may not read the topic.
+          description: Absent in a list, and for a user who has not supplied it and may not read the topic.
         missed: {type: string}
         paused: {type: boolean}
         owner:

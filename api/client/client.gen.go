@@ -3363,6 +3363,12 @@ type QueueRedrive struct {
 
 // QueueRedriven defines model for QueueRedriven.
 type QueueRedriven struct {
+	// Failed The number of records that this request skipped because `where` could not be evaluated.
+	Failed *int64 `json:"failed,omitempty"`
+
+	// FirstFailure The first skipped record and the reason.
+	FirstFailure *string `json:"first_failure,omitempty"`
+
 	// NextPageToken Present if a search has not reached its end. Repeat the request with it as `page_token`.
 	NextPageToken *string `json:"next_page_token,omitempty"`
 
