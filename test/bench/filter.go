@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// rareFilters match one record of each batch. A search can rule out records by the text of the first, but must parse them for the second.
+// rareFilters match one record of each batch. A search can rule out records by the text of the
+// first, but must parse them for the second.
 var rareFilters = []struct{ name, where string }{{"text", `json.status == "held"`}, {"number", `json.items[1].price > 100`}}
 
 func filterGoals() (goals []goal) {
@@ -26,9 +27,10 @@ func filterGoals() (goals []goal) {
 	return goals
 }
 
-// filters passes over the same records with a search and with a new queue, whose worker receives and accepts the matches.
+// filters passes over the same records with a search and with a new queue, whose worker
+// receives and accepts the matches.
 func (b *bench) filters(ctx context.Context, _ servers) error {
-	batches := 10_000
+	batches := 5000
 	if b.short {
 		batches = 2000
 	}

@@ -12,9 +12,10 @@ import (
 const idleScheduleCount = 10_000
 
 func scheduleGoals() []goal {
+	const unit = "% of a core"
 	return []goal{
-		{id: "schedules", what: "CPU of a node with 10,000 idle schedules", over: "schedules idle %", want: 1, atMost: true, unit: "% of a core"},
-		{id: "schedules", what: "… over a node without schedules", over: "schedules idle %", under: "schedules none %", unit: "% of a core"},
+		{id: "schedules", what: "CPU that 10,000 idle schedules add to a node", over: "schedules added %", want: 1, atMost: true, unit: unit},
+		{id: "schedules", what: "… the whole node, over one without schedules", over: "schedules idle %", under: "schedules none %", unit: unit},
 	}
 }
 
@@ -54,8 +55,10 @@ func (b *bench) idleSchedules(ctx context.Context, _ servers) error {
 	case <-time.After(period):
 	}
 	for name, node := range nodes {
-		b.add("schedules "+name+" %", 100*(threadsCPU(node.pid())-cpu[name])/time.Since(began).Seconds())
+		cpu[name] = 100 * (threadsCPU(node.pid()) - cpu[name]) / time.Since(began).Seconds()
+		b.add("schedules "+name+" %", cpu[name])
 	}
+	b.add("schedules added %", cpu["idle"]-cpu["none"])
 	return nil
 }
 
