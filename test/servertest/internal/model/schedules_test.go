@@ -75,10 +75,11 @@ func scheduleClients(w *worker) {
 			w.cluster.send(w.active, w.anyNode(), "PUT /v1/schedules/"+name, scheduleSettings(name, pick(w.rng, "a", "b")), jsonType)
 		}
 	default:
-		for w.next(300) {
-			key := w.newValue()
-			for range 1 + w.rng.IntN(2) {
-				w.runOnDemand(key)
+		for keys := []string{}; w.next(300); {
+			keys = append(keys, w.newValue())
+			w.runOnDemand(keys[len(keys)-1])
+			if w.chance(0.5) { // also a run that is no longer among the schedule's last ones
+				w.runOnDemand(pick(w.rng, keys...))
 			}
 		}
 	}
