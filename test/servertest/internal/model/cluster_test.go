@@ -176,13 +176,13 @@ func (r *run) smallLimits(changes ...func(*node.Tuning)) servertest.Option {
 		RestoreSkipsPartitions: mutations()[r.plan.mutation].restoreSkipsPartitions,
 		DirectBytes:            r.plan.directBytes,
 		QueueMutation:          mutations()[r.plan.mutation].Mutation,
-		ScheduleMutation:       mutations()[r.plan.mutation].schedule,
 		ScheduleClock:          r.schedules.clock.now,
 		ClockMoved:             r.schedules.clock.nextJump,
 		ScheduleStep:           r.delayScheduleStep,
 		// Logs read the wall clock once per monotonic second. This makes that ten times a second.
 		Monotonic: func() time.Duration { return r.clock.now().Sub(began) + 9*time.Since(realBegan) },
 	}
+	tuning.ScheduleMutation.OmitsKey = mutations()[r.plan.mutation].omitsScheduleKey
 	for _, change := range changes {
 		change(&tuning)
 	}

@@ -9,14 +9,13 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/node"
 	"github.com/chroniklog/chronik/server/queue"
-	"github.com/chroniklog/chronik/server/schedule"
 )
 
 // mutation disables a safeguard. violation is what the model must then report with these operations.
 type mutation struct {
 	queue.Mutation
 	broker                                     server.Mutation
-	schedule                                   schedule.Mutation
+	omitsScheduleKey                           bool
 	sweepIgnoresChains, restoreSkipsPartitions bool
 	mirror                                     func(*node.Tuning)
 	mirrorPlan                                 *mirrorPlan // replaces the seed's, so that a short run shows the mutation
@@ -41,7 +40,7 @@ func mutations() map[string]mutation {
 		"attaches-too-little":    {broker: server.Mutation{AttachesTooLittle: true}, operations: "restore-point,tiering", violation: "attached point"},
 		"restores-one-partition": {restoreSkipsPartitions: true, operations: "append,topic-restore", violation: "restored topic copy-"},
 
-		"repeats-due-times": {schedule: schedule.Mutation{OmitsKey: true}, operations: "schedule", faults: "crash-all", violation: "applied twice"},
+		"repeats-due-times": {omitsScheduleKey: true, operations: "schedule", faults: "crash-all", violation: "applied twice"},
 
 		"mirrors-aborted": ofMirrors(func(t *node.Tuning) { t.MirrorMutation.KeepsAborted = true },
 			mirrorPlan{steps: []string{"cut-source"}}, "kafka-transaction,mirror", "standby: rejected or aborted, but applied"),

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"time"
-
-	"github.com/chroniklog/chronik/server/schedule"
 )
 
 const (
@@ -54,8 +52,8 @@ func (r *run) createSchedules() {
 }
 
 // delayScheduleStep slows a run down, so that most faults find one that is half done.
-func (r *run) delayScheduleStep(ctx context.Context, step schedule.Step) {
-	if step != schedule.StepDue && r.active.Err() == nil {
+func (r *run) delayScheduleStep(ctx context.Context, step string) {
+	if step != "due" && r.active.Err() == nil {
 		sleep(ctx, 25*time.Millisecond)
 	}
 }
