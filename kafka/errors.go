@@ -72,6 +72,8 @@ var sentinels = [...]mapping{
 	{queue.ErrNotSubscribed, codeUnknownTopic},
 	{queue.ErrInvalidReceipt, codeInvalidRequest},  // occurs only in the HTTP API
 	{queue.ErrBeyondRetention, codeInvalidRequest}, // occurs only in the HTTP API
+	{queue.ErrUnknownJob, codeInvalidRequest},      // occurs only in the HTTP API
+	{queue.ErrJobState, codeInvalidRequest},        // occurs only in the HTTP API
 	{queue.ErrLockExpired, codeInvalidRecordState},
 
 	{transactions.ErrUnsupported, codeInvalidRequest},

@@ -89,6 +89,7 @@
 //
 //	queue                    definitions, partition leaders, and routing to those leaders
 //	queue/internal/delivery  the pure state machine of one queue and partition
+//	queue/internal/pace      the pure state machine of a queue's rate limit
 //	queue/internal/statelog  stores that state in an internal topic
 //	queue/staterecord        the records of that topic, for nodes and backups
 //	queue/membership         the pure state machine of a Kafka share group's members
