@@ -128,7 +128,10 @@ func (s *Server) webhookQueue(ctx context.Context, who *auth.Identity, name stri
 
 // listQueueAttempts implements GET /v1/queues/{queue}/attempts.
 func (s *Server) listQueueAttempts(w http.ResponseWriter, r *http.Request, name string) error {
-	q, err := s.webhookQueue(r.Context(), middleware.Identity(w), name)
+	if s.webhooks == nil {
+		return errNoWebhooks()
+	}
+	q, err := s.queueForJobs(w, r, name, func(*queue.Queue) bool { return true }) // so that no controller is needed
 	if err != nil {
 		return err
 	}

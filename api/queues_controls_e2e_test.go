@@ -45,7 +45,7 @@ func TestQueueControlsAreChanged(t *testing.T) {
 		{"PATCH", `{"push":{"headers":{"x-tenant":null,"B":"b"}}}`, `json.a == 1 &{6 1m0s} &map[B:b X-Api-Key:hidden]`},
 		{"PUT", `{` + kept + `"push":{` + a + `,"header_names":["b"],"headers":{"C":"c"}}}`, ` &{7 1s} &map[B:b C:c]`},
 		{"PATCH", `{"where":"true","rate_limit":null,"push":{"url":"http://127.0.0.1:1/b","headers":{"D":"d"}}}`, `true <nil> &map[D:d]`},
-		{"PUT", `{` + kept + `"push":{` + a + `,"header_names":["D"]}}`, ` &{7 1s} <nil>`},
+		{"PUT", `{` + kept + `"push":{` + a + `}}`, ` &{7 1s} <nil>`},
 		{"PATCH", `{"where":"true","push":{"headers":{"E":"e"}}}`, `true &{7 1s} &map[E:e]`},
 		{"PATCH", `{"where":null,"push":{"headers":null}}`, ` &{7 1s} <nil>`},
 	} {
@@ -53,6 +53,25 @@ func TestQueueControlsAreChanged(t *testing.T) {
 		if s := stored(); fmt.Sprintf("%s %v %v", s.Where, s.RateLimit, s.Push.Headers) != tt.want {
 			t.Errorf("%s %s: %q %v %v, want %s", tt.method, tt.body, s.Where, s.RateLimit, s.Push.Headers, tt.want)
 		}
+	}
+}
+
+func TestNewURLCannotKeepHeaders(t *testing.T) {
+	t.Parallel()
+	q, stored := startPausedHook(t, `"headers":{"A":"old","B":"old"},`)
+	before := stored()
+	const moved = `{"topics":["t"],"push":{"url":"http://127.0.0.1:1/new","header_names":["a"," b"]%s}}`
+	for _, method := range []string{"PUT", "PATCH"} {
+		for _, headers := range []string{"", `,"headers":{"A":"new"}`} {
+			got := q.send(method, moved, headers)
+			if got.want(http.StatusBadRequest); !strings.Contains(string(got.body), "send their values again") || !reflect.DeepEqual(stored(), before) {
+				t.Errorf("%s %s: %s", method, headers, got.body)
+			}
+		}
+	}
+	q.send("PUT", moved, `,"headers":{"a":"new","B":null}`).want(http.StatusOK)
+	if got := fmt.Sprint(stored().Push.Headers); got != "&map[A:new]" {
+		t.Error(got)
 	}
 }
 

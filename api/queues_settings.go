@@ -244,9 +244,6 @@ func (c *settingsChange) applyPush(current *queue.Push) (*queue.Push, error) {
 	removed := c.nulls["push.authorization"] || c.replace && !in.HasAuthorization
 	// Another endpoint must not receive the credentials of this one.
 	merge(&p.Authorization, trimmed(in.Authorization), removed || p.URL != previousURL, "")
-	if p.URL != previousURL {
-		p.Headers = nil
-	}
 	switch {
 	case p.URL == "":
 		return nil, problem.InvalidField("push.url", `is required; to turn push off, send "push": null`)
@@ -254,10 +251,31 @@ func (c *settingsChange) applyPush(current *queue.Push) (*queue.Push, error) {
 		return nil, problem.InvalidField("push.authorization",
 			`expected a header value such as "Bearer TOKEN": at most %d bytes, without line breaks or control characters`, maxAuthorization)
 	}
+	if p.URL != previousURL {
+		if err := c.checkHeadersSentAgain(deref(p.Headers)); err != nil {
+			return nil, err
+		}
+		p.Headers = nil
+	}
 	if p.Headers, err = c.applyHeaders(p.Headers); err != nil {
 		return nil, err
 	}
 	return &p, c.applySecret(&p, current == nil)
+}
+
+// checkHeadersSentAgain rejects a change of the URL that asks to keep a stored header.
+func (c *settingsChange) checkHeadersSentAgain(stored queue.PushHeaders) error {
+	sent := map[string]bool{}
+	for name := range c.Push.Headers {
+		sent[canonicalHeader(name)] = true
+	}
+	for _, kept := range c.Push.HeaderNames {
+		if name := canonicalHeader(kept); stored[name] != "" && !sent[name] && !c.nulls["push.headers"] {
+			return problem.InvalidField("push.header_names", "cannot keep %s, because a new url discards the stored headers; "+
+				"send their values again in push.headers, or omit push.header_names", problem.Quote(name))
+		}
+	}
+	return nil
 }
 
 // parseStart parses the setting "from". A relative time stays relative, so that repeating a PUT changes nothing.

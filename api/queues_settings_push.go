@@ -50,17 +50,16 @@ func parseSecret(text string) (string, error) {
 
 // applyHeaders returns the changed custom headers, or nil if none remain. The catalog checks their names and values.
 func (c *settingsChange) applyHeaders(current *queue.PushHeaders) (*queue.PushHeaders, error) {
-	canonical := func(name string) string { return http.CanonicalHeaderKey(strings.TrimSpace(name)) }
 	headers := queue.PushHeaders{}
 	for name, value := range deref(current) {
-		listed := slices.ContainsFunc(c.Push.HeaderNames, func(kept string) bool { return canonical(kept) == name })
+		listed := slices.ContainsFunc(c.Push.HeaderNames, func(kept string) bool { return canonicalHeader(kept) == name })
 		if !c.nulls["push.headers"] && (listed || !c.replace) {
 			headers[name] = value
 		}
 	}
 	seen := map[string]bool{}
 	for _, written := range slices.Sorted(maps.Keys(c.Push.Headers)) {
-		name := canonical(written)
+		name := canonicalHeader(written)
 		if seen[name] {
 			return nil, problem.InvalidField("push.headers", "has %s twice; header names ignore case", problem.Quote(name))
 		}
@@ -76,3 +75,5 @@ func (c *settingsChange) applyHeaders(current *queue.PushHeaders) (*queue.PushHe
 	}
 	return &headers, nil
 }
+
+func canonicalHeader(name string) string { return http.CanonicalHeaderKey(strings.TrimSpace(name)) }

@@ -171,19 +171,21 @@ func evaluate(rules []rule, who *Identity, op Operation, on Resource) (allowed, 
 		case !match && (r.Deny || !implies(r.Operation, op)), !r.appliesTo(who):
 		case r.Deny:
 			return false, true
-		case !isInternalTopic(on) || r.Name == on.Name:
+		case !on.IsInternalTopic() || r.Name == on.Name:
 			allowed = true
 		}
 	}
 	return allowed, false
 }
 
-// isInternalTopic reports whether a resource is an internal topic. These hold other clients' data, so only an
+// IsInternalTopic reports whether a resource is an internal topic. These hold other clients' data, so only an
 // ACL with the topic's full name allows access.
-func isInternalTopic(on Resource) bool {
-	return on.Type == Topic &&
-		(on.Name == "__consumer_offsets" || on.Name == "__transaction_state" || on.Name == "__share_group_state" || on.Name == "__audit" ||
-			on.Name == "__webhook_history")
+func (r Resource) IsInternalTopic() bool {
+	switch r.Name {
+	case "__audit", "__consumer_offsets", "__share_group_state", "__transaction_state", "__webhook_history":
+		return r.Type == Topic
+	}
+	return false
 }
 
 // AllowedAny reports whether who may perform an operation on at least one resource name of a type. It

@@ -88,11 +88,11 @@ func (r *restoring) warnQueues() {
 		}
 		r.warnf("queue %q is paused, so that a trial restore does not call its endpoint; resume it with: %s --resume", e.Key, alter)
 		if fingerprint, ok := r.undecrypted[entryKey{e.Space, e.Key}]; ok {
-			r.warnf("queue %q: its webhook secret and authorization were not restored by this run, because they are encrypted with the secret "+
-				"file that has the CA %.64q; set them with %s before you resume it, or restore into a new cluster with "+
-				"--backup-secret-file", e.Key, fingerprint, alter)
+			r.warnf("queue %q: its webhook secret, authorization and custom headers were not restored by this run, because they are "+
+				"encrypted with the secret file that has the CA %.64q; set them with %s before you resume it, or restore into a new "+
+				"cluster with --backup-secret-file", e.Key, fingerprint, alter)
 		} else if q.Settings.Push.Secret == "" {
-			r.warnf("queue %q: the backup has neither its webhook secret nor its authorization; "+
+			r.warnf("queue %q: the backup has neither its webhook secret nor its authorization and custom headers; "+
 				"set them with %s before you resume it", e.Key, alter)
 		}
 	}

@@ -47,7 +47,7 @@ func (s *Service) RecordDenial(d auth.Denial) {
 	d.Resource.Name = d.Resource.Name[:min(len(d.Resource.Name), maxDeniedName)]
 	d.Detail = d.Detail[:min(len(d.Detail), maxDeniedName)]
 	switch {
-	case d.Reason == auth.ReasonFiltered && (!d.Who.Known() || isInternalTopic(d.Resource)):
+	case d.Reason == auth.ReasonFiltered && (!d.Who.Known() || d.Resource.IsInternalTopic()):
 		return // an anonymous client gets a ReasonLogin denial anyway, and hiding internal topics is harmless
 	case !d.Who.Known() && d.Reason != auth.ReasonCredentials && (d.Served || !d.Who.Signed()):
 		d.Reason = auth.ReasonLogin // the client must log in; granting a permission would not help
@@ -67,13 +67,6 @@ func (s *Service) RecordDenial(d auth.Denial) {
 		e.Reason, _ = s.accounts.Load().Rules.Explain(d.Who, d.Operation, d.Resource)
 	}
 	s.auditLimited(e)
-}
-
-// isInternalTopic reports whether a resource is one of the topics that wildcard ACLs do not cover.
-func isInternalTopic(on auth.Resource) bool {
-	return on.Type == auth.Topic &&
-		(on.Name == auditTopic || on.Name == "__consumer_offsets" || on.Name == "__transaction_state" || on.Name == "__share_group_state" ||
-			on.Name == "__webhook_history")
 }
 
 // Refusals returns the requests that this node denied or would deny, newest first. It omits requests whose

@@ -10,6 +10,7 @@ import (
 )
 
 // A node of 4fbd93f2 would deliver without a filter, a rate limit or custom headers, so they are rejected while one is present.
+// So are the routes of jobs, webhook history and schedules.
 func TestUpgradeToDeliveryControls(t *testing.T) {
 	o := startOld(t, thirdRelease)
 	members := o.cluster.Members
@@ -38,7 +39,38 @@ func TestUpgradeToDeliveryControls(t *testing.T) {
 			t.Errorf("%s: %v", setting, err)
 		}
 	}
+	routes := []struct{ route, body string }{ // in an order in which all succeed
+		{"GET /v1/queues/q/jobs/t/0/0", ""},
+		{"GET /v1/queues/q/jobs/t/0/0/attempts", ""},
+		{"POST /v1/queues/q/jobs/t/0/0/deliver-now", ""},
+		{"POST /v1/queues/q/jobs/t/0/0/cancel", ""},
+		{"POST /v1/queues/q/jobs/t/0/0/resend", ""},
+		{"GET /v1/queues/q/dead-letters", ""},
+		{"POST /v1/queues/q/redrive", `{"where":"true"}`},
+		{"POST /v1/queues/q/purge", `{}`},
+		{"GET /v1/queues/q/attempts", ""},
+		{"POST /v1/queues/q/test", ""},
+		{"PUT /v1/schedules/s", `{"cron":"0 0 1 1 *","topic":"t"}`},
+	}
+	send := func(route, body string) error {
+		method, path, _ := strings.Cut(route, " ")
+		if body == "" {
+			return api.Call(o.ctx, method, path, nil, nil)
+		}
+		return api.Call(o.ctx, method, path, json.RawMessage(body), nil)
+	}
+	o.await(func() error { return put(`"push":{"url":"http://127.0.0.1:1"}`) })
+	o.await(func() error { return send("POST /v1/topics/t/partitions/0/records?delay=1h", `{}`) })
+	for _, r := range routes {
+		err := send(r.route, r.body)
+		if p, ok := errors.AsType[*client.Problem](err); !ok || p.Code != "not_upgraded" {
+			t.Errorf("%s: %v", r.route, err)
+		}
+	}
 	upgrade(members[2])
+	for _, r := range routes {
+		o.await(func() error { return send(r.route, r.body) })
+	}
 	for _, setting := range settings {
 		o.await(func() error { return put(setting) })
 	}

@@ -259,7 +259,7 @@ func TestWebhookSecretsInObjectStore(t *testing.T) {
 		}
 		q, _ := restored.Node().Queues().Lookup("hook")
 		if got := q.Settings.Push; (*got == *want) != c.recovered || got.Secret == "" ||
-			strings.Contains(warnings, `queue "hook": its webhook secret and authorization were not restored`) == c.recovered {
+			strings.Contains(warnings, `queue "hook": its webhook secret, authorization and custom headers were not restored`) == c.recovered {
 			t.Errorf("%s: %+v; %s", name, got, warnings)
 		}
 		if got := read(t, restored, "jobs", 0, "offset=0").values(); got != "job" {

@@ -208,7 +208,7 @@ func TestPushQueueIsRestoredPaused(t *testing.T) {
 		t.Fatal(err)
 	}
 	warnings := storedRestore(t, dir, anonymous)
-	if !strings.Contains(warnings, "chronik queue alter hook --resume") || !strings.Contains(warnings, "neither its webhook secret") {
+	if !strings.Contains(warnings, "chronik queue alter hook --resume") || !strings.Contains(warnings, "and custom headers; set them") {
 		t.Errorf("warnings: %s", warnings)
 	}
 	s := restoredSettings(anonymous)

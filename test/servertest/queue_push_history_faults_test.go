@@ -1,7 +1,7 @@
 package servertest
 
 import (
-	"fmt"
+	"context"
 	"io"
 	"net/http"
 	"net/http/httputil"
@@ -11,9 +11,12 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/backup"
+	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/s3test"
 	"github.com/chroniklog/chronik/test/wait"
@@ -53,6 +56,31 @@ func TestWebhookHistorySurvivesFailovers(t *testing.T) {
 		}
 		victim.Restart()
 	}
+}
+
+// Both lists work while the node cannot catch up with the metadata log.
+func TestWebhookHistoryNeedsNoController(t *testing.T) {
+	parallel(t)
+	e := newPushEndpoint(t).listen()
+	n := Start(t, pushAllow(e.addr), WithAPIDeps(func(d *api.Deps) { d.Queues = queuesWithoutController{d.Queues} }))
+	create(t, n, `{"name":"t","partitions":1}`)
+	pushCreate(t, n, e, "", "")
+	produce(t, n, "t", "delivered")
+	awaitAttempts(t, n, 1)
+	if list := attemptsOf(t, n, "jobs/t/0/0/attempts?limit=10"); len(list) != 1 {
+		t.Errorf("%+v", list)
+	}
+	call(t, n, "POST /v1/queues/q/test", "").want(t, http.StatusServiceUnavailable)
+}
+
+// queuesWithoutController cannot confirm that an existing queue is current.
+type queuesWithoutController struct{ api.Queues }
+
+func (c queuesWithoutController) Latest(ctx context.Context, name string) (*queue.Queue, error) {
+	if _, exists := c.Lookup(name); exists {
+		return nil, server.ErrUnavailable
+	}
+	return c.Queues.Latest(ctx, name)
 }
 
 // The history keeps the latest attempts of each result, also through a shutdown right after the last one.
@@ -240,27 +268,4 @@ func TestWebhookHistoryAwaitsTheUpgrade(t *testing.T) {
 	c.Nodes[old].Restart()
 	wait.Until(t, "the upgrade", func() bool { return call(t, n, "GET /v1/queues/q/attempts", "").StatusCode == http.StatusOK })
 	awaitAttempts(t, n, len(e.requests()))
-}
-
-// Release 4fbd93f2 let clients create a topic with the name of the history's.
-func TestWebhookHistoryLeavesAClientsTopicAlone(t *testing.T) {
-	parallel(t)
-	e := newPushEndpoint(t).listen()
-	n := Start(t, pushAllow(e.addr))
-	call(t, n, "POST /v1/topics", fmt.Sprintf(`{"name":%q}`, historyTopic), jsonType).want(t, http.StatusForbidden)
-	create(t, n, `{"name":"t"}`)
-	metadata, _, _ := n.Broker.Internals()
-	n.must(metadata.ProposeAndAwait(t.Context(), "create the topic", &meta.CreateTopic{
-		ID: [16]byte{1}, Name: historyTopic, Assignments: [][]meta.NodeID{{1}, {1}, {1}, {1}},
-	}))
-	pushCreate(t, n, e, "", "")
-	testWebhook(t, n)
-	for p := range int32(4) {
-		if got := read(t, n, historyTopic, p, "offset=0").values(); got != "" {
-			t.Errorf("the client's topic has %q", got)
-		}
-	}
-	call(t, n, "DELETE /v1/topics/"+historyTopic, "").want(t, http.StatusNoContent)
-	awaitAttempts(t, n, 1)
-	call(t, n, "DELETE /v1/topics/"+historyTopic, "").want(t, http.StatusForbidden)
 }

@@ -222,7 +222,11 @@ func TestWebhookTestRequest(t *testing.T) {
 		}()
 	}
 	e.await(5 + cap(statuses))
-	call(t, n, "POST /v1/queues/q/test", "").want(t, http.StatusTooManyRequests)
+	var p struct{ Detail string }
+	call(t, n, "POST /v1/queues/q/test", "").want(t, http.StatusTooManyRequests).decode(t, &p)
+	if !strings.HasPrefix(p.Detail, "a node sends at most 4 test requests") {
+		t.Error(p.Detail)
+	}
 	close(release)
 	for range cap(statuses) {
 		if status := <-statuses; status != http.StatusOK {

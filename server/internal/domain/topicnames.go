@@ -45,6 +45,9 @@ func CheckTopicName(name string) error {
 // ReservedTopic reports whether only the broker may create a topic of this name.
 func ReservedTopic(name string) bool { return slices.Contains(reserved[:], name) }
 
+// AlwaysInternal reports whether no release has let a client create a topic of this name.
+func AlwaysInternal(name string) bool { return ReservedTopic(name) && name != WebhookHistoryTopic }
+
 func topicChar(c byte) bool {
 	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '.' || c == '_' || c == '-'
 }

@@ -182,7 +182,7 @@ func (x *topicSync) syncTopic(ctx context.Context, name string) (catalog.Topic, 
 	}
 	there, err := x.source.Find(name, t.Source)
 	switch deleted := errors.Is(err, kerr.UnknownTopicOrPartition); {
-	case !t.Linked() && (deleted || errors.Is(err, source.ErrReplaced) || !x.m.Settings.MatchesTopic(name)):
+	case !t.Linked() && (deleted || errors.Is(err, source.ErrReplaced) || there.Internal || !x.m.Settings.MatchesTopic(name)):
 		return catalog.Topic{}, nil
 	case deleted:
 		t.Stop = catalog.Stop{Reason: mirrorspec.SourceDeleted, Detail: "the source no longer has the topic; delete the local copy, or promote it by force"}
@@ -246,6 +246,8 @@ func (x *topicSync) create(ctx context.Context, name string, t catalog.Topic, pl
 func (x *topicSync) adopt(t catalog.Topic, local *hosted.TopicEntry) catalog.Topic {
 	name := local.Topic.Name
 	switch was := x.m.Topics[name].Stop; {
+	case local.Topic.Internal:
+		t.Stop = catalog.Stop{Reason: mirrorspec.TopicExists, Detail: "an internal topic of this cluster has this name; exclude it"}
 	case local.Values.Mirror != "":
 		t.Stop = catalog.Stop{Reason: mirrorspec.TopicExists, Detail: "mirror " + local.Values.Mirror + " already copies a topic of this name"}
 	case !x.m.Settings.Adopt || x.meta.RestoreState(local.Topic.ID).Incomplete():

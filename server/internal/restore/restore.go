@@ -25,6 +25,7 @@ import (
 // Topics is what a Restorer needs from *topicadmin.Admin.
 type Topics interface {
 	CheckNewName(ctx context.Context, name string) error
+	CheckRestoredName(ctx context.Context, name string) error
 	CheckConfigsAllowed(ctx context.Context, configs map[string]string) error
 	AssignWhenRegistered(ctx context.Context, spec domain.TopicSpec) ([][]domain.NodeID, error)
 }
@@ -262,7 +263,7 @@ func (rs *Restorer) RestoreTopic(ctx context.Context, t BackupTopic) (domain.Top
 		}
 		t.Replication = 0 // it grows with the cluster, whatever the restore chose for other topics
 	default:
-		if err := rs.topics.CheckNewName(ctx, t.Name); err != nil {
+		if err := rs.topics.CheckRestoredName(ctx, t.Name); err != nil {
 			return domain.Topic{}, err
 		}
 	}

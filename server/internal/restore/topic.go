@@ -15,10 +15,13 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// CheckNewTopic returns nil if a topic can be restored under this name.
-func (rs *Restorer) CheckNewTopic(ctx context.Context, name string) error {
+// CheckNewTopic returns nil if the topic source can be restored under this name.
+func (rs *Restorer) CheckNewTopic(ctx context.Context, source, name string) error {
 	if rs.meta.RestoreInProgress() {
 		return fmt.Errorf("%w: a backup is being restored into this cluster; finish that first", domain.ErrNodeState)
+	}
+	if name == source {
+		return rs.topics.CheckRestoredName(ctx, name)
 	}
 	return rs.topics.CheckNewName(ctx, name)
 }

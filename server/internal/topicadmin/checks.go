@@ -131,8 +131,12 @@ func checkAssignment(assignment [][]domain.NodeID, brokers []domain.NodeID) erro
 	return nil
 }
 
-// Reserves reports whether a name is a ReservedTopic, or is AuditTopic and this node uses that.
+// Reserves reports whether a name is a ReservedTopic, or is AuditTopic and this node uses that. A mirror may copy any
+// topic that a client could have created.
 func (a *Admin) Reserves(name string) bool {
+	if a.mirror && name == domain.WebhookHistoryTopic {
+		return false
+	}
 	return domain.ReservedTopic(name) || a.o.Audited && name == domain.AuditTopic
 }
 
@@ -144,6 +148,21 @@ func (a *Admin) CheckNewName(ctx context.Context, name string) error {
 	if a.Reserves(name) {
 		return fmt.Errorf("%w: %q is an internal topic", domain.ErrReservedTopic, name)
 	}
+	return a.checkPrefix(ctx, name)
+}
+
+// CheckRestoredName is CheckNewName for a client's topic that is restored under the name that it had.
+func (a *Admin) CheckRestoredName(ctx context.Context, name string) error {
+	if name != domain.WebhookHistoryTopic {
+		return a.CheckNewName(ctx, name)
+	}
+	if e, err := a.cache.Topic(name); err == nil && e.Topic.Internal {
+		return fmt.Errorf("%w: %q is an internal topic in this cluster; choose another name (--as)", domain.ErrReservedTopic, name)
+	}
+	return a.checkPrefix(ctx, name)
+}
+
+func (a *Admin) checkPrefix(ctx context.Context, name string) error {
 	if strings.HasPrefix(name, "__") && !a.meta.AwaitAllowed(ctx, format.UnderscoreTopics) {
 		return fmt.Errorf(`%w: %q: older releases reserve names that begin with "__": %s`, domain.ErrReservedTopic, name, a.meta.ExplainUpgrade(ctx))
 	}

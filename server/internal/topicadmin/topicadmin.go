@@ -175,7 +175,7 @@ func (a *Admin) DeleteTopic(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if e.Topic.Internal || domain.ReservedTopic(name) && name != domain.WebhookHistoryTopic {
+	if e.Topic.Internal || domain.AlwaysInternal(name) {
 		return fmt.Errorf("delete topic %q: %w", name, domain.ErrReservedTopic)
 	}
 	if err := a.meta.ProposeAndAwait(ctx, fmt.Sprintf("delete topic %q", name), &meta.DeleteTopic{ID: e.Topic.ID}); err != nil {

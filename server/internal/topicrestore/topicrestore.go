@@ -220,13 +220,13 @@ func (s *Service) begin(ctx context.Context, req storestatus.RestoreRequest) (j 
 	if err := s.o.Meta.AwaitCommitted(ctx); err != nil {
 		return j, err
 	}
-	if err := s.o.Restorer.CheckNewTopic(ctx, req.Topic); err != nil {
+	if err := s.o.Restorer.CheckNewTopic(ctx, req.Source, req.Topic); err != nil {
 		return j, err
 	}
 	if j, exists := s.lookUp(req.Topic); exists {
 		return j, s.checkRepeated(ctx, store, &j, req)
 	}
-	if domain.ReservedTopic(req.Source) {
+	if domain.AlwaysInternal(req.Source) {
 		return j, fmt.Errorf("%w: only a cluster restore restores internal topics; for the offsets of groups, use --groups", domain.ErrReservedTopic)
 	}
 	p, err := s.selectPoint(ctx, store, req)

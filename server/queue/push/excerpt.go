@@ -3,8 +3,6 @@ package push
 import (
 	"bytes"
 	"encoding/base64"
-	"encoding/json"
-	"html"
 	"net/url"
 	"slices"
 	"strings"
@@ -16,14 +14,16 @@ import (
 
 const (
 	redacted = "[redacted]"
-	// A credential shorter than minEmbedded is removed only as a whole word: a header with the value 1
-	// must not garble every number.
-	minEmbedded = 6
+	// Short values also occur in ordinary text. One shorter than minCredential stays, and one shorter than
+	// minEmbedded is removed only as a whole word.
+	minCredential, minEmbedded = 4, 6
 	// minPart is the length from which a part of a value, such as one cookie, counts as a credential.
 	minPart = 8
+	// maxEscapings is how often a credential may have been escaped, such as in a URL inside JSON.
+	maxEscapings = 2
 )
 
-// credentials are the secrets of a queue, in the spellings in which an endpoint may echo them.
+// credentials are the secrets of a queue, which an endpoint may echo.
 type credentials [][]byte
 
 func credentialsOf(p *queue.Push) (c credentials) {
@@ -38,20 +38,42 @@ func credentialsOf(p *queue.Push) (c credentials) {
 	if _, token, ok := strings.Cut(p.Authorization, " "); ok {
 		secrets = append(secrets, strings.TrimSpace(token))
 	}
-	var spellings []string
-	for _, s := range secrets {
-		quoted, _ := json.Marshal(s) // never fails for a string
-		plainJSON := strings.ReplaceAll(strings.ReplaceAll(s, `\`, `\\`), `"`, `\"`)
-		spellings = append(spellings, s, string(quoted[1:len(quoted)-1]), plainJSON, strings.ReplaceAll(plainJSON, "/", `\/`),
-			url.QueryEscape(s), strings.ReplaceAll(url.QueryEscape(s), "+", "%20"), html.EscapeString(s))
-	}
-	slices.Sort(spellings)
-	for _, s := range slices.Compact(spellings) {
-		if s != "" {
-			c = append(c, []byte(s))
+	secrets = append(secrets, partsOfQuery(p.URL)...)
+	slices.Sort(secrets)
+	for _, s := range slices.Compact(secrets) {
+		if len(s) < minCredential {
+			continue
+		}
+		c = append(c, []byte(s))
+		if misread := asLatin1(s); len(misread) != len(s) {
+			c = append(c, misread)
 		}
 	}
 	return c
+}
+
+// asLatin1 returns the UTF-8 of a value that was read as ISO 8859-1, as Node.js and Python read headers.
+func asLatin1(s string) (text []byte) {
+	for _, b := range []byte(s) {
+		text = utf8.AppendRune(text, rune(b))
+	}
+	return text
+}
+
+// partsOfQuery returns a URL's query and its values. The history outlives the URL, whose tokens are then no longer shown.
+func partsOfQuery(endpoint string) []string {
+	u, err := url.Parse(endpoint)
+	if err != nil {
+		return nil
+	}
+	parts := []string{u.RawQuery}
+	for parameter := range strings.SplitSeq(u.RawQuery, "&") {
+		value := parameter[strings.IndexByte(parameter, '=')+1:]
+		if decoded, _ := url.QueryUnescape(value); len(value) >= minPart {
+			parts = append(parts, value, decoded)
+		}
+	}
+	return parts
 }
 
 // partsOf returns a header's value, and what an endpoint may extract from it.
@@ -88,9 +110,7 @@ func (c credentials) excerpt(body []byte, incomplete bool) (text string, truncat
 	for n := 1; n < utf8.UTFMax && shown < len(body) && !utf8.RuneStart(body[shown]); n++ {
 		shown--
 	}
-	for _, secret := range c {
-		markSecret(hidden[:shown], body, secret, incomplete)
-	}
+	c.mark(hidden[:shown], view{text: body, incomplete: incomplete}, maxEscapings)
 	var b strings.Builder
 	b.Grow(shown)
 	for from, to := 0, 0; from < shown; from = to {
@@ -110,34 +130,50 @@ func (c credentials) excerpt(body []byte, incomplete bool) (text string, truncat
 	return text, truncated
 }
 
-// markSecret sets hidden, which covers the start of body, for the bytes that belong to a secret.
-func markSecret(hidden []bool, body, secret []byte, incomplete bool) {
-	marked := 0
+// mark sets hidden, which covers the start of a body, for the bytes that belong to a credential. It searches a view
+// of the body, and what results from removing up to depth layers of escaping.
+func (c credentials) mark(hidden []bool, v view, depth int) {
+	for _, secret := range c {
+		markSecret(hidden, v, secret)
+	}
+	if depth == 0 {
+		return
+	}
+	for _, e := range escapings() {
+		if plain, changed := v.unescape(e); changed {
+			c.mark(hidden, plain, depth-1)
+		}
+	}
+}
+
+func markSecret(hidden []bool, v view, secret []byte) {
+	marked, text := 0, v.text
 	mark := func(from, to int) {
-		for marked = max(marked, from); marked < min(to, len(hidden)); marked++ {
+		for marked = max(marked, v.origin(from)); marked < min(v.origin(to), len(hidden)); marked++ {
 			hidden[marked] = true
 		}
 	}
-	searched := body[:min(len(body), len(hidden)+len(secret)-1)]
+	searched := text[:min(len(text), len(hidden)+len(secret)-1)] // unescaping never moves a byte toward the end
 	for at := 0; ; at++ {
 		i := bytes.Index(searched[at:], secret)
 		if i < 0 {
 			break
 		}
 		at += i
-		if end := at + len(secret); len(secret) >= minEmbedded || !inWord(body, at) && !inWord(body, end) {
+		if end := at + len(secret); len(secret) >= minEmbedded || !inWord(text, at) && !inWord(text, end) {
 			mark(at, end)
 		}
 	}
-	for at := max(len(body)-len(secret)+1, 0); incomplete && at < len(hidden); at++ {
-		if bytes.HasPrefix(secret, body[at:]) {
-			mark(at, len(body))
+	for at := max(len(text)-len(secret)+1, 0); v.incomplete && at < min(len(text), len(hidden)); at++ {
+		if bytes.HasPrefix(secret, text[at:]) {
+			mark(at, len(text))
 		}
 	}
 }
 
 // inWord reports whether the bytes before and at an index are both ASCII letters or digits.
 func inWord(b []byte, i int) bool {
-	alphanumeric := func(c byte) bool { return '0' <= c && c <= '9' || 'a' <= c|0x20 && c|0x20 <= 'z' }
 	return i > 0 && i < len(b) && alphanumeric(b[i-1]) && alphanumeric(b[i])
 }
+
+func alphanumeric(c byte) bool { return '0' <= c && c <= '9' || 'a' <= c|0x20 && c|0x20 <= 'z' }

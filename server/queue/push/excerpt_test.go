@@ -13,7 +13,8 @@ func TestExcerpt(t *testing.T) {
 	long := strings.Repeat("0123456789", 400)
 	secrets := credentialsOf(&queue.Push{
 		Secret: "whsec_bmV3+c2Vj/cmV0", PreviousSecret: "whsec_b2xkLXNlY3JldA==", Authorization: "Basic c2hvcDpodW50ZXIy", // shop:hunter2
-		Headers: &queue.PushHeaders{"Cookie": "a=b; session=of-the-shop", "X-Version": "2", "X-Key": `k<"1>`, "X-Long": long},
+		URL:     "http://shop.example/h?v=true&token=URL%2FTOKEN1",
+		Headers: &queue.PushHeaders{"Cookie": "a=b; session=of-the-shop", "X-Version": "2", "X-Env": "prod", "X-Key": `k<"1>`, "X-Long": long},
 	})
 	filler := strings.Repeat(".", attempts.MaxResponse-12)
 	for _, tc := range []struct {
@@ -27,13 +28,15 @@ func TestExcerpt(t *testing.T) {
 		{name: "one cookie", body: "no session of-the-shop", want: "no session [redacted]"},
 		{name: "JSON", body: `["k\u003c\"1\u003e","k<\"1>","bmV3+c2Vj\/cmV0"]`, want: `["[redacted]","[redacted]","[redacted]"]`},
 		{name: "URL and HTML", body: "?s=bmV3%2Bc2Vj%2FcmV0 k&lt;&#34;1&gt;", want: "?s=[redacted] [redacted]"},
-		{name: "short value", body: "422: version 2", want: "422: version [redacted]"},
+		{name: "short value", body: "422: version 2", want: "422: version 2"},
+		{name: "whole word", body: "prod is not a product", want: "[redacted] is not a product"},
+		{name: "query", body: "Cannot POST /h?v=true&token=URL%2FTOKEN1: URL/TOKEN1, true", want: "Cannot POST /h?[redacted]: [redacted], true"},
 		{name: "a guess is not confirmed", body: "hunter", want: "hunter"},
 		{name: "broken off", body: "is hunt", incomplete: true, want: "is [redacted]", truncated: true},
 		{name: "across the limit", body: filler + "whsec_bmV3+c2Vj/cmV0", want: filler + "[redacted]", truncated: true},
 		{name: "across all that was read", body: (filler + long)[:maxResponseBody], incomplete: true, want: filler + "[redacted]", truncated: true},
 		{name: "a character across the limit", body: filler + "...........€", want: filler + "...........", truncated: true},
-		{name: "grows beyond the limit", body: filler + "2 2 2", want: filler + "[redacted] [", truncated: true},
+		{name: "grows beyond the limit", body: filler + "prod prod", want: filler + "[redacted] [", truncated: true},
 		{name: "invalid UTF-8", body: "a\xff\xfeb", want: "a\uFFFDb"},
 	} {
 		if got, truncated := secrets.excerpt([]byte(tc.body), tc.incomplete); got != tc.want || truncated != tc.truncated {
@@ -42,8 +45,37 @@ func TestExcerpt(t *testing.T) {
 	}
 }
 
+// Each spelling is removed whole, wherever the body ends and whatever precedes it.
+func TestExcerptOfEscapedCredentials(t *testing.T) {
+	for secret, spellings := range map[string][]string{
+		`pa'ss"w<o>rd~*(1)`: {
+			`pa'ss%22w%3Co%3Erd~*(1)`, `pa%27ss%22w%3co%3erd%7e%2a%281%29`, `pa&#x27;ss&quot;w&lt;o&gt;rd~*(1)`,
+			`pa&apos;ss&#034;w&LT;o&gt;rd~&ast;(1)`, `pa\u0027ss\u0022w\u003Co\u003Erd~*(1)`, `pa'ss\\\"w<o>rd~*(1)`,
+			`pa'ss\&quot;w&lt;o&gt;rd~*(1)`, `pa'ss%2522w%253Co%253Erd~*(1)`,
+		},
+		"pässwörd😀": {`p\u00e4ssw\u00f6rd\ud83d\ude00`, `p&auml;ssw&#246;rd&#x1F600;`, `p%C3%A4ssw%C3%B6rd%F0%9F%98%80`},
+		"pässwort":  {"pÃ¤sswort", `p\u00c3\u00a4sswort`},
+		"pa+b c/d":  {"pa%2Bb+c%2Fd", "pa+b%20c/d", `pa+b c\/d`},
+		`p%41&lt;"`: {`p%41&lt;\"`, "p%41&amp;lt;&quot;", "p%2541%26lt%3B%22"},
+	} {
+		secrets := credentialsOf(&queue.Push{Headers: &queue.PushHeaders{"X-Key": secret}})
+		for _, spelling := range spellings {
+			const before = `\n &amp; 5% a+b: `
+			if got, _ := secrets.excerpt([]byte(before+spelling+"."), false); got != before+"[redacted]." {
+				t.Errorf("%s: %s", spelling, got)
+			}
+			for end := 1; end <= len(spelling); end++ {
+				if got, _ := secrets.excerpt([]byte(before+spelling[:end]), true); got != before+"[redacted]" {
+					t.Errorf("%s broken off after %d bytes: %s", spelling, end, got)
+				}
+			}
+		}
+	}
+}
+
 func FuzzExcerpt(f *testing.F) {
 	f.Add([]byte("token "), []byte("\xff€"), uint16(1010), true)
+	f.Add([]byte(`\ud83d\u0041&#x;&nGt;%2+%255C`), []byte(`&amp\u00`), uint16(990), true)
 	f.Fuzz(func(t *testing.T, before, after []byte, padding uint16, incomplete bool) {
 		const secret = "S3CR3T-S3CR3T"
 		body := string(before) + strings.Repeat(" ", int(padding%2000)) + secret + string(after)

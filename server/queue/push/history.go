@@ -35,7 +35,7 @@ func (s *Service) startHistory() *history.Store {
 
 // Attempts returns attempts from the history of a queue, newest first. It checks no permissions.
 func (s *Service) Attempts(ctx context.Context, q AttemptQuery) ([]Attempt, error) {
-	if err := s.checkUpgraded(ctx); err != nil {
+	if err := s.checkHistory(ctx); err != nil {
 		return nil, err
 	}
 	return s.history.List(ctx, q)
@@ -56,11 +56,12 @@ func (e notUpgradedError) Error() string {
 
 func (notUpgradedError) Unwrap() error { return queue.ErrNotUpgraded }
 
-func (s *Service) checkUpgraded(ctx context.Context) error {
+// checkHistory returns an error if the cluster cannot store attempts.
+func (s *Service) checkHistory(ctx context.Context) error {
 	if entries := s.o.Broker.QueueEntries(); !entries.AwaitAllowed(ctx, format.WebhookHistory) {
 		return notUpgradedError{entries.AwaitedNodes(ctx)}
 	}
-	return nil
+	return s.history.CheckName()
 }
 
 // deletedQueues implements history.Options.Deleted. This node may not know a new queue yet, so it catches up first.

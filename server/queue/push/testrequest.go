@@ -9,12 +9,21 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server"
-	partitionstate "github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/queue"
 )
 
 // The test requests that a node has in flight, for one queue and for all.
 const maxQueueTests, maxTests = 4, 64
+
+// tooManyTestsError is server.ErrThrottled without its text, which is about writes.
+type tooManyTestsError struct{}
+
+// Error implements error.
+func (tooManyTestsError) Error() string {
+	return fmt.Sprintf("a node sends at most %d test requests at a time for a queue, and %d in all; retry when one has ended", maxQueueTests, maxTests)
+}
+
+func (tooManyTestsError) Unwrap() error { return server.ErrThrottled }
 
 // testSlots counts the test requests in flight.
 type testSlots struct {
@@ -46,15 +55,14 @@ func (t *testSlots) release(id queue.ID) {
 // Test sends a test request to the endpoint of a queue that has one, and adds it to the history. The response has no
 // effect on the queue. After an error, nothing was sent. It checks no permissions.
 func (s *Service) Test(ctx context.Context, q *queue.Queue) (Attempt, error) {
-	if err := s.checkUpgraded(ctx); err != nil {
+	if err := s.checkHistory(ctx); err != nil {
 		return Attempt{}, err
 	}
 	if s.running.Err() != nil {
 		return Attempt{}, fmt.Errorf("send a test request: %w", server.ErrShuttingDown)
 	}
 	if !s.tests.acquire(q.ID) {
-		return Attempt{}, fmt.Errorf("%w: a node sends at most %d test requests at a time for a queue, and %d in all; retry when one has ended",
-			partitionstate.ErrThrottled, maxQueueTests, maxTests)
+		return Attempt{}, tooManyTestsError{}
 	}
 	defer s.tests.release(q.ID)
 	ctx, cancel := context.WithCancel(ctx)

@@ -7,7 +7,6 @@ package history
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -32,7 +31,8 @@ const (
 )
 
 // errNameTaken means that a client created the topic before its name was reserved.
-var errNameTaken = errors.New("a client's topic is named " + domain.WebhookHistoryTopic + "; copy its records if you need them, then delete it")
+var errNameTaken = fmt.Errorf("%w: webhook history and test requests need the name of a client's topic; "+
+	"copy its records if you need them, then run: chronik topic delete %s", domain.ErrTopicExists, domain.WebhookHistoryTopic)
 
 // Cluster is what a Store needs from the broker.
 type Cluster interface {
@@ -127,6 +127,14 @@ func (s *Store) Close(ctx context.Context) {
 func (s *Store) exists() bool {
 	t, err := s.o.Cluster.Topic(domain.WebhookHistoryTopic)
 	return err == nil && t.Internal
+}
+
+// CheckName returns an error while a client's topic has the name of the internal one.
+func (s *Store) CheckName() error {
+	if t, err := s.o.Cluster.Topic(domain.WebhookHistoryTopic); err == nil && !t.Internal {
+		return errNameTaken
+	}
+	return nil
 }
 
 // List returns the stored attempts that a query selects, newest first.

@@ -1,0 +1,33 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestNewPushURLWarnsOfDiscardedHeaders(t *testing.T) {
+	withRestartableNode(t, "127.0.0.1:1")
+	const url, stored = "--push-url http://127.0.0.1:1/", " --push-authorization-file - --push-header A:a --push-header B:b"
+	must(t, "order\n", "produce", "orders")
+	must(t, "", strings.Fields("queue create q -t orders --paused "+url+"old")...)
+	warning := regexp.MustCompile(`discarded the header (\w+); set it again`)
+	for flags, want := range map[string]string{
+		"old":                   "",
+		"new":                   "Authorization A B",
+		"new --output json":     "Authorization A B",
+		"new --push-header a:c": "Authorization B",
+		"new" + stored:          "",
+		"new --no-push-authorization --no-push-header b": "A",
+	} {
+		must(t, "Bearer token", strings.Fields("queue alter q "+url+"old"+stored)...)
+		got := chronik(t, "Bearer token", strings.Fields("queue alter q "+url+flags)...)
+		var names []string
+		for _, match := range warning.FindAllStringSubmatch(got.err, -1) {
+			names = append(names, match[1])
+		}
+		if got.code != exitOK || strings.Join(names, " ") != want {
+			t.Errorf("%s: %+v, want warnings of %q", flags, got, want)
+		}
+	}
+}
