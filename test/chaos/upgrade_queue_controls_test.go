@@ -3,6 +3,8 @@ package chaos
 import (
 	"encoding/json"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -14,8 +16,11 @@ import (
 func TestUpgradeToDeliveryControls(t *testing.T) {
 	o := startOld(t, thirdRelease)
 	members := o.cluster.Members
+	endpoint := httptest.NewServer(http.NotFoundHandler())
+	defer endpoint.Close()
+	push := `"push":{"url":"` + endpoint.URL + `"`
 	upgrade := func(m *Member) {
-		m.args = append(m.args, "--push-allow", "127.0.0.1:1")
+		m.args = append(m.args, "--push-allow", endpoint.Listener.Addr().String())
 		o.renew(m)
 	}
 	upgrade(members[0])
@@ -32,7 +37,7 @@ func TestUpgradeToDeliveryControls(t *testing.T) {
 		return api.Call(o.ctx, "PUT", "/v1/queues/q", json.RawMessage(`{"topics":["t"],"paused":true,`+setting+`}`), nil)
 	}
 	o.await(func() error { return put(`"where":null`) })
-	settings := []string{`"where":"true"`, `"rate_limit":{"deliveries":1}`, `"push":{"url":"http://127.0.0.1:1","headers":{"A":"a"}}`}
+	settings := []string{`"where":"true"`, `"rate_limit":{"deliveries":1}`, push + `,"headers":{"A":"a"}}`}
 	for _, setting := range settings {
 		err := put(setting)
 		if p, ok := errors.AsType[*client.Problem](err); !ok || p.Code != "not_upgraded" {
@@ -50,7 +55,7 @@ func TestUpgradeToDeliveryControls(t *testing.T) {
 		{"POST /v1/queues/q/purge", `{}`},
 		{"GET /v1/queues/q/attempts", ""},
 		{"POST /v1/queues/q/test", ""},
-		{"PUT /v1/schedules/s", `{"cron":"0 0 1 1 *","topic":"t"}`},
+		{"PUT /v1/schedules/s", `{"cron":"0 0 1 1 *","topic":"t","record":{"value":"v"}}`},
 	}
 	send := func(route, body string) error {
 		method, path, _ := strings.Cut(route, " ")
@@ -59,7 +64,7 @@ func TestUpgradeToDeliveryControls(t *testing.T) {
 		}
 		return api.Call(o.ctx, method, path, json.RawMessage(body), nil)
 	}
-	o.await(func() error { return put(`"push":{"url":"http://127.0.0.1:1"}`) })
+	o.await(func() error { return put(push + "}") })
 	o.await(func() error { return send("POST /v1/topics/t/partitions/0/records?delay=1h", `{}`) })
 	for _, r := range routes {
 		err := send(r.route, r.body)
