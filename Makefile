@@ -239,7 +239,7 @@ model: ## check all features under faults against a model for MODEL_TIME (5m); M
 # TestBrowser takes as long as the others together, so it must not wait for them.
 browser: ## test every console screen in headless Chromium (needs it: apt-get install chromium-headless-shell)
 	export CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1}; $(TEST) -count=1 -timeout 14m -v -run '^TestBrowser$$' ./web & \
-	$(TEST) -count=1 -timeout 14m -parallel 1 -v -run '^TestBrowser(Backup|Jobs|Login|Mirrors|Provider|Queues|Racks|Reference|Schedules|Schemas|SignedURL|Webhooks)$$' ./web; \
+	$(TEST) -count=1 -timeout 14m -parallel 1 -v -run '^TestBrowser(Backup|Failures|Jobs|Login|Mirrors|Provider|Queues|Racks|Reference|Schedules|Schemas|SignedURL|Webhooks)$$' ./web; \
 	status=$$?; wait $$! && exit $$status
 
 demo: build ## start one node and Jaeger, and write one traced record (builds Jaeger once if it is not installed)
