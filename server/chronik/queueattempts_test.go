@@ -47,12 +47,12 @@ func TestWebhookCommands(t *testing.T) {
 	shows(t, "queue describe q", "push headers X-Api-Key,X-Debug,X-Tenant")
 	expectCommand(t, exitFailed, "queue test q", "422", `\x1b[31mno debugging`, "the test request failed")
 
-	must(t, "", "queue", "alter", "q", "--no-push-header", "x-debug", "--resume")
+	must(t, "", "queue", "alter", "q", "--no-push-header", "x-debug", "--push-header", "X-Url=a:b=c", "--resume")
 	attempts := func(args string) []client.Attempt {
 		return jsonLines[client.Attempt](t, strings.Fields("queue attempts q "+args)...)
 	}
 	wait.Until(t, "both attempts", func() bool { return len(attempts("")) == 2 })
-	if h := lastHeader.Load(); h.Get("X-Tenant") != "acme, inc" || h.Get("X-Api-Key") != "abc:def" {
+	if h := lastHeader.Load(); h.Get("X-Tenant") != "acme, inc" || h.Get("X-Api-Key") != "abc:def" || h.Get("X-Url") != "a:b=c" {
 		t.Errorf("headers: %v", h)
 	}
 	for args, status := range map[string]int{"--failed": 422, "--succeeded": 200, "--limit 1": 200, "orders/0/0": 200} {
@@ -68,7 +68,7 @@ func TestQueueFilterAndRateLimitFlags(t *testing.T) {
 	withNode(t)
 	must(t, "{\"n\":1}\n{\"n\":2}\n", "produce", "jobs")
 	must(t, "", "queue", "create", "q", "-t", "jobs", "--where", "json.n > 1", "--rate-limit", "6000/m")
-	shows(t, "queue describe q", "where json.n > 1 rate limit 6000/1m0s")
+	shows(t, "queue describe q", "where json.n > 1 rate limit 6000/1m TOPIC")
 	shows(t, "queue job q jobs/0/0", "state skipped")
 	refused(t, "nosuch", "queue", "alter", "q", "--where", "nosuch > 1")
 	must(t, "", "queue", "alter", "q", "--rate-limit", "5")
@@ -77,4 +77,16 @@ func TestQueueFilterAndRateLimitFlags(t *testing.T) {
 	if q := describeQueue(t, "q"); q.Where != "" || q.RateLimit != nil {
 		t.Errorf("%+v", q)
 	}
+}
+
+func TestQueueShowsAFailingFilter(t *testing.T) {
+	withHandler(t, func(w http.ResponseWriter, r *http.Request) {
+		response := `{"name":"q","where":"json.typo > 1","filter_error":"json has no\u001b typo"}`
+		if r.URL.Path == "/v1/queues" {
+			response = `{"queues":[` + response + `]}`
+		}
+		_, _ = io.WriteString(w, response)
+	})
+	shows(t, "queue describe q", "status filter failing", `filter error "json has no\x1b typo"`)
+	shows(t, "queue list", "filter failing")
 }

@@ -17,21 +17,21 @@ import (
 
 // QueueFlags are the settings that "queue create" and "queue alter" share. The node checks their ranges.
 type QueueFlags struct {
-	From              string       `name:"from" placeholder:"WHERE" help:"Where to start in a topic: earliest, latest, or a time (in your time zone unless it includes one)."`
+	From              nonEmpty     `name:"from" placeholder:"WHERE" help:"Where to start in a topic: earliest, latest, or a time (in your time zone unless it includes one)."`
 	Lock              milliseconds `name:"lock" placeholder:"DURATION" help:"How long a worker holds a record unless it renews the lock."`
 	MaxDeliveries     count        `name:"max-deliveries" placeholder:"N" help:"Number of deliveries after which a failing record is dead."`
 	MaxLocked         count        `name:"max-locked" placeholder:"N" help:"Limit of locked records in each partition."`
 	Backoff           backoff      `name:"backoff" placeholder:"DURATION,..." help:"Delays after the first, second and later failures, or none. The last one repeats."`
-	DeadLetterTopic   string       `name:"dead-letter-topic" xor:"dead-letters" placeholder:"TOPIC" help:"Topic to copy dead records to."`
+	DeadLetterTopic   nonEmpty     `name:"dead-letter-topic" xor:"dead-letters" placeholder:"TOPIC" help:"Topic to copy dead records to."`
 	NoDeadLetters     bool         `name:"no-dead-letter-topic" xor:"dead-letters" help:"Do not copy dead records to a topic."`
-	Ordering          string       `name:"ordering" placeholder:"none|key" help:"With key, a record is delivered only after earlier records with its key are done or dead."`
+	Ordering          nonEmpty     `name:"ordering" placeholder:"none|key" help:"With key, a record is delivered only after earlier records with its key are done or dead."`
 	Where             nonEmpty     `name:"where" short:"w" xor:"where" placeholder:"EXPRESSION" help:"Deliver only records that match this CEL expression, such as 'json.total > 6000'."`
 	RateLimit         rateLimit    `name:"rate-limit" xor:"rate-limit" placeholder:"N/DURATION" help:"Limit of deliveries in the whole cluster, including retries, such as 10/s or 100/1m."`
-	PushURL           string       `name:"push-url" placeholder:"URL" help:"Send each record to this URL. The nodes must allow it with --push-allow."`
+	PushURL           nonEmpty     `name:"push-url" placeholder:"URL" help:"Send each record to this URL. The nodes must allow it with --push-allow."`
 	PushConcurrency   count        `name:"push-concurrency" placeholder:"N" help:"Limit of push requests in flight from each node."`
 	PushTimeout       milliseconds `name:"push-timeout" placeholder:"DURATION" help:"Timeout of a push request."`
 	Decode            bool         `name:"decode" xor:"decode" help:"Push Avro, Protobuf and JSON Schema records as JSON."`
-	AuthorizationFile string       `name:"push-authorization-file" xor:"authorization" placeholder:"FILE" help:"File containing the value of the Authorization header for push requests. Use - for stdin."`
+	AuthorizationFile nonEmpty     `name:"push-authorization-file" xor:"authorization" placeholder:"FILE" help:"File containing the value of the Authorization header for push requests. Use - for stdin."`
 	PushHeaders       []string     `name:"push-header" sep:"none" placeholder:"HEADER" help:"Add a header to push requests, as 'Name: value'. Repeatable. For a secret value, use --push-header-file."`
 	PushHeaderFile    nonEmpty     `name:"push-header-file" placeholder:"FILE" help:"File containing one such header on each line. Use - for stdin."`
 	PushSecretFile    nonEmpty     `name:"push-secret-file" xor:"secret" placeholder:"FILE" help:"File containing the signing secret: whsec_ and the base64 of 24 to 64 bytes. Use - for stdin."`
@@ -40,8 +40,8 @@ type QueueFlags struct {
 // spec returns the settings that were given.
 func (f *QueueFlags) spec(stdin io.Reader, removedHeaders []string) (client.QueueSpec, error) {
 	spec := client.QueueSpec{
-		From: f.From, LockMs: int64(f.Lock), MaxDeliveries: int(f.MaxDeliveries), MaxLocked: int(f.MaxLocked), BackoffMs: f.Backoff,
-		DeadLetterTopic: f.DeadLetterTopic, NoDeadLetters: f.NoDeadLetters, Ordering: f.Ordering, Where: string(f.Where),
+		From: string(f.From), LockMs: int64(f.Lock), MaxDeliveries: int(f.MaxDeliveries), MaxLocked: int(f.MaxLocked), BackoffMs: f.Backoff,
+		DeadLetterTopic: string(f.DeadLetterTopic), NoDeadLetters: f.NoDeadLetters, Ordering: string(f.Ordering), Where: string(f.Where),
 	}
 	if f.RateLimit.Deliveries > 0 {
 		spec.RateLimit = new(client.RateLimit(f.RateLimit))
@@ -50,7 +50,7 @@ func (f *QueueFlags) spec(stdin io.Reader, removedHeaders []string) (client.Queu
 		return spec, usagef("--ordering %q: use none or key", f.Ordering)
 	}
 	if f.From != "" && f.From != "earliest" && f.From != "latest" {
-		t, err := when.Parse(f.From, time.Now())
+		t, err := when.Parse(spec.From, time.Now())
 		if err != nil {
 			return spec, usagef("--from %q: use earliest, latest, or a time such as 2026-01-31T12:00:00Z; %v", f.From, err)
 		}
@@ -74,6 +74,9 @@ func (r *rateLimit) UnmarshalText(text []byte) error {
 	} else if !strings.ContainsAny(period, "0123456789") {
 		period = "1" + period
 	}
+	if i := strings.LastIndexAny(period, "0123456789") + 1; i > 0 {
+		period = period[:i] + unitSymbol(textinput.Trim(period[i:]))
+	}
 	n, err := strconv.ParseInt(textinput.Trim(number), 10, 32)
 	d, periodErr := config.ParseSpan(period)
 	if err != nil || n < 1 || periodErr != nil || d < time.Millisecond {
@@ -81,6 +84,21 @@ func (r *rateLimit) UnmarshalText(text []byte) error {
 	}
 	*r = rateLimit{Deliveries: int(n), PeriodMs: d.Milliseconds()}
 	return nil
+}
+
+// unitSymbol converts a unit of time such as "min" or "hours" to its symbol, and returns other text unchanged.
+func unitSymbol(unit string) string {
+	switch strings.TrimSuffix(unit, "s") {
+	case "sec", "second", "min", "minute", "hr", "hour", "day":
+		return unit[:1]
+	}
+	return unit
+}
+
+// String returns the limit as people write it: 100/1m, not 100/1m0s.
+func (r rateLimit) String() string {
+	period := milliseconds(r.PeriodMs).duration().String()
+	return fmt.Sprintf("%d/%s", r.Deliveries, strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(period))
 }
 
 // milliseconds is a flag that takes a duration of at least 1ms. It is 0 if the flag is not given.

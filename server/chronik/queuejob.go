@@ -68,7 +68,8 @@ type QueueJobCmd struct {
 func (QueueJobCmd) Help() string {
 	return `The state is waiting, delayed, locked, accepted, dead or canceled. A record is skipped if it
 precedes the queue's start or does not match its --where. It is done if it has ended and the
-queue no longer knows how.
+queue no longer knows how. The deliveries omit webhook attempts that do not count toward the
+limit, such as those while the endpoint is down; "chronik queue attempts" lists them too.
 
 Examples:
 

@@ -31,6 +31,8 @@ func queueStatus(q *client.Queue) string {
 		return "paused"
 	case q.Push != nil && q.Push.Error != "":
 		return "push failing"
+	case q.FilterError != "":
+		return "filter failing"
 	case q.Incomplete:
 		return "partly unavailable"
 	}
@@ -63,8 +65,9 @@ func writeQueue(w io.Writer, q *client.Queue) error {
 	field("dead-letter owner", printable(q.DeadLetterOwner))
 	field("ordering", q.Ordering)
 	field("where", printable(q.Where))
+	field("filter error", printable(q.FilterError))
 	if r := q.RateLimit; r != nil {
-		field("rate limit", fmt.Sprintf("%d/%v", r.Deliveries, milliseconds(r.PeriodMs).duration()))
+		field("rate limit", rateLimit(*r))
 	}
 	if p := q.Push; p != nil {
 		field("push url", printable(p.URL))

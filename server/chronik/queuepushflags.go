@@ -14,13 +14,13 @@ import (
 
 // pushSpec returns the push settings that were given, and reads their files.
 func (f *QueueFlags) pushSpec(stdin io.Reader, removedHeaders []string) (push client.PushSpec, err error) {
-	push = client.PushSpec{URL: f.PushURL, Concurrency: int(f.PushConcurrency), TimeoutMs: int64(f.PushTimeout)}
+	push = client.PushSpec{URL: string(f.PushURL), Concurrency: int(f.PushConcurrency), TimeoutMs: int64(f.PushTimeout)}
 	if f.Decode {
 		push.Value = client.ValueDecoded
 	}
 	files := privateFiles{stdin: stdin}
 	if f.AuthorizationFile != "" {
-		if push.Authorization, err = files.read("--push-authorization-file", f.AuthorizationFile, readLine); err != nil {
+		if push.Authorization, err = files.read("--push-authorization-file", string(f.AuthorizationFile), readLine); err != nil {
 			return push, err
 		}
 	}
@@ -32,6 +32,11 @@ func (f *QueueFlags) pushSpec(stdin io.Reader, removedHeaders []string) (push cl
 		push.Secret = textinput.Trim(secret)
 	}
 	lines := slices.Clone(f.PushHeaders)
+	for i, line := range lines { // NAME=VALUE, as for records. Not in a file, where such a line may be a bare base64 secret.
+		if name, value, ok := strings.Cut(line, "="); ok && !strings.Contains(name, ":") {
+			lines[i] = name + ":" + value
+		}
+	}
 	if f.PushHeaderFile != "" {
 		text, err := files.read("--push-header-file", string(f.PushHeaderFile), readHeaderLines)
 		if err != nil {

@@ -66,7 +66,7 @@ func Connect(server string, o Options) (*Client, error) {
 			return nil, fmt.Errorf("%w %s: use the same scheme, http:// or https://, for all nodes", ErrServer, u.Redacted())
 		}
 	}
-	c.http = &http.Client{Transport: newTransport(o), CheckRedirect: keepTLS}
+	c.options, c.http = &o, &http.Client{Transport: newTransport(o, responseTimeout), CheckRedirect: keepTLS}
 	if o.Credentials != nil {
 		c.http.CheckRedirect = func(to *http.Request, _ []*http.Request) error {
 			return fmt.Errorf("%w: use %s://%s as the server address if you trust it", ErrRedirect, to.URL.Scheme, to.URL.Host)
@@ -75,8 +75,11 @@ func Connect(server string, o Options) (*Client, error) {
 	return c, nil
 }
 
+// responseTimeout limits the wait for a response to begin.
+const responseTimeout = 2 * time.Minute
+
 // newTransport speaks HTTP/1.1 only: with its own dialer, Go offers nothing else.
-func newTransport(o Options) http.RoundTripper {
+func newTransport(o Options, timeout time.Duration) http.RoundTripper {
 	dialer := &net.Dialer{Timeout: 10 * time.Second}
 	t := &http.Transport{
 		Proxy:                 http.ProxyFromEnvironment,
@@ -85,7 +88,7 @@ func newTransport(o Options) http.RoundTripper {
 		MaxIdleConnsPerHost:   512,
 		IdleConnTimeout:       90 * time.Second,
 		TLSHandshakeTimeout:   10 * time.Second,
-		ResponseHeaderTimeout: 2 * time.Minute,
+		ResponseHeaderTimeout: timeout,
 		DisableCompression:    true,
 		WriteBufferSize:       64 << 10,
 		ReadBufferSize:        64 << 10,

@@ -66,8 +66,15 @@ func (c *Client) Attempts(ctx context.Context, queue string, q AttemptQuery, eac
 	return eachUpTo(ctx, c, path+"/attempts", query, q.Limit, func(p page) ([]Attempt, string) { return p.Attempts, p.Next }, each)
 }
 
+// maxPushTimeout is the largest push timeout that a node accepts.
+const maxPushTimeout = 5 * time.Minute
+
 // TestWebhook sends a signed test request to a queue's endpoint. A failure of the endpoint is not an error: check
-// Attempt.Result. Each call sends another request.
+// Attempt.Result. Each call sends another request, and can take as long as the queue's push timeout.
 func (c *Client) TestWebhook(ctx context.Context, queue string) (Attempt, error) {
+	if c.options != nil {
+		c = c.Through(newTransport(*c.options, maxPushTimeout+responseTimeout))
+		defer c.Close()
+	}
 	return callFor[Attempt](ctx, c, http.MethodPost, Path("queues", queue, "test"), nil)
 }

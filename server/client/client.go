@@ -46,8 +46,9 @@ var (
 
 // Client sends requests to a cluster, through one node at a time.
 type Client struct {
-	nodes *nodes
-	http  *http.Client
+	nodes   *nodes
+	http    *http.Client
+	options *Options // of the transport; nil if it is the caller's
 }
 
 // New returns a client for server, a comma-separated list of HOST:PORT addresses or http(s) URLs. An empty server means
@@ -59,7 +60,8 @@ func New(server string) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Client{nodes: known, http: &http.Client{Transport: newTransport(Options{}), CheckRedirect: keepTLS}}, nil
+	transport := newTransport(Options{}, responseTimeout)
+	return &Client{nodes: known, options: &Options{}, http: &http.Client{Transport: transport, CheckRedirect: keepTLS}}, nil
 }
 
 // Through returns a client of the same nodes whose requests pass rt.
@@ -79,9 +81,16 @@ func Path(segments ...string) string {
 	b.WriteString("/v1")
 	for _, s := range segments {
 		b.WriteByte('/')
-		b.WriteString(url.PathEscape(s))
+		b.WriteString(escapeSegment(s))
 	}
 	return b.String()
+}
+
+func escapeSegment(name string) string {
+	if name == "." || name == ".." { // a server would resolve them
+		return strings.Repeat("%2E", len(name))
+	}
+	return url.PathEscape(name)
 }
 
 // Call sends in as JSON and decodes the response into out. Either may be nil. Build path with [Path], and append

@@ -21,7 +21,8 @@ type Queue struct {
 	DeadLetterOwner string     `json:"dead_letter_owner,omitempty"` // whose permission and quota apply to dead letters
 	Ordering        string     `json:"ordering"`                    // none or key
 	Paused          bool       `json:"paused"`
-	Where           string     `json:"where,omitempty"` // only matching records are delivered
+	Where           string     `json:"where,omitempty"`        // only matching records are delivered
+	FilterError     string     `json:"filter_error,omitempty"` // why Where fails on all recent records, or cannot be applied
 	RateLimit       *RateLimit `json:"rate_limit,omitempty"`
 	Push            *QueuePush `json:"push"`
 	CreatedAt       time.Time  `json:"created_at"`

@@ -10,7 +10,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 )
 
 // LatestVersion stands for the newest version of a subject.
@@ -247,13 +246,10 @@ func (r *Registry) call(ctx context.Context, method, path string, query url.Valu
 }
 
 func subjectPath(collection, subject string) string {
-	switch subject {
-	case "":
+	if subject == "" {
 		return collection
-	case ".", "..": // a server would resolve them as path segments
-		return collection + "/" + strings.Repeat("%2E", len(subject))
 	}
-	return collection + "/" + url.PathEscape(subject)
+	return collection + "/" + escapeSegment(subject)
 }
 
 func versionPath(subject string, version int32) string {
