@@ -92,6 +92,7 @@ func TestBrowserJobs(t *testing.T) {
 	s.killJobs()
 	s.findQueue()
 	s.replayDeadLetters()
+	s.replayOne()
 	s.redriveSome()
 	s.changeJobs()
 	s.denyJobs()
@@ -166,6 +167,19 @@ func (s *operator) replayDeadLetters() {
 	}
 }
 
+// replayOne writes offset 62. It warns and removes headers as the replay of many does.
+func (s *operator) replayOne() {
+	s.show("topics/workers.dead?partition=0&offset=0&open=0")
+	s.openDialog("Replay")
+	s.awaitAll("[data-redrive] a", "workers")
+	s.press("Replay")
+	s.awaitText("Written to partition 0")
+	got := s.call("GET", "/v1/topics/jobs/partitions/0/records?offset=62", "")
+	if !strings.Contains(got, "original-name") || strings.Contains(got, "chronik-") {
+		s.t.Errorf("replayed %s", got)
+	}
+}
+
 func (s *operator) redriveSome() {
 	const row, dead = "[data-dead-letter]", "[data-count=Dead] dd"
 	s.show("queues/workers")
@@ -174,8 +188,8 @@ func (s *operator) redriveSome() {
 	s.press("Older")
 	s.awaitCount(row, 10)
 	s.inspect("dead letters")
-	s.click(`[aria-label="Select jobs / 0, offset 3"]`)
-	s.click(`[aria-label="Select jobs / 0, offset 5"]`)
+	s.click(`[aria-label="Select jobs/0/3"]`)
+	s.click(`[aria-label="Select jobs/0/5"]`)
 	s.openDialog("Redrive selected")
 	s.submit("Deliver again")
 	s.awaitText("Redriven records: 2")
@@ -186,7 +200,7 @@ func (s *operator) redriveSome() {
 	s.awaitCount(row, 0)
 	s.choose("kind", "key")
 	s.fill("q", "k9\r")
-	s.awaitAll(row+" th", "jobs / 0, offset 9")
+	s.awaitAll(row+" th", "jobs/0/9")
 	s.click(`[aria-label="Clear search"]`)
 	s.awaitCount(row, 50)
 	s.fill("q", "n>=8\r") // more than a page
@@ -201,7 +215,7 @@ func (s *operator) changeJobs() {
 	s.openDialog("Look up a job")
 	s.fill("offset", " 60")
 	s.submit("Look up")
-	s.awaitAll("h1, [data-state], .panel pre", "jobs / 0, offset 60", "delayed", "later")
+	s.awaitAll("h1, [data-state], .panel pre", "jobs/0/60", "delayed", "later")
 	for _, step := range [][3]string{
 		{"Deliver now", "Deliver", "waiting"}, {"Cancel job", "Cancel the job", "canceled"}, {"Resend", "Deliver again", "waiting"},
 	} {
@@ -212,6 +226,9 @@ func (s *operator) changeJobs() {
 	s.show("queues/workers/jobs/jobs/0/1")
 	s.awaitAll("[data-state]", "dead")
 	s.awaitText(hostileHTML, "original-name")
+	if text := s.text(); strings.Contains(text, "Replay") || strings.Contains(text, "Webhook attempts") {
+		s.t.Errorf("a worker's job offers a replay or attempts: %s", text)
+	}
 	s.inspect("job")
 	s.show("queues/workers/jobs/jobs/0/999")
 	s.await(`document.querySelector("[role=alert]")?.innerText.includes("999")`)
@@ -246,7 +263,7 @@ func (s *operator) purgeAndDelete() {
 	s.click("dialog [name=dead]")
 	s.inspect("purge")
 	s.confirm("workers", "Cancel all jobs")
-	s.awaitText("Canceled jobs: 62", "No dead letters")
+	s.awaitText("Canceled jobs: 63", "No dead letters")
 	s.awaitAll("[data-count=Waiting] dd, [data-count=Dead] dd", "0", "0")
 	s.openDialog("Delete")
 	s.confirm("workers", "Delete permanently")

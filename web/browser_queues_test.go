@@ -68,6 +68,7 @@ func TestBrowserQueues(t *testing.T) {
 	if q, err := api.Queue(t.Context(), "workers"); err != nil || !q.Paused || q.Dead != 0 || q.Waiting != 3 {
 		t.Errorf("%+v, %v", q, err)
 	}
+	s.await(`!document.querySelector(".title [aria-disabled=true]")`)
 	s.press("Resume")
 	s.awaitText("Pause")
 

@@ -36,10 +36,10 @@ func TestBrowserSchedules(t *testing.T) {
 
 	s.openDialog("Run now")
 	s.submit("Write the record")
-	s.awaitAll("[data-run] th", "reports / 0, offset 0")
+	s.awaitAll("[data-run] th", "reports/0/0")
 	s.requireIn(s.call("GET", "/v1/topics/reports/records?from=earliest", ""), "window.hacked", `"value":"console"`)
 	s.inspect("schedule")
-	s.press("Pause")
+	s.doubleClickPause()
 	s.awaitText("None while the schedule is paused", "Resume")
 
 	// Editing the key keeps a value that is not text.
@@ -61,4 +61,16 @@ func TestBrowserSchedules(t *testing.T) {
 	s.press("new year/é?")
 	s.awaitText("You need Read on the topic")
 	s.awaitCount("[data-lacking=true]", 4)
+
+	// A user who cannot see the record replaces it only on request.
+	s.switchUser("writer", s.user("writer", `"operation":"write","type":"topic","name":"reports"`))
+	s.openDialog("Edit")
+	s.awaitCount("dialog [name=headers]", 0)
+	s.click("[name=replace]")
+	s.fill("value", "other")
+	s.requireIn(s.command(), `'{"record":{"value":"other"}}'`)
+	s.click("[name=replace]")
+	s.fill("cron", "0 0 29 2 *")
+	s.submit("Save")
+	s.requireIn(s.call("GET", "/v1/schedules/new%20year%2F%C3%A9%3F", ""), "0 0 29 2 *", "window.hacked")
 }

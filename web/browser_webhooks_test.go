@@ -34,7 +34,7 @@ func (e *webhookEndpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	e.headers = r.Header
 	switch {
 	case r.Header.Get("Log-Test") != "":
-		_, _ = io.WriteString(w, "tested "+hostileHTML)
+		_, _ = io.WriteString(w, "tested \u202e"+hostileHTML)
 	case r.URL.Path == "/v2":
 		e.bodies = append(e.bodies, string(body))
 	case strings.Contains(string(body), "refund"):
@@ -78,7 +78,7 @@ func (s *operator) testWebhook(e *webhookEndpoint) http.Header {
 	s.t.Helper()
 	s.openDialog("Send a test request")
 	s.press("Send")
-	s.awaitAll("dialog .badge, dialog .response", "200 succeeded", "tested "+hostileHTML)
+	s.awaitAll("dialog .badge, dialog .response", "200 succeeded", `tested \u202e`+hostileHTML)
 	s.inspect("test request")
 	s.submit("Close")
 	_, headers := e.received()
@@ -99,7 +99,14 @@ func (s *operator) createWebhook(e *webhookEndpoint) {
 	s.press("Create")
 	s.awaitText("Backoff is not valid", "“soon”")
 	s.shot("invalid backoff")
+	s.fill("backoff", "0, 5, 30")
+	s.press("Create")
+	s.awaitText("Expected a duration with a unit", "“5”")
 	s.fill("backoff", "None")
+	s.fill("name", "..")
+	s.press("Create")
+	s.awaitText("The queue “..” cannot be used")
+	s.fill("name", "billing")
 	s.press("Create")
 	s.await(`document.querySelector("dialog [role=alert]")?.innerText.includes("where")`)
 	s.fill("where", `json.type != "internal"`)
@@ -159,9 +166,9 @@ func (s *operator) repairWebhook(e *webhookEndpoint) {
 	e.mu.Unlock()
 	s.awaitAll("[data-attempt] .badge", slices.Repeat([]string{"422 failed"}, failed)...)
 	s.inspect("attempts")
-	s.press("orders / 0, offset 1")
+	s.press("orders/0/1")
 	s.awaitAll("[data-state]", "dead")
-	s.awaitText("422 failed", "<h1>Refunds have moved to /v2</h1>"+hostileHTML, `"order": 1`)
+	s.awaitText("422 failed", "<h1>Refunds have moved to /v2</h1>"+hostileHTML, `"order": 1`, "Deliveries omits")
 	s.inspect("failed webhook")
 	if os.Getenv(picturesEnv) != "" {
 		s.shotTo("../docs/console/job.png")
@@ -184,11 +191,19 @@ func (s *operator) repairWebhook(e *webhookEndpoint) {
 		s.t.Errorf("the new URL got %q with %v", bodies, headers)
 	}
 	s.press("billing")
-	s.awaitAll("[data-dead-letter] th", "orders / 0, offset 0")
+	s.awaitAll("[data-dead-letter] th", "orders/0/0")
 
 	e.Close()
 	s.call("POST", "/v1/topics/orders/records", `{"type":"sale"}`)
 	s.awaitText("Push delivery is failing")
 	s.press("Overview")
 	s.awaitAll(`[data-tile="Failing queues"] dd, [data-queue] [data-status]`, "1", "push failing")
+
+	// The history outlasts the webhook.
+	s.call("PATCH", "/v1/queues/billing", `{"push":null}`)
+	s.press("billing")
+	s.press("Attempts")
+	s.awaitText("422 failed")
+	s.show(job)
+	s.awaitText("Webhook attempts", "422 failed")
 }

@@ -20,6 +20,7 @@ import {Queues} from './queues/list.js';
 import {QueueHealth} from './queues/overview.js';
 import {Schedule} from './schedules/detail.js';
 import {Schedules} from './schedules/list.js';
+import {FailingSchedules} from './schedules/overview.js';
 import {SchemaByID} from './schemas/byid.js';
 import {Subject} from './schemas/detail.js';
 import {Subjects} from './schemas/list.js';
@@ -61,7 +62,8 @@ function View({path, query}) {
   const [section = '', name] = path;
   const [failure, retry] = useErrorBoundary();
   if (failure) return html`<${Notice} problem=${failure} retry=${retry} />`;
-  if (section === '' && path.length === 0) return html`<${Overview} query=${query}><${QueueHealth} /><//>`;
+  if (section === '' && path.length === 0)
+    return html`<${Overview} query=${query}><${QueueHealth} /><${FailingSchedules} /><//>`;
   if (section === 'topics' && name === undefined) return html`<${Topics} query=${query} />`;
   if (section === 'topics') return html`<${Topic} key=${name} name=${name} part=${path[2]} query=${query} />`;
   if (section === 'groups' && name === undefined) return html`<${Groups} query=${query} />`;

@@ -75,7 +75,7 @@ declare namespace API {
     name: string; topics: string[]; from: string; lock_ms: number; max_deliveries: number; max_locked: number;
     backoff_ms: number[]; dead_letter_topic?: string | null; dead_letter_owner?: string;
     ordering: string; paused: boolean; push?: QueuePush | null; where?: string; rate_limit?: QueueRateLimit | null;
-    incomplete?: boolean; partitions?: QueuePartition[];
+    filter_error?: string; incomplete?: boolean; partitions?: QueuePartition[];
   }
   // A job's numbers are text if they come from the page's URL.
   interface JobID { topic: string; partition: number | string; offset: number | string }

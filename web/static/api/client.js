@@ -47,6 +47,7 @@ export async function authFetch(/** @type {string} */ address,
 export async function request(/** @type {string} */ method, /** @type {string} */ path,
   /** @type {UI.RequestOptions} */ options = {}) {
   const {body, type = 'application/json', signal, quiet, timeout, parse = JSON.parse} = options;
+  rejectDotSegments(path, options);
   /** @type {Record<string, string>} */
   const headers = {Accept: 'application/json', ...options.headers};
   if (body !== undefined) headers[contentType] = type;
@@ -69,6 +70,15 @@ export async function request(/** @type {string} */ method, /** @type {string} *
   reportUnconfirmed(response);
   if (!response.ok) throw Object.assign(problemOf(response, text), {reads: method === 'GET'});
   return /[/+]json\b/.test(mediaTypeOf(response)) ? parse(text) : text;
+}
+
+// A browser resolves "." and ".." in a path even if they are escaped, so the request would reach another route.
+function rejectDotSegments(/** @type {string} */ path, /** @type {UI.Target} */ {vars = {}}) {
+  for (const [name, value] of Object.entries(vars)) {
+    if ((value !== '.' && value !== '..') || !path.includes(`{${name}}`)) continue;
+    throw new Problem({title: `The ${name} “${value}” cannot be used in the console`, outcome: 'not_applied',
+      detail: 'A URL in a browser cannot contain this name. Choose another.'});
+  }
 }
 
 function timedOut(/** @type {string} */ method) {

@@ -3,7 +3,7 @@ import {useState} from 'preact/hooks';
 import {get, post} from '../api/client.js';
 import {Loaded, Table} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
-import {clock, count} from '../ui/format.js';
+import {clock, count, escapeBidi} from '../ui/format.js';
 import {FormDialog} from '../ui/forms.js';
 import {useFrozen} from '../ui/freeze.js';
 import {html} from '../ui/html.js';
@@ -17,6 +17,18 @@ const jobPath = '/v1/queues/{queue}/jobs/{topic}/{partition}/{offset}/attempts';
 
 // testTimeoutMarginMs is how much longer than the endpoint's timeout the console waits for a test's result.
 const testTimeoutMarginMs = 30_000;
+
+// useHasAttempts reports whether the queue, or its job, has attempts to show. They outlast the queue's webhook.
+export function useHasAttempts(/** @type {API.Queue | undefined} */ queue,
+  /** @type {API.JobID | undefined} */ job = undefined) {
+  const {data} = useLoad(async (signal) => {
+    if (!queue || queue.push) return Boolean(queue);
+    await requireRead(queue);
+    const page = await get(job ? jobPath : queuePath, {vars: {queue: queue.name, ...job}, query: {limit: 1}, signal});
+    return page.attempts.length > 0;
+  }, [Boolean(queue), Boolean(queue?.push)]);
+  return Boolean(queue?.push || data);
+}
 
 // Attempts lists those of the queue, or of job. URL parameters: result, page_token.
 export function Attempts(/** @type {{queue: API.Queue, job?: API.JobID, query: UI.Query}} */ {queue, job, query}) {
@@ -80,8 +92,8 @@ function Result(/** @type {{of: API.Attempt}} */ {of: {result, status}}) {
 // Outcome names the attempt's URL only if it is not the queue's current one.
 function Outcome(/** @type {{of: API.Attempt, url?: string}} */ {of: attempt, url}) {
   return html`
-    ${attempt.error && html`<div>${attempt.error}</div>`}
-    ${attempt.response && html`<pre class="response" tabindex="0">${attempt.response}</pre>`}
+    ${attempt.error && html`<div>${escapeBidi(attempt.error)}</div>`}
+    ${attempt.response && html`<pre class="response" tabindex="0">${escapeBidi(attempt.response)}</pre>`}
     <div class="muted small">
       ${attempt.response_truncated && 'The response is truncated. '}
       ${attempt.url && attempt.url !== url && html`Sent to <code>${attempt.url}</code> · `}

@@ -6,13 +6,13 @@ import {SearchForm} from '../records/search/form.js';
 import {filterParams, searchErrorOf, searchOf} from '../records/search/query.js';
 import {Loaded, Table} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
-import {clock, count} from '../ui/format.js';
+import {clock, count, escapeBidi} from '../ui/format.js';
 import {html} from '../ui/html.js';
 import {useLoad} from '../ui/load.js';
 import {GuardedButton} from '../ui/permissions.js';
 import {href} from '../ui/route.js';
 import {requireRead, toOperate} from './access.js';
-import {Redrive} from './actions.js';
+import {failureText, Redrive} from './actions.js';
 import {jobHref, jobName, TokenPages} from './links.js';
 
 const path = '/v1/queues/{queue}/dead-letters';
@@ -84,8 +84,7 @@ export function DeadLetters(/** @type {Props} */ {queue, query, version, report}
           ${jobs.map((job) => html`<${Row} key=${jobName(job)} queue=${queue.name} ...${{job, selected, setSelected}}
             />`)}
         <//>`}
-      ${Boolean(page.failed) && html`<p class="muted small name">Records for which the expression could not be
-        ${' '}evaluated: ${count(page.failed)}. The first: ${page.first_failure}</p>`}
+      ${Boolean(page.failed) && html`<p class="muted small name">${failureText(page)}</p>`}
       <${TokenPages} query=${query} next=${page.next_page_token} to=${to} />`}
     <//>`}
     ${queue.dead_letter_topic === null && html`<p class="muted small">This queue has no dead-letter topic, so a dead
@@ -109,7 +108,7 @@ function Row(/** @type {RowProps} */ {queue, job, selected, setSelected}) {
       <th scope="row" class="job"><input type="checkbox" aria-label=${'Select ' + name} checked=${checked}
         onChange=${toggle} /> <a data-row href=${jobHref(queue, job)}>${name}</a></th>
       <td data-of="Time">${at ? html`<time title=${at}>${clock(Date.parse(at))}</time>` : '–'}</td>
-      <td class="name" data-of="Reason">${job.last_error || '–'}</td>
+      <td class="name" data-of="Reason">${escapeBidi(job.last_error) || '–'}</td>
       <td class="number" data-of="Deliveries">${count(job.deliveries)}</td>
       <td class="clip" data-of="Key"><${Preview} ...${record && keyOf(record)} none="–" /></td>
       <td class="clip" data-of="Value"><${Preview} ...${record && valueOf(record)}

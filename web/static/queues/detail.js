@@ -4,14 +4,15 @@ import {useState} from 'preact/hooks';
 import {get, patch} from '../api/client.js';
 import {Facts, Loaded, NameHeading, Notice, Table, Tabs} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
-import {clock, count} from '../ui/format.js';
+import {clock, count, escapeBidi} from '../ui/format.js';
 import {html} from '../ui/html.js';
 import {useAction, useLoad} from '../ui/load.js';
+import {PauseButton} from '../ui/pause.js';
 import {GuardedButton} from '../ui/permissions.js';
 import {href} from '../ui/route.js';
 import {toOperate} from './access.js';
 import {DeleteQueue, Purge, Redrive, RotateSecret} from './actions.js';
-import {Attempts, TestRequest} from './attempts.js';
+import {Attempts, TestRequest, useHasAttempts} from './attempts.js';
 import {CountCells, countColumns, CountTiles} from './counts.js';
 import {DeadLetters} from './deadletters.js';
 import {QueueForm} from './form.js';
@@ -43,9 +44,10 @@ export function Queue(/** @type {{name: string, part?: string, query: UI.Query}}
     ['Describe the queue', curl('GET', '/v1/queues/{queue}', {vars})],
     [`${toggleName} it`, curl('PATCH', '/v1/queues/{queue}', change)],
   ];
+  const hasAttempts = useHasAttempts(current);
   const tabs = [
     ['dead', 'Dead letters', href(['queues', name])],
-    ...(current?.push || part === 'attempts' ? [['attempts', 'Attempts', href(['queues', name, 'attempts'])]] : []),
+    ...(hasAttempts || part === 'attempts' ? [['attempts', 'Attempts', href(['queues', name, 'attempts'])]] : []),
     ['partitions', 'Partitions', href(['queues', name, 'partitions'])],
   ];
   return html`
@@ -55,14 +57,14 @@ export function Queue(/** @type {{name: string, part?: string, query: UI.Query}}
       <${CurlButton} commands=${commands} />
       <${GuardedButton} ...${deletes} class="danger" onClick=${opens(DeleteQueue)}>Delete<//>
       <${GuardedButton} ...${deletes} onClick=${opens(Purge)}>Purge<//>
-      <${GuardedButton} ...${operates} onClick=${togglePause}>${toggleName}<//>
+      <${PauseButton} ...${operates} paused=${current?.paused} onClick=${togglePause} />
       <${GuardedButton} ...${operates} disabled=${!canRedrive}
         title=${current && !canRedrive ? 'No dead records' : ''} onClick=${opens(Redrive)}>Redrive<//>
       <${GuardedButton} ...${operates} disabled=${!current?.topics.length} onClick=${opens(FindJob)}>Look up a job<//>
       <${GuardedButton} ...${operates} class="main" onClick=${opens(QueueForm)}>Edit<//>
     </div>
     <${Notice} problem=${error} />
-    ${result && html`<p role="status" class="notice good">${result}</p>`}
+    ${result && html`<p role="status" class="notice good name">${result}</p>`}
     <${Loaded} load=${load}>${(/** @type {API.Queue} */ queue) => html`
       <${Warnings} queue=${queue} />
       <${CountTiles} of=${queue} />
@@ -85,15 +87,19 @@ function Warning(/** @type {{title: string, cause: string, action: string}} */ {
   return html`
     <section class="notice warn" aria-label=${title}>
       <strong>${title}</strong>
-      <dl class="means"><div><dt>Cause</dt><dd>${cause}</dd></div><div><dt>Action</dt><dd>${action}</dd></div></dl>
+      <dl class="means">
+        <div><dt>Cause</dt><dd>${escapeBidi(cause)}</dd></div><div><dt>Action</dt><dd>${action}</dd></div>
+      </dl>
     </section>`;
 }
 
-function Warnings(/** @type {{queue: API.Queue}} */ {queue: {push, blocked, incomplete}}) {
+function Warnings(/** @type {{queue: API.Queue}} */ {queue: {push, blocked, incomplete, filter_error: filterError}}) {
   const since = push?.error_since ? ` since ${clock(Date.parse(push.error_since))}` : '';
   return html`
     ${push?.error && html`<${Warning} title=${'Push delivery is failing' + since} cause=${push.error}
       action=${push.probing ? 'Fix the cause. Delivery resumes when a probe succeeds.' : 'Fix the cause.'} />`}
+    ${filterError && html`<${Warning} title="The filter is failing" cause=${filterError}
+      action="Fix the cause, or correct the filter with Edit. Records for which it fails are skipped." />`}
     ${blocked && html`<${Warning} title="New records are not delivered" ...${describeBlocked(blocked)} />`}
     ${incomplete && html`<${Warning} title="The counts are incomplete"
       cause="The leader of a partition did not respond." action="Check that all nodes are running." />`}`;
@@ -142,7 +148,8 @@ function Partitions(/** @type {{partitions: API.QueuePartition[]}} */ {partition
           <td><${Status} of=${p} /></td>
           <${CountCells} of=${p} />
           <td class="name" data-of="Last failure">${p.last_failure_at && html`
-            <time class="muted">${clock(Date.parse(p.last_failure_at))}</time>${' '}`}${p.last_failure ?? '–'}</td>
+            <time class="muted">${clock(Date.parse(p.last_failure_at))}</time>${' '}`}${
+            escapeBidi(p.last_failure) ?? '–'}</td>
         </tr>`)}
     <//>`;
 }

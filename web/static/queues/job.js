@@ -5,7 +5,7 @@ import {getDecoded} from '../api/decoded.js';
 import {RecordDetails} from '../records/details.js';
 import {Facts, Loaded, NameHeading} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
-import {clock, count} from '../ui/format.js';
+import {clock, count, escapeBidi} from '../ui/format.js';
 import {FormDialog} from '../ui/forms.js';
 import {html} from '../ui/html.js';
 import {useInputs} from '../ui/inputs.js';
@@ -13,7 +13,7 @@ import {useLoad} from '../ui/load.js';
 import {GuardedButton} from '../ui/permissions.js';
 import {href, navigate} from '../ui/route.js';
 import {requireRead, toOperate} from './access.js';
-import {Attempts} from './attempts.js';
+import {Attempts, useHasAttempts} from './attempts.js';
 import {jobHref, jobName} from './links.js';
 
 const path = '/v1/queues/{queue}/jobs/{topic}/{partition}/{offset}';
@@ -59,6 +59,7 @@ export function Job(/** @type {{name: string, parts: string[], query: UI.Query}}
   }, [], 2000);
   const [open, setOpen] = /** @type {UI.State<Action | undefined>} */ (useState());
   const [result, setResult] = useState('');
+  const hasAttempts = useHasAttempts(load.data?.queue, id);
   const submit = async (/** @type {Action} */ action) => {
     await post(action.path, {vars});
     setResult(action.done);
@@ -77,7 +78,7 @@ export function Job(/** @type {{name: string, parts: string[], query: UI.Query}}
     ${result && html`<p role="status" class="notice good">${result}</p>`}
     <${Loaded} load=${load}>${(/** @type {{queue: API.Queue, job: API.Job}} */ {queue, job}) => html`
       <${State} queue=${queue} job=${job} />
-      ${queue.push && html`<h2>Webhook attempts</h2><${Attempts} queue=${queue} job=${id} query=${query} />`}
+      ${hasAttempts && html`<h2>Webhook attempts</h2><${Attempts} queue=${queue} job=${id} query=${query} />`}
       <h2>Record</h2>
       <${JobRecord} queue=${name} job=${job} />`}
     <//>
@@ -98,13 +99,16 @@ function State(/** @type {{queue: API.Queue, job: API.Job}} */ {queue, job}) {
     ['Redrives and resends', count(job.redrives ?? 0)],
     ['Due', timeOf(job.due_at)],
     ['Locked until', timeOf(job.locked_until)],
-    ['Last error', job.last_error && html`${timeOf(job.last_error_at)} <span class="bad">${job.last_error}</span>`],
-    ['Details', job.detail],
+    ['Last error', job.last_error &&
+      html`${timeOf(job.last_error_at)} <span class="bad">${escapeBidi(job.last_error)}</span>`],
+    ['Details', escapeBidi(job.detail)],
   ];
   const held = queue.paused && ['waiting', 'delayed'].includes(job.state);
   return html`
     <${Facts} title="Delivery" facts=${facts.filter(([, value]) => value)} />
-    <p class="muted">${meaning}${held && ' The queue is paused.'}</p>`;
+    <p class="muted">${meaning}${held && ' The queue is paused.'}</p>
+    ${queue.push && job.last_error && html`<p class="muted small">Deliveries omits the failed attempts that do not count
+      ${' '}toward the limit, such as those while the endpoint is down.</p>`}`;
 }
 
 function JobRecord(/** @type {{queue: string, job: API.Job}} */ {queue, job: {topic, partition, offset, state}}) {
@@ -115,7 +119,8 @@ function JobRecord(/** @type {{queue: string, job: API.Job}} */ {queue, job: {to
   }, []);
   const where = `topic == ${JSON.stringify(topic)} && partition == ${partition} && offset == ${offset}`;
   return html`<${Loaded} load=${load}>${(/** @type {API.Record | null} */ record) => (record
-    ? html`<div class="details panel"><${RecordDetails} topic=${topic} record=${record} expected=${{}} /></div>`
+    ? html`<div class="details panel"><${RecordDetails} topic=${topic} record=${record} expected=${{}}
+        noReplay /></div>`
     : html`<p class="empty">The topic no longer has this record. ${
       state === 'dead' && html`<a href=${href(['queues', queue], {where})}>Find its dead letter</a>`}</p>`)}<//>`;
 }

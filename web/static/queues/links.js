@@ -3,8 +3,8 @@ import {PageLink} from '../ui/components.js';
 import {html} from '../ui/html.js';
 import {href} from '../ui/route.js';
 
-export const jobName = (/** @type {API.JobID} */ {topic, partition, offset}) =>
-  `${topic} / ${partition}, offset ${offset}`;
+// jobName is the form that the command line and the clients accept.
+export const jobName = (/** @type {API.JobID} */ {topic, partition, offset}) => `${topic}/${partition}/${offset}`;
 
 /** @type {(queue: string, job: API.JobID, query?: UI.Params) => string} */
 export const jobHref = (queue, {topic, partition, offset}, query) =>

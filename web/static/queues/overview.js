@@ -9,7 +9,8 @@ import {QueueTable} from './list.js';
 
 const maxRows = 10;
 
-const isFailing = (/** @type {API.Queue} */ queue) => Boolean(queue.push?.error || queue.blocked || queue.incomplete);
+const isFailing = (/** @type {API.Queue} */ queue) =>
+  Boolean(queue.push?.error || queue.filter_error || queue.blocked || queue.incomplete);
 
 // QueueHealth lists the queues that are failing, and then those with the most dead letters. Without queues it shows
 // nothing.

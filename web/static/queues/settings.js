@@ -38,8 +38,10 @@ const invalid = (label, detail) => {
 /** @type {(label: string, text: string) => number | null} */
 function parseSpan(label, text) {
   if (text === '') return null;
-  const ms = parseValue('.ms', /^0+\s*[a-z]*$/i.test(text) ? '0' : text);
-  if (!/^\d{1,15}$/.test(ms)) invalid(label, `Expected a duration such as 30 seconds, got “${text}”.`);
+  if (/^0+\s*[a-z]*$/i.test(text)) return 0;
+  const ms = parseValue('.ms', text);
+  if (/^\d+$/.test(text) || !/^\d{1,15}$/.test(ms))
+    invalid(label, `Expected a duration with a unit, such as 30 seconds or 500 ms, got “${text}”.`);
   return Number(ms);
 }
 

@@ -26,9 +26,10 @@ export const describeBlocked = (/** @type {string} */ reason) =>
 /** @typedef {Partial<API.Queue> & {unavailable?: boolean}} State */
 
 /** @type {(state: State) => [severity: string, text: string]} */
-function statusOf({paused, push, incomplete, unavailable, blocked}) {
+function statusOf({paused, push, incomplete, unavailable, blocked, filter_error: filterError}) {
   if (paused) return ['warn', 'paused'];
   if (push?.error) return ['bad', 'push failing'];
+  if (filterError) return ['bad', 'filter failing'];
   if (unavailable || incomplete) return ['bad', incomplete ? 'partly unavailable' : 'unavailable'];
   if (blocked) return ['warn', 'blocked: ' + describeBlocked(blocked).label];
   return ['good', 'active'];

@@ -5,15 +5,13 @@ import {Modal, Notice, Table} from '../ui/components.js';
 import {count} from '../ui/format.js';
 import {html} from '../ui/html.js';
 import {useAction, useLoad} from '../ui/load.js';
-import {href} from '../ui/route.js';
 import {deadInQueue, originalTopic, withoutErrorHeaders} from './deadletterheaders.js';
 import {copyOf, newIdempotencyKey} from './produce.js';
+import {RedriveNotice} from './redrivenotice.js';
 
 // Limits of one request: records, and characters of JSON.
 const maxBatchRecords = 500;
 const maxBatchLength = 1_000_000;
-
-const maxQueueLinks = 10;
 
 // batchesOf splits records into requests, in order. Each has an idempotency key, so a retry writes nothing twice.
 function batchesOf(topic, records) {
@@ -73,10 +71,7 @@ export function ReplayDeadLetters({read, close}) {
             <${Table} label="Topics" head=${['Original topic', '#Records']}>${[...topics].map(([to, list]) => html`
               <tr data-back=${to}><th scope="row">${to}</th><td class="number">${count(list.length)}</td></tr>`)}<//>
             ${skipped > 0 && html`<p class="muted">Skipped (no original topic header): ${count(skipped)}</p>`}`}
-        ${queues.length > 0 && html`<p class="notice warn" data-redrive>A replay writes new records, so every reader of
-          ${' '}the original topic gets them again, including jobs that were already redriven. To deliver dead jobs to
-          ${' '}their queue only, redrive them instead: ${queues.slice(0, maxQueueLinks).map((queue, i) =>
-            html`${i > 0 && ', '}<a href=${href(['queues', queue])}>${queue}</a>`)}</p>`}
+        <${RedriveNotice} queues=${queues} />
         ${more && html`<p class="notice warn">The topic has more records than one replay can handle. Narrow them down
           with a search, or start from a later position.</p>`}`}
       <${Notice} problem=${error} />

@@ -17,7 +17,7 @@ import {useStored} from './stored.js';
 const recordPath = '/v1/topics/{topic}/partitions/{partition}/records/{offset}';
 
 // RecordDetails shows the value first. columnTo(path) is the link that toggles a JSON field's column. expected is
-// the result of useExpectedSchemas.
+// the result of useExpectedSchemas. noReplay hides the button that writes a copy.
 export function RecordDetails({topic, record, ...rest}) {
   const load = useStored(topic, record);
   return html`
@@ -25,7 +25,7 @@ export function RecordDetails({topic, record, ...rest}) {
     ${load.error && !load.data && html`<pre tabindex="0">${prettyJSON(record.json) ?? record.json}</pre>`}`;
 }
 
-function Details({topic, record, columnTo, expected}) {
+function Details({topic, record, columnTo, expected, noReplay}) {
   const {partition, offset} = record;
   const decoded = record.schema_id && record.json;
   const value = record.schema_id || record.key_schema_id ? 'decoded' : undefined;
@@ -38,7 +38,7 @@ function Details({topic, record, columnTo, expected}) {
     ${record.value !== null && html`
       <${DownloadButton} class="button" href=${url(recordPath, {vars})} data-download
         name=${`${topic}-${partition}-${offset}`}>Download<//>`}
-    <${ReplayButton} topic=${topic} record=${record} />
+    ${!noReplay && html`<${ReplayButton} topic=${topic} record=${record} />`}
     <${CurlButton} commands=${[
       ['Get the raw value', curl('GET', recordPath, {vars})],
       ['Get the record as JSON', curl('GET', '/v1/topics/{topic}/partitions/{partition}/records',

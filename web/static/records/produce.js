@@ -9,7 +9,8 @@ import {count} from '../ui/format.js';
 import {html} from '../ui/html.js';
 import {useAction, useLoad} from '../ui/load.js';
 import {href} from '../ui/route.js';
-import {originalTopic} from './deadletterheaders.js';
+import {deadInQueue, originalTopic, withoutErrorHeaders} from './deadletterheaders.js';
+import {RedriveNotice} from './redrivenotice.js';
 import {useEncoding} from './schemas.js';
 
 // newIdempotencyKey avoids crypto.randomUUID, which is missing over plain HTTP.
@@ -62,15 +63,15 @@ export function readOnlyFields(record) {
 export const readOnlyHint = 'Cannot be edited as text; copied unchanged';
 
 // In the form, changed lists the fields that the user has edited.
-function initialForm(topic, record) {
+function initialForm(target, record) {
   const form = {
-    target: topic.name, partition: '', key: '', value: '', headers: '', none: false, changed: [],
+    target, partition: '', key: '', value: '', headers: '', none: false, changed: [],
     idempotencyKey: newIdempotencyKey(),
   };
   if (!record) return form;
   const readOnly = readOnlyFields(record);
   return {
-    ...form, target: originalTopic(record) ?? topic.name, none: record.value === null,
+    ...form, none: record.value === null,
     key: (readOnly.key ? record.key_json : record.key) ?? '',
     value: (readOnly.value ? record.json : record.value) ?? '',
     headers: readOnly.headers ? '' : headersText(record.headers),
@@ -100,8 +101,10 @@ export function recordOf({partition, key, value, headers, none, changed}, origin
 
 // Produce writes records to a topic until it is closed. Given a record, it replays that to any topic. Each edit and
 // each successful write gets a new Idempotency-Key. A retry keeps the key, so it cannot write the record twice.
-export function Produce({topic, record: original, close}) {
-  const [form, setForm] = useState(() => initialForm(topic, original));
+export function Produce({topic, record: stored, close}) {
+  const dead = stored && deadInQueue(stored);
+  const original = dead ? {...stored, headers: withoutErrorHeaders(stored.headers)} : stored;
+  const [form, setForm] = useState(() => initialForm((stored && originalTopic(stored)) ?? topic.name, original));
   const [written, setWritten] = useState();
   const {act, busy, error} = useAction();
   const readOnly = readOnlyFields(original);
@@ -154,6 +157,7 @@ export function Produce({topic, record: original, close}) {
           <textarea name="headers" rows="2" spellcheck=${false} value=${form.headers} disabled=${readOnly.headers}
             onInput=${text('headers')}></textarea>
         <//>
+        <${RedriveNotice} queues=${dead?.queue ? [dead.queue] : []} />
         <${Notice} problem=${error} />
         ${written && html`<${Written} topic=${written.topic} at=${written} close=${close} />`}
         <footer>

@@ -1,14 +1,16 @@
 // The screen for one schedule: its settings, record and runs, and the actions on it.
 import {useState} from 'preact/hooks';
 import {del, get, patch, post} from '../api/client.js';
+import {jobName} from '../queues/links.js';
 import {Content, Preview} from '../records/content.js';
 import {newIdempotencyKey} from '../records/produce.js';
 import {Facts, Loaded, Minute, NameHeading, Notice, Table} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
-import {clock, count} from '../ui/format.js';
+import {clock, count, escapeBidi} from '../ui/format.js';
 import {FormDialog, TypedConfirm} from '../ui/forms.js';
 import {html} from '../ui/html.js';
 import {useAction, useLoad} from '../ui/load.js';
+import {PauseButton} from '../ui/pause.js';
 import {GuardedButton} from '../ui/permissions.js';
 import {href, navigate} from '../ui/route.js';
 import {completeRecord, missedChoices, ScheduleForm} from './form.js';
@@ -38,7 +40,8 @@ export function Schedule(/** @type {{name: string}} */ {name}) {
       <${NameHeading} name=${name} />
       <${CurlButton} commands=${commands} />
       <${GuardedButton} ...${guard} class="danger" onClick=${() => setOpen('delete')}>Delete<//>
-      <${GuardedButton} ...${guard} onClick=${() => act(() => patch(path, change).then(load.reload))}>${toggleName}<//>
+      <${PauseButton} ...${guard} paused=${current?.paused}
+        onClick=${() => act(() => patch(path, change).then(load.reload))} />
       <${GuardedButton} ...${guard} onClick=${() => setOpen('run')}>Run now<//>
       <${GuardedButton} ...${guard} class="main" onClick=${() => setOpen('edit')}>Edit<//>
     </div>
@@ -60,7 +63,7 @@ function Failure(/** @type {{schedule: API.Schedule}} */ {schedule: {error, erro
   return error && html`
     <div class="notice bad" role="status">
       <strong>The record cannot be written${since && ` since ${clock(Date.parse(since))}`}</strong>
-      <p>${error}</p>
+      <p>${escapeBidi(error)}</p>
     </div>`;
 }
 
@@ -89,7 +92,7 @@ function NextRuns(/** @type {{schedule: API.Schedule}} */ {schedule: {next_runs:
 
 function RecordLink(/** @type {{run: API.ScheduleRun}} */ {run: {topic, partition, offset}}) {
   return html`<a data-row href=${href(['topics', topic], {partition, offset, open: offset})}>${
-    `${topic} / ${partition}, offset ${offset}`}</a>`;
+    jobName({topic, partition, offset})}</a>`;
 }
 
 function LastRuns(/** @type {{runs: API.ScheduleRun[]}} */ {runs}) {

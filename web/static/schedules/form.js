@@ -26,7 +26,7 @@ const formOf = ({record, ...schedule} = {}) => ({
   name: schedule.name ?? '', cron: schedule.cron ?? '', timezone: schedule.timezone ?? '', topic: schedule.topic ?? '',
   missed: schedule.missed ?? 'latest', paused: '', key: record?.key ?? '', value: record?.value ?? '',
   none: record && typeof record.value !== 'string' ? 'on' : '', headers: headersText(record?.headers ?? []),
-  partition: String(record?.partition ?? ''),
+  partition: String(record?.partition ?? ''), replace: '',
 });
 
 // changeOf returns the settings that differ from the form as it was opened. The API replaces a record whole, so its
@@ -35,8 +35,8 @@ const formOf = ({record, ...schedule} = {}) => ({
 function changeOf(form, before, stored) {
   const changed = Object.keys(form).filter((input) => form[input] !== before[input]);
   const settings = ['cron', 'timezone', 'topic', 'missed'].filter((name) => form[name].trim() !== before[name]);
-  const isNew = before.name === '';
-  const hasRecord = isNew || ['key', 'value', 'none', 'headers', 'partition'].some((input) => changed.includes(input));
+  const hasRecord = stored ? ['key', 'value', 'none', 'headers', 'partition'].some((input) => changed.includes(input))
+    : before.name === '' || Boolean(form.replace);
   const {partition, key, value, headers} = form;
   return {
     ...Object.fromEntries(settings.map((name) => [name, form[name].trim() || null])),
@@ -49,10 +49,8 @@ function changeOf(form, before, stored) {
 export function ScheduleForm(/** @type {UI.Dialog & {schedule?: API.Schedule, saved: (name: string) => void}} */
   {schedule: latest, saved, close}) {
   const [schedule] = useState(latest), before = formOf(schedule);
-  const {form, text, select, checkbox} = useInputs(before);
-  const stored = schedule?.record && completeRecord(schedule.record);
-  /** @type {{key?: boolean, value?: boolean, headers?: boolean}} */
-  const readOnly = readOnlyFields(stored);
+  const inputs = useInputs(before), {form, text, select, checkbox} = inputs;
+  const stored = schedule?.record && completeRecord(schedule.record), hidden = schedule && !stored;
   const vars = {schedule: schedule?.name ?? form.name.trim()}, body = changeOf(form, before, stored);
   const submit = async () => {
     await (schedule ? patch(path, {vars, body}) : put(path, {vars, body, headers: {'If-None-Match': '*'}}));
@@ -78,19 +76,29 @@ export function ScheduleForm(/** @type {UI.Dialog & {schedule?: API.Schedule, sa
       ${select('missed', 'After downtime', missedChoices)}
       <fieldset>
         <legend>Record</legend>
-        ${schedule && !stored && html`<p class="notice">You do not have permission to see the stored record. Leave
-          ${' '}these fields empty to keep it, or fill them in to replace it.</p>`}
-        ${text('value', 'Value', {rows: 4, disabled: Boolean(form.none) || readOnly.value,
-          hint: readOnly.value ? readOnlyHint : undefined})}
-        ${!readOnly.value && checkbox('none', 'Null value (a tombstone, which deletes the key)')}
-        <div class="fields">
-          ${text('key', 'Key', {disabled: readOnly.key, hint: readOnly.key ? readOnlyHint : 'Optional'})}
-          ${text('partition', 'Partition', {type: 'number', min: 0, placeholder: 'automatic (by key, if set)'})}
-        </div>
-        ${text('headers', 'Headers', {rows: 2, disabled: readOnly.headers,
-          hint: readOnly.headers ? readOnlyHint : 'One per line, for example content-type: application/json'})}
+        ${hidden && html`
+          <p class="notice">You do not have permission to see the stored record. You can keep it, or replace all of
+            ${' '}it: its value, key, partition and headers.</p>
+          ${checkbox('replace', 'Replace the record')}`}
+        ${(!hidden || form.replace) && html`<${RecordFields} inputs=${inputs} stored=${stored} />`}
       </fieldset>
       ${!schedule && checkbox('paused', 'Start paused')}
       <p class="muted small">A schedule writes with the permissions and quota of the user who last changed it.</p>
     <//>`;
+}
+
+function RecordFields(/** @type {{inputs: ReturnType<typeof useInputs>, stored?: API.ScheduleRecord}} */
+  {inputs: {form, text, checkbox}, stored}) {
+  /** @type {{key?: boolean, value?: boolean, headers?: boolean}} */
+  const readOnly = readOnlyFields(stored);
+  return html`
+    ${text('value', 'Value', {rows: 4, disabled: Boolean(form.none) || readOnly.value,
+      hint: readOnly.value ? readOnlyHint : undefined})}
+    ${!readOnly.value && checkbox('none', 'Null value (a tombstone, which deletes the key)')}
+    <div class="fields">
+      ${text('key', 'Key', {disabled: readOnly.key, hint: readOnly.key ? readOnlyHint : 'Optional'})}
+      ${text('partition', 'Partition', {type: 'number', min: 0, placeholder: 'automatic (by key, if set)'})}
+    </div>
+    ${text('headers', 'Headers', {rows: 2, disabled: readOnly.headers,
+      hint: readOnly.headers ? readOnlyHint : 'One per line, for example content-type: application/json'})}`;
 }

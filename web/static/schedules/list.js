@@ -34,14 +34,19 @@ export function Schedules(/** @type {{query: UI.Query}} */ {query}) {
       const found = filterByName(items, (schedule) => schedule.name, q);
       return html`
         ${found.length === 0 ? html`<p class="empty">No schedules match “${q}”.</p>` : html`
-          <${Table} label="Schedules" lines head=${head}>
-            ${pageOf(found, page).map((schedule) => html`<${Row} key=${schedule.name} schedule=${schedule} />`)}<//>
+          <${ScheduleTable} label="Schedules" schedules=${pageOf(found, page)} />
           <p class="muted small">Runs are shown in your local time.</p>`}
         <${Pagination} section="schedules" q=${q} page=${page} length=${found.length} />
         <${TruncationNote} more=${more} />`;
     }}<//>
     ${creating && html`<${ScheduleForm} close=${() => setCreating(false)}
       saved=${(/** @type {string} */ name) => navigate(href(['schedules', name]))} />`}`;
+}
+
+// ScheduleTable shows the status and the runs of schedules.
+export function ScheduleTable(/** @type {{label: string, schedules: API.Schedule[]}} */ {label, schedules}) {
+  return html`<${Table} label=${label} lines head=${head}>
+    ${schedules.map((schedule) => html`<${Row} key=${schedule.name} schedule=${schedule} />`)}<//>`;
 }
 
 function Row(/** @type {{schedule: API.Schedule}} */ {schedule}) {

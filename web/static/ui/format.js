@@ -125,3 +125,7 @@ export function partitionList(assignment) {
   const topics = Map.groupBy(assignment, (part) => part.topic);
   return [...topics].map(([topic, parts]) => `${topic} ${parts.map((p) => p.partition).join(', ')}`).join('; ');
 }
+
+// escapeBidi shows the characters that reorder text as escapes, so that an error or a response reads as it was sent.
+export const escapeBidi = (/** @type {string | undefined} */ text) =>
+  text?.replace(/[\u202a-\u202e\u2066-\u2069]/g, (c) => '\\u' + c.charCodeAt(0).toString(16));
