@@ -1,5 +1,5 @@
 // Inspects and changes a queue's jobs without receiving them.
-import type { CallOptions } from "./options.js";
+import { type CallOptions, checkOptions } from "./options.js";
 import { type DecodeOptions, scanMs, valueForm } from "./read.js";
 import { ChronikRecord } from "./record.js";
 import type { Transport } from "./transport.js";
@@ -35,8 +35,13 @@ export interface AttemptOptions extends CallOptions {
   result?: "failed" | "succeeded" | undefined;
 }
 
-/** Checks a job's position, and drops its other fields. */
-export function jobId(job: Partial<JobID> | undefined): JobID {
+/** Checks a job's position or name, and drops its other fields. */
+export function jobId(job: Partial<JobID> | string | undefined): JobID {
+  if (typeof job === "string") {
+    const [, topic, partition, offset] = /^([^/]+)\/(\d+)\/(\d+)$/.exec(job.trim()) ?? [];
+    if (!topic) throw new TypeError(`${JSON.stringify(job)} is not the name of a job; use TOPIC/PARTITION/OFFSET, such as "orders/0/17"`);
+    job = { topic, partition: Number(partition), offset: Number(offset) };
+  }
   if (typeof job?.topic !== "string") throw new TypeError('a job needs a topic, a partition and an offset, as in { topic: "orders", partition: 0, offset: 17 }');
   return { topic: job.topic, partition: position(job.partition, "partition"), offset: position(job.offset, "offset") };
 }
@@ -54,6 +59,7 @@ export function expression(where: unknown): string {
 }
 
 export function deadLetters(transport: Transport, queuePath: string, options: DeadLetterOptions): DeadLetters {
+  checkOptions("deadLetters", options, "where", "pageSize", "decode");
   const where = options.where === undefined ? undefined : expression(options.where);
   const call = { method: "GET", path: `${queuePath}/dead-letters`, query: { where, value: valueForm(options), limit: options.pageSize }, waitMs: where ? scanMs : 0 };
   async function* generate(): AsyncGenerator<DeadLetter, void, undefined> {
@@ -106,6 +112,7 @@ export class JobHandle {
 
   /** Like {@link Queue.attempts}, for this record. */
   attempts(options: AttemptOptions = {}): AsyncGenerator<Wire["WebhookAttempt"], void, undefined> {
+    checkOptions("attempts", options, "result");
     return this.#transport.list(`${this.#path}/attempts`, "attempts", { result: options.result }, options);
   }
 }

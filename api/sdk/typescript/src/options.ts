@@ -19,6 +19,16 @@ export interface CallOptions {
   traceparent?: string | (() => string | undefined) | undefined;
 }
 
+/** Rejects anything but an object with the options of every call and those in `own`. A misspelled option would be ignored. */
+export function checkOptions<T extends CallOptions>(method: string, options: T, ...own: (keyof T & string)[]): void {
+  const known: string[] = [...own, "signal", "timeoutMs", "retryForMs", "traceparent"];
+  const isObject = Object.prototype.toString.call(options) === "[object Object]";
+  const unknown = isObject ? Object.keys(options).find((name) => !known.includes(name)) : undefined;
+  if (!isObject || unknown !== undefined) {
+    throw new TypeError(`${method} ${isObject ? `has no option ${unknown}` : "takes an object"}; its options are ${known.join(", ")}`);
+  }
+}
+
 /** Options of a {@link Client}. */
 export interface ClientOptions extends Omit<CallOptions, "signal"> {
   /** An API token or a JWT. A function is called for each request. */

@@ -2,7 +2,7 @@ import { Acknowledger } from "./acknowledger.js";
 import { ChronikError, withOutcome } from "./errors.js";
 import { Job } from "./job.js";
 import { type AttemptOptions, type DeadLetterOptions, type DeadLetters, deadLetters, expression, JobHandle, type JobID, jobId } from "./jobs.js";
-import type { CallOptions } from "./options.js";
+import { type CallOptions, checkOptions } from "./options.js";
 import { scanMs } from "./read.js";
 import { wholeMs } from "./time.js";
 import type { Transport } from "./transport.js";
@@ -21,19 +21,16 @@ export interface ReceiveOptions extends JobOptions {
 /** Options of {@link Queue.redrive}. Unlike other options, these must not be undefined, so that a mistake cannot select all jobs. */
 export interface RedriveOptions extends CallOptions {
   /** Up to 1,000 jobs. An empty list selects nothing. */
-  jobs?: Iterable<JobID>;
+  jobs?: Iterable<JobID | string>;
   /** Selects the jobs that {@link Queue.deadLetters} finds with this expression. */
   where?: string;
 }
 
 const maxPushTimeoutMs = 300_000;
-const redriveOptions: readonly string[] = ["jobs", "where", "signal", "timeoutMs", "retryForMs", "traceparent"] satisfies (keyof RedriveOptions)[];
 
 function selection(options: RedriveOptions): Wire["QueueRedrive"] {
   // A misspelled option, or a job or a list in place of the options, would select all jobs.
-  if (Object.prototype.toString.call(options) !== "[object Object]" || !Object.keys(options).every((name) => redriveOptions.includes(name))) {
-    throw new TypeError(`redrive takes only the options ${redriveOptions.join(", ")}, as in { jobs: [job] }`);
-  }
+  checkOptions("redrive", options, "jobs", "where");
   if (!("jobs" in options)) return "where" in options ? { where: expression(options.where) } : {};
   if ("where" in options) throw new TypeError("pass either jobs or where");
   if (typeof options.jobs !== "object" || !options.jobs?.[Symbol.iterator]) throw new TypeError("jobs must be an array; omit it to select all dead jobs");
@@ -75,11 +72,11 @@ export class Queue {
     return this.#transport.json({ method: "PATCH", path: this.#path, json: settings, idempotent: !settings.push?.rotate_secret }, options);
   }
 
-  /** Returns one job, without a request: that of a write's result, a record or a dead letter, or the one at an offset. */
-  job(job: JobID): JobHandle;
+  /** Returns one job, without a request: that of a write's result, a record or a dead letter, or by position, as in "orders/0/17". */
+  job(job: JobID | string): JobHandle;
   job(topic: string, partition: number, offset: number): JobHandle;
   job(job: JobID | string, partition?: number, offset?: number): JobHandle {
-    return new JobHandle(this.#transport, this.#path, jobId(typeof job === "string" ? { topic: job, partition, offset } : job));
+    return new JobHandle(this.#transport, this.#path, jobId(typeof job === "string" && partition !== undefined ? { topic: job, partition, offset } : job));
   }
 
   /** Iterates over the dead jobs, newest first. */
@@ -87,32 +84,38 @@ export class Queue {
     return deadLetters(this.#transport, this.#path, options);
   }
 
-  /** Delivers dead jobs again: those of `jobs` or `where`, or with neither, all. */
+  /** Delivers dead jobs again: those of `jobs` or `where`, or with neither, all. `failed` counts those for which `where` could not be evaluated. */
   async redrive(options: RedriveOptions = {}): Promise<Wire["QueueRedriven"]> {
     const json = selection(options);
-    let redriven = 0;
-    if (json.jobs?.length === 0) return { redriven };
+    const total: Wire["QueueRedriven"] = { redriven: 0 };
+    if (json.jobs?.length === 0) return total;
     const call = { method: "POST", path: `${this.#path}/redrive`, json, idempotent: false, waitMs: json.where ? scanMs : 0 };
     try {
       do {
         const page = await this.#transport.json<Wire["QueueRedriven"]>(call, options);
-        redriven += page.redriven;
+        total.redriven += page.redriven;
+        if (page.failed) {
+          total.failed = (total.failed ?? 0) + page.failed;
+          total.first_failure ??= page.first_failure;
+        }
         json.page_token = page.next_page_token;
       } while (json.page_token);
     } catch (error) {
       // The earlier pages are applied.
-      throw redriven > 0 && error instanceof ChronikError ? withOutcome(error, "unknown") : error;
+      throw total.redriven > 0 && error instanceof ChronikError ? withOutcome(error, "unknown") : error;
     }
-    return { redriven };
+    return total;
   }
 
   /** Cancels all unfinished jobs. A lost response is not retried, because that would also cancel newer jobs. */
-  purge(options: CallOptions & { includeDead?: boolean | undefined } = {}): Promise<Wire["QueuePurged"]> {
+  async purge(options: CallOptions & { includeDead?: boolean | undefined } = {}): Promise<Wire["QueuePurged"]> {
+    checkOptions("purge", options, "includeDead");
     return this.#transport.json({ method: "POST", path: `${this.#path}/purge`, json: { include_dead: options.includeDead }, idempotent: false }, options);
   }
 
   /** Iterates over the recent webhook requests, newest first. Their `response` is untrusted, so escape it before you show it. */
   attempts(options: AttemptOptions = {}): AsyncGenerator<Wire["WebhookAttempt"], void, undefined> {
+    checkOptions("attempts", options, "result");
     return this.#transport.list(`${this.#path}/attempts`, "attempts", { result: options.result }, options);
   }
 

@@ -1,6 +1,6 @@
 import { isBinary, uuid } from "./bytes.js";
 import { encodeMessage, headerPairs, type Message } from "./message.js";
-import type { CallOptions } from "./options.js";
+import { type CallOptions, checkOptions } from "./options.js";
 import type { Transport } from "./transport.js";
 import { segment } from "./url.js";
 import type { Wire } from "./wire.js";
@@ -86,7 +86,8 @@ export class Schedule {
   }
 
   /** Writes the record now, once, even if the schedule is paused. */
-  run(options: RunOptions = {}): Promise<Wire["ScheduleRun"]> {
+  async run(options: RunOptions = {}): Promise<Wire["ScheduleRun"]> {
+    checkOptions("run", options, "idempotencyKey");
     return this.#transport.json({ method: "POST", path: `${this.#path}/run`, headers: { "idempotency-key": options.idempotencyKey ?? uuid() } }, options);
   }
 

@@ -825,6 +825,13 @@ export interface components {
             redriven: number;
             /** @description Present if a search has not reached its end. Repeat the request with it as `page_token`. */
             next_page_token?: string;
+            /**
+             * Format: int64
+             * @description The number of records that this request skipped because `where` could not be evaluated.
+             */
+            failed?: number;
+            /** @description The first skipped record and the reason. */
+            first_failure?: string;
         };
         QueueSettings: {
             /** @description The topics to read: at least one, unless the queue exists and has none. As with a write, a missing topic is created if automatic creation is allowed. */
@@ -1001,7 +1008,7 @@ export interface components {
             cron: string;
             timezone: string;
             topic: string;
-            /** @description Absent in a list, and for a user who is not the owner and may not read the topic. */
+            /** @description Absent in a list, and for a user who has not supplied it and may not read the topic. */
             record?: components["schemas"]["ScheduleRecord"];
             missed: string;
             paused: boolean;

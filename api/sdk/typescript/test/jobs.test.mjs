@@ -96,6 +96,33 @@ describe("jobs", { concurrency: true }, () => {
     assert.deepEqual(requests, []);
   });
 
+  test("misspelled and misplaced options are rejected", async () => {
+    const { queue, requests } = scripted();
+    await assert.rejects(queue.purge({ include_dead: true }), /purge has no option include_dead; its options are includeDead/);
+    await assert.rejects(queue.purge(true), /purge takes an object/);
+    await assert.rejects(client.schedule("s").run({ idempotency_key: "k" }), /run has no option idempotency_key/);
+    assert.throws(() => queue.deadLetters("json.n == 1"), /deadLetters takes an object; its options are where/);
+    assert.throws(() => queue.attempts("failed"), /attempts takes an object/);
+    assert.throws(() => queue.job("t", 0, 0).attempts({ failed: true }), /attempts has no option failed/);
+    assert.deepEqual(requests, []);
+  });
+
+  test("a job is found by its name", async () => {
+    const { queue, requests } = scripted(Response.json({ redriven: 1 }));
+    const job = { topic: "orders", partition: 1, offset: 17 };
+    assert.deepEqual({ ...queue.job(" orders/1/17\n") }, job);
+    await queue.redrive({ jobs: ["orders/1/17"] });
+    assert.deepEqual(JSON.parse(requests[0].body), { jobs: [job] });
+    for (const name of ["orders", "orders/1", "orders/1/-17", "/1/17", "orders/1/17/0"]) assert.throws(() => queue.job(name), /TOPIC\/PARTITION\/OFFSET/);
+    assert.throws(() => queue.job("orders/1/9007199254740993"), RangeError);
+  });
+
+  test("a redrive sums the failures of its pages", async () => {
+    const first = Response.json({ redriven: 1, failed: 2, first_failure: "first", next_page_token: "a" });
+    const { queue } = scripted(first, Response.json({ redriven: 0, failed: 3, first_failure: "later" }));
+    assert.deepEqual(await queue.redrive({ where: "json.typo" }), { redriven: 1, failed: 5, first_failure: "first" });
+  });
+
   test("searches continue after an empty page", async () => {
     const unreadable = { topic: "t", partition: 0, offset: Number.MAX_SAFE_INTEGER, state: "dead" };
     const list = scripted(Response.json({ jobs: [], next_page_token: "a" }), Response.json({ jobs: [unreadable] }));

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
@@ -22,14 +23,19 @@ class _Positioned(Protocol):
     def offset(self) -> int | None: ...
 
 
-JobID: TypeAlias = _Positioned | Mapping[str, object] | tuple[str, int, int]
-"""A tuple of topic, partition and offset, or anything with those three, such as a WriteResult, a Record or a DeadLetter."""
+JobID: TypeAlias = _Positioned | Mapping[str, object] | tuple[str, int, int] | str
+"""A name like "orders/0/17", a tuple of topic, partition and offset, or anything with those three, such as a WriteResult or a Record."""
 
 _POSITION = ("topic", "partition", "offset")
 
 
 def job_id(job: object) -> types.QueueJobID:
     """Check a JobID, and convert it to the server's form."""
+    if isinstance(job, str):
+        name = re.fullmatch(r"([^/]+)/([0-9]+)/([0-9]+)", job.strip())
+        if not name:
+            raise ValueError(f'{job!r} is not the name of a job: use TOPIC/PARTITION/OFFSET, such as "orders/0/17"')
+        job = name[1], int(name[2]), int(name[3])
     parts = job if isinstance(job, tuple) else [job.get(n) if isinstance(job, Mapping) else getattr(job, n, None) for n in _POSITION]
     if len(parts) != len(_POSITION) or not isinstance(parts[0], str):
         raise TypeError(f'a job needs a topic, a partition and an offset, as in ("orders", 0, 17), which this {type(job).__name__} lacks')

@@ -358,6 +358,14 @@ class QueueRedriven(TypedDict):
     """
     Present if a search has not reached its end. Repeat the request with it as `page_token`.
     """
+    failed: NotRequired[int]
+    """
+    The number of records that this request skipped because `where` could not be evaluated.
+    """
+    first_failure: NotRequired[str]
+    """
+    The first skipped record and the reason.
+    """
 
 
 BackoffM: TypeAlias = int
@@ -902,7 +910,7 @@ class Schedule(TypedDict):
     topic: str
     record: NotRequired[ScheduleRecord]
     """
-    Absent in a list, and for a user who is not the owner and may not read the topic.
+    Absent in a list, and for a user who has not supplied it and may not read the topic.
     """
     missed: str
     paused: bool

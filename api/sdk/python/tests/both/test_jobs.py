@@ -56,6 +56,20 @@ async def test_a_wrong_position_is_rejected(client, position):
         client.queue("q").job(*position)
 
 
+async def test_a_job_is_found_by_its_name(client):
+    job = client.queue("q").job("orders/1/17")
+    assert (job.topic, job.partition, job.offset) == ("orders", 1, 17)
+    for name in ("orders", "orders/1", "orders/1/-17", "/1/17", "orders/1/17/0"):
+        with pytest.raises(ValueError, match="TOPIC/PARTITION/OFFSET"):
+            client.queue("q").job(name)
+
+
+async def test_a_redrive_sums_the_failures_of_its_pages(connect, proxy):
+    first = {"redriven": 1, "failed": 2, "first_failure": "first", "next_page_token": "a"}
+    proxy.on("/redrive", reply(200, first), reply(200, {"redriven": 0, "failed": 3, "first_failure": "later"}))
+    assert await connect(proxy.url).queue("q").redrive(where="json.typo") == {"redriven": 1, "failed": 5, "first_failure": "first"}
+
+
 async def test_a_canceled_job_loses_its_lock_and_the_worker_continues(client, topic, clock):
     await topic.write_batch(Message(text) for text in ("canceled", "next"))
     queue, stop, errors = client.queue(topic.name), runtime.Event(), []
@@ -83,7 +97,7 @@ async def test_dead_letters_are_listed_searched_and_redriven(client, topic):
     assert (search.failed, bool(search.first_failure)) == (1, True)
     with pytest.raises(chronik.InvalidRequestError):
         await queue.redrive(where="json.n >")
-    assert await queue.redrive(jobs=[letters[1], (topic.name, 0, 0)]) == {"redriven": 2}
+    assert await queue.redrive(jobs=[letters[1], f" {topic.name}/0/0\n"]) == {"redriven": 2}
     assert await queue.redrive(where="json.n > 1") == {"redriven": 2}
     assert [letter.offset async for letter in queue.dead_letters()] == [1]
     assert await queue.purge() == {"purged": 4}

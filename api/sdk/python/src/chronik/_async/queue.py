@@ -73,7 +73,7 @@ class AsyncQueue:
     @overload
     def job(self, topic: str, partition: int, offset: int, /) -> AsyncJobHandle: ...
     def job(self, *position: object) -> AsyncJobHandle:
-        """Return one job, without a request: `queue.job("orders", 0, 17)`, or the job of a write's result, a record or a dead letter."""
+        """Return one job, without a request: `queue.job("orders/0/17")`, or the job of a write's result, a record or a dead letter."""
         return AsyncJobHandle(self._transport, self._path, job_id(position[0] if len(position) == 1 else position))
 
     def dead_letters(self, *, where: str | None = None, decode: bool = False, page_size: int | None = None) -> AsyncDeadLetters:
@@ -91,31 +91,35 @@ class AsyncQueue:
     async def redrive(self, *, jobs: Iterable[JobID] = _OMITTED, where: str = _OMITTED) -> types.QueueRedriven:
         """Deliver dead jobs again: up to 1,000 `jobs`, those that dead_letters(where=where) finds, or without arguments all.
 
-        An empty `jobs` selects nothing. None and an empty `where` are errors.
+        An empty `jobs` selects nothing. None and an empty `where` are errors. If `where` could not be evaluated for
+        some jobs, they stay dead, and the result has `failed` and `first_failure`.
         """
         body: types.QueueRedrive = {}
         if jobs is not _OMITTED:
             if where is not _OMITTED:
                 raise ValueError("pass either jobs or where")
-            if jobs is None:
-                raise TypeError("jobs must be a list, not None: omit it to select all dead jobs")
+            if jobs is None or isinstance(jobs, str):
+                raise TypeError(f"jobs must be a list, not {jobs!r}: omit it to select all dead jobs")
             body["jobs"] = [job_id(job) for job in jobs]
             if not body["jobs"]:
                 return {"redriven": 0}
         elif where is not _OMITTED:
             body["where"] = expression(where)
-        redriven = 0
+        total: types.QueueRedriven = {"redriven": 0}
         while True:
             request = Request("POST", self._path + "/redrive", body=dump_json(body), wait=SCAN_WAIT if "where" in body else 0)
             try:
                 page = await self._transport.call(request)
             except ChronikError as error:
-                if redriven:  # the earlier pages are applied
+                if total["redriven"]:  # the earlier pages are applied
                     error.outcome = "unknown"
                 raise
-            redriven += page["redriven"]
+            total["redriven"] += page["redriven"]
+            if page.get("failed"):
+                total["failed"] = total.get("failed", 0) + page["failed"]
+                total.setdefault("first_failure", page.get("first_failure", ""))
             if not page.get("next_page_token"):
-                return {"redriven": redriven}
+                return total
             body["page_token"] = page["next_page_token"]
 
     async def purge(self, *, include_dead: bool = False) -> types.QueuePurged:
