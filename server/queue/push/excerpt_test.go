@@ -1,6 +1,7 @@
 package push
 
 import (
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -69,6 +70,25 @@ func TestExcerptOfEscapedCredentials(t *testing.T) {
 					t.Errorf("%s broken off after %d bytes: %s", spelling, end, got)
 				}
 			}
+		}
+	}
+}
+
+func TestExcerptAmongDamagedEscapes(t *testing.T) {
+	pieces := strings.Fields(`\ \u \ud83d \ude00 \u00 41 & # x ; &amp &nGt; &#0; % %25 %5C + ` + "\xff €")
+	secrets, r := credentialsOf(&queue.Push{Authorization: "S3CR3T/S3CR3T"}), rand.New(rand.NewPCG(1, 2))
+	noise := func() string {
+		var b strings.Builder
+		for range r.IntN(1 << r.IntN(10)) {
+			b.WriteString(pieces[r.IntN(len(pieces))])
+		}
+		return b.String()
+	}
+	for range 2000 {
+		body := noise() + " S3CR3T%2FS3CR3T" + noise()
+		text, _ := secrets.excerpt([]byte(body), r.IntN(2) == 0)
+		if strings.Contains(text, "S") || len(text) > attempts.MaxResponse || !utf8.ValidString(text) {
+			t.Fatalf("%q became %q", body, text)
 		}
 	}
 }
