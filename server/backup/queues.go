@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
@@ -33,6 +34,19 @@ func countQueues(c *client.ClusterBackup) (n int) {
 		}
 	}
 	return n
+}
+
+// hasQueueControls reports whether an entry is a queue with a filter, a rate limit or custom headers.
+func hasQueueControls(e client.EntryBackup) bool {
+	var q struct {
+		Settings struct {
+			Where     string
+			RateLimit any `json:"rate_limit"`
+			Push      struct{ Headers any }
+		}
+	}
+	s := &q.Settings
+	return e.Space == queueSpace && json.Unmarshal(e.Value, &q) == nil && (s.Where != "" || s.RateLimit != nil || s.Push.Headers != nil)
 }
 
 // statePartition is a partition that a delivery state refers to.
@@ -106,6 +120,7 @@ func (l *logTaking) writeStates(states staterecord.Table, ends map[statePartitio
 				}
 			}
 		}
+		staterecord.HideAdditions(builder, now, key)
 		// A restored partition may begin in a lower leader epoch than the one that wrote the state.
 		staterecord.AddHead(builder, now, key, &staterecord.Head{Session: state.Head.Session})
 		if err := flush(); err != nil {

@@ -123,6 +123,24 @@ func (r *restoring) checkSupport(ctx context.Context) error {
 	return nil
 }
 
+// checkQueueControls rejects a node of 4fbd93f2 if a queue has settings that it would ignore. The entries
+// must have their secrets, which include the custom headers.
+func (r *restoring) checkQueueControls(ctx context.Context, entries []client.EntryBackup) error {
+	i := slices.IndexFunc(entries, hasQueueControls)
+	if i < 0 {
+		return nil
+	}
+	// Schedules came with the same release.
+	err := again(ctx, func() error {
+		return r.c.Call(ctx, http.MethodGet, client.Path("schedules")+"?limit=1", nil, &struct{}{})
+	})
+	if code(err) == "not_found" {
+		return fmt.Errorf("%w: queue %q has a filter, a rate limit or custom headers, which the node's release ignores: "+
+			"upgrade every node first", ErrNewer, entries[i].Key)
+	}
+	return err
+}
+
 func (r *restoring) replication(t *client.TopicBackup) int16 {
 	if r.o.Replication > 0 && !restoredInternal(t.Name) { // an internal topic grows with the cluster
 		return r.o.Replication
@@ -165,6 +183,9 @@ func (r *restoring) begin(ctx context.Context) error {
 	cluster.NextProducer += producerGap
 	var err error
 	if cluster.Entries, err = r.entriesToRestore(ctx); err != nil {
+		return err
+	}
+	if err := r.checkQueueControls(ctx, cluster.Entries); err != nil {
 		return err
 	}
 	return again(ctx, func() error {

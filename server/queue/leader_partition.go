@@ -112,6 +112,11 @@ func (p *ledPartition) loadState() error {
 	if err != nil {
 		return err
 	}
+	if len(stored) > 0 && stored[0].Number < 0 && !p.l.catalog.entries.Allows(format.JobOutcomes) {
+		if err := p.l.catalog.Sync(ctx); err != nil { // a node that only lags must not drop the additions
+			return err
+		}
+	}
 	q, current, err := p.l.leadershipOf(p.id)
 	if err != nil || current != p.leadership {
 		return errSuperseded

@@ -94,9 +94,6 @@ func (rs *Restorer) Append(ctx context.Context, topic string, p int32, batches [
 	if err := checkContiguous(batches); err != nil {
 		return 0, fmt.Errorf("restore %s/%d: %w", topic, p, err)
 	}
-	if err := rs.checkRestoredQueueState(ctx, topic, batches); err != nil {
-		return 0, err
-	}
 	if err := rs.checkRestoredBatches(ctx, batches); err != nil {
 		return 0, err
 	}

@@ -44,6 +44,16 @@ func (k Key) Append(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(b, uint32(k.Partition)), k.Generation)
 }
 
+// companion returns the key under which the pages with negative numbers are stored. No topic has its id, so
+// release 4fbd93f2, which cannot load those pages, omits them from backups and deletes them as obsolete.
+// The function is its own inverse.
+func (k Key) companion() Key {
+	for i := range k.Topic {
+		k.Topic[i] = ^k.Topic[i]
+	}
+	return k
+}
+
 // ReadKey reverses Key.Append.
 func ReadKey(r *binread.Reader) (k Key) {
 	r.Fill(k.Queue[:])
@@ -83,8 +93,15 @@ func AddHead(b *record.Builder, now int64, k Key, h *Head) {
 // AddPage adds the record of a page to a batch. Nil data deletes the page.
 func AddPage(b *record.Builder, now int64, k Key, number int64, data []byte) {
 	var key [1 + KeyLen + binary.MaxVarintLen64]byte
+	if number < 0 {
+		k = k.companion()
+	}
 	b.Append(now, binary.AppendVarint(k.Append(append(key[:0], kindPage)), number), data, nil)
 }
+
+// HideAdditions adds a record that makes release 4fbd93f2 forget the earlier pages of a state that have negative
+// numbers, and that Replay ignores. That release rejects a backup in which it cannot load every state.
+func HideAdditions(b *record.Builder, now int64, k Key) { AddHead(b, now, k.companion(), nil) }
 
 // State is the stored state of one queue and partition. A page's data is never modified.
 type State struct {
@@ -140,7 +157,9 @@ func (t Table) apply(key, value []byte) error {
 	kind, k := r.Byte(), ReadKey(&r)
 	var number int64
 	if kind == kindPage {
-		number = r.Varint()
+		if number = r.Varint(); number < 0 {
+			k = k.companion()
+		}
 	} else if kind != kindHead {
 		r.Fail("unknown kind of record; a newer release may have written it")
 	}

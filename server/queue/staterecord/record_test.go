@@ -12,6 +12,8 @@ import (
 
 const encodedKey = "01000000000000000000000000000000" + "02000000000000000000000000000000" + "00000003" + "00000004"
 
+const companionKey = "01000000000000000000000000000000" + "fdffffffffffffffffffffffffffffff" + "00000003" + "00000004"
+
 func someKey() Key { return Key{Queue: [16]byte{1}, Topic: [16]byte{2}, Partition: 3, Generation: 4} }
 
 func reader(t *testing.T, add func(*record.Builder)) *record.Reader {
@@ -28,6 +30,7 @@ func reader(t *testing.T, add func(*record.Builder)) *record.Reader {
 
 func someRecords(b *record.Builder) {
 	AddPage(b, 0, someKey(), -1, []byte("ab"))
+	HideAdditions(b, 0, someKey())
 	AddPage(b, 0, someKey(), 300, []byte("c"))
 	AddPage(b, 0, someKey(), 300, nil)
 	AddHead(b, 0, someKey(), &Head{LeaderEpoch: 5, Session: 6, Sequence: 128})
@@ -41,7 +44,8 @@ func TestStoredFormat(t *testing.T) {
 		got = append(got, hex.EncodeToString(rec.Key)+" "+hex.EncodeToString(rec.Value))
 	}
 	want := []string{
-		"02" + encodedKey + "01 6162", "02" + encodedKey + "d804 63", "02" + encodedKey + "d804 ", "01" + encodedKey + " 05068001",
+		"02" + companionKey + "01 6162", "01" + companionKey + " ",
+		"02" + encodedKey + "d804 63", "02" + encodedKey + "d804 ", "01" + encodedKey + " 05068001",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q\nwant %q", got, want)

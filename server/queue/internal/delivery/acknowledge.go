@@ -63,7 +63,7 @@ func (s *State) Acknowledge(a Ack) bool {
 		}
 	}
 	// Only an accept is valid without the lock: the work has been done.
-	if held <= a.Last-a.First && (a.Action != Accept || s.dead.anyBetween(a.First, a.Last) || s.countCanceled(a.First, a.Last) > 0) {
+	if held <= a.Last-a.First && (a.Action != Accept || s.dead.anyBetween(a.First, a.Last) || s.anyCanceled(a.First, a.Last)) {
 		return false
 	}
 	for i := range list {
@@ -74,10 +74,31 @@ func (s *State) Acknowledge(a Ack) bool {
 	return true
 }
 
-// countCanceled returns how many of the examined offsets from first to last are known to be canceled.
-func (s *State) countCanceled(first, last int64) (n int64) {
+// anyCanceled reports whether one of the examined offsets from first to last is known to be canceled.
+func (s *State) anyCanceled(first, last int64) bool {
 	for offset := first; offset <= last; offset++ {
-		if s.wasCanceled(offset) {
+		if s.Job(Record{Offset: offset}).State == Canceled {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *State) heldBy(e *entry, member string) bool {
+	return e != nil && e.phase == locked && s.locks.get(e.offset).member == member
+}
+
+// wasWithdrawn reports whether an operator may have taken an examined record from its worker: it is canceled, or
+// may have been resent since.
+func (s *State) wasWithdrawn(offset int64) bool {
+	j := s.Job(Record{Offset: offset})
+	return j.State == Canceled || j.Redrives > 0 && s.outcomes.resendLease != 0
+}
+
+// countWithdrawn omits the records that the member holds.
+func (s *State) countWithdrawn(member string, first, last int64) (n int64) {
+	for offset := first; offset <= last; offset++ {
+		if !s.heldBy(s.find(offset), member) && s.wasWithdrawn(offset) {
 			n++
 		}
 	}
@@ -85,7 +106,7 @@ func (s *State) countCanceled(first, last int64) (n int64) {
 }
 
 // AcknowledgeMember applies all acknowledgements of a Kafka member, or none if it does not hold
-// all of their records. As in Kafka, offsets below the log's start are ignored. A canceled record
+// all of their records. As in Kafka, offsets below the log's start are ignored. A canceled or resent record
 // makes it return false too, but the others are applied, so that they are not delivered twice.
 func (s *State) AcknowledgeMember(member string, acks []Ack) bool {
 	valid := true
@@ -95,14 +116,14 @@ func (s *State) AcknowledgeMember(member string, acks []Ack) bool {
 		}
 		unheld := a.Last + 1 - max(a.First, s.logStart)
 		for _, e := range s.between(max(a.First, s.logStart), a.Last+1) {
-			if e.phase == locked && s.locks.get(e.offset).member == member {
+			if s.heldBy(&e, member) {
 				unheld--
-			} else if e.unfinished() {
+			} else if e.unfinished() && !s.wasWithdrawn(e.offset) {
 				return false
 			}
 		}
 		if unheld > 0 && a.Action != Gap {
-			if valid = false; unheld > maxMemberCanceled || s.countCanceled(max(a.First, s.logStart), a.Last) < unheld {
+			if valid = false; unheld > maxMemberCanceled || s.countWithdrawn(member, max(a.First, s.logStart), a.Last) < unheld {
 				return false
 			}
 		}
@@ -110,7 +131,7 @@ func (s *State) AcknowledgeMember(member string, acks []Ack) bool {
 	for _, a := range acks {
 		list := s.between(a.First, a.Last+1)
 		for i := range list {
-			if e := &list[i]; e.phase == locked && (e.offset >= s.logStart || s.locks.get(e.offset).member == member) {
+			if e := &list[i]; s.heldBy(e, member) {
 				s.apply(e, &a)
 			}
 		}

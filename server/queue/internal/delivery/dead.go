@@ -218,28 +218,48 @@ func (s *State) redrive(list []deadRecord) int64 {
 	return int64(len(list))
 }
 
-// revive adds entries for finished records, which are in offset order. It takes time in proportion to all entries.
+// revive adds entries for finished records, which are in offset order.
 func (s *State) revive(list []deadRecord) {
 	// A record whose end is not stored yet still has an entry.
 	listed := func(offset int64) bool { _, ok := findDead(list, offset); return ok }
-	s.entries = slices.DeleteFunc(s.entries, func(e entry) bool { return listed(e.offset) })
 	s.store.finished = slices.DeleteFunc(s.store.finished, listed)
 	s.store.flushed = slices.DeleteFunc(s.store.flushed, listed)
+	entryOf := func(d deadRecord) entry {
+		return entry{offset: d.offset, due: s.now, key: d.key, redrives: max(d.redrives+1, 1)}
+	}
+	if len(list) == 1 && (list[0].key == 0 || !s.cfg.OrderByKey) {
+		s.insert(entryOf(list[0]))
+	} else { // this takes time in proportion to all entries
+		s.entries = slices.DeleteFunc(s.entries, func(e entry) bool { return listed(e.offset) })
+		for _, d := range list {
+			s.entries = append(s.entries, entryOf(d))
+		}
+		slices.SortFunc(s.entries, func(a, b entry) int { return cmp.Compare(a.offset, b.offset) })
+		s.reindex()
+	}
 	for _, d := range list {
-		s.entries = append(s.entries, entry{offset: d.offset, due: s.now, key: d.key, redrives: max(d.redrives+1, 1)})
 		if d.letter().Exists() {
 			s.dead.redriven[d.offset] = d.letter()
 		}
-	}
-	slices.SortFunc(s.entries, func(a, b entry) int { return cmp.Compare(a.offset, b.offset) })
-	s.reindex()
-	for _, d := range list {
 		if n := s.notes.get(d.offset); n.ending != Waiting {
 			n.ending = Waiting
 			s.setNote(n)
 		}
 		s.changed(d.offset)
 	}
+}
+
+// insert adds an available entry that belongs to no key chain. It replaces one that has ended.
+func (s *State) insert(e entry) {
+	i := s.search(e.offset)
+	if i < len(s.entries) && s.entries[i].offset == e.offset {
+		s.count[s.entries[i].phase]--
+		s.entries[i] = e
+	} else {
+		s.entries = slices.Insert(s.entries, i, e)
+	}
+	s.count[e.phase]++
+	s.schedule(&s.entries[i])
 }
 
 // TrimmedDead returns the partitions with the letters of dead or redriven records below the log's
@@ -273,6 +293,7 @@ func (s *State) ForgetDead(letterStarts map[int32]int64) {
 			s.Missing(offset)
 		}
 	}
+	s.dropTrimmedNotes()
 }
 
 // forget drops the matching dead records, which it visits in offset order.

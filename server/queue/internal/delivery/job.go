@@ -52,6 +52,8 @@ type Job struct {
 	HasKey bool `json:",omitempty"`
 	// IfMatches means that the record is skipped instead, unless it matches the current filter.
 	IfMatches bool `json:"-"`
+	// Dying means that it waits only for its dead letter.
+	Dying bool `json:"-"`
 }
 
 // deliveries includes a current lock.
@@ -89,7 +91,7 @@ func (s *State) Job(r Record) Job {
 		if s.Stalled() {
 			j.Detail = "the partition has reached its limit of delayed records before this one"
 		}
-	case r.Offset < o.knownFrom:
+	case r.Offset < o.knownFrom, r.Offset < o.formerFilterEnd && !o.wasPurged(r.Offset):
 		j.State, j.Deliveries = Done, UnknownDeliveries
 	default:
 		if j.State, j.Deliveries, j.IfMatches = Accepted, 1, r.Offset >= o.filterFrom; o.wasPurged(r.Offset) {
@@ -110,18 +112,13 @@ func (s *State) describeEntry(j *Job, e *entry) {
 	case e.phase == locked:
 		j.State, j.Until = Locked, s.locks.get(e.offset).deadline
 	case e.phase == dying:
-		j.Detail = "it has failed, and is dead once its dead letter is written"
+		j.Dying, j.Detail = true, "it has failed, and is dead once its dead letter is written"
 	case e.phase != ready && e.due > s.now:
 		j.State, j.Until = Delayed, e.due
 	}
 	if e.phase == queued {
 		j.Detail = "an earlier record with its key is not finished"
 	}
-}
-
-// wasCanceled reports whether an examined record is known to be canceled.
-func (s *State) wasCanceled(offset int64) bool {
-	return s.Job(Record{Offset: offset}).State == Canceled
 }
 
 // Cancel ends an unfinished or dead record. Like MakeDue and Resend, it returns false and changes nothing
@@ -158,7 +155,15 @@ func (s *State) Skip(offset int64) {
 	}
 }
 
-// MakeDue ends the delay of a delayed record.
+// SkipNoted is SkipTo past a record that does not match the filter now, but might when it is looked up.
+func (s *State) SkipNoted(offset int64) {
+	s.SkipTo(offset + 1)
+	if n := s.notes.get(offset); n.ending != Canceled {
+		s.noteEnding(offset, Skipped, 0, n.redrives)
+	}
+}
+
+// MakeDue ends the delay of a record. One that has not been examined also passes MaxDelayed.
 func (s *State) MakeDue(offset int64) bool {
 	if offset >= s.next {
 		n := s.notes.get(offset)
@@ -171,14 +176,19 @@ func (s *State) MakeDue(offset int64) bool {
 	return true
 }
 
-// Resend makes a finished or dead record available with a delivery count of zero. Earlier leases no longer accept it.
+// Resend makes a finished, dying or dead record available with a delivery count of zero. Earlier leases no longer accept it.
 func (s *State) Resend(r Record) bool {
 	n, o := s.notes.get(r.Offset), &s.outcomes
+	e := s.find(r.Offset)
 	switch d, dead := s.dead.find(r.Offset); {
 	case r.Offset >= s.next:
 		if n.ending, n.dueNow, n.redrives = Waiting, true, max(n.redrives+1, 1); !s.mark(n) {
 			return false
 		}
+	case e != nil && e.phase == dying:
+		d = deadRecord{offset: e.offset, key: e.key, redrives: e.redrives, letterPartition: -1} // its last letter stays in redriven
+		s.setPhase(e, finished)
+		s.revive([]deadRecord{d})
 	case dead:
 		s.removeDead([]deadRecord{d})
 		s.revive([]deadRecord{d})
@@ -201,7 +211,7 @@ func (s *State) mark(n note) bool {
 	}
 	n.changedAt = s.nowMillis()
 	s.notes.addMark(n)
-	s.store.dirty[pageOf(n.offset)] = struct{}{}
+	s.notesChanged(pageOf(n.offset))
 	s.stalled = s.stalled && !n.dueNow && n.offset != s.next
 	s.limitNotes()
 	return true

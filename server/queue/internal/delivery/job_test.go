@@ -1,7 +1,6 @@
 package delivery
 
 import (
-	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -47,14 +46,14 @@ func notedSample(t testing.TB) *fixture {
 	return f
 }
 
-// The fixture is a stored format: change it only together with notesVersion.
+// The fixture is a stored format: change it only together with pageVersion.
 func TestNotesFormat(t *testing.T) {
 	f := notedSample(t)
 	var got strings.Builder
 	for _, p := range f.disk.pages() {
 		fmt.Fprintf(&got, "%d %x\n", p.Number, p.Data)
 	}
-	if want, err := os.ReadFile("testdata/pages-v2.golden"); err != nil || got.String() != string(want) {
+	if want, err := os.ReadFile("testdata/additions.golden"); err != nil || got.String() != string(want) {
 		t.Fatalf("the pages are\n%swant\n%s%v", &got, want, err)
 	}
 	f.expectJobs(0, "accepted 2", "canceled 2", "dead 1", "waiting 0", "canceled 0")
@@ -65,23 +64,7 @@ func TestNotesFormat(t *testing.T) {
 	}
 }
 
-func TestCorruptNotes(t *testing.T) {
-	head := notedSample(t).disk.pages()[0]
-	for name, pages := range map[string][]Page{
-		"older header":   {{headerPage, header{frontier: 100}.encode()}, {1, []byte{2, 0}}},
-		"short header":   {{headerPage, head.Data[:len(head.Data)-1]}},
-		"unknown ending": {head, {1, []byte{2, 1, byte(Locked), 0, 0, 0, 0}}},
-		"unknown flag":   {head, {1, []byte{2, 1, 32, 0, 0, 0, 0}}},
-		"noted twice":    {head, {1, []byte{2, 2, 1, 5, 0, 0, 0, 1, 5, 0, 0, 0}}},
-		"unknown reason": {head, {1, []byte{2, 1, noteHasError, 0, 0, 0, 0, 0, 1}}},
-	} {
-		if _, err := Load(testConfig(), Session{LogEnd: 100}, pages); !errors.Is(err, ErrCorrupt) {
-			t.Errorf("%s: %v", name, err)
-		}
-	}
-}
-
-func TestUpgradeFromVersion1(t *testing.T) {
+func TestUpgradeFromPagesWithoutAdditions(t *testing.T) {
 	f := sample(t)
 	f.cfg.Outcomes = true
 	f.reload()
@@ -98,8 +81,8 @@ func TestFirstDeliveriesNeedNoNotes(t *testing.T) {
 	f := newFixture(t, 3, withOutcomes)
 	f.receive(0, 1, 2)
 	f.ack(Accept, 0, 2)
-	if f.sync(); f.notes.count != 0 || f.disk[1][0] != pageVersion {
-		t.Errorf("%d notes, and the page %x", f.notes.count, f.disk[1])
+	if f.sync(); f.notes.count != 0 || f.disk[additionsOf(1)] != nil {
+		t.Errorf("%d notes, and the pages %x", f.notes.count, f.disk)
 	}
 }
 

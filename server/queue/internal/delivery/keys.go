@@ -13,7 +13,8 @@ func HashKey(key []byte) uint64 {
 	return max(h.Sum64(), 1)
 }
 
-// keyChains link the entries of each key in offset order. They are empty without OrderByKey.
+// keyChains link the entries of each key in offset order, except that a locked one precedes those that were
+// redriven during its lock. They are empty without OrderByKey.
 type keyChains struct {
 	last      map[uint64]int64 // by key
 	successor map[int64]int64  // by offset
@@ -32,6 +33,31 @@ func (s *State) link(e *entry) {
 		s.keys.successor[previous], e.behind = e.offset, true
 	}
 	s.keys.last[e.key] = e.offset
+}
+
+// yieldKey moves the first entry of a chain, whose lock is ending, behind those with lower offsets.
+func (s *State) yieldKey(e *entry) {
+	first, ok := s.keys.successor[e.offset]
+	if !ok || first > e.offset {
+		return
+	}
+	previous, next := first, first
+	for ok && next < e.offset {
+		previous = next
+		next, ok = s.keys.successor[previous]
+	}
+	if s.keys.successor[previous], e.behind = e.offset, true; ok {
+		s.keys.successor[e.offset] = next
+	} else {
+		delete(s.keys.successor, e.offset)
+		s.keys.last[e.key] = e.offset
+	}
+	head := s.find(first)
+	if head.behind = false; head.phase == queued {
+		s.schedule(head)
+	} else if head.phase == retired {
+		s.retire(head)
+	}
 }
 
 // retire removes a finished entry and unblocks its successor. An entry that finished out of

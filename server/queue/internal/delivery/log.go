@@ -103,6 +103,7 @@ func (s *State) Trim(logStart int64) {
 		s.advanceFrontier(logStart)
 		s.next, s.stalled = logStart, false
 	}
+	s.dropTrimmedNotes()
 }
 
 // Missing ends an unfinished record that can no longer be read. It counts as expired unless

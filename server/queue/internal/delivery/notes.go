@@ -26,9 +26,6 @@ type note struct {
 	dueNow               bool     // the record's delay does not apply when it is examined
 }
 
-// decisive reports whether the record would seem accepted without the note.
-func (n *note) decisive() bool { return n.ending == Canceled || n.ending == Skipped }
-
 // noteTable holds the notes. Those from the frontier on are marks: they apply when their record is
 // examined, and are never evicted.
 type noteTable struct {
@@ -110,6 +107,7 @@ func (s *State) setNote(n note) {
 	n.changedAt, n.dueNow = s.nowMillis(), false
 	s.notes.set(n)
 	s.changed(n.offset)
+	s.notesChanged(pageOf(n.offset))
 	s.limitNotes()
 }
 
@@ -141,21 +139,23 @@ func StoredReason(reason string) string {
 	return strings.Clone(strings.ToValidUTF8(reason[:MaxStoredReason], ""))
 }
 
-// evictNotes limits the decisive notes and the others separately, so that retries do not evict cancellations.
+// evictNotes limits three kinds of notes separately, so that neither retries nor a filter evict cancellations.
 func (s *State) evictNotes() {
-	var decisive, others []note
+	var canceled, skipped, others []note
 	for _, list := range s.notes.pages {
 		for _, n := range list {
 			switch {
 			case n.offset >= s.store.frontier:
-			case n.decisive():
-				decisive = append(decisive, n)
+			case n.ending == Canceled:
+				canceled = append(canceled, n)
+			case n.ending == Skipped:
+				skipped = append(skipped, n)
 			default:
 				others = append(others, n)
 			}
 		}
 	}
-	for _, list := range [][]note{decisive, others} {
+	for _, list := range [][]note{canceled, skipped, others} {
 		if len(list) <= s.maxNotes() {
 			continue
 		}
@@ -163,11 +163,34 @@ func (s *State) evictNotes() {
 			return cmp.Or(cmp.Compare(a.changedAt, b.changedAt), cmp.Compare(a.offset, b.offset))
 		})
 		for _, n := range list[:len(list)-s.maxNotes()] {
-			s.notes.remove(n.offset)
-			s.store.dirty[pageOf(n.offset)] = struct{}{}
-			s.outcomes.forget(n)
+			s.dropNote(n)
 		}
 	}
 	s.notes.added = 0
+	s.outcomes.update()
+}
+
+func (s *State) dropNote(n note) {
+	s.notes.remove(n.offset)
+	s.notesChanged(pageOf(n.offset))
+	s.outcomes.forget(n)
+}
+
+// dropTrimmedNotes drops the notes of finished records that have left the log. It keeps those that a late
+// acknowledgement, or the retry of a cancellation or redrive, may need.
+func (s *State) dropTrimmedNotes() {
+	for number, list := range s.notes.pages {
+		if firstOffset(number) >= s.logStart {
+			continue
+		}
+		end, _ := searchNotes(list, s.logStart)
+		for _, n := range slices.Backward(list[:end]) {
+			_, dead := s.dead.find(n.offset)
+			e := s.find(n.offset)
+			if !dead && (e == nil || !e.unfinished()) && n.redrives == 0 && (n.ending != Canceled || n.deliveries == 0) {
+				s.dropNote(n)
+			}
+		}
+	}
 	s.outcomes.update()
 }

@@ -13,13 +13,14 @@ type span struct{ first, end int64 }
 
 // outcomes says how the finished records without a note have ended. Call update after a change.
 type outcomes struct {
-	kept bool // the state has version 2
+	kept   bool   // the state has additions
+	series uint32 // the session in which they began
 	// Below knownFrom their ending is unknown, and below exactFrom their deliveries and redrives.
 	knownFrom, exactFrom int64
-	// filter has selected the records from filterFrom on. Between knownFrom and that, there was none.
-	filter     uint64
-	filterFrom int64
-	purged     []span // sorted by their ends; they may overlap
+	// filter has selected the records from filterFrom on. Below formerFilterEnd another one may have, and in between none.
+	filter                      uint64
+	filterFrom, formerFilterEnd int64
+	purged                      []span // sorted by their ends; they may overlap
 	// lostRedrives is the highest count of redrives that was forgotten. A resend counts on from it, so
 	// that no two deliveries have the same identity.
 	lostRedrives uint16
@@ -38,7 +39,7 @@ func (o *outcomes) update() {
 		o.knownFrom = max(o.knownFrom, o.purged[excess-1].end)
 	}
 	o.purged = slices.DeleteFunc(o.purged, func(s span) bool { return s.end <= max(s.first, o.knownFrom) })
-	if o.plainFrom = max(o.knownFrom, o.exactFrom); len(o.purged) > 0 {
+	if o.plainFrom = max(o.knownFrom, o.exactFrom, o.formerFilterEnd); len(o.purged) > 0 {
 		o.plainFrom = max(o.plainFrom, o.purged[len(o.purged)-1].end)
 	}
 	o.encoded = string(o.encode())
@@ -66,6 +67,7 @@ func (o *outcomes) forget(n note) {
 // restart drops what concerns the records from an offset on, which are examined again.
 func (o *outcomes) restart(next int64, firstLease uint64) {
 	o.knownFrom, o.exactFrom, o.filterFrom = min(o.knownFrom, next), min(o.exactFrom, next), min(o.filterFrom, next)
+	o.formerFilterEnd = min(o.formerFilterEnd, next)
 	for i := range o.purged {
 		o.purged[i].end = min(o.purged[i].end, next)
 	}
@@ -76,16 +78,23 @@ func (o *outcomes) restart(next int64, firstLease uint64) {
 
 func issuedAfter(lease, other uint64) bool { return int64(lease-other) > 0 }
 
-// KeepsOutcomes reports whether the state has version 2, which the operations on jobs require.
+// KeepsOutcomes reports whether the state has additions, which the operations on jobs require.
 func (s *State) KeepsOutcomes() bool { return s.outcomes.kept }
+
+// assumedRedrives exceeds the redrives of a record that has ended without additions. It varies, in case
+// the record was resent under earlier additions that have been lost.
+func assumedRedrives(series uint32) uint16 { return uint16(1000 + 100*(series%500)) }
 
 func (s *State) configureOutcomes() {
 	switch o := &s.outcomes; {
 	case !o.kept && s.cfg.Outcomes:
-		*o = outcomes{kept: true, knownFrom: s.next, filter: s.cfg.Filter, filterFrom: s.next}
+		*o = outcomes{kept: true, knownFrom: s.next, filter: s.cfg.Filter, filterFrom: s.next, series: s.store.session}
+		if s.next > s.store.origin {
+			o.lostRedrives = assumedRedrives(o.series)
+		}
 	case o.kept && o.filter != s.cfg.Filter:
 		if o.filter != 0 {
-			o.knownFrom = s.next
+			o.formerFilterEnd = s.next
 		}
 		o.filter, o.filterFrom = s.cfg.Filter, s.next
 	}

@@ -14,11 +14,9 @@ var ErrCorrupt = errors.New("the stored delivery state is corrupt or has a newer
 // The page format is described in server/queue/FORMAT.md.
 const (
 	pageVersion = 1
-	// notesVersion is that of a header with outcomes, and of a page with notes.
-	notesVersion = 2
-	headerPage   = 0
-	pageOffsets  = 512
-	maxOffset    = 1 << 62
+	headerPage  = 0
+	pageOffsets = 512
+	maxOffset   = 1 << 62
 	// MaxStoredReason is where a reason is truncated, which keeps a page smaller than a write.
 	MaxStoredReason = 256
 )
@@ -39,34 +37,27 @@ func firstOffset(number int64) int64 { return (number - 1) * pageOffsets }
 type header struct {
 	frontier, expired int64
 	epoch             int32  // of the leader that wrote it
-	outcomes          string // encoded; empty in version 1
+	outcomes          string // encoded, for the additions; empty without them
 }
 
 func (h header) encode() []byte {
 	b := binary.AppendUvarint(binary.AppendUvarint([]byte{pageVersion}, uint64(h.frontier)), uint64(h.expired))
-	if h.outcomes != "" {
-		b[0] = notesVersion
-	}
-	return append(binary.AppendUvarint(b, uint64(h.epoch)), h.outcomes...)
+	return binary.AppendUvarint(b, uint64(h.epoch))
 }
 
-func openPage(data []byte) (r binread.Reader, version byte) {
-	r = binread.New(data)
-	if version = r.Byte(); version != pageVersion && version != notesVersion {
+func openPage(data []byte) binread.Reader {
+	r := binread.New(data)
+	if r.Byte() != pageVersion {
 		r.Fail("unknown version")
 	}
-	return r, version
+	return r
 }
 
-func decodeHeader(data []byte) (h header, o outcomes, err error) {
-	r, version := openPage(data)
-	h = header{frontier: int64(r.UvarintMax(maxOffset)), expired: int64(r.UvarintMax(math.MaxInt64))}
+func decodeHeader(data []byte) (header, error) {
+	r := openPage(data)
+	h := header{frontier: int64(r.UvarintMax(maxOffset)), expired: int64(r.UvarintMax(math.MaxInt64))}
 	h.epoch = int32(r.UvarintMax(math.MaxInt32))
-	if version == notesVersion {
-		o = readOutcomes(&r)
-		h.outcomes = string(o.encode())
-	}
-	return h, o, r.End(ErrCorrupt)
+	return h, r.End(ErrCorrupt)
 }
 
 // encodePage returns nil if the page lists no record.
@@ -74,10 +65,6 @@ func (s *State) encodePage(number int64) []byte {
 	first := firstOffset(number)
 	entries, dead := s.between(first, min(first+pageOffsets, s.store.frontier)), s.dead.pages[number]
 	b := append(make([]byte, 0, 64), pageVersion)
-	if notes := s.notes.pages[number]; len(notes) > 0 {
-		b[0] = notesVersion
-		b = appendNotes(b, notes)
-	}
 	due := int64(0)
 	for i := range entries {
 		e := &entries[i]
@@ -145,13 +132,8 @@ func readRecord(r *binread.Reader, first int64) (flags byte, e entry, letter Loc
 }
 
 // decodePage adds the records of a page. It drops those from s.next on, which the log has lost.
-func (s *State) decodePage(page Page, logEnd int64) error {
-	r, version := openPage(page.Data)
-	if version == notesVersion && !s.outcomes.kept {
-		r.Fail("the header has an older version")
-	} else if version == notesVersion {
-		s.readNotes(&r, page.Number, logEnd)
-	}
+func (s *State) decodePage(page Page) error {
+	r := openPage(page.Data)
 	var listed [pageOffsets]bool
 	for due := int64(0); r.Len() > 0 && !r.Failed(); {
 		flags, e, letter := readRecord(&r, firstOffset(page.Number))

@@ -16,7 +16,8 @@ const (
 
 func (o *outcomes) encode() (b []byte) {
 	for _, n := range [...]uint64{
-		uint64(o.knownFrom), uint64(o.exactFrom), o.filter, uint64(o.filterFrom), uint64(o.lostRedrives), o.resendLease, uint64(len(o.purged)),
+		uint64(o.knownFrom), uint64(o.exactFrom), o.filter, uint64(o.filterFrom), uint64(o.formerFilterEnd),
+		uint64(o.lostRedrives), o.resendLease, uint64(len(o.purged)),
 	} {
 		b = binary.AppendUvarint(b, n)
 	}
@@ -28,7 +29,7 @@ func (o *outcomes) encode() (b []byte) {
 
 func readOutcomes(r *binread.Reader) outcomes {
 	offset := func() int64 { return int64(r.UvarintMax(maxOffset)) }
-	o := outcomes{kept: true, knownFrom: offset(), exactFrom: offset(), filter: r.Uvarint(), filterFrom: offset()}
+	o := outcomes{kept: true, knownFrom: offset(), exactFrom: offset(), filter: r.Uvarint(), filterFrom: offset(), formerFilterEnd: offset()}
 	o.lostRedrives, o.resendLease = uint16(r.UvarintMax(math.MaxUint16)), r.Uvarint()
 	for range r.UvarintMax(maxSpans) {
 		first := offset()
@@ -64,7 +65,8 @@ func appendNotes(b []byte, notes []note) []byte {
 }
 
 // readNotes adds the notes of a page. It drops those from logEnd on, whose records the log has lost.
-func (s *State) readNotes(r *binread.Reader, number, logEnd int64) {
+func (s *State) readNotes(page Page, logEnd int64) error {
+	r, number := binread.New(page.Data), additionsOf(page.Number)
 	var reasons []string
 	previous := note{offset: -1}
 	for range r.UvarintMax(pageOffsets) {
@@ -82,13 +84,13 @@ func (s *State) readNotes(r *binread.Reader, number, logEnd int64) {
 		}
 		switch {
 		case r.Failed():
-			return
+			return r.End(ErrCorrupt)
 		case flags >= 2*noteHasError || n.ending > Skipped:
 			r.Fail("unknown flags")
 		case n.offset <= previous.offset:
 			r.Fail("offsets out of order")
 		case n.offset >= logEnd:
-			s.store.dirty[number] = struct{}{}
+			s.notesChanged(number)
 		case n.offset >= s.next:
 			s.notes.addMark(n)
 		default:
@@ -96,4 +98,5 @@ func (s *State) readNotes(r *binread.Reader, number, logEnd int64) {
 		}
 		previous = n
 	}
+	return r.End(ErrCorrupt)
 }

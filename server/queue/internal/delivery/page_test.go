@@ -49,7 +49,7 @@ func TestPageFormat(t *testing.T) {
 func TestCorruptPages(t *testing.T) {
 	head := Page{headerPage, header{frontier: 100}.encode()}
 	for name, pages := range map[string][]Page{
-		"newer version":   {{headerPage, []byte{3, 0, 0, 0}}},
+		"newer version":   {{headerPage, []byte{2, 0, 0, 0}}},
 		"no header":       {{1, []byte{1, flagDead, 0}}},
 		"unknown flag":    {head, {1, []byte{1, 0x80, 0, 0, 0}}},
 		"cut short":       {head, {1, []byte{1, flagKey, 0, 1, 2}}},
@@ -97,13 +97,17 @@ func TestPartialWriteLosesNoRecord(t *testing.T) {
 // Whatever loads must be usable, and must be the same after it is written again.
 func FuzzLoad(f *testing.F) {
 	d := sample(f).disk
-	f.Add(d[0], d[1], d[2])
-	d = notedSample(f).disk
-	f.Add(d[0], d[1], d[2])
-	f.Fuzz(func(t *testing.T, head, one, two []byte) {
+	f.Add(d[0], d[1], d[2], []byte(nil), []byte(nil))
+	noted := notedSample(f)
+	d = noted.disk
+	f.Add(d[0], d[1], []byte{pageVersion}, noted.outcomes.encode(), appendNotes(nil, noted.notes.pages[1]))
+	f.Fuzz(func(t *testing.T, head, one, two, outcomes, notes []byte) {
 		cfg, session := testConfig(), Session{Now: epoch, LogEnd: maxOffset}
 		cfg.OrderByKey = true
 		d := disk{0: head, 1: one, 2: two}
+		if cfg.Outcomes = len(outcomes) > 0; cfg.Outcomes {
+			d.add(outcomes, notes)
+		}
 		s, err := Load(cfg, session, d.pages())
 		if err != nil {
 			return

@@ -31,12 +31,12 @@ type Config struct {
 	DeadLetters bool
 	// Mirrored logs begin with a hole up to their source's start, which is then trimmed.
 	Mirrored bool
-	// Outcomes allows version 2 pages, which keep errors and how records have ended.
+	// Outcomes allows additions: pages with negative numbers, which keep errors and how records have ended.
 	Outcomes bool
 	// Filter identifies the queue's filter, whose result for a finished record holds only while it is unchanged.
 	// It is 0 without a filter.
 	Filter uint64
-	// MaxNotes limits each of these: the canceled or skipped records that are remembered one by one, the other
+	// MaxNotes limits each of these: the canceled and the skipped records that are remembered one by one, the other
 	// records with notes, and the changed records that have not been examined. 0: defaultMaxNotes.
 	MaxNotes int
 	Mutation Mutation
@@ -229,6 +229,9 @@ func (s *State) setPhase(e *entry, to phase) {
 
 // schedule makes a record available as soon as its key and its due time allow.
 func (s *State) schedule(e *entry) {
+	if e.phase == locked && !e.behind {
+		s.yieldKey(e)
+	}
 	switch {
 	case e.behind:
 		s.setPhase(e, queued)
@@ -269,13 +272,20 @@ func (s *State) compact() {
 func (s *State) reindex() {
 	s.entries = slices.DeleteFunc(s.entries, func(e entry) bool { return e.phase >= retired })
 	s.count, s.ready, s.delayed, s.keys = [phases]int{}, offsetHeap{}, nil, keyChains{}
+	holders := map[uint64]*entry{} // a record that returns must wait for the worker that has its key
 	for i := range s.entries {
-		s.entries[i].follows = false
+		e := &s.entries[i]
+		if e.follows = false; e.phase == locked && holders[e.key] == nil {
+			holders[e.key] = e
+			s.link(e)
+		}
 	}
 	for i := range s.entries {
 		e := &s.entries[i]
 		s.count[e.phase]++
-		s.link(e)
+		if e.phase != locked || holders[e.key] != e {
+			s.link(e)
+		}
 		if e.available() {
 			s.schedule(e)
 		}

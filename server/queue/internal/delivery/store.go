@@ -23,7 +23,12 @@ type storeState struct {
 	frontier int64
 	epoch    int32
 	header   header // as last flushed
+	session  uint32
+	origin   int64
 	dirty    map[int64]struct{}
+	// dirtyNotes are those of the dirty pages whose notes have changed.
+	dirtyNotes map[int64]struct{}
+	sums       pageSums
 	// finished and flushed are the entries whose end is in no write yet, and in the current one.
 	finished, flushed []int64
 	// purges counts all purges, and the others those up to the current write and the last one.
@@ -47,10 +52,10 @@ type Session struct {
 // StoredEpoch returns the leader epoch in which pages were last written, or false if they have no
 // valid header. They describe no record of a later epoch.
 func StoredEpoch(pages []Page) (int32, bool) {
-	if len(pages) == 0 || pages[0].Number != headerPage {
+	if _, pages = splitPages(pages); len(pages) == 0 || pages[0].Number != headerPage {
 		return 0, false
 	}
-	h, _, err := decodeHeader(pages[0].Data)
+	h, err := decodeHeader(pages[0].Data)
 	return h.epoch, err == nil
 }
 
@@ -64,6 +69,15 @@ func (s *State) LeaseEpoch(lease uint64) int32 {
 
 // Load restores a state from its pages, which are in order. It has no locks.
 func Load(cfg Config, session Session, pages []Page) (*State, error) {
+	s, err := decode(cfg, session, pages)
+	if err == nil {
+		s.Configure(cfg)
+	}
+	return s, err
+}
+
+// decode ignores the additions without Config.Outcomes.
+func decode(cfg Config, session Session, pages []Page) (*State, error) {
 	s := &State{
 		cfg: cfg, now: session.Now, seed: session.Seed, lease: session.firstLease(),
 		locks: lockTable{blocks: map[int64]*lockBlock{}}, nextExpiry: Never, lastProbe: -1,
@@ -72,28 +86,38 @@ func Load(cfg Config, session Session, pages []Page) (*State, error) {
 			ranks: map[int64]rankRange{},
 		},
 		notes: noteTable{pages: map[int64][]note{}},
-		store: storeState{epoch: session.Epoch, header: header{frontier: -1}, dirty: map[int64]struct{}{}},
+		store: storeState{
+			epoch: session.Epoch, header: header{frontier: -1}, session: session.Number, origin: session.Origin,
+			dirty: map[int64]struct{}{}, dirtyNotes: map[int64]struct{}{}, sums: pageSums{pages: map[int64]uint32{}},
+		},
 	}
 	s.next = min(session.Origin, session.LogEnd)
+	additions, pages := splitPages(pages)
 	for i, page := range pages {
 		var err error
+		s.store.sums.set(page)
 		switch {
 		case i == 0 && page.Number == headerPage:
-			s.store.header, s.outcomes, err = decodeHeader(page.Data)
+			s.store.header, err = decodeHeader(page.Data)
 			s.next, s.expired = min(s.store.header.frontier, session.LogEnd), s.store.header.expired
 		case i == 0 || page.Number <= pages[i-1].Number || page.Number > pageOf(maxOffset):
 			err = fmt.Errorf("%w: unexpected page number", ErrCorrupt)
 		default:
-			err = s.decodePage(page, session.LogEnd)
+			err = s.decodePage(page)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("page %d: %w", page.Number, err)
 		}
 	}
+	if cfg.Outcomes {
+		if err := s.loadAdditions(additions, session.LogEnd); err != nil {
+			return nil, err
+		}
+	}
 	s.store.frontier, s.blank = s.next, s.next == 0
 	s.outcomes.restart(s.next, s.lease)
+	s.outcomes.update()
 	s.reindex()
-	s.Configure(cfg)
 	return s, nil
 }
 
@@ -106,10 +130,13 @@ func Truncate(pages map[int64][]byte, end int64) (map[int64][]byte, error) {
 	for _, number := range slices.Sorted(maps.Keys(pages)) {
 		list = append(list, Page{number, pages[number]})
 	}
-	h, o, _ := decodeHeader(pages[headerPage]) // Load reports a corrupt header
-	s, err := Load(Config{DeadLetters: true, Filter: o.filter}, Session{Epoch: h.epoch, LogEnd: end}, list)
+	h, _ := decodeHeader(pages[headerPage]) // decode reports a corrupt header
+	s, err := decode(Config{Outcomes: true}, Session{Epoch: h.epoch, LogEnd: end}, list)
 	if err != nil {
 		return nil, err
+	}
+	if pages[headerPage] == nil { // only the additions of a deleted state are left
+		return nil, nil
 	}
 	changed, _ := s.Flush(math.MaxInt)
 	pages = maps.Clone(pages)
@@ -161,16 +188,24 @@ func (s *State) Flush(maxBytes int) (pages []Page, complete bool) {
 	}
 	h := s.header()
 	pages, complete = []Page{{Number: headerPage}}, true
-	size := 2*pageOverhead + len(h.outcomes) // the header
+	size := 4*pageOverhead + len(h.outcomes) // the header and its additions
 	for _, number := range slices.Sorted(maps.Keys(s.store.dirty)) {
-		data := s.encodePage(number)
+		data, notes := s.encodePage(number), Page{}
+		_, withNotes := s.store.dirtyNotes[number]
+		if withNotes {
+			notes = s.encodeNotes(number)
+			size += len(notes.Data) + pageOverhead
+		}
 		if size += len(data) + pageOverhead; size > maxBytes && len(pages) > 1 {
 			// A record below the header's frontier is done unless a page lists it.
 			h.frontier, complete = min(h.frontier, max(s.store.header.frontier, firstOffset(number))), false
 			break
 		}
-		pages = append(pages, Page{number, data})
+		if pages = append(pages, Page{number, data}); withNotes {
+			pages = append(pages, notes)
+		}
 		delete(s.store.dirty, number)
+		delete(s.store.dirtyNotes, number)
 	}
 	if complete {
 		s.store.flushed, s.store.finished = s.store.finished, s.store.flushed
@@ -180,9 +215,16 @@ func (s *State) Flush(maxBytes int) (pages []Page, complete bool) {
 		}
 	}
 	if h == s.store.header {
-		return pages[1:], complete
+		pages = pages[1:]
+	} else {
+		pages[0].Data, s.store.header = h.encode(), h
 	}
-	pages[0].Data, s.store.header = h.encode(), h
+	for _, page := range pages {
+		s.store.sums.set(page)
+	}
+	if s.outcomes.kept && len(pages) > 0 {
+		pages = append(pages, s.encodeOutcomes())
+	}
 	return pages, complete
 }
 

@@ -3,7 +3,6 @@ package statelog
 import (
 	"context"
 	"fmt"
-	"math"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/queue/staterecord"
@@ -27,7 +26,7 @@ func (s *Store) Open(ctx context.Context, key Key, leaderEpoch int32) (*Session,
 	session := &Session{store: s, key: key.stored(), head: staterecord.Head{LeaderEpoch: leaderEpoch}}
 	session.route = routeOf(session.key)
 	var pages []Page
-	for q := (request{op: opOpen, from: math.MinInt64}); ; {
+	for q := (request{op: opOpen, from: fromAdditions}); ; {
 		r, err := session.send(ctx, &q)
 		if err != nil {
 			return nil, nil, fmt.Errorf("open the queue's state: %w", err)

@@ -119,6 +119,9 @@ func (s *stateShard) write(key staterecord.Key, head staterecord.Head, pages []P
 
 func read(state *staterecord.State, from int64) response {
 	r := response{session: state.Head.Session}
+	if from == fromAny {
+		from = 0
+	}
 	numbers := state.Numbers()
 	first, _ := slices.BinarySearch(numbers, from)
 	size := 0

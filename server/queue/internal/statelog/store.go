@@ -40,7 +40,8 @@ func (k Key) stored() staterecord.Key {
 	return staterecord.Key{Queue: k.Queue, Topic: k.Topic, Partition: k.Partition, Generation: k.Generation}
 }
 
-// Page is a part of a state. In a write, nil Data deletes the page.
+// Page is a part of a state. In a write, nil Data deletes the page. Numbers may be negative only once the
+// cluster has agreed on format.JobOutcomes.
 type Page struct {
 	Number int64
 	Data   []byte

@@ -19,6 +19,12 @@ const (
 	opWrite = 3
 )
 
+// The first page of opOpen. Release 4fbd93f2 sends fromAny, but cannot load pages with negative numbers.
+const (
+	fromAny       = math.MinInt64
+	fromAdditions = fromAny + 1
+)
+
 type request struct {
 	op    byte
 	key   staterecord.Key
