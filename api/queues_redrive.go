@@ -39,6 +39,8 @@ type jobIDJSON struct {
 type redrivenJSON struct {
 	Redriven      int64  `json:"redriven"`
 	NextPageToken string `json:"next_page_token,omitempty"`
+	Failed        int64  `json:"failed,omitempty"`
+	FirstFailure  string `json:"first_failure,omitempty"`
 }
 
 // redriveSelection has either jobs or an expression. With neither, it selects all dead jobs.
@@ -55,11 +57,16 @@ func parseRedrive(r *http.Request) (sel redriveSelection, err error) {
 		return sel, err
 	}
 	var body redriveJSON
-	var present struct{ Jobs, Where json.RawMessage }
+	var present *struct {
+		Jobs, Where json.RawMessage
+		PageToken   json.RawMessage `json:"page_token"`
+	}
 	if err := errors.Join(json.Unmarshal(data, &body), json.Unmarshal(data, &present)); err != nil {
 		return sel, err
 	}
 	switch {
+	case present == nil:
+		return sel, problem.Errorf(problem.CodeInvalidField, "the body is null; omit it to redrive all dead jobs")
 	case present.Jobs != nil && (len(body.Jobs) == 0 || len(body.Jobs) > maxRedriveJobs):
 		return sel, problem.InvalidField("jobs", "expected 1 to %d jobs, got %d; omit it to use where or to redrive all dead jobs",
 			maxRedriveJobs, len(body.Jobs))
@@ -70,7 +77,7 @@ func parseRedrive(r *http.Request) (sel redriveSelection, err error) {
 	case body.Where != nil:
 		sel.pageToken = body.PageToken
 		return sel, sel.setWhere(*body.Where, problem.InvalidField)
-	case body.PageToken != "":
+	case body.PageToken != "", present.PageToken != nil && body.Jobs == nil:
 		return sel, problem.InvalidField("page_token", "requires the where of the previous request")
 	}
 	for i, job := range body.Jobs {
@@ -139,7 +146,7 @@ func (s *Server) redriveQueue(w http.ResponseWriter, r *http.Request, name strin
 	if err != nil {
 		return err
 	}
-	return response.WriteJSON(w, redrivenJSON{n, sel.next})
+	return response.WriteJSON(w, redrivenJSON{n, sel.next, sel.stats.Failed, sel.stats.FirstFailure})
 }
 
 // selectMatches adds the jobs of one page of the search. It omits those that have died again since the first page.

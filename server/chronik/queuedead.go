@@ -46,11 +46,15 @@ func (c QueueDeadLettersCmd) Run(ctx context.Context, streams Streams, api *clie
 	if err == nil && !c.JSON() {
 		err = writeTable(streams.Out, "JOB DELIVERIES FAILED-AT ERROR KEY VALUE", rows)
 	}
+	reportSkippedJobs(streams, skipped)
+	return err
+}
+
+func reportSkippedJobs(streams Streams, skipped client.SearchFailures) {
 	if skipped.Failed > 0 {
 		fmt.Fprintf(streams.Err, "chronik: %d record(s) could not be evaluated and were skipped; first error: %s\n",
 			skipped.Failed, printable(skipped.FirstFailure))
 	}
-	return err
 }
 
 // deadLetterFields returns a value whose JSON has the fields that the HTTP API gives a dead job.
@@ -99,29 +103,36 @@ Examples:
 
 // Run redrives the selected jobs and prints their number.
 func (c QueueRedriveCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
-	n, err := c.redrive(ctx, api)
+	n, skipped, err := c.redrive(ctx, api)
+	reportSkippedJobs(streams, skipped)
 	switch {
 	case err != nil && n > 0:
 		return fmt.Errorf("%w\nthe redrive is incomplete after %d record(s): run the command again for the rest", err, n)
 	case err != nil:
 		return err
 	case c.JSON():
-		return writeJSON(streams.Out, map[string]int64{"redriven": n})
+		return writeJSON(streams.Out, struct {
+			Redriven     int64  `json:"redriven"`
+			Failed       int64  `json:"failed,omitempty"`
+			FirstFailure string `json:"first_failure,omitempty"`
+		}{n, skipped.Failed, skipped.FirstFailure})
 	}
 	_, err = fmt.Fprintf(streams.Err, "queue %s: %d record(s) redriven\n", c.Name, n)
 	return err
 }
 
-func (c QueueRedriveCmd) redrive(ctx context.Context, api *client.Client) (int64, error) {
+func (c QueueRedriveCmd) redrive(ctx context.Context, api *client.Client) (n int64, skipped client.SearchFailures, err error) {
 	if c.Where != "" {
 		return api.RedriveWhere(ctx, c.Name, string(c.Where))
 	}
 	if len(c.Jobs) == 0 {
-		return api.RedriveQueue(ctx, c.Name)
+		n, err = api.RedriveQueue(ctx, c.Name)
+		return n, skipped, err
 	}
 	jobs := make([]client.JobID, len(c.Jobs))
 	for i, id := range c.Jobs {
 		jobs[i] = client.JobID(id)
 	}
-	return api.RedriveJobs(ctx, c.Name, jobs)
+	n, err = api.RedriveJobs(ctx, c.Name, jobs)
+	return n, skipped, err
 }

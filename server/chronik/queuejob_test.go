@@ -115,6 +115,7 @@ func TestDeadLetterCommands(t *testing.T) {
 
 	refused(t, "99", "queue", "redrive", "q", "--job", "jobs/0/0", "--job", "jobs/0/99")
 	refused(t, "nosuch", "queue", "redrive", "q", "--where", "nosuch == 1")
+	expectCommand(t, exitOK, "queue redrive q --where json.typo>1", "could not be evaluated and were skipped; first error: ")
 	expectCommand(t, exitOK, "queue redrive q --job jobs/0/0 --job jobs/0/4", "2 record(s) redriven")
 	shows(t, "queue redrive q --where json.n>1 -o json", `{"redriven":2}`)
 	expectDead("", 1)

@@ -69,6 +69,10 @@ type SearchFailures struct {
 	FirstFailure string `json:"first_failure"`
 }
 
+func (f SearchFailures) plus(later SearchFailures) SearchFailures {
+	return SearchFailures{f.Failed + later.Failed, cmp.Or(f.FirstFailure, later.FirstFailure)}
+}
+
 // DeadLetters calls each for the jobs that are dead now, newest first, with their records.
 func (c *Client) DeadLetters(ctx context.Context, queue string, q DeadLetterQuery, each func(Job) error) (SearchFailures, error) {
 	type page struct {
@@ -85,7 +89,7 @@ func (c *Client) DeadLetters(ctx context.Context, queue string, q DeadLetterQuer
 	}
 	var all SearchFailures
 	err := eachUpTo(ctx, c, Path("queues", queue, "dead-letters"), query, q.Limit, func(p page) ([]Job, string) {
-		all = SearchFailures{all.Failed + p.Failed, cmp.Or(all.FirstFailure, p.FirstFailure)}
+		all = all.plus(p.SearchFailures)
 		return p.Jobs, p.Next
 	}, each)
 	return all, err
@@ -99,19 +103,20 @@ func (c *Client) RedriveJobs(ctx context.Context, queue string, jobs []JobID) (i
 }
 
 // RedriveWhere delivers the dead jobs that match a search expression again, and returns their number. A long search takes
-// several requests, so the number can be positive with an error too.
-func (c *Client) RedriveWhere(ctx context.Context, queue, where string) (total int64, err error) {
+// several requests, so the number can be positive with an error too. The skipped jobs stay dead.
+func (c *Client) RedriveWhere(ctx context.Context, queue, where string) (total int64, skipped SearchFailures, err error) {
 	body := map[string]string{"where": where}
 	for {
 		response, err := c.redrive(ctx, queue, body)
-		if total += response.Redriven; err != nil || response.Next == "" {
-			return total, err
+		if total, skipped = total+response.Redriven, skipped.plus(response.SearchFailures); err != nil || response.Next == "" {
+			return total, skipped, err
 		}
 		body["page_token"] = response.Next
 	}
 }
 
 type redriveResponse struct {
+	SearchFailures
 	Redriven int64  `json:"redriven"`
 	Next     string `json:"next_page_token"`
 }

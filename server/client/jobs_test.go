@@ -68,15 +68,19 @@ func TestDeadLettersContinueAfterEmptyPages(t *testing.T) {
 }
 
 func TestRedriveWhereContinuesAndCountsUpToAnError(t *testing.T) {
-	pages := []string{`{"redriven":2,"next_page_token":"a"}`, `{"redriven":0,"next_page_token":"b"}`, `{"redriven":3}`}
+	pages := []string{
+		`{"redriven":2,"next_page_token":"a"}`, `{"failed":4,"first_failure":"f","next_page_token":"b"}`,
+		`{"redriven":3,"failed":1,"first_failure":"g"}`,
+	}
 	c, requests := scripted(t, pages...)
 	const post = "POST /v1/queues/q/redrive "
 	want := []string{post + `{"where":"x"}`, post + `{"page_token":"a","where":"x"}`, post + `{"page_token":"b","where":"x"}`}
-	if n, err := c.RedriveWhere(t.Context(), "q", "x"); n != 5 || err != nil || !slices.Equal(requests(), want) {
-		t.Errorf("%d, %v after %q", n, err, requests())
+	n, skipped, err := c.RedriveWhere(t.Context(), "q", "x")
+	if n != 5 || skipped.Failed != 5 || skipped.FirstFailure != "f" || err != nil || !slices.Equal(requests(), want) {
+		t.Errorf("%d, %+v, %v after %q", n, skipped, err, requests())
 	}
 	c, _ = scripted(t, pages[:2]...)
-	if n, err := c.RedriveWhere(t.Context(), "q", "x"); n != 2 || err == nil {
+	if n, _, err := c.RedriveWhere(t.Context(), "q", "x"); n != 2 || err == nil {
 		t.Errorf("without the last page: %d, %v", n, err)
 	}
 }
@@ -85,7 +89,7 @@ func TestRedriveWhereContinuesAndCountsUpToAnError(t *testing.T) {
 func TestEmptyRedriveSelectionsAreSent(t *testing.T) {
 	c, requests := scripted(t)
 	_, _ = c.RedriveJobs(t.Context(), "q", nil)
-	_, _ = c.RedriveWhere(t.Context(), "q", "")
+	_, _, _ = c.RedriveWhere(t.Context(), "q", "")
 	if want := []string{`POST /v1/queues/q/redrive {"jobs":null}`, `POST /v1/queues/q/redrive {"where":""}`}; !slices.Equal(requests(), want) {
 		t.Errorf("%q", requests())
 	}

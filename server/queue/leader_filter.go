@@ -30,6 +30,7 @@ type FilterDecoder interface {
 	// Transient reports whether Document may succeed later for the record that caused an error.
 	Transient(err error) bool
 	NamesSchema(r *record.Record) bool
+	MayNameSchema(batch []byte) bool
 }
 
 // compiledWhere compiles a queue's expression once for all of its partitions.
@@ -60,6 +61,7 @@ type recordFilter struct {
 	fetched   int64         // the records below it were written before the last Refresh
 	ownerGone error         // why a schema was denied for the current record
 	undecided error         // why the current record cannot be decoded yet
+	undecoded bool          // the current record names a schema that is missing or denied, so the result may differ at another time
 
 	mirrored bool
 	// The mirrored records below awaitedEnd wait for their schemas until awaitedUntil.
@@ -101,6 +103,7 @@ func (f *recordFilter) may(op auth.Operation, topic string) bool {
 func (f *recordFilter) Document(topic string, r *record.Record) ([]byte, error) {
 	f.ownerGone = nil
 	doc, err := f.schemas.Document(topic, r)
+	f.undecoded = doc == nil && f.schemas.NamesSchema(r)
 	if err != nil && f.schemas.Transient(err) {
 		f.undecided = err
 	} else if doc == nil && f.mirrored && f.awaitsSchema(r) {
@@ -122,8 +125,10 @@ func (f *recordFilter) awaitsSchema(r *record.Record) bool {
 	return f.p.now < f.awaitedUntil
 }
 
-// MayDecode implements search.Decoder.
-func (f *recordFilter) MayDecode(batch []byte) bool { return f.mirrored || f.schemas.MayDecode(batch) }
+// MayDecode implements search.Decoder. Records whose schema is not registered must reach Document too.
+func (f *recordFilter) MayDecode(batch []byte) bool {
+	return f.mirrored || f.schemas.MayNameSchema(batch)
+}
 
 // prepare precedes the evaluation of records below end, which have been read.
 func (f *recordFilter) prepare(end int64) {
@@ -147,7 +152,7 @@ func (f *recordFilter) excludes(b *storedBatch) bool {
 // evaluate reports whether a record matches. failure is why the expression does not apply to it, which
 // counts as no match. err means that it cannot be decided now.
 func (f *recordFilter) evaluate(r *record.Record) (matches bool, failure, err error) {
-	if f.undecided = f.invalid; f.invalid == nil {
+	if f.undecided, f.undecoded = f.invalid, false; f.invalid == nil {
 		matches, failure = f.filter.Match(f.p.id.Index, r)
 	}
 	if f.undecided != nil {

@@ -4,16 +4,31 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
+// A purge waits for open transactions for up to transactionWait, because it cannot reach the records behind them.
+const (
+	transactionWait = 2 * time.Second
+	transactionPoll = 20 * time.Millisecond
+)
+
+// blockedError means that a request concerns records behind the start of an open transaction.
+type blockedError struct{ first JobID }
+
+func (e *blockedError) Error() string {
+	return fmt.Sprintf("the queue cannot read %s and later records until the transaction that begins there has ended", e.first)
+}
+
 // serveJobs executes a request about the jobs of a partition. It returns when the state that it reports is durable.
 func (l *Leader) serveJobs(ctx context.Context, r *jobRequest) (response jobResponse, err error) {
-	p, err := l.enterForJobs(ctx, r)
+	p, written, err := l.enterForJobs(ctx, r)
 	if err != nil {
 		return response, err
 	}
@@ -22,13 +37,18 @@ func (l *Leader) serveJobs(ctx context.Context, r *jobRequest) (response jobResp
 	case r.One != nil:
 		response.Job, changes, err = p.changeJob(r.One.Offset, r.One.Change)
 	case r.Purge != nil:
-		response.Count, changes = p.state.Purge(max(p.end, p.state.Next()), r.Purge.IncludeDead), true
+		if response.Count, changes = p.state.Purge(max(p.end, p.state.Next()), r.Purge.IncludeDead), true; p.end < written {
+			err = &blockedError{p.jobID(p.end)}
+		}
 	case r.Dead != nil:
 		response.Dead = p.state.DeadJobs(r.Dead.Below, min(max(r.Dead.Limit, 1), maxDeadFetch))
 	case len(r.Redrive) > 0:
 		response.Count, changes = p.state.RedriveOffsets(r.Redrive), true
 	default:
 		err = p.checkRedrive(r.CheckRedrive)
+	}
+	if blocked, ok := errors.AsType[*blockedError](err); ok { // as an error, it would be retried until the request's deadline
+		response.Blocked, err = blocked.Error(), nil
 	}
 	if changes {
 		p.endLetterWait() // an acknowledgement may wait for the letter of a canceled job
@@ -44,38 +64,56 @@ func (l *Leader) serveJobs(ctx context.Context, r *jobRequest) (response jobResp
 }
 
 // enterForJobs is enter for a leader that has confirmed that it was not replaced, and has seen the log's current ends.
-func (l *Leader) enterForJobs(ctx context.Context, r *jobRequest) (*ledPartition, error) {
+// For a purge, written is the end of the log when the request arrived, including open transactions.
+func (l *Leader) enterForJobs(ctx context.Context, r *jobRequest) (p *ledPartition, written int64, err error) {
 	if err := l.catalog.checkJobsAllowed(ctx); err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	p, err := l.enter(ctx, Partition{r.Queue.Name, r.TopicID, r.Index})
-	if err != nil {
-		return nil, err
+	if p, err = l.enter(ctx, Partition{r.Queue.Name, r.TopicID, r.Index}); err != nil {
+		return nil, 0, err
 	}
 	p.keepOutcomes()
-	err = p.refresh()
-	p.leave()
+	if err = p.refresh(); err == nil && p.queueID != r.Queue.ID {
+		err = fmt.Errorf("%w: %q was deleted", ErrUnknownQueue, r.Queue.Name)
+	}
+	waits := r.Purge != nil && !p.queue.Settings.ReadUncommitted
+	if p.leave(); err == nil && waits {
+		written, err = p.awaitTransactions(ctx)
+	}
+	if err == nil && !p.recentlyConfirmed() {
+		err = p.confirmLeadership(ctx)
+	}
 	if err != nil {
-		return nil, err
-	}
-	if p.queueID != r.Queue.ID {
-		return nil, fmt.Errorf("%w: %q was deleted", ErrUnknownQueue, r.Queue.Name)
-	}
-	if !p.recentlyConfirmed() {
-		if err := p.confirmLeadership(ctx); err != nil {
-			return nil, err
-		}
+		return nil, 0, err
 	}
 	if len(r.CheckRedrive)+len(r.Redrive) > 0 || r.One != nil && r.One.Change == ResendJob {
 		p.forgetDead(ctx)
 	}
 	if err := p.enter(); err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	return p, nil
+	if err := p.refresh(); err != nil {
+		p.leave()
+		return nil, 0, err
+	}
+	return p, written, nil
 }
 
-// keepOutcomes moves the state to version 2 once the cluster has been upgraded.
+// awaitTransactions returns the end of the log, once the transactions before it have ended or transactionWait is over.
+func (p *ledPartition) awaitTransactions(ctx context.Context) (end int64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, transactionWait)
+	defer cancel()
+	offsets, err := p.offsets()
+	for end = offsets.HighWatermark; err == nil && offsets.LastStable < end && retry.Sleep(ctx, transactionPoll); {
+		offsets, err = p.offsets()
+	}
+	if err != nil {
+		return 0, p.unavailable("read", err)
+	}
+	return end, nil
+}
+
+// keepOutcomes starts the additions to the state once the cluster has been upgraded.
 func (p *ledPartition) keepOutcomes() {
 	if !p.state.KeepsOutcomes() && p.l.catalog.entries.Allows(format.JobOutcomes) {
 		p.state.Configure(p.config(p.queue))
@@ -91,6 +129,9 @@ type foundJob struct {
 
 func (p *ledPartition) findJob(offset int64) (j foundJob, err error) {
 	if offset >= p.end {
+		if offsets, err := p.offsets(); err == nil && offset < offsets.HighWatermark {
+			return j, &blockedError{p.jobID(p.end)}
+		}
 		return j, fmt.Errorf("%w: %s: the queue can read only the offsets below %d", ErrUnknownJob, p.jobID(offset), p.end)
 	}
 	j.summary.Offset = offset
@@ -119,6 +160,8 @@ func (p *ledPartition) findJob(offset int64) (j foundJob, err error) {
 	} else if j.IfMatches {
 		if matches, err := p.matches(j.record); err != nil {
 			return j, p.unavailable("filter", err)
+		} else if !matches && p.filter.undecoded && j.State == delivery.Accepted { // it could be decoded when it was examined
+			j.State, j.Deliveries = delivery.Done, delivery.UnknownDeliveries
 		} else if !matches {
 			j.Job = skippedJob(offset, detailNoMatch)
 		}
@@ -148,23 +191,23 @@ func (p *ledPartition) changeJob(offset int64, change JobChange) (job delivery.J
 	}
 	fits, changed := true, true
 	switch state := j.State; {
-	case change == noChange, change == CancelJob && state == delivery.Canceled, change != CancelJob && state == delivery.Waiting,
-		change == DeliverJobNow && state == delivery.Locked:
+	case change == noChange, change == CancelJob && state == delivery.Canceled, change == DeliverJobNow && state == delivery.Locked,
+		change != CancelJob && state == delivery.Waiting && !j.Dying && offset < p.state.Next():
 		changed = false
 	case change == CancelJob && (state.Unfinished() || state == delivery.Dead):
 		fits = p.state.Cancel(offset)
 	case change == CancelJob:
 		err = reject("only a waiting, delayed, locked or dead job can be canceled")
-	case state == delivery.Delayed:
+	case state == delivery.Delayed, state == delivery.Waiting && !j.Dying:
 		fits = p.state.MakeDue(offset)
-	case change == DeliverJobNow:
-		err = reject("to deliver a job that has ended, resend it")
 	case state == delivery.Locked:
 		err = reject("wait until its delivery ends, or cancel it first")
 	case offset < p.origin.Offset:
 		err = reject(j.Detail + ", so write the record again")
 	default:
-		if err = p.checkResend(&j, reject); err == nil {
+		if err = p.checkResend(&j, reject); err == nil && change == DeliverJobNow {
+			err = reject("to deliver a job that has ended or failed for the last time, resend it")
+		} else if err == nil {
 			fits = p.state.Resend(j.summary)
 		}
 	}
@@ -188,7 +231,7 @@ func (p *ledPartition) changeJob(offset int64, change JobChange) (job delivery.J
 	return job, changed, nil
 }
 
-// checkResend checks that a job that has ended can be read, and matches the filter.
+// checkResend checks that a job that has ended can be read, and matches the filter. As in a redrive, a dead one need not match.
 func (p *ledPartition) checkResend(j *foundJob, reject func(advice string) error) error {
 	if j.record.batch == nil {
 		r, found, err := p.locate(delivery.Item{Offset: j.Offset, Letter: j.Letter, HasKey: j.HasKey})
@@ -199,6 +242,9 @@ func (p *ledPartition) checkResend(j *foundJob, reject func(advice string) error
 		}
 		j.record = r
 	}
+	if j.State == delivery.Dead || j.Dying {
+		return nil
+	}
 	matches, err := p.matches(j.record)
 	if err != nil {
 		return p.unavailable("filter", err)
@@ -208,10 +254,10 @@ func (p *ledPartition) checkResend(j *foundJob, reject func(advice string) error
 	return nil
 }
 
-// checkRedrive fails unless each job is dead or has been redriven, so that a redrive can be retried.
+// checkRedrive fails unless each job is dead, or has been redriven and not canceled, so that a redrive can be retried.
 func (p *ledPartition) checkRedrive(offsets []int64) error {
 	for _, offset := range offsets {
-		if j := p.state.Job(delivery.Record{Offset: offset}); j.State == delivery.Dead || j.Redrives > 0 {
+		if j := p.state.Job(delivery.Record{Offset: offset}); j.State == delivery.Dead || j.Redrives > 0 && j.State != delivery.Canceled {
 			continue
 		}
 		j, err := p.findJob(offset)
@@ -219,6 +265,8 @@ func (p *ledPartition) checkRedrive(offsets []int64) error {
 			return fmt.Errorf("%w: %s is not dead, and its record has been deleted", ErrUnknownJob, p.jobID(offset))
 		} else if err != nil {
 			return err
+		} else if j.Dying {
+			return fmt.Errorf("%w: %s is not dead until its dead letter is written; resend it instead", ErrJobState, p.jobID(offset))
 		}
 		return fmt.Errorf("%w: %s is %s, and only dead jobs can be redriven; remove it from jobs", ErrJobState, p.jobID(offset), j.State)
 	}

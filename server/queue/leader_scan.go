@@ -124,7 +124,9 @@ func (p *ledPartition) filterBatch(b *storedBatch, x *examination) (bool, error)
 			}
 			return false, err
 		} else {
-			p.countSkipped(r.Offset, failure)
+			if p.countSkipped(r.Offset, failure); p.filter.undecoded {
+				p.state.SkipNoted(r.Offset)
+			}
 		}
 		if r.Offset > x.through && p.outOfTime(x) {
 			p.state.SkipTo(r.Offset + 1)

@@ -12,6 +12,11 @@ func (d *Decoder) MayDecode(batch []byte) bool {
 	return !d.schemas.unused() && mayHaveSchemaIDs(batch[record.HeaderLen:], &d.schemas.prefixes, d.schemas.mayBeNamedBy)
 }
 
+// MayNameSchema is MayDecode for any schema, which need not be registered.
+func (*Decoder) MayNameSchema(batch []byte) bool {
+	return mayHaveSchemaIDs(batch[record.HeaderLen:], new(*prefixFilter), func([]byte) bool { return true })
+}
+
 // mayHaveSchemaIDs checks the encoded records of a batch, and returns true if it cannot parse them.
 // A search of plain JSON pays this for each batch that it skips, so unlike record.Reader it reads only lengths.
 // confirm decides on a value that begins like a prefix and that the filter does not exclude. It may set the filter.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -110,11 +111,17 @@ func normalize(body []byte) ([]byte, error) {
 	}
 }
 
-// suggestField adds a hint to the problem of an unknown field. It considers the names of
+// suggestField adds a hint to the problem of an unknown field or of a list's element. It considers the names of
 // all levels, of which there are few.
 func suggestField(err error, t reflect.Type) error {
 	var p *problem.Error
-	if !errors.As(err, &p) || p.Code != problem.CodeUnknownField {
+	if !errors.As(err, &p) {
+		return err
+	}
+	if p.Code != problem.CodeUnknownField {
+		if fields := listFields(t)[p.Members.Field]; len(fields) > 0 && strings.Contains(p.Detail, "expected an object") {
+			p.Detail += "; each element of the list is an object with the fields " + strings.Join(fields, ", ")
+		}
 		return err
 	}
 	switch field, known := p.Members.Field, structFields(nil, t); {
@@ -123,9 +130,33 @@ func suggestField(err error, t reflect.Type) error {
 	case slices.Contains(known, "configs") && topicconfig.Known(field):
 		p.Detail += `; topic configs belong in configs, as in {"configs":{"` + field + `":"…"}}`
 	case len(known) > 0:
-		p.Detail += suggest.Name(field, known)
+		hint, lists := suggest.Name(field, known), listFields(t)
+		p.Detail += hint
+		for _, list := range slices.Sorted(maps.Keys(lists)) {
+			if slices.ContainsFunc(lists[list], func(name string) bool { return strings.HasSuffix(hint, " "+name+"?") }) {
+				p.Detail += " The elements of " + list + " have that field"
+				break
+			}
+		}
 	}
 	return p
+}
+
+// listFields returns the field names of the elements of each list at the top level of type t.
+func listFields(t reflect.Type) map[string][]string {
+	for t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if t.Kind() != reflect.Struct {
+		return nil
+	}
+	lists := map[string][]string{}
+	for f := range t.Fields() {
+		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); f.Type.Kind() == reflect.Slice {
+			lists[name] = structFields(nil, f.Type)
+		}
+	}
+	return lists
 }
 
 // withSyntaxHint adds the likely cause to the problem of a body that is not JSON.

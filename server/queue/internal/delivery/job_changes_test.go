@@ -63,7 +63,7 @@ func TestNotesEndWithTheirRecords(t *testing.T) {
 		t.Errorf("the notes are %+v", f.notes.pages)
 	}
 	f.Trim(4)
-	f.ForgetDead(map[int32]int64{0: maxOffset})
+	f.ForgetDead(map[int32]int64{2: maxOffset})
 	if f.sync(); len(f.disk) != 2 {
 		t.Errorf("the pages are %x", f.disk)
 	}

@@ -1,0 +1,96 @@
+package servertest
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/test/long"
+	"github.com/chroniklog/chronik/test/wait"
+)
+
+func startJobQueue(t *testing.T, settings string) *Node {
+	t.Helper()
+	parallel(t)
+	n := Start(t)
+	create(t, n, `{"name":"jobs","partitions":1}`)
+	call(t, n, "PUT /v1/queues/work", `{"topics":["jobs"],"lock_ms":600000`+settings+`}`, jsonType).want(t, http.StatusCreated)
+	return n
+}
+
+func TestJobStateDoesNotChangeWithTheSchemas(t *testing.T) {
+	n := startJobQueue(t, `,"where":"json.a == 1"`)
+	const framed = "\x00\x00\x00\x00\x01\x02" // schema 1, with a = 1
+	produce(t, n, "jobs", `{"a":1}`)
+	for range 2 {
+		produce(t, n, "jobs", framed)
+	}
+	produce(t, n, "jobs", `{"a":1,"last":true}`)
+	storedReceive(t, n, 2)
+	call(t, n, "POST /registry/subjects/jobs-value/versions", `{"schema":"{\"type\":\"record\",\"name\":\"R\",\"fields\":[{\"name\":\"a\",\"type\":\"int\"}]}"}`,
+		jsonType).want(t, http.StatusOK)
+	produce(t, n, "jobs", framed)
+	for _, job := range storedReceive(t, n, 1) {
+		storedAck(t, n, `{"accept":[%q]}`, job.Receipt)
+	}
+	wantJobs(t, n, map[string]string{"0/1": "skipped 0", "0/2": "skipped 0", "0/4": "accepted 1"})
+}
+
+func TestJobsBehindAnOpenTransaction(t *testing.T) {
+	long.Only(t)
+	n := startJobQueue(t, "")
+	producer := kafkaClient(t, []*Node{n}, kgo.DefaultProduceTopic("jobs"), kgo.TransactionalID("t"))
+	produce(t, n, "jobs", "before")
+	err := producer.BeginTransaction()
+	if err == nil {
+		err = producer.ProduceSync(t.Context(), kgo.StringRecord("open")).FirstErr()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	produce(t, n, "jobs", "behind")
+	for request, outcome := range map[string]string{"POST " + workJobs + "0/2/cancel": "not_applied", "POST /v1/queues/work/purge": "unknown"} {
+		a := call(t, n, request, "")
+		if body := string(a.body); a.StatusCode < 500 || !strings.Contains(body, "jobs/0/1 and later") || !strings.Contains(body, `"`+outcome+`"`) {
+			t.Errorf("%s: %d %s", request, a.StatusCode, body)
+		}
+	}
+	if err := producer.EndTransaction(t.Context(), kgo.TryAbort); err != nil {
+		t.Fatal(err)
+	}
+	wait.Until(t, "the abort", func() bool { return call(t, n, "GET "+workJobs+"0/2", "").StatusCode == http.StatusOK })
+	call(t, n, "POST /v1/queues/work/purge", "").want(t, http.StatusOK)
+	wantJobs(t, n, map[string]string{"0/0": "canceled 0", "0/2": "canceled 0"})
+}
+
+func TestDeliverNowReachesADueJobBehindDelayedOnes(t *testing.T) {
+	long.Only(t)
+	n := startJobQueue(t, "")
+	const perWrite = 1000
+	for range queue.MaxDelayed/perWrite + 1 {
+		body := `{"records":[` + strings.Repeat(`{"value":"x","delay":"1h"},`, perWrite-1) + `{"value":"x","delay":"1h"}]}`
+		call(t, n, "POST /v1/topics/jobs/batches", body, jsonType).want(t, http.StatusCreated)
+	}
+	produce(t, n, "jobs", "due")
+	call(t, n, "POST "+workJobs+"0/101000/deliver-now", "").want(t, http.StatusOK)
+	if _, ok := storedReceive(t, n, 1)["due"]; !ok {
+		t.Error("another job was delivered")
+	}
+}
+
+func TestResendOfAJobWhoseDeadLetterIsBlocked(t *testing.T) {
+	n := startJobQueue(t, "")
+	call(t, n, "PATCH /v1/topics/work.dead", `{"configs":{"max.message.bytes":"1024"}}`, jsonType).want(t, http.StatusOK)
+	value := strings.Repeat("x", 4000)
+	produce(t, n, "jobs", value)
+	storedAck(t, n, `{"reject":[%q]}`, storedReceive(t, n, 1)[value].Receipt)
+	wantJobs(t, n, map[string]string{"0/0": "waiting 1 rejected by the worker"})
+	call(t, n, "POST "+workJobs+"0/0/deliver-now", "").want(t, http.StatusConflict)
+	call(t, n, "POST "+workJobs+"0/0/resend", "").want(t, http.StatusOK)
+	if job := storedReceive(t, n, 1)[value]; job.Delivery != 1 {
+		t.Errorf("received %+v", job)
+	}
+}
