@@ -19,13 +19,6 @@ const (
 	transactionPoll = 20 * time.Millisecond
 )
 
-// blockedError means that a request concerns records behind the start of an open transaction.
-type blockedError struct{ first JobID }
-
-func (e *blockedError) Error() string {
-	return fmt.Sprintf("the queue cannot read %s and later records until the transaction that begins there has ended", e.first)
-}
-
 // serveJobs executes a request about the jobs of a partition. It returns when the state that it reports is durable.
 func (l *Leader) serveJobs(ctx context.Context, r *jobRequest) (response jobResponse, err error) {
 	p, written, err := l.enterForJobs(ctx, r)
@@ -38,7 +31,7 @@ func (l *Leader) serveJobs(ctx context.Context, r *jobRequest) (response jobResp
 		response.Job, changes, err = p.changeJob(r.One.Offset, r.One.Change)
 	case r.Purge != nil:
 		if response.Count, changes = p.state.Purge(max(p.end, p.state.Next()), r.Purge.IncludeDead), true; p.end < written {
-			err = &blockedError{p.jobID(p.end)}
+			response.BlockedAt = new(p.jobID(p.end))
 		}
 	case r.Dead != nil:
 		response.Dead = p.state.DeadJobs(r.Dead.Below, min(max(r.Dead.Limit, 1), maxDeadFetch))
@@ -46,9 +39,6 @@ func (l *Leader) serveJobs(ctx context.Context, r *jobRequest) (response jobResp
 		response.Count, changes = p.state.RedriveOffsets(r.Redrive), true
 	default:
 		err = p.checkRedrive(r.CheckRedrive)
-	}
-	if blocked, ok := errors.AsType[*blockedError](err); ok { // as an error, it would be retried until the request's deadline
-		response.Blocked, err = blocked.Error(), nil
 	}
 	if changes {
 		p.endLetterWait() // an acknowledgement may wait for the letter of a canceled job
@@ -130,7 +120,7 @@ type foundJob struct {
 func (p *ledPartition) findJob(offset int64) (j foundJob, err error) {
 	if offset >= p.end {
 		if offsets, err := p.offsets(); err == nil && offset < offsets.HighWatermark {
-			return j, &blockedError{p.jobID(p.end)}
+			return j, errBehindTransaction(p.jobID(p.end))
 		}
 		return j, fmt.Errorf("%w: %s: the queue can read only the offsets below %d", ErrUnknownJob, p.jobID(offset), p.end)
 	}

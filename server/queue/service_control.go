@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/route"
+	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/shard"
 	"github.com/chroniklog/chronik/storage/plog"
 )
@@ -167,6 +168,7 @@ func (s *Service) sendToLeader(ctx context.Context, p *placedPartition, request 
 // jobsUnchanged reports the errors that precede a change. Leader.serveJobs turns later ones into ErrOutcomeUnknown.
 func jobsUnchanged(_ *controlRequest, err error) bool {
 	before := []error{
+		partition.ErrInTransaction,
 		ErrJobState, ErrUnknownJob, ErrUnknownQueue, ErrNotSubscribed, ErrNotUpgraded, server.ErrOffsetTrimmed, server.ErrUnknownTopic,
 		server.ErrNotLeader, shard.ErrLoading, forward.ErrUnreachable, plog.ErrCorrupt,
 	}

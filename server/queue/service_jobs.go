@@ -43,8 +43,8 @@ type jobResponse struct {
 	Job   delivery.Job   `json:",omitzero"`
 	Dead  []delivery.Job `json:",omitempty"`
 	Count int64          `json:",omitempty"`
-	// Blocked is the text of a blockedError. A purge has canceled the earlier jobs.
-	Blocked string `json:",omitempty"`
+	// BlockedAt is where an open transaction has stopped a purge.
+	BlockedAt *JobID `json:",omitempty"`
 }
 
 func (c *Catalog) checkJobsAllowed(ctx context.Context) error {
@@ -55,15 +55,15 @@ func (c *Catalog) checkJobsAllowed(ctx context.Context) error {
 		ErrNotUpgraded, c.entries.AwaitedNodes(ctx))
 }
 
-func errBlocked(text string) error { return wireerr.New(text, partition.ErrOffsetNotAvailable) }
+func errBehindTransaction(first JobID) error {
+	return wireerr.New(fmt.Sprintf("the queue cannot read %s and later records until the transaction that begins there has ended", first),
+		partition.ErrInTransaction)
+}
 
 func (s *Service) sendJobs(ctx context.Context, q *Queue, p *placedPartition, r jobRequest) (jobResponse, error) {
 	r.Queue, r.TopicID, r.Index = refOf(q), p.TopicID, p.Index
 	changes := r.Purge != nil || len(r.Redrive) > 0 || r.One != nil && r.One.Change != noChange
 	response, err := s.sendToLeader(ctx, p, &controlRequest{Jobs: &r}, changes)
-	if err == nil && response.Jobs.Blocked != "" && r.Purge == nil {
-		err = errBlocked(response.Jobs.Blocked)
-	}
 	return response.Jobs, err
 }
 
@@ -125,18 +125,18 @@ func (s *Service) Purge(ctx context.Context, q *Queue, includeDead bool) (int64,
 		return 0, err
 	}
 	partitions := slices.Collect(s.partitionsOf(q))
-	var blocked atomic.Pointer[string] // it does not keep the other partitions from being purged
+	var blocked atomic.Pointer[JobID] // it does not keep the other partitions from being purged
 	total, err := sumOfPartitions(len(partitions), func(i int) (int64, error) {
 		response, err := s.sendJobs(ctx, q, &partitions[i], jobRequest{Purge: &purgeRequest{includeDead}})
 		if err != nil {
 			err = fmt.Errorf("purge %s/%d: %w", partitions[i].topic.Name, partitions[i].Index, err)
-		} else if response.Blocked != "" {
-			blocked.Store(&response.Blocked)
+		} else if response.BlockedAt != nil {
+			blocked.Store(response.BlockedAt)
 		}
 		return response.Count, err
 	})
-	if text := blocked.Load(); err == nil && text != nil {
-		err = errBlocked(*text)
+	if first := blocked.Load(); err == nil && first != nil {
+		err = errBehindTransaction(*first)
 	}
 	if err != nil && total > 0 {
 		err = fmt.Errorf("%w: %d jobs were canceled; purge again for the others: %v", server.ErrOutcomeUnknown, total, err)

@@ -30,8 +30,8 @@ func TestJobStateDoesNotChangeWithTheSchemas(t *testing.T) {
 	}
 	produce(t, n, "jobs", `{"a":1,"last":true}`)
 	storedReceive(t, n, 2)
-	call(t, n, "POST /registry/subjects/jobs-value/versions", `{"schema":"{\"type\":\"record\",\"name\":\"R\",\"fields\":[{\"name\":\"a\",\"type\":\"int\"}]}"}`,
-		jsonType).want(t, http.StatusOK)
+	call(t, n, "POST /registry/subjects/jobs-value/versions",
+		`{"schema":"{\"type\":\"record\",\"name\":\"R\",\"fields\":[{\"name\":\"a\",\"type\":\"int\"}]}"}`, jsonType).want(t, http.StatusOK)
 	produce(t, n, "jobs", framed)
 	for _, job := range storedReceive(t, n, 1) {
 		storedAck(t, n, `{"accept":[%q]}`, job.Receipt)
@@ -54,7 +54,8 @@ func TestJobsBehindAnOpenTransaction(t *testing.T) {
 	produce(t, n, "jobs", "behind")
 	for request, outcome := range map[string]string{"POST " + workJobs + "0/2/cancel": "not_applied", "POST /v1/queues/work/purge": "unknown"} {
 		a := call(t, n, request, "")
-		if body := string(a.body); a.StatusCode < 500 || !strings.Contains(body, "jobs/0/1 and later") || !strings.Contains(body, `"`+outcome+`"`) {
+		if body := string(a.body); !strings.Contains(body, "jobs/0/1 and later") || !strings.Contains(body, `"retryable":true`) ||
+			!strings.Contains(body, `"`+outcome+`"`) {
 			t.Errorf("%s: %d %s", request, a.StatusCode, body)
 		}
 	}
@@ -72,7 +73,7 @@ func TestDeliverNowReachesADueJobBehindDelayedOnes(t *testing.T) {
 	const perWrite = 1000
 	for range queue.MaxDelayed/perWrite + 1 {
 		body := `{"records":[` + strings.Repeat(`{"value":"x","delay":"1h"},`, perWrite-1) + `{"value":"x","delay":"1h"}]}`
-		call(t, n, "POST /v1/topics/jobs/batches", body, jsonType).want(t, http.StatusCreated)
+		call(t, n, "POST /v1/topics/jobs/batches", body, jsonType).want(t, http.StatusOK)
 	}
 	produce(t, n, "jobs", "due")
 	call(t, n, "POST "+workJobs+"0/101000/deliver-now", "").want(t, http.StatusOK)
@@ -83,10 +84,11 @@ func TestDeliverNowReachesADueJobBehindDelayedOnes(t *testing.T) {
 
 func TestResendOfAJobWhoseDeadLetterIsBlocked(t *testing.T) {
 	n := startJobQueue(t, "")
-	call(t, n, "PATCH /v1/topics/work.dead", `{"configs":{"max.message.bytes":"1024"}}`, jsonType).want(t, http.StatusOK)
+	call(t, n, "PATCH /v1/topics/work.dead", `{"configs":{"max.message.bytes":"1024"}}`, "Content-Type: application/merge-patch+json").
+		want(t, http.StatusOK)
 	value := strings.Repeat("x", 4000)
 	produce(t, n, "jobs", value)
-	storedAck(t, n, `{"reject":[%q]}`, storedReceive(t, n, 1)[value].Receipt)
+	storedAck(t, n, `{"reject":[{"receipt":%q}]}`, storedReceive(t, n, 1)[value].Receipt)
 	wantJobs(t, n, map[string]string{"0/0": "waiting 1 rejected by the worker"})
 	call(t, n, "POST "+workJobs+"0/0/deliver-now", "").want(t, http.StatusConflict)
 	call(t, n, "POST "+workJobs+"0/0/resend", "").want(t, http.StatusOK)
