@@ -46,6 +46,7 @@ func (c *Core) apply(entries []*pb.Entry) error {
 			return err
 		}
 		c.applied = Position{Index: e.GetIndex(), Term: e.GetTerm()}
+		c.sizes.add(e.GetIndex(), len(e.GetData()))
 		if a.bytes >= applyBytes || len(a.changes) >= applyKeys {
 			if err := c.flush(&a); err != nil {
 				return err

@@ -45,6 +45,7 @@ type Core struct {
 	conf    *pb.ConfState
 	image   *meta.Image
 	logged  appliedLog
+	sizes   entrySizes
 	// onRead receives the results of raft ReadIndex requests.
 	onRead func(etcd.ReadState)
 	// campaignIn is the number of ticks until an early election, or 0. Gone sets it when the leader's process exits.
@@ -75,6 +76,8 @@ type CoreConfig struct {
 	// CompactEvery is the number of applied entries that triggers a log compaction. CompactKeep is the number
 	// of entries that a compaction keeps for lagging followers.
 	CompactEvery, CompactKeep uint64
+	// CompactBytes is the size of the applied entries that also triggers a compaction, which keeps a third of it.
+	CompactBytes uint64
 	// Hook, if set, runs before each step of Process. An error from it stops the core there, which simulates a crash.
 	Hook func(Stage) error
 }
@@ -98,6 +101,7 @@ func NewCore(cfg CoreConfig) (*Core, error) {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	cfg.CompactEvery = cmp.Or(cfg.CompactEvery, 10_000)
 	cfg.CompactKeep = cmp.Or(cfg.CompactKeep, 5_000)
+	cfg.CompactBytes = cmp.Or(cfg.CompactBytes, 96<<20)
 	if cfg.Lock == nil {
 		cfg.Lock = new(sync.Mutex)
 	}

@@ -106,6 +106,7 @@ func (c *Core) install(rd *etcd.Ready) error {
 	*c.image = *image
 	c.cfg.Lock.Unlock()
 	c.applied = Position{Index: m.GetIndex(), Term: m.GetTerm()}
+	c.sizes = entrySizes{}
 	c.conf = proto.Clone(pb.EnsureConfState(m.ConfState)).(*pb.ConfState)
 	c.cfg.Logger.Info("installed metadata snapshot", "index", c.applied.Index, "term", c.applied.Term)
 	c.emit([]meta.Event{meta.ImageReplaced{}})
@@ -119,21 +120,25 @@ func (c *Core) emit(events []meta.Event) {
 }
 
 // compact deletes old entries once enough have accumulated. A leader keeps the entries that an active follower still
-// needs, to avoid sending it a snapshot. It stops doing so once the log is four times its usual maximum length.
+// needs, to avoid sending it a snapshot. It stops doing so once the log is four times its usual maximum length or size.
 func (c *Core) compact() error {
 	first := c.cfg.Storage.FirstIndex()
-	if c.applied.Index < first+c.cfg.CompactEvery+c.cfg.CompactKeep {
+	size, third := c.sizes.after(0), c.cfg.CompactBytes/3
+	exceeds := func(times uint64) bool {
+		return c.applied.Index >= first+times*(c.cfg.CompactEvery+c.cfg.CompactKeep) || size >= times*c.cfg.CompactBytes
+	}
+	if !exceeds(1) {
 		return nil
 	}
-	to := c.applied.Index - c.cfg.CompactKeep
-	if c.soft.RaftState == etcd.StateLeader && c.applied.Index < first+4*(c.cfg.CompactEvery+c.cfg.CompactKeep) {
+	to := max(c.applied.Index-min(c.applied.Index, c.cfg.CompactKeep), c.sizes.cutKeeping(third))
+	if c.soft.RaftState == etcd.StateLeader && !exceeds(4) {
 		for _, pr := range c.rn.Status().Progress {
 			if pr.RecentActive && pr.Match > 0 {
 				to = min(to, pr.Match)
 			}
 		}
 	}
-	if to < first+c.cfg.CompactEvery/2 {
+	if to < first+c.cfg.CompactEvery/2 && size-c.sizes.after(to) < third {
 		return nil
 	}
 	if err := c.hook(StageCompact); err != nil {
@@ -142,6 +147,7 @@ func (c *Core) compact() error {
 	if err := c.cfg.Storage.Compact(to); err != nil {
 		return fmt.Errorf("compact log: %w", err)
 	}
+	c.sizes.dropTo(to)
 	c.cfg.Logger.Debug("compacted metadata log", "first", c.cfg.Storage.FirstIndex(), "applied", c.applied.Index)
 	return nil
 }
