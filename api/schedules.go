@@ -135,10 +135,28 @@ const describedRuns = 5
 
 func (s *Server) scheduleInFull(who *auth.Identity, sc *server.Schedule) scheduleJSON {
 	out := newScheduleJSON(sc, s.schedules.Status(sc, describedRuns))
-	if sc.Author == s.authorOf(who) || s.authz.May(who, auth.Read, authz.Topic(sc.Topic)) {
+	if s.maySeeRecord(who, sc) {
 		out.Record = newScheduleRecordJSON(&sc.Record)
 	}
 	return out
+}
+
+func (s *Server) maySeeRecord(who *auth.Identity, sc *server.Schedule) bool {
+	return sc.Author == s.authorOf(who) || s.authz.May(who, auth.Read, authz.Topic(sc.Topic))
+}
+
+// concealedError omits details that quote a schedule's record.
+type concealedError interface {
+	error
+	Revealed() error
+}
+
+// revealTo adds those details if the user may see the record. The result must not be logged or audited.
+func (s *Server) revealTo(who *auth.Identity, sc *server.Schedule, err error) error {
+	if e, ok := errors.AsType[concealedError](err); ok && s.maySeeRecord(who, sc) {
+		return e.Revealed()
+	}
+	return err
 }
 
 // deleteSchedule implements DELETE /v1/schedules/{schedule}.
@@ -177,7 +195,7 @@ func (s *Server) runSchedule(w http.ResponseWriter, r *http.Request, name string
 		s.authz.RecordChange(r.Context(), who, fmt.Sprintf("run schedule %q: topic=%s", name, sc.Topic), err)
 	}
 	if err != nil {
-		return err
+		return s.revealTo(who, sc, err)
 	}
 	if !repeated {
 		account.Charge(auth.ProducerByteRate, sc.Record.Size()+len(name))

@@ -45,7 +45,7 @@ func (s *Server) changeSchedule(w http.ResponseWriter, r *http.Request, name str
 		return err
 	}
 	who := middleware.Identity(w)
-	var before *server.Schedule // of the latest attempt
+	var before, after *server.Schedule // of the latest attempt
 	var audited string
 	owner := queue.NewOwner(who, s.knownAccounts())
 	sc, err := s.schedules.Configure(r.Context(), name, server.ScheduleChange{
@@ -61,7 +61,7 @@ func (s *Server) changeSchedule(w http.ResponseWriter, r *http.Request, name str
 			return next, s.authorizeSchedule(who, current, &next)
 		},
 		Prepare: func(next *server.Schedule) error {
-			audited = describeScheduleChange(before, next)
+			after, audited = next, describeScheduleChange(before, next)
 			if c.Topic == nil && c.record == nil { // a topic that rejects the record must not prevent a pause
 				return nil
 			}
@@ -73,7 +73,7 @@ func (s *Server) changeSchedule(w http.ResponseWriter, r *http.Request, name str
 	}
 	switch {
 	case err != nil:
-		return err
+		return s.revealTo(who, after, err)
 	case before == nil:
 		return response.WriteJSONStatus(w, http.StatusCreated, "/v1/schedules/"+url.PathEscape(name), s.scheduleInFull(who, sc))
 	}

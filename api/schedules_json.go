@@ -12,8 +12,10 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/chroniklog/chronik/api/internal/logheader"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/internal/suggest"
 	"github.com/chroniklog/chronik/server"
 )
@@ -103,6 +105,11 @@ func parseScheduleRecord(object []byte, limits recordjson.Limits) (*server.Sched
 	out := &server.ScheduleRecord{Key: r.Key, Value: r.Value}
 	for _, h := range r.Headers {
 		out.Headers = append(out.Headers, server.ScheduleHeader{Name: h.Key, Value: h.Value})
+	}
+	// As in a write of a JSON body. The endpoint of a webhook needs the type to parse the record.
+	typed := slices.ContainsFunc(out.Headers, func(h server.ScheduleHeader) bool { return strings.EqualFold(h.Name, logheader.ContentType) })
+	if (r.Document || fields["json"] != nil) && r.Value != nil && !typed {
+		out.Headers = append(out.Headers, server.ScheduleHeader{Name: logheader.ContentType, Value: []byte(response.TypeJSON)})
 	}
 	if r.Partition != server.AnyPartition {
 		out.Partition = &r.Partition

@@ -34,6 +34,9 @@ func (s ScheduleSelection) alter(ctx context.Context, streams Streams, api *clie
 	if err != nil {
 		return err
 	}
+	if altered.Owner != "" {
+		result += "; it now writes as " + printable(altered.Owner)
+	}
 	return s.report(streams, &altered, result)
 }
 
@@ -110,6 +113,7 @@ type ScheduleAlterCmd struct {
 	Topic             nonEmpty `name:"topic" short:"t" placeholder:"TOPIC" help:"Topic to write to."`
 	ScheduleFlags     `embed:""`
 	ReplaceRecord     bool `name:"replace-record" help:"Remove the key, headers and partition that you do not name. Requires --value or --file."`
+	TakeOver          bool `name:"take-over" help:"Become the owner, even if you change no setting."`
 }
 
 // Help shows examples.
@@ -121,7 +125,8 @@ Examples:
 
     chronik schedule alter report --cron '30 7 * * MON' --timezone America/New_York
     chronik schedule alter cleanup --value 'cleanup all'
-    chronik schedule alter cleanup --value cleanup --replace-record`
+    chronik schedule alter cleanup --value cleanup --replace-record
+    chronik schedule alter cleanup --take-over`
 }
 
 // Run sends the settings that were given.
@@ -133,8 +138,8 @@ func (c ScheduleAlterCmd) Run(ctx context.Context, streams Streams) error {
 	if c.ReplaceRecord && (spec.Record == nil || spec.Record.Value == nil) {
 		return usagef("--replace-record requires --value or --file")
 	}
-	if spec.Cron, spec.Topic = string(c.Cron), string(c.Topic); spec == (client.ScheduleSpec{}) {
-		return usagef("nothing to change: name a setting, such as --cron '0 6 * * *'")
+	if spec.Cron, spec.Topic = string(c.Cron), string(c.Topic); spec == (client.ScheduleSpec{}) && !c.TakeOver {
+		return usagef("nothing to change: name a setting, such as --cron '0 6 * * *', or add --take-over to become the owner")
 	}
 	api, err := c.client(ctx, streams)
 	if err != nil {

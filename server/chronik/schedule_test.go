@@ -32,6 +32,9 @@ func TestScheduleCommands(t *testing.T) {
 	must(t, "", "schedule", "alter", "my/report", "--value", "hello", "--replace-record")
 	shows(t, "schedule describe my/report", "topic jobs value hello next runs")
 
+	refused(t, "--take-over", "schedule", "alter", "my/report")
+	must(t, "", "schedule", "alter", "my/report", "--take-over")
+
 	must(t, "", "schedule", "pause", "my/report")
 	shows(t, "schedule list", "Asia/Kolkata jobs paused - -")
 	for i, flags := range []string{"--idempotency-key a", "--idempotency-key a", "", ""} {
@@ -79,6 +82,15 @@ func TestScheduleRunRetriesWithItsKey(t *testing.T) {
 	got := chronik(t, "", "schedule", "run", "revoked")
 	if got.code != exitFailed || !strings.Contains(got.err, "add --idempotency-key "+<-keys) {
 		t.Errorf("%+v", got)
+	}
+}
+
+func TestScheduleChangesNameTheOwner(t *testing.T) {
+	withHandler(t, func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"name":"s","owner":"User:bob"}`)
+	})
+	for _, command := range []string{"alter s --take-over", "pause s", "resume s"} {
+		expectCommand(t, exitOK, "schedule "+command, "it now writes as User:bob")
 	}
 }
 

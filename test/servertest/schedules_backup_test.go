@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/test/long"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // otherEntries is a broker whose backups have metadata entries of another time than their logs.
@@ -60,6 +62,37 @@ func TestRestoredSchedulesRepeatNoRun(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	wantMinutes(t, restored, "t", "s", 1, 2, 3, 4)
+}
+
+// The backup's log has a run of each schedule that its metadata lacks.
+func TestRestoredSchedulesShareOneSearch(t *testing.T) {
+	parallel(t)
+	const count = 60
+	rig := newScheduleRig()
+	var entries atomic.Pointer[[]server.Entry]
+	n := Start(t, rig.option(), WithClock(rig.now), WithAPIDeps(func(d *api.Deps) {
+		d.Broker = otherEntries{d.Broker, func() []server.Entry { return *entries.Load() }}
+	}))
+	putManySchedules(t, n, count)
+	entries.Store(new(n.Broker.KnownMetadata().Entries))
+	rig.set(1)
+	wait.Until(t, "the records", func() bool { return recordCount(t.Context(), n, "t") == count })
+	dir := TempDir(t)
+	_, err := backup.Take(t.Context(), checked(t, n), dir, backupOptions())
+	n.must(err)
+	n.Kill()
+
+	restored := Start(t, rig.option(), WithClock(rig.now))
+	storedRestore(t, dir, restored)
+	for minute := 1; minute <= 3; minute++ {
+		rig.set(minute)
+		for i := range count {
+			awaitRun(t, restored, fmt.Sprint("s", i), minute)
+		}
+	}
+	if records, reads := recordCount(t.Context(), restored, "t"), rig.reads.Load(); records != 3*count || reads == 0 || reads > 8 {
+		t.Errorf("%d records, after %d reads of four partitions", records, reads)
+	}
 }
 
 func TestSchedulesAreInRestorePoints(t *testing.T) {

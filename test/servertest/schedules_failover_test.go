@@ -1,6 +1,7 @@
 package servertest
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -206,7 +207,7 @@ func TestOutdatedSchedulerStoresNoIntent(t *testing.T) {
 	var definition struct{ ID string }
 	n.must(json.Unmarshal(entry.Value, &definition))
 	_, err := log.Commit(t.Context(), &meta.SetEntries{Space: "schedule-state", Changes: []meta.EntryChange{
-		{Key: "guard", Value: []byte{1}}, {Key: definition.ID, Value: fmt.Appendf(nil, `{"through":%d}`, rig.now().UnixMilli())},
+		{Key: "guard", Value: []byte{1}}, {Key: definition.ID, Value: append(binary.AppendVarint([]byte{1}, rig.now().UnixMilli()), 0, 0)},
 	}})
 	n.must(err)
 	release()

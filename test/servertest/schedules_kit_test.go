@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,6 +22,8 @@ import (
 type scheduleRig struct {
 	tuning      node.Tuning
 	ignoresStop bool // a held run waits for its release even if its scheduler stops
+
+	reads atomic.Int64 // of searches
 
 	mu    sync.Mutex
 	at    time.Time
@@ -74,6 +77,9 @@ func (r *scheduleRig) option() Option {
 }
 
 func (r *scheduleRig) step(ctx context.Context, id int32, step string) {
+	if step == "read" {
+		r.reads.Add(1)
+	}
 	r.mu.Lock()
 	trap := r.trap
 	if trap == nil || trap.step != step {

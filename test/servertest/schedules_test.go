@@ -31,7 +31,7 @@ func TestScheduleLifecycle(t *testing.T) {
 	}
 	release()
 	awaitRun(t, n, "s", 1)
-	if r := read(t, n, "t", 0, "offset=0").Records[0]; r.Value != value || fmt.Sprint(r.Headers) != "[{h } {chronik-schedule s} {chronik-schedule-time 1792627260000}]" {
+	if r := read(t, n, "t", 0, "offset=0").Records[0]; r.Value != value || fmt.Sprint(r.Headers) != "[{h } {content-type application/json} {chronik-schedule s} {chronik-schedule-time 1792627260000}]" {
 		t.Errorf("%+v", r)
 	}
 
@@ -86,6 +86,7 @@ func TestInvalidSchedulesChangeNothing(t *testing.T) {
 		{`"t"`, `"a b"`, "invalid_topic"},
 		{`"t"`, `"keyed"`, "record.key"},
 		{`"t"`, `"checked"`, "invalid_schema"},
+		{`"t"`, `"checked"`, "in base64"},
 		{`"t","record":{"value":"`, `"small","record":{"value":"` + strings.Repeat("x", 1000), "max.message.bytes"},
 		{`tick`, strings.Repeat("x", 16<<10+1), "limit is 16384"},
 		{`{"value":"tick"}`, `null`, "record: is required"},

@@ -5,23 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/server/internal/metalog"
 	"github.com/chroniklog/chronik/server/internal/schedulespec"
 	"github.com/chroniklog/chronik/server/internal/timetable"
 )
 
-const (
-	// attemptTimeout limits the requests of one attempt to partition leaders.
-	attemptTimeout = 15 * time.Second
-	// clockSkew is how far the clocks of two nodes may differ for a search after a restore, in milliseconds.
-	clockSkew = 5 * 60_000
-)
+// attemptTimeout limits the requests of one attempt to partition leaders.
+const attemptTimeout = 15 * time.Second
 
 // errChanged ends an attempt whose schedule has changed. The next one starts at once.
 var errChanged = errors.New("the schedule has changed")
@@ -29,6 +21,7 @@ var errChanged = errors.New("the schedule has changed")
 // attempt writes at most one record of a schedule. There is one at a time for each schedule.
 type attempt struct {
 	*Service
+	restored *restoredLogs
 	schedule *Schedule
 	table    timetable.Timetable
 	state    timetable.State
@@ -37,8 +30,8 @@ type attempt struct {
 }
 
 // attempt returns why the due record could not be written. ctx is that of the writer.
-func (s *Service) attempt(ctx context.Context, writer *stateWriter, name string) (err error) {
-	a := attempt{Service: s}
+func (s *Service) attempt(ctx context.Context, writer *stateWriter, restored *restoredLogs, name string) (err error) {
+	a := attempt{Service: s, restored: restored}
 	if a.schedule, err = s.lookup(name); errors.Is(err, schedulespec.ErrUnknown) {
 		return nil
 	} else if err != nil {
@@ -75,32 +68,79 @@ func (s *Service) attempt(ctx context.Context, writer *stateWriter, name string)
 
 func (a *attempt) run(ctx context.Context) error {
 	a.afterStep(ctx, stepDue)
-	if found, err := a.resolveIntent(ctx); found || err != nil {
+	former, moved := a.formerTopic()
+	// An unavailable former topic holds up the schedule only until the intent's time is missed.
+	if found, err := a.resolveIntent(ctx); err != nil && moved && a.table.TooLate(a.state.Intent.Due, a.now()) {
+		a.state = a.state.Abandon()
+		return nil
+	} else if found || err != nil {
 		return err
 	}
 	var due int64
 	if a.state, due = a.table.Advance(a.state, a.now()); due == timetable.Never {
 		return nil
 	}
-	w, err := a.prepare(ctx, a.schedule, scheduledRecord(a.schedule, due), a.state.FailureOf(&a.schedule.Definition))
+	if moved && a.state.Intent.Open() {
+		return a.finishIn(ctx, former)
+	}
+	return a.write(ctx, a.schedule, due)
+}
+
+// formerTopic returns the topic of the open intent if it still exists, but is no longer the schedule's.
+func (a *attempt) formerTopic() (name string, moved bool) {
+	if !a.state.Intent.Open() {
+		return "", false
+	}
+	topic, err := a.o.Broker.TopicByID(a.state.Intent.TopicID)
+	return topic.Name, err == nil && topic.Name != a.schedule.Topic
+}
+
+// finishIn closes an intent of the schedule's former topic. An append to that may still be in flight, so the due
+// time must not be written to the new topic. It is missed if the former topic does not take the record.
+func (a *attempt) finishIn(ctx context.Context, topic string) error {
+	if a.state.Intent.Revision >= a.schedule.RecordRevision { // a newer record is not meant for that topic's readers
+		former := *a.schedule
+		former.Topic = topic
+		err := a.write(ctx, &former, a.state.Intent.Due)
+		_, overQuota := errors.AsType[*schedulespec.QuotaError](err)
+		if err == nil || overQuota || errors.Is(err, errChanged) || errors.Is(err, server.ErrOutcomeUnknown) {
+			return err
+		}
+	}
+	a.state = a.state.Abandon()
+	return nil
+}
+
+// write stores the intent, and appends the record of a due time.
+func (a *attempt) write(ctx context.Context, sc *Schedule, due int64) error {
+	w, err := a.prepare(ctx, sc, scheduledRecord(sc, due), a.state.FailureOf(&sc.Definition))
 	if err != nil {
 		return err
 	}
-	if id := uuid.UUID(w.topic.ID).String(); a.state.Intent.TopicID == id {
+	defer a.refund(&w)
+	first := a.state.Intent.TopicID != w.topic.ID // so only this attempt can have sent the record
+	if !first {
 		w.partition = a.state.Intent.Partition // only that partition would recognize an append that is still in flight
 	} else if found, err := a.openIntent(ctx, &w, due); found || err != nil {
 		return err
 	}
+	a.state.Intent.Revision = sc.Revision
 	if err := a.save(); err != nil {
 		return err
 	}
 	a.afterStep(ctx, stepIntended)
 	// The metadata is now at least as new as the intent, even on a controller that has been replaced.
-	if current, err := a.lookup(a.schedule.Name); err != nil || current.ID != a.schedule.ID || current.Revision != a.schedule.Revision {
+	if current, err := a.lookup(sc.Name); err != nil || current.ID != sc.ID || current.Revision != sc.Revision {
+		if first && err == nil && current.Topic != sc.Topic {
+			a.state.Intent = timetable.Intent{}
+		}
 		return errChanged
 	}
 	appended, err := a.append(ctx, &w)
 	if err != nil {
+		if first && !errors.Is(err, server.ErrOutcomeUnknown) {
+			a.state.Intent = timetable.Intent{} // there is nothing to look for
+		}
 		return err
 	}
 	a.afterStep(ctx, stepAppended)
@@ -119,27 +159,15 @@ func (a *attempt) openIntent(ctx context.Context, w *write, due int64) (found bo
 	if err != nil {
 		return false, err
 	}
-	intent := timetable.Intent{Due: due, TopicID: uuid.UUID(w.topic.ID).String(), Partition: w.partition, From: offsets.HighWatermark}
-	restored := false
-	if a.mayBeRestored(due) {
-		var from int64
-		if from, _, restored, err = a.o.Broker.OffsetForTime(ctx, w.topic.Name, w.partition, due-clockSkew); err != nil {
-			return false, err
-		} else if restored {
-			intent.From = from
-		}
+	intent := timetable.Intent{Due: due, TopicID: w.topic.ID, Partition: w.partition, From: offsets.HighWatermark}
+	run, err := a.findRestored(ctx, w, intent)
+	if err != nil {
+		return false, fmt.Errorf("look for restored runs in %s/%d: %w", w.topic.Name, w.partition, err)
 	}
-	if a.state.Intent = intent; !restored {
-		return false, nil
+	if a.state.Intent = intent; run != nil {
+		a.complete(*run)
 	}
-	return a.resolveIntent(ctx)
-}
-
-// mayBeRestored reports whether the cluster was restored from a backup that may have a due time's record.
-func (a *attempt) mayBeRestored(due int64) bool {
-	e, ok := a.meta.Entry(metalog.ScheduleStateSpace, timetable.RestoredKey)
-	at, err := strconv.ParseInt(string(e.Value), 10, 64)
-	return ok && (err != nil || due <= at+clockSkew)
+	return run != nil, nil
 }
 
 // resolveIntent searches the log for the record of an open intent, and completes the run if it is there.
@@ -148,11 +176,7 @@ func (a *attempt) resolveIntent(ctx context.Context) (found bool, err error) {
 	if !intent.Open() || a.o.Mutation.SkipsSearch {
 		return false, nil
 	}
-	id, err := uuid.Parse(intent.TopicID)
-	if err != nil {
-		return false, err
-	}
-	topic, err := a.o.Broker.TopicByID(server.TopicID(id))
+	topic, err := a.o.Broker.TopicByID(intent.TopicID)
 	if err != nil || intent.Partition >= topic.Partitions { // deleted, or not in the backup
 		return false, nil
 	}
@@ -173,8 +197,8 @@ func (a *attempt) resolveIntent(ctx context.Context) (found bool, err error) {
 	return run != nil, nil
 }
 
-func (a *attempt) afterStep(ctx context.Context, step string) {
-	if a.o.AfterStep != nil {
-		a.o.AfterStep(ctx, step)
+func (s *Service) afterStep(ctx context.Context, step string) {
+	if s.o.AfterStep != nil {
+		s.o.AfterStep(ctx, step)
 	}
 }

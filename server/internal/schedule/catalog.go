@@ -122,7 +122,14 @@ func (s *Service) change(name string, current *Schedule, c schedulespec.Change) 
 	if same.Settings = settings; bytes.Equal(encode(&same), was) {
 		return current, nil
 	}
-	next.Definition = next.Change(settings, s.now())
+	var unfinished []timetable.Period
+	now := s.now()
+	if current != nil {
+		if table, state, err := s.timetableOf(current); err == nil { // otherwise the change may be the repair
+			unfinished = table.Unfinished(state, now)
+		}
+	}
+	next.Definition = next.Change(settings, now, unfinished)
 	return &next, s.checkRoom(current == nil, current == nil || settings.Record.Size() > current.Record.Size(), len(encode(&next))-len(was))
 }
 

@@ -31,12 +31,23 @@ type search struct {
 	from, end int64
 }
 
-// find returns the run whose record has the idempotency key of want, or nil. Users cannot forge that key's owner.
+// find returns the run whose record has the idempotency key of want, or nil.
 func (s *Service) find(ctx context.Context, q *search, want *partition.RecordAppend) (*timetable.Run, error) {
-	suffix := slices.Concat(want.Owner[:], []byte(want.IdempotencyKey))
+	suffix := markOf(want)
+	return s.scan(ctx, q, func(r *record.Record) bool { return bytes.HasSuffix(r.Headers[0].Value, suffix) })
+}
+
+// markOf returns how the idempotency header of a record ends. Users cannot forge the key's owner.
+func markOf(r *partition.RecordAppend) []byte {
+	return slices.Concat(r.Owner[:], []byte(r.IdempotencyKey))
+}
+
+// scan returns the run of the first record that matches, or nil. It offers only records whose first header
+// is the idempotency header.
+func (s *Service) scan(ctx context.Context, q *search, matches func(*record.Record) bool) (*timetable.Run, error) {
 	for q.from < q.end {
 		before := q.from
-		run, err := s.findInNextRead(ctx, q, suffix)
+		run, err := s.findInNextRead(ctx, q, matches)
 		if trimmed, ok := errors.AsType[*server.OffsetTrimmedError](err); ok && trimmed.LogStart > q.from {
 			q.from = trimmed.LogStart
 			continue
@@ -51,7 +62,7 @@ func (s *Service) find(ctx context.Context, q *search, want *partition.RecordApp
 	return nil, nil
 }
 
-func (s *Service) findInNextRead(ctx context.Context, q *search, suffix []byte) (*timetable.Run, error) {
+func (s *Service) findInNextRead(ctx context.Context, q *search, matches func(*record.Record) bool) (*timetable.Run, error) {
 	select {
 	case s.searches <- struct{}{}:
 		defer func() { <-s.searches }()
@@ -64,6 +75,7 @@ func (s *Service) findInNextRead(ctx context.Context, q *search, suffix []byte) 
 	if err != nil {
 		return nil, err
 	}
+	s.afterStep(ctx, stepRead)
 	if res.TopicID != q.topic.ID {
 		return nil, server.ErrUnknownTopic
 	}
@@ -77,7 +89,7 @@ func (s *Service) findInNextRead(ctx context.Context, q *search, suffix []byte) 
 			return nil, err
 		}
 		if partition.Marked(&h) {
-			if run, err := q.findInBatch(batch, suffix); run != nil || err != nil {
+			if run, err := q.findInBatch(batch, matches); run != nil || err != nil {
 				return run, err
 			}
 		}
@@ -86,22 +98,28 @@ func (s *Service) findInNextRead(ctx context.Context, q *search, suffix []byte) 
 	return nil, ctx.Err()
 }
 
-func (q *search) findInBatch(batch, suffix []byte) (*timetable.Run, error) {
+func (q *search) findInBatch(batch []byte, matches func(*record.Record) bool) (*timetable.Run, error) {
 	var reader record.Reader
 	if _, err := reader.Reset(batch, 0); err != nil {
 		return nil, err
 	}
 	for r := (record.Record{}); reader.Next(&r); {
-		if len(r.Headers) == 0 || r.Headers[0].Key != partition.IdempotencyHeader || !bytes.HasSuffix(r.Headers[0].Value, suffix) {
-			continue
+		if len(r.Headers) > 0 && r.Headers[0].Key == partition.IdempotencyHeader && matches(&r) {
+			return new(q.runOf(&r)), nil
 		}
-		run := &timetable.Run{Due: r.Timestamp, Written: r.Timestamp, Topic: q.topic.Name, Partition: q.partition, Offset: r.Offset}
-		for _, h := range r.Headers {
-			if due, err := strconv.ParseInt(string(h.Value), 10, 64); h.Key == timeHeader && err == nil {
-				run.Due = due
-			}
-		}
-		return run, nil
 	}
 	return nil, reader.Err()
+}
+
+func (q *search) runOf(r *record.Record) timetable.Run {
+	run := timetable.Run{Due: r.Timestamp, Written: r.Timestamp, Topic: q.topic.Name, Partition: q.partition, Offset: r.Offset}
+	for _, h := range r.Headers {
+		if h.Key != timeHeader {
+			continue
+		}
+		if due, err := strconv.ParseInt(string(h.Value), 10, 64); err == nil {
+			run.Due = due
+		}
+	}
+	return run
 }

@@ -35,6 +35,7 @@ func (s *Service) RunNow(ctx context.Context, sc *Schedule, user, idempotencyKey
 	if err != nil {
 		return run, false, err
 	}
+	defer s.refund(&w)
 	appended, err := s.append(ctx, &w)
 	if err != nil {
 		return run, false, err

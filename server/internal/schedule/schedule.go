@@ -33,7 +33,12 @@ func invalidf(field, format string, args ...any) error {
 // normalize checks the settings that do not depend on the topic, and gives them their usual spelling.
 func (s *Service) normalize(set *timetable.Settings) error {
 	set.Cron, set.Timezone = strings.Join(strings.Fields(set.Cron), " "), strings.TrimSpace(set.Timezone)
-	c, err := s.parseCron(set)
+	if _, ok := s.zones.load(set.Timezone); !ok {
+		if near, ok := s.zones.suggest(set.Timezone); ok {
+			return invalidf("timezone", "unknown time zone %.64q; did you mean %s?", set.Timezone, near)
+		}
+	}
+	c, err := s.parseCron(set.Cron, set.Timezone)
 	if err != nil {
 		return err
 	}
@@ -54,14 +59,14 @@ func (s *Service) normalize(set *timetable.Settings) error {
 	return nil
 }
 
-func (s *Service) parseCron(set *timetable.Settings) (*timetable.Cron, error) {
-	zone, ok := s.zones.load(set.Timezone)
+func (s *Service) parseCron(expression, timezone string) (*timetable.Cron, error) {
+	zone, ok := s.zones.load(timezone)
 	if !ok {
-		return nil, invalidf("timezone", "unknown time zone %.64q; use an IANA name, such as Europe/Berlin, America/New_York or UTC", set.Timezone)
+		return nil, invalidf("timezone", "unknown time zone %.64q; use an IANA name, such as Europe/Berlin, America/New_York or UTC", timezone)
 	}
-	c, err := timetable.ParseCron(set.Cron, zone)
+	c, err := timetable.ParseCron(expression, zone)
 	if err != nil {
-		return nil, invalidf("cron", "%.100q: %v", set.Cron, err)
+		return nil, invalidf("cron", "%.100q: %v", expression, err)
 	}
 	return c, nil
 }
@@ -95,8 +100,15 @@ func (s *Service) lookup(name string) (*Schedule, error) {
 // timetableOf returns a schedule's rules, and its state in this node's metadata.
 func (s *Service) timetableOf(sc *Schedule) (t timetable.Timetable, state timetable.State, err error) {
 	t.Definition = &sc.Definition
-	if t.Cron, err = s.parseCron(&sc.Settings); err != nil {
+	if t.Cron, err = s.parseCron(sc.Cron, sc.Timezone); err != nil {
 		return t, state, fmt.Errorf("schedule %q: %w", sc.Name, err)
+	}
+	for _, p := range sc.Earlier {
+		c, err := s.parseCron(p.Cron, p.Timezone)
+		if err != nil {
+			return t, state, fmt.Errorf("schedule %q: %w", sc.Name, err)
+		}
+		t.Earlier = append(t.Earlier, c)
 	}
 	if e, ok := s.meta.Entry(metalog.ScheduleStateSpace, sc.ID); ok {
 		if state, err = timetable.DecodeState(e.Value); err != nil {

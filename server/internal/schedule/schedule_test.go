@@ -13,12 +13,24 @@ func TestZoneNames(t *testing.T) {
 	var z zones
 	for name, want := range map[string]string{
 		"UTC": "UTC", "utc": "UTC", "EUROPE/BERLIN": "Europe/Berlin", "america/new york": "America/New_York", "us/eastern": "US/Eastern",
-		"etc/gmt+1": "Etc/GMT+1", "america/port-au-prince": "America/Port-au-Prince", "Antarctica/McMurdo": "Antarctica/McMurdo",
+		"etc/gmt+1": "Etc/GMT+1", "america/port-au-prince": "America/Port-au-Prince", "antarctica/mcmurdo": "Antarctica/McMurdo",
 		"america/argentina/buenos_aires": "America/Argentina/Buenos_Aires",
 
 		"": "", "Local": "", "local": "", "localtime": "", "Europe": "", "Europe//Berlin": "", "posix/Europe/Berlin": "", "+02:00": "",
 	} {
 		if zone, ok := z.load(name); ok != (want != "") || ok && zone.String() != want {
+			t.Errorf("%q: %v, %t, want %q", name, zone, ok, want)
+		}
+	}
+}
+
+func TestZoneSuggestions(t *testing.T) {
+	var z zones
+	for name, want := range map[string]string{
+		"Europe/Berln": "Europe/Berlin", "berlin": "Europe/Berlin", "Europa/Berlin": "Europe/Berlin", "New York": "America/New_York",
+		"America/NewYork": "America/New_York", "Asia/Tokoy": "Asia/Tokyo", "PST": "", "Mars/Olympus": "", "": "", "../ü": "",
+	} {
+		if zone, ok := z.suggest(name); ok != (want != "") || ok && zone.String() != want {
 			t.Errorf("%q: %v, %t, want %q", name, zone, ok, want)
 		}
 	}

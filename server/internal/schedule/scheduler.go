@@ -41,12 +41,13 @@ func (s *Service) supervise(ctx context.Context) {
 
 func (s *Service) mayRun() bool { return s.meta.Status().Controller() && !s.meta.RestoreInProgress() }
 
-// scheduler decides when to start attempts. Only its loop uses its fields, except for inbox.
+// scheduler decides when to start attempts. Only its loop uses its fields, except for inbox and restored.
 type scheduler struct {
 	*Service
-	writer *stateWriter
-	group  *errgroup.Group
-	inbox  inbox
+	writer   *stateWriter
+	group    *errgroup.Group
+	inbox    inbox
+	restored *restoredLogs
 
 	slots    map[string]*slot
 	sleeping wakeHeap
@@ -105,8 +106,9 @@ func (s *Service) runScheduler(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	sc := &scheduler{
 		Service: s, writer: newStateWriter(s.meta), group: group,
-		inbox: inbox{changed: map[string]bool{"": true}, finished: map[*slot]error{}, signal: make(chan struct{}, 1)},
-		slots: map[string]*slot{}, retrying: map[*slot]time.Time{}, topics: map[string]*topicLine{},
+		restored: &restoredLogs{partitions: map[restoredPartition]*restoredLog{}},
+		inbox:    inbox{changed: map[string]bool{"": true}, finished: map[*slot]error{}, signal: make(chan struct{}, 1)},
+		slots:    map[string]*slot{}, retrying: map[*slot]time.Time{}, topics: map[string]*topicLine{},
 	}
 	s.o.Watch(func(name string) { sc.inbox.add(func() { sc.inbox.changed[name] = true }) })
 	defer s.o.Watch(nil)
@@ -258,7 +260,7 @@ func (sc *scheduler) startWaiting(ctx context.Context, topic string) {
 		sl := line.waiting[0]
 		line.running++
 		sc.group.Go(func() error {
-			err := sc.attempt(ctx, sc.writer, sl.name)
+			err := sc.attempt(ctx, sc.writer, sc.restored, sl.name)
 			sc.inbox.add(func() { sc.inbox.finished[sl] = err })
 			return nil
 		})

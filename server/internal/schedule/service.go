@@ -11,6 +11,7 @@
 // and the due time, and stores the result. Whoever finds an open intent first searches the log for its record
 // (log.go). The key covers an append that is still in flight, and the search covers one that is older than the
 // idempotency window. Every change of state requires that no other controller has made one (statewriter.go).
+// After a restore, the log may have records without an intent (restored.go).
 package schedule
 
 import (
@@ -78,6 +79,9 @@ const (
 	stepAppended = "appended" // the record is written, but the result is not stored
 )
 
+// stepRead follows each read of a search.
+const stepRead = "read"
+
 // Service is a node's access to the cluster's schedules. It checks the permissions of owners, but not of callers.
 type Service struct {
 	o        Options
@@ -86,6 +90,7 @@ type Service struct {
 	metrics  *metrics
 	warnings rate.Sometimes
 	searches chan struct{} // a slot for each read of a search
+	quota    sync.Mutex    // makes checking and charging a quota one step
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup

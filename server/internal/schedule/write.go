@@ -25,6 +25,8 @@ type write struct {
 	topic     server.Topic
 	partition int32
 	owner     *auth.Identity
+	// spent means that the record may have been written, so what prepare has charged is not refunded.
+	spent bool
 }
 
 // recordOf returns the record of a run. run identifies it among those of the schedule.
@@ -70,13 +72,14 @@ func (s *Service) checkRecord(ctx context.Context, sc *Schedule, t server.Topic,
 		return fmt.Errorf("%w: the record has %d bytes with the schedule's headers, but the max.message.bytes of topic %s is %d",
 			server.ErrTooLarge, r.Size(), t.Name, limits.MaxMessageBytes)
 	case limits.Validation.Enabled():
-		return s.o.Validator(ctx, t.Name, limits.Validation)(r.Key, r.Value, r.Headers)
+		return concealRecord(s.o.Validator(ctx, t.Name, limits.Validation)(r.Key, r.Value, r.Headers), t.Name)
 	}
 	return nil
 }
 
 // prepare checks that a record may be written now, and chooses its partition. It audits a denial
-// unless that is the known failure, because retries would flood the audit log.
+// unless that is the known failure, because retries would flood the audit log. If it succeeds, it has
+// charged the owner's quota, and the caller must defer refund.
 func (s *Service) prepare(ctx context.Context, sc *Schedule, r partition.RecordAppend, known *timetable.Failure) (w write, err error) {
 	w.RecordAppend = r
 	var denial auth.Denial
@@ -92,15 +95,25 @@ func (s *Service) prepare(ctx context.Context, sc *Schedule, r partition.RecordA
 	if err := s.checkRecord(ctx, sc, w.topic, &r); err != nil {
 		return w, err
 	}
+	if p := sc.Record.Partition; p != nil {
+		w.partition = *p
+	} else if w.partition, err = s.o.Broker.ChoosePartitionFor(ctx, w.topic, r.Key, r.Attempt()); err != nil {
+		return w, err
+	}
+	s.quota.Lock()
+	defer s.quota.Unlock()
 	if wait := s.charge(&w, 0); wait > 0 {
 		return w, &schedulespec.QuotaError{Owner: w.owner.Principal, Wait: wait}
 	}
-	if p := sc.Record.Partition; p != nil {
-		w.partition = *p
-		return w, nil
+	s.charge(&w, 1)
+	return w, nil
+}
+
+// refund returns the charge for a record that was certainly not written.
+func (s *Service) refund(w *write) {
+	if !w.spent {
+		s.charge(w, -1)
 	}
-	w.partition, err = s.o.Broker.ChoosePartitionFor(ctx, w.topic, r.Key, r.Attempt())
-	return w, err
 }
 
 // authorize returns the owner as it is now, if it may write to the topic.
@@ -136,22 +149,20 @@ func (s *Service) charge(w *write, times int) time.Duration {
 	return s.o.Security.Throttle(w.owner, "", auth.ProducerByteRate, times*size)
 }
 
-// append writes the record, and waits through a change of the partition's leader.
+// append writes the record, and waits through a change of the partition's leader. Unless an error
+// is ErrOutcomeUnknown, this call has not written the record and never will.
 func (s *Service) append(ctx context.Context, w *write) (a partition.Appended, err error) {
 	if s.o.Mutation.OmitsKey {
 		w.IdempotencyKey = ""
 	}
-	s.charge(w, 1)
 	tracked, unknown := outcome.Start(ctx), false
 	for again := true; again; again = server.LeaderMoved(err) && s.o.Broker.AwaitLeader(ctx) {
 		a, err = s.appendOnce(ctx, w)
 		unknown = unknown || errors.Is(err, server.ErrOutcomeUnknown)
 	}
+	w.spent = err == nil && !a.Duplicate || err != nil && unknown
 	switch {
-	case err == nil && a.Duplicate:
-		s.charge(w, -1)
 	case err != nil && !unknown:
-		s.charge(w, -1)
 		tracked.Rejected()
 	case err != nil && !errors.Is(err, server.ErrOutcomeUnknown):
 		err = fmt.Errorf("%w: %v", server.ErrOutcomeUnknown, err)

@@ -26,6 +26,9 @@ const (
 // listItem is one element of a field. The parser alone would ignore an empty element, and the end of "*-5".
 var listItem = regexp.MustCompile(`^(\*|\?|\w+(-\w+)?)(/\d+)?$`)
 
+// quartzDay matches the last day, the nearest weekday and the nth weekday, which some other schedulers have.
+var quartzDay = regexp.MustCompile(`(?i)#|(^|,)(\d*|sun|mon|tue|wed|thu|fri|sat)(l|w|lw)($|[,-])`)
+
 // Cron is a parsed expression in a time zone. It is immutable.
 type Cron struct {
 	// wall evaluates the expression on local times that are written as UTC, where no hour is skipped or repeated.
@@ -51,20 +54,20 @@ func ParseCron(expression string, zone *time.Location) (*Cron, error) {
 	return &Cron{wall: wall, zone: zone, fixedHours: fields[1][0] != '*' && wall.Hour&everyHour != everyHour}, nil
 }
 
-// splitCron returns five fields, in lower case.
+// splitCron returns five fields.
 func splitCron(expression string) ([]string, error) {
-	fields := strings.Fields(strings.ToLower(expression))
+	fields, lower := strings.Fields(expression), strings.ToLower(strings.TrimSpace(expression))
 	switch {
 	case len(expression) > maxCron:
 		return nil, fmt.Errorf("it has %d bytes, but the limit is %d", len(expression), maxCron)
 	case len(fields) == 0:
 		return nil, errors.New("it is empty; use five fields, " + cronExample)
-	case strings.HasPrefix(fields[0], "tz="), strings.HasPrefix(fields[0], "cron_tz="):
+	case strings.HasPrefix(lower, "tz="), strings.HasPrefix(lower, "cron_tz="):
 		return nil, errors.New("set the time zone with timezone, not in the expression")
-	case fields[0] == "@every":
+	case strings.HasPrefix(lower, "@every"):
 		return nil, errors.New(`@every is not supported; use a step, such as "*/5 * * * *" for every five minutes`)
 	case fields[0][0] == '@':
-		return expandDescriptor(strings.Join(fields, " "))
+		return expandDescriptor(lower)
 	case len(fields) != 5:
 		advice := cronExample
 		if len(fields) > 5 {
@@ -86,14 +89,52 @@ func expandDescriptor(descriptor string) ([]string, error) {
 	return strings.Fields(fields), nil
 }
 
+// cronField describes one of the five fields.
+type cronField struct {
+	name, values string
+	first, all   string // the lowest value, and the range of all values
+	// cycle is the step that selects only the first value, as in "every 60 minutes". Days have none.
+	cycle string
+}
+
+func cronFields() [5]cronField {
+	return [5]cronField{
+		{"minute", "0-59", "0", "0-59", "60"},
+		{"hour", "0-23", "0", "0-23", "24"},
+		{"day of the month", "1-31", "1", "1-31", ""},
+		{"month", "1-12 or JAN-DEC", "1", "1-12", "12"},
+		{"day of the week", "0-7 or SUN-SAT", "0", "0-7", ""},
+	}
+}
+
+// respell rewrites the list items on which the parser differs from Vixie cron. It rejects a step of a whole
+// cycle, and treats a day field as unrestricted if any item is a star.
+func (f cronField) respell(item string, leading bool) string {
+	values, step, stepped := strings.Cut(item, "/")
+	star := values == "*" || values == "?"
+	switch {
+	case stepped && step == f.cycle && (star || values == f.first || values == f.all):
+		return f.first
+	case star && !leading:
+		return f.all + item[1:]
+	}
+	return item
+}
+
 func parseFields(fields []string) (*cron.SpecSchedule, bool) {
-	for item := range strings.SplitSeq(strings.Join(fields, ","), ",") {
-		if !listItem.MatchString(item) {
-			return nil, false
+	respelled := make([]string, len(fields))
+	for i, f := range cronFields() {
+		items := strings.Split(strings.ToLower(fields[i]), ",")
+		for j, item := range items {
+			if !listItem.MatchString(item) {
+				return nil, false
+			}
+			items[j] = f.respell(item, j == 0)
 		}
+		respelled[i] = strings.Join(items, ",")
 	}
 	const vixie = cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.DowOrDom | cron.StepWildcard | cron.DSTSkip
-	parsed, err := cron.NewParser(vixie).WithMaxSearchYears(searchYears).Parse(strings.Join(fields, " "))
+	parsed, err := cron.NewParser(vixie).WithMaxSearchYears(searchYears).Parse(strings.Join(respelled, " "))
 	wall, ok := parsed.(*cron.SpecSchedule)
 	if err != nil || !ok {
 		return nil, false
@@ -104,15 +145,18 @@ func parseFields(fields []string) (*cron.SpecSchedule, bool) {
 
 // explainFields names the first invalid field. The parser's own errors do not, and some refer to its Go API.
 func explainFields(fields []string) error {
-	for i, f := range []struct{ name, values string }{
-		{"minute", "0-59"}, {"hour", "0-23"}, {"day of the month", "1-31"}, {"month", "1-12 or JAN-DEC"}, {"day of the week", "0-7 or SUN-SAT"},
-	} {
+	for i, f := range cronFields() {
 		alone := strings.Fields("* * * * *")
 		alone[i] = fields[i]
-		if _, ok := parseFields(alone); !ok {
-			return fmt.Errorf("the %s %.40q is invalid; use *, or values of %s in a list (a,b), a range (a-b), "+
-				"or with a step (*/n) that is smaller than the range", f.name, fields[i], f.values)
+		if _, ok := parseFields(alone); ok {
+			continue
 		}
+		if f.cycle == "" && quartzDay.MatchString(fields[i]) {
+			return fmt.Errorf("the %s %.40q is invalid: L, W and # are not supported; "+
+				"select all possible days, such as 28-31 for the last one, and let the job check the date", f.name, fields[i])
+		}
+		return fmt.Errorf("the %s %.40q is invalid; use *, or values of %s in a list (a,b), a range (a-b), "+
+			"or with a step (*/n) that is smaller than the range", f.name, fields[i], f.values)
 	}
 	return errors.New("use five fields, " + cronExample)
 }

@@ -40,6 +40,11 @@ func TestNext(t *testing.T) {
 	// Each list has a starting time and the due times that follow it.
 	for _, tt := range []struct{ cron, zone, times string }{
 		{"@WEEKLY", "UTC", "2026-01-01T00:00Z 2026-01-04T00:00Z 2026-01-11T00:00Z"},
+		{"*/60 */24 1 */12 *", "UTC", "2026-01-01T00:00Z 2027-01-01T00:00Z"},
+		{"0-59/60 0/24 * * *", "UTC", "2026-01-01T00:00Z 2026-01-02T00:00Z"},
+		{"0 0 1,* * MON", "UTC", "2026-01-01T00:00Z 2026-01-02T00:00Z 2026-01-03T00:00Z"},
+		{"0 0 13 * MON,*", "UTC", "2026-01-01T00:00Z 2026-01-02T00:00Z"},
+		{"0 0 *,1 * MON", "UTC", "2026-01-01T00:00Z 2026-01-05T00:00Z"},
 		{"0 0 * * 7", "UTC", "2026-01-01T00:00Z 2026-01-04T00:00Z"},
 		{"0 9 * Feb sat-SUN", "UTC", "2026-01-01T00:00Z 2026-02-01T09:00Z 2026-02-07T09:00Z"},
 		{"0 0 13 * fri", "UTC", "2026-01-08T00:00Z 2026-01-09T00:00Z 2026-01-13T00:00Z 2026-01-16T00:00Z"},
@@ -74,6 +79,7 @@ func TestInvalidCron(t *testing.T) {
 		"60 * * * *": `minute "60"`, ", * * * *": "minute", "*-5 * * * *": "minute", "*/0 * * * *": "minute", "*/90 * * * *": "minute",
 		"0 24 * * *": `hour "24"`, "0 0 L * *": "day of the month", "0 0 0 * *": "day of the month", "0 0 1 13 *": `the month "13"`,
 		"0 0 * * 8": "day of the week", "0 0 * * fri#3": "day of the week",
+		"0 0 * * 5L": `"5L" is invalid: L, W`, "0 0 * * MON#1": "not supported", "0 0 15W * *": "not supported", "0 0 * * WEDS": "SUN-SAT",
 	} {
 		if _, err := ParseCron(expression, time.UTC); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", expression, err, want)

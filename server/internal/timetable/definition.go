@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"reflect"
 	"slices"
 	"time"
 )
@@ -75,21 +76,39 @@ type Definition struct {
 	Revision int64 `json:"revision"`
 	// Since is when Cron, Timezone or Paused last changed. Only later times become due.
 	Since int64 `json:"since"`
+	// Earlier has the periods before Since that ended with due times neither written nor missed, oldest first.
+	Earlier []Period `json:"earlier,omitempty"`
+	// RecordRevision is the revision at which Record last changed.
+	RecordRevision int64 `json:"record_revision,omitempty"`
 	Settings
 	// Manual has the last runs that users have started, newest first.
 	Manual []Run `json:"manual,omitempty"`
 }
 
+// Period is a time during which a schedule was active with one expression. It excludes Since, and includes Until.
+type Period struct {
+	Cron     string `json:"cron"`
+	Timezone string `json:"timezone"`
+	Since    int64  `json:"since"`
+	Until    int64  `json:"until"`
+}
+
+// maxPeriods limits Definition.Earlier.
+const maxPeriods = 8
+
 // IDLength is the length of Definition.ID.
 const IDLength = 32
 
-// Change returns the next revision.
-func (d Definition) Change(s Settings, now int64) Definition {
+// Change returns the next revision. unfinished is the result of Timetable.Unfinished.
+func (d Definition) Change(s Settings, now int64, unfinished []Period) Definition {
+	d.Revision++
 	if s.Cron != d.Cron || s.Timezone != d.Timezone || s.Paused != d.Paused {
-		d.Since = now
+		d.Since, d.Earlier = now, unfinished
+	}
+	if !reflect.DeepEqual(s.Record, d.Record) {
+		d.RecordRevision = d.Revision
 	}
 	d.Settings = s
-	d.Revision++
 	return d
 }
 
@@ -115,8 +134,10 @@ func DecodeDefinition(value []byte) (d Definition, err error) {
 	if err := d.Check(); err != nil {
 		return d, err
 	}
-	if _, err := ParseCron(d.Cron, time.UTC); err != nil {
-		return d, fmt.Errorf("cron: %w", err)
+	for _, p := range append([]Period{{Cron: d.Cron}}, d.Earlier...) {
+		if _, err := ParseCron(p.Cron, time.UTC); err != nil {
+			return d, fmt.Errorf("cron: %w", err)
+		}
 	}
 	return d, nil
 }
@@ -125,6 +146,9 @@ func DecodeDefinition(value []byte) (d Definition, err error) {
 func (d *Definition) Check() error {
 	if len(d.ID) != IDLength || d.Topic == "" || !ValidMissed(d.Missed) || !plausible(d.Since) || d.Record.Partition != nil && *d.Record.Partition < 0 {
 		return errors.New("a field is missing or out of range")
+	}
+	if slices.ContainsFunc(d.Earlier, func(p Period) bool { return !plausible(p.Since) || !plausible(p.Until) }) {
+		return errors.New("an earlier period is out of range")
 	}
 	return nil
 }

@@ -12,7 +12,52 @@ const (
 // Timetable decides when a schedule writes.
 type Timetable struct {
 	Definition *Definition
-	Cron       *Cron // of the definition
+	Cron       *Cron   // of the definition
+	Earlier    []*Cron // of each period in Definition.Earlier
+}
+
+// Unfinished returns the periods up to now, including the current one, that have due times to write.
+func (t Timetable) Unfinished(s State, now int64) (periods []Period) {
+	d := t.Definition
+	keep := func(p Period, c *Cron) {
+		if c.Next(max(s.Through, p.Since)) <= p.Until {
+			periods = append(periods, p)
+		}
+	}
+	for i, c := range t.Earlier {
+		keep(d.Earlier[i], c)
+	}
+	if !d.Paused {
+		keep(Period{d.Cron, d.Timezone, d.Since, now}, t.Cron)
+	}
+	return periods[max(len(periods)-maxPeriods, 0):]
+}
+
+// next is Cron.Next over all periods.
+func (t Timetable) next(after int64) int64 {
+	for i, c := range t.Earlier {
+		p := t.Definition.Earlier[i]
+		if due := c.Next(max(after, p.Since)); due <= p.Until {
+			return due
+		}
+	}
+	return t.Cron.Next(max(after, t.Definition.Since))
+}
+
+// pass is Cron.pass over all periods.
+func (t Timetable) pass(after, until, limit int64) (last, n int64) {
+	last = after
+	add := func(c *Cron, since, until int64) {
+		if due, count := c.pass(max(last, since), until, limit-n); count > 0 {
+			last, n = due, n+count
+		}
+	}
+	for i, c := range t.Earlier {
+		p := t.Definition.Earlier[i]
+		add(c, p.Since, min(until, p.Until))
+	}
+	add(t.Cron, t.Definition.Since, until)
+	return last, n
 }
 
 // Upcoming returns the next n due times after now.
@@ -34,7 +79,7 @@ func (t Timetable) WakeAt(s State) int64 {
 	case t.Definition.Paused:
 		return Never
 	}
-	return t.Cron.Next(max(s.Through, t.Definition.Since))
+	return t.next(s.Through)
 }
 
 // Advance passes over the missed due times, and returns the one to write now, or Never. The record of an open
@@ -44,21 +89,20 @@ func (t Timetable) Advance(s State, now int64) (_ State, due int64) {
 		due = s.Intent.Due
 		switch {
 		case t.withdrawn(due):
-		case t.tooLate(due, now):
-			s.Skipped++
+			s.Through, s.Intent = due, Intent{} // as in Abandon, but it was not due
+		case t.TooLate(due, now):
+			s = s.Abandon()
 		default:
 			return s, due
 		}
-		s.Through, s.Intent = due, Intent{} // never planned again, because an append may still be in flight
 	}
 	if t.Definition.Paused {
 		return s, Never
 	}
-	after := max(s.Through, t.Definition.Since)
-	if last, missed := t.missed(after, now); missed > 0 {
-		s.Through, s.Skipped, after = last, s.Skipped+missed, last
+	if last, missed := t.missed(s.Through, now); missed > 0 {
+		s.Through, s.Skipped = last, s.Skipped+missed
 	}
-	if due = t.Cron.Next(after); due > now {
+	if due = t.next(s.Through); due > now {
 		due = Never
 	}
 	return s, due
@@ -72,18 +116,18 @@ func (t Timetable) withdrawn(due int64) bool {
 // missed returns the number of due times after the given time that are too late to write, and the last of them.
 func (t Timetable) missed(after, now int64) (last, n int64) {
 	if t.Definition.Missed == MissedNone {
-		return t.Cron.pass(after, now-tolerance-1, math.MaxInt64)
+		return t.pass(after, now-tolerance-1, math.MaxInt64)
 	}
-	_, n = t.Cron.pass(after, now, math.MaxInt64)
-	return t.Cron.pass(after, now, n-t.backlog())
+	_, n = t.pass(after, now, math.MaxInt64)
+	return t.pass(after, now, n-t.backlog())
 }
 
-// tooLate is the rule of missed for one time, which may be of an earlier expression.
-func (t Timetable) tooLate(due, now int64) bool {
+// TooLate is the rule of missed for one time, which may be of an earlier expression.
+func (t Timetable) TooLate(due, now int64) bool {
 	if t.Definition.Missed == MissedNone {
 		return now-due > tolerance
 	}
-	_, later := t.Cron.pass(due, now, t.backlog())
+	_, later := t.pass(due, now, t.backlog())
 	return later == t.backlog()
 }
 

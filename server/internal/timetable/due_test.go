@@ -1,16 +1,19 @@
 package timetable
 
 import (
+	"bytes"
+	"encoding/hex"
 	"encoding/json"
 	"math/rand/v2"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 )
 
 func TestAdvance(t *testing.T) {
-	intent := func(due int64) State { return State{Intent: Intent{Due: due * minute, TopicID: "t"}} }
+	intent := func(due int64) State { return State{Intent: Intent{Due: due * minute, TopicID: [16]byte{1}}} }
 	const year, none = 365 * 24 * 60, Never / minute
 	for name, tt := range map[string]struct {
 		missed            string
@@ -39,7 +42,7 @@ func TestAdvance(t *testing.T) {
 		"an intent after a new cron":  {missed: MissedLatest, since: 1, state: intent(2), now: 3, due: none},
 	} {
 		d := &Definition{Since: tt.since * minute, Settings: Settings{Missed: tt.missed, Paused: tt.paused}}
-		s, due := Timetable{d, mustParse(t, "*/5 * * * *", "UTC")}.Advance(tt.state, tt.now*minute)
+		s, due := Timetable{Definition: d, Cron: mustParse(t, "*/5 * * * *", "UTC")}.Advance(tt.state, tt.now*minute)
 		if due/minute != tt.due || s.Skipped != tt.skipped || s.Intent.Open() != tt.open {
 			t.Errorf("%s: minute %d is due, with %+v", name, due/minute, s)
 		}
@@ -50,7 +53,7 @@ func TestAdvance(t *testing.T) {
 func TestEachDueTimeIsWrittenOrCountedOnce(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
 	for _, missed := range []string{MissedLatest, MissedAll, MissedNone} {
-		table := Timetable{&Definition{Settings: Settings{Missed: missed}}, mustParse(t, "* * * * *", "Europe/Berlin")}
+		table := Timetable{Definition: &Definition{Settings: Settings{Missed: missed}}, Cron: mustParse(t, "* * * * *", "Europe/Berlin")}
 		var s State
 		var now, accounted int64
 		for range 2000 {
@@ -63,7 +66,7 @@ func TestEachDueTimeIsWrittenOrCountedOnce(t *testing.T) {
 			if s = next; due == Never {
 				continue
 			}
-			if s.Intent = (Intent{Due: due, TopicID: "t"}); random.IntN(3) > 0 {
+			if s.Intent = (Intent{Due: due, TopicID: [16]byte{1}}); random.IntN(3) > 0 {
 				s = s.Complete(Run{})
 				if accounted += 1 + s.Runs[0].Skipped; due != accounted*minute {
 					t.Fatalf("%s: wrote %d as due time number %d", missed, due, accounted)
@@ -86,9 +89,48 @@ func TestOnlyChangesOfTheTimingCountFromNow(t *testing.T) {
 		2: {{Cron: "@daily"}, {Timezone: "UTC"}, {Paused: true}},
 	} {
 		for _, s := range changes {
-			if d := (Definition{Since: 1}).Change(s, 2); d.Since != want || d.Revision != 1 {
+			if d := (Definition{Since: 1}).Change(s, 2, nil); d.Since != want || d.Revision != 1 {
 				t.Errorf("%+v", d)
 			}
+		}
+	}
+}
+
+// Nothing is written while the schedule is changed: every minute, paused, resumed, and every ten minutes.
+func TestChangesKeepPendingTimes(t *testing.T) {
+	for missed, want := range map[string][]int64{MissedAll: {1, 2, 3, 8, 9, 10, 20}, MissedLatest: {20}, MissedNone: {20}} {
+		const all = "* * * * *"
+		var s State
+		d := Definition{Settings: Settings{Cron: all, Missed: missed}}
+		table := func() Timetable {
+			table := Timetable{Definition: new(d), Cron: mustParse(t, d.Cron, "UTC")}
+			for _, p := range d.Earlier {
+				table.Earlier = append(table.Earlier, mustParse(t, p.Cron, "UTC"))
+			}
+			return table
+		}
+		change := func(now int64, cron string, paused bool) {
+			d = d.Change(Settings{Cron: cron, Missed: missed, Paused: paused}, now*minute, table().Unfinished(s, now*minute))
+		}
+		change(3, all, true)
+		if _, due := table().Advance(s, 5*minute); due != Never || table().WakeAt(s) != Never {
+			t.Errorf("%s: %d is due during the pause", missed, due)
+		}
+		change(7, all, false)
+		change(9, "*/10 * * * *", false)
+		var written []int64
+		var skipped int64
+		for table().WakeAt(s) <= 20*minute {
+			next, due := table().Advance(s, 20*minute)
+			next.Intent.Due = due
+			s = next.Complete(Run{})
+			written, skipped = append(written, s.Through/minute), skipped+s.Runs[0].Skipped
+		}
+		if !slices.Equal(written, want) || int(skipped) != 7-len(want) {
+			t.Errorf("%s: wrote %v and skipped %d", missed, written, skipped)
+		}
+		if change(21, all, true); len(d.Earlier) > 0 {
+			t.Errorf("%s: kept %v", missed, d.Earlier)
 		}
 	}
 }
@@ -113,14 +155,46 @@ func readFixture(t testing.TB, name string) []byte {
 	return []byte(strings.TrimSpace(string(value)))
 }
 
-func TestStoredFormats(t *testing.T) {
-	value := readFixture(t, "state.json")
-	if s, err := DecodeState(value); err != nil || string(s.Encode()) != string(value) {
-		t.Errorf("%s, %v", s.Encode(), err)
+func stateFixture(t testing.TB) []byte {
+	t.Helper()
+	value, err := hex.DecodeString(string(readFixture(t, "state.hex")))
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, bad := range []string{``, `{"through":-1}`, `{"intent":{"due":5}}`, `{"through":5,"intent":{"due":5,"topic_id":"t"}}`} {
-		if _, err := DecodeState([]byte(bad)); err == nil {
-			t.Errorf("the state %s is accepted", bad)
+	return value
+}
+
+func TestStateIsSmall(t *testing.T) {
+	var s State
+	for i := range int64(2 * KeptRuns) {
+		s.Intent.Due = 1792629000000 + i*minute
+		s = s.Complete(Run{Written: s.Intent.Due + 900, Topic: "reports", Partition: 3, Offset: 1e9 + i*10_000})
+	}
+	if value := s.Encode(); len(value) > 80 {
+		t.Errorf("%d bytes", len(value))
+	}
+}
+
+func TestStoredFormats(t *testing.T) {
+	value, want := stateFixture(t), State{
+		Through: 1792629000000, Skipped: 1,
+		Intent: Intent{Due: 1792715400000, TopicID: [16]byte([]byte("0123456789abcdef")), Partition: 2, From: 8, Revision: 2},
+		Runs: []Run{
+			{Due: 1792542600000, Written: 1792542600004, Topic: "reports", Partition: 2, Offset: 7, Skipped: 3},
+			{Due: 1792197000000, Written: 1792197000009, Topic: "reports", Offset: 5},
+			{Due: 1792110600000, Written: 1792110600001, Topic: "old", Offset: 90},
+		},
+		Failure: &Failure{Reason: "no leader", Since: 1792715405000, Revision: 2},
+	}
+	if s, err := DecodeState(value); err != nil || !reflect.DeepEqual(s, want) || !bytes.Equal(want.Encode(), value) {
+		t.Errorf("%+v, %v", s, err)
+	}
+	for _, bad := range [][]byte{
+		nil, {2, 0, 0, 0}, value[:5], value[:len(value)-1], append(value, 0), State{Through: -1}.Encode(),
+		State{Through: 5, Intent: Intent{Due: 5, TopicID: [16]byte{1}}}.Encode(),
+	} {
+		if _, err := DecodeState(bad); err == nil {
+			t.Errorf("the state %x is accepted", bad)
 		}
 	}
 	definition := string(readFixture(t, "definition.json"))
@@ -132,7 +206,7 @@ func TestStoredFormats(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	f.Add(readFixture(f, "state.json"))
+	f.Add(stateFixture(f))
 	f.Add(readFixture(f, "definition.json"))
 	f.Fuzz(func(t *testing.T, value []byte) {
 		if s, err := DecodeState(value); err == nil {

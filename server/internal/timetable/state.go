@@ -2,8 +2,6 @@ package timetable
 
 import (
 	"cmp"
-	"encoding/json"
-	"errors"
 	"slices"
 )
 
@@ -21,24 +19,26 @@ const (
 // State is the part of a schedule that the controller changes. Its methods do not modify shared memory.
 type State struct {
 	// Through is the last due time that was written or missed. It never decreases, whatever the clock does.
-	Through int64 `json:"through,omitempty"`
+	Through int64
 	// Skipped counts the due times that were missed since the last run.
-	Skipped int64    `json:"skipped,omitempty"`
-	Intent  Intent   `json:"intent,omitzero"`
-	Runs    []Run    `json:"runs,omitempty"` // newest first
-	Failure *Failure `json:"failure,omitempty"`
+	Skipped int64
+	Intent  Intent
+	Runs    []Run // newest first
+	Failure *Failure
 }
 
 // Intent is stored before a record is appended. If that record exists, it is in this partition, at or after From.
 type Intent struct {
-	Due       int64  `json:"due"`
-	TopicID   string `json:"topic_id"`
-	Partition int32  `json:"partition"`
-	From      int64  `json:"from"`
+	Due       int64
+	TopicID   [16]byte
+	Partition int32
+	From      int64
+	// Revision is that of the definition whose record was meant for this topic.
+	Revision int64
 }
 
 // Open reports whether there is an intent.
-func (i Intent) Open() bool { return i.TopicID != "" }
+func (i Intent) Open() bool { return i.TopicID != [16]byte{} }
 
 // Run is a record that a schedule has written.
 type Run struct {
@@ -54,15 +54,22 @@ type Run struct {
 
 // Failure is why a due record cannot be written.
 type Failure struct {
-	Reason   string `json:"reason"`
-	Since    int64  `json:"since"`
-	Revision int64  `json:"revision"` // of the definition that has failed
+	Reason   string
+	Since    int64
+	Revision int64 // of the definition that has failed
 }
 
 // Complete closes the intent, whose record is r.
 func (s State) Complete(r Run) State {
 	r.Due, r.Skipped = s.Intent.Due, s.Skipped
 	return State{Through: max(s.Through, r.Due), Runs: append([]Run{r}, s.Runs[:min(len(s.Runs), KeptRuns-1)]...)}
+}
+
+// Abandon closes the intent and counts its due time as missed. That time is never planned again, because an
+// append may still be in flight.
+func (s State) Abandon() State {
+	s.Through, s.Skipped, s.Intent = s.Intent.Due, s.Skipped+1, Intent{}
+	return s
 }
 
 // Fail notes a failed attempt.
@@ -94,21 +101,4 @@ func latestRuns(a, b []Run) []Run {
 		return cmp.Compare(y.Written, x.Written)
 	})
 	return runs[:min(len(runs), KeptRuns)]
-}
-
-// Encode returns the stored form.
-func (s State) Encode() []byte {
-	value, _ := json.Marshal(s) // every field can be encoded
-	return value
-}
-
-// DecodeState decodes and checks a stored state.
-func DecodeState(value []byte) (s State, err error) {
-	if err := json.Unmarshal(value, &s); err != nil {
-		return s, err
-	}
-	if i := s.Intent; !plausible(s.Through) || !plausible(i.Due) || i.Partition < 0 || i.From < 0 || i.Open() != (i.Due > s.Through) {
-		return s, errors.New("a field is out of range")
-	}
-	return s, nil
 }
