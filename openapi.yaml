@@ -7407,12 +7407,14 @@ components:
         paused:
           type: [boolean, 'null']
           description: >-
-            A paused queue delivers nothing, but still takes acknowledgements. PUT changes it only if it is true or false.
+            A paused queue delivers and skips nothing, but still takes acknowledgements. PUT changes it only if it is true or
+            false.
         where:
           type: [string, 'null']
           description: >-
             Deliver only the records that match this expression, in the language of a read's `where` parameter. The others
-            are skipped, as are records for which it fails, for example because a field is missing. Defaults to null.
+            are skipped, as are records for which it fails because of their content, such as a missing field. A record that
+            exceeds the expression's cost limit becomes dead. Defaults to null.
         rate_limit: {$ref: '#/components/schemas/QueueRateLimit'}
         push: {$ref: '#/components/schemas/QueuePushSettings'}
         name: {type: string, readOnly: true, description: Ignored.}
@@ -7425,13 +7427,14 @@ components:
         expired: {type: integer, format: int64, readOnly: true, description: Ignored.}
         oldest_ms: {type: integer, format: int64, readOnly: true, description: Ignored.}
         blocked: {type: string, readOnly: true, description: Ignored.}
+        filter_error: {type: string, readOnly: true, description: Ignored.}
         incomplete: {type: boolean, readOnly: true, description: Ignored.}
         partitions: {type: array, items: {$ref: '#/components/schemas/QueuePartition'}, readOnly: true, description: Ignored.}
     QueueRateLimit:
       type: [object, 'null']
       description: >-
         Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread
-        evenly over the period. Null means no limit.
+        evenly over the period. Unused allowance accumulates up to a tenth of `deliveries`, or one. Null means no limit.
       additionalProperties: false
       required: [deliveries]
       properties:
@@ -7558,6 +7561,11 @@ components:
           format: int64
           description: How long the oldest unfinished record has been due, in milliseconds, or 0 if there is none.
         blocked: {$ref: '#/components/schemas/QueueBlocked'}
+        filter_error:
+          type: string
+          description: >-
+            Present while `where` has failed on all recent records of a partition, or a partition waits because `where` cannot
+            be applied. It names the first such partition, and the cause.
         incomplete:
           type: boolean
           description: True if some partitions are unavailable. The counts then cover only the others.
@@ -7587,8 +7595,8 @@ components:
     QueueBlocked:
       type: string
       description: >-
-        `max_locked` or `max_delayed` if a partition delivers no new records, or `dead_letter_failed` if it holds records
-        whose dead letters cannot be written. Absent if nothing is blocked.
+        `max_locked`, `max_delayed` or `filter_waiting` if a partition delivers no new records, or `dead_letter_failed` if it
+        holds records whose dead letters cannot be written. Absent if nothing is blocked.
     QueueList:
       type: object
       required: [queues]

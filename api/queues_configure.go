@@ -63,6 +63,10 @@ func (s *Server) changeQueue(w http.ResponseWriter, r *http.Request, c *settings
 		if (c.replace || c.DeadLetterTopic != nil) && s.authz.May(who, auth.Write, authz.Topic(next.DeadLetterTopic)) {
 			next.DeadLetterOwner = queue.NewOwner(who, c.accounts)
 		}
+		// A PUT repeats where along with other changes, and its user may read fewer schemas than the filter needs.
+		if c.replace && current != nil && next.Where == current.Where && s.security != nil && current.WhereOwner.IsUser(s.security) {
+			next.WhereOwner = current.WhereOwner
+		}
 		return next, err
 	})
 	if err != nil {

@@ -101,6 +101,7 @@ func TestQueueControlsAreChecked(t *testing.T) {
 		`{"where":"json.a = 1"}`:                                             "json.a == 1",
 		`{"where":"offset + 1"}`:                                             "not true or false",
 		`{"where":" "}`:                                                      "or null",
+		`{"rate_limit":{"deliveries":1,"period":5}}`:                         "did you mean period_ms?",
 		`{"rate_limit":{"deliveries":0}}`:                                    "rate_limit.deliveries is 0",
 		`{"rate_limit":{"deliveries":null}}`:                                 "is required",
 		`{"rate_limit":{"deliveries":1,"period_ms":999}}`:                    "rate_limit.period_ms is 999",

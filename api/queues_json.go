@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -41,8 +42,9 @@ type queueJSON struct {
 	Push            *pushJSON      `json:"push"`
 	CreatedAt       time.Time      `json:"created_at"`
 	queueCountsJSON
-	Incomplete bool                 `json:"incomplete,omitempty"`
-	Partitions []queuePartitionJSON `json:"partitions,omitzero"`
+	FilterError string               `json:"filter_error,omitempty"`
+	Incomplete  bool                 `json:"incomplete,omitempty"`
+	Partitions  []queuePartitionJSON `json:"partitions,omitzero"`
 }
 
 type queueCountsJSON struct {
@@ -136,6 +138,9 @@ func (q *queueJSON) addPartition(p *queue.PartitionStatus, now int64) {
 	}
 	if p.Oldest != 0 {
 		out.OldestMs = max(now-p.Oldest, 0)
+	}
+	if q.FilterError == "" && p.FilterError != "" {
+		q.FilterError = fmt.Sprintf("%s/%d: %s", p.Topic, p.Index, p.FilterError)
 	}
 	q.Waiting += p.Waiting
 	q.Locked += p.Locked

@@ -47,8 +47,9 @@ type queueReadOnlyJSON struct {
 	DeadLetterOwner string `json:"dead_letter_owner"`
 	CreatedAt       any    `json:"created_at"`
 	queueCountsJSON
-	Incomplete bool              `json:"incomplete"`
-	Partitions []json.RawMessage `json:"partitions"`
+	FilterError string            `json:"filter_error"`
+	Incomplete  bool              `json:"incomplete"`
+	Partitions  []json.RawMessage `json:"partitions"`
 }
 
 // rateLimitJSON is schema QueueRateLimit.

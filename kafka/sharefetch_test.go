@@ -782,6 +782,30 @@ func TestShareLeaderHints(t *testing.T) {
 	}
 }
 
+// Kafka sends leader 0 with these errors, which franz-go takes for a move to that node.
+func TestShareErrorsNameNoLeader(t *testing.T) {
+	t.Parallel()
+	j := startJobs(t, 1)
+	m := j.member("m")
+	if l := m.ask(m.next()).(*kmsg.ShareFetchResponse).Topics[0].Partitions[0].CurrentLeader; l.LeaderID != 0 || l.LeaderEpoch != 0 {
+		t.Errorf("without an error: %+v", l)
+	}
+	resp := m.ask(m.acknowledgement(acked(0, 0, accept))).(*kmsg.ShareAcknowledgeResponse)
+	if l := resp.Topics[0].Partitions[0].CurrentLeader; summarize(t, resp) != "ack:INVALID_RECORD_STATE" || l.LeaderID != -1 || l.LeaderEpoch != -1 {
+		t.Errorf("ShareAcknowledge: %+v", resp)
+	}
+	stranger := &sharer{raw: m.raw, id: "other", topic: server.Topic{ID: server.TopicID{1}, Partitions: 1}}
+	for summary, req := range map[string]*kmsg.ShareFetchRequest{
+		"ack:INVALID_RECORD_STATE": m.next(acked(0, 0, accept)), "UNKNOWN_TOPIC_ID": stranger.next(),
+	} {
+		resp := m.ask(req).(*kmsg.ShareFetchResponse)
+		l := resp.Topics[0].Partitions[0].CurrentLeader
+		if !strings.HasSuffix(summarize(t, resp), summary) || l.LeaderID != -1 || l.LeaderEpoch != -1 {
+			t.Errorf("ShareFetch with %s: %+v", summary, resp)
+		}
+	}
+}
+
 // franz-go's share consumer receives each record repeatedly until it accepts the record. It
 // receives no records of an aborted transaction.
 func TestShareConsumerReceivesCommittedRecords(t *testing.T) {

@@ -3021,7 +3021,7 @@ type ProducerBackup struct {
 type Queue struct {
 	BackoffMs []int64 `json:"backoff_ms"`
 
-	// Blocked `max_locked` or `max_delayed` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked.
+	// Blocked `max_locked`, `max_delayed` or `filter_waiting` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked.
 	Blocked   *QueueBlocked `json:"blocked,omitempty"`
 	CreatedAt time.Time     `json:"created_at"`
 
@@ -3038,8 +3038,11 @@ type Queue struct {
 	Delayed int64 `json:"delayed"`
 
 	// Expired Records that retention or a trim deleted before they were done.
-	Expired int64  `json:"expired"`
-	From    string `json:"from"`
+	Expired int64 `json:"expired"`
+
+	// FilterError Present while `where` has failed on all recent records of a partition, or a partition waits because `where` cannot be applied. It names the first such partition, and the cause.
+	FilterError *string `json:"filter_error,omitempty"`
+	From        string  `json:"from"`
 
 	// Incomplete True if some partitions are unavailable. The counts then cover only the others.
 	Incomplete *bool `json:"incomplete,omitempty"`
@@ -3062,7 +3065,7 @@ type Queue struct {
 	// Push Push delivery, or null if it is off.
 	Push *QueuePush `json:"push,omitempty"`
 
-	// RateLimit Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread evenly over the period. Null means no limit.
+	// RateLimit Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread evenly over the period. Unused allowance accumulates up to a tenth of `deliveries`, or one. Null means no limit.
 	RateLimit *QueueRateLimit `json:"rate_limit,omitempty"`
 	Topics    []string        `json:"topics"`
 
@@ -3101,7 +3104,7 @@ type QueueAckResults struct {
 	Results []QueueAckResult `json:"results"`
 }
 
-// QueueBlocked `max_locked` or `max_delayed` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked.
+// QueueBlocked `max_locked`, `max_delayed` or `filter_waiting` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked.
 type QueueBlocked = string
 
 // QueueDeadLetters defines model for QueueDeadLetters.
@@ -3175,7 +3178,7 @@ type QueuePage struct {
 
 // QueuePartition The counts of one partition, as in `Queue`. They are absent if the partition is unavailable.
 type QueuePartition struct {
-	// Blocked `max_locked` or `max_delayed` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked.
+	// Blocked `max_locked`, `max_delayed` or `filter_waiting` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked.
 	Blocked *QueueBlocked `json:"blocked,omitempty"`
 	Dead    *int64        `json:"dead,omitempty"`
 	Delayed *int64        `json:"delayed,omitempty"`
@@ -3277,7 +3280,7 @@ type QueuePushSettings struct {
 	Value *string `json:"value,omitempty"`
 }
 
-// QueueRateLimit Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread evenly over the period. Null means no limit.
+// QueueRateLimit Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread evenly over the period. Unused allowance accumulates up to a tenth of `deliveries`, or one. Null means no limit.
 type QueueRateLimit struct {
 	// Deliveries Deliveries per period.
 	Deliveries int32 `json:"deliveries"`
@@ -3426,6 +3429,9 @@ type QueueSettings struct {
 	// Expired Ignored.
 	Expired *int64 `json:"expired,omitempty"`
 
+	// FilterError Ignored.
+	FilterError *string `json:"filter_error,omitempty"`
+
 	// From Where the queue starts in a topic when that topic is added: `earliest` (the default), `latest`, or a time in the format of a read's `from` parameter.
 	From *string `json:"from,omitempty"`
 
@@ -3456,13 +3462,13 @@ type QueueSettings struct {
 	// Partitions Ignored.
 	Partitions *[]QueuePartition `json:"partitions,omitempty"`
 
-	// Paused A paused queue delivers nothing, but still takes acknowledgements. PUT changes it only if it is true or false.
+	// Paused A paused queue delivers and skips nothing, but still takes acknowledgements. PUT changes it only if it is true or false.
 	Paused *bool `json:"paused,omitempty"`
 
 	// Push Sends each record to an HTTP endpoint as a signed webhook. The only other field that is accepted is `has_authorization`, as GET returns it. If it is true, a PUT without `authorization` keeps the stored one, unless it changes `url`.
 	Push *QueuePushSettings `json:"push,omitempty"`
 
-	// RateLimit Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread evenly over the period. Null means no limit.
+	// RateLimit Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread evenly over the period. Unused allowance accumulates up to a tenth of `deliveries`, or one. Null means no limit.
 	RateLimit *QueueRateLimit `json:"rate_limit,omitempty"`
 
 	// Topics The topics to read: at least one, unless the queue exists and has none. As with a write, a missing topic is created if automatic creation is allowed.
@@ -3471,7 +3477,7 @@ type QueueSettings struct {
 	// Waiting Ignored.
 	Waiting *int64 `json:"waiting,omitempty"`
 
-	// Where Deliver only the records that match this expression, in the language of a read's `where` parameter. The others are skipped, as are records for which it fails, for example because a field is missing. Defaults to null.
+	// Where Deliver only the records that match this expression, in the language of a read's `where` parameter. The others are skipped, as are records for which it fails because of their content, such as a missing field. A record that exceeds the expression's cost limit becomes dead. Defaults to null.
 	Where *string `json:"where,omitempty"`
 }
 

@@ -158,9 +158,9 @@ func (p *ledPartition) acquire(r AcquireRequest, allowed permits, cost func(loca
 			break
 		}
 		next, found, readErr := p.locate(it)
-		matches := true
+		result := deliverRecord
 		if found {
-			matches, readErr = p.stillMatches(it, next)
+			result, readErr = p.refilter(it, next)
 		}
 		if readErr != nil {
 			p.state.NoteFailure(fmt.Sprintf("cannot read offset %d: %v", it.Offset, readErr))
@@ -169,7 +169,10 @@ func (p *ledPartition) acquire(r AcquireRequest, allowed permits, cost func(loca
 		} else if !found {
 			p.state.Missing(it.Offset)
 			continue
-		} else if !matches {
+		} else if result != deliverRecord {
+			if result == awaitRecord {
+				p.state.Postpone(it.Offset, p.now+int64(readRetry))
+			}
 			if p.outOfTime(&x) {
 				break
 			}

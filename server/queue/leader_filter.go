@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,10 +11,8 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/auth"
-	"github.com/chroniklog/chronik/server/internal/wireerr"
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 	"github.com/chroniklog/chronik/server/search"
-	"github.com/chroniklog/chronik/server/shard"
 	"github.com/chroniklog/chronik/server/topicconfig"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -29,6 +28,10 @@ type FilterDecoder interface {
 	Continue()
 	// Transient reports whether Document may succeed later for the record that caused an error.
 	Transient(err error) bool
+	// OverLimit reports whether the record that caused an error may be valid, but exceeds a limit of decoding.
+	OverLimit(err error) bool
+	// Denied reports whether the last record of Document has a schema that may not be read.
+	Denied() bool
 	NamesSchema(r *record.Record) bool
 	MayNameSchema(batch []byte) bool
 }
@@ -59,9 +62,9 @@ type recordFilter struct {
 
 	schemas   FilterDecoder // nil: values are matched as stored
 	fetched   int64         // the records below it were written before the last Refresh
-	ownerGone error         // why a schema was denied for the current record
 	undecided error         // why the current record cannot be decoded yet
-	undecoded bool          // the current record names a schema that is missing or denied, so the result may differ at another time
+	overLimit error         // the limit of decoding that it exceeds
+	undecoded bool          // it names a schema that was not applied, so the result may differ at another time
 
 	mirrored bool
 	// The mirrored records below awaitedEnd wait for their schemas until awaitedUntil.
@@ -86,30 +89,40 @@ func (f *recordFilter) may(op auth.Operation, topic string) bool {
 	if s == nil || slices.Contains(settings.Topics, topic) {
 		return true
 	}
-	owner := settings.WhereOwner
-	if owner == nil {
-		owner = &Owner{}
-	}
-	on := auth.Resource{Type: auth.Topic, Name: topic}
-	who, err := owner.Identity(s)
+	who, err := f.owner().Identity(s)
 	if err != nil {
-		f.ownerGone = fmt.Errorf("%w; set where again as a user who may read the record's schema", err)
 		who = s.Anonymous(netip.Addr{}) // as after a restore without the users
 	}
-	return who != nil && s.AllowedQuietly(who, op, on)
+	return who != nil && s.AllowedQuietly(who, op, auth.Resource{Type: auth.Topic, Name: topic})
+}
+
+func (f *recordFilter) owner() *Owner { return cmp.Or(f.p.queue.Settings.WhereOwner, &Owner{}) }
+
+// denial explains why may has refused a schema. It names no subject, because others see the queue's status.
+func (f *recordFilter) denial() error {
+	const advice = "set where again with PATCH, as a user who may read the record's schema"
+	owner := f.owner()
+	if _, err := owner.Identity(f.p.l.o.Security); err != nil {
+		return fmt.Errorf("%w; %s", err, advice)
+	}
+	return fmt.Errorf("%s, who set it, may not read the schema; grant Describe on the topic of its subject, or %s",
+		cmp.Or(owner.Principal, "an anonymous user"), advice)
 }
 
 // Document implements search.Decoder.
 func (f *recordFilter) Document(topic string, r *record.Record) ([]byte, error) {
-	f.ownerGone = nil
 	doc, err := f.schemas.Document(topic, r)
 	f.undecoded = doc == nil && f.schemas.NamesSchema(r)
-	if err != nil && f.schemas.Transient(err) {
+	switch {
+	case doc != nil:
+	case err != nil && f.schemas.Transient(err):
 		f.undecided = err
-	} else if doc == nil && f.mirrored && f.awaitsSchema(r) {
+	case err != nil && f.schemas.OverLimit(err):
+		f.overLimit = err
+	case f.schemas.Denied():
+		f.undecided = f.denial()
+	case f.mirrored && f.awaitsSchema(r):
 		f.undecided, f.fetched = errors.New("the mirror has not copied the record's schema"), 0
-	} else if doc == nil {
-		f.undecided = f.ownerGone
 	}
 	return doc, err
 }
@@ -149,16 +162,47 @@ func (f *recordFilter) excludes(b *storedBatch) bool {
 	return f.invalid == nil && f.filter.Skip(f.p.id.Index, b.raw(), &b.header)
 }
 
-// evaluate reports whether a record matches. failure is why the expression does not apply to it, which
-// counts as no match. err means that it cannot be decided now.
-func (f *recordFilter) evaluate(r *record.Record) (matches bool, failure, err error) {
-	if f.undecided, f.undecoded = f.invalid, false; f.invalid == nil {
-		matches, failure = f.filter.Match(f.p.id.Index, r)
+// filterResult is what a filter does with a record.
+type filterResult uint8
+
+const (
+	deliverRecord filterResult = iota
+	skipRecord                 // the expression is false, or fails because of the record's content
+	failRecord                 // the evaluation has exceeded a limit, so the record becomes dead
+	awaitRecord                // it cannot be decided now
+)
+
+// verdict is the result of a filter for the record at an offset.
+type verdict struct {
+	result filterResult
+	offset int64
+	cause  error // nil if the expression is true or false
+}
+
+// reason describes a verdict that has a cause.
+func (v verdict) reason() string {
+	if v.result == awaitRecord {
+		return fmt.Sprintf("where cannot be applied to offset %d yet: %v", v.offset, v.cause)
 	}
-	if f.undecided != nil {
-		return false, nil, wireerr.New("the filter cannot be applied yet: "+f.undecided.Error(), shard.ErrUnavailable)
+	return fmt.Sprintf("where fails for offset %d: %v", v.offset, v.cause)
+}
+
+func (f *recordFilter) evaluate(r *record.Record) verdict {
+	if f.undecided, f.overLimit, f.undecoded = nil, nil, false; f.invalid != nil {
+		return verdict{awaitRecord, r.Offset, f.invalid}
 	}
-	return matches, failure, nil
+	switch matches, failure := f.filter.Match(f.p.id.Index, r); {
+	case f.undecided != nil:
+		return verdict{awaitRecord, r.Offset, f.undecided}
+	case matches:
+		return verdict{deliverRecord, r.Offset, nil}
+	case f.overLimit != nil:
+		return verdict{failRecord, r.Offset, f.overLimit}
+	case failure != nil && search.OverLimit(failure):
+		return verdict{failRecord, r.Offset, failure}
+	default:
+		return verdict{skipRecord, r.Offset, failure}
+	}
 }
 
 // filterID is delivery.Config.Filter, which is 0 without a filter.
@@ -169,16 +213,15 @@ func (s *Settings) filterID() uint64 {
 	return delivery.HashKey([]byte(s.Where))
 }
 
-// matches reports whether the queue's filter selects a record. An error means that this cannot be decided now.
-func (p *ledPartition) matches(r located) (bool, error) {
+// judge applies the queue's filter to one record, and changes nothing.
+func (p *ledPartition) judge(r located) (verdict, error) {
 	if p.filter == nil {
-		return true, nil
+		return verdict{result: deliverRecord}, nil
 	}
 	rec, err := p.decode(r)
 	if err != nil {
-		return false, err
+		return verdict{}, err
 	}
 	p.filter.prepare(rec.Offset + 1)
-	matches, _, err := p.filter.evaluate(&rec)
-	return matches, err
+	return p.filter.evaluate(&rec), nil
 }

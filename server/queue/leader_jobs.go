@@ -148,12 +148,8 @@ func (p *ledPartition) findJob(offset int64) (j foundJob, err error) {
 	if j.Job = p.state.Job(j.summary); offset < p.origin.Offset {
 		j.Job = skippedJob(offset, fmt.Sprintf("the queue starts at offset %d", p.origin.Offset))
 	} else if j.IfMatches {
-		if matches, err := p.matches(j.record); err != nil {
+		if j.Job, err = p.filteredJob(j.Job, j.record); err != nil {
 			return j, p.unavailable("filter", err)
-		} else if !matches && p.filter.undecoded && j.State == delivery.Accepted { // it could be decoded when it was examined
-			j.State, j.Deliveries = delivery.Done, delivery.UnknownDeliveries
-		} else if !matches {
-			j.Job = skippedJob(offset, detailNoMatch)
 		}
 	}
 	return j, nil
@@ -235,11 +231,10 @@ func (p *ledPartition) checkResend(j *foundJob, reject func(advice string) error
 	if j.State == delivery.Dead || j.Dying {
 		return nil
 	}
-	matches, err := p.matches(j.record)
-	if err != nil {
+	if reason, err := p.whyNotResent(j.record); err != nil {
 		return p.unavailable("filter", err)
-	} else if !matches {
-		return reject(detailNoMatch + ", so change that first")
+	} else if reason != "" {
+		return reject(reason)
 	}
 	return nil
 }

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/chroniklog/chronik/server/queue/internal/pace"
 	"github.com/chroniklog/chronik/server/shard"
 )
 
@@ -127,8 +126,8 @@ func (p *ledPartition) takePermits(ctx context.Context, r *AcquireRequest) (perm
 	if q.Settings.RateLimit == nil {
 		return permits{left: math.MaxInt}, nil
 	}
-	interval := q.Settings.RateLimit.interval()
-	err := p.examine(&examination{ready: min(r.MaxRecords, pace.Burst(interval)), through: -1, budget: acquireBudget})
+	rate := q.Settings.RateLimit.rate()
+	err := p.examine(&examination{ready: min(r.MaxRecords, rate.Burst), through: -1, budget: acquireBudget})
 	want := min(r.MaxRecords, p.state.Ready())
 	if want == 0 {
 		p.open = false // as in acquire
@@ -138,7 +137,7 @@ func (p *ledPartition) takePermits(ctx context.Context, r *AcquireRequest) (perm
 	if n := gate.takeSpare(want); n > 0 {
 		return permits{n, time.Now()}, nil
 	}
-	want = max(want, int(time.Millisecond/interval)) // at a high rate, several requests share a round trip
+	want = max(want, int(time.Millisecond/rate.Interval)) // at a high rate, several requests share a round trip
 	p.leave()
 	if !r.HoldsRecords {
 		ctx = p.ctx // as for records that are available at once, the caller's deadline does not apply

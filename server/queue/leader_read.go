@@ -147,20 +147,34 @@ type examination struct {
 // examine passes new records to the state machine. It never skips a batch that it cannot read.
 func (p *ledPartition) examine(x *examination) error {
 	if p.examineErr != nil && p.now < p.examineNext {
-		return p.examineErr
+		if p.examineErr != errFilterWaits {
+			return p.examineErr
+		} else if x.through < p.state.Next() {
+			return nil
+		}
 	}
-	p.examineErr = nil
+	p.examineErr, p.scan.examineWait = nil, ""
+	suspended := p.filter != nil && p.queue.Settings.Paused
+	if suspended {
+		x.ready = 0 // a paused queue skips nothing, so it examines only what an acknowledgement needs
+	}
 	for more := true; more && p.wants(x) && p.state.Next() < p.end && x.budget > 0; {
 		c, err := p.chunkAt(p.source(), p.state.Next(), examineReadBytes)
-		if err == nil && p.filter != nil {
+		if err == nil && p.filter != nil && !suspended {
 			more, err = p.filterChunk(c, x)
 		} else if err == nil {
-			more, err = p.examineChunk(c, x)
+			if more, err = p.examineChunk(c, x); suspended {
+				p.inheritExamined()
+			}
 		}
 		if err == nil || errors.Is(err, server.ErrOffsetTrimmed) {
 			continue
 		}
 		if errors.Is(err, errDownloading) {
+			return nil
+		}
+		if err == errFilterWaits {
+			p.examineErr, p.examineNext = err, p.now+int64(readRetry)
 			return nil
 		}
 		err = fmt.Errorf("offset %d: %w", p.state.Next(), err)
@@ -182,7 +196,9 @@ func (p *ledPartition) examineInBackground(ready int) {
 	}
 	x := examination{ready: ready, through: -1, budget: backgroundBudget, slice: timeSlice{length: backgroundSlice}}
 	p.background = true
-	if p.filter != nil {
+	if p.filter != nil && p.queue.Settings.Paused {
+		p.previewFilter(&x)
+	} else if p.filter != nil {
 		x.ready = max(ready, lookahead) // offsets that are not examined count as waiting, or as expired
 		p.recheckInherited(&x)
 	}

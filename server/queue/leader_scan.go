@@ -1,7 +1,7 @@
 package queue
 
 import (
-	"fmt"
+	"errors"
 	"runtime"
 	"time"
 
@@ -25,14 +25,21 @@ const (
 // scanState is the progress of a partition's filter. A change of the filter replaces it.
 type scanState struct {
 	behind bool // a time slice has ended with work left
-	// The records below inherited were examined under another filter, or by another leader.
+	// The records below inherited were examined under another filter, or without one.
 	// Those below rechecked have been evaluated again.
 	inherited, rechecked int64
 	storedAt             time.Time
 	skipped, failed      uint64 // since the last leave
-	matched              bool
-	failure              delivery.Failure // the first; it is reported until a record matches
+	health               filterHealth
+	// Why the filter waits at the first record that is not examined, and at one that it evaluates again or previews.
+	examineWait, recheckWait string
+	// While the queue is paused, the filter has been tried on the first previews records, which are below previewed.
+	previews  int
+	previewed int64
 }
+
+// errFilterWaits means that examine cannot pass a record yet. It is not a failure of the request.
+var errFilterWaits = errors.New("the filter cannot be applied yet")
 
 // timeSlice limits the work of a filter. It reads the clock often at first, in case each record is slow.
 type timeSlice struct {
@@ -75,8 +82,9 @@ func (p *ledPartition) outOfTime(x *examination) bool {
 // adoptFilter applies the queue's filter to the records that have not been delivered.
 func (p *ledPartition) adoptFilter() {
 	p.filter, p.scan = nil, scanState{skipped: p.scan.skipped, failed: p.scan.failed}
+	p.examineErr = nil
 	if p.queue.Settings.Where != "" {
-		p.filter, p.scan.inherited = p.newRecordFilter(p.ctx), p.state.Next()
+		p.filter, p.scan.inherited = p.newRecordFilter(p.ctx), p.state.FilteredFrom()
 	}
 }
 
@@ -93,6 +101,7 @@ func (p *ledPartition) filterChunk(c *chunk, x *examination) (more bool, err err
 		case h.Control() || h.Count == 0:
 		case p.cache.cursor.batch != b && p.filter.excludes(b):
 			p.scan.skipped += uint64(min(int64(h.Count), h.NextOffset()-p.state.Next()))
+			p.scan.health.note(verdict{result: skipRecord}, p.now)
 		default:
 			if more, err := p.filterBatch(b, x); !more {
 				return false, err
@@ -108,25 +117,12 @@ func (p *ledPartition) filterBatch(b *storedBatch, x *examination) (bool, error)
 	cursor := p.cache.cursorAt(b, p.state.Next())
 	for ; cursor.valid; cursor.advance() {
 		r := &cursor.record
-		matches, failure, err := p.filter.evaluate(r)
-		if matches {
-			summary := summarize(r)
-			if p.state.SkipTo(r.Offset); r.Offset <= x.through {
-				p.state.Admit(summary)
-			} else if p.state.Ready() >= x.ready+lookahead || !p.state.Examine(summary) {
-				return false, nil
-			}
-			p.cache.keepCurrent(summary)
-			p.scan.matched = true
-		} else if err != nil {
-			if p.state.SkipTo(r.Offset); !p.wants(x) {
-				err = nil // the caller has what it needs
-			}
-			return false, err
-		} else {
-			if p.countSkipped(r.Offset, failure); p.filter.undecoded {
+		if v := p.filter.evaluate(r); v.result == skipRecord {
+			if p.countSkipped(v); p.filter.undecoded {
 				p.state.SkipNoted(r.Offset)
 			}
+		} else if examined, err := p.examineSelected(r, v, x); !examined {
+			return false, err
 		}
 		if r.Offset > x.through && p.outOfTime(x) {
 			p.state.SkipTo(r.Offset + 1)
@@ -140,48 +136,122 @@ func (p *ledPartition) filterBatch(b *storedBatch, x *examination) (bool, error)
 	return true, nil
 }
 
-func (p *ledPartition) countSkipped(offset int64, failure error) {
-	if p.scan.skipped++; failure == nil {
-		return
-	}
-	if p.scan.failed++; p.scan.failure.At == 0 {
-		p.scan.failure = delivery.Failure{
-			Reason: fmt.Sprintf("where has matched no record yet, and fails for offset %d: %v", offset, failure), At: p.now,
+// examineSelected passes a record that the filter does not skip to the state machine, unless it has to wait.
+func (p *ledPartition) examineSelected(r *record.Record, v verdict, x *examination) (examined bool, err error) {
+	summary := summarize(r)
+	p.state.SkipTo(r.Offset)
+	switch {
+	case r.Offset <= x.through:
+		if p.state.Admit(summary); v.result != deliverRecord {
+			p.inheritExamined()
 		}
+	case v.result != deliverRecord && p.state.Job(summary).State == delivery.Canceled:
+		p.state.Admit(summary)
+	case v.result == awaitRecord && p.wants(x):
+		p.scan.examineWait = v.reason()
+		p.state.NoteFailure(p.scan.examineWait)
+		return false, errFilterWaits
+	case v.result == awaitRecord, v.result == failRecord && !p.state.HasRoom(), p.state.Ready() >= x.ready+lookahead:
+		return false, nil
+	case !p.state.Examine(summary):
+		return false, nil
+	case v.result == failRecord && p.state.Job(summary).Redrives == 0: // a resend overrides the limit
+		p.state.Fail(r.Offset, v.reason())
 	}
+	p.cache.keepCurrent(summary)
+	p.scan.health.note(v, p.now)
+	return true, nil
 }
 
-// stillMatches ends a record that was examined under another filter, was never delivered, and no longer matches.
-func (p *ledPartition) stillMatches(it delivery.Item, r located) (bool, error) {
-	if it.Offset >= p.scan.inherited || it.Count > 1 || it.Redrives > 0 {
-		return true, nil
+// inheritExamined makes the filter evaluate all examined records before their delivery, because some have bypassed it.
+func (p *ledPartition) inheritExamined() {
+	p.state.Unfiltered()
+	p.scan.inherited = p.state.Next()
+}
+
+func (p *ledPartition) countSkipped(v verdict) {
+	if p.scan.skipped++; v.cause != nil {
+		p.scan.failed++
 	}
-	matches, err := p.matches(r)
-	if err == nil && !matches {
+	p.scan.health.note(v, p.now)
+}
+
+func neverDelivered(it delivery.Item) bool { return it.Count == 1 && it.Redrives == 0 }
+
+// refilter applies the filter to a record that was examined without it, and was never delivered. The
+// record stays available if the result is deliverRecord or awaitRecord.
+func (p *ledPartition) refilter(it delivery.Item, r located) (filterResult, error) {
+	if it.Offset >= p.scan.inherited || !neverDelivered(it) {
+		return deliverRecord, nil
+	}
+	v, err := p.judge(r)
+	switch {
+	case err != nil, v.result == failRecord && !p.state.HasRoom():
+		return awaitRecord, err
+	case v.result == awaitRecord:
+		p.scan.recheckWait, p.scan.rechecked = v.reason(), min(p.scan.rechecked, it.Offset)
+		p.state.NoteFailure(p.scan.recheckWait)
+	case v.result == skipRecord:
 		p.state.Skip(it.Offset)
-		p.scan.skipped++
+		p.countSkipped(v)
+		return skipRecord, nil
+	case v.result == failRecord:
+		p.state.Fail(it.Offset, v.reason())
 	}
-	return matches, err
+	p.scan.health.note(v, p.now)
+	return v.result, nil
 }
 
-// recheckInherited applies stillMatches before a worker does, so that such records leave the counts and free their keys.
+// recheckInherited applies refilter before a worker does, so that skipped records leave the counts and free their keys.
 func (p *ledPartition) recheckInherited(x *examination) {
+	p.scan.recheckWait, p.scan.previews, p.scan.previewed = "", 0, 0
 	for p.scan.rechecked < p.scan.inherited && !p.outOfTime(x) {
 		it, ok := p.state.NextAvailable(p.scan.rechecked)
 		if !ok || it.Offset >= p.scan.inherited {
 			p.scan.rechecked = p.scan.inherited
 			return
 		}
-		if it.Count == 1 && it.Redrives == 0 {
+		if neverDelivered(it) {
+			result := deliverRecord
 			r, found, err := p.locate(it)
 			if found {
-				_, err = p.stillMatches(it, r)
+				result, err = p.refilter(it, r)
 			}
-			if err != nil {
+			if err != nil || result == awaitRecord {
 				return // the next sweep retries
 			}
 		}
 		p.scan.rechecked = it.Offset + 1
+	}
+}
+
+// previewFilter evaluates the next records of a paused queue without skipping any, so that its status shows
+// a wrong expression while that can still be corrected.
+func (p *ledPartition) previewFilter(x *examination) {
+	s := &p.scan
+	for s.examineWait, s.recheckWait = "", ""; s.previews < recentRecords && !x.slice.step(); {
+		offset := max(s.previewed, p.state.Next())
+		if it, ok := p.state.NextAvailable(s.previewed); ok {
+			offset = it.Offset
+		} else if offset >= p.end {
+			return
+		}
+		r, found, err := p.locateIn(p.source(), offset)
+		var v verdict
+		if found {
+			v, err = p.judge(r)
+		}
+		switch {
+		case err != nil:
+			return // the next sweep retries
+		case v.result == awaitRecord && p.state.Job(delivery.Record{Offset: offset}).State != delivery.Canceled:
+			s.recheckWait = v.reason()
+			return
+		case found:
+			s.previews++
+			s.health.note(v, p.now)
+		}
+		s.previewed = offset + 1
 	}
 }
 

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -21,15 +22,17 @@ func (l *Leader) Status(ctx context.Context, id Partition) (PartitionStatus, err
 	// Only examined records are known to be delayed.
 	p.examineInBackground(lookahead)
 	s := p.state.Status()
-	if !p.scan.matched && p.scan.failure.At > s.LastFailure.At {
-		s.LastFailure = p.scan.failure
+	if failure := p.scan.health.lastFailure(); failure.At > s.LastFailure.At {
+		s.LastFailure = failure
 	}
+	filterWait := cmp.Or(p.scan.recheckWait, p.scan.examineWait)
 	status := PartitionStatus{
 		Topic: p.topic, TopicID: id.TopicID, Index: id.Index, Start: s.Start, End: p.end, LeaderEpoch: p.epoch,
 		Counts: Counts{
 			Waiting: s.Waiting + max(p.end-p.state.Next(), 0), Locked: s.Locked, Delayed: s.Delayed, Dead: s.Dead, Expired: s.Expired,
 		},
 		LastFailure: s.LastFailure.Reason, LastFailureAt: s.LastFailure.At / int64(time.Millisecond),
+		FilterError: cmp.Or(filterWait, p.scan.health.persistentError()),
 	}
 	if s.Oldest != delivery.Never {
 		status.Oldest = s.Oldest / int64(time.Millisecond)
@@ -37,6 +40,8 @@ func (l *Leader) Status(ctx context.Context, id Partition) (PartitionStatus, err
 	switch {
 	case s.LetterFailing:
 		status.Blocked = BlockedByDeadLetter
+	case filterWait != "":
+		status.Blocked = BlockedByFilter
 	case !p.state.HasRoom():
 		status.Blocked = BlockedByLocked
 	case p.state.Stalled():

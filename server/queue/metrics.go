@@ -38,7 +38,8 @@ func NewCollector(s *Service) *Collector {
 		oldest: desc("oldest_record_age_seconds", "How long the oldest unfinished record of a queue has been due, "+
 			"in the partitions that this node leads.", "queue"),
 		blocked: desc("blocked_partitions", "Partitions led by this node in which a queue is blocked, by reason: "+
-			"max_locked or max_delayed (no new records are delivered), or dead_letter_failed (dead records are held).", "queue", "reason"),
+			"max_locked, max_delayed or filter_waiting (no new records are delivered), or dead_letter_failed (dead records are held).",
+			"queue", "reason"),
 		unavailable: desc("unavailable_partitions", "Partitions led by this node whose delivery state could not be loaded. "+
 			"The other gauges omit them.", "queue"),
 		events: desc("events_total", "Events of a queue's records on this node: "+
@@ -112,7 +113,7 @@ func (c *Collector) collectGauges(ch chan<- prometheus.Metric, queue string, s *
 	} {
 		gauge(c.records, float64(n), state)
 	}
-	for _, reason := range []Blocked{BlockedByLocked, BlockedByDelayed, BlockedByDeadLetter} {
+	for _, reason := range []Blocked{BlockedByLocked, BlockedByDelayed, BlockedByDeadLetter, BlockedByFilter} {
 		gauge(c.blocked, float64(s.blocked[reason]), string(reason))
 	}
 	var age time.Duration

@@ -54,6 +54,25 @@ func (o *Owner) Identity(s *security.Service) (*auth.Identity, error) {
 		}
 		return nil, errors.New("the queue has no owner, and authentication is required")
 	}
+	return o.user(s)
+}
+
+// Logins knows the users and their API tokens; *security.Service implements it.
+type Logins interface {
+	Accounts() *auth.Accounts
+	Current(who *auth.Identity) *auth.Identity
+}
+
+// IsUser reports whether the owner is a user whose login is still valid. o may be nil.
+func (o *Owner) IsUser(s Logins) bool {
+	if o == nil || o.Principal == "" {
+		return false
+	}
+	_, err := o.user(s)
+	return err == nil
+}
+
+func (o *Owner) user(s Logins) (*auth.Identity, error) {
 	who := &auth.Identity{Principal: o.Principal, Token: o.Token, External: o.External, Roles: o.Roles, Host: o.Host}
 	if who.External || who.Principal == auth.RootPrincipal {
 		return who, nil

@@ -31,6 +31,7 @@ type permitResponse struct {
 // limiters has the rate limits of all queues while this node is the controller. They are not stored.
 type limiters struct {
 	mu      sync.Mutex
+	term    uint64                     // of the controller, in which they were created
 	byQueue map[queueRef]*pace.Limiter // without Generation
 }
 
@@ -66,15 +67,19 @@ func (s *Service) servePermits(ctx context.Context, r *permitRequest) (*permitRe
 	}
 	s.limiters.mu.Lock()
 	defer s.limiters.mu.Unlock()
+	if term := s.entries.ControllerTerm(); term != s.limiters.term {
+		clear(s.limiters.byQueue) // another controller may have granted what they have accumulated
+		s.limiters.term = term
+	}
 	key := queueRef{Name: q.Name, ID: q.ID}
 	if s.limiters.byQueue[key] == nil {
 		s.limiters.byQueue[key] = new(pace.Limiter)
 	}
-	granted, wait := s.limiters.byQueue[key].Take(s.o.Now(), limit.interval(), int32(r.Node), r.Want)
+	granted, wait := s.limiters.byQueue[key].Take(s.o.Now(), limit.rate(), int32(r.Node), r.Want)
 	return &permitResponse{granted, wait}, nil
 }
 
-func (r *RateLimit) interval() time.Duration { return pace.Interval(r.Deliveries, r.Period) }
+func (r *RateLimit) rate() pace.Rate { return pace.NewRate(r.Deliveries, r.Period) }
 
 // dropLimiters forgets the queues that no longer have a rate limit.
 func (s *Service) dropLimiters() {

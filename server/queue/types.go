@@ -126,6 +126,7 @@ const (
 	BlockedByLocked     Blocked = "max_locked"
 	BlockedByDelayed    Blocked = "max_delayed"
 	BlockedByDeadLetter Blocked = "dead_letter_failed"
+	BlockedByFilter     Blocked = "filter_waiting"
 )
 
 // PartitionStatus is the state of one partition of a queue.
@@ -144,6 +145,8 @@ type PartitionStatus struct {
 	// under the current leader, and LastFailureAt its time in Unix milliseconds.
 	LastFailure   string
 	LastFailureAt int64
+	// FilterError is set while the filter fails on all recent records, or cannot be applied.
+	FilterError string `json:",omitempty"`
 }
 
 // PushStatus describes a push endpoint that is failing. The zero value means that it is not.

@@ -10,6 +10,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/jsonscan"
 	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/schema/internal/codec"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -50,6 +51,7 @@ type Decoder struct {
 	schemas    readableSchemas
 	key, value []byte // the latest results
 	used       bool
+	denied     bool
 }
 
 // NewDecoder returns a decoder for the duration of ctx. A nil registry has no schemas.
@@ -93,6 +95,7 @@ func (d *Decoder) Value(topic string, rec *record.Record) Decoded {
 // Document is Value for a search. It returns nil and no error for a value without a schema id, or with
 // a prefix that only looks like one, so that other binary formats are searched as they are stored.
 func (d *Decoder) Document(topic string, rec *record.Record) ([]byte, error) {
+	d.denied = false
 	named := len(lastHeader(rec.Headers, ValueHeader)) > 0
 	if !named && (!mayHavePrefix(rec.Value) || d.schemas.prefixes.excludes(rec.Value)) {
 		return nil, nil
@@ -101,11 +104,15 @@ func (d *Decoder) Document(topic string, rec *record.Record) ([]byte, error) {
 		return nil, nil
 	}
 	value := d.decode(&d.value, topic, rec.Value, rec.Headers, ValueHeader)
-	if unknown, ok := value.Err.(unknownSchemaError); ok && !named && unknown.ref.id == 0 && !unknown.stale {
+	unknown, ok := value.Err.(unknownSchemaError)
+	if d.denied = unknown.denied; ok && !named && unknown.ref.id == 0 && !unknown.stale {
 		return nil, nil // a failure would reveal that the GUID is registered
 	}
 	return value.JSON, value.Err
 }
+
+// Denied reports whether the last call of Document needed a schema that exists, but that the reader may not read.
+func (d *Decoder) Denied() bool { return d.denied }
 
 // NamesSchema reports whether a record's value looks as if it was written with a schema, which need not be registered.
 func (d *Decoder) NamesSchema(rec *record.Record) bool {
@@ -121,6 +128,9 @@ func (d *Decoder) Transient(err error) bool {
 	_, failed := err.(lookupError)
 	return failed
 }
+
+// OverLimit reports whether an error of Document means that the record is too large or too deep to be decoded.
+func (d *Decoder) OverLimit(err error) bool { return errors.Is(err, codec.ErrLimit) }
 
 func (d *Decoder) decode(buf *[]byte, topic string, data []byte, headers []record.HeaderKV, headerName string) Decoded {
 	if data == nil {

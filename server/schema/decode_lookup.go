@@ -76,9 +76,9 @@ func (rs *readableSchemas) find(topic string, ref schemaRef) *readableSchema {
 			return s
 		}
 	}
-	found, err := rs.lookUp(topic, ref)
+	found, denied, err := rs.lookUp(topic, ref)
 	if found == nil && err == nil && rs.syncOnce() {
-		found, err = rs.lookUp(topic, ref)
+		found, denied, err = rs.lookUp(topic, ref)
 	}
 	s := readableSchema{topic: topic, ref: ref}
 	switch {
@@ -90,7 +90,7 @@ func (rs *readableSchemas) find(topic string, ref schemaRef) *readableSchema {
 			s.err = lookupError{fmt.Errorf("cannot load schema %d: %w", s.id, err)}
 		}
 	case err == nil:
-		s.err = unknownSchemaError{ref, rs.stale}
+		s.err = unknownSchemaError{ref, rs.stale, denied}
 	default:
 		s.err = lookupError{err}
 	}
@@ -110,16 +110,19 @@ func (rs *readableSchemas) syncOnce() bool {
 	return true
 }
 
-// lookUp returns nil if the schema is unknown or the reader may not use it.
-func (rs *readableSchemas) lookUp(topic string, ref schemaRef) (found *Schema, err error) {
+// lookUp returns nil if the schema is unknown or the reader may not use it. denied tells the two apart.
+func (rs *readableSchemas) lookUp(topic string, ref schemaRef) (found *Schema, denied bool, err error) {
 	if rs.registry == nil || rs.synced && ref.id > rs.highestID() {
-		return nil, nil
+		return nil, false, nil
 	}
 	var topicSubject string
 	if t, err := rs.o.Topics.Topic(topic); err == nil {
 		topicSubject = rs.o.Topics.TopicLimits(t).Validation.ValueSubject
 	}
-	mayRead := func(subject string) bool { return subject == topicSubject || rs.o.May(auth.Describe, TopicOf(subject)) }
+	mayRead := func(subject string) bool {
+		denied = subject != topicSubject && !rs.o.May(auth.Describe, TopicOf(subject))
+		return !denied
+	}
 	err = rs.registry.View(func(c *Catalog) (err error) {
 		ids := []int32{ref.id}
 		if ref.id == 0 {
@@ -133,7 +136,7 @@ func (rs *readableSchemas) lookUp(topic string, ref schemaRef) (found *Schema, e
 		}
 		return err
 	})
-	return found, err
+	return found, denied, err
 }
 
 // unused reports whether no value can have a schema.
@@ -178,8 +181,8 @@ func (e lookupError) Unwrap() error { return e.error }
 // unknownSchemaError does not reveal whether a schema exists. It is formatted lazily, because a
 // search may fail on millions of records and reports only the first.
 type unknownSchemaError struct {
-	ref   schemaRef
-	stale bool
+	ref           schemaRef
+	stale, denied bool
 }
 
 func (e unknownSchemaError) Error() string {

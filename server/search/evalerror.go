@@ -86,6 +86,12 @@ func (f *evalError) Error() string {
 	return clip(text)
 }
 
+// OverLimit reports whether an error of Filter.Match means that the evaluation was given up, so the record may match.
+func OverLimit(err error) bool {
+	_, canceled := errors.AsType[interpreter.EvalCancelledError](err)
+	return canceled || errors.Is(err, errCost) || errors.Is(err, errTooManyFields) || errors.Is(err, errTooDeep)
+}
+
 // part returns the subexpression with that id, or nil.
 func (e *Expression) part(id int64) (found ast.Expr) {
 	ast.PreOrderVisit(e.tree, ast.NewExprVisitor(func(part ast.Expr) {

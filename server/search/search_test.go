@@ -128,6 +128,29 @@ func TestReasonsOutliveTheRecord(t *testing.T) {
 	}
 }
 
+func TestOverLimit(t *testing.T) {
+	many := strings.Repeat(`"a":1,`, maxEntries) + `"b":1`
+	deep := strings.Repeat(`{"a":`, 200) + `"` + strings.Repeat("x", 10_000) + `"` + strings.Repeat("}", 200)
+	for _, tt := range []struct {
+		where, value string
+		want         bool
+	}{
+		{`json.b == 1`, `{` + many + `}`, true},
+		{`json.in1.b == 1`, `{"in1":{` + many + `}}`, true},
+		{`size(json.in1) > 1`, `{"in1":{` + many + `}}`, true},
+		{`json` + strings.Repeat(".a", 90) + ` != null`, deep, true},
+		{`json.b == 1`, `{}`, false},
+		{`json.b > 1`, `{"b":"text"}`, false},
+		{`json.b == 1`, `text`, false},
+	} {
+		r := anOrder()
+		r.Value = []byte(tt.value)
+		if _, err := match(t, tt.where, r); err == nil || OverLimit(err) != tt.want {
+			t.Errorf("%.40s for %.20s: %v", tt.where, tt.value, err)
+		}
+	}
+}
+
 func TestNothingRunsForLong(t *testing.T) {
 	r := anOrder()
 	big := strings.Repeat("a", 1<<20)
@@ -137,7 +160,7 @@ func TestNothingRunsForLong(t *testing.T) {
 		`value.matches("(a?){200}b")`,
 		`[value].map(a, a + a).map(a, a + a).map(a, a + a).map(a, a + a).map(a, a + a).map(a, a + a).size() == 2`,
 	} {
-		if _, err := match(t, where, r); err == nil || err.Error() != errCost.Error() {
+		if _, err := match(t, where, r); err == nil || err.Error() != errCost.Error() || !OverLimit(err) {
 			t.Errorf("%s: %v", where, err)
 		}
 	}

@@ -83,8 +83,17 @@ func TestQueueFilterReportsThatItFails(t *testing.T) {
 	}
 	produce(t, n, "jobs", `{"kind":"paid"}`)
 	q.receive(2)
-	if failure := q.expect(queue.Counts{Locked: 1}).LastFailure; failure != "" {
-		t.Errorf("after a match: %q", failure)
+	produce(t, n, "jobs", `not JSON`)
+	if s := q.expect(queue.Counts{Locked: 1}); s.LastFailure != "" || s.FilterError != "" {
+		t.Errorf("after a match and one failure: %+v", s)
+	}
+	q.writeBatch(record.CodecNone, 99)
+	if s := q.await(queue.Counts{Locked: 1}); s.FilterError != "where fails for offset 3: value is not valid JSON" || s.LastFailure != s.FilterError {
+		t.Errorf("after 100 failures: %+v", s)
+	}
+	produce(t, n, "jobs", `{"kind":"open"}`)
+	if s := q.expect(queue.Counts{Locked: 1}); s.FilterError != "" {
+		t.Errorf("after a record that does not match: %+v", s)
 	}
 }
 
@@ -224,9 +233,10 @@ func TestQueueFilterWaitsForMirroredSchemas(t *testing.T) {
 	q := &ledQueue{t: t, n: n, id: queue.Partition{Queue: "q", TopicID: topic.ID}}
 	q.must(err)
 	q.configure(filteredBy(`json == "paid"`))
-	if failure := q.expect(queue.Counts{Waiting: 3}).LastFailure; !strings.Contains(failure, "has not copied") {
-		t.Errorf("last failure: %q", failure)
+	if s := q.expect(queue.Counts{Waiting: 3}); !strings.Contains(s.LastFailure, "has not copied") || s.Blocked != queue.BlockedByFilter {
+		t.Errorf("%+v", s)
 	}
+	q.receive()
 	addVersion(t, n, "jobs-value", schema.Avro, `"string"`)
 	advance(2 * time.Second)
 	q.receive(0)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -32,10 +33,24 @@ func TestQueueRateLimitOnOneNode(t *testing.T) {
 	advance(30 * time.Second)
 	q.receive() // a retry needs one
 	advance(time.Hour)
-	q.must(q.ack(queue.Outcome{Action: queue.Accept}, q.receive(0)...)) // and none are saved up
+	q.must(q.ack(queue.Outcome{Action: queue.Accept}, q.receive(0)...)) // a tenth of one delivery is one
 	q.receive()
 	q.configure(func(s *queue.Settings) { s.RateLimit = nil })
 	q.receive(1, 2, 3)
+}
+
+func TestQueueRateLimitAccumulates(t *testing.T) {
+	parallel(t)
+	clock, advance := ledClock()
+	q := newLedQueue(t, Start(t, clock), limitedTo(30, time.Hour))
+	q.writeBatch(record.CodecNone, 10)
+	accept := func(want ...int64) { q.must(q.ack(queue.Outcome{Action: queue.Accept}, q.receive(want...)...)) }
+	accept(0)
+	advance(4 * time.Minute)
+	accept(1, 2)
+	advance(24 * time.Hour)
+	accept(3, 4, 5)
+	q.receive()
 }
 
 func TestQueueRateLimitInACluster(t *testing.T) {
@@ -62,9 +77,9 @@ func TestQueueRateLimitInACluster(t *testing.T) {
 			}
 		}
 	}
-	check := func(bursts int) {
+	check := func(limiters int) {
 		t.Helper()
-		if allowed := int(time.Since(began)/(50*time.Millisecond)) + 2*bursts; total > allowed {
+		if allowed := int(time.Since(began)/(50*time.Millisecond)) + limiters; total > allowed {
 			t.Fatalf("%d deliveries, but the limit allows %d", total, allowed)
 		}
 	}

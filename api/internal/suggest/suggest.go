@@ -56,7 +56,7 @@ func intended(name string, known []string) string {
 	if len(name) > 64 { // the distance is quadratic
 		return ""
 	}
-	for _, synonym := range synonyms(name) {
+	for _, synonym := range append(synonyms(name), name+"_ms") {
 		if slices.Contains(known, synonym) {
 			return synonym
 		}

@@ -20,3 +20,27 @@ func (s *State) NextAvailable(from int64) (Item, bool) {
 	}
 	return Item{}, false
 }
+
+// FilteredFrom returns the offset from which the current filter has selected the examined records.
+func (s *State) FilteredFrom() int64 {
+	if !s.outcomes.kept {
+		return s.next
+	}
+	return s.outcomes.filterFrom
+}
+
+// Unfiltered reports that records were examined without the filter. As after a change of the filter, it then no
+// longer shows how the records below Next have ended.
+func (s *State) Unfiltered() {
+	s.outcomes.formerFilterEnd, s.outcomes.filterFrom = s.next, s.next
+	s.outcomes.update()
+}
+
+// Fail makes an available record dead without a delivery. It counts toward MaxLocked until its letter is written.
+func (s *State) Fail(offset int64, reason string) {
+	if e := s.find(offset); e != nil && e.available() {
+		s.noteError(e, s.now, reason)
+		s.kill(e, reason)
+		s.changed(offset)
+	}
+}

@@ -12,23 +12,26 @@ import (
 )
 
 const (
-	// burstWindow is the time whose deliveries may be made at once.
-	burstWindow = 100 * time.Millisecond
+	// maxLateness limits how late a node may ask without losing its turn.
+	maxLateness = 100 * time.Millisecond
 	// MinWait limits how often a node asks while permits are scarce.
 	MinWait = 20 * time.Millisecond
 	// maxWaiters limits the line. Further nodes ask without a place in it.
 	maxWaiters = 256
 )
 
-// Interval returns the time between two deliveries, rounded up.
-func Interval(deliveries int, period time.Duration) time.Duration {
-	return (period + time.Duration(deliveries) - 1) / time.Duration(deliveries)
+// Rate is a limit on deliveries.
+type Rate struct {
+	Interval time.Duration // between two permits
+	Burst    int           // the most permits that are free at once
 }
 
-// Burst returns the most permits that are free at once.
-func Burst(interval time.Duration) int { return max(int(burstWindow/interval), 1) }
+// NewRate lets a tenth of a period's permits accumulate, so that workers that poll in batches reach the rate.
+func NewRate(deliveries int, period time.Duration) Rate {
+	return Rate{Interval: (period + time.Duration(deliveries) - 1) / time.Duration(deliveries), Burst: max(deliveries/10, 1)}
+}
 
-// Limiter has the permits of one queue. The zero value has a burst of them.
+// Limiter has the permits of one queue. The zero value has one, because its predecessor may have granted a burst.
 type Limiter struct {
 	interval time.Duration // 0 before the first request
 	next     time.Time     // when the next permit is free
@@ -43,9 +46,9 @@ type waiter struct {
 }
 
 // Take grants a node up to want permits. If that is fewer than want, wait says when to ask again.
-func (l *Limiter) Take(now time.Time, interval time.Duration, node int32, want int) (granted int, wait time.Duration) {
-	l.advance(now, interval)
-	free := 0
+func (l *Limiter) Take(now time.Time, rate Rate, node int32, want int) (granted int, wait time.Duration) {
+	l.advance(now, rate)
+	free, interval := 0, rate.Interval
 	if !now.Before(l.next) {
 		free = int(now.Sub(l.next)/interval) + 1
 	}
@@ -72,18 +75,21 @@ func (l *Limiter) Take(now time.Time, interval time.Duration, node int32, want i
 	return granted, wait
 }
 
-// advance applies the time and the interval, and removes the nodes that have missed their turn.
-func (l *Limiter) advance(now time.Time, interval time.Duration) {
-	if l.interval != 0 && (l.interval != interval || now.Before(l.latest)) {
+// advance applies the time and the rate, and removes the nodes that have missed their turn.
+func (l *Limiter) advance(now time.Time, rate Rate) {
+	interval := rate.Interval
+	if l.interval == 0 {
+		l.next = now
+	} else if l.interval != interval || now.Before(l.latest) {
 		// The new interval counts from the last permit, and a clock that goes back takes the schedule with it.
 		l.next, l.line = l.next.Add(interval-l.interval).Add(min(now.Sub(l.latest), 0)), nil
 	}
 	// A request that is slightly late keeps the schedule, or latency would lower the rate.
-	saved := time.Duration(Burst(interval)-1) * interval
-	if l.interval == 0 || now.Sub(l.next) > max(saved, min(interval, burstWindow)/2) {
+	saved := time.Duration(rate.Burst-1) * interval
+	if now.Sub(l.next) > max(saved, min(interval, maxLateness)/2) {
 		l.next = now.Add(-saved)
 	}
 	l.interval, l.latest = interval, now
-	grace := min(max(interval/2, 2*MinWait), burstWindow)
+	grace := min(max(interval/2, 2*MinWait), maxLateness)
 	l.line = slices.DeleteFunc(l.line, func(w waiter) bool { return now.Sub(w.told) > grace })
 }

@@ -15,8 +15,8 @@ func TestTake(t *testing.T) {
 		wait          time.Duration
 	}
 	for name, steps := range map[string][]step{
-		"a burst is 100 ms of deliveries, also after a pause": {
-			{0, ms, 1, 500, 100, 21 * ms}, {hour, ms, 1, 60, 60, 0}, {hour, ms, 2, 60, 40, 21 * ms},
+		"one permit at first, and a burst after a pause": {
+			{0, ms, 1, 500, 1, 21 * ms}, {hour, ms, 1, 60, 60, 0}, {hour, ms, 2, 60, 40, 21 * ms},
 		},
 		"slight lateness keeps the schedule": {
 			{0, hour, 1, 2, 1, hour}, {hour + 30*ms, hour, 1, 2, 1, hour - 30*ms}, {3 * hour, hour, 1, 2, 1, hour},
@@ -38,8 +38,21 @@ func TestTake(t *testing.T) {
 	} {
 		var l Limiter
 		for i, s := range steps {
-			if granted, wait := l.Take(time.Unix(0, 0).Add(s.at), s.interval, s.node, s.want); granted != s.granted || wait != s.wait {
+			rate := Rate{s.interval, max(int(100*ms/s.interval), 1)}
+			if granted, wait := l.Take(time.Unix(0, 0).Add(s.at), rate, s.node, s.want); granted != s.granted || wait != s.wait {
 				t.Errorf("%s: step %d: granted %d, wait %v; want %+v", name, i, granted, wait, s)
+			}
+		}
+	}
+}
+
+func TestBatchWorkersReachTheRate(t *testing.T) {
+	for pause, want := range map[time.Duration]int{3 * time.Second: 30, 6 * time.Second: 60, time.Hour: 60} {
+		var l Limiter
+		for round, want := range []int{1, want, want, want} {
+			now := time.Unix(0, 0).Add(time.Duration(round) * pause)
+			if granted, _ := l.Take(now, NewRate(600, time.Minute), 1, 100); granted != want {
+				t.Errorf("round %d with pauses of %v: %d permits, want %d", round, pause, granted, want)
 			}
 		}
 	}
@@ -49,7 +62,9 @@ func TestTake(t *testing.T) {
 func TestBusyNodesShareTheFullRate(t *testing.T) {
 	for seed := range uint64(300) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		interval := Interval(1+random.IntN(1<<random.IntN(12)), time.Second)
+		seconds := 1 + random.IntN(60)
+		rate := NewRate(seconds*(1+random.IntN(1<<random.IntN(12))), time.Duration(seconds)*time.Second)
+		interval := rate.Interval
 		nodes := 1 + random.IntN(5)
 		due, got, latency := make([]time.Duration, nodes), make([]int, nodes), make([]time.Duration, nodes)
 		for i := range latency {
@@ -66,9 +81,9 @@ func TestBusyNodesShareTheFullRate(t *testing.T) {
 				}
 			}
 			backlog, now = max(backlog-(due[node]-now), 0), due[node]
-			granted, wait := l.Take(time.Unix(0, 0).Add(now), interval, int32(node), 10+random.IntN(100))
+			granted, wait := l.Take(time.Unix(0, 0).Add(now), rate, int32(node), 10+random.IntN(100))
 			got[node], total, due[node] = got[node]+granted, total+granted, now+wait+latency[node]
-			if backlog += time.Duration(granted) * interval; granted > Burst(interval) || backlog >= time.Duration(Burst(interval)+1)*interval {
+			if backlog += time.Duration(granted) * interval; granted > rate.Burst || backlog >= time.Duration(rate.Burst+1)*interval {
 				t.Fatalf("seed %d: %d permits at %v are %v ahead, with an interval of %v", seed, granted, now, backlog, interval)
 			}
 		}

@@ -11,8 +11,10 @@ const (
 	limitedPath       = "/v1/queues/" + limitedJobs
 	limitedPartitions = 3
 	limitedRate       = 10 // deliveries per second
-	// limitedBurst is allowed at the start, and for each fault, which can restart the limiter several times.
-	limitedBurst = 4
+	// limitedSeconds is the period. It lets a second of allowance accumulate, which never adds to the total.
+	limitedSeconds = 10
+	// limitedElections is how many limiters can start, each with one permit, at the beginning and after each fault.
+	limitedElections = 4
 )
 
 // rateModel counts the deliveries that workers have seen. The limit is an upper bound on real
@@ -31,8 +33,9 @@ func (r *run) createLimitedQueue() {
 		})
 	}
 	settings := toJSON(object{
-		"topics": []string{limitedJobs}, "dead_letter_topic": nil, "rate_limit": object{"deliveries": limitedRate},
-		"lock_ms": 100, "max_deliveries": 1000, "backoff_ms": []int{},
+		"topics": []string{limitedJobs}, "dead_letter_topic": nil,
+		"rate_limit": object{"deliveries": limitedRate * limitedSeconds, "period_ms": 1000 * limitedSeconds},
+		"lock_ms":    100, "max_deliveries": 1000, "backoff_ms": []int{},
 	})
 	r.await("the limited queue is created", func() error { return r.cluster.send(r.ctx, 1, "PUT "+limitedPath, settings, jsonType).err() })
 	r.rate.began = time.Now()
@@ -49,7 +52,7 @@ func (r *run) receiveLimited(node int32) (int, error) {
 	var page struct{ Records []delivery }
 	err := r.cluster.send(r.ctx, node, "POST "+limitedPath+"/receive", `{"limit":8,"wait_ms":200}`, jsonType).decode(&page)
 	total, elapsed := r.rate.deliveries.Add(int64(len(page.Records))), time.Since(r.rate.began)
-	if most := int64(elapsed.Seconds()*limitedRate) + limitedBurst*int64(1+len(r.plan.schedule)); total > most {
+	if most := int64(elapsed.Seconds()*limitedRate) + limitedElections*int64(1+len(r.plan.schedule)); total > most {
 		r.violate("rate limit exceeded: %d deliveries in %v, want at most %d", total, elapsed, most)
 	}
 	return len(page.Records), err

@@ -1,0 +1,49 @@
+package queue
+
+import (
+	"github.com/chroniklog/chronik/server/queue/internal/delivery"
+)
+
+// recentRecords is how many failures in a row show that a filter which has worked no longer does.
+const recentRecords = 100
+
+// filterHealth tells an expression that is wrong from one that fails for some records. It formats
+// failures only for a status, because there can be millions.
+type filterHealth struct {
+	matched bool // a record
+	worked  bool // the expression was true or false for a record
+	streak  int  // failures since then
+
+	failure  verdict // the first of the latest streak
+	failedAt int64
+}
+
+func (h *filterHealth) note(v verdict, now int64) {
+	switch {
+	case v.result == awaitRecord:
+	case v.cause == nil:
+		h.matched, h.worked, h.streak = h.matched || v.result == deliverRecord, true, 0
+	default:
+		if h.streak++; h.streak == 1 {
+			h.failure, h.failedAt = v, now
+		}
+	}
+}
+
+func (h *filterHealth) failing() bool { return h.streak >= recentRecords || h.streak > 0 && !h.worked }
+
+// persistentError is empty unless the expression has failed for all recent records.
+func (h *filterHealth) persistentError() string {
+	if !h.failing() {
+		return ""
+	}
+	return h.failure.reason()
+}
+
+// lastFailure also reports occasional failures until a record has matched: they may be those of all that should.
+func (h *filterHealth) lastFailure() delivery.Failure {
+	if h.failure.cause == nil || h.matched && !h.failing() {
+		return delivery.Failure{}
+	}
+	return delivery.Failure{Reason: h.failure.reason(), At: h.failedAt}
+}
