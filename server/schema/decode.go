@@ -130,7 +130,10 @@ func (d *Decoder) Transient(err error) bool {
 }
 
 // OverLimit reports whether an error of Document means that the record is too large or too deep to be decoded.
-func (d *Decoder) OverLimit(err error) bool { return errors.Is(err, codec.ErrLimit) }
+func (d *Decoder) OverLimit(err error) bool {
+	failure, ok := errors.AsType[*codec.FieldError](err)
+	return ok && failure.Limit
+}
 
 func (d *Decoder) decode(buf *[]byte, topic string, data []byte, headers []record.HeaderKV, headerName string) Decoded {
 	if data == nil {

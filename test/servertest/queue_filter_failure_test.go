@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -109,4 +110,18 @@ func TestQueueFilterMakesACostlyRecordDead(t *testing.T) {
 		call(t, n, "POST /v1/queues/q/redrive", "").want(t, 200)
 		q.receive(1)
 	}
+}
+
+func TestQueueFilterMakesARecordDeadThatIsTooDeepToDecode(t *testing.T) {
+	parallel(t)
+	n := Start(t)
+	q := newLedQueue(t, n, filteredBy(`json != null`))
+	const list = `{"type":"record","name":"L","fields":[{"name":"next","type":["null","L"]}]}`
+	avro, json := addVersion(t, n, "a", schema.Avro, list), addVersion(t, n, "j", "JSON", `{}`)
+	produce(t, n, "jobs", withSchemaID(avro, strings.Repeat("\x02", 200)+"\x00"))
+	produce(t, n, "jobs", withSchemaID(json, strings.Repeat("[", 200)+strings.Repeat("]", 200)))
+	produce(t, n, "jobs", withSchemaID(avro, "\x08")) // invalid, so it is skipped
+	produce(t, n, "jobs", withSchemaID(avro, "\x00"))
+	q.receive(3)
+	q.await(queue.Counts{Locked: 1, Dead: 2})
 }

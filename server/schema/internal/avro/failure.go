@@ -57,7 +57,7 @@ func (f *failure) fieldError() error {
 	for part := f; part != nil; part = part.inner {
 		path.WriteString(part.segment)
 	}
-	return &codec.FieldError{Path: strings.TrimPrefix(path.String(), "."), Reason: f.reason}
+	return &codec.FieldError{Path: strings.TrimPrefix(path.String(), "."), Reason: f.reason, Limit: f.limit}
 }
 
 func (f *failure) schemaError() error {

@@ -96,6 +96,8 @@ type FieldError struct {
 	// Path is like items[2].price, and empty for the record as a whole.
 	Path   string
 	Reason string
+	// Limit means that the record may be valid, but is too large or too deep.
+	Limit bool
 }
 
 func (e *FieldError) Error() string {

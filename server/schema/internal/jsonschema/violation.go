@@ -99,7 +99,9 @@ func (v *violation) fieldError() *codec.FieldError {
 			path.WriteString("." + name)
 		}
 	}
-	return &codec.FieldError{Path: clip(strings.TrimPrefix(path.String(), "."), maxPathBytes), Reason: fmt.Sprintf(v.format, v.args...)}
+	return &codec.FieldError{
+		Path: clip(strings.TrimPrefix(path.String(), "."), maxPathBytes), Reason: fmt.Sprintf(v.format, v.args...), Limit: v.limit,
+	}
 }
 
 func (v *violation) String() string { return v.fieldError().Error() }

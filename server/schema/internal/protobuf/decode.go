@@ -50,7 +50,7 @@ type decoder struct {
 // reserve checks that size more bytes of JSON are within the limit.
 func (d *decoder) reserve(size int) error {
 	if len(d.out)-d.start+size > d.limit {
-		return fieldError("the JSON exceeds %d bytes, the limit for a record of this size; read the record without decoding", d.limit)
+		return recordLimitError("the JSON exceeds %d bytes, the limit for a record of this size; read the record without decoding", d.limit)
 	}
 	return nil
 }

@@ -15,6 +15,10 @@ func fieldError(format string, args ...any) error {
 	return &codec.FieldError{Reason: fmt.Sprintf(format, args...)}
 }
 
+func recordLimitError(format string, args ...any) error {
+	return &codec.FieldError{Reason: fmt.Sprintf(format, args...), Limit: true}
+}
+
 // inField prepends a field name or map key to an error's path. Paths are built on the way up, so valid records do not pay for them.
 func inField(name string, err error) error {
 	failure, ok := errors.AsType[*codec.FieldError](err)

@@ -33,7 +33,7 @@ func (b *recordBudget) check(used, limit int, what string) error {
 		return nil
 	}
 	b.exceeded = true
-	return fieldError("the record has more than %d %s; split or simplify it", limit, what)
+	return recordLimitError("the record has more than %d %s; split or simplify it", limit, what)
 }
 
 func (b *recordBudget) checkBytes(size int) error {
