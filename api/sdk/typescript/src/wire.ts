@@ -564,6 +564,8 @@ export interface components {
              */
             oldest_ms: number;
             blocked?: components["schemas"]["QueueBlocked"];
+            /** @description Present while `where` has failed on all recent records of a partition, or a partition waits because `where` cannot be applied. It names the first such partition, and the cause. */
+            filter_error?: string;
             /** @description True if some partitions are unavailable. The counts then cover only the others. */
             incomplete?: boolean;
             /** @description Present only when you get a single queue. */
@@ -584,7 +586,7 @@ export interface components {
              */
             failed: number;
         };
-        /** @description `max_locked` or `max_delayed` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked. */
+        /** @description `max_locked`, `max_delayed` or `filter_waiting` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked. */
         QueueBlocked: string;
         QueueDeadLetters: {
             jobs: components["schemas"]["QueueJob"][];
@@ -756,7 +758,7 @@ export interface components {
             /** @description Ignored. */
             readonly probing?: boolean;
         } | null;
-        /** @description Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread evenly over the period. Null means no limit. */
+        /** @description Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread evenly over the period. Unused allowance accumulates up to a tenth of `deliveries`, or one. Null means no limit. */
         QueueRateLimit: {
             /**
              * Format: int32
@@ -859,9 +861,9 @@ export interface components {
             dead_letter_topic?: string | null;
             /** @description `none` (the default) or `key`. With `key`, a record is delivered only after all earlier records with its key in its partition are done or dead. */
             ordering?: string | null;
-            /** @description A paused queue delivers nothing, but still takes acknowledgements. PUT changes it only if it is true or false. */
+            /** @description A paused queue delivers and skips nothing, but still takes acknowledgements. PUT changes it only if it is true or false. */
             paused?: boolean | null;
-            /** @description Deliver only the records that match this expression, in the language of a read's `where` parameter. The others are skipped, as are records for which it fails, for example because a field is missing. Defaults to null. */
+            /** @description Deliver only the records that match this expression, in the language of a read's `where` parameter. The others are skipped, as are records for which it fails because of their content, such as a missing field. A record that exceeds the expression's cost limit becomes dead. Defaults to null. */
             where?: string | null;
             rate_limit?: components["schemas"]["QueueRateLimit"];
             push?: components["schemas"]["QueuePushSettings"];
@@ -906,6 +908,8 @@ export interface components {
             readonly oldest_ms?: number;
             /** @description Ignored. */
             readonly blocked?: string;
+            /** @description Ignored. */
+            readonly filter_error?: string;
             /** @description Ignored. */
             readonly incomplete?: boolean;
             /** @description Ignored. */

@@ -171,7 +171,7 @@ class Partition(TypedDict):
 
 QueueBlocked: TypeAlias = str
 """
-`max_locked` or `max_delayed` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked.
+`max_locked`, `max_delayed` or `filter_waiting` if a partition delivers no new records, or `dead_letter_failed` if it holds records whose dead letters cannot be written. Absent if nothing is blocked.
 """
 
 
@@ -317,7 +317,7 @@ class QueuePushSettings(TypedDict):
 
 class QueueRateLimit(TypedDict):
     """
-    Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread evenly over the period. Null means no limit.
+    Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread evenly over the period. Unused allowance accumulates up to a tenth of `deliveries`, or one. Null means no limit.
     """
 
     deliveries: int
@@ -396,6 +396,7 @@ QueueSettings = TypedDict(
         "expired": NotRequired[int],
         "oldest_ms": NotRequired[int],
         "blocked": NotRequired[str],
+        "filter_error": NotRequired[str],
         "incomplete": NotRequired[bool],
         "partitions": NotRequired[list[QueuePartition]],
     },
@@ -850,6 +851,7 @@ Queue = TypedDict(
         "expired": int,
         "oldest_ms": int,
         "blocked": NotRequired[QueueBlocked],
+        "filter_error": NotRequired[str],
         "incomplete": NotRequired[bool],
         "partitions": NotRequired[list[QueuePartition]],
     },
