@@ -7481,7 +7481,9 @@ components:
         header_names:
           type: array
           items: {type: string}
-          description: As GET returns it. A PUT keeps the stored headers with these names, unless it changes `url`.
+          description: >-
+            As GET returns it. A PUT keeps the stored headers with these names. A request that changes `url` gets 400 unless
+            `headers` has them again.
         secret:
           type: [string, 'null']
           description: >-
@@ -7938,7 +7940,8 @@ components:
       description: >-
         The record that each run writes, of up to 16 KiB, with fields as in `BatchRecord`. Set either `value` or `json`. A run
         adds the headers `chronik-schedule`, with the schedule's name, and `chronik-schedule-time`, with the due time in Unix
-        milliseconds. In a response, the value is always the string `value`.
+        milliseconds. A value that is given as JSON gets the header `content-type: application/json`, unless the record has a
+        content type. In a response, the value is always the string `value`.
       additionalProperties: false
       properties:
         key: {type: [string, 'null']}

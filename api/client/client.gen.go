@@ -3252,7 +3252,7 @@ type QueuePushSettings struct {
 	// ErrorSince Ignored.
 	ErrorSince *time.Time `json:"error_since,omitempty"`
 
-	// HeaderNames As GET returns it. A PUT keeps the stored headers with these names, unless it changes `url`.
+	// HeaderNames As GET returns it. A PUT keeps the stored headers with these names. A request that changes `url` gets 400 unless `headers` has them again.
 	HeaderNames *[]string `json:"header_names,omitempty"`
 
 	// Headers Up to 20 headers to add to each request, by name. Their values are never returned. PATCH changes only the headers that it names, and null removes one.
@@ -3832,7 +3832,7 @@ type Schedule struct {
 	Owner  *string `json:"owner,omitempty"`
 	Paused bool    `json:"paused"`
 
-	// Record The record that each run writes, of up to 16 KiB, with fields as in `BatchRecord`. Set either `value` or `json`. A run adds the headers `chronik-schedule`, with the schedule's name, and `chronik-schedule-time`, with the due time in Unix milliseconds. In a response, the value is always the string `value`.
+	// Record The record that each run writes, of up to 16 KiB, with fields as in `BatchRecord`. Set either `value` or `json`. A run adds the headers `chronik-schedule`, with the schedule's name, and `chronik-schedule-time`, with the due time in Unix milliseconds. A value that is given as JSON gets the header `content-type: application/json`, unless the record has a content type. In a response, the value is always the string `value`.
 	Record   *ScheduleRecord `json:"record,omitempty"`
 	Timezone string          `json:"timezone"`
 	Topic    string          `json:"topic"`
@@ -3845,7 +3845,7 @@ type ScheduleList struct {
 	Schedules     []Schedule `json:"schedules"`
 }
 
-// ScheduleRecord The record that each run writes, of up to 16 KiB, with fields as in `BatchRecord`. Set either `value` or `json`. A run adds the headers `chronik-schedule`, with the schedule's name, and `chronik-schedule-time`, with the due time in Unix milliseconds. In a response, the value is always the string `value`.
+// ScheduleRecord The record that each run writes, of up to 16 KiB, with fields as in `BatchRecord`. Set either `value` or `json`. A run adds the headers `chronik-schedule`, with the schedule's name, and `chronik-schedule-time`, with the due time in Unix milliseconds. A value that is given as JSON gets the header `content-type: application/json`, unless the record has a content type. In a response, the value is always the string `value`.
 type ScheduleRecord struct {
 	Encoding *Encoding `json:"encoding,omitempty"`
 	Headers  *[]Header `json:"headers,omitempty"`
@@ -3907,7 +3907,7 @@ type ScheduleSettings struct {
 	// Paused Due times during a pause are never written. PUT changes it only if it is true or false.
 	Paused *bool `json:"paused,omitempty"`
 
-	// Record The record that each run writes, of up to 16 KiB, with fields as in `BatchRecord`. Set either `value` or `json`. A run adds the headers `chronik-schedule`, with the schedule's name, and `chronik-schedule-time`, with the due time in Unix milliseconds. In a response, the value is always the string `value`.
+	// Record The record that each run writes, of up to 16 KiB, with fields as in `BatchRecord`. Set either `value` or `json`. A run adds the headers `chronik-schedule`, with the schedule's name, and `chronik-schedule-time`, with the due time in Unix milliseconds. A value that is given as JSON gets the header `content-type: application/json`, unless the record has a content type. In a response, the value is always the string `value`.
 	Record *ScheduleRecord `json:"record,omitempty"`
 
 	// Timezone An IANA time zone such as `Europe/Berlin`. Defaults to `UTC`.
