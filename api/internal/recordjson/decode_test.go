@@ -19,7 +19,7 @@ func TestFieldAtAnotherLevel(t *testing.T) {
 	for body, want := range map[string]string{
 		`{"topic":"t"}`:               "topic: unknown field; a field of that name exists at another level of the document",
 		`{"offsets":[{"group":"g"}]}`: "group: unknown field; a field of that name exists at another level of the document",
-		`{"offsets":[{"topc":"t"}]}`:  "topc: unknown field; did you mean topic?",
+		`{"offsets":[{"topc":"t"}]}`:  "topc: unknown field; did you mean topic? The elements of offsets have that field",
 	} {
 		_, err := Decode([]byte(body), &v)
 		if p, _ := problem.From(err); p.Code != problem.CodeUnknownField || p.Detail != want {
