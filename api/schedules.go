@@ -151,7 +151,7 @@ type concealedError interface {
 	Revealed() error
 }
 
-// revealTo adds those details if the user may see the record. The result must not be logged or audited.
+// revealTo adds those details if the user may see the record. The result is only for the response.
 func (s *Server) revealTo(who *auth.Identity, sc *server.Schedule, err error) error {
 	if e, ok := errors.AsType[concealedError](err); ok && s.maySeeRecord(who, sc) {
 		return e.Revealed()

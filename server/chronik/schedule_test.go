@@ -34,6 +34,8 @@ func TestScheduleCommands(t *testing.T) {
 
 	refused(t, "--take-over", "schedule", "alter", "my/report")
 	must(t, "", "schedule", "alter", "my/report", "--take-over")
+	must(t, "", "schedule", "alter", "my/report", "-H", "Content-Type: text/plain; charset=utf-8", "-H", "a:b=c: d")
+	shows(t, "schedule describe my/report", "value hello header Content-Type=text/plain; charset=utf-8 header a:b=c: d")
 
 	must(t, "", "schedule", "pause", "my/report")
 	shows(t, "schedule list", "Asia/Kolkata jobs paused - -")

@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
+	"strings"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/textinput"
 )
 
 // maxScheduleFile limits what --file reads. Nodes have a lower limit, and state it.
@@ -27,7 +30,13 @@ type ScheduleFlags struct {
 func (f *ScheduleFlags) spec(stdin io.Reader) (spec client.ScheduleSpec, err error) {
 	spec.Timezone, spec.Missed = string(f.Timezone), *cmp.Or(f.Missed, new(""))
 	var r client.ScheduleRecord
-	if r.Headers, err = parseHeaders(f.Headers); err != nil {
+	headers := slices.Clone(f.Headers)
+	for i, header := range headers { // 'Name: value', as for push requests
+		if name, value, ok := strings.Cut(header, ": "); ok && !strings.Contains(name, "=") {
+			headers[i] = textinput.Trim(name) + "=" + textinput.Trim(value)
+		}
+	}
+	if r.Headers, err = parseHeaders(headers); err != nil {
 		return spec, err
 	}
 	if f.Key != nil {
