@@ -73,7 +73,7 @@ const (
 	// Mirrors are their metadata entries, and what they write to logs and groups, which includes version 5
 	// checkpoints. An older node would accept clients' writes to a mirrored topic.
 	Mirrors Feature = 7
-	// JobOutcomes are version 2 pages of delivery state, which an older node cannot load.
+	// JobOutcomes are the additions to the delivery state, which an older node would store under the wrong key.
 	JobOutcomes Feature = 7
 	// DeliveryControls are a queue's filter, rate limit and custom headers. An older node would deliver
 	// without them, and remove them when it changes the queue.
