@@ -99,7 +99,8 @@ function Warnings(/** @type {{queue: API.Queue}} */ {queue: {push, blocked, inco
     ${push?.error && html`<${Warning} title=${'Push delivery is failing' + since} cause=${push.error}
       action=${push.probing ? 'Fix the cause. Delivery resumes when a probe succeeds.' : 'Fix the cause.'} />`}
     ${filterError && html`<${Warning} title="The filter is failing" cause=${filterError}
-      action="Fix the cause, or correct the filter with Edit. Records for which it fails are skipped." />`}
+      action=${'Fix the cause, or correct the filter with Edit.' +
+        (blocked === 'filter_waiting' ? '' : ' Records for which it fails are skipped.')} />`}
     ${blocked && html`<${Warning} title="New records are not delivered" ...${describeBlocked(blocked)} />`}
     ${incomplete && html`<${Warning} title="The counts are incomplete"
       cause="The leader of a partition did not respond." action="Check that all nodes are running." />`}`;

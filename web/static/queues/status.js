@@ -13,6 +13,10 @@ const blockedReasons = {
     cause: 'A partition has reached its limit of records that are delayed or wait for their key.',
     action: 'Due records are still delivered. Fix the failing jobs, or move long delays to another topic.',
   },
+  filter_waiting: {
+    label: 'filter waiting', cause: 'The filter cannot be applied to the next record of a partition.',
+    action: 'Fix the error of the filter. The partition waits, so the record is not skipped.',
+  },
   dead_letter_failed: {
     label: 'dead letter failed', cause: 'A dead record could not be written to the dead-letter topic.',
     action: 'See the last failure under Partitions. The dead-letter owner needs Write, and the record must be valid.',

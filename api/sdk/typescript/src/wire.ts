@@ -740,7 +740,7 @@ export interface components {
             headers?: {
                 [key: string]: string | null;
             } | null;
-            /** @description As GET returns it. A PUT keeps the stored headers with these names, unless it changes `url`. */
+            /** @description As GET returns it. A PUT keeps the stored headers with these names. A request that changes `url` gets 400 unless `headers` has them again. */
             header_names?: string[];
             /** @description The signing secret to use instead of a generated one: `whsec_` and the base64 of 24 to 64 bytes. If it replaces another, requests are signed with both for 24 hours. It is never returned. */
             secret?: string | null;
@@ -1029,7 +1029,7 @@ export interface components {
             /** Format: date-time */
             error_since?: string;
         };
-        /** @description The record that each run writes, of up to 16 KiB, with fields as in `BatchRecord`. Set either `value` or `json`. A run adds the headers `chronik-schedule`, with the schedule's name, and `chronik-schedule-time`, with the due time in Unix milliseconds. In a response, the value is always the string `value`. */
+        /** @description The record that each run writes, of up to 16 KiB, with fields as in `BatchRecord`. Set either `value` or `json`. A run adds the headers `chronik-schedule`, with the schedule's name, and `chronik-schedule-time`, with the due time in Unix milliseconds. A value that is given as JSON gets the header `content-type: application/json`, unless the record has a content type. In a response, the value is always the string `value`. */
         ScheduleRecord: {
             key?: string | null;
             key_encoding?: components["schemas"]["Encoding"];

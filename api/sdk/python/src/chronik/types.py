@@ -287,7 +287,7 @@ class QueuePushSettings(TypedDict):
     """
     header_names: NotRequired[list[str]]
     """
-    As GET returns it. A PUT keeps the stored headers with these names, unless it changes `url`.
+    As GET returns it. A PUT keeps the stored headers with these names. A request that changes `url` gets 400 unless `headers` has them again.
     """
     secret: NotRequired[str | None]
     """
@@ -494,7 +494,7 @@ class RegistrySchema(TypedDict):
 
 class ScheduleRecord(TypedDict):
     """
-    The record that each run writes, of up to 16 KiB, with fields as in `BatchRecord`. Set either `value` or `json`. A run adds the headers `chronik-schedule`, with the schedule's name, and `chronik-schedule-time`, with the due time in Unix milliseconds. In a response, the value is always the string `value`.
+    The record that each run writes, of up to 16 KiB, with fields as in `BatchRecord`. Set either `value` or `json`. A run adds the headers `chronik-schedule`, with the schedule's name, and `chronik-schedule-time`, with the due time in Unix milliseconds. A value that is given as JSON gets the header `content-type: application/json`, unless the record has a content type. In a response, the value is always the string `value`.
     """
 
     key: NotRequired[str | None]
