@@ -2338,7 +2338,8 @@ paths:
       summary: Cancel all jobs of a queue
       description: >-
         Cancels every waiting, delayed and locked job. The records stay in their topics, and later records are delivered
-        as usual.
+        as usual. If a transaction stays open, the jobs before it are canceled, and the request fails with a retryable
+        error.
       requestBody:
         content:
           application/json:
@@ -2410,7 +2411,8 @@ paths:
       tags: [queues]
       summary: Get the state of a job
       description: >-
-        Returns what has happened to one record in this queue.
+        Returns what has happened to one record in this queue. Like the other requests for one job, it gets 409
+        `in_transaction` while an open transaction hides the record from the queue.
       responses:
         '200':
           description: The job.
@@ -2470,8 +2472,9 @@ paths:
       tags: [queues]
       summary: Make a job due now
       description: >-
-        Ends the delay or the backoff of a job, which keeps its count of deliveries. A waiting or locked job is left as
-        it is, and any other gets 409 `job_state`. The request is safe to retry.
+        Ends the delay or the backoff of a job, which keeps its count of deliveries. It also lets a due job pass the
+        limit of delayed records. A locked job is left as it is, and one that has ended gets 409 `job_state`. The
+        request is safe to retry.
       responses:
         '200':
           description: The job after the change.
@@ -2503,8 +2506,9 @@ paths:
       summary: Deliver a job again
       description: >-
         Delivers a finished or dead job again, to this queue only, with a new count of deliveries and a new
-        `webhook-id`. A delayed job becomes due now, and a waiting one is left as it is. A locked job, and a record that
-        the queue's `where` does not match, get 409 `job_state`. A retry can deliver the job once more.
+        `webhook-id`. A delayed job becomes due now, and a waiting one is left as it is. A locked job gets 409
+        `job_state`, and so does a record that the queue's `where` does not match, unless it is dead. A retry can
+        deliver the job once more.
       responses:
         '200':
           description: The job after the change.
