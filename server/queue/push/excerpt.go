@@ -101,7 +101,7 @@ func partsOf(value string) []string {
 //
 // Only whole credentials are matched, except where the body was cut. Otherwise a producer whose records
 // the endpoint echoes could guess a credential byte by byte.
-func (c credentials) excerpt(body []byte, incomplete bool) (text string, truncated bool) {
+func (c credentials) excerpt(body []byte, incomplete bool, scratch *layers) (text string, truncated bool) {
 	if len(body) == 0 {
 		return "", incomplete
 	}
@@ -110,7 +110,7 @@ func (c credentials) excerpt(body []byte, incomplete bool) (text string, truncat
 	for n := 1; n < utf8.UTFMax && shown < len(body) && !utf8.RuneStart(body[shown]); n++ {
 		shown--
 	}
-	c.mark(hidden[:shown], view{text: body, incomplete: incomplete}, maxEscapings)
+	c.mark(hidden[:shown], view{text: body, incomplete: incomplete}, scratch[:])
 	var b strings.Builder
 	b.Grow(shown)
 	for from, to := 0, 0; from < shown; from = to {
@@ -131,17 +131,25 @@ func (c credentials) excerpt(body []byte, incomplete bool) (text string, truncat
 }
 
 // mark sets hidden, which covers the start of a body, for the bytes that belong to a credential. It searches a view
-// of the body, and what results from removing up to depth layers of escaping.
-func (c credentials) mark(hidden []bool, v view, depth int) {
+// of the body, and what results from removing up to one layer of escaping for each view in scratch.
+func (c credentials) mark(hidden []bool, v view, scratch []view) {
+	longest := 0
 	for _, secret := range c {
 		markSecret(hidden, v, secret)
+		longest = max(longest, len(secret))
 	}
-	if depth == 0 {
+	if len(scratch) == 0 || longest == 0 {
 		return
 	}
+	// Only a credential that starts in the shown bytes matters, with the bytes around it. In a layer
+	// that is unescaped again, each of these bytes may still be a sequence.
+	margin := longest + 2
+	for range scratch[1:] {
+		margin *= maxEscape
+	}
 	for _, e := range escapings() {
-		if plain, changed := v.unescape(e); changed {
-			c.mark(hidden, plain, depth-1)
+		if v.unescape(&scratch[0], e, len(hidden), margin) {
+			c.mark(hidden, scratch[0], scratch[1:])
 		}
 	}
 }

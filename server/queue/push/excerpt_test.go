@@ -1,6 +1,7 @@
 package push
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -40,7 +41,7 @@ func TestExcerpt(t *testing.T) {
 		{name: "grows beyond the limit", body: filler + "prod prod", want: filler + "[redacted] [", truncated: true},
 		{name: "invalid UTF-8", body: "a\xff\xfeb", want: "a\uFFFDb"},
 	} {
-		if got, truncated := secrets.excerpt([]byte(tc.body), tc.incomplete); got != tc.want || truncated != tc.truncated {
+		if got, truncated := secrets.excerpt([]byte(tc.body), tc.incomplete, new(layers)); got != tc.want || truncated != tc.truncated {
 			t.Errorf("%s: %q, %v; want %q, %v", tc.name, got, truncated, tc.want, tc.truncated)
 		}
 	}
@@ -62,11 +63,11 @@ func TestExcerptOfEscapedCredentials(t *testing.T) {
 		secrets := credentialsOf(&queue.Push{Headers: &queue.PushHeaders{"X-Key": secret}})
 		for _, spelling := range spellings {
 			const before = `\n &amp; 5% a+b: `
-			if got, _ := secrets.excerpt([]byte(before+spelling+"."), false); got != before+"[redacted]." {
+			if got, _ := secrets.excerpt([]byte(before+spelling+"."), false, new(layers)); got != before+"[redacted]." {
 				t.Errorf("%s: %s", spelling, got)
 			}
 			for end := 1; end <= len(spelling); end++ {
-				if got, _ := secrets.excerpt([]byte(before+spelling[:end]), true); got != before+"[redacted]" {
+				if got, _ := secrets.excerpt([]byte(before+spelling[:end]), true, new(layers)); got != before+"[redacted]" {
 					t.Errorf("%s broken off after %d bytes: %s", spelling, end, got)
 				}
 			}
@@ -86,9 +87,30 @@ func TestExcerptAmongDamagedEscapes(t *testing.T) {
 	}
 	for range 2000 {
 		body := noise() + " S3CR3T%2FS3CR3T" + noise()
-		text, _ := secrets.excerpt([]byte(body), r.IntN(2) == 0)
+		text, _ := secrets.excerpt([]byte(body), r.IntN(2) == 0, new(layers))
 		if strings.Contains(text, "S") || len(text) > attempts.MaxResponse || !utf8.ValidString(text) {
 			t.Fatalf("%q became %q", body, text)
+		}
+	}
+}
+
+func TestExcerptUnescapesOnlyWhatIsShown(t *testing.T) {
+	const secret = "S3CR3T-S3CR3T"
+	secrets, scratch := credentialsOf(&queue.Push{Authorization: secret}), new(layers)
+	body := []byte(strings.Repeat(`{"body":"{\"id\":1}","at":"00:00+01:00","u":"/a?b=c%20d&amp;e=f"} `, 70))
+	if n := testing.AllocsPerRun(10, func() { secrets.excerpt(body, true, scratch) }); n > 2 || len(scratch[0].text) > len(body)/2 {
+		t.Errorf("%v allocations, and %d bytes unescaped", n, len(scratch[0].text))
+	}
+	var twice string
+	for _, b := range []byte(secret) {
+		for _, c := range fmt.Sprintf("%%%02x", b) {
+			twice += fmt.Sprintf("&#%015d;", c)
+		}
+	}
+	for n := 1; n < 40; n++ {
+		before := strings.Repeat(".", attempts.MaxResponse-n)
+		if got, _ := secrets.excerpt([]byte(before+twice+string(body)), true, scratch); got != before+redacted[:min(n, len(redacted))] {
+			t.Errorf("%d bytes before the limit: %s", n, got[len(before):])
 		}
 	}
 }
@@ -99,7 +121,7 @@ func FuzzExcerpt(f *testing.F) {
 	f.Fuzz(func(t *testing.T, before, after []byte, padding uint16, incomplete bool) {
 		const secret = "S3CR3T-S3CR3T"
 		body := string(before) + strings.Repeat(" ", int(padding%2000)) + secret + string(after)
-		text, _ := credentialsOf(&queue.Push{Authorization: secret}).excerpt([]byte(body), incomplete)
+		text, _ := credentialsOf(&queue.Push{Authorization: secret}).excerpt([]byte(body), incomplete, new(layers))
 		leaked := strings.Contains(text, "S3") && !strings.Contains(string(before)+string(after), "S3")
 		if leaked || len(text) > attempts.MaxResponse || !utf8.ValidString(text) {
 			t.Errorf("%q", text)

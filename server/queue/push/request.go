@@ -93,7 +93,7 @@ func (s *Service) post(req *http.Request, timeout time.Duration, secrets credent
 	a.DurationMs = time.Since(began).Milliseconds()
 	if resp != nil {
 		a.Status, failure = int32(resp.StatusCode), responseFailure(resp, s.o.Now())
-		a.Response, a.Truncated = secrets.excerpt(body.buf[:body.n], body.incomplete)
+		a.Response, a.Truncated = secrets.excerpt(body.buf[:body.n], body.incomplete, &body.layers)
 	}
 	if a.Failed() {
 		a.Error = cmp.Or(failure.Reason, canceledReason)

@@ -81,6 +81,7 @@ type responseBody struct {
 	buf        [maxResponseBody]byte
 	n          int
 	incomplete bool // its end was not reached
+	layers     layers
 }
 
 func (b *responseBody) read(r io.Reader) {

@@ -38,29 +38,52 @@ func escapings() [4]escaping {
 	return [...]escaping{{`\`, decodeJSON}, {"&", decodeHTML}, {"%", decodeURL}, {"+%", decodeURL}}
 }
 
-// unescape removes one layer of escaping, and a sequence in which an incomplete body breaks off.
-func (v view) unescape(e escaping) (plain view, changed bool) {
+// layers has a reusable view for each layer of escaping.
+type layers [maxEscapings]view
+
+// unescape removes one layer of escaping, and a sequence in which an incomplete body breaks off. It overwrites
+// plain with the result, which may end margin bytes after what comes from the body's first shown bytes.
+func (v view) unescape(plain *view, e escaping, shown, margin int) (changed bool) {
 	if bytes.IndexByte(v.text, e.starts[0]) < 0 {
-		return v, false
+		return false
 	}
-	plain = view{make([]byte, 0, len(v.text)), v.incomplete, make([]int32, 0, len(v.text)+1)}
-	for i, n := 0, 0; i < len(v.text); i += n {
-		rest := v.text[i:]
-		if n = 0; rest[0] == e.starts[0] || rest[0] == e.starts[len(e.starts)-1] {
-			if plain.text, n = e.decode(plain.text, rest); n == 0 && v.incomplete && mayContinue(rest) {
+	text, origins := plain.text[:0], plain.origins[:0]
+	first, last := e.starts[0], e.starts[len(e.starts)-1]
+	i, end := 0, shown+margin
+	for i < len(v.text) && len(text) < end {
+		rest, origin, n := v.text[i:], v.origin(i), 0
+		if origin >= shown {
+			end = min(end, len(text)+margin)
+		}
+		if rest[0] == first || rest[0] == last {
+			if text, n = e.decode(text, rest); n == 0 && v.incomplete && mayContinue(rest) {
 				n = len(rest)
 			}
-			changed = changed || n > 0
 		}
-		if n == 0 {
-			plain.text, n = append(plain.text, rest[0]), 1
+		if n > 0 {
+			for changed = true; len(origins) < len(text); {
+				origins = append(origins, int32(origin))
+			}
+			i += n
+			continue
 		}
-		for len(plain.origins) < len(plain.text) {
-			plain.origins = append(plain.origins, int32(v.origin(i)))
+		run := rest[1:min(len(rest), end-len(text))] // the bytes up to the next sequence are copied together
+		for _, start := range []byte(e.starts) {
+			if at := bytes.IndexByte(run, start); at >= 0 {
+				run = run[:at]
+			}
 		}
+		n = 1 + len(run)
+		if text = append(text, rest[:n]...); v.origins != nil {
+			origins = append(origins, v.origins[i:i+n]...)
+		}
+		for at := i; len(origins) < len(text); at++ {
+			origins = append(origins, int32(at))
+		}
+		i += n
 	}
-	plain.origins = append(plain.origins, int32(v.origin(len(v.text))))
-	return plain, changed
+	*plain = view{text, v.incomplete && i == len(v.text), append(origins, int32(v.origin(i)))}
+	return changed
 }
 
 // mayContinue reports whether s could be the beginning of one escape sequence.
@@ -104,6 +127,16 @@ func decodeHTML(dst, s []byte) ([]byte, int) {
 	end := bytes.IndexByte(s[:min(len(s), maxEscape)], ';')
 	if end < 0 || !mayContinue(s[:end]) {
 		return dst, 0
+	}
+	switch string(s[:end]) { // html.UnescapeString allocates
+	case "&amp":
+		return append(dst, '&'), end + 1
+	case "&quot":
+		return append(dst, '"'), end + 1
+	case "&lt":
+		return append(dst, '<'), end + 1
+	case "&gt":
+		return append(dst, '>'), end + 1
 	}
 	text := html.UnescapeString(string(s[:end+1]))
 	if len(text) > end {
