@@ -105,3 +105,15 @@ func TestScheduleAlterKeepsARecordThatItCannotRead(t *testing.T) {
 	})
 	refused(t, "add --replace-record", "schedule", "alter", "s", "--value", "v")
 }
+
+func TestScheduleKeepsTheJSONTypeOnlyForJSON(t *testing.T) {
+	stored := &client.ScheduleRecord{OutRecord: client.OutRecord{
+		Value: []byte("{}"), Headers: []client.Header{{Name: "a"}, {Name: "content-type", Value: []byte("application/json")}},
+	}}
+	for value, want := range map[string]int{"plain text": 1, `{"a":1}`: 2} {
+		r := withDefaults(&client.ScheduleRecord{OutRecord: client.OutRecord{Value: []byte(value)}}, stored)
+		if len(r.Headers) != want || r.Headers[0].Name != "a" {
+			t.Errorf("%s: %q", value, r.Headers)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"io"
 	"os"
@@ -89,6 +90,11 @@ func withDefaults(given, defaults *client.ScheduleRecord) *client.ScheduleRecord
 	}
 	if r.Headers == nil {
 		r.Headers = defaults.Headers
+		if json.Valid(defaults.Value) && !json.Valid(r.Value) { // nodes add this header to JSON
+			r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h client.Header) bool {
+				return h.Name == "content-type" && string(h.Value) == "application/json"
+			})
+		}
 	}
 	r.Partition = cmp.Or(r.Partition, defaults.Partition)
 	return &r

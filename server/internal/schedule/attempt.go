@@ -10,6 +10,8 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/schedulespec"
 	"github.com/chroniklog/chronik/server/internal/timetable"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/schema"
 )
 
 // attemptTimeout limits the requests of one attempt to partition leaders.
@@ -96,19 +98,26 @@ func (a *attempt) formerTopic() (name string, moved bool) {
 }
 
 // finishIn closes an intent of the schedule's former topic. An append to that may still be in flight, so the due
-// time must not be written to the new topic. It is missed if the former topic does not take the record.
+// time must not be written to the new topic. It is missed if the former topic rejects the record for a lasting reason.
 func (a *attempt) finishIn(ctx context.Context, topic string) error {
 	if a.state.Intent.Revision >= a.schedule.RecordRevision { // a newer record is not meant for that topic's readers
 		former := *a.schedule
 		former.Topic = topic
-		err := a.write(ctx, &former, a.state.Intent.Due)
-		_, overQuota := errors.AsType[*schedulespec.QuotaError](err)
-		if err == nil || overQuota || errors.Is(err, errChanged) || errors.Is(err, server.ErrOutcomeUnknown) {
+		if err := a.write(ctx, &former, a.state.Intent.Due); !lasting(err) {
 			return err
 		}
 	}
 	a.state = a.state.Abandon()
 	return nil
+}
+
+// lasting reports whether a write would be rejected again until a user changes something.
+func lasting(err error) bool {
+	_, setting := errors.AsType[*schedulespec.SettingError](err)
+	_, invalid := errors.AsType[*schema.RecordError](err)
+	_, concealed := errors.AsType[*invalidRecordError](err)
+	return setting || invalid || concealed || errors.Is(err, schedulespec.ErrOwnerDenied) ||
+		errors.Is(err, server.ErrTooLarge) || errors.Is(err, partition.ErrMirrored)
 }
 
 // write stores the intent, and appends the record of a due time.

@@ -130,7 +130,22 @@ func (s *Service) change(name string, current *Schedule, c schedulespec.Change) 
 		}
 	}
 	next.Definition = next.Change(settings, now, unfinished)
+	if current != nil {
+		var size int
+		s.meta.View(func(img *meta.Image) { _, size = img.SpaceSize(metalog.ScheduleSpace) })
+		fitPeriods(&next, current.Earlier, maxCatalogBytes-size+len(was))
+	}
 	return &next, s.checkRoom(current == nil, current == nil || settings.Record.Size() > current.Record.Size(), len(encode(&next))-len(was))
+}
+
+// fitPeriods drops the oldest periods until sc has at most room bytes, or they need no more than the previous ones.
+// A pause therefore never fails for lack of room.
+func fitPeriods(sc *Schedule, previous []timetable.Period, room int) {
+	before := *sc
+	before.Earlier = previous
+	for room = max(room, len(encode(&before))); len(sc.Earlier) > 0 && len(encode(sc)) > room; {
+		sc.Earlier = sc.Earlier[1:]
+	}
 }
 
 func (s *Service) checkRoom(created, grown bool, addedBytes int) error {

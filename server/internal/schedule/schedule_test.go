@@ -2,11 +2,18 @@ package schedule
 
 import (
 	"bytes"
+	"context"
+	"fmt"
 	"os"
+	"slices"
 	"testing"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/schedulespec"
+	"github.com/chroniklog/chronik/server/internal/timetable"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/schema"
 )
 
 func TestZoneNames(t *testing.T) {
@@ -52,5 +59,33 @@ func TestStoredDefinitionAndItsKey(t *testing.T) {
 	r := scheduledRecord(sc, 60_000)
 	if r.IdempotencyKey != "schedule-0123456789abcdef0123456789abcdef-60000" || r.Owner != partition.OwnerOf("Schedule:report") || r.Key != nil || r.Value == nil {
 		t.Errorf("%+v", r)
+	}
+}
+
+func TestOnlyLastingErrorsGiveUpAFormerTopic(t *testing.T) {
+	for want, errs := range map[bool][]error{
+		true: {
+			schedulespec.ErrOwnerDenied, server.ErrTooLarge, partition.ErrMirrored, invalidf("record.key", "is required"),
+			&schema.RecordError{}, concealRecord(&schema.RecordError{}, "jobs"),
+		},
+		false: {server.ErrNoLeader, server.ErrUnavailable, server.ErrOutcomeUnknown, errChanged, context.DeadlineExceeded, &schedulespec.QuotaError{}},
+	} {
+		for _, err := range errs {
+			if lasting(fmt.Errorf("write: %w", err)) != want {
+				t.Errorf("%T %[1]v: want %v", err, want)
+			}
+		}
+	}
+}
+
+func TestPeriodsGrowOnlyIntoFreeRoom(t *testing.T) {
+	periods := []timetable.Period{{Until: 1}, {Until: 2}, {Until: 3}}
+	full := Schedule{Definition: timetable.Definition{Earlier: periods}}
+	size := len(encode(&full))
+	for _, tc := range []struct{ had, room, kept int }{{0, size, 3}, {0, size - 1, 2}, {0, 0, 0}, {2, 0, 2}, {3, 0, 3}} {
+		sc := full
+		if fitPeriods(&sc, periods[:tc.had], tc.room); !slices.Equal(sc.Earlier, periods[3-tc.kept:]) {
+			t.Errorf("%+v: kept %v", tc, sc.Earlier)
+		}
 	}
 }

@@ -134,7 +134,7 @@ func parseFields(fields []string) (*cron.SpecSchedule, bool) {
 		respelled[i] = strings.Join(items, ",")
 	}
 	const vixie = cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.DowOrDom | cron.StepWildcard | cron.DSTSkip
-	parsed, err := cron.NewParser(vixie).WithMaxSearchYears(searchYears).Parse(strings.Join(respelled, " "))
+	parsed, err := cron.MustNewParser(vixie).WithMaxSearchYears(searchYears).Parse(strings.Join(respelled, " "))
 	wall, ok := parsed.(*cron.SpecSchedule)
 	if err != nil || !ok {
 		return nil, false

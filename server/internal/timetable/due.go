@@ -56,7 +56,9 @@ func (t Timetable) pass(after, until, limit int64) (last, n int64) {
 		p := t.Definition.Earlier[i]
 		add(c, p.Since, min(until, p.Until))
 	}
-	add(t.Cron, t.Definition.Since, until)
+	if !t.Definition.Paused {
+		add(t.Cron, t.Definition.Since, until)
+	}
 	return last, n
 }
 

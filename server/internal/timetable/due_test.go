@@ -135,6 +135,19 @@ func TestChangesKeepPendingTimes(t *testing.T) {
 	}
 }
 
+func TestBegunRunOutlastsAPause(t *testing.T) {
+	c := mustParse(t, "* * * * *", "UTC")
+	s := State{Intent: Intent{Due: minute, TopicID: [16]byte{1}}}
+	d := Definition{Settings: Settings{Cron: "* * * * *", Missed: MissedLatest}}
+	paused := d.Settings
+	paused.Paused = true
+	d = d.Change(paused, minute+5, Timetable{Definition: &d, Cron: c}.Unfinished(s, minute+5))
+	next, due := Timetable{Definition: &d, Cron: c, Earlier: []*Cron{c}}.Advance(s, 10*minute)
+	if due != minute || !next.Intent.Open() || next.Skipped != 0 {
+		t.Errorf("due %d, state %+v", due, next)
+	}
+}
+
 func TestFailureKeepsItsStartUntilAChange(t *testing.T) {
 	d := &Definition{Revision: 1}
 	s := State{}.Fail(d, "a", 10).Fail(d, "b", 20)
