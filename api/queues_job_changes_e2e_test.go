@@ -7,16 +7,24 @@ import (
 	"github.com/chroniklog/chronik/test/servertest"
 )
 
+func TestRedriveTakesNullForNoBody(t *testing.T) {
+	t.Parallel()
+	q := newJobQueue(t, servertest.Start(t), 1, "")
+	q.writeJobs("", 0, 2)
+	q.rejectJobs(2, "bad")
+	bad(t, q.n, "POST /v1/queues/workers/redrive", []byte("null"), asJSON).want(http.StatusOK).wantFields("2", "redriven")
+}
+
 func TestRedriveExplainsWhatItLeaves(t *testing.T) {
 	t.Parallel()
 	q := newJobQueue(t, servertest.Start(t), 1, "")
 	q.writeJobs("", 0, 2)
 	q.rejectJobs(2, "bad")
 	for body, want := range map[string][2]string{
-		`null`: {"invalid_field", "null"}, `{"page_token":null}`: {"invalid_field", "page_token"},
-		`{"page_token":""}`:  {"invalid_field", "page_token"},
-		`{"offsets":[1]}`:    {"unknown_field", "elements of jobs"},
-		`{"jobs":["a/0/0"]}`: {"invalid_field", "topic, partition, offset"},
+		`{"page_token":null}`: {"invalid_field", "page_token"},
+		`{"page_token":""}`:   {"invalid_field", "page_token"},
+		`{"offsets":[1]}`:     {"unknown_field", "elements of jobs"},
+		`{"jobs":["a/0/0"]}`:  {"invalid_field", "topic, partition, offset"},
 	} {
 		bad(t, q.n, "POST /v1/queues/workers/redrive", []byte(body), asJSON).wantProblem(http.StatusBadRequest, want[0], want[1])
 	}

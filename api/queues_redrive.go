@@ -65,8 +65,8 @@ func parseRedrive(r *http.Request) (sel redriveSelection, err error) {
 		return sel, err
 	}
 	switch {
-	case present == nil:
-		return sel, problem.Errorf(problem.CodeInvalidField, "the body is null; omit it to redrive all dead jobs")
+	case present == nil: // some clients send null for a missing body
+		return sel, nil
 	case present.Jobs != nil && (len(body.Jobs) == 0 || len(body.Jobs) > maxRedriveJobs):
 		return sel, problem.InvalidField("jobs", "expected 1 to %d jobs, got %d; omit it to use where or to redrive all dead jobs",
 			maxRedriveJobs, len(body.Jobs))

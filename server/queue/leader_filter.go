@@ -157,8 +157,12 @@ func (f *recordFilter) prepare(end int64) {
 	}
 }
 
+// nearEnd reports whether a record is evaluated in full, so that the filter's health is exact for the latest records.
+func (f *recordFilter) nearEnd(offset int64) bool { return offset >= f.p.end-exhaustiveOffsets }
+
 // excludes reports whether the stored bytes of a batch show that none of its records matches.
 func (f *recordFilter) excludes(b *storedBatch) bool {
+	f.filter.Exhaustive = f.nearEnd(b.header.NextOffset() - 1)
 	return f.invalid == nil && f.filter.Skip(f.p.id.Index, b.raw(), &b.header)
 }
 
@@ -191,6 +195,7 @@ func (f *recordFilter) evaluate(r *record.Record) verdict {
 	if f.undecided, f.overLimit, f.undecoded = nil, nil, false; f.invalid != nil {
 		return verdict{awaitRecord, r.Offset, f.invalid}
 	}
+	f.filter.Exhaustive = f.nearEnd(r.Offset)
 	switch matches, failure := f.filter.Match(f.p.id.Index, r); {
 	case f.undecided != nil:
 		return verdict{awaitRecord, r.Offset, f.undecided}

@@ -7,6 +7,9 @@ import (
 // recentRecords is how many failures in a row show that a filter which has worked no longer does.
 const recentRecords = 100
 
+// exhaustiveOffsets is how much of the log's end is never prefiltered. It leaves room for transaction markers.
+const exhaustiveOffsets = 3 * recentRecords
+
 // filterHealth tells an expression that is wrong from one that fails for some records. It formats
 // failures only for a status, because there can be millions.
 type filterHealth struct {
@@ -27,6 +30,13 @@ func (h *filterHealth) note(v verdict, now int64) {
 		if h.streak++; h.streak == 1 {
 			h.failure, h.failedAt = v, now
 		}
+	}
+}
+
+// noteSkipped is note for a skipped record. Unless it was evaluated in full, it may have failed without a cause.
+func (h *filterHealth) noteSkipped(v verdict, exhaustive bool, now int64) {
+	if exhaustive || v.cause != nil || h.streak < recentRecords {
+		h.note(v, now)
 	}
 }
 

@@ -15,14 +15,18 @@ func (v verdict) detail() string {
 
 // filteredJob completes the description of a job whose state holds only if its record matches.
 func (p *ledPartition) filteredJob(j delivery.Job, r located) (delivery.Job, error) {
+	if j.State.Unfinished() && j.Offset >= p.scan.inherited && j.Offset < p.state.Next() {
+		return j, nil // the filter has selected it, and is not applied again
+	}
 	v, err := p.judge(r)
 	switch unfinished := j.State.Unfinished(); {
-	case err != nil, v.result == deliverRecord:
+	case err != nil:
 	case v.result == skipRecord && unfinished && p.queue.Settings.Paused:
 		j.Detail = "the queue is paused, and will skip it, because " + v.detail()
-	case j.State == delivery.Accepted && p.filter.undecoded, !unfinished && v.result == awaitRecord:
+	case j.State == delivery.Accepted && p.filter != nil && p.filter.undecoded, !unfinished && v.result == awaitRecord:
 		// The result may have been another when the record was examined.
 		j.State, j.Deliveries = delivery.Done, delivery.UnknownDeliveries
+	case v.result == deliverRecord:
 	case v.result == skipRecord:
 		j = skippedJob(j.Offset, v.detail())
 	case unfinished:

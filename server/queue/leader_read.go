@@ -163,9 +163,7 @@ func (p *ledPartition) examine(x *examination) error {
 		if err == nil && p.filter != nil && !suspended {
 			more, err = p.filterChunk(c, x)
 		} else if err == nil {
-			if more, err = p.examineChunk(c, x); suspended {
-				p.inheritExamined()
-			}
+			more, err = p.examineChunk(c, x)
 		}
 		if err == nil || errors.Is(err, server.ErrOffsetTrimmed) {
 			continue
@@ -225,8 +223,10 @@ func (p *ledPartition) examineChunk(c *chunk, x *examination) (more bool, err er
 		x.budget -= max(b.header.Size(), len(b.body))
 		for _, slot := range b.from(p.state.Next()) {
 			if p.state.Next() <= x.through {
-				p.state.Admit(slot.Record)
-			} else if p.state.Ready() >= x.ready+lookahead || !p.state.Examine(slot.Record) {
+				if p.state.Admit(slot.Record); p.filter != nil {
+					p.checkAdmitted(b, slot.Offset)
+				}
+			} else if p.filter != nil || p.state.Ready() >= x.ready+lookahead || !p.state.Examine(slot.Record) {
 				return false, nil
 			}
 			allDelayed = allDelayed && slot.DeliverAt > p.now

@@ -101,7 +101,7 @@ func (p *ledPartition) filterChunk(c *chunk, x *examination) (more bool, err err
 		case h.Control() || h.Count == 0:
 		case p.cache.cursor.batch != b && p.filter.excludes(b):
 			p.scan.skipped += uint64(min(int64(h.Count), h.NextOffset()-p.state.Next()))
-			p.scan.health.note(verdict{result: skipRecord}, p.now)
+			p.scan.health.noteSkipped(verdict{result: skipRecord}, p.filter.nearEnd(h.NextOffset()-1), p.now)
 		default:
 			if more, err := p.filterBatch(b, x); !more {
 				return false, err
@@ -158,9 +158,22 @@ func (p *ledPartition) examineSelected(r *record.Record, v verdict, x *examinati
 	case v.result == failRecord && p.state.Job(summary).Redrives == 0: // a resend overrides the limit
 		p.state.Fail(r.Offset, v.reason())
 	}
+	if p.filter.undecoded {
+		p.state.NoteAccepts()
+	}
 	p.cache.keepCurrent(summary)
 	p.scan.health.note(v, p.now)
 	return true, nil
+}
+
+// checkAdmitted applies the filter of a paused queue to a record that it had to examine, without skipping it.
+func (p *ledPartition) checkAdmitted(b *storedBatch, offset int64) {
+	r, _ := b.find(offset)
+	if v, err := p.judge(r); err != nil || v.result != deliverRecord {
+		p.inheritExamined()
+	} else if p.filter.undecoded {
+		p.state.NoteAccepts()
+	}
 }
 
 // inheritExamined makes the filter evaluate all examined records before their delivery, because some have bypassed it.
@@ -173,7 +186,7 @@ func (p *ledPartition) countSkipped(v verdict) {
 	if p.scan.skipped++; v.cause != nil {
 		p.scan.failed++
 	}
-	p.scan.health.note(v, p.now)
+	p.scan.health.noteSkipped(v, p.filter.nearEnd(v.offset), p.now)
 }
 
 func neverDelivered(it delivery.Item) bool { return it.Count == 1 && it.Redrives == 0 }

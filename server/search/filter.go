@@ -21,6 +21,9 @@ type Query struct {
 // Filter applies a Query to the records of one read. Keep it for the whole read: it starts
 // to prefilter once the expression has proved to be valid for the data.
 type Filter struct {
+	// Exhaustive suspends the prefilter, which hides the failures of the records that it excludes.
+	Exhaustive bool
+
 	query     Query
 	vars      activation
 	at        batchRange
@@ -93,7 +96,9 @@ func (f *Filter) Match(partition int32, r *record.Record) (bool, error) {
 }
 
 // prefiltering reports whether a record that misses a requirement is excluded without evaluation.
-func (f *Filter) prefiltering() bool { return f.succeeded && f.evaluated >= prefilterAfter }
+func (f *Filter) prefiltering() bool {
+	return !f.Exhaustive && f.succeeded && f.evaluated >= prefilterAfter
+}
 
 // Skip reports, from the header and raw bytes of a batch, that Match would return false and no
 // error for all of its records. stored is the whole batch as it is on disk, possibly compressed.

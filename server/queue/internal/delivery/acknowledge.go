@@ -143,7 +143,7 @@ func (s *State) apply(e *entry, a *Ack) {
 	switch a.Action {
 	case Accept, Gap:
 		s.events.Accepted++
-		if e.failures > 0 || e.redrives > 0 || e.offset < s.outcomes.plainFrom {
+		if e.failures > 0 || e.redrives > 0 || e.offset < max(s.outcomes.plainFrom, s.outcomes.notedEnd) {
 			s.noteEnding(e.offset, Accepted, max(e.deliveries(), 1), e.redrives)
 		}
 		s.finish(e)

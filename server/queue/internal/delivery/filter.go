@@ -36,6 +36,10 @@ func (s *State) Unfiltered() {
 	s.outcomes.update()
 }
 
+// NoteAccepts makes the accepts of the records examined so far write a note, because the last one matches
+// the filter now, but might not when it is looked up.
+func (s *State) NoteAccepts() { s.outcomes.notedEnd = s.next }
+
 // Fail makes an available record dead without a delivery. It counts toward MaxLocked until its letter is written.
 func (s *State) Fail(offset int64, reason string) {
 	if e := s.find(offset); e != nil && e.available() {

@@ -27,6 +27,7 @@ type outcomes struct {
 	resendLease  uint64 // the last lease before the latest resend
 
 	plainFrom int64  // from here on, a record that is accepted at its first delivery needs no note
+	notedEnd  int64  // below it, such a record needs one anyway; it is not stored
 	encoded   string // for the header; empty unless kept
 }
 
