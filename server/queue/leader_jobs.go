@@ -25,7 +25,18 @@ func (l *Leader) serveJobs(ctx context.Context, r *jobRequest) (response jobResp
 	if err != nil {
 		return response, err
 	}
-	changes := false
+	response, changes, round, err := p.applyJobRequest(r, written)
+	if failure := round.wait(ctx); failure != nil && changes {
+		return response, fmt.Errorf("%w: %v", server.ErrOutcomeUnknown, failure)
+	} else if failure != nil {
+		return response, failure
+	}
+	return response, err
+}
+
+// applyJobRequest leaves the partition, and returns the write that makes the response durable.
+func (p *ledPartition) applyJobRequest(r *jobRequest, written int64) (response jobResponse, changes bool, round *writeRound, err error) {
+	defer p.leave()
 	switch {
 	case r.One != nil:
 		response.Job, changes, err = p.changeJob(r.One.Offset, r.One.Change)
@@ -43,14 +54,7 @@ func (l *Leader) serveJobs(ctx context.Context, r *jobRequest) (response jobResp
 	if changes {
 		p.endLetterWait() // an acknowledgement may wait for the letter of a canceled job
 	}
-	round := p.currentRound()
-	p.leave()
-	if failure := round.wait(ctx); failure != nil && changes {
-		return response, fmt.Errorf("%w: %v", server.ErrOutcomeUnknown, failure)
-	} else if failure != nil {
-		return response, failure
-	}
-	return response, err
+	return response, changes, p.currentRound(), err
 }
 
 // enterForJobs is enter for a leader that has confirmed that it was not replaced, and has seen the log's current ends.
