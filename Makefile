@@ -81,7 +81,8 @@ RACE_NODES := ./test/servertest ./api ./kafka ./server/chronik
 RACE_TESTS := ThroughFailover|ThroughKill|ThroughAnyNode|GroupAtRandom|SharePartitions|SharesPartitions|LeaderLost|UnderLoad|$\
 	ExactlyOnceOverHTTP|YearsLater|ReassignThrottled|WhileWritten|LongPoll|Shutdown|TakenAway|UsersOverHTTP|SearchPlaces|$\
 	ReleasedData|ZeroRetention|ResponseWaits|UploadStream|KeyedUpload|ShareAQueue|PushFailover|PushFollowsSettings|$\
-	DecodedReads|SchemaValidation|SchemaIDsThroughKills|BackupToObjectStore
+	DecodedReads|SchemaValidation|SchemaIDsThroughKills|BackupToObjectStore|JobStatesAndChanges|RateLimitOnOneNode|$\
+	WebhookTestRequest|ScheduleLifecycle
 CONCURRENT  = $(filter-out $(RACE_NODES),$(sort $(patsubst %/,./%,$(dir $(shell \
 	grep -rlE --include='*.go' --exclude='*_test.go' --exclude-dir=drivers '/?sync(/[a-z]+)?"$$|^[[:space:]]+go ' api kafka raft server storage)))))
 
