@@ -458,6 +458,10 @@ func TestMirrorSurvivesKillsOnBothSides(t *testing.T) {
 	createSourceTopic(t, source.Nodes[0], "t", 3, nil)
 	createMirror(t, target.Nodes[0], mirrorSettings(source.Nodes, "t"))
 	cl := kafkaClient(t, source.Nodes, kgo.MetadataMinAge(10*time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }))
+	// franz-go fails a record if its broker dies during the request for a producer id, so that must precede the first kill.
+	if _, _, err := cl.ProducerID(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	ctx, stop := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	var written int64
