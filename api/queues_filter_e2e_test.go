@@ -77,7 +77,7 @@ func TestFilterWaitsForASchemaThatItsOwnerMayNotRead(t *testing.T) {
 	bob.send("POST /jobs/jobs/0/1/cancel", "").want(http.StatusOK)
 	waitsAt(2)
 
-	// Once her filter has examined the record, it waits again under his.
+	// A record that the filter has examined waits again if the next owner may not read its schema.
 	alice.send("PATCH", `{"where":"json == 42 "}`).want(http.StatusOK)
 	wait.Until(t, "the filter continues", func() bool { return bob.send("GET", "").fields("blocked", "filter_error") == " " })
 	bob.send("PUT", "%s", strings.Replace(settings, "== 42", "> 41", 1)).want(http.StatusOK)

@@ -82,7 +82,7 @@ func (p *ledPartition) newRecordFilter(ctx context.Context) *recordFilter {
 	return f
 }
 
-// may allows the schemas of the queue's topics, which whoever changes the queue can read, and those that the
+// may allows the schemas of the queue's topics, which any user who changes the queue can read, and those that the
 // filter's owner may read.
 func (f *recordFilter) may(op auth.Operation, topic string) bool {
 	s, settings := f.p.l.o.Security, &f.p.queue.Settings
@@ -176,37 +176,37 @@ const (
 	awaitRecord                // it cannot be decided now
 )
 
-// verdict is the result of a filter for the record at an offset.
-type verdict struct {
+// evaluation is the result of a filter for the record at an offset.
+type evaluation struct {
 	result filterResult
 	offset int64
 	cause  error // nil if the expression is true or false
 }
 
-// reason describes a verdict that has a cause.
-func (v verdict) reason() string {
+// reason describes an evaluation that has a cause.
+func (v evaluation) reason() string {
 	if v.result == awaitRecord {
 		return fmt.Sprintf("where cannot be applied to offset %d yet: %v", v.offset, v.cause)
 	}
 	return fmt.Sprintf("where fails for offset %d: %v", v.offset, v.cause)
 }
 
-func (f *recordFilter) evaluate(r *record.Record) verdict {
+func (f *recordFilter) evaluate(r *record.Record) evaluation {
 	if f.undecided, f.overLimit, f.undecoded = nil, nil, false; f.invalid != nil {
-		return verdict{awaitRecord, r.Offset, f.invalid}
+		return evaluation{awaitRecord, r.Offset, f.invalid}
 	}
 	f.filter.Exhaustive = f.nearEnd(r.Offset)
 	switch matches, failure := f.filter.Match(f.p.id.Index, r); {
 	case f.undecided != nil:
-		return verdict{awaitRecord, r.Offset, f.undecided}
+		return evaluation{awaitRecord, r.Offset, f.undecided}
 	case matches:
-		return verdict{deliverRecord, r.Offset, nil}
+		return evaluation{deliverRecord, r.Offset, nil}
 	case f.overLimit != nil:
-		return verdict{failRecord, r.Offset, f.overLimit}
+		return evaluation{failRecord, r.Offset, f.overLimit}
 	case failure != nil && search.OverLimit(failure):
-		return verdict{failRecord, r.Offset, failure}
+		return evaluation{failRecord, r.Offset, failure}
 	default:
-		return verdict{skipRecord, r.Offset, failure}
+		return evaluation{skipRecord, r.Offset, failure}
 	}
 }
 
@@ -218,14 +218,14 @@ func (s *Settings) filterID() uint64 {
 	return delivery.HashKey([]byte(s.Where))
 }
 
-// judge applies the queue's filter to one record, and changes nothing.
-func (p *ledPartition) judge(r located) (verdict, error) {
+// evaluateFilter applies the queue's filter to one record, and changes nothing.
+func (p *ledPartition) evaluateFilter(r located) (evaluation, error) {
 	if p.filter == nil {
-		return verdict{result: deliverRecord}, nil
+		return evaluation{result: deliverRecord}, nil
 	}
 	rec, err := p.decode(r)
 	if err != nil {
-		return verdict{}, err
+		return evaluation{}, err
 	}
 	p.filter.prepare(rec.Offset + 1)
 	return p.filter.evaluate(&rec), nil

@@ -17,11 +17,11 @@ type filterHealth struct {
 	worked  bool // the expression was true or false for a record
 	streak  int  // failures since then
 
-	failure  verdict // the first of the latest streak
+	failure  evaluation // the first of the latest streak
 	failedAt int64
 }
 
-func (h *filterHealth) note(v verdict, now int64) {
+func (h *filterHealth) note(v evaluation, now int64) {
 	switch {
 	case v.result == awaitRecord:
 	case v.cause == nil:
@@ -34,7 +34,7 @@ func (h *filterHealth) note(v verdict, now int64) {
 }
 
 // noteSkipped is note for a skipped record. Unless it was evaluated in full, it may have failed without a cause.
-func (h *filterHealth) noteSkipped(v verdict, exhaustive bool, now int64) {
+func (h *filterHealth) noteSkipped(v evaluation, exhaustive bool, now int64) {
 	if exhaustive || v.cause != nil || h.streak < recentRecords {
 		h.note(v, now)
 	}

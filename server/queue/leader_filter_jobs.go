@@ -3,7 +3,7 @@ package queue
 import "github.com/chroniklog/chronik/server/queue/internal/delivery"
 
 // detail says why the filter does not deliver a job.
-func (v verdict) detail() string {
+func (v evaluation) detail() string {
 	switch {
 	case v.cause == nil:
 		return detailNoMatch
@@ -18,7 +18,7 @@ func (p *ledPartition) filteredJob(j delivery.Job, r located) (delivery.Job, err
 	if j.State.Unfinished() && j.Offset >= p.scan.inherited && j.Offset < p.state.Next() {
 		return j, nil // the filter has selected it, and is not applied again
 	}
-	v, err := p.judge(r)
+	v, err := p.evaluateFilter(r)
 	switch unfinished := j.State.Unfinished(); {
 	case err != nil:
 	case v.result == skipRecord && unfinished && p.queue.Settings.Paused:
@@ -37,7 +37,7 @@ func (p *ledPartition) filteredJob(j delivery.Job, r located) (delivery.Job, err
 
 // whyNotResent returns why the filter prevents a resend, or "". A limit of the evaluation does not, as in a redrive.
 func (p *ledPartition) whyNotResent(r located) (string, error) {
-	switch v, err := p.judge(r); {
+	switch v, err := p.evaluateFilter(r); {
 	case err != nil, v.result == deliverRecord, v.result == failRecord:
 		return "", err
 	case v.result == skipRecord:

@@ -101,7 +101,7 @@ func (p *ledPartition) filterChunk(c *chunk, x *examination) (more bool, err err
 		case h.Control() || h.Count == 0:
 		case p.cache.cursor.batch != b && p.filter.excludes(b):
 			p.scan.skipped += uint64(min(int64(h.Count), h.NextOffset()-p.state.Next()))
-			p.scan.health.noteSkipped(verdict{result: skipRecord}, p.filter.nearEnd(h.NextOffset()-1), p.now)
+			p.scan.health.noteSkipped(evaluation{result: skipRecord}, p.filter.nearEnd(h.NextOffset()-1), p.now)
 		default:
 			if more, err := p.filterBatch(b, x); !more {
 				return false, err
@@ -137,7 +137,7 @@ func (p *ledPartition) filterBatch(b *storedBatch, x *examination) (bool, error)
 }
 
 // examineSelected passes a record that the filter does not skip to the state machine, unless it has to wait.
-func (p *ledPartition) examineSelected(r *record.Record, v verdict, x *examination) (examined bool, err error) {
+func (p *ledPartition) examineSelected(r *record.Record, v evaluation, x *examination) (examined bool, err error) {
 	summary := summarize(r)
 	p.state.SkipTo(r.Offset)
 	switch {
@@ -169,7 +169,7 @@ func (p *ledPartition) examineSelected(r *record.Record, v verdict, x *examinati
 // checkAdmitted applies the filter of a paused queue to a record that it had to examine, without skipping it.
 func (p *ledPartition) checkAdmitted(b *storedBatch, offset int64) {
 	r, _ := b.find(offset)
-	if v, err := p.judge(r); err != nil || v.result != deliverRecord {
+	if v, err := p.evaluateFilter(r); err != nil || v.result != deliverRecord {
 		p.inheritExamined()
 	} else if p.filter.undecoded {
 		p.state.NoteAccepts()
@@ -182,7 +182,7 @@ func (p *ledPartition) inheritExamined() {
 	p.scan.inherited = p.state.Next()
 }
 
-func (p *ledPartition) countSkipped(v verdict) {
+func (p *ledPartition) countSkipped(v evaluation) {
 	if p.scan.skipped++; v.cause != nil {
 		p.scan.failed++
 	}
@@ -197,7 +197,7 @@ func (p *ledPartition) refilter(it delivery.Item, r located) (filterResult, erro
 	if it.Offset >= p.scan.inherited || !neverDelivered(it) {
 		return deliverRecord, nil
 	}
-	v, err := p.judge(r)
+	v, err := p.evaluateFilter(r)
 	switch {
 	case err != nil, v.result == failRecord && !p.state.HasRoom():
 		return awaitRecord, err
@@ -250,9 +250,9 @@ func (p *ledPartition) previewFilter(x *examination) {
 			return
 		}
 		r, found, err := p.locateIn(p.source(), offset)
-		var v verdict
+		var v evaluation
 		if found {
-			v, err = p.judge(r)
+			v, err = p.evaluateFilter(r)
 		}
 		switch {
 		case err != nil:

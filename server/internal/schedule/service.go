@@ -8,7 +8,7 @@
 // # Exactly once
 //
 // An attempt stores an intent, appends the record with an idempotency key that depends only on the schedule
-// and the due time, and stores the result. Whoever finds an open intent first searches the log for its record
+// and the due time, and stores the result. A controller that finds an open intent first searches the log for its record
 // (log.go). The key covers an append that is still in flight, and the search covers one that is older than the
 // idempotency window. Every change of state requires that no other controller has made one (statewriter.go).
 // After a restore, the log may have records without an intent (restored.go).
