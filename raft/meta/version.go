@@ -2,9 +2,9 @@ package meta
 
 // commandVersion is the newest command version that this release reads. A release that adds fields or changes
 // their meaning increments it, and still reads the older versions. Version 2 added reassignment throttles, 3
-// Partition.Former, 4 the conditions of SetEntry, 6 eligible replicas, and 7 the restore of one topic. Version 5
-// changes no command, but signals that every node supports transactions.
-const commandVersion = 7
+// Partition.Former, 4 the conditions of SetEntry, 6 eligible replicas, and 7 the restore of one topic. Versions 5
+// and 8 change no command, but signal that every node supports transactions (5) or the formats of 0.5.0 (8).
+const commandVersion = 8
 
 // firstVersion is the command version that is used until the cluster agrees on a newer one. Every release
 // that can be upgraded to this one reads it.

@@ -5,7 +5,7 @@
 // docs/internals/ARCHITECTURE.md lists all stored formats.
 //
 // The agreed version is meta.Image.Version: 2 while a node of 0.1.0 may be
-// present, 5 while one of 0.2.0 may be, 6 while one of 0.3.0 may be, then 7, which a
+// present, 5 while one of 0.2.0 may be, 6 for 0.3.0, 7 for 0.4.0, then 8, which a
 // new Feature needs. Fields of metadata commands and records need no Feature, because
 // package raft encodes every command in the agreed version.
 // A new topic config needs none either: its definition names the version (topicconfig.Since).
@@ -82,6 +82,14 @@ const (
 	WebhookHistory Feature = 7
 	// Schedules are their metadata entries. An older controller would not run them.
 	Schedules Feature = 7
+	// TextHeaders are the printable encodings of the headers that Chronik adds to records. An older node would
+	// not recognize the retries of those records.
+	TextHeaders Feature = 8
+	// WebhookContentType is a push queue's content type. An older node would deliver without it, and remove it
+	// when it changes the queue.
+	WebhookContentType Feature = 8
+	// GroupStarts record which partitions a group had when it started.
+	GroupStarts Feature = 8
 )
 
 // Allowed reports whether f may be stored under the agreed version.

@@ -39,7 +39,7 @@ func TestStoredFormatVersions(t *testing.T) {
 		{"raft/meta/keys.go", "recordVersion", "2"},
 		{"raft/meta/keys.go", "movedVersion", "3"},
 		{"raft/meta/keys.go", "eligibleVersion", "4"},
-		{"raft/meta/version.go", "commandVersion", "7"},
+		{"raft/meta/version.go", "commandVersion", "8"},
 		{"server/backup/manifest.go", "Version", "1"},
 		{"server/node/datadir.go", "formatVersion", "1"},
 		{"server/partition/idempotency.go", "idempotencyVersion", "1"},
@@ -59,7 +59,7 @@ func TestStoredFormatVersions(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !regexp.MustCompile(`\b` + c.constant + ` += ` + c.version + `\b`).Match(source) {
-			t.Errorf("%s: %s is no longer %s: gate the new version with a Feature above 6, which 0.3.0 has agreed on, "+
+			t.Errorf("%s: %s is no longer %s: gate the new version with a Feature above 7, which 0.4.0 has agreed on, "+
 				"add a fixture, and update this table and docs/internals/ARCHITECTURE.md", c.file, c.constant, c.version)
 		}
 	}
