@@ -7476,6 +7476,14 @@ components:
           type: [string, 'null']
           description: >-
             `raw` (default) sends each value as stored. `decoded` sends Avro, Protobuf and JSON Schema records as JSON.
+        content_type:
+          type: [string, 'null']
+          maxLength: 255
+          description: >-
+            The `Content-Type` of requests. `auto`, the default when push is turned on, sends JSON values as
+            `application/json` unless the record has a more specific type. `record` sends the record's `content-type`
+            header, or `application/octet-stream` without one. A media type such as `application/xml` applies to every
+            value. A PUT without this field keeps the current setting.
         headers:
           type: [object, 'null']
           additionalProperties: {type: [string, 'null']}
@@ -7511,6 +7519,7 @@ components:
         has_authorization: {type: boolean}
         header_names: {type: array, items: {type: string}, description: The names of the custom headers. Absent if there are none.}
         value: {type: string, description: '`decoded` if records are sent as JSON. Otherwise absent.'}
+        content_type: {type: string, description: '`auto` or a media type. Absent if the setting is `record`.'}
         owner:
           type: string
           description: The user who last changed the queue, and whose permissions and quota apply to push delivery.
