@@ -78,6 +78,8 @@ type Deps struct {
 	Console Console
 	// Security authenticates and authorizes clients. Nil: every client may do everything.
 	Security Security
+	// StoresAfterFailure disables a safeguard of uploads, to check that tests then fail.
+	StoresAfterFailure bool
 	// SplitOps leaves health and metrics to the handler of NewOps.
 	SplitOps bool
 	// LoadHistory returns recent samples of the nodes' counters, oldest first. Nil: the history is empty.
@@ -175,7 +177,7 @@ func newServer(d Deps) *Server {
 	}
 	return &Server{
 		broker: d.Broker, groups: d.Groups, transactions: d.Transactions, logger: d.Logger, now: now, limits: limits, tracer: d.Tracer,
-		writer: write.Writer{Broker: write.Extend(d.Broker), Timeout: limits.AppendTimeout, Now: now},
+		writer: write.Writer{Broker: write.Extend(d.Broker), Timeout: limits.AppendTimeout, Now: now, StoresAfterFailure: d.StoresAfterFailure},
 		reads: &read.Engine{
 			Broker: read.Extend(d.Broker), Now: now, Tracer: d.Tracer, RestBytes: int(limits.MaxInFlightBytes / 4),
 			Scans:  read.NewScanLimiter(limits.MaxScans, limits.ScanWait, limits.ScanTime),

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/format"
 	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/internal/nodes"
 	"github.com/chroniklog/chronik/server/internal/retry"
@@ -30,6 +31,8 @@ type Leader struct {
 	Proven bool
 	// Resumed is how often the leader is known to have resumed in this epoch after yielding.
 	Resumed int32
+	// ChecksLinks is set if the leader is another node, and appends to it may have a partition.Link.
+	ChecksLinks bool
 }
 
 // Pin returns the partition.Pin for this leadership.
@@ -49,6 +52,7 @@ func (b *Broker) leaderOf(part *hosted.PartitionEntry) Leader {
 	l := Leader{Node: s.Leader, Epoch: s.LeaderEpoch, Here: s.Leader == b.o.Node}
 	l.Proven = l.Here || part.HasAccepted(l.Epoch)
 	l.Resumed = part.ResumedIn(l.Epoch)
+	l.ChecksLinks = !l.Here && b.meta.Allows(format.LinkedAppends)
 	if l.Node != 0 {
 		at := b.nodes.AddressOf(l.Node)
 		l.HTTP, l.listeners, l.tls = at.HTTP, at.PackedHTTP, at.Listeners.TLS

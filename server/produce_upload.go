@@ -57,7 +57,7 @@ type UploadPlan struct {
 type lineKeyQuery struct {
 	found  bool
 	waited bool  // for a leader; only once, or an offline partition would delay every piece
-	err    error // of the last query; kept until ForgetErrors
+	err    error // is kept, so that no line overtakes an earlier one of its key that has failed
 }
 
 // PlanUpload prepares an upload. The plan is nil while some node can't read manifests: each
@@ -123,8 +123,9 @@ func (p *UploadPlan) survey(ctx context.Context, only int32, waited bool) (lates
 			if !p.contested && (err != nil && !part.LineKeys.Settled.Load() || info.LineKeys) {
 				p.lineKeys[part.Number] = &lineKeyQuery{found: err == nil}
 			}
-			if changed && (err != nil || info.Partitions > 0) {
-				h := before[part.Number]
+			if h := before[part.Number]; h != nil && h.err != nil {
+				p.holders[part.Number] = h
+			} else if changed && (err != nil || info.Partitions > 0) {
 				p.holders[part.Number] = &lineHolder{layout: info.Layout, first: -1, waited: waited || h != nil && h.waited}
 			}
 			p.unavailable = p.unavailable || err != nil
@@ -142,7 +143,6 @@ func (p *UploadPlan) survey(ctx context.Context, only int32, waited bool) (lates
 // layouts if the topic's has changed during one, and the other could not find that one. Both then
 // look for each other's lines again, and the older one continues in the newer layout.
 func (p *UploadPlan) Refresh(ctx context.Context) {
-	p.ForgetErrors()
 	if !p.anyPartition || !p.b.meta.Allows(format.SplitUploads) {
 		return
 	}
@@ -198,6 +198,8 @@ const (
 func (p *UploadPlan) MayHaveLineKeys() bool { return len(p.lineKeys) > 0 }
 
 // ForgetErrors lets the next line that needs an unavailable partition query it again.
+//
+// Deprecated: That line could overtake one that has failed.
 func (p *UploadPlan) ForgetErrors() {
 	for _, q := range p.lineKeys {
 		q.err = nil

@@ -30,25 +30,30 @@ type Answered func(a *partition.Appended, err error) error
 // before it returns.
 func (c *Client) Record(ctx context.Context, id plog.ID, r *partition.RecordAppend, done Answered) *replica.Pending {
 	e := call(ctx, id)
+	m := e.link(r.Link, methodRecord)
 	e.record(r)
-	return c.append(ctx, methodRecord, e, 0, done)
+	return c.append(ctx, m, e, 0, done)
 }
 
 // Batch forwards the append of one record batch.
 func (c *Client) Batch(ctx context.Context, id plog.ID, r *partition.BatchAppend, done Answered) *replica.Pending {
-	e := call(ctx, id)
+	e, m := call(ctx, id), methodBatch
+	if r.Upload != nil {
+		m = methodUpload
+	}
+	m = e.link(r.Link, m)
 	e.i64(int64(r.Acks))
 	e.conditions(&r.Cond)
 	e.bytes(r.Batch)
 	e.i64(int64(r.Pin))
 	if r.Upload != nil {
 		e.bytes(r.Upload.Bytes())
-		return c.append(ctx, methodUpload, e, r.Header.Count, done)
+		return c.append(ctx, m, e, r.Header.Count, done)
 	}
 	if r.Transaction != nil { // no node of a release without transactions gets one
 		e.transaction(r.Transaction)
 	}
-	return c.append(ctx, methodBatch, e, 0, done)
+	return c.append(ctx, m, e, 0, done)
 }
 
 // append does not tell the leader when the client gives up: what is staged

@@ -242,6 +242,10 @@ func FuzzRequests(f *testing.F) {
 	e = call(context.Background(), someID)
 	e.str("key")
 	f.Add(uint8(Remembers.number), e.b)
+	e = call(context.Background(), someID)
+	e.link(partition.Link{ID: 1}, methodRecord)
+	e.record(&partition.RecordAppend{Cond: partition.NoConditions})
+	f.Add(uint8(methodLinked), e.b)
 	for m := range peer.Method(80) {
 		f.Add(uint8(m), call(context.Background(), someID).b)
 	}

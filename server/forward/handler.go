@@ -17,6 +17,8 @@ type Handler struct {
 	Local  Local
 	Groups Groups // nil: there are none
 	Errors Errors
+
+	accepted acceptedLinks
 }
 
 var (
@@ -40,7 +42,7 @@ func (h *Handler) Begin(ctx context.Context, m peer.Method, payload []byte, repl
 
 // BeginGrouped implements peer.Grouper for appends.
 func (h *Handler) BeginGrouped(ctx context.Context, m peer.Method, payload []byte, reply peer.Reply) (<-chan struct{}, func(), bool) {
-	if m != methodRecord && m != methodBatch && m != methodUpload {
+	if !isAppend(m) && m != methodLinked {
 		return nil, nil, false
 	}
 	d := newDecoder(payload)
@@ -66,6 +68,9 @@ func (h *Handler) BeginGrouped(ctx context.Context, m peer.Method, payload []byt
 }
 
 func (h *Handler) stage(ctx context.Context, m peer.Method, id plog.ID, d *decoder) (*replica.Pending, error) {
+	if m == methodLinked {
+		return h.stageLinked(ctx, id, d)
+	}
 	if m != methodRecord {
 		return h.batch(ctx, m, id, d)
 	}

@@ -70,6 +70,7 @@ type RecordAppend struct {
 	BodyHash       [16]byte
 	Owner          Owner // the user who sent IdempotencyKey
 	Pin            Pin
+	Link           Link
 	Trace          *TraceContext // nil if the append is not sampled for tracing
 }
 
@@ -90,7 +91,16 @@ type BatchAppend struct {
 	// earliest recently rejected append, or nil. The leader sets it; it is not forwarded between nodes.
 	Rejected *ProducerSeq
 	Pin      Pin
+	Link     Link
 	Trace    *TraceContext // nil if the append is not sampled for tracing
+}
+
+// Link keeps a forwarded append from overtaking an earlier one that was rejected or lost. The leader accepts the
+// append only if it has accepted the one that After names, which must have the same Pin. Otherwise the error is a
+// ThrottledError without a delay. Local appends need no Link, because their caller sees each rejection at once.
+type Link struct {
+	ID    int64 // random, and new for each attempt; 0 if the append has no Link
+	After int64 // the ID of the predecessor; 0 if there is none
 }
 
 // Pin restricts an append to one leader epoch; in any other epoch the append fails with NotLeaderError. The

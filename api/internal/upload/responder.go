@@ -11,6 +11,9 @@ import (
 // A client that may be waiting for them, or whose body may be endless, must still learn that
 // its lines fail. So its upload fails as a whole after failureIdle without input, or
 // failureWait after the first failure.
+//
+// After a temporary failure, a partition stores no more lines of the upload. So a body that may
+// be endless also ends failureWait after that, whatever was stored, and its client starts again.
 const (
 	failureIdle = 5 * time.Second
 	failureWait = time.Minute
@@ -26,6 +29,9 @@ type responder struct {
 	committed bool
 	deadline  time.Time // see failureWait
 	gaveUp    bool
+
+	expiry  <-chan time.Time // fires failureWait after the first temporary failure
+	expired bool
 }
 
 // run handles chunks until their channel is closed.
@@ -37,6 +43,12 @@ func (r *responder) run() {
 				return
 			}
 			r.report(c)
+			if r.expiry == nil && r.sum.temporary != nil && !hasLength(r.st.R) {
+				r.expiry = time.After(failureWait)
+			}
+		case <-r.expiry:
+			r.expired = true
+			r.st.interrupt()
 		case <-r.failureTimeout():
 			if r.gaveUp = !r.st.appending.Load() || !time.Now().Before(r.deadline); r.gaveUp {
 				r.st.interrupt()
@@ -107,7 +119,10 @@ func (r *responder) finish(bodyErr error) {
 		r.W, r.Ctrl, r.Err = sp.ResponseWriter, sp.ctrl, sp.close()
 	}
 	r.Deadline()
-	stopped := r.gaveUp && bodyErr != nil
+	if r.expired && bodyErr != nil {
+		bodyErr = problem.Errorf(problem.CodeRequestTimeout, "the upload was stopped after a temporary failure; send the failed and the remaining lines again")
+	}
+	stopped := (r.gaveUp || r.expired && r.sum.written == 0) && bodyErr != nil
 	if stopped { // a line that was in flight may have been stored since
 		bodyErr = problem.Errorf(problem.CodeRequestTimeout, "the upload was stopped because its first lines all failed; send the remaining lines again")
 	}

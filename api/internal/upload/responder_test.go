@@ -10,8 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/internal/write"
+	"github.com/chroniklog/chronik/server"
 )
 
 // pipedClient is a recorder whose request body fails at a read deadline in the past, like a connection.
@@ -73,4 +75,27 @@ func TestSlowUploadThatStoresNothingFails(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Its client reads only after the body, so it would never learn that nothing more is stored.
+func TestEndlessUploadEndsAfterTemporaryFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		body, in := io.Pipe()
+		go func() { _, _ = io.WriteString(in, `{"value":"a"}`+"\n") }()
+		w := pipedClient{httptest.NewRecorder(), in}
+		u := &Upload{
+			W: w, R: httptest.NewRequest(http.MethodPost, "/", body), Request: &write.Request{}, Minimal: true,
+			NewResponse: func(w http.ResponseWriter, f response.Format) *response.Writer {
+				return response.NewWriter(w, f, time.Minute, time.Now)
+			},
+		}
+		start := time.Now()
+		err := u.Stream(StreamOptions{
+			Writer: &write.Writer{Now: time.Now}, MaxPendingBytes: 1 << 20, ReadTimeout: time.Hour, Text: &recordjson.Record{Partition: server.AnyPartition},
+			Authorize: func() error { return nil }, Refresh: func() {}, CreateTopic: func() error { return server.ErrNoLeader },
+		})
+		if took := time.Since(start); err != nil || w.Code != http.StatusServiceUnavailable || took != failureWait {
+			t.Errorf("%d after %v, want 503 after %v: %v %s", w.Code, took, failureWait, err, w.Body)
+		}
+	})
 }

@@ -183,6 +183,7 @@ func (st *stream) fillWithSchemas(c *chunk, text []byte, maxCost int) (rest []by
 		}
 		var res write.Result
 		if l.Err != nil {
+			st.batcher.Skip(l)
 			res = st.reject(l.Err)
 		} else {
 			res = st.batcher.AddLine(l)

@@ -2,6 +2,7 @@ package write
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -31,6 +32,7 @@ type Batcher struct {
 
 	partitions map[int32]*partitionBatch
 	order      []*partitionBatch // those with records, in the order of their first one
+	stopped    error             // like partitionBatch.stopped, for all partitions
 
 	// A streamed body reuses its buffer, and can wait for a throttled partition because it
 	// is read no faster than it is stored.
@@ -46,6 +48,7 @@ type partitionBatch struct {
 	op      *appendOp         // that the batch's records share; nil if no batch is open
 	kept    recordjson.Record // the first record; in a keyed upload the last, which is not in builder yet
 	lines   partition.ManifestBuilder
+	stopped error // of all further records, after one has failed temporarily before it reached the queue
 }
 
 // A streamed body that finds no room is retried up to ThrottleTries times, with pauses of
@@ -143,6 +146,7 @@ func (b *Batcher) add(rec *recordjson.Record) Result {
 	b.stamp(rec)
 	number, err := b.choosePartition(rec, "", [16]byte{})
 	if err != nil {
+		b.stopAll(err)
 		return Result{op: &appendOp{err: err}}
 	}
 	p := b.partition(number)
@@ -211,7 +215,8 @@ func (b *Batcher) partition(number int32) *partitionBatch {
 	p := b.partitions[number]
 	if p == nil {
 		p = &partitionBatch{
-			queue: sendQueue{w: b.w, topic: b.req.Topic.Name, partition: number}, builder: record.NewBuilder(b.req.Limits.Compression),
+			queue:   sendQueue{w: b.w, topic: b.req.Topic.Name, partition: number, streaming: b.streaming},
+			builder: record.NewBuilder(b.req.Limits.Compression),
 		}
 		b.partitions[number] = p
 	}
@@ -282,8 +287,8 @@ func (b *Batcher) sendRecord(p *partitionBatch, op *appendOp, rec *recordjson.Re
 			a.Headers[i].Value = bytes.Clone(a.Headers[i].Value)
 		}
 	}
-	b.enqueue(p, op, func(pin partition.Pin) (*replica.Pending, error) {
-		a.Pin = pin
+	b.enqueue(p, op, func(pin partition.Pin, link partition.Link) (*replica.Pending, error) {
+		a.Pin, a.Link = pin, link
 		return b.w.Broker.BeginRecord(b.ctx, p.queue.topic, op.partition, a)
 	})
 	advance(&b.cond, 1)
@@ -301,24 +306,27 @@ func (b *Batcher) sendBatch(p *partitionBatch, a partition.BatchAppend) {
 // given, so a retry sends a copy.
 func (q *sendQueue) batchSender(ctx context.Context, a partition.BatchAppend) sendFunc {
 	sent := false
-	return func(pin partition.Pin) (_ *replica.Pending, err error) {
+	return func(pin partition.Pin, link partition.Link) (_ *replica.Pending, err error) {
 		if sent {
 			a.Batch = bytes.Clone(a.Batch)
 			if a.Header, err = record.ParseHeader(a.Batch); err != nil {
 				return nil, err
 			}
 		}
-		sent, a.Pin = true, pin
+		sent, a.Pin, a.Link = true, pin, link
 		return q.w.Broker.BeginBatch(ctx, q.topic, q.partition, a)
 	}
 }
 
 func (b *Batcher) enqueue(p *partitionBatch, op *appendOp, send sendFunc) {
-	if b.req.Forwarded {
+	if b.req.Forwarded && p.stopped == nil {
 		if leader, _ := b.w.Broker.Leader(p.queue.topic, op.partition); !leader.Here {
-			op.err = NotLeader(leader.Node, leader.HTTP)
-			return
+			p.stopped = NotLeader(leader.Node, leader.HTTP)
 		}
+	}
+	op.err = cmp.Or(p.stopped, b.stopped)
+	if op.err != nil {
+		return
 	}
 	if op.send = send; b.streaming {
 		op.send = b.retryThrottled(send)
@@ -326,11 +334,11 @@ func (b *Batcher) enqueue(p *partitionBatch, op *appendOp, send sendFunc) {
 	p.queue.add(op)
 }
 
-// retryThrottled wraps send so that it waits while the partition has no room.
+// retryThrottled wraps send so that it waits while a partition on this node has no room.
 func (b *Batcher) retryThrottled(send sendFunc) sendFunc {
-	return func(pin partition.Pin) (*replica.Pending, error) {
+	return func(pin partition.Pin, link partition.Link) (*replica.Pending, error) {
 		for try := 0; ; try++ {
-			pending, err := send(pin)
+			pending, err := send(pin, link)
 			if err == nil || try == ThrottleTries {
 				return pending, err
 			}
@@ -344,9 +352,36 @@ func (b *Batcher) retryThrottled(send sendFunc) sendFunc {
 }
 
 // Pause waits for d, but no longer than ThrottleWait or until the request ends.
-func (b *Batcher) Pause(d time.Duration) {
-	select {
-	case <-time.After(min(d, ThrottleWait)):
-	case <-b.ctx.Done():
+func (b *Batcher) Pause(d time.Duration) { pause(b.ctx, d) }
+
+// Skip takes a line that has an error. If a retry may store it, no later line may overtake it.
+func (b *Batcher) Skip(l *Line) {
+	if b.req.Encoding.Key != 0 || l.Key == nil { // its partition is not known
+		b.stopAll(l.Err)
+	} else {
+		b.stopPartition(&l.Record, l.Index, l.Err)
+	}
+}
+
+// stopPartition fails the later records of the partition where a retry would store rec, if err is temporary.
+func (b *Batcher) stopPartition(rec *recordjson.Record, index int64, err error) {
+	if !temporary(err) {
+		return
+	}
+	layout := partition.Layout{Partitions: b.req.Topic.Partitions, Partitioner: b.req.Limits.Partitioner}
+	if plan := b.upload.plan; plan != nil {
+		layout = plan.Layout
+	}
+	if p := b.partition(b.partitionOfLine(rec, index, layout)); p.stopped == nil {
+		b.send(p) // the earlier records
+		p.stopped = notSent(err)
+	}
+}
+
+// stopAll fails all later records if err is temporary.
+func (b *Batcher) stopAll(err error) {
+	if b.stopped == nil && temporary(err) {
+		b.Flush() // the earlier records
+		b.stopped = notSent(err)
 	}
 }

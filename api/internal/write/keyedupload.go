@@ -25,7 +25,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // recognizes them in a retry, wherever the batches of the retry begin.
 type keyedUpload struct {
 	plan     *server.UploadPlan // nil: each line has its own key
-	err      error              // of the last planning
+	err      error              // of the planning; it fails all further lines
 	planned  bool               // since the current chunk began
 	reserved int                // bytes of a batch that are kept free for an empty manifest
 
@@ -41,19 +41,19 @@ type keyedUpload struct {
 func (b *Batcher) addKeyed(rec *recordjson.Record, line int64) Result {
 	u := &b.upload
 	u.accepted++
-	if !u.planned {
+	if !u.planned && u.err == nil {
 		b.planUpload()
 	}
 	if u.err != nil {
 		return Result{op: &appendOp{err: u.err}}
 	}
 	if u.plan == nil || u.plan.MayHaveLineKeys() {
-		if res, ok := b.addByLineKey(rec); ok {
+		if res, ok := b.addByLineKey(rec, line); ok {
 			return res
 		}
 	}
 	number, err := b.placeLine(rec, line)
-	if err != nil {
+	if err != nil { // the plan fails the later lines of this key too
 		return Result{op: &appendOp{err: err}}
 	}
 	digest, ownTime := u.lineDigest(rec)^b.req.Variant, rec.HasTimestamp()
@@ -75,7 +75,7 @@ func (b *Batcher) addKeyed(rec *recordjson.Record, line int64) Result {
 	return Result{op: p.op, delta: int32(p.builder.Count()), timestamp: rec.Timestamp, ownTime: ownTime}
 }
 
-// planUpload retries, once per chunk, whatever part of the planning has failed. A plan is
+// planUpload creates or refreshes the plan, once per chunk. A plan is
 // never replaced, because lines were placed by it.
 func (b *Batcher) planUpload() {
 	u, req := &b.upload, b.req
@@ -85,7 +85,7 @@ func (b *Batcher) planUpload() {
 	} else if planner := b.w.Broker.uploads; planner != nil {
 		u.plan, u.err = planner.PlanUpload(b.ctx, server.UploadRequest{
 			Topic: req.Topic, Partition: req.Partition, Key: req.IdempotencyKey, User: req.User,
-			AwaitFormat: b.streaming && u.accepted == 1, AwaitLeaders: u.err == nil,
+			AwaitFormat: b.streaming && u.accepted == 1, AwaitLeaders: true,
 		})
 		if u.plan != nil { // the nodes may have agreed on owners since the request began
 			req.Owner = u.plan.Owner
@@ -97,7 +97,7 @@ func (b *Batcher) planUpload() {
 // addByLineKey appends a record with its own Idempotency-Key, as earlier releases do, unless
 // the plan shows that no attempt of that kind has reached its partition. A duplicate gets
 // its first result whatever the conditions are; a new record must meet them at its own offset.
-func (b *Batcher) addByLineKey(rec *recordjson.Record) (res Result, ok bool) {
+func (b *Batcher) addByLineKey(rec *recordjson.Record, line int64) (res Result, ok bool) {
 	key := partition.LineKey(b.req.IdempotencyKey, b.upload.accepted-1)
 	recordKey, value, headers := rec.AsSent()
 	hash := BodyHash(recordKey, value, headers, rec.Timestamp)
@@ -114,6 +114,7 @@ func (b *Batcher) addByLineKey(rec *recordjson.Record) (res Result, ok bool) {
 	}
 	op := &appendOp{partition: number, idempotent: true, err: err}
 	if err != nil {
+		b.stopPartition(rec, line, err)
 		return Result{op: op}, true
 	}
 	p := b.partition(number)

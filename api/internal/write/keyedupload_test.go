@@ -9,6 +9,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/replica"
 )
 
 // flakyPlanner has no plan while err is set.
@@ -28,13 +29,14 @@ func (b *flakyPlanner) PlanUpload(_ context.Context, req server.UploadRequest) (
 	return &server.UploadPlan{Layout: partition.Layout{Partitions: 3}}, nil
 }
 
-// Planning is repeated once per chunk until it succeeds, and only the first try waits.
-func TestUploadPlansAgainAfterAnError(t *testing.T) {
+// The lines of a later chunk would overtake those that had no plan.
+func TestUploadStoresNothingAfterItsPlanningFails(t *testing.T) {
 	b := &flakyPlanner{}
 	w := &Writer{Broker: Extend(b), Now: time.Now}
 	batcher := w.newBatcher(t.Context(), &Request{IdempotencyKey: "file", Partition: server.AnyPartition})
-	for chunk, want := range []error{server.ErrNoLeader, server.ErrNoLeader, nil, nil} {
-		b.err = want
+	want := server.ErrNoLeader
+	for chunk, err := range []error{want, nil} {
+		b.err = err
 		batcher.Begin()
 		for i := range 2 {
 			rec := recordjson.Record{Value: []byte("v"), Timestamp: -1, Partition: server.AnyPartition}
@@ -43,7 +45,34 @@ func TestUploadPlansAgainAfterAnError(t *testing.T) {
 			}
 		}
 	}
-	if b.plans != 3 || b.waits != 1 {
-		t.Errorf("%d tries, of which %d waited; want 3 and 1", b.plans, b.waits)
+	if b.plans != 1 || b.waits != 1 {
+		t.Errorf("%d tries, of which %d waited; want 1 and 1", b.plans, b.waits)
+	}
+}
+
+// storingBroker accepts every record.
+type storingBroker struct{ scripted }
+
+func (b *storingBroker) BeginRecord(_ context.Context, _ string, _ int32, a partition.RecordAppend) (*replica.Pending, error) {
+	return b.send(string(a.Value))
+}
+
+func TestLineThatFailsBeforeItsAppendStopsItsPartition(t *testing.T) {
+	b := new(storingBroker)
+	w := &Writer{Broker: Extend(b), Now: time.Now}
+	batcher := w.NewStream(t.Context(), &Request{Partition: server.AnyPartition})
+	line := func(p int32, value string, err error) *Line {
+		return &Line{Record: recordjson.Record{Key: []byte("k"), Value: []byte(value), Timestamp: -1, Partition: p}, Err: err}
+	}
+	batcher.Begin()
+	batcher.AddLine(line(0, "before", nil))
+	batcher.Skip(line(0, "temporary", server.ErrNoLeader))
+	batcher.Skip(line(1, "permanent", partition.ErrFenced))
+	after := batcher.AddLine(line(0, "after", nil))
+	batcher.AddLine(line(1, "elsewhere", nil))
+	batcher.Flush()
+	b.expect(t, "all", "before", "elsewhere")
+	if !temporary(after.Err()) {
+		t.Errorf("the line after the failure: %v", after.Err())
 	}
 }

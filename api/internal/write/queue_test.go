@@ -35,8 +35,10 @@ type randomPartition struct {
 	log       []string
 	committed int
 	inFlight  []*pendingResponse
-	waitsLeft int // AwaitLeader calls until it gives up
-	stability int // the higher, the fewer elections
+	waitsLeft int            // AwaitLeader calls until it gives up
+	stability int            // the higher, the fewer elections
+	links     map[int64]bool // that were accepted; nil if the leaders run an earlier release
+	faults    []error        // with which a leader sometimes rejects an append, or the network loses it
 }
 
 type pendingResponse struct {
@@ -128,6 +130,7 @@ func (r *randomPartition) Leader(string, int32) (server.Leader, error) {
 		l.Resumed = r.reported.Resumed
 	}
 	l.Proven = l.Here || r.proven == l.Epoch
+	l.ChecksLinks = !l.Here && r.links != nil
 	return l, nil
 }
 
@@ -142,13 +145,18 @@ func (r *randomPartition) AwaitLeader(ctx context.Context) bool {
 
 // send handles an append as the node does that the front node takes for the leader. It
 // deduplicates idempotent ones, and checks expect unless it is negative.
-func (r *randomPartition) send(value string, expect int, idempotent bool, pin partition.Pin) (*replica.Pending, error) {
+func (r *randomPartition) send(value string, expect int, idempotent bool, pin partition.Pin, link partition.Link) (*replica.Pending, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.steps()
 	f := &pendingResponse{decided: true, err: server.ErrNotLeader, epoch: r.led.Epoch, resumed: r.led.Resumed}
 	allowed := pin == 0 || pin == partition.PinTo(r.led.Epoch) || pin == r.led.Pin()
-	if r.accepts && r.seen.Node == r.led.Node && allowed {
+	switch {
+	case !r.seen.Here && link.After != 0 && !r.links[link.After]: // only a forwarded append is checked
+		f.err = &partition.ThrottledError{}
+	case len(r.faults) > 0 && r.rng.IntN(8) == 0:
+		f.err = r.faults[r.rng.IntN(len(r.faults))]
+	case r.accepts && r.seen.Node == r.led.Node && allowed:
 		f.err = nil
 		f.offset = len(r.log)
 		if at := slices.Index(r.log, value); idempotent && at >= 0 {
@@ -159,6 +167,9 @@ func (r *randomPartition) send(value string, expect int, idempotent bool, pin pa
 			r.log = append(r.log, value)
 		}
 		f.decided = f.err != nil || f.offset < r.committed
+	}
+	if f.err == nil && link.ID != 0 {
+		r.links[link.ID] = true
 	}
 	if r.seen.Here && f.err != nil {
 		r.learn(f)
@@ -191,6 +202,7 @@ func (r *randomPartition) run() (stop func()) {
 }
 
 // Whatever the leaders do, appends are stored in order and once, or not at all if they failed.
+// The log is a prefix of them, so the client can retry the others.
 func TestQueueOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		seed := rapid.Uint64().Draw(t, "seed")
@@ -201,8 +213,15 @@ func TestQueueOrder(t *testing.T) {
 		}
 		r.led = server.Leader{Node: 2, Epoch: 1, Here: r.front == 2}
 		r.seen = r.led
+		if rapid.Bool().Draw(t, "links") {
+			r.links = map[int64]bool{}
+		}
+		r.faults = rapid.SliceOfN(rapid.SampledFrom([]error{
+			&partition.ThrottledError{RetryAfter: 1}, partition.ErrNotEnoughReplicas, partition.ErrDiskFull, partition.ErrOutcomeUnknown, server.ErrNoLeader,
+		}), 0, 2).Draw(t, "faults")
 		stop := r.run()
 		q := newTestQueue(r)
+		q.streaming = rapid.Bool().Draw(t, "waitsForRoom")
 		idempotent, chained := rapid.Bool().Draw(t, "idempotent"), rapid.Bool().Draw(t, "chained")
 		ops := make([]*appendOp, rapid.IntRange(1, 30).Draw(t, "n"))
 		begun := make(chan *appendOp, len(ops))
@@ -213,8 +232,8 @@ func TestQueueOrder(t *testing.T) {
 				if chained {
 					expect = i
 				}
-				op := &appendOp{idempotent: idempotent, send: func(pin partition.Pin) (*replica.Pending, error) {
-					return r.send(value, expect, idempotent, pin)
+				op := &appendOp{idempotent: idempotent, send: func(pin partition.Pin, link partition.Link) (*replica.Pending, error) {
+					return r.send(value, expect, idempotent, pin, link)
 				}}
 				ops[i] = op
 				q.add(op)
@@ -239,7 +258,7 @@ func TestQueueOrder(t *testing.T) {
 
 // check compares the log with the results.
 func (r *randomPartition) check(t *rapid.T, ops []*appendOp) {
-	last, lost := -1, false
+	lost := false
 	for i, op := range ops {
 		value := fmt.Sprint(i)
 		at := slices.Index(r.log, value)
@@ -250,10 +269,10 @@ func (r *randomPartition) check(t *rapid.T, ops []*appendOp) {
 			t.Fatalf("%s was acknowledged at %d, it lies at %d of %v", value, op.appended.Offset, at, r.log)
 		case op.err != nil && !errors.Is(op.err, partition.ErrOutcomeUnknown) && at >= 0:
 			t.Fatalf("%s was refused (%v), it lies at %d", value, op.err, at)
-		case at >= 0 && at < last:
+		case at >= 0 && at != i:
 			t.Fatalf("the order is lost at %s: %v", value, r.log)
-		case at >= 0:
-			last = at
+		case len(r.faults) > 0:
+			continue
 		}
 		lost = lost || outcomeUnknown(op.err) // then what must follow it may fail
 		if r.waitsLeft > 0 && op.err != nil && !lost {
@@ -312,7 +331,7 @@ func (b *scripted) send(value string) (*replica.Pending, error) {
 
 func (b *scripted) append(q *sendQueue, idempotent bool, values ...string) (list []*appendOp) {
 	for _, value := range values {
-		op := &appendOp{idempotent: idempotent, send: func(partition.Pin) (*replica.Pending, error) { return b.send(value) }}
+		op := &appendOp{idempotent: idempotent, send: func(partition.Pin, partition.Link) (*replica.Pending, error) { return b.send(value) }}
 		q.add(op)
 		list = append(list, op)
 	}
@@ -329,7 +348,7 @@ func (b *scripted) expect(t *testing.T, what string, sent ...string) {
 
 func script(responses map[string][]error, moves ...server.Leader) (*scripted, *sendQueue) {
 	b := &scripted{
-		led: server.Leader{Node: 2, Epoch: 3, Proven: true}, responses: responses, later: map[string]func(error){}, moves: moves,
+		led: server.Leader{Node: 2, Epoch: 3, Proven: true, ChecksLinks: true}, responses: responses, later: map[string]func(error){}, moves: moves,
 	}
 	return b, newTestQueue(b)
 }
@@ -352,7 +371,7 @@ func TestQueueHoldsAppends(t *testing.T) {
 	b.expect(t, "it has taken the first", "2", "3")
 	list = append(list, b.append(q, false, "4")...)
 	b.expect(t, "the same leader", "4")
-	b.led = server.Leader{Node: 1, Epoch: 4, Proven: true}
+	b.led = server.Leader{Node: 1, Epoch: 4, Proven: true, ChecksLinks: true}
 	list = append(list, b.append(q, false, "5")...)
 	b.expect(t, "while answers of the last leader are due")
 	b.later["3"](nil)
@@ -370,7 +389,7 @@ func TestQueueHoldsAppends(t *testing.T) {
 func TestQueueKeepsUnknownOutcome(t *testing.T) {
 	b, q := script(map[string][]error{
 		"1": {errLater, errLater}, "2": {errLater, server.ErrNotLeader},
-	}, server.Leader{Node: 1, Epoch: 4, Proven: true})
+	}, server.Leader{Node: 1, Epoch: 4, Proven: true, ChecksLinks: true})
 	list := b.append(q, true, "1", "2")
 	b.later["1"](server.ErrNotLeader)
 	b.later["2"](partition.ErrOutcomeUnknown)
@@ -392,7 +411,7 @@ func TestQueueKeepsUnknownOutcome(t *testing.T) {
 
 // Too few in-sync replicas are a reason to retry only after an election.
 func TestQueueAwaitsFollowers(t *testing.T) {
-	next := server.Leader{Node: 1, Epoch: 4, Proven: true}
+	next := server.Leader{Node: 1, Epoch: 4, Proven: true, ChecksLinks: true}
 	b, q := script(map[string][]error{
 		"1": {server.ErrNotLeader, partition.ErrNotEnoughReplicas}, "2": {partition.ErrNotEnoughReplicas},
 	}, next, next)
@@ -408,7 +427,7 @@ func TestQueueAwaitsFollowers(t *testing.T) {
 	b.expect(t, "later", "2")
 }
 
-// Without a leader, only the first append waits for one. The others are tried once.
+// Without a leader, only the first append waits for one. The others are not sent.
 func TestQueueGivesUpOnce(t *testing.T) {
 	refuse := func() []error { return slices.Repeat([]error{server.ErrNoLeader}, 9) }
 	b, q := script(map[string][]error{"1": refuse(), "2": refuse(), "3": refuse()})
@@ -418,20 +437,48 @@ func TestQueueGivesUpOnce(t *testing.T) {
 			t.Error(op.err)
 		}
 	}
-	b.expect(t, "all", "1", "2", "3")
+	b.expect(t, "all", "1")
 	if len(b.waits) != 1 {
 		t.Errorf("waited %d times", len(b.waits))
 	}
-	op := b.append(q, false, "4")[0] // the next one is there again
-	op.wait(t.Context())
-	if op.err != nil || q.noLeader {
-		t.Errorf("then: %v", op.err)
+}
+
+func TestQueueStopsAfterTemporaryFailure(t *testing.T) {
+	for _, failure := range []error{partition.ErrNotEnoughReplicas, partition.ErrDiskFull, partition.ErrOutcomeUnknown} {
+		b, q := script(map[string][]error{"1": {partition.ErrFenced}, "2": {failure}})
+		for _, value := range []string{"1", "2"} {
+			b.append(q, false, value)[0].wait(t.Context())
+		}
+		op := b.append(q, false, "3")[0]
+		op.wait(t.Context())
+		b.expect(t, failure.Error(), "1", "2")
+		if p, _ := problem.From(op.err); !p.Retryable || p.Outcome != problem.NotApplied || outcomeUnknown(op.err) {
+			t.Errorf("after %v: %+v", failure, p)
+		}
 	}
+}
+
+// A stream waits for a throttled leader on another node, and then resends what was behind the rejected append.
+func TestQueueWaitsForRemoteRoom(t *testing.T) {
+	full := &partition.ThrottledError{RetryAfter: 1}
+	b, q := script(map[string][]error{"1": {errLater, full}, "2": {errLater}})
+	q.streaming = true
+	list := b.append(q, false, "1", "2")
+	b.expect(t, "pipelined", "1", "2")
+	b.later["1"](full)
+	b.later["2"](&partition.ThrottledError{})
+	for _, op := range list {
+		op.wait(t.Context())
+		if op.err != nil {
+			t.Error(op.err)
+		}
+	}
+	b.expect(t, "retries", "1", "1", "2")
 }
 
 // The retry timeout starts at the first failure, however long that response took.
 func TestQueueTimesOutFromTheFirstFailure(t *testing.T) {
-	b, q := script(map[string][]error{"1": {errLater}}, server.Leader{Node: 1, Epoch: 4, Proven: true})
+	b, q := script(map[string][]error{"1": {errLater}}, server.Leader{Node: 1, Epoch: 4, Proven: true, ChecksLinks: true})
 	op := b.append(q, false, "1")[0]
 	const late = 200 * time.Millisecond
 	begun := time.Now()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/timerpool"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/http1"
@@ -25,6 +26,37 @@ func retryable(err error, idempotent bool) bool {
 
 func outcomeUnknown(err error) bool {
 	return errors.Is(err, partition.ErrOutcomeUnknown) && !errors.Is(err, errTimeout)
+}
+
+// temporary reports whether a client may send a record again that has failed with err.
+func temporary(err error) bool {
+	if err == nil {
+		return false
+	}
+	p, _ := problem.From(err)
+	return p.Retryable || p.Outcome == problem.Unknown
+}
+
+// notSent returns the error of the records that follow a temporary failure. It has the code of
+// that failure, unless the code would say that their outcome is unknown.
+func notSent(failure error) error {
+	p, after := problem.From(failure)
+	e := &problem.Error{
+		Code: p.Code, Cause: failure, RetryAfter: after, Members: problem.Members{Leader: p.Leader, LeaderURL: p.LeaderURL},
+		Detail: "not stored, so that a retry keeps the order; an earlier record failed with: " + p.Detail,
+	}
+	if p.Outcome == problem.Unknown {
+		e.Code, e.Cause = problem.CodeNoLeader, server.ErrNoLeader
+	}
+	return e
+}
+
+// pause waits for d, but no longer than ThrottleWait or until ctx ends.
+func pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(min(d, ThrottleWait)):
+	case <-ctx.Done():
+	}
 }
 
 // retryTimeout is how long an append is retried after err: the time of an election, or that

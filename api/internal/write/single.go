@@ -31,7 +31,7 @@ func (w *Writer) Wait(ctx context.Context, s *Single, pending *replica.Pending, 
 	if idempotent := s.IdempotencyKey != "" || s.Producer != nil; err != nil && retryable(err, idempotent) {
 		http1.Leave(ctx)
 		topic, number, rec := s.Topic, s.Partition, s.RecordAppend // copied, so that s stays on the stack
-		op := &appendOp{idempotent: idempotent, err: err, send: func(partition.Pin) (*replica.Pending, error) {
+		op := &appendOp{idempotent: idempotent, err: err, send: func(partition.Pin, partition.Link) (*replica.Pending, error) {
 			return w.Broker.BeginRecord(ctx, topic, number, rec) // not pinned: there is no order to keep
 		}}
 		q := &sendQueue{w: w, topic: topic, partition: number, open: []*appendOp{op}}

@@ -16,7 +16,8 @@
 // ApplySchemas (schemas*.go).
 //
 // All of them share one retry loop: a sendQueue keeps the appends to one partition in order
-// while its leader changes (queue.go, retry.go). Each record gets a Result.
+// while its leader changes, and stores nothing after a temporary failure (queue.go, retry.go).
+// Each record gets a Result.
 package write
 
 import (
@@ -75,6 +76,8 @@ type Writer struct {
 	Broker  ExtendedBroker
 	Timeout time.Duration // of one append, and of a whole body that is not streamed
 	Now     func() time.Time
+	// StoresAfterFailure disables a safeguard, to verify that tests notice.
+	StoresAfterFailure bool
 }
 
 // Request holds the destination and the options that the records of a request share.
