@@ -26,6 +26,7 @@ const (
 	firstRelease  = "b56cab4" // has no users and no transactions
 	secondRelease = "227633b" // has no queues, schemas and racks
 	thirdRelease  = "4fbd93f2"
+	fourthRelease = "bd4177f0"
 )
 
 // prepareUpgrade builds all binaries and then marks the test as parallel, so that
@@ -38,6 +39,7 @@ func prepareUpgrade(t *testing.T) {
 	buildRelease(t, firstRelease)
 	buildRelease(t, secondRelease)
 	buildRelease(t, thirdRelease)
+	buildRelease(t, fourthRelease)
 	built(t)
 	t.Parallel()
 }

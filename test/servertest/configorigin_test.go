@@ -37,7 +37,7 @@ func expectExpiry(t *testing.T, n *Node, topic string) {
 // differently. Before 0.3.0, a backup does not record where they come from.
 func checkConfigMeanings(t *testing.T, n *Node, log *logBuffer, release, source string) {
 	t.Helper()
-	current := release == "4fbd93f2" || release == "227633b" && source == "data"
+	current := release != "b56cab4" && (release != "227633b" || source == "data")
 	for _, c := range []struct{ topic, name, stored, legacy, unknown string }{
 		{"zero-ms", "retention.ms", "0", "-1", "-1"},
 		{"zero-bytes", "retention.bytes", "0", "-1", "-1"},

@@ -18,24 +18,45 @@ import (
 
 // What 0.3.0 was the first to store comes back from its data directory and from its backup.
 func TestOpensReleasedQueuesAndSchemas(t *testing.T) {
-	parallel(t)
-	for _, source := range []string{"data", "backup"} {
-		t.Run(source, func(t *testing.T) {
-			parallel(t)
-			endpoint := newPushEndpoint(t).listen()
-			d := openRelease(t, "4fbd93f2", source, pushAllow(endpoint.addr))
-			checkReleasedQueue(t, d.Node)
-			checkReleasedSchemas(t, d.Node)
-			checkReleasedUpload(t, d.Node)
+	eachReleasedSource(t, "4fbd93f2", func(t *testing.T, release, source string) {
+		endpoint := newPushEndpoint(t).listen()
+		d := openRelease(t, release, source, pushAllow(endpoint.addr))
+		checkReleasedQueue(t, d.Node)
+		checkReleasedSchemas(t, d.Node)
+		checkReleasedUpload(t, d.Node)
 
-			call(t, d.Node, "PATCH /v1/queues/hooks", `{"paused":false,"push":{"url":"http://`+endpoint.addr+`/"}}`, jsonType).
-				want(t, http.StatusOK)
-			produce(t, d.Node, "events", "event")
-			if got := endpoint.await(1)[0]; !pushSignedBy(d.file("hooks.secret"), got) {
-				t.Errorf("the webhook is not signed with the stored secret: %+v", got)
+		call(t, d.Node, "PATCH /v1/queues/hooks", `{"paused":false,"push":{"url":"http://`+endpoint.addr+`/"}}`, jsonType).
+			want(t, http.StatusOK)
+		produce(t, d.Node, "events", "event")
+		if got := endpoint.await(1)[0]; !pushSignedBy(d.file("hooks.secret"), got) {
+			t.Errorf("the webhook is not signed with the stored secret: %+v", got)
+		}
+	})
+}
+
+// What 0.4.0 was the first to store comes back from its data directory, its backup and its bucket.
+func TestOpensReleasedSchedulesAndTiers(t *testing.T) {
+	eachReleasedSource(t, "bd4177f0", func(t *testing.T, release, source string) {
+		n := openRelease(t, release, source).Node
+		wantTiered(t, n, "tiered", numbers(0, 20))
+		for path, parts := range map[string][]string{
+			"/v1/schedules/yearly":              {`"cron":"0 6 1 7 *"`, `"timezone":"Europe/Berlin"`, `{\"report\":\"sales\"}`},
+			"/v1/queues/sales":                  {`"where":"json.report`, `"deliveries":100`},
+			"/v1/queues/sales/jobs/reports/0/0": {`"state":"canceled"`},
+		} {
+			body := string(call(t, n, "GET "+path, "").want(t, http.StatusOK).body)
+			for _, part := range parts {
+				if !strings.Contains(body, part) {
+					t.Errorf("%s lacks %s: %s", path, part, body)
+				}
 			}
-		})
-	}
+		}
+		for _, key := range []string{"checkpointed", "journaled"} {
+			call(t, n, "POST /v1/topics/retried/records", key, "Idempotency-Key: "+key, "Content-Type: application/x-www-form-urlencoded").
+				want(t, http.StatusOK)
+		}
+		wantRecords(t, n, "retried", 0, "checkpointed", "journaled")
+	})
 }
 
 func checkReleasedQueue(t *testing.T, n *Node) {

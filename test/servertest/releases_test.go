@@ -3,7 +3,9 @@ package servertest
 import (
 	"io"
 	"net/http"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -24,8 +26,31 @@ func (a authorized) RoundTrip(r *http.Request) (*http.Response, error) {
 	return a.next.RoundTrip(r)
 }
 
+// releasedSources lists what each release's archive has, oldest first.
+func releasedSources() []releasedSource {
+	var all []releasedSource
+	for _, release := range []string{"b56cab4", "227633b", "4fbd93f2", "bd4177f0"} {
+		all = append(all, releasedSource{release, "data"}, releasedSource{release, "backup"})
+	}
+	return append(all, releasedSource{"bd4177f0", "bucket"})
+}
+
+type releasedSource struct{ release, source string }
+
+// eachReleasedSource runs a parallel subtest for each source of the release first and of all later ones.
+func eachReleasedSource(t *testing.T, first string, test func(t *testing.T, release, source string)) {
+	parallel(t)
+	all := releasedSources()
+	for _, s := range all[slices.Index(all, releasedSource{first, "data"}):] {
+		t.Run(s.release+"/"+s.source, func(t *testing.T) {
+			parallel(t)
+			test(t, s.release, s.source)
+		})
+	}
+}
+
 // openRelease starts a node on the "data" of an archive from testdata/make-release,
-// or restores its "backup" into a new node.
+// or restores its "backup" or "bucket" into a new node.
 func openRelease(t *testing.T, release, source string, opts ...Option) securedDir {
 	t.Helper()
 	d := securedDir{t: t, files: TempDir(t)}
@@ -35,6 +60,10 @@ func openRelease(t *testing.T, release, source string, opts ...Option) securedDi
 		t.Fatal(err)
 	}
 	hasUsers := release != "b56cab4"
+	bucket := filepath.Join(d.files, "bucket")
+	if _, err := os.Stat(bucket); err == nil && source == "data" {
+		opts = append(opts, withStore("file://"+bucket, 0, time.Hour))
+	}
 	d.Node = Start(t, append(opts, WithClock(clockFrom(made.Add(2*time.Second))), WithConfig(func(c *config.Config) {
 		c.RetentionCheckInterval = 20 * time.Millisecond
 		if source == "data" {
@@ -44,7 +73,7 @@ func openRelease(t *testing.T, release, source string, opts ...Option) securedDi
 			c.SecretFile = filepath.Join(d.files, "chronik.secret")
 		}
 	}))...)
-	if source == "backup" {
+	if source != "data" {
 		c := checked(t, d.Node)
 		if hasUsers {
 			c = c.Through(authorized{d.Client.Transport, d.Administrator()})
@@ -56,24 +85,18 @@ func openRelease(t *testing.T, release, source string, opts ...Option) securedDi
 	return d
 }
 
-// Data directories and backups written by the released binaries open with all
+// Data directories, backups and buckets written by the released binaries open with all
 // their content.
 func TestOpensReleasedData(t *testing.T) {
-	parallel(t)
-	for _, release := range []string{"b56cab4", "227633b", "4fbd93f2"} {
-		for _, source := range []string{"data", "backup"} {
-			t.Run(release+"/"+source, func(t *testing.T) {
-				parallel(t)
-				log := new(logBuffer)
-				d := openRelease(t, release, source, WithLog(io.MultiWriter(log, t.Output())))
-				checkConfigMeanings(t, d.Node, log, release, source)
-				checkReleasedTopics(t, d.Node)
-				if release != "b56cab4" {
-					checkReleasedFeatures(t, d)
-				}
-			})
+	eachReleasedSource(t, "b56cab4", func(t *testing.T, release, source string) {
+		log := new(logBuffer)
+		d := openRelease(t, release, source, WithLog(io.MultiWriter(log, t.Output())))
+		checkConfigMeanings(t, d.Node, log, release, source)
+		checkReleasedTopics(t, d.Node)
+		if release != "b56cab4" {
+			checkReleasedFeatures(t, d)
 		}
-	}
+	})
 }
 
 func checkReleasedTopics(t *testing.T, n *Node) {

@@ -18,7 +18,7 @@ import (
 func baseline(m *apidiff.Module) []txtar.File {
 	api := surface{}
 	for _, p := range m.Packages {
-		if slices.Contains(strings.Split(p.Path(), "/"), "internal") {
+		if isInternal(p) {
 			continue
 		}
 		for _, name := range p.Scope().Names() {

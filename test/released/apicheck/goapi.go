@@ -23,6 +23,10 @@ func goChanges(released []txtar.File, c *checkout) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	before, err = c.typeCheck(followPackages(released, before, after))
+	if err != nil {
+		return nil, fmt.Errorf("load %s with moved packages: %w", goFile, err)
+	}
 	undoMoves(before, after)
 	var changes []string
 	for _, old := range before.Packages {
@@ -52,36 +56,4 @@ func findPackage(m *apidiff.Module, path string) *types.Package {
 		return m.Packages[i]
 	}
 	return nil
-}
-
-// undoMoves gives each type that moved behind an alias its released package and name again.
-// Otherwise apidiff reports the move and every use of the type, and ignores its fields and methods.
-// Released types that were merged into one are left alone, because that can break a type switch.
-func undoMoves(before, after *apidiff.Module) {
-	aliases := map[*types.Named][]*types.TypeName{}
-	for _, old := range before.Packages {
-		current := findPackage(after, old.Path())
-		if current == nil {
-			continue
-		}
-		for _, name := range old.Scope().Names() {
-			was, _ := old.Scope().Lookup(name).(*types.TypeName)
-			is, _ := current.Scope().Lookup(name).(*types.TypeName)
-			if was == nil || is == nil || was.IsAlias() {
-				continue
-			}
-			target, ok := types.Unalias(is.Type()).(*types.Named)
-			if !ok || !slices.Contains(after.Packages, target.Obj().Pkg()) {
-				continue
-			}
-			if home := findPackage(before, target.Obj().Pkg().Path()); home == nil || home.Scope().Lookup(target.Obj().Name()) == nil {
-				aliases[target] = append(aliases[target], is)
-			}
-		}
-	}
-	for target, names := range aliases {
-		if len(names) == 1 {
-			*target.Obj() = *types.NewTypeName(names[0].Pos(), names[0].Pkg(), names[0].Name(), target)
-		}
-	}
 }

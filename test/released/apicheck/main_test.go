@@ -64,6 +64,9 @@ func TestCheck(t *testing.T) {
 		{"constant changed", []string{"0.1", "0.2"}, "", "Ratio: value changed"},
 		{"type moved", []string{point, alias}, "", ""},
 		{"type moved without a field", []string{point, alias, "Y, X int", "X int"}, "", "Point.Y: removed"},
+		{"internal package moved", []string{"internal/impl", "internal/group/impl"}, "", ""},
+		{"internal package and type moved", []string{"internal/impl", "internal/group/impl", point, alias}, "", ""},
+		{"internal package moved without a field", []string{"internal/impl", "internal/group/impl", "Size int", ""}, "", "Options.Size: removed"},
 		{"types merged into a new one", []string{point, alias, "type Size struct{ Y, X int }", "type Size = impl.Pair"}, "", "Size: changed"},
 		{"types merged", []string{point, "type Point = impl.Options", "Size int", "Size, X, Y int"}, "", "Point: changed"},
 

@@ -26,8 +26,8 @@ info:
     `Accept-Encoding`.
 
 
-    **Schemas.** Every node serves Confluent's Schema Registry REST API under `/registry`, which this document does not
-    describe. Use `schema` to write JSON as Avro, Protobuf or JSON Schema records, and `value=decoded` to read them as JSON.
+    **Schemas.** Every node serves Confluent's Schema Registry REST API under `/registry`. Use `schema` to write JSON as
+    Avro, Protobuf or JSON Schema records, and `value=decoded` to read them as JSON.
 
 
     **Limits.** These are the defaults. `GET /v1/cluster` returns the limits of a node.
@@ -65,8 +65,18 @@ tags:
     description: >-
       Process records as jobs, with an acknowledgement for each record, retries, delays and dead letters. A queue is a
       Kafka share group, so it can have both HTTP and Kafka workers.
+  - name: schedules
+    description: Write a record at the times of a cron expression. A queue turns it into a recurring job or webhook.
+  - name: mirrors
+    description: >-
+      Copy topics from a Kafka or Chronik cluster into read-only topics with the same names and offsets, and promote them
+      to make them writable.
   - name: transactions
     description: Write records and commit offsets atomically.
+  - name: registry
+    description: >-
+      Register and look up schemas. These operations follow Confluent's Schema Registry API: errors have the schema
+      `RegistryError`, unknown fields and query parameters are ignored, and a body is read as JSON whatever its type.
   - name: security
     description: >-
       Manage authentication and authorization: users, sessions, API tokens, ACLs and quotas. A change waits up to five
@@ -217,6 +227,9 @@ paths:
       description: >-
         The body is a JSON merge patch. `application/json` is also accepted, with the same meaning. It is not listed as
         a request type because client generators would create a second operation for it.
+
+
+        A mirrored topic returns 409 `mirrored_topic`.
       requestBody:
         required: true
         content:
@@ -259,6 +272,65 @@ paths:
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
         '507': {$ref: '#/components/responses/Problem507'}
+  /v1/topics/{topic}/restore:
+    parameters:
+      - {$ref: '#/components/parameters/TopicName'}
+    post:
+      operationId: startTopicRestore
+      tags: [topics]
+      summary: Restore a topic from a restore point
+      description: >-
+        Creates the topic with a new id, and with the records, offsets and configs that `source` has in one of this
+        cluster's restore points. It has no leaders until the restore is complete, and deleting it cancels the restore.
+        Repeating the request returns the running restore. Returns 409 `topic_exists` if the name is in use, 404
+        `unknown_restore_point` if no point matches, and 409 `unusable_restore_point` if that one is damaged or stale.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/TopicRestoreRequest'}
+            example: {source: greetings, at: latest, groups: true}
+      responses:
+        '202':
+          description: The restore is running. Poll the same path until its `state` changes.
+          headers:
+            Location: {description: The path of the restore., schema: {type: string}}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TopicRestore'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '422': {$ref: '#/components/responses/Problem422'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+        '507': {$ref: '#/components/responses/Problem507'}
+    get:
+      operationId: describeTopicRestore
+      tags: [topics]
+      summary: Show the progress or result of a topic's restore
+      description: The result is kept until the topic is deleted. Returns 409 `not_restoring` for any other topic.
+      responses:
+        '200':
+          description: The restore.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TopicRestore'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
   /v1/topics/{topic}/partitions:
     parameters:
       - {$ref: '#/components/parameters/TopicName'}
@@ -287,6 +359,9 @@ paths:
       description: >-
         Existing records do not move, so new records with the same key may go to a different partition. For a compacted
         topic, the request is therefore rejected unless `force` is true.
+
+
+        A mirrored topic returns 409 `mirrored_topic`.
       requestBody:
         required: true
         content:
@@ -478,6 +553,9 @@ paths:
         The partition is determined by the first of these that is present: `partition`, the key, the `Idempotency-Key`.
         Otherwise the node chooses one. Keys are hashed with the topic's `chronik.partitioner`: `murmur2` (default),
         `crc32` or `fnv1a`. `expect_offset`, `fence` and `Producer-Seq` require `partition`.
+
+
+        A mirrored topic returns 409 `mirrored_topic`.
       parameters:
         - {$ref: '#/components/parameters/PartitionQuery'}
         - {$ref: '#/components/parameters/RecordKey'}
@@ -624,14 +702,38 @@ paths:
         `partition`. The response has one result per batch.
 
 
+        With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line,
+        indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle
+        limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one
+        `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event
+        fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store
+        more, and otherwise the 4xx of the first rejected event.
+
+
         A proxy that streams request bodies but is not full-duplex should add the request header `Log-Half-Duplex:
         true`. Otherwise the first result stalls a chunked NDJSON upload. The header has the same effect as `Prefer:
         respond-after-body` and leaves the client's own `Prefer` header intact.
+
+
+        For a mirrored topic, every record fails with 409 `mirrored_topic`.
       parameters:
         - {$ref: '#/components/parameters/PartitionQuery'}
+        - name: format
+          in: query
+          description: >-
+            With `value`, each line or array element of the body is a record's value instead of a `BatchRecord`. Lines
+            of `text/plain` are not parsed, but any failed line then fails the request.
+          schema: {type: string, pattern: '^value$'}
+        - name: key_field
+          in: query
+          description: >-
+            With `format=value`, the field of each event that becomes the record's key, such as `host` or `user.id`. A
+            string gives its text, and any other value its compact JSON. If the field is missing or null, the record
+            has no key. Cannot be combined with `key`.
+          schema: {type: string, minLength: 1, maxLength: 256}
         - name: key
           in: query
-          description: The key of every record, as text. Applies only to `text/plain`.
+          description: The key of every record, as text. Applies only to `text/plain` and `format=value`.
           schema: {type: string}
         - {$ref: '#/components/parameters/Acks'}
         - {$ref: '#/components/parameters/ExpectOffset'}
@@ -667,8 +769,8 @@ paths:
           description: >-
             All records were written, or the response is NDJSON. An NDJSON response starts when the first line is
             written, and each of its lines has its own result or error. If no line is written, the response is instead a
-            problem with the `line` number. If lines keep being rejected for more than a second, the NDJSON response
-            starts anyway and reports each error.
+            problem with the `line` number. A chunked upload whose lines have all failed is stopped with that problem
+            after five seconds without input, or a minute after the first failure.
           headers:
             Log-Leader: {$ref: '#/components/headers/Log-Leader'}
           content:
@@ -808,7 +910,7 @@ paths:
       operationId: produceToPartition
       tags: [produce]
       summary: Write a record to a partition
-      description: The request body is the record's value.
+      description: The request body is the record's value. A mirrored topic returns 409 `mirrored_topic`.
       parameters:
         - {$ref: '#/components/parameters/RecordKey'}
         - {$ref: '#/components/parameters/RecordTimestamp'}
@@ -1067,6 +1169,9 @@ paths:
       description: >-
         After this call, a write with a different `fence` value is rejected with 412. The change occupies one offset in
         the log and is invisible to readers.
+
+
+        A mirrored topic returns 409 `mirrored_topic`.
       parameters:
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
@@ -1088,6 +1193,7 @@ paths:
         '403': {$ref: '#/components/responses/Problem403'}
         '404': {$ref: '#/components/responses/Problem404'}
         '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
         '412': {$ref: '#/components/responses/Problem412'}
         '413': {$ref: '#/components/responses/Problem413'}
         '415': {$ref: '#/components/responses/Problem415'}
@@ -1267,6 +1373,40 @@ paths:
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
         '507': {$ref: '#/components/responses/Problem507'}
+  /v1/topics/{topic}/partitions/{partition}/restore/remote:
+    parameters:
+      - {$ref: '#/components/parameters/TopicName'}
+      - {$ref: '#/components/parameters/PartitionPath'}
+    put:
+      operationId: attachPartition
+      tags: [cluster]
+      summary: Attach a partition's tiered records
+      description: >-
+        In a restore with `attach`, selects the objects that hold the older records of a tiered partition. The body is
+        a remote range, which `chronik cluster restore --attach` derives from the restore point. Next, start restoring
+        the partition at the end of that range. Repeating the request changes nothing. Returns 412 `offset_conflict` if
+        the partition has a range with another end, and 409 `not_restoring` if it has a leader.
+      requestBody:
+        required: true
+        content:
+          application/octet-stream:
+            schema: {$ref: '#/components/schemas/Bytes'}
+      responses:
+        '204':
+          description: The range is stored.
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '412': {$ref: '#/components/responses/Problem412'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
   /v1/topics/{topic}/keys:
     parameters:
       - {$ref: '#/components/parameters/TopicName'}
@@ -1436,6 +1576,9 @@ paths:
         Use `If-Match` for compare-and-set, or `If-None-Match: *` to write only if the key has no value. If the topic
         does not exist and the node allows automatic creation, it is created as a compacted topic. A request with
         `If-Match` is rejected instead.
+
+
+        A mirrored topic returns 409 `mirrored_topic`.
       parameters:
         - {$ref: '#/components/parameters/IfMatch'}
         - {$ref: '#/components/parameters/IfNoneMatch'}
@@ -1490,7 +1633,7 @@ paths:
       operationId: deleteKey
       tags: [keys]
       summary: Delete a key
-      description: Writes a tombstone for the key.
+      description: Writes a tombstone for the key. A mirrored topic returns 409 `mirrored_topic`.
       parameters:
         - {$ref: '#/components/parameters/IfMatch'}
         - {$ref: '#/components/parameters/LogHop'}
@@ -1716,6 +1859,9 @@ paths:
 
         409 `acknowledged` means that another request has already acknowledged the same records, and 409
         `fenced_generation` means that the group has rebalanced. In both cases, poll again without `ack`.
+
+
+        A mirrored topic returns 409 `mirrored_topic`.
       parameters:
         - {$ref: '#/components/parameters/Delay'}
         - {$ref: '#/components/parameters/DeliverAt'}
@@ -1969,8 +2115,9 @@ paths:
       tags: [queues]
       summary: Create a queue or replace its settings
       description: >-
-        `topics` is required, and omitted settings get their defaults. An existing queue keeps the state of its records
-        and its signing secret. A missing dead-letter topic is created.
+        `topics` is required, and omitted settings get their defaults. An existing queue keeps the state of its records,
+        its signing secret and, unless the body sets it, `paused`. A missing dead-letter topic is created. The body may be
+        the response of GET.
       parameters:
         - name: If-None-Match
           in: header
@@ -2156,6 +2303,12 @@ paths:
       description: >-
         Makes the dead records available again, with a delivery count of zero. Nothing is written to the queue's topics,
         so their other readers see no duplicates. The dead-letter topic keeps its copies. The request is safe to retry.
+        Without a body, it applies to all dead records.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/QueueRedrive'}
+            example: {where: json.total > 6000}
       responses:
         '200':
           description: The records are available again.
@@ -2168,6 +2321,771 @@ paths:
         '403': {$ref: '#/components/responses/Problem403'}
         '404': {$ref: '#/components/responses/Problem404'}
         '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '410': {$ref: '#/components/responses/Problem410'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/purge:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+    post:
+      operationId: purgeQueue
+      tags: [queues]
+      summary: Cancel all jobs of a queue
+      description: >-
+        Cancels every waiting, delayed and locked job. The records stay in their topics, and later records are delivered
+        as usual. If a transaction stays open, the jobs before it are canceled, and the request fails with a retryable
+        error.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/QueuePurge'}
+            example: {include_dead: false}
+      responses:
+        '200':
+          description: The jobs are canceled.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueuePurged'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/dead-letters:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+    get:
+      operationId: listDeadLetters
+      tags: [queues]
+      summary: List or search a queue's dead jobs
+      description: >-
+        Lists the jobs that are dead now, newest first, with their records. `where` also sees the `chronik-dead-*`
+        headers of a dead letter. A search can return a short or empty page, so continue until `next_page_token` is
+        absent.
+      parameters:
+        - {$ref: '#/components/parameters/Where'}
+        - {$ref: '#/components/parameters/Value'}
+        - name: limit
+          in: query
+          description: Maximum number of jobs per page. Defaults to 50.
+          schema: {type: integer, format: int32, minimum: 1, maximum: 1000}
+        - name: page_token
+          in: query
+          description: The `next_page_token` of the previous page.
+          schema: {type: string, maxLength: 1024}
+      responses:
+        '200':
+          description: A page of dead jobs.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueDeadLetters'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/jobs/{topic}/{partition}/{offset}:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+      - {$ref: '#/components/parameters/TopicName'}
+      - {$ref: '#/components/parameters/PartitionPath'}
+      - {$ref: '#/components/parameters/OffsetPath'}
+    get:
+      operationId: describeJob
+      tags: [queues]
+      summary: Get the state of a job
+      description: >-
+        Returns what has happened to one record in this queue. Like the other requests for one job, it gets 409
+        `in_transaction` while an open transaction hides the record from the queue.
+      responses:
+        '200':
+          description: The job.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueJob'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '410': {$ref: '#/components/responses/Problem410'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/jobs/{topic}/{partition}/{offset}/cancel:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+      - {$ref: '#/components/parameters/TopicName'}
+      - {$ref: '#/components/parameters/PartitionPath'}
+      - {$ref: '#/components/parameters/OffsetPath'}
+    post:
+      operationId: cancelJob
+      tags: [queues]
+      summary: Cancel a job
+      description: >-
+        Cancels a waiting, delayed, locked or dead job, so that it is not delivered again. A worker that holds it loses
+        its lock. A job that has ended in another way gets 409 `job_state`. The request is safe to retry.
+      responses:
+        '200':
+          description: The job after the change.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueJob'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '410': {$ref: '#/components/responses/Problem410'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/jobs/{topic}/{partition}/{offset}/deliver-now:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+      - {$ref: '#/components/parameters/TopicName'}
+      - {$ref: '#/components/parameters/PartitionPath'}
+      - {$ref: '#/components/parameters/OffsetPath'}
+    post:
+      operationId: deliverJobNow
+      tags: [queues]
+      summary: Make a job due now
+      description: >-
+        Ends the delay or the backoff of a job, which keeps its count of deliveries. It also lets a due job pass the
+        limit of delayed records. A locked job is left as it is, and one that has ended gets 409 `job_state`. The
+        request is safe to retry.
+      responses:
+        '200':
+          description: The job after the change.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueJob'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '410': {$ref: '#/components/responses/Problem410'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/jobs/{topic}/{partition}/{offset}/resend:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+      - {$ref: '#/components/parameters/TopicName'}
+      - {$ref: '#/components/parameters/PartitionPath'}
+      - {$ref: '#/components/parameters/OffsetPath'}
+    post:
+      operationId: resendJob
+      tags: [queues]
+      summary: Deliver a job again
+      description: >-
+        Delivers a finished or dead job again, to this queue only, with a new count of deliveries and a new
+        `webhook-id`. A delayed job becomes due now, and a waiting one is left as it is. A locked job gets 409
+        `job_state`, and so does a record that the queue's `where` does not match, unless it is dead. A retry can
+        deliver the job once more.
+      responses:
+        '200':
+          description: The job after the change.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueJob'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '410': {$ref: '#/components/responses/Problem410'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/jobs/{topic}/{partition}/{offset}/attempts:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+      - {$ref: '#/components/parameters/TopicName'}
+      - {$ref: '#/components/parameters/PartitionPath'}
+      - {$ref: '#/components/parameters/OffsetPath'}
+    get:
+      operationId: listJobAttempts
+      tags: [queues]
+      summary: List a job's webhook attempts
+      description: >-
+        Lists the attempts in the queue's history that sent this record, newest first.
+      parameters:
+        - name: result
+          in: query
+          description: Return only the attempts that have `failed`, or only those that have `succeeded`.
+          schema: {type: string}
+        - name: limit
+          in: query
+          description: Maximum number of attempts per page. Defaults to 50.
+          schema: {type: integer, format: int32, minimum: 1, maximum: 1000}
+        - name: page_token
+          in: query
+          description: The `next_page_token` of the previous page.
+          schema: {type: string, maxLength: 512}
+      responses:
+        '200':
+          description: A page of attempts.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/WebhookAttempts'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/attempts:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+    get:
+      operationId: listQueueAttempts
+      tags: [queues]
+      summary: List a queue's webhook attempts
+      description: >-
+        Lists recent webhook requests, newest first. A queue keeps up to 1,000 failed and 1,000 successful attempts. An
+        attempt appears within about a second of its end.
+      parameters:
+        - name: result
+          in: query
+          description: Return only the attempts that have `failed`, or only those that have `succeeded`.
+          schema: {type: string}
+        - name: limit
+          in: query
+          description: Maximum number of attempts per page. Defaults to 50.
+          schema: {type: integer, format: int32, minimum: 1, maximum: 1000}
+        - name: page_token
+          in: query
+          description: The `next_page_token` of the previous page.
+          schema: {type: string, maxLength: 512}
+      responses:
+        '200':
+          description: A page of attempts.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/WebhookAttempts'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/test:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+    post:
+      operationId: testWebhook
+      tags: [queues]
+      summary: Send a test webhook
+      description: >-
+        Sends one signed request with the header `Log-Test: true` to the queue's endpoint, even if the queue is paused,
+        and returns the result. The status is 200 whatever the endpoint responds. A queue without `push` gets 409
+        `push_not_configured`.
+      responses:
+        '200':
+          description: The attempt.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/WebhookAttempt'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/schedules:
+    get:
+      operationId: listSchedules
+      tags: [schedules]
+      summary: List schedules
+      description: >-
+        Lists the schedules whose topics the user may describe.
+      parameters:
+        - name: prefix
+          in: query
+          description: Return only schedules whose name starts with this prefix.
+          schema: {type: string, maxLength: 249}
+        - name: topic
+          in: query
+          description: Return only schedules that write to this topic.
+          schema: {type: string}
+        - name: limit
+          in: query
+          description: Maximum number of schedules per page. Defaults to 100.
+          schema: {type: integer, format: int32, minimum: 1, maximum: 1000}
+        - name: page_token
+          in: query
+          description: The `next_page_token` of the previous page.
+          schema: {type: string, maxLength: 512}
+      responses:
+        '200':
+          description: A page of schedules, sorted by name.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ScheduleList'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/schedules/{schedule}:
+    parameters:
+      - {$ref: '#/components/parameters/ScheduleName'}
+    get:
+      operationId: describeSchedule
+      tags: [schedules]
+      summary: Get a schedule
+      description: >-
+        Returns the schedule's settings, its next runs and its last runs.
+      responses:
+        '200':
+          description: The schedule.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Schedule'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+    put:
+      operationId: putSchedule
+      tags: [schedules]
+      summary: Create a schedule or replace its settings
+      description: >-
+        `cron`, `topic` and `record` are required, and omitted settings get their defaults. An existing schedule keeps
+        its runs and, unless the body sets it, `paused`. The caller becomes the owner. The body may be the response of
+        GET.
+      parameters:
+        - name: If-None-Match
+          in: header
+          description: With `*`, only create the schedule. If it exists, the response is 412 `schedule_exists`.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ScheduleSettings'}
+            example: {cron: '0 6 * * *', timezone: Europe/Berlin, topic: greetings, record: {value: good morning}}
+      responses:
+        '200':
+          description: The schedule, which already existed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Schedule'}
+        '201':
+          description: The created schedule.
+          headers:
+            Location: {$ref: '#/components/headers/Location'}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Schedule'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '412': {$ref: '#/components/responses/Problem412'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '422': {$ref: '#/components/responses/Problem422'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+    patch:
+      operationId: alterSchedule
+      tags: [schedules]
+      summary: Change a schedule's settings
+      description: >-
+        Omitted settings stay as they are, null resets a setting to its default, and `record` is replaced whole. The
+        caller becomes the owner.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ScheduleSettings'}
+            example: {paused: false}
+          application/merge-patch+json:
+            schema: {$ref: '#/components/schemas/ScheduleSettings'}
+      responses:
+        '200':
+          description: The changed schedule.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Schedule'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '422': {$ref: '#/components/responses/Problem422'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+    delete:
+      operationId: deleteSchedule
+      tags: [schedules]
+      summary: Delete a schedule
+      description: >-
+        The records that it has written remain.
+      responses:
+        '204':
+          description: The schedule is deleted.
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/schedules/{schedule}/run:
+    parameters:
+      - {$ref: '#/components/parameters/ScheduleName'}
+    post:
+      operationId: runSchedule
+      tags: [schedules]
+      summary: Run a schedule now
+      description: >-
+        Writes the schedule's record once, even if it is paused. Its due times do not change.
+      parameters:
+        - name: Idempotency-Key
+          in: header
+          description: Makes the request safe to retry. A retry with the same key writes nothing, and returns the same record.
+          schema: {type: string, minLength: 1, maxLength: 255}
+      responses:
+        '200':
+          description: The record is written.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ScheduleRun'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '422': {$ref: '#/components/responses/Problem422'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+        '507': {$ref: '#/components/responses/Problem507'}
+  /v1/mirrors:
+    get:
+      operationId: listMirrors
+      tags: [mirrors]
+      summary: List mirrors
+      description: Lists mirrors without their topics. A cluster has at most 32, so there is only one page.
+      parameters:
+        - name: prefix
+          in: query
+          description: Return only mirrors whose name starts with this prefix.
+          schema: {type: string}
+      responses:
+        '200':
+          description: The mirrors, sorted by name.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/MirrorList'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/mirrors/{mirror}:
+    parameters:
+      - {$ref: '#/components/parameters/MirrorName'}
+    get:
+      operationId: describeMirror
+      tags: [mirrors]
+      summary: Get a mirror
+      description: Returns the settings without secrets, the state and lag of each partition, and the latest promotion.
+      responses:
+        '200':
+          description: The mirror.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Mirror'}
+              example:
+                {name: old, state: mirroring, settings: {source: ['kafka1:9092'], topics: ['orders*'], groups: ['*']},
+                 created_at: '2026-01-01T00:00:00Z', topic_count: 1, stopped_partitions: 0, lag_records: 12, lag_seconds: 0.2,
+                 sync: [{kind: topics, synced_at: '2026-01-01T00:10:00Z', count: 1}],
+                 topics: [{name: orders, state: mirroring, lag_records: 12, lag_seconds: 0.2,
+                           partitions: [{partition: 0, state: mirroring, local_end: 4988, source_end: 5000,
+                                         source_seen_at: '2026-01-01T00:10:02Z', lag_records: 12, lag_seconds: 0.2}]}]}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+    put:
+      operationId: putMirror
+      tags: [mirrors]
+      summary: Create a mirror or replace its settings
+      description: >-
+        Tests the connection first, and returns 503 `source_unavailable` if that fails. Omitted settings get their defaults.
+        An omitted password or key is kept only if the address, the TLS settings and the login are unchanged, so the body
+        may be the `settings` of a response. While a topic is mirrored, writes, new partitions and changes of its configs
+        fail with 409 `mirrored_topic`.
+      parameters:
+        - name: If-None-Match
+          in: header
+          description: With `*`, only create the mirror. If it exists, the response is 412 `mirror_exists`.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/MirrorSettings'}
+            example: {source: ['kafka1:9092'], topics: ['orders*']}
+      responses:
+        '200':
+          description: The mirror, which already existed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Mirror'}
+        '201':
+          description: The created mirror.
+          headers:
+            Location: {$ref: '#/components/headers/Location'}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Mirror'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '412': {$ref: '#/components/responses/Problem412'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+    delete:
+      operationId: deleteMirror
+      tags: [mirrors]
+      summary: Delete a mirror
+      description: >-
+        Deletes the mirror and its credentials. Its topics remain. Returns 409 `mirror_active` if it has topics that are
+        not promoted.
+      responses:
+        '204':
+          description: The mirror was deleted.
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/mirrors/{mirror}/pause:
+    parameters:
+      - {$ref: '#/components/parameters/MirrorName'}
+    post:
+      operationId: pauseMirror
+      tags: [mirrors]
+      summary: Pause a mirror or some of its topics
+      description: Stops copying, and cancels a planned promotion that is still waiting. The topics stay read-only.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/MirrorSelection'}
+            example: {topics: [orders]}
+      responses:
+        '200':
+          description: The mirror.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Mirror'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/mirrors/{mirror}/resume:
+    parameters:
+      - {$ref: '#/components/parameters/MirrorName'}
+    post:
+      operationId: resumeMirror
+      tags: [mirrors]
+      summary: Resume a mirror or some of its topics
+      description: Continues copying where it was paused or has stopped.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/MirrorResume'}
+            example: {topics: [orders]}
+      responses:
+        '200':
+          description: The mirror.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Mirror'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/mirrors/{mirror}/verify:
+    parameters:
+      - {$ref: '#/components/parameters/MirrorName'}
+    post:
+      operationId: verifyMirror
+      tags: [mirrors]
+      summary: Compare mirrored topics with their source
+      description: >-
+        Reads the committed records that both sides hold, and compares their offsets, timestamps, keys, values and headers.
+        For a compacted topic, it compares the latest value of each key. A partition that differs is stopped. This can take
+        hours. The request has no timeout, and closing the connection cancels it.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/MirrorSelection'}
+            example: {topics: [orders]}
+      responses:
+        '200':
+          description: >-
+            One `MirrorVerifyLine` per line: a result for each partition, heartbeats between them, and finally `end` or
+            `error`. The topics are equal only if `end` arrives, and its `different` and `failed` are 0.
+          content:
+            application/x-ndjson:
+              schema: {$ref: '#/components/schemas/NdjsonStream'}
+              x-line-schema: {$ref: '#/components/schemas/MirrorVerifyLine'}
+              example: |
+                {"topic":"orders","partition":0,"result":"equal","from":0,"to":5000,"records":5000}
+                {"heartbeat":{"partitions":1,"equal":1,"different":0,"failed":0}}
+                {"topic":"orders","partition":1,"result":"different","from":0,"to":4000,"records":17,"offset":17}
+                {"end":{"partitions":2,"equal":1,"different":1,"failed":0}}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/mirrors/{mirror}/promote:
+    parameters:
+      - {$ref: '#/components/parameters/MirrorName'}
+    post:
+      operationId: promoteMirror
+      tags: [mirrors]
+      summary: Make mirrored topics writable
+      description: >-
+        A planned promotion waits until the source is quiet and everything is copied, so it loses nothing. It returns 409
+        `promotion_blocked` if a partition has stopped. After its timeout, it fails and mirroring continues. A forced
+        promotion needs no source, and reports what may be missing. While a promotion runs, repeating the request returns
+        that one, and `force` replaces a planned one.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/MirrorPromote'}
+            example: {quiet_for_ms: 30000}
+      responses:
+        '200':
+          description: The blockers or the report of a dry run. Nothing was changed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/MirrorPromotion'}
+        '202':
+          description: >-
+            The promotion has started. Poll the mirror until its `promotion` has this `id` and is no longer `running`.
+          headers:
+            Location: {$ref: '#/components/headers/Location'}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/MirrorPromotion'}
+              example: {id: 1, state: running, force: false, topics: [orders], started_at: '2026-01-01T00:20:00Z'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
         '413': {$ref: '#/components/responses/Problem413'}
         '415': {$ref: '#/components/responses/Problem415'}
         '429': {$ref: '#/components/responses/Problem429'}
@@ -2282,6 +3200,142 @@ paths:
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
+  /v1/cluster/backup/keys:
+    get:
+      operationId: getBackupKeys
+      tags: [cluster]
+      summary: Get the encryption keys of a backup
+      description: >-
+        Derives the key for the webhook secrets in one backup from the node's secret file, so that an administrator can
+        back up to an object store and restore without that file. Used by `chronik cluster backup` and
+        `chronik cluster restore`. Returns 404 if the node has no secret file.
+      parameters:
+        - name: backup_id
+          in: query
+          required: true
+          description: The `id` in the backup's manifest.
+          schema: {type: string, minLength: 1, maxLength: 128}
+          example: 5f0c2a9e7b1d4c38a6e0f4b2d9c17e53
+      responses:
+        '200':
+          description: The keys.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/BackupKeys'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/storage:
+    get:
+      operationId: describeStorage
+      tags: [cluster]
+      summary: Get the state of the continuous backup
+      description: >-
+        Returns the newest restore point, and each node's upload lag and last error. It makes no request to the object
+        store. Only an administrator sees the causes of errors and the names of stale partitions.
+      responses:
+        '200':
+          description: The state. Without an object store, `configured` is false.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/StorageStatus'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/storage/points:
+    get:
+      operationId: listRestorePoints
+      tags: [cluster]
+      summary: List restore points
+      description: Reads this cluster's restore points from the object store, the newest first.
+      parameters:
+        - {name: topic, in: query, description: Only the points that have a topic with this name., schema: {type: string}}
+        - name: limit
+          in: query
+          description: Maximum number of points per page. Defaults to 100.
+          schema: {type: integer, format: int32, minimum: 1, maximum: 1000}
+        - {name: page_token, in: query, description: The `next_page_token` of the previous page., schema: {type: string}}
+      responses:
+        '200':
+          description: One page of points.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RestorePointList'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+    post:
+      operationId: createRestorePoint
+      tags: [cluster]
+      summary: Create a restore point
+      description: >-
+        Creates a point with everything that was acknowledged before the request, except in its stale partitions. The
+        request has no fields, and waits for up to 20 seconds. Returns 409 `object_store_not_configured` without a
+        store, 409 `node_state` during an upgrade or a restore, and 503 `object_store_unavailable` if the point fails.
+      responses:
+        '201':
+          description: The point is in the object store.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RestorePointRequest'}
+        '202':
+          description: >-
+            The point is still being created. Poll `GET /v1/storage` until `current_at` has reached `requested_at`. If
+            `in_progress` disappears before that, it has failed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RestorePointRequest'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/storage/check:
+    post:
+      operationId: checkStorage
+      tags: [cluster]
+      summary: Test the object store from every node
+      description: >-
+        Each node writes, reads, lists and deletes a few small objects in its `--object-store`, and checks that it shares
+        that store with the node that responds. The request has no fields, and takes at most 40 seconds. Returns 409
+        `object_store_not_configured` if no node has a store.
+      responses:
+        '200':
+          description: The results. If the check failed on any node, `ok` is false.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/StorageCheck'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
   /v1/cluster/restore:
     post:
       operationId: beginRestore
@@ -2290,7 +3344,9 @@ paths:
       description: >-
         Starts restoring a backup into an empty cluster. Returns 409 `cluster_not_empty` if the cluster has topics,
         unless a restore of the same backup was interrupted, in which case it resumes. Next, restore the topics and
-        their records, then finish with `DELETE /v1/cluster/restore`.
+        their records, then finish with `DELETE /v1/cluster/restore`. With `attach`, it returns 404
+        `unknown_restore_point` if the nodes' store lacks the point, and 409 `object_store_taken` if a third cluster has
+        taken over the directory.
       requestBody:
         required: true
         content:
@@ -2309,6 +3365,7 @@ paths:
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
         '408': {$ref: '#/components/responses/Problem408'}
         '409': {$ref: '#/components/responses/Problem409'}
         '413': {$ref: '#/components/responses/Problem413'}
@@ -2581,7 +3638,8 @@ paths:
 
         With `unclean`, forces a live replica to lead one partition that has no leader, even if its log is incomplete.
         **Acknowledged records may be lost.** Use it only as a last resort, when all in-sync and eligible replicas are
-        permanently lost. With `dry_run`, nothing changes and the response shows what would be lost.
+        permanently lost, or the nodes in the partition's `waiting_for` do not return. With `dry_run`, nothing changes and
+        the response shows what would be lost.
       requestBody:
         required: false
         content:
@@ -2941,6 +3999,43 @@ paths:
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
+  /v1/signed-urls:
+    post:
+      operationId: signURL
+      tags: [security]
+      summary: Create a signed URL
+      description: >-
+        Returns an expiring URL that allows one operation on a topic without credentials, from any origin. Each use is
+        authorized as the caller, and counts toward the caller's quotas. The cluster does not store the URL. It ends
+        early if the caller's API token is revoked, or, without a token, if the user's sessions are.
+
+
+        The URL is that of `readTopic`, `readPartition`, `getKey`, `produceRecord` or `produceToPartition`, with the
+        additional query parameters `expires` and `signature`. Its holder may add parameters that do not widen its scope,
+        such as `from`, `cursor` and `format`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/SignedURLSpec'}
+            example: {topic: greetings, operation: follow}
+      responses:
+        '201':
+          description: The signed URL.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SignedURL'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
   /v1/tokens/{token}:
     parameters:
       - {$ref: '#/components/parameters/TokenID'}
@@ -3230,6 +4325,592 @@ paths:
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
+  /registry/subjects:
+    get:
+      operationId: listSubjects
+      tags: [registry]
+      summary: List subjects
+      parameters:
+        - $ref: '#/components/parameters/RegistrySubjectPrefix'
+        - $ref: '#/components/parameters/RegistryDeleted'
+        - $ref: '#/components/parameters/RegistryDeletedOnly'
+        - $ref: '#/components/parameters/RegistryOffset'
+        - $ref: '#/components/parameters/RegistryLimit'
+      responses:
+        '200':
+          description: The subjects that the caller may read, sorted by name.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {type: array, items: {type: string}}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/subjects/{subject}:
+    parameters:
+      - $ref: '#/components/parameters/RegistrySubject'
+    post:
+      operationId: lookUpSchema
+      tags: [registry]
+      summary: Find the version of a subject that has a schema
+      parameters:
+        - $ref: '#/components/parameters/RegistryNormalize'
+        - $ref: '#/components/parameters/RegistryDeleted'
+        - $ref: '#/components/parameters/RegistryFormat'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/RegistrySchemaRequest'}
+            example: {schema: '{"type":"record","name":"Greeting","fields":[{"name":"text","type":"string"}]}'}
+      responses:
+        '200':
+          description: The version.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistrySchema'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+    delete:
+      operationId: deleteSubject
+      tags: [registry]
+      summary: Delete a subject
+      parameters:
+        - $ref: '#/components/parameters/RegistryPermanent'
+      responses:
+        '200':
+          description: The numbers of the deleted versions.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {type: array, items: {type: integer, format: int32}}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/subjects/{subject}/versions:
+    parameters:
+      - $ref: '#/components/parameters/RegistrySubject'
+    get:
+      operationId: listSubjectVersions
+      tags: [registry]
+      summary: List the versions of a subject
+      parameters:
+        - $ref: '#/components/parameters/RegistryDeleted'
+        - $ref: '#/components/parameters/RegistryDeletedOnly'
+        - $ref: '#/components/parameters/RegistryOffset'
+        - $ref: '#/components/parameters/RegistryLimit'
+      responses:
+        '200':
+          description: The version numbers, in ascending order.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {type: array, items: {type: integer, format: int32}}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+    post:
+      operationId: registerSchema
+      tags: [registry]
+      summary: Register a schema
+      description: Returns 409 if the schema breaks the subject's compatibility level, and 422 if it is invalid.
+      parameters:
+        - $ref: '#/components/parameters/RegistryNormalize'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/RegistrySchemaRequest'}
+            example: {schema: '{"type":"record","name":"Greeting","fields":[{"name":"text","type":"string"}]}',
+              metadata: {properties: {owner: sales}}}
+      responses:
+        '200':
+          description: The new version, or the existing one that has this schema.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistryRegistered'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/subjects/{subject}/versions/{version}:
+    parameters:
+      - $ref: '#/components/parameters/RegistrySubject'
+      - $ref: '#/components/parameters/RegistryVersion'
+    get:
+      operationId: getSubjectVersion
+      tags: [registry]
+      summary: Get a version
+      parameters:
+        - $ref: '#/components/parameters/RegistryDeleted'
+        - $ref: '#/components/parameters/RegistryFormat'
+      responses:
+        '200':
+          description: The version with its schema.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistrySchema'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+    delete:
+      operationId: deleteSubjectVersion
+      tags: [registry]
+      summary: Delete a version
+      parameters:
+        - $ref: '#/components/parameters/RegistryPermanent'
+      responses:
+        '200':
+          description: The number of the deleted version.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {type: integer, format: int32}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/subjects/{subject}/versions/{version}/schema:
+    parameters:
+      - $ref: '#/components/parameters/RegistrySubject'
+      - $ref: '#/components/parameters/RegistryVersion'
+    get:
+      operationId: getSubjectVersionText
+      tags: [registry]
+      summary: Get the schema text of a version
+      parameters:
+        - $ref: '#/components/parameters/RegistryDeleted'
+        - $ref: '#/components/parameters/RegistryFormat'
+      responses:
+        '200':
+          description: The text of the schema, as it is. For Protobuf, this is not JSON.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/subjects/{subject}/versions/{version}/referencedby:
+    parameters:
+      - $ref: '#/components/parameters/RegistrySubject'
+      - $ref: '#/components/parameters/RegistryVersion'
+    get:
+      operationId: listReferencingSchemas
+      tags: [registry]
+      summary: List the schemas that refer to a version
+      parameters:
+        - $ref: '#/components/parameters/RegistryOffset'
+        - $ref: '#/components/parameters/RegistryLimit'
+      responses:
+        '200':
+          description: Their ids.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {type: array, items: {type: integer, format: int32}}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/subjects/{subject}/metadata:
+    parameters:
+      - $ref: '#/components/parameters/RegistrySubject'
+    get:
+      operationId: getSubjectVersionByMetadata
+      tags: [registry]
+      summary: Get the latest version that has some metadata properties
+      parameters:
+        - $ref: '#/components/parameters/RegistryMetadataKey'
+        - $ref: '#/components/parameters/RegistryMetadataValue'
+        - $ref: '#/components/parameters/RegistryDeleted'
+        - $ref: '#/components/parameters/RegistryFormat'
+      responses:
+        '200':
+          description: The version with its schema.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistrySchema'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/compatibility/subjects/{subject}/versions:
+    parameters:
+      - $ref: '#/components/parameters/RegistrySubject'
+    post:
+      operationId: checkSubjectCompatibility
+      tags: [registry]
+      summary: Check whether a schema could be registered
+      parameters:
+        - $ref: '#/components/parameters/RegistryNormalize'
+        - $ref: '#/components/parameters/RegistryVerbose'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/RegistrySchemaRequest'}
+            example: {schema: '{"type":"record","name":"Greeting","fields":[{"name":"text","type":"string"}]}'}
+      responses:
+        '200':
+          description: The result of the check.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistryCompatibility'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/compatibility/subjects/{subject}/versions/{version}:
+    parameters:
+      - $ref: '#/components/parameters/RegistrySubject'
+      - $ref: '#/components/parameters/RegistryVersion'
+    post:
+      operationId: checkVersionCompatibility
+      tags: [registry]
+      summary: Check a schema against one version
+      parameters:
+        - $ref: '#/components/parameters/RegistryNormalize'
+        - $ref: '#/components/parameters/RegistryVerbose'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/RegistrySchemaRequest'}
+            example: {schema: '{"type":"record","name":"Greeting","fields":[{"name":"text","type":"string"}]}'}
+      responses:
+        '200':
+          description: The result of the check.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistryCompatibility'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/schemas:
+    get:
+      operationId: listSchemas
+      tags: [registry]
+      summary: List the versions of all subjects
+      parameters:
+        - $ref: '#/components/parameters/RegistrySubjectPrefix'
+        - $ref: '#/components/parameters/RegistryDeleted'
+        - $ref: '#/components/parameters/RegistryLatestOnly'
+        - $ref: '#/components/parameters/RegistryFormat'
+        - $ref: '#/components/parameters/RegistryOffset'
+        - $ref: '#/components/parameters/RegistryLimit'
+      responses:
+        '200':
+          description: The versions that the caller may read, with their schemas.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {type: array, items: {$ref: '#/components/schemas/RegistrySchema'}}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/schemas/types:
+    get:
+      operationId: listSchemaTypes
+      tags: [registry]
+      summary: List the supported schema types
+      responses:
+        '200':
+          description: The types.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {type: array, items: {type: string}}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/schemas/ids/{id}:
+    parameters:
+      - $ref: '#/components/parameters/RegistrySchemaID'
+    get:
+      operationId: getSchema
+      tags: [registry]
+      summary: Get a schema by id
+      parameters:
+        - $ref: '#/components/parameters/RegistryFormat'
+        - $ref: '#/components/parameters/RegistryFetchMaxID'
+      responses:
+        '200':
+          description: The schema.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistrySchema'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/schemas/ids/{id}/schema:
+    parameters:
+      - $ref: '#/components/parameters/RegistrySchemaID'
+    get:
+      operationId: getSchemaText
+      tags: [registry]
+      summary: Get the text of a schema by id
+      parameters:
+        - $ref: '#/components/parameters/RegistryFormat'
+      responses:
+        '200':
+          description: The text of the schema, as it is. For Protobuf, this is not JSON.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/schemas/ids/{id}/subjects:
+    parameters:
+      - $ref: '#/components/parameters/RegistrySchemaID'
+    get:
+      operationId: listSchemaSubjects
+      tags: [registry]
+      summary: List the subjects that have a schema
+      parameters:
+        - $ref: '#/components/parameters/RegistrySubjectFilter'
+        - $ref: '#/components/parameters/RegistryDeleted'
+        - $ref: '#/components/parameters/RegistryOffset'
+        - $ref: '#/components/parameters/RegistryLimit'
+      responses:
+        '200':
+          description: The subjects that the caller may read.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {type: array, items: {type: string}}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/schemas/ids/{id}/versions:
+    parameters:
+      - $ref: '#/components/parameters/RegistrySchemaID'
+    get:
+      operationId: listSchemaVersions
+      tags: [registry]
+      summary: List the versions that have a schema
+      parameters:
+        - $ref: '#/components/parameters/RegistrySubjectFilter'
+        - $ref: '#/components/parameters/RegistryDeleted'
+        - $ref: '#/components/parameters/RegistryOffset'
+        - $ref: '#/components/parameters/RegistryLimit'
+      responses:
+        '200':
+          description: The versions that the caller may read.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {type: array, items: {$ref: '#/components/schemas/RegistrySubjectVersion'}}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/schemas/guids/{guid}:
+    parameters:
+      - $ref: '#/components/parameters/RegistryGUID'
+    get:
+      operationId: getSchemaByGUID
+      tags: [registry]
+      summary: Get a schema by GUID
+      parameters:
+        - $ref: '#/components/parameters/RegistryFormat'
+      responses:
+        '200':
+          description: The schema.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistrySchema'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/schemas/guids/{guid}/ids:
+    parameters:
+      - $ref: '#/components/parameters/RegistryGUID'
+    get:
+      operationId: listGUIDSchemas
+      tags: [registry]
+      summary: List the ids of a GUID
+      parameters:
+        - $ref: '#/components/parameters/RegistryOffset'
+        - $ref: '#/components/parameters/RegistryLimit'
+      responses:
+        '200':
+          description: The ids. Only an import can give a GUID more than one.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {type: array, items: {$ref: '#/components/schemas/RegistryContextID'}}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/config:
+    get:
+      operationId: getRegistryConfig
+      tags: [registry]
+      summary: Get the global config
+      responses:
+        '200':
+          description: The config.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistryConfig'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+    put:
+      operationId: setRegistryConfig
+      tags: [registry]
+      summary: Change the global config
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/RegistryConfigUpdate'}
+            example: {compatibility: BACKWARD}
+      responses:
+        '200':
+          description: The settings that were changed.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistryConfigUpdate'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+    delete:
+      operationId: deleteRegistryConfig
+      tags: [registry]
+      summary: Reset the global config
+      responses:
+        '200':
+          description: The previous config.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistryConfig'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/config/{subject}:
+    parameters:
+      - $ref: '#/components/parameters/RegistrySubject'
+    get:
+      operationId: getSubjectConfig
+      tags: [registry]
+      summary: Get the config of a subject
+      parameters:
+        - $ref: '#/components/parameters/RegistryDefaultToGlobal'
+      responses:
+        '200':
+          description: The config.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistryConfig'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+    put:
+      operationId: setSubjectConfig
+      tags: [registry]
+      summary: Change the config of a subject
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/RegistryConfigUpdate'}
+            example: {compatibility: BACKWARD}
+      responses:
+        '200':
+          description: The settings that were changed.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistryConfigUpdate'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+    delete:
+      operationId: deleteSubjectConfig
+      tags: [registry]
+      summary: Return a subject to the global config
+      responses:
+        '200':
+          description: The previous config.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistryConfig'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/mode:
+    get:
+      operationId: getRegistryMode
+      tags: [registry]
+      summary: Get the global mode
+      responses:
+        '200':
+          description: The mode.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistryMode'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+    put:
+      operationId: setRegistryMode
+      tags: [registry]
+      summary: Set the global mode
+      parameters:
+        - $ref: '#/components/parameters/RegistryForce'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/RegistryMode'}
+            example: {mode: READWRITE}
+      responses:
+        '200':
+          description: The new mode.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistryMode'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+    delete:
+      operationId: deleteRegistryMode
+      tags: [registry]
+      summary: Reset the global mode
+      responses:
+        '200':
+          description: The previous mode.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistryMode'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/mode/{subject}:
+    parameters:
+      - $ref: '#/components/parameters/RegistrySubject'
+    get:
+      operationId: getSubjectMode
+      tags: [registry]
+      summary: Get the mode of a subject
+      parameters:
+        - $ref: '#/components/parameters/RegistryDefaultToGlobal'
+      responses:
+        '200':
+          description: The mode.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistryMode'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+    put:
+      operationId: setSubjectMode
+      tags: [registry]
+      summary: Set the mode of a subject
+      parameters:
+        - $ref: '#/components/parameters/RegistryForce'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/RegistryMode'}
+            example: {mode: READWRITE}
+      responses:
+        '200':
+          description: The new mode.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistryMode'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+    delete:
+      operationId: deleteSubjectMode
+      tags: [registry]
+      summary: Return a subject to the global mode
+      responses:
+        '200':
+          description: The previous mode.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistryMode'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/contexts:
+    get:
+      operationId: listSchemaContexts
+      tags: [registry]
+      summary: List schema contexts
+      parameters:
+        - $ref: '#/components/parameters/RegistryOffset'
+        - $ref: '#/components/parameters/RegistryLimit'
+      responses:
+        '200':
+          description: Only the default context, `.`, exists.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {type: array, items: {type: string}}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/v1/metadata/id:
+    get:
+      operationId: getRegistryClusterID
+      tags: [registry]
+      summary: Get the cluster ID
+      responses:
+        '200':
+          description: The cluster ID.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistryClusterID'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry/v1/metadata/version:
+    get:
+      operationId: getRegistryServerVersion
+      tags: [registry]
+      summary: Get the node's release
+      responses:
+        '200':
+          description: The release.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {$ref: '#/components/schemas/RegistryServerVersion'}
+        default: {$ref: '#/components/responses/RegistryFailure'}
+  /registry:
+    get:
+      operationId: pingRegistry
+      tags: [registry]
+      summary: Test the connection to the registry
+      responses:
+        '200':
+          description: An empty object.
+          content:
+            application/vnd.schemaregistry.v1+json:
+              schema: {type: object}
+        default: {$ref: '#/components/responses/RegistryFailure'}
   /livez:
     get:
       operationId: livez
@@ -3357,6 +5038,27 @@ components:
       description: The queue's name, which is also its Kafka share group ID. A consumer group cannot have the same name.
       schema: {type: string}
       example: mailers
+    OffsetPath:
+      name: offset
+      in: path
+      required: true
+      description: The record's offset.
+      schema: {$ref: '#/components/schemas/Offset'}
+      example: 0
+    ScheduleName:
+      name: schedule
+      in: path
+      required: true
+      description: The schedule's name, of 1 to 249 bytes of UTF-8 without control characters.
+      schema: {type: string}
+      example: morning
+    MirrorName:
+      name: mirror
+      in: path
+      required: true
+      description: The mirror's name, of 1 to 128 ASCII letters, digits, dots, underscores or hyphens.
+      schema: {type: string}
+      example: old
     UserName:
       name: user
       in: path
@@ -3400,8 +5102,8 @@ components:
       in: query
       description: >-
         The record's timestamp. Defaults to the node's clock. Accepts Unix milliseconds, Unix seconds with a fraction
-        (`1797465600.25`), or a time in the format of a read's `from` parameter. An integer with 10 digits is read as
-        seconds, and one with 16 digits as microseconds. A record that is already older than `retention.ms` when it
+        (`1797465600.25`), or a time in the format of a read's `from` parameter. It may be before 1970, and -1 means
+        none. A positive integer with 10 digits is read as seconds, and one with 16 digits as microseconds. A record that is already older than `retention.ms` when it
         arrives is retained for `retention.ms` from its arrival.
       schema: {type: string, x-go-type: int64} # client generators mishandle an integer/string union
     Delay:
@@ -3475,7 +5177,7 @@ components:
       in: query
       description: >-
         A record header, as `name=value` or `name=:base64:`. Can be repeated, and is never split at commas. These
-        headers are stored before those from `Log-Header`. For a batch, applies only to `text/plain`.
+        headers are stored before those from `Log-Header`. For a batch, applies only to `text/plain` and `format=value`.
       style: form
       explode: true
       schema: {type: array, items: {type: string}}
@@ -3497,7 +5199,7 @@ components:
       description: >-
         The name of an idempotent producer, scoped to the user. Requires `Producer-Epoch`, `Producer-Seq` and a
         partition.
-      schema: {type: string, minLength: 1, maxLength: 255}
+      schema: {type: string, minLength: 1, maxLength: 256}
     ProducerEpoch:
       name: Producer-Epoch
       in: header
@@ -3737,6 +5439,114 @@ components:
         Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412
         `key_precondition`. A weak ETag never matches.
       schema: {type: string}
+    RegistrySubject:
+      name: subject
+      in: path
+      required: true
+      description: The subject, usually `TOPIC-value` or `TOPIC-key`.
+      schema: {type: string}
+      example: greetings-value
+    RegistryVersion:
+      name: version
+      in: path
+      required: true
+      description: A version number, or `latest`.
+      schema: {type: string}
+      example: latest
+    RegistrySchemaID:
+      name: id
+      in: path
+      required: true
+      description: The schema id.
+      schema: {type: integer, format: int32, minimum: 1}
+      example: 1
+    RegistryGUID:
+      name: guid
+      in: path
+      required: true
+      description: The schema's GUID.
+      schema: {type: string}
+    RegistryDeleted:
+      name: deleted
+      in: query
+      description: Include soft-deleted subjects and versions.
+      schema: {type: boolean}
+    RegistryDeletedOnly:
+      name: deletedOnly
+      in: query
+      description: Return only soft-deleted subjects or versions.
+      schema: {type: boolean}
+    RegistryLatestOnly:
+      name: latestOnly
+      in: query
+      description: Return only the latest version of each subject.
+      schema: {type: boolean}
+    RegistryPermanent:
+      name: permanent
+      in: query
+      description: >-
+        Remove for good what is already soft-deleted. Records cannot be decoded with a schema that no version has.
+      schema: {type: boolean}
+    RegistryNormalize:
+      name: normalize
+      in: query
+      description: Compare and store the normalized form of the schema.
+      schema: {type: boolean}
+    RegistryVerbose:
+      name: verbose
+      in: query
+      description: Include the reasons in `messages`.
+      schema: {type: boolean}
+    RegistryForce:
+      name: force
+      in: query
+      description: Allow the mode `IMPORT` although schemas are already registered.
+      schema: {type: boolean}
+    RegistryDefaultToGlobal:
+      name: defaultToGlobal
+      in: query
+      description: Return the setting that applies, instead of 404, if the subject has none of its own.
+      schema: {type: boolean}
+    RegistryFetchMaxID:
+      name: fetchMaxId
+      in: query
+      description: Include `maxId`.
+      schema: {type: boolean}
+    RegistryFormat:
+      name: format
+      in: query
+      description: With `serialized`, a Protobuf schema is returned as a file descriptor in base64.
+      schema: {type: string}
+    RegistrySubjectPrefix:
+      name: subjectPrefix
+      in: query
+      description: Return only subjects that start with this prefix.
+      schema: {type: string}
+    RegistrySubjectFilter:
+      name: subject
+      in: query
+      description: Return only this subject.
+      schema: {type: string}
+    RegistryMetadataKey:
+      name: key
+      in: query
+      description: The name of a metadata property. Each needs a `value`.
+      schema: {type: array, items: {type: string}}
+    RegistryMetadataValue:
+      name: value
+      in: query
+      description: The value of the property that the `key` in the same position names.
+      schema: {type: array, items: {type: string}}
+    RegistryOffset:
+      name: offset
+      in: query
+      description: How many items to skip.
+      schema: {type: integer, format: int32}
+    RegistryLimit:
+      name: limit
+      in: query
+      description: Maximum number of items. By default, all are returned.
+      schema: {type: integer, format: int32}
   headers:
     Location:
       description: The URL of the created resource.
@@ -3969,6 +5779,14 @@ components:
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
+    RegistryFailure:
+      description: >-
+        An error of the schema registry. The status is 404 for something unknown, 409 for an incompatible schema, and 422
+        for invalid input or a change that the mode forbids. Other statuses mean what they do under `/v1`.
+      content:
+        application/vnd.schemaregistry.v1+json:
+          schema: {$ref: '#/components/schemas/RegistryError'}
+          example: {error_code: 40401, message: Subject 'greetings-value' not found.}
   schemas:
     Offset:
       type: integer
@@ -4018,8 +5836,8 @@ components:
           type: string
           description: >-
             The topic name: 1 to 249 characters from `a-z`, `A-Z`, `0-9`, `.`, `_` and `-`. Cannot be `.` or `..`. The
-            names `__consumer_offsets`, `__transaction_state`, `__share_group_state` and `__cluster_metadata` are
-            reserved.
+            names `__consumer_offsets`, `__transaction_state`, `__share_group_state`, `__webhook_history` and
+            `__cluster_metadata` are reserved.
           examples: [orders]
         partitions:
           type: integer
@@ -4063,7 +5881,10 @@ components:
         id: {type: string, format: uuid, description: The topic's unique ID. It never changes.}
         name: {type: string}
         partitions: {type: integer, format: int32}
-        replication_factor: {type: integer, format: int32}
+        replication_factor:
+          type: integer
+          format: int32
+          description: The number of replicas of each partition. If reassignments have made them differ, the largest number.
         configs:
           type: object
           description: The configs that were set explicitly.
@@ -4088,6 +5909,10 @@ components:
             The number of offsets from the log start offset to the high watermark. Includes transaction markers and
             records that compaction has removed.
         bytes: {type: integer, format: int64, description: The size of the leaders' logs. Followers are not counted.}
+        remote_bytes:
+          type: integer
+          format: int64
+          description: The size of the records in tiered storage, including those that are also on the disks. Absent if there are none.
         unavailable_partitions:
           type: integer
           format: int32
@@ -4152,6 +5977,12 @@ components:
           description: >-
             Replicas that are not in sync but have all acknowledged records and can be elected leader. Absent if there
             are none.
+        waiting_for:
+          type: array
+          items: {type: integer, format: int32}
+          description: >-
+            Present while the partition is offline because a restarted replica must compare its log with those on these
+            nodes before it leads. Start them, or run an unclean election.
         target:
           type: array
           items: {type: integer, format: int32}
@@ -4165,6 +5996,17 @@ components:
         high_watermark: {$ref: '#/components/schemas/Offset'}
         last_stable_offset: {$ref: '#/components/schemas/Offset'}
         bytes: {type: integer, format: int64, description: 'The partition''s size on this node''s disk, in bytes.'}
+        local_start_offset:
+          type: integer
+          format: int64
+          description: >-
+            The first offset on the leader's disk. Earlier records are read from the object store. This field and the
+            next two are present only for a tiered topic.
+        remote_end_offset: {type: integer, format: int64, description: The first offset that is not in tiered storage yet.}
+        remote_bytes:
+          type: integer
+          format: int64
+          description: The size of the records in tiered storage, including those that are also on the disks.
     PartitionList:
       type: object
       required: [partitions]
@@ -4320,11 +6162,11 @@ components:
         timestamp:
           type: integer
           format: int64
-          minimum: 0
-          maximum: 9007199254740991
           description: >-
-            The record's timestamp, in Unix milliseconds. An integer with 10 digits is read as seconds, and one with 16
-            digits as microseconds. The server also accepts seconds with a fraction.
+            The record's timestamp, in Unix milliseconds. It is negative before 1970, and -1 means none. Unless the record
+            has an `offset`, a positive integer with 10 digits is read as seconds, and one with 16 digits as microseconds.
+            The server also accepts seconds with a fraction. An invalid timestamp rejects only its record, unless a JSON
+            batch has `expect_offset` or `Producer-Seq`.
         partition: {type: integer, format: int32, minimum: 0, maximum: 2147483647}
         topic: {type: string, description: The topic that the record was read from. Allowed only with `offset`.}
         offset: {$ref: '#/components/schemas/Offset'}
@@ -4354,7 +6196,7 @@ components:
         headers:
           type: array
           items: {$ref: '#/components/schemas/Header'}
-        timestamp: {type: integer, format: int64, minimum: 0, maximum: 9007199254740991}
+        timestamp: {type: integer, format: int64}
         partition: {type: integer, format: int32, minimum: 0, maximum: 2147483647}
         topic: {type: string}
         offset: {$ref: '#/components/schemas/Offset'}
@@ -4397,7 +6239,7 @@ components:
         index:
           type: integer
           format: int32
-          description: The index in the `records` array, starting at 0. Present only with `error` in a summary response.
+          description: The index in `records` or in an array of events, starting at 0. Present only with `error`, in a summary or for an event.
     Produced:
       type: object
       required: [partition, offset, timestamp, duplicate]
@@ -4454,7 +6296,7 @@ components:
         headers:
           type: array
           items: {$ref: '#/components/schemas/Header'}
-        timestamp: {type: integer, format: int64, minimum: 0, maximum: 9007199254740991}
+        timestamp: {type: integer, format: int64}
         partition: {type: integer, format: int32, minimum: 0, maximum: 2147483647}
         delay: {type: string, description: See `BatchRecord`.}
         deliver_at: {type: string, description: See `BatchRecord`.}
@@ -4737,6 +6579,44 @@ components:
         id: {type: string}
         token: {type: string, description: The token's secret. It cannot be retrieved later.}
         expires_at: {type: string, format: date-time}
+    SignedURLSpec:
+      type: object
+      additionalProperties: false
+      required: [topic]
+      properties:
+        topic: {type: string, description: The topic. It need not exist yet.}
+        operation:
+          type: string
+          enum: [read, follow, get_key, write]
+          description: >-
+            `read` (the default) allows pages and streams of records. `follow` allows the same, and its URL has
+            `format=messages` for `EventSource`. `get_key` allows reading the current value of `key` in a compacted topic.
+            `write` allows writing single records.
+        partition: {type: integer, format: int32, minimum: 0, description: Allow only this partition.}
+        key: {type: string, minLength: 1, description: Allow only the records with this key. A write gets this key.}
+        where:
+          type: string
+          maxLength: 4096
+          description: For `read` and `follow`, allow only the records for which this CEL expression is true.
+        schema:
+          type: string
+          description: For `write`, encode the values with this version of the topic's schema, or `latest`.
+        expires_in_seconds:
+          type: integer
+          format: int64
+          minimum: 1
+          maximum: 316224000
+          description: The URL's lifetime, in seconds. Defaults to an hour.
+    SignedURL:
+      type: object
+      required: [url, path, expires_at]
+      properties:
+        url: {type: string, description: 'The signed URL, with the scheme and `Host` of this request.'}
+        path: {type: string, description: The path and query of the URL. They are valid at every node.}
+        expires_at:
+          type: string
+          format: date-time
+          description: When the URL expires. This is earlier than requested if the caller's token or certificate expires first.
     PatternType:
       type: string
       description: >-
@@ -4832,7 +6712,7 @@ components:
           type: string
           description: >-
             Why the request was denied: `login`, `credentials`, `revoked`, `acl`, `deny_acl`, `scope`, `admin`,
-            `filtered` or `other`.
+            `signed_url`, `filtered` or `other`.
         token: {type: string, description: The ID of the client's token.}
         protocol: {type: string, description: '`http` or `kafka`.'}
         request: {type: string, description: 'The route or Kafka API of the latest occurrence, if known.'}
@@ -5069,6 +6949,18 @@ components:
           type: array
           items: {$ref: '#/components/schemas/ProducerBackup'}
         next_producer_id: {type: integer, format: int64, minimum: 0}
+        attach: {$ref: '#/components/schemas/RestoreAttach'}
+    RestoreAttach:
+      type: object
+      description: >-
+        A restore point in the nodes' object store. The cluster takes over its directory, so that tiered topics can read
+        their records there, and the cluster that used it stops uploading and deleting.
+      additionalProperties: false
+      required: [directory, point_number, point_time]
+      properties:
+        directory: {type: string, format: uuid, description: 'The directory, which is named by the ID of the cluster that created it.'}
+        point_number: {type: integer, format: int64}
+        point_time: {type: string, format: date-time}
     TopicBackup:
       type: object
       additionalProperties: false
@@ -5095,6 +6987,155 @@ components:
           description: >-
             For a restore, the initial leader epoch of each partition. It must be higher than the epoch of the
             partition's batches.
+    BackupKeys:
+      type: object
+      required: [keys]
+      properties:
+        keys:
+          type: array
+          description: The key from the current secret file and, during a rotation, that from the previous one.
+          items: {$ref: '#/components/schemas/BackupKey'}
+    BackupKey:
+      type: object
+      required: [fingerprint, key]
+      properties:
+        fingerprint: {type: string, description: "Identifies the secret file's CA, as `chronik secret check` shows it."}
+        key: {type: string, contentEncoding: base64, description: An AES-256 key.}
+    StorageStatus:
+      type: object
+      required: [configured, ok, nodes]
+      properties:
+        configured: {type: boolean, description: Whether any live node has an object store.}
+        ok: {type: boolean, description: Whether a store is configured and no problem is known.}
+        store: {type: string, description: The store's URL without parameters.}
+        directory: {type: string, description: 'The directory below `store` with the objects: the cluster''s ID, or that of a predecessor after `--attach`.'}
+        error: {type: string, description: The most important problem.}
+        newest_point: {$ref: '#/components/schemas/RestorePoint'}
+        newest_point_age_ms: {type: integer, format: int64, description: The age of the newest point. It also grows while nothing changes.}
+        current_at: {type: string, format: date-time, description: 'The newest point has every change before this time, except in its stale partitions.'}
+        stored_bytes: {type: integer, format: int64, description: The size of the cluster's objects at the last cleanup. Absent before the first.}
+        in_progress:
+          type: object
+          description: Present while a point is being created. `done` and `partitions` are 0 while leaders upload their backlog.
+          required: [done, partitions, retries]
+          properties:
+            retries: {type: integer, format: int32, description: How often it has started over because a partition was unavailable.}
+            done: {type: integer, format: int32}
+            partitions: {type: integer, format: int32}
+        nodes:
+          type: array
+          items: {$ref: '#/components/schemas/NodeStorageStatus'}
+        topic_restores:
+          type: array
+          description: The first 100 running or failed topic restores, by name. Only an administrator sees them. They do not affect `ok`.
+          items: {$ref: '#/components/schemas/TopicRestore'}
+    NodeStorageStatus:
+      type: object
+      required: [id, alive, pending_bytes, sent_bytes, upload_lag_ms]
+      properties:
+        id: {type: integer, format: int32, description: The node's ID.}
+        alive: {type: boolean}
+        store: {type: string, description: The node's own store. Absent if it has none or did not respond.}
+        pending_bytes: {type: integer, format: int64, description: An estimate of what the node has yet to upload.}
+        upload_lag_ms: {type: integer, format: int64, description: How long the oldest of those records has waited.}
+        sent_bytes: {type: integer, format: int64, description: 'What the node has sent since it started, including unfinished uploads.'}
+        error: {type: string, description: Why the node cannot upload.}
+    RestorePoint:
+      type: object
+      required: [number, time, cluster_id, topics, partitions, stale_partitions]
+      properties:
+        number: {type: integer, format: int64, description: The position among the cluster's points.}
+        time: {type: string, format: date-time, description: 'When its end offsets had been chosen, or when it was complete if it reflects a deletion in between.'}
+        cluster_id: {type: string}
+        topics: {type: integer, format: int32}
+        partitions: {type: integer, format: int32}
+        stale_partitions: {type: integer, format: int32, description: 'How many partitions were unavailable, including internal ones. They are repeated from the previous point.'}
+        stale:
+          type: array
+          description: The first ten of them.
+          items: {$ref: '#/components/schemas/StalePartition'}
+        error: {type: string, description: Why the point is unreadable. Its counts are then 0.}
+    StalePartition:
+      type: object
+      required: [topic, partition, reason]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        as_of: {type: string, format: date-time, description: The last point at which it was available. Absent if it is restored empty.}
+        first_offset:
+          type: integer
+          format: int64
+          description: Present if a tiered partition has lost an object. The point has only the records from this offset on.
+        reason: {type: string}
+    RestorePointList:
+      type: object
+      required: [points]
+      properties:
+        points:
+          type: array
+          items: {$ref: '#/components/schemas/RestorePoint'}
+        next_page_token: {type: string, description: Present if older points follow.}
+    RestorePointRequest:
+      type: object
+      required: [requested_at]
+      properties:
+        requested_at: {type: string, format: date-time}
+        point: {$ref: '#/components/schemas/RestorePoint'}
+    TopicRestoreRequest:
+      type: object
+      additionalProperties: false
+      properties:
+        source: {type: string, description: The topic's name in the restore point. Defaults to the name in the path.}
+        at:
+          type: string
+          description: >-
+            Selects the newest point that has the topic at or before this time, such as `2026-01-31T12:00:00Z` or `-2h`. A
+            time without a zone is UTC. Defaults to `latest`.
+        groups: {type: boolean, description: Also restores the offsets of groups that have no active members.}
+        allow_stale: {type: boolean, description: Accepts a point that may have parts of transactions because of stale partitions.}
+        replication_factor:
+          type: integer
+          format: int32
+          minimum: 1
+          description: Defaults to that of the source. A higher `min.insync.replicas` is lowered to it.
+    TopicRestore:
+      type: object
+      required: [topic, topic_id, source, point_time, groups, state, started_at, partitions, total_offsets, copied_offsets, restored_groups]
+      properties:
+        topic: {type: string}
+        topic_id: {type: string, format: uuid}
+        source: {type: string}
+        point_time: {type: string, format: date-time, description: The time of the restore point.}
+        groups: {type: boolean, description: As in the request.}
+        state: {type: string, description: '`running`, `complete` or `failed`.'}
+        started_at: {type: string, format: date-time}
+        ended_at: {type: string, format: date-time}
+        partitions: {type: integer, format: int32}
+        total_offsets: {type: integer, format: int64, description: Includes the offsets of compacted records and transaction markers.}
+        copied_offsets: {type: integer, format: int64, description: Those that all live replicas have. A new controller counts them again.}
+        restored_groups: {type: integer, format: int32, description: How many groups got their offsets.}
+        warnings:
+          type: array
+          description: An earlier topic with the same name, stale partitions, skipped groups, and queues that deliver the records again.
+          items: {type: string}
+        error: {type: string, description: 'Why the restore has failed, or why a running one does not advance.'}
+    StorageCheck:
+      type: object
+      required: [ok, nodes]
+      properties:
+        ok: {type: boolean, description: Whether the check passed on every node.}
+        nodes:
+          type: array
+          items: {$ref: '#/components/schemas/NodeStorageCheck'}
+    NodeStorageCheck:
+      type: object
+      required: [id, ok, duration_ms]
+      properties:
+        id: {type: integer, format: int32, description: The node's ID.}
+        ok: {type: boolean}
+        store: {type: string, description: The store's URL without parameters. Absent if the node has none or did not respond.}
+        duration_ms: {type: integer, format: int64, description: How long the check took. 0 if it could not start.}
+        error: {type: string, description: What failed and what to fix. Absent if the check passed.}
     EntryBackup:
       type: object
       additionalProperties: false
@@ -5152,6 +7193,11 @@ components:
           type: string
           maxLength: 4096
           description: Metadata to store with the offsets. Consumers can read it.
+        mirrored:
+          type: boolean
+          description: >-
+            For restoring a backup: store the offsets as if a mirror had copied them. They do not expire, and a mirror
+            may overwrite them.
         dry_run: {type: boolean, default: false, description: Return the result without changing any offsets.}
     OffsetsReset:
       type: object
@@ -5318,10 +7364,11 @@ components:
       properties:
         topics:
           type: array
-          minItems: 1
           maxItems: 100
           items: {type: string}
-          description: The topics to read. As with a write, a missing topic is created if automatic creation is allowed.
+          description: >-
+            The topics to read: at least one, unless the queue exists and has none. As with a write, a missing topic is
+            created if automatic creation is allowed.
         from:
           type: [string, 'null']
           description: >-
@@ -5363,18 +7410,53 @@ components:
             its partition are done or dead.
         paused:
           type: [boolean, 'null']
-          description: A paused queue delivers nothing, but still takes acknowledgements.
+          description: >-
+            A paused queue delivers and skips nothing, but still takes acknowledgements. PUT changes it only if it is true or
+            false.
+        where:
+          type: [string, 'null']
+          description: >-
+            Deliver only the records that match this expression, in the language of a read's `where` parameter. The others
+            are skipped, as are records for which it fails because of their content, such as a missing field. A record that
+            exceeds the expression's cost limit becomes dead. Defaults to null.
+        rate_limit: {$ref: '#/components/schemas/QueueRateLimit'}
         push: {$ref: '#/components/schemas/QueuePushSettings'}
+        name: {type: string, readOnly: true, description: Ignored.}
+        dead_letter_owner: {type: string, readOnly: true, description: Ignored.}
+        created_at: {type: string, format: date-time, readOnly: true, description: Ignored.}
+        waiting: {type: integer, format: int64, readOnly: true, description: Ignored.}
+        locked: {type: integer, format: int64, readOnly: true, description: Ignored.}
+        delayed: {type: integer, format: int64, readOnly: true, description: Ignored.}
+        dead: {type: integer, format: int64, readOnly: true, description: Ignored.}
+        expired: {type: integer, format: int64, readOnly: true, description: Ignored.}
+        oldest_ms: {type: integer, format: int64, readOnly: true, description: Ignored.}
+        blocked: {type: string, readOnly: true, description: Ignored.}
+        filter_error: {type: string, readOnly: true, description: Ignored.}
+        incomplete: {type: boolean, readOnly: true, description: Ignored.}
+        partitions: {type: array, items: {$ref: '#/components/schemas/QueuePartition'}, readOnly: true, description: Ignored.}
+    QueueRateLimit:
+      type: [object, 'null']
+      description: >-
+        Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread
+        evenly over the period. Unused allowance accumulates up to a tenth of `deliveries`, or one. Null means no limit.
+      additionalProperties: false
+      required: [deliveries]
+      properties:
+        deliveries: {type: integer, format: int32, minimum: 1, maximum: 1000000, description: Deliveries per period.}
+        period_ms: {type: integer, format: int64, minimum: 1000, maximum: 86400000, description: 'Defaults to 1,000.'}
     QueuePushSettings:
       type: [object, 'null']
-      description: Sends each record to an HTTP endpoint as a signed webhook.
-      additionalProperties: false
+      # has_authorization is not among the properties, because a generated Go client has a method HasAuthorization.
+      description: >-
+        Sends each record to an HTTP endpoint as a signed webhook. The only other field that is accepted is
+        `has_authorization`, as GET returns it. If it is true, a PUT without `authorization` keeps the stored one, unless
+        it changes `url`.
       properties:
         url:
           type: string
           description: >-
             The endpoint, which the node's `--push-allow` must permit. Required when push is turned on. Changing it
-            discards the stored `authorization`.
+            discards the stored `authorization` and `headers`.
         concurrency:
           type: [integer, 'null']
           format: int32
@@ -5394,9 +7476,30 @@ components:
           type: [string, 'null']
           description: >-
             `raw` (default) sends each value as stored. `decoded` sends Avro, Protobuf and JSON Schema records as JSON.
+        headers:
+          type: [object, 'null']
+          additionalProperties: {type: [string, 'null']}
+          description: >-
+            Up to 20 headers to add to each request, by name. Their values are never returned. PATCH changes only the headers
+            that it names, and null removes one.
+        header_names:
+          type: array
+          items: {type: string}
+          description: >-
+            As GET returns it. A PUT keeps the stored headers with these names. A request that changes `url` gets 400 unless
+            `headers` has them again.
+        secret:
+          type: [string, 'null']
+          description: >-
+            The signing secret to use instead of a generated one: `whsec_` and the base64 of 24 to 64 bytes. If it replaces
+            another, requests are signed with both for 24 hours. It is never returned.
         rotate_secret:
           type: [boolean, 'null']
           description: If true, generate a new signing secret. Requests are also signed with the previous one for 24 hours.
+        owner: {type: string, readOnly: true, description: Ignored.}
+        error: {type: string, readOnly: true, description: Ignored.}
+        error_since: {type: string, format: date-time, readOnly: true, description: Ignored.}
+        probing: {type: boolean, readOnly: true, description: Ignored.}
     QueuePush:
       type: [object, 'null']
       description: Push delivery, or null if it is off.
@@ -5406,6 +7509,7 @@ components:
         concurrency: {type: integer, format: int32}
         timeout_ms: {type: integer, format: int64}
         has_authorization: {type: boolean}
+        header_names: {type: array, items: {type: string}, description: The names of the custom headers. Absent if there are none.}
         value: {type: string, description: '`decoded` if records are sent as JSON. Otherwise absent.'}
         owner:
           type: string
@@ -5436,8 +7540,13 @@ components:
         dead_letter_topic:
           type: [string, 'null']
           description: Null if there is none. Absent if the user may not describe it.
+        dead_letter_owner:
+          type: string
+          description: The user whose permission and quota apply to dead letters. Absent if none is known, or with the topic.
         ordering: {type: string}
         paused: {type: boolean}
+        where: {type: string, description: Absent if the queue delivers all records.}
+        rate_limit: {$ref: '#/components/schemas/QueueRateLimit'}
         push: {$ref: '#/components/schemas/QueuePush'}
         created_at: {type: string, format: date-time}
         waiting:
@@ -5458,6 +7567,11 @@ components:
           format: int64
           description: How long the oldest unfinished record has been due, in milliseconds, or 0 if there is none.
         blocked: {$ref: '#/components/schemas/QueueBlocked'}
+        filter_error:
+          type: string
+          description: >-
+            Present while `where` has failed on all recent records of a partition, or a partition waits because `where` cannot
+            be applied. It names the first such partition, and the cause.
         incomplete:
           type: boolean
           description: True if some partitions are unavailable. The counts then cover only the others.
@@ -5487,8 +7601,8 @@ components:
     QueueBlocked:
       type: string
       description: >-
-        Why a partition delivers no new records: `max_locked`, `max_delayed` or `dead_letter_failed`. Absent if nothing is
-        blocked.
+        `max_locked`, `max_delayed` or `filter_waiting` if a partition delivers no new records, or `dead_letter_failed` if it
+        holds records whose dead letters cannot be written. Absent if nothing is blocked.
     QueueList:
       type: object
       required: [queues]
@@ -5682,6 +7796,457 @@ components:
       required: [redriven]
       properties:
         redriven: {type: integer, format: int64, description: The number of records that are available again.}
+        next_page_token:
+          type: string
+          description: Present if a search has not reached its end. Repeat the request with it as `page_token`.
+        failed:
+          type: integer
+          format: int64
+          description: The number of records that this request skipped because `where` could not be evaluated.
+        first_failure: {type: string, description: The first skipped record and the reason.}
+    QueueRedrive:
+      type: object
+      description: Selects dead records with either `jobs` or `where`. With neither, all are selected.
+      additionalProperties: false
+      properties:
+        jobs:
+          type: array
+          minItems: 1
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueueJobID'}
+          description: If one of them is not dead, and has not been redriven before, the request fails and changes nothing.
+        where: {type: string, description: An expression as in a search of the queue's dead letters.}
+        page_token: {type: string, maxLength: 1024, description: Continues a request with the same `where`.}
+    QueueJobID:
+      type: object
+      description: A record in one of the queue's topics.
+      additionalProperties: false
+      required: [topic, partition, offset]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32, minimum: 0}
+        offset: {$ref: '#/components/schemas/Offset'}
+    QueueJob:
+      type: object
+      description: The state of one record in a queue.
+      required: [topic, partition, offset, state]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        offset: {$ref: '#/components/schemas/Offset'}
+        state:
+          type: string
+          description: >-
+            `waiting`, `delayed`, `locked`, `accepted`, `dead`, `canceled` (also by a purge), `skipped` (it precedes the
+            queue's start, or does not match `where`), or `done` if it has ended and the queue no longer knows how.
+        detail: {type: string, description: 'Why the job is skipped, or what else it waits for, such as its key.'}
+        deliveries:
+          type: integer
+          format: int32
+          description: Deliveries that counted since the last redrive or resend, including a current lock. Absent if unknown.
+        redrives: {type: integer, format: int32, description: How often the job was redriven or resent. Absent if never.}
+        due_at: {type: string, format: date-time, description: When a delayed job becomes due.}
+        locked_until: {type: string, format: date-time, description: When the lock of a locked job expires.}
+        last_error: {type: string, description: 'The reason of the latest failed delivery, truncated to 256 bytes.'}
+        last_error_at: {type: string, format: date-time}
+        record:
+          $ref: '#/components/schemas/Record'
+          description: Present in a list of dead letters, unless the record can no longer be read.
+    QueueDeadLetters:
+      type: object
+      required: [jobs]
+      properties:
+        jobs:
+          type: array
+          items: {$ref: '#/components/schemas/QueueJob'}
+        failed:
+          type: integer
+          format: int64
+          description: The number of records that this request skipped because `where` could not be evaluated.
+        first_failure: {type: string, description: The first skipped record and the reason.}
+        next_page_token:
+          type: string
+          description: Pass as `page_token` to get the next page. Absent on the last page.
+    QueuePurge:
+      type: object
+      additionalProperties: false
+      properties:
+        include_dead: {type: boolean, description: 'If true, dead jobs are canceled too. Their dead letters stay in their topic.'}
+    QueuePurged:
+      type: object
+      required: [purged]
+      properties:
+        purged: {type: integer, format: int64, description: 'The number of canceled jobs. In a long backlog, this counts offsets.'}
+    WebhookAttempt:
+      type: object
+      description: One request to a queue's endpoint.
+      required: [time, duration_ms, result, url, node, webhook_id]
+      properties:
+        time: {type: string, format: date-time, description: When the request began.}
+        duration_ms: {type: integer, format: int64}
+        result: {type: string, description: '`succeeded` after a 2xx response, and otherwise `failed`.'}
+        url: {type: string, description: The endpoint at that time.}
+        node: {type: integer, format: int32, description: The node that sent the request.}
+        webhook_id: {type: string}
+        test: {type: boolean, description: 'True for a test request, which has no record.'}
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        offset: {$ref: '#/components/schemas/Offset'}
+        delivery: {type: integer, format: int32, description: The request's `Log-Delivery` header.}
+        status: {type: integer, format: int32, description: The response's status code. Absent if there was no response.}
+        error: {type: string, description: Why the attempt failed.}
+        response:
+          type: string
+          description: >-
+            Up to 1,024 bytes of the response body, with invalid UTF-8 replaced and the queue's credentials removed. It is
+            untrusted: escape it before you show it.
+        response_truncated: {type: boolean, description: True if the body was longer.}
+    WebhookAttempts:
+      type: object
+      required: [attempts]
+      properties:
+        attempts:
+          type: array
+          items: {$ref: '#/components/schemas/WebhookAttempt'}
+        next_page_token:
+          type: string
+          description: Pass as `page_token` to get the next page. Absent on the last page.
+    ScheduleSettings:
+      type: object
+      additionalProperties: false
+      properties:
+        cron:
+          type: string
+          description: >-
+            Five fields: minute, hour, day of the month, month and day of the week. `@hourly`, `@daily`, `@weekly`,
+            `@monthly` and `@yearly` also work.
+        timezone: {type: [string, 'null'], description: An IANA time zone such as `Europe/Berlin`. Defaults to `UTC`.}
+        topic:
+          type: string
+          description: As with a write, a missing topic is created if automatic creation is allowed.
+        record: {$ref: '#/components/schemas/ScheduleRecord'}
+        missed:
+          type: [string, 'null']
+          description: >-
+            Which due times are written after downtime: the `latest` one (the default), `all` (the latest 1,000), or `none`.
+        paused:
+          type: [boolean, 'null']
+          description: Due times during a pause are never written. PUT changes it only if it is true or false.
+        name: {type: string, readOnly: true, description: Ignored.}
+        owner: {type: string, readOnly: true, description: Ignored.}
+        created_at: {type: string, format: date-time, readOnly: true, description: Ignored.}
+        next_runs: {type: array, items: {type: string, format: date-time}, readOnly: true, description: Ignored.}
+        last_runs: {type: array, items: {$ref: '#/components/schemas/ScheduleRun'}, readOnly: true, description: Ignored.}
+        error: {type: string, readOnly: true, description: Ignored.}
+        error_since: {type: string, format: date-time, readOnly: true, description: Ignored.}
+    ScheduleRecord:
+      type: object
+      description: >-
+        The record that each run writes, of up to 16 KiB, with fields as in `BatchRecord`. Set either `value` or `json`. A run
+        adds the headers `chronik-schedule`, with the schedule's name, and `chronik-schedule-time`, with the due time in Unix
+        milliseconds. A value that is given as JSON gets the header `content-type: application/json`, unless the record has a
+        content type. In a response, the value is always the string `value`.
+      additionalProperties: false
+      properties:
+        key: {type: [string, 'null']}
+        key_encoding: {$ref: '#/components/schemas/Encoding'}
+        value: {description: 'A string is stored as text, null as a tombstone, and any other JSON value as compact JSON text.'}
+        json: {description: The value as any JSON document.}
+        encoding: {$ref: '#/components/schemas/Encoding'}
+        headers:
+          type: array
+          items: {$ref: '#/components/schemas/Header'}
+        partition: {type: integer, format: int32, minimum: 0, maximum: 2147483647}
+    Schedule:
+      type: object
+      description: A schedule's settings, which `ScheduleSettings` describes, and its runs.
+      required: [name, cron, timezone, topic, missed, paused, created_at, next_runs, last_runs]
+      properties:
+        name: {type: string}
+        cron: {type: string}
+        timezone: {type: string}
+        topic: {type: string}
+        record:
+          $ref: '#/components/schemas/ScheduleRecord'
+          description: Absent in a list, and for a user who has not supplied it and may not read the topic.
+        missed: {type: string}
+        paused: {type: boolean}
+        owner:
+          type: string
+          description: The user who last changed the schedule, and whose current permissions and quota apply to its writes.
+        created_at: {type: string, format: date-time}
+        next_runs:
+          type: array
+          items: {type: string, format: date-time}
+          description: The next five due times, or one in a list, with the offset of `timezone`. Empty while paused.
+        last_runs:
+          type: array
+          items: {$ref: '#/components/schemas/ScheduleRun'}
+          description: The last five runs, or one in a list, newest first.
+        error: {type: string, description: Why a due record cannot be written. Absent unless the schedule is failing.}
+        error_since: {type: string, format: date-time}
+    ScheduleRun:
+      type: object
+      description: A record that a schedule has written.
+      required: [due_at, written_at, topic, partition, offset]
+      properties:
+        due_at: {type: string, format: date-time}
+        written_at: {type: string, format: date-time}
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        offset: {$ref: '#/components/schemas/Offset'}
+        manual: {type: boolean, description: True if a user has started the run.}
+        skipped: {type: integer, format: int64, description: The number of due times before this one that were missed and not written.}
+    ScheduleList:
+      type: object
+      required: [schedules]
+      properties:
+        schedules:
+          type: array
+          items: {$ref: '#/components/schemas/Schedule'}
+        next_page_token:
+          type: string
+          description: Pass as `page_token` to get the next page. Absent on the last page.
+    MirrorSettings:
+      type: object
+      additionalProperties: false
+      required: [source, topics]
+      properties:
+        source:
+          type: array
+          items: {type: string}
+          description: Kafka bootstrap addresses as HOST:PORT. The nodes must allow them and all advertised brokers with `--mirror-allow`.
+        topics:
+          type: array
+          items: {type: string}
+          description: Names of the topics to copy, in which `*` matches anything. Internal topics are never copied.
+        exclude_topics:
+          type: array
+          items: {type: string}
+          description: Names or patterns of topics to omit.
+        groups:
+          type: [array, 'null']
+          items: {type: string}
+          description: Names or patterns of the consumer groups whose offsets are copied. Defaults to all. An empty list selects none.
+        schemas: {type: string, description: The URL of a schema registry whose schemas are imported with their IDs.}
+        acls: {type: boolean, description: Copy the ACLs of the mirrored topics and groups.}
+        replication_factor: {type: integer, format: int32, description: The number of local replicas. Defaults to the node's default.}
+        configs:
+          type: object
+          additionalProperties: {type: string}
+          description: Topic configs that override those of the source.
+        throttle: {type: integer, format: int64, description: 'A limit in bytes per second, at least 1024. 0 means no limit.'}
+        adopt: {type: boolean, description: 'Continue existing local topics that match the source, as in a failback.'}
+        allow_plaintext: {type: boolean, description: Allow logins without TLS.}
+        source_tls: {type: boolean, description: Connect to the brokers with TLS. `source_ca` and `source_cert` imply it.}
+        source_mechanism: {type: string, description: '`PLAIN`, `SCRAM-SHA-256` or `SCRAM-SHA-512`, which is the default with a user.'}
+        source_user: {type: string, description: The user name for the brokers.}
+        source_password: {type: string, writeOnly: true, description: The password of `source_user`. It is never returned.}
+        source_ca: {type: string, description: The CA certificates of the brokers as PEM. Defaults to the system's CAs.}
+        source_cert: {type: string, description: A client certificate for the brokers as PEM.}
+        source_key: {type: string, writeOnly: true, description: The private key of `source_cert` as PEM. It is never returned.}
+        schemas_user: {type: string, description: The user name for the registry.}
+        schemas_password: {type: string, writeOnly: true, description: The password of `schemas_user`. It is never returned.}
+        schemas_ca: {type: string, description: The CA certificates of the registry as PEM. Defaults to the system's CAs.}
+        schemas_cert: {type: string, description: A client certificate for the registry as PEM.}
+        schemas_key: {type: string, writeOnly: true, description: The private key of `schemas_cert` as PEM. It is never returned.}
+    MirrorList:
+      type: object
+      required: [mirrors]
+      properties:
+        mirrors:
+          type: array
+          items: {$ref: '#/components/schemas/Mirror'}
+    Mirror:
+      type: object
+      required: [name, state, settings, created_at, topic_count, stopped_partitions, lag_records, lag_seconds, sync]
+      properties:
+        name: {type: string}
+        state: {type: string, description: '`mirroring`, `paused`, `promoting` or `promoted`.'}
+        settings: {$ref: '#/components/schemas/MirrorSettings'}
+        created_at: {type: string, format: date-time}
+        source_cluster_id: {type: string}
+        error: {type: string, description: 'A failure that is being retried, or why the mirror is paused.'}
+        topic_count: {type: integer, format: int32}
+        stopped_partitions: {type: integer, format: int32}
+        lag_records: {type: integer, format: int64, description: The offsets between the local and the source's high watermark.}
+        lag_seconds: {type: number, format: double, description: How far the copy is behind the source.}
+        sync:
+          type: array
+          items: {$ref: '#/components/schemas/MirrorSync'}
+        promotion: {$ref: '#/components/schemas/MirrorPromotion'}
+        topics:
+          type: array
+          items: {$ref: '#/components/schemas/MirrorTopic'}
+          description: Absent in a list.
+    MirrorSync:
+      type: object
+      description: The synchronization of one kind of metadata.
+      required: [kind, count]
+      properties:
+        kind: {type: string, description: '`topics`, `groups`, `schemas` or `acls`.'}
+        synced_at: {type: string, format: date-time, description: The time of the last success. Absent before the first.}
+        count: {type: integer, format: int32, description: 'The number of topics, groups, schema versions or ACLs.'}
+        error: {type: string, description: Why the last attempt failed.}
+        skipped:
+          type: array
+          items: {type: string}
+          description: What was not copied, each with its reason.
+    MirrorTopic:
+      type: object
+      required: [name, state, lag_records, lag_seconds, partitions]
+      properties:
+        name: {type: string}
+        state: {type: string, description: '`mirroring`, `paused`, `stopped`, `promoting` or `promoted`.'}
+        reason: {$ref: '#/components/schemas/MirrorReason'}
+        detail: {type: string, description: Explains the reason of the topic or of its first stopped partition.}
+        lag_records: {type: integer, format: int64, description: The offsets between the local and the source's high watermark.}
+        lag_seconds: {type: number, format: double, description: How far the copy is behind the source.}
+        skipped_configs:
+          type: array
+          items: {type: string}
+          description: Configs of the source that were not copied, as NAME=VALUE.
+        partitions:
+          type: array
+          items: {$ref: '#/components/schemas/MirrorPartition'}
+    MirrorPartition:
+      type: object
+      required: [partition, local_end, source_end, state, lag_records, lag_seconds]
+      properties:
+        partition: {type: integer, format: int32}
+        local_end: {type: integer, format: int64, description: 'The local high watermark, or -1 if it is unknown.'}
+        source_end: {type: integer, format: int64, description: 'The last known high watermark of the source, or -1.'}
+        source_seen_at: {type: string, format: date-time, description: When `source_end` was last confirmed.}
+        state: {type: string, description: '`mirroring`, `paused`, `stopped`, `promoting` or `promoted`.'}
+        reason: {$ref: '#/components/schemas/MirrorReason'}
+        detail: {type: string, description: 'Explains the reason, or a failure that is being retried.'}
+        lag_records: {type: integer, format: int64, description: The offsets between the local and the source's high watermark.}
+        lag_seconds: {type: number, format: double, description: How far the copy is behind the source.}
+        lost:
+          type: array
+          items: {$ref: '#/components/schemas/MirrorRange'}
+          description: Offsets that the source deleted before they were copied.
+        needs_verify:
+          type: boolean
+          description: Tombstones may be missing, so a planned promotion requires a successful verification.
+    MirrorReason:
+      type: string
+      description: >-
+        Why copying has stopped: `gap` (the source deleted records that were not copied), `diverged` (the source has other
+        records), `bad_batch` (a batch is corrupt or too large), `topic_exists` (a local topic has the name), `create_failed`
+        (the local topic cannot be created yet), `source_deleted`, or `source_replaced` (the topic or cluster has a new ID).
+        A promoted topic has `source_written` if its source has received records since the promotion.
+    MirrorRange:
+      type: object
+      required: [from, to]
+      properties:
+        from: {type: integer, format: int64, description: The first offset.}
+        to: {type: integer, format: int64, description: The offset after the last one.}
+    MirrorTopicPatterns:
+      type: array
+      minItems: 1
+      items: {type: string}
+      description: Names of topics, in which `*` matches anything. Omit it to select the whole mirror.
+    MirrorSelection:
+      type: object
+      additionalProperties: false
+      properties:
+        topics: {$ref: '#/components/schemas/MirrorTopicPatterns'}
+    MirrorResume:
+      type: object
+      additionalProperties: false
+      properties:
+        topics: {$ref: '#/components/schemas/MirrorTopicPatterns'}
+        skip_gap: {type: boolean, description: 'Continue after records that the source has deleted, and record the lost range.'}
+    MirrorPromote:
+      type: object
+      additionalProperties: false
+      properties:
+        topics: {$ref: '#/components/schemas/MirrorTopicPatterns'}
+        force: {type: boolean, description: Do not wait for the source. Records that are not copied yet will be missing.}
+        dry_run: {type: boolean, description: Only return the current blockers or the report.}
+        quiet_for_ms:
+          type: integer
+          format: int64
+          minimum: 0
+          maximum: 86400000
+          description: How long the source must have had no writes. Defaults to 10000.
+        timeout_ms:
+          type: integer
+          format: int64
+          minimum: 1
+          maximum: 86400000
+          description: How long a planned promotion may wait. Defaults to 300000.
+    MirrorPromotion:
+      type: object
+      description: The progress or the report of a promotion. A mirror shows its latest one.
+      required: [id, state, force, topics, started_at]
+      properties:
+        id: {type: integer, format: int64, description: Counts the promotions of the mirror. 0 for a dry run.}
+        state: {type: string, description: '`running`, `complete`, `failed` or `dry_run`.'}
+        force: {type: boolean}
+        topics:
+          type: array
+          items: {type: string}
+          description: The topics that are promoted.
+        started_at: {type: string, format: date-time}
+        ended_at: {type: string, format: date-time}
+        blockers:
+          type: array
+          items: {type: string}
+          description: What a planned promotion waits for, or why it has failed.
+        warnings:
+          type: array
+          items: {type: string}
+          description: What may be missing.
+        clamped_groups:
+          type: array
+          items: {type: string}
+          description: Groups whose offsets at the source were beyond the local log.
+        schemas_synced_at: {type: string, format: date-time, description: The time of the last schema import.}
+        partitions:
+          type: array
+          items: {$ref: '#/components/schemas/MirrorPromotedPartition'}
+          description: Includes those of earlier forced promotions. Absent in a list of mirrors.
+    MirrorPromotedPartition:
+      type: object
+      required: [topic, partition, local_end, source_end, missing]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        local_end: {type: integer, format: int64, description: 'The local high watermark, or -1 if it is unknown.'}
+        source_end: {type: integer, format: int64, description: 'The last known high watermark of the source, or -1.'}
+        source_seen_at: {type: string, format: date-time, description: When `source_end` was last confirmed.}
+        missing: {type: integer, format: int64, description: The offsets that the source is known to have had beyond `local_end`.}
+    MirrorVerifyLine:
+      type: object
+      description: The result of a partition, or an object with only `heartbeat`, `end` or `error`.
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        result: {type: string, description: '`equal`, `different`, or `failed` if the partition could not be compared.'}
+        from: {type: integer, format: int64, description: The first offset that both sides hold.}
+        to: {type: integer, format: int64, description: The offset after the last one that both sides hold.}
+        records:
+          type: integer
+          format: int64
+          description: The number of local records in the range, or for a compacted topic that of its keys with a value.
+        compacted: {type: boolean}
+        sha256: {type: string, description: 'The checksum of the records, if they are equal and not compacted.'}
+        offset: {type: integer, format: int64, description: The offset of the first difference.}
+        detail: {type: string, description: Explains the difference or the failure.}
+        heartbeat: {$ref: '#/components/schemas/MirrorVerifySummary'}
+        end: {$ref: '#/components/schemas/MirrorVerifySummary'}
+        error: {$ref: '#/components/schemas/Problem'}
+    MirrorVerifySummary:
+      type: object
+      description: The number of results so far, in total and of each kind.
+      required: [partitions, equal, different, failed]
+      properties:
+        partitions: {type: integer, format: int32}
+        equal: {type: integer, format: int32}
+        different: {type: integer, format: int32}
+        failed: {type: integer, format: int32}
     Cluster:
       type: object
       required:
@@ -6144,7 +8709,9 @@ components:
         index:
           type: integer
           format: int64
-          description: The index of the invalid record in a transaction or in a batch that uses schemas, starting at 0.
+          description: The index of the invalid record in a transaction, a batch or an array of events, starting at 0.
+        written: {type: integer, format: int64, description: 'The number of records that a failed upload has stored. If it is not 0, `outcome` is `unknown`.'}
+        failed: {type: integer, format: int64, description: 'The number of errors in a failed upload. Records after an error that stopped it are not counted.'}
         parameter: {type: string, description: The name of the invalid parameter.}
         current_offset:
           type: integer
@@ -6189,9 +8756,21 @@ components:
         - invalid_receipt
         - name_in_use
         - too_many_queues
+        - job_state
+        - push_not_configured
+        - unknown_schedule
+        - schedule_exists
+        - too_many_schedules
         - not_upgraded
         - lock_expired
         - queue_exists
+        - invalid_mirror
+        - unknown_mirror
+        - mirrored_topic
+        - mirror_active
+        - promotion_blocked
+        - mirror_exists
+        - source_unavailable
         - invalid_schema
         - schema_not_found
         - corrupt_batch
@@ -6202,6 +8781,7 @@ components:
         - transactional_batch
         - unauthenticated
         - invalid_credentials
+        - invalid_signature
         - credentials_expired
         - forbidden
         - weak_password
@@ -6241,10 +8821,14 @@ components:
         - acknowledged
         - in_progress
         - in_transaction
+        - unknown_restore_point
         - unknown_transaction
         - node_state
         - cluster_not_empty
         - not_restoring
+        - unusable_restore_point
+        - object_store_not_configured
+        - object_store_taken
         - offset_trimmed
         - offset_conflict
         - fenced
@@ -6270,6 +8854,7 @@ components:
         - coordinator_unavailable
         - coordinator_loading
         - group_rebalancing
+        - object_store_unavailable
         - shutting_down
         - not_ready
         - canceled
@@ -6277,6 +8862,112 @@ components:
         - outcome_unknown
         - disk_full
   # Each entry is a row of docs/reference/ERRORS.md (`make docs`).
+    RegistryError:
+      type: object
+      required: [error_code, message]
+      properties:
+        error_code:
+          type: integer
+          format: int32
+          description: The HTTP status, usually followed by two digits that name the cause, such as 40401 for an unknown subject.
+        message: {type: string}
+        trace_id: {type: string, description: 'Of a server error, for searching the log.'}
+    RegistrySchemaRequest:
+      type: object
+      properties:
+        schema:
+          type: string
+          description: >-
+            The text of the schema. A registration with only `metadata` or `ruleSet` uses the subject's latest schema.
+        schemaType: {type: string, description: '`AVRO` (the default), `PROTOBUF` or `JSON`.'}
+        references: {type: array, items: {$ref: '#/components/schemas/RegistryReference'}}
+        metadata: {type: object, additionalProperties: true, description: Stored with the schema.}
+        ruleSet: {type: object, additionalProperties: true, description: 'Stored with the schema, for serializers to run.'}
+        id: {type: integer, format: int32, description: 'The id to use, in the mode `IMPORT`.'}
+        version: {type: integer, format: int32, description: 'The version number to use, in the mode `IMPORT`.'}
+        guid: {type: string, description: 'The GUID to use, in the mode `IMPORT`.'}
+    RegistryReference:
+      type: object
+      required: [name, subject, version]
+      properties:
+        name: {type: string, description: 'The Avro type name, Protobuf import path or JSON Schema URL that the schema uses.'}
+        subject: {type: string}
+        version: {type: integer, format: int32}
+    RegistryRegistered:
+      type: object
+      required: [id, version, guid]
+      properties:
+        id: {type: integer, format: int32}
+        version: {type: integer, format: int32}
+        guid: {type: string}
+    RegistrySchema:
+      type: object
+      description: A schema. `subject` and `version` are absent if it was requested by id or GUID.
+      required: [id, guid, schema]
+      properties:
+        subject: {type: string}
+        version: {type: integer, format: int32}
+        id: {type: integer, format: int32}
+        guid: {type: string}
+        schemaType: {type: string, description: '`PROTOBUF` or `JSON`. Absent for Avro.'}
+        references: {type: array, items: {$ref: '#/components/schemas/RegistryReference'}}
+        metadata: {type: object, additionalProperties: true}
+        ruleSet: {type: object, additionalProperties: true}
+        schema: {type: string, description: The text of the schema.}
+        deleted: {type: boolean, description: The version is soft-deleted.}
+        maxId: {type: integer, format: int32, description: The highest id that the registry has assigned.}
+    RegistrySubjectVersion:
+      type: object
+      required: [subject, version]
+      properties:
+        subject: {type: string}
+        version: {type: integer, format: int32}
+    RegistryContextID:
+      type: object
+      required: [context, id]
+      properties:
+        context: {type: string}
+        id: {type: integer, format: int32}
+    RegistryCompatibility:
+      type: object
+      required: [is_compatible]
+      properties:
+        is_compatible: {type: boolean}
+        messages: {type: array, items: {type: string}}
+    RegistryConfig:
+      type: object
+      description: Other fields are the settings that were stored without being interpreted.
+      additionalProperties: true
+      properties:
+        compatibilityLevel: {type: string, description: See `compatibility` of `RegistryConfigUpdate`.}
+        normalize: {type: boolean}
+    RegistryConfigUpdate:
+      type: object
+      description: A missing field is unchanged. Other fields are stored without being interpreted.
+      additionalProperties: true
+      properties:
+        compatibility:
+          type: string
+          description: >-
+            `BACKWARD` (the default), `BACKWARD_TRANSITIVE`, `FORWARD`, `FORWARD_TRANSITIVE`, `FULL`, `FULL_TRANSITIVE` or
+            `NONE`.
+        normalize: {type: boolean, description: Normalize every schema as the parameter `normalize` does.}
+    RegistryMode:
+      type: object
+      required: [mode]
+      properties:
+        mode: {type: string, description: '`READWRITE` (the default), `READONLY`, `READONLY_OVERRIDE` or `IMPORT`.'}
+    RegistryClusterID:
+      type: object
+      required: [id, scope]
+      properties:
+        id: {type: string}
+        scope: {type: object, additionalProperties: true}
+    RegistryServerVersion:
+      type: object
+      required: [version]
+      properties:
+        version: {type: string}
   x-problems:
     bad_request:
       title: The request is malformed
@@ -6434,12 +9125,18 @@ components:
       retryable: false
       outcome: not_applied
       description: Check the user name and password, or whether the token was revoked.
-    credentials_expired:
-      title: The token or session has expired
+    invalid_signature:
+      title: The signature of the URL is invalid
       status: 401
       retryable: false
       outcome: not_applied
-      description: Log in again, or create a new API token.
+      description: Use the whole signed URL and add parameters with `&`, or request a new one.
+    credentials_expired:
+      title: The token, session or signed URL has expired
+      status: 401
+      retryable: false
+      outcome: not_applied
+      description: Log in again, or create a new API token or signed URL.
     forbidden:
       title: Permission is denied
       status: 403
@@ -6643,12 +9340,30 @@ components:
       retryable: false
       outcome: not_applied
       description: A backup can be restored only into a cluster without topics. Start a new cluster.
+    unusable_restore_point:
+      title: The restore point is damaged or stale
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: Select an earlier point with `at`, or accept stale partitions with `allow_stale`.
+    object_store_not_configured:
+      title: No object store is configured
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: Start the nodes with `--object-store`.
+    object_store_taken:
+      title: Another cluster has taken over the backup
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: The detail names the cluster that was restored with `--attach`, and what to do.
     not_restoring:
       title: No restore is in progress
       status: 409
       retryable: false
       outcome: not_applied
-      description: The cluster or partition is not being restored. Start a restore first.
+      description: The cluster, topic or partition is not being restored. Start a restore first.
     conflict:
       title: The request conflicts with a concurrent change
       status: 409
@@ -6709,6 +9424,12 @@ components:
       description: >-
         An open transaction has written the key, or the previous transaction is still finishing. Retry after it commits
         or aborts.
+    unknown_restore_point:
+      title: No restore point matches
+      status: 404
+      retryable: false
+      outcome: not_applied
+      description: Check the topic's name and the time with `chronik storage points --topic NAME`.
     unknown_transaction:
       title: The transaction does not exist
       status: 404
@@ -6889,6 +9610,12 @@ components:
       retryable: true
       outcome: not_applied
       description: Partitions are being reassigned among the members. Retry.
+    object_store_unavailable:
+      title: The object store is unavailable
+      status: 503
+      retryable: true
+      outcome: not_applied
+      description: The detail names the cause. Test the store with `chronik storage check`, then retry.
     shutting_down:
       title: The node is shutting down
       status: 503
@@ -6927,6 +9654,41 @@ components:
       retryable: false
       outcome: not_applied
       description: Choose another name, or delete the group or queue that has this one.
+    job_state:
+      title: The job's state does not allow this
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: >-
+        The job has ended, or is locked. `detail` names its state. Look it up before you try again.
+    push_not_configured:
+      title: The queue has no push endpoint
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: >-
+        Set the queue's `push.url` first.
+    unknown_schedule:
+      title: The schedule does not exist
+      status: 404
+      retryable: false
+      outcome: not_applied
+      description: >-
+        Check the name, or create the schedule with PUT.
+    schedule_exists:
+      title: The schedule already exists
+      status: 412
+      retryable: false
+      outcome: not_applied
+      description: >-
+        The request had `If-None-Match: *`. Use PATCH to change the schedule.
+    too_many_schedules:
+      title: The cluster has reached its limit of schedules
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: >-
+        Delete schedules that are no longer used.
     too_many_queues:
       title: The cluster has reached its limit of queues
       status: 409
@@ -6951,6 +9713,48 @@ components:
       retryable: false
       outcome: not_applied
       description: The request had `If-None-Match`. To change the existing queue, omit that header, or use PATCH.
+    invalid_mirror:
+      title: The mirror's name or settings are not valid
+      status: 400
+      retryable: false
+      outcome: not_applied
+      description: Correct what `detail` names. The nodes must allow the source's addresses with `--mirror-allow`.
+    unknown_mirror:
+      title: The mirror does not exist
+      status: 404
+      retryable: false
+      outcome: not_applied
+      description: Check the name. `GET /v1/mirrors` lists the mirrors.
+    mirrored_topic:
+      title: The topic is a read-only mirror
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: Send the request to the source cluster, or promote the topic with `chronik mirror promote`.
+    mirror_active:
+      title: The mirror has topics that are not promoted
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: Promote the mirror's topics, and then delete it.
+    promotion_blocked:
+      title: The promotion is blocked
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: Resolve the cause that `detail` names, or promote with `force`, which may lose records.
+    mirror_exists:
+      title: The mirror already exists
+      status: 412
+      retryable: false
+      outcome: not_applied
+      description: The request had `If-None-Match`. To replace the mirror's settings, omit that header.
+    source_unavailable:
+      title: The mirror's source is unavailable
+      status: 503
+      retryable: true
+      outcome: not_applied
+      description: The source is unreachable or rejects the login. Check its address, the TLS settings and the credentials.
     invalid_schema:
       title: A record does not match its schema
       status: 422
