@@ -49,7 +49,7 @@ func (n *Node) TransferController(ctx context.Context, node NodeID) error {
 		if n.Status().Leader == node {
 			return nil
 		}
-		if err := n.runAtController(ctx, adminRequest{Op: opTransfer, Node: node}); err != nil {
+		if err := n.runAtController(ctx, adminRequest{Op: opTransfer, Node: node}); err != nil && n.Status().Leader != node {
 			return fmt.Errorf("transfer controller to node %d: %w", node, err)
 		}
 		select {
@@ -82,6 +82,8 @@ func (n *Node) runAtController(ctx context.Context, a adminRequest) error {
 		switch s := n.Status(); {
 		case s.Controller():
 			err = n.handleAdmin(ctx, a)
+		case s.leader != 0 && requiredTerm(ctx) != 0:
+			return &NotControllerError{Leader: s.Leader}
 		case s.leader != 0 && n.opts.Transport != nil:
 			if addr := n.addr(s.leader); addr != "" {
 				_, err = decodeResponse(n.opts.Transport.Call(ctx, addr, request))

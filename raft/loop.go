@@ -97,6 +97,7 @@ func (n *Node) step(m *pb.Message) {
 			return
 		}
 	}
+	n.confirmations.note(n.status.Load(), m)
 	n.core.Step(m)
 }
 
@@ -111,6 +112,10 @@ func (n *Node) dropSnapshots() {
 }
 
 func (n *Node) propose(p *proposal) {
+	if p.term != 0 && p.term != n.core.State().Term {
+		n.waiters.reject(p, errNotLeader)
+		return
+	}
 	if err := n.disk.CheckSpace(int(max(n.opts.MinFree, 0)) + len(p.cmd)); err != nil {
 		n.waiters.reject(p, err)
 		return

@@ -24,7 +24,6 @@ type Node struct {
 	// imageMu guards image. Only the event loop (Node.run) writes to the image.
 	imageMu sync.RWMutex
 	image   *meta.Image
-	seq     atomic.Uint64 // copy of image.Seq(), so that Propose can read it without taking imageMu
 
 	// Once the event loop has started, only it may use core and disk.
 	core *Core
@@ -54,7 +53,9 @@ type Node struct {
 
 	membership membership
 
-	turns atomic.Uint64 // iterations of the event loop
+	turns         atomic.Uint64 // iterations of the event loop
+	progress      progress
+	confirmations confirmations
 
 	stop   context.CancelFunc
 	ctx    context.Context
@@ -79,6 +80,8 @@ type Status struct {
 	RaftID uint64
 	leader uint64
 	voters []uint64 // raft ids of the voters
+
+	confirmed time.Time // see UnconfirmedFor
 }
 
 // Controller reports whether this node is the controller, that is, the raft leader.
@@ -98,6 +101,8 @@ func Open(ctx context.Context, o Options) (*Node, error) {
 		control:   make(chan func(*Core), 64),
 		ready:     make(chan struct{}),
 		refused:   make(chan error, 1),
+
+		confirmations: confirmations{},
 	}
 	n.leaderChanged.init()
 	n.membersUpdated.init()
@@ -148,7 +153,7 @@ func (n *Node) launch(d *Disk) error {
 		Send:         n.send,
 		Lock:         &n.imageMu,
 		OnApply:      n.onApply,
-		OnResult:     n.waiters.resolve,
+		OnResult:     n.onResult,
 		Logger:       n.opts.Logger,
 		CompactEvery: n.opts.CompactEvery,
 		CompactKeep:  n.opts.CompactKeep,
@@ -160,7 +165,6 @@ func (n *Node) launch(d *Disk) error {
 	n.disk, n.core = d, core
 	n.imageMu.Lock()
 	n.image = core.Image()
-	n.seq.Store(n.image.Seq())
 	n.imageMu.Unlock()
 	n.membersChanged()
 	if voters := core.State().Conf.GetVoters(); len(voters) == 1 && voters[0] == n.id().raftID {
@@ -271,12 +275,17 @@ func (n *Node) publishStatus() {
 			s.Alone = n.opts.Now()
 		}
 	}
+	s.confirmed = n.confirmations.latest(old, s)
+	if s.Applied != old.Applied || s.Applied >= s.LastIndex {
+		n.progress.noteCurrent(time.Now())
+	}
 	n.status.Store(s)
 	wasLeader := old.leader == n.id().raftID && old.leader != 0
 	if wasLeader && st.Role != etcd.StateLeader {
 		n.waiters.failAll(errLeadershipLost)
 	}
 	if old.leader != st.Lead || old.Term != st.Term {
+		n.progress.clearFailures()
 		n.leaderChanged.signal()
 	}
 	if st.Lead != 0 && st.Applied.Term == st.Term && st.Applied.Index >= st.Commit {
@@ -302,9 +311,16 @@ func (n *Node) nodesOf(raftIDs []uint64) []NodeID {
 	return out
 }
 
-// onApply runs on the event loop after entries are applied. It tracks member changes and calls Options.OnApply.
+// onResult runs on the event loop for each applied command.
+func (n *Node) onResult(id meta.ID, r meta.Result) {
+	if !errors.Is(r.Err(), meta.ErrRequestExpired) {
+		n.progress.clearFailures()
+	}
+	n.waiters.resolve(id, r)
+}
+
+// onApply runs on the event loop after entries that have events. It tracks member changes and calls Options.OnApply.
 func (n *Node) onApply(index uint64, events []meta.Event) {
-	n.seq.Store(n.image.Seq())
 	for _, e := range events {
 		switch e.(type) {
 		case meta.MembersChanged, meta.ImageReplaced, meta.ClusterInfoSet:

@@ -16,6 +16,7 @@ import (
 type proposal struct {
 	id   meta.ID
 	cmd  []byte
+	term uint64     // the only term in which it may enter the log; 0: any
 	done chan reply // buffered
 }
 
@@ -109,7 +110,7 @@ func (w *waiters) failAll(err error) {
 //
 // If the state machine rejects the command, the error wraps a sentinel of package meta. After ErrNoController,
 // ErrBusy, ErrDiskFull, ErrClosed or meta.ErrNotAgreed, the command was not applied. After ErrOutcomeUnknown, it
-// may have been applied, or may still be applied later.
+// may have been applied, or may still be applied later. A controller proposes its own decisions with WithTerm.
 func (n *Node) Propose(ctx context.Context, cmd meta.Command) (meta.Result, error) {
 	req := meta.Request{TimeMs: n.opts.Now().UnixMilli()}
 	if _, err := rand.Read(req.ID[:]); err != nil {
@@ -123,7 +124,12 @@ func (n *Node) Propose(ctx context.Context, cmd meta.Command) (meta.Result, erro
 	defer context.AfterFunc(n.calls.join(), cancel)()
 	began := time.Now()
 	r, err := n.proposeWithRetry(ctx, req, cmd)
-	n.opts.Metrics.Proposed(time.Since(began), err == nil || r.Code != 0)
+	took, expired := time.Since(began), errors.Is(err, meta.ErrRequestExpired)
+	decided := err == nil || r.Code != 0 && !expired
+	n.opts.Metrics.Proposed(took, decided)
+	if expired || !decided && took >= slowFailure {
+		n.progress.noteFailure(time.Now())
+	}
 	if err != nil && r.Code != 0 {
 		return r, err // the state machine's error already has enough context
 	}
@@ -188,8 +194,7 @@ func (n *Node) proposeWithRetry(ctx context.Context, req meta.Request, cmd meta.
 		if raw == nil && s.leader != 0 {
 			// Seq shows how old the request is, and a request that is too old to deduplicate is rejected. So set
 			// Seq only once a leader is known. Before that, the local value may be far behind.
-			req.Seq = n.seq.Load()
-			n.View(func(m *meta.Image) { req.Version = m.Version() })
+			n.View(func(m *meta.Image) { req.Seq, req.Version = m.Seq(), m.Version() })
 			if req.Version < meta.Needs(cmd) {
 				return meta.Result{}, meta.ErrNotAgreed
 			}
@@ -244,6 +249,9 @@ var errUncertain = errors.New("no answer")
 
 // proposeOnce proposes locally if this node is the controller, and otherwise forwards to the controller.
 func (n *Node) proposeOnce(ctx context.Context, s Status, id meta.ID, raw []byte) (meta.Result, error) {
+	if err := checkTerm(ctx, s); err != nil {
+		return meta.Result{}, err
+	}
 	switch {
 	case s.Controller():
 		return n.proposeLocal(ctx, id, raw)
@@ -255,7 +263,7 @@ func (n *Node) proposeOnce(ctx context.Context, s Status, id meta.ID, raw []byte
 
 // proposeLocal submits a command to this node's core and waits for the result.
 func (n *Node) proposeLocal(ctx context.Context, id meta.ID, raw []byte) (meta.Result, error) {
-	p := &proposal{id: id, cmd: raw, done: make(chan reply, 1)}
+	p := &proposal{id: id, cmd: raw, term: requiredTerm(ctx), done: make(chan reply, 1)}
 	n.waiters.add(p)
 	select {
 	case n.proposals <- p:

@@ -32,6 +32,15 @@ groups:
           summary: 'The cluster has no controller: failover and metadata changes are not possible.'
           runbook: 'docs/OPERATIONS.md#chroniknocontroller'
           runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniknocontroller'
+      - alert: ChronikMetadataStalled
+        expr: >-
+          chronik_raft_stalled_seconds >= 20 and chronik_raft_has_leader == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: 'The metadata log makes no progress on {{ $labels.instance }}.'
+          runbook: 'docs/OPERATIONS.md#chronikmetadatastalled'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikmetadatastalled'
       - alert: ChronikCorruption
         expr: >-
           increase(chronik_store_corrupt_total[1h]) > 0

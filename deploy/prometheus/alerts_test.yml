@@ -480,6 +480,19 @@ tests:
       - {expr: 'count by (job) (ALERTS{alertname="ChronikNoController",alertstate="firing"})', eval_time: 1m15s, exp_samples: []}
       - {expr: 'count by (job) (ALERTS{alertname="ChronikNoController",alertstate="firing"})', eval_time: 1m30s, exp_samples: [{labels: '{job="over"}', value: 1}]}
 
+  - name: the edge of ChronikMetadataStalled
+    interval: 15s
+    input_series:
+      - {series: 'chronik_raft_stalled_seconds{job="at",instance="a"}', values: '19x24'}
+      - {series: 'chronik_raft_stalled_seconds{job="over",instance="a"}', values: '0x3 20x20'}
+      - {series: 'chronik_raft_stalled_seconds{job="leaderless",instance="a"}', values: '60x24'}
+      - {series: 'chronik_raft_has_leader{job="at",instance="a"}', values: '1x24'}
+      - {series: 'chronik_raft_has_leader{job="over",instance="a"}', values: '1x24'}
+      - {series: 'chronik_raft_has_leader{job="leaderless",instance="a"}', values: '0x24'}
+    promql_expr_test:
+      - {expr: 'count by (job) (ALERTS{alertname="ChronikMetadataStalled",alertstate="firing"})', eval_time: 1m15s, exp_samples: []}
+      - {expr: 'count by (job) (ALERTS{alertname="ChronikMetadataStalled",alertstate="firing"})', eval_time: 1m30s, exp_samples: [{labels: '{job="over"}', value: 1}]}
+
   - name: the edge of ChronikNodeIsolated
     interval: 15s
     input_series:

@@ -9,7 +9,7 @@ import (
 
 // ErrDisconnected means that this node cannot reach the rest of the cluster.
 var ErrDisconnected = errors.New("this node cannot reach the other nodes, or does not receive their metadata: " +
-	"check the network between their peer addresses")
+	"check the network between their peer addresses, and this node's disk")
 
 // A node reports that it is disconnected after failChecks consecutive checks have found that, and
 // recovers after recoverChecks have not. A failover of the controller is over sooner.

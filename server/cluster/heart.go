@@ -61,7 +61,8 @@ func (c *Cluster) Rest() {
 // tell sends one heartbeat, without waiting: a controller that does not answer
 // must not delay the next one, which may go to another.
 func (c *Cluster) tell(ctx context.Context, h controller.Heartbeat) {
-	to := c.o.Metadata.Status().Leader
+	status := c.o.Metadata.Status()
+	to := status.Leader
 	c.heart.Lock()
 	defer c.heart.Unlock()
 	if c.resting {
@@ -75,7 +76,9 @@ func (c *Cluster) tell(ctx context.Context, h controller.Heartbeat) {
 	case 0:
 	case h.Broker:
 		if c.controller.Heard(h) {
-			c.noteAccepted(0)
+			// The controller's metadata is current only as of the last response from a majority.
+			c.heard.Store(new(time.Now().Add(-status.UnconfirmedFor())))
+			c.lag.Store(nil)
 		}
 	default:
 		ctx, cancel := context.WithTimeout(ctx, beatEvery)
@@ -187,6 +190,10 @@ func decodeBeat(b []byte) (h controller.Heartbeat, ok bool) {
 	return h, true
 }
 
+// replaceableAfter is the shortest election timeout. A controller that has been unconfirmed for longer rejects
+// heartbeats, because a node takes an accepted one as proof that its metadata is current.
+const replaceableAfter = 500 * time.Millisecond
+
 // listener takes heartbeats.
 type listener struct {
 	controller *controller.Controller
@@ -197,7 +204,8 @@ type listener struct {
 func (l *listener) Begin(_ context.Context, m peer.Method, payload []byte, reply peer.Reply) func() {
 	h, ok := decodeBeat(payload)
 	accepted := m == methodBeat && ok && l.controller.Heard(h)
-	reply(binary.BigEndian.AppendUint64(nil, l.metadata.Status().Applied), !accepted)
+	status := l.metadata.Status()
+	reply(binary.BigEndian.AppendUint64(nil, status.Applied), !accepted || status.UnconfirmedFor() > replaceableAfter)
 	return nil
 }
 

@@ -55,14 +55,16 @@ type Options struct {
 // it does nothing.
 type Controller struct {
 	o     Options
-	epoch time.Time // of the monotonic clock that Core sees
+	epoch time.Time // when it was created
 	wake  chan struct{}
 
 	elections sync.WaitGroup
 	electing  atomic.Bool
 
-	mu   sync.Mutex
-	core *Core
+	mu    sync.Mutex
+	core  *Core
+	clock sessionClock
+	term  uint64 // in which core last began to lead
 }
 
 // New makes a controller; Run runs it.
@@ -76,11 +78,17 @@ func New(o Options) *Controller {
 	if o.Fenced == nil {
 		o.Fenced = func(string) {}
 	}
-	return &Controller{o: o, epoch: time.Now(), core: NewCore(o.Rules), wake: make(chan struct{}, 1)}
+	now := time.Now()
+	return &Controller{o: o, epoch: now, clock: sessionClock{read: now}, core: NewCore(o.Rules), wake: make(chan struct{}, 1)}
 }
 
-// now is Core's clock: monotonic, so that a clock that jumps fences nobody.
-func (c *Controller) now() int64 { return time.Since(c.epoch).Milliseconds() }
+// now is Core's clock. The caller holds c.mu.
+func (c *Controller) now() int64 {
+	if c.o.Rules.OutlivesTerm {
+		return time.Since(c.epoch).Milliseconds()
+	}
+	return c.clock.advance(time.Now(), c.o.Metadata.Status().UnconfirmedFor())
+}
 
 // Heard takes a heartbeat and tells whether this node is the controller.
 func (c *Controller) Heard(h Heartbeat) bool {
@@ -135,15 +143,20 @@ func (c *Controller) Run(ctx context.Context) {
 	defer c.elections.Wait()
 	for {
 		changed := c.o.Metadata.Changed()
-		if c.leads() {
+		status := c.o.Metadata.Status()
+		if c.leads(status) {
 			c.o.Leads()
-			c.o.Logger.Info("this node is the controller", "term", c.o.Metadata.Status().Term)
+			c.o.Logger.Info("this node is the controller", "term", status.Term)
 			probes.Go(func() { c.probeAll(ctx) })
 		}
 		for _, id := range c.doubted() {
 			probes.Go(func() { c.Hungup(ctx, id) })
 		}
-		c.act(ctx)
+		if c.o.Rules.OutlivesTerm {
+			c.act(ctx)
+		} else {
+			c.act(raft.WithTerm(ctx, status.Term))
+		}
 		t.Stop()
 		if c.o.Metadata.Status().Controller() { // another node has nothing to look at
 			t.Reset(tick)
@@ -159,15 +172,15 @@ func (c *Controller) Run(ctx context.Context) {
 }
 
 // leads follows the metadata group's leadership; it reports a new one.
-func (c *Controller) leads() (begun bool) {
-	leading := c.o.Metadata.Status().Controller()
+func (c *Controller) leads(status raft.Status) (begun bool) {
+	leading := status.Controller()
 	c.o.Metadata.View(func(img *meta.Image) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		switch {
-		case leading && !c.core.Leading():
+		case leading && (!c.core.Leading() || c.term != status.Term):
 			c.core.Lead(c.now(), img)
-			begun = true
+			c.term, begun = status.Term, true
 		case !leading:
 			c.core.Resign()
 		}
@@ -223,14 +236,15 @@ func (c *Controller) act(ctx context.Context) {
 			c.handOver(ctx, cmd)
 			return
 		}
-		if err := c.propose(ctx, cmd); err != nil {
+		index, err := c.propose(ctx, cmd)
+		if err != nil {
 			c.failed(cmd, err)
 			return
 		}
 		if f, ok := cmd.(*meta.FenceBroker); ok {
 			cause := c.cause(f)
 			c.o.Fenced(cause)
-			c.o.Logger.Warn("broker fenced", "broker", f.ID, "broker_epoch", f.Epoch, "cause", cause)
+			c.o.Logger.Warn("broker fenced", "broker", f.ID, "broker_epoch", f.Epoch, "cause", cause, "index", index)
 		}
 		if e, ok := cmd.(*meta.SetEntry); ok && e.Space == meta.FullSpace {
 			if e.Delete {
@@ -299,7 +313,7 @@ func (c *Controller) handOver(ctx context.Context, cmd meta.Command) {
 	c.setHandingOver(true)
 	c.elections.Go(func() {
 		defer c.electing.Store(false)
-		if err := c.propose(ctx, cmd); err != nil {
+		if _, err := c.propose(ctx, cmd); err != nil {
 			c.failed(cmd, err)
 		}
 		c.setHandingOver(false)
@@ -323,8 +337,8 @@ func (c *Controller) cause(f *meta.FenceBroker) string {
 	return "silent"
 }
 
-// propose repeats a command that visits many partitions until it is through.
-func (c *Controller) propose(ctx context.Context, cmd meta.Command) error {
+// propose repeats a command that visits many partitions until it is complete, and returns its last log index.
+func (c *Controller) propose(ctx context.Context, cmd meta.Command) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	for {
@@ -336,7 +350,7 @@ func (c *Controller) propose(ctx context.Context, cmd meta.Command) error {
 			err = r.Err()
 		}
 		if err != nil || !r.More {
-			return err
+			return r.Index, err
 		}
 	}
 }

@@ -15,7 +15,8 @@
 // connection closes or a node has been silent for a while. A new controller probes
 // all addresses, and waits a whole session before it fences a silent node. Fencing
 // too early costs a leader change but never a record, because leader epochs protect
-// the data, not these timeouts.
+// the data, not these timeouts. Sessions do not age while the controller is paused or
+// has no majority, and a command applies only in the term in which it was decided.
 //
 // # Full disks
 //
@@ -47,6 +48,8 @@ type Rules struct {
 	// SpaceMs is how long a broker whose disk was full has to have space before
 	// it leads again, as long as others have some.
 	SpaceMs int64
+	// OutlivesTerm lets a controller decide and propose after it was replaced, to check that tests then fail.
+	OutlivesTerm bool
 }
 
 // DefaultRules are a session of 1.5 s, doubts after two heartbeats that did not

@@ -25,7 +25,7 @@ func (c *Controller) noteDown(ctx context.Context) {
 		}
 	})
 	for _, cmd := range notes {
-		if c.propose(ctx, cmd) != nil {
+		if _, err := c.propose(ctx, cmd); err != nil {
 			return
 		}
 	}

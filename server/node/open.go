@@ -197,6 +197,9 @@ var (
 	errUnrecoverable = errors.New("the node has failed and is stopping")
 )
 
+// metadataStallLimit leaves time for one command on disks whose syncs take seconds.
+const metadataStallLimit = 20 * time.Second
+
 // checks are the node's readiness, by name.
 func (n *Node) checks() []api.Check {
 	list := []api.Check{{Name: "started"}, {Name: "metadata"}, {Name: "disk"}, {Name: "progress"}, {Name: "replicas"}, {Name: "peers"}}
@@ -214,6 +217,8 @@ func (n *Node) checks() []api.Check {
 		if err := n.raft.Waiting(); err != nil {
 			list[1].Err = fmt.Errorf("%w: %w", errNoController, err)
 		}
+	} else if stalled := n.raft.StalledFor(); stalled >= metadataStallLimit {
+		list[1].Err = fmt.Errorf("the metadata log has made no progress for %v: check the disks of the voters", stalled.Round(time.Second))
 	}
 	if n.store.DiskFull() {
 		list[2].Err = errDiskFull
@@ -228,6 +233,7 @@ func (n *Node) checks() []api.Check {
 func (n *Node) state() telemetry.State {
 	s := n.broker.State()
 	s.Ready, s.Uptime = n.ready.Load() && !n.fatal.Load(), time.Since(n.started)
+	s.RaftStalled = n.raft.StalledFor()
 	s.PeerConnections = n.peers.endpoint.Accepted()
 	return s
 }

@@ -58,7 +58,7 @@ func newMetadata() metadata {
 		propose: newTimeHistogram("chronik_raft_propose_seconds",
 			"Time from proposing a metadata command on this node to its result, including rejections."),
 		failed: newCounter("chronik_raft_propose_failures_total",
-			"Metadata commands that got no result: no controller, no majority, or a timeout."),
+			"Metadata commands that got no result: no controller, no majority, a timeout, or outdated metadata on this node."),
 		snapshots: newCounter("chronik_raft_snapshots_installed_total",
 			"Metadata snapshots that this node installed because it was too far behind."),
 	}

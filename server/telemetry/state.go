@@ -23,6 +23,7 @@ type State struct {
 	Brokers, BrokersFenced            int
 	RaftTerm, RaftCommit, RaftApplied uint64
 	RaftLast                          uint64
+	RaftStalled                       time.Duration
 	RaftVoters, RaftLearners          int
 	RaftLed                           bool  // a controller is known
 	Controller                        bool  // this node is the controller
@@ -153,6 +154,8 @@ func (c *StateCollector) addRaft() {
 		func(s *State) float64 { return float64(s.RaftLearners) })
 	c.add("chronik_raft_has_leader", "1 while this node is in contact with a controller.",
 		func(s *State) float64 { return truth(s.RaftLed) })
+	c.add("chronik_raft_stalled_seconds", "Time for which the metadata log has had work on this node and has finished none.",
+		func(s *State) float64 { return s.RaftStalled.Truncate(time.Second).Seconds() })
 	c.add("chronik_controller", "1 on the controller.", func(s *State) float64 { return truth(s.Controller) })
 }
 

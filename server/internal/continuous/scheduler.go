@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/internal/format"
@@ -57,10 +58,7 @@ type pointRequest struct {
 	err   error
 }
 
-func (s *Service) controls(term uint64) bool {
-	status := s.meta.Status()
-	return status.Controller() && status.Term == term
-}
+func (s *Service) controls(term uint64) bool { return s.meta.Status().Controls(term) }
 
 func (c *scheduler) current() bool {
 	return c.controls(c.term) && c.state().directory(c.o.ClusterID) == c.store.Name()
@@ -72,7 +70,7 @@ func (s *Service) control() {
 	for ok := true; ok; ok = retry.Sleep(s.ctx, pollInterval) {
 		if term := s.meta.Status().Term; s.controls(term) {
 			c := &scheduler{Service: s, term: term, store: s.directory(), wake: make(chan struct{}, 1)}
-			ctx, stop := retry.While(s.ctx, pollInterval, c.current, errDeposed)
+			ctx, stop := retry.While(raft.WithTerm(s.ctx, term), pollInterval, c.current, errDeposed)
 			var restores sync.WaitGroup
 			restores.Go(func() { s.restores.Run(ctx) })
 			c.run(ctx)

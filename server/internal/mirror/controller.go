@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/schemasync"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
@@ -33,6 +34,7 @@ type runner struct {
 	name     string
 	id       uuid.UUID
 	revision int64
+	term     uint64 // of the controller
 	state    *syncState
 	stop     func()
 
@@ -48,9 +50,10 @@ func (s *Service) supervise() {
 	var cleanedVersion uint64
 	for {
 		changed, c := s.meta.Changed(), s.catalog.Load()
-		controls := s.ctx.Err() == nil && s.meta.Status().Controller()
+		status := s.meta.Status()
+		controls := s.ctx.Err() == nil && status.Controller()
 		for id, r := range runners {
-			if m := c.Mirrors[r.name]; !controls || m == nil || m.ID != id || m.Revision != r.revision {
+			if m := c.Mirrors[r.name]; !controls || r.term != status.Term || m == nil || m.ID != id || m.Revision != r.revision {
 				r.stop()
 				delete(runners, id)
 			}
@@ -61,12 +64,12 @@ func (s *Service) supervise() {
 		}
 		for _, m := range c.Mirrors {
 			if controls && runners[m.ID] == nil {
-				runners[m.ID] = s.startRunner(m)
+				runners[m.ID] = s.startRunner(m, status.Term)
 			}
 		}
 		if controls && c.Version != 0 && (c.Version != cleanedVersion || time.Since(cleaned) > s.o.Interval) {
 			cleaned, cleanedVersion = time.Now(), c.Version
-			if err := s.cleanUp(); err != nil && s.ctx.Err() == nil {
+			if err := s.cleanUp(raft.WithTerm(s.ctx, status.Term)); err != nil && s.ctx.Err() == nil {
 				s.o.Logger.Warn("the cleanup after a mirror has failed; it will be retried", "error", err)
 			}
 		}
@@ -95,11 +98,11 @@ func (s *Service) keepSyncStates(c *catalog.Catalog, controls bool) {
 	maps.DeleteFunc(s.syncs, func(id uuid.UUID, _ *syncState) bool { return !kept[id] })
 }
 
-func (s *Service) startRunner(m *catalog.Mirror) *runner {
+func (s *Service) startRunner(m *catalog.Mirror, term uint64) *runner {
 	s.mu.Lock()
-	r := &runner{Service: s, name: m.Name, id: m.ID, revision: m.Revision, state: s.syncs[m.ID]}
+	r := &runner{Service: s, name: m.Name, id: m.ID, revision: m.Revision, term: term, state: s.syncs[m.ID]}
 	s.mu.Unlock()
-	ctx, cancel := context.WithCancel(s.ctx)
+	ctx, cancel := context.WithCancel(raft.WithTerm(s.ctx, term))
 	var wg sync.WaitGroup
 	r.stop = func() { cancel(); wg.Wait() }
 	wg.Go(func() {
@@ -146,7 +149,7 @@ func (r *runner) own(c *catalog.Catalog) (*catalog.Mirror, error) {
 func (r *runner) confirm(ctx context.Context) (*catalog.Mirror, error) {
 	if err := cmp.Or(r.meta.AwaitCommitted(ctx), r.meta.AwaitApplied(ctx)); err != nil {
 		return nil, err
-	} else if !r.meta.Status().Controller() {
+	} else if !r.meta.Status().Controls(r.term) {
 		return nil, errSuperseded
 	}
 	return r.mirror()
@@ -155,7 +158,7 @@ func (r *runner) confirm(ctx context.Context) (*catalog.Mirror, error) {
 // update changes the mirror, unless a request has changed it since the runner started.
 func (r *runner) update(ctx context.Context, change func(*catalog.Mirror) error) error {
 	return r.catalog.Update(ctx, func(c *catalog.Catalog) error {
-		if _, err := r.own(c); err != nil || !r.meta.Status().Controller() {
+		if _, err := r.own(c); err != nil || !r.meta.Status().Controls(r.term) {
 			return errSuperseded
 		}
 		return change(c.Edit(r.name))
@@ -163,8 +166,8 @@ func (r *runner) update(ctx context.Context, change func(*catalog.Mirror) error)
 }
 
 // cleanUp undoes what a deleted or changed mirror has left behind.
-func (s *Service) cleanUp() error {
-	ctx, cancel := context.WithTimeout(s.ctx, choreTimeout)
+func (s *Service) cleanUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, choreTimeout)
 	defer cancel()
 	topics := s.replicas.Cache().All() // first, because a mirror exists before its topics
 	c := s.catalog.Load()

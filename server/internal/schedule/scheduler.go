@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/server/internal/metalog"
 	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/internal/schedulespec"
@@ -30,16 +31,19 @@ const (
 // supervise runs a scheduler while this node is the controller.
 func (s *Service) supervise(ctx context.Context) {
 	for ok := true; ok; ok = retry.Sleep(ctx, poll) {
-		if !s.mayRun() {
+		term := s.meta.Status().Term
+		if !s.mayRun(term) {
 			continue
 		}
-		if err := s.runScheduler(ctx); err != nil && ctx.Err() == nil && s.mayRun() {
+		if err := s.runScheduler(ctx, term); err != nil && ctx.Err() == nil && s.mayRun(term) {
 			s.warnings.Do(func() { s.o.Logger.Warn("running schedules failed; retrying", "error", err) })
 		}
 	}
 }
 
-func (s *Service) mayRun() bool { return s.meta.Status().Controller() && !s.meta.RestoreInProgress() }
+func (s *Service) mayRun(term uint64) bool {
+	return s.meta.Status().Controls(term) && !s.meta.RestoreInProgress()
+}
 
 // scheduler decides when to start attempts. Only its loop uses its fields, except for inbox and restored.
 type scheduler struct {
@@ -97,11 +101,11 @@ func (in *inbox) take() (changed map[string]bool, finished map[*slot]error) {
 }
 
 // runScheduler returns when this node may no longer run schedules, or a change of state has failed.
-func (s *Service) runScheduler(ctx context.Context) error {
+func (s *Service) runScheduler(ctx context.Context, term uint64) error {
 	if err := s.sync(ctx); err != nil { // a new controller may not have applied everything
 		return err
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(raft.WithTerm(ctx, term))
 	defer cancel()
 	group, ctx := errgroup.WithContext(ctx)
 	sc := &scheduler{
@@ -113,17 +117,17 @@ func (s *Service) runScheduler(ctx context.Context) error {
 	s.o.Watch(func(name string) { sc.inbox.add(func() { sc.inbox.changed[name] = true }) })
 	defer s.o.Watch(nil)
 	group.Go(func() error { return sc.writer.run(ctx) })
-	sc.loop(ctx)
+	sc.loop(ctx, term)
 	cancel()
 	s.metrics.schedules.Set(0)
 	s.metrics.failing.Set(0)
 	return group.Wait()
 }
 
-func (sc *scheduler) loop(ctx context.Context) {
+func (sc *scheduler) loop(ctx context.Context, term uint64) {
 	timer := time.NewTimer(poll)
 	defer timer.Stop()
-	for ctx.Err() == nil && sc.mayRun() {
+	for ctx.Err() == nil && sc.mayRun(term) {
 		var clockMoved <-chan struct{}
 		if sc.o.ClockMoved != nil {
 			clockMoved = sc.o.ClockMoved()

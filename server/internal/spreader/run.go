@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metalog"
@@ -34,6 +35,7 @@ const (
 // before it plans again, because only whole plans are sure to converge.
 type spreadRun struct {
 	version uint64        // of the request
+	term    uint64        // of the controller that planned the moves
 	nodes   []spread.Node // that the moves were planned for
 	moves   []spread.Move // not started yet
 	retries int
@@ -45,9 +47,10 @@ func (sp *Spreader) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		var r spreadRequest
 		sp.meta.View(func(img *meta.Image) { r = readSpreadRequest(img) })
-		controller := r.version != 0 && sp.meta.Status().Leader == sp.o.Node
-		if !controller || r.version != run.version {
-			run = spreadRun{version: r.version}
+		status := sp.meta.Status()
+		controller := r.version != 0 && status.Leader == sp.o.Node
+		if !controller || r.version != run.version || status.Term != run.term {
+			run = spreadRun{version: r.version, term: status.Term}
 		}
 		switch {
 		case r.version == 0:
@@ -55,7 +58,7 @@ func (sp *Spreader) Run(ctx context.Context) {
 		case !controller:
 			retry.Sleep(ctx, spreadRetry)
 		default:
-			pause, err := sp.advanceSpread(ctx, r, &run)
+			pause, err := sp.advanceSpread(raft.WithTerm(ctx, run.term), r, &run)
 			if err != nil && ctx.Err() == nil {
 				sp.o.Logger.Warn("spreading replicas failed; retrying", "error", err)
 				pause = spreadRetry

@@ -170,6 +170,7 @@ func (r *run) smallLimits(changes ...func(*node.Tuning)) servertest.Option {
 		},
 		Controller: func(rules *controller.Rules) {
 			rules.SessionMs, rules.DoubtMs, rules.CareMs, rules.SpaceMs = 900, 400, 100, 300
+			rules.OutlivesTerm = mutations()[r.plan.mutation].outlivesTerm
 		},
 		StaleAfter:             500 * time.Millisecond,
 		SweepIgnoresChains:     mutations()[r.plan.mutation].sweepIgnoresChains,

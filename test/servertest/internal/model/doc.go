@@ -16,7 +16,7 @@
 //	                    topicrestore_test.go, tiering_test.go, signed_test.go, control_test.go,
 //	                    ratelimit_test.go and schedules_test.go
 //	faults_test.go      the table of faults; those of the network are in cuts_test.go,
-//	                    and those of disks in disks_test.go
+//	                    those of disks in disks_test.go, and that of the controller in controller_test.go
 //	standby_test.go     a second cluster that mirrors the first, its faults and its writers;
 //	                    promotion_test.go and rewrite_test.go end the mirroring, and
 //	                    mirrored_test.go compares the two clusters

@@ -32,6 +32,7 @@ func faults() map[string]fault {
 		"clock-jump":    clockJump,
 		"full-disk":     fullDisk,
 		"metadata-disk": failMetadataDisk,
+		"controller":    hangController,
 		"stale-logs":    staleLogs,
 		"stale-disk":    staleDisk,
 		"empty-disk":    damageDisk((*servertest.Node).RemoveDataDir),

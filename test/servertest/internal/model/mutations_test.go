@@ -15,7 +15,7 @@ import (
 type mutation struct {
 	queue.Mutation
 	broker                                     server.Mutation
-	omitsScheduleKey                           bool
+	omitsScheduleKey, outlivesTerm             bool
 	sweepIgnoresChains, restoreSkipsPartitions bool
 	mirror                                     func(*node.Tuning)
 	mirrorPlan                                 *mirrorPlan // replaces the seed's, so that a short run shows the mutation
@@ -40,6 +40,7 @@ func mutations() map[string]mutation {
 		"attaches-too-little":    {broker: server.Mutation{AttachesTooLittle: true}, operations: "restore-point,tiering", violation: "attached point"},
 		"restores-one-partition": {restoreSkipsPartitions: true, operations: "append,topic-restore", violation: "restored topic copy-"},
 
+		"outlives-term":     {outlivesTerm: true, operations: "append", faults: "controller", violation: "decided by a replaced controller"},
 		"repeats-due-times": {omitsScheduleKey: true, operations: "schedule", faults: "crash-all", violation: "applied twice"},
 
 		"mirrors-aborted": ofMirrors(func(t *node.Tuning) { t.MirrorMutation.KeepsAborted = true },
