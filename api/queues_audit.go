@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"strings"
@@ -73,6 +74,7 @@ func auditedSettings(s *queue.Settings) []auditedSetting {
 		concealed("push.authorization", p.Authorization, "(set)"), concealed("push.secret", p.Secret, "(new)"),
 		concealed("push.owner", p.Owner, p.Owner), concealed("push.value", pushValue(&p), pushValue(&p)),
 		concealed("push.headers", headers, strings.Join(p.Headers.Names(), ",")), concealed("rate_limit", rate, rate),
+		plain("push.content_type", fmt.Sprintf("%q", cmp.Or(p.ContentType, queue.ContentTypeRecord))),
 		concealed("where_owner", whereOwner, whereOwner),
 		concealed("where", where, where), // last, because its text can look like other settings
 	}

@@ -75,6 +75,7 @@ type pushJSON struct {
 	HasAuthorization bool      `json:"has_authorization"`
 	HeaderNames      []string  `json:"header_names,omitempty"`
 	Value            string    `json:"value,omitempty"`
+	ContentType      string    `json:"content_type,omitempty"`
 	Owner            string    `json:"owner,omitempty"`
 	Secret           string    `json:"secret,omitempty"`
 	Error            string    `json:"error,omitempty"`
@@ -102,7 +103,7 @@ func (s *Server) queueJSON(who *auth.Identity, q *queue.Queue, status *queue.Sta
 		out.Push = &pushJSON{
 			URL: p.URL, Concurrency: p.Concurrency, TimeoutMs: p.Timeout.Milliseconds(), HasAuthorization: p.Authorization != "",
 			Owner: p.Owner, Error: status.Push.Error, ErrorSince: deref(unixTime(status.Push.Since)), Probing: status.Push.Probing,
-			Value: pushValue(p), HeaderNames: p.Headers.Names(),
+			Value: pushValue(p), ContentType: p.ContentType, HeaderNames: p.Headers.Names(),
 		}
 	}
 	now := s.now().UnixMilli()

@@ -65,6 +65,7 @@ type pushSettingsJSON struct {
 	TimeoutMs     *int64             `json:"timeout_ms"`
 	Authorization *string            `json:"authorization"`
 	Value         *string            `json:"value"`
+	ContentType   *string            `json:"content_type"`
 	Headers       map[string]*string `json:"headers"`
 	Secret        *string            `json:"secret"`
 	RotateSecret  bool               `json:"rotate_secret"`
@@ -235,6 +236,9 @@ func (c *settingsChange) applyPush(current *queue.Push) (*queue.Push, error) {
 	}
 	decoded, err := parseChoice("push.value", pushRaw, pushDecoded, in.Value)
 	if err != nil {
+		return nil, err
+	}
+	if err := c.applyContentType(&p); err != nil {
 		return nil, err
 	}
 	previousURL := p.URL

@@ -48,6 +48,22 @@ func parseSecret(text string) (string, error) {
 	return secretPrefix + base64.StdEncoding.EncodeToString(key), nil
 }
 
+// applyContentType changes the content type of p only if the request names it, so that a PUT of an
+// unchanged definition never changes what the endpoint gets. The catalog checks a media type.
+func (c *settingsChange) applyContentType(p *queue.Push) error {
+	setting := trimmed(c.Push.ContentType)
+	if setting != nil {
+		switch word := strings.ToLower(*setting); word {
+		case "":
+			return problem.InvalidField("push.content_type", "is empty: use auto, record or a media type such as application/json")
+		case queue.ContentTypeAuto, queue.ContentTypeRecord:
+			setting = &word
+		}
+	}
+	merge(&p.ContentType, setting, !c.replace && c.nulls["push.content_type"], queue.ContentTypeAuto)
+	return nil
+}
+
 // applyHeaders returns the changed custom headers, or nil if none remain. The catalog checks their names and values.
 func (c *settingsChange) applyHeaders(current *queue.PushHeaders) (*queue.PushHeaders, error) {
 	headers := queue.PushHeaders{}

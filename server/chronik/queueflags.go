@@ -30,6 +30,7 @@ type QueueFlags struct {
 	PushURL           nonEmpty     `name:"push-url" placeholder:"URL" help:"Send each record to this URL. The nodes must allow it with --push-allow."`
 	PushConcurrency   count        `name:"push-concurrency" placeholder:"N" help:"Limit of push requests in flight from each node."`
 	PushTimeout       milliseconds `name:"push-timeout" placeholder:"DURATION" help:"Timeout of a push request."`
+	PushContentType   nonEmpty     `name:"push-content-type" placeholder:"auto|record|TYPE" help:"Content-Type of push requests: auto detects JSON, record uses only the record's content-type header, and a media type applies to all."`
 	Decode            bool         `name:"decode" xor:"decode" help:"Push Avro, Protobuf and JSON Schema records as JSON."`
 	AuthorizationFile nonEmpty     `name:"push-authorization-file" xor:"authorization" placeholder:"FILE" help:"File containing the value of the Authorization header for push requests. Use - for stdin."`
 	PushHeaders       []string     `name:"push-header" sep:"none" placeholder:"HEADER" help:"Add a header to push requests, as 'Name: value'. Repeatable. For a secret value, use --push-header-file."`

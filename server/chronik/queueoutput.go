@@ -78,6 +78,7 @@ func writeQueue(w io.Writer, q *client.Queue) error {
 			field("push headers", printable(strings.Join(*p.HeaderNames, ",")))
 		}
 		field("push decoded", p.Value == client.ValueDecoded)
+		field("push content type", cmp.Or(printable(p.ContentType), "record"))
 		field("push owner", orDash(printable(p.Owner)))
 		if p.Error != "" {
 			field("push error", printable(p.Error))

@@ -14,7 +14,9 @@ import (
 
 // pushSpec returns the push settings that were given, and reads their files.
 func (f *QueueFlags) pushSpec(stdin io.Reader, removedHeaders []string) (push client.PushSpec, err error) {
-	push = client.PushSpec{URL: string(f.PushURL), Concurrency: int(f.PushConcurrency), TimeoutMs: int64(f.PushTimeout)}
+	push = client.PushSpec{
+		URL: string(f.PushURL), Concurrency: int(f.PushConcurrency), TimeoutMs: int64(f.PushTimeout), ContentType: string(f.PushContentType),
+	}
 	if f.Decode {
 		push.Value = client.ValueDecoded
 	}

@@ -63,6 +63,7 @@ type QueuePush struct {
 	Concurrency      int       `json:"concurrency"`
 	TimeoutMs        int64     `json:"timeout_ms"`
 	Value            string    `json:"value,omitempty"`
+	ContentType      string    `json:"content_type,omitempty"` // empty for "record"
 	HasAuthorization bool      `json:"has_authorization"`
 	HeaderNames      *[]string `json:"header_names,omitempty"` // nil: no custom headers; a pointer keeps QueuePush comparable
 	Owner            string    `json:"owner,omitempty"`
@@ -100,6 +101,7 @@ type PushSpec struct {
 	TimeoutMs     int64        `json:"timeout_ms,omitempty"`
 	Authorization string       `json:"authorization,omitempty"` // the value of the Authorization header
 	Value         string       `json:"value,omitempty"`         // ValueDecoded sends records as JSON
+	ContentType   string       `json:"content_type,omitempty"`  // "auto", "record" or a media type
 	RotateSecret  bool         `json:"rotate_secret,omitempty"`
 	Secret        string       `json:"secret,omitempty"`  // "whsec_" and base64, instead of a generated signing secret
 	Headers       *PushHeaders `json:"headers,omitempty"` // a pointer keeps PushSpec comparable

@@ -166,6 +166,9 @@ func (c *Catalog) withSettings(ctx context.Context, name string, old *Queue, s S
 	if s.Push != nil && !s.Paused {
 		s.Push.GoneAt = 0
 	}
+	if s.Push != nil {
+		s.Push.ContentType = c.storedContentType(ctx, old, s.Push.ContentType)
+	}
 	if err := s.check(name); err != nil {
 		return nil, err
 	}
@@ -180,9 +183,22 @@ func (c *Catalog) withSettings(ctx context.Context, name string, old *Queue, s S
 	return q, c.subscribe(ctx, q)
 }
 
+// storedContentType applies the default only when push is turned on, because an endpoint that
+// is in use may depend on the types that it has been getting.
+func (c *Catalog) storedContentType(ctx context.Context, old *Queue, setting string) string {
+	isNew := old == nil || old.Settings.Push == nil
+	switch {
+	case setting == ContentTypeRecord:
+		return ""
+	case setting == "" && isNew && c.entries.AwaitAllowed(ctx, format.WebhookContentType):
+		return ContentTypeAuto
+	}
+	return setting
+}
+
 // check applies the rules that involve other queues, groups or topics.
 func (c *Catalog) check(ctx context.Context, old, q *Queue) error {
-	if setting := q.Settings.deliveryControl(); setting != "" && !c.entries.AwaitAllowed(ctx, format.DeliveryControls) {
+	if setting, needs := q.Settings.newestSetting(); setting != "" && !c.entries.AwaitAllowed(ctx, needs) {
 		return wireerr.New(fmt.Sprintf("%s is not available until every node is upgraded: upgrade and start all nodes, "+
 			"and remove those that are permanently down; %s", setting, c.entries.AwaitedNodes(ctx)), ErrNotUpgraded)
 	}

@@ -27,7 +27,7 @@ func TestStoredDefinition(t *testing.T) {
 			Push: &Push{
 				URL: "https://example.com", Secret: "new", PreviousSecret: "old", PreviousExpires: 9, Authorization: "Bearer t",
 				Headers: &PushHeaders{"X-Key": "k"}, Concurrency: 4, Timeout: time.Second, Decoded: true, GoneAt: 10,
-				Owner: "User:b", Login: &Login{External: true, Roles: []string{"r"}},
+				ContentType: ContentTypeAuto, Owner: "User:b", Login: &Login{External: true, Roles: []string{"r"}},
 			},
 		},
 	}

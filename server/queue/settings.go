@@ -64,12 +64,23 @@ type Push struct {
 	Timeout     time.Duration `json:"timeout"`
 	// Decoded sends values that have a schema as JSON.
 	Decoded bool `json:"decoded,omitempty"`
+	// ContentType is ContentTypeAuto, ContentTypeRecord or a media type. ContentTypeRecord is stored as "",
+	// which is what queues of earlier releases have. When push is turned on, "" selects the default.
+	ContentType string `json:"content_type,omitempty"`
 	// Owner is the principal whose permissions and quota apply. It is empty without authentication.
 	Owner string `json:"owner,omitempty"`
 	Login *Login `json:"login,omitempty"` // of Owner; SetOwner sets both
 	// GoneAt, in Unix milliseconds, is when a 410 response paused the queue. Resuming clears it.
 	GoneAt int64 `json:"gone_at,omitempty"`
 }
+
+// Values of Push.ContentType.
+const (
+	// ContentTypeAuto sends JSON as application/json, unless its record has a more specific type.
+	ContentTypeAuto = "auto"
+	// ContentTypeRecord sends the record's content-type header, or application/octet-stream.
+	ContentTypeRecord = "record"
+)
 
 // Defaults of Push.
 const (

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/format"
 	"github.com/chroniklog/chronik/server/search"
 )
 
@@ -158,17 +159,19 @@ func (r *RateLimit) check() error {
 	)
 }
 
-// deliveryControl names a setting that needs format.DeliveryControls, or returns "".
-func (s *Settings) deliveryControl() string {
+// newestSetting names the setting in use that needs the latest format, or returns "".
+func (s *Settings) newestSetting() (name string, needs format.Feature) {
 	switch {
+	case s.Push != nil && s.Push.ContentType != "":
+		return "push.content_type", format.WebhookContentType
 	case s.Where != "":
-		return "where"
+		return "where", format.DeliveryControls
 	case s.RateLimit != nil:
-		return "rate_limit"
+		return "rate_limit", format.DeliveryControls
 	case s.Push != nil && s.Push.Headers != nil:
-		return "push.headers"
+		return "push.headers", format.DeliveryControls
 	}
-	return ""
+	return "", format.Queues
 }
 
 // check leaves the URL's syntax and destination to package push.
@@ -185,5 +188,6 @@ func (p *Push) check() error {
 		checkRange("push.concurrency", p.Concurrency, 1, maxPushConcurrency),
 		checkMillis("push.timeout_ms", p.Timeout, minPushTimeout, maxPushTimeout),
 		p.checkHeaders(),
+		p.checkContentType(),
 	)
 }

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"maps"
+	"mime"
 	"slices"
 	"strings"
 	"unicode"
@@ -9,7 +10,8 @@ import (
 )
 
 const (
-	maxPushHeaders = 20
+	maxPushHeaders      = 20
+	maxContentTypeBytes = 255
 	// maxPushHeadBytes is what the URL, the authorization and the custom headers may take of a request head of 8 KiB.
 	maxPushHeadBytes = 4500
 )
@@ -43,6 +45,18 @@ func (p *Push) checkHeaders() error {
 	return checkLength("push.headers", len(names), maxPushHeaders, "entries")
 }
 
+func (p *Push) checkContentType() error {
+	if p.ContentType == "" || p.ContentType == ContentTypeAuto {
+		return nil
+	}
+	name, _, err := mime.ParseMediaType(p.ContentType)
+	printable := !strings.ContainsFunc(p.ContentType, func(r rune) bool { return r < ' ' || r > '~' })
+	if err != nil || !printable || !strings.Contains(name, "/") || strings.Contains(name, "*") {
+		return invalid("push.content_type is %.64q: expected auto, record or a media type such as application/json", p.ContentType)
+	}
+	return checkLength("push.content_type", len(p.ContentType), maxContentTypeBytes, "bytes")
+}
+
 func checkHeaderName(name string) error {
 	const tokenCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789!#$%&'*+-.^_`|~" // RFC 9110
 	lower := strings.ToLower(name)
@@ -52,6 +66,8 @@ func checkHeaderName(name string) error {
 		return invalid("push.headers: %.64q is not a header name: expected letters, digits and hyphens, as in X-Api-Key", name)
 	case lower == "authorization":
 		return invalid("push.headers: %q cannot be set here; use push.authorization", name)
+	case lower == "content-type":
+		return invalid("push.headers: %q is reserved; use push.content_type", name)
 	case hyphenated && slices.Contains([]string{"content", "log", "proxy", "webhook"}, family), slices.Contains([]string{
 		"accept-encoding", "connection", "expect", "host", "keep-alive", "te", "traceparent", "tracestate", "trailer",
 		"transfer-encoding", "upgrade", "user-agent",

@@ -37,7 +37,7 @@ func TestUpgradeToDeliveryControls(t *testing.T) {
 		return api.Call(o.ctx, "PUT", "/v1/queues/q", json.RawMessage(`{"topics":["t"],"paused":true,`+setting+`}`), nil)
 	}
 	o.await(func() error { return put(`"where":null`) })
-	settings := []string{`"where":"true"`, `"rate_limit":{"deliveries":1}`, push + `,"headers":{"A":"a"}}`}
+	settings := []string{`"where":"true"`, `"rate_limit":{"deliveries":1}`, push + `,"headers":{"A":"a"}}`, push + `,"content_type":"auto"}`}
 	for _, setting := range settings {
 		err := put(setting)
 		if p, ok := errors.AsType[*client.Problem](err); !ok || p.Code != "not_upgraded" {

@@ -69,6 +69,7 @@ declare namespace API {
   interface QueuePush {
     url: string; concurrency: number; timeout_ms: number; has_authorization: boolean; owner?: string; error?: string;
     error_since?: string; probing?: boolean; value?: string; header_names?: string[]; secret?: string;
+    content_type?: string;
   }
   interface QueueRateLimit { deliveries: number; period_ms?: number }
   interface Queue extends QueueCounts {

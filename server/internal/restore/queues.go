@@ -11,20 +11,29 @@ import (
 
 // checkRestoredQueueControls rejects queues with settings that some node would ignore.
 func (rs *Restorer) checkRestoredQueueControls(ctx context.Context, entries []domain.Entry) error {
+	hasControls := false
 	for _, e := range entries {
 		var q struct {
 			Settings struct {
 				Where     string
 				RateLimit any `json:"rate_limit"`
-				Push      struct{ Headers any }
+				Push      struct {
+					Headers     any
+					ContentType string `json:"content_type"`
+				}
 			}
 		}
 		if e.Space != metalog.QueueSpace || json.Unmarshal(e.Value, &q) != nil {
 			continue
 		}
-		if s := &q.Settings; s.Where != "" || s.RateLimit != nil || s.Push.Headers != nil {
-			return rs.checkRestoreAllowed(ctx, format.DeliveryControls, "queues with a filter, a rate limit or custom headers")
+		s := &q.Settings
+		if s.Push.ContentType != "" {
+			return rs.checkRestoreAllowed(ctx, format.WebhookContentType, "queues with push.content_type")
 		}
+		hasControls = hasControls || s.Where != "" || s.RateLimit != nil || s.Push.Headers != nil
+	}
+	if hasControls {
+		return rs.checkRestoreAllowed(ctx, format.DeliveryControls, "queues with a filter, a rate limit or custom headers")
 	}
 	return nil
 }

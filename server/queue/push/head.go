@@ -18,14 +18,17 @@ const (
 // describe completes a request's headers with those of its record, and returns how many of the record's
 // key and headers do not fit. Every attempt omits the same ones.
 func (s *Service) describe(req *http.Request, m *message) (omitted int) {
-	h := req.Header
+	h, p := req.Header, m.queue.Settings.Push
 	if len(h.Get("Tracestate")) > maxTracestateBytes {
 		delete(h, "Tracestate")
 	}
 	if s.o.DescribeWithin == nil {
 		s.o.Describe(h, m.partition.Index, &m.Record, m.decoded)
 	} else {
-		s.o.DescribeWithin(h, m.partition.Index, &m.Record, m.decoded, headRoom(req), maxRecordHeaders-len(customHeaders(m.queue.Settings.Push)))
+		s.o.DescribeWithin(h, m.partition.Index, &m.Record, m.decoded, headRoom(req)-len(p.ContentType), maxRecordHeaders-len(customHeaders(p)))
+	}
+	if recordType := h.Get("Content-Type"); recordType != "" { // a tombstone has no body, and so no type
+		h.Set("Content-Type", contentType(p, recordType, m.Value))
 	}
 	if m.Key != nil && h["Log-Key"] == nil {
 		omitted++

@@ -75,7 +75,13 @@ func (s *Service) Test(ctx context.Context, q *queue.Queue) (Attempt, error) {
 		Queue     string `json:"queue"`
 		Timestamp string `json:"timestamp"`
 	}{"chronik.test", q.Name, time.UnixMicro(a.Time).UTC().Format(time.RFC3339)})
-	if req, err := s.newRequest(ctx, q, &a, body, [...]string{"Content-Type", "application/json", "Log-Test", "true"}); err != nil {
+	// The body stands for a record without a content-type header, which is how most write paths store JSON.
+	recordType := typeBytes
+	if q.Settings.Push.Decoded {
+		recordType = typeJSON
+	}
+	headers := [...]string{"Content-Type", contentType(q.Settings.Push, recordType, body), "Log-Test", "true"}
+	if req, err := s.newRequest(ctx, q, &a, body, headers); err != nil {
 		a.Error = invalidReason
 	} else {
 		s.post(req, q.Settings.Push.Timeout, credentialsOf(q.Settings.Push), &a)

@@ -135,6 +135,7 @@ function PushSettings(/** @type {{push: API.QueuePush}} */ {push}) {
     ['Custom headers', push.header_names?.join(', ') || 'none'],
     ['Runs as', push.owner ?? '–'],
     ['Value', push.value ?? 'raw'],
+    ['Content type', push.content_type ?? 'record'],
   ]} />`;
 }
 

@@ -87,6 +87,8 @@ function PushFields(/** @type {{inputs: Inputs, stored?: API.QueuePush | null, s
         ${text('timeout', 'Timeout', {placeholder: '15 seconds'})}
         ${select('value', 'Records with a schema', {raw: 'raw: the stored bytes', decoded: 'decoded: JSON'})}
       </div>
+      ${text('contentType', 'Content type', {placeholder: 'auto',
+        hint: 'auto detects JSON, record uses only the record’s header, and a type such as text/xml applies to all'})}
     </fieldset>`;
 }
 

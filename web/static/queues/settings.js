@@ -27,7 +27,7 @@ export const formOf = ({push, rate_limit: rate, backoff_ms: backoff, ...queue} =
   letters: queue.dead_letter_topic === null ? '' : 'on', letterTopic: queue.dead_letter_topic ?? '', paused: '',
   push: push ? 'on' : '', url: push?.url ?? '', concurrency: String(push?.concurrency ?? ''),
   timeout: span(push?.timeout_ms), value: push?.value ?? 'raw', authorization: '', noAuthorization: '',
-  headers: push?.header_names?.join('\n') ?? '', secret: '',
+  headers: push?.header_names?.join('\n') ?? '', secret: '', contentType: push ? push.content_type ?? 'record' : '',
 });
 
 /** @type {(label: string, detail: string) => never} */
@@ -79,6 +79,7 @@ const pushParsers = {
   concurrency: [['concurrency'], ({concurrency}) => parseNumber(concurrency)],
   timeout_ms: [['timeout'], ({timeout}) => parseSpan('Timeout', timeout)],
   value: [['value'], ({value}) => value],
+  content_type: [['contentType'], ({contentType}) => contentType || null],
   authorization: [['authorization', 'noAuthorization'], (form) => (form.noAuthorization ? null : form.authorization)],
   secret: [['secret'], ({secret}) => secret],
 };
