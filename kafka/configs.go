@@ -50,7 +50,7 @@ type configLayer struct {
 // dynamic configs of this node, the dynamic configs of all nodes, and this node's flags.
 func (k *Listener) layers() []configLayer {
 	flags := make(map[string]string)
-	for _, s := range k.settings {
+	for _, s := range k.currentSettings() {
 		if s.Set {
 			flags[s.Name] = s.Value
 		}
@@ -182,6 +182,9 @@ func addLayers(c *configDescription, layers []configLayer, e *topicconfig.Entry)
 func (k *Listener) topicConfigs(t server.Topic) []configDescription {
 	details := topicconfig.Describe(nil, int32(t.ReplicationFactor))
 	entries, layers := k.broker.DescribeConfigs(t), k.layers()
+	if t.Internal { // dynamic defaults do not apply to it
+		layers = slices.DeleteFunc(layers, func(l configLayer) bool { return l.source != kmsg.ConfigSourceStaticBrokerConfig })
+	}
 	list := make([]configDescription, 0, len(entries))
 	for i := range entries {
 		e, d := &entries[i], &details[i]
@@ -234,7 +237,7 @@ func dynamicNodeConfigs() []topicconfig.Entry {
 func (k *Listener) nodeConfigs() []configDescription {
 	layers := k.layers()
 	var list []configDescription
-	for _, s := range append(k.limits.settings(), k.settings...) {
+	for _, s := range append(k.limits.settings(), k.currentSettings()...) {
 		c := describe(s.Name, s.Value, sourceOf(layers, s.Name), s.Type)
 		c.ReadOnly = true
 		if s.Value == "" && s.Type == kmsg.ConfigTypeString {
@@ -296,6 +299,13 @@ func (l *Limits) settings() []Setting {
 		number("max.incremental.fetch.session.cache.slots", int64(l.FetchSessions), kmsg.ConfigTypeInt),
 		number("socket.request.max.bytes", int64(l.FrameBytes), kmsg.ConfigTypeInt),
 	}
+}
+
+func (k *Listener) currentSettings() []Setting {
+	if k.changing == nil {
+		return k.settings
+	}
+	return slices.Concat(k.settings, k.changing())
 }
 
 // setting returns the value of one of Options.Settings, or "" if there is no such setting.

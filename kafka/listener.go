@@ -47,6 +47,8 @@ type Options struct {
 	Limits Limits
 	// Settings are the node's static settings, which DescribeConfigs returns for a broker resource.
 	Settings []Setting
+	// ClusterSettings returns further settings, whose values change with the cluster. It may be nil.
+	ClusterSettings func() []Setting
 }
 
 // Setting is a node setting under the name of the equivalent Kafka broker config.
@@ -130,6 +132,7 @@ type Listener struct {
 	log          *slog.Logger
 	limits       Limits
 	settings     []Setting
+	changing     func() []Setting // Options.ClusterSettings
 	metrics      *metrics
 	tracer       trace.Tracer // nil if tracing is off
 	security     Security     // nil if authentication is off
@@ -163,7 +166,7 @@ func New(o Options) *Listener {
 	lim := o.Limits.withDefaults()
 	k := &Listener{
 		broker: o.Broker, logs: o.Logs, groups: o.Groups, transactions: o.Transactions, log: o.Logger, limits: lim,
-		tracer: o.Tracer, settings: o.Settings, apis: table(o.Groups != nil, o.Security != nil),
+		tracer: o.Tracer, settings: o.Settings, changing: o.ClusterSettings, apis: table(o.Groups != nil, o.Security != nil),
 		security: o.Security, admissions: o.Admissions, followers: o.Followers, queues: o.Queues, schemas: o.Schemas,
 		metrics: newMetrics(o.Registry), memory: newMemoryPools(lim.InFlightBytes),
 		sessions: newSessions(lim.FetchSessions), conns: map[*conn]struct{}{}, ext: extensionsOf(&o),

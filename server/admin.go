@@ -211,6 +211,12 @@ func (b *Broker) WaitingFor(topic TopicID, p int32, leaderEpoch int32) []NodeID 
 // DescribeConfigs lists every config that a topic has, by name, with its effective value.
 func (b *Broker) DescribeConfigs(t Topic) []ConfigEntry { return b.replicas.DescribeConfigs(t) }
 
+// ReplicationDefaults returns the replication factor and min.insync.replicas of a topic that is created now without either.
+func (b *Broker) ReplicationDefaults() (factor, minISR int) {
+	factor = b.topics.DefaultReplicationFactor()
+	return factor, b.replicas.DefaultMinISR(factor)
+}
+
 // TopicLimits returns the limits for a topic's records and batches.
 func (b *Broker) TopicLimits(t Topic) TopicLimits { return b.replicas.TopicLimits(t) }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chroniklog/chronik/kafka"
+	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/firstbyte"
 	"github.com/chroniklog/chronik/server/group"
 )
@@ -53,7 +54,7 @@ func (n *Node) serveKafka() {
 		Logger: n.log.With("part", "kafka"), Registry: n.registry,
 		Tracer:   n.tracing.Tracer(),
 		Limits:   kafka.Limits{InFlightBytes: int64(n.cfg.MaxInFlightBytes)},
-		Settings: n.kafkaSettings(), Security: judge,
+		Settings: n.kafkaSettings(), ClusterSettings: n.kafkaReplicationSettings, Security: judge,
 	})
 	s.done = make(chan error, len(s.entrances))
 	for _, e := range s.entrances {
@@ -125,16 +126,23 @@ func (n *Node) kafkaSettings() []kafka.Setting {
 		},
 		number("broker.id", int64(c.NodeID), true),
 		{Name: "broker.rack", Value: c.RackName(), Type: kmsg.ConfigTypeString, Set: c.RackName() != ""},
-		number("default.replication.factor", max(int64(c.DefaultReplicationFactor), 1), c.DefaultReplicationFactor > 0),
 		number("group.max.session.timeout.ms", maxSession.Milliseconds(), maxSession != group.DefaultMaxSession),
 		number("group.min.session.timeout.ms", minSession.Milliseconds(), minSession != group.DefaultMinSession),
 		list("listeners", strings.Join(listeners, ","), true),
 		list("log.dirs", strings.TrimSuffix(c.DataDir, "/"), true),
-		number("max.connections", int64(c.MaxConnections), false),
-		number("min.insync.replicas", max(int64(c.MinInsyncReplicas), 1), c.MinInsyncReplicas > 0),
+		number("max.connections", int64(c.MaxConnections), c.MaxConnections != config.Default().MaxConnections),
 		number("node.id", int64(c.NodeID), true),
 		number("num.partitions", int64(c.DefaultPartitions), c.DefaultPartitions > 1),
 		{Name: "replica.selector.class", Value: "org.apache.kafka.common.replica.RackAwareReplicaSelector", Type: kmsg.ConfigTypeString},
 		number("transaction.max.timeout.ms", c.TransactionMaxTimeout.Milliseconds(), c.TransactionMaxTimeout != 15*time.Minute),
+	}
+}
+
+// kafkaReplicationSettings are the defaults that follow the size of the cluster. Tools pass them to CreateTopics.
+func (n *Node) kafkaReplicationSettings() []kafka.Setting {
+	factor, minISR := n.broker.ReplicationDefaults()
+	return []kafka.Setting{
+		{Name: "default.replication.factor", Value: strconv.Itoa(factor), Type: kmsg.ConfigTypeInt, Set: n.cfg.DefaultReplicationFactor > 0},
+		{Name: "min.insync.replicas", Value: strconv.Itoa(minISR), Type: kmsg.ConfigTypeInt, Set: n.cfg.MinInsyncReplicas > 0},
 	}
 }

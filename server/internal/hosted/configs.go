@@ -95,11 +95,11 @@ func (h *Replicas) MinISR(e *TopicEntry, s *meta.Partition) int {
 	if len(s.Former) > 0 { // or a partition that grows would reject writes until a new replica has caught up
 		replicas = min(replicas, len(s.Former))
 	}
-	return h.defaultMinISR(replicas)
+	return h.DefaultMinISR(replicas)
 }
 
-// defaultMinISR is min.insync.replicas for a partition whose topic does not set it.
-func (h *Replicas) defaultMinISR(replicas int) int {
+// DefaultMinISR is min.insync.replicas for a partition whose topic does not set it.
+func (h *Replicas) DefaultMinISR(replicas int) int {
 	if h.o.MinInsync > 0 {
 		return min(int(h.o.MinInsync), max(replicas, 1))
 	}

@@ -24,7 +24,7 @@ func (h *Replicas) DescribeConfigs(t domain.Topic) []domain.ConfigEntry {
 	for i, e := range entries {
 		value, overridden := defaults[e.Name]
 		if e.Name == "min.insync.replicas" && h.o.MinInsync > 0 {
-			value, overridden = strconv.Itoa(h.defaultMinISR(int(t.ReplicationFactor))), true
+			value, overridden = strconv.Itoa(h.DefaultMinISR(int(t.ReplicationFactor))), true
 		}
 		if overridden {
 			e.Default = value

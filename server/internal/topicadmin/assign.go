@@ -73,16 +73,21 @@ func (a *Admin) assign(spec domain.TopicSpec) ([][]domain.NodeID, error) {
 	if len(spec.Assignment) > 0 {
 		return spec.Assignment, checkAssignment(spec.Assignment, brokers)
 	}
-	rf := int(cmp.Or(spec.ReplicationFactor, a.o.Replication))
-	if rf == 0 {
-		// Voters count even if they are still starting. A joining node does not, because it may be
-		// unreachable. The replication factor is raised once it has registered.
-		rf = min(3, max(len(brokers), len(a.meta.Status().Voters)))
-	}
+	rf := cmp.Or(int(spec.ReplicationFactor), a.DefaultReplicationFactor())
 	if rf < 0 || rf > meta.MaxReplicas {
 		return nil, fmt.Errorf("%w: %d: expected 1 to %d", domain.ErrInvalidReplication, rf, meta.MaxReplicas)
 	}
 	return a.place(n, rf)
+}
+
+// DefaultReplicationFactor is the number of replicas that a new topic gets now unless it asks for another.
+func (a *Admin) DefaultReplicationFactor() int {
+	if a.o.Replication != 0 {
+		return int(a.o.Replication)
+	}
+	// Voters count even if they are still starting. A joining node does not, because it may be
+	// unreachable. The replication factor is raised once it has registered.
+	return min(3, max(1, len(a.meta.Registered()), len(a.meta.Status().Voters)))
 }
 
 // place chooses replicas for n new partitions. It includes registered nodes that are down, so
