@@ -127,22 +127,27 @@ func (s *Server) describeSchedule(w http.ResponseWriter, r *http.Request, name s
 	if err != nil {
 		return err
 	}
-	return response.WriteJSON(w, s.scheduleInFull(who, sc))
+	return response.WriteJSON(w, s.scheduleInFull(sc, s.maySeeRecord(who, sc)))
 }
 
 // describedRuns is how many next and last runs the description of one schedule has.
 const describedRuns = 5
 
-func (s *Server) scheduleInFull(who *auth.Identity, sc *server.Schedule) scheduleJSON {
+func (s *Server) scheduleInFull(sc *server.Schedule, withRecord bool) scheduleJSON {
 	out := newScheduleJSON(sc, s.schedules.Status(sc, describedRuns))
-	if s.maySeeRecord(who, sc) {
+	if withRecord {
 		out.Record = newScheduleRecordJSON(&sc.Record)
 	}
 	return out
 }
 
 func (s *Server) maySeeRecord(who *auth.Identity, sc *server.Schedule) bool {
-	return sc.Author == s.authorOf(who) || s.authz.May(who, auth.Read, authz.Topic(sc.Topic))
+	return s.readsAsAuthor(who, sc) || s.authz.May(who, auth.Read, authz.Topic(sc.Topic))
+}
+
+// readsAsAuthor reports whether the caller has supplied the record. That replaces an ACL, but not a token's scope.
+func (s *Server) readsAsAuthor(who *auth.Identity, sc *server.Schedule) bool {
+	return sc.Author == s.authorOf(who) && (who == nil || who.InScope(auth.Read, authz.Topic(sc.Topic)))
 }
 
 // concealedError omits details that quote a schedule's record.
@@ -151,9 +156,9 @@ type concealedError interface {
 	Revealed() error
 }
 
-// revealTo adds those details if the user may see the record. The result is only for the response.
-func (s *Server) revealTo(who *auth.Identity, sc *server.Schedule, err error) error {
-	if e, ok := errors.AsType[concealedError](err); ok && s.maySeeRecord(who, sc) {
+// revealIf adds those details if the user may see the record. The result is only for the response.
+func revealIf(visible bool, err error) error {
+	if e, ok := errors.AsType[concealedError](err); ok && visible {
 		return e.Revealed()
 	}
 	return err
@@ -195,7 +200,7 @@ func (s *Server) runSchedule(w http.ResponseWriter, r *http.Request, name string
 		s.authz.RecordChange(r.Context(), who, fmt.Sprintf("run schedule %q: topic=%s", name, sc.Topic), err)
 	}
 	if err != nil {
-		return s.revealTo(who, sc, err)
+		return revealIf(s.maySeeRecord(who, sc), err)
 	}
 	if !repeated {
 		account.Charge(auth.ProducerByteRate, sc.Record.Size()+len(name))

@@ -58,7 +58,7 @@ func (s *Server) changeSchedule(w http.ResponseWriter, r *http.Request, name str
 			}
 			next = c.apply(current, s.authorOf(who))
 			next.Owner, next.Login = owner.Principal, server.ScheduleLogin(owner.Login)
-			return next, s.authorizeSchedule(who, current, &next)
+			return next, s.authorizeSchedule(who, current, &next, c.record == nil)
 		},
 		Prepare: func(next *server.Schedule) error {
 			after, audited = next, describeScheduleChange(before, next)
@@ -71,13 +71,14 @@ func (s *Server) changeSchedule(w http.ResponseWriter, r *http.Request, name str
 	if audited != "" {
 		s.authz.RecordChange(r.Context(), who, audited, err)
 	}
+	visible := func(sc *server.Schedule) bool { return c.record != nil || sc != nil && s.maySeeRecord(who, sc) }
 	switch {
 	case err != nil:
-		return s.revealTo(who, after, err)
+		return revealIf(visible(after), err)
 	case before == nil:
-		return response.WriteJSONStatus(w, http.StatusCreated, "/v1/schedules/"+url.PathEscape(name), s.scheduleInFull(who, sc))
+		return response.WriteJSONStatus(w, http.StatusCreated, "/v1/schedules/"+url.PathEscape(name), s.scheduleInFull(sc, visible(sc)))
 	}
-	return response.WriteJSON(w, s.scheduleInFull(who, sc))
+	return response.WriteJSON(w, s.scheduleInFull(sc, visible(sc)))
 }
 
 func (s *Server) readScheduleChange(r *http.Request, c *scheduleChange) error {
@@ -140,13 +141,13 @@ func (s *Server) authorOf(who *auth.Identity) string {
 	return fmt.Sprintf("%s/%d", owner.Principal, owner.UserCreated)
 }
 
-func (s *Server) authorizeSchedule(who *auth.Identity, current *server.Schedule, next *server.ScheduleSettings) error {
+func (s *Server) authorizeSchedule(who *auth.Identity, current *server.Schedule, next *server.ScheduleSettings, keepsRecord bool) error {
 	if current != nil {
 		if err := s.requireScheduleTopic(who, auth.Write, current); err != nil {
 			return err
 		}
 		// Otherwise a user could read another's record by sending it to a topic of their own.
-		if next.Topic != current.Topic && next.Author != s.authorOf(who) {
+		if next.Topic != current.Topic && keepsRecord && !s.readsAsAuthor(who, current) {
 			if err := s.requireScheduleTopic(who, auth.Read, current); err != nil {
 				return err
 			}

@@ -29,7 +29,8 @@ func (s *Server) ListTokens(ctx context.Context, _ gen.ListTokensRequestObject) 
 	who := identityOf(ctx)
 	out := gen.ListTokens200JSONResponse{Tokens: []gen.Token{}}
 	for _, t := range s.security.Accounts().Tokens() {
-		if who.Admin() || t.Owner == who.User() {
+		// The scopes and notes of other tokens name resources that a scoped token may not describe.
+		if who.Admin() || t.Owner == who.User() && (len(who.Scope) == 0 || t.ID == who.Token) {
 			out.Tokens = append(out.Tokens, gen.Token{
 				Id: t.ID, Owner: t.Owner, Note: optional(t.Note), Scope: grantsJSON(t.Scope),
 				CreatedAt: time.UnixMilli(t.CreatedMs).UTC(), ExpiresAt: unixTime(t.ExpiresMs),

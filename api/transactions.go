@@ -147,6 +147,12 @@ func (s *Server) getTransaction(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		out.Request.Records = slices.DeleteFunc(out.Request.Records, func(p write.Location) bool { return hidden(p.Topic) })
+		owner := d.Request.Owner
+		if isOwn(who, owner) && !seesAsOwner(who, owner) && len(out.Partitions)+len(out.Request.Records) == 0 {
+			if err := s.authz.Require(who, auth.Describe, aTransactionalID(d.ID)); err != nil {
+				return err
+			}
+		}
 	}
 	return response.WriteJSON(w, &out)
 }

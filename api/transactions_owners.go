@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/chroniklog/chronik/api/internal/authz"
@@ -59,6 +60,20 @@ func lookupOf(r *http.Request, who *auth.Identity) (l transactions.Lookup, err e
 
 // isOwn reports whether owner is the logged-in caller.
 func isOwn(who *auth.Identity, owner string) bool { return owner != "" && owner == userOf(who) }
+
+// seesAsOwner is isOwn for reading. A token that can begin transactions shares their ids with its user, and
+// must be able to learn their outcome. Any other token sees only what its scope names.
+func seesAsOwner(who *auth.Identity, owner string) bool {
+	return isOwn(who, owner) && (len(who.Scope) == 0 || slices.ContainsFunc(who.Scope, allowsTransactions))
+}
+
+// allowsTransactions reports whether g covers writing records or committing offsets.
+func allowsTransactions(g auth.Grant) bool {
+	has := func(op auth.Operation) bool {
+		return slices.Contains(g.Operations, op) || slices.Contains(g.Operations, auth.All)
+	}
+	return g.Pattern.Type == auth.Topic && has(auth.Write) || g.Pattern.Type == auth.Group && has(auth.Read)
+}
 
 func aTransactionalID(id string) auth.Resource {
 	return auth.Resource{Type: auth.TransactionalID, Name: id}
@@ -171,5 +186,5 @@ func (s *Server) isListed(who *auth.Identity, l *transactions.Listing, d *transa
 	if l.Requests && d.Request == nil { // a coordinator of release 0.2.0 lists transactional ids instead
 		return false
 	}
-	return l.Requests && isOwn(who, l.Owner) || s.authz.MayDescribe(who, auth.TransactionalID, d.ID)
+	return l.Requests && seesAsOwner(who, l.Owner) || s.authz.MayDescribe(who, auth.TransactionalID, d.ID)
 }

@@ -62,7 +62,7 @@ func (r *Rules) Permits(who *Identity, op Operation, on Resource) bool {
 
 // Explain returns why Allowed is false: ReasonScope, ReasonACL, or ReasonDenyACL along with that deny ACL.
 func (r *Rules) Explain(who *Identity, op Operation, on Resource) (Reason, ACL) {
-	if !who.inScope(op, on) {
+	if !who.InScope(op, on) {
 		return ReasonScope, ACL{}
 	}
 	lists := [][]rule{r.literal[on], r.literal[Resource{Type: on.Type, Name: wildcard}]}

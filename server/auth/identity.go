@@ -74,8 +74,8 @@ func (i *Identity) User() string {
 	return name
 }
 
-// inScope reports whether the token's scope covers an operation. It is true if there is no scope.
-func (i *Identity) inScope(op Operation, r Resource) bool {
+// InScope reports whether the token's scope covers an operation. It is true if there is no scope.
+func (i *Identity) InScope(op Operation, r Resource) bool {
 	if i.Token == "" || len(i.Scope) == 0 {
 		return true
 	}

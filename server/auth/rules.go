@@ -141,7 +141,7 @@ func NewRules(acls []ACL) *Rules {
 // scope must cover the operation. Administrators need nothing more. Other clients also need a matching allow
 // ACL, and must not match a deny ACL.
 func (r *Rules) Allowed(who *Identity, op Operation, on Resource) bool {
-	if !who.inScope(op, on) {
+	if !who.InScope(op, on) {
 		return false
 	}
 	if who.isSuperuser() {
