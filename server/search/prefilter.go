@@ -287,6 +287,7 @@ func (s scope) containsFold(e ast.Expr, how anchor, literal string, anyCase bool
 		literal = text
 	case inAll:
 		literal = linePart(literal)
+		c.altSpelling = textEscapesOf(literal, anyCase)
 	case inHeaders:
 		if e.Kind() == ast.IdentKind {
 			return nil // the whole map, not one header

@@ -171,7 +171,18 @@ func celReason(f *Filter, partition int32, r *record.Record) string {
 func evalReference(e *Expression, topic string, partition int32, r *record.Record) (bool, error) {
 	headers := make(map[ref.Val]ref.Val)
 	asText := func(b []byte) string { return string([]rune(string(b))) }
-	lines := []string{asText(r.Key), asText(r.Value)}
+	lines := []string{asText(r.Key)}
+	addUnescaped := func(prefix string, part []byte) {
+		if decoded := unescape(part); decoded != nil {
+			lines = append(lines, prefix+asText(decoded))
+		}
+	}
+	addUnescaped("", r.Value)
+	addUnescaped("", r.Key)
+	for _, h := range r.Headers {
+		addUnescaped(asText([]byte(h.Key))+"=", h.Value)
+	}
+	lines = append(lines, asText(r.Value))
 	for _, h := range r.Headers {
 		headers[types.String(h.Key)] = textOf(h.Value)
 		lines = append(lines, asText([]byte(h.Key))+"="+asText(h.Value))

@@ -12,6 +12,9 @@ import (
 
 // allOf is a record as one text: its key, its value and each header, name=value,
 // on lines of their own. A byte that is no text is U+FFFD.
+//
+// A part with JSON escapes also appears with them decoded, so that both spellings match. Those
+// lines follow the key, which keeps the start and the end of the text as they are stored.
 func allOf(r *record.Record) string {
 	n := len(r.Key) + 1 + len(r.Value)
 	for i := range r.Headers {
@@ -21,6 +24,11 @@ func allOf(r *record.Record) string {
 	b.Grow(n)
 	writeText(&b, r.Key)
 	b.WriteByte('\n')
+	writeUnescaped(&b, "", "", r.Value)
+	writeUnescaped(&b, "", "", r.Key)
+	for _, h := range r.Headers {
+		writeUnescaped(&b, h.Key, "=", h.Value)
+	}
 	writeText(&b, r.Value)
 	for i := range r.Headers {
 		b.WriteByte('\n')
@@ -29,6 +37,14 @@ func allOf(r *record.Record) string {
 		writeText(&b, r.Headers[i].Value)
 	}
 	return b.String()
+}
+
+func writeUnescaped(b *strings.Builder, name, separator string, part []byte) {
+	if decoded := unescape(part); decoded != nil {
+		writeText(b, []byte(name+separator))
+		writeText(b, decoded)
+		b.WriteByte('\n')
+	}
 }
 
 func writeText(b *strings.Builder, part []byte) {
@@ -53,12 +69,15 @@ func textContains(name string, literal ast.Expr, change func(rune) rune) predica
 	if change != nil {
 		s = newFoldedNeedle(wanted)
 	}
+	escaped := textEscapesOf(wanted, change != nil)
+	in := func(part []byte) bool { return s.index(part) >= 0 || escaped.in(part) && s.index(unescape(part)) >= 0 }
 	return func(v *activation) result {
-		if s.index(v.r.Key) >= 0 || s.index(v.r.Value) >= 0 {
+		if in(v.r.Key) || in(v.r.Value) {
 			return yes
 		}
 		for i := range v.r.Headers {
-			if h := &v.r.Headers[i]; s.index([]byte(h.Key)) >= 0 || s.index(h.Value) >= 0 || s.joins([]byte(h.Key), h.Value) {
+			name, value := []byte(v.r.Headers[i].Key), v.r.Headers[i].Value
+			if s.index(name) >= 0 || in(value) || s.joins(name, value) || escaped.in(value) && s.joins(name, unescape(value)) {
 				return yes
 			}
 		}

@@ -1,6 +1,6 @@
 // Shows a key or value: in full as JSON, text, an image or a hex dump, or as a preview on one line.
 import {useEffect, useRef, useState} from 'preact/hooks';
-import {bytes, fromBase64, hex, hexLimit, jsonTokens, prettyJSON} from '../ui/format.js';
+import {bytes, fromBase64, hex, hexLimit, jsonTokens, prettyJSON, readableJSON} from '../ui/format.js';
 import {html} from '../ui/html.js';
 import {withPaths} from './columns.js';
 
@@ -41,6 +41,7 @@ const maxHighlighted = 64 << 10;
 
 // HighlightedJSON colors JSON text. With columnTo, field names are links.
 export function HighlightedJSON(/** @type {{json: string, columnTo?: ColumnLink}} */ {json, columnTo}) {
+  json = readableJSON(json);
   if (json.length > maxHighlighted) return json;
   return withPaths(jsonTokens(json)).map((/** @type {[string, string, string?]} */ [kind, text, path]) => {
     if (!kind) return text;
@@ -105,6 +106,7 @@ export function Preview(/** @type {{text?: string | null, encoding?: string, non
     return html`<span class="badge">${bytes(data.length)}</span> <code>${digits}${data.length > 32 && ' …'}</code>`;
   }
   if (text === '') return html`<span class="muted">empty</span>`;
+  text = readableJSON(text);
   const at = highlight ? text.toLowerCase().indexOf(highlight.toLowerCase()) : -1;
   const from = at > 2 * leadingContext ? at - leadingContext : 0;
   const part = (/** @type {number} */ start, end = text.length) =>

@@ -81,6 +81,17 @@ export function prettyJSON(text) {
   return out;
 }
 
+// readableJSON replaces the escapes of visible characters, such as \u00fc, and leaves text that is not JSON alone.
+// The result is the same document. Invisible characters stay escaped, except the joiners in emoji and some scripts.
+export function readableJSON(/** @type {string} */ text) {
+  if (!/^\s*[[{"]/.test(text)) return text;
+  const escapes = /\\u[dD][89abAB][\da-fA-F]{2}\\u[dD][c-fC-F][\da-fA-F]{2}|\\u[\da-fA-F]{4}|\\[\\/]/g;
+  return text.replace(escapes, (escape) => {
+    const character = JSON.parse(`"${escape}"`);
+    return /(?![\u200c\u200d])["\\\p{C}\p{Zl}\p{Zp}]/u.test(character) ? escape : character;
+  });
+}
+
 // jsonTokens splits JSON for syntax highlighting into [[kind, text]]. kind is name, string, number, word, or '' for
 // punctuation and whitespace.
 export function jsonTokens(json) {
