@@ -2,14 +2,14 @@ package config
 
 import (
 	"fmt"
-	"math"
+	"math/big"
+	"regexp"
 	"strconv"
 	"strings"
 )
 
-// Bytes is a size. Its text is a whole number with an optional binary unit:
-// "1048576", "64KiB", "1MiB", "2GiB", "1TiB"; "K", "M", "G", "T" and "KB",
-// "MB", … mean the same binary units, and case does not matter.
+// Bytes is a size. Its text is a whole number, or a decimal with a binary unit: "1048576", "64KiB",
+// "1.5GiB". "G", "Gi" and "GB" all mean GiB, and likewise for K, M and T. Case does not matter.
 type Bytes int64
 
 // units in the order in which String prefers them.
@@ -37,20 +37,30 @@ func (b Bytes) MarshalText() ([]byte, error) { return []byte(b.String()), nil }
 func (b *Bytes) UnmarshalText(text []byte) error {
 	s := strings.TrimSpace(string(text))
 	digits := strings.TrimRight(s, "bBiIkKmMgGtT ")
-	n, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil || n < 0 {
-		return fmt.Errorf("%q is not a size: use a whole number with an optional unit, such as 64MiB", s)
+	if !decimal.MatchString(digits) {
+		return fmt.Errorf("%q is not a size: use a number with an optional unit, such as 64MiB or 1.5GiB", s)
 	}
 	size, ok := unitSize(strings.TrimSpace(s[len(digits):]))
 	if !ok {
 		return fmt.Errorf("%q has an unknown unit: use KiB, MiB, GiB or TiB", s)
 	}
-	if n > math.MaxInt64/size {
-		return fmt.Errorf("%q is too large", s)
+	if size == 1 && strings.Contains(digits, ".") {
+		return fmt.Errorf("%q is not a whole number of bytes: remove the point, or add a unit such as GiB", s)
 	}
-	*b = Bytes(n * size)
+	n, _ := new(big.Rat).SetString(digits) // exact, unlike a float64
+	n.Mul(n, big.NewRat(size, 1))
+	whole := new(big.Int).Quo(n.Num(), n.Denom())
+	switch {
+	case !whole.IsInt64():
+		return fmt.Errorf("%q is too large", s)
+	case whole.Sign() != n.Sign(): // 0 often selects a default
+		return fmt.Errorf("%q is less than one byte", s)
+	}
+	*b = Bytes(whole.Int64())
 	return nil
 }
+
+var decimal = regexp.MustCompile(`^\+?\d{0,40}\.?\d{1,40}$`)
 
 func unitSize(unit string) (int64, bool) {
 	unit = strings.ToLower(unit)
@@ -59,7 +69,7 @@ func unitSize(unit string) (int64, bool) {
 	}
 	for _, u := range units {
 		letter := strings.ToLower(u.name[:1])
-		if unit == letter || unit == letter+"b" || unit == letter+"ib" {
+		if unit == letter || unit == letter+"b" || unit == letter+"i" || unit == letter+"ib" {
 			return u.size, true
 		}
 	}

@@ -111,6 +111,7 @@ func TestUnknownFlagNamesTheNearest(t *testing.T) {
 func TestBytes(t *testing.T) {
 	for text, want := range map[string]Bytes{
 		"0": 0, "17": 17, "1k": 1 << 10, "64KiB": 64 << 10, "3 MB": 3 << 20, "2GiB": 2 << 30, "1tib": 1 << 40, "5B": 5,
+		"2Gi": 2 << 30, "1.5GiB": 3 << 29, ".5 Mi": 1 << 19, "0.1k": 102, "010": 10, "9223372036854775807": 1<<63 - 1,
 	} {
 		var b Bytes
 		if err := b.UnmarshalText([]byte(text)); err != nil || b != want {
@@ -121,7 +122,7 @@ func TestBytes(t *testing.T) {
 			t.Errorf("%q does not survive its own text %q: %v", text, b, err)
 		}
 	}
-	for _, text := range []string{"", "x", "-1", "1.5MiB", "1PiB", "9223372036854775807KiB", "1 2", "MiB"} {
+	for _, text := range []string{"", "x", "-1", "1.000", "1,5MiB", "1e3", "0.0001k", "1PiB", "9223372036854775807KiB", "1 2", "MiB"} {
 		var b Bytes
 		if err := b.UnmarshalText([]byte(text)); err == nil {
 			t.Errorf("%q was accepted as %d", text, b)

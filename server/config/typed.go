@@ -15,10 +15,12 @@ import (
 )
 
 // Typed has a kong parser read numbers, durations and lists as people write them: 010
-// is ten, not eight, 7d is a week, and "a, b," is a list of two.
+// is ten, not eight, 7d is a week, INFO is info, and "a, b," is a list of two.
 func Typed() kong.Option {
 	return kong.OptionFunc(func(k *kong.Kong) error {
-		options := []kong.Option{kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(decodeSpan)), kong.PostBuild(cleanLists)}
+		options := []kong.Option{
+			kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(decodeSpan)), kong.PostBuild(cleanLists), kong.PostBuild(cleanWords),
+		}
 		for kind, bits := range map[reflect.Kind]int{
 			reflect.Int: strconv.IntSize, reflect.Int8: 8, reflect.Int16: 16, reflect.Int32: 32, reflect.Int64: 64,
 		} {
@@ -39,6 +41,7 @@ func decodeInt(bits int) kong.MapperFunc {
 		if err := ctx.Scan.PopValueInto("number", &text); err != nil {
 			return err
 		}
+		text = strings.TrimSpace(text)
 		base := 0 // 0x10 and 1_000 are numbers, too
 		if strings.Trim(strings.TrimLeft(text, "+-"), "0123456789") == "" {
 			base = 10

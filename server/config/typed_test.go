@@ -76,3 +76,20 @@ func TestDataDirAtHome(t *testing.T) {
 		t.Errorf("where data are already: %s, %v", c.DataDir, err)
 	}
 }
+
+func TestTypedWords(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "chronik.yaml")
+	if err := os.WriteFile(file, []byte("log-level: WARNING\nauto-create-topics: Off\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("CHRONIK_LOG_FORMAT", "JSON\r")
+	if c, err := parsed(t, "--config", file); err != nil || c.LogLevel != "warn" || c.AutoCreateTopics || c.LogFormat != "json" {
+		t.Errorf("%q %v %q, %v", c.LogLevel, c.AutoCreateTopics, c.LogFormat, err)
+	}
+	if c, err := parsed(t, "--auto-create-topics", "--log-level", "DEBUG"); err != nil || c.LogLevel != "debug" {
+		t.Errorf("%q, %v", c.LogLevel, err)
+	}
+	if _, err := parsed(t, "--log-level=on"); err == nil {
+		t.Error("on is a log level")
+	}
+}
