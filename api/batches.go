@@ -60,14 +60,20 @@ func (s *Server) postBatches(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	values := hasFormatParam(r)
+	var query request.Params = p
+	var csv *csvQuery
+	if request.BodyType(r) == typeCSV {
+		csv = &csvQuery{writeRequest: p}
+		query = csv
+	}
+	values := csv != nil || hasFormatParam(r)
 	text := values || format == response.Value
 	if values {
 		p.known = valueParams
 	} else if text {
 		p.known = textParams
 	}
-	if err := request.ParseQuery(r.URL.RawQuery, p); err != nil {
+	if err := request.ParseQuery(r.URL.RawQuery, query); err != nil {
 		return err
 	}
 	for _, h := range [...]string{logheader.Key, logheader.Header} {
@@ -80,7 +86,7 @@ func (s *Server) postBatches(w http.ResponseWriter, r *http.Request) error {
 	}
 	var events *upload.Events
 	if values {
-		if events, err = p.events(format); err != nil {
+		if events, err = p.events(format, csv); err != nil {
 			return err
 		}
 	}
@@ -109,7 +115,8 @@ func hasFormatParam(r *http.Request) bool {
 }
 
 // events describes the body of a request with format=value. It returns nil for lines of text.
-func (p *writeRequest) events(format response.Format) (*upload.Events, error) {
+// csv is nil unless the body is CSV.
+func (p *writeRequest) events(format response.Format, csv *csvQuery) (*upload.Events, error) {
 	switch {
 	case format == response.RecordBatch:
 		return nil, problem.InvalidParameter(formatParam, "does not apply to record batches; omit it")
@@ -121,6 +128,9 @@ func (p *writeRequest) events(format response.Format) (*upload.Events, error) {
 		return nil, nil
 	}
 	p.Variant = crc32.ChecksumIEEE([]byte(formatValue + "," + p.keyField)) // stored digests depend on this form
+	if csv != nil {
+		return &upload.Events{KeyField: p.keyField, CSV: true, Delimiter: csv.delimiter}, nil
+	}
 	return &upload.Events{KeyField: p.keyField, Lines: format == response.NDJSON}, nil
 }
 
@@ -136,9 +146,9 @@ func (s *Server) routeBatchToLeader(w http.ResponseWriter, r *http.Request, p *w
 	return s.routeToLeader(w, r, p.Topic.Name, p.Partition)
 }
 
-// streamTypes are the types of a body whose lines are appended while it arrives: text, and
-// the names of NDJSON.
-var streamTypes = []string{response.TypeText, response.TypeNDJSON, "application/ndjson", "application/jsonl"}
+// streamTypes are the types of a body whose lines are appended while it arrives: text, the names
+// of NDJSON, and CSV, which is converted to NDJSON.
+var streamTypes = []string{response.TypeText, response.TypeNDJSON, "application/ndjson", "application/jsonl", typeCSV}
 
 // isStreamedBatch reports whether the records of a body are appended while it arrives.
 func isStreamedBatch(r *http.Request) bool {
@@ -158,7 +168,7 @@ func batchFormat(r *http.Request) (response.Format, error) {
 	case t == response.TypeRecordBatch:
 		return response.RecordBatch, nil
 	}
-	return 0, request.UnsupportedType(r, response.TypeJSON+" (with curl, use --json)", response.TypeNDJSON,
+	return 0, request.UnsupportedType(r, response.TypeJSON+" (with curl, use --json)", response.TypeNDJSON, typeCSV,
 		response.TypeText+" (one record per line: --data-binary @FILE -H 'Content-Type: "+response.TypeText+"')", response.TypeRecordBatch)
 }
 

@@ -542,7 +542,7 @@ func TestBatchJSON(t *testing.T) {
 	call(t, n, batches+"?partition=0&expect_offset=99", []byte(`{"records":[{"value":"x"},{"value":"y"}]}`), asJSON).
 		problem(http.StatusPreconditionFailed, "offset_conflict")
 	bad(t, n, batches, nil).problem(http.StatusUnsupportedMediaType, "unsupported_media_type")
-	bad(t, n, batches, []byte("x"), header{"Content-Type", "text/csv"}).
+	bad(t, n, batches, []byte("x"), header{"Content-Type", "text/xml"}).
 		problem(http.StatusUnsupportedMediaType, "unsupported_media_type")
 }
 

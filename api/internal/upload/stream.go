@@ -139,14 +139,7 @@ func (u *Upload) Stream(o StreamOptions) error {
 	defer out.Release()
 	var responding sync.WaitGroup
 	responding.Go(out.run)
-	read := st.readLines
-	if st.validatesFirst() {
-		read = st.readValidated
-	}
-	err := read()
-	if err == nil && u.Strict && st.index == 0 && !u.array {
-		err = problem.Errorf(problem.CodeInvalidJSON, "the body is empty or only white space; send at least one event, or [] for none")
-	}
+	err := st.readBody()
 	st.skipEvents()
 	if st.spool != nil {
 		st.spool.bodyEnded()
@@ -157,6 +150,22 @@ func (u *Upload) Stream(o StreamOptions) error {
 		st.discardBody()
 	}
 	return nil
+}
+
+// readBody begins the appends of all lines, and returns the error that ends the stream early.
+func (st *stream) readBody() error {
+	read := st.readLines
+	if st.validatesFirst() {
+		read = st.readValidated
+	}
+	if st.Events != nil && st.Events.CSV {
+		return st.readCSV(read)
+	}
+	err := read()
+	if err == nil && st.Strict && st.index == 0 && !st.array {
+		return problem.Errorf(problem.CodeInvalidJSON, "the body is empty or only white space; send at least one event, or [] for none")
+	}
+	return err
 }
 
 // discardBody reads a little more after a stream has ended early, so that a client that is

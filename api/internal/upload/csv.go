@@ -1,0 +1,40 @@
+package upload
+
+import (
+	"errors"
+	"io"
+	"time"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/internal/csvjson"
+)
+
+// readCSV calls read while the body is replaced by the JSON of its rows, which are then events like any others.
+func (st *stream) readCSV(read func() error) error {
+	body := st.R.Body
+	st.R.Body = io.NopCloser(csvjson.NewReader(body, csvjson.Options{
+		Delimiter: st.Events.Delimiter, KeyColumn: st.Events.KeyField, Reserve: st.reserve,
+		MaxRowBytes: max(int(st.MaxRecordBytes), st.Request.Limits.MaxMessageBytes),
+	}))
+	err := read()
+	st.R.Body = body
+	invalid, ok := errors.AsType[*csvjson.Error](err)
+	if !ok {
+		return err
+	}
+	code := problem.CodeBadRequest
+	if errors.Is(invalid, csvjson.ErrTooLong) {
+		code = problem.CodeBodyTooLarge
+	}
+	st.events.err = st.locate(problem.Errorf(code, "%v; the rest of the body is ignored", invalid.Err), invalid.Line)
+	return st.events.err
+}
+
+// reserve charges n bytes until the request ends.
+func (st *stream) reserve(n int) error {
+	if !st.memory.charge(n, false) {
+		return &middleware.TooManyBytesError{Limit: st.MaxInFlightBytes, RetryAfter: time.Second}
+	}
+	return nil
+}
