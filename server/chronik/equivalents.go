@@ -45,7 +45,7 @@ const (
 	usePrompt    = "Passwords are not accepted on the command line. Use --user with --password-file, or enter the password at the prompt."
 	useStdin     = "produce reads one record per line from stdin (echo TEXT | chronik produce TOPIC), or whole files with --file."
 	noEscapes    = `-K and --key-separator take no escape sequences. For a tab, pass "$(printf '\t')".`
-	noFormatIn   = "produce has no input formats, and -f means --file. Split lines into key and value with --key-separator."
+	noFormatIn   = "produce has no format strings, and -f means --file. Use --input for JSON or CSV, or split lines into key and value with --key-separator."
 	noFormatOut  = "consume has no format strings, and -f means --follow. Use --output json and a tool such as jq."
 	numberOffset = "A number after --to is an offset, never a Unix time. Write a time as in --to 2026-01-31T12:00:00Z."
 )

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,9 +13,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chroniklog/chronik/internal/csvjson"
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/textinput"
-	"github.com/chroniklog/chronik/server/jsonscan"
 )
 
 // writeBytes and writeRecords bound, roughly, the lines that are written at once.
@@ -28,19 +27,21 @@ const (
 // ProduceCmd appends records.
 type ProduceCmd struct {
 	Remote       `embed:""`
-	Topic        string        `arg:"" help:"Topic to write to. The node creates it if automatic topic creation is on."`
-	Key          string        `name:"key" short:"k" help:"Key for every record."`
-	Header       []string      `name:"header" short:"H" sep:"none" placeholder:"NAME=VALUE" help:"Add a header to every record. Repeatable."`
-	KeySeparator string        `name:"key-separator" short:"K" placeholder:"TEXT" help:"Split each line into key and value at the first occurrence of this text. A line without it has no key."`
-	KeyField     string        `name:"key-field" placeholder:"FIELD" help:"Read each line as JSON, and use this field as its key, such as host or user.id. A line without it has no key."`
-	Partition    partitionID   `name:"partition" short:"p" default:"-1" placeholder:"N" help:"Write every record to this partition. Default: chosen automatically."`
-	Acks         string        `name:"acks" enum:"all,leader,none" default:"all" help:"Acknowledgment to wait for: all, leader or none."`
-	Delay        milliseconds  `name:"delay" placeholder:"DURATION" help:"Keep queues from delivering each record for this long. Other readers see it immediately."`
-	File         []string      `name:"file" short:"f" sep:"none" placeholder:"FILE" help:"Write this whole file as one record instead of reading lines. Use - for stdin. Repeatable."`
-	Schema       schemaVersion `name:"schema" placeholder:"latest|N" help:"Encode each value, which must be JSON, with this version of the topic's subject."`
-	KeySchema    schemaVersion `name:"key-schema" placeholder:"latest|N" help:"Encode each key, which must be JSON, with this version of the subject TOPIC-key."`
-	Message      string        `name:"schema-message" placeholder:"NAME" help:"Protobuf message for --schema. Default: the first in the schema."`
-	Quiet        bool          `name:"quiet" short:"q" help:"Print only errors to stderr."`
+	Topic        string            `arg:"" help:"Topic to write to. The node creates it if automatic topic creation is on."`
+	Input        inputFormat       `name:"input" placeholder:"raw|text|json|csv" help:"Format of stdin. Default: raw, with a warning if it looks like another."`
+	Delimiter    csvjson.Delimiter `name:"delimiter" placeholder:"NAME" help:"Delimiter for --input csv: comma, semicolon, tab or pipe. Default: detected in the header."`
+	Key          string            `name:"key" short:"k" help:"Key for every record."`
+	Header       []string          `name:"header" short:"H" sep:"none" placeholder:"NAME=VALUE" help:"Add a header to every record. Repeatable."`
+	KeySeparator string            `name:"key-separator" short:"K" placeholder:"TEXT" help:"Split each line into key and value at the first occurrence of this text, which may be an escape such as \\t. A line without it has no key."`
+	KeyField     string            `name:"key-field" placeholder:"FIELD" help:"Use this JSON field or CSV column as the key, such as host or user.id. A line without it has no key."`
+	Partition    partitionID       `name:"partition" short:"p" default:"-1" placeholder:"N" help:"Write every record to this partition. Default: chosen automatically."`
+	Acks         string            `name:"acks" enum:"all,leader,none" default:"all" help:"Acknowledgment to wait for: all, leader or none."`
+	Delay        milliseconds      `name:"delay" placeholder:"DURATION" help:"Keep queues from delivering each record for this long. Other readers see it immediately."`
+	File         []string          `name:"file" short:"f" sep:"none" placeholder:"FILE" help:"Write this whole file as one record instead of reading lines. Use - for stdin. Repeatable."`
+	Schema       schemaVersion     `name:"schema" placeholder:"latest|N" help:"Encode each value, which must be JSON, with this version of the topic's subject."`
+	KeySchema    schemaVersion     `name:"key-schema" placeholder:"latest|N" help:"Encode each key, which must be JSON, with this version of the subject TOPIC-key."`
+	Message      string            `name:"schema-message" placeholder:"NAME" help:"Protobuf message for --schema. Default: the first in the schema."`
+	Quiet        bool              `name:"quiet" short:"q" help:"Print only errors to stderr."`
 	Retry        `embed:""`
 }
 
@@ -50,6 +51,10 @@ func (ProduceCmd) Help() string {
 feed and a byte-order mark at the start of a line are removed; a carriage return is kept.
 Convert UTF-16 input to UTF-8 first. If the topic rejects a line, the error gives the line
 number, and the command stops there.
+
+With --input text, the carriage return of a CRLF is removed too. With --input json, each
+document or element of an array becomes one record of compact JSON, however it is indented.
+With --input csv, each row becomes a JSON object of strings, whose names are in the first row.
 
 With --schema, the subject is TOPIC-value, or the topic's chronik.value.schema if that is set.
 Blank lines are skipped with --schema or --key-field.
@@ -70,6 +75,8 @@ Examples:
     tail -F access.log | chronik produce access -H host=web1
     printf 'u1:{"n":1}\nu2:{"n":2}\n' | chronik produce users --key-separator :
     chronik produce logins --key-field user.id < logins.ndjson
+    chronik produce orders --input json < orders.json
+    chronik produce customers --input csv --key-field id < customers.csv
     chronik produce images --file a.png -k a.png
     echo '{"id":7,"total":9.5}' | chronik produce orders --schema latest
     echo 'send reminder' | chronik produce jobs --delay 10m`
@@ -77,6 +84,9 @@ Examples:
 
 // Run appends files or lines.
 func (c ProduceCmd) Run(ctx context.Context, streams Streams) error {
+	if err := c.checkInput(); err != nil {
+		return err
+	}
 	record, err := c.template()
 	if err != nil {
 		return err
@@ -95,7 +105,7 @@ func (c ProduceCmd) Run(ctx context.Context, streams Streams) error {
 	}
 	p := &producer{
 		cmd: c, record: record, streams: streams, progress: newProgress(streams, "records", c.Quiet),
-		api: api, options: o, patience: c.patience(api, streams.Err, c.Quiet),
+		api: api, options: o, patience: c.patience(api, streams.Err, c.Quiet), parser: lineParser{cmd: c, warnings: streams.Err},
 	}
 	p.writer = newWriter(api, p.patience, c.Topic, o)
 	if len(c.File) > 0 {
@@ -107,6 +117,7 @@ func (c ProduceCmd) Run(ctx context.Context, streams Streams) error {
 	if err != nil {
 		return fmt.Errorf("%w\nrecords acknowledged: %d", err, p.written)
 	}
+	p.parser.finish()
 	return p.summary()
 }
 
@@ -159,7 +170,7 @@ type producer struct {
 	bytes    int64 // of values, written
 	batch    []client.OutRecord
 	numbers  []int64 // of the batch's lines
-	read     int64   // lines
+	parser   lineParser
 }
 
 // lines appends every line of the input: what has come while the last lines were
@@ -167,7 +178,7 @@ type producer struct {
 func (p *producer) lines(ctx context.Context) error {
 	stop := make(chan struct{})
 	defer close(stop)
-	chunks, free := readChunks(p.streams.In, stop)
+	chunks, free := readChunks(p.cmd.asLines(p.streams.In), stop)
 	for first := true; ctx.Err() == nil; first = false {
 		var taken []chunk
 		var invalid error
@@ -192,7 +203,7 @@ func (p *producer) lines(ctx context.Context) error {
 		case errors.Is(end, io.EOF):
 			return nil
 		case errors.Is(end, errLineTooLong):
-			return fmt.Errorf("line %d: %w", p.read+1, end)
+			return fmt.Errorf("%s: %w", p.parser.position(p.parser.read+1), end)
 		case end != nil:
 			return end
 		}
@@ -233,22 +244,12 @@ func (p *producer) take(c chunk, chunks <-chan chunk) (taken []chunk, err error)
 }
 
 func (p *producer) addLine(line []byte) error {
-	line = bytes.TrimPrefix(line, []byte(textinput.BOM)) // concatenated files have several
-	if p.read++; (p.cmd.Schema != 0 || p.cmd.KeyField != "") && len(bytes.TrimSpace(line)) == 0 {
-		return nil
+	r := p.record
+	ok, err := p.parser.parse(line, &r)
+	if ok {
+		p.batch, p.numbers = append(p.batch, r), append(p.numbers, p.parser.read)
 	}
-	r := p.lineRecord(line)
-	if p.cmd.KeyField != "" {
-		if err := json.Unmarshal(line, new(json.RawMessage)); err != nil {
-			return fmt.Errorf("line %d: --key-field requires one JSON document per line, as jq -c prints: %w", p.read, err)
-		}
-		field := jsonscan.Field(line, p.cmd.KeyField)
-		if r.Key = jsonscan.Text(field); r.Key != nil && p.cmd.KeySchema != 0 {
-			r.Key = field
-		}
-	}
-	p.batch, p.numbers = append(p.batch, r), append(p.numbers, p.read)
-	return nil
+	return err
 }
 
 // errInterrupted: what was read before the interrupt is written.
@@ -263,7 +264,7 @@ func (p *producer) flush(ctx context.Context) error {
 	p.written += int64(n)
 	p.progress.show(p.written, p.bytes)
 	if isRecordError(err) {
-		return fmt.Errorf("line %d: %w%s", p.numbers[n], err, p.schemaHint(p.batch[n].Value, err))
+		return fmt.Errorf("%s: %w%s", p.parser.position(p.numbers[n]), err, p.schemaHint(p.batch[n].Value, err))
 	}
 	p.batch, p.numbers = p.batch[:0], p.numbers[:0]
 	return err
@@ -274,26 +275,11 @@ func (p *producer) schemaHint(value []byte, err error) string {
 	switch text := string(bytes.TrimSpace(value)); {
 	case !isCode(err, "invalid_schema"):
 	case text == "{", text == "[":
-		return "\neach line is one record: pass an indented document with --file, or through jq -c"
+		return "\neach line is one record: pass an indented document with --file, or through jq -c, or use --input json"
 	case p.cmd.Schema == 0 && strings.Contains(err.Error(), " schema=latest"):
 		return "\nto encode JSON with the topic's schema, add --schema latest"
 	}
 	return ""
-}
-
-// lineRecord makes the record of one line; it may alias the line.
-func (p *producer) lineRecord(line []byte) client.OutRecord {
-	r := p.record
-	r.Value = line
-	if p.cmd.KeySeparator != "" {
-		if key, value, ok := bytes.Cut(line, []byte(p.cmd.KeySeparator)); ok {
-			r.Key, r.Value = key, value
-		}
-	}
-	if r.Value == nil {
-		r.Value = []byte{}
-	}
-	return r
 }
 
 // files appends each file as one record.

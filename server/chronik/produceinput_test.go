@@ -1,0 +1,47 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestProduceReadsOrdinaryFiles(t *testing.T) {
+	withNode(t)
+	for i, tt := range []struct {
+		flags, in, stored string
+		code              int
+		message           string // empty: no warning
+	}{
+		{`-K \t`, "a\t\"x\\ty\"\nb\t2\n", `a="x\ty" b=2 `, exitOK, ""},
+		{`-K \t`, "a\\tx\ty\nb\tc\\t2\n", "a=x\ty b\tc=2 ", exitOK, ""},
+		{"-K :", "a 1\n", "=a 1 ", exitOK, "line 1 has no key"},
+		{"--key-field .id", `{"id":1}` + "\n" + `{".id":2,"id":3}`, `1={"id":1} 2={".id":2,"id":3} `, exitOK, ""},
+		{"--key-field ID", `{"id":1}`, `={"id":1} `, exitOK, `its fields are ["id"]`},
+		{"--key-field id", "{}\n{}", "={} ={} ", exitOK, "2 records have no key"},
+		{"", "hello, world\n\n", "=hello, world = ", exitOK, ""},
+		{"", "a\r\n", "=a\r ", exitOK, "--input text"},
+		{"--input raw", "[\r\n", "=[\r ", exitOK, ""},
+		{"--input text", "a\r\n\r\nb", "=a = =b ", exitOK, ""},
+		{"", "[\n1\n]\n", "=[ =1 =] ", exitOK, "--input json"},
+		{"--input JSON --key-field id", "\ufeff[\r\n {\r\n  \"id\": 1.0\r\n },\r\n {\"id\": 2}\r\n]", `1.0={"id":1.0} 2={"id":2} `, exitOK, ""},
+		{"--input json", "{\n}\n{}\n{x}\n{}", "={} ={} ", exitFailed, "document 3: not valid JSON"},
+		{"--input json", "[1,2", "=1 ", exitFailed, "ends inside the array"},
+		{"--input json", "[1,", "=1 ", exitFailed, "ends inside the array"},
+		{"", "id;n\n1;2\n", "=id;n =1;2 ", exitOK, "--input csv"},
+		{"--input csv --key-field id", "\ufeffid;n\r\n\r\n01;\"a\r\nb\"\r\n", `01={"id":"01","n":"a\nb"} `, exitOK, ""},
+		{"--input csv --delimiter tab", "a,b\tc\n1\t2\n3\n", `={"a,b":"1","c":"2"} `, exitFailed, "line 3: the row has 1 of"},
+		{"--input csv --file x", "", "", exitUsage, "< FILE"},
+		{"--input csv -K :", "", "", exitUsage, "use --key-field"},
+		{"--delimiter tab", "", "", exitUsage, "requires --input csv"},
+	} {
+		topic := fmt.Sprint("t", i)
+		got := chronik(t, tt.in, strings.Fields("produce "+topic+" "+tt.flags)...)
+		if got.code != tt.code || !strings.Contains(got.err, tt.message) || tt.message == "" && strings.Contains(got.err, "warning") {
+			t.Errorf("%s with %q: %+v", tt.flags, tt.in, got)
+		}
+		if stored := strings.ReplaceAll(chronik(t, "", "consume", topic, "-K", "=").out, "\n", " "); stored != tt.stored {
+			t.Errorf("%s with %q stored %q, want %q", tt.flags, tt.in, stored, tt.stored)
+		}
+	}
+}
