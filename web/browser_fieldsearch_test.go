@@ -56,6 +56,15 @@ func (s *site) fieldSearches() {
 	s.call("POST", "/v1/topics/invoices/batches", `{"records":`+sample+`}`)
 	s.show("nodes")
 
+	// A text search finds escaped letters, and they are shown as letters.
+	if got := s.matches("invoices", s.module("records/search/query", `m.filterParams({kind: "q", text: "KÖLN"}).where`)); !slices.Equal(got, []int{0, 3}) {
+		s.t.Errorf("the text KÖLN finds %v", got)
+	}
+	const kept = ` \\u00fc \u0022 \u202e \ud83d \n"`
+	if got := s.module("ui/format", "m.readableJSON("+quoted(`"K\u00f6ln \ud83d\ude00 a\/b`+kept)+")"); got != `"Köln 😀 a/b`+kept {
+		s.t.Errorf("escapes are shown as %s", got)
+	}
+
 	// Pasted JSON finds the same records whether or not the sample has the field.
 	for input, want := range map[string][]int{
 		`"status": "paid"`: {0, 2}, `  "status": "paid",`: {0, 2}, `{"status":"paid"}`: {0, 2}, `status": "pa`: {0, 2},
