@@ -31,3 +31,18 @@ func TestNewPushURLWarnsOfDiscardedHeaders(t *testing.T) {
 		}
 	}
 }
+
+func TestPushContentTypeFlag(t *testing.T) {
+	withRestartableNode(t, "127.0.0.1:1")
+	for _, tt := range [][2]string{
+		{"create q -t t --push-url http://127.0.0.1:1/", "auto"},
+		{"alter q --push-content-type text/xml", "text/xml"},
+		{"alter q --push-content-type record", "record"},
+	} {
+		must(t, "", strings.Fields("queue "+tt[0])...)
+		_, rest, _ := strings.Cut(must(t, "", "queue", "describe", "q"), "push content type")
+		if got, _, _ := strings.Cut(rest, "\n"); !strings.HasSuffix(got, " "+tt[1]) {
+			t.Errorf("%s: %q", tt[0], got)
+		}
+	}
+}

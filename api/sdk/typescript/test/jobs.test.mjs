@@ -159,6 +159,7 @@ describe("jobs", { concurrency: true }, () => {
     const secret = `whsec_${btoa("s".repeat(32))}`;
     const state = await queue.alter({ push: { url: `http://127.0.0.1:${server.address().port}/`, secret, headers: { "X-Tenant": "north" } } });
     assert.deepEqual([state.where, state.rate_limit.deliveries, state.push.header_names], ["json.send", 1000, ["X-Tenant"]]);
+    assert.equal(state.push.content_type, "auto");
     const attempt = await queue.test();
     assert.deepEqual([attempt.result, attempt.status, attempt.response], ["failed", 500, "<b>broken</b>"]);
     const [skipped, sent] = await topic.writeBatch(range(61).map((n) => ({ value: { send: n > 0 } })));

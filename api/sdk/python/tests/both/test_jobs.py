@@ -153,6 +153,7 @@ async def test_webhook_settings_test_and_history(client, topic):
         endpoint.on("POST", Reply(500, b"<b>broken</b>"), *[Reply(204)] * 60)
         state = await queue.alter(push={"url": endpoint.url, "secret": SECRET, "headers": {"X-Tenant": "north"}})
         assert (state["where"], state["rate_limit"]["deliveries"], state["push"]["header_names"]) == ("json.send", 1000, ["X-Tenant"])
+        assert state["push"]["content_type"] == "auto"
         attempt = await queue.test()
         assert (attempt["result"], attempt["status"], attempt["response"]) == ("failed", 500, "<b>broken</b>")
         skipped, sent, *_ = await topic.write_batch(Message({"send": n > 0}) for n in range(61))
