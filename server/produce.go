@@ -166,6 +166,7 @@ func (b *Broker) stageRecord(ctx context.Context, e *hosted.TopicEntry, part *ho
 		ctx = span.Context()
 		r.Trace = span.Trace()
 	}
+	r.TextHeader = r.IdempotencyKey != "" && b.meta.Allows(format.TextHeaders)
 	own := r.Headers
 	// Store the trace context only if this node or the client records the trace.
 	if sc := trace.SpanContextFromContext(ctx); sc.IsSampled() || sc.IsRemote() {

@@ -35,6 +35,8 @@ type UploadPlan struct {
 	partition.Layout
 	// Owner owns the upload's key.
 	Owner partition.Owner
+	// TextHeaders is set once manifests may be stored in their text form.
+	TextHeaders bool
 
 	b   *Broker
 	e   *hosted.TopicEntry
@@ -74,6 +76,7 @@ func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan
 		Owner:  b.KeyOwner(req.User),
 		b:      b, e: e, key: req.Key, lineKeys: map[int32]*lineKeyQuery{}, holders: map[int32]*lineHolder{},
 	}
+	plan.TextHeaders = b.meta.Allows(format.TextHeaders)
 	if e == nil { // deleted since: the append will say so
 		return plan, nil
 	}
@@ -143,6 +146,7 @@ func (p *UploadPlan) survey(ctx context.Context, only int32, waited bool) (lates
 // layouts if the topic's has changed during one, and the other could not find that one. Both then
 // look for each other's lines again, and the older one continues in the newer layout.
 func (p *UploadPlan) Refresh(ctx context.Context) {
+	p.TextHeaders = p.TextHeaders || p.b.meta.Allows(format.TextHeaders)
 	if !p.anyPartition || !p.b.meta.Allows(format.SplitUploads) {
 		return
 	}

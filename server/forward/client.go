@@ -47,7 +47,7 @@ func (c *Client) Batch(ctx context.Context, id plog.ID, r *partition.BatchAppend
 	e.bytes(r.Batch)
 	e.i64(int64(r.Pin))
 	if r.Upload != nil {
-		e.bytes(r.Upload.Bytes())
+		e.bytes(r.Upload.Header())
 		return c.append(ctx, m, e, r.Header.Count, done)
 	}
 	if r.Transaction != nil { // no node of a release without transactions gets one

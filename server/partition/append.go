@@ -156,7 +156,7 @@ func (s *State) validBatch(a *BatchAppend) error {
 		return fmt.Errorf("%w: the header does not describe the batch of %d bytes", ErrInvalidAppend, len(a.Batch))
 	case h.Attributes&^allowed != 0:
 		return fmt.Errorf("%w: unknown batch attributes %#x", ErrInvalidAppend, uint16(h.Attributes))
-	case len(a.Batch) > s.cfg.MaxMessageBytes:
+	case len(a.Batch)-a.Uncounted() > s.cfg.MaxMessageBytes:
 		return fmt.Errorf("%w: the batch is %d bytes, max.message.bytes is %d",
 			record.ErrTooLarge, len(a.Batch), s.cfg.MaxMessageBytes)
 	case a.Cond.IfKeyOffset >= 0 || a.Cond.IfKeyAbsent:

@@ -17,6 +17,7 @@ const IdempotencyHeader = "chronik-idempotency"
 
 // An IdempotencyHeader value is a version byte, a 16-byte body hash, 8 bytes of big-endian Unix milliseconds, and the
 // key. With ownedVersion, the Owner precedes the key. Version bytes 2 and 4 denote upload manifests (upload.go).
+// Each version also has a text form (textheader.go).
 const (
 	idempotencyVersion = 1
 	ownedVersion       = 3
@@ -25,6 +26,20 @@ const (
 
 // AppendIdempotency appends the value of IdempotencyHeader for an append accepted at time now.
 func AppendIdempotency(dst []byte, now int64, a *RecordAppend) []byte {
+	if !a.TextHeader {
+		return appendBinaryIdempotency(dst, now, a)
+	}
+	var room [idempotencyPrefix + len(Owner{}) + MaxIdempotencyKey]byte
+	return appendText(dst, appendBinaryIdempotency(room[:0], now, a))
+}
+
+// HasKeyOf reports whether an IdempotencyHeader value has the Idempotency-Key and the owner of a.
+func HasKeyOf(value []byte, a *RecordAppend) bool {
+	e, ok := parseIdempotency(value)
+	return ok && e.key == a.IdempotencyKey && e.owner == a.entryOwner()
+}
+
+func appendBinaryIdempotency(dst []byte, now int64, a *RecordAppend) []byte {
 	version, owner := byte(idempotencyVersion), a.entryOwner()
 	if !owner.Unknown() {
 		version = ownedVersion
@@ -38,6 +53,7 @@ func AppendIdempotency(dst []byte, now int64, a *RecordAppend) []byte {
 
 // parseIdempotency decodes an IdempotencyHeader value. The result does not alias v.
 func parseIdempotency(v []byte) (idemEntry, bool) {
+	v = binaryForm(v)
 	if len(v) <= idempotencyPrefix || v[0] != idempotencyVersion && v[0] != ownedVersion {
 		return idemEntry{}, false
 	}
@@ -53,7 +69,7 @@ func parseIdempotency(v []byte) (idemEntry, bool) {
 	return e, true
 }
 
-// idempotencyHeaderSize returns the maximum number of bytes that the header adds to a record.
+// idempotencyHeaderSize returns the maximum number of bytes that the binary form of the header adds to a record.
 func idempotencyHeaderSize(key string) int {
 	return len(IdempotencyHeader) + idempotencyPrefix + len(key) + 2*binary.MaxVarintLen32
 }

@@ -84,6 +84,7 @@ func FuzzRestore(f *testing.F) {
 func FuzzParseIdempotency(f *testing.F) {
 	for _, owner := range []Owner{{}, OwnerOf("User:app")} {
 		f.Add(AppendIdempotency(nil, 77, &RecordAppend{IdempotencyKey: "k", BodyHash: [16]byte{1}, Owner: owner}))
+		f.Add(AppendIdempotency(nil, 77, &RecordAppend{IdempotencyKey: "k", Owner: owner, TextHeader: true}))
 	}
 	anonymous := Anonymous()
 	f.Add(slices.Concat([]byte{ownedVersion}, make([]byte, idempotencyPrefix-1), anonymous[:], []byte("k")))
@@ -92,6 +93,7 @@ func FuzzParseIdempotency(f *testing.F) {
 		if !ok {
 			return
 		}
+		b = binaryForm(b)
 		a := RecordAppend{IdempotencyKey: e.key, BodyHash: e.hash, Owner: e.owner}
 		if e.owner == anonymous && a.entryOwner().Unknown() {
 			// Only an upload's key is stored with the anonymous owner.

@@ -72,6 +72,8 @@ type RecordAppend struct {
 	Pin            Pin
 	Link           Link
 	Trace          *TraceContext // nil if the append is not sampled for tracing
+	// TextHeader selects the text form of the IdempotencyHeader. The leader sets it; it is not forwarded between nodes.
+	TextHeader bool
 }
 
 // BatchAppend is a request to append a record batch (v2) that a client built. The partition takes

@@ -50,19 +50,20 @@ type Manifest struct {
 	owner       Owner  // the user who sent the upload; zero if anonymous or unknown
 	layout      Layout
 	count       int32
+	text        bool // its record header has the text form
 	timestamp   int64
 	first, last int64 // first and last line number
 }
 
-// Bytes returns the encoded manifest. The caller must not change it.
+// Bytes returns the binary form of the manifest. The caller must not change it.
 func (m *Manifest) Bytes() []byte { return m.encoded }
 
 func (m *Manifest) scopedKey() ScopedKey { return ScopedKey{m.owner, string(m.key)} }
 
-// ParseManifest decodes a manifest. The result retains b. Errors wrap ErrInvalidAppend.
+// ParseManifest decodes a manifest in either form. The result retains b. Errors wrap ErrInvalidAppend.
 func ParseManifest(b []byte) (*Manifest, error) {
-	d := decoder{binread.New(b)}
-	m := &Manifest{encoded: b, last: -1}
+	m := &Manifest{encoded: binaryForm(b), text: isText(b), last: -1}
+	d := decoder{binread.New(m.encoded)}
 	switch d.Byte() {
 	case manifestVersion:
 	case ownedManifest:
@@ -214,7 +215,8 @@ func (a *BatchAppend) KeepNew(results *LineResults, maxDecompressed int) error {
 		}
 		if lines.Add(c.line, c.digest); lines.count == total {
 			manifest = lines.Build(a.Upload.scopedKey(), a.Upload.layout, a.Upload.timestamp)
-			headers = append([]record.HeaderKV{{Key: IdempotencyHeader, Value: manifest.encoded}}, headers...)
+			manifest.text = a.Upload.text
+			headers = append([]record.HeaderKV{{Key: IdempotencyHeader, Value: manifest.Header()}}, headers...)
 		}
 		out.Append(rec.Timestamp, rec.Key, rec.Value, headers)
 	}

@@ -19,6 +19,7 @@ type uploadLog struct {
 	t       *testing.T
 	now     int64
 	owner   Owner
+	text    bool
 	batches [][]byte
 }
 
@@ -37,7 +38,8 @@ func (l *uploadLog) send(key string, digest uint32, cond Conditions, lines ...in
 		headers := []record.HeaderKV{{Key: "own", Value: []byte("x")}}
 		if mb.Add(line, digest); i == len(lines)-1 {
 			a.Upload = mb.Build(ScopedKey{l.owner, key}, Layout{3, "crc32"}, l.now)
-			headers = slices.Insert(headers, 0, record.HeaderKV{Key: IdempotencyHeader, Value: a.Upload.Bytes()})
+			a.Upload.text = l.text
+			headers = slices.Insert(headers, 0, record.HeaderKV{Key: IdempotencyHeader, Value: a.Upload.Header()})
 		}
 		b.Append(l.now, nil, fmt.Append(nil, line), headers)
 	}

@@ -13,6 +13,8 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/headertext"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 	"github.com/chroniklog/chronik/server/replica"
@@ -26,6 +28,7 @@ const (
 	letterGroupBytes = 1 << 20
 	letterTimeout    = 5 * time.Second
 	deadHeaderPrefix = "chronik-dead-"
+	deadHeaders      = headertext.Group("chronik-dead")
 )
 
 // letterAttempt is one attempt to write a dead letter.
@@ -99,9 +102,13 @@ func (p *ledPartition) letterOf(r record.Record, letter delivery.Letter) partiti
 	headers := slices.DeleteFunc(r.Headers, func(h record.HeaderKV) bool {
 		return h.Key == DeliverAtHeader || h.Key == partition.IdempotencyHeader || strings.HasPrefix(h.Key, deadHeaderPrefix)
 	})
-	headers = append(append(headers, originHeaders(p.id.Queue, p.jobID(r.Offset))...),
+	added := append(originHeaders(p.id.Queue, p.jobID(r.Offset)),
 		record.HeaderKV{Key: DeadDeliveriesHeader, Value: []byte(strconv.Itoa(letter.Count))},
 		record.HeaderKV{Key: DeadReasonHeader, Value: []byte(letter.Reason)})
+	if p.l.catalog.entries.Allows(format.TextHeaders) {
+		added = deadHeaders.Escape(added)
+	}
+	headers = append(headers, added...)
 	// The key has no BodyHash, because another leader may repeat the letter with another reason. The
 	// timestamp distinguishes records that had the same offset before and after an unclean election.
 	key := fmt.Sprintf("dead-%x-%x-%d-%d-%d-%d-%d",
@@ -238,7 +245,9 @@ func (p *ledPartition) readLetter(it delivery.Item) (r record.Record, found bool
 // isLetterOf is false for the record at a letter's offset if the queue's dead-letter topic was replaced.
 func isLetterOf(r *record.Record, queue string, id JobID) bool {
 	for _, want := range originHeaders(queue, id) {
-		same := func(h record.HeaderKV) bool { return h.Key == want.Key && string(h.Value) == string(want.Value) }
+		same := func(h record.HeaderKV) bool {
+			return h.Key == want.Key && deadHeaders.Text(r.Headers, h.Value) == string(want.Value)
+		}
 		if !slices.ContainsFunc(r.Headers, same) {
 			return false
 		}

@@ -68,7 +68,7 @@ func (j *Job) completeFrom(letter *record.Record) (reason string) {
 	for _, h := range letter.Headers {
 		switch h.Key {
 		case DeadReasonHeader:
-			reason = string(h.Value)
+			reason = deadHeaders.Text(letter.Headers, h.Value)
 		case DeadDeliveriesHeader:
 			if n, err := strconv.Atoi(string(h.Value)); err == nil {
 				j.Deliveries = n

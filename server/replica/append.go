@@ -103,7 +103,7 @@ func (r *Replica) stageRecord(now moment, a *partition.RecordAppend, size int) *
 // fits reports whether the open batch has room for a record of the given size.
 func (r *Replica) fits(a *partition.RecordAppend, size int) bool {
 	if a.IdempotencyKey != "" {
-		size += len(partition.IdempotencyHeader) + partition.MaxIdempotencyKey + len(a.Owner) + 64
+		size += len(partition.IdempotencyHeader) + partition.TextSize(partition.MaxIdempotencyKey+len(a.Owner)+64)
 	}
 	return r.pack.b.Len()+size <= min(r.opts.PackBytes, r.st.Config().MaxMessageBytes)
 }

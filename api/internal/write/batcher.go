@@ -233,10 +233,10 @@ func (b *Batcher) open(p *partitionBatch) {
 // full reports whether rec does not fit into the open batch.
 func (b *Batcher) full(p *partitionBatch, rec *recordjson.Record) bool {
 	size, count := p.builder.Len()+sizeOf(rec), p.builder.Count()
-	if lines := p.lines.Len(); lines >= maxManifestBytes {
+	if lines := b.upload.storedSize(p.lines.Len()); lines >= maxManifestBytes {
 		return true
 	} else if lines > 0 {
-		size += sizeOf(&p.kept) + b.upload.reserved + lines
+		size += sizeOf(&p.kept) + b.upload.storedSize(b.upload.reserved) + lines
 		count++
 	}
 	lim := &b.req.Limits

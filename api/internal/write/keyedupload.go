@@ -37,6 +37,14 @@ type keyedUpload struct {
 	scratch        []byte
 }
 
+// storedSize returns the size of n bytes of a manifest in a record.
+func (u *keyedUpload) storedSize(n int) int {
+	if u.plan != nil && u.plan.TextHeaders {
+		return partition.TextSize(n)
+	}
+	return n
+}
+
 // addKeyed is Add for a request with an Idempotency-Key.
 func (b *Batcher) addKeyed(rec *recordjson.Record, line int64) Result {
 	u := &b.upload
@@ -178,7 +186,10 @@ func (u *keyedUpload) lineDigest(rec *recordjson.Record) uint32 {
 // appendManifest appends the last record of a batch, with the manifest as its first header.
 func (b *Batcher) appendManifest(p *partitionBatch) *partition.Manifest {
 	m := p.lines.Build(b.req.scoped(b.req.IdempotencyKey), b.upload.plan.Layout, b.now)
-	p.kept.Headers = append([]record.HeaderKV{{Key: partition.IdempotencyHeader, Value: m.Bytes()}}, p.kept.Headers...)
+	if b.upload.plan.TextHeaders {
+		m = m.AsText()
+	}
+	p.kept.Headers = append([]record.HeaderKV{{Key: partition.IdempotencyHeader, Value: m.Header()}}, p.kept.Headers...)
 	p.append(&p.kept)
 	return m
 }

@@ -155,19 +155,23 @@ func (rs *Restorer) checkRestoredState(ctx context.Context, state []byte) error 
 
 // checkRestoredBatches rejects batches that some node could not read. The replica rejects malformed ones.
 func (rs *Restorer) checkRestoredBatches(ctx context.Context, batches []byte) error {
-	transactional, uploads := false, false
+	mirrored, transactional, uploads, textAllowed := false, false, false, rs.meta.Allows(format.TextHeaders)
 	for len(batches) > 0 {
 		batch, rest, err := record.Split(batches)
 		if err != nil {
 			break
 		}
 		if h, err := record.ParseHeader(batch); err == nil {
-			if h.SourceGaps() { // its version includes the others
-				return rs.checkRestoreAllowed(ctx, format.Mirrors, "records that a mirror has copied")
+			if !textAllowed && partition.HasTextHeader(batch, &h) { // its version includes the others
+				return rs.checkRestoreAllowed(ctx, format.TextHeaders, "Idempotency-Keys in text headers")
 			}
+			mirrored = mirrored || h.SourceGaps()
 			transactional, uploads = transactional || h.Transactional(), uploads || partition.InUpload(&h)
 		}
 		batches = rest
+	}
+	if mirrored { // its version includes those below
+		return rs.checkRestoreAllowed(ctx, format.Mirrors, "records that a mirror has copied")
 	}
 	if uploads { // its version includes transactions
 		return rs.checkRestoreAllowed(ctx, format.Uploads, "idempotent uploads")

@@ -1,11 +1,9 @@
 package schedule
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"time"
 
@@ -31,15 +29,9 @@ type search struct {
 	from, end int64
 }
 
-// find returns the run whose record has the idempotency key of want, or nil.
+// find returns the run whose record has the idempotency key of want, or nil. Users cannot forge the key's owner.
 func (s *Service) find(ctx context.Context, q *search, want *partition.RecordAppend) (*timetable.Run, error) {
-	suffix := markOf(want)
-	return s.scan(ctx, q, func(r *record.Record) bool { return bytes.HasSuffix(r.Headers[0].Value, suffix) })
-}
-
-// markOf returns how the idempotency header of a record ends. Users cannot forge the key's owner.
-func markOf(r *partition.RecordAppend) []byte {
-	return slices.Concat(r.Owner[:], []byte(r.IdempotencyKey))
+	return s.scan(ctx, q, func(r *record.Record) bool { return partition.HasKeyOf(r.Headers[0].Value, want) })
 }
 
 // scan returns the run of the first record that matches, or nil. It offers only records whose first header

@@ -1,7 +1,6 @@
 package schedule
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/metalog"
 	"github.com/chroniklog/chronik/server/internal/timetable"
+	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -105,7 +105,7 @@ func (s *Service) readRestored(ctx context.Context, log *restoredLog) error {
 		if i < 0 {
 			return false
 		}
-		name := string(r.Headers[i].Value)
+		name := addedHeaders.Text(r.Headers, r.Headers[i].Value)
 		p, ok := known[name]
 		if !ok {
 			sc, err := s.lookup(name)
@@ -116,7 +116,7 @@ func (s *Service) readRestored(ctx context.Context, log *restoredLog) error {
 			p = progress{&Schedule{Name: name, Definition: timetable.Definition{ID: sc.ID}}, state.Through}
 			known[name] = p
 		}
-		if run := log.unread.runOf(r); run.Due > p.through && bytes.HasSuffix(r.Headers[0].Value, markOf(new(scheduledRecord(p.schedule, run.Due)))) {
+		if run := log.unread.runOf(r); run.Due > p.through && partition.HasKeyOf(r.Headers[0].Value, new(scheduledRecord(p.schedule, run.Due))) {
 			log.add(p.schedule.ID, run)
 		}
 		return false

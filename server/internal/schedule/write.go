@@ -11,6 +11,8 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/headertext"
 	"github.com/chroniklog/chronik/server/internal/outcome"
 	"github.com/chroniklog/chronik/server/internal/schedulespec"
 	"github.com/chroniklog/chronik/server/internal/timetable"
@@ -45,6 +47,15 @@ func recordOf(sc *Schedule, due int64, run string) partition.RecordAppend {
 	}
 }
 
+const addedHeaders headertext.Group = nameHeader
+
+// escapeHeaders makes the headers that recordOf has added printable, once all nodes can read that.
+func (s *Service) escapeHeaders(sc *Schedule, r *partition.RecordAppend) {
+	if own := len(sc.Record.Headers); s.meta.Allows(format.TextHeaders) {
+		r.Headers = append(r.Headers[:own], addedHeaders.Escape(r.Headers[own:])...)
+	}
+}
+
 // scheduledRecord returns the record of a due time.
 func scheduledRecord(sc *Schedule, due int64) partition.RecordAppend {
 	return recordOf(sc, due, strconv.FormatInt(due, 10))
@@ -53,6 +64,7 @@ func scheduledRecord(sc *Schedule, due int64) partition.RecordAppend {
 // CheckTopic reports whether a topic, which need not exist yet, would accept a schedule's record.
 func (s *Service) CheckTopic(ctx context.Context, sc *Schedule, t server.Topic) error {
 	r := recordOf(sc, s.now(), manualRun("", "")) // the longer kind of key
+	s.escapeHeaders(sc, &r)
 	return s.checkRecord(ctx, sc, t, &r)
 }
 
@@ -81,6 +93,7 @@ func (s *Service) checkRecord(ctx context.Context, sc *Schedule, t server.Topic,
 // unless that is the known failure, because retries would flood the audit log. If it succeeds, it has
 // charged the owner's quota, and the caller must defer refund.
 func (s *Service) prepare(ctx context.Context, sc *Schedule, r partition.RecordAppend, known *timetable.Failure) (w write, err error) {
+	s.escapeHeaders(sc, &r)
 	w.RecordAppend = r
 	var denial auth.Denial
 	if w.owner, denial, err = s.authorize(sc); err != nil {

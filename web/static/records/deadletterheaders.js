@@ -16,13 +16,23 @@ const headerValue = (/** @type {API.Record} */ record, /** @type {string} */ nam
 
 const queuePrefix = 'chronik-dead-';
 
+// queueOf returns the queue's name, which is escaped if any of the queue's headers is not printable ASCII.
+function queueOf(/** @type {API.Header[]} */ headers) {
+  const [name, encoding] = ['queue', 'encoding'].map((end) => headers.findLast((h) => h.name === queuePrefix + end)?.value);
+  try {
+    return name && encoding === 'json' ? String(JSON.parse(`"${name}"`)) : name;
+  } catch {
+    return name; // any producer can set these headers
+  }
+}
+
 // deadInQueue returns the queue that wrote this dead letter, if one did. A record can fail in turn in a queue and in
 // a framework. Each appends its headers, so the last header with a topic belongs to the latest failure.
 export function deadInQueue(/** @type {{headers: API.Header[]}} */ {headers}) {
   const origin = headers.findLast((h) => h.value &&
     (h.name === queuePrefix + 'topic' || conventions.some(([, name]) => h.name.toLowerCase() === name)));
   return origin?.name === queuePrefix + 'topic'
-    ? {topic: origin.value, queue: headers.findLast((h) => h.name === queuePrefix + 'queue')?.value} : undefined;
+    ? {topic: origin.value, queue: queueOf(headers)} : undefined;
 }
 
 // originalTopic returns undefined if no header names one.
