@@ -84,7 +84,7 @@ type Options struct {
 	// transactions, idempotency keys). It limits how much a restart must replay. The default is 64 MiB.
 	SnapshotBytes int64
 	// SnapshotInterval is the longest time between a change to the state derived from the log and the next
-	// snapshot of that state. Retention and compaction wait for the snapshot. The default is 5 minutes.
+	// snapshot of that state. Retention and compaction request one when they need it. The default is 5 minutes.
 	SnapshotInterval time.Duration
 	// MaxDecompressed limits the decompressed size of a batch. The default is 256 MiB.
 	MaxDecompressed int

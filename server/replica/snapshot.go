@@ -24,6 +24,7 @@ type snapshots struct {
 	running        bool  // snapshotAndTrim is running
 	pendingTrim    int64 // the offset to trim to after the next snapshot, or 0
 	timer          *time.Timer
+	nextSave       chan struct{} // is closed when a snapshot is saved; nil if nobody waits
 	// leaderStart is the last trim that this follower learned of: the leader's log start offset and epoch. If this
 	// replica is elected before it has trimmed its own log, it still hides the records below that offset.
 	leaderStart partition.EpochEnd
@@ -110,6 +111,22 @@ func (r *Replica) SaveSnapshot(ctx context.Context) error {
 	return r.snapshot(ctx)
 }
 
+var _ plog.Snapshotter = (*Replica)(nil)
+
+// RequestSnapshot implements plog.Snapshotter.
+func (r *Replica) RequestSnapshot() <-chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.down != nil || r.repairing || r.snap.retentionLimit >= r.st.HighWatermark() {
+		return nil
+	}
+	if r.snap.nextSave == nil {
+		r.snap.nextSave = make(chan struct{})
+	}
+	r.snapshotNow()
+	return r.snap.nextSave
+}
+
 // timedSnapshot saves a snapshot when SnapshotInterval has elapsed. It runs on the timer's goroutine.
 func (r *Replica) timedSnapshot() {
 	r.mu.Lock()
@@ -192,6 +209,10 @@ func (r *Replica) save(offset int64, state []byte) error {
 	r.mu.Lock()
 	r.snap.saved = max(r.snap.saved, offset)
 	r.updateRetentionLimit()
+	if r.snap.nextSave != nil {
+		close(r.snap.nextSave)
+		r.snap.nextSave = nil
+	}
 	r.mu.Unlock()
 	return nil
 }

@@ -32,7 +32,11 @@ func (s *Store) startMaintenance(ctx context.Context) {
 	if s.opts.MaintenanceInterval < 0 {
 		return
 	}
-	for _, pass := range []func(context.Context) error{s.retentionPass, s.compactionPass, s.scrubPass} {
+	retention := func(ctx context.Context) error {
+		s.requestSnapshots(ctx)
+		return s.retentionPass(ctx)
+	}
+	for _, pass := range []func(context.Context) error{retention, s.compactionPass, s.scrubPass} {
 		s.wg.Go(func() { s.runPeriodically(ctx, pass) })
 	}
 }

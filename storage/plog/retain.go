@@ -2,6 +2,7 @@ package plog
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/chroniklog/chronik/storage/segment"
@@ -40,7 +41,7 @@ func (s *Store) retainAll(ctx context.Context, now int64) error {
 			if err := l.sealByAge(now); err != nil {
 				return s.failOnWriteError(err)
 			}
-			to, more := l.retainTo(now, latest)
+			to, more := l.retainTo(now, latest, &l.hw)
 			needsCheckpoint = needsCheckpoint || more
 			return l.retain(ctx, to)
 		})
@@ -86,8 +87,8 @@ func (l *Log) clampTimes(latest int64) {
 
 // retainTo returns the start offset that the log's retention settings call for. more
 // reports whether retention could remove more after a full checkpoint. Local retention goes by latest,
-// because it loses nothing if the clock is wrong.
-func (l *Log) retainTo(now, latest int64) (to int64, more bool) {
+// because it loses nothing if the clock is wrong. limit is the offset that it stays below.
+func (l *Log) retainTo(now, latest int64, limit *atomic.Int64) (to int64, more bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	to = l.start.Load()
@@ -98,7 +99,7 @@ func (l *Log) retainTo(now, latest int64) (to int64, more bool) {
 	if l.cfg.Retention > 0 && (l.cfg.RestoredAt == 0 || l.cfg.RestoredAt < now-l.cfg.Retention.Milliseconds()) {
 		cutoff = now - l.cfg.Retention.Milliseconds()
 	}
-	size, hw := l.size(), l.hw.Load()
+	size, hw := l.size(), limit.Load()
 	evictable := func(next, newest, rest int64) bool {
 		return next <= l.uploaded && next < hw &&
 			(l.cfg.LocalRetention > 0 && newest < latest-l.cfg.LocalRetention.Milliseconds() || l.cfg.LocalRetentionBytes > 0 && rest >= l.cfg.LocalRetentionBytes)
