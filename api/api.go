@@ -23,6 +23,7 @@
 //	request     parsing of paths, queries, headers and bodies
 //	response    content negotiation and buffered writing
 //	problem     error codes and error responses; suggest adds "did you mean"
+//	replay      retries of administrative requests
 //	nodeurl     URLs of other nodes, for redirects
 //
 // bufpool, timerpool and cpuload are small leaves below them.
@@ -41,6 +42,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/read"
+	"github.com/chroniklog/chronik/api/internal/replay"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/server/schema"
@@ -94,6 +96,8 @@ type Deps struct {
 	PushPolicy PushPolicy
 	// Webhooks has the history of push queues, and sends test requests. Nil: there is neither.
 	Webhooks Webhooks
+	// Requests makes administrative requests safe to retry. Nil: they ignore Idempotency-Key.
+	Requests RequestLog
 	// Schemas is the schema registry. Nil: there is none.
 	Schemas *schema.Registry
 	// CheckStore tests the object store from every node. Nil: there is no store.
@@ -120,6 +124,7 @@ type Check struct {
 type Server struct {
 	broker       Broker
 	writer       write.Writer
+	replayer     *replay.Replayer
 	groups       Groups
 	transactions Transactions
 	queues       Queues
@@ -177,7 +182,8 @@ func newServer(d Deps) *Server {
 	}
 	return &Server{
 		broker: d.Broker, groups: d.Groups, transactions: d.Transactions, logger: d.Logger, now: now, limits: limits, tracer: d.Tracer,
-		writer: write.Writer{Broker: write.Extend(d.Broker), Timeout: limits.AppendTimeout, Now: now, StoresAfterFailure: d.StoresAfterFailure},
+		writer:   write.Writer{Broker: write.Extend(d.Broker), Timeout: limits.AppendTimeout, Now: now, StoresAfterFailure: d.StoresAfterFailure},
+		replayer: &replay.Replayer{Log: d.Requests, Timeout: limits.AppendTimeout, Now: now, Fail: writeError},
 		reads: &read.Engine{
 			Broker: read.Extend(d.Broker), Now: now, Tracer: d.Tracer, RestBytes: int(limits.MaxInFlightBytes / 4),
 			Scans:  read.NewScanLimiter(limits.MaxScans, limits.ScanWait, limits.ScanTime),

@@ -10,6 +10,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/replay"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/internal/write"
@@ -195,6 +196,10 @@ func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 	}
 	tombstone := recordjson.Record{Key: key, Timestamp: -1, Delay: query.delay}
 	to := write.Request{Topic: t, Limits: s.broker.TopicLimits(t), Now: s.now, Encoding: query.encoding}
+	to.IdempotencyKey = replay.Key(r, r.Method, string(key))
+	if to.IdempotencyKey != "" && s.ext.owners != nil {
+		to.Owner = s.ext.owners.KeyOwner(userOf(middleware.Identity(w)))
+	}
 	if s.openSchemas(w, r, &to) {
 		if err := to.ApplySchemas(&tombstone); err != nil {
 			return err
@@ -206,7 +211,7 @@ func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 	}
-	number, err := s.broker.ChoosePartition(r.Context(), t, key, "")
+	number, err := s.writer.ChoosePartition(r.Context(), &to, key, to.IdempotencyKey, [16]byte{})
 	if err != nil {
 		return err
 	}
@@ -217,6 +222,7 @@ func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 		Topic: t.Name, Partition: number, Account: s.accountOf(r, middleware.Identity(w)), Cost: quota.RecordBytes(key, nil, tombstone.Headers),
 		RecordAppend: partition.RecordAppend{
 			Key: key, Headers: tombstone.Headers, Timestamp: -1, Acks: partition.AcksAll, Cond: partition.NoConditions,
+			IdempotencyKey: to.IdempotencyKey, Owner: to.Owner,
 		},
 	}, match)
 	if err != nil {

@@ -33,6 +33,7 @@ func (s *Server) register(mux *chi.Mux, chain *middleware.Chain, rt route) http.
 	if method != http.MethodGet && method != http.MethodHead && !rt.input.appends {
 		h = trackWrites(h)
 	}
+	h = s.withRetries(rt.input.retry, h)
 	if rt.input.checked {
 		h = s.checkInput(rt.input, h)
 	}

@@ -26,6 +26,7 @@ type input struct {
 	// appends means that the route appends records. Its writes are not tracked, because each
 	// append has an outcome of its own, which is unknown once it is staged or forwarded.
 	appends bool
+	retry   retry
 
 	checked   bool       // checkInput runs before the handler, with the fields below
 	query     []string   // the query parameters

@@ -14,6 +14,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/replay"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/internal/write"
@@ -56,6 +57,11 @@ func (s *Server) postTransaction(w http.ResponseWriter, r *http.Request) error {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
+	if parsed.ID == "" && replay.Key(r) != "" {
+		parsed.ID = replay.Key(r) // only a transaction with an id has a fingerprint
+		_, fingerprint := write.TransactionDigests(nil, parsed, query.encoding)
+		parsed.ID = replay.Key(r, string(fingerprint[:]))
+	}
 	begin := transactions.Request{ID: parsed.ID, Owner: userOf(who), Unnamed: parsed.ID == ""}
 	if query != (writeQuery{}) { // the same body with another delay or schema is another request
 		body = slices.Concat(body, []byte(r.URL.RawQuery))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/requestlog"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/web"
@@ -145,6 +146,7 @@ func (n *Node) serve() {
 	if n.secured != nil {
 		judge = n.Security()
 	}
+	metadata, _, _ := n.broker.Internals()
 	deps := api.Deps{
 		Broker: n.broker, Groups: n.groupFront(), Transactions: n.front, Logger: n.log, Registry: n.registry, Gatherer: n.registry,
 		Security: judge, Tracer: n.tracing.Tracer(), Now: n.o.Now, AllowedHosts: n.allowedHosts(),
@@ -152,6 +154,7 @@ func (n *Node) serve() {
 		Version: n.o.Version, SplitOps: n.ops != nil, TraceURL: n.cfg.TraceURL, Console: console(),
 		Queues: n.queues, PushPolicy: n.push.policy, Schemas: n.schemas, CheckStore: n.checkObjectStore, BackupKeys: n.backupKeys,
 		ContinuousBackup: n.objects.backup, Mirrors: n.mirrors, Schedules: n.schedules, Webhooks: n.push.service.Load(),
+		Requests: &requestlog.Log{Metadata: metadata, Now: n.o.Now},
 		Limits: api.Limits{
 			MaxRecordBytes: int64(n.cfg.MaxRecordBytes), MaxBatchBytes: int64(n.cfg.MaxBatchBytes),
 			MaxBatchRecords: n.cfg.MaxBatchRecords, MaxInFlightBytes: int64(n.cfg.MaxInFlightBytes),

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/replay"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server/schema"
 )
@@ -40,6 +41,7 @@ type Deps struct {
 	Authz     *authz.Authorizer
 	ClusterID func() string
 	Version   string
+	Replayer  *replay.Replayer // may be nil
 }
 
 // Router serves the paths that the registry Owns.
@@ -61,7 +63,12 @@ func NewRouter(d Deps, chain *middleware.Chain) *Router {
 		method, pattern, _ := strings.Cut(rt.name, " ")
 		spec := middleware.Spec{Method: method, Pattern: Prefix + pattern, MaxBody: rt.maxBody, Allow: d.Authz.Guard(authz.Access{})}
 		segments := strings.Split(strings.Trim(spec.Pattern, "/"), "/")
-		router.endpoints = append(router.endpoints, endpoint{method, segments, chain.Route(spec, rt.bind(&d))})
+		h := http.Handler(rt.bind(&d))
+		// A POST is a query, or a registration that finds the schema of its earlier attempt.
+		if d.Replayer != nil && method != http.MethodGet && method != http.MethodPost {
+			h = d.Replayer.Wrap(h, nil)
+		}
+		router.endpoints = append(router.endpoints, endpoint{method, segments, chain.Route(spec, h)})
 	}
 	return router
 }

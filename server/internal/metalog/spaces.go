@@ -49,6 +49,8 @@ const (
 	// server/internal/schedule/FORMAT.md defines both.
 	ScheduleSpace      = "schedules"
 	ScheduleStateSpace = "schedule-state"
+	// RequestSpace has the recent administrative requests that had an Idempotency-Key. Package requestlog defines it.
+	RequestSpace = "requests"
 	// BarrierSpace never has an entry. Deleting one is a metadata write that changes nothing.
 	BarrierSpace = "barrier"
 	// RestoreSpace has the entry RestoreKey, with the backup's id, while a restore is in progress.
@@ -62,7 +64,7 @@ func OfThisCluster(space string) bool {
 	return space == RestoreSpace || space == meta.VersionSpace || space == meta.FullSpace || space == meta.DownSpace ||
 		space == ListenersSpace || space == meta.RackSpace || space == SpreadSpace || space == auth.PolicySpace ||
 		space == CompactedSpace || space == QueueGuardSpace || space == WaitingSpace || space == ObjectStoreSpace ||
-		space == meta.TopicRestoreSpace || space == meta.EpochSpace || space == meta.RemoteSpace
+		space == meta.TopicRestoreSpace || space == meta.EpochSpace || space == meta.RemoteSpace || space == RequestSpace
 }
 
 // DeleteOrphanedRanges deletes the remote ranges of deleted topics. A restore brings topic ids back, so it calls

@@ -1,0 +1,123 @@
+// Package replay runs an administrative request with an Idempotency-Key at most once, and
+// repeats its response to a retry.
+package replay
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"time"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/middleware"
+)
+
+// Log is api.RequestLog.
+type Log interface {
+	Once(ctx context.Context, id string, run func() []byte) (began time.Time, result []byte, err error)
+}
+
+// Replayer wraps handlers.
+type Replayer struct {
+	Log     Log           // nil: every request runs
+	Timeout time.Duration // of a request
+	Now     func() time.Time
+	Fail    func(http.ResponseWriter, *http.Request, error)
+}
+
+// Key combines a request's Idempotency-Key with what it applies to, so that a client can use one
+// key for several different requests. It is empty without the header. Its results are stored, so
+// it must not change.
+func Key(r *http.Request, parts ...string) string {
+	key := r.Header.Get("Idempotency-Key")
+	if key == "" {
+		return ""
+	}
+	h := sha256.New()
+	for _, part := range append([]string{key}, parts...) {
+		fmt.Fprintf(h, "%d:%s", len(part), part)
+	}
+	return hex.EncodeToString(h.Sum(nil)[:16])
+}
+
+// Wrap returns a handler that calls next for all requests but retries. If describe is not nil, the
+// response may hold a secret. It is then not stored, and describe responds to a retry.
+func (p *Replayer) Wrap(next, describe http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if p.Log == nil || Key(r) == "" {
+			next.ServeHTTP(w, r)
+		} else if err := p.serve(w, r, next, describe); err != nil {
+			p.Fail(w, r, err)
+		}
+	})
+}
+
+func (p *Replayer) serve(w http.ResponseWriter, r *http.Request, next, describe http.Handler) error {
+	id, err := identify(w, r)
+	if err != nil {
+		return err
+	}
+	// The request outlives its connection, so that the retry finds a result.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), p.Timeout)
+	defer cancel()
+	first := &recorder{ResponseWriter: w, status: http.StatusOK}
+	began, stored, err := p.Log.Once(ctx, id, func() []byte {
+		next.ServeHTTP(first, r.WithContext(ctx))
+		return first.result(describe == nil)
+	})
+	switch res := parseResult(stored); {
+	case err != nil:
+		return err
+	case began.IsZero():
+		send(w, first.status, first.body)
+	case len(stored) == 0 && p.Now().Sub(began) < 2*p.Timeout:
+		return problem.Errorf(problem.CodeOutcomeUnknown, "an earlier attempt with this Idempotency-Key has not finished; retry to get its result")
+	case !succeeded(res.Status):
+		return problem.Errorf(problem.CodeOutcomeUnknown, "an earlier attempt with this Idempotency-Key may have been applied, so the request "+
+			"was not repeated; check the current state, and use a new key to send it again")
+	case describe != nil:
+		describe.ServeHTTP(w, r)
+	case res.Omitted:
+		return problem.Errorf(problem.CodeOutcomeUnknown, "an earlier attempt with this Idempotency-Key got status %d, but its response "+
+			"was too large to keep; read the current state instead of retrying", res.Status)
+	default:
+		for name, value := range res.Header {
+			w.Header().Set(name, value)
+		}
+		send(w, res.Status, res.Body)
+	}
+	return nil
+}
+
+// identify returns the id that a request shares only with its retries. It reads the body and puts it back.
+func identify(w http.ResponseWriter, r *http.Request) (id string, err error) {
+	var body []byte
+	if r.Method != http.MethodDelete && r.Body != http.NoBody {
+		body, err = request.ReadBody(w, r, nil, math.MaxInt64) // the middleware limits it
+		if err != nil {
+			return "", err
+		}
+		r.Body = io.NopCloser(bytes.NewReader(body))
+	}
+	var user, token string
+	if who := middleware.Identity(w); who != nil && who.Known() {
+		user = who.Principal
+		if len(who.Scope) > 0 { // it may not be allowed to see what its user was told
+			token = who.Token
+		}
+	}
+	return Key(r, user, token, r.Method, r.URL.EscapedPath(), r.URL.Query().Encode(), string(body)), nil
+}
+
+func send(w http.ResponseWriter, status int, body []byte) {
+	w.WriteHeader(status)
+	if len(body) > 0 {
+		_, _ = w.Write(body) // fails only if the client has disconnected
+	}
+}

@@ -1,0 +1,79 @@
+package replay
+
+import (
+	"encoding/json"
+	"net/http"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
+)
+
+// maxBody is the size of the largest response that is stored.
+const maxBody = 64 << 10
+
+// result is the stored form of a response. A status that is not a success means that the outcome is unknown.
+type result struct {
+	Status  int               `json:"status"`
+	Header  map[string]string `json:"header,omitempty"`
+	Body    []byte            `json:"body,omitempty"`
+	Omitted bool              `json:"omitted,omitempty"` // the header and the body
+}
+
+func parseResult(stored []byte) (res result) {
+	if json.Unmarshal(stored, &res) != nil {
+		return result{}
+	}
+	return res
+}
+
+func succeeded(status int) bool { return status/100 == 2 }
+
+// recorder holds a response back until its result is stored.
+type recorder struct {
+	http.ResponseWriter
+	status int
+	body   []byte
+}
+
+// Unwrap is for the middleware.
+func (w *recorder) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// FlushError does nothing, because nothing may be sent yet.
+func (w *recorder) FlushError() error { return nil }
+
+// WriteHeader implements http.ResponseWriter.
+func (w *recorder) WriteHeader(status int) { w.status = status }
+
+// Write implements http.ResponseWriter.
+func (w *recorder) Write(b []byte) (int, error) {
+	w.body = append(w.body, b...)
+	return len(b), nil
+}
+
+// result returns what to store, or nil if nothing was applied and a retry may run.
+func (w *recorder) result(withBody bool) []byte {
+	if w.notApplied() {
+		return nil
+	}
+	res := result{Status: w.status, Omitted: !withBody || !succeeded(w.status) || len(w.body) > maxBody}
+	if !res.Omitted {
+		res.Body, res.Header = w.body, map[string]string{}
+		for _, name := range [...]string{"Content-Type", "Cache-Control", "Location", "Etag", "Log-Unconfirmed-Nodes"} {
+			if value := w.Header().Get(name); value != "" {
+				res.Header[name] = value
+			}
+		}
+	}
+	stored, _ := json.Marshal(res) // strings and numbers cannot fail
+	return stored
+}
+
+func (w *recorder) notApplied() bool {
+	if succeeded(w.status) {
+		return false
+	}
+	var p struct{ Outcome problem.Outcome }
+	if json.Unmarshal(w.body, &p) != nil || p.Outcome == "" { // a redirect, or an error of the schema registry
+		return w.status < http.StatusInternalServerError
+	}
+	return p.Outcome == problem.NotApplied
+}

@@ -1,0 +1,51 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"time"
+)
+
+// RequestLog remembers the administrative requests that had an Idempotency-Key.
+type RequestLog interface {
+	// Once calls run and stores its result, unless a request with this id has begun before. Then it
+	// returns when that began, and its result if it has one. If run returns nil, the request is forgotten.
+	Once(ctx context.Context, id string, run func() []byte) (began time.Time, result []byte, err error)
+}
+
+// retry says why it is safe to repeat a request with the same Idempotency-Key. Every route but those
+// of GET and HEAD declares one, with input.retried.
+type retry int
+
+const (
+	// replayed: it runs once, and a retry gets the stored response.
+	replayed retry = iota + 1
+	// replayedAsQueue is replayed for a response that may hold a secret. A retry gets the queue's description.
+	replayedAsQueue
+	// deduplicated: the handler stores the key with the records that it writes.
+	deduplicated
+	// leased: it takes or ends a lease on records. Those of a lost response are delivered again.
+	leased
+	// resumable: it is a step of a restore, which skips what it already has.
+	resumable
+	// reissued: it sets or returns a credential, which must not be stored. A retry issues it again.
+	reissued
+	// harmless: it changes no data.
+	harmless
+)
+
+func (in input) retried(how retry) input {
+	in.retry = how
+	return in
+}
+
+// withRetries adds the handling of retries to a route whose handler has none.
+func (s *Server) withRetries(how retry, h http.Handler) http.Handler {
+	switch how {
+	case replayed:
+		return s.replayer.Wrap(h, nil)
+	case replayedAsQueue:
+		return s.replayer.Wrap(h, s.withQueues(s.describeQueue))
+	}
+	return h
+}
