@@ -99,6 +99,7 @@ func (c *checker) run() []violation {
 	for _, w := range c.writes {
 		if c.applied(w) {
 			c.checkComplete(w)
+			c.checkOrder(w)
 		}
 	}
 	for _, view := range slices.Sorted(maps.Keys(c.state.views)) {

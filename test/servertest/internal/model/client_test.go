@@ -62,11 +62,15 @@ type response struct {
 
 // send sends a request, "METHOD /path", exactly once. header is "Name: value" lines.
 func (c *client) send(ctx context.Context, node int32, request, body string, header ...string) *response {
+	return c.sendFrom(ctx, node, request, strings.NewReader(body), header...)
+}
+
+func (c *client) sendFrom(ctx context.Context, node int32, request string, body io.Reader, header ...string) *response {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	res, sent := &response{request: request, node: node}, time.Now()
 	method, path, _ := strings.Cut(request, " ")
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+c.httpAddrs[node-1]+path, strings.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+c.httpAddrs[node-1]+path, body)
 	if err != nil {
 		panic(err)
 	}

@@ -67,6 +67,8 @@ type write struct {
 	mayRepeat bool
 	// request sends an idempotent HTTP write again.
 	request *request
+	// follows is the value of the previous line of the same upload and partition, or empty.
+	follows string
 }
 
 func (w write) String() string {
