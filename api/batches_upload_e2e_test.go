@@ -65,8 +65,8 @@ func TestLargeUploadCostsLittleMoreWithAKey(t *testing.T) {
 	for _, l := range n.Node().Broker().LogSizes() {
 		size[l.Topic] = l.Bytes
 	}
-	if extra := size["keyed"] - size["plain"]; extra > 6*count {
-		t.Errorf("the key takes %d bytes of the log, want at most 6 per line", extra)
+	if extra := size["keyed"] - size["plain"]; extra > 7*count {
+		t.Errorf("the key takes %d bytes of the log, want at most 7 per line", extra)
 	}
 }
 

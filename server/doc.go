@@ -38,6 +38,7 @@
 //	internal/restore       the node's side of package backup
 //	internal/entries       the metadata entries of queues, schedules and the schema registry
 //	internal/producerids   allocates producer ids, and maps producer names to them
+//	internal/requestlog    remembers administrative requests that have an Idempotency-Key
 //	internal/watch         notifies a partition's readers of changes, and shares their reads
 //	internal/confirm       shares one leadership check between concurrent requests
 //	internal/wake          wakes a goroutine without blocking, and waits for that
@@ -147,6 +148,7 @@
 //	when                 parses times
 //	internal/duration    parses durations with days and weeks
 //	internal/suggest     finds the closest known name for a misspelled one
+//	internal/headertext  escapes the record headers of dead letters and schedules
 //	internal/textinput   normalizes lists and files as people type and save them
 //
 // Object storage:

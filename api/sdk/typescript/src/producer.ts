@@ -30,8 +30,8 @@ export interface Delivery {
 }
 
 // The server splits the records of a partition into several appends if they exceed max.message.bytes, or 24 KiB of
-// deduplication data at up to 8 bytes each. One append can fail while the next succeeds, and the retry would then
-// change the order. These limits keep the records of each partition in one append.
+// deduplication data at up to 8 bytes each. Up to 0.4.0, one append can fail while the next succeeds, and the retry
+// would then change the order. These limits keep the records of each partition in one append.
 const maxOrderedRecords = 2000;
 const appendOverheadBytes = 256;
 // For each record: its framing, its deduplication data, and the trace context that the server may add.

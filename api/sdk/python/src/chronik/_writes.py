@@ -18,8 +18,8 @@ Result: TypeAlias = dict[str, Any] | ChronikError
 """The server's result for a stored record, which becomes a WriteResult only if someone asks for it, or the record's error."""
 
 # The server splits the records that a request has for one partition into several appends if they exceed the topic's
-# max.message.bytes, or if the list of their line numbers exceeds 24 KiB. A later append can succeed after an earlier one
-# has failed, and the retry would then store the records out of order. These limits keep each partition to one append.
+# max.message.bytes, or if the list of their line numbers exceeds 24 KiB. Up to 0.4.0, a later append can succeed after an
+# earlier one has failed, and the retry would then store the records out of order. These limits keep each partition to one append.
 MAX_ORDERED_RECORDS = 3000
 DEFAULT_MAX_MESSAGE_BYTES = 1 << 20
 _BATCH_OVERHEAD = 512
