@@ -264,7 +264,7 @@ func (r *readySet) await(ctx context.Context, done func() bool) error {
 	}
 }
 
-// awaitReady reports whether a partition became ready within the timeout.
+// awaitReady reports whether a partition became ready within the timeout. Otherwise it fails if one is unavailable.
 func (r *readySet) awaitReady(ctx context.Context, timeout time.Duration) (bool, error) {
 	if _, err := r.current(); err != nil {
 		return false, err
@@ -273,12 +273,12 @@ func (r *readySet) awaitReady(ctx context.Context, timeout time.Duration) (bool,
 	defer cancel()
 	err := r.await(limited, func() bool { return r.ready.Len() > 0 })
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		return false, nil
+		return false, r.unavailable()
 	}
 	return err == nil, err
 }
 
-// acquire locks records of the ready partitions. It fails only if no partition is available.
+// acquire locks records of the ready partitions. Without any, it fails if a partition is unavailable.
 func (r *readySet) acquire(ctx context.Context, generation uint32, want demand) ([]lockedRecords, error) {
 	q, err := r.current()
 	if err != nil {
@@ -321,17 +321,19 @@ func (r *readySet) awaitLoadGrace(ctx context.Context) {
 	}
 }
 
-// unavailable returns nil if at least one partition is available.
+// unavailable returns nil if every partition is available.
 func (r *readySet) unavailable() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
-	case r.watching > 0:
+	case r.watching > 0 && r.watching >= len(r.all):
 		return nil
 	case r.loading > 0:
 		return fmt.Errorf("%w: the state of queue %q is not loaded yet", shard.ErrLoading, r.name)
 	case len(r.all) == 0 || r.failure == nil:
 		return fmt.Errorf("%w: node %d leads no partition of queue %q", server.ErrNoLeader, r.s.o.Node, r.name)
+	case r.watching > 0:
+		return partlyUnavailable(r.failure)
 	}
 	return r.failure
 }

@@ -49,7 +49,8 @@ type Received struct {
 // is as for Ack, and is also valid with an error. Cancelling ctx ends the wait with its error.
 //
 // The wait ends early, without records, if the node shuts down or a topic is added to the queue.
-// A node that is unavailable causes an error only if all are.
+// A partition that is unavailable causes an error only if no other has records. A request with
+// acknowledgements leaves that error to the next one, so that their results are not delayed.
 func (s *Service) Receive(ctx context.Context, q *Queue, r ReceiveRequest) (records []Received, acks []error, err error) {
 	a := s.use(q.Name, q.ID)
 	defer s.done(a)
@@ -59,6 +60,7 @@ func (s *Service) Receive(ctx context.Context, q *Queue, r ReceiveRequest) (reco
 	}
 	c := &receiveCall{s: s, receivers: a.receivers, collection: newCollection(q, want), deadline: time.Now().Add(r.Wait)}
 	if len(r.Acks) > 0 {
+		c.hasAcks = true
 		acks = c.acknowledge(ctx, r.Acks)
 	}
 	err = c.run(ctx)
@@ -79,6 +81,7 @@ type receiveCall struct {
 	s         *Service
 	receivers *receivers
 	deadline  time.Time
+	hasAcks   bool
 	sources   []server.NodeID // of each of parts
 
 	calls   []*queueLeader // in flight
@@ -87,7 +90,7 @@ type receiveCall struct {
 
 	// The outcome of the current round.
 	responded bool
-	failure   error
+	failures  map[server.NodeID]error // node 0 stands for the partitions without a leader
 }
 
 type nodeReply struct {
@@ -135,7 +138,7 @@ func (c *receiveCall) acknowledge(ctx context.Context, acks []ReceiptAck) []erro
 
 // run collects records until it has some, or until the request must end.
 func (c *receiveCall) run(ctx context.Context) error {
-	var giveUp time.Time // after the first round in which no node responded
+	var giveUp time.Time // set when the wait has ended with a failure
 	for !c.full() {
 		generation, extended, err := c.checkQueue()
 		if err != nil || extended {
@@ -145,8 +148,9 @@ func (c *receiveCall) run(ctx context.Context) error {
 		if !c.empty() {
 			return nil
 		}
-		if err := c.checkLeaders(ctx); err != nil {
-			return fmt.Errorf("receive from queue %q: %w", c.queue.Name, err)
+		all, unconfirmed := c.checkLeaders(ctx)
+		if all {
+			return fmt.Errorf("receive from queue %q: %w", c.queue.Name, unconfirmed)
 		}
 		if time.Now().Before(c.deadline) && c.wait(ctx, generation) {
 			continue
@@ -154,13 +158,14 @@ func (c *receiveCall) run(ctx context.Context) error {
 		for len(c.calls) > 0 && c.empty() && !c.stopped(ctx) {
 			c.awaitReply(ctx, nil)
 		}
+		failure := cmp.Or(c.failure(), unconfirmed)
 		switch {
-		case !c.empty() || c.responded || c.failure == nil || c.stopped(ctx):
+		case !c.empty() || failure == nil || c.responded && c.hasAcks || c.stopped(ctx):
 			return nil
 		case giveUp.IsZero():
 			giveUp = time.Now().Add(server.FailoverTime)
 		case time.Now().After(giveUp):
-			return fmt.Errorf("receive from queue %q: %w", c.queue.Name, c.failure)
+			return fmt.Errorf("receive from queue %q: %w", c.queue.Name, failure)
 		}
 		c.want.recheck = true
 		c.s.o.Cluster.AwaitLeader(ctx)
@@ -168,25 +173,53 @@ func (c *receiveCall) run(ctx context.Context) error {
 	return nil
 }
 
-// checkLeaders returns an error if this node is cut off and might miss the new records of every
-// partition, so that the client moves to another node.
-func (c *receiveCall) checkLeaders(ctx context.Context) (failure error) {
+// setFailure records the outcome of a call to a node. nil replaces an earlier failure.
+func (c *receiveCall) setFailure(node server.NodeID, err error) {
+	if err == nil {
+		delete(c.failures, node)
+		return
+	}
+	if c.failures == nil {
+		c.failures = map[server.NodeID]error{}
+	}
+	c.failures[node] = err
+}
+
+// failure returns a reason why the current round may have missed records, or nil.
+func (c *receiveCall) failure() error {
+	for _, err := range c.failures {
+		if c.responded || len(c.failures) > 1 {
+			return partlyUnavailable(err)
+		}
+		return err
+	}
+	return c.receivers.checkSilent()
+}
+
+// partlyUnavailable is retryable whatever the cause, because workers must keep serving the other partitions.
+func partlyUnavailable(cause error) error {
+	if errors.Is(cause, server.ErrNoLeader) {
+		return cause
+	}
+	return fmt.Errorf("%w: a partition of the queue is unavailable: %v", server.ErrNoLeader, cause)
+}
+
+// checkLeaders returns an error if this node is cut off and might miss the new records of a
+// partition, so that the client moves to another node. all means that this is true of every partition.
+func (c *receiveCall) checkLeaders(ctx context.Context) (all bool, failure error) {
 	b := c.s.o.Cluster
 	if !b.CutOff() {
-		return nil
+		return false, nil
 	}
-	for name := range c.queue.Subscriptions {
-		t, err := b.Topic(name)
-		if err != nil {
-			continue // deleted
-		}
-		for p := range t.Partitions {
-			if failure = b.CheckLeader(ctx, name, p); failure == nil {
-				return nil
-			}
+	confirmed := false
+	for p := range c.s.partitionsOf(c.queue) {
+		err := b.CheckLeader(ctx, p.topic.Name, p.Index)
+		confirmed, failure = confirmed || err == nil, cmp.Or(err, failure)
+		if confirmed && failure != nil {
+			return false, failure
 		}
 	}
-	return failure
+	return failure != nil, failure
 }
 
 func (c *receiveCall) stopped(ctx context.Context) bool {
@@ -211,7 +244,9 @@ func (c *receiveCall) checkQueue() (generation uint32, extended bool, err error)
 // round asks each node that may have records, until the response is full.
 func (c *receiveCall) round(ctx context.Context) {
 	order, err := c.receivers.candidates()
-	c.responded, c.failure = false, err
+	c.responded = false
+	clear(c.failures)
+	c.setFailure(0, err)
 	for _, l := range order {
 		switch {
 		case c.done() || ctx.Err() != nil:
@@ -222,7 +257,7 @@ func (c *receiveCall) round(ctx context.Context) {
 		case !l.wasIdle || c.want.recheck && c.empty():
 			c.ask(ctx, l.queueLeader, len(order) == 1)
 		case l.hadFailed:
-			c.failure = noResponse(l.node)
+			c.setFailure(l.node, noResponse(l.node))
 		default:
 			c.responded = true
 		}
@@ -234,8 +269,9 @@ func noResponse(node server.NodeID) error {
 }
 
 func (c *receiveCall) setSlow(l *queueLeader) {
-	c.failure = noResponse(l.node)
-	c.receivers.setIdle(l, c.failure)
+	err := noResponse(l.node)
+	c.setFailure(l.node, err)
+	c.receivers.setIdle(l, err)
 }
 
 // ask requests records from a node. If the node is slow, it returns with the call still in flight.
@@ -300,10 +336,11 @@ func (c *receiveCall) handle(r nodeReply) {
 	switch {
 	case errors.Is(r.err, context.Canceled):
 	case r.err != nil:
-		c.failure = r.err
+		c.setFailure(r.from.node, r.err)
 		c.receivers.setIdle(r.from, r.err)
 	case len(r.parts) == 0:
 		c.responded = true
+		c.setFailure(r.from.node, nil)
 		c.receivers.setIdle(r.from, nil)
 	case c.add(r.parts...):
 		for range r.parts {

@@ -30,7 +30,7 @@ type receivers struct {
 	metadata   <-chan struct{} // closed when leaders may be out of date
 	generation uint32          // of the queue at that time
 	leaders    []*queueLeader
-	leaderless error     // set if there are partitions, but none has a leader
+	leaderless error     // set if a partition has no leader
 	turn       int       // the index of the leader that the next request tries first
 	waiters    list.List // of chan struct{}
 }
@@ -74,13 +74,13 @@ func (r *receivers) refresh() {
 	if err == nil {
 		r.generation = q.Generation
 		for p := range r.s.partitionsOf(q) {
+			if p.leader.Node == 0 && r.leaderless == nil {
+				r.leaderless = fmt.Errorf("%w: %s/%d is offline", server.ErrNoLeader, p.topic.Name, p.Index)
+			}
 			if !slices.Contains(nodes, p.leader.Node) {
 				nodes = append(nodes, p.leader.Node)
 			}
 		}
-	}
-	if slices.Equal(nodes, []server.NodeID{0}) {
-		r.leaderless = fmt.Errorf("%w: all partitions of queue %q are offline", server.ErrNoLeader, r.name)
 	}
 	r.leaders = slices.DeleteFunc(r.leaders, func(l *queueLeader) bool {
 		gone := !slices.Contains(nodes, l.node)
@@ -122,6 +122,18 @@ func (r *receivers) candidates() ([]candidate, error) {
 		r.turn = slices.Index(r.leaders, order[0].queueLeader) + 1
 	}
 	return order, r.leaderless
+}
+
+// checkSilent returns an error if a leader has stopped responding. Its watch cannot report records then.
+func (r *receivers) checkSilent() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, l := range r.leaders {
+		if l.node != r.s.o.Node && r.s.o.Cluster.Silent(l.node) {
+			return noResponse(l.node)
+		}
+	}
+	return nil
 }
 
 func (c candidate) rank() int {

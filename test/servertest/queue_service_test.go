@@ -312,4 +312,7 @@ func TestQueueWithOfflinePartitions(t *testing.T) {
 	if p := c.status().Partitions; !p[0].Unavailable || p[1].Unavailable {
 		t.Errorf("partitions: %+v", p)
 	}
+	if _, _, err := c.at(2).Receive(t.Context(), c.q, queue.ReceiveRequest{}); !errors.Is(err, server.ErrNoLeader) {
+		t.Errorf("a queue whose available partitions are empty: %v", err)
+	}
 }
