@@ -8,15 +8,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/when"
 )
-
-// maxPartitionsAtOnce bounds the requests that one consume holds open.
-const maxPartitionsAtOnce = 256
 
 // ConsumeCmd reads records.
 type ConsumeCmd struct {
@@ -45,6 +41,9 @@ func (ConsumeCmd) Help() string {
 the topic unless you add --follow. A tombstone prints nothing. With --output json, each line
 is one record as the HTTP API returns it: partition, offset, timestamp, key, value, headers,
 and the topic if you read several.
+
+With --follow, partitions that are added later are read from their beginning. Without --group,
+the command fails if a topic is deleted or re-created.
 
 With --key or --where, the nodes search all partitions. A --where expression can use topic,
 partition, offset, timestamp, key, value, json (the parsed value) and headers. Records that
@@ -101,11 +100,11 @@ func (c ConsumeCmd) Run(ctx context.Context, streams Streams) error {
 	}
 	defer api.Close()
 	patience := c.patience(api, streams.Err, c.Quiet)
-	var partitions []part
+	var topics []client.Topic
 	// The nodes merge the partitions of a decoded read, but accept an offset only for a single one.
 	merged := c.searches() || c.Decode && start.offset == nil
-	if c.Group == "" && !merged {
-		if partitions, err = c.partitions(ctx, api, patience); err != nil {
+	if c.Group == "" && (!merged || c.Partition >= 0) { // other reads have a cursor, which identifies the topics
+		if topics, err = c.describeTopics(ctx, api, patience); err != nil {
 			return err
 		}
 	}
@@ -119,10 +118,12 @@ func (c ConsumeCmd) Run(ctx context.Context, streams Streams) error {
 	switch {
 	case c.Group != "":
 		err = r.group(ctx)
+	case merged && c.Partition < 0:
+		err = r.search(ctx, "")
 	case merged:
-		err = r.search(ctx)
+		err = r.search(ctx, topics[0].ID)
 	default:
-		err = c.read(ctx, r, partitions)
+		err = r.partitions(ctx, topics)
 	}
 	sink.progress.clear()
 	sink.summarizeUndecoded()
@@ -135,61 +136,10 @@ func (c ConsumeCmd) Run(ctx context.Context, streams Streams) error {
 	if errors.Is(err, context.Canceled) {
 		return errInterrupted
 	}
+	if isCode(err, "topic_id_mismatch") {
+		return recreatedError(strings.Join(c.Topics, " or "))
+	}
 	return err
-}
-
-// part is a partition of a topic.
-type part struct {
-	topic      string
-	number     int32
-	begin, end int64 // of its log
-}
-
-func (c ConsumeCmd) partitions(ctx context.Context, api *client.Client, patience *patience) (all []part, err error) {
-	for _, topic := range c.Topics {
-		var list []client.Partition
-		err = patience.insist(ctx, func(context.Context) (err error) {
-			list, err = api.Partitions(ctx, topic)
-			return err
-		})
-		if err != nil {
-			return nil, err
-		}
-		if int(c.Partition) >= len(list) {
-			return nil, fmt.Errorf("topic %s has partitions 0 to %d", topic, len(list)-1)
-		}
-		if c.Partition >= 0 {
-			list = list[c.Partition : c.Partition+1]
-		}
-		for _, p := range list {
-			all = append(all, part{topic, p.Partition, p.LogStartOffset, p.HighWatermark})
-		}
-	}
-	if len(all) > maxPartitionsAtOnce {
-		return nil, fmt.Errorf("%s: %d partitions, but consume reads at most %d at a time: choose one with --partition",
-			strings.Join(c.Topics, ", "), len(all), maxPartitionsAtOnce)
-	}
-	return all, nil
-}
-
-// read runs one reader per partition; the first failure stops the others.
-func (c ConsumeCmd) read(ctx context.Context, r *reader, partitions []part) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	read := r.partition
-	if c.Decode {
-		read = r.decodedPartition
-	}
-	var group sync.WaitGroup
-	for _, p := range partitions {
-		group.Go(func() {
-			if err := read(ctx, p); err != nil {
-				cancel(err)
-			}
-		})
-	}
-	group.Wait()
-	return context.Cause(ctx)
 }
 
 // format is the form of one record of the output.

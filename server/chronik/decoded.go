@@ -16,7 +16,7 @@ const maxUndecodedReports = 10
 func (r *reader) decodedPartition(ctx context.Context, p part) error {
 	single := *r
 	single.cmd.Topics, single.cmd.Partition = []string{p.topic}, partitionID(p.number)
-	return single.search(ctx)
+	return single.search(ctx, p.topicID)
 }
 
 // reportUndecoded warns about a record with a schema error. The caller holds s.mu.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"net/url"
 	"slices"
 	"strconv"
@@ -21,6 +22,8 @@ const (
 	leaveTime = 5 * time.Second
 	// groupPage is the most records of a poll.
 	groupPage = 1000
+	// maxPrinted limits member.printed while every ack is fenced. Further records may be printed twice.
+	maxPrinted = 100 * groupPage
 )
 
 // checkGroup judges what goes with --group.
@@ -56,16 +59,22 @@ func (s start) ofGroup() string {
 type member struct {
 	r    *reader
 	poll client.Poll // the next one
-	// printed is where the records end that were written and whose ack has not
-	// arrived, as far as is known: they may come again.
-	printed map[client.TopicPartition]int64
+	// printed has the records that were written but may not be acknowledged, and so may be delivered again.
+	printed map[printedRecord]bool
+}
+
+// printedRecord identifies a record. Its position is not enough, because a re-created topic uses the same offsets.
+type printedRecord struct {
+	client.TopicPartition
+	offset, timestamp int64
+	checksum          uint32 // of the value
 }
 
 // group reads as a member of a group. Records are acknowledged once they are
 // written; what was not is served again, to this member or to another. In the
 // end it leaves, so that others go on at once.
 func (r *reader) group(ctx context.Context) error {
-	m := &member{r: r, printed: map[client.TopicPartition]int64{}, poll: client.Poll{
+	m := &member{r: r, printed: map[printedRecord]bool{}, poll: client.Poll{
 		Topics: r.cmd.Topics, Member: client.NewMember(), From: r.start.ofGroup(), WaitMs: idleWait.Milliseconds(),
 	}}
 	if r.cmd.Follow {
@@ -166,9 +175,15 @@ func (m *member) caughtUp(ctx context.Context, assigned []client.TopicPartition)
 // unseen leaves out what was written already, and remembers the rest.
 func (m *member) unseen(records []client.GroupRecord) []client.GroupRecord {
 	return slices.DeleteFunc(records, func(r client.GroupRecord) bool {
-		at := client.TopicPartition{Topic: r.Topic, Partition: r.Partition}
-		seen := r.Offset < m.printed[at]
-		m.printed[at] = max(m.printed[at], r.Offset+1)
+		value := []byte(r.JSON)
+		if r.Value != nil {
+			value = []byte(*r.Value)
+		}
+		id := printedRecord{client.TopicPartition{Topic: r.Topic, Partition: r.Partition}, r.Offset, r.Timestamp, crc32.ChecksumIEEE(value)}
+		seen := m.printed[id]
+		if len(m.printed) < maxPrinted {
+			m.printed[id] = true
+		}
 		return seen
 	})
 }

@@ -58,7 +58,7 @@ func (r *reader) partition(ctx context.Context, p part) error {
 		}
 		p.end = min(p.end, end)
 	}
-	request := client.FetchRequest{Topic: p.topic, Partition: p.number, Offset: offset, MaxBytes: fetchBytes}
+	request := client.FetchRequest{Topic: p.topic, TopicID: p.topicID, Partition: p.number, Offset: offset, MaxBytes: fetchBytes}
 	if r.cmd.Follow {
 		request.Wait = fetchWait
 	}

@@ -49,16 +49,23 @@ func (c ConsumeCmd) query(from start) (url.Values, error) {
 }
 
 // search prints what the nodes find. When the answer breaks off it goes on where
-// that was, and prints nothing twice.
-func (r *reader) search(ctx context.Context) error {
+// that was, and prints nothing twice. A read of one partition resumes by offset, so it needs topicID.
+func (r *reader) search(ctx context.Context, topicID string) error {
 	query, err := r.cmd.query(r.start)
 	if err != nil {
 		return err
 	}
+	if topicID != "" {
+		query.Set("topic_id", topicID)
+	}
 	s := searcher{r: r, query: query, printed: map[client.TopicPartition]int64{}}
 	for !s.over {
 		err := r.patience.insist(ctx, func(context.Context) error {
-			if n := r.sink.left(); n >= 0 {
+			query.Del("limit")
+			if r.cmd.Follow && (query.Has("tail") || query.Get("from") == "latest") {
+				// A busy stream reports no position before it ends, and a retry without one would start at a later end.
+				query.Set("limit", "1")
+			} else if n := r.sink.left(); n >= 0 {
 				query.Set("limit", strconv.FormatInt(max(n, 1), 10))
 			}
 			err := r.api.Lines(ctx, r.cmd.Topics, int32(r.cmd.Partition), query, s.line)
