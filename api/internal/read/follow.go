@@ -16,10 +16,9 @@ const recheckPartitions = 8
 // following is the state of a live stream that has reached the end of every partition once.
 // From then on it reads only the partitions that change.
 type following struct {
-	timer         *time.Timer
-	due           atomic.Bool // timer has fired
-	rechecked     int         // the index of the next partition to recheck
-	topicsVersion uint64      // of the broker, at the last checkTopics
+	timer     *time.Timer
+	due       atomic.Bool // timer has fired
+	rechecked int         // the index of the next partition to recheck
 
 	reading  int  // the index of the only partition whose position may differ from offsets
 	outdated bool // its offsets may predate the mark that the round has removed
@@ -48,13 +47,6 @@ func (r *Reader) Idle(ctx context.Context, interval time.Duration) (waited bool,
 			return true, err
 		}
 	}
-	if w := r.engine.Broker.watcher; w != nil {
-		version := w.TopicsVersion()
-		if version == f.topicsVersion {
-			return true, nil
-		}
-		f.topicsVersion = version
-	}
 	return true, r.checkTopics()
 }
 
@@ -74,6 +66,13 @@ func (r *Reader) startFollowing(interval time.Duration) error {
 
 // checkTopics adds the new partitions of the read's topics.
 func (r *Reader) checkTopics() error {
+	if w := r.engine.Broker.watcher; w != nil {
+		version := w.TopicsVersion()
+		if version == r.topicsVersion {
+			return nil
+		}
+		r.topicsVersion = version
+	}
 	for _, ts := range r.topics {
 		t, err := r.engine.Broker.Topic(ts.topic.Name)
 		switch {
@@ -88,6 +87,9 @@ func (r *Reader) checkTopics() error {
 	}
 	if len(r.parts) > MaxPartitions {
 		return r.tooManyPartitions()
+	}
+	if r.follow == nil {
+		return nil
 	}
 	return r.subscribe()
 }

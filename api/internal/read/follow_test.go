@@ -185,6 +185,22 @@ func TestStreamLosesNoChange(t *testing.T) {
 	}
 }
 
+func TestStreamThatIsNeverIdleGetsAddedPartitions(t *testing.T) {
+	logs, e := newWatchedLogs(1)
+	s := followTopics(t, e, valueEncoder{new(int)}, "t")
+	logs.batches = append(logs.batches, nil)
+	logs.write(1, "added")
+	for range 3 {
+		logs.write(0, "busy")
+		if _, _, err := s.Next(t.Context(), s); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if !slices.Contains(s.values, "added") {
+		t.Errorf("got %q", s.values)
+	}
+}
+
 // Emit compares each cursor with one that is encoded from scratch. Offset 128 needs a second byte.
 func TestKeptCursorEqualsFreshOne(t *testing.T) {
 	for _, topics := range [][]string{{"t"}, {"a", "b"}} {

@@ -29,6 +29,8 @@ type Reader struct {
 	paged  bool // a round skips exhausted partitions
 	closed bool // the read has an end time, so new partitions do not join
 
+	topicsVersion uint64 // of the broker, at the last checkTopics
+
 	recordsLeft, bytesLeft int64
 	progressed             bool
 	gaps                   []Gap
@@ -126,6 +128,11 @@ func (r *Reader) visibleEnd(ps *partitionState) int64 {
 // that they came from, or -1 for a merge. If n is 0 and Progressed is false, no partition has
 // a record now. Each round starts at the next partition, so a busy one cannot starve the others.
 func (r *Reader) Next(ctx context.Context, to Sink) (index, n int, err error) {
+	if r.opts.Live && r.merge == nil && r.keys == nil { // a stream that stays behind never calls Idle
+		if err := r.checkTopics(); err != nil {
+			return 0, 0, err
+		}
+	}
 	switch r.resumable = r.follow == nil && r.search == nil && r.opts.MaxRecords != NoLimit; {
 	case r.follow != nil:
 		return r.nextChanged(ctx, to)
