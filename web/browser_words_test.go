@@ -47,15 +47,22 @@ func (s *site) words() {
 
 		{"groups/lag", `m.lagStatus(m.summarize({members: [], partitions: [{committed: 3}], lag: 5}))`, "bad,no active consumers"},
 		{"groups/lag", `m.lagStatus(m.summarize({members: [1], partitions: [{committed: 3}], lag: 0}))`, "good,caught up"},
-		{"groups/lag", `m.lagStatus(m.summarize({members: [1], partitions: [{}], lag: 5}))`, "warn,consuming, no commits"},
-		{"groups/lag", `m.lagStatus({members: 1, committed: 9, topics: ["a"], lag: 7200}, {seconds: 60, commitRate: 30, catchUpRate: 10})`,
+		{"groups/lag", `m.lagStatus(m.summarize({members: [1], partitions: [{}], lag: 5}))`, "warn,no commits yet"},
+		{"groups/lag", `m.lagStatus(m.summarize({members: [1], partitions: [{committed: 3}], lag: 5}))`, ",checking progress…"},
+		{"groups/lag", `(() => { // member b has never committed, and has had lag since the second minute
+			const tracker = new m.LagTracker(), at = (minute) => m.summarize({group: "g", members: [1, 2], lag: 5,
+				partitions: [{member: "a", committed: 1000 * minute, lag: 4}, {member: "b", lag: minute < 2 ? 0 : 1}]});
+			for (let minute = 0; minute <= 7; minute++) tracker.add([at(minute)], 60000 * minute);
+			return [m.lagStatus(at(7), tracker.of("g")), tracker.of("g").idleMember];
+		})()`, "bad,stalled for at least 5 min,b"},
+		{"groups/lag", `m.lagStatus({members: 1, committed: 9, topics: ["a"], lag: 7200}, {commitRate: 30, catchUpRate: 10})`,
 			"good,catching up, 12 min left"},
-		{"groups/lag", `m.lagStatus({members: 1, committed: 9, topics: ["a"], lag: 7200}, {seconds: 60, commitRate: 30, catchUpRate: -10})`,
+		{"groups/lag", `m.lagStatus({members: 1, committed: 9, topics: ["a"], lag: 7200}, {commitRate: 30, catchUpRate: -10})`,
 			"warn,falling behind"},
-		{"groups/lag", `m.lagStatus({members: 1, committed: 9, topics: ["a"], lag: 72}, {seconds: 60, commitRate: 30, catchUpRate: -1})`,
+		{"groups/lag", `m.lagStatus({members: 1, committed: 9, topics: ["a"], lag: 72}, {commitRate: 30, catchUpRate: -1})`,
 			"good,keeping up"},
-		{"groups/lag", `m.lagStatus({members: 1, committed: 9, topics: ["a"], lag: 72}, {seconds: 60, commitRate: 0, catchUpRate: -1})`,
-			"bad,stalled for 60 s"},
+		{"groups/lag", `m.lagStatus({members: 1, committed: 9, topics: ["a"], lag: 72}, {idleSeconds: 60, commitRate: 0, catchUpRate: -1})`,
+			"bad,stalled for at least 60 s"},
 		{"groups/lag", `(() => {
 			const tracker = new m.LagTracker(), at = (committed, lag) => [{group: "g", committed, lag}];
 			tracker.add(at(0, 1000), 0);

@@ -44,7 +44,8 @@ declare global {
     // RecordsView is the props of the views of the Records tab. partition is a number or 'all'.
     interface RecordsView { topic: API.Topic; partition: string; query: Query; to: Link; version: number }
     type TailState = 'connecting' | 'live' | 'waiting' | 'stopped' | 'failed';
-    // LagRates are in records per second, over the last seconds.
-    interface LagRates { seconds: number; commitRate: number; catchUpRate: number }
+    // LagRates are in records per second, over the last minute. idleSeconds is the longest time for which a consumer
+    // has had lag without a commit.
+    interface LagRates { commitRate: number; catchUpRate: number; idleSeconds: number; idleMember?: string }
   }
 }

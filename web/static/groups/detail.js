@@ -67,7 +67,8 @@ function DeleteGroup({name, members, close}) {
 
 // StalledNotice shows the record at which a group is stalled, and the consumer that owns its partition.
 function StalledNotice({group, rates}) {
-  const next = mostLaggingPartition(group);
+  const partitions = group.partitions.filter((p) => !rates?.idleMember || p.member === rates.idleMember);
+  const next = mostLaggingPartition({...group, partitions});
   if (!next || !isStalled(summarize(group), rates)) return null;
   const {topic, partition} = next, offset = nextOffset(next);
   const member = group.members.find((m) => m.member === next.member);

@@ -10,7 +10,7 @@ import {useLoad} from '../ui/load.js';
 import {href, navigate} from '../ui/route.js';
 import {BehindSince, BehindTracker} from './behindsince.js';
 import {describeGroups, fetchGroups, mostLagging} from './fetch.js';
-import {lagStatus, LagTracker} from './lag.js';
+import {lagStatus, LagTracker, summarize} from './lag.js';
 
 const nameOf = (/** @type {API.GroupSummary} */ {group}) => group;
 
@@ -21,8 +21,11 @@ export function Groups(/** @type {{query: UI.Query}} */ {query}) {
   const tracker = useRef(new LagTracker()), behind = useRef(new BehindTracker());
   const load = useLoad(async (signal) => {
     const {items, more} = await fetchGroups(signal);
-    tracker.current.add(items, performance.now());
-    await behind.current.read(await describeGroups(mostLagging(filterByName(items, nameOf, q)), signal), signal);
+    const at = performance.now();
+    const described = await describeGroups(mostLagging(filterByName(items, nameOf, q)), signal);
+    const summaries = new Map(described.map((group) => [group.group, summarize(group)]));
+    tracker.current.add(items.map((group) => summaries.get(group.group) ?? group), at);
+    await behind.current.read(described, signal);
     return {groups: items, more};
   }, [q], (list) => listPollMs(list?.groups.length ?? 0));
   return html`

@@ -35,7 +35,9 @@ const stateLabels = {
 // is expanded.
 export function Tail(/** @type {UI.RecordsView} */ {topic, partition, query, to}) {
   const {name} = topic, many = partition === 'all', filter = filterParams(searchOf(query));
-  const {latest, state, problem, stream} = useTailStream(name, partition, filter);
+  // A partition resumes by offset, which would skip records of a re-created topic. The first ID makes that an error.
+  const topicId = useRef(topic.id).current;
+  const {latest, state, problem, stream} = useTailStream(name, partition, {...filter, topic_id: topicId});
   const open = new Set(query.open?.split('.'));
   const linked = useLinkedRecords(name, partition, open);
   const last = useRef(/** @type {API.Record[]} */ ([])); // the records of the previous render
