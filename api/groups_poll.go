@@ -117,7 +117,7 @@ func (s *Server) poll(w http.ResponseWriter, r *http.Request, p *pollParams) err
 			return err
 		}
 		seat, err := s.groups.Attend(ctx, coordinator.Attendance{
-			Group: p.group, Acks: acks, Generation: p.generation(),
+			Group: p.group, Acks: acks, Generation: p.generation(), SkipsHistory: p.Latest || p.Time >= 0,
 			Wait: min(max(deadline.Sub(s.now()), 0), maxJoinWait), Attend: attend,
 		})
 		if err == nil {

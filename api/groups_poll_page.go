@@ -119,7 +119,10 @@ func (g *groupPage) fill(ctx context.Context, deadline time.Time) error {
 	if g.hasRecords {
 		return nil
 	}
-	return g.group.Skipped()
+	if err := g.group.Skipped(); err != nil || g.p.newMember { // a new member needs the response to learn its id
+		return err
+	}
+	return g.group.Unstarted()
 }
 
 // awaitQuota waits until the client is within its quota, or sets retryAfter if that takes

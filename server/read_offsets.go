@@ -139,3 +139,11 @@ func (b *Broker) noteLeaderOffsets(part *hosted.PartitionEntry, o partition.Offs
 		rep.NoteLeaderOffsets(o)
 	}
 }
+
+// InitialPartitions returns how many partitions a topic was created with, or 0 if that is unknown.
+func (b *Broker) InitialPartitions(id TopicID) int32 {
+	if e := b.cache.TopicByID(id); e != nil {
+		return e.InitialCount
+	}
+	return 0
+}

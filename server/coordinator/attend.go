@@ -21,6 +21,9 @@ type Attendance struct {
 	Generation int32
 	// Wait is how long the member waits for its seat.
 	Wait time.Duration
+	// SkipsHistory is set if the member starts at the end or at a time where its seat has no offset. The seat then
+	// has offset 0 for partitions that are newer than the group. A coordinator of an older release ignores it.
+	SkipsHistory bool `json:",omitempty"`
 }
 
 // Acked is what a member acknowledges of a partition.
@@ -87,6 +90,9 @@ func (s *shard) awaitSeat(ctx context.Context, a *Attendance) (Seat, error) {
 			}
 			a.Attend.New, a.Attend.Continued = false, true
 			continue
+		}
+		if err == nil && a.SkipsHistory {
+			err = s.startAdded(a.Group, seat.Assigned)
 		}
 		if !errors.Is(err, group.ErrRebalance) {
 			return seat, err

@@ -62,6 +62,8 @@ type Options struct {
 	LoadWait, WriteWait time.Duration
 	// IsQueue reports whether a queue has this name, which no new group may then take. Optional.
 	IsQueue func(name string) bool
+	// InitialPartitions returns how many partitions a topic was created with, or 0 if that is unknown. Optional.
+	InitialPartitions func(server.TopicID) int32
 }
 
 func (o *Options) setDefaults() {

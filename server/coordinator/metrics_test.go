@@ -124,8 +124,8 @@ func TestGroupMetricsVanish(t *testing.T) {
 		}
 	}
 	m := coordinator.NewCollector(c, ends{})
-	if got := testutil.CollectAndCount(m, "chronik_group_lag"); got != 4 {
-		t.Fatalf("%d lags are shown, want 4", got)
+	if got := testutil.CollectAndCount(m, "chronik_group_lag"); got != 8 {
+		t.Fatalf("%d lags are shown, want 8", got)
 	}
 	if err := c.Delete(ctx, "goes"); err != nil {
 		t.Fatal(err)
@@ -137,6 +137,7 @@ func TestGroupMetricsVanish(t *testing.T) {
 	want := `
 # HELP chronik_group_lag Records that a consumer group has not committed yet, up to the high watermark.
 # TYPE chronik_group_lag gauge
+chronik_group_lag{group="stays",partition="0",topic="kept"} 90
 chronik_group_lag{group="stays",partition="1",topic="kept"} 90
 # HELP chronik_group_members Members of a consumer group.
 # TYPE chronik_group_members gauge

@@ -15,8 +15,26 @@ type Read struct {
 	Member string // who reads it; empty: nobody
 }
 
-// Reads are the partitions that a group has committed, or given its members, in their
-// order.
+// description completes a coordinator's response with this node's partition counts.
+func (c *Coordinator) description(node server.NodeID, r *response) Description {
+	d := Description{Metadata: r.Groups[0], Offsets: r.Offsets, Coordinator: node, Copied: r.Copied}
+	d.partitions = sharedOut(d.Metadata)
+	for i := range d.Offsets {
+		d.partitions[d.Offsets[i].Topic] = 0
+	}
+	c.countPartitions(d.partitions)
+	return d
+}
+
+// countPartitions sets the value of each topic to its partition count.
+func (c *Coordinator) countPartitions(topics map[string]int32) {
+	for name := range topics {
+		t, _ := c.o.Topics.Topic(name) // a deleted one has no partitions
+		topics[name] = t.Partitions
+	}
+}
+
+// Reads returns, in order, all partitions of the topics that a group has an offset in or that a member reads.
 func (d *Description) Reads() []Read {
 	list := make([]Read, 0, len(d.Offsets))
 	at := make(map[group.TopicPartition]int, len(d.Offsets))
@@ -39,6 +57,14 @@ func (d *Description) Reads() []Read {
 				list = append(list, Read{TopicPartition: tp, Offset: -1})
 			}
 			list[i].Member = m.ID
+		}
+	}
+	for topic, count := range d.partitions {
+		for p := range count {
+			tp := group.TopicPartition{Topic: topic, Partition: p}
+			if _, listed := at[tp]; !listed {
+				list = append(list, Read{TopicPartition: tp, Offset: -1})
+			}
 		}
 	}
 	slices.SortFunc(list, func(a, b Read) int { return a.Compare(b.TopicPartition) })
@@ -77,7 +103,7 @@ func (d *Description) overview() Overview {
 func (c *Coordinator) overviews(ctx context.Context, ids []string) (list []Overview) {
 	for _, id := range ids {
 		if r, err := c.describe(ctx, id); err == nil { // else it has gone, or its coordinator has
-			d := Description{Metadata: r.Groups[0], Offsets: r.Offsets}
+			d := c.description(c.o.Node, &r)
 			list = append(list, d.overview())
 		}
 	}

@@ -142,6 +142,8 @@ type Description struct {
 	Offsets     []Committed
 	Coordinator server.NodeID
 	Copied      []group.TopicPartition // whose offsets are from a mirror, in no order
+
+	partitions map[string]int32 // the partition count of each topic that the group reads
 }
 
 // Describe returns the description of a group, or group.ErrUnknownGroup.
@@ -153,7 +155,7 @@ func (f *Front) Describe(ctx context.Context, id string) (Description, error) {
 	if len(r.Response.Groups) != 1 {
 		return Description{}, fmt.Errorf("%w: %q", group.ErrUnknownGroup, id)
 	}
-	return Description{Metadata: r.Response.Groups[0], Offsets: r.Response.Offsets, Coordinator: r.Node, Copied: r.Response.Copied}, nil
+	return f.Coordinator.description(r.Node, &r.Response), nil
 }
 
 // List returns the groups of all nodes, sorted by name, without their members.

@@ -105,12 +105,13 @@ func (s *shard) metricsOf(id string, partitions int) (g groupMetrics, more int, 
 		bound: partitions, compare: func(a, b committedAt) int { return a.tp.Compare(b.tp) },
 	}
 	g, total, ok := s.look(id, &first)
-	g.offsets = first.take()
+	// An offset that is deleted during the look can be added twice, and a duplicate series would fail the scrape.
+	g.offsets = slices.CompactFunc(first.take(), func(a, b committedAt) bool { return a.tp == b.tp })
 	return g, max(total-len(g.offsets), 0), ok
 }
 
 // look is a group without its offsets, of which it adds those that may be first
-// and tells how many there are.
+// and tells how many there are. As in Description.Reads, a partition without a commit has offset -1.
 func (s *shard) look(id string, first *least[committedAt]) (g groupMetrics, total int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -120,14 +121,32 @@ func (s *shard) look(id string, first *least[committedAt]) (g groupMetrics, tota
 	}
 	g = groupMetrics{id: id, members: e.g.Size(), generation: e.g.Generation(), rebalances: e.rebalances}
 	total = len(e.offsets)
-	if first.bound > 0 {
-		walk(s, e.offsets, func(tp group.TopicPartition, k group.Kept) {
-			if s.orphaned(&k) {
-				total--
-				return
+	if first.bound == 0 {
+		return g, total, true
+	}
+	topics := sharedOut(e.g.Describe())
+	walk(s, e.offsets, func(tp group.TopicPartition, k group.Kept) {
+		if s.orphaned(&k) {
+			total--
+			return
+		}
+		topics[tp.Topic] = 0
+		first.add(committedAt{tp, k.Offset})
+	}, first.cut)
+	s.c.countPartitions(topics)
+	for topic, count := range topics {
+		for p := range count {
+			if p%holdSteps == 0 {
+				s.mu.Unlock()
+				first.cut()
+				s.mu.Lock()
 			}
-			first.add(committedAt{tp, k.Offset})
-		}, first.cut)
+			tp := group.TopicPartition{Topic: topic, Partition: p}
+			if _, ok := s.committed(e, tp); !ok {
+				total++
+				first.add(committedAt{tp, -1})
+			}
+		}
 	}
 	return g, total, true
 }

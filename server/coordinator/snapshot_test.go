@@ -6,13 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/group"
 	shards "github.com/chroniklog/chronik/server/shard"
 )
 
 // crowd is a shard of groups with offsets.
 func crowd(groups, offsets int) *shard {
-	c := &Coordinator{}
+	c := &Coordinator{o: Options{Topics: noTopics{}}}
 	s := newShard(c, &shards.Log{})
 	for i := range groups {
 		id := fmt.Sprintf("g-%06d", i)
@@ -26,6 +27,10 @@ func crowd(groups, offsets int) *shard {
 	}
 	return s
 }
+
+type noTopics struct{ *server.Broker }
+
+func (noTopics) Topic(string) (server.Topic, error) { return server.Topic{}, server.ErrUnknownTopic }
 
 // A scrape counts all groups and copies no more than it shows: the first, by
 // name and partition.

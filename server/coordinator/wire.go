@@ -115,6 +115,9 @@ func (c *Coordinator) describe(ctx context.Context, id string) (r response, err 
 	all, copied, err := c.offsetsFor(ctx, Committer{Group: id, Generation: -1})
 	r.Groups, r.Copied = []*group.Metadata{md}, copied
 	for tp, o := range all {
+		if o.Offset == pendingStart && o.Metadata == "" {
+			continue
+		}
 		r.Offsets = append(r.Offsets, Committed{TopicPartition: tp, Commit: o})
 	}
 	slices.SortFunc(r.Offsets, func(a, b Committed) int { return a.Compare(b.TopicPartition) })

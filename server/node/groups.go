@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"math"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/coordinator"
@@ -11,8 +12,12 @@ import (
 // newCoordinator makes the coordinator of the groups whose log this node leads.
 func (n *Node) newCoordinator() *coordinator.Coordinator {
 	delay := cmp.Or(n.cfg.GroupInitialDelay, -1) // to the group zero is "not said"
+	initial := n.broker.InitialPartitions
+	if n.o.Tuning.GroupsSkipAddedPartitions {
+		initial = func(server.TopicID) int32 { return math.MaxInt32 }
+	}
 	return coordinator.New(coordinator.Options{
-		Topics: n.broker, Logs: n.broker.LedLogs(), Node: n.cfg.NodeID, Now: n.o.Now,
+		Topics: n.broker, Logs: n.broker.LedLogs(), Node: n.cfg.NodeID, Now: n.o.Now, InitialPartitions: initial,
 		Logger: n.log.With("part", "groups"),
 		Group:  group.Config{InitialDelay: delay, MinSession: n.cfg.GroupMinSessionTimeout, MaxSession: n.cfg.GroupMaxSessionTimeout},
 		IsQueue: func(name string) bool {

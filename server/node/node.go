@@ -122,6 +122,8 @@ type Tuning struct {
 	SweepIgnoresChains bool
 	// RestoreSkipsPartitions restores only a topic's first partition, for the same purpose.
 	RestoreSkipsPartitions bool
+	// GroupsSkipAddedPartitions applies a group's start to partitions that are newer than it, for the same purpose.
+	GroupsSkipAddedPartitions bool
 	// MirrorInterval is the time between a mirror's synchronizations of metadata.
 	MirrorInterval time.Duration
 	// MirrorMutation disables safeguards of mirrors, to check that tests then fail.

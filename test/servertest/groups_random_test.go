@@ -203,9 +203,10 @@ func TestGroupLeaderless(t *testing.T) {
 	// Who wants the latest records gets those of the others.
 	late := newWorker(t, "from", "latest")
 	late.group = "late"
-	if p := late.seated(front, 3); len(p.Records) != 0 {
+	if p := late.poll(front, 30*time.Second); len(p.Records) != 0 || len(p.Assignment) != 3 {
 		t.Errorf("%+v", p)
 	}
+	late.try(front, 0, "").want(t, 503)
 	put(t, front, int(list.Partitions[1].Partition), "second")
 	if p := late.poll(front, 30*time.Second); len(p.Records) != 1 || p.Records[0].Value != "second" {
 		t.Errorf("%+v", p)

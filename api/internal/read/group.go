@@ -24,14 +24,15 @@ type Member interface {
 // GroupReader reads one page from the partitions that are assigned to a group member. It
 // skips a partition that is unavailable or damaged, which must not block the others.
 type GroupReader struct {
-	reader   *Reader
-	id       string
-	member   Member
-	runs     []run
-	skipped  error
-	failed   error           // of the first partition that a retry will not help
-	listed   bool            // listEnds has run
-	previous *partitionState // had the last turn of the previous poll; nil once that turn is finished
+	reader    *Reader
+	id        string
+	member    Member
+	runs      []run
+	skipped   error
+	unstarted error           // why Assign has left out a partition
+	failed    error           // of the first partition that a retry will not help
+	listed    bool            // listEnds has run
+	previous  *partitionState // had the last turn of the previous poll; nil once that turn is finished
 }
 
 // run is a sequence of records that are adjacent both in their partition and in the page.
@@ -60,7 +61,6 @@ func (g *GroupReader) Close() { g.reader.Close() }
 func (g *GroupReader) Assign(ctx context.Context, seat *coordinator.Seat) (partial bool, err error) {
 	r, topics := g.reader, make(map[string]*topicState)
 	var starts []coordinator.Committed
-	var unavailable error
 	var ts *topicState
 	r.parts = make([]partitionState, 0, len(seat.Assigned))
 	for _, a := range seat.Assigned {
@@ -91,7 +91,7 @@ func (g *GroupReader) Assign(ctx context.Context, seat *coordinator.Seat) (parti
 				return false, err
 			}
 			if err != nil {
-				unavailable = err
+				g.unstarted = err
 				continue
 			}
 			ps.committed, starts = ps.next, append(starts, ps.commit())
@@ -101,13 +101,13 @@ func (g *GroupReader) Assign(ctx context.Context, seat *coordinator.Seat) (parti
 		r.parts = append(r.parts, ps)
 	}
 	if len(r.parts) == 0 {
-		return false, unavailable
+		return false, g.unstarted
 	}
 	g.findTurn(seat)
 	if len(starts) > 0 {
 		err = g.member.Commit(ctx, starts)
 	}
-	return unavailable != nil, err
+	return g.unstarted != nil, err
 }
 
 func (ps *partitionState) commit() coordinator.Committed {
@@ -165,6 +165,9 @@ func (g *GroupReader) Fill(ctx context.Context) (complete bool, err error) {
 
 // Skipped returns why a partition was skipped since the start of the last Fill, or nil.
 func (g *GroupReader) Skipped() error { return g.skipped }
+
+// Unstarted returns why Assign could not find the start of a partition, or nil.
+func (g *GroupReader) Unstarted() error { return g.unstarted }
 
 // tolerate lets the page continue after a read of ps has failed. Even a lasting error is returned
 // only after the other partitions were read, because no ack would move the turn past this one.

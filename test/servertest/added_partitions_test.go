@@ -1,0 +1,91 @@
+package servertest
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chroniklog/chronik/test/wait"
+)
+
+// growTopic gives topic t so many partitions, and writes the value to each of them.
+func growTopic(t *testing.T, n *Node, partitions int, value string) {
+	t.Helper()
+	call(t, n, "POST /v1/topics/t/partitions", fmt.Sprintf(`{"count":%d}`, partitions), jsonType).want(t, 200)
+	for p := range partitions {
+		put(t, n, p, value)
+	}
+}
+
+// expectAll reads until the member has so many partitions and no more records.
+func (w *worker) expectAll(n *Node, partitions int, want string) {
+	w.t.Helper()
+	got := map[int32][]string{}
+	wait.Until(w.t, "the member has read its partitions", func() bool {
+		page := w.done(n, 50*time.Millisecond)
+		for p, values := range page.values() {
+			got[p] = append(got[p], values...)
+		}
+		return len(page.Assignment) == partitions && len(page.Records) == 0
+	})
+	if fmt.Sprint(got) != want {
+		w.t.Errorf("group %s has read %v, want %s", w.group, got, want)
+	}
+}
+
+func TestGroupReadsAddedPartitionsFromTheirBeginning(t *testing.T) {
+	parallel(t)
+	n := Start(t, NoSync())
+	fill(t, n, 1, 1)
+	growTopic(t, n, 2, "old")
+	var workers []*worker
+	for name, from := range map[string]string{"present": "latest", "absent": "latest", "time": time.Now().Add(time.Hour).Format(time.RFC3339)} {
+		w := newWorker(t, "from", from, "session_ms", 60_000)
+		w.group = name
+		w.expectAll(n, 2, "map[]")
+		if name == "absent" {
+			call(t, n, "DELETE /v1/groups/absent/members/"+w.member, "").want(t, 204)
+			w.member = ""
+		}
+		workers = append(workers, w)
+	}
+	growTopic(t, n, 4, "new")
+	for _, w := range workers {
+		w.expectAll(n, 4, "map[0:[new] 1:[new] 2:[new] 3:[new]]")
+	}
+}
+
+func TestGroupFromLatestSkipsInitialPartitionsThatAResetOmits(t *testing.T) {
+	parallel(t)
+	n := Start(t, NoSync())
+	fill(t, n, 2, 1)
+	call(t, n, "PUT /v1/groups/g/offsets", `{"topic":"t","to":"earliest","partitions":[0]}`, jsonType).want(t, 200)
+	newWorker(t, "from", "latest").expectAll(n, 2, "map[0:[0-0]]")
+}
+
+func TestLagCountsPartitionsWithoutACommit(t *testing.T) {
+	parallel(t)
+	n := Start(t, NoSync())
+	fill(t, n, 3, 2)
+	call(t, n, "PUT /v1/groups/g/offsets", `{"topic":"t","to":"latest","partitions":[0]}`, jsonType).want(t, 200)
+	stuck := newWorker(t, "session_ms", 60_000)
+	stuck.group = "stuck"
+	stuck.seated(n, 3)
+	if g := seeGroup(t, n); g.Lag != 4 || len(g.Partitions) != 3 {
+		t.Errorf("the group without members: %+v", g)
+	}
+	var list struct{ Groups []struct{ Lag int64 } }
+	call(t, n, "GET /v1/groups?lag=true", "").want(t, 200).decode(t, &list)
+	if got := fmt.Sprint(list.Groups); got != "[{4} {6}]" {
+		t.Errorf("the listed lags are %s", got)
+	}
+	metrics := string(call(t, n, "GET /metrics", "").want(t, 200).body)
+	for name, lags := range map[string][]int{"g": {0, 2, 2}, "stuck": {2, 2, 2}} {
+		for p, lag := range lags {
+			if line := fmt.Sprintf("chronik_group_lag{group=%q,partition=\"%d\",topic=\"t\"} %d\n", name, p, lag); !strings.Contains(metrics, line) {
+				t.Errorf("the metrics lack %s", line)
+			}
+		}
+	}
+}
