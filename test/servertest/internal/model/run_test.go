@@ -44,6 +44,7 @@ type run struct {
 	tiering tieringModel
 	stores  []*s3test.Server // their objects are not the nodes' memory
 
+	growth    growthModel
 	rate      rateModel
 	schedules scheduleModel
 
@@ -89,7 +90,7 @@ func newRun(t *testing.T, p plan) *run {
 }
 
 func (r *run) execute() {
-	r.cluster = startCluster(r, "node", r.withBucket())
+	r.cluster = startCluster(r, "node", r.withBucket(), r.withGrowthEndpoint())
 	defer r.workers.Wait()
 	defer r.cancel()
 	r.createTopics()
@@ -104,6 +105,9 @@ func (r *run) execute() {
 	}
 	if r.uses("schedule") {
 		r.createSchedules()
+	}
+	if r.uses("growth") {
+		r.startGrowthReaders()
 	}
 	baseline := r.measureUsage()
 
@@ -132,6 +136,7 @@ func (r *run) execute() {
 	r.workers.Wait()
 	r.note("operations have stopped: %s", r.history.summary())
 	r.verifyRateLimit()
+	r.verifyGrowth()
 
 	r.clock.jump(transactionTimeout + time.Second) // abandoned transactions expire while leaders move
 	r.verifyTiering()
