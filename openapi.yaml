@@ -1962,7 +1962,7 @@ paths:
       summary: Get a group's lag
       responses:
         '200':
-          description: The lag of each partition that the group reads or has a committed offset for.
+          description: The lag of every partition of the topics that the group reads or has a committed offset in.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/GroupLag'}
@@ -2215,7 +2215,7 @@ paths:
       description: >-
         Locks records and returns each with a receipt. A record is delivered again unless it is accepted or rejected
         before its lock expires. The first request creates the queue with default settings. Each request can go to any
-        node.
+        node. If it finds no records and cannot reach some partition, it fails with a retryable error.
 
 
         The request can also acknowledge earlier records, with the fields of the `ack` operation. They are applied first.
@@ -7258,7 +7258,8 @@ components:
           default: earliest
           description: >-
             Where to start in partitions that have no committed offset: `earliest`, `latest`, or a time in the format of
-            a read's `from` parameter. The first poll that is assigned a partition determines its start.
+            a read's `from` parameter. The first poll that is assigned a partition determines its start. A partition that is
+            added after the group has started in its topic is read from its beginning.
         limit:
           type: integer
           format: int32
