@@ -22,7 +22,7 @@ declare namespace API {
   type NodeLoad = { id: number; disk_full?: boolean } & ({ answered: false } | { answered: true } & Counters);
 
   interface Topic {
-    name: string; partitions: number; internal: boolean; configs: { [name: string]: string };
+    id: string; name: string; partitions: number; internal: boolean; configs: { [name: string]: string };
     write_rules?: { validated?: boolean };
   }
   interface TopicSpec { name: string; partitions?: number; replication_factor?: number; configs?: object }
@@ -49,10 +49,12 @@ declare namespace API {
 
   interface GroupSummary {
     group: string; lag: number; members?: number; topics: string[]; committed?: number; error?: string;
+    consumers?: ConsumerProgress[]; // added by the console
   }
+  interface ConsumerProgress { member?: string; committed: number; lag: number }
   interface GroupMember { topics: string[]; assignment: TopicPartition[] }
   interface GroupPartition extends TopicPartition {
-    lag: number; committed?: number; log_start_offset?: number; error?: string;
+    lag: number; member?: string; committed?: number; log_start_offset?: number; error?: string;
   }
   interface Group { group: string; lag: number; members: GroupMember[]; partitions: GroupPartition[] }
   interface Transaction {
