@@ -698,6 +698,10 @@ paths:
         `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The
         response is always the summary described under `Prefer: return=minimal`.
 
+        - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as
+        strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with
+        400 `bad_request` and its `line`.
+
         - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires
         `partition`. The response has one result per batch.
 
@@ -729,11 +733,11 @@ paths:
           description: >-
             With `format=value`, the field of each event that becomes the record's key, such as `host` or `user.id`. A
             string gives its text, and any other value its compact JSON. If the field is missing or null, the record
-            has no key. Cannot be combined with `key`.
+            has no key. For CSV, the name of a column. Cannot be combined with `key`.
           schema: {type: string, minLength: 1, maxLength: 256}
         - name: key
           in: query
-          description: The key of every record, as text. Applies only to `text/plain` and `format=value`.
+          description: The key of every record, as text. Applies only to `text/plain`, `text/csv` and `format=value`.
           schema: {type: string}
         - {$ref: '#/components/parameters/Acks'}
         - {$ref: '#/components/parameters/ExpectOffset'}
@@ -752,6 +756,10 @@ paths:
         - {$ref: '#/components/parameters/ValueSchema'}
         - {$ref: '#/components/parameters/KeySchema'}
         - {$ref: '#/components/parameters/SchemaMessage'}
+        - name: delimiter
+          in: query
+          description: For `text/csv`, one of `comma`, `semicolon`, `tab` and `pipe`. By default it is detected in the header.
+          schema: {type: string}
       requestBody:
         required: true
         content:
@@ -761,6 +769,8 @@ paths:
           application/x-ndjson:
             schema: {$ref: '#/components/schemas/NdjsonStream'}
           text/plain:
+            schema: {type: string}
+          text/csv:
             schema: {type: string}
           application/vnd.kafka.recordbatch.v2:
             schema: {$ref: '#/components/schemas/Bytes'}
@@ -3954,7 +3964,7 @@ paths:
       operationId: listTokens
       tags: [security]
       summary: List API tokens
-      description: Administrators see all tokens. Other users see their own.
+      description: Administrators see all tokens. Other users see their own, and a scoped token sees only itself.
       responses:
         '200':
           description: The tokens, without their secrets.
@@ -7479,9 +7489,9 @@ components:
             `raw` (default) sends each value as stored. `decoded` sends Avro, Protobuf and JSON Schema records as JSON.
         content_type:
           type: [string, 'null']
-          maxLength: 255
           description: >-
-            The `Content-Type` of requests. `auto`, the default when push is turned on, sends JSON values as
+            The `Content-Type` of requests, of up to 255 bytes.
+            `auto`, the default when push is turned on, sends JSON values as
             `application/json` unless the record has a more specific type. `record` sends the record's `content-type`
             header, or `application/octet-stream` without one. A media type such as `application/xml` applies to every
             value. A PUT without this field keeps the current setting.
@@ -7978,7 +7988,9 @@ components:
         topic: {type: string}
         record:
           $ref: '#/components/schemas/ScheduleRecord'
-          description: Absent in a list, and for a user who has not supplied it and may not read the topic.
+          description: >-
+            Absent in a list, and for a user who has not supplied it and may not read the topic. A scoped token also
+            needs Read on the topic in its scope, unless its request has the record.
         missed: {type: string}
         paused: {type: boolean}
         owner:
