@@ -128,7 +128,7 @@ func (e *TopicEntry) Recode(r *partition.BatchAppend) error {
 	if err != nil {
 		return err
 	}
-	if most := e.Limits.MaxMessageBytes; len(batch) > most {
+	if most := e.Limits.MaxMessageBytes; len(batch)-r.Uncounted() > most {
 		return fmt.Errorf("%w: batch of %d bytes as %s, the limit is %d", record.ErrTooLarge, len(batch), codec, most)
 	}
 	r.Batch, r.Header = batch, h
