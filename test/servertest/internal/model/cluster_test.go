@@ -190,6 +190,7 @@ func (r *run) smallLimits(changes ...func(*node.Tuning)) servertest.Option {
 	return all(
 		servertest.WithTuning(tuning),
 		servertest.WithMutation(mutations()[r.plan.mutation].broker),
+		servertest.WithAPIDeps(func(d *api.Deps) { d.StoresAfterFailure = r.plan.mutation == storesAfterFailure }),
 		servertest.WithAPILimits(func(l *api.Limits) { l.AppendTimeout = r.plan.appendTimeout }),
 		servertest.WithConfig(func(cfg *config.Config) {
 			cfg.RetentionCheckInterval, cfg.TransactionMaxTimeout = 80*time.Millisecond, transactionTimeout

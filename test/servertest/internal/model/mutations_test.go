@@ -40,7 +40,9 @@ func mutations() map[string]mutation {
 		"attaches-too-little":    {broker: server.Mutation{AttachesTooLittle: true}, operations: "restore-point,tiering", violation: "attached point"},
 		"restores-one-partition": {restoreSkipsPartitions: true, operations: "append,topic-restore", violation: "restored topic copy-"},
 
-		"outlives-term":     {outlivesTerm: true, operations: "append", faults: "controller", violation: "decided by a replaced controller"},
+		"outlives-term":    {outlivesTerm: true, operations: "append", faults: "controller", violation: "decided by a replaced controller"},
+		storesAfterFailure: {operations: "slow-upload", faults: "full-disk,lose-two", violation: "upload out of order"},
+
 		"repeats-due-times": {omitsScheduleKey: true, operations: "schedule", faults: "crash-all", violation: "applied twice"},
 
 		"mirrors-aborted": ofMirrors(func(t *node.Tuning) { t.MirrorMutation.KeepsAborted = true },

@@ -22,6 +22,7 @@ func operations() map[string]operation {
 		"append":            {1, plainAppends},
 		"idempotent":        {1, idempotentAppends},
 		"upload":            {1, uploads},
+		"slow-upload":       {3, slowUploads},
 		"events":            {1, eventUploads},
 		"expect-offset":     {1, conditionalAppends},
 		"transaction":       {3, httpTransactions},
