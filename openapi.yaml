@@ -18,6 +18,11 @@ info:
     with a plain 431 and malformed HTTP with a plain 400.
 
 
+    **Retries.** A request that changes data is applied at most once if it has an `Idempotency-Key` header, also where
+    its operation does not list that header. Polls, receives, acknowledgments, schema registrations, the steps of a cluster
+    restore and requests that issue credentials ignore it.
+
+
     **Methods.** Every GET operation also supports HEAD, which for a stream returns only the response headers. An
     unsupported method returns 405 with an `Allow` header.
 
@@ -682,7 +687,8 @@ paths:
       tags: [produce]
       summary: Write a batch of records
       description: >-
-        Writes many records in one request. The request is not atomic. `Content-Type` selects the format:
+        Writes many records in one request. The request is not atomic, but after a retryable failure it stores nothing more
+        in that partition, so a retry keeps the order. `Content-Type` selects the format:
 
 
         - `application/json`: an array of records in `records`. The response has one result per record, in request
@@ -1643,7 +1649,9 @@ paths:
       operationId: deleteKey
       tags: [keys]
       summary: Delete a key
-      description: Writes a tombstone for the key. A mirrored topic returns 409 `mirrored_topic`.
+      description: >-
+        Writes a tombstone for the key. A retry with the same `Idempotency-Key` header gets the first result, and leaves a
+        newer value in place. A mirrored topic returns 409 `mirrored_topic`.
       parameters:
         - {$ref: '#/components/parameters/IfMatch'}
         - {$ref: '#/components/parameters/LogHop'}
@@ -6284,7 +6292,8 @@ components:
           minLength: 1
           maxLength: 249
           description: >-
-            An idempotency key for the transaction, scoped to the user. Without it, the request is not safe to retry.
+            An idempotency key for the transaction, scoped to the user. Without it or an `Idempotency-Key` header, the
+            request is not safe to retry.
         produce:
           type: array
           minItems: 1
