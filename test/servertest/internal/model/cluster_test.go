@@ -184,6 +184,7 @@ func (r *run) smallLimits(changes ...func(*node.Tuning)) servertest.Option {
 		Monotonic: func() time.Duration { return r.clock.now().Sub(began) + 9*time.Since(realBegan) },
 	}
 	tuning.ScheduleMutation.OmitsKey = mutations()[r.plan.mutation].omitsScheduleKey
+	tuning.GroupsSkipAddedPartitions = mutations()[r.plan.mutation].skipsAddedPartitions
 	for _, change := range changes {
 		change(&tuning)
 	}
@@ -210,6 +211,7 @@ func (r *run) optionalTopics() (specs []server.TopicSpec) {
 	}
 	add("job-control", tasks, taskPartitions)
 	add("job-control", deadTasks, 1)
+	add("growth", growing, 1)
 	add("rate-limit", limitedJobs, limitedPartitions)
 	add("schedule", ticks, tickPartitions)
 	return specs

@@ -17,6 +17,7 @@ type mutation struct {
 	broker                                     server.Mutation
 	omitsScheduleKey, outlivesTerm             bool
 	sweepIgnoresChains, restoreSkipsPartitions bool
+	skipsAddedPartitions                       bool
 	mirror                                     func(*node.Tuning)
 	mirrorPlan                                 *mirrorPlan // replaces the seed's, so that a short run shows the mutation
 	operations, faults, violation              string
@@ -44,6 +45,8 @@ func mutations() map[string]mutation {
 		storesAfterFailure: {operations: "slow-upload", faults: "full-disk,lose-two", violation: "upload out of order"},
 
 		"repeats-due-times": {omitsScheduleKey: true, operations: "schedule", faults: "crash-all", violation: "applied twice"},
+
+		"skips-added-partitions": {skipsAddedPartitions: true, operations: "growth", faults: "crash", violation: "incomplete reader"},
 
 		"mirrors-aborted": ofMirrors(func(t *node.Tuning) { t.MirrorMutation.KeepsAborted = true },
 			mirrorPlan{steps: []string{"cut-source"}}, "kafka-transaction,mirror", "standby: rejected or aborted, but applied"),

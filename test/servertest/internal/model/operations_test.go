@@ -41,6 +41,7 @@ func operations() map[string]operation {
 		"schedule":          {3, scheduleClients},
 		"trim":              {1, trims},
 		"add-partitions":    {1, addPartitions},
+		"growth":            {1, growthClients},
 		"move-leader":       {1, moveLeaders},
 		"reassign":          {1, reassignments},
 		"backup":            {1, backups},
