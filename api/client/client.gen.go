@@ -2076,7 +2076,7 @@ type GroupPoll struct {
 	// AckRecords Acknowledge only this many records from the start of the response that `ack` came from. The rest are redelivered before any new records. Defaults to all.
 	AckRecords *int64 `json:"ack_records,omitempty"`
 
-	// From Where to start in partitions that have no committed offset: `earliest`, `latest`, or a time in the format of a read's `from` parameter. The first poll that is assigned a partition determines its start.
+	// From Where to start in partitions that have no committed offset: `earliest`, `latest`, or a time in the format of a read's `from` parameter. The first poll that is assigned a partition determines its start. A partition that is added after the group has started in its topic is read from its beginning.
 	From *Start `json:"from,omitempty"`
 
 	// Instance An instance ID for static membership. A new process that polls with the same `instance` and no `member` replaces the member and takes over its partitions without a rebalance.
@@ -3213,6 +3213,9 @@ type QueuePurged struct {
 type QueuePush struct {
 	Concurrency int32 `json:"concurrency"`
 
+	// ContentType `auto` or a media type. Absent if the setting is `record`.
+	ContentType *string `json:"content_type,omitempty"`
+
 	// Error The latest error. Absent unless the endpoint is failing.
 	Error *string `json:"error,omitempty"`
 
@@ -3245,6 +3248,9 @@ type QueuePushSettings struct {
 
 	// Concurrency Maximum number of requests in flight from each node. Defaults to 16.
 	Concurrency *int32 `json:"concurrency,omitempty"`
+
+	// ContentType The `Content-Type` of requests, of up to 255 bytes. `auto`, the default when push is turned on, sends JSON values as `application/json` unless the record has a more specific type. `record` sends the record's `content-type` header, or `application/octet-stream` without one. A media type such as `application/xml` applies to every value. A PUT without this field keeps the current setting.
+	ContentType *string `json:"content_type,omitempty"`
 
 	// Error Ignored.
 	Error *string `json:"error,omitempty"`
@@ -4434,7 +4440,7 @@ type TransactionRequest struct {
 	// Commit The offsets to commit: either the `ack` from a poll, or explicit `offsets` for a `group` that has no members.
 	Commit *TransactionCommit `json:"commit,omitempty"`
 
-	// Id An idempotency key for the transaction, scoped to the user. Without it, the request is not safe to retry.
+	// Id An idempotency key for the transaction, scoped to the user. Without it or an `Idempotency-Key` header, the request is not safe to retry.
 	Id      *string              `json:"id,omitempty"`
 	Produce *[]TransactionRecord `json:"produce,omitempty"`
 }
@@ -5039,10 +5045,10 @@ type ProduceBatchParams struct {
 	// Format With `value`, each line or array element of the body is a record's value instead of a `BatchRecord`. Lines of `text/plain` are not parsed, but any failed line then fails the request.
 	Format *string `form:"format,omitempty" json:"format,omitempty"`
 
-	// KeyField With `format=value`, the field of each event that becomes the record's key, such as `host` or `user.id`. A string gives its text, and any other value its compact JSON. If the field is missing or null, the record has no key. Cannot be combined with `key`.
+	// KeyField With `format=value`, the field of each event that becomes the record's key, such as `host` or `user.id`. A string gives its text, and any other value its compact JSON. If the field is missing or null, the record has no key. For CSV, the name of a column. Cannot be combined with `key`.
 	KeyField *string `form:"key_field,omitempty" json:"key_field,omitempty"`
 
-	// Key The key of every record, as text. Applies only to `text/plain` and `format=value`.
+	// Key The key of every record, as text. Applies only to `text/plain`, `text/csv` and `format=value`.
 	Key *string `form:"key,omitempty" json:"key,omitempty"`
 
 	// Acks When to acknowledge the write: after all in-sync replicas have synced it to disk (`all`), after the leader has (`leader`), or immediately with status 202 (`none`).
@@ -5071,6 +5077,9 @@ type ProduceBatchParams struct {
 
 	// SchemaMessage The Protobuf message that `schema` encodes values as. Defaults to the schema's first message.
 	SchemaMessage *SchemaMessage `form:"schema_message,omitempty" json:"schema_message,omitempty"`
+
+	// Delimiter For `text/csv`, one of `comma`, `semicolon`, `tab` and `pipe`. By default it is detected in the header.
+	Delimiter *string `form:"delimiter,omitempty" json:"delimiter,omitempty"`
 
 	// LogKey The record key, as text or, for arbitrary bytes, as base64 between colons (`:AAEC:`). Cannot be combined with `key`.
 	LogKey *LogKey `json:"Log-Key,omitempty"`
@@ -6583,7 +6592,7 @@ type ClientInterface interface {
 
 	// ListTokens List API tokens
 	//
-	// Administrators see all tokens. Other users see their own.
+	// Administrators see all tokens. Other users see their own, and a scoped token sees only itself.
 	//
 	// Corresponds with GET /v1/tokens (the `ListTokens` operationId).
 	ListTokens(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -6694,11 +6703,12 @@ type ClientInterface interface {
 
 	// ProduceBatchWithBody Write a batch of records
 	//
-	// Writes many records in one request. The request is not atomic. `Content-Type` selects the format:
+	// Writes many records in one request. The request is not atomic, but after a retryable failure it stores nothing more in that partition, so a retry keeps the order. `Content-Type` selects the format:
 	//
 	// - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 	// - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 	// - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
+	// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 	// - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 	//
 	// With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -6714,11 +6724,12 @@ type ClientInterface interface {
 
 	// ProduceBatch Write a batch of records
 	//
-	// Writes many records in one request. The request is not atomic. `Content-Type` selects the format:
+	// Writes many records in one request. The request is not atomic, but after a retryable failure it stores nothing more in that partition, so a retry keeps the order. `Content-Type` selects the format:
 	//
 	// - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 	// - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 	// - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
+	// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 	// - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 	//
 	// With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -6734,11 +6745,12 @@ type ClientInterface interface {
 
 	// ProduceBatchWithTextBody Write a batch of records
 	//
-	// Writes many records in one request. The request is not atomic. `Content-Type` selects the format:
+	// Writes many records in one request. The request is not atomic, but after a retryable failure it stores nothing more in that partition, so a retry keeps the order. `Content-Type` selects the format:
 	//
 	// - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 	// - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 	// - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
+	// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 	// - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 	//
 	// With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -6763,7 +6775,7 @@ type ClientInterface interface {
 
 	// DeleteKey Delete a key
 	//
-	// Writes a tombstone for the key. A mirrored topic returns 409 `mirrored_topic`.
+	// Writes a tombstone for the key. A retry with the same `Idempotency-Key` header gets the first result, and leaves a newer value in place. A mirrored topic returns 409 `mirrored_topic`.
 	//
 	// Corresponds with DELETE /v1/topics/{topic}/keys/{key} (the `DeleteKey` operationId).
 	DeleteKey(ctx context.Context, topic TopicName, key string, params *DeleteKeyParams, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -8048,7 +8060,7 @@ func (c *Client) ChangeSecurity(ctx context.Context, body ChangeSecurityJSONRequ
 
 // ListTokens List API tokens
 //
-// Administrators see all tokens. Other users see their own.
+// Administrators see all tokens. Other users see their own, and a scoped token sees only itself.
 //
 // Corresponds with GET /v1/tokens (the `ListTokens` operationId).
 func (c *Client) ListTokens(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -8289,11 +8301,12 @@ func (c *Client) EnsureTopic(ctx context.Context, topic TopicName, body EnsureTo
 
 // ProduceBatchWithBody Write a batch of records
 //
-// Writes many records in one request. The request is not atomic. `Content-Type` selects the format:
+// Writes many records in one request. The request is not atomic, but after a retryable failure it stores nothing more in that partition, so a retry keeps the order. `Content-Type` selects the format:
 //
 // - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 // - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 // - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
+// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 // - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 //
 // With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -8319,11 +8332,12 @@ func (c *Client) ProduceBatchWithBody(ctx context.Context, topic TopicName, para
 
 // ProduceBatch Write a batch of records
 //
-// Writes many records in one request. The request is not atomic. `Content-Type` selects the format:
+// Writes many records in one request. The request is not atomic, but after a retryable failure it stores nothing more in that partition, so a retry keeps the order. `Content-Type` selects the format:
 //
 // - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 // - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 // - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
+// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 // - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 //
 // With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -8349,11 +8363,12 @@ func (c *Client) ProduceBatch(ctx context.Context, topic TopicName, params *Prod
 
 // ProduceBatchWithTextBody Write a batch of records
 //
-// Writes many records in one request. The request is not atomic. `Content-Type` selects the format:
+// Writes many records in one request. The request is not atomic, but after a retryable failure it stores nothing more in that partition, so a retry keeps the order. `Content-Type` selects the format:
 //
 // - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 // - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 // - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
+// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 // - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 //
 // With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -8398,7 +8413,7 @@ func (c *Client) ListKeys(ctx context.Context, topic TopicName, params *ListKeys
 
 // DeleteKey Delete a key
 //
-// Writes a tombstone for the key. A mirrored topic returns 409 `mirrored_topic`.
+// Writes a tombstone for the key. A retry with the same `Idempotency-Key` header gets the first result, and leaves a newer value in place. A mirrored topic returns 409 `mirrored_topic`.
 //
 // Corresponds with DELETE /v1/topics/{topic}/keys/{key} (the `DeleteKey` operationId).
 func (c *Client) DeleteKey(ctx context.Context, topic TopicName, key string, params *DeleteKeyParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -11654,6 +11669,18 @@ func NewProduceBatchRequestWithBody(server string, topic TopicName, params *Prod
 		if params.SchemaMessage != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "schema_message", *params.SchemaMessage, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Delimiter != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "delimiter", *params.Delimiter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -15943,7 +15970,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListTokensWithResponse List API tokens
 	//
-	// Administrators see all tokens. Other users see their own.
+	// Administrators see all tokens. Other users see their own, and a scoped token sees only itself.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -16064,11 +16091,12 @@ type ClientWithResponsesInterface interface {
 
 	// ProduceBatchWithBodyWithResponse Write a batch of records
 	//
-	// Writes many records in one request. The request is not atomic. `Content-Type` selects the format:
+	// Writes many records in one request. The request is not atomic, but after a retryable failure it stores nothing more in that partition, so a retry keeps the order. `Content-Type` selects the format:
 	//
 	// - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 	// - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 	// - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
+	// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 	// - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 	//
 	// With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -16084,11 +16112,12 @@ type ClientWithResponsesInterface interface {
 
 	// ProduceBatchWithResponse Write a batch of records
 	//
-	// Writes many records in one request. The request is not atomic. `Content-Type` selects the format:
+	// Writes many records in one request. The request is not atomic, but after a retryable failure it stores nothing more in that partition, so a retry keeps the order. `Content-Type` selects the format:
 	//
 	// - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 	// - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 	// - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
+	// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 	// - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 	//
 	// With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -16104,11 +16133,12 @@ type ClientWithResponsesInterface interface {
 
 	// ProduceBatchWithTextBodyWithResponse Write a batch of records
 	//
-	// Writes many records in one request. The request is not atomic. `Content-Type` selects the format:
+	// Writes many records in one request. The request is not atomic, but after a retryable failure it stores nothing more in that partition, so a retry keeps the order. `Content-Type` selects the format:
 	//
 	// - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 	// - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 	// - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
+	// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 	// - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 	//
 	// With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -16135,7 +16165,7 @@ type ClientWithResponsesInterface interface {
 
 	// DeleteKeyWithResponse Delete a key
 	//
-	// Writes a tombstone for the key. A mirrored topic returns 409 `mirrored_topic`.
+	// Writes a tombstone for the key. A retry with the same `Idempotency-Key` header gets the first result, and leaves a newer value in place. A mirrored topic returns 409 `mirrored_topic`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -27765,7 +27795,7 @@ func (c *ClientWithResponses) ChangeSecurityWithResponse(ctx context.Context, bo
 
 // ListTokensWithResponse List API tokens
 //
-// Administrators see all tokens. Other users see their own.
+// Administrators see all tokens. Other users see their own, and a scoped token sees only itself.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -27964,11 +27994,12 @@ func (c *ClientWithResponses) EnsureTopicWithResponse(ctx context.Context, topic
 
 // ProduceBatchWithBodyWithResponse Write a batch of records
 //
-// Writes many records in one request. The request is not atomic. `Content-Type` selects the format:
+// Writes many records in one request. The request is not atomic, but after a retryable failure it stores nothing more in that partition, so a retry keeps the order. `Content-Type` selects the format:
 //
 // - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 // - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 // - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
+// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 // - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 //
 // With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -27990,11 +28021,12 @@ func (c *ClientWithResponses) ProduceBatchWithBodyWithResponse(ctx context.Conte
 
 // ProduceBatchWithResponse Write a batch of records
 //
-// Writes many records in one request. The request is not atomic. `Content-Type` selects the format:
+// Writes many records in one request. The request is not atomic, but after a retryable failure it stores nothing more in that partition, so a retry keeps the order. `Content-Type` selects the format:
 //
 // - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 // - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 // - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
+// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 // - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 //
 // With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -28016,11 +28048,12 @@ func (c *ClientWithResponses) ProduceBatchWithResponse(ctx context.Context, topi
 
 // ProduceBatchWithTextBodyWithResponse Write a batch of records
 //
-// Writes many records in one request. The request is not atomic. `Content-Type` selects the format:
+// Writes many records in one request. The request is not atomic, but after a retryable failure it stores nothing more in that partition, so a retry keeps the order. `Content-Type` selects the format:
 //
 // - `application/json`: an array of records in `records`. The response has one result per record, in request order. Records for the same partition keep their order.
 // - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order. For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may send the whole body before reading. The body has no size limit, but each line is subject to the record size limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read are ignored.
 // - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`, `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The response is always the summary described under `Prefer: return=minimal`.
+// - `text/csv`: a header row, and one record per further row. The value is a JSON object of the row's cells, as strings. Parameters, limits and the response are those of `format=value`. A malformed row stops the upload with 400 `bad_request` and its `line`.
 // - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires `partition`. The response has one result per batch.
 //
 // With `format=value`, an `application/json` or `application/x-ndjson` body holds plain JSON events: one per line, indented, back to back, or in an array. Each event is the value of one record, byte for byte. The size and idle limits are the same as for NDJSON. The response is the summary described under `Prefer: return=minimal`, or one `BatchResultItem` per event with `Accept: application/x-ndjson`. The summary never has status 207. If any event fails, the response is a problem with the counts `written` and `failed`: 408, 429 or 5xx if a retry can store more, and otherwise the 4xx of the first rejected event.
@@ -28059,7 +28092,7 @@ func (c *ClientWithResponses) ListKeysWithResponse(ctx context.Context, topic To
 
 // DeleteKeyWithResponse Delete a key
 //
-// Writes a tombstone for the key. A mirrored topic returns 409 `mirrored_topic`.
+// Writes a tombstone for the key. A retry with the same `Idempotency-Key` header gets the first result, and leaves a newer value in place. A mirrored topic returns 409 `mirrored_topic`.
 //
 // Returns a wrapper object for the known response body format(s).
 //

@@ -187,7 +187,7 @@ export interface components {
              */
             ack_records?: number;
             /**
-             * @description Where to start in partitions that have no committed offset: `earliest`, `latest`, or a time in the format of a read's `from` parameter. The first poll that is assigned a partition determines its start.
+             * @description Where to start in partitions that have no committed offset: `earliest`, `latest`, or a time in the format of a read's `from` parameter. The first poll that is assigned a partition determines its start. A partition that is added after the group has started in its topic is read from its beginning.
              * @default earliest
              */
             from?: string;
@@ -704,6 +704,8 @@ export interface components {
             header_names?: string[];
             /** @description `decoded` if records are sent as JSON. Otherwise absent. */
             value?: string;
+            /** @description `auto` or a media type. Absent if the setting is `record`. */
+            content_type?: string;
             /** @description The user who last changed the queue, and whose permissions and quota apply to push delivery. */
             owner?: string;
             /** @description The signing secret. Only the response that generated it has it. */
@@ -736,6 +738,8 @@ export interface components {
             authorization?: string | null;
             /** @description `raw` (default) sends each value as stored. `decoded` sends Avro, Protobuf and JSON Schema records as JSON. */
             value?: string | null;
+            /** @description The `Content-Type` of requests, of up to 255 bytes. `auto`, the default when push is turned on, sends JSON values as `application/json` unless the record has a more specific type. `record` sends the record's `content-type` header, or `application/octet-stream` without one. A media type such as `application/xml` applies to every value. A PUT without this field keeps the current setting. */
+            content_type?: string | null;
             /** @description Up to 20 headers to add to each request, by name. Their values are never returned. PATCH changes only the headers that it names, and null removes one. */
             headers?: {
                 [key: string]: string | null;
@@ -1012,7 +1016,7 @@ export interface components {
             cron: string;
             timezone: string;
             topic: string;
-            /** @description Absent in a list, and for a user who has not supplied it and may not read the topic. */
+            /** @description Absent in a list, and for a user who has not supplied it and may not read the topic. A scoped token also needs Read on the topic in its scope, unless its request has the record. */
             record?: components["schemas"]["ScheduleRecord"];
             missed: string;
             paused: boolean;

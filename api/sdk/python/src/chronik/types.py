@@ -234,6 +234,10 @@ class QueuePush(TypedDict):
     """
     `decoded` if records are sent as JSON. Otherwise absent.
     """
+    content_type: NotRequired[str]
+    """
+    `auto` or a media type. Absent if the setting is `record`.
+    """
     owner: NotRequired[str]
     """
     The user who last changed the queue, and whose permissions and quota apply to push delivery.
@@ -280,6 +284,10 @@ class QueuePushSettings(TypedDict):
     value: NotRequired[str | None]
     """
     `raw` (default) sends each value as stored. `decoded` sends Avro, Protobuf and JSON Schema records as JSON.
+    """
+    content_type: NotRequired[str | None]
+    """
+    The `Content-Type` of requests, of up to 255 bytes. `auto`, the default when push is turned on, sends JSON values as `application/json` unless the record has a more specific type. `record` sends the record's `content-type` header, or `application/octet-stream` without one. A media type such as `application/xml` applies to every value. A PUT without this field keeps the current setting.
     """
     headers: NotRequired[dict[str, Any] | None]
     """
@@ -912,7 +920,7 @@ class Schedule(TypedDict):
     topic: str
     record: NotRequired[ScheduleRecord]
     """
-    Absent in a list, and for a user who has not supplied it and may not read the topic.
+    Absent in a list, and for a user who has not supplied it and may not read the topic. A scoped token also needs Read on the topic in its scope, unless its request has the record.
     """
     missed: str
     paused: bool
