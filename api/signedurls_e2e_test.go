@@ -169,8 +169,9 @@ func TestSignedURLExpires(t *testing.T) {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
 			var ahead atomic.Int64
+			start := time.Now().Truncate(time.Second)
 			opts := []servertest.Option{
-				servertest.WithClock(func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }),
+				servertest.WithClock(func() time.Time { return start.Add(time.Duration(ahead.Load())) }),
 				servertest.WithAPILimits(func(l *api.Limits) { l.Heartbeat = time.Second }),
 			}
 			if mode != "no secret file" {
@@ -185,6 +186,8 @@ func TestSignedURLExpires(t *testing.T) {
 			}
 			produce(t, n, "t", "first")
 			path := signURL(t, n, `{"topic":"t","operation":"follow","expires_in_seconds":600}`, as...)
+			// A jump of more than a heartbeat during a write would end the stream as a slow reader.
+			ahead.Store(int64(599_600 * time.Millisecond))
 			resp, err := (&http.Client{Timeout: time.Minute}).Get(n.URL + path)
 			if err != nil {
 				t.Fatal(err)
@@ -196,7 +199,7 @@ func TestSignedURLExpires(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			ahead.Store(int64(602 * time.Second))
+			ahead.Store(int64(600_400 * time.Millisecond))
 			if rest, err := io.ReadAll(events); err != nil || !strings.Contains(string(rest), "the signed URL expired at") {
 				t.Errorf("the stream ends with %s: %v", rest, err)
 			}
