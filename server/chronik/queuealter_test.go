@@ -44,5 +44,8 @@ func TestPushContentTypeFlag(t *testing.T) {
 		if got, _, _ := strings.Cut(rest, "\n"); !strings.HasSuffix(got, " "+tt[1]) {
 			t.Errorf("%s: %q", tt[0], got)
 		}
+		if got := chronik(t, "", "queue", "test", "q"); strings.Contains(got.err, "--push-content-type auto") != (tt[1] == "record") {
+			t.Errorf("%s: the test request printed %q", tt[0], got.err)
+		}
 	}
 }

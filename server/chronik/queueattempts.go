@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"strconv"
 
@@ -113,6 +114,10 @@ func (c QueueTestCmd) Run(ctx context.Context, streams Streams, api *client.Clie
 		err = writeJSON(streams.Out, a)
 	} else {
 		writeAttempt(streams.Out, &a)
+	}
+	if q, err := api.Queue(ctx, c.Name); err == nil && q.Push != nil && q.Push.ContentType == "" && q.Push.Value != client.ValueDecoded {
+		fmt.Fprintln(streams.Err, "warning: unlike this test, JSON records without a content-type header are sent as application/octet-stream; "+
+			"change that with chronik queue alter --push-content-type auto")
 	}
 	if err == nil && a.Result != client.AttemptSucceeded {
 		return errors.New("the test request failed: " + printable(a.Error))

@@ -44,7 +44,11 @@ func TestPushContentTypeChangesOnlyWhenItIsSet(t *testing.T) {
 		call(t, n, "POST /v1/queues/q/test", "").want(t, http.StatusOK)
 		call(t, n, "POST /v1/topics/t/batches", `{"records":[{"json":{}}]}`, jsonType).want(t, http.StatusOK)
 		for _, r := range e.await(2*i + 2)[2*i:] {
-			if got := r.Get("Content-Type"); got != tt.want {
+			want := tt.want
+			if i == 0 && r.Get("Log-Test") != "" { // as in 0.4.0
+				want = "application/json"
+			}
+			if got := r.Get("Content-Type"); got != want {
 				t.Errorf("after %s %s, %s was sent as %s", tt.method, tt.body, r.body, got)
 			}
 		}

@@ -75,12 +75,7 @@ func (s *Service) Test(ctx context.Context, q *queue.Queue) (Attempt, error) {
 		Queue     string `json:"queue"`
 		Timestamp string `json:"timestamp"`
 	}{"chronik.test", q.Name, time.UnixMicro(a.Time).UTC().Format(time.RFC3339)})
-	// The body stands for a record without a content-type header, which is how most write paths store JSON.
-	recordType := typeBytes
-	if q.Settings.Push.Decoded {
-		recordType = typeJSON
-	}
-	headers := [...]string{"Content-Type", contentType(q.Settings.Push, recordType, body), "Log-Test", "true"}
+	headers := [...]string{"Content-Type", contentType(q.Settings.Push, typeJSON, body), "Log-Test", "true"}
 	if req, err := s.newRequest(ctx, q, &a, body, headers); err != nil {
 		a.Error = invalidReason
 	} else {
