@@ -107,7 +107,7 @@ check-full: ## run .ci/run, then the long variant of each check (takes hours; ne
 	CHRONIK_COMMANDS=10 $(MAKE) chaos
 	$(MAKE) alerts TOOL_FLAGS=--source
 
-FUZZED = $(sort $(patsubst %/,%,$(dir $(shell grep -rl --include='*_test.go' '^func Fuzz' api internal kafka raft server storage test web))))
+FUZZED = $(sort $(patsubst %/,%,$(dir $(shell grep -rl --include='*_test.go' '^func Fuzz' api kafka raft server storage test web))))
 
 fuzz: ## run each fuzz target for FUZZTIME (10s); "make fuzz/DIR" runs those of one package
 	@$(MAKE) --no-print-directory $(FUZZED:%=fuzz/%)

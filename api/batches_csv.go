@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
-	"github.com/chroniklog/chronik/internal/csvjson"
+	"github.com/chroniklog/chronik/server"
 )
 
 const typeCSV, delimiterParam = "text/csv", "delimiter"
@@ -12,7 +12,7 @@ const typeCSV, delimiterParam = "text/csv", "delimiter"
 // csvQuery is the query of a CSV upload: that of format=value, and the delimiter.
 type csvQuery struct {
 	*writeRequest
-	delimiter csvjson.Delimiter
+	delimiter server.CSVDelimiter
 }
 
 func (q *csvQuery) Names() []string { return append(slices.Clip(valueParams), delimiterParam) }

@@ -149,6 +149,7 @@
 //	internal/duration    parses durations with days and weeks
 //	internal/suggest     finds the closest known name for a misspelled one
 //	internal/headertext  escapes the record headers of dead letters and schedules
+//	internal/csvjson     converts CSV to JSON objects
 //	internal/textinput   normalizes lists and files as people type and save them
 //
 // Object storage:

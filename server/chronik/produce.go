@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chroniklog/chronik/internal/csvjson"
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/csvjson"
 	"github.com/chroniklog/chronik/server/internal/textinput"
 )
 

@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/chroniklog/chronik/internal/csvjson"
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/csvjson"
 	"github.com/chroniklog/chronik/server/internal/textinput"
 	"github.com/chroniklog/chronik/server/jsonscan"
 )

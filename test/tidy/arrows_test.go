@@ -30,7 +30,7 @@ var arrows = []arrow{
 	{"server/internal/logobject", []string{"storage/record"}},
 	{"server/internal/remotelog", []string{"server/internal/logobject", "storage/binread"}},
 	{"server/jsonscan", nil},
-	{"internal/csvjson", []string{"server/jsonscan"}},
+	{"server/internal/csvjson", []string{"server/jsonscan"}},
 	{"server/search", []string{"server/internal/suggest", "server/jsonscan", "storage/record"}},
 	{"server/txn", []string{"storage/record"}},
 	{"server/queue/internal/delivery", []string{"storage/binread"}},
@@ -58,7 +58,7 @@ var arrows = []arrow{
 	{"server/internal/storestatus", nil},
 
 	// Wiring and commands stand on top of everything.
-	{"server/chronik", []string{"server/...", "api/...", "kafka/...", "web", "storage/record", "internal/..."}},
+	{"server/chronik", []string{"server/...", "api/...", "kafka/...", "web", "storage/record"}},
 	{"server/node/systemd", nil},
 	{"server/node", []string{"server/...", "api/...", "kafka/...", "web", "raft/...", "storage/..."}},
 	{"test/tracedemo", []string{"test/loopback"}},
@@ -77,7 +77,7 @@ var arrows = []arrow{
 	// Adapters turn a protocol into calls of the broker; they never meet.
 	{"api/client", nil},
 	{"api/internal/read", []string{"api/internal/cpuload", "server/...", "storage/..."}},
-	{"api/...", []string{"api/...", "internal/...", "server/...", "raft/...", "storage/..."}},
+	{"api/...", []string{"api/...", "server/...", "raft/...", "storage/..."}},
 	{"kafka/...", []string{"kafka/...", "server/...", "raft/...", "storage/..."}},
 	{"web", nil},
 

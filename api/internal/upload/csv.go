@@ -7,24 +7,24 @@ import (
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/middleware"
-	"github.com/chroniklog/chronik/internal/csvjson"
+	"github.com/chroniklog/chronik/server"
 )
 
 // readCSV calls read while the body is replaced by the JSON of its rows, which are then events like any others.
 func (st *stream) readCSV(read func() error) error {
 	body := st.R.Body
-	st.R.Body = io.NopCloser(csvjson.NewReader(body, csvjson.Options{
+	st.R.Body = io.NopCloser(server.NewCSVReader(body, server.CSVOptions{
 		Delimiter: st.Events.Delimiter, KeyColumn: st.Events.KeyField, Reserve: st.reserve,
 		MaxRowBytes: max(int(st.MaxRecordBytes), st.Request.Limits.MaxMessageBytes),
 	}))
 	err := read()
 	st.R.Body = body
-	invalid, ok := errors.AsType[*csvjson.Error](err)
+	invalid, ok := errors.AsType[*server.CSVError](err)
 	if !ok {
 		return err
 	}
 	code := problem.CodeBadRequest
-	if errors.Is(invalid, csvjson.ErrTooLong) {
+	if invalid.TooLong() {
 		code = problem.CodeBodyTooLarge
 	}
 	st.events.err = st.locate(problem.Errorf(code, "%v; the rest of the body is ignored", invalid.Err), invalid.Line)

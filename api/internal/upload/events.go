@@ -8,7 +8,7 @@ import (
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
-	"github.com/chroniklog/chronik/internal/csvjson"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/jsonscan"
 )
 
@@ -17,8 +17,8 @@ type Events struct {
 	KeyField string // path of the field that becomes the record's key; may be empty
 	Lines    bool   // the Content-Type is NDJSON
 
-	CSV       bool              // the events are the rows of a table
-	Delimiter csvjson.Delimiter // of CSV; 0: detected
+	CSV       bool                // the events are the rows of a table
+	Delimiter server.CSVDelimiter // of CSV; 0: detected
 }
 
 // eventReader is the state of a stream of Events.

@@ -14,7 +14,7 @@
 //	                    sequence_test.go, kafka_test.go, stream_test.go, group_test.go,
 //	                    queue_test.go, admin_test.go, resize_test.go, backup_test.go, points_test.go,
 //	                    topicrestore_test.go, tiering_test.go, signed_test.go, control_test.go,
-//	                    slowupload_test.go, ratelimit_test.go and schedules_test.go
+//	                    slowupload_test.go, ratelimit_test.go, growth_test.go and schedules_test.go
 //	faults_test.go      the table of faults; those of the network are in cuts_test.go,
 //	                    those of disks in disks_test.go, and that of the controller in controller_test.go
 //	standby_test.go     a second cluster that mirrors the first, its faults and its writers;

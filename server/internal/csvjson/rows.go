@@ -83,7 +83,7 @@ func (b *rowBuffer) next() (row []byte, line int64, err error) {
 	}
 	switch {
 	case b.scanned > b.maxBytes:
-		return nil, line, errorf(line, "%w: the limit is %d bytes; check for a quote that is not closed", ErrTooLong, b.maxBytes)
+		return nil, line, errorf(line, "%w: the limit is %d bytes; check for a quote that is not closed", errTooLong, b.maxBytes)
 	case b.err == nil:
 		return nil, line, errNeedsInput
 	case errors.Is(b.err, io.EOF) && b.scanned > 0:

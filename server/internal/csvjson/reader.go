@@ -12,14 +12,17 @@ import (
 	"io"
 )
 
-// ErrTooLong is the cause of an Error for a row that exceeds a size limit.
-var ErrTooLong = errors.New("the row is too long")
+// errTooLong is the cause of an Error for a row that exceeds a size limit.
+var errTooLong = errors.New("the row is too long")
 
 // Error is a fault in the CSV. It ends the input, after all earlier rows.
 type Error struct {
 	Line int64 // where the row begins, from 1
 	Err  error
 }
+
+// TooLong reports whether the row exceeds a size limit.
+func (e *Error) TooLong() bool { return errors.Is(e.Err, errTooLong) }
 
 // Error implements error.
 func (e *Error) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e.Err) }

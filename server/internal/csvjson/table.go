@@ -72,7 +72,7 @@ func (t *table) readHeader(row []byte) (err error) {
 	var declared Delimiter
 	switch {
 	case len(row) > maxHeaderBytes:
-		return fmt.Errorf("%w: the limit of the header is %d bytes", ErrTooLong, maxHeaderBytes)
+		return fmt.Errorf("%w: the limit of the header is %d bytes", errTooLong, maxHeaderBytes)
 	case !hasText(string(bytes.Trim(row, delimiters+`" `))):
 		return nil
 	case bytes.HasPrefix(row, []byte("sep=")) && declared.UnmarshalText(row[len("sep="):]) == nil: // Excel's convention
@@ -112,7 +112,7 @@ func (t *table) parse(row []byte) ([]string, error) {
 		return nil, nil
 	}
 	if n, _ := delimiter.count(row); n >= maxColumns {
-		return nil, fmt.Errorf("%w: the limit is %d cells", ErrTooLong, maxColumns)
+		return nil, fmt.Errorf("%w: the limit is %d cells", errTooLong, maxColumns)
 	}
 	if t.parser == nil {
 		t.parser = csv.NewReader(&t.row)

@@ -1,0 +1,20 @@
+package server
+
+import (
+	"io"
+
+	"github.com/chroniklog/chronik/server/internal/csvjson"
+)
+
+// The HTTP API reads CSV with the same code as the command line.
+type (
+	// CSVDelimiter separates the cells of a row.
+	CSVDelimiter = csvjson.Delimiter
+	// CSVOptions configure NewCSVReader.
+	CSVOptions = csvjson.Options
+	// CSVError is a fault in the input, with its line.
+	CSVError = csvjson.Error
+)
+
+// NewCSVReader converts CSV to NDJSON, with one object per row.
+func NewCSVReader(in io.Reader, o CSVOptions) io.Reader { return csvjson.NewReader(in, o) }
