@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
 )
 
 type memoryLog map[string][]byte
@@ -72,6 +74,31 @@ func TestRetry(t *testing.T) {
 		retry := post(t.Context(), h).Body.String()
 		if stored := log[fmt.Sprintf("%x", sum[:16])]; string(stored) != c.stored || !strings.Contains(retry, c.retry) || runs != c.runs {
 			t.Errorf("%s: ran %d times, stored %s, and responded %.200s", c.name, runs, stored, retry)
+		}
+	}
+}
+
+func TestKeysBelongToAUserOrAScopedToken(t *testing.T) {
+	runs := 0
+	p := &Replayer{Log: memoryLog{}, Timeout: time.Minute, Now: time.Now, Fail: problem.Write}
+	h := p.Wrap(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { runs++ }), nil)
+	for _, c := range []struct {
+		who  *auth.Identity
+		runs int
+	}{
+		{&auth.Identity{Principal: "User:a"}, 1},
+		{&auth.Identity{Principal: "User:a", Token: "whole"}, 1},
+		{&auth.Identity{Principal: "User:a", Token: "scoped", Scope: []auth.Grant{{}}}, 2},
+		{&auth.Identity{Principal: "User:b"}, 3},
+		{nil, 4},
+	} {
+		post(t.Context(), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w = &middleware.Response{ResponseWriter: w}
+			middleware.SetIdentity(w, c.who)
+			h.ServeHTTP(w, r)
+		}))
+		if runs != c.runs {
+			t.Fatalf("%d runs after %+v, want %d", runs, c.who, c.runs)
 		}
 	}
 }
