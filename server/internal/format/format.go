@@ -88,8 +88,6 @@ const (
 	// WebhookContentType is a push queue's content type. An older node would deliver without it, and remove it
 	// when it changes the queue.
 	WebhookContentType Feature = 8
-	// GroupStarts record which partitions a group had when it started.
-	GroupStarts Feature = 8
 )
 
 // Allowed reports whether f may be stored under the agreed version.
