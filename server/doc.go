@@ -18,6 +18,7 @@
 //	broker.go          the Broker type, its lifecycle, and the assembly of its parts
 //	admin.go           methods that delegate to those parts
 //	types.go           aliases of their arguments, results and errors
+//	csv.go             the CSV reader, for the HTTP API
 //	produce*.go        appends, the choice of a partition, uploads
 //	read*.go           reads, watching for changes, and lookups by offset, time and key
 //	trim.go            deleting records on all replicas
