@@ -20,7 +20,7 @@ info:
 
     **Retries.** A request that changes data is applied at most once if it has an `Idempotency-Key` header, also where
     its operation does not list that header. Polls, receives, acknowledgments, schema registrations, the steps of a cluster
-    restore and requests that issue credentials ignore it.
+    restore and requests for a session, token or signed URL ignore it.
 
 
     **Methods.** Every GET operation also supports HEAD, which for a stream returns only the response headers. An
@@ -8792,6 +8792,7 @@ components:
         - unknown_schedule
         - schedule_exists
         - too_many_schedules
+        - already_applied
         - not_upgraded
         - lock_expired
         - queue_exists
@@ -9726,6 +9727,12 @@ components:
       retryable: false
       outcome: not_applied
       description: Delete queues that are no longer used.
+    already_applied:
+      title: An earlier request with this Idempotency-Key has set the password
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: Passwords are not kept for a retry. To set one again, use a new key.
     not_upgraded:
       title: Not all nodes support this feature yet
       status: 409

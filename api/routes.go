@@ -218,10 +218,10 @@ func (s *Server) routes() []route {
 
 		{"GET /v1/users", g.ListUsers, authz.OnCluster(auth.Describe).Strictly(), noInput},
 		{"GET " + user, g.DescribeUser, authz.OnCluster(auth.Describe).Strictly(), noInput},
-		{"PUT " + user, g.CreateUser, admin.Strictly(), optionalBody[gen.UserSpec]().retried(reissued)},
+		{"PUT " + user, g.CreateUser, admin.Strictly(), optionalBody[gen.UserSpec]().retried(setsPassword)},
 		{"PATCH " + user, g.AlterUser, admin.Strictly(), jsonBody[gen.UserPatch]().retried(replayed)},
 		{"DELETE " + user, g.DeleteUser, admin.Strictly(), noInput.retried(replayed)},
-		{"PUT " + user + "/password", g.SetPassword, ownAccount, optionalBody[gen.PasswordChange]().retried(reissued)},
+		{"PUT " + user + "/password", g.SetPassword, ownAccount, optionalBody[gen.PasswordChange]().retried(setsPassword)},
 
 		{"GET /v1/tokens", g.ListTokens, ownAccount, noInput},
 		{"POST /v1/tokens", g.CreateToken, ownAccount, optionalBody[gen.TokenSpec]().retried(reissued)},

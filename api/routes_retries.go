@@ -22,13 +22,15 @@ const (
 	replayed retry = iota + 1
 	// replayedAsQueue is replayed for a response that may hold a secret. A retry gets the queue's description.
 	replayedAsQueue
+	// setsPassword: it runs once, and a retry gets an error that says so.
+	setsPassword
 	// deduplicated: the handler stores the key with the records that it writes.
 	deduplicated
 	// leased: it takes or ends a lease on records. Those of a lost response are delivered again.
 	leased
 	// resumable: it is a step of a restore, which skips what it already has.
 	resumable
-	// reissued: it sets or returns a credential, which must not be stored. A retry issues it again.
+	// reissued: it returns a credential, which must not be stored. A retry issues another, and undoes nothing.
 	reissued
 	// harmless: it changes no data.
 	harmless
@@ -44,6 +46,8 @@ func (s *Server) withRetries(how retry, h http.Handler) http.Handler {
 	switch how {
 	case replayed:
 		return s.replayer.Wrap(h, nil)
+	case setsPassword:
+		return s.replayer.WrapPassword(h)
 	case replayedAsQueue:
 		return s.replayer.Wrap(h, s.withQueues(s.describeQueue))
 	}

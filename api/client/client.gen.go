@@ -39,6 +39,7 @@ func (e Encoding) Valid() bool {
 // Defines values for ErrorCode.
 const (
 	Acknowledged                ErrorCode = "acknowledged"
+	AlreadyApplied              ErrorCode = "already_applied"
 	BadRequest                  ErrorCode = "bad_request"
 	BodyTooLarge                ErrorCode = "body_too_large"
 	Canceled                    ErrorCode = "canceled"
@@ -170,6 +171,8 @@ const (
 func (e ErrorCode) Valid() bool {
 	switch e {
 	case Acknowledged:
+		return true
+	case AlreadyApplied:
 		return true
 	case BadRequest:
 		return true

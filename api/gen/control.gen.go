@@ -21,6 +21,7 @@ import (
 // Defines values for ErrorCode.
 const (
 	Acknowledged                ErrorCode = "acknowledged"
+	AlreadyApplied              ErrorCode = "already_applied"
 	BadRequest                  ErrorCode = "bad_request"
 	BodyTooLarge                ErrorCode = "body_too_large"
 	Canceled                    ErrorCode = "canceled"
@@ -152,6 +153,8 @@ const (
 func (e ErrorCode) Valid() bool {
 	switch e {
 	case Acknowledged:
+		return true
+	case AlreadyApplied:
 		return true
 	case BadRequest:
 		return true

@@ -3,7 +3,12 @@ package servertest
 import (
 	"bytes"
 	"net/http"
+	"net/url"
+	"path/filepath"
 	"testing"
+	"time"
+
+	"github.com/chroniklog/chronik/server/config"
 )
 
 // Between a request and its retry at another node, another client makes a change that the retry must not undo.
@@ -60,5 +65,48 @@ func TestRetryWithAnIdempotencyKeyChangesNothing(t *testing.T) {
 	send(1, step{"PATCH /v1/queues/q", `{"lock_ms":22000}`})
 	if retry := send(1, settings, key); !bytes.Contains(retry.body, []byte(`"lock_ms":22000`)) {
 		t.Errorf("the retry changed the queue again: %s", retry.body)
+	}
+}
+
+func TestRetryDoesNotUndoANewerPassword(t *testing.T) {
+	parallel(t)
+	n := Start(t, WithSecret(t), NoSync())
+	const set, key = "PUT /v1/users/bob/password", "Idempotency-Key: k"
+	const first, newer = `{"password":"the first long password"}`, `{"password":"the newer long password"}`
+	admin := "Authorization: " + n.Administrator()
+	call(t, n, "PUT /v1/users/bob", "{}", jsonType, admin, key).want(t, http.StatusCreated)
+	call(t, n, set, first, jsonType, admin, key).want(t, http.StatusOK)
+	call(t, n, set, newer, jsonType, admin).want(t, http.StatusOK)
+	for _, body := range []string{first, newer} {
+		wantProblem(t, call(t, n, set, body, jsonType, admin, key), http.StatusConflict, "already_applied", "new key")
+	}
+	call(t, n, "DELETE /v1/users/bob", "", admin).want(t, http.StatusNoContent)
+	call(t, n, "PUT /v1/users/bob", "{}", jsonType, admin, key).want(t, http.StatusConflict)
+	call(t, n, "GET /v1/users/bob", "", admin).want(t, http.StatusNotFound)
+}
+
+// The directory of testdata/make-retriesdir has the formats of metadata commands 8.
+func TestOpensStoredRetries(t *testing.T) {
+	parallel(t)
+	d := securedDir{t: t, files: TempDir(t)}
+	unpack(t, "testdata/retriesdir-v1.tar.gz", d.files)
+	made, err := time.Parse(time.RFC3339, d.file("made"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := Start(t, WithClock(clockFrom(made.Add(2*time.Second))), WithConfig(func(c *config.Config) { c.DataDir = filepath.Join(d.files, "data") }))
+	call(t, n, "DELETE /v1/topics/t", "", "Idempotency-Key: topic").want(t, http.StatusNoContent)
+	call(t, n, "POST /v1/topics/t/records", "1", "Idempotency-Key: record", jsonType).want(t, http.StatusOK)
+	call(t, n, "POST /v1/topics/t/batches", "n\n2\n3\n", "Idempotency-Key: upload", "Content-Type: text/csv").want(t, http.StatusOK)
+	wantRecords(t, n, "t", 0, "1", `{"n":"2"}`, `{"n":"3"}`)
+	call(t, n, "DELETE /v1/topics/locks/keys/a", "", "Idempotency-Key: key").want(t, http.StatusNoContent)
+	for path, want := range map[string]string{
+		"/v1/topics/locks/keys/a": "new",
+		"/v1/queues/hooks":        `"content_type":"text/xml"`,
+		"/v1/queues/work/dead-letters?where=" + url.QueryEscape(`headers["chronik-dead-reason"].endsWith("ungültig")`): `"offset":0`,
+	} {
+		if got := call(t, n, "GET "+path, "").want(t, http.StatusOK).body; !bytes.Contains(got, []byte(want)) {
+			t.Errorf("%s lacks %s: %s", path, want, got)
+		}
 	}
 }

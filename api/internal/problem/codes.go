@@ -68,6 +68,7 @@ const (
 	CodeUnknownSchedule      = "unknown_schedule"
 	CodeScheduleExists       = "schedule_exists"
 	CodeTooManySchedules     = "too_many_schedules"
+	CodeAlreadyApplied       = "already_applied"
 	CodeNotUpgraded          = "not_upgraded"
 	CodeLockExpired          = "lock_expired"
 	CodeNodeState            = "node_state"
@@ -252,6 +253,7 @@ var Table = [...]Row{
 	permanent(409, CodeMirroredTopic, "The topic is a read-only mirror"),
 	permanent(409, CodeMirrorActive, "The mirror has topics that are not promoted"),
 	permanent(409, CodePromotionBlocked, "The promotion is blocked"),
+	permanent(409, CodeAlreadyApplied, "An earlier request with this Idempotency-Key has set the password"),
 	permanent(409, CodeNotUpgraded, "Not all nodes support this feature yet"),
 	permanent(409, CodeLockExpired, "The lock has expired"),
 	permanent(409, CodeAcknowledged, "The records are already acknowledged"),

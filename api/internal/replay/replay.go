@@ -49,17 +49,30 @@ func Key(r *http.Request, parts ...string) string {
 // Wrap returns a handler that calls next for all requests but retries. If describe is not nil, the
 // response may hold a secret. It is then not stored, and describe responds to a retry.
 func (p *Replayer) Wrap(next, describe http.Handler) http.Handler {
+	return p.wrap(next, describe, true)
+}
+
+// WrapPassword is Wrap for a request that sets a password. Nothing is stored that derives from its body or
+// response, so a retry cannot be told from a request with another password, and both get an error.
+func (p *Replayer) WrapPassword(next http.Handler) http.Handler {
+	return p.wrap(next, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		p.Fail(w, r, problem.Errorf(problem.CodeAlreadyApplied, "an earlier request with this Idempotency-Key has set the password, "+
+			"which is not kept for a retry; to set it again, use a new key"))
+	}), false)
+}
+
+func (p *Replayer) wrap(next, describe http.Handler, byBody bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if p.Log == nil || Key(r) == "" {
 			next.ServeHTTP(w, r)
-		} else if err := p.serve(w, r, next, describe); err != nil {
+		} else if err := p.serve(w, r, next, describe, byBody); err != nil {
 			p.Fail(w, r, err)
 		}
 	})
 }
 
-func (p *Replayer) serve(w http.ResponseWriter, r *http.Request, next, describe http.Handler) error {
-	id, err := identify(w, r)
+func (p *Replayer) serve(w http.ResponseWriter, r *http.Request, next, describe http.Handler, byBody bool) error {
+	id, err := identify(w, r, byBody)
 	if err != nil {
 		return err
 	}
@@ -95,10 +108,10 @@ func (p *Replayer) serve(w http.ResponseWriter, r *http.Request, next, describe 
 	return nil
 }
 
-// identify returns the id that a request shares only with its retries. It reads the body and puts it back.
-func identify(w http.ResponseWriter, r *http.Request) (id string, err error) {
+// identify returns the id that a request shares only with its retries. With byBody, it reads the body and puts it back.
+func identify(w http.ResponseWriter, r *http.Request, byBody bool) (id string, err error) {
 	var body []byte
-	if r.Method != http.MethodDelete && r.Body != http.NoBody {
+	if byBody && r.Method != http.MethodDelete && r.Body != http.NoBody {
 		body, err = request.ReadBody(w, r, nil, math.MaxInt64) // the middleware limits it
 		if err != nil {
 			return "", err

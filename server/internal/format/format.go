@@ -88,6 +88,12 @@ const (
 	// WebhookContentType is a push queue's content type. An older node would deliver without it, and remove it
 	// when it changes the queue.
 	WebhookContentType Feature = 8
+	// LinkedAppends are forwarded appends that name their predecessor (partition.Link). They are not
+	// stored, but an older leader would reject them as malformed.
+	LinkedAppends Feature = 8
+	// RequestResults are the metadata entries with the responses of administrative requests. An older
+	// node would run a retry again, and copy the entries into backups.
+	RequestResults Feature = 8
 )
 
 // Allowed reports whether f may be stored under the agreed version.
