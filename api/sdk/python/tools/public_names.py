@@ -6,6 +6,10 @@ from collections.abc import Callable, Iterator
 
 import chronik
 
+PROTOCOLS = frozenset(
+    f"__{name}__" for name in ("init", "enter", "exit", "aenter", "aexit", "iter", "aiter", "next", "anext", "await", "len", "getitem")
+)
+
 
 def parameters(path: str, function: Callable[..., object]) -> Iterator[str]:
     """Yields one line for each way to pass or omit a parameter, so that a compatible change only adds lines."""
@@ -35,9 +39,8 @@ def describe(path: str, value: object) -> Iterator[str]:
     if inspect.isfunction(value) or inspect.ismethod(value):
         yield from parameters(path, value)
     elif inspect.isclass(value):
-        protocols = {f"__{name}__" for name in ("init", "enter", "exit", "aenter", "aexit", "iter", "aiter", "await", "len", "getitem")}
         for name in {name for base in value.__mro__ if base.__module__.startswith("chronik") for name in members(base)}:
-            if not name.startswith("_") or name in protocols:
+            if not name.startswith("_") or name in PROTOCOLS:
                 yield from describe(f"{path}.{name}", getattr(value, name, None))
 
 

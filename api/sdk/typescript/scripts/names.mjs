@@ -1,4 +1,4 @@
-// Prints the public names of the compiled package, one per line: exports, their members, and the fields of wire types.
+// Prints the public names of the compiled package, one per line: exports, their members and options, and the fields of wire types.
 import ts from "typescript";
 
 const entry = "dist/index.d.ts";
@@ -11,16 +11,23 @@ const names = new Set();
  * Adds the members that the package declares for a type.
  * @param {string} path
  * @param {ts.Type} type
- * @param {number} depth
+ * @param {number} depth the levels of members; -1 for a parameter, of which only the fields count
  */
 function addMembers(path, type, depth) {
+  for (const signature of [...type.getCallSignatures(), ...type.getConstructSignatures()]) {
+    for (const [index, parameter] of signature.getParameters().entries()) {
+      const options = checker.getTypeOfSymbol(parameter);
+      if (depth >= 0) addMembers(`${path}(${index})`, options, -1);
+    }
+  }
+  if (depth === 0) return;
   for (const member of (type.isUnion() ? type.types : [type]).flatMap((part) => part.getProperties())) {
     const declaration = member.declarations?.[0];
     if (!declaration || program.isSourceFileDefaultLibrary(declaration.getSourceFile())) continue;
     const name = checker.symbolToString(member);
     if (name.startsWith("#") || ts.getCombinedModifierFlags(declaration) & ts.ModifierFlags.NonPublicAccessibilityModifier) continue;
     names.add(`${path}.${name}`);
-    if (depth > 1) addMembers(`${path}.${name}`, checker.getTypeOfSymbol(member), depth - 1);
+    if (depth > 0) addMembers(`${path}.${name}`, checker.getTypeOfSymbol(member), depth - 1);
   }
 }
 
