@@ -97,7 +97,7 @@ func (n *Node) step(m *pb.Message) {
 			return
 		}
 	}
-	n.confirmations.note(n.status.Load(), m)
+	n.noteResponse(m)
 	n.core.Step(m)
 }
 

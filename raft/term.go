@@ -44,14 +44,22 @@ func (s Status) UnconfirmedFor() time.Duration {
 	return time.Since(s.confirmed)
 }
 
+// Unconfirmed reports whether UnconfirmedFor exceeds the longest election timeout.
+func (s Status) Unconfirmed() bool { return s.UnconfirmedFor() > 2*electionTicks*TickInterval }
+
 // confirmations has the time of each voter's last response to this controller. Only the event loop uses it.
 type confirmations map[uint64]time.Time
 
-func (c confirmations) note(s *Status, m *pb.Message) {
-	response := m.GetType() == pb.MsgHeartbeatResp || m.GetType() == pb.MsgAppResp
-	if response && s.Controls(m.GetTerm()) && slices.Contains(s.voters, m.GetFrom()) {
-		c[m.GetFrom()] = time.Now()
+// noteResponse publishes a voter's response immediately, because on a slow disk it is old by the end of the round.
+func (n *Node) noteResponse(m *pb.Message) {
+	old, response := n.status.Load(), m.GetType() == pb.MsgHeartbeatResp || m.GetType() == pb.MsgAppResp
+	if !response || !old.Controls(m.GetTerm()) || !slices.Contains(old.voters, m.GetFrom()) {
+		return
 	}
+	n.confirmations[m.GetFrom()] = time.Now()
+	s := *old
+	s.confirmed = n.confirmations.latest(old, &s)
+	n.status.Store(&s)
 }
 
 // latest returns the value of s.confirmed, given the previous status.

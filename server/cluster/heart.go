@@ -190,10 +190,6 @@ func decodeBeat(b []byte) (h controller.Heartbeat, ok bool) {
 	return h, true
 }
 
-// replaceableAfter is the shortest election timeout. A controller that has been unconfirmed for longer rejects
-// heartbeats, because a node takes an accepted one as proof that its metadata is current.
-const replaceableAfter = 500 * time.Millisecond
-
 // listener takes heartbeats.
 type listener struct {
 	controller *controller.Controller
@@ -204,8 +200,9 @@ type listener struct {
 func (l *listener) Begin(_ context.Context, m peer.Method, payload []byte, reply peer.Reply) func() {
 	h, ok := decodeBeat(payload)
 	accepted := m == methodBeat && ok && l.controller.Heard(h)
+	// A node takes an accepted heartbeat as proof that its metadata is current.
 	status := l.metadata.Status()
-	reply(binary.BigEndian.AppendUint64(nil, status.Applied), !accepted || status.UnconfirmedFor() > replaceableAfter)
+	reply(binary.BigEndian.AppendUint64(nil, status.Applied), !accepted || status.Unconfirmed())
 	return nil
 }
 

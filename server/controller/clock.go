@@ -14,8 +14,8 @@ type sessionClock struct {
 
 // advance returns the clock's value in milliseconds. Nodes send no heartbeats to a controller that has lost its
 // majority, so the clock stops while the controller is unconfirmed.
-func (c *sessionClock) advance(now time.Time, unconfirmedFor time.Duration) int64 {
-	if unconfirmedFor <= maxClockStep {
+func (c *sessionClock) advance(now time.Time, unconfirmed bool) int64 {
+	if !unconfirmed {
 		c.elapsed += min(now.Sub(c.read), maxClockStep)
 	}
 	c.read = now

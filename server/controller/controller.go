@@ -87,7 +87,7 @@ func (c *Controller) now() int64 {
 	if c.o.Rules.OutlivesTerm {
 		return time.Since(c.epoch).Milliseconds()
 	}
-	return c.clock.advance(time.Now(), c.o.Metadata.Status().UnconfirmedFor())
+	return c.clock.advance(time.Now(), c.o.Metadata.Status().Unconfirmed())
 }
 
 // Heard takes a heartbeat and tells whether this node is the controller.
