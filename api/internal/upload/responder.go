@@ -13,8 +13,10 @@ import (
 // failureWait after the first failure.
 //
 // After a temporary failure, a partition stores no more lines of the upload. So a body that may
-// be endless also ends failureWait after that, whatever was stored, and its client starts again.
+// be endless is read no further, and its request fails, whatever was stored. A read in progress is
+// interrupted only after haltIdle without results, because that cancels the appends in flight.
 const (
+	haltIdle    = 100 * time.Millisecond
 	failureIdle = 5 * time.Second
 	failureWait = time.Minute
 )
@@ -30,8 +32,7 @@ type responder struct {
 	deadline  time.Time // see failureWait
 	gaveUp    bool
 
-	expiry  <-chan time.Time // fires failureWait after the first temporary failure
-	expired bool
+	halted bool // by a temporary failure
 }
 
 // run handles chunks until their channel is closed.
@@ -43,12 +44,10 @@ func (r *responder) run() {
 				return
 			}
 			r.report(c)
-			if r.expiry == nil && r.sum.temporary != nil && !hasLength(r.st.R) {
-				r.expiry = time.After(failureWait)
+		case <-r.haltTimeout():
+			if !r.st.appending.Load() {
+				r.st.interrupt()
 			}
-		case <-r.expiry:
-			r.expired = true
-			r.st.interrupt()
 		case <-r.failureTimeout():
 			if r.gaveUp = !r.st.appending.Load() || !time.Now().Before(r.deadline); r.gaveUp {
 				r.st.interrupt()
@@ -61,6 +60,14 @@ func (r *responder) run() {
 			r.st.interrupt() // the client does not read the results
 		}
 	}
+}
+
+// haltTimeout is nil unless the upload is halted.
+func (r *responder) haltTimeout() <-chan time.Time {
+	if !r.halted {
+		return nil
+	}
+	return time.After(haltIdle)
 }
 
 // failureTimeout fires when an upload with only failures must end. It is nil if the client
@@ -85,7 +92,12 @@ func (r *responder) report(c *chunk) {
 			r.drain()
 		}
 		for res.Wait(ctx); res.Repeats >= 0; res.Repeats, res.Line = res.Repeats-1, res.Line+1 {
-			if r.sum.add(res, res.Line); minimal {
+			r.sum.add(res, res.Line)
+			if r.sum.temporary != nil && !r.halted && !hasLength(r.st.R) {
+				r.halted = true
+				r.st.stop.Store(true)
+			}
+			if minimal {
 				continue
 			}
 			if res.Err() == nil && r.sum.written == 1 && r.st.spool.complete() {
@@ -119,16 +131,21 @@ func (r *responder) finish(bodyErr error) {
 		r.W, r.Ctrl, r.Err = sp.ResponseWriter, sp.ctrl, sp.close()
 	}
 	r.Deadline()
-	if r.expired && bodyErr != nil {
+	halted := r.halted && bodyErr != nil
+	if halted {
 		bodyErr = problem.Errorf(problem.CodeRequestTimeout, "the upload was stopped after a temporary failure; send the failed and the remaining lines again")
 	}
-	stopped := (r.gaveUp || r.expired && r.sum.written == 0) && bodyErr != nil
+	stopped := r.gaveUp && bodyErr != nil
 	if stopped { // a line that was in flight may have been stored since
 		bodyErr = problem.Errorf(problem.CodeRequestTimeout, "the upload was stopped because its first lines all failed; send the remaining lines again")
 	}
 	var failed error
 	switch {
 	case r.committed:
+	case halted:
+		e := copyProblem(r.sum.anyFailure())
+		e.Detail += "; the rest of the body was not read"
+		failed = e
 	case stopped && r.sum.written == 0:
 		e := copyProblem(r.sum.problem())
 		e.Detail += "; the upload was stopped because every line so far has failed"

@@ -94,8 +94,8 @@ func TestEndlessUploadEndsAfterTemporaryFailure(t *testing.T) {
 			Writer: &write.Writer{Now: time.Now}, MaxPendingBytes: 1 << 20, ReadTimeout: time.Hour, Text: &recordjson.Record{Partition: server.AnyPartition},
 			Authorize: func() error { return nil }, Refresh: func() {}, CreateTopic: func() error { return server.ErrNoLeader },
 		})
-		if took := time.Since(start); err != nil || w.Code != http.StatusServiceUnavailable || took != failureWait {
-			t.Errorf("%d after %v, want 503 after %v: %v %s", w.Code, took, failureWait, err, w.Body)
+		if took := time.Since(start); err != nil || w.Code != http.StatusServiceUnavailable || took != haltIdle {
+			t.Errorf("%d after %v, want 503 after %v: %v %s", w.Code, took, haltIdle, err, w.Body)
 		}
 	})
 }

@@ -32,6 +32,9 @@ const (
 	discardBytes = 4 << 20
 	discardTime  = time.Second
 
+	// abortDelay lets a client read its results before a reset of the connection can discard them.
+	abortDelay = 500 * time.Millisecond
+
 	// maxQuotaWait limits how long lines wait for a quota, because a disconnect of the client
 	// is not noticed meanwhile.
 	maxQuotaWait = 5 * time.Minute
@@ -108,7 +111,7 @@ type stream struct {
 	spool     *spool        // nil if the response is minimal
 	released  chan struct{} // the responder has released a chunk
 	appending atomic.Bool   // the reader has input, and may be waiting for a quota or a leader
-	stop      atomic.Bool   // the node is shutting down, or the client reads no results
+	stop      atomic.Bool   // the node is shutting down, the client reads no results, or lines fail
 }
 
 // Stream appends a body of JSON or text lines, and responds. An invalid line gets an error
@@ -146,9 +149,15 @@ func (u *Upload) Stream(o StreamOptions) error {
 	}
 	close(st.chunks)
 	responding.Wait()
-	if out.finish(err); err != nil {
-		st.discardBody()
+	out.finish(err)
+	if err == nil {
+		return nil
 	}
+	if out.halted && out.committed {
+		time.Sleep(abortDelay)
+		panic(http.ErrAbortHandler) // the status is 200, so only an incomplete response makes every client fail
+	}
+	st.discardBody()
 	return nil
 }
 

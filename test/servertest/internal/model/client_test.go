@@ -74,6 +74,9 @@ func (c *client) sendFrom(ctx context.Context, node int32, request string, body 
 	if err != nil {
 		panic(err)
 	}
+	if sized, ok := body.(*io.LimitedReader); ok {
+		req.ContentLength = sized.N
+	}
 	req.GetBody = nil // or net/http would silently retry a request with an Idempotency-Key
 	for _, line := range header {
 		name, value, _ := strings.Cut(line, ": ")

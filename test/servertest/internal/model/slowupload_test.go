@@ -26,7 +26,11 @@ func slowUploads(w *worker) {
 			last[e.partition], lines = e.value, append(lines, line)
 			slow = append(slow, strings.NewReader(line), delayedEOF(millis(w.rng, 0, 60)))
 		}
-		stored := w.attemptLines(writes, io.MultiReader(slow...))
+		body := io.MultiReader(slow...)
+		if w.rng.IntN(4) > 0 { // only an upload with a length continues after a failure
+			body = io.LimitReader(body, int64(len(strings.Join(lines, ""))))
+		}
+		stored := w.attemptLines(writes, body)
 		for retries := pick(w.rng, 0, 3, 20); !stored && retries > 0 && w.next(100); retries-- {
 			stored = w.attemptLines(writes, strings.NewReader(strings.Join(lines, "")))
 		}
