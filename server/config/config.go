@@ -76,6 +76,8 @@ type Topics struct {
 	DefaultReplicationFactor int16 `name:"default-replication-factor" env:"CHRONIK_DEFAULT_REPLICATION_FACTOR" default:"0" placeholder:"N" help:"Default number of replicas for new topics. 0 means 3, or the number of nodes if there are fewer."`
 	MinInsyncReplicas        int16 `name:"min-insync-replicas" env:"CHRONIK_MIN_INSYNC_REPLICAS" default:"0" placeholder:"N" help:"Replicas that must sync a record before it is acknowledged with acks=all. 0 means 2 for topics with three or more replicas, otherwise 1."`
 
+	ASCIIHeaders bool `name:"ascii-headers" env:"CHRONIK_ASCII_HEADERS" help:"Escape names and reasons in the headers of dead letters and schedule records, for consumers that accept only printable ASCII. Use the same value on every node."`
+
 	GroupInitialDelay time.Duration `name:"group-initial-delay" env:"CHRONIK_GROUP_INITIAL_DELAY" default:"3s" help:"How long an empty consumer group waits for more members before its first rebalance."`
 
 	GroupMinSessionTimeout time.Duration `name:"group-min-session-timeout" env:"CHRONIK_GROUP_MIN_SESSION_TIMEOUT" default:"6s" help:"Shortest session.timeout.ms that a Kafka consumer may request; 0 selects the default."`

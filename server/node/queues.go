@@ -30,7 +30,8 @@ func (n *Node) openQueues() {
 		FilterDecoder: func(ctx context.Context, may func(auth.Operation, string) bool) queue.FilterDecoder {
 			return n.schemas.NewDecoder(ctx, schema.DecoderOptions{Topics: n.broker, May: may, Backoff: backoff, Confirm: true})
 		},
-		Mutation: n.o.Tuning.QueueMutation,
+		ASCIIHeaders: n.cfg.ASCIIHeaders,
+		Mutation:     n.o.Tuning.QueueMutation,
 	})
 	n.registry.MustRegister(queue.NewCollector(n.queues))
 }

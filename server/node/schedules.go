@@ -20,7 +20,7 @@ func (n *Node) openSchedules() {
 		Validator: func(ctx context.Context, topic string, v topicconfig.Validation) queue.RecordCheck {
 			return n.schemas.NewFinder(ctx).Validator(topic, v).Check
 		},
-		Now: now, Logger: n.log.With("part", "schedules"), Registry: n.registry,
+		Now: now, Logger: n.log.With("part", "schedules"), Registry: n.registry, ASCIIHeaders: n.cfg.ASCIIHeaders,
 		Mutation: n.o.Tuning.ScheduleMutation, ClockMoved: n.o.Tuning.ClockMoved, AfterStep: n.o.Tuning.ScheduleStep,
 	})
 }

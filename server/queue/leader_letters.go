@@ -104,8 +104,8 @@ func (p *ledPartition) letterOf(r record.Record, letter delivery.Letter) partiti
 	})
 	added := append(originHeaders(p.id.Queue, p.jobID(r.Offset)),
 		record.HeaderKV{Key: DeadDeliveriesHeader, Value: []byte(strconv.Itoa(letter.Count))},
-		record.HeaderKV{Key: DeadReasonHeader, Value: []byte(letter.Reason)})
-	if p.l.catalog.entries.Allows(format.TextHeaders) {
+		record.HeaderKV{Key: DeadReasonHeader, Value: []byte(strings.ToValidUTF8(letter.Reason, "\uFFFD"))})
+	if p.l.o.ASCIIHeaders && p.l.catalog.entries.Allows(format.TextHeaders) {
 		added = deadHeaders.Escape(added)
 	}
 	headers = append(headers, added...)

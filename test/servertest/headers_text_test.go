@@ -12,13 +12,18 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-func TestAddedHeadersArePrintableASCII(t *testing.T) {
+func TestAddedHeadersKeepTheUsersText(t *testing.T) { testAddedHeaders(t, false) }
+
+func TestAddedHeadersCanBePrintableASCII(t *testing.T) { testAddedHeaders(t, true) }
+
+func testAddedHeaders(t *testing.T, ascii bool) {
 	parallel(t)
-	c := StartCluster(t, 3, Unchecked(), NoSync())
+	c := StartCluster(t, 3, Unchecked(), NoSync(), WithConfig(func(c *config.Config) { c.ASCIIHeaders = ascii }))
 	n := c.Nodes[0]
 	create(t, n, `{"name":"t","partitions":1}`)
 	for i, via := range c.Nodes {
@@ -38,6 +43,9 @@ func TestAddedHeadersArePrintableASCII(t *testing.T) {
 	reason := strings.Repeat("x", 900) + `\nungültig` // only the dead letter has its end
 	call(t, n, "POST "+queue+"/ack", `{"reject":[{"receipt":"`+received.Records[0].Receipt+`","reason":"`+reason+`"}]}`, jsonType).want(t, http.StatusOK)
 
+	supplied := map[string]string{
+		"chronik-schedule": "täglich", "chronik-dead-queue": "aufträge", "chronik-dead-reason": strings.ReplaceAll(reason, `\n`, "\n"),
+	}
 	consumer, err := kgo.NewClient(kgo.SeedBrokers(n.Kafka), kgo.ConsumeTopics("t"))
 	n.must(err)
 	defer consumer.Close()
@@ -52,7 +60,11 @@ func TestAddedHeadersArePrintableASCII(t *testing.T) {
 				t.Errorf("offset %d has no header", r.Offset)
 			}
 			for _, h := range r.Headers {
-				if bytes.ContainsFunc(h.Value, func(r rune) bool { return r < ' ' || r > '~' }) {
+				wrong := bytes.ContainsFunc(h.Value, func(r rune) bool { return r < ' ' || r > '~' })
+				if text, ok := supplied[h.Key]; ok && !ascii {
+					wrong = string(h.Value) != text
+				}
+				if wrong {
 					t.Errorf("offset %d has %s: %q", r.Offset, h.Key, h.Value)
 				}
 			}

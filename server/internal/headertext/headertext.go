@@ -1,8 +1,8 @@
-// Package headertext keeps the record headers that hold names and messages within printable ASCII.
+// Package headertext keeps the record headers that hold names and messages within printable ASCII, for --ascii-headers.
 //
 // The headers that one feature adds form a Group. If any of their values has another character, all are
 // escaped like the content of a JSON string, and a further header says so. Without that header, values are
-// literal, as in the records of earlier releases.
+// literal.
 package headertext
 
 import (

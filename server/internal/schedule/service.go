@@ -57,6 +57,8 @@ type Options struct {
 	Now       func() time.Time
 	Logger    *slog.Logger
 	Registry  prometheus.Registerer
+	// ASCIIHeaders escapes a name that is not printable ASCII in the headers of its records.
+	ASCIIHeaders bool
 
 	// For tests; see node.Tuning.
 	Mutation   Mutation

@@ -49,9 +49,9 @@ func recordOf(sc *Schedule, due int64, run string) partition.RecordAppend {
 
 const addedHeaders headertext.Group = nameHeader
 
-// escapeHeaders makes the headers that recordOf has added printable, once all nodes can read that.
+// escapeHeaders makes the headers that recordOf has added printable, if that is enabled and all nodes can read it.
 func (s *Service) escapeHeaders(sc *Schedule, r *partition.RecordAppend) {
-	if own := len(sc.Record.Headers); s.meta.Allows(format.TextHeaders) {
+	if own := len(sc.Record.Headers); s.o.ASCIIHeaders && s.meta.Allows(format.TextHeaders) {
 		r.Headers = append(r.Headers[:own], addedHeaders.Escape(r.Headers[own:])...)
 	}
 }
