@@ -191,6 +191,13 @@ func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	t, err := s.broker.Topic(name)
+	if err == nil && s.replayer.Knows(w, r) {
+		err = server.ErrUnknownTopic // as for the first attempt
+	}
+	if errors.Is(err, server.ErrUnknownTopic) { // there is no partition to remember the Idempotency-Key
+		s.replayer.Wrap(handle(func(http.ResponseWriter, *http.Request) error { return err }), nil).ServeHTTP(w, r)
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -218,7 +225,7 @@ func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 	if responded, err := s.routeToLeader(w, r, t.Name, number); responded || err != nil {
 		return err
 	}
-	_, appended, err := s.writer.PutKey(r.Context(), &write.Single{
+	appended, err := s.writer.DeleteKey(r.Context(), &write.Single{
 		Topic: t.Name, Partition: number, Account: s.accountOf(r, middleware.Identity(w)), Cost: quota.RecordBytes(key, nil, tombstone.Headers),
 		RecordAppend: partition.RecordAppend{
 			Key: key, Headers: tombstone.Headers, Timestamp: -1, Acks: partition.AcksAll, Cond: partition.NoConditions,

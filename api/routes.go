@@ -75,11 +75,11 @@ func (s *Server) routes() []route {
 		{"GET /openapi.json", s.openapi, authz.Access{Public: true}, raw},
 
 		{"GET /v1/topics", g.ListTopics, filtered, params("prefix", "limit", "page_token", "stats")},
-		{"POST /v1/topics", g.CreateTopic, anyUser.And("Create on the topic or the cluster"), jsonBody[gen.TopicSpec]().retried(replayed)},
+		{"POST /v1/topics", g.CreateTopic, anyUser.And("Create on the topic or the cluster"), jsonBody[gen.TopicSpec]().retried(creates)},
 		{"GET " + topic, g.DescribeTopic, authz.OnTopic(auth.Describe), noInput},
 		{
 			"PUT " + topic, g.EnsureTopic, // without Describe, the response would reveal whether the topic exists
-			authz.OnTopic(auth.Describe).And("Create on the topic or the cluster if the topic does not exist"), optionalBody[gen.TopicSettings]().retried(replayed),
+			authz.OnTopic(auth.Describe).And("Create on the topic or the cluster if the topic does not exist"), optionalBody[gen.TopicSettings]().retried(creates),
 		},
 		{"PATCH " + topic, g.AlterTopic, authz.OnTopic(auth.AlterConfigs), mergePatch[gen.TopicPatch]().retried(replayed)},
 		{"DELETE " + topic, g.DeleteTopic, authz.OnTopic(auth.Delete), noInput.retried(replayed)},
@@ -206,7 +206,7 @@ func (s *Server) routes() []route {
 
 		{"GET /v1/storage", handle(s.describeStorage), authz.OnCluster(auth.Describe), noInput},
 		{"GET /v1/storage/points", handle(s.listRestorePoints), admin, params("topic", "limit", "page_token")},
-		{"POST /v1/storage/points", handle(s.createRestorePoint), admin, optionalBody[struct{}]().retried(replayed)},
+		{"POST /v1/storage/points", handle(s.createRestorePoint), admin, optionalBody[struct{}]().retried(creates)},
 		{"POST /v1/storage/check", handle(s.checkStorage), admin, optionalBody[struct{}]().retried(harmless)},
 
 		{"GET /v1/login", g.WhoAmI, anyUser, noInput},

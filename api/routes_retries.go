@@ -10,7 +10,10 @@ import (
 type RequestLog interface {
 	// Once calls run and stores its result, unless a request with this id has begun before. Then it
 	// returns when that began, and its result if it has one. If run returns nil, the request is forgotten.
-	Once(ctx context.Context, id string, run func() []byte) (began time.Time, result []byte, err error)
+	// If again returns true for that time and result, the earlier request is replaced.
+	Once(ctx context.Context, id string, again func(time.Time, []byte) bool, run func() []byte) (began time.Time, result []byte, err error)
+	// Has reports whether this node knows of a request with this id.
+	Has(id string) bool
 }
 
 // retry says why it is safe to repeat a request with the same Idempotency-Key. Every route but those
@@ -20,6 +23,8 @@ type retry int
 const (
 	// replayed: it runs once, and a retry gets the stored response.
 	replayed retry = iota + 1
+	// creates is replayed for a request that overwrites nothing. It runs again if its outcome is lost.
+	creates
 	// replayedAsQueue is replayed for a response that may hold a secret. A retry gets the queue's description.
 	replayedAsQueue
 	// setsPassword: it runs once, and a retry gets an error that says so.
@@ -46,6 +51,8 @@ func (s *Server) withRetries(how retry, h http.Handler) http.Handler {
 	switch how {
 	case replayed:
 		return s.replayer.Wrap(h, nil)
+	case creates:
+		return s.replayer.WrapCreate(h)
 	case setsPassword:
 		return s.replayer.WrapPassword(h)
 	case replayedAsQueue:

@@ -57,10 +57,8 @@ func (s *Server) postTransaction(w http.ResponseWriter, r *http.Request) error {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
-	if parsed.ID == "" && replay.Key(r) != "" {
-		parsed.ID = replay.Key(r) // only a transaction with an id has a fingerprint
-		_, fingerprint := write.TransactionDigests(nil, parsed, query.encoding)
-		parsed.ID = replay.Key(r, string(fingerprint[:]))
+	if parsed.ID == "" {
+		parsed.ID = replay.Key(r)
 	}
 	begin := transactions.Request{ID: parsed.ID, Owner: userOf(who), Unnamed: parsed.ID == ""}
 	if query != (writeQuery{}) { // the same body with another delay or schema is another request

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -25,7 +26,6 @@ func TestRetryWithAnIdempotencyKeyChangesNothing(t *testing.T) {
 		return a
 	}
 	const key, fence = "Idempotency-Key: shared", "PUT /v1/topics/t/partitions/0/fence"
-	call(t, c.Nodes[0], "DELETE /v1/topics/again", "", key).want(t, http.StatusNotFound) // leaves the key unused
 	send(0, step{"PUT /v1/topics/t", "\ufeff{ \"partitions\": 1.0 }"}, key)
 	send(0, step{"PUT /v1/topics/locks/keys/a", "0"}, key)
 	for _, tt := range []struct {
@@ -46,18 +46,31 @@ func TestRetryWithAnIdempotencyKeyChangesNothing(t *testing.T) {
 		{step{"PUT /v1/groups/g/offsets", `{"topic":"t","to":"latest"}`}, step{"POST /v1/topics/t/records", "1"}, "/v1/groups/g/offsets", false},
 		{step{fence, `{"token":"a"}`}, step{fence, `{"token":"b"}`}, "/v1/topics/t/partitions/0/offsets", false},
 		{step{"DELETE /registry/subjects/s", ""}, step{"POST /registry/subjects/s/versions", `{"schema":"\"int\""}`}, "/registry/subjects", false},
+		{step{"POST /registry/subjects/s/versions", `{"schema":"\"int\""}`}, step{"DELETE /registry/subjects/s", ""}, "/registry/subjects", false},
 	} {
 		send(0, tt.other)
 		first := send(0, tt.request, key)
 		send(1, tt.other)
 		before := send(1, step{line: "GET " + tt.state})
-		retry := send(1, tt.request, key)
+		retry := send(1, step{tt.request.line, strings.ReplaceAll(tt.request.body, `":`, `": `)}, key)
 		if !tt.otherResponse && (retry.StatusCode != first.StatusCode || !bytes.Equal(retry.body, first.body)) {
 			t.Errorf("%s: the retry got %d %s, want %d %s", tt.request.line, retry.StatusCode, retry.body, first.StatusCode, first.body)
 		}
 		if after := send(1, step{line: "GET " + tt.state}); !bytes.Equal(after.body, before.body) {
 			t.Errorf("%s: the retry changed %s to %s", tt.request.line, before.body, after.body)
 		}
+	}
+
+	other := call(t, c.Nodes[1], "POST /v1/transactions", `{"produce":[{"topic":"locks","key":"b","value":"3"}]}`, key, jsonType)
+	other.want(t, http.StatusUnprocessableEntity)
+
+	for _, absent := range []string{"/v1/topics/absent", "/v1/topics/locks/keys/absent", "/v1/topics/later/keys/a"} {
+		call(t, c.Nodes[0], "DELETE "+absent, "", key).want(t, http.StatusNotFound)
+		send(1, step{"PUT " + absent, "{}"})
+		for _, n := range c.Nodes {
+			call(t, n, "DELETE "+absent, "", key).want(t, http.StatusNotFound)
+		}
+		send(1, step{line: "GET " + absent})
 	}
 
 	settings := step{"PUT /v1/queues/q", `{"topics":["t"],"lock_ms":11000}`}

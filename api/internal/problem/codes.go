@@ -69,6 +69,7 @@ const (
 	CodeScheduleExists       = "schedule_exists"
 	CodeTooManySchedules     = "too_many_schedules"
 	CodeAlreadyApplied       = "already_applied"
+	CodeOutcomeLost          = "outcome_lost"
 	CodeNotUpgraded          = "not_upgraded"
 	CodeLockExpired          = "lock_expired"
 	CodeNodeState            = "node_state"
@@ -253,7 +254,7 @@ var Table = [...]Row{
 	permanent(409, CodeMirroredTopic, "The topic is a read-only mirror"),
 	permanent(409, CodeMirrorActive, "The mirror has topics that are not promoted"),
 	permanent(409, CodePromotionBlocked, "The promotion is blocked"),
-	permanent(409, CodeAlreadyApplied, "An earlier request with this Idempotency-Key has set the password"),
+	permanent(409, CodeAlreadyApplied, "An earlier request with this Idempotency-Key was applied"),
 	permanent(409, CodeNotUpgraded, "Not all nodes support this feature yet"),
 	permanent(409, CodeLockExpired, "The lock has expired"),
 	permanent(409, CodeAcknowledged, "The records are already acknowledged"),
@@ -280,6 +281,7 @@ var Table = [...]Row{
 	temporary(429, CodeThrottled, "Too many requests are in flight", time.Second),
 	temporary(429, CodeTooManyBytes, "Too many bytes are in flight on this node", time.Second),
 	{CodeInternal, 500, "An internal error occurred", false, Unknown, 0},
+	{CodeOutcomeLost, 500, "An earlier request with this Idempotency-Key may have been applied", false, Unknown, 0},
 	permanent(500, CodeCorruptLog, "The stored log is corrupt at this offset"),
 	temporary(503, CodeIdentityProvider, "The identity provider is unreachable", 5*time.Second),
 	temporary(503, CodeNotLeader, "This node is not the partition's leader", time.Second),

@@ -64,8 +64,11 @@ func NewRouter(d Deps, chain *middleware.Chain) *Router {
 		spec := middleware.Spec{Method: method, Pattern: Prefix + pattern, MaxBody: rt.maxBody, Allow: d.Authz.Guard(authz.Access{})}
 		segments := strings.Split(strings.Trim(spec.Pattern, "/"), "/")
 		h := http.Handler(rt.bind(&d))
-		// A POST is a query, or a registration that finds the schema of its earlier attempt.
-		if d.Replayer != nil && method != http.MethodGet && method != http.MethodPost {
+		switch {
+		case d.Replayer == nil:
+		case method == http.MethodPost && strings.HasPrefix(pattern, "/subjects/") && strings.HasSuffix(pattern, "/versions"):
+			h = d.Replayer.WrapCreate(h)
+		case method != http.MethodGet && method != http.MethodPost: // any other POST is a query
 			h = d.Replayer.Wrap(h, nil)
 		}
 		router.endpoints = append(router.endpoints, endpoint{method, segments, chain.Route(spec, h)})

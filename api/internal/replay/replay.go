@@ -14,13 +14,15 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/middleware"
 )
 
 // Log is api.RequestLog.
 type Log interface {
-	Once(ctx context.Context, id string, run func() []byte) (began time.Time, result []byte, err error)
+	Once(ctx context.Context, id string, again func(time.Time, []byte) bool, run func() []byte) (began time.Time, result []byte, err error)
+	Has(id string) bool
 }
 
 // Replayer wraps handlers.
@@ -49,30 +51,48 @@ func Key(r *http.Request, parts ...string) string {
 // Wrap returns a handler that calls next for all requests but retries. If describe is not nil, the
 // response may hold a secret. It is then not stored, and describe responds to a retry.
 func (p *Replayer) Wrap(next, describe http.Handler) http.Handler {
-	return p.wrap(next, describe, true)
+	return p.wrap(route{next: next, describe: describe, byBody: true})
+}
+
+// WrapCreate is Wrap for a request that only creates. It cannot overwrite newer state, so it runs
+// again if the outcome of its earlier attempt is lost.
+func (p *Replayer) WrapCreate(next http.Handler) http.Handler {
+	return p.wrap(route{next: next, byBody: true, creates: true})
+}
+
+// Knows reports whether a wrapped handler has seen this DELETE request. It does not need the controller.
+func (p *Replayer) Knows(w http.ResponseWriter, r *http.Request) bool {
+	id, _ := identify(w, r, false) // only reading a body can fail
+	return p.Log != nil && id != "" && p.Log.Has(id)
 }
 
 // WrapPassword is Wrap for a request that sets a password. Nothing is stored that derives from its body or
 // response, so a retry cannot be told from a request with another password, and both get an error.
 func (p *Replayer) WrapPassword(next http.Handler) http.Handler {
-	return p.wrap(next, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return p.wrap(route{next: next, describe: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p.Fail(w, r, problem.Errorf(problem.CodeAlreadyApplied, "an earlier request with this Idempotency-Key has set the password, "+
 			"which is not kept for a retry; to set it again, use a new key"))
-	}), false)
+	})})
 }
 
-func (p *Replayer) wrap(next, describe http.Handler, byBody bool) http.Handler {
+type route struct {
+	next, describe http.Handler
+	byBody         bool // requests with different bodies are different requests
+	creates        bool
+}
+
+func (p *Replayer) wrap(rt route) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if p.Log == nil || Key(r) == "" {
-			next.ServeHTTP(w, r)
-		} else if err := p.serve(w, r, next, describe, byBody); err != nil {
+			rt.next.ServeHTTP(w, r)
+		} else if err := p.serve(w, r, rt); err != nil {
 			p.Fail(w, r, err)
 		}
 	})
 }
 
-func (p *Replayer) serve(w http.ResponseWriter, r *http.Request, next, describe http.Handler, byBody bool) error {
-	id, err := identify(w, r, byBody)
+func (p *Replayer) serve(w http.ResponseWriter, r *http.Request, rt route) error {
+	id, err := identify(w, r, rt.byBody)
 	if err != nil {
 		return err
 	}
@@ -80,24 +100,29 @@ func (p *Replayer) serve(w http.ResponseWriter, r *http.Request, next, describe 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), p.Timeout)
 	defer cancel()
 	first := &recorder{ResponseWriter: w, status: http.StatusOK}
-	began, stored, err := p.Log.Once(ctx, id, func() []byte {
-		next.ServeHTTP(first, r.WithContext(ctx))
-		return first.result(describe == nil)
+	now := p.Now()
+	running := func(began time.Time, stored []byte) bool { return len(stored) == 0 && now.Sub(began) < 2*p.Timeout }
+	again := func(began time.Time, stored []byte) bool {
+		return rt.creates && !running(began, stored) && !parseResult(stored).known()
+	}
+	began, stored, err := p.Log.Once(ctx, id, again, func() []byte {
+		rt.next.ServeHTTP(first, r.WithContext(ctx))
+		return first.result(r.Method, rt.describe == nil)
 	})
 	switch res := parseResult(stored); {
 	case err != nil:
 		return err
 	case began.IsZero():
 		send(w, first.status, first.body)
-	case len(stored) == 0 && p.Now().Sub(began) < 2*p.Timeout:
+	case running(began, stored):
 		return problem.Errorf(problem.CodeOutcomeUnknown, "an earlier attempt with this Idempotency-Key has not finished; retry to get its result")
-	case !succeeded(res.Status):
-		return problem.Errorf(problem.CodeOutcomeUnknown, "an earlier attempt with this Idempotency-Key may have been applied, so the request "+
+	case !res.known():
+		return problem.Errorf(problem.CodeOutcomeLost, "an earlier attempt with this Idempotency-Key may have been applied, so the request "+
 			"was not repeated; check the current state, and use a new key to send it again")
-	case describe != nil:
-		describe.ServeHTTP(w, r)
+	case rt.describe != nil:
+		rt.describe.ServeHTTP(w, r)
 	case res.Omitted:
-		return problem.Errorf(problem.CodeOutcomeUnknown, "an earlier attempt with this Idempotency-Key got status %d, but its response "+
+		return problem.Errorf(problem.CodeAlreadyApplied, "an earlier attempt with this Idempotency-Key got status %d, but its response "+
 			"was too large to keep; read the current state instead of retrying", res.Status)
 	default:
 		for name, value := range res.Header {
@@ -117,6 +142,9 @@ func identify(w http.ResponseWriter, r *http.Request, byBody bool) (id string, e
 			return "", err
 		}
 		r.Body = io.NopCloser(bytes.NewReader(body))
+		if canonical, err := recordjson.Canonical(bytes.TrimPrefix(body, []byte("\ufeff"))); err == nil {
+			body = canonical
+		}
 	}
 	var user, token string
 	if who := middleware.Identity(w); who != nil && who.Known() {

@@ -19,8 +19,10 @@ import (
 
 type memoryLog map[string][]byte
 
-func (l memoryLog) Once(_ context.Context, id string, run func() []byte) (time.Time, []byte, error) {
-	if result, ok := l[id]; ok {
+func (l memoryLog) Has(id string) bool { return l[id] != nil }
+
+func (l memoryLog) Once(_ context.Context, id string, again func(time.Time, []byte) bool, run func() []byte) (time.Time, []byte, error) {
+	if result, ok := l[id]; ok && !again(time.Now(), result) {
 		return time.Now(), result, nil
 	}
 	l[id] = nil
@@ -99,6 +101,39 @@ func TestKeysBelongToAUserOrAScopedToken(t *testing.T) {
 		}))
 		if runs != c.runs {
 			t.Fatalf("%d runs after %+v, want %d", runs, c.who, c.runs)
+		}
+	}
+}
+
+func TestRetryWithoutAStoredResponse(t *testing.T) {
+	const lost, unknown = `"code":"outcome_lost","retryable":false`, `{"status":504,"omitted":true}`
+	for _, c := range []struct {
+		stored  string
+		age     time.Duration
+		creates bool
+		want    string
+	}{
+		{"", 0, true, `"retryable":true`},
+		{"", time.Hour, false, lost},
+		{"", time.Hour, true, "run 2"},
+		{unknown, 0, false, lost},
+		{unknown, 0, true, "run 2"},
+		{`{"status":200,"omitted":true}`, time.Hour, true, `"code":"already_applied","retryable":false`},
+	} {
+		log, runs := memoryLog{}, 0
+		p := &Replayer{Log: log, Timeout: time.Minute, Now: func() time.Time { return time.Now().Add(c.age) }, Fail: problem.Write}
+		h := p.wrap(route{creates: c.creates, next: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			runs++
+			fmt.Fprint(w, "run ", runs)
+		})})
+		post(t.Context(), h)
+		for id := range log {
+			log[id] = []byte(c.stored)
+		}
+		for range 2 {
+			if got := post(t.Context(), h).Body.String(); !strings.Contains(got, c.want) {
+				t.Errorf("%+v: got %s", c, got)
+			}
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 // maxBody is the size of the largest response that is stored.
 const maxBody = 64 << 10
 
-// result is the stored form of a response. A status that is not a success means that the outcome is unknown.
+// result is the stored form of a response.
 type result struct {
 	Status  int               `json:"status"`
 	Header  map[string]string `json:"header,omitempty"`
@@ -24,6 +24,9 @@ func parseResult(stored []byte) (res result) {
 	}
 	return res
 }
+
+// known reports whether the outcome is known. An error is stored with its body only if it is.
+func (r result) known() bool { return succeeded(r.Status) || len(r.Body) > 0 }
 
 func succeeded(status int) bool { return status/100 == 2 }
 
@@ -50,11 +53,14 @@ func (w *recorder) Write(b []byte) (int, error) {
 }
 
 // result returns what to store, or nil if nothing was applied and a retry may run.
-func (w *recorder) result(withBody bool) []byte {
-	if w.notApplied() {
+// A deletion that found nothing is stored, because its retry must not delete what was created since.
+func (w *recorder) result(method string, withBody bool) []byte {
+	notApplied := w.notApplied()
+	absent := notApplied && method == http.MethodDelete && w.status == http.StatusNotFound
+	if notApplied && !absent {
 		return nil
 	}
-	res := result{Status: w.status, Omitted: !withBody || !succeeded(w.status) || len(w.body) > maxBody}
+	res := result{Status: w.status, Omitted: !withBody || !succeeded(w.status) && !absent || len(w.body) > maxBody}
 	if !res.Omitted {
 		res.Body, res.Header = w.body, map[string]string{}
 		for _, name := range [...]string{"Content-Type", "Cache-Control", "Location", "Etag", "Log-Unconfirmed-Nodes"} {

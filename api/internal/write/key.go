@@ -1,6 +1,7 @@
 package write
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -51,7 +52,36 @@ func (w *Writer) PutKey(ctx context.Context, s *Single, match *IfMatch) (existed
 		}
 		return live || match != nil, a, err
 	}
-	return false, a, problem.Errorf(problem.CodeConflict, "the key is being written concurrently; retry")
+	return false, a, keyConflict()
+}
+
+func keyConflict() error {
+	return problem.Errorf(problem.CodeConflict, "the key is being written concurrently; retry")
+}
+
+// DeleteKey is PutKey for a tombstone, which has no BodyHash. With an idempotency key, it also appends one
+// for a key without a value, so that a retry cannot delete a later value. That tombstone has another
+// BodyHash, which tells the retry to fail with ErrUnknownKey too.
+func (w *Writer) DeleteKey(ctx context.Context, s *Single, match *IfMatch) (a partition.Appended, err error) {
+	absent := *s
+	absent.Cond.IfKeyAbsent, absent.BodyHash = true, [16]byte{1}
+	for range keyTries {
+		_, a, err = w.PutKey(ctx, s, match)
+		if errors.Is(err, partition.ErrIdempotencyMismatch) {
+			return a, server.ErrUnknownKey
+		}
+		if s.IdempotencyKey == "" || !errors.Is(err, server.ErrUnknownKey) {
+			return a, err
+		}
+		s.Account.Charge(auth.ProducerByteRate, s.Cost)
+		pending, err := w.Broker.BeginRecord(ctx, s.Topic, s.Partition, absent.RecordAppend)
+		a, _, err = w.Wait(ctx, &absent, pending, err)
+		_, written := errors.AsType[*partition.KeyPreconditionError](err)
+		if !written && !errors.Is(err, partition.ErrIdempotencyMismatch) {
+			return a, cmp.Or(err, server.ErrUnknownKey)
+		}
+	}
+	return a, keyConflict()
 }
 
 // IfMatch is the condition of an If-Match header. A key's ETag is the offset of its value.
