@@ -19,7 +19,7 @@ info:
 
 
     **Retries.** A request that changes data is applied at most once if it has an `Idempotency-Key` header, also where
-    its operation does not list that header. Polls, receives, acknowledgments, schema registrations, the steps of a cluster
+    its operation does not list that header. Polls, receives, acknowledgments, the steps of a cluster
     restore and requests for a session, token or signed URL ignore it.
 
 
@@ -1651,7 +1651,8 @@ paths:
       summary: Delete a key
       description: >-
         Writes a tombstone for the key. A retry with the same `Idempotency-Key` header gets the first result, and leaves a
-        newer value in place. A mirrored topic returns 409 `mirrored_topic`.
+        newer value in place. With that header, a key without a value also gets a tombstone, and 404.
+        A mirrored topic returns 409 `mirrored_topic`.
       parameters:
         - {$ref: '#/components/parameters/IfMatch'}
         - {$ref: '#/components/parameters/LogHop'}
@@ -8793,6 +8794,7 @@ components:
         - schedule_exists
         - too_many_schedules
         - already_applied
+        - outcome_lost
         - not_upgraded
         - lock_expired
         - queue_exists
@@ -9728,11 +9730,17 @@ components:
       outcome: not_applied
       description: Delete queues that are no longer used.
     already_applied:
-      title: An earlier request with this Idempotency-Key has set the password
+      title: An earlier request with this Idempotency-Key was applied
       status: 409
       retryable: false
       outcome: not_applied
-      description: Passwords are not kept for a retry. To set one again, use a new key.
+      description: Passwords and large responses are not kept for a retry. To apply the request again, use a new key.
+    outcome_lost:
+      title: An earlier request with this Idempotency-Key may have been applied
+      status: 500
+      retryable: false
+      outcome: unknown
+      description: Its result was lost, for example in a crash. Check the current state, and use a new key to repeat the request.
     not_upgraded:
       title: Not all nodes support this feature yet
       status: 409
