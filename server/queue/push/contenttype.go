@@ -25,15 +25,15 @@ func contentType(p *queue.Push, recordType string, body []byte) string {
 	return recordType
 }
 
-// isUnlabeledJSON reports whether body is JSON under one of the types that HTTP clients give to any
-// bytes or string. Plain text such as 42 is JSON only by chance, so text must be an object or array.
+// isUnlabeledJSON reports whether body is a JSON object or array under one of the types that HTTP clients
+// give to any bytes or string. A value such as 42 is JSON only by chance, and Express rejects it as JSON.
 func isUnlabeledJSON(recordType string, body []byte) bool {
 	name, _, _ := strings.Cut(recordType, ";")
 	name = strings.ToLower(strings.TrimSpace(name))
 	body = bytes.Trim(bytes.TrimPrefix(body, []byte(textinput.BOM)), " \t\r\n")
-	if len(body) == 0 {
+	if len(body) == 0 || body[0] != '{' && body[0] != '[' {
 		return false
 	}
-	generic := name == typeBytes || name == typeText && (body[0] == '{' || body[0] == '[')
+	generic := name == typeBytes || name == typeText
 	return generic && jsonscan.Value(body, 0) == len(body) && utf8.Valid(body)
 }
