@@ -173,7 +173,7 @@ func evalReference(e *Expression, topic string, partition int32, r *record.Recor
 	asText := func(b []byte) string { return string([]rune(string(b))) }
 	lines := []string{asText(r.Key)}
 	addUnescaped := func(prefix string, part []byte) {
-		if decoded := unescape(part); decoded != nil {
+		for decoded := range decodings(part) {
 			lines = append(lines, prefix+asText(decoded))
 		}
 	}

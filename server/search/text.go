@@ -13,7 +13,7 @@ import (
 // allOf is a record as one text: its key, its value and each header, name=value,
 // on lines of their own. A byte that is no text is U+FFFD.
 //
-// A part with JSON escapes also appears with them decoded, so that both spellings match. Those
+// A part with JSON escapes also appears in its decodings, so that every spelling matches. Those
 // lines follow the key, which keeps the start and the end of the text as they are stored.
 func allOf(r *record.Record) string {
 	n := len(r.Key) + 1 + len(r.Value)
@@ -40,7 +40,7 @@ func allOf(r *record.Record) string {
 }
 
 func writeUnescaped(b *strings.Builder, name, separator string, part []byte) {
-	if decoded := unescape(part); decoded != nil {
+	for decoded := range decodings(part) {
 		writeText(b, []byte(name+separator))
 		writeText(b, decoded)
 		b.WriteByte('\n')
@@ -70,14 +70,15 @@ func textContains(name string, literal ast.Expr, change func(rune) rune) predica
 		s = newFoldedNeedle(wanted)
 	}
 	escaped := textEscapesOf(wanted, change != nil)
-	in := func(part []byte) bool { return s.index(part) >= 0 || escaped.in(part) && s.index(unescape(part)) >= 0 }
+	in := func(part []byte) bool { return s.index(part) >= 0 }
 	return func(v *activation) result {
-		if in(v.r.Key) || in(v.r.Value) {
+		if in(v.r.Key) || in(v.r.Value) || escaped.anyDecoding(v.r.Key, in) || escaped.anyDecoding(v.r.Value, in) {
 			return yes
 		}
 		for i := range v.r.Headers {
 			name, value := []byte(v.r.Headers[i].Key), v.r.Headers[i].Value
-			if s.index(name) >= 0 || in(value) || s.joins(name, value) || escaped.in(value) && s.joins(name, unescape(value)) {
+			inHeader := func(value []byte) bool { return s.index(value) >= 0 || s.joins(name, value) }
+			if s.index(name) >= 0 || inHeader(value) || escaped.anyDecoding(value, inHeader) {
 				return yes
 			}
 		}

@@ -10,12 +10,33 @@ import (
 
 func TestTextFindsEscapedJSON(t *testing.T) {
 	part := []byte(`{"name":"M\u00fcller \u5F35 \ud83d\ude00","url":"a\/b?c\u0026d","say":"\"hi\"","dir":"C:\\u00e9"}`)
-	for where, want := range map[string]bool{
+	checkTextSearches(t, part, map[string]bool{
 		`text.contains("Müller")`: true, `text.lowerAscii().contains("müller")`: true, `text.matches("(?i)MÜLLER")`: true,
 		`text.contains("張")`: true, `text.matches("😀")`: true, `text.contains("a/b")`: true, `text.contains("c&d")`: true,
 		`text.contains('"hi"')`: true, `text.contains(r"M\u00fcller")`: true,
-		`text.contains("é")`: false, `text.contains("Möller")`: false, `!text.contains("Müller")`: false,
-	} {
+		`text.contains(r"C:\u00e9")`: true, `text.contains("Möller")`: false, `!text.contains("Müller")`: false,
+	})
+}
+
+func TestTextFindsNestedJSON(t *testing.T) {
+	part := []byte(`{"name":"M\u00fcller \ud83d\ude00","url":"a\/b"}`)
+	for depth := 2; depth <= maxEscapeDepth+1; depth++ {
+		part, _ = json.Marshal(map[string]string{"log": string(part)})
+		want := depth <= maxEscapeDepth
+		checkTextSearches(t, part, map[string]bool{
+			`text.contains("Müller")`: want, `text.matches("(?i)MÜLLER")`: want, `text.contains("😀")`: want,
+			`text.contains('"url":"a/b"')`: want, `text.contains("Möller")`: false,
+		})
+	}
+	for _, spelling := range []string{`\u005cu00fc`, `\\\u007500fc`, `\\u00\u0046c`, `\\u005Cu00fc`} {
+		checkTextSearches(t, []byte(spelling), map[string]bool{`text.contains("ü")`: true})
+	}
+}
+
+// checkTextSearches tries part as a key, a value and a header, with the prefilters on.
+func checkTextSearches(t *testing.T, part []byte, searches map[string]bool) {
+	t.Helper()
+	for where, want := range searches {
 		e, err := Compile(where)
 		if err != nil {
 			t.Fatal(err)
