@@ -29,6 +29,7 @@ type extensions struct {
 	denials      denialCounter     // if nil, the security state omits the number of dropped denials
 	transactions ownedTransactions // if nil, transactions cannot be selected by owner
 	jobs         queueJobs         // if nil, the routes of jobs respond with 404
+	contentTypes contentTypeGate   // if nil, a queue's description omits the content type "record"
 }
 
 type electionPlanner interface {
@@ -63,6 +64,8 @@ type groupOverviews interface {
 
 type ackOrderer interface{ OrderedAcks() bool }
 
+type contentTypeGate interface{ AllowsContentType() bool }
+
 type sessionEnder interface {
 	EndSessionsOf(ctx context.Context, who *auth.Identity, name string) error
 }
@@ -77,7 +80,7 @@ type ownedTransactions interface {
 // This compiles only if the node's types have every optional method. The literal has no keys, so that a
 // new field must be added to it.
 func _(b *server.Broker, g *coordinator.Front, s *security.Service, t *transactions.Front, q *queue.Service) extensions {
-	return extensions{b, b, b, b, b, g, g, g, s, s, t, q}
+	return extensions{b, b, b, b, b, g, g, g, s, s, t, q, q}
 }
 
 func extensionsOf(d *Deps) (e extensions) {
@@ -93,5 +96,6 @@ func extensionsOf(d *Deps) (e extensions) {
 	e.denials, _ = d.Security.(denialCounter)
 	e.transactions, _ = d.Transactions.(ownedTransactions)
 	e.jobs, _ = d.Queues.(queueJobs)
+	e.contentTypes, _ = d.Queues.(contentTypeGate)
 	return e
 }

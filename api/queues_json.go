@@ -103,7 +103,7 @@ func (s *Server) queueJSON(who *auth.Identity, q *queue.Queue, status *queue.Sta
 		out.Push = &pushJSON{
 			URL: p.URL, Concurrency: p.Concurrency, TimeoutMs: p.Timeout.Milliseconds(), HasAuthorization: p.Authorization != "",
 			Owner: p.Owner, Error: status.Push.Error, ErrorSince: deref(unixTime(status.Push.Since)), Probing: status.Push.Probing,
-			Value: pushValue(p), ContentType: p.ContentType, HeaderNames: p.Headers.Names(),
+			Value: pushValue(p), ContentType: pushContentType(p, s.ext.contentTypes), HeaderNames: p.Headers.Names(),
 		}
 	}
 	now := s.now().UnixMilli()
@@ -178,4 +178,13 @@ func millisOf(list []time.Duration) []int64 {
 		out[i] = d.Milliseconds()
 	}
 	return out
+}
+
+// pushContentType returns the setting in a form that PUT accepts on every node. Older nodes reject the
+// field, and while there may be one, "record" is also what a queue gets without it.
+func pushContentType(p *queue.Push, gate contentTypeGate) string {
+	if p.ContentType == "" && gate != nil && gate.AllowsContentType() {
+		return queue.ContentTypeRecord
+	}
+	return p.ContentType
 }

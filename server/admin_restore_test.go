@@ -145,3 +145,27 @@ func TestNumberedSchemasWaitForAgreement(t *testing.T) {
 		}
 	})
 }
+
+func TestRestoredPushContentTypeWaitsForAgreement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, agree := mixedBroker(t)
+		if err := b.meta.ProposeAndAwait(t.Context(), "set up", meta.AgreeOn(byte(format.WebhookContentType-1))); err != nil {
+			t.Fatal(err)
+		}
+		check := func(push string) error {
+			_, err := b.BeginRestore(t.Context(), "id", BackupMetadata{Entries: []Entry{
+				{Space: metalog.QueueSpace, Key: "a", Value: []byte(`{"settings":{"where":"true"}}`)},
+				{Space: metalog.QueueSpace, Key: "b", Value: []byte(`{"settings":{"push":` + push + `}}`)},
+			}})
+			return err
+		}
+		const auto = `{"content_type":"auto"}`
+		if with, without := check(auto), check(`{}`); !errors.Is(with, ErrNodeState) || without != nil {
+			t.Errorf("with a node of 0.4.0: with a content type: %v; without: %v", with, without)
+		}
+		agree()
+		if err := check(auto); err != nil {
+			t.Errorf("after the upgrade: %v", err)
+		}
+	})
+}

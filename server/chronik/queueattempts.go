@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -115,7 +116,8 @@ func (c QueueTestCmd) Run(ctx context.Context, streams Streams, api *client.Clie
 	} else {
 		writeAttempt(streams.Out, &a)
 	}
-	if q, err := api.Queue(ctx, c.Name); err == nil && q.Push != nil && q.Push.ContentType == "" && q.Push.Value != client.ValueDecoded {
+	if q, err := api.Queue(ctx, c.Name); err == nil && q.Push != nil &&
+		cmp.Or(q.Push.ContentType, "record") == "record" && q.Push.Value != client.ValueDecoded {
 		fmt.Fprintln(streams.Err, "warning: unlike this test, JSON records without a content-type header are sent as application/octet-stream; "+
 			"change that with chronik queue alter --push-content-type auto")
 	}

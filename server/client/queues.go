@@ -63,7 +63,7 @@ type QueuePush struct {
 	Concurrency      int       `json:"concurrency"`
 	TimeoutMs        int64     `json:"timeout_ms"`
 	Value            string    `json:"value,omitempty"`
-	ContentType      string    `json:"content_type,omitempty"` // empty for "record"
+	ContentType      string    `json:"content_type,omitempty"` // empty means "record"
 	HasAuthorization bool      `json:"has_authorization"`
 	HeaderNames      *[]string `json:"header_names,omitempty"` // nil: no custom headers; a pointer keeps QueuePush comparable
 	Owner            string    `json:"owner,omitempty"`

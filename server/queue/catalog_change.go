@@ -183,6 +183,9 @@ func (c *Catalog) withSettings(ctx context.Context, name string, old *Queue, s S
 	return q, c.subscribe(ctx, q)
 }
 
+// AllowsContentType reports whether every node knows Push.ContentType.
+func (c *Catalog) AllowsContentType() bool { return c.entries.Allows(format.WebhookContentType) }
+
 // storedContentType applies the default only when push is turned on, because an endpoint that
 // is in use may depend on the types that it has been getting.
 func (c *Catalog) storedContentType(ctx context.Context, old *Queue, setting string) string {

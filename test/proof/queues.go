@@ -85,6 +85,11 @@ func (j *httpQueues) Redrive(ctx context.Context, q *queue.Queue) (int64, error)
 	return j.Queues.Redrive(ctx, q)
 }
 
+func (j *httpQueues) AllowsContentType() bool {
+	q, ok := j.Queues.(interface{ AllowsContentType() bool })
+	return ok && q.AllowsContentType()
+}
+
 // queueJobs has the optional methods of api.Queues. Those that read or change jobs need the permissions of Redrive.
 type queueJobs interface {
 	Job(ctx context.Context, q *queue.Queue, id queue.JobID) (queue.Job, error)

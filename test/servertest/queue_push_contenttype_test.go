@@ -58,3 +58,16 @@ func TestPushContentTypeChangesOnlyWhenItIsSet(t *testing.T) {
 		call(t, n, "PATCH /v1/queues/q", `{"push":{"content_type":"`+invalid+`"}}`, jsonType).want(t, http.StatusBadRequest)
 	}
 }
+
+func TestQueueFromItsDescriptionKeepsItsContentType(t *testing.T) {
+	parallel(t)
+	e := newPushEndpoint(t).listen()
+	n := Start(t, pushAllow(e.addr))
+	pushCreate(t, n, e, "", `"content_type":"record",`)
+	description := call(t, n, "GET /v1/queues/q", "").body
+	call(t, n, "DELETE /v1/queues/q", "").want(t, http.StatusNoContent)
+	call(t, n, "PUT /v1/queues/q", string(description), jsonType).want(t, http.StatusCreated)
+	if q, _ := n.Node().Queues().Lookup("q"); q.Settings.Push.ContentType != "" {
+		t.Errorf("record became %q", q.Settings.Push.ContentType)
+	}
+}

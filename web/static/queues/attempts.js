@@ -114,7 +114,7 @@ export function TestRequest(/** @type {UI.Dialog & {queue: API.Queue}} */ {queue
       commands=${[['Send a test request', curl('POST', '/v1/queues/{queue}/test', {vars})]]}>
       <p>This sends one signed request with the header <code>Log-Test: true</code> to <code>${push?.url}</code>. No
         ${' '}job is affected.</p>
-      ${push && !push.content_type && push.value !== 'decoded' && html`
+      ${push && (push.content_type ?? 'record') === 'record' && push.value !== 'decoded' && html`
         <p>Unlike this test, JSON records without a content type are sent as <code>application/octet-stream</code>. To
           ${' '}change that, set the queue's content type to <code>auto</code>.</p>`}
       <div role="status" class="outcome">${attempt && html`
