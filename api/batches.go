@@ -63,6 +63,9 @@ func (s *Server) postBatches(w http.ResponseWriter, r *http.Request) error {
 	var query request.Params = p
 	var csv *csvQuery
 	if request.BodyType(r) == typeCSV {
+		if err := checkCSVHeader(r); err != nil {
+			return err
+		}
 		csv = &csvQuery{writeRequest: p}
 		query = csv
 	}

@@ -1,13 +1,29 @@
 package api
 
 import (
+	"mime"
+	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 )
 
 const typeCSV, delimiterParam = "text/csv", "delimiter"
+
+// checkCSVHeader rejects a body that is declared to have no header row (RFC 4180), whose first row would be lost.
+func checkCSVHeader(r *http.Request) error {
+	_, params, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	if err != nil {
+		return problem.InvalidParameter("Content-Type", "has a malformed parameter; send %s", typeCSV)
+	}
+	if header, ok := params["header"]; ok && !strings.EqualFold(header, "present") {
+		return problem.InvalidParameter("Content-Type",
+			"has header=%.32q, but the first row must name the columns; add such a row and omit the parameter", header)
+	}
+	return nil
+}
 
 // csvQuery is the query of a CSV upload: that of format=value, and the delimiter.
 type csvQuery struct {

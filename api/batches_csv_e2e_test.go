@@ -51,3 +51,54 @@ func TestCSVOptionsAndLimits(t *testing.T) {
 		wantInBody(t, postCSV(t, n, tt.query, tt.body).want(tt.status), tt.want)
 	}
 }
+
+func TestCSVWithoutHeaderIsRejected(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	post := func(params string) answer {
+		return bad(t, n, "POST /v1/topics/t/batches", []byte("1,Ada\n2,Grace\n"), header{"Content-Type", "text/csv;" + params})
+	}
+	for _, params := range []string{"header=absent", ` charset=utf-8; Header="Absent"`, "header=false", "header=absent; x"} {
+		post(params).problem(http.StatusBadRequest, "invalid_parameter")
+	}
+	post("header=Present").want(http.StatusOK)
+	if got := firstPage(t, n, "t"); len(got) != 1 {
+		t.Errorf("%d records", len(got))
+	}
+}
+
+func TestBlankCSVCellIsNoKey(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	const body = "id,n\n1,Ada\n,Bob\n \t,Cy\n"
+	wantInBody(t, postCSV(t, n, "?key_field=id", body).want(http.StatusOK), `"written":3`, `"missing_keys":2`)
+	if got := firstPage(t, n, "t"); got[0].Key == nil || got[1].Key != nil || got[2].Key != nil {
+		t.Errorf("%+v", got)
+	}
+	call(t, n, "PUT /v1/topics/c", []byte(`{"configs":{"cleanup.policy":"compact"}}`), asJSON).want(http.StatusCreated)
+	rejected := bad(t, n, "POST /v1/topics/c/batches?key_field=id", []byte(body), header{"Content-Type", "text/csv"})
+	wantInBody(t, rejected.want(http.StatusBadRequest), "is blank", `"line":3`, `"failed":2`)
+}
+
+func TestCSVWithSchemas(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	for subject, schema := range map[string]string{
+		"t-value": `{"type":"record","name":"Sale","fields":[{"name":"id","type":"string"},` +
+			`{"name":"size","type":{"type":"enum","name":"Size","symbols":["S","L"]}}]}`,
+		"t-key": `"string"`,
+	} {
+		bad(t, n, "POST /registry/subjects/"+subject+"/versions", fmt.Appendf(nil, `{"schema":%q}`, schema), asJSON).want(http.StatusOK)
+	}
+	const query, start = "?schema=latest&key_schema=latest&key_field=id", "id;size\r\n07;L\r\n\r\n"
+	wantInBody(t, postCSV(t, n, query, start+"8;XL\r\n").want(http.StatusUnprocessableEntity), `"line":4`, `"written":0`)
+	wantInBody(t, postCSV(t, n, query, start+"8\r\n").want(http.StatusBadRequest), `"line":4`, `"written":0`)
+	wantInBody(t, postCSV(t, n, query, start+";S\r\n").want(http.StatusOK), `"missing_keys":1`)
+	got := firstPage(t, n, "t")
+	if len(got) != 2 || got[1].record(t).Key != nil {
+		t.Fatalf("%+v", got)
+	}
+	if r := got[0].record(t); string(r.Key[5:]) != "\x0407" || string(r.Value[5:]) != "\x0407\x02" {
+		t.Errorf("%q: %q", r.Key, r.Value)
+	}
+}

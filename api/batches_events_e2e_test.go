@@ -265,3 +265,12 @@ func TestErrorForAPlainEventNamesTheOption(t *testing.T) {
 		t.Errorf("%s", a.body)
 	}
 }
+
+func TestSummaryCountsEventsWithoutTheirKey(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	for field, want := range map[string]string{"id": "", "n": `,"missing_keys":1`, "idd": `,"missing_keys":2`, ".id": `,"missing_keys":2`} {
+		got := postEvents(t, n, "t", "&key_field="+field, `[{"id":1,"n":null},{"id":"","n":1}]`, asJSON)
+		wantInBody(t, got.want(http.StatusOK), `"written":2`+want+"}")
+	}
+}

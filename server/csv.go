@@ -18,3 +18,6 @@ type (
 
 // NewCSVReader converts CSV to NDJSON, with one object per row.
 func NewCSVReader(in io.Reader, o CSVOptions) io.Reader { return csvjson.NewReader(in, o) }
+
+// IsBlankCSVCell reports whether a cell counts as missing when it is the key.
+func IsBlankCSVCell(cell []byte) bool { return csvjson.IsBlank(cell) }

@@ -92,12 +92,19 @@ func (st *stream) nextEvent(text []byte, rec *recordjson.Record) (rest []byte, o
 		return rest, true, nil
 	}
 	field := jsonscan.Field(item.Text, st.Events.KeyField)
-	if rec.Key = jsonscan.Text(field); rec.Key == nil && st.Request.Limits.Compacted {
-		return rest, true, problem.InvalidField(problem.Clip(st.Events.KeyField),
-			"is missing or null, but it is the key_field, and compacted topic %s requires a key", st.Request.Topic.Name)
+	rec.Key = jsonscan.Text(field)
+	absence := "missing or null"
+	if st.Events.CSV && server.IsBlankCSVCell(rec.Key) {
+		rec.Key, absence = nil, "blank"
 	}
-	if rec.Key != nil {
+	switch {
+	case rec.Key != nil:
 		rec.KeyJSON = field // for key_schema
+	case st.Request.Limits.Compacted:
+		return rest, true, problem.InvalidField(problem.Clip(st.Events.KeyField),
+			"is %s, but it is the key_field, and compacted topic %s requires a key", absence, st.Request.Topic.Name)
+	default:
+		st.missingKeys++
 	}
 	return rest, true, st.RecordLimits.Check(rec.Key, nil)
 }

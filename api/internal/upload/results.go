@@ -32,7 +32,8 @@ type Upload struct {
 	Strict      bool
 	NewResponse func(http.ResponseWriter, response.Format) *response.Writer
 
-	array bool // the records are elements of an array, so they have an index and no line
+	array       bool  // the records are elements of an array, so they have an index and no line
+	missingKeys int64 // events without their key field; only the goroutine that reads the body uses it
 }
 
 // Respond sends the final results of a body that is not streamed: 200 if all records are
@@ -187,6 +188,9 @@ func (s *summary) send(out *response.Writer, results []write.Result) {
 	b = strconv.AppendInt(append(bytes.TrimSuffix(b, []byte(",")), `],"failed":`...), s.failed, 10)
 	if s.Minimal {
 		b = strconv.AppendInt(append(b, `,"written":`...), s.written, 10)
+	}
+	if s.missingKeys > 0 {
+		b = strconv.AppendInt(append(b, `,"missing_keys":`...), s.missingKeys, 10)
 	}
 	out.Buf.B = append(b, "}\n"...)
 	out.Finish()

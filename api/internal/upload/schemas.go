@@ -130,7 +130,7 @@ func (st *stream) validate(text []byte) error {
 	if err := st.eventsError(); err != nil {
 		return err
 	}
-	st.line, st.index = 0, 0
+	st.line, st.index, st.missingKeys = 0, 0, 0
 	st.Request.Schemas.ResetUsage()
 	return nil
 }

@@ -43,16 +43,17 @@ func (d Delimiter) count(row []byte) (n, padded int) {
 	return n, padded
 }
 
-// detect returns the most frequent delimiter of a row, or 0 if it has none. A tie is an error.
-func detect(row []byte) (best Delimiter, err error) {
-	most := 0
+// detect returns a delimiter that a row has outside quotes, or 0. A second one is an error, however
+// rare it is, because spreadsheets do not quote the commas in a file with semicolons.
+func detect(row []byte) (found Delimiter, err error) {
 	for _, d := range []Delimiter(delimiters) {
-		switch n, _ := d.count(row); {
-		case n > most:
-			best, most, err = d, n, nil
-		case n == most && n > 0:
-			err = fmt.Errorf("the columns may be separated by %q or by %q: set the delimiter option", best, d)
+		if n, _ := d.count(row); n == 0 {
+			continue
 		}
+		if found != 0 {
+			return found, fmt.Errorf("the columns may be separated by %q or by %q: set the delimiter option", found, d)
+		}
+		found = d
 	}
-	return best, err
+	return found, nil
 }

@@ -46,10 +46,20 @@ func TestObjectsStayOnTheLinesOfTheirRows(t *testing.T) {
 	}
 }
 
+func TestQuotedDelimitersAreNotDetected(t *testing.T) {
+	got, err := convert(t, "\"a,b,c\";d\n1,5;2\n", Options{})
+	if strings.TrimSpace(got) != `{"a,b,c":"1,5","d":"2"}` || err != nil {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
 func TestErrorsNameTheLineAndCause(t *testing.T) {
 	for _, tt := range [][2]string{
 		{"\n", "line 1: the CSV is empty"},
 		{"a,b;c\n", "line 1: the columns may be separated by ',' or by ';'"},
+		{"Name, Vorname;Ort, Land\n", "line 1: the columns may be separated by ',' or by ';'"},
+		{"a\tb|c|d\n", `line 1: the columns may be separated by '\t' or by '|'`},
+		{"a\nsubtitle\nb;c\n", "line 3: the row has ';', but the header has one column"},
 		{"a,a\n", `line 1: the header has the column "a" twice`},
 		{"A,b\n", `line 1: the key field "a" is not a column: the header has ["A" "b"]`},
 		{"a\nb;c\n", "line 2: the row has ';', but the header has one column"},

@@ -18,7 +18,7 @@ const maxHeaderBytes, maxColumns = 64 << 10, 4096
 
 // table parses whole rows, and knows the header after the first.
 type table struct {
-	delimiter Delimiter // 0 until it is known
+	delimiter Delimiter // 0 before the header, and if that has none
 	padded    bool      // each delimiter of the header has a space after it, as in typed files
 	keyColumn string
 	names     []string // without the unnamed columns at the end
@@ -44,7 +44,6 @@ func (t *table) add(row []byte) ([]string, error) {
 		if d, _ := detect(row); d != 0 {
 			return nil, fmt.Errorf("the row has %q, but the header has one column: remove any title above the header, or set the delimiter option", d)
 		}
-		t.delimiter = ','
 	}
 	if len(cells) < len(t.names) {
 		return nil, fmt.Errorf("the row has %d of the header's %d cells, separated by %q: complete or remove it", len(cells), len(t.names), t.delimiter)
@@ -63,6 +62,9 @@ func (t *table) add(row []byte) ([]string, error) {
 }
 
 func hasText(cell string) bool { return strings.TrimSpace(cell) != "" }
+
+// IsBlank reports whether a cell has only white space. CSV has no null, so such a cell gives no key.
+func IsBlank(cell []byte) bool { return len(bytes.TrimSpace(cell)) == 0 }
 
 // isField reports whether a column is written. The first needs no name, because pandas and R give their index none.
 func (t *table) isField(i int) bool { return i == 0 || i < len(t.names) && t.names[i] != "" }
