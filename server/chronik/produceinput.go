@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/csvjson"
@@ -141,6 +142,9 @@ func (l *lineParser) fieldKey(document []byte) []byte {
 		field = jsonscan.Field(document, path)
 	}
 	key := jsonscan.Text(field)
+	if l.cmd.Input == inputCSV && csvjson.IsBlank(key) {
+		return nil
+	}
 	if key != nil && l.cmd.KeySchema != 0 {
 		return field
 	}
@@ -154,6 +158,8 @@ func (l *lineParser) noteKeyless(line []byte) {
 	case l.keyless > 1:
 	case l.cmd.KeySeparator != "":
 		l.warnf("line %d has no key, because it lacks the --key-separator %q", l.read, l.cmd.KeySeparator)
+	case l.cmd.Input == inputCSV:
+		l.warnf("line %d has no key, because its cell in the --key-field %q is blank", l.read, l.cmd.KeyField)
 	default:
 		var fields map[string]json.RawMessage
 		_ = json.Unmarshal(line, &fields) // only an object has fields
@@ -169,11 +175,15 @@ func (l *lineParser) finish() {
 	}
 }
 
+// columnName is quoted, or lacks the punctuation of JSON, markup and log lines. It does not begin
+// with a space, because prose has one after each comma.
+const columnName = `(("[^"]*")+|[^\s,;"{<=:\[]([^,;"{<=:]|, )*)`
+
 var (
 	// startsJSONFile matches an array of objects, and a line that leaves a document open.
 	startsJSONFile = regexp.MustCompile(`^(\[\s*\{|[\[{]$|[\[{].*[\[{,]$)`)
-	// startsCSVFile matches a row of column names. Prose has a space after each comma.
-	startsCSVFile = regexp.MustCompile(`^"?\pL[\pL\d_ .-]*"?([,;]"?\pL[\pL\d_ .-]*"?)+$`)
+	// startsCSVFile matches a row of column names, some of which may be empty.
+	startsCSVFile = regexp.MustCompile(`^` + columnName + `?([,;]+` + columnName + `)+[,;]*$`)
 )
 
 // checkFormat only warns, because scripts depend on lines being written as they are.
@@ -185,7 +195,7 @@ func (l *lineParser) checkFormat(line []byte) {
 		case startsJSONFile.Match(first):
 			l.warnf("the input looks like a JSON array or indented JSON, but each line becomes a record; "+
 				"use --input json for one record per element or document, %s", keep)
-		case l.cmd.KeySeparator == "" && startsCSVFile.Match(first):
+		case l.cmd.KeySeparator == "" && startsCSVFile.Match(first) && bytes.ContainsFunc(first, unicode.IsLetter):
 			l.warnf("the input looks like CSV, but each line becomes a record; use --input csv for one JSON object per row, %s", keep)
 		}
 	}

@@ -31,6 +31,8 @@ func TestProduceReadsOrdinaryFiles(t *testing.T) {
 		{"", "id;n\n1;2\n", "=id;n =1;2 ", exitOK, "--input csv"},
 		{"--input csv --key-field id", "\ufeffid;n\r\n\r\n01;\"a\r\nb\"\r\n", `01={"id":"01","n":"a\nb"} `, exitOK, ""},
 		{"--input csv --delimiter tab", "a,b\tc\n1\t2\n3\n", `={"a,b":"1","c":"2"} `, exitFailed, "line 3: the row has 1 of"},
+		{"--input csv --key-field id", "id,n\n,a\n ,b\n", `={"id":"","n":"a"} ={"id":" ","n":"b"} `, exitOK, "is blank\nwarning: 2 records have no key"},
+		{"--key-field id", `{"id":""}`, `={"id":""} `, exitOK, ""},
 		{"--input csv --file x", "", "", exitUsage, "< FILE"},
 		{"--input csv -K :", "", "", exitUsage, "use --key-field"},
 		{"--delimiter tab", "", "", exitUsage, "requires --input csv"},
@@ -42,6 +44,20 @@ func TestProduceReadsOrdinaryFiles(t *testing.T) {
 		}
 		if stored := strings.ReplaceAll(chronik(t, "", "consume", topic, "-K", "=").out, "\n", " "); stored != tt.stored {
 			t.Errorf("%s with %q stored %q, want %q", tt.flags, tt.in, stored, tt.stored)
+		}
+	}
+}
+
+func TestProduceWarnsAboutCSVHeaders(t *testing.T) {
+	for line, want := range map[string]bool{
+		",a,b": true, "id,Price ($)": true, "country,2023": true, `"","a: b"`: true, "#;_id;m [kg];;": true, "Name, Vorname;Ort, Land": true,
+		"hello, world": false, "Dear Ada,": false, "run();": false, "1,5": false, "a=1,b=2": false, "10:00:00,123 INFO started": false,
+		`{"a":1,"b":2}`: false, "[true,false]": false, `"a,b"`: false, "<p>a,b</p>": false,
+	} {
+		var warnings strings.Builder
+		(&lineParser{warnings: &warnings}).checkFormat([]byte(line))
+		if strings.Contains(warnings.String(), "--input csv") != want {
+			t.Errorf("%s: the warning is %q", line, &warnings)
 		}
 	}
 }
