@@ -51,10 +51,22 @@ func (s *site) words() {
 		{"groups/lag", `m.lagStatus(m.summarize({members: [1], partitions: [{committed: 3}], lag: 5}))`, ",checking progress…"},
 		{"groups/lag", `(() => { // member b has never committed, and has had lag since the second minute
 			const tracker = new m.LagTracker(), at = (minute) => m.summarize({group: "g", members: [1, 2], lag: 5,
-				partitions: [{member: "a", committed: 1000 * minute, lag: 4}, {member: "b", lag: minute < 2 ? 0 : 1}]});
+				partitions: [{member: "a", committed: 1000 * minute, lag: 4}, {partition: 1, member: "b", lag: minute < 2 ? 0 : 1}]});
 			for (let minute = 0; minute <= 7; minute++) tracker.add([at(minute)], 60000 * minute);
 			return [m.lagStatus(at(7), tracker.of("g")), tracker.of("g").idleMember];
 		})()`, "bad,stalled for at least 5 min,b"},
+		{"groups/lag", `(() => { // a consumer in a crash loop is absent, or has a new id
+			const tracker = new m.LagTracker(), at = (minute) => m.summarize({group: "g", members: [1], lag: 5,
+				partitions: [{member: minute % 2 ? "m" + minute : undefined, committed: 3, lag: 5}]});
+			for (let minute = 0; minute <= 7; minute++) tracker.add([at(minute)], 60000 * minute);
+			return [m.lagStatus(at(7), tracker.of("g")), tracker.of("g").idleMember];
+		})()`, "bad,stalled for at least 7 min,m7"},
+		{"groups/lag", `(() => { // a consumer works on one of its partitions at a time
+			const tracker = new m.LagTracker(), at = (minute) => m.summarize({group: "g", members: [1], lag: 5,
+				partitions: [{member: "a", committed: minute, lag: 4}, {partition: 1, member: "a", lag: 1}]});
+			for (let minute = 0; minute <= 7; minute++) tracker.add([at(minute)], 60000 * minute);
+			return [tracker.of("g").idleSeconds];
+		})()`, "0"},
 		{"groups/lag", `m.lagStatus({members: 1, committed: 9, topics: ["a"], lag: 7200}, {commitRate: 30, catchUpRate: 10})`,
 			"good,catching up, 12 min left"},
 		{"groups/lag", `m.lagStatus({members: 1, committed: 9, topics: ["a"], lag: 7200}, {commitRate: 30, catchUpRate: -10})`,

@@ -49,9 +49,9 @@ declare namespace API {
 
   interface GroupSummary {
     group: string; lag: number; members?: number; topics: string[]; committed?: number; error?: string;
-    consumers?: ConsumerProgress[]; // added by the console
+    partitions?: PartitionProgress[]; // added by the console
   }
-  interface ConsumerProgress { member?: string; committed: number; lag: number }
+  interface PartitionProgress { id: string; member?: string; committed: number; lag: number }
   interface GroupMember { topics: string[]; assignment: TopicPartition[] }
   interface GroupPartition extends TopicPartition {
     lag: number; member?: string; committed?: number; log_start_offset?: number; error?: string;

@@ -12,17 +12,21 @@ const stalledSeconds = 10;
 export class LagTracker {
   /** @type {Map<string, {at: number, committed: number, lag: number}[]>} */
   #samples = new Map(); // by group, oldest first
-  /** @type {Map<string, {member?: string, committed: number, since: number}[]>} */
-  #waiting = new Map(); // by group: the consumers with lag, and since when their offsets have not changed
+  /** @type {Map<string, (API.PartitionProgress & {since: number})[]>} */
+  #progress = new Map(); // by group: its partitions, and since when each has waited for its consumer to commit
 
   // add records group summaries. at is in ms, from a monotonic clock.
   add(/** @type {API.GroupSummary[]} */ groups, /** @type {number} */ at) {
-    const next = new Map(), waiting = new Map();
-    for (const {group, committed = 0, lag, consumers} of groups) {
-      const known = new Map(this.#waiting.get(group)?.map((c) => [c.member, c]));
-      waiting.set(group, (consumers ?? [{committed, lag}]).filter((c) => c.lag > 0).map((c) => {
-        const earlier = known.get(c.member);
-        return earlier?.committed === c.committed ? earlier : {...c, since: at};
+    const next = new Map(), progress = new Map();
+    for (const {group, committed = 0, lag, partitions = [{id: '', committed, lag}]} of groups) {
+      // Timers belong to partitions, because a consumer gets a new member id when it restarts. A consumer that commits
+      // in any of its partitions is not stalled.
+      const known = new Map(this.#progress.get(group)?.map((p) => [p.id, p]));
+      const active = new Set(partitions.filter((p) => p.committed !== (known.get(p.id) ?? p).committed)
+        .map((p) => p.member));
+      progress.set(group, partitions.map((p) => {
+        const earlier = known.get(p.id);
+        return {...p, since: earlier?.lag && !active.has(p.member) ? earlier.since : at};
       }));
       const before = (this.#samples.get(group) ?? [])
         .filter((r, i, all) => at - r.at <= windowMs || i === all.length - 1); // a long list refreshes rarely
@@ -30,7 +34,7 @@ export class LagTracker {
       next.set(group, [...(reset ? [] : before), {at, committed, lag}]);
     }
     this.#samples = next;
-    this.#waiting = waiting;
+    this.#progress = progress;
   }
 
   // of returns UI.LagRates, or undefined until there are enough samples.
@@ -40,7 +44,8 @@ export class LagTracker {
     if (!first || last.at - first.at < minWindowMs) return undefined;
     const seconds = (last.at - first.at) / 1000;
     const commitRate = (last.committed - first.committed) / seconds;
-    const longest = this.#waiting.get(group)?.toSorted((a, b) => a.since - b.since)[0];
+    const partitions = this.#progress.get(group) ?? [], assigned = partitions.some((p) => p.member);
+    const longest = partitions.filter((p) => p.lag > 0 && (p.member || !assigned)).sort((a, b) => a.since - b.since)[0];
     return {
       commitRate, catchUpRate: (first.lag - last.lag) / seconds,
       idleSeconds: longest ? (last.at - longest.since) / 1000 : 0, idleMember: longest?.member,
@@ -52,21 +57,9 @@ export class LagTracker {
 export const summarize = (/** @type {API.Group} */ {group, members, partitions, lag}) => ({
   group, lag, members: members.length, topics: [...new Set(partitions.map((p) => p.topic))],
   error: partitions.find((p) => p.error)?.error, committed: committedOf(partitions),
-  consumers: consumersOf(partitions),
+  partitions: partitions.map((p) =>
+    ({id: `${p.topic}/${p.partition}`, member: p.member, committed: p.committed ?? 0, lag: p.lag ?? 0})),
 });
-
-// consumersOf sums the offsets and lag by member, so that the progress of others does not hide a stalled one. It
-// returns undefined if no partition is assigned.
-function consumersOf(/** @type {API.GroupPartition[]} */ partitions) {
-  /** @type {Map<string, API.ConsumerProgress>} */
-  const sums = new Map();
-  for (const {member, committed = 0, lag = 0} of partitions) {
-    if (!member) continue;
-    const sum = sums.get(member) ?? {committed: 0, lag: 0};
-    sums.set(member, {member, committed: sum.committed + committed, lag: sum.lag + lag});
-  }
-  return sums.size === 0 ? undefined : [...sums.values()];
-}
 
 // committedOf returns the sum of the committed offsets, or undefined if there are none.
 function committedOf(/** @type {API.GroupPartition[]} */ partitions) {
