@@ -74,7 +74,7 @@ func (s *Service) exchangeWith(ctx context.Context, node server.NodeID, x exchan
 		return s.serveExchange(ctx, x), nil
 	}
 	if s.o.Cluster.Silent(node) {
-		return exchangeResponse{}, fmt.Errorf("%w: node %d does not respond to this node; retry at another node", server.ErrNoLeader, node)
+		return exchangeResponse{}, noResponse(node)
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -103,10 +103,10 @@ func (r *exchangeResponse) matches(x exchange) bool {
 
 // nodeFailure turns the error of a call between nodes into one that clients understand.
 func nodeFailure(node server.NodeID, err error) error {
-	if node == 0 || errors.Is(err, context.Canceled) {
+	if node == 0 || errors.Is(err, context.Canceled) || errors.Is(err, noResponse(node)) {
 		return err
 	}
-	return fmt.Errorf("%w: %v", noResponse(node), err)
+	return fmt.Errorf("%w (%v)", noResponse(node), err)
 }
 
 func (s *Service) acquireAt(ctx context.Context, node server.NodeID, x exchange) ([]lockedRecords, error) {

@@ -201,7 +201,7 @@ func partlyUnavailable(cause error) error {
 	if errors.Is(cause, server.ErrNoLeader) {
 		return cause
 	}
-	return fmt.Errorf("%w: a partition of the queue is unavailable: %v", server.ErrNoLeader, cause)
+	return unavailableError("a partition of the queue is unavailable: " + cause.Error())
 }
 
 // checkLeaders returns an error if this node is cut off and might miss the new records of a
@@ -265,8 +265,14 @@ func (c *receiveCall) round(ctx context.Context) {
 }
 
 func noResponse(node server.NodeID) error {
-	return fmt.Errorf("%w: node %d did not respond", server.ErrNoLeader, node)
+	return unavailableError(fmt.Sprintf("node %d leads a partition of the queue, but does not respond to this node; retry at another node", node))
 }
+
+// unavailableError is handled like server.ErrNoLeader, but has its own text, because the partition may have a leader.
+type unavailableError string
+
+func (e unavailableError) Error() string { return string(e) }
+func (unavailableError) Unwrap() error   { return server.ErrNoLeader }
 
 func (c *receiveCall) setSlow(l *queueLeader) {
 	err := noResponse(l.node)
