@@ -270,6 +270,15 @@ groups:
           summary: 'The lag of group {{ $labels.group }} has been growing for 30 minutes, by {{ $value | humanize }} records per second.'
           runbook: 'docs/OPERATIONS.md#chronikgroupfallsbehind'
           runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikgroupfallsbehind'
+      - alert: ChronikGroupLagUnknown
+        expr: >-
+          sum by (job, instance) (chronik_group_lag_unknown_partitions) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} cannot measure the lag of its consumer groups in some partitions.'
+          runbook: 'docs/OPERATIONS.md#chronikgrouplagunknown'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikgrouplagunknown'
       - alert: ChronikQueueFallsBehind
         expr: >-
           max by (job, queue) (chronik_queue_oldest_record_age_seconds) > 1800

@@ -493,6 +493,16 @@ tests:
       - {expr: 'count by (job) (ALERTS{alertname="ChronikMetadataStalled",alertstate="firing"})', eval_time: 1m15s, exp_samples: []}
       - {expr: 'count by (job) (ALERTS{alertname="ChronikMetadataStalled",alertstate="firing"})', eval_time: 1m30s, exp_samples: [{labels: '{job="over"}', value: 1}]}
 
+  - name: the edge of ChronikGroupLagUnknown
+    interval: 1m
+    input_series:
+      - {series: 'chronik_group_lag_unknown_partitions{job="at",instance="a",group="g"}', values: '0x10'}
+      - {series: 'chronik_group_lag_unknown_partitions{job="over",instance="a",group="g"}', values: '0 1x9'}
+      - {series: 'chronik_group_lag_unknown_partitions{job="failover",instance="a",group="g"}', values: '0 9x2 0x6'}
+    promql_expr_test:
+      - {expr: 'count by (job) (ALERTS{alertname="ChronikGroupLagUnknown",alertstate="firing"})', eval_time: 5m, exp_samples: []}
+      - {expr: 'count by (job) (ALERTS{alertname="ChronikGroupLagUnknown",alertstate="firing"})', eval_time: 6m, exp_samples: [{labels: '{job="over"}', value: 1}]}
+
   - name: the edge of ChronikNodeIsolated
     interval: 15s
     input_series:

@@ -15,9 +15,9 @@ type groupLag struct {
 	lag   int64
 }
 
-// lags are the lags of groups, as far as the answers of the partitions' leaders
-// go.
-func (m *Collector) lags(groups []groupMetrics) (list []groupLag) {
+// lags returns the lags of groups, and for each group the number of partitions whose leader did not respond.
+func (m *Collector) lags(groups []groupMetrics) (list []groupLag, unknown map[string]int) {
+	unknown = map[string]int{}
 	var all []groupLag
 	for i := range groups {
 		for _, at := range groups[i].offsets {
@@ -29,9 +29,11 @@ func (m *Collector) lags(groups []groupMetrics) (list []groupLag) {
 		if o := ends[l.tp]; o != nil { // what was trimmed can't be read any more: it is not behind
 			l.lag = max(o.HighWatermark-max(l.lag, o.LogStart), 0)
 			list = append(list, l)
+		} else {
+			unknown[l.group]++
 		}
 	}
-	return list
+	return list, unknown
 }
 
 // endsOf asks for the offsets of partitions, unless it has just done so; nil

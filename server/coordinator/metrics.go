@@ -38,7 +38,7 @@ type Collector struct {
 	c    *Coordinator
 	ends Ends
 
-	groups, members, generation, rebalances, lag, left *prometheus.Desc
+	groups, members, generation, rebalances, lag, unknown, left *prometheus.Desc
 
 	mu    sync.Mutex
 	asked time.Time
@@ -60,13 +60,14 @@ func NewCollector(c *Coordinator, ends Ends) *Collector {
 			"Rebalances of a consumer group since this node became its coordinator.", "group"),
 		lag: d("lag", "Records that a consumer group has not committed yet, up to the high watermark.",
 			"group", "topic", "partition"),
-		left: d("series_left_out", "Groups and partitions omitted because of the series limit.", "of"),
+		unknown: d("lag_unknown_partitions", "Partitions missing from a consumer group's lag, because no leader responded.", "group"),
+		left:    d("series_left_out", "Groups and partitions omitted because of the series limit.", "of"),
 	}
 }
 
 // Describe implements prometheus.Collector.
 func (m *Collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{m.groups, m.members, m.generation, m.rebalances, m.lag, m.left} {
+	for _, d := range []*prometheus.Desc{m.groups, m.members, m.generation, m.rebalances, m.lag, m.unknown, m.left} {
 		ch <- d
 	}
 }
@@ -81,13 +82,14 @@ func (m *Collector) Collect(ch chan<- prometheus.Metric) {
 		gauge(m.groups, float64(n), k.protocol, k.state.String())
 	}
 	gauge(m.left, float64(snap.groupsLeft), "groups")
+	lags, unknown := m.lags(snap.shown)
 	for i := range snap.shown {
 		g := &snap.shown[i]
 		gauge(m.members, float64(g.members), g.id)
+		gauge(m.unknown, float64(unknown[g.id]), g.id)
 		gauge(m.generation, float64(g.generation), g.id)
 		ch <- prometheus.MustNewConstMetric(m.rebalances, prometheus.CounterValue, float64(g.rebalances), g.id)
 	}
-	lags := m.lags(snap.shown)
 	gauge(m.left, float64(snap.partitionsLeft), "partitions")
 	for _, l := range lags {
 		gauge(m.lag, float64(l.lag), l.group, l.tp.Topic, strconv.Itoa(int(l.tp.Partition)))

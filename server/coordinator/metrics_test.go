@@ -60,6 +60,10 @@ func TestGroupMetrics(t *testing.T) {
 chronik_group_lag{group="busy",partition="0",topic="t"} 60
 chronik_group_lag{group="busy",partition="1",topic="t"} 90
 chronik_group_lag{group="busy",partition="2",topic="t"} 0
+# HELP chronik_group_lag_unknown_partitions Partitions missing from a consumer group's lag, because no leader responded.
+# TYPE chronik_group_lag_unknown_partitions gauge
+chronik_group_lag_unknown_partitions{group="busy"} 0
+chronik_group_lag_unknown_partitions{group="idle"} 1
 # HELP chronik_group_members Members of a consumer group.
 # TYPE chronik_group_members gauge
 chronik_group_members{group="busy"} 2
@@ -79,7 +83,7 @@ chronik_groups{protocol="consumer",state="Reconciling"} 1
 `
 	names := []string{
 		"chronik_group_lag", "chronik_group_members", "chronik_group_rebalances_total", "chronik_group_series_left_out",
-		"chronik_groups",
+		"chronik_groups", "chronik_group_lag_unknown_partitions",
 	}
 	if err := testutil.CollectAndCompare(m, strings.NewReader(want), names...); err != nil {
 		t.Error(err)
