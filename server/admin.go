@@ -317,6 +317,9 @@ func (b *Broker) ExtendedCursors() bool { return b.meta.Allows(format.ExtendedCu
 // StoresOwners reports whether every node can read the owners of keys and transactions.
 func (b *Broker) StoresOwners() bool { return b.meta.Allows(format.Owners) }
 
+// StoresKnownPartitions reports whether committed offsets may record which partitions their group knows.
+func (b *Broker) StoresKnownPartitions() bool { return b.meta.Allows(format.KnownPartitions) }
+
 // ProducerID maps the name of an HTTP producer (the Producer-Id header) to its producer id. The id is the same on
 // every node, and lasts as long as the name is used at least once in seven days.
 func (b *Broker) ProducerID(ctx context.Context, name string) (id int64, err error) {

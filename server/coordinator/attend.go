@@ -91,8 +91,8 @@ func (s *shard) awaitSeat(ctx context.Context, a *Attendance) (Seat, error) {
 			a.Attend.New, a.Attend.Continued = false, true
 			continue
 		}
-		if err == nil && a.SkipsHistory {
-			err = s.startAdded(a.Group, seat.Assigned)
+		if err == nil {
+			err = s.startAssigned(a.Group, seat.Assigned, a.SkipsHistory)
 		}
 		if !errors.Is(err, group.ErrRebalance) {
 			return seat, err
@@ -192,7 +192,7 @@ func (s *shard) attend(id string, a *group.Attend) (Seat, <-chan struct{}, error
 		at := Assigned{TopicPartition: tp, Offset: -1}
 		if k, ok := e.offsets[tp]; ok {
 			at.Offset, at.TopicID = k.Offset, k.TopicID
-			if k.Place > latest {
+			if k.Place > latest && !isStartMarker(&k.Commit) {
 				seat.LastCommitted, latest = tp, k.Place
 			}
 		}

@@ -64,6 +64,8 @@ type Options struct {
 	IsQueue func(name string) bool
 	// InitialPartitions returns how many partitions a topic was created with, or 0 if that is unknown. Optional.
 	InitialPartitions func(server.TopicID) int32
+	// StoresKnownPartitions reports whether the cluster may store group.Commit.KnownPartitions. nil means that it may.
+	StoresKnownPartitions func() bool
 }
 
 func (o *Options) setDefaults() {

@@ -183,7 +183,7 @@ func (s *shard) usedHere(e *entry, since map[string]int64) string {
 		return skipMembers
 	}
 	for tp, k := range e.offsets {
-		if from, mirrored := since[tp.Topic]; mirrored && !k.Mirrored && k.At >= from && !s.orphaned(&k) {
+		if from, mirrored := since[tp.Topic]; mirrored && !k.Mirrored && k.At >= from && !s.orphaned(&k) && !isStartMarker(&k.Commit) {
 			return skipCommitted
 		}
 	}
@@ -219,7 +219,7 @@ func (s *shard) mirrorAndUnlock(e *entry, since map[string]int64, offsets []Comm
 	changed := map[group.TopicPartition]group.Commit{}
 	// Older commits that the source does not replace are marked too. A restore would give them a new time.
 	for tp, k := range e.offsets {
-		if _, mirrored := since[tp.Topic]; mirrored && !k.Mirrored && !s.orphaned(&k) {
+		if _, mirrored := since[tp.Topic]; mirrored && !k.Mirrored && !s.orphaned(&k) && !isStartMarker(&k.Commit) {
 			changed[tp] = k.Commit
 		}
 	}

@@ -66,6 +66,7 @@ func (s *shard) storeAndUnlock(e *entry, offsets map[group.TopicPartition]group.
 
 // beginStore writes offsets in one batch. It is called with mu held, and await must then be called without.
 func (s *shard) beginStore(e *entry, offsets map[group.TopicPartition]group.Commit) (await func() error, err error) {
+	s.setKnownPartitions(e, offsets)
 	order := slices.SortedFunc(maps.Keys(offsets), group.TopicPartition.Compare) // decides Seat.LastCommitted
 	var at int64
 	pending, err := s.Write(func(b *record.Builder, now int64) {
@@ -116,35 +117,50 @@ func (c *Coordinator) Offsets(ctx context.Context, id string) (map[group.TopicPa
 // OffsetsFor are all committed offsets of a group, for a member of it or
 // nobody. A member of the consumer protocol has to be in its epoch.
 func (c *Coordinator) OffsetsFor(ctx context.Context, who Committer) (map[group.TopicPartition]group.Commit, error) {
-	all, _, err := c.offsetsFor(ctx, who)
-	return all, err
+	view, err := c.offsetsFor(ctx, who)
+	return view.commits, err
 }
 
-// offsetsFor also returns the partitions whose offsets a mirror has copied.
-func (c *Coordinator) offsetsFor(ctx context.Context, who Committer) (all map[group.TopicPartition]group.Commit, copied []group.TopicPartition, err error) {
+// offsetsView is a group's offsets as clients see them.
+type offsetsView struct {
+	commits map[group.TopicPartition]group.Commit
+	copied  []group.TopicPartition // whose offsets a mirror has copied
+	started map[string]bool        // topics that the group reads, possibly without a commit
+}
+
+func (c *Coordinator) offsetsFor(ctx context.Context, who Committer) (offsetsView, error) {
 	s, err := c.currentShardOf(ctx, who.Group)
 	if err != nil {
-		return nil, nil, err
+		return offsetsView{}, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all = make(map[group.TopicPartition]group.Commit)
-	if e := s.groups[who.Group]; e != nil {
-		claim := who.claim()
-		if err := e.g.MayFetch(&claim); err != nil {
-			return nil, nil, err
-		}
-		for tp := range e.offsets {
-			if k, ok := s.committed(e, tp); ok {
-				if k.Mirrored {
-					copied = append(copied, tp)
-				}
-				k.Mirrored = false // so that a commit derived from this one counts as a client's
-				all[tp] = k.Commit
+	view := offsetsView{commits: map[group.TopicPartition]group.Commit{}, started: map[string]bool{}}
+	e := s.groups[who.Group]
+	if e == nil {
+		return view, nil
+	}
+	claim := who.claim()
+	if err := e.g.MayFetch(&claim); err != nil {
+		return offsetsView{}, err
+	}
+	for tp, k := range e.offsets {
+		switch {
+		case s.orphaned(&k):
+			if s.keepsOrphan(e, tp, &k) {
+				view.started[tp.Topic] = true
 			}
+		case isStartMarker(&k.Commit):
+			view.started[tp.Topic] = true
+		default:
+			if k.Mirrored {
+				view.copied = append(view.copied, tp)
+			}
+			k.Mirrored, k.KnownPartitions = false, 0 // so that a commit derived from this one counts as a client's
+			view.commits[tp] = k.Commit
 		}
 	}
-	return all, copied, nil
+	return view, nil
 }
 
 // DeleteOffsets forgets offsets of a group, unless its members read the topic.
@@ -161,6 +177,7 @@ func (c *Coordinator) DeleteOffsets(ctx context.Context, id string, which []grou
 				drop = append(drop, tp)
 			}
 		}
+		drop = append(drop, e.startMarkersOf(drop)...) // the client cannot list them
 		return drop, false, e.g.MayDeleteOffsets()
 	})
 	return results, err

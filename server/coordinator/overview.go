@@ -22,6 +22,9 @@ func (c *Coordinator) description(node server.NodeID, r *response) Description {
 	for i := range d.Offsets {
 		d.partitions[d.Offsets[i].Topic] = 0
 	}
+	for _, topic := range r.Started {
+		d.partitions[topic] = 0
+	}
 	c.countPartitions(d.partitions)
 	return d
 }
@@ -34,7 +37,7 @@ func (c *Coordinator) countPartitions(topics map[string]int32) {
 	}
 }
 
-// Reads returns, in order, all partitions of the topics that a group has an offset in or that a member reads.
+// Reads returns, in order, all partitions of the topics that a group has started in or that a member reads.
 func (d *Description) Reads() []Read {
 	list := make([]Read, 0, len(d.Offsets))
 	at := make(map[group.TopicPartition]int, len(d.Offsets))

@@ -127,6 +127,9 @@ func (s *shard) look(id string, first *least[committedAt]) (g groupMetrics, tota
 	topics := sharedOut(e.g.Describe())
 	walk(s, e.offsets, func(tp group.TopicPartition, k group.Kept) {
 		if s.orphaned(&k) {
+			if s.keepsOrphan(e, tp, &k) { // the group will read a re-created topic
+				topics[tp.Topic] = 0
+			}
 			total--
 			return
 		}

@@ -126,6 +126,7 @@ func (c *Coordinator) CommitIn(ctx context.Context, who Committer, in InTransact
 		s.mu.Unlock()
 		return err
 	}
+	s.setKnownPartitions(e, offsets)
 	order := slices.SortedFunc(maps.Keys(offsets), group.TopicPartition.Compare)
 	var at int64
 	s.skipMarkers()

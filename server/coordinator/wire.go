@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -54,6 +55,7 @@ type response struct {
 	Offsets   []Committed            `json:",omitempty"`
 	Overviews []Overview             `json:",omitempty"`
 	Copied    []group.TopicPartition `json:",omitempty"`
+	Started   []string               `json:",omitempty"` // see offsetsView
 	Mirrored  []MirrorResult         `json:",omitempty"`
 }
 
@@ -112,12 +114,9 @@ func (c *Coordinator) describe(ctx context.Context, id string) (r response, err 
 	if err != nil {
 		return r, err
 	}
-	all, copied, err := c.offsetsFor(ctx, Committer{Group: id, Generation: -1})
-	r.Groups, r.Copied = []*group.Metadata{md}, copied
-	for tp, o := range all {
-		if o.Offset == pendingStart && o.Metadata == "" {
-			continue
-		}
+	view, err := c.offsetsFor(ctx, Committer{Group: id, Generation: -1})
+	r.Groups, r.Copied, r.Started = []*group.Metadata{md}, view.copied, slices.Sorted(maps.Keys(view.started))
+	for tp, o := range view.commits {
 		r.Offsets = append(r.Offsets, Committed{TopicPartition: tp, Commit: o})
 	}
 	slices.SortFunc(r.Offsets, func(a, b Committed) int { return a.Compare(b.TopicPartition) })

@@ -28,11 +28,26 @@ type Commit struct {
 	TopicID [16]byte `json:",omitzero"`
 	// Mirrored is set if a mirror copied the offset from another cluster. Clients never see it.
 	Mirrored bool `json:",omitempty"`
+	// KnownPartitions is how many partitions of the topic are not new to the group, or 0 if that was not recorded.
+	// The coordinator sets it, and clients never see it.
+	KnownPartitions int32 `json:"-"`
 }
 
 // mirroredTag is the empty tagged field that marks a mirrored offset's record. Kafka numbers its own tags
 // from 0, and its readers skip unknown ones.
 const mirroredTag = 10_000
+
+// knownPartitionsTag is the tagged field that holds Commit.KnownPartitions, as a big-endian int32.
+const knownPartitionsTag = 10_001
+
+func knownPartitions(v *kmsg.OffsetCommitValue) (count int32) {
+	v.UnknownTags.Each(func(tag uint32, b []byte) {
+		if tag == knownPartitionsTag && len(b) == 4 {
+			count = max(int32(binary.BigEndian.Uint32(b)), 0)
+		}
+	})
+	return count
+}
 
 // IsMirrored reports whether a decoded offset record has the mark of Commit.Mirrored.
 func IsMirrored(v *kmsg.OffsetCommitValue) (yes bool) {
@@ -55,7 +70,7 @@ func OffsetKey(group string, tp TopicPartition) []byte {
 	return key.AppendTo(nil)
 }
 
-// Value encodes the commit as a record value in Kafka's format: version 4 if it has a topic id or is mirrored,
+// Value encodes the commit as a record value in Kafka's format: version 4 if it has a topic id or a tagged field,
 // otherwise version 3.
 func (c *Commit) Value() []byte {
 	v := kmsg.NewOffsetCommitValue()
@@ -66,6 +81,10 @@ func (c *Commit) Value() []byte {
 	if c.Mirrored {
 		v.Version = 4
 		v.UnknownTags.Set(mirroredTag, nil)
+	}
+	if c.KnownPartitions > 0 {
+		v.Version = 4
+		v.UnknownTags.Set(knownPartitionsTag, binary.BigEndian.AppendUint32(nil, uint32(c.KnownPartitions)))
 	}
 	v.Offset, v.LeaderEpoch, v.Metadata, v.CommitTimestamp = c.Offset, c.LeaderEpoch, c.Metadata, c.At
 	return v.AppendTo(nil)
@@ -108,7 +127,7 @@ func Parse(key, value []byte) (e Entry, ok bool, err error) {
 		}
 		e.Commit = &Commit{
 			Offset: v.Offset, LeaderEpoch: v.LeaderEpoch, Metadata: v.Metadata, At: v.CommitTimestamp, TopicID: v.TopicID,
-			Mirrored: IsMirrored(&v),
+			Mirrored: IsMirrored(&v), KnownPartitions: knownPartitions(&v),
 		}
 		return e, true, nil
 	case 2:

@@ -18,8 +18,8 @@ func (n *Node) newCoordinator() *coordinator.Coordinator {
 	}
 	return coordinator.New(coordinator.Options{
 		Topics: n.broker, Logs: n.broker.LedLogs(), Node: n.cfg.NodeID, Now: n.o.Now, InitialPartitions: initial,
-		Logger: n.log.With("part", "groups"),
-		Group:  group.Config{InitialDelay: delay, MinSession: n.cfg.GroupMinSessionTimeout, MaxSession: n.cfg.GroupMaxSessionTimeout},
+		Logger: n.log.With("part", "groups"), StoresKnownPartitions: n.broker.StoresKnownPartitions,
+		Group: group.Config{InitialDelay: delay, MinSession: n.cfg.GroupMinSessionTimeout, MaxSession: n.cfg.GroupMaxSessionTimeout},
 		IsQueue: func(name string) bool {
 			_, exists := n.queues.Lookup(name)
 			return exists

@@ -56,12 +56,13 @@ func TestGroupReadsAddedPartitionsFromTheirBeginning(t *testing.T) {
 	}
 }
 
-func TestGroupFromLatestSkipsInitialPartitionsThatAResetOmits(t *testing.T) {
+func TestGroupFromLatestSkipsOlderPartitionsThatAResetOmits(t *testing.T) {
 	parallel(t)
 	n := Start(t, NoSync())
 	fill(t, n, 2, 1)
+	growTopic(t, n, 4, "old")
 	call(t, n, "PUT /v1/groups/g/offsets", `{"topic":"t","to":"earliest","partitions":[0]}`, jsonType).want(t, 200)
-	newWorker(t, "from", "latest").expectAll(n, 2, "map[0:[0-0]]")
+	newWorker(t, "from", "latest").expectAll(n, 4, "map[0:[0-0 old]]")
 }
 
 func TestLagCountsPartitionsWithoutACommit(t *testing.T) {
@@ -88,4 +89,27 @@ func TestLagCountsPartitionsWithoutACommit(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestLagCountsATopicAfterItsConsumerLeft(t *testing.T) {
+	parallel(t)
+	n := Start(t, NoSync())
+	expectLag := func(partitions, each int) {
+		t.Helper()
+		if g := seeGroup(t, n); int(g.Lag) != partitions*each {
+			t.Errorf("got %+v, want a lag of %d", g, partitions*each)
+		}
+		line := fmt.Sprintf("chronik_group_lag{group=\"g\",partition=\"%d\",topic=\"t\"} %d\n", partitions-1, each)
+		if !strings.Contains(string(call(t, n, "GET /metrics", "").want(t, 200).body), line) {
+			t.Errorf("the metrics lack %s", line)
+		}
+	}
+	fill(t, n, 2, 2)
+	w := newWorker(t, "session_ms", 60_000)
+	w.seated(n, 2)
+	call(t, n, "DELETE /v1/groups/g/members/"+w.member, "").want(t, 204)
+	expectLag(2, 2)
+	call(t, n, "DELETE /v1/topics/t", "").want(t, 204)
+	fill(t, n, 3, 1)
+	expectLag(3, 1)
 }
