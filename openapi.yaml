@@ -739,7 +739,8 @@ paths:
           description: >-
             With `format=value`, the field of each event that becomes the record's key, such as `host` or `user.id`. A
             string gives its text, and any other value its compact JSON. If the field is missing or null, the record
-            has no key. For CSV, the name of a column. Cannot be combined with `key`.
+            has no key, and the summary counts it in `missing_keys`. For CSV, the name of a column, in which a blank cell
+            counts as missing. Cannot be combined with `key`.
           schema: {type: string, minLength: 1, maxLength: 256}
         - name: key
           in: query
@@ -6241,6 +6242,10 @@ components:
           type: integer
           format: int64
           description: The number of records written. Present only in a summary response (`return=minimal`).
+        missing_keys:
+          type: integer
+          format: int64
+          description: The number of records written without a key because they lack the `key_field`. Absent if it is 0.
     BatchResultItem:
       type: object
       description: The position of a stored record or record batch, or the error that it failed with.
@@ -7501,7 +7506,7 @@ components:
           type: [string, 'null']
           description: >-
             The `Content-Type` of requests, of up to 255 bytes.
-            `auto`, the default when push is turned on, sends JSON values as
+            `auto`, the default when push is turned on, sends JSON objects and arrays as
             `application/json` unless the record has a more specific type. `record` sends the record's `content-type`
             header, or `application/octet-stream` without one. A media type such as `application/xml` applies to every
             value. A PUT without this field keeps the current setting.
@@ -7540,7 +7545,7 @@ components:
         has_authorization: {type: boolean}
         header_names: {type: array, items: {type: string}, description: The names of the custom headers. Absent if there are none.}
         value: {type: string, description: '`decoded` if records are sent as JSON. Otherwise absent.'}
-        content_type: {type: string, description: '`auto` or a media type. Absent if the setting is `record`.'}
+        content_type: {type: string, description: '`auto`, `record` or a media type. If it is absent, the setting is `record`.'}
         owner:
           type: string
           description: The user who last changed the queue, and whose permissions and quota apply to push delivery.
