@@ -116,6 +116,7 @@ const (
 	OffsetConflict              ErrorCode = "offset_conflict"
 	OffsetNotAvailable          ErrorCode = "offset_not_available"
 	OffsetTrimmed               ErrorCode = "offset_trimmed"
+	OutcomeLost                 ErrorCode = "outcome_lost"
 	OutcomeUnknown              ErrorCode = "outcome_unknown"
 	PartitionRequired           ErrorCode = "partition_required"
 	PromotionBlocked            ErrorCode = "promotion_blocked"
@@ -325,6 +326,8 @@ func (e ErrorCode) Valid() bool {
 	case OffsetNotAvailable:
 		return true
 	case OffsetTrimmed:
+		return true
+	case OutcomeLost:
 		return true
 	case OutcomeUnknown:
 		return true
@@ -1714,8 +1717,11 @@ type BatchRecord struct {
 // BatchResult defines model for BatchResult.
 type BatchResult struct {
 	// Failed The number of records that failed.
-	Failed  int32             `json:"failed"`
-	Results []BatchResultItem `json:"results"`
+	Failed int32 `json:"failed"`
+
+	// MissingKeys The number of records written without a key because they lack the `key_field`. Absent if it is 0.
+	MissingKeys *int64            `json:"missing_keys,omitempty"`
+	Results     []BatchResultItem `json:"results"`
 
 	// Written The number of records written. Present only in a summary response (`return=minimal`).
 	Written *int64 `json:"written,omitempty"`
@@ -3216,7 +3222,7 @@ type QueuePurged struct {
 type QueuePush struct {
 	Concurrency int32 `json:"concurrency"`
 
-	// ContentType `auto` or a media type. Absent if the setting is `record`.
+	// ContentType `auto`, `record` or a media type. If it is absent, the setting is `record`.
 	ContentType *string `json:"content_type,omitempty"`
 
 	// Error The latest error. Absent unless the endpoint is failing.
@@ -3252,7 +3258,7 @@ type QueuePushSettings struct {
 	// Concurrency Maximum number of requests in flight from each node. Defaults to 16.
 	Concurrency *int32 `json:"concurrency,omitempty"`
 
-	// ContentType The `Content-Type` of requests, of up to 255 bytes. `auto`, the default when push is turned on, sends JSON values as `application/json` unless the record has a more specific type. `record` sends the record's `content-type` header, or `application/octet-stream` without one. A media type such as `application/xml` applies to every value. A PUT without this field keeps the current setting.
+	// ContentType The `Content-Type` of requests, of up to 255 bytes. `auto`, the default when push is turned on, sends JSON objects and arrays as `application/json` unless the record has a more specific type. `record` sends the record's `content-type` header, or `application/octet-stream` without one. A media type such as `application/xml` applies to every value. A PUT without this field keeps the current setting.
 	ContentType *string `json:"content_type,omitempty"`
 
 	// Error Ignored.
@@ -5048,7 +5054,7 @@ type ProduceBatchParams struct {
 	// Format With `value`, each line or array element of the body is a record's value instead of a `BatchRecord`. Lines of `text/plain` are not parsed, but any failed line then fails the request.
 	Format *string `form:"format,omitempty" json:"format,omitempty"`
 
-	// KeyField With `format=value`, the field of each event that becomes the record's key, such as `host` or `user.id`. A string gives its text, and any other value its compact JSON. If the field is missing or null, the record has no key. For CSV, the name of a column. Cannot be combined with `key`.
+	// KeyField With `format=value`, the field of each event that becomes the record's key, such as `host` or `user.id`. A string gives its text, and any other value its compact JSON. If the field is missing or null, the record has no key, and the summary counts it in `missing_keys`. For CSV, the name of a column, in which a blank cell counts as missing. Cannot be combined with `key`.
 	KeyField *string `form:"key_field,omitempty" json:"key_field,omitempty"`
 
 	// Key The key of every record, as text. Applies only to `text/plain`, `text/csv` and `format=value`.
@@ -6778,7 +6784,7 @@ type ClientInterface interface {
 
 	// DeleteKey Delete a key
 	//
-	// Writes a tombstone for the key. A retry with the same `Idempotency-Key` header gets the first result, and leaves a newer value in place. A mirrored topic returns 409 `mirrored_topic`.
+	// Writes a tombstone for the key. A retry with the same `Idempotency-Key` header gets the first result, and leaves a newer value in place. With that header, a key without a value also gets a tombstone, and 404. A mirrored topic returns 409 `mirrored_topic`.
 	//
 	// Corresponds with DELETE /v1/topics/{topic}/keys/{key} (the `DeleteKey` operationId).
 	DeleteKey(ctx context.Context, topic TopicName, key string, params *DeleteKeyParams, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -8416,7 +8422,7 @@ func (c *Client) ListKeys(ctx context.Context, topic TopicName, params *ListKeys
 
 // DeleteKey Delete a key
 //
-// Writes a tombstone for the key. A retry with the same `Idempotency-Key` header gets the first result, and leaves a newer value in place. A mirrored topic returns 409 `mirrored_topic`.
+// Writes a tombstone for the key. A retry with the same `Idempotency-Key` header gets the first result, and leaves a newer value in place. With that header, a key without a value also gets a tombstone, and 404. A mirrored topic returns 409 `mirrored_topic`.
 //
 // Corresponds with DELETE /v1/topics/{topic}/keys/{key} (the `DeleteKey` operationId).
 func (c *Client) DeleteKey(ctx context.Context, topic TopicName, key string, params *DeleteKeyParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -16168,7 +16174,7 @@ type ClientWithResponsesInterface interface {
 
 	// DeleteKeyWithResponse Delete a key
 	//
-	// Writes a tombstone for the key. A retry with the same `Idempotency-Key` header gets the first result, and leaves a newer value in place. A mirrored topic returns 409 `mirrored_topic`.
+	// Writes a tombstone for the key. A retry with the same `Idempotency-Key` header gets the first result, and leaves a newer value in place. With that header, a key without a value also gets a tombstone, and 404. A mirrored topic returns 409 `mirrored_topic`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -28095,7 +28101,7 @@ func (c *ClientWithResponses) ListKeysWithResponse(ctx context.Context, topic To
 
 // DeleteKeyWithResponse Delete a key
 //
-// Writes a tombstone for the key. A retry with the same `Idempotency-Key` header gets the first result, and leaves a newer value in place. A mirrored topic returns 409 `mirrored_topic`.
+// Writes a tombstone for the key. A retry with the same `Idempotency-Key` header gets the first result, and leaves a newer value in place. With that header, a key without a value also gets a tombstone, and 404. A mirrored topic returns 409 `mirrored_topic`.
 //
 // Returns a wrapper object for the known response body format(s).
 //

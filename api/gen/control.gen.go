@@ -98,6 +98,7 @@ const (
 	OffsetConflict              ErrorCode = "offset_conflict"
 	OffsetNotAvailable          ErrorCode = "offset_not_available"
 	OffsetTrimmed               ErrorCode = "offset_trimmed"
+	OutcomeLost                 ErrorCode = "outcome_lost"
 	OutcomeUnknown              ErrorCode = "outcome_unknown"
 	PartitionRequired           ErrorCode = "partition_required"
 	PromotionBlocked            ErrorCode = "promotion_blocked"
@@ -307,6 +308,8 @@ func (e ErrorCode) Valid() bool {
 	case OffsetNotAvailable:
 		return true
 	case OffsetTrimmed:
+		return true
+	case OutcomeLost:
 		return true
 	case OutcomeUnknown:
 		return true

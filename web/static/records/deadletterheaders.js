@@ -16,9 +16,10 @@ const headerValue = (/** @type {API.Record} */ record, /** @type {string} */ nam
 
 const queuePrefix = 'chronik-dead-';
 
-// queueOf returns the queue's name, which is escaped if any of the queue's headers is not printable ASCII.
+// queueOf returns the queue's name, which a node with --ascii-headers may have escaped.
 function queueOf(/** @type {API.Header[]} */ headers) {
-  const [name, encoding] = ['queue', 'encoding'].map((end) => headers.findLast((h) => h.name === queuePrefix + end)?.value);
+  const [name, encoding] = ['queue', 'encoding']
+    .map((end) => headers.findLast((h) => h.name === queuePrefix + end)?.value);
   try {
     return name && encoding === 'json' ? String(JSON.parse(`"${name}"`)) : name;
   } catch {

@@ -236,7 +236,7 @@ class QueuePush(TypedDict):
     """
     content_type: NotRequired[str]
     """
-    `auto` or a media type. Absent if the setting is `record`.
+    `auto`, `record` or a media type. If it is absent, the setting is `record`.
     """
     owner: NotRequired[str]
     """
@@ -287,7 +287,7 @@ class QueuePushSettings(TypedDict):
     """
     content_type: NotRequired[str | None]
     """
-    The `Content-Type` of requests, of up to 255 bytes. `auto`, the default when push is turned on, sends JSON values as `application/json` unless the record has a more specific type. `record` sends the record's `content-type` header, or `application/octet-stream` without one. A media type such as `application/xml` applies to every value. A PUT without this field keeps the current setting.
+    The `Content-Type` of requests, of up to 255 bytes. `auto`, the default when push is turned on, sends JSON objects and arrays as `application/json` unless the record has a more specific type. `record` sends the record's `content-type` header, or `application/octet-stream` without one. A media type such as `application/xml` applies to every value. A PUT without this field keeps the current setting.
     """
     headers: NotRequired[dict[str, Any] | None]
     """
