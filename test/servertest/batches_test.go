@@ -20,7 +20,7 @@ type lineResult struct {
 }
 
 // stream sends lines for topic t to a node as one NDJSON request; before is called before
-// each. The results are in the order of the lines.
+// each. The results are in the order of the lines. Only an aborted response may have fewer.
 func stream(t *testing.T, n *Node, idemKey string, lines []string, before func(i int)) []lineResult {
 	t.Helper()
 	body, w := io.Pipe()
@@ -35,8 +35,12 @@ func stream(t *testing.T, n *Node, idemKey string, lines []string, before func(i
 	var group sync.WaitGroup
 	defer group.Wait()
 	defer body.CloseWithError(errors.New("the test is over"))
+	began := make(chan struct{})
 	group.Go(func() {
 		for i, line := range lines {
+			if i == 1 { // so that the response begins before any fault
+				<-began
+			}
 			before(i)
 			if _, err := io.WriteString(w, line+"\n"); err != nil {
 				return
@@ -45,6 +49,7 @@ func stream(t *testing.T, n *Node, idemKey string, lines []string, before func(i
 		_ = w.Close()
 	})
 	resp, err := n.Client.Do(req)
+	close(began)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,14 +58,16 @@ func stream(t *testing.T, n *Node, idemKey string, lines []string, before func(i
 		t.Fatal(resp.Status)
 	}
 	var results []lineResult
-	for in := bufio.NewScanner(resp.Body); in.Scan(); {
+	in := bufio.NewScanner(resp.Body)
+	for in.Scan() {
 		var r lineResult
 		if err := json.Unmarshal(in.Bytes(), &r); err != nil {
 			t.Fatalf("%s: %v", in.Bytes(), err)
 		}
 		results = append(results, r)
 	}
-	if len(results) != len(lines) {
+	aborted := in.Err() != nil && len(results) > 0 && results[len(results)-1].Error != nil
+	if len(results) != len(lines) && !aborted {
 		t.Fatalf("%d results for %d lines", len(results), len(lines))
 	}
 	return results
@@ -68,7 +75,7 @@ func stream(t *testing.T, n *Node, idemKey string, lines []string, before func(i
 
 // A stream of lines through a front node, in full flight, goes on with the next
 // leader. When the last one hands over, every line is written once; when it
-// dies, nobody knows of those on the way, and of no others, unless the lines
+// dies, those in flight have an unknown outcome and end the stream, unless the lines
 // have a key. The order of a partition's lines is kept in any case.
 func TestClusterLinesThroughFailover(t *testing.T) {
 	parallel(t)
@@ -107,7 +114,7 @@ func TestClusterLinesThroughFailover(t *testing.T) {
 // checkLines holds what was said of lines against the log.
 func checkLines(t *testing.T, n *Node, results []lineResult, doubts bool) {
 	t.Helper()
-	unknown := 0
+	unknown, failed := 0, [2]bool{}
 	said := make([]map[string]int64, 2) // offset of each value; -1: nobody knows
 	for p := range said {
 		said[p] = map[string]int64{}
@@ -115,11 +122,14 @@ func checkLines(t *testing.T, n *Node, results []lineResult, doubts bool) {
 	for i, r := range results {
 		value, p := fmt.Sprintf("r%04d", i), i%2
 		switch {
+		case r.Error == nil && failed[p]:
+			t.Fatalf("line %d was stored after a failure in its partition", i)
 		case r.Error == nil:
 			said[p][value] = r.Offset
 		case doubts && r.Error.Outcome == "unknown":
-			said[p][value] = -1
+			said[p][value], failed[p] = -1, true
 			unknown++
+		case unknown > 0 && r.Error.Outcome == "not_applied": // must not be in the log
 		default:
 			t.Fatalf("line %d: %+v", i, *r.Error)
 		}
