@@ -15,6 +15,9 @@ import (
 // partition is new to a started group unless it has an offset or a marker, or is among the KnownPartitions of a commit.
 // Without that evidence, as in the commits of older releases, records are replayed rather than skipped.
 
+// RestoredStart is the KnownPartitions of a restored offset: every added partition may be new to its group.
+const RestoredStart = -1
+
 // startMetadata distinguishes a start marker from a client's commit of offset -1.
 const startMetadata = "chronik-start"
 
@@ -134,7 +137,7 @@ func (s *shard) setKnownPartitions(e *entry, offsets map[group.TopicPartition]gr
 	allowed := s.c.o.StoresKnownPartitions
 	counts := map[[16]byte]int32{}
 	for tp, o := range offsets {
-		if o.Mirrored { // the group started in another cluster, at an unknown time
+		if o.Mirrored || o.KnownPartitions == RestoredStart { // the group started elsewhere, at an unknown time
 			continue
 		}
 		known, seen := counts[o.TopicID]

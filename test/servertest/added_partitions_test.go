@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -53,6 +54,22 @@ func TestGroupReadsAddedPartitionsFromTheirBeginning(t *testing.T) {
 	growTopic(t, n, 4, "new")
 	for _, w := range workers {
 		w.expectAll(n, 4, "map[0:[new] 1:[new] 2:[new] 3:[new]]")
+	}
+}
+
+func TestRestoredGroupReadsAddedPartitions(t *testing.T) {
+	parallel(t)
+	store := "file://" + TempDir(t)
+	n := Start(t, withStore(store, 0, time.Hour))
+	fill(t, n, 1, 1)
+	call(t, n, "PUT /v1/groups/g/offsets", `{"topic":"t","to":"latest"}`, jsonType).want(t, 200)
+	growTopic(t, n, 3, "new")
+	createPoint(t, n)
+	restored := restorePoint(t, store, backup.Options{})
+	call(t, n, "DELETE /v1/topics/t", "").want(t, 204)
+	restoreTopic(t, n, "t", `{"groups":true}`)
+	for _, n := range []*Node{restored, n} {
+		newWorker(t, "from", "latest").expectAll(n, 3, "map[0:[new] 1:[new] 2:[new]]")
 	}
 }
 
