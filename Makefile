@@ -50,7 +50,8 @@ cluster-stop: ## stop the three nodes
 	@./deploy/cluster down
 
 # Packages that only "make test-long" tests completely, and the tests of test/servertest that "make test" runs too.
-LONG_ONLY  := ./test/servertest ./server/chronik ./server/client ./api/client ./test/servertest/internal/model
+MODEL      := ./test/servertest/internal/model
+LONG_ONLY  := ./test/servertest ./server/chronik ./server/client ./api/client $(MODEL)
 CORE_TESTS := ^Test(Cluster|DefaultReplicationFactor|Reference)
 
 # The longest packages start first. test/chaos, test/sdk and kafka/compat have their own targets.
@@ -68,8 +69,10 @@ test: ## run unit tests and tests of whole nodes (needs only Go)
 LONG = $(sort $(patsubst %/,./%,$(dir $(shell \
 	grep -rl --include='*_test.go' -e 'chronik/test/long"' -e 'jsontest.Fuzz' api kafka raft server storage test web))))
 
+# The model runs alone: its six nodes drop a follower after 700 ms, which they miss on a share of one processor.
 test-long: ## test all cluster scenarios, the command line, the Go clients, and all that "make test" skips or shortens
-	CHRONIK_TEST_LONG=1 $(TEST) $(WAITING) $(LONG_ONLY) $(LONG)
+	CHRONIK_TEST_LONG=1 $(TEST) $(WAITING) $(filter-out $(MODEL),$(LONG_ONLY) $(LONG))
+	CHRONIK_TEST_LONG=1 $(TEST) $(MODEL)
 
 test-docs: ## run the commands of the runbooks and operations guides against real processes (needs curl, jq, kcat, openssl, ss)
 	CHRONIK_TEST_DOCS=1 $(TEST) -count=1 -parallel 4 -run '^Test(Runbook|SecurityPage|OperationsPages)$$' ./server/chronik
