@@ -245,7 +245,7 @@ func TestWebhookHistoryAwaitsTheUpgrade(t *testing.T) {
 	e := newPushEndpoint(t).listen()
 	c := StartCluster(t, 3, pushAllow(e.addr))
 	create(t, c.Nodes[0], `{"name":"t","partitions":1,"replication_factor":3}`)
-	pushCreate(t, c.Nodes[0], e, "", "")
+	pushCreate(t, c.Nodes[0], e, "", `"content_type":"record",`) // the only one that version 6 has
 	// The next controller has not heard which version the stopped one reads, so it leaves the version at 6.
 	old := slices.IndexFunc(c.Nodes, func(n *Node) bool { return n.Node().MetadataStatus().Controller() })
 	n := c.Nodes[(old+1)%3]
