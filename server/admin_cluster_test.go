@@ -27,13 +27,14 @@ func newMembers(t *testing.T, n int) (*Broker, *soleMeta) {
 	t.Helper()
 	b := newBroker(t, nil)
 	m := b.meta.Metadata.(*soleMeta)
-	m.voters = []NodeID{1}
+	voters := []NodeID{1}
 	for id := 2; id <= n; id++ {
-		m.voters = append(m.voters, NodeID(id))
+		voters = append(voters, NodeID(id))
 		command(t, b, &meta.RegisterBroker{
 			ID: NodeID(id), Incarnation: meta.ID{byte(id)}, Directory: meta.ID{byte(id)}, Peer: fmt.Sprint("peer:", id),
 		})
 	}
+	m.setVoters(voters...)
 	return b, m
 }
 
@@ -112,7 +113,7 @@ func TestDrainAndRemove(t *testing.T) {
 	if err := b.RemoveNode(t.Context(), 2); err != nil || !cmp.Equal(m.removed, []NodeID{2, 2}) {
 		t.Errorf("a removal that failed half-way: %v, removed %v", err, m.removed)
 	}
-	m.voters = []NodeID{1, 3, 4}
+	m.setVoters(1, 3, 4)
 	if err := b.RemoveNode(t.Context(), 2); !errors.Is(err, ErrUnknownNode) {
 		t.Errorf("a removed node: %v", err)
 	}
@@ -242,13 +243,13 @@ func TestReassign(t *testing.T) {
 func TestMoveController(t *testing.T) {
 	b, m := newMembers(t, 3)
 	command(t, b, &meta.FenceBroker{ID: 3})
-	m.voters = []NodeID{1, 3}
+	m.setVoters(1, 3)
 	for id, want := range map[NodeID]error{2: ErrNodeState, 3: ErrNodeState, 9: ErrUnknownNode} {
 		if err := b.MoveController(t.Context(), id); !errors.Is(err, want) || m.controller != 0 {
 			t.Errorf("node %d: %v", id, err)
 		}
 	}
-	m.voters = []NodeID{1, 2}
+	m.setVoters(1, 2)
 	if err := b.MoveController(t.Context(), 2); err != nil || m.controller != 2 {
 		t.Errorf("%d, %v", m.controller, err)
 	}

@@ -61,6 +61,13 @@ func (m *soleMeta) Status() raft.Status {
 	return raft.Status{Term: 1, Commit: m.index, Applied: m.index, LastIndex: m.index, Leader: 1, Voters: m.voters}
 }
 
+// setVoters takes the lock because the broker's goroutines call Status.
+func (m *soleMeta) setVoters(voters ...NodeID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.voters = voters
+}
+
 func (m *soleMeta) Quorum(context.Context) (raft.Quorum, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
