@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chroniklog/chronik/storage/record"
@@ -133,41 +134,44 @@ func syncErrorIsFatal(t *testing.T, cause error) {
 func TestNoSpaceForSegments(t *testing.T) {
 	for _, direct := range []int64{-1, 1} {
 		t.Run(fmt.Sprint("direct=", direct), func(t *testing.T) {
-			x := newFaulty(t, func(o *Options) { o.DirectBytes = direct })
-			rule := x.ft.Add(vfs.Rule{Op: vfs.OpWrite, Glob: "1/*.seg", Err: syscall.ENOSPC, Short: 100})
-			for i := range 20 {
-				x.add(rec(1, "", value(i, 3000)))
-			}
-			done := make(chan error, 1)
-			go func() { done <- x.s.Checkpoint(context.Background()) }()
-			<-rule.Entered()
-			if err := <-done; !errors.Is(err, syscall.ENOSPC) {
-				t.Fatalf("checkpoint: %v", err)
-			}
-			if !x.s.DiskFull() {
-				t.Fatal("the disk is not said to be full")
-			}
-			if err := x.s.Reserve(context.Background(), 1); !errors.Is(err, ErrDiskFull) {
-				t.Fatalf("reserve: %v", err)
-			}
-			sameBatches(t, "while full", readAll(t, x.l), x.f.model)
-			x.ft.Clear()
-			x.ck.pass(time.Second) // so that DiskFull checks the space again
-			if x.s.DiskFull() {
-				t.Fatal("the disk is still said to be full")
-			}
-			x.checkpoint()
-			if x.s.unwritten.Load() != 0 {
-				t.Fatalf("%d bytes are not written", x.s.unwritten.Load())
-			}
-			model := x.f.model
-			x.kit.o.FS = nil
-			x.o.FS = x.fs
-			disk := x.fs.CrashLosingAll()
-			x.s.Abort()
-			x.fs = disk
-			x.open(Config{SegmentBytes: 64 << 10})
-			sameBatches(t, "after a crash", readAll(t, x.l), model)
+			synctest.Test(t, func(t *testing.T) {
+				x := newFaulty(t, func(o *Options) { o.DirectBytes = direct })
+				rule := x.ft.Add(vfs.Rule{Op: vfs.OpWrite, Glob: "1/*.seg", Err: syscall.ENOSPC, Short: 100})
+				for i := range 20 {
+					x.add(rec(1, "", value(i, 3000)))
+				}
+				done := make(chan error, 1)
+				go func() { done <- x.s.Checkpoint(context.Background()) }()
+				<-rule.Entered()
+				if err := <-done; !errors.Is(err, syscall.ENOSPC) {
+					t.Fatalf("checkpoint: %v", err)
+				}
+				if !x.s.DiskFull() {
+					t.Fatal("the disk is not said to be full")
+				}
+				if err := x.s.Reserve(context.Background(), 1); !errors.Is(err, ErrDiskFull) {
+					t.Fatalf("reserve: %v", err)
+				}
+				sameBatches(t, "while full", readAll(t, x.l), x.f.model)
+				synctest.Wait() // The writer marks the disk as full once more before it pauses.
+				x.ft.Clear()
+				x.ck.pass(time.Second) // so that DiskFull checks the space again
+				if x.s.DiskFull() {
+					t.Fatal("the disk is still said to be full")
+				}
+				x.checkpoint()
+				if x.s.unwritten.Load() != 0 {
+					t.Fatalf("%d bytes are not written", x.s.unwritten.Load())
+				}
+				model := x.f.model
+				x.kit.o.FS = nil
+				x.o.FS = x.fs
+				disk := x.fs.CrashLosingAll()
+				x.s.Abort()
+				x.fs = disk
+				x.open(Config{SegmentBytes: 64 << 10})
+				sameBatches(t, "after a crash", readAll(t, x.l), model)
+			})
 		})
 	}
 }
