@@ -51,6 +51,7 @@ func TestFollowReadsAddedPartitionsFromTheirBeginning(t *testing.T) {
 // blockedOutput is a pipe whose reader is slow.
 type blockedOutput struct {
 	lockedBuffer
+	flags string // of the command that writes to it
 	until <-chan struct{}
 }
 
@@ -67,7 +68,7 @@ func TestFollowReportsARecreatedTopic(t *testing.T) {
 	defer resume()
 	outputs := map[*blockedOutput]*lockedBuffer{}
 	for _, flags := range []string{"", "-p 0", "-p 0 --from -1 --where true", "--from -1 --decode"} {
-		out := &blockedOutput{until: blocked.Done()}
+		out := &blockedOutput{flags: flags, until: blocked.Done()}
 		outputs[out] = startConsume(t, flags, out)
 		out.awaitText(t, "old")
 	}
@@ -75,7 +76,12 @@ func TestFollowReportsARecreatedTopic(t *testing.T) {
 	must(t, "new\nnew\n", "produce", "t")
 	resume()
 	for out, stderr := range outputs {
-		stderr.awaitText(t, "topic t was deleted and re-created")
+		wait.UntilState(t, "consume has failed", func() (bool, any) {
+			// Without -p, the periodic check for added partitions may run while the topic does not exist.
+			text := stderr.String()
+			missing := !strings.Contains(out.flags, "-p") && strings.Contains(text, "unknown topic")
+			return missing || strings.Contains(text, "topic t was deleted and re-created"), text
+		})
 		if got := out.String(); got != "old\n" {
 			t.Errorf("printed %q", got)
 		}

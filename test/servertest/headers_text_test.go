@@ -24,6 +24,9 @@ func TestAddedHeadersCanBePrintableASCII(t *testing.T) { testAddedHeaders(t, tru
 func testAddedHeaders(t *testing.T, ascii bool) {
 	parallel(t)
 	c := StartCluster(t, 3, Unchecked(), NoSync(), WithConfig(func(c *config.Config) { c.ASCIIHeaders = ascii }))
+	for _, n := range c.Nodes {
+		wait.Until(t, "the cluster agrees on its version", n.Broker.StoresKnownPartitions)
+	}
 	n := c.Nodes[0]
 	create(t, n, `{"name":"t","partitions":1}`)
 	for i, via := range c.Nodes {
