@@ -20,10 +20,11 @@ const offsetsTopic = "__consumer_offsets"
 // offsetRecord is a committed offset in the groups' log, or its deletion.
 type offsetRecord struct {
 	client.GroupOffset
-	group   string
-	topicID [16]byte // zero in older records
-	deleted bool
-	at      int64 // offset of the record
+	group    string
+	topicID  [16]byte // zero in older records
+	deleted  bool
+	hasEpoch bool  // only Kafka consumers commit a leader epoch
+	at       int64 // offset of the record
 }
 
 type offsetKey struct {
@@ -57,7 +58,7 @@ func eachOffset(batch []byte, fn func(*offsetRecord)) error {
 				TopicPartition: client.TopicPartition{Topic: key.Topic, Partition: key.Partition},
 				Offset:         value.Offset, Metadata: value.Metadata, Mirrored: group.IsMirrored(&value),
 			},
-			group: key.Group, topicID: value.TopicID, deleted: r.Value == nil, at: r.Offset,
+			group: key.Group, topicID: value.TopicID, deleted: r.Value == nil, hasEpoch: value.LeaderEpoch >= 0, at: r.Offset,
 		})
 	}
 	return reader.Err()
@@ -124,7 +125,7 @@ func (t *taking) groups(lost *losses) (list []Group, err error) {
 	if topic == nil {
 		return nil, nil
 	}
-	groups := map[string][]client.GroupOffset{}
+	groups, recreated := map[string][]client.GroupOffset{}, map[string][]string{}
 	for _, l := range topic.logs {
 		log := offsetsLog{
 			point: l.pinnedAt, offsets: map[offsetKey]*offsetRecord{}, undecided: map[int64][]*offsetRecord{},
@@ -135,10 +136,18 @@ func (t *taking) groups(lost *losses) (list []Group, err error) {
 		}
 		for _, o := range log.offsets {
 			of := t.byName[o.Topic]
-			if !o.deleted && o.Offset >= 0 && (o.topicID == [16]byte{} || of != nil && of.ID == uuidText(o.topicID)) {
+			current := o.topicID == [16]byte{} || of != nil && of.ID == uuidText(o.topicID)
+			switch {
+			case o.deleted:
+			case current && o.Offset >= 0:
 				groups[o.group] = append(groups[o.group], o.GroupOffset)
+			case !current && of != nil && !o.hasEpoch && !o.Mirrored:
+				recreated[o.group] = append(recreated[o.group], o.Topic)
 			}
 		}
+	}
+	for name, topics := range recreated {
+		groups[name] = t.startRecreated(groups[name], topics)
 	}
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		slices.SortFunc(groups[name], func(a, b client.GroupOffset) int {
@@ -147,4 +156,22 @@ func (t *taking) groups(lost *losses) (list []Group, err error) {
 		list = append(list, Group{Group: name, Offsets: groups[name]})
 	}
 	return list, nil
+}
+
+// startRecreated adds offset 0 for the partitions of re-created topics that have none. The coordinator would do that
+// at the group's next poll, but it needs the offsets of the deleted topics, which cannot be restored.
+func (t *taking) startRecreated(offsets []client.GroupOffset, topics []string) []client.GroupOffset {
+	started := map[client.TopicPartition]bool{}
+	for _, o := range offsets {
+		started[o.TopicPartition] = true
+	}
+	slices.Sort(topics)
+	for _, name := range slices.Compact(topics) {
+		for p := range t.byName[name].Partitions {
+			if tp := (client.TopicPartition{Topic: name, Partition: p}); !started[tp] {
+				offsets = append(offsets, client.GroupOffset{TopicPartition: tp})
+			}
+		}
+	}
+	return offsets
 }

@@ -160,7 +160,7 @@ func (l *logTaking) repeat(previous *previousPoint) (found bool, err error) {
 	return true, l.finish(err)
 }
 
-// previousGroups omits the offsets in topics that have been deleted or recreated.
+// previousGroups omits the offsets in deleted topics, and starts re-created ones at their beginning.
 func (t *taking) previousGroups(previous *previousPoint, partition int32) (groups []Group) {
 	same := map[string]bool{}
 	for _, old := range previous.manifest.Cluster.Topics {
@@ -171,11 +171,15 @@ func (t *taking) previousGroups(previous *previousPoint, partition int32) (group
 			continue
 		}
 		g := Group{Group: old.Group}
+		var recreated []string
 		for _, o := range old.Offsets {
 			if same[o.Topic] {
 				g.Offsets = append(g.Offsets, o)
+			} else if t.byName[o.Topic] != nil && !o.Mirrored {
+				recreated = append(recreated, o.Topic)
 			}
 		}
+		g.Offsets = t.startRecreated(g.Offsets, recreated)
 		groups = append(groups, g)
 	}
 	return groups

@@ -1,0 +1,34 @@
+package backup
+
+import (
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/chroniklog/chronik/server/client"
+)
+
+// oneCoordinator is a cluster whose groups are all in partition 0.
+type oneCoordinator struct{ pointCluster }
+
+func (oneCoordinator) GroupPartition(string, int32) int32 { return 0 }
+
+func TestPreviousGroupsStartRecreatedTopics(t *testing.T) {
+	at := func(topic string, p int32, offset int64) client.GroupOffset {
+		return client.GroupOffset{TopicPartition: client.TopicPartition{Topic: topic, Partition: p}, Offset: offset}
+	}
+	now := &taking{point: &pointTaking{cluster: oneCoordinator{}}, byName: map[string]*topicTaking{
+		offsetsTopic: {},
+		"kept":       {TopicBackup: client.TopicBackup{ID: "1", Partitions: 2}},
+		"recreated":  {TopicBackup: client.TopicBackup{ID: "4", Partitions: 2}},
+	}}
+	var previous previousPoint
+	previous.manifest.Cluster.Topics = []client.TopicBackup{{Name: "kept", ID: "1"}, {Name: "deleted", ID: "2"}, {Name: "recreated", ID: "3"}}
+	previous.manifest.Groups = []Group{{Group: "g", Offsets: []client.GroupOffset{
+		at("deleted", 0, 5), at("kept", 0, 6), at("recreated", 0, 7), at("recreated", 2, 8),
+	}}}
+	want := []Group{{Group: "g", Offsets: []client.GroupOffset{at("kept", 0, 6), at("recreated", 0, 0), at("recreated", 1, 0)}}}
+	if diff := cmp.Diff(want, now.previousGroups(&previous, 0)); diff != "" {
+		t.Error(diff)
+	}
+}
