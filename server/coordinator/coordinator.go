@@ -66,6 +66,8 @@ type Options struct {
 	InitialPartitions func(server.TopicID) int32
 	// StoresKnownPartitions reports whether the cluster may store group.Commit.KnownPartitions. nil means that it may.
 	StoresKnownPartitions func() bool
+	// IsRestoring reports whether a restore may still bring back offsets in a topic. Optional.
+	IsRestoring func(server.TopicID) bool
 }
 
 func (o *Options) setDefaults() {

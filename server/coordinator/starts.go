@@ -15,9 +15,6 @@ import (
 // partition is new to a started group unless it has an offset or a marker, or is among the KnownPartitions of a commit.
 // Without that evidence, as in the commits of older releases, records are replayed rather than skipped.
 
-// RestoredStart is the KnownPartitions of a restored offset: every added partition may be new to its group.
-const RestoredStart = -1
-
 // startMetadata distinguishes a start marker from a client's commit of offset -1.
 const startMetadata = "chronik-start"
 
@@ -75,6 +72,9 @@ func (s *shard) planStarts(e *entry, assigned []Assigned, skipsHistory bool) map
 			}
 		}
 		if !s.hasOffsetIn(e, t) {
+			if s.isRestoring(t) {
+				continue
+			}
 			// Initial partitions never count as added, so one of them is enough to show that the group has started.
 			for p := min(s.initialPartitions(t), t.Partitions) - 1; p < t.Partitions; p++ {
 				store(p, startMarker(t.ID))
@@ -103,6 +103,12 @@ func (s *shard) hasOffsetIn(e *entry, t server.Topic) bool {
 		}
 	}
 	return false
+}
+
+// isRestoring reports whether a group cannot start in a topic yet, because its restored offsets may be older than some
+// partitions.
+func (s *shard) isRestoring(t server.Topic) bool {
+	return s.c.o.IsRestoring != nil && s.c.o.IsRestoring(t.ID)
 }
 
 func (s *shard) initialPartitions(t server.Topic) int32 {
@@ -137,13 +143,13 @@ func (s *shard) setKnownPartitions(e *entry, offsets map[group.TopicPartition]gr
 	allowed := s.c.o.StoresKnownPartitions
 	counts := map[[16]byte]int32{}
 	for tp, o := range offsets {
-		if o.Mirrored || o.KnownPartitions == RestoredStart { // the group started elsewhere, at an unknown time
+		if o.Mirrored { // the group started elsewhere, at an unknown time
 			continue
 		}
 		known, seen := counts[o.TopicID]
 		if !seen {
 			t, err := s.c.o.Topics.TopicByID(o.TopicID)
-			if err == nil && t.Partitions > s.initialPartitions(t) && (allowed == nil || allowed()) {
+			if err == nil && t.Partitions > s.initialPartitions(t) && (allowed == nil || allowed()) && !s.isRestoring(t) {
 				known = t.Partitions
 				if last, ok := s.committed(e, tp); !ok || last.KnownPartitions < known { // most commits need no search
 					known = s.knownPartitions(e, t)

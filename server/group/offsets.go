@@ -29,7 +29,7 @@ type Commit struct {
 	// Mirrored is set if a mirror copied the offset from another cluster. Clients never see it.
 	Mirrored bool `json:",omitempty"`
 	// KnownPartitions is how many partitions of the topic are not new to the group, or 0 if that was not recorded.
-	// The coordinator sets it unless a restore has, and clients never see it.
+	// The coordinator sets it, and clients never see it.
 	KnownPartitions int32 `json:",omitempty"`
 }
 

@@ -17,12 +17,13 @@ func (n *Node) newCoordinator() *coordinator.Coordinator {
 		initial = func(server.TopicID) int32 { return math.MaxInt32 }
 	}
 	metadata, _, _ := n.broker.Internals()
-	// A restored offset is not the start of its group, which may be older than some partitions.
-	storesKnown := func() bool { return n.broker.StoresKnownPartitions() && !metadata.RestoreInProgress() }
 	return coordinator.New(coordinator.Options{
 		Topics: n.broker, Logs: n.broker.LedLogs(), Node: n.cfg.NodeID, Now: n.o.Now, InitialPartitions: initial,
-		Logger: n.log.With("part", "groups"), StoresKnownPartitions: storesKnown,
+		Logger: n.log.With("part", "groups"), StoresKnownPartitions: n.broker.StoresKnownPartitions,
 		Group: group.Config{InitialDelay: delay, MinSession: n.cfg.GroupMinSessionTimeout, MaxSession: n.cfg.GroupMaxSessionTimeout},
+		IsRestoring: func(id server.TopicID) bool {
+			return metadata.RestoreInProgress() || metadata.RestoreState(id).Incomplete()
+		},
 		IsQueue: func(name string) bool {
 			_, exists := n.queues.Lookup(name)
 			return exists

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/backup"
+	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/test/s3test"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -71,6 +73,43 @@ func TestRestoredGroupReadsAddedPartitions(t *testing.T) {
 	for _, n := range []*Node{restored, n} {
 		newWorker(t, "from", "latest").expectAll(n, 3, "map[0:[new] 1:[new] 2:[new]]")
 	}
+}
+
+func TestRestoredGroupReadsARecreatedTopic(t *testing.T) {
+	parallel(t)
+	store := "file://" + TempDir(t)
+	n := Start(t, withStore(store, 0, time.Hour))
+	fill(t, n, 1, 5)
+	call(t, n, "PUT /v1/groups/g/offsets", `{"topic":"t","to":"latest"}`, jsonType).want(t, 200)
+	call(t, n, "DELETE /v1/topics/t", "").want(t, 204)
+	fill(t, n, 3, 2)
+	call(t, n, "DELETE /v1/topics/t/partitions/1/records?before=1", "").want(t, 204)
+	call(t, n, "PUT /v1/groups/g/offsets", `{"topic":"t","to":"latest","partitions":[2]}`, jsonType).want(t, 200)
+	createPoint(t, n)
+	for _, n := range []*Node{n, restorePoint(t, store, backup.Options{})} {
+		newWorker(t, "from", "latest").expectAll(n, 3, "map[0:[0-0 0-1] 1:[1-1]]")
+	}
+}
+
+func TestPollDuringATopicRestoreDoesNotStartItsGroup(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, withStore(s.URL(""), 0, time.Hour))
+	fill(t, n, 1, 1)
+	call(t, n, "PUT /v1/groups/g/offsets", `{"topic":"t","to":"latest"}`, jsonType).want(t, 200)
+	growTopic(t, n, 3, "new")
+	createPoint(t, n)
+	await, resume, _ := holdDownload(t, s, "")
+	startRestore(t, n, "copy", `{"source":"t","groups":true}`)
+	await()
+	w := newWorker(t, "topics", []string{"copy"}, "from", "latest", "session_ms", 60_000)
+	w.member = client.NewMember()
+	wait.Until(t, "a poll fails", func() bool { return w.try(n, 50*time.Millisecond, "").StatusCode == 503 })
+	call(t, n, "DELETE /v1/groups/g/members/"+w.member, "").want(t, 204)
+	resume()
+	awaitRestore(t, n, "copy", "complete")
+	w.member = ""
+	w.expectAll(n, 3, "map[0:[new] 1:[new] 2:[new]]")
 }
 
 func TestGroupFromLatestSkipsOlderPartitionsThatAResetOmits(t *testing.T) {

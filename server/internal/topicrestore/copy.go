@@ -200,7 +200,6 @@ func (c *topicCopy) restoreGroups(ctx context.Context, j *job, groups []backup.G
 		for i, o := range g.Offsets {
 			offsets[i].TopicPartition = group.TopicPartition{Topic: j.Topic, Partition: o.Partition}
 			offsets[i].Commit = group.Commit{Offset: o.Offset, LeaderEpoch: -1, Metadata: o.Metadata, TopicID: c.id}
-			offsets[i].KnownPartitions = coordinator.RestoredStart
 		}
 		if slices.ContainsFunc(c.o.Queues(), func(q *queue.Queue) bool { return q.Name == g.Group }) {
 			j.warnf("the offsets of group %q were not restored, because a queue now has its name", g.Group)
