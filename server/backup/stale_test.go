@@ -6,6 +6,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
 // oneCoordinator is a cluster whose groups are all in partition 0.
@@ -30,5 +31,13 @@ func TestPreviousGroupsStartRecreatedTopics(t *testing.T) {
 	want := []Group{{Group: "g", Offsets: []client.GroupOffset{at("kept", 0, 6), at("recreated", 0, 0), at("recreated", 1, 0)}}}
 	if diff := cmp.Diff(want, now.previousGroups(&previous, 0)); diff != "" {
 		t.Error(diff)
+	}
+}
+
+func TestMirrorMayReplaceTheStartOfARecreatedTopic(t *testing.T) {
+	topic := client.TopicBackup{Partitions: 1, Configs: map[string]string{topicconfig.Mirror: "m"}}
+	now := &taking{byName: map[string]*topicTaking{"t": {TopicBackup: topic}}}
+	if got := now.startRecreated(nil, []string{"t"}); len(got) != 1 || !got[0].Mirrored {
+		t.Errorf("the offsets are %+v, want one that is mirrored", got)
 	}
 }
