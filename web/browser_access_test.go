@@ -322,6 +322,7 @@ func (s *secured) little() {
 // fits is checkLayout, and also requires room for the user's name.
 func (s *secured) fits(name string, width int64) {
 	s.t.Helper()
+	s.await(`document.querySelector("[data-user]")`) // The identity loads separately from the view.
 	s.checkLayout(name, width)
 	if user := value[int](s.tab, `document.querySelector("[data-user]").clientWidth`); user < 50 {
 		s.t.Errorf("%q on %d: the user's name has %d", name, width, user)
