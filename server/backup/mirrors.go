@@ -11,6 +11,9 @@ import (
 // mirrorSpace has the metadata entries that define mirrors, and those with the state of their topics.
 const mirrorSpace = "mirrors"
 
+// mirrorConfig is the topic config that names the mirror of a read-only topic.
+const mirrorConfig = "chronik.mirror"
+
 func isMirror(e *client.EntryBackup) bool {
 	return e.Space == mirrorSpace && mirrorspec.IsDefinitionKey(e.Key)
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/group"
-	"github.com/chroniklog/chronik/server/topicconfig"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -169,7 +168,7 @@ func (t *taking) startRecreated(offsets []client.GroupOffset, topics []string) [
 	slices.Sort(topics)
 	for _, name := range slices.Compact(topics) {
 		topic := t.byName[name]
-		mirrored := topic.Configs[topicconfig.Mirror] != "" // a mirror never replaces the offsets of a local group
+		mirrored := topic.Configs[mirrorConfig] != "" // a mirror never replaces the offsets of a local group
 		for p := range topic.Partitions {
 			if tp := (client.TopicPartition{Topic: name, Partition: p}); !started[tp] {
 				offsets = append(offsets, client.GroupOffset{TopicPartition: tp, Mirrored: mirrored})
