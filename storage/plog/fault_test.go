@@ -38,6 +38,7 @@ func newFaulty(t *testing.T, change func(*Options)) *faulty {
 		change(&k.o)
 	}
 	k.s = openStore(t, k.o)
+	t.Cleanup(x.ft.Clear) // A blocked call would keep the store of a failed test from closing.
 	k.l = createLog(t, k.s, testID(1), Config{SegmentBytes: 64 << 10})
 	k.f = newFeeder(k.l)
 	return x

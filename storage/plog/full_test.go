@@ -202,6 +202,10 @@ func TestFullJournalEmptiesItself(t *testing.T) {
 			x.add(rec(1, "", "x"))
 			// The journal directory is synced three times: by Open, for the first journal file, and for the spare file.
 			wait.Until(t, "a spare journal file", func() bool { return x.ft.Count(vfs.OpSyncDir, "journal") >= 3 })
+			// The sync is counted when it begins. The writer takes a request only after the spare file is usable.
+			if err := x.s.requestCheckpoint(t.Context(), request{}); err != nil {
+				t.Fatal(err)
+			}
 			full := x.ft.Add(vfs.Rule{Op: vfs.OpCreate, Glob: "journal/*", Block: true, Err: syscall.ENOSPC})
 			for range 30 - 1 { // fill the current and the spare journal file; each append uses one page
 				x.add(rec(1, "", "x"))
