@@ -266,7 +266,7 @@ jaeger-test: build ## check a record's span tree through Jaeger's query API
 sim: ## run the simulator for SIM_TIME (24h), starting at seed SIM_FROM; SIM_SEED=n replays one seed
 	@if [ -n "$$SIM_SEED" ]; then $(TEST) -count=1 -v -run '^TestSeed$$' ./test/sim; else \
 	SIM_SEEDS=$${SIM_SEEDS:-2000} SIM_TIME=$${SIM_TIME:-24h} $(TEST) -p 1 -count=1 -timeout 25h -v -run '^Test(Seeds|Mutants|Simulated.*)$$' \
-	./server/internal/uploader ./test/sim; fi
+	./server/internal/backup/uploader ./test/sim; fi
 
 model: ## check all features under faults against a model for MODEL_TIME (5m); MODEL_SEED=n replays one seed
 	@if [ -n "$$MODEL_SEED" ]; then $(TEST) -count=1 -v -run '^TestSeed$$' ./test/servertest/internal/model; else \

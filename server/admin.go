@@ -5,12 +5,12 @@ import (
 
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
-	"github.com/chroniklog/chronik/server/internal/entries"
-	"github.com/chroniklog/chronik/server/internal/format"
-	"github.com/chroniklog/chronik/server/internal/hosted"
-	"github.com/chroniklog/chronik/server/internal/metalog"
-	"github.com/chroniklog/chronik/server/internal/restore"
-	"github.com/chroniklog/chronik/server/internal/topicadmin"
+	"github.com/chroniklog/chronik/server/internal/backup/restore"
+	"github.com/chroniklog/chronik/server/internal/broker/hosted"
+	"github.com/chroniklog/chronik/server/internal/broker/topicadmin"
+	"github.com/chroniklog/chronik/server/internal/metadata/entries"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/plog"
 )

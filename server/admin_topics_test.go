@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/broker/topicadmin"
 	"github.com/chroniklog/chronik/server/internal/domain"
-	"github.com/chroniklog/chronik/server/internal/topicadmin"
 	"github.com/chroniklog/chronik/server/partition"
 )
 

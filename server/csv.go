@@ -3,7 +3,7 @@ package server
 import (
 	"io"
 
-	"github.com/chroniklog/chronik/server/internal/csvjson"
+	"github.com/chroniklog/chronik/server/internal/base/csvjson"
 )
 
 // The HTTP API reads CSV with the same code as the command line.

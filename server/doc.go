@@ -29,20 +29,20 @@
 // # Parts of the broker
 //
 //	internal/domain        options, arguments, results and errors
-//	internal/metalog       proposes metadata commands, and waits for their effect
-//	internal/nodes         this node's registration; addresses, racks and configs of all nodes
-//	internal/topicmeta     a topic's former layouts, compaction and config origins
-//	internal/hosted        the cache of topics; this node's replicas: roles, ISR, log checks, metrics
-//	internal/topicadmin    creates, alters, grows and deletes topics
-//	internal/clusteradmin  describes the cluster, drains nodes, reassigns partitions, elects leaders
-//	internal/spreader      moves replicas to spread them across racks and nodes
-//	internal/restore       the node's side of package backup
-//	internal/entries       the metadata entries of queues, schedules and the schema registry
-//	internal/producerids   allocates producer ids, and maps producer names to them
-//	internal/requestlog    remembers administrative requests that have an Idempotency-Key
-//	internal/watch         notifies a partition's readers of changes, and shares their reads
-//	internal/confirm       shares one leadership check between concurrent requests
-//	internal/wake          wakes a goroutine without blocking, and waits for that
+//	internal/metadata/metalog       proposes metadata commands, and waits for their effect
+//	internal/broker/nodes         this node's registration; addresses, racks and configs of all nodes
+//	internal/broker/topicmeta     a topic's former layouts, compaction and config origins
+//	internal/broker/hosted        the cache of topics; this node's replicas: roles, ISR, log checks, metrics
+//	internal/broker/topicadmin    creates, alters, grows and deletes topics
+//	internal/broker/clusteradmin  describes the cluster, drains nodes, reassigns partitions, elects leaders
+//	internal/broker/spreader      moves replicas to spread them across racks and nodes
+//	internal/backup/restore       the node's side of package backup
+//	internal/metadata/entries       the metadata entries of queues, schedules and the schema registry
+//	internal/broker/producerids   allocates producer ids, and maps producer names to them
+//	internal/metadata/requestlog    remembers administrative requests that have an Idempotency-Key
+//	internal/broker/watch         notifies a partition's readers of changes, and shares their reads
+//	internal/broker/confirm       shares one leadership check between concurrent requests
+//	internal/base/wake          wakes a goroutine without blocking, and waits for that
 //
 // # State machines and their runtimes
 //
@@ -54,8 +54,8 @@
 //	group               coordinator        consumer groups
 //	txn                 transactions       transactions
 //	auth                security           users, tokens, ACLs and quotas
-//	internal/election   internal/hosted    which replica's log may lead
-//	internal/spread     internal/spreader  which replicas move to other racks and nodes
+//	internal/broker/election   internal/broker/hosted    which replica's log may lead
+//	internal/broker/spread     internal/broker/spreader  which replicas move to other racks and nodes
 //
 // The metadata follows the same pattern outside this folder: raft runs raft/meta.
 //
@@ -83,9 +83,9 @@
 //	peer                 RPC between nodes
 //	forward              requests to a partition's leader
 //	replication          batches from leaders to followers
-//	internal/retry       the retry loop and the cancelable sleep
-//	internal/wireerr     carries an error to another node
-//	internal/format      which stored formats the cluster's agreed version allows
+//	internal/base/retry       the retry loop and the cancelable sleep
+//	internal/base/wireerr     carries an error to another node
+//	internal/metadata/format      which stored formats the cluster's agreed version allows
 //
 // Work queues:
 //
@@ -103,8 +103,8 @@
 // Schedules:
 //
 //	internal/schedule      definitions, and the writes at their due times on the controller
-//	internal/schedulespec  arguments, results and errors
-//	internal/timetable     the pure rules: cron expressions, missed times and the state of runs
+//	internal/schedule/schedulespec  arguments, results and errors
+//	internal/schedule/timetable     the pure rules: cron expressions, missed times and the state of runs
 //
 // The schema registry:
 //
@@ -114,11 +114,11 @@
 //	schema/internal/avro        Avro
 //	schema/internal/protobuf    Protobuf
 //	schema/internal/jsonschema  JSON Schema
-//	internal/schemacopy         reads another registry, and plans how to copy it
+//	internal/mirror/schemacopy         reads another registry, and plans how to copy it
 //
 // Mirrors:
 //
-//	internal/mirrorspec         settings, status and errors
+//	internal/mirror/mirrorspec         settings, status and errors
 //	internal/mirror             requests, assignments, the synchronization of topics, and promotions
 //	internal/mirror/catalog     the metadata entries
 //	internal/mirror/source      connections and requests to the source
@@ -133,39 +133,39 @@
 //
 //	shard                stores a coordinator's state in an internal topic
 //	internal/route       sends a request to its key's coordinator, and retries it
-//	internal/allowlist   the hosts and addresses that webhooks and mirrors may use
+//	internal/egress/allowlist   the hosts and addresses that webhooks and mirrors may use
 //	internal/egress      connects to those addresses
-//	internal/outcome     tracks whether a failed request may have changed anything
+//	internal/base/outcome     tracks whether a failed request may have changed anything
 //
 // Topics and reads:
 //
 //	topicconfig          names, ranges and defaults of topic configs
 //	search               evaluates the key= and where= filters
-//	internal/timeblocks  caches timestamps for lookups by time
+//	internal/broker/timeblocks  caches timestamps for lookups by time
 //
 // User input:
 //
 //	jsonscan             scans the JSON of record bodies and searches
 //	when                 parses times
-//	internal/duration    parses durations with days and weeks
-//	internal/suggest     finds the closest known name for a misspelled one
-//	internal/headertext  escapes the record headers of dead letters and schedules
-//	internal/csvjson     converts CSV to JSON objects
-//	internal/textinput   normalizes lists and files as people type and save them
+//	internal/base/duration    parses durations with days and weeks
+//	internal/base/suggest     finds the closest known name for a misspelled one
+//	internal/base/headertext  escapes the record headers of dead letters and schedules
+//	internal/base/csvjson     converts CSV to JSON objects
+//	internal/base/textinput   normalizes lists and files as people type and save them
 //
 // Object storage:
 //
-//	internal/storeurl      parses the URL of a store
-//	internal/objstore      objects in S3 or a directory
-//	internal/storecheck    tests the store from every node
-//	internal/logobject     the objects that hold a partition's records
-//	internal/remotelog     the range of a tiered partition that is in those objects
-//	internal/remoteread    reads of that range
-//	internal/uploader      uploads the partitions that a node leads
-//	internal/restorepoint  lists, reads and writes restore points
-//	internal/continuous    schedules restore points and deletes expired objects
-//	internal/topicrestore  restores one topic from a restore point into a running cluster
-//	internal/storestatus   the types and errors of the storage routes
+//	internal/objects/storeurl      parses the URL of a store
+//	internal/objects/objstore      objects in S3 or a directory
+//	internal/backup/storecheck    tests the store from every node
+//	internal/objects/logobject     the objects that hold a partition's records
+//	internal/objects/remotelog     the range of a tiered partition that is in those objects
+//	internal/objects/remoteread    reads of that range
+//	internal/backup/uploader      uploads the partitions that a node leads
+//	internal/objects/restorepoint  lists, reads and writes restore points
+//	internal/backup/continuous    schedules restore points and deletes expired objects
+//	internal/backup/topicrestore  restores one topic from a restore point into a running cluster
+//	internal/objects/storestatus   the types and errors of the storage routes
 //
 // Clients of the HTTP API:
 //

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/raft/meta"
-	"github.com/chroniklog/chronik/server/internal/nodes"
+	"github.com/chroniklog/chronik/server/internal/broker/nodes"
 )
 
 // This node takes over a partition whose leader dies, and logs the messages that operators search for.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/forward"
-	"github.com/chroniklog/chronik/server/internal/hosted"
-	"github.com/chroniklog/chronik/server/internal/topicmeta"
+	"github.com/chroniklog/chronik/server/internal/broker/hosted"
+	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/plog"

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/chroniklog/chronik/server/internal/hosted"
-	"github.com/chroniklog/chronik/server/internal/wake"
-	"github.com/chroniklog/chronik/server/internal/watch"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
+	"github.com/chroniklog/chronik/server/internal/broker/hosted"
+	"github.com/chroniklog/chronik/server/internal/broker/watch"
 	"github.com/chroniklog/chronik/server/replica"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chroniklog/chronik/server/internal/wake"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 )
 
 func TestWatchReportsItsPartition(t *testing.T) {

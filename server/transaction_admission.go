@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/chroniklog/chronik/server/internal/hosted"
+	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/txn"

@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/logobject"
-	"github.com/chroniklog/chronik/server/internal/remotelog"
-	"github.com/chroniklog/chronik/server/internal/restorepoint"
+	"github.com/chroniklog/chronik/server/internal/objects/logobject"
+	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
+	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chroniklog/chronik/server/internal/objstore"
+	"github.com/chroniklog/chronik/server/internal/objects/objstore"
 )
 
 const writeBuffer = 256 << 10

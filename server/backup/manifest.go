@@ -14,7 +14,7 @@ import (
 	"unicode"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/logobject"
+	"github.com/chroniklog/chronik/server/internal/objects/logobject"
 )
 
 // Format and Version name what this release writes and reads.

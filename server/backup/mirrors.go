@@ -5,7 +5,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 )
 
 // mirrorSpace has the metadata entries that define mirrors, and those with the state of their topics.

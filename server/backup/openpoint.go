@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/objstore"
-	"github.com/chroniklog/chronik/server/internal/restorepoint"
+	"github.com/chroniklog/chronik/server/internal/objects/objstore"
+	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 )
 
 var errNoPoints = errors.New("no restore points were found: give the URL of the nodes' --object-store; " +

@@ -10,8 +10,8 @@ import (
 	"path"
 	"strings"
 
-	"github.com/chroniklog/chronik/server/internal/objstore"
-	"github.com/chroniklog/chronik/server/internal/storeurl"
+	"github.com/chroniklog/chronik/server/internal/objects/objstore"
+	"github.com/chroniklog/chronik/server/internal/objects/storeurl"
 )
 
 // source has the files of a backup. Its String has no URL parameters.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chroniklog/chronik/server/internal/restorepoint"
+	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 )
 
 type partitionName struct {

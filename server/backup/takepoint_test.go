@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/logobject"
-	"github.com/chroniklog/chronik/server/internal/objstore"
-	"github.com/chroniklog/chronik/server/internal/restorepoint"
+	"github.com/chroniklog/chronik/server/internal/objects/logobject"
+	"github.com/chroniklog/chronik/server/internal/objects/objstore"
+	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/server/secret"
 	"github.com/chroniklog/chronik/storage/record"
 )

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/storeurl"
+	"github.com/chroniklog/chronik/server/internal/objects/storeurl"
 	"github.com/chroniklog/chronik/storage/record"
 )
 

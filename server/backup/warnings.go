@@ -9,7 +9,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
 )
 
 // warn reports how the restored cluster differs from the one that was backed up.

@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"github.com/chroniklog/chronik/server/config"
-	"github.com/chroniklog/chronik/server/internal/objstore"
+	"github.com/chroniklog/chronik/server/internal/objects/objstore"
 	"github.com/chroniklog/chronik/server/oidc"
 	"github.com/chroniklog/chronik/server/secret"
 )

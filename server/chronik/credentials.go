@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/chroniklog/chronik/server/internal/textinput"
+	"github.com/chroniklog/chronik/server/internal/base/textinput"
 )
 
 // maxSecret bounds a password or token, in bytes.

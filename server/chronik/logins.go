@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chroniklog/chronik/server/internal/textinput"
+	"github.com/chroniklog/chronik/server/internal/base/textinput"
 )
 
 // login is what "chronik login" keeps of a cluster, for each address that it was

@@ -12,8 +12,8 @@ import (
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/config"
-	"github.com/chroniklog/chronik/server/internal/mirrorspec"
-	"github.com/chroniklog/chronik/server/internal/textinput"
+	"github.com/chroniklog/chronik/server/internal/base/textinput"
+	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 )
 
 // MirrorCreateCmd creates one mirror or replaces its settings.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/mirrorspec"
-	"github.com/chroniklog/chronik/server/internal/retry"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 )
 
 // promotionSilence limits one request, and how long a node may not know a promotion that has started.

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/csvjson"
-	"github.com/chroniklog/chronik/server/internal/textinput"
+	"github.com/chroniklog/chronik/server/internal/base/csvjson"
+	"github.com/chroniklog/chronik/server/internal/base/textinput"
 )
 
 // writeBytes and writeRecords bound, roughly, the lines that are written at once.

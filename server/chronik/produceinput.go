@@ -13,8 +13,8 @@ import (
 	"unicode"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/csvjson"
-	"github.com/chroniklog/chronik/server/internal/textinput"
+	"github.com/chroniklog/chronik/server/internal/base/csvjson"
+	"github.com/chroniklog/chronik/server/internal/base/textinput"
 	"github.com/chroniklog/chronik/server/jsonscan"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/textinput"
+	"github.com/chroniklog/chronik/server/internal/base/textinput"
 )
 
 // jobID is an argument of the form TOPIC/PARTITION/OFFSET. Its topic is empty only if it is not given.

@@ -18,7 +18,7 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/textinput"
+	"github.com/chroniklog/chronik/server/internal/base/textinput"
 	"github.com/chroniklog/chronik/server/secret"
 	"github.com/chroniklog/chronik/server/security"
 )

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/textinput"
+	"github.com/chroniklog/chronik/server/internal/base/textinput"
 )
 
 // maxScheduleFile limits what --file reads. Nodes have a lower limit, and state it.

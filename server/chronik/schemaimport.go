@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/schemacopy"
+	"github.com/chroniklog/chronik/server/internal/mirror/schemacopy"
 )
 
 const (

@@ -19,7 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/schemacopy"
+	"github.com/chroniklog/chronik/server/internal/mirror/schemacopy"
 )
 
 func registryAt(t *testing.T, address string) *client.Registry {

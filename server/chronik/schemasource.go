@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/schemacopy"
-	"github.com/chroniklog/chronik/server/internal/textinput"
+	"github.com/chroniklog/chronik/server/internal/base/textinput"
+	"github.com/chroniklog/chronik/server/internal/mirror/schemacopy"
 )
 
 // sourceAttempts, with their pauses, take about ten seconds.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/config"
-	"github.com/chroniklog/chronik/server/internal/retry"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
 )
 
 // The pause between two checks of a spread grows from spreadFirstPause to spreadLastPause,

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/objstore"
-	"github.com/chroniklog/chronik/server/internal/restorepoint"
-	"github.com/chroniklog/chronik/server/internal/retry"
-	"github.com/chroniklog/chronik/server/internal/storestatus"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/objects/objstore"
+	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
+	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
 )
 
 // StorageStatusCmd shows the state of the continuous backup.

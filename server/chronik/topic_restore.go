@@ -11,9 +11,9 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/restorepoint"
-	"github.com/chroniklog/chronik/server/internal/retry"
-	"github.com/chroniklog/chronik/server/internal/storestatus"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
+	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
 )
 
 const (

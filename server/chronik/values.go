@@ -10,7 +10,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/chroniklog/chronik/server/config"
-	"github.com/chroniklog/chronik/server/internal/textinput"
+	"github.com/chroniklog/chronik/server/internal/base/textinput"
 )
 
 // Types of flags whose values the grammar alone does not restrict enough. What

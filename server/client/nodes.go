@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/chroniklog/chronik/server/internal/textinput"
+	"github.com/chroniklog/chronik/server/internal/base/textinput"
 )
 
 // ErrOtherCluster means that a node answers which belongs to another cluster

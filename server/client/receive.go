@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chroniklog/chronik/server/internal/retry"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
 )
 
 const (

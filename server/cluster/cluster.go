@@ -27,7 +27,7 @@ import (
 	"github.com/chroniklog/chronik/raft/wire"
 	"github.com/chroniklog/chronik/server/controller"
 	"github.com/chroniklog/chronik/server/forward"
-	"github.com/chroniklog/chronik/server/internal/retry"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/server/replication"
 	"github.com/chroniklog/chronik/storage/plog"

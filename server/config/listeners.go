@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chroniklog/chronik/server/internal/textinput"
+	"github.com/chroniklog/chronik/server/internal/base/textinput"
 )
 
 // Listener is an address that a node listens on for clients, and the one that

@@ -9,7 +9,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/chroniklog/chronik/server/internal/textinput"
+	"github.com/chroniklog/chronik/server/internal/base/textinput"
 )
 
 // cleanLists makes every comma-separated flag ignore the spaces, line breaks and extra commas

@@ -3,7 +3,7 @@ package config
 import (
 	"math"
 
-	"github.com/chroniklog/chronik/server/internal/suggest"
+	"github.com/chroniklog/chronik/server/internal/base/suggest"
 )
 
 // Nearest returns the candidate with the fewest single-letter edits from name,

@@ -11,7 +11,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/chroniklog/chronik/server/internal/duration"
+	"github.com/chroniklog/chronik/server/internal/base/duration"
 )
 
 // Typed has a kong parser read numbers, durations and lists as people write them: 010

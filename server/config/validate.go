@@ -14,8 +14,8 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/chroniklog/chronik/server/internal/allowlist"
-	"github.com/chroniklog/chronik/server/internal/storeurl"
+	"github.com/chroniklog/chronik/server/internal/egress/allowlist"
+	"github.com/chroniklog/chronik/server/internal/objects/storeurl"
 )
 
 // ErrInvalid marks a configuration that Validate refuses; its text names the

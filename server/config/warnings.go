@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/chroniklog/chronik/server/internal/textinput"
+	"github.com/chroniklog/chronik/server/internal/base/textinput"
 )
 
 // maxPEMBytes limits the files that Warnings reads. A node accepts no larger one.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
-	"github.com/chroniklog/chronik/server/internal/wake"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/internal/base/wireerr"
 	"github.com/chroniklog/chronik/server/internal/route"
-	"github.com/chroniklog/chronik/server/internal/wireerr"
 	shards "github.com/chroniklog/chronik/server/shard"
 	"github.com/chroniklog/chronik/server/txn"
 )

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/chroniklog/chronik/server/internal/wireerr"
+	"github.com/chroniklog/chronik/server/internal/base/wireerr"
 	"github.com/chroniklog/chronik/server/partition"
 )
 

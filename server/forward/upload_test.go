@@ -6,7 +6,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/chroniklog/chronik/server/internal/wireerr"
+	"github.com/chroniklog/chronik/server/internal/base/wireerr"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
 )

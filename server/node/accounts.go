@@ -16,8 +16,8 @@ import (
 	"github.com/chroniklog/chronik/raft/wire"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/config"
-	"github.com/chroniklog/chronik/server/internal/retry"
-	"github.com/chroniklog/chronik/server/internal/wake"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/oidc"
 	"github.com/chroniklog/chronik/server/security"
 )

@@ -7,9 +7,9 @@ import (
 
 	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/server/forward"
-	"github.com/chroniklog/chronik/server/internal/continuous"
-	"github.com/chroniklog/chronik/server/internal/objstore"
-	"github.com/chroniklog/chronik/server/internal/storecheck"
+	"github.com/chroniklog/chronik/server/internal/backup/continuous"
+	"github.com/chroniklog/chronik/server/internal/backup/storecheck"
+	"github.com/chroniklog/chronik/server/internal/objects/objstore"
 	"github.com/chroniklog/chronik/server/secret"
 )
 

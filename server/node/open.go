@@ -14,7 +14,7 @@ import (
 
 	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/raft/meta"
-	"github.com/chroniklog/chronik/server/internal/requestlog"
+	"github.com/chroniklog/chronik/server/internal/metadata/requestlog"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/web"

@@ -6,7 +6,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/chroniklog/chronik/server/internal/textinput"
+	"github.com/chroniklog/chronik/server/internal/base/textinput"
 )
 
 // maxSecret is the longest client secret, in bytes: what is longer is another file.

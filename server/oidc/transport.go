@@ -12,7 +12,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/chroniklog/chronik/server/internal/textinput"
+	"github.com/chroniklog/chronik/server/internal/base/textinput"
 )
 
 // maxFile bounds the CA file and the token file, in bytes.

@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"sync"
 
-	"github.com/chroniklog/chronik/server/internal/wake"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 )
 
 // outbox gathers frames while a message is being written.

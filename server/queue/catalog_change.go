@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
-	"github.com/chroniklog/chronik/server/internal/format"
-	"github.com/chroniklog/chronik/server/internal/retry"
-	"github.com/chroniklog/chronik/server/internal/wireerr"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/base/wireerr"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
 )
 
 const (

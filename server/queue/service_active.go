@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chroniklog/chronik/server/internal/retry"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
 )
 
 const (

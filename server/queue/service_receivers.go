@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/server/internal/retry"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
 )
 
 // readyTimeout limits one wait for a node to have records.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/forward"
-	"github.com/chroniklog/chronik/server/internal/wireerr"
+	"github.com/chroniklog/chronik/server/internal/base/wireerr"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/shard"
 	"github.com/chroniklog/chronik/storage/binread"

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/chroniklog/chronik/server/internal/remotelog"
+	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
 )

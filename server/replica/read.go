@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/chroniklog/chronik/server/internal/storestatus"
-	"github.com/chroniklog/chronik/server/internal/wake"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
+	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
 )

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/chroniklog/chronik/server/internal/remotelog"
-	"github.com/chroniklog/chronik/server/internal/storestatus"
+	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
+	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
 )

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/chroniklog/chronik/server/internal/logobject"
-	"github.com/chroniklog/chronik/server/internal/remotelog"
-	"github.com/chroniklog/chronik/server/internal/storestatus"
+	"github.com/chroniklog/chronik/server/internal/objects/logobject"
+	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
+	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
 )

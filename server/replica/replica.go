@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/chroniklog/chronik/server/internal/remotelog"
+	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
 )

@@ -8,7 +8,7 @@ import (
 	"cel.dev/cel-go/common"
 	"cel.dev/cel-go/common/operators"
 
-	"github.com/chroniklog/chronik/server/internal/suggest"
+	"github.com/chroniklog/chronik/server/internal/base/suggest"
 )
 
 // SyntaxError says what is wrong with an expression and how to correct it.

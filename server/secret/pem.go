@@ -10,7 +10,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/chroniklog/chronik/server/internal/textinput"
+	"github.com/chroniklog/chronik/server/internal/base/textinput"
 )
 
 // maxFile bounds a file in bytes; revocation lists are the largest.

@@ -11,8 +11,8 @@ import (
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
-	"github.com/chroniklog/chronik/server/internal/format"
-	"github.com/chroniklog/chronik/server/internal/outcome"
+	"github.com/chroniklog/chronik/server/internal/base/outcome"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
 )
 
 // put stores entity under key if the metadata entry still has the given version. Version 0 means "does not exist".

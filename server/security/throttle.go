@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/http1"
-	"github.com/chroniklog/chronik/server/internal/retry"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
 )
 
 const (

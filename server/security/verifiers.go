@@ -7,7 +7,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
-	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
 )
 
 // Apache Kafka accepts only one SCRAM mechanism per user in a request, so tools set a password with two requests,

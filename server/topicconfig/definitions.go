@@ -56,7 +56,7 @@ type definition struct {
 	// from another cluster.
 	idle bool
 	// since is the first agreed version (meta.Image.Version) whose nodes all know the
-	// config. It is 0 for those of release 0.2.0, which internal/format gates.
+	// config. It is 0 for those of release 0.2.0, which internal/metadata/format gates.
 	since byte
 }
 

@@ -26,7 +26,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chroniklog/chronik/server/internal/suggest"
+	"github.com/chroniklog/chronik/server/internal/base/suggest"
 )
 
 // ErrInvalid matches every error of this package: an unknown name (the nearest

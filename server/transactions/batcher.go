@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/chroniklog/chronik/server/internal/wake"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 )
 
 const (

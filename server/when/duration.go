@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chroniklog/chronik/server/internal/duration"
+	"github.com/chroniklog/chronik/server/internal/base/duration"
 )
 
 // ParseDuration reads a length of time that is not negative, such as 90s, 1h 30m or 1w2d, in any

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chroniklog/chronik/server/internal/duration"
+	"github.com/chroniklog/chronik/server/internal/base/duration"
 )
 
 // Error is a text that is no time. Its text says what to write.

@@ -24,14 +24,14 @@ var arrows = []arrow{
 	{"storage/binread", nil},
 	{"raft/meta", []string{"storage/binread"}},
 	{"server/partition", []string{"storage/binread", "storage/record"}},
-	{"server/internal/election", []string{"server/partition"}},
-	{"server/internal/spread", []string{"raft/meta"}},
-	{"server/internal/retry", nil},
-	{"server/internal/logobject", []string{"storage/record"}},
-	{"server/internal/remotelog", []string{"server/internal/logobject", "storage/binread"}},
+	{"server/internal/broker/election", []string{"server/partition"}},
+	{"server/internal/broker/spread", []string{"raft/meta"}},
+	{"server/internal/base/retry", nil},
+	{"server/internal/objects/logobject", []string{"storage/record"}},
+	{"server/internal/objects/remotelog", []string{"server/internal/objects/logobject", "storage/binread"}},
 	{"server/jsonscan", nil},
-	{"server/internal/csvjson", []string{"server/jsonscan"}},
-	{"server/search", []string{"server/internal/suggest", "server/jsonscan", "storage/record"}},
+	{"server/internal/base/csvjson", []string{"server/jsonscan"}},
+	{"server/search", []string{"server/internal/base/suggest", "server/jsonscan", "storage/record"}},
 	{"server/txn", []string{"storage/record"}},
 	{"server/queue/internal/delivery", []string{"storage/binread"}},
 	{"server/schema/internal/catalog", []string{"storage/binread"}},
@@ -41,21 +41,21 @@ var arrows = []arrow{
 	{"raft/...", []string{"raft/...", "storage/..."}},
 
 	// What clients see: they know the wire, not the server.
-	{"server/client", []string{"server/internal/mirrorspec", "server/internal/retry", "server/internal/textinput", "storage/record"}},
+	{"server/client", []string{"server/internal/mirror/mirrorspec", "server/internal/base/retry", "server/internal/base/textinput", "storage/record"}},
 	{"server/loadgen", nil},
 	{"server/backup", []string{ // and the stored formats
-		"server/auth", "server/client", "server/internal/format", "server/internal/objstore", "server/internal/retry",
-		"server/internal/storeurl", "server/partition", "server/queue/staterecord", "server/secret", "server/txn", "storage/record",
-		"server/internal/logobject", "server/internal/remotelog", "server/internal/restorepoint", "server/internal/wireerr", "server/group",
-		"server/internal/mirrorspec",
+		"server/auth", "server/client", "server/internal/metadata/format", "server/internal/objects/objstore", "server/internal/base/retry",
+		"server/internal/objects/storeurl", "server/partition", "server/queue/staterecord", "server/secret", "server/txn", "storage/record",
+		"server/internal/objects/logobject", "server/internal/objects/remotelog", "server/internal/objects/restorepoint", "server/internal/base/wireerr", "server/group",
+		"server/internal/mirror/mirrorspec",
 	}},
 	{"server/config", []string{
-		"server/internal/allowlist", "server/internal/duration", "server/internal/storeurl", "server/internal/suggest",
-		"server/internal/textinput",
+		"server/internal/egress/allowlist", "server/internal/base/duration", "server/internal/objects/storeurl", "server/internal/base/suggest",
+		"server/internal/base/textinput",
 	}},
-	{"server/internal/objstore", []string{"server/internal/retry", "server/internal/storeurl", "server/internal/textinput"}},
-	{"server/internal/restorepoint", []string{"server/internal/logobject", "server/internal/objstore", "server/internal/storestatus", "server/internal/wireerr"}},
-	{"server/internal/storestatus", nil},
+	{"server/internal/objects/objstore", []string{"server/internal/base/retry", "server/internal/objects/storeurl", "server/internal/base/textinput"}},
+	{"server/internal/objects/restorepoint", []string{"server/internal/objects/logobject", "server/internal/objects/objstore", "server/internal/objects/storestatus", "server/internal/base/wireerr"}},
+	{"server/internal/objects/storestatus", nil},
 
 	// Wiring and commands stand on top of everything.
 	{"server/chronik", []string{"server/...", "api/...", "kafka/...", "web", "storage/record"}},
@@ -100,10 +100,10 @@ var top = map[string][]string{
 	"server/chaos":      {},
 	"server/sim":        {},
 	"server/client": {
-		"server/chronik", "test/realrun", "server/backup", "server/internal/continuous",
-		"server/internal/schemacopy", "server/internal/mirror/schemasync",
+		"server/chronik", "test/realrun", "server/backup", "server/internal/backup/continuous",
+		"server/internal/mirror/schemacopy", "server/internal/mirror/schemasync",
 	},
-	"server/backup":  {"server/chronik", "server/internal/continuous", "server/internal/topicrestore"},
+	"server/backup":  {"server/chronik", "server/internal/backup/continuous", "server/internal/backup/topicrestore"},
 	"server/loadgen": {"server/chronik"},
 	"server/config":  {"server/chronik", "server/node", "server/telemetry", "server/servertest", "test/servertest", "test/tidy", "api/..."},
 }
@@ -113,18 +113,19 @@ var owned = map[string]string{
 	"github.com/dgraph-io/badger": "storage/kv",
 	"go.etcd.io/raft":             "raft test/sim",
 	"github.com/alecthomas/kong":  "server/chronik server/config",
-	"github.com/minio/minio-go":   "server/internal/objstore",
+	"github.com/minio/minio-go":   "server/internal/objects/objstore",
 	"cel.dev/cel-go":              "server/search",
 }
 
 type listedPackage struct {
 	ImportPath string
 	Imports    []string
+	Deps       []string
 }
 
 func packages(t *testing.T) []listedPackage {
 	t.Helper()
-	cmd := exec.Command("go", "list", "-e", "-deps", "-json=ImportPath,Imports", "./...")
+	cmd := exec.Command("go", "list", "-e", "-deps", "-json=ImportPath,Imports,Deps", "./...")
 	cmd.Dir = root
 	var complaint bytes.Buffer
 	cmd.Stderr = &complaint

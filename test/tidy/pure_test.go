@@ -10,12 +10,12 @@ import (
 // pure are the packages whose output depends on their input alone: that is
 // what lets a simulator run the real code.
 var pure = []string{
-	"server/queue/push/internal/breaker", "server/internal/allowlist", "server/internal/logobject", "server/internal/remotelog",
+	"server/queue/push/internal/breaker", "server/internal/egress/allowlist", "server/internal/objects/logobject", "server/internal/objects/remotelog",
 	"storage/record", "raft/meta", "server/partition", "server/group", "server/search", "server/jsonscan", "server/txn",
-	"server/auth", "server/internal/election", "server/internal/spread", "server/topicconfig", "storage/binread", "server/internal/suggest",
-	"server/internal/textinput", "server/internal/mirror/convert",
+	"server/auth", "server/internal/broker/election", "server/internal/broker/spread", "server/topicconfig", "storage/binread", "server/internal/base/suggest",
+	"server/internal/base/textinput", "server/internal/mirror/convert",
 	"server/queue/membership", "server/queue/staterecord", "server/queue/internal/delivery", "server/schema/internal/catalog",
-	"server/queue/internal/pace", "server/queue/push/internal/attempts", "server/internal/timetable",
+	"server/queue/internal/pace", "server/queue/push/internal/attempts", "server/internal/schedule/timetable",
 }
 
 // impureImports reach a clock, a device, a log or chance.

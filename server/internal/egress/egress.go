@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/chroniklog/chronik/server/internal/allowlist"
+	"github.com/chroniklog/chronik/server/internal/egress/allowlist"
 )
 
 // fallbackTimeout limits a connection attempt while the host has further addresses.

@@ -9,11 +9,11 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/copier"
+	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
-	"github.com/chroniklog/chronik/server/internal/mirrorspec"
-	"github.com/chroniklog/chronik/server/internal/retry"
 )
 
 // copierIdleTimeout closes the connections that have found and checked partitions, and leaves one per broker for fetching.

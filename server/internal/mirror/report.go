@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
-	"github.com/chroniklog/chronik/server/internal/mirrorspec"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 

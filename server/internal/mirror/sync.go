@@ -13,12 +13,12 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/mirror/aclsync"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
-	"github.com/chroniklog/chronik/server/internal/mirrorspec"
-	"github.com/chroniklog/chronik/server/internal/retry"
 )
 
 const (

@@ -13,10 +13,10 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/server/internal/format"
-	"github.com/chroniklog/chronik/server/internal/metalog"
-	"github.com/chroniklog/chronik/server/internal/schedulespec"
-	"github.com/chroniklog/chronik/server/internal/timetable"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/schedule/schedulespec"
+	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
 )
 
 const (

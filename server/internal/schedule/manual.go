@@ -9,7 +9,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/server/internal/timetable"
+	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
 )
 
 // manualRun identifies the run that a user's request starts.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
-	"github.com/chroniklog/chronik/server/internal/metalog"
-	"github.com/chroniklog/chronik/server/internal/schedulespec"
-	"github.com/chroniklog/chronik/server/internal/timetable"
+	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/schedule/schedulespec"
+	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
 )
 
 // Schedule is what most functions of this package work on.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/server/internal/schedulespec"
-	"github.com/chroniklog/chronik/server/internal/timetable"
+	"github.com/chroniklog/chronik/server/internal/schedule/schedulespec"
+	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/schema"
 )
@@ -45,7 +45,7 @@ func TestZoneSuggestions(t *testing.T) {
 
 // A later release must recognize the records of this one's open intents.
 func TestStoredDefinitionAndItsKey(t *testing.T) {
-	value, err := os.ReadFile("../timetable/testdata/definition.json")
+	value, err := os.ReadFile("timetable/testdata/definition.json")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/raft"
-	"github.com/chroniklog/chronik/server/internal/metalog"
-	"github.com/chroniklog/chronik/server/internal/retry"
-	"github.com/chroniklog/chronik/server/internal/schedulespec"
-	"github.com/chroniklog/chronik/server/internal/timetable"
-	"github.com/chroniklog/chronik/server/internal/wake"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
+	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/schedule/schedulespec"
+	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/server/auth"
-	"github.com/chroniklog/chronik/server/internal/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 )
 
 // acl parses "allow|deny PRINCIPAL OPERATION TYPE:NAME [HOST]". A name that ends with * is a prefix.

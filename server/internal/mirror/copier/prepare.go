@@ -10,9 +10,9 @@ import (
 
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/convert"
+	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/internal/mirror/verify"
-	"github.com/chroniklog/chronik/server/internal/mirrorspec"
 )
 
 // staleTimeout is how long a source leader with an outdated epoch counts as deposed, and not as replaced.

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/schemacopy"
+	"github.com/chroniklog/chronik/server/internal/mirror/schemacopy"
 	"github.com/chroniklog/chronik/server/schema"
 )
 

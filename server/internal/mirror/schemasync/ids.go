@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/schemacopy"
+	"github.com/chroniklog/chronik/server/internal/mirror/schemacopy"
 )
 
 const (

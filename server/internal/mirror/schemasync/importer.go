@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chroniklog/chronik/server/internal/schemacopy"
+	"github.com/chroniklog/chronik/server/internal/mirror/schemacopy"
 	"github.com/chroniklog/chronik/server/schema"
 )
 

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/schemacopy"
-	"github.com/chroniklog/chronik/server/internal/textinput"
+	"github.com/chroniklog/chronik/server/internal/base/textinput"
+	"github.com/chroniklog/chronik/server/internal/mirror/schemacopy"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chroniklog/chronik/server/internal/retry"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/route"
 	"github.com/chroniklog/chronik/server/queue/staterecord"
 	"github.com/chroniklog/chronik/storage/record"

@@ -6,7 +6,7 @@ import (
 	"math"
 
 	"github.com/chroniklog/chronik/server/forward"
-	"github.com/chroniklog/chronik/server/internal/wireerr"
+	"github.com/chroniklog/chronik/server/internal/base/wireerr"
 	"github.com/chroniklog/chronik/server/queue/staterecord"
 	"github.com/chroniklog/chronik/server/shard"
 	"github.com/chroniklog/chronik/storage/binread"

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/chroniklog/chronik/server/internal/retry"
-	"github.com/chroniklog/chronik/server/internal/wake"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/queue/push/internal/attempts"
 )
 

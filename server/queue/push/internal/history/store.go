@@ -16,9 +16,9 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/base/wireerr"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/route"
-	"github.com/chroniklog/chronik/server/internal/wireerr"
 	"github.com/chroniklog/chronik/server/queue/push/internal/attempts"
 	"github.com/chroniklog/chronik/server/shard"
 )

@@ -1,0 +1,261 @@
+package continuous
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/chroniklog/chronik/raft"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/backup"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
+	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
+)
+
+const (
+	pollInterval = 100 * time.Millisecond
+	// defaultStaleAfter outlasts an election, and the removal of a lagging replica from the ISR.
+	defaultStaleAfter  = 15 * time.Second
+	minBackoff         = time.Second
+	maxBackoff         = time.Minute
+	parallelPartitions = 32
+	// maxMoves is how often a point starts over for a leader change before that counts as unavailability.
+	maxMoves = 5
+)
+
+// scheduler is the controller's work during one Raft term, in one directory.
+type scheduler struct {
+	*Service
+	term  uint64
+	store restorepoint.Directory
+	wake  chan struct{}
+
+	listing            string // uploader.Request.Listing
+	pointDue, sweepDue time.Time
+	backoff            time.Duration
+	damaged            bool              // the newest point lacks an object
+	points             []restorepoint.ID // as of the last sweep; nil if another sweep has work
+	sweep              *sweep            // nil unless one was interrupted
+
+	// Guarded by Service.mu:
+	requested          *pointRequest // shared by all clients that wait for the next point
+	progress           *storestatus.Progress
+	pointErr, sweepErr error
+}
+
+type pointRequest struct {
+	done  chan struct{}
+	point *storestatus.Point
+	err   error
+}
+
+func (s *Service) controls(term uint64) bool { return s.meta.Status().Controls(term) }
+
+func (c *scheduler) current() bool {
+	return c.controls(c.term) && c.state().directory(c.o.ClusterID) == c.store.Name()
+}
+
+// control runs a scheduler and the restores of topics whenever this node is the controller.
+func (s *Service) control() {
+	_ = os.RemoveAll(s.o.Staging) // left by a crash; the next point reports a failure
+	for ok := true; ok; ok = retry.Sleep(s.ctx, pollInterval) {
+		if term := s.meta.Status().Term; s.controls(term) {
+			c := &scheduler{Service: s, term: term, store: s.directory(), wake: make(chan struct{}, 1)}
+			ctx, stop := retry.While(raft.WithTerm(s.ctx, term), pollInterval, c.current, errDeposed)
+			var restores sync.WaitGroup
+			restores.Go(func() { s.restores.Run(ctx) })
+			c.run(ctx)
+			stop()
+			restores.Wait()
+		}
+	}
+}
+
+func (s *Service) locked(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+}
+
+func (c *scheduler) invalidateListings() { c.listing = rand.Text() }
+
+func (c *scheduler) run(ctx context.Context) {
+	if c.confirm(ctx) != nil {
+		return
+	}
+	c.invalidateListings()
+	if st := c.state(); c.bound() {
+		c.pointDue, c.sweepDue = c.dueAfter(st.CurrentAt, c.o.PointInterval), c.dueAfter(st.SweptAt, c.sweepInterval())
+	}
+	c.locked(func() { c.scheduler = c })
+	defer c.locked(func() {
+		c.scheduler = nil
+		c.requested.finish(nil, fmt.Errorf("%w: %w", server.ErrUnavailable, errDeposed))
+	})
+	tick := time.NewTicker(pollInterval)
+	defer tick.Stop()
+	for ctx.Err() == nil {
+		c.bindForTiering(ctx)
+		if c.pointWanted() {
+			c.runPoint(ctx)
+		}
+		if time.Now().After(c.sweepDue) && !c.meta.RestoreInProgress() { // an attached point may have expired
+			c.runSweep(ctx)
+		}
+		select {
+		case <-ctx.Done():
+		case <-tick.C:
+		case <-c.wake:
+		}
+	}
+}
+
+// dueAfter continues the schedule of the previous controller, whose clock may have been ahead.
+func (c *scheduler) dueAfter(last time.Time, interval time.Duration) time.Time {
+	return time.Now().Add(interval - min(max(c.now().Sub(last), 0), interval))
+}
+
+func (c *scheduler) pointWanted() bool {
+	scheduled := c.o.PointInterval > 0 && time.Now().After(c.pointDue) && !c.meta.RestoreInProgress()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.requested != nil || scheduled
+}
+
+// request returns nil unless this node is the controller. The point begins after the call.
+func (s *Service) request() *pointRequest {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c := s.scheduler
+	if c == nil {
+		return nil
+	}
+	c.requested = cmp.Or(c.requested, &pointRequest{done: make(chan struct{})})
+	wake.Signal(c.wake)
+	return c.requested
+}
+
+func (r *pointRequest) finish(point *storestatus.Point, err error) {
+	if r != nil {
+		r.point, r.err = point, err
+		close(r.done)
+	}
+}
+
+func (c *scheduler) runPoint(ctx context.Context) {
+	var request *pointRequest
+	c.locked(func() { request, c.requested, c.progress = c.requested, nil, &storestatus.Progress{} })
+	began := time.Now()
+	if request != nil { // the operator may have deleted a damaged object
+		c.invalidateListings()
+	}
+	switch err := c.backUp(ctx, request != nil || c.damaged); {
+	case err == nil:
+		c.pointDue, c.backoff = began.Add(c.o.PointInterval), 0
+		c.locked(func() { c.progress, c.pointErr = nil, nil })
+		request.finish(c.state().Newest, nil)
+	case ctx.Err() != nil || errors.Is(err, errDeposed):
+		request.finish(nil, fmt.Errorf("%w: %w", server.ErrUnavailable, errDeposed))
+	default:
+		c.backoff = min(max(2*c.backoff, minBackoff), maxBackoff)
+		c.pointDue = time.Now().Add(min(c.backoff, max(c.o.PointInterval, minBackoff)))
+		c.o.Logger.Warn("restore point failed", "error", err)
+		c.locked(func() { c.progress, c.pointErr = nil, err })
+		request.finish(nil, err)
+	}
+}
+
+// backUp creates a point if that is forced or anything has changed. Otherwise it makes no request to the store.
+func (c *scheduler) backUp(ctx context.Context, force bool) error {
+	if !c.meta.AwaitAllowed(ctx, format.ContinuousBackup) {
+		return fmt.Errorf("%w: %s", server.ErrNodeState, c.meta.ExplainUpgrade(ctx))
+	}
+	began, st := c.now(), c.state()
+	fingerprint, empty, err := c.fingerprint(ctx)
+	if err != nil {
+		return err
+	}
+	unchanged := st.Newest == nil && empty || st.Newest != nil && st.Newest.StalePartitions == 0 && st.Fingerprint == fingerprint
+	force = force || unchanged && slices.ContainsFunc(c.reports(ctx, c.o.Broker.Cluster().Nodes), func(r report) bool { return r.Oversized })
+	if force || !unchanged || !c.bound() || c.pointErr != nil {
+		if err := c.prepare(ctx); err != nil {
+			return err
+		}
+	}
+	if st = c.state(); !force && (st.Newest == nil && empty || st.Newest != nil && unchanged) {
+		return c.update(ctx, func(st *state) { st.CurrentAt = began })
+	}
+	p, err := c.createPoint(ctx, st)
+	if errors.Is(err, restorepoint.ErrUnconfirmed) {
+		c.sweep = nil // it must read that point too
+	}
+	if err != nil {
+		return err
+	}
+	if after, _, _ := c.fingerprint(ctx); after != fingerprint {
+		fingerprint = "" // the point may have a change that is reverted later
+	}
+	if c.damaged, c.points = false, nil; c.sweep != nil {
+		c.sweep.retain(p)
+	}
+	c.o.Logger.Info("restore point created", "point", p.Time.Format(restorepoint.TimeLayout), "partitions", len(p.Logs), "took", c.now().Sub(began).String())
+	if len(p.Stale) > 0 {
+		c.o.Logger.Warn("restore point has stale partitions", "count", len(p.Stale), "first", p.Stale[0].String())
+	}
+	if err := c.update(ctx, func(st *state) { st.Newest, st.CurrentAt, st.Fingerprint = new(p.Summary()), began, fingerprint }); err != nil {
+		return fmt.Errorf("%w: %w", restorepoint.ErrUnconfirmed, err)
+	}
+	return nil
+}
+
+// createPoint retries while a partition is unavailable, and finally continues without it.
+func (c *scheduler) createPoint(ctx context.Context, st state) (*restorepoint.Point, error) {
+	o := backup.PointOptions{Store: c.store.Store, Staging: c.o.Staging, Keys: c.o.Keys, Owns: c.Owns, Number: st.First, Options: backup.Options{
+		Parallel: parallelPartitions, Release: c.o.Release, Now: c.now,
+		Progress: func(p backup.Progress) {
+			c.locked(func() { c.progress.Done, c.progress.Partitions = p.Done, p.Partitions })
+		},
+	}}
+	ids, err := restorepoint.List(ctx, c.store)
+	if err != nil {
+		return nil, err
+	}
+	if st.Newest != nil {
+		o.Number = st.Newest.Number + 1
+	}
+	if len(ids) == 0 || ids[len(ids)-1].Number != o.Number-1 { // someone else has changed the store
+		c.invalidateListings()
+	}
+	if len(ids) > 0 {
+		o.Number = max(o.Number, ids[len(ids)-1].Number+1)
+	}
+	o.Earlier, o.Predecessors = st.Attached.ancestors(ids), st.Attached.Predecessors
+	firstFailure, moves := time.Time{}, 0
+	for wait := pollInterval; ; wait = min(2*wait, 2*time.Second) {
+		source, err := c.newSource()
+		if err != nil {
+			return nil, err
+		}
+		p, err := backup.TakePoint(ctx, source, o)
+		failure, ok := errors.AsType[restorepoint.PartitionError](err)
+		if o.AllowStale || !ok || !retry.Sleep(ctx, wait) {
+			return p, err
+		}
+		c.locked(func() { c.progress.Retries++ })
+		if failure.Moving && moves < maxMoves {
+			moves++
+			continue
+		}
+		firstFailure = cmp.Or(firstFailure, time.Now())
+		o.AllowStale = time.Since(firstFailure) >= cmp.Or(c.o.StaleAfter, defaultStaleAfter)
+	}
+}

@@ -1,0 +1,196 @@
+// Package continuous keeps a backup of the cluster in its object store.
+//
+// Every node uploads the partitions that it leads (package uploader). The controller also creates
+// restore points (scheduler.go) and deletes what no point needs (sweep.go). It does both in one
+// goroutine, and has leaders list their objects again after any deletion. So a new point does not
+// refer to a deleted object. If a store executes a deletion late, the next sweep finds the gap.
+//
+// The package also connects tiered storage to the store: its reader, and the objects that a sweep keeps (tiering.go).
+// A restored cluster can take over the objects of its predecessor (attach.go).
+package continuous
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/backup/restore"
+	"github.com/chroniklog/chronik/server/internal/backup/storecheck"
+	"github.com/chroniklog/chronik/server/internal/backup/topicrestore"
+	"github.com/chroniklog/chronik/server/internal/backup/uploader"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/broker/hosted"
+	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/objects/objstore"
+	"github.com/chroniklog/chronik/server/internal/objects/remoteread"
+	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
+	"github.com/chroniklog/chronik/server/internal/route"
+	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/secret"
+	"github.com/chroniklog/chronik/storage/plog"
+)
+
+// Options are required unless noted.
+type Options struct {
+	Node      server.NodeID
+	ClusterID string
+	Release   string
+	Broker    *server.Broker
+	Logs      *plog.Store
+	Peers     route.Peers
+	Checker   *storecheck.Checker
+	Keys      func(backupID string) []secret.BackupKey
+	Groups    topicrestore.Groups
+	Queues    func() []*queue.Queue
+	Logger    *slog.Logger
+	Registry  prometheus.Registerer
+
+	Store   *objstore.Store // nil if the node has none
+	Staging string          // a local directory for the point that is being created
+	// RestoreBytes is the memory for restores of topics, and ReadBytes that for reads of tiered storage.
+	RestoreBytes, ReadBytes int64
+
+	ObjectBytes, Bandwidth                   int64
+	UploadInterval, PointInterval, Retention time.Duration
+	// StaleAfter is how long a point waits for an unavailable partition. Zero selects the default.
+	StaleAfter time.Duration
+	// SweepIgnoresChains keeps only the last object of each log, to check that the model test notices.
+	SweepIgnoresChains bool
+	// RestoreSkipsPartitions is topicrestore.Options.SkipsPartitions.
+	RestoreSkipsPartitions bool
+}
+
+// Service runs on every node, also without a store, because any node serves any request.
+type Service struct {
+	o        Options
+	meta     *metalog.Log
+	replicas *hosted.Replicas
+	restorer *restore.Restorer
+	root     *objstore.Store // Options.Store with metrics
+	metrics  *metrics
+	uploader *uploader.Uploader
+	reader   *remoteread.Reader
+	restores *topicrestore.Service
+	created  time.Time
+
+	ctx     context.Context
+	cancel  context.CancelFunc
+	wg      sync.WaitGroup
+	started chan struct{}
+	// closeReader is nil until Start.
+	closeReader func()
+
+	mu        sync.Mutex
+	scheduler *scheduler          // nil unless this node is the controller
+	uploads   map[plog.ID]*upload // that a controller has requested
+	probeErr  error
+}
+
+// New returns a Service whose requests wait for Start. It must precede the start of the broker.
+func New(o Options) *Service {
+	s := &Service{o: o, created: time.Now(), started: make(chan struct{}), uploads: map[plog.ID]*upload{}}
+	restores := topicrestore.Options{
+		Points: s, Groups: o.Groups, Queues: o.Queues, Logger: o.Logger, Now: s.now,
+		Memory: o.RestoreBytes, Bandwidth: o.Bandwidth, SkipsPartitions: o.RestoreSkipsPartitions,
+	}
+	s.meta, s.replicas, s.restorer = o.Broker.Internals()
+	restores.Meta, restores.Restorer = s.meta, s.restorer
+	s.restores = topicrestore.New(restores)
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	if o.Store != nil {
+		s.metrics = newMetrics()
+		s.root = o.Store.Metered(s.metrics.observe, o.Bandwidth)
+		s.reader = remoteread.New(remoteread.Options{
+			Store: readerStore{s.directory}, Memory: o.ReadBytes, Logger: o.Logger, Failed: s.metrics.readFailed,
+			Check: func(ctx context.Context) error {
+				return cmp.Or(s.checkStore(), restorepoint.CheckFormat(ctx, s.directory().Store))
+			},
+		})
+		s.replicas.UseRemote(s.reader)
+	}
+	return s
+}
+
+// readerStore follows the cluster to a directory that it takes over.
+type readerStore struct{ directory func() restorepoint.Directory }
+
+func (r readerStore) String() string { return r.directory().String() }
+
+func (r readerStore) List(ctx context.Context, prefix, after string, limit int) ([]objstore.Object, error) {
+	return r.directory().List(ctx, prefix, after, limit)
+}
+
+func (r readerStore) GetRange(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
+	return r.directory().GetRange(ctx, key, offset, length)
+}
+
+// Start needs a started broker. It does not wait for the store.
+func (s *Service) Start() {
+	defer close(s.started)
+	if s.o.Store == nil {
+		return
+	}
+	s.uploader = uploader.New(uploader.Options{
+		Directory: s.directory, Replicas: s.replicas, Logs: s.o.Logs, Logger: s.o.Logger, ObjectBytes: s.o.ObjectBytes, Interval: s.o.UploadInterval,
+		OnlyTiered: s.o.PointInterval == 0,
+	})
+	s.metrics.register(s)
+	s.wg.Go(func() { s.uploader.Run(s.ctx, s.bound) })
+	ctx, cancel := context.WithCancel(context.Background())
+	var reads sync.WaitGroup
+	reads.Go(func() { s.reader.Run(ctx) })
+	s.closeReader = func() { cancel(); awaitStopped(&reads) }
+	s.wg.Go(s.control)
+	s.wg.Go(s.probe)
+}
+
+// probe shows a restart with wrong credentials in the status, long before the next upload would.
+func (s *Service) probe() {
+	defer s.locked(func() { s.probeErr = nil })
+	for wait := minBackoff; s.bound(); wait = min(2*wait, 10*time.Second) {
+		err := s.directory().Check(s.ctx)
+		if s.locked(func() { s.probeErr = err }); err == nil || !retry.Sleep(s.ctx, wait) {
+			return
+		}
+	}
+}
+
+// closeTimeout ends the wait for a file system that hangs.
+const closeTimeout = 3 * time.Second
+
+// Close abandons the running uploads and restore point. s may be nil.
+func (s *Service) Close() {
+	if s == nil {
+		return
+	}
+	s.locked(s.cancel)
+	awaitStopped(&s.wg)
+}
+
+func awaitStopped(wg *sync.WaitGroup) {
+	stopped := make(chan struct{})
+	go func() { wg.Wait(); close(stopped) }()
+	select {
+	case <-stopped:
+	case <-time.After(closeTimeout):
+	}
+}
+
+// CloseReader ends the reads of tiered records. They outlast Close, because a stopping node still serves clients.
+func (s *Service) CloseReader() {
+	if s != nil && s.closeReader != nil {
+		s.closeReader()
+	}
+}
+
+// now is for stamping events: it does not follow a wall clock that is set back.
+func (s *Service) now() time.Time {
+	_, latest := s.o.Logs.Times()
+	return time.UnixMilli(latest).UTC()
+}

@@ -1,0 +1,230 @@
+package uploader
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"github.com/chroniklog/chronik/server/internal/objects/logobject"
+	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
+	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/replica"
+	"github.com/chroniklog/chronik/storage/plog"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+const (
+	readBytes = 1 << 20
+	// maxCandidates limits the chains whose last object a new leader reads.
+	maxCandidates = 8
+	// copySlack keeps a small compacted log from being copied again for every restore point.
+	copySlack = 64 << 10
+)
+
+// Store is a cluster's directory in an object store.
+type Store interface {
+	restorepoint.Lister
+	restorepoint.RangeReader
+	Put(ctx context.Context, key string, parts ...[]byte) error
+}
+
+// Chain uploads one partition during one leader epoch. It has no goroutine or clock, so that
+// the simulator can run it, and it is not safe for concurrent use.
+type Chain struct {
+	ID       plog.ID
+	Epoch    int32
+	Replica  *replica.Replica
+	Log      *plog.Log
+	Mutation Mutation
+	// Salt begins a tiered chain, and must be random and not 0. Now returns Unix milliseconds. Only SetTiered needs them.
+	Salt func() uint32
+	Now  func() int64
+
+	head  logobject.Key // of the last verified object
+	first int64         // the chain is complete from here on
+	// purged is Log.LocalPurgedOffset from before the chain's first batch was read.
+	purged  int64
+	horizon logobject.Horizon
+
+	// See tiered.go.
+	tiered     bool
+	copies     bool // the remote range grows with the chain
+	generation uint64
+	remote     remotelog.Range
+	lost       error // names the missing offsets before first
+}
+
+// Mutation disables safeguards, to check that the simulator notices.
+type Mutation struct{ ResumesAnyChain, IgnoresPurges, TiersOpenTransactions bool }
+
+func (c *Chain) dir() string { return logobject.Dir(uuid.UUID(c.ID.Topic).String(), c.ID.Partition) }
+
+// Offsets fails unless the replica leads in the chain's epoch and knows what is committed.
+func (c *Chain) Offsets() (partition.Offsets, error) {
+	err := c.Replica.TailKnown()
+	o := c.Replica.Offsets()
+	if err == nil && o.LeaderEpoch != c.Epoch {
+		err = partition.ErrNotLeader
+	}
+	return o, err
+}
+
+// Ref returns what has been uploaded. If that is nothing, it is empty and starts with the log.
+func (c *Chain) Ref() logobject.Ref {
+	if c.head.Next == 0 {
+		return logobject.Ref{Start: c.Replica.Offsets().LogStart}
+	}
+	return logobject.Ref{Head: c.head.Link, Start: c.first}
+}
+
+// Resume lists the partition's objects, and continues the longest complete chain that is a prefix
+// of the log. It must precede the first Upload, and be repeated after objects were deleted.
+func (c *Chain) Resume(ctx context.Context, store Store) error {
+	o, err := c.Offsets()
+	if err != nil {
+		return err
+	} else if c.tiered {
+		return c.repair(ctx, store, o.LogStart)
+	}
+	c.lost = nil
+	if o.LogStart >= o.HighWatermark {
+		c.head = logobject.Key{}
+		return nil
+	}
+	keys, sizes, err := restorepoint.ListLog(ctx, store, c.dir())
+	if err != nil {
+		return err
+	}
+	listing := logobject.NewListing(keys)
+	complete := func(k logobject.Key) bool { return k.Next > o.LogStart && listing.First(k.Link) <= o.LogStart }
+	if !complete(c.head) {
+		c.head, c.purged = logobject.Key{}, c.Log.LocalPurgedOffset()
+		candidates := slices.DeleteFunc(slices.Clone(keys), func(k logobject.Key) bool {
+			return !complete(k) || k.Next > o.HighWatermark || k.Next < c.Log.PurgedOffset() || !c.Mutation.ResumesAnyChain && c.Log.EpochAt(k.Next-1) != k.Epoch
+		})
+		// Of two copies of a compacted log, the smaller is the newer.
+		slices.SortFunc(candidates, func(a, b logobject.Key) int {
+			return cmp.Or(cmp.Compare(b.Next, a.Next), cmp.Compare(a.Bytes, b.Bytes))
+		})
+		for _, k := range candidates[:min(len(candidates), maxCandidates)] {
+			t, err := restorepoint.ReadTrailer(ctx, store, c.dir(), k, sizes[k])
+			if err != nil {
+				return err
+			}
+			if c.matches(&t, o.HighWatermark) || c.Mutation.ResumesAnyChain {
+				c.head, c.horizon = k, t.Horizon
+				break
+			}
+		}
+	}
+	c.first = listing.First(c.head.Link)
+	return nil
+}
+
+// matches reports whether the log has a chain's last batch, and the records that replace those it
+// skipped. An equal epoch is not enough: a cluster that starts from snapshots of its disks uses epochs again.
+func (c *Chain) matches(t *logobject.Trailer, highWatermark int64) bool {
+	if end := t.Horizon.Offset; t.Next == 0 || end > highWatermark || end > t.Next && c.Log.EpochAt(end-1) != t.Horizon.Epoch {
+		return false
+	}
+	batch, _ := c.Log.Read(t.Next-1, t.Next, 1) // Upload reports an unreadable log
+	h, err := record.ParseHeader(batch)
+	return err == nil && h.NextOffset() == t.Next && h.CRC == t.LastCRC
+}
+
+// RestartIfOversized begins a new copy of a compacted log once the chain is twice as large as the log.
+func (c *Chain) RestartIfOversized() {
+	if !c.tiered && oversized(c.head.Bytes, c.Log) {
+		c.head = logobject.Key{}
+	}
+}
+
+func oversized(chainBytes int64, log *plog.Log) bool { return chainBytes > 2*log.Size()+copySlack }
+
+// Upload writes the next object, with about maxBytes of the committed batches below limit. It
+// reports whether nothing below limit is left.
+func (c *Chain) Upload(ctx context.Context, store Store, limit, maxBytes int64) (done bool, err error) {
+	o, err := c.Offsets()
+	if c.continueStored(); c.tiered && !c.Mutation.TiersOpenTransactions {
+		limit = min(limit, o.LastStable)
+	}
+	if limit = min(limit, o.HighWatermark); err != nil || c.head.Next >= limit {
+		return true, err
+	}
+	from := c.head.Next
+	if from == 0 || from < o.LogStart {
+		c.head, c.horizon, c.purged, from = logobject.Key{}, logobject.Horizon{}, c.Log.LocalPurgedOffset(), o.LogStart
+	}
+	if from >= limit {
+		return true, nil
+	}
+	parent := c.head
+	if c.tiered && parent.Next == 0 {
+		parent.Sum, c.remote = c.Salt(), remotelog.Range{Start: from}
+	}
+	b := logobject.NewBuilder(c.ID.Topic, c.ID.Partition, parent, from)
+	err = c.read(b, limit, maxBytes)
+	if end := c.Replica.Offsets().HighWatermark; b.Sparse() {
+		c.horizon = logobject.Horizon{Offset: end, Epoch: c.Log.EpochAt(end - 1)}
+	}
+	if _, deposed := c.Offsets(); deposed != nil { // the log may have been truncated during the read
+		return false, deposed
+	}
+	// A missed tombstone or marker would revive the records that it deleted or aborted.
+	if errors.Is(err, plog.ErrTrimmed) || c.Log.LocalPurgedOffset() > max(c.purged, from) && !c.Mutation.IgnoresPurges {
+		c.head = logobject.Key{}
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	key, parts := b.Finish(o.LastStable, c.horizon)
+	if err := c.put(ctx, store, key, parts, b.Size()); err != nil {
+		return false, err
+	}
+	if c.head.Next == 0 {
+		c.first = key.First
+	}
+	if c.head = key; c.tiered {
+		c.addToRange(key, b, o.LogStart)
+	}
+	return key.Next >= limit, nil
+}
+
+func (c *Chain) read(b *logobject.Builder, limit, maxBytes int64) error {
+	for b.Next() < limit && b.Size() < maxBytes {
+		batches, aborted, err := c.Log.ReadWithAborted(b.Next(), limit, int(min(readBytes, maxBytes-b.Size())))
+		if err == nil && len(batches) == 0 {
+			err = fmt.Errorf("no batch ends at offset %d", limit)
+		}
+		if err = cmp.Or(err, b.Add(batches)); err != nil {
+			return err
+		}
+		for _, a := range aborted {
+			b.AddAborted(logobject.Aborted(a))
+		}
+	}
+	return nil
+}
+
+// put reads the footer back, which proves that the store has the whole object.
+func (c *Chain) put(ctx context.Context, store Store, key logobject.Key, parts [][]byte, batchBytes int64) error {
+	name, footer := c.dir()+key.String(), parts[len(parts)-1]
+	if err := store.Put(ctx, name, parts...); err != nil {
+		return err
+	}
+	stored, err := store.ReadRange(ctx, name, batchBytes, int64(len(footer)))
+	if err == nil && !bytes.Equal(stored, footer) {
+		err = errors.New("the store returned other data than it received: test it with chronik storage check")
+	}
+	if err != nil {
+		return fmt.Errorf("verify the upload of offsets %d to %d: %w", key.First, key.Next-1, err)
+	}
+	return nil
+}

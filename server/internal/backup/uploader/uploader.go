@@ -1,0 +1,328 @@
+// Package uploader copies the partitions that a node leads to the object store.
+//
+// It reads logs as a consumer does, so a slow store delays neither writes, reads nor retention.
+// It keeps nothing on disk: a new leader learns from a listing what its predecessors uploaded.
+package uploader
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/broker/hosted"
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/replica"
+	"github.com/chroniklog/chronik/storage/plog"
+)
+
+const (
+	// bufferedObjects is how many full objects a node holds in memory.
+	bufferedObjects = 2
+	// maxUnstableBytes behind an open transaction are left to each point, so that most objects list all their
+	// aborted transactions. More are uploaded, because a transaction stays open while its coordinator is offline.
+	maxUnstableBytes = 4 << 20
+	// parallel limits the partitions of one scan that are uploaded at a time.
+	parallel     = 8
+	scanInterval = time.Second
+	maxBackoff   = 30 * time.Second
+)
+
+// Options are all required.
+type Options struct {
+	Directory   func() restorepoint.Directory
+	Replicas    *hosted.Replicas
+	Logs        *plog.Store
+	Logger      *slog.Logger
+	ObjectBytes int64
+	Interval    time.Duration // after which records are uploaded although their object is not full
+	OnlyTiered  bool          // other topics are uploaded only for a restore point
+}
+
+// Uploader is safe for concurrent use.
+type Uploader struct {
+	o      Options
+	memory *semaphore.Weighted
+
+	mu         sync.Mutex
+	partitions map[plog.ID]*ledPartition
+	attempt    *round // of the latest restore point
+}
+
+// ledPartition is a partition in one leader epoch.
+type ledPartition struct {
+	name   string
+	entry  *hosted.PartitionEntry
+	busy   *semaphore.Weighted // guards chain and listed
+	chain  Chain
+	listed string // the Request.Listing that chain was resumed for
+
+	// Guarded by Uploader.mu:
+	resumed    bool
+	tiered     bool      // the chain has been offered to tiered storage since the topic last enabled that
+	generation uint64    // of that offer
+	next       int64     // the first offset that is not uploaded
+	bytes      int64     // of the chain
+	since      time.Time // when a record was first seen there
+	err        error     // of the last upload
+}
+
+// New returns an Uploader that serves requests. Run adds the uploads between restore points.
+func New(o Options) *Uploader {
+	return &Uploader{o: o, memory: semaphore.NewWeighted(bufferedObjects * o.ObjectBytes), partitions: map[plog.ID]*ledPartition{}}
+}
+
+// Request asks a leader to upload for a restore point. Its JSON form is sent between nodes.
+type Request struct {
+	restorepoint.Upload
+	Log plog.ID `json:"log"`
+	// Attempt is the same in all requests for one restore point.
+	Attempt string `json:"attempt"`
+	// Listing changes whenever objects may have been deleted, so that the leader lists them again.
+	Listing string `json:"listing"`
+}
+
+// Serve returns when the upload is complete.
+func (u *Uploader) Serve(ctx context.Context, req Request) (res restorepoint.Uploaded, err error) {
+	topic, entry, err := u.o.Replicas.Cache().PartitionByID(req.Log)
+	if err != nil {
+		return res, err
+	}
+	rep, err := u.o.Replicas.Open(topic, entry)
+	if err != nil {
+		return res, err
+	}
+	u.mu.Lock()
+	p := u.track(topic, entry.Number, rep)
+	if u.attempt == nil || u.attempt.id != req.Attempt {
+		u.attempt = &round{id: req.Attempt, store: u.o.Directory()}
+	}
+	store := u.attempt
+	u.mu.Unlock()
+	if p == nil {
+		return res, partition.ErrNotLeader
+	}
+	if err := p.busy.Acquire(ctx, 1); err != nil {
+		return res, err
+	}
+	defer p.busy.Release(1)
+	if err := u.upload(ctx, store, p, req.Upload, req.Listing); err != nil {
+		return res, err
+	}
+	if res.Ref, res.LeaderEpoch, res.TieredEnd = p.chain.Ref(), p.chain.Epoch, p.chain.tieredEnd(); p.chain.lost != nil {
+		res.Lost = p.chain.lost.Error()
+	}
+	return res, nil
+}
+
+// track returns nil if the log was deleted. The caller holds mu.
+func (u *Uploader) track(topic *hosted.TopicEntry, number int32, rep *replica.Replica) *ledPartition {
+	id, epoch := domain.LogID(topic.Topic.ID, number), rep.Offsets().LeaderEpoch
+	if p := u.partitions[id]; p != nil && p.chain.Replica == rep && p.chain.Epoch == epoch {
+		return p
+	}
+	log, ok := u.o.Logs.Log(id)
+	if !ok {
+		return nil
+	}
+	u.partitions[id] = &ledPartition{
+		name: fmt.Sprintf("%s/%d", topic.Topic.Name, number), busy: semaphore.NewWeighted(1),
+		entry: topic.Partitions[number], chain: Chain{
+			ID: id, Epoch: epoch, Replica: rep, Log: log,
+			Salt: func() uint32 { return rand.Uint32() | 1 }, Now: func() int64 { _, latest := u.o.Logs.Times(); return latest },
+		},
+	}
+	return u.partitions[id]
+}
+
+// upload needs p.busy.
+func (u *Uploader) upload(ctx context.Context, store Store, p *ledPartition, what restorepoint.Upload, listing string) error {
+	c, began := &p.chain, time.Now()
+	o, err := c.Offsets()
+	if err != nil {
+		return err
+	}
+	generation := p.entry.TieringGeneration() // before the configs, so that it is not newer than they are
+	topic := u.o.Replicas.Cache().TopicByID(c.ID.Topic)
+	if topic == nil {
+		return plog.ErrDeleted
+	}
+	if c.SetTiered(topic.Values.Tiering.Copies(), generation) {
+		u.mu.Lock()
+		p.resumed = false
+		u.mu.Unlock()
+	}
+	if !p.resumed || p.listed != listing {
+		if err := c.Resume(ctx, store); err != nil {
+			return u.noteFailure(ctx, p, err)
+		}
+		p.listed = listing
+	}
+	limit := o.HighWatermark
+	if what.Kind == restorepoint.UpToBoundary {
+		limit = what.Boundary
+	} else if what.Kind == restorepoint.Compacted {
+		c.RestartIfOversized()
+	}
+	if c.Log.SizeBetween(max(c.head.Next, o.LastStable), limit) < min(maxUnstableBytes, u.o.ObjectBytes) || what.Kind == restorepoint.FullObjects || c.tiered {
+		limit = min(limit, o.LastStable)
+	}
+	defer c.Log.PausePurge()() // otherwise a large copy might start over forever
+	from := c.head.Next
+	for done := false; ; {
+		left := c.Log.SizeBetween(c.head.Next, limit)
+		done = done || c.head.Next >= limit || what.Kind == restorepoint.FullObjects && left < u.o.ObjectBytes
+		u.mu.Lock()
+		p.tiered, p.generation = c.tiered, generation
+		if p.resumed, p.next, p.bytes = true, c.head.Next, c.head.Bytes; done && p.next != from {
+			p.since, p.err = began, nil
+		}
+		u.mu.Unlock()
+		if verified, ok := c.Verified(); ok {
+			u.o.Replicas.Verified(topic, p.entry, verified, generation)
+		}
+		if done {
+			return nil
+		}
+		if done, err = u.uploadObject(ctx, store, c, limit, min(2*left+readBytes, u.o.ObjectBytes)); err != nil {
+			return u.noteFailure(ctx, p, err)
+		}
+	}
+}
+
+func (u *Uploader) uploadObject(ctx context.Context, store Store, c *Chain, limit, maxBytes int64) (done bool, err error) {
+	if err := u.memory.Acquire(ctx, maxBytes); err != nil {
+		return false, err
+	}
+	defer u.memory.Release(maxBytes)
+	return c.Upload(ctx, store, limit, maxBytes)
+}
+
+func (u *Uploader) noteFailure(ctx context.Context, p *ledPartition, err error) error {
+	if _, deposed := p.chain.Offsets(); ctx.Err() == nil && deposed == nil && !errors.Is(err, plog.ErrDeleted) {
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		p.err = fmt.Errorf("upload %s: %w", p.name, err)
+	}
+	return err
+}
+
+// Status describes the partitions that a node leads.
+type Status struct {
+	PendingBytes int64         // an estimate of what is not uploaded
+	Lag          time.Duration // how long the oldest of it has waited
+	Err          error         // of one partition whose last upload failed
+	// Oversized is set if a compacted log needs a new copy. It can shrink while no offset changes.
+	Oversized bool
+}
+
+// Status makes no request.
+func (u *Uploader) Status() Status {
+	s, _ := u.scan()
+	return s
+}
+
+// scan forgets the partitions that the node no longer leads, and returns the uploads that are due.
+// A replica that nobody has opened waits for the next restore point.
+func (u *Uploader) scan() (s Status, due map[*ledPartition]restorepoint.Upload) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	led, now := make(map[plog.ID]*ledPartition, len(u.partitions)), time.Now()
+	uploaded := make(map[*ledPartition]*hosted.TopicEntry, len(u.partitions))
+	for _, topic := range u.o.Replicas.Cache().All() {
+		for _, number := range topic.Led {
+			if rep := topic.Partitions[number].Replica(); rep != nil && !topic.Topic.Internal {
+				if p := u.track(topic, number, rep); p != nil {
+					led[p.chain.ID] = p
+					p.tiered = p.tiered && topic.Values.Tiering.Copies() && p.generation == p.entry.TieringGeneration()
+					if !u.o.OnlyTiered || topic.Values.Tiering.Copies() {
+						uploaded[p] = topic
+					}
+					s.Oversized = s.Oversized || topic.Values.Compact && oversized(p.bytes, p.chain.Log)
+				}
+			}
+		}
+	}
+	u.partitions, due = led, map[*ledPartition]restorepoint.Upload{}
+	for p, topic := range uploaded {
+		o, err := p.chain.Offsets()
+		tiers := topic.Values.Tiering.Copies()
+		if tiers && !p.tiered { // it gets a chain of its own
+			p.next = 0
+		}
+		if err != nil || max(p.next, o.LogStart) >= o.LastStable {
+			p.since, p.err = time.Time{}, nil
+			continue
+		}
+		if p.since.IsZero() {
+			p.since = now
+		}
+		if p.err != nil {
+			s.Err = p.err
+		}
+		size, lag := p.chain.Log.SizeBetween(p.next, o.LastStable), now.Sub(p.since)
+		s.PendingBytes, s.Lag = s.PendingBytes+size, max(s.Lag, lag)
+		// Local retention waits for the upload of whole segments.
+		segment := tiers && (size >= topic.Values.SegmentBytes && size < u.o.ObjectBytes || lag >= topic.Values.SegmentAge)
+		if lag >= u.o.Interval || p.err != nil || segment {
+			due[p] = restorepoint.Upload{Kind: restorepoint.UpToBoundary, Boundary: o.LastStable}
+		} else if size >= u.o.ObjectBytes || !p.resumed || tiers && !p.tiered {
+			due[p] = restorepoint.Upload{Kind: restorepoint.FullObjects}
+		}
+	}
+	return s, due
+}
+
+// openTiered opens the replicas that would otherwise stay on the disk until their next use.
+func (u *Uploader) openTiered() {
+	for _, topic := range u.o.Replicas.Cache().All() {
+		if !topic.Values.Tiering.Copies() {
+			continue
+		}
+		for _, number := range topic.Led {
+			if _, used := u.o.Logs.Log(domain.LogID(topic.Topic.ID, number)); used {
+				_, _ = u.o.Replicas.Open(topic, topic.Partitions[number]) // its readers and writers report a failure
+			}
+		}
+	}
+}
+
+// Run uploads full objects and overdue records while enabled returns true, until ctx is done.
+func (u *Uploader) Run(ctx context.Context, enabled func() bool) {
+	interval := min(scanInterval, u.o.Interval)
+	for wait := interval; retry.Sleep(ctx, wait); {
+		u.openTiered()
+		s, due := u.scan()
+		if wait = min(2*wait, maxBackoff); s.Err == nil {
+			wait = interval
+		}
+		if !enabled() {
+			continue
+		}
+		if s.Err != nil {
+			u.o.Logger.Warn("upload to the object store failed", "error", s.Err)
+		}
+		var g errgroup.Group
+		g.SetLimit(parallel)
+		store := &round{store: u.o.Directory()}
+		for p, what := range due {
+			g.Go(func() error {
+				if !p.busy.TryAcquire(1) {
+					return nil
+				}
+				defer p.busy.Release(1)
+				return u.upload(ctx, store, p, what, p.listed)
+			})
+		}
+		_ = g.Wait() // the next scan reports it
+	}
+}

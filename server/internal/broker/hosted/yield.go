@@ -1,0 +1,59 @@
+package hosted
+
+import (
+	"context"
+	"time"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/storage/plog"
+)
+
+const (
+	// yieldTimeout is how long a leader that is being replaced may take to finish the appends in flight.
+	yieldTimeout = time.Second
+	// yieldHold is how long it rejects new appends if it is not replaced. It covers yieldTimeout
+	// and the time to commit a command.
+	yieldHold = 3 * time.Second
+)
+
+// Yield lets the leaders that a command will replace finish their appends in flight, so that
+// none of those has an unknown outcome. Call it just before proposing the command.
+func (h *Replicas) Yield(ctx context.Context, cmd meta.Command) {
+	if h.nodes.Peers == nil {
+		return
+	}
+	var list []forward.Handover
+	h.meta.View(func(img *meta.Image) {
+		for _, h := range meta.Handovers(img, cmd) {
+			list = append(list, forward.Handover{ID: domain.LogID(h.TopicID, h.Partition), Leader: h.Leader})
+		}
+	})
+	ctx, cancel := context.WithTimeout(ctx, yieldTimeout+metalog.FailoverPause)
+	defer cancel()
+	forward.Prepare(ctx, list, h.o.Node, h.leadership, h.nodes.Peers.Leader)
+}
+
+// FinishAppends pauses appends to the listed partitions that this node leads, and waits for those in flight.
+func (h *Replicas) FinishAppends(ctx context.Context, ids []plog.ID) {
+	ctx, cancel := context.WithTimeout(ctx, yieldTimeout)
+	defer cancel()
+	inFlight := make([]<-chan struct{}, 0, len(ids))
+	for _, id := range ids {
+		_, p, err := h.cache.PartitionByID(id)
+		if err != nil || p.State().Leader != h.o.Node {
+			continue
+		}
+		if r := p.Replica(); r != nil {
+			inFlight = append(inFlight, r.Yield(yieldHold))
+		}
+	}
+	for _, done := range inFlight {
+		if !wake.Wait(ctx, done) {
+			return
+		}
+	}
+}

@@ -1,0 +1,69 @@
+// Package watch passes the changes of a partition to its readers on a node, and lets them share reads.
+package watch
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/chroniklog/chronik/server/internal/broker/confirm"
+)
+
+// isolatedChecks is the state of a partition's checks on an isolated node.
+type isolatedChecks struct {
+	Rounds    confirm.Rounds // of leadership checks; see server/read_isolated.go
+	Confirmed atomic.Int64   // nodes.Set.IsolatedFor when a leadership check last succeeded
+}
+
+// Watch passes the changes of a partition to all of its readers on this node. It has
+// one subscription to the local replica, or else one long poll of the leader.
+type Watch struct {
+	mu        sync.Mutex
+	listeners map[*func()]struct{}
+	running   bool
+	used      bool // a listener has left during this interval
+
+	Reads    sharedReads
+	Isolated isolatedChecks
+}
+
+// Listen has Notify call changed until cancel is called. If the watch is stopped, it first calls start, which must
+// begin to call Notify and EndInterval.
+func (w *Watch) Listen(changed, start func()) (cancel func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.running {
+		w.running, w.listeners = true, make(map[*func()]struct{})
+		start()
+	}
+	w.listeners[&changed] = struct{}{}
+	w.Reads.readers.Store(int32(len(w.listeners)))
+	return func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		delete(w.listeners, &changed)
+		w.Reads.readers.Store(int32(len(w.listeners)))
+		w.used = true
+	}
+}
+
+// Notify reports a change to the listeners.
+func (w *Watch) Notify() {
+	w.Reads.noteChange()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for changed := range w.listeners {
+		(*changed)()
+	}
+}
+
+// EndInterval drops the shared reads, and stops the watch if it had no listeners.
+func (w *Watch) EndInterval(total *atomic.Int64) (stopped bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.Reads.clear(total)
+	if len(w.listeners) == 0 && !w.used {
+		w.running, w.listeners = false, nil
+	}
+	w.used = false
+	return !w.running
+}

@@ -1,0 +1,40 @@
+// Package entries gives the queues, the schedules and the schema registry access to their metadata entries.
+// Package server exports Queues and Schemas, so their exported methods are released API.
+package entries
+
+import (
+	"context"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+)
+
+// Nodes waits until every live node has applied an index; *nodes.Set implements it.
+type Nodes interface {
+	AwaitAllNodes(ctx context.Context, index uint64) error
+}
+
+// Set holds a node's Queues, Schedules and Schemas.
+type Set struct {
+	Schedules Schedules
+	Queues    Queues
+	Schemas   Schemas
+}
+
+// New returns a Set that has no entries until Start.
+func New(log *metalog.Log, ns Nodes) *Set {
+	return &Set{Queues: Queues{meta: log, nodes: ns}, Schemas: Schemas{meta: log, nodes: ns}}
+}
+
+// Start makes the entries readable. The metadata must have caught up.
+func (s *Set) Start() {
+	s.Queues.start()
+	s.Schemas.start()
+}
+
+// Applied receives the events of each applied entry of the metadata log. It does not block.
+func (s *Set) Applied(events []meta.Event) {
+	s.Queues.applied(events)
+	s.Schedules.applied(events)
+	s.Schemas.applied(events)
+}

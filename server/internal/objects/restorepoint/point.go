@@ -1,0 +1,214 @@
+package restorepoint
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/chroniklog/chronik/server/internal/objects/logobject"
+	"github.com/chroniklog/chronik/server/internal/objects/objstore"
+	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
+)
+
+const (
+	// version follows that of a full backup's manifest.
+	version = 2
+	// maxBytes limits a decompressed Point. 100,000 partitions take about 60 MB.
+	maxBytes      = 256 << 20
+	parallelReads = 8
+)
+
+// ErrUnreadable is matched by the error for a point that is damaged, or from a newer release.
+var ErrUnreadable = errors.New("the restore point is unreadable")
+
+// ErrUnconfirmed is matched by a failure after which the point may exist nevertheless.
+var ErrUnconfirmed = errors.New("the restore point could not be confirmed")
+
+// Point says where the parts of a restore point are.
+type Point struct {
+	Version int `json:"version"`
+	ID
+	ClusterID string `json:"cluster_id"`
+	// Predecessors are the clusters whose backup that one continues, because it or one of them was attached to their points.
+	Predecessors []string `json:"predecessors,omitempty"`
+	Topics       []string `json:"topics"`
+	// Logs has every partition of Topics, by its logobject.Dir.
+	Logs map[string]Log `json:"logs"`
+	// Files are those of a full backup, by name. A log's file has only the batches from its boundary on.
+	Files map[string]File `json:"files"`
+	Stale []Stale         `json:"stale,omitempty"`
+	// Transactional is set if the cluster uses transactions, of which a stale partition may lack its part.
+	Transactional bool `json:"transactional,omitempty"`
+}
+
+// Log is the part of a partition that is in log objects.
+type Log struct {
+	logobject.Ref
+	// Boundary ends that part. The objects may continue, and commit a transaction that the point aborts.
+	Boundary int64 `json:"boundary"`
+	// Below TieredEnd, the chain also serves tiered storage, so that each object lists all of its aborted transactions.
+	TieredEnd int64 `json:"tiered_end,omitempty"`
+}
+
+// File is a range of the point's data object.
+type File struct {
+	Position int64  `json:"position"`
+	Size     int64  `json:"size"`
+	SHA256   string `json:"sha256"`
+}
+
+// Stale is a partition that was unavailable, so that the point repeats it from the previous one, or that has lost records.
+type Stale storestatus.Stale
+
+func (s Stale) String() string {
+	if s.FirstOffset > 0 {
+		return fmt.Sprintf("partition %d of topic %q lacks the offsets below %d, and is as of %s: %q",
+			s.Partition, s.Topic, s.FirstOffset, s.AsOf.Format(TimeLayout), s.Reason)
+	}
+	state := "is empty"
+	if !s.AsOf.IsZero() {
+		state = "is as of " + s.AsOf.Format(TimeLayout)
+	}
+	return fmt.Sprintf("partition %d of topic %q %s, because it was unavailable: %q", s.Partition, s.Topic, state, s.Reason)
+}
+
+// Lineage returns the cluster that wrote p, and its predecessors.
+func (p *Point) Lineage() []string { return append(slices.Clone(p.Predecessors), p.ClusterID) }
+
+// CheckStale returns an error if a restore needs the operator's consent.
+func (p *Point) CheckStale() error {
+	if len(p.Stale) == 0 || !p.Transactional {
+		return nil
+	}
+	return fmt.Errorf("restore point %s may have parts of transactions, because it has %d stale partition(s): %s; "+
+		"add --allow-stale, or select a point without any with --at (see chronik storage points)",
+		p.Time.Format(TimeLayout), len(p.Stale), p.Stale[0])
+}
+
+// Write publishes a point whose other objects exist, and reads it back.
+func Write(ctx context.Context, store *objstore.Store, p *Point) error {
+	p.Version = version
+	var data bytes.Buffer
+	w := gzip.NewWriter(&data)
+	if err := errors.Join(json.NewEncoder(w).Encode(p), w.Close()); err != nil {
+		return err
+	}
+	err := store.Put(ctx, p.Key(), data.Bytes())
+	if err == nil {
+		_, err = Read(ctx, store, p.ID)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrUnconfirmed, err)
+	}
+	return nil
+}
+
+// Read returns an error that matches fs.ErrNotExist if the point has expired.
+func Read(ctx context.Context, store *objstore.Store, id ID) (*Point, error) {
+	body, err := store.Get(ctx, id.Key())
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	data, err := io.ReadAll(io.LimitReader(body, maxBytes))
+	if err != nil {
+		return nil, err
+	}
+	text, err := decompress(data)
+	var p *Point
+	if err == nil {
+		p, err = parse(text)
+	}
+	if err == nil && p.Key() != id.Key() {
+		err = errors.New("it was renamed")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s/%s: %v", ErrUnreadable, store, id.Key(), err)
+	}
+	return p, nil
+}
+
+func decompress(data []byte) ([]byte, error) {
+	r, err := gzip.NewReader(bytes.NewReader(data))
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(io.LimitReader(r, maxBytes)) // JSON that is cut off is invalid
+}
+
+func parse(text []byte) (*Point, error) {
+	p := new(Point)
+	switch err := json.Unmarshal(text, p); {
+	case p.Version > version:
+		return nil, fmt.Errorf("a newer release wrote it in version %d, and this one reads up to %d", p.Version, version)
+	case err != nil:
+		return nil, err
+	case p.Version != version:
+		return nil, fmt.Errorf("it has version %d", p.Version)
+	}
+	for name, f := range p.Files {
+		if f.Position < 0 || f.Size < 1 || f.Position+f.Size < 0 {
+			return nil, fmt.Errorf("file %.100q has an invalid range", name)
+		}
+	}
+	for dir, l := range p.Logs {
+		if l.Start < 0 || l.Start > l.Boundary || l.Boundary > max(l.Head.Next, l.Start) {
+			return nil, fmt.Errorf("log %.100q has invalid offsets", dir)
+		}
+	}
+	return p, nil
+}
+
+// maxStale keeps a summary small enough for a metadata entry.
+const maxStale = 10
+
+// Summary describes the point to operators.
+func (p *Point) Summary() storestatus.Point {
+	s := storestatus.Point{
+		Number: p.Number, Time: p.Time, ClusterID: p.ClusterID, Topics: len(p.Topics), Partitions: len(p.Logs), StalePartitions: len(p.Stale),
+	}
+	for _, stale := range p.Stale[:min(len(p.Stale), maxStale)] {
+		s.Stale = append(s.Stale, storestatus.Stale(stale))
+	}
+	return s
+}
+
+// Summaries describes up to limit points, the newest first. If topic is set, they are those that have it.
+func (c Cluster) Summaries(ctx context.Context, topic string, limit int) ([]storestatus.Point, error) {
+	list, newest := []storestatus.Point{}, slices.Clone(c.Points)
+	slices.Reverse(newest)
+	for ids := range slices.Chunk(newest, parallelReads) {
+		var g errgroup.Group
+		read := make([]storestatus.Point, len(ids))
+		for i, id := range ids {
+			g.Go(func() error {
+				switch p, err := Read(ctx, c.Store, id); {
+				case errors.Is(err, fs.ErrNotExist): // it has just expired
+				case errors.Is(err, ErrUnreadable):
+					read[i] = storestatus.Point{Number: id.Number, Time: id.Time, ClusterID: c.ID, Error: err.Error()}
+				case err != nil:
+					return err
+				case c.Owns != nil && !c.Owns(p):
+				case topic == "" || slices.Contains(p.Topics, topic):
+					read[i] = p.Summary()
+				}
+				return nil
+			})
+		}
+		if err := g.Wait(); err != nil {
+			return nil, err
+		}
+		if list = append(list, slices.DeleteFunc(read, func(s storestatus.Point) bool { return s.Time.IsZero() })...); len(list) >= limit {
+			return list[:limit], nil
+		}
+	}
+	return list, nil
+}

@@ -1,0 +1,48 @@
+package restorepoint
+
+import (
+	"errors"
+
+	"github.com/chroniklog/chronik/server/internal/objects/logobject"
+)
+
+// UploadKind selects the records that a leader uploads. It omits those behind an open transaction if they are few.
+type UploadKind string
+
+const (
+	// FullObjects is the backlog, which is uploaded before the ends of a point are chosen.
+	FullObjects UploadKind = "full"
+	// Compacted is the whole log, as a new copy if that saves space.
+	Compacted UploadKind = "compacted"
+	// UpToBoundary is everything below Upload.Boundary.
+	UpToBoundary UploadKind = "boundary"
+)
+
+// Upload is what a point needs from a partition's leader. Its JSON form is sent between nodes.
+type Upload struct {
+	Kind     UploadKind `json:"kind"`
+	Boundary int64      `json:"boundary,omitempty"`
+}
+
+// Uploaded is the leader's response.
+type Uploaded struct {
+	logobject.Ref
+	LeaderEpoch int32 `json:"leader_epoch"`
+	TieredEnd   int64 `json:"tiered_end,omitempty"` // as in Log
+	// Lost names offsets of a tiered partition that neither the store nor the leader's disk has. Ref begins after them.
+	Lost string `json:"lost,omitempty"`
+}
+
+// PartitionError is the failure of one partition or its leader, which need not stop the backup of the others.
+type PartitionError struct {
+	Err    error
+	Moving bool // it has a leader, which has just changed
+}
+
+func (e PartitionError) Error() string { return e.Err.Error() }
+func (e PartitionError) Unwrap() error { return e.Err }
+
+// LeaderChanged is the error for a partition that had an election during a point.
+func LeaderChanged() error {
+	return PartitionError{Err: errors.New("its leader changed"), Moving: true}
+}
