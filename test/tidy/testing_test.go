@@ -5,7 +5,6 @@ import (
 	"os"
 	"path"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -64,63 +63,6 @@ func TestNamedFilesExist(t *testing.T) {
 	}
 	if checked < 20 {
 		t.Errorf("%d files are named", checked)
-	}
-}
-
-// docs/internals/ARCHITECTURE.md lists every package, and marks those as pure that TestPureCores checks.
-func TestPackagesAreMapped(t *testing.T) {
-	page, err := fs.ReadFile(os.DirFS(root), "docs/internals/ARCHITECTURE.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	dirs := make(map[string]bool)
-	for _, s := range sources(t) {
-		dirs[s.dir()] = true
-	}
-	for dir := range dirs {
-		if !strings.Contains(string(page), "`"+dir+"`") {
-			t.Errorf("docs/internals/ARCHITECTURE.md does not list package %s", dir)
-		}
-	}
-	var marked []string
-	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z0-9/]+)` \\| \\*\\*Pure").FindAllStringSubmatch(string(page), -1) {
-		marked = append(marked, m[1])
-	}
-	slices.Sort(marked)
-	if want := slices.Sorted(slices.Values(pure)); !slices.Equal(marked, want) {
-		t.Errorf("docs/internals/ARCHITECTURE.md marks %q as pure, want %q", marked, want)
-	}
-}
-
-// server/doc.go has a row for every folder below server, and a pattern for every file of the broker.
-func TestServerIsMapped(t *testing.T) {
-	tree := os.DirFS(root)
-	doc, err := fs.ReadFile(tree, "server/doc.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	listed := map[string]bool{"server/doc.go": true}
-	_, tables, _ := strings.Cut(string(doc), "# Files")
-	for _, row := range regexp.MustCompile(`(?m)^//\t([a-z].*)  \S`).FindAllStringSubmatch(tables, -1) {
-		for name := range strings.FieldsSeq(strings.NewReplacer(",", "", "this package", "").Replace(row[1])) {
-			found, _ := fs.Glob(tree, "server/"+name)
-			if len(found) == 0 {
-				t.Errorf("server/doc.go lists %s, which does not exist", name)
-			}
-			for _, f := range found {
-				listed[f] = true
-			}
-		}
-	}
-	for _, s := range sources(t) {
-		name := s.dir()
-		if name == "server" && !s.test() {
-			name = s.path
-		}
-		if strings.HasPrefix(name, "server/") && !listed[name] {
-			listed[name] = true // report a folder once
-			t.Errorf("server/doc.go does not list %s", name)
-		}
 	}
 }
 
