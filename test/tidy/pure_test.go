@@ -15,7 +15,7 @@ var pure = []string{
 	"server/auth", "server/internal/broker/election", "server/internal/broker/spread", "server/topicconfig", "storage/binread", "server/internal/base/suggest",
 	"server/internal/base/textinput", "server/internal/mirror/convert",
 	"server/queue/membership", "server/queue/staterecord", "server/queue/internal/delivery", "server/schema/internal/catalog",
-	"server/queue/internal/pace", "server/queue/push/internal/attempts", "server/internal/schedule/timetable",
+	"server/queue/internal/pace", "server/queue/push/internal/attempts", "server/internal/schedule/timetable", "server/internal/metadata/spaces",
 }
 
 // impureImports reach a clock, a device, a log or chance.
