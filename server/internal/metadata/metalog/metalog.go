@@ -1,6 +1,7 @@
 // Package metalog is the broker's access to the metadata log. It proposes commands, translates their
 // errors, waits until the node's cache of topics reflects them, and reports which stored formats
-// the cluster's agreed version allows.
+// the cluster's agreed version allows. A feature changes its entries with RequireFormat and Update,
+// and follows them with Watch.
 package metalog
 
 import (
@@ -13,11 +14,12 @@ import (
 	"github.com/chroniklog/chronik/server/internal/domain"
 )
 
-// Log wraps the metadata log of a node. Only Applied, Advance and Changed work before Open.
+// Log wraps the metadata log of a node. Only Applied, Advance, Changed and Watch work before Open.
 type Log struct {
 	Metadata
 	o        *domain.Options
 	progress progress
+	watches  *watches
 
 	applied     atomic.Uint64          // the index of the last entry that was passed to Applied
 	nodeChanges atomic.Uint64          // registrations, fencings and removals so far
@@ -33,7 +35,7 @@ var _ history = (*raft.Node)(nil)
 
 // New returns a Log without metadata.
 func New(o *domain.Options) *Log {
-	return &Log{o: o, progress: progress{changed: make(chan struct{})}}
+	return &Log{o: o, progress: progress{changed: make(chan struct{})}, watches: &watches{bySpace: map[string]func(string){}}}
 }
 
 // Open connects the Log to the metadata.

@@ -93,6 +93,7 @@ func (l *Log) Applied(index uint64, events []meta.Event) {
 		}
 	}
 	l.applied.Store(max(l.applied.Load(), index))
+	l.watches.applied(events)
 }
 
 // ProposalRetryDelay is the wait before a proposal is retried.

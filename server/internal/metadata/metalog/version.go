@@ -59,14 +59,20 @@ func (l *Log) AwaitAllowed(ctx context.Context, f format.Feature) bool {
 // AwaitedNodes names the nodes that keep the cluster from agreeing on this release's version.
 func (l *Log) AwaitedNodes(ctx context.Context) string { return raft.AwaitedNodes(ctx, l.Metadata) }
 
-// AwaitSchemasAgreed waits until the cluster's version allows changes of the schema registry.
-func (l *Log) AwaitSchemasAgreed(ctx context.Context) error {
-	if !l.Allows(format.Schemas) && !l.AwaitAllowed(ctx, format.Schemas) {
-		return fmt.Errorf("%w: the schema registry cannot be changed yet: %s", domain.ErrUnavailable, l.ExplainUpgrade(ctx))
+// RequireFormat waits until the cluster has agreed on a version that includes f. If an older node may be
+// present, it wraps notUpgraded, which gives the feature's error code, with the remedy.
+func (l *Log) RequireFormat(ctx context.Context, f format.Feature, notUpgraded error) error {
+	if !l.AwaitAllowed(ctx, f) {
+		return fmt.Errorf("%w: %s", notUpgraded, l.ExplainUpgrade(ctx))
 	}
-	// An upgraded single node allows a feature before its first heartbeat, but the command needs the agreed version.
-	if err := l.AwaitCondition(ctx, func() bool { return l.AgreedOn(format.Schemas) }); err != nil {
+	// An upgraded single node allows a feature before its first heartbeat, but commands need the agreed version.
+	if err := l.AwaitCondition(ctx, func() bool { return l.AgreedOn(f) }); err != nil {
 		return fmt.Errorf("%w: the cluster has not agreed on a version yet: %v", domain.ErrUnavailable, err)
 	}
 	return nil
+}
+
+// AwaitSchemasAgreed waits until the cluster's version allows changes of the schema registry.
+func (l *Log) AwaitSchemasAgreed(ctx context.Context) error {
+	return l.RequireFormat(ctx, format.Schemas, fmt.Errorf("%w: the schema registry cannot be changed yet", domain.ErrUnavailable))
 }
