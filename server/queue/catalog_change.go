@@ -8,22 +8,17 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	mathrand "math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
-	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/base/wireerr"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
 )
 
-const (
-	// changeTimeout limits a change, including its attempts after concurrent changes.
-	changeTimeout = 30 * time.Second
-	// maxConflictPause limits the random pause that keeps nodes from invalidating each other's guards in turn.
-	maxConflictPause = 100 * time.Millisecond
-)
+// changeTimeout limits a change, including its attempts after concurrent changes.
+const changeTimeout = metalog.ConflictTimeout
 
 // Configure creates or changes a queue. change receives a copy of the settings, or nil if the
 // queue does not exist, and is called again after a concurrent change. Equal settings cause no
@@ -114,18 +109,13 @@ func (c *Catalog) remove(ctx context.Context, name string, version uint64) error
 func (c *Catalog) untilNoConflict(ctx context.Context, name string, attempt func(context.Context, definition) error) error {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	for limit := 4 * time.Millisecond; ; limit = min(2*limit, maxConflictPause) {
+	return metalog.RetryConflicts(ctx, func() error {
 		d, err := c.latest(ctx, name)
-		if err == nil {
-			err = attempt(ctx, d)
-		}
-		if !errors.Is(err, meta.ErrConflict) && !errors.Is(err, meta.ErrOvertaken) {
+		if err != nil {
 			return err
 		}
-		if !retry.Sleep(ctx, mathrand.N(limit)) {
-			return err
-		}
-	}
+		return attempt(ctx, d)
+	})
 }
 
 // update replaces a queue, which may be nil, with the result of next.

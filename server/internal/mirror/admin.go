@@ -20,7 +20,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
-	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/schemasync"
@@ -100,13 +100,8 @@ func (s *Service) checkCluster(ctx context.Context) error {
 		return err
 	case s.meta.RestoreInProgress():
 		return errorf(server.ErrNodeState, "a backup is being restored into this cluster; finish that first")
-	case !s.meta.AwaitAllowed(ctx, format.Mirrors):
-		return errorf(server.ErrNodeState, "mirrors cannot be created yet: %s", s.meta.ExplainUpgrade(ctx))
 	}
-	if err := s.meta.AwaitCondition(ctx, func() bool { return s.meta.AgreedOn(format.Mirrors) }); err != nil { // a single node agrees shortly
-		return errorf(server.ErrUnavailable, "the cluster has not agreed on a version yet: %v", err)
-	}
-	return nil
+	return s.meta.RequireFormat(ctx, spaces.Of(spaces.Mirrors).Format, errorf(server.ErrNodeState, "mirrors cannot be created yet"))
 }
 
 // prepare validates settings against the cluster and its other mirrors.

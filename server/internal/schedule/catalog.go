@@ -13,8 +13,8 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/schedule/schedulespec"
 	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
 )
@@ -83,26 +83,25 @@ func (s *Service) entries(space string) (list []meta.Entry) {
 }
 
 // Configure creates or alters a schedule. If nothing differs, it stores nothing.
-func (s *Service) Configure(ctx context.Context, name string, c schedulespec.Change) (*Schedule, error) {
-	if err := s.awaitUpgraded(ctx); err != nil {
+func (s *Service) Configure(ctx context.Context, name string, c schedulespec.Change) (next *Schedule, err error) {
+	if err := s.meta.RequireFormat(ctx, spaces.Of(spaces.Schedules).Format, schedulespec.ErrNotUpgraded); err != nil {
 		return nil, err
 	}
-	for {
+	err = metalog.RetryConflicts(ctx, func() error {
 		current, err := s.latest(ctx, name)
 		if err != nil && !errors.Is(err, schedulespec.ErrUnknown) {
-			return nil, err
+			return err
 		}
-		next, err := s.change(name, current, c)
+		next, err = s.change(name, current, c)
 		if err == nil {
 			err = c.Prepare(next)
 		}
 		if err == nil && next != current {
 			err = s.store(ctx, next)
 		}
-		if !errors.Is(err, meta.ErrConflict) {
-			return next, err
-		}
-	}
+		return err
+	})
+	return next, err
 }
 
 // change returns current if the request changes nothing.
@@ -168,7 +167,7 @@ func (s *Service) store(ctx context.Context, sc *Schedule) error {
 
 // Delete deletes a schedule if authorize accepts it. The controller then deletes its state.
 func (s *Service) Delete(ctx context.Context, name string, authorize func(*Schedule) error) error {
-	for {
+	return metalog.RetryConflicts(ctx, func() error {
 		sc, err := s.latest(ctx, name)
 		if err == nil {
 			err = authorize(sc)
@@ -176,21 +175,8 @@ func (s *Service) Delete(ctx context.Context, name string, authorize func(*Sched
 		if err == nil {
 			_, err = s.meta.Commit(ctx, &meta.SetEntry{Space: metalog.ScheduleSpace, Key: name, Delete: true, Check: true, IfVersion: sc.Version})
 		}
-		if !errors.Is(err, meta.ErrConflict) {
-			return err
-		}
-	}
-}
-
-func (s *Service) awaitUpgraded(ctx context.Context) error {
-	if !s.meta.Allows(format.Schedules) && !s.meta.AwaitAllowed(ctx, format.Schedules) {
-		return fmt.Errorf("%w: %s", schedulespec.ErrNotUpgraded, s.meta.ExplainUpgrade(ctx))
-	}
-	// An upgraded single node allows a feature before its first heartbeat, but the controller's commands need the agreed version.
-	if err := s.meta.AwaitCondition(ctx, func() bool { return s.meta.AgreedOn(format.Schedules) }); err != nil {
-		return fmt.Errorf("%w: the cluster has not agreed on a version yet: %v", server.ErrUnavailable, err)
-	}
-	return nil
+		return err
+	})
 }
 
 func randomID() string {

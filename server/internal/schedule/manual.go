@@ -4,11 +4,10 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 
-	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
 	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
 )
 
@@ -56,18 +55,16 @@ func (s *Service) RunNow(ctx context.Context, sc *Schedule, user, idempotencyKey
 }
 
 func (s *Service) noteManual(ctx context.Context, sc *Schedule, run timetable.Run) error {
-	for id := sc.ID; ; {
-		if _, noted := sc.ManualRun(run.Key); noted || sc.ID != id {
+	return metalog.RetryConflicts(ctx, func() error {
+		current, err := s.latest(ctx, sc.Name)
+		if err != nil {
+			return err
+		}
+		if _, noted := current.ManualRun(run.Key); noted || current.ID != sc.ID {
 			return nil
 		}
-		next := *sc
-		next.Definition = sc.AddManual(run)
-		err := s.store(ctx, &next)
-		if !errors.Is(err, meta.ErrConflict) {
-			return err
-		}
-		if sc, err = s.latest(ctx, sc.Name); err != nil {
-			return err
-		}
-	}
+		next := *current
+		next.Definition = current.AddManual(run)
+		return s.store(ctx, &next)
+	})
 }

@@ -300,15 +300,13 @@ func (s *Service) create(ctx context.Context, j *job, t *backup.PointTopic) (id 
 	for i, e := range t.Entries {
 		entries[i] = domain.Entry{Space: e.Space, Key: e.Key, Value: e.Value}
 	}
-	for err == nil {
+	err = s.o.Meta.Update(ctx, func() (err error) {
 		while, retained := s.retained(j.PointNumber)
 		if !retained {
-			return id, wireerr.New("the restore point has just expired", storestatus.ErrUnknownPoint)
+			return wireerr.New("the restore point has just expired", storestatus.ErrUnknownPoint)
 		}
-		if id, err = s.o.Restorer.BeginTopic(ctx, topic, entries, j.encode(), while); !errors.Is(err, meta.ErrOvertaken) {
-			break
-		}
-		err = s.o.Meta.AwaitCommitted(ctx)
-	}
+		id, err = s.o.Restorer.BeginTopic(ctx, topic, entries, j.encode(), while)
+		return err
+	})
 	return id, err
 }

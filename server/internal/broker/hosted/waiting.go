@@ -10,6 +10,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
@@ -49,8 +50,7 @@ func (h *Replicas) publishWaiting(list []waitingPartition) bool {
 
 // readWaiting caches the entries of all nodes.
 func (h *Replicas) readWaiting() {
-	var entries []meta.Entry
-	h.meta.View(func(img *meta.Image) { entries = img.Entries(metalog.WaitingSpace) })
+	entries := h.meta.Entries(spaces.Waiting)
 	all := map[plog.ID]waitingPartition{}
 	for _, e := range entries {
 		var list []waitingPartition

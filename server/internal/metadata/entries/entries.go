@@ -7,6 +7,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
 // Nodes waits until every live node has applied an index; *nodes.Set implements it.
@@ -23,7 +24,9 @@ type Set struct {
 
 // New returns a Set that has no entries until Start.
 func New(log *metalog.Log, ns Nodes) *Set {
-	return &Set{Queues: Queues{meta: log, nodes: ns}, Schemas: Schemas{meta: log, nodes: ns}}
+	s := &Set{Schedules: Schedules{log}, Queues: Queues{meta: log, nodes: ns}, Schemas: Schemas{meta: log, nodes: ns}}
+	log.Watch(spaces.Queues, s.Queues.notify)
+	return s
 }
 
 // Start makes the entries readable. The metadata must have caught up.
@@ -33,8 +36,11 @@ func (s *Set) Start() {
 }
 
 // Applied receives the events of each applied entry of the metadata log. It does not block.
-func (s *Set) Applied(events []meta.Event) {
-	s.Queues.applied(events)
-	s.Schedules.applied(events)
-	s.Schemas.applied(events)
-}
+// The registry does not use Watch, because it needs the values of each command together.
+func (s *Set) Applied(events []meta.Event) { s.Schemas.applied(events) }
+
+// Schedules reports the changes of schedules' definitions.
+type Schedules struct{ meta *metalog.Log }
+
+// Watch is metalog.Log.Watch for the definitions.
+func (s *Schedules) Watch(changed func(name string)) { s.meta.Watch(spaces.Schedules, changed) }

@@ -10,6 +10,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
 // Queues gives package queue access to the entries of QueueSpace.
@@ -46,29 +47,13 @@ func (q *Queues) notify(name string) {
 	}
 }
 
-func (q *Queues) applied(events []meta.Event) {
-	for _, event := range events {
-		switch e := event.(type) {
-		case meta.EntryChanged:
-			if e.Space == metalog.QueueSpace {
-				q.notify(e.Key)
-			}
-		case meta.ImageReplaced:
-			q.notify("")
-		}
-	}
-}
-
 // Get returns the entry of a queue from this node's metadata.
 func (q *Queues) Get(name string) (e domain.Entry, ok bool) {
 	return q.meta.Entry(metalog.QueueSpace, name)
 }
 
 // List returns all entries from this node's metadata.
-func (q *Queues) List() (list []domain.Entry) {
-	q.meta.View(func(img *meta.Image) { list = img.Entries(metalog.QueueSpace) })
-	return list
-}
+func (q *Queues) List() []domain.Entry { return q.meta.Entries(spaces.Queues) }
 
 // TopicName finds a topic in this node's metadata. Unlike the cache of topics, it is up to date after Sync.
 func (q *Queues) TopicName(id domain.TopicID) (name string, ok bool) {
@@ -91,7 +76,7 @@ func (q *Queues) AwaitTopics(ctx context.Context) error { return q.meta.AwaitApp
 
 // Allowed reports whether every node supports queues. It waits briefly in a cluster that has just started.
 func (q *Queues) Allowed(ctx context.Context) bool {
-	return q.meta.Allows(format.Queues) || q.meta.AwaitAllowed(ctx, format.Queues)
+	return q.meta.AwaitAllowed(ctx, spaces.Of(spaces.Queues).Format)
 }
 
 // Allows reports whether every node supports a later feature of queues.
@@ -99,7 +84,7 @@ func (q *Queues) Allows(f format.Feature) bool { return q.meta.Allows(f) }
 
 // AwaitAllowed is Allows, but waits briefly in a cluster that has just started.
 func (q *Queues) AwaitAllowed(ctx context.Context, f format.Feature) bool {
-	return q.meta.Allows(f) || q.meta.AwaitAllowed(ctx, f)
+	return q.meta.AwaitAllowed(ctx, f)
 }
 
 // AwaitedNodes names the nodes that keep Allowed false.
@@ -110,9 +95,8 @@ func (q *Queues) AwaitedNodes(ctx context.Context) string {
 // Guard is Sync, and also invalidates all earlier guards. A change that carries the result
 // therefore fails unless its proposer has seen every other guarded change.
 func (q *Queues) Guard(ctx context.Context) (guard uint64, err error) {
-	// An upgraded single node is Allowed before its first heartbeat, but a guarded change needs the agreed version.
-	if err := q.meta.AwaitCondition(ctx, func() bool { return q.meta.AgreedOn(format.Queues) }); err != nil {
-		return 0, fmt.Errorf("%w: the cluster has not agreed on a version yet: %v", domain.ErrUnavailable, err)
+	if err := q.meta.RequireFormat(ctx, spaces.Of(spaces.QueueGuard).Format, domain.ErrUnavailable); err != nil {
+		return 0, err
 	}
 	res, err := q.meta.Propose(outcome.Ignore(ctx), &meta.SetEntry{Space: metalog.QueueGuardSpace, Key: metalog.QueueGuardSpace})
 	if err == nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
 // Schemas gives package schema access to the entries of SchemaSpace.
@@ -83,7 +84,7 @@ func (s *Schemas) Changes() (entries []domain.Entry, all bool) {
 		return nil, false
 	}
 	if all = s.changed == nil; all {
-		s.meta.View(func(img *meta.Image) { entries = img.Entries(metalog.SchemaSpace) })
+		entries = s.meta.Entries(spaces.Schemas)
 		for _, e := range entries {
 			s.listed = max(s.listed, e.Version)
 		}

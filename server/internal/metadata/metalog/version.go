@@ -9,6 +9,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
 // AgreementTimeout is how long a request waits for a cluster that was just upgraded
@@ -74,5 +75,6 @@ func (l *Log) RequireFormat(ctx context.Context, f format.Feature, notUpgraded e
 
 // AwaitSchemasAgreed waits until the cluster's version allows changes of the schema registry.
 func (l *Log) AwaitSchemasAgreed(ctx context.Context) error {
-	return l.RequireFormat(ctx, format.Schemas, fmt.Errorf("%w: the schema registry cannot be changed yet", domain.ErrUnavailable))
+	notUpgraded := fmt.Errorf("%w: the schema registry cannot be changed yet", domain.ErrUnavailable)
+	return l.RequireFormat(ctx, spaces.Of(spaces.Schemas).Format, notUpgraded)
 }

@@ -9,7 +9,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"errors"
 	"log/slog"
 	"slices"
 	"time"
@@ -17,8 +16,8 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/chroniklog/chronik/raft/meta"
-	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/partition"
 )
 
@@ -66,39 +65,32 @@ func (l *Log) Has(id string) bool {
 // If again returns true for that time and result, the earlier request is replaced.
 // While some node runs an earlier release, Once only calls run.
 func (l *Log) Once(ctx context.Context, id string, again func(time.Time, []byte) bool, run func() []byte) (began time.Time, result []byte, err error) {
-	if !l.metadata.AwaitAllowed(ctx, format.RequestResults) {
+	if !l.metadata.AwaitAllowed(ctx, spaces.Of(spaces.Requests).Format) {
 		l.ignored.Do(func() {
 			l.logger.Warn("administrative requests ignore Idempotency-Key until the upgrade is finalized, so a retry runs again")
 		})
 		run()
 		return time.Time{}, nil, nil
 	}
-	for {
-		// This node may not have seen the end of an attempt that another node has responded to.
-		if err := l.metadata.AwaitCommitted(ctx); err != nil {
-			return time.Time{}, nil, err
-		}
+	err = l.metadata.Update(ctx, func() error {
 		now := l.now()
-		e, _ := l.metadata.Entry(metalog.RequestSpace, id)
+		e, _ := l.metadata.Entry(spaces.Requests, id)
 		if !expired(e, now) && !again(timeOf(e), e.Value[timeBytes:]) {
-			return timeOf(e), e.Value[timeBytes:], nil
+			began, result = timeOf(e), e.Value[timeBytes:]
+			return nil
 		}
 		own, err := l.begin(ctx, id, e.Version, now)
-		if errors.Is(err, meta.ErrOvertaken) {
-			continue
-		}
 		if err == nil {
 			l.finish(ctx, own, run())
 		}
-		return time.Time{}, nil, err
-	}
+		return err
+	})
+	return began, result, err
 }
 
 // begin creates the entry of a request, if it still has the given version.
 func (l *Log) begin(ctx context.Context, id string, version uint64, now time.Time) (meta.Entry, error) {
-	var entries []meta.Entry
-	l.metadata.View(func(img *meta.Image) { entries = img.Entries(metalog.RequestSpace) })
-	entries = slices.DeleteFunc(entries, func(e meta.Entry) bool { return e.Key == id })
+	entries := slices.DeleteFunc(l.metadata.Entries(spaces.Requests), func(e meta.Entry) bool { return e.Key == id })
 	value := binary.BigEndian.AppendUint64(nil, uint64(now.UnixMilli()))
 	res, err := l.metadata.Propose(ctx, &meta.SetEntries{
 		Space: metalog.RequestSpace, Changes: append(l.evictions(entries, now), meta.EntryChange{Key: id, Value: value}),

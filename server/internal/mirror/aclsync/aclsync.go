@@ -22,9 +22,6 @@ import (
 	"github.com/chroniklog/chronik/server/security"
 )
 
-// maxAttempts limits the attempts of a change that conflicts with concurrent changes.
-const maxAttempts = 10
-
 var (
 	errNoSecret     = errors.New("this cluster cannot store ACLs: start its nodes with --secret-file, or mirror without ACLs")
 	errNotUpgraded  = errors.New("this cluster cannot store copied ACLs until all of its nodes run this release")
@@ -131,24 +128,19 @@ type change struct {
 }
 
 // update writes the changes that plan returns, in order. After a concurrent change it plans again.
-func (s *Syncer) update(ctx context.Context, mirror string, plan func(stored map[string]entry) ([]change, error)) (err error) {
-	for range maxAttempts {
-		if err = s.log.AwaitCommitted(ctx); err != nil {
-			break
-		}
-		var changes []change
-		if changes, err = plan(s.stored()); err != nil {
-			break
+func (s *Syncer) update(ctx context.Context, mirror string, plan func(stored map[string]entry) ([]change, error)) error {
+	err := s.log.Update(ctx, func() error {
+		changes, err := plan(s.stored())
+		if err != nil {
+			return err
 		}
 		for batch := range slices.Chunk(changes, meta.MaxConditions) {
-			if err = s.write(ctx, mirror, batch); err != nil {
-				break
+			if err := s.write(ctx, mirror, batch); err != nil {
+				return err
 			}
 		}
-		if !errors.Is(err, meta.ErrOvertaken) {
-			break
-		}
-	}
+		return nil
+	})
 	if err != nil {
 		return fmt.Errorf("store the ACLs: %w", err)
 	}
@@ -157,8 +149,7 @@ func (s *Syncer) update(ctx context.Context, mirror string, plan func(stored map
 
 // stored returns the local ACLs by key.
 func (s *Syncer) stored() map[string]entry {
-	var entries []meta.Entry
-	s.log.View(func(img *meta.Image) { entries = img.Entries(auth.ACLSpace) })
+	entries := s.log.Entries(auth.ACLSpace)
 	stored := make(map[string]entry, len(entries))
 	for _, raw := range entries {
 		var e entry

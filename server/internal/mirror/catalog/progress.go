@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/mirror/convert"
 )
 
@@ -95,13 +97,11 @@ func (s *Store) SaveSourceEnds(ctx context.Context, ends map[ProgressKey]SourceE
 	return s.changeProgress(ctx, changes)
 }
 
-func (s *Store) changeProgress(ctx context.Context, changes []meta.EntryChange) (err error) {
-	for err == nil && len(changes) > 0 {
-		cmd := &meta.SetEntries{Space: metalog.MirrorProgressSpace}
-		cmd.Changes, changes = splitCommand(changes)
-		err = s.meta.ProposeAndAwait(ctx, "record the progress of a mirror", cmd)
+func (s *Store) changeProgress(ctx context.Context, changes []meta.EntryChange) error {
+	if err := s.meta.SetEntries(ctx, spaces.MirrorProgress, changes); err != nil {
+		return fmt.Errorf("record the progress of a mirror: %w", err)
 	}
-	return err
+	return nil
 }
 
 // SweepProgress deletes the progress of copies that no longer exist.

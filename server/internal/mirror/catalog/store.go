@@ -3,7 +3,6 @@ package catalog
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -17,13 +16,8 @@ import (
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 )
 
-const (
-	// stateKey is written by every change, so its version orders them.
-	stateKey = "/state"
-	// A change that exceeds one of these is split into several commands.
-	commandBytes   = 200 << 10
-	commandEntries = 2000
-)
+// stateKey is written by every change, so its version orders them.
+const stateKey = "/state"
 
 // Store reads and changes the catalog on any node. It is safe for concurrent use.
 type Store struct {
@@ -132,10 +126,7 @@ func (s *Store) Update(ctx context.Context, change func(*Catalog) error) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	for {
-		if err := s.meta.AwaitCommitted(ctx); err != nil {
-			return err
-		}
+	return s.meta.Update(ctx, func() error {
 		old := s.Load()
 		next := &Catalog{State: old.State, Mirrors: map[string]*Mirror{}, edited: map[string]bool{}}
 		maps.Copy(next.Mirrors, old.Mirrors)
@@ -146,30 +137,20 @@ func (s *Store) Update(ctx context.Context, change func(*Catalog) error) error {
 		if len(changes) == 0 && old.State == next.State {
 			return nil
 		}
-		if err := s.commit(ctx, old.Version, next.State, changes); !errors.Is(err, meta.ErrOvertaken) {
-			return err
-		}
-	}
+		return s.commit(ctx, old.Version, next.State, changes)
+	})
 }
 
 func (s *Store) commit(ctx context.Context, version uint64, state State, changes []meta.EntryChange) (err error) {
 	for first := true; err == nil && (first || len(changes) > 0); first = false {
 		var part []meta.EntryChange
-		part, changes = splitCommand(changes)
+		part, changes = metalog.SplitCommand(changes)
 		version, err = s.meta.Commit(ctx, &meta.SetEntries{
 			Space: metalog.MirrorSpace, Changes: append(part, entry(stateKey, state)),
 			While: []meta.EntryAt{{Space: metalog.MirrorSpace, Key: stateKey, Version: version}},
 		})
 	}
 	return err
-}
-
-func splitCommand(changes []meta.EntryChange) (first, rest []meta.EntryChange) {
-	n := 0
-	for size := 0; n < min(len(changes), commandEntries) && size < commandBytes; n++ {
-		size += len(changes[n].Key) + len(changes[n].Value)
-	}
-	return changes[:n:n], changes[n:]
 }
 
 func entry(key string, value any) meta.EntryChange {
