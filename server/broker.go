@@ -109,7 +109,6 @@ func (b *Broker) Applied(index uint64, events []meta.Event) {
 	b.nodes.Applied(events)
 	b.producers.Applied(events)
 	b.entries.Applied(events)
-	b.spreader.Applied(events)
 	b.replicas.Applied(index, events)
 }
 

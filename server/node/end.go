@@ -67,9 +67,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	n.progress.close()
 	n.history.close()
 	stopEnding := n.endStalledWaits()
-	n.objects.backup.Close()
-	n.mirrors.Close()
-	n.schedules.Close()
+	n.closeServices()
 	n.push.close(ctx)
 	n.handOver(ctx)
 	n.broker.Drain()
@@ -102,6 +100,12 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	}
 	note("data directory", n.dir.close())
 	return errors.Join(errs...)
+}
+
+func (n *Node) closeServices() {
+	for _, s := range n.services {
+		s.Close()
+	}
 }
 
 // stallInterval is how long, at least, a request may wait for another node during the shutdown. It
@@ -190,8 +194,7 @@ func (n *Node) Abort(ctx context.Context) error {
 	gone, cancel := context.WithCancel(ctx)
 	cancel()
 	n.push.close(gone)
-	n.mirrors.Close()
-	n.schedules.Close()
+	n.closeServices()
 	var errs []error
 	for _, w := range []*webServer{n.web, n.ops} {
 		if w != nil {
@@ -212,7 +215,6 @@ func (n *Node) Abort(ctx context.Context) error {
 		n.txns.Close()
 	}
 	n.auditor.close(gone)
-	n.objects.backup.Close()
 	if n.broker != nil {
 		errs = append(errs, n.broker.Close(ctx))
 	}

@@ -173,12 +173,20 @@ type Node struct {
 	objects   objectStorage
 	mirrors   *mirror.Service
 	schedules *schedule.Service
+	services  []service
 	progress  *progress
 	history   *loadHistory
 	ready     atomic.Bool
 	fatal     atomic.Bool
 	leaving   atomic.Bool // it serves, but not for long
 	caughtUp  atomic.Bool // its replicas have been in sync since the start
+}
+
+// service is a feature with work on the controller. It starts after the broker, and closes before the node hands
+// over its leadership. After a failed start of the node, Close is called without Start.
+type service interface {
+	Start()
+	Close()
 }
 
 // Start opens everything and returns when the node is ready. ctx bounds the
@@ -311,6 +319,7 @@ func (n *Node) open(ctx context.Context) error {
 	if err := n.openMirrors(); err != nil {
 		return err
 	}
+	n.services = []service{n.objects.backup, n.mirrors, n.schedules}
 	n.peers.run(n.broker.Local(), coordinators{n.groups, n.txns, n.queues, &n.objects, n.mirrors, &n.push})
 	if err := n.broker.Start(ctx, n.raft, n.store); err != nil {
 		return err
@@ -318,9 +327,9 @@ func (n *Node) open(ctx context.Context) error {
 	if n.auditor != nil {
 		n.auditor.run()
 	}
-	n.objects.backup.Start()
-	n.mirrors.Start()
-	n.schedules.Start()
+	for _, s := range n.services {
+		s.Start()
+	}
 	return nil
 }
 

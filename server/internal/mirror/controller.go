@@ -11,19 +11,14 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/schemasync"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
-const (
-	// controllerPoll is how often a node checks whether it has become the controller, or no longer is.
-	controllerPoll = 250 * time.Millisecond
-	// choreTimeout limits the cleanup, which delays the start of runners.
-	choreTimeout = 5 * time.Second
-)
+// choreTimeout limits the cleanup, which delays the start of runners.
+const choreTimeout = 5 * time.Second
 
 // errSuperseded ends a step of a runner whose mirror has changed, or whose node is no longer the controller.
 var errSuperseded = errors.New("the mirror has changed")
@@ -43,44 +38,40 @@ type runner struct {
 	importer *schemasync.Importer
 }
 
-// supervise keeps a runner for each mirror while this node is the controller.
-func (s *Service) supervise() {
+// supervise keeps a runner for each mirror during one term of this node as the controller.
+func (s *Service) supervise(ctx context.Context, term uint64) error {
 	runners := map[uuid.UUID]*runner{}
-	var cleaned time.Time
+	var cleanupDue <-chan time.Time // nil in a cluster that never had a mirror
 	var cleanedVersion uint64
 	for {
 		changed, c := s.meta.Changed(), s.catalog.Load()
-		status := s.meta.Status()
-		controls := s.ctx.Err() == nil && status.Controller()
+		controls := ctx.Err() == nil
 		for id, r := range runners {
-			if m := c.Mirrors[r.name]; !controls || r.term != status.Term || m == nil || m.ID != id || m.Revision != r.revision {
+			if m := c.Mirrors[r.name]; !controls || m == nil || m.ID != id || m.Revision != r.revision {
 				r.stop()
 				delete(runners, id)
 			}
 		}
 		s.keepSyncStates(c, controls)
-		if s.ctx.Err() != nil {
-			return
+		if !controls {
+			return nil
 		}
 		for _, m := range c.Mirrors {
-			if controls && runners[m.ID] == nil {
-				runners[m.ID] = s.startRunner(m, status.Term)
+			if runners[m.ID] == nil {
+				runners[m.ID] = s.startRunner(ctx, m, term)
 			}
 		}
-		if controls && c.Version != 0 && (c.Version != cleanedVersion || time.Since(cleaned) > s.o.Interval) {
-			cleaned, cleanedVersion = time.Now(), c.Version
-			if err := s.cleanUp(raft.WithTerm(s.ctx, status.Term)); err != nil && s.ctx.Err() == nil {
+		if c.Version != cleanedVersion {
+			cleanupDue, cleanedVersion = time.After(s.o.Interval), c.Version
+			if err := s.cleanUp(ctx); err != nil && ctx.Err() == nil {
 				s.o.Logger.Warn("the cleanup after a mirror has failed; it will be retried", "error", err)
 			}
 		}
-		var poll <-chan time.Time
-		if c.Version != 0 { // a cluster that never had a mirror does not poll
-			poll = time.After(controllerPoll)
-		}
 		select {
 		case <-changed:
-		case <-poll:
-		case <-s.ctx.Done():
+		case <-cleanupDue:
+			cleanedVersion = 0
+		case <-ctx.Done():
 		}
 	}
 }
@@ -98,11 +89,11 @@ func (s *Service) keepSyncStates(c *catalog.Catalog, controls bool) {
 	maps.DeleteFunc(s.syncs, func(id uuid.UUID, _ *syncState) bool { return !kept[id] })
 }
 
-func (s *Service) startRunner(m *catalog.Mirror, term uint64) *runner {
+func (s *Service) startRunner(ctx context.Context, m *catalog.Mirror, term uint64) *runner {
 	s.mu.Lock()
 	r := &runner{Service: s, name: m.Name, id: m.ID, revision: m.Revision, term: term, state: s.syncs[m.ID]}
 	s.mu.Unlock()
-	ctx, cancel := context.WithCancel(raft.WithTerm(s.ctx, term))
+	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	r.stop = func() { cancel(); wg.Wait() }
 	wg.Go(func() {
@@ -149,7 +140,7 @@ func (r *runner) own(c *catalog.Catalog) (*catalog.Mirror, error) {
 func (r *runner) confirm(ctx context.Context) (*catalog.Mirror, error) {
 	if err := cmp.Or(r.meta.AwaitCommitted(ctx), r.meta.AwaitApplied(ctx)); err != nil {
 		return nil, err
-	} else if !r.meta.Status().Controls(r.term) {
+	} else if !r.meta.Controls(r.term) {
 		return nil, errSuperseded
 	}
 	return r.mirror()
@@ -158,7 +149,7 @@ func (r *runner) confirm(ctx context.Context) (*catalog.Mirror, error) {
 // update changes the mirror, unless a request has changed it since the runner started.
 func (r *runner) update(ctx context.Context, change func(*catalog.Mirror) error) error {
 	return r.catalog.Update(ctx, func(c *catalog.Catalog) error {
-		if _, err := r.own(c); err != nil || !r.meta.Status().Controls(r.term) {
+		if _, err := r.own(c); err != nil || !r.meta.Controls(r.term) {
 			return errSuperseded
 		}
 		return change(c.Edit(r.name))

@@ -117,15 +117,12 @@ func (s *Service) Start() {
 	defer close(s.started)
 	s.o.Registry.MustRegister(s.copied, newCollector(s))
 	s.wg.Go(s.keepAssigned)
-	s.wg.Go(s.supervise)
+	s.wg.Go(func() { s.meta.RunAsController(s.ctx, s.supervise, nil) })
 	s.wg.Go(s.keepSourceEnds)
 }
 
-// Close stops copying and synchronizing. s may be nil.
+// Close stops copying and synchronizing.
 func (s *Service) Close() {
-	if s == nil {
-		return
-	}
 	s.mu.Lock()
 	s.cancel()
 	s.mu.Unlock()

@@ -9,8 +9,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/chroniklog/chronik/raft"
-	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
 	"github.com/chroniklog/chronik/server/internal/schedule/schedulespec"
@@ -18,7 +16,7 @@ import (
 )
 
 const (
-	// poll is how often a node checks whether it is the controller, and the controller whether the clock has jumped.
+	// poll is how often the controller checks whether the clock has jumped.
 	poll = 250 * time.Millisecond
 	// maxPerTopic limits the attempts in flight for one topic. There is no lower limit than maxSchedules for
 	// all topics together, because unavailable topics would use it up.
@@ -28,22 +26,14 @@ const (
 	maxBackoff = 15 * time.Second
 )
 
-// supervise runs a scheduler while this node is the controller.
-func (s *Service) supervise(ctx context.Context) {
-	for ok := true; ok; ok = retry.Sleep(ctx, poll) {
-		term := s.meta.Status().Term
-		if !s.mayRun(term) {
-			continue
-		}
-		if err := s.runScheduler(ctx, term); err != nil && ctx.Err() == nil && s.mayRun(term) {
-			s.warnings.Do(func() { s.o.Logger.Warn("running schedules failed; retrying", "error", err) })
-		}
+// schedulerFailed ignores the error with which a restore stops the scheduler.
+func (s *Service) schedulerFailed(err error) {
+	if s.mayRun() {
+		s.warnings.Do(func() { s.o.Logger.Warn("running schedules failed; retrying", "error", err) })
 	}
 }
 
-func (s *Service) mayRun(term uint64) bool {
-	return s.meta.Status().Controls(term) && !s.meta.RestoreInProgress()
-}
+func (s *Service) mayRun() bool { return !s.meta.RestoreInProgress() }
 
 // scheduler decides when to start attempts. Only its loop uses its fields, except for inbox and restored.
 type scheduler struct {
@@ -100,12 +90,12 @@ func (in *inbox) take() (changed map[string]bool, finished map[*slot]error) {
 	return changed, finished
 }
 
-// runScheduler returns when this node may no longer run schedules, or a change of state has failed.
-func (s *Service) runScheduler(ctx context.Context, term uint64) error {
-	if err := s.sync(ctx); err != nil { // a new controller may not have applied everything
-		return err
+// runScheduler returns when the term ends, a restore begins or ends, or a change of state has failed.
+func (s *Service) runScheduler(ctx context.Context, _ uint64) error {
+	if !s.mayRun() {
+		return s.meta.AwaitCondition(ctx, s.mayRun)
 	}
-	ctx, cancel := context.WithCancel(raft.WithTerm(ctx, term))
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	group, ctx := errgroup.WithContext(ctx)
 	sc := &scheduler{
@@ -117,17 +107,17 @@ func (s *Service) runScheduler(ctx context.Context, term uint64) error {
 	s.o.Watch(func(name string) { sc.inbox.add(func() { sc.inbox.changed[name] = true }) })
 	defer s.o.Watch(nil)
 	group.Go(func() error { return sc.writer.run(ctx) })
-	sc.loop(ctx, term)
+	sc.loop(ctx)
 	cancel()
 	s.metrics.schedules.Set(0)
 	s.metrics.failing.Set(0)
 	return group.Wait()
 }
 
-func (sc *scheduler) loop(ctx context.Context, term uint64) {
+func (sc *scheduler) loop(ctx context.Context) {
 	timer := time.NewTimer(poll)
 	defer timer.Stop()
-	for ctx.Err() == nil && sc.mayRun(term) {
+	for ctx.Err() == nil && sc.mayRun() {
 		var clockMoved <-chan struct{}
 		if sc.o.ClockMoved != nil {
 			clockMoved = sc.o.ClockMoved()

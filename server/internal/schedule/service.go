@@ -113,15 +113,13 @@ func New(o Options) *Service {
 func (s *Service) Start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
-	s.wg.Go(func() { s.supervise(ctx) })
+	s.wg.Go(func() { s.meta.RunAsController(ctx, s.runScheduler, s.schedulerFailed) })
 }
 
-// Close stops the runs, which the next controller completes. s may be nil.
+// Close stops the runs, which the next controller completes.
 func (s *Service) Close() {
-	if s != nil {
-		s.cancel()
-		s.wg.Wait()
-	}
+	s.cancel()
+	s.wg.Wait()
 }
 
 func (s *Service) now() int64 { return s.o.Now().UnixMilli() }

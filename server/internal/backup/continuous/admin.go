@@ -113,7 +113,7 @@ func (s *Service) CreatePoint(ctx context.Context) (_ storestatus.Requested, err
 		if err = server.ErrUnavailable; controller == 0 {
 			return true
 		}
-		ctx, stop := retry.While(ctx, pollInterval, func() bool { return s.meta.Status().Leader == controller }, wireerr.New(errDeposed.Error(), server.ErrUnavailable))
+		ctx, stop := s.meta.While(ctx, func() bool { return s.meta.Status().Leader == controller }, wireerr.New(errDeposed.Error(), server.ErrUnavailable))
 		defer stop()
 		write := outcome.Start(ctx)
 		if res, err = s.call(ctx, controller, request{Point: true}); err == nil {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/backup/uploader"
-	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/base/wireerr"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
@@ -159,11 +158,9 @@ func (s *Service) checkStore() error {
 
 func (s *Service) servePoint(ctx context.Context) (storestatus.Requested, error) {
 	result := storestatus.Requested{At: s.now()}
-	r := s.request()
-	for ; r == nil; r = s.request() { // a new controller starts its scheduler shortly
-		if !s.meta.Status().Controller() || !retry.Sleep(ctx, pollInterval) {
-			return result, fmt.Errorf("%w: %w", server.ErrUnavailable, errDeposed)
-		}
+	r := s.request(ctx)
+	if r == nil {
+		return result, fmt.Errorf("%w: %w", server.ErrUnavailable, errDeposed)
 	}
 	wait := pointWait
 	if deadline, ok := ctx.Deadline(); ok {

@@ -6,12 +6,10 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
@@ -58,26 +56,18 @@ type pointRequest struct {
 	err   error
 }
 
-func (s *Service) controls(term uint64) bool { return s.meta.Status().Controls(term) }
+func (c *scheduler) sameDirectory() bool { return c.state().directory(c.o.ClusterID) == c.store.Name() }
 
-func (c *scheduler) current() bool {
-	return c.controls(c.term) && c.state().directory(c.o.ClusterID) == c.store.Name()
-}
-
-// control runs a scheduler and the restores of topics whenever this node is the controller.
-func (s *Service) control() {
-	_ = os.RemoveAll(s.o.Staging) // left by a crash; the next point reports a failure
-	for ok := true; ok; ok = retry.Sleep(s.ctx, pollInterval) {
-		if term := s.meta.Status().Term; s.controls(term) {
-			c := &scheduler{Service: s, term: term, store: s.directory(), wake: make(chan struct{}, 1)}
-			ctx, stop := retry.While(raft.WithTerm(s.ctx, term), pollInterval, c.current, errDeposed)
-			var restores sync.WaitGroup
-			restores.Go(func() { s.restores.Run(ctx) })
-			c.run(ctx)
-			stop()
-			restores.Wait()
-		}
-	}
+// control runs a scheduler and the restores of topics, until the term ends or the cluster takes over another directory.
+func (s *Service) control(ctx context.Context, term uint64) error {
+	c := &scheduler{Service: s, term: term, store: s.directory(), wake: make(chan struct{}, 1)}
+	ctx, stop := retry.While(ctx, pollInterval, c.sameDirectory, errDeposed)
+	defer stop()
+	var restores sync.WaitGroup
+	restores.Go(func() { s.restores.Run(ctx) })
+	c.run(ctx)
+	restores.Wait()
+	return nil
 }
 
 func (s *Service) locked(f func()) {
@@ -89,16 +79,16 @@ func (s *Service) locked(f func()) {
 func (c *scheduler) invalidateListings() { c.listing = rand.Text() }
 
 func (c *scheduler) run(ctx context.Context) {
-	if c.confirm(ctx) != nil {
-		return
-	}
 	c.invalidateListings()
 	if st := c.state(); c.bound() {
 		c.pointDue, c.sweepDue = c.dueAfter(st.CurrentAt, c.o.PointInterval), c.dueAfter(st.SweptAt, c.sweepInterval())
 	}
-	c.locked(func() { c.scheduler = c })
+	c.locked(func() {
+		c.scheduler = c
+		close(c.scheduling)
+	})
 	defer c.locked(func() {
-		c.scheduler = nil
+		c.scheduler, c.scheduling = nil, make(chan struct{})
 		c.requested.finish(nil, fmt.Errorf("%w: %w", server.ErrUnavailable, errDeposed))
 	})
 	tick := time.NewTicker(pollInterval)
@@ -132,16 +122,22 @@ func (c *scheduler) pointWanted() bool {
 }
 
 // request returns nil unless this node is the controller. The point begins after the call.
-func (s *Service) request() *pointRequest {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	c := s.scheduler
-	if c == nil {
-		return nil
+func (s *Service) request(ctx context.Context) (r *pointRequest) {
+	ctx, stop := s.meta.While(ctx, func() bool { return s.meta.Status().Controller() }, errDeposed)
+	defer stop()
+	for {
+		s.mu.Lock()
+		if c := s.scheduler; c != nil {
+			c.requested = cmp.Or(c.requested, &pointRequest{done: make(chan struct{})})
+			r = c.requested
+			wake.Signal(c.wake)
+		}
+		scheduling := s.scheduling
+		s.mu.Unlock()
+		if r != nil || !wake.Wait(ctx, scheduling) { // a new controller first catches up
+			return r
+		}
 	}
-	c.requested = cmp.Or(c.requested, &pointRequest{done: make(chan struct{})})
-	wake.Signal(c.wake)
-	return c.requested
 }
 
 func (r *pointRequest) finish(point *storestatus.Point, err error) {

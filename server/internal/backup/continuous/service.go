@@ -14,6 +14,7 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"os"
 	"sync"
 	"time"
 
@@ -86,15 +87,16 @@ type Service struct {
 	// closeReader is nil until Start.
 	closeReader func()
 
-	mu        sync.Mutex
-	scheduler *scheduler          // nil unless this node is the controller
-	uploads   map[plog.ID]*upload // that a controller has requested
-	probeErr  error
+	mu         sync.Mutex
+	scheduler  *scheduler          // nil unless this node is the controller
+	scheduling chan struct{}       // closed while there is a scheduler
+	uploads    map[plog.ID]*upload // that a controller has requested
+	probeErr   error
 }
 
 // New returns a Service whose requests wait for Start. It must precede the start of the broker.
 func New(o Options) *Service {
-	s := &Service{o: o, created: time.Now(), started: make(chan struct{}), uploads: map[plog.ID]*upload{}}
+	s := &Service{o: o, created: time.Now(), started: make(chan struct{}), scheduling: make(chan struct{}), uploads: map[plog.ID]*upload{}}
 	restores := topicrestore.Options{
 		Points: s, Groups: o.Groups, Queues: o.Queues, Logger: o.Logger, Now: s.now,
 		Memory: o.RestoreBytes, Bandwidth: o.Bandwidth, SkipsPartitions: o.RestoreSkipsPartitions,
@@ -146,7 +148,10 @@ func (s *Service) Start() {
 	var reads sync.WaitGroup
 	reads.Go(func() { s.reader.Run(ctx) })
 	s.closeReader = func() { cancel(); awaitStopped(&reads) }
-	s.wg.Go(s.control)
+	s.wg.Go(func() {
+		_ = os.RemoveAll(s.o.Staging) // left by a crash; the next point reports a failure
+		s.meta.RunAsController(s.ctx, s.control, nil)
+	})
 	s.wg.Go(s.probe)
 }
 
@@ -164,11 +169,8 @@ func (s *Service) probe() {
 // closeTimeout ends the wait for a file system that hangs.
 const closeTimeout = 3 * time.Second
 
-// Close abandons the running uploads and restore point. s may be nil.
+// Close abandons the running uploads and restore point.
 func (s *Service) Close() {
-	if s == nil {
-		return
-	}
 	s.locked(s.cancel)
 	awaitStopped(&s.wg)
 }

@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
@@ -23,8 +22,7 @@ import (
 const (
 	// spreadPoll is how often the controller checks whether moves have ended.
 	spreadPoll = 50 * time.Millisecond
-	// spreadRetry is the pause after a failure, and how often other nodes check whether they
-	// have become the controller.
+	// spreadRetry is the pause after a failure.
 	spreadRetry = time.Second
 	// spreadRetries is how often a spread plans again when only new obstacles keep it from
 	// moving more. It lets a spread outlast the restart of a node.
@@ -35,37 +33,35 @@ const (
 // before it plans again, because only whole plans are sure to converge.
 type spreadRun struct {
 	version uint64        // of the request
-	term    uint64        // of the controller that planned the moves
 	nodes   []spread.Node // that the moves were planned for
 	moves   []spread.Move // not started yet
 	retries int
 }
 
 // Run executes the stored spread request while this node is the controller, until ctx is done.
-func (sp *Spreader) Run(ctx context.Context) {
+func (sp *Spreader) Run(ctx context.Context) { sp.meta.RunAsController(ctx, sp.runTerm, nil) }
+
+func (sp *Spreader) runTerm(ctx context.Context, _ uint64) error {
 	var run spreadRun
 	for ctx.Err() == nil {
+		changed := sp.meta.Changed()
 		var r spreadRequest
 		sp.meta.View(func(img *meta.Image) { r = readSpreadRequest(img) })
-		status := sp.meta.Status()
-		controller := r.version != 0 && status.Leader == sp.o.Node
-		if !controller || r.version != run.version || status.Term != run.term {
-			run = spreadRun{version: r.version, term: status.Term}
+		if r.version != run.version {
+			run = spreadRun{version: r.version}
 		}
-		switch {
-		case r.version == 0:
-			wake.Wait(ctx, sp.due)
-		case !controller:
-			retry.Sleep(ctx, spreadRetry)
-		default:
-			pause, err := sp.advanceSpread(raft.WithTerm(ctx, run.term), r, &run)
-			if err != nil && ctx.Err() == nil {
-				sp.o.Logger.Warn("spreading replicas failed; retrying", "error", err)
-				pause = spreadRetry
-			}
-			retry.Sleep(ctx, pause)
+		if r.version == 0 {
+			wake.Wait(ctx, changed)
+			continue
 		}
+		pause, err := sp.advanceSpread(ctx, r, &run)
+		if err != nil && ctx.Err() == nil {
+			sp.o.Logger.Warn("spreading replicas failed; retrying", "error", err)
+			pause = spreadRetry
+		}
+		retry.Sleep(ctx, pause)
 	}
+	return nil
 }
 
 // advanceSpread takes the next step of a spread, and returns how long to wait before another.
@@ -74,7 +70,7 @@ func (sp *Spreader) advanceSpread(ctx context.Context, r spreadRequest, run *spr
 	var active int
 	sp.meta.View(func(img *meta.Image) { nodes, active = spread.Nodes(img), spread.Active(img) })
 	if !slices.Equal(nodes, run.nodes) || len(run.moves) == 0 && active == 0 {
-		if err := sp.meta.AwaitCommitted(ctx); err != nil { // a new controller may not have applied everything
+		if err := sp.meta.AwaitCommitted(ctx); err != nil { // a plan must include every committed move
 			return 0, err
 		}
 		if err := sp.updateThrottles(ctx, r); err != nil {
@@ -168,20 +164,6 @@ func (sp *Spreader) finishSpread(ctx context.Context, r spreadRequest, skipped i
 		sp.o.Logger.Info("finished spreading replicas", "planned_moves", r.Planned, "skipped_partitions", skipped)
 	}
 	return err
-}
-
-// Applied wakes Run if the events may have started a spread.
-func (sp *Spreader) Applied(events []meta.Event) {
-	for _, event := range events {
-		switch e := event.(type) {
-		case meta.EntryChanged:
-			if e.Space == metalog.SpreadSpace && e.Key == spreadKey {
-				wake.Signal(sp.due)
-			}
-		case meta.ImageReplaced:
-			wake.Signal(sp.due)
-		}
-	}
 }
 
 // proposalsParallel is how many moves are proposed concurrently.

@@ -35,12 +35,11 @@ type Spreader struct {
 	racks     Racks
 	disk      Disk
 	elections Elections
-	due       chan struct{} // wakes Run
 }
 
 // New returns a Spreader.
 func New(o *domain.Options, log *metalog.Log, racks Racks, disk Disk, elections Elections) *Spreader {
-	return &Spreader{o: o, meta: log, racks: racks, disk: disk, elections: elections, due: make(chan struct{}, 1)}
+	return &Spreader{o: o, meta: log, racks: racks, disk: disk, elections: elections}
 }
 
 // spreadKey is the metadata entry that exists while a spread runs. It holds no moves: the controller
