@@ -148,7 +148,7 @@ func (c *Client) Groups(ctx context.Context, request []byte) ([]byte, error) {
 // Transactions asks the node's coordinator of transactions. The answer belongs to
 // the caller. A request that was lost may have been carried out.
 func (c *Client) Transactions(ctx context.Context, request []byte) ([]byte, error) {
-	return transactions.There(ctx, c, plog.ID{}, request)
+	return c.Call(ctx, MethodTransactions, request)
 }
 
 // Confirm asks whether the node knows of a later leader epoch than epoch.

@@ -15,7 +15,7 @@ import (
 // Handler is the leader's side: it carries out what other nodes forward.
 type Handler struct {
 	Local  Local
-	Groups Groups // nil: there are none
+	Groups Groups // nil: there are none; see also Services
 	Errors Errors
 
 	accepted acceptedLinks
@@ -124,6 +124,9 @@ func (h *Handler) answer(ctx context.Context, m peer.Method, id plog.ID, d *deco
 		if r.is(m) {
 			return r.handle(ctx, h, id, d, e)
 		}
+	}
+	if serve := servicesOf(h.Groups)[m]; serve != nil {
+		return serviceMethod(m, serve).handle(ctx, h, id, d, e)
 	}
 	return errUnknownMethod
 }

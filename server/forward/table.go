@@ -68,16 +68,6 @@ func onLocal[T, Q, A any](fn func(context.Context, T, plog.ID, Q) (A, error)) fu
 	}
 }
 
-// onGroups is onLocal for a method of an optional interface of Handler.Groups.
-func onGroups[T any](serve func(T, context.Context, []byte) ([]byte, error)) func(context.Context, *Handler, plog.ID, []byte) ([]byte, error) {
-	return func(ctx context.Context, h *Handler, _ plog.ID, request []byte) ([]byte, error) {
-		if groups, ok := h.Groups.(T); ok {
-			return serve(groups, ctx, request)
-		}
-		return nil, errUnknownMethod
-	}
-}
-
 // What Methods with more than one value take and give.
 type (
 	// Found is what a read finds.
@@ -159,8 +149,7 @@ var (
 			}
 			return h.Groups.Serve(ctx, request)
 		}, false}
-	transactions = Method[[]byte, []byte]{13, ErrUnreachable, blob, blob, onGroups(Transactions.ServeTransactions), false}
-	Confirmed    = Method[struct{}, partition.Offsets]{32, ErrUnreachable, nothing, offsetsField,
+	Confirmed = Method[struct{}, partition.Offsets]{32, ErrUnreachable, nothing, offsetsField,
 		func(ctx context.Context, h *Handler, id plog.ID, _ struct{}) (partition.Offsets, error) {
 			return h.Local.Confirmed(ctx, id)
 		}, false}
@@ -206,11 +195,9 @@ var (
 // table has the methods that goroutines of their own carry out. Appends are staged
 // in the order in which they come, see Handler.
 var table = []row{
-	&readMethod, &Offsets, &OffsetForTime, &Trim, &SetFence, &KeyOffset, &await, &visible, &confirm, &groups, &transactions,
+	&readMethod, &Offsets, &OffsetForTime, &Trim, &SetFence, &KeyOffset, &await, &visible, &confirm, &groups,
 	&Confirmed, &Remembers, &yield, &trimmed, &KeyOffsets, &describeLogs, &moving, &load, &Point, &beginRestore, &restore,
-	&DescribeUpload, &UploadLines, &RemembersFor, &logStats, &listOffsets, &listTimes, &queues, &queueState, &checkStore,
-	&continuousBackup,
-	&mirrors, &webhookHistory,
+	&DescribeUpload, &UploadLines, &RemembersFor, &logStats, &listOffsets, &listTimes,
 }
 
 type row interface {

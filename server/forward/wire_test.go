@@ -42,8 +42,19 @@ func (r *recorder) Begin(ctx context.Context, m peer.Method, payload []byte, rep
 // TestWire holds every method to the bytes that released nodes know: upgrades
 // roll. New methods add lines, and nothing else changes.
 func TestWire(t *testing.T) {
+	g := someGroups{}
+	t.Run("released interfaces", func(t *testing.T) { checkWire(t, g) })
+	t.Run("by number", func(t *testing.T) {
+		checkWire(t, Services{g, map[peer.Method]ServeFunc{
+			13: g.ServeTransactions, 96: g.ServeQueues, 97: g.ServeQueueState, 98: g.ServeWebhookHistory,
+			112: g.ServeStoreCheck, 113: g.ServeContinuousBackup, 114: g.ServeMirrors,
+		}})
+	})
+}
+
+func checkWire(t *testing.T, g Groups) {
 	l := &leader{}
-	r := &recorder{Handler: &Handler{Local: l, Groups: someGroups{}, Errors: sentinels}}
+	r := &recorder{Handler: &Handler{Local: l, Groups: g, Errors: sentinels}}
 	ctx, c := t.Context(), &Client{Peer: peertest.Connect(t, r), Errors: sentinels}
 	traced := trace.ContextWithRemoteSpanContext(ctx, trace.NewSpanContext(trace.SpanContextConfig{
 		TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}, TraceFlags: trace.FlagsSampled, Remote: true,

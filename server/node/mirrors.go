@@ -1,8 +1,6 @@
 package node
 
 import (
-	"context"
-
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/egress"
 	"github.com/chroniklog/chronik/server/internal/mirror"
@@ -11,16 +9,11 @@ import (
 // openMirrors creates the node's mirror service. The broker has not started yet.
 func (n *Node) openMirrors() (err error) {
 	n.mirrors, err = mirror.New(mirror.Options{
-		Node: n.cfg.NodeID, Broker: n.broker, Peers: peerMethod{n.peers.cluster, (*forward.Client).Mirrors},
+		Node: n.cfg.NodeID, Broker: n.broker, Peers: peerMethod{n.peers.cluster, forward.MethodMirrors},
 		Groups: n.groupFront(), Schemas: n.schemas, Security: n.Security(),
 		Logger: n.log.With("part", "mirrors"), Registry: n.registry, Now: n.o.Now,
 		Allow: n.cfg.MirrorAllow, Listeners: n.clusterListeners, HasObjectStore: n.objects.store != nil,
 		Network: egress.Network{Dial: n.o.Tuning.DialMirror}, Interval: n.o.Tuning.MirrorInterval, Mutation: n.o.Tuning.MirrorMutation,
 	})
 	return err
-}
-
-// ServeMirrors implements forward.Mirrors.
-func (c coordinators) ServeMirrors(ctx context.Context, request []byte) ([]byte, error) {
-	return c.mirrors.Serve(ctx, request)
 }

@@ -320,7 +320,7 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	n.services = []service{n.objects.backup, n.mirrors, n.schedules}
-	n.peers.run(n.broker.Local(), coordinators{n.groups, n.txns, n.queues, &n.objects, n.mirrors, &n.push})
+	n.peers.run(n.broker.Local(), n.peerServices())
 	if err := n.broker.Start(ctx, n.raft, n.store); err != nil {
 		return err
 	}

@@ -32,10 +32,10 @@ func (n *Node) openObjectStore() (err error) {
 }
 
 func (n *Node) openContinuousBackup() {
-	n.objects.checker = storecheck.New(n.cfg.NodeID, n.objects.store, peerMethod{n.peers.cluster, (*forward.Client).CheckStore})
+	n.objects.checker = storecheck.New(n.cfg.NodeID, n.objects.store, peerMethod{n.peers.cluster, forward.MethodStoreCheck})
 	n.objects.backup = continuous.New(continuous.Options{
 		Node: n.cfg.NodeID, ClusterID: n.clusterID(), Release: n.o.Version, Broker: n.broker, Logs: n.store,
-		Peers: peerMethod{n.peers.cluster, (*forward.Client).ContinuousBackup}, Checker: n.objects.checker, Keys: n.backupKeys,
+		Peers: peerMethod{n.peers.cluster, forward.MethodContinuousBackup}, Checker: n.objects.checker, Keys: n.backupKeys,
 		Logger: n.log.With("part", "backup"), Registry: n.registry, Store: n.objects.store, Staging: filepath.Join(n.cfg.DataDir, stagingDir),
 		ObjectBytes: int64(n.cfg.ObjectStoreObjectBytes), Bandwidth: int64(n.cfg.ObjectStoreBandwidth),
 		UploadInterval: n.cfg.ObjectStoreUploadInterval, PointInterval: n.cfg.RestorePointInterval, Retention: n.cfg.RestorePointRetention,
@@ -55,16 +55,6 @@ func (n *Node) checkObjectStore(ctx context.Context) (results []api.StoreCheck) 
 		results = append(results, api.StoreCheck(r))
 	}
 	return results
-}
-
-// ServeStoreCheck implements forward.StoreChecker.
-func (c coordinators) ServeStoreCheck(ctx context.Context, request []byte) ([]byte, error) {
-	return c.objects.checker.Serve(ctx, request)
-}
-
-// ServeContinuousBackup implements forward.ContinuousBackup.
-func (c coordinators) ServeContinuousBackup(ctx context.Context, request []byte) ([]byte, error) {
-	return c.objects.backup.Serve(ctx, request)
 }
 
 func (n *Node) backupKeys(backupID string) (keys []secret.BackupKey) {

@@ -21,6 +21,8 @@ import (
 	"github.com/chroniklog/chronik/server/controller"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/broker/nodes"
+	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/storage/vfs"
 )
@@ -95,6 +97,9 @@ func (n *Node) applied(index uint64, events []meta.Event) {
 	}
 }
 
+// The broker finds this by type assertion, so a missing method would otherwise still compile.
+var _ nodes.Connectivity = (*cluster.Cluster)(nil)
+
 // join connects the broker with its peers; they are served from now on.
 func (n *Node) join() error {
 	var err error
@@ -125,6 +130,29 @@ func forwardedErrors() forward.Errors {
 	maps.Copy(all, coordinator.ForwardedErrors())
 	maps.Copy(all, queue.ForwardedErrors())
 	return all
+}
+
+// peerServices handle the calls that other nodes make with peerMethod.
+func (n *Node) peerServices() forward.Services {
+	return forward.Services{Groups: n.groups, ByMethod: map[peer.Method]forward.ServeFunc{
+		forward.MethodTransactions:     n.txns.ServeTransactions,
+		forward.MethodQueues:           n.queues.Serve,
+		forward.MethodQueueState:       n.queues.ServeState,
+		forward.MethodWebhookHistory:   n.push.serveHistory,
+		forward.MethodStoreCheck:       n.objects.checker.Serve,
+		forward.MethodContinuousBackup: n.objects.backup.Serve,
+		forward.MethodMirrors:          n.mirrors.Serve,
+	}}
+}
+
+// peerMethod implements route.Peers for one service.
+type peerMethod struct {
+	cluster *cluster.Cluster
+	method  peer.Method
+}
+
+func (m peerMethod) Send(ctx context.Context, node server.NodeID, request []byte) ([]byte, error) {
+	return m.cluster.Leader(node).Call(ctx, m.method, request)
 }
 
 // run beats, and serves peers, until leave.

@@ -28,7 +28,7 @@ func (n *Node) openPush() (err error) {
 	}
 	n.push.service.Store(push.Start(push.Options{
 		Queues: n.queues, Broker: n.broker, Security: n.Security(), Schemas: n.schemas, Policy: n.push.policy,
-		Node: n.cfg.NodeID, Peers: peerMethod{n.peers.cluster, (*forward.Client).WebhookHistory},
+		Node: n.cfg.NodeID, Peers: peerMethod{n.peers.cluster, forward.MethodWebhookHistory},
 		DescribeWithin: api.DescribeRecordWithin,
 		Version:        n.o.Version, Now: n.o.Now, Logger: n.log.With("part", "push"), Tracer: n.tracing.Tracer(), Registry: n.registry,
 	}))
@@ -49,9 +49,8 @@ func (p *pushDelivery) status(name string) queue.PushStatus {
 	return queue.PushStatus{}
 }
 
-// ServeWebhookHistory implements forward.WebhookHistory.
-func (c coordinators) ServeWebhookHistory(ctx context.Context, request []byte) ([]byte, error) {
-	if s := c.push.service.Load(); s != nil {
+func (p *pushDelivery) serveHistory(ctx context.Context, request []byte) ([]byte, error) {
+	if s := p.service.Load(); s != nil {
 		return s.ServeHistory(ctx, request)
 	}
 	return nil, fmt.Errorf("%w: the node is still starting", shard.ErrUnavailable)

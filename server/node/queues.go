@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
-	"github.com/chroniklog/chronik/server/cluster"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/server/queue"
@@ -19,8 +17,8 @@ func (n *Node) openQueues() {
 	backoff := new(schema.SyncBackoff)
 	n.queues = queue.New(queue.Options{
 		Cluster: n.broker, Node: n.cfg.NodeID, Now: n.o.Now, Logger: n.log.With("part", "queues"), Tracer: n.tracing.Tracer(),
-		Peers:       peerMethod{n.peers.cluster, (*forward.Client).Queues},
-		StatePeers:  peerMethod{n.peers.cluster, (*forward.Client).QueueState},
+		Peers:       peerMethod{n.peers.cluster, forward.MethodQueues},
+		StatePeers:  peerMethod{n.peers.cluster, forward.MethodQueueState},
 		GroupExists: n.groupExists,
 		PushStatus:  n.push.status,
 		Security:    n.Security(),
@@ -53,24 +51,4 @@ func (n *Node) groupExists(ctx context.Context, name string) (bool, error) {
 		return false, nil
 	}
 	return err == nil, err
-}
-
-// peerMethod implements route.Peers with one method of forward.Client.
-type peerMethod struct {
-	cluster *cluster.Cluster
-	call    func(*forward.Client, context.Context, []byte) ([]byte, error)
-}
-
-func (m peerMethod) Send(ctx context.Context, node server.NodeID, request []byte) ([]byte, error) {
-	return m.call(m.cluster.Leader(node), ctx, request)
-}
-
-// ServeQueues implements forward.Queues.
-func (c coordinators) ServeQueues(ctx context.Context, request []byte) ([]byte, error) {
-	return c.queues.Serve(ctx, request)
-}
-
-// ServeQueueState implements forward.Queues.
-func (c coordinators) ServeQueueState(ctx context.Context, request []byte) ([]byte, error) {
-	return c.queues.ServeState(ctx, request)
 }

@@ -7,13 +7,7 @@ import (
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/server/cluster"
-	"github.com/chroniklog/chronik/server/coordinator"
-	"github.com/chroniklog/chronik/server/forward"
-	"github.com/chroniklog/chronik/server/internal/broker/nodes"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
-	"github.com/chroniklog/chronik/server/internal/mirror"
-	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
 )
@@ -57,30 +51,4 @@ func (n *Node) knowsTransactions() func() bool {
 		}
 		return all.Load()
 	}
-}
-
-// coordinators serves the requests that other nodes forward to this node's coordinators.
-type coordinators struct {
-	*coordinator.Coordinator
-	transactions *transactions.Coordinator
-	queues       *queue.Service
-	objects      *objectStorage
-	mirrors      *mirror.Service
-	push         *pushDelivery
-}
-
-// These are found by type assertion, so a missing method would otherwise still compile.
-var (
-	_ forward.Transactions     = coordinators{}
-	_ forward.Queues           = coordinators{}
-	_ forward.WebhookHistory   = coordinators{}
-	_ forward.Mirrors          = coordinators{}
-	_ forward.StoreChecker     = coordinators{}
-	_ forward.ContinuousBackup = coordinators{}
-	_ nodes.Connectivity       = (*cluster.Cluster)(nil)
-)
-
-// ServeTransactions implements forward.Transactions.
-func (c coordinators) ServeTransactions(ctx context.Context, request []byte) ([]byte, error) {
-	return c.transactions.ServeTransactions(ctx, request)
 }

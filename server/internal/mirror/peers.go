@@ -3,7 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -14,6 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/internal/route"
 )
 
 // reportTimeout is how long a status waits for a node.
@@ -36,24 +37,15 @@ func (s *Service) call(ctx context.Context, node server.NodeID, req request) (re
 	if node == s.o.Node {
 		return s.serve(ctx, req)
 	}
-	payload, _ := json.Marshal(req) // none of its types can fail
-	if payload, err = s.o.Peers.Send(ctx, node, payload); err != nil {
+	if res, err = route.Send[response](ctx, s.o.Peers, node, req); err != nil {
 		return res, fmt.Errorf("node %d: %w", node, err)
 	}
-	return res, json.Unmarshal(payload, &res)
+	return res, nil
 }
 
 // Serve executes another node's request.
 func (s *Service) Serve(ctx context.Context, payload []byte) ([]byte, error) {
-	var req request
-	if err := json.Unmarshal(payload, &req); err != nil {
-		return nil, fmt.Errorf("decode a request about mirrors: %w", err)
-	}
-	res, err := s.serve(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	return json.Marshal(res)
+	return route.Serve(ctx, payload, errors.New("decode a request about mirrors"), s.serve)
 }
 
 func (s *Service) serve(ctx context.Context, req request) (res response, err error) {

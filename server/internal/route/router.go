@@ -1,6 +1,6 @@
-// Package route sends a request to the coordinator of its key, on this node or another,
-// and retries it during a failover. The coordinator of a key is the leader of the
-// partition of an internal topic that the key hashes to.
+// Package route makes the calls between the services of two nodes. Send and Serve are one call. A Router
+// sends a request to the coordinator of its key, on this node or another, and retries it during a failover.
+// The coordinator of a key is the leader of the partition of an internal topic that the key hashes to.
 //
 // A kind of coordinator (groups, transactions) defines a request type, a response type
 // and an error table, and fills in a Router. Messages are JSON, so a release ignores
@@ -12,7 +12,6 @@ package route
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"time"
 
@@ -21,11 +20,6 @@ import (
 	"github.com/chroniklog/chronik/server/internal/base/wireerr"
 	"github.com/chroniklog/chronik/server/shard"
 )
-
-// Peers delivers an encoded request to Router.Serve on another node.
-type Peers interface {
-	Send(ctx context.Context, node server.NodeID, request []byte) (response []byte, err error)
-}
 
 // Cluster paces retries; *server.Broker implements it.
 type Cluster interface {
@@ -88,33 +82,14 @@ func (r Router[Q, R]) sendToPeer(ctx context.Context, node server.NodeID, q *Q) 
 	if c, ok := r.Cluster.(silenceReporter); ok && c.Silent(node) {
 		return response, fmt.Errorf("%w: node %d does not respond to this node; retry at another node", forward.ErrUnreachable, node)
 	}
-	b, err := json.Marshal(q)
-	if err == nil {
-		b, err = r.Peers.Send(ctx, node, b)
-	}
-	if err == nil {
-		err = decode(b, &response)
-	}
-	return response, err
+	return Send[R](ctx, r.Peers, node, q)
 }
 
 // Serve executes an encoded request from another node. The error hides its causes: that
 // this node does not lead some partition, for example, is nothing for the sender to act on.
 func (r Router[Q, R]) Serve(ctx context.Context, request []byte) ([]byte, error) {
-	var q Q
-	if err := decode(request, &q); err != nil {
-		return nil, err
-	}
-	response, err := r.Handle(ctx, &q)
-	if err != nil {
-		return nil, r.Errors.Narrow(err)
-	}
-	return json.Marshal(&response)
-}
-
-func decode(b []byte, message any) error {
-	if err := json.Unmarshal(b, message); err != nil {
-		return fmt.Errorf("%w: %w", forward.ErrMalformed, err)
-	}
-	return nil
+	return Serve(ctx, request, forward.ErrMalformed, func(ctx context.Context, q Q) (R, error) {
+		response, err := r.Handle(ctx, &q)
+		return response, r.Errors.Narrow(err)
+	})
 }

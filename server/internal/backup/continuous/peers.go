@@ -3,10 +3,8 @@ package continuous
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/chroniklog/chronik/server"
@@ -14,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/base/wireerr"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
+	"github.com/chroniklog/chronik/server/internal/route"
 	"github.com/chroniklog/chronik/server/partition"
 )
 
@@ -49,15 +48,14 @@ func errorCodes() wireerr.Table {
 
 // call returns an error that matches one of errorCodes, or else storestatus.ErrUnavailable.
 func (s *Service) call(ctx context.Context, node server.NodeID, req request) (res response, err error) {
-	payload, _ := json.Marshal(req) // none of its types can fail
 	if node == s.o.Node {
-		payload, err = s.Serve(ctx, payload)
+		res, err = s.serve(ctx, req)
 	} else {
-		payload, err = s.o.Peers.Send(ctx, node, payload)
+		res, err = route.Send[response](ctx, s.o.Peers, node, req)
 	}
-	switch err = cmp.Or(err, json.Unmarshal(payload, &res)); {
-	case err != nil && strings.Contains(err.Error(), "unknown method"): // the error has no code
-		return res, wireerr.New("the node runs an earlier release: upgrade it", server.ErrNodeState)
+	switch {
+	case errors.Is(err, route.ErrEarlierRelease):
+		return res, wireerr.New(err.Error(), server.ErrNodeState)
 	case err != nil:
 		return res, wireerr.New(err.Error(), server.ErrUnavailable)
 	case res.Error != "":
@@ -66,21 +64,20 @@ func (s *Service) call(ctx context.Context, node server.NodeID, req request) (re
 	return res, nil
 }
 
-// Serve executes a node's request.
-func (s *Service) Serve(ctx context.Context, payload []byte) (_ []byte, err error) {
-	var req request
-	if err := json.Unmarshal(payload, &req); err != nil {
-		return nil, fmt.Errorf("decode a request about the backup: %w", err)
-	}
+// Serve executes another node's request.
+func (s *Service) Serve(ctx context.Context, payload []byte) ([]byte, error) {
+	return route.Serve(ctx, payload, errors.New("decode a request about the backup"), s.serve)
+}
+
+func (s *Service) serve(ctx context.Context, req request) (res response, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(s.ctx, func() { cancel(wireerr.New("the node is shutting down", server.ErrUnavailable)) })()
 	select {
 	case <-s.started:
 	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+		return res, context.Cause(ctx)
 	}
-	var res response
 	switch {
 	case s.o.Store == nil:
 		err = storestatus.ErrNotConfigured
@@ -96,7 +93,7 @@ func (s *Service) Serve(ctx context.Context, payload []byte) (_ []byte, err erro
 	if err != nil {
 		res.Error, res.Code = err.Error(), errorCodes().Code(err)
 	}
-	return json.Marshal(res)
+	return res, nil
 }
 
 func (s *Service) serveUpload(ctx context.Context, req uploader.Request) (*restorepoint.Uploaded, error) {

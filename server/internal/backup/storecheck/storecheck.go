@@ -5,10 +5,8 @@
 package storecheck
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -100,30 +98,26 @@ func (c *Checker) writeProbe(ctx context.Context) (key string, err error) {
 	return key, nil
 }
 
-func (c *Checker) checkPeer(ctx context.Context, n domain.NodeInfo, req request) (r Result) {
+func (c *Checker) checkPeer(ctx context.Context, n domain.NodeInfo, req request) Result {
 	if !n.Alive {
 		return Result{Node: n.ID, Error: "the node is down"}
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	payload, _ := json.Marshal(req) // none of its types can fail
-	response, err := c.peers.Send(ctx, n.ID, payload)
-	switch err = cmp.Or(err, json.Unmarshal(response, &r)); {
+	r, err := route.Send[Result](ctx, c.peers, n.ID, req)
+	switch {
 	case err == nil:
 		return r
-	case strings.Contains(err.Error(), "unknown method"): // the error has no code
-		return Result{Node: n.ID, Error: "the node runs an earlier release: upgrade it"}
+	case errors.Is(err, route.ErrEarlierRelease):
+		return Result{Node: n.ID, Error: err.Error()}
 	}
 	return Result{Node: n.ID, Error: "the node is unreachable: " + strings.TrimPrefix(err.Error(), forward.ErrUnreachable.Error()+": ")}
 }
 
 // Serve executes another node's request.
 func (c *Checker) Serve(ctx context.Context, payload []byte) ([]byte, error) {
-	var req request
-	if err := json.Unmarshal(payload, &req); err != nil {
-		return nil, fmt.Errorf("decode a request to check the object store: %w", err)
-	}
-	return json.Marshal(c.checkLocal(ctx, req))
+	return route.Serve(ctx, payload, errors.New("decode a request to check the object store"),
+		func(ctx context.Context, req request) (Result, error) { return c.checkLocal(ctx, req), nil })
 }
 
 func (c *Checker) checkLocal(ctx context.Context, req request) Result {
