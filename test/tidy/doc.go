@@ -1,15 +1,15 @@
 // Package tidy checks the rules of CONTRIBUTING.md against the source of the whole
 // module. It contains only tests:
 //
-//   - imports: which package may import which (arrows_test.go),
+//   - imports: which package may import which (arrows_test.go), and the levels of server/internal (groups_test.go),
+//   - metadata: every space of entries is declared in package spaces,
 //   - names and comments: every package has a comment, and there are no leftover
 //     markers or vague names (word_test.go),
 //   - purity: pure packages use no clock, I/O, goroutine or randomness (pure_test.go),
 //   - state: no init functions and no mutable package-level variables (state_test.go),
 //   - log lines: keys have one spelling, and an error's key is "error" (log_test.go),
 //   - settings: each flag of "chronik serve" has an effect (setting_test.go),
-//   - docs: the tests, files and packages in docs/internals/TESTING.md, docs/internals/ARCHITECTURE.md
-//     and server/doc.go match the source (testing_test.go),
+//   - docs: the tests in docs/internals/TESTING.md and the files in ARCHITECTURE.md exist (testing_test.go),
 //   - links: relative links and anchors resolve (links_test.go),
 //   - version: every file that repeats the release number agrees with its source (version_test.go).
 //
