@@ -16,7 +16,7 @@ func (n *Node) openSchedules() {
 		now = n.o.Tuning.ScheduleClock
 	}
 	n.schedules = schedule.New(schedule.Options{
-		Broker: n.broker, Metadata: log, Watch: n.broker.ScheduleEntries().Watch, Security: n.Security(),
+		Broker: n.broker, Metadata: log, Security: n.Security(),
 		Validator: func(ctx context.Context, topic string, v topicconfig.Validation) queue.RecordCheck {
 			return n.schemas.NewFinder(ctx).Validator(topic, v).Check
 		},

@@ -104,8 +104,8 @@ func (s *Service) runScheduler(ctx context.Context, _ uint64) error {
 		inbox:    inbox{changed: map[string]bool{"": true}, finished: map[*slot]error{}, signal: make(chan struct{}, 1)},
 		slots:    map[string]*slot{}, retrying: map[*slot]time.Time{}, topics: map[string]*topicLine{},
 	}
-	s.o.Watch(func(name string) { sc.inbox.add(func() { sc.inbox.changed[name] = true }) })
-	defer s.o.Watch(nil)
+	s.meta.Watch(metalog.ScheduleSpace, func(name string) { sc.inbox.add(func() { sc.inbox.changed[name] = true }) })
+	defer s.meta.Watch(metalog.ScheduleSpace, nil)
 	group.Go(func() error { return sc.writer.run(ctx) })
 	sc.loop(ctx)
 	cancel()

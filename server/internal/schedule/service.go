@@ -48,10 +48,8 @@ type Broker interface {
 
 // Options are the arguments of New. Only the fields for tests are optional.
 type Options struct {
-	Broker   Broker
-	Metadata *metalog.Log
-	// Watch sets the function that is told of changed definitions; see entries.Schedules.
-	Watch     func(changed func(name string))
+	Broker    Broker
+	Metadata  *metalog.Log
 	Security  *security.Service
 	Validator func(ctx context.Context, topic string, v topicconfig.Validation) queue.RecordCheck
 	Now       func() time.Time
