@@ -1,5 +1,5 @@
+import type { WriteResult } from "./record.js";
 import type { Wire } from "./wire.js";
-import type { WriteResult } from "./write.js";
 
 /** Whether a failed call changed nothing (`not_applied`), or may have been applied (`unknown`). */
 export type Outcome = Wire["Problem"]["outcome"];

@@ -3,11 +3,11 @@ import { ChronikError, hasCode } from "./errors.js";
 import type { RecordIterator } from "./iterator.js";
 import type { CallOptions } from "./options.js";
 import { type DecodeOptions, iterate, type ReadOptions, readPages, valueForm } from "./read.js";
-import { ChronikRecord } from "./record.js";
+import { ChronikRecord, type WriteResult } from "./record.js";
 import type { Transport } from "./transport.js";
 import { segment } from "./url.js";
 import type { Wire } from "./wire.js";
-import { recordCall, type SchemaOptions, type WriteOptions, writeResult, type WriteResult } from "./write.js";
+import { recordCall, type SchemaOptions, type WriteOptions, writeResult } from "./write.js";
 
 /** Options of {@link Keys.get}. */
 export interface GetOptions extends DecodeOptions, Pick<SchemaOptions, "keySchema"> {}

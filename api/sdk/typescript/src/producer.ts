@@ -2,12 +2,13 @@ import { utf8Length, uuid } from "./bytes.js";
 import { ChronikError, ClosedError, withOutcome, wrapped } from "./errors.js";
 import { encodeMessage, headerPairs, type MessageOptions } from "./message.js";
 import type { CallOptions, ErrorListener } from "./options.js";
+import type { WriteResult } from "./record.js";
 import { onAbort } from "./scope.js";
 import { atLeast } from "./time.js";
 import type { Transport } from "./transport.js";
 import { topicPath } from "./url.js";
 import type { Wire } from "./wire.js";
-import { type BatchOptions, type SchemaOptions, writeLines, type WriteResult } from "./write.js";
+import { type BatchOptions, type SchemaOptions, writeLines } from "./write.js";
 
 /** Options of a {@link Producer}. */
 export interface ProducerOptions extends SchemaOptions, Pick<BatchOptions, "acks">, Omit<CallOptions, "signal"> {

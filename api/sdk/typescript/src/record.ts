@@ -3,6 +3,16 @@ import { type Int64, parseJson } from "./json.js";
 import { RecordSpan } from "./scan.js";
 import type { Wire } from "./wire.js";
 
+/** Where a record is stored. With `acks: "none"`, `offset` and `timestamp` are -1. */
+export interface WriteResult {
+  topic: string;
+  partition: number;
+  offset: number;
+  timestamp: Int64;
+  /** Whether an earlier attempt or call with the same idempotency key had already stored the record. */
+  duplicate: boolean;
+}
+
 function decode(text: string | null | undefined, encoding: string | undefined): Bytes | null {
   if (text === null || text === undefined) return null;
   return encoding === "base64" ? fromBase64(text) : utf8(text);

@@ -7,12 +7,12 @@ import { Producer, type ProducerOptions } from "./producer.js";
 import {
   type DecodeOptions, type FollowOptions, followPages, iterate, type RangeOptions, type ReadOptions, readPages, recordSource, valueForm,
 } from "./read.js";
-import { ChronikRecord } from "./record.js";
+import { ChronikRecord, type WriteResult } from "./record.js";
 import { atLeast } from "./time.js";
 import type { Transport } from "./transport.js";
 import { segment, topicPath } from "./url.js";
 import type { Wire } from "./wire.js";
-import { type BatchOptions, writeLines, type WriteOptions, writeRecord, type WriteResult } from "./write.js";
+import { type BatchOptions, writeLines, type WriteOptions, writeRecord } from "./write.js";
 
 type ConfigValue = string | number | bigint | boolean;
 

@@ -1,21 +1,11 @@
 import { type Binary, isBinary, toBase64, toBytes, utf8, uuid } from "./bytes.js";
 import { ChronikError, problemError, withOutcome } from "./errors.js";
-import type { Int64 } from "./json.js";
 import { delayFields, encodeMessage, encodeValue, formatTimestamp, headerPairs, type MessageOptions } from "./message.js";
 import type { CallOptions } from "./options.js";
+import type { WriteResult } from "./record.js";
 import { type Call, invalidResponse, Retries, type RetryOptions, type Transport } from "./transport.js";
 import { type Query, topicPath } from "./url.js";
 import type { Wire } from "./wire.js";
-
-/** Where a record is stored. With `acks: "none"`, `offset` and `timestamp` are -1. */
-export interface WriteResult {
-  topic: string;
-  partition: number;
-  offset: number;
-  timestamp: Int64;
-  /** Whether an earlier attempt or call with the same idempotency key had already stored the record. */
-  duplicate: boolean;
-}
 
 /** Makes the server encode JSON with registered schemas. */
 export interface SchemaOptions {

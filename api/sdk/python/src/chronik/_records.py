@@ -7,8 +7,6 @@ from binascii import a2b_base64
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from .errors import ChronikError
-
 if TYPE_CHECKING:
     from . import types
 
@@ -25,15 +23,6 @@ class WriteResult:
     timestamp: int
     duplicate: bool
     topic: str
-
-
-def write_result(wire: dict[str, Any], topic: str) -> WriteResult:
-    """Convert the server's result for one record."""
-    if "partition" not in wire:
-        raise ChronikError(
-            "the response is not the result of a write: check the server's address", code="invalid_response", outcome="unknown"
-        )
-    return WriteResult(wire["partition"], wire.get("offset", -1), wire.get("timestamp", -1), wire.get("duplicate", False), topic)
 
 
 class Payload:

@@ -12,6 +12,7 @@ import httpx
 
 from . import errors
 from ._decoded import load_decoded
+from ._records import WriteResult
 from .errors import ChronikError, Outcome
 
 if TYPE_CHECKING:
@@ -130,3 +131,12 @@ def _tls_hint(error: BaseException | None) -> str | None:
             return "if the node has no TLS, use http://"
         error = error.__cause__ or error.__context__
     return None
+
+
+def write_result(wire: dict[str, Any], topic: str) -> WriteResult:
+    """Convert the server's result for one record."""
+    if "partition" not in wire:
+        raise ChronikError(
+            "the response is not the result of a write: check the server's address", code="invalid_response", outcome="unknown"
+        )
+    return WriteResult(wire["partition"], wire.get("offset", -1), wire.get("timestamp", -1), wire.get("duplicate", False), topic)

@@ -6,9 +6,9 @@ import copy
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Literal, TypeAlias
 
-from ._records import WriteResult, write_result
+from ._records import WriteResult
 from ._requests import Request, idempotency_header
-from ._responses import problem_error, unexpected
+from ._responses import problem_error, unexpected, write_result
 from .errors import ChronikError
 
 Acks: TypeAlias = Literal["all", "leader", "none"]

@@ -11,8 +11,9 @@ from collections.abc import Mapping
 from functools import partial
 
 from .._messages import Headers, Key, Message, encode_message, whole_number, with_traceparent
-from .._records import WriteResult, write_result
+from .._records import WriteResult
 from .._requests import Request
+from .._responses import write_result
 from .._retry import logger
 from .._times import Duration, Time, seconds
 from .._writes import (

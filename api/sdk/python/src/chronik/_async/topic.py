@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, Literal, cast
 
 from .._messages import Headers, Key, Message, encode_message, encode_value, header_pairs, log_headers, placement, whole_number
 from .._reads import MAX_PAGE, ReadOptions, SearchOptions, plan_read
-from .._records import Page, Record, WriteResult, record_fields, write_result
+from .._records import Page, Record, WriteResult, record_fields
 from .._requests import Request, fields, idempotency_header, segment, value_form
+from .._responses import write_result
 from .._times import Duration, Time, seconds
 from .._writes import Acks, SchemaVersion, batch_request, public_result
 from ..errors import BatchError, ChronikError

@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING
 
 from .._messages import Headers, Key, Message, encode_value, log_headers, placement, to_bytes, whole_number
 from .._reads import MAX_PAGE, Read
-from .._records import Record, WriteResult, record_fields, write_result
+from .._records import Record, WriteResult, record_fields
 from .._requests import Request, idempotency_header, segment, value_form
+from .._responses import write_result
 from .._retry import Retry
 from ..errors import ChronikError, NotFoundError, PreconditionFailedError
 from . import runtime
