@@ -69,17 +69,12 @@ func (s *Service) latest(ctx context.Context, name string) (*Schedule, error) {
 func (s *Service) List(ctx context.Context, prefix, after string) iter.Seq2[*Schedule, error] {
 	return func(yield func(*Schedule, error) bool) {
 		_ = s.syncBriefly(ctx)
-		for _, e := range s.entries(metalog.ScheduleSpace) {
+		for _, e := range s.meta.Entries(metalog.ScheduleSpace) {
 			if e.Key > after && strings.HasPrefix(e.Key, prefix) && !yield(decode(e)) {
 				return
 			}
 		}
 	}
-}
-
-func (s *Service) entries(space string) (list []meta.Entry) {
-	s.meta.View(func(img *meta.Image) { list = img.Entries(space) })
-	return list
 }
 
 // Configure creates or alters a schedule. If nothing differs, it stores nothing.

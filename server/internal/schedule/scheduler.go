@@ -147,12 +147,12 @@ func (sc *scheduler) loop(ctx context.Context) {
 
 // reloadAll also deletes the state of schedules that were deleted while no scheduler ran.
 func (sc *scheduler) reloadAll(ctx context.Context) {
-	states := sc.entries(metalog.ScheduleStateSpace) // first, so that each one's definition is older
+	states := sc.meta.Entries(metalog.ScheduleStateSpace) // first, so that each one's definition is older
 	for name := range sc.slots {
 		sc.reload(ctx, name)
 	}
 	used := map[string]bool{}
-	for _, e := range sc.entries(metalog.ScheduleSpace) {
+	for _, e := range sc.meta.Entries(metalog.ScheduleSpace) {
 		d, err := decode(e)
 		if err != nil {
 			states = nil // any of them may be its state
