@@ -4,8 +4,7 @@ RELEASE  := $(shell deploy/release version)
 VERSION  ?= $(RELEASE)
 COMMIT   ?= $(shell deploy/release commit)
 FUZZTIME ?= 10s
-SOAKTIME ?= $(FUZZTIME)
-GUIDED   ?= -fuzz .
+SOAKTIME ?= 10s
 LDFLAGS  := -s -w -X main.version=$(VERSION) -X "main.commit=$(COMMIT)"
 
 ifeq ($(RELEASE),)
@@ -32,10 +31,28 @@ TEST   := $(TOOLGC) $(GOTEST) -vet=off -exec 'env -u GOGC'
 .PHONY: api-check check-full cross docs lint-scripts race-full test-docs test-long test-proxies test-s3
 .PHONY: compat compat-full chaos chaos-reference upgrade test-root helm tools release release-check check-clean clean
 .PHONY: version packages image release-image lint-workflows
-.PHONY: sdk sdk-check sdk-scenarios sdk-gen bench-sdk
+.PHONY: test-full full-list sdk sdk-check sdk-scenarios sdk-gen bench-sdk
 
-help: ## list the targets
-	@awk -F':.*## ' '/^[a-z-]+:.*## / {printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+# sources_with returns the packages that have a file named like $(1) with a line that matches $(2).
+sources_with = $(sort $(patsubst %/,./%,$(dir $(shell grep -rlE --include='$(1)' '$(2)' api kafka raft server storage test web))))
+
+# marked returns a pattern for the tests in the packages $(2) that have the marker $(1).
+marked = '$(or $(shell .ci/marked $(1) $(2)),$(error .ci/marked failed))'
+
+# Packages that only "make test-long" tests completely, and packages with targets of their own.
+MODEL      := ./test/servertest/internal/model
+LONG_ONLY  := ./test/servertest ./server/chronik ./server/client ./api/client $(MODEL)
+OWN_TARGET := ./test/browser ./test/chaos ./test/sdk ./kafka/compat
+
+# The longest packages start first.
+TESTED = ./api ./kafka ./raft ./storage/plog ./server/http1 ./test/transactions ./storage/kv \
+	$(filter-out $(addprefix %,$(LONG_ONLY:.%=%) $(OWN_TARGET:.%=%)), \
+	$(shell go list -e -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
+
+# Tests of whole nodes mostly wait: more of them at once than there are processors.
+WAITING := -parallel 8 -p $(shell expr $$(getconf _NPROCESSORS_ONLN) + 3)
+
+##@ Every day
 
 build: ## build the static binary bin/chronik
 	$(TOOLGC) CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/chronik ./server/chronik
@@ -49,30 +66,51 @@ cluster: build ## run three nodes on 127.0.0.1:8081 to 8083, with merged logs an
 cluster-stop: ## stop the three nodes
 	@./deploy/cluster down
 
-# Packages that only "make test-long" tests completely, and the tests of test/servertest that "make test" runs too.
-MODEL      := ./test/servertest/internal/model
-LONG_ONLY  := ./test/servertest ./server/chronik ./server/client ./api/client $(MODEL)
-CORE_TESTS := ^Test(Cluster|DefaultReplicationFactor|Reference)
-
-# The longest packages start first. test/chaos, test/sdk and kafka/compat have their own targets.
-TESTED = ./api ./kafka ./raft ./storage/plog ./server/http1 ./server/transactions ./storage/kv \
-	$(filter-out $(addprefix %,$(LONG_ONLY:.%=%) /test/chaos /test/sdk /kafka/compat),$(shell go list -e -find ./...))
-
-# Tests of whole nodes mostly wait: more of them at once than there are processors.
-WAITING := -parallel 8 -p $(shell expr $$(getconf _NPROCESSORS_ONLN) + 3)
-
-test: ## run unit tests and tests of whole nodes (needs only Go)
-	@$(TEST) -run '$(CORE_TESTS)' ./test/servertest & \
+# Without the first command, the other two would both compile what they share.
+test: ## run unit tests, and a few cluster scenarios of every feature (needs only Go)
+	@$(TOOLGC) go build ./test/servertest
+	@$(TEST) -run $(call marked,quick,./test/servertest) ./test/servertest & \
 	$(TEST) $(WAITING) $(TESTED); status=$$?; wait $$! && exit $$status
 
-# Packages whose tests use test/long.
-LONG = $(sort $(patsubst %/,./%,$(dir $(shell \
-	grep -rl --include='*_test.go' -e 'chronik/test/long"' -e 'jsontest.Fuzz' api kafka raft server storage test web))))
+MARKED_LONG = $(call sources_with,*_test.go,^//test:long)
 
 # The model runs alone: its six nodes drop a follower after 700 ms, which they miss on a share of one processor.
-test-long: ## test all cluster scenarios, the command line, the Go clients, and all that "make test" skips or shortens
-	CHRONIK_TEST_LONG=1 $(TEST) $(WAITING) $(filter-out $(MODEL),$(LONG_ONLY) $(LONG))
+test-long: ## test all cluster scenarios, the command line, the Go clients, and what "make test" skips
+	@export CHRONIK_TEST_LONG=1; $(TEST) -p 1 -run $(call marked,long,$(MARKED_LONG)) $(MARKED_LONG) & \
+	$(TEST) $(WAITING) $(filter-out $(MODEL),$(LONG_ONLY)); status=$$?; wait $$! && exit $$status
 	CHRONIK_TEST_LONG=1 $(TEST) $(MODEL)
+
+MODULES := . test/bench test/released/apicheck deploy/check kafka/compat/drivers/go
+
+lint: ## run gofmt, vet and staticcheck ("make test" checks the other source rules)
+	@out=$$(gofmt -l .); test -z "$$out" || { echo "gofmt -w: $$out"; exit 1; }
+	export $(TOOLGC); for module in $(MODULES); do \
+	go -C $$module vet ./... && go -C $$module run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./... || exit 1; done
+	cd test/bench && $(TEST) .
+
+gen: ## regenerate the control plane's server and client from openapi.yaml
+	go generate ./api/...
+
+docs: ## regenerate the tables in docs/ from the code
+	CHRONIK_UPDATE=1 $(TEST) -count=1 -p 1 -run '^TestReference[A-Z]' \
+	./api ./kafka ./kafka/compat ./server/chronik ./server/topicconfig ./test/servertest
+
+clean: ## remove bin/ and dist/
+	rm -rf bin dist
+
+##@ More tests
+
+# All tests of packages that use goroutines or locks, and the marked ones of those that start many nodes.
+# By default, each test binary would sleep for a second before it exits.
+RACE       := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) -race -short -timeout 15m
+RACE_NODES := ./test/servertest ./api ./kafka ./server/chronik
+CONCURRENT  = ./test/coordinator ./test/transactions ./server/internal/mirror/nodetest \
+	$(filter-out $(RACE_NODES),$(sort $(patsubst %/,./%,$(dir $(shell \
+	grep -rlE --include='*.go' --exclude='*_test.go' --exclude-dir=drivers '/?sync(/[a-z]+)?"$$|^[[:space:]]+go ' api kafka raft server storage)))))
+
+race: ## run concurrent code and a few scenarios of every feature under the race detector (needs a C compiler)
+	@$(RACE) -p 3 -parallel 4 $(CONCURRENT)
+	@$(RACE) -parallel 4 -run $(call marked,race,$(RACE_NODES)) $(RACE_NODES)
 
 test-docs: ## run the commands of the runbooks and operations guides against real processes (needs curl, jq, kcat, openssl, ss)
 	CHRONIK_TEST_DOCS=1 $(TEST) -count=1 -parallel 4 -run '^Test(Runbook|SecurityPage|OperationsPages)$$' ./server/chronik
@@ -84,46 +122,169 @@ test-s3: ## back up to and restore from SeaweedFS and MinIO (needs both, or micr
 	minio=$$(./deploy/tool minio) && weed=$$(./deploy/tool weed) && \
 	CHRONIK_TEST_MINIO=$$minio CHRONIK_TEST_WEED=$$weed $(TEST) -count=1 -p 1 -run '^TestS3Servers' ./server/chronik ./kafka/compat
 
-# All tests of packages that use goroutines or locks, and a selection of those that start whole nodes.
-RACE       := CGO_ENABLED=1 $(TEST) -race -short -timeout 15m
-RACE_NODES := ./test/servertest ./api ./kafka ./server/chronik
-RACE_TESTS := ThroughFailover|ThroughKill|ThroughAnyNode|GroupAtRandom|SharePartitions|SharesPartitions|LeaderLost|UnderLoad|$\
-	ExactlyOnceOverHTTP|YearsLater|ReassignThrottled|WhileWritten|LongPoll|Shutdown|TakenAway|UsersOverHTTP|SearchPlaces|$\
-	ReleasedData|ZeroRetention|ResponseWaits|UploadStream|KeyedUpload|ShareAQueue|PushFailover|PushFollowsSettings|$\
-	DecodedReads|SchemaValidation|SchemaIDsThroughKills|BackupToObjectStore|JobStatesAndChanges|RateLimitOnOneNode|$\
-	WebhookTestRequest|ScheduleLifecycle
-CONCURRENT  = $(filter-out $(RACE_NODES),$(sort $(patsubst %/,./%,$(dir $(shell \
-	grep -rlE --include='*.go' --exclude='*_test.go' --exclude-dir=drivers '/?sync(/[a-z]+)?"$$|^[[:space:]]+go ' api kafka raft server storage)))))
+test-root: ## test a full disk, failing syncs, low memory, a network partition, the image and Compose (needs root, strace, ip)
+	CHRONIK_TEST_ROOT=1 $(TEST) -count=1 -v -run 'TestRoot|SyncError|Image|Vanished' ./test/chaos ./server/chronik ./raft/wire ./storage/plog
 
-race: ## run concurrent code and selected node tests under the race detector (needs a C compiler)
-	$(RACE) -p 3 -parallel 4 $(CONCURRENT)
-	$(RACE) -parallel 4 -run '$(RACE_TESTS)' $(RACE_NODES)
+upgrade: ## upgrade three nodes from each earlier release under load, with a rollback (needs the full Git history)
+	CHRONIK_UPGRADE=1 $(TEST) -count=1 -timeout 14m -parallel 3 -v -run '^TestUpgrade' ./test/chaos
+
+realrun: build ## write Go's source tree to a node that is killed halfway, and read it back (REALRUN_SHORT=1 for a subset)
+	go run ./test/realrun -chronik bin/chronik
+
+# TestBrowser takes as long as the others together, so it must not wait for them.
+browser: ## test every console screen in headless Chromium (needs it: apt-get install chromium-headless-shell)
+	export CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1}; $(TEST) -count=1 -timeout 14m -v -run '^TestBrowser$$' ./test/browser & \
+	$(TEST) -count=1 -timeout 14m -parallel 1 -v -skip '^TestBrowser$$' ./test/browser; \
+	status=$$?; wait $$! && exit $$status
+
+COMPAT ?= short
+
+# librdkafka's tests mostly wait; the other suites need the processors.
+compat: ## run third-party Kafka clients and their test suites (needs npm, python3, a C++ compiler, kcat, jq, a JDK, Maven)
+	CHRONIK_COMPAT=$(COMPAT) $(TEST) -count=1 -timeout 3h -parallel 8 -v -run '^TestLibrdkafka$$' ./kafka/compat
+	CHRONIK_COMPAT=$(COMPAT) $(TEST) -count=1 -timeout 3h -parallel 3 -v -skip '^TestLibrdkafka$$' ./kafka/compat
+
+##@ Random searches and long runs
+
+# .github/workflows/full.yml runs each part as a job.
+FULL := full-tests full-race full-sim full-model full-fuzz full-chaos full-compat full-release
+.PHONY: $(FULL)
+check-full: ## run .ci/run, then the long searches and repeats (takes hours; needs root)
+	bash .ci/run
+	$(MAKE) -j1 $(FULL)
+full-list:
+	@printf '%s\n' $(FULL)
+full-tests:
+	.ci/archive
+	$(MAKE) test-full soak realrun
+full-race:
+	.ci/ahead $(MAKE) race-full
+full-sim:
+	SIM_TIME=10m $(MAKE) sim
+full-model:
+	MODEL_TIME=30m $(MAKE) model
+# By time, the toolchain can fail a target whose last input is still running when the time ends.
+full-fuzz:
+	$(MAKE) fuzz FUZZTIME=20000x
+full-chaos:
+	$(MAKE) chaos-reference
+	CHRONIK_COMMANDS=10 $(MAKE) chaos
+full-compat: compat-full
+full-release:
+	$(MAKE) release-check alerts TOOL_FLAGS=--source
+
+test-full: ## run the unit and property tests of "make test" with all seeds and full loads
+	@CHRONIK_TEST_LONG=1 $(TEST) $(WAITING) $(TESTED)
 
 race-full: ## run all of "make test" and "make test-long" under the race detector
 	@CHRONIK_TEST_LONG=1 $(RACE) $(TESTED) $(LONG_ONLY)
 
-check-full: ## run .ci/run, then the long variant of each check (takes hours; needs root)
-	bash .ci/run
-	.ci/archive
-	.ci/ahead $(MAKE) race-full
-	SIM_TIME=10m MODEL_TIME=30m $(MAKE) sim model fuzz soak realrun compat-full chaos-reference release-check
-	CHRONIK_COMMANDS=10 $(MAKE) chaos
-	$(MAKE) alerts TOOL_FLAGS=--source
+compat-full: ## run "make compat" including the slow tests
+	$(MAKE) compat COMPAT=full
 
-FUZZED = $(sort $(patsubst %/,%,$(dir $(shell grep -rl --include='*_test.go' '^func Fuzz' api kafka raft server storage test web))))
+sim: ## run the simulator for SIM_TIME (24h), starting at seed SIM_FROM; SIM_SEED=n replays one seed
+	@if [ -n "$$SIM_SEED" ]; then $(TEST) -count=1 -v -run '^TestSeed$$' ./test/sim; else \
+	SIM_SEEDS=$${SIM_SEEDS:-2000} SIM_TIME=$${SIM_TIME:-24h} $(TEST) -p 1 -count=1 -timeout 25h -v -run '^Test(Seeds|Mutants|Simulated.*)$$' \
+	./server/internal/backup/uploader ./test/sim; fi
+
+model: ## check all features under faults against a model for MODEL_TIME (5m); MODEL_SEED=n replays one seed
+	@if [ -n "$$MODEL_SEED" ]; then $(TEST) -count=1 -v -run '^TestSeed$$' $(MODEL); else \
+	MODEL_TIME=$${MODEL_TIME:-5m} $(TEST) -count=1 -timeout 0 -v -run '^Test(Seeds|Mutations)$$/$(MODEL_MUTATIONS)' $(MODEL); fi
+
+chaos: ## run all fault scenarios with real processes; two inject random faults for at least CHAOS_TIME (5m) each
+	@mkdir -p bin
+	CHAOS_TIME=$${CHAOS_TIME:-5m} $(TEST) -count=1 -timeout 3h -v -artifacts -outputdir $(CURDIR)/bin \
+	-parallel 3 ./test/chaos
+
+chaos-reference: ## run the reference scenario, then kill each node role CHAOS_ROUNDS (20) times under load
+	CHAOS_ROUNDS=$${CHAOS_ROUNDS:-20} $(TEST) -count=1 -timeout 1h -v -run 'TestReference|TestVictims' ./test/chaos
+
+FUZZED = $(patsubst ./%,%,$(call sources_with,*_test.go,^func Fuzz))
 
 fuzz: ## run each fuzz target for FUZZTIME (10s); "make fuzz/DIR" runs those of one package
 	@$(MAKE) --no-print-directory $(FUZZED:%=fuzz/%)
 
 fuzz/%:
 	@tmp=$$(mktemp -d) && trap 'rm -rf "$$tmp"' EXIT && cache=$$(go env GOCACHE)/fuzz/chronik/$* && cd $* && \
-	$(TOOLGC) go test -c -vet=off -ldflags=-w $(GUIDED) -o "$$tmp/fuzz.test" && \
+	$(TOOLGC) go test -c -vet=off -ldflags=-w -fuzz . -o "$$tmp/fuzz.test" && \
 	for name in $$(sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\).*/\1/p' ./*_test.go); do echo "== $* $$name"; \
 	"$$tmp/fuzz.test" -test.run '^$$' -test.fuzz "^$$name$$" -test.fuzztime $(FUZZTIME) -test.parallel 2 \
 	-test.fuzzcachedir "$$cache" >"$$tmp/output" 2>&1 || { cat "$$tmp/output"; exit 1; }; done
 
 soak: ## crash the storage engine at random moments for SOAKTIME (10s)
 	$(TEST) -run '^TestSoak$$' -v -timeout 0 -parallel 4 ./storage/plog -soak $(SOAKTIME)
+
+##@ Static checks
+
+lint-scripts: ## run shellcheck, Ruff, and tsc --checkJs on the console (needs shellcheck, python3, npm)
+	git grep -lE '^#!.*(/| )bash$$' -- ':!*.go' ':!*.md' | xargs shellcheck --severity=warning
+	test -x "$(CACHE)/lint/bin/pip" || python3 -m venv "$(CACHE)/lint"
+	"$(CACHE)/lint/bin/pip" install --quiet --disable-pip-version-check ruff==0.17.8
+	"$(CACHE)/lint/bin/ruff" check --no-cache --line-length 140 api/clients kafka/compat/drivers/python
+	web/typecheck/run
+
+lint-workflows: ## check the GitHub workflows with actionlint
+	actionlint=$$(./deploy/tool actionlint) && "$$actionlint" .github/workflows/*.yml
+
+api-check: ## check that the Go API and openapi.yaml are compatible with the last release
+	cd test/released/apicheck && $(TEST) . && go run .
+
+cross: ## compile every package for macOS and Windows
+	$(TOOLGC) GOOS=darwin GOARCH=arm64 go build ./...
+	$(TOOLGC) GOOS=windows GOARCH=amd64 go build ./...
+
+helm: ## check the chart, the Compose file and the scripts in deploy/
+	helm=$$(./deploy/tool helm $(TOOL_FLAGS)) && cd deploy/check && CHRONIK_HELM=$$helm $(TEST) -count=1 .
+
+alerts: ## check the alert rules, the Prometheus configuration and the dashboard with promtool
+	promtool=$$(./deploy/tool promtool $(TOOL_FLAGS)) && \
+	(cd deploy/prometheus && "$$promtool" check config prometheus.yml compose.yml && "$$promtool" test rules alerts_test.yml) && \
+	CHRONIK_PROMTOOL=$$promtool $(TEST) -count=1 -run '^TestPanels$$' ./test/servertest
+
+check-clean: ## fail if the work tree has uncommitted changes
+	@out=$$(git status --porcelain); test -z "$$out" || { echo "not committed:"; echo "$$out"; exit 1; }
+
+##@ Clients
+
+sdk: sdk-check ## check the Python and TypeScript clients, then run the scenarios (needs python3, npm, nginx)
+	@$(MAKE) --no-print-directory sdk-scenarios
+
+sdk-check: build ## lint, type-check, test, package and install the Python and TypeScript clients (needs python3, npm)
+	api/sdk/python/run check
+	api/sdk/typescript/run check
+
+sdk-scenarios: ## run the Python, TypeScript and Go clients through faults of real nodes (needs python3, npm, nginx)
+	CHRONIK_TEST_SDK=1 $(TEST) -count=1 -parallel 3 ./test/sdk
+
+sdk-gen: ## regenerate the generated code of the Python and TypeScript clients (needs python3, npm)
+	api/sdk/python/run generate
+	api/sdk/typescript/run generate
+
+clients: build ## test generated Go, Java, Python and TypeScript clients against live nodes (needs a JDK, Maven, node, python3)
+	bash api/clients/run
+
+##@ Tracing
+
+demo: build ## start one node and Jaeger, and write one traced record (builds Jaeger once if it is not installed)
+	@./deploy/demo
+
+trace-demo: build jaeger ## write one record to three nodes and print its trace and Jaeger URL
+	@go run ./test/tracedemo -chronik bin/chronik
+
+jaeger: ## start Jaeger in the background (builds it once if it is not installed)
+	@./deploy/jaeger up
+
+jaeger-stop: ## stop Jaeger
+	@./deploy/jaeger down
+
+jaeger-test: build ## check a record's span tree through Jaeger's query API
+	jaeger=$$(./deploy/jaeger build) && CHRONIK_JAEGER=$$jaeger $(TEST) -count=1 -v -run '^TestTraceInJaeger$$' ./test/tracedemo
+
+browser-jaeger: build ## test the link from a record in the console to its trace in Jaeger
+	jaeger=$$(./deploy/jaeger build) && CHRONIK_JAEGER=$$jaeger CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1} \
+	$(TEST) -count=1 -timeout 3m -v -run '^TestBrowserJaeger$$' ./test/browser
+
+##@ Benchmarks
 
 bench: build ## compare one node with the machine's limits and with NATS (BENCH_SHORT=1 for two minutes)
 	cd test/bench && go run . -chronik ../../bin/chronik
@@ -146,30 +307,7 @@ bench-sdk: ## compare the Python and TypeScript clients with kafka-python and Ka
 bench-failover: ## measure the time from SIGKILL to the next acknowledged write, 20 times per node role (about two minutes)
 	CHRONIK_FAILOVER=$${CHRONIK_FAILOVER:-20} $(TEST) -count=1 -timeout 30m -v -run '^TestFailover$$' ./test/chaos
 
-MODULES := . test/bench test/released/apicheck deploy/check kafka/compat/drivers/go
-
-lint: ## run gofmt, vet and staticcheck ("make test" checks the other source rules)
-	@out=$$(gofmt -l .); test -z "$$out" || { echo "gofmt -w: $$out"; exit 1; }
-	export $(TOOLGC); for module in $(MODULES); do \
-	go -C $$module vet ./... && go -C $$module run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./... || exit 1; done
-	cd test/bench && $(TEST) .
-
-lint-scripts: ## run shellcheck, Ruff, and tsc --checkJs on the console (needs shellcheck, python3, npm)
-	git grep -lE '^#!.*(/| )bash$$' -- ':!*.go' ':!*.md' | xargs shellcheck --severity=warning
-	test -x "$(CACHE)/lint/bin/pip" || python3 -m venv "$(CACHE)/lint"
-	"$(CACHE)/lint/bin/pip" install --quiet --disable-pip-version-check ruff==0.17.8
-	"$(CACHE)/lint/bin/ruff" check --no-cache --line-length 140 api/clients kafka/compat/drivers/python
-	web/typecheck/run
-
-lint-workflows: ## check the GitHub workflows with actionlint
-	actionlint=$$(./deploy/tool actionlint) && "$$actionlint" .github/workflows/*.yml
-
-api-check: ## check that the Go API and openapi.yaml are compatible with the last release
-	cd test/released/apicheck && $(TEST) . && go run .
-
-cross: ## compile every package for macOS and Windows
-	$(TOOLGC) GOOS=darwin GOARCH=arm64 go build ./...
-	$(TOOLGC) GOOS=windows GOARCH=amd64 go build ./...
+##@ Releases
 
 # A release is for all of them; CI builds each system and each processor once.
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
@@ -187,7 +325,7 @@ release: ## build reproducible binaries and archives for Linux and macOS, an SBO
 	$(TOOLGC) go build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o $$name ./server/chronik && \
 	deploy/release archive $$name || exit 1; done
 	@go run github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0 app -json -noserial -licenses=false \
-	-main server/chronik -output dist/sbom.cdx.json . 2>/dev/null
+	-main server/chronik -output dist/sbom.cdx.json .
 	@sed -i.bak '/^ *"timestamp":/d' dist/sbom.cdx.json && rm dist/*.bak && $(CHECKSUMS)
 
 release-check: ## check that two release builds of one commit are identical
@@ -211,106 +349,13 @@ release-image: image ## add the image to dist/, as a file for "docker load" (nee
 	docker save chronik:$(VERSION) | gzip -n >dist/chronik-image-$(VERSION)-$$platform.tar.gz
 	@$(CHECKSUMS)
 
+##@ Other
+
 tools: ## find, download or build Helm, promtool and Jaeger
 	./deploy/tool helm
 	./deploy/tool promtool
 	./deploy/jaeger build
 
-helm: ## check the chart, the Compose file and the scripts in deploy/
-	helm=$$(./deploy/tool helm $(TOOL_FLAGS)) && cd deploy/check && CHRONIK_HELM=$$helm $(TEST) -count=1 .
-
-alerts: ## check the alert rules, the Prometheus configuration and the dashboard with promtool
-	promtool=$$(./deploy/tool promtool $(TOOL_FLAGS)) && \
-	(cd deploy/prometheus && "$$promtool" check config prometheus.yml compose.yml && "$$promtool" test rules alerts_test.yml) && \
-	CHRONIK_PROMTOOL=$$promtool $(TEST) -count=1 -run '^TestPanels$$' ./test/servertest
-
-gen: ## regenerate the control plane's server and client from openapi.yaml
-	go generate ./api/...
-
-docs: ## regenerate the tables in docs/ from the code
-	CHRONIK_UPDATE=1 $(TEST) -count=1 -p 1 -run '^TestReference[A-Z]' \
-	./api ./kafka ./kafka/compat ./server/chronik ./server/topicconfig ./test/servertest
-
-clients: build ## test generated Go, Java, Python and TypeScript clients against live nodes (needs a JDK, Maven, node, python3)
-	bash api/clients/run
-
-sdk: sdk-check ## check the Python and TypeScript clients, then run the scenarios (needs python3, npm, nginx)
-	@$(MAKE) --no-print-directory sdk-scenarios
-
-sdk-check: build ## lint, type-check, test, package and install the Python and TypeScript clients (needs python3, npm)
-	api/sdk/python/run check
-	api/sdk/typescript/run check
-
-sdk-scenarios: ## run the Python, TypeScript and Go clients through faults of real nodes (needs python3, npm, nginx)
-	CHRONIK_TEST_SDK=1 $(TEST) -count=1 -parallel 3 ./test/sdk
-
-sdk-gen: ## regenerate the generated code of the Python and TypeScript clients (needs python3, npm)
-	api/sdk/python/run generate
-	api/sdk/typescript/run generate
-
-realrun: build ## write Go's source tree to a node that is killed halfway, and read it back (REALRUN_SHORT=1 for a subset)
-	go run ./test/realrun -chronik bin/chronik
-
-jaeger: ## start Jaeger in the background (builds it once if it is not installed)
-	@./deploy/jaeger up
-
-jaeger-stop: ## stop Jaeger
-	@./deploy/jaeger down
-
-trace-demo: build jaeger ## write one record to three nodes and print its trace and Jaeger URL
-	@go run ./test/tracedemo -chronik bin/chronik
-
-jaeger-test: build ## check a record's span tree through Jaeger's query API
-	jaeger=$$(./deploy/jaeger build) && CHRONIK_JAEGER=$$jaeger $(TEST) -count=1 -v -run '^TestTraceInJaeger$$' ./test/tracedemo
-
-sim: ## run the simulator for SIM_TIME (24h), starting at seed SIM_FROM; SIM_SEED=n replays one seed
-	@if [ -n "$$SIM_SEED" ]; then $(TEST) -count=1 -v -run '^TestSeed$$' ./test/sim; else \
-	SIM_SEEDS=$${SIM_SEEDS:-2000} SIM_TIME=$${SIM_TIME:-24h} $(TEST) -p 1 -count=1 -timeout 25h -v -run '^Test(Seeds|Mutants|Simulated.*)$$' \
-	./server/internal/backup/uploader ./test/sim; fi
-
-model: ## check all features under faults against a model for MODEL_TIME (5m); MODEL_SEED=n replays one seed
-	@if [ -n "$$MODEL_SEED" ]; then $(TEST) -count=1 -v -run '^TestSeed$$' ./test/servertest/internal/model; else \
-	MODEL_TIME=$${MODEL_TIME:-5m} $(TEST) -count=1 -timeout 0 -v -run '^Test(Seeds|Mutations)$$' ./test/servertest/internal/model; fi
-
-# TestBrowser takes as long as the others together, so it must not wait for them.
-browser: ## test every console screen in headless Chromium (needs it: apt-get install chromium-headless-shell)
-	export CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1}; $(TEST) -count=1 -timeout 14m -v -run '^TestBrowser$$' ./web & \
-	$(TEST) -count=1 -timeout 14m -parallel 1 -v -run '^TestBrowser(Backup|Failures|Jobs|Login|Mirrors|Provider|Queues|Racks|Reference|Schedules|Schemas|SignedURL|Webhooks)$$' ./web; \
-	status=$$?; wait $$! && exit $$status
-
-demo: build ## start one node and Jaeger, and write one traced record (builds Jaeger once if it is not installed)
-	@./deploy/demo
-
-browser-jaeger: build ## test the link from a record in the console to its trace in Jaeger
-	jaeger=$$(./deploy/jaeger build) && CHRONIK_JAEGER=$$jaeger CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1} \
-	$(TEST) -count=1 -timeout 3m -v -run '^TestBrowserJaeger$$' ./web
-
-COMPAT ?= short
-
-# librdkafka's tests mostly wait; the other suites need the processors.
-compat: ## run third-party Kafka clients and their test suites (needs npm, python3, a C++ compiler, kcat, jq, a JDK, Maven)
-	CHRONIK_COMPAT=$(COMPAT) $(TEST) -count=1 -timeout 3h -parallel 8 -v -run '^TestLibrdkafka$$' ./kafka/compat
-	CHRONIK_COMPAT=$(COMPAT) $(TEST) -count=1 -timeout 3h -parallel 3 -v -skip '^TestLibrdkafka$$' ./kafka/compat
-
-compat-full: ## run "make compat" including the slow tests
-	$(MAKE) compat COMPAT=full
-
-chaos: ## run all fault scenarios with real processes; two inject random faults for at least CHAOS_TIME (5m) each
-	@mkdir -p bin
-	CHAOS_TIME=$${CHAOS_TIME:-5m} $(TEST) -count=1 -timeout 3h -v -artifacts -outputdir $(CURDIR)/bin \
-	-parallel 3 ./test/chaos
-
-chaos-reference: ## run the reference scenario, then kill each node role CHAOS_ROUNDS (20) times under load
-	CHAOS_ROUNDS=$${CHAOS_ROUNDS:-20} $(TEST) -count=1 -timeout 1h -v -run 'TestReference|TestVictims' ./test/chaos
-
-upgrade: ## upgrade three nodes from each earlier release under load, with a rollback (needs the full Git history)
-	CHRONIK_UPGRADE=1 $(TEST) -count=1 -timeout 14m -parallel 3 -v -run '^TestUpgrade' ./test/chaos
-
-test-root: ## test a full disk, failing syncs, low memory, a network partition, the image and Compose (needs root, strace, ip)
-	CHRONIK_TEST_ROOT=1 $(TEST) -count=1 -v -run 'TestRoot|SyncError|Image|Vanished' ./test/chaos ./server/chronik ./raft/wire ./storage/plog
-
-check-clean: ## fail if the work tree has uncommitted changes
-	@out=$$(git status --porcelain); test -z "$$out" || { echo "not committed:"; echo "$$out"; exit 1; }
-
-clean: ## remove bin/ and dist/
-	rm -rf bin dist
+help: ## list the targets
+	@awk -F':.*## ' '/^##@ / {printf "%s%s\n", gap, substr($$0, 5); gap = "\n"} \
+	/^[a-z0-9-]+:.*## / {printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)

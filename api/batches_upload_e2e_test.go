@@ -150,6 +150,8 @@ func TestUploadIsStoredWhileNoResultIsRead(t *testing.T) {
 }
 
 // nginx stops sending a body when the response begins.
+//
+//test:race
 func TestResponseWaitsForTheBody(t *testing.T) {
 	line := []byte(`{"value":"a"}` + "\n")
 	length := fmt.Sprint("Content-Length: ", 3*len(line))
@@ -182,6 +184,8 @@ func TestResponseWaitsForTheBody(t *testing.T) {
 }
 
 // HTTP clients take 207 for success, and would not retry.
+//
+//test:race
 func TestShutdownDuringAKeyedUploadAsksForARetry(t *testing.T) {
 	n := servertest.Start(t, servertest.Unchecked())
 	create(t, n, `{"name":"t"}`)

@@ -136,6 +136,8 @@ func TestKeysAreRefused(t *testing.T) {
 
 // Keys that are written while they are listed are in the table, or among the changes
 // after it: nobody who reads both misses one.
+//
+//test:race
 func TestKeysWhileWritten(t *testing.T) {
 	n := servertest.Start(t, servertest.Unchecked())
 	create(t, n, `{"name":"users","partitions":3,"configs":{"cleanup.policy":"compact"}}`)

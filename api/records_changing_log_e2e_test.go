@@ -190,6 +190,8 @@ func TestWideTailIgnoresAddedPartitions(t *testing.T) {
 }
 
 // Writes between two pages do not move the start of a tail.
+//
+//test:race
 func TestTailStaysWhileWritten(t *testing.T) {
 	for _, partitions := range []int{3, 257, 514} {
 		n := servertest.Start(t, servertest.Unchecked())
@@ -217,6 +219,8 @@ func TestTailStaysWhileWritten(t *testing.T) {
 }
 
 // A listing ends and reaches each key, however fast others write.
+//
+//test:long
 func TestKeysListingEnds(t *testing.T) {
 	t.Parallel()
 	const keys = 1000

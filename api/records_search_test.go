@@ -123,6 +123,8 @@ func TestSearchEndsWithItsClient(t *testing.T) {
 }
 
 // A scan without a free slot waits and is then rejected. A search near the end of the log needs no slot.
+//
+//test:race
 func TestSearchPlaces(t *testing.T) {
 	s, h := searchServer(t, Limits{MaxScans: 1, ScanWait: time.Millisecond})
 	other := takeScanSlot(t, s)

@@ -284,6 +284,7 @@ func TestLinesAreAnsweredAtOnce(t *testing.T) {
 	}
 }
 
+//test:long
 func TestManyLines(t *testing.T) {
 	t.Parallel()
 	n := servertest.Start(t, servertest.Unchecked())
@@ -348,6 +349,8 @@ func TestLineStreamEnds(t *testing.T) {
 
 // A node that shuts down ends a stream of lines with the reason, and answers
 // what it took.
+//
+//test:race
 func TestLineStreamShutdown(t *testing.T) {
 	n := servertest.Start(t)
 	create(t, n, `{"name":"t"}`)

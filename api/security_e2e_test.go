@@ -34,6 +34,8 @@ func startStream(r *http.Request, body io.Writer, line string) (*http.Response, 
 
 // Users do what they were given rights for, see what they may know of, and are
 // gone at once when they are deleted, in the middle of a stream, too.
+//
+//test:race
 func TestUsersOverHTTP(t *testing.T) {
 	t.Parallel()
 	n := servertest.Start(t, servertest.WithSecret(t), servertest.WithEnforced())

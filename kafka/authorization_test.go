@@ -475,6 +475,8 @@ func TestListsAreFiltered(t *testing.T) {
 
 // A change of permissions applies to a waiting fetch, to the partitions of an incremental
 // fetch session, and to an open connection.
+//
+//test:race
 func TestRightsAreTakenAway(t *testing.T) {
 	t.Parallel()
 	read := allow(auth.Read, auth.Topic, "t")

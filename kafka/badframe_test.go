@@ -117,6 +117,8 @@ func TestApiVersions(t *testing.T) {
 }
 
 // During shutdown, the node responds to the requests that it has already read, and waiting fetches return early.
+//
+//test:race
 func TestShutdown(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})

@@ -66,6 +66,7 @@ func TestConsumerGroup(t *testing.T) {
 	}
 }
 
+//test:race
 func TestConsumersSharePartitions(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})

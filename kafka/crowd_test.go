@@ -91,6 +91,8 @@ func TestIdleTimeout(t *testing.T) {
 }
 
 // The node's memory stays limited, however many clients send fetches and never read the responses.
+//
+//test:long
 func TestSlowReadersHoldLittle(t *testing.T) {
 	long.Only(t)
 	const most = 32 << 20
@@ -188,6 +190,8 @@ func TestGreedyAndPolite(t *testing.T) {
 }
 
 // During a shutdown under load, every appended batch is acknowledged in order, and every waiting fetch gets a response.
+//
+//test:race
 func TestShutdownInTraffic(t *testing.T) {
 	t.Parallel()
 	const producers, fetchers = 4, 100

@@ -21,6 +21,7 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
+//test:race
 func TestGroupSharesPartitions(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})

@@ -56,6 +56,8 @@ func TestHalfFramesHoldNothing(t *testing.T) {
 }
 
 // Clients that fetch but do not read the responses are disconnected when other clients need the memory.
+//
+//test:long
 func TestSlowReadersHoldUpNobody(t *testing.T) {
 	t.Parallel()
 	long.Only(t)

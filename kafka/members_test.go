@@ -19,6 +19,8 @@ type idleMember struct {
 
 // A thousand idle members, each with its own connection and group, cost a few kilobytes each and no
 // goroutines beyond those of their connections. The goroutine leak check in TestMain covers their cleanup.
+//
+//test:long
 func TestIdleMembersAreCheap(t *testing.T) {
 	long.Only(t)
 	const members, perMember = 1000, 64 << 10

@@ -170,6 +170,8 @@ func climb(m *Manifest, id string) {
 
 // A small text may not become a large thing in memory: each of these elements
 // has three bytes, a Log has thirty times that.
+//
+//test:long
 func TestManifestOfManyElements(t *testing.T) {
 	for _, list := range []string{`"logs":[`, `"groups":[`, `"cluster":{"topics":[`}[:long.Size(1, 3)] {
 		text := []byte(`{"format":"chronik-backup","version":1,` + list + strings.Repeat("{},", maxElements) + "{}]")

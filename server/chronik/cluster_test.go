@@ -176,6 +176,8 @@ func TestDrainReport(t *testing.T) {
 
 // A consumer that comes while the leader dies gets every record or an error,
 // never a part without a word.
+//
+//test:race
 func TestConsumeThroughFailover(t *testing.T) {
 	c := servertest.StartCluster(t, 3)
 	t.Setenv("CHRONIK_SERVER", c.Nodes[1].URL)

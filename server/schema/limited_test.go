@@ -73,6 +73,7 @@ func TestLibraryPanicIsAnError(t *testing.T) {
 	}
 }
 
+//test:long
 func TestCacheWeightCoversParsedSchema(t *testing.T) {
 	long.Only(t)
 	many := func(text string) string {

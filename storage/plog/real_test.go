@@ -96,6 +96,8 @@ func heap() uint64 {
 
 // In a store with thousands of logs, an idle log needs little memory, and a restart does not access each
 // log's files. The long variant has 10,000 logs on the real file system.
+//
+//test:long
 func TestManyLogs(t *testing.T) {
 	logs, mem := long.Size[uint64](2000, 10_000), vfs.NewMem()
 	heap := func() uint64 { return heap() - uint64(mem.HeapBytes()) }

@@ -37,6 +37,8 @@ func caOf(t *testing.T, n *Node) *tls.Config {
 
 // One user writes over Kafka, by SCRAM and TLS, and reads over HTTP, by the same
 // password; without a right neither works.
+//
+//test:quick
 func TestOneUserOverBothProtocols(t *testing.T) {
 	parallel(t)
 	n := Start(t, WithSecret(t), WithEnforced())
@@ -134,6 +136,8 @@ func TestOpenClusterIsEnforced(t *testing.T) {
 
 // Three nodes that begin with the file are never open, and work. Who is new can log in
 // at each of them at once.
+//
+//test:quick
 func TestClusterIsFoundedEnforced(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3, WithSecret(t), WithEnforced(), WithPeerTLS(func() (bool, bool) { return true, true }))

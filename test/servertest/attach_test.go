@@ -228,6 +228,8 @@ func (interruptedAfterAttach) RoundTrip(r *http.Request) (*http.Response, error)
 	return http.DefaultTransport.RoundTrip(r)
 }
 
+//test:quick
+//test:race
 func TestAttachResumes(t *testing.T) {
 	parallel(t)
 	s, incomplete := s3test.Start(t), s3test.Start(t)
@@ -327,6 +329,8 @@ func TestAttachWhileTheOldClusterIsPaused(t *testing.T) {
 	wantTiered(t, n, "t", numbers(0, 20))
 }
 
+//test:quick
+//test:race
 func TestOnlyOneClusterAttaches(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)

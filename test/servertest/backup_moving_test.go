@@ -126,6 +126,8 @@ func TestRestoreOfOldRecords(t *testing.T) {
 // A leader that is killed while its partition is read is read on from the next
 // one. What was taken of three nodes is restored into one, if it is said how
 // many replicas there shall be.
+//
+//test:race
 func TestBackupThroughFailover(t *testing.T) {
 	parallel(t)
 	a, b := StartCluster(t, 3), Start(t)

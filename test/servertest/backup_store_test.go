@@ -21,6 +21,7 @@ import (
 	"github.com/chroniklog/chronik/test/s3test"
 )
 
+//test:race
 func TestBackupToObjectStore(t *testing.T) {
 	parallel(t)
 	n := Start(t)

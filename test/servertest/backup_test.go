@@ -87,6 +87,8 @@ func busyTopics(t *testing.T, c *Cluster) {
 
 // A cluster that serves is backed up, and restored into another one: the same
 // offsets, records, ids and memory.
+//
+//test:quick
 func TestBackupAndRestore(t *testing.T) {
 	parallel(t)
 	compacting := WithConfig(func(c *config.Config) { c.RetentionCheckInterval = 200 * time.Millisecond })

@@ -205,6 +205,7 @@ func (i interceptor) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
+//test:race
 func TestBackupUnderLoadRestoresWholeTransactions(t *testing.T) {
 	parallel(t)
 	n := Start(t, Unchecked(), NoSync(), WithConfig(func(c *config.Config) { c.RetentionCheckInterval = 50 * time.Millisecond }))

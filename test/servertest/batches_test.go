@@ -77,6 +77,9 @@ func stream(t *testing.T, n *Node, idemKey string, lines []string, before func(i
 // leader. When the last one hands over, every line is written once; when it
 // dies, those in flight have an unknown outcome and end the stream, unless the lines
 // have a key. The order of a partition's lines is kept in any case.
+//
+//test:quick
+//test:race
 func TestClusterLinesThroughFailover(t *testing.T) {
 	parallel(t)
 	for _, c := range []struct {
@@ -162,6 +165,9 @@ func checkLines(t *testing.T, n *Node, results []lineResult, doubts bool) {
 // Batches with an Idempotency-Key through a front node, and one with a sequence
 // number each, are written once, and acknowledged, whatever happens to the
 // leader.
+//
+//test:quick
+//test:race
 func TestClusterBatchesThroughKill(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)

@@ -52,6 +52,7 @@ func expectPlaced(t *testing.T, c *Cluster, topic string) {
 	}
 }
 
+//test:quick
 func TestClusterTopicsFromAnyNode(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)
@@ -77,6 +78,8 @@ func TestClusterTopicsFromAnyNode(t *testing.T) {
 	}
 }
 
+//test:quick
+//test:race
 func TestClusterRequestsThroughAnyNode(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)
@@ -159,6 +162,9 @@ func sameEverywhere(t *testing.T, c *Cluster, what, body string, header ...strin
 
 // An SSE stream and a whole-topic stream through a front node go on when the
 // leader dies: nothing is missed, nothing comes twice.
+//
+//test:quick
+//test:race
 func TestClusterStreamsThroughFailover(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)
@@ -231,6 +237,8 @@ func follow(t *testing.T, n *Node, path string) chan string {
 
 // Without a quorum metadata can't change, which is said; what is led and in
 // sync goes on, and metadata can be read.
+//
+//test:quick
 func TestClusterWithoutQuorum(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)
@@ -274,6 +282,8 @@ func TestClusterWithoutQuorum(t *testing.T) {
 }
 
 // A fourth node joins, and everything works through it.
+//
+//test:quick
 func TestClusterJoin(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)
@@ -292,6 +302,8 @@ func TestClusterJoin(t *testing.T) {
 }
 
 // What does not belong here is refused, and nothing is overwritten.
+//
+//test:quick
 func TestClusterRefusesStrangers(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)
@@ -357,6 +369,8 @@ func TestClusterRefusesStrangers(t *testing.T) {
 
 // A node that begins to shut down still tells readers of other nodes'
 // partitions what the leader says: not an empty log, and no end that isn't.
+//
+//test:quick
 func TestClusterDrainingFront(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)
@@ -379,6 +393,8 @@ func TestClusterDrainingFront(t *testing.T) {
 // A dead node's idle replicas lack nothing. Nobody asks, tick by tick, to have
 // them back among those in sync: each time would be an entry of the metadata
 // log, for every partition.
+//
+//test:quick
 func TestClusterOfIdlePartitionsIsQuiet(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)

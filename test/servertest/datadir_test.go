@@ -46,6 +46,8 @@ func TestOpensOlderData(t *testing.T) {
 // Years later, records, keys and producers may be past their time. The
 // directory opens all the same: no offset is given twice, and what is kept for
 // ever is there.
+//
+//test:race
 func TestOpensOlderDataYearsLater(t *testing.T) {
 	parallel(t)
 	dir := TempDir(t)

@@ -42,6 +42,8 @@ func (a *acknowledged) count() (n int) {
 // Members come, go, forget to acknowledge, repeat themselves and are served by
 // any node, at random: every record is acknowledged in the end, and what the
 // group has committed was acknowledged, all of it.
+//
+//test:race
 func TestGroupAtRandom(t *testing.T) {
 	parallel(t)
 	const partitions, records, members = 5, 20, 4

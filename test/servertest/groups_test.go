@@ -169,6 +169,8 @@ func seeGroup(t testing.TB, n *Node) (g groupSeen) {
 
 // Two members split the partitions; when one is not heard of any more the
 // other goes on, in each partition exactly from what was acknowledged.
+//
+//test:quick
 func TestGroupMembersSplit(t *testing.T) {
 	parallel(t)
 	n := Start(t)
@@ -303,6 +305,8 @@ func TestGroupOvertakenAck(t *testing.T) {
 
 // A long poll is answered by the record that comes, not at its end, and by a
 // rebalance that brings its partitions.
+//
+//test:race
 func TestGroupLongPoll(t *testing.T) {
 	parallel(t)
 	n := Start(t)
@@ -325,6 +329,8 @@ func TestGroupLongPoll(t *testing.T) {
 }
 
 // from=latest begins at the end of the first poll, once and for all.
+//
+//test:quick
 func TestGroupFromLatest(t *testing.T) {
 	parallel(t)
 	n := Start(t)

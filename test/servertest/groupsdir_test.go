@@ -41,6 +41,8 @@ func TestGroupsOfALogWithoutItsEnd(t *testing.T) {
 }
 
 // Years later, when what they committed may be forgotten, the groups work too.
+//
+//test:race
 func TestGroupsOfALogWithoutItsEndYearsLater(t *testing.T) {
 	parallel(t)
 	n := openGroups(t, time.Date(2034, 2, 28, 23, 59, 59, 0, time.UTC))

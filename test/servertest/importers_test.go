@@ -9,6 +9,8 @@ import (
 )
 
 // The manual shows example_test.go, so its example compiles and passes.
+//
+//test:quick
 func TestReferenceGoExample(t *testing.T) {
 	source, err := os.ReadFile("example_test.go")
 	if err != nil {

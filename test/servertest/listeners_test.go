@@ -19,6 +19,8 @@ import (
 // whichever protocol it speaks. Node 3 has no names yet, like one that is to be
 // restarted next, or upgraded: clients of the first listener find it, to those
 // of the other it has no address.
+//
+//test:quick
 func TestClusterListeners(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3, WithConfig(func(cfg *config.Config) {

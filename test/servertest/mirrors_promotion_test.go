@@ -121,6 +121,7 @@ func TestPlannedPromotionWaitsForAQuietSource(t *testing.T) {
 	wantValues(t, target, "t2", "x", "y")
 }
 
+//test:race
 func TestPromotionSurvivesTheLossOfTheController(t *testing.T) {
 	parallel(t)
 	source, target := Start(t, withMirrors(t)), StartCluster(t, 3, withMirrors(t))
@@ -147,6 +148,8 @@ func TestPromotionSurvivesTheLossOfTheController(t *testing.T) {
 	call(t, survivor, "POST /v1/topics/u/records", "x").want(t, http.StatusConflict)
 }
 
+//test:quick
+//test:race
 func TestForcedPromotionAndFailback(t *testing.T) {
 	parallel(t)
 	primary, standby := startMirrorPair(t)

@@ -90,6 +90,8 @@ func TestMirrorKeepsOffsetsTimestampsAndCodecs(t *testing.T) {
 	wantVerified(t, target)
 }
 
+//test:quick
+//test:race
 func TestMirrorCopiesOnlyCommittedRecords(t *testing.T) {
 	parallel(t)
 	source, target := startMirrorPair(t)
@@ -118,6 +120,8 @@ func TestMirrorCopiesOnlyCommittedRecords(t *testing.T) {
 	wantVerified(t, target)
 }
 
+//test:quick
+//test:race
 func TestMirrorFollowsTopicsPartitionsAndConfigs(t *testing.T) {
 	parallel(t)
 	source, target := startMirrorPair(t)

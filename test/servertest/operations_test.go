@@ -121,6 +121,8 @@ func liveMetrics(t *testing.T) map[string]*family {
 
 // The reference lists every metric, and the dashboard and the alerts use only metrics
 // and labels that exist.
+//
+//test:quick
 func TestReferenceMetrics(t *testing.T) {
 	parallel(t)
 	live := liveMetrics(t)

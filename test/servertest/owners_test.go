@@ -72,6 +72,9 @@ func newToken(t *testing.T, n *Node, who, spec string) string {
 
 // Users who send the same names and content don't drop each other's records, and each
 // one's retry is recognized with any credential, after a restart and after a restore.
+//
+//test:quick
+//test:race
 func TestNamedWritesAreScopedByUser(t *testing.T) {
 	parallel(t)
 	secret := WithSecret(t)

@@ -13,6 +13,8 @@ import (
 const httpQueueJSON = "Content-Type: application/json"
 
 // Each request can go to another node, and the status never counts an unavailable partition as empty.
+//
+//test:quick
 func TestHTTPQueueInACluster(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)

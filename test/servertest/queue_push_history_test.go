@@ -162,6 +162,8 @@ func TestWebhookHistory(t *testing.T) {
 	})
 }
 
+//test:quick
+//test:race
 func TestWebhookTestRequest(t *testing.T) {
 	parallel(t)
 	e := newPushEndpoint(t)

@@ -183,6 +183,7 @@ func pushSignedBy(secret string, r pushed) bool {
 	return err == nil && verifier.VerifyIgnoringTimestamp([]byte(r.body), r.Header) == nil
 }
 
+//test:quick
 func TestPushRequest(t *testing.T) {
 	parallel(t)
 	e, clock := newPushEndpoint(t).listen(), new(pushClock)
@@ -419,6 +420,8 @@ func TestPushRetryAfterAndGone(t *testing.T) {
 }
 
 // Requests that a shutdown, a crash or a jump of the clock interrupts do not count, and keep their ids.
+//
+//test:race
 func TestPushFailover(t *testing.T) {
 	parallel(t)
 	e, clock := newPushEndpoint(t).listen(), new(pushClock)
@@ -456,6 +459,7 @@ func TestPushFailover(t *testing.T) {
 	}
 }
 
+//test:race
 func TestPushFollowsSettings(t *testing.T) {
 	parallel(t)
 	down, slow, e := newPushEndpoint(t), newPushEndpoint(t).listen(), newPushEndpoint(t).listen()

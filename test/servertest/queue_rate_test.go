@@ -20,6 +20,7 @@ func limitedTo(deliveries int, period time.Duration) func(*queue.Settings) {
 	return func(s *queue.Settings) { s.RateLimit = &queue.RateLimit{Deliveries: deliveries, Period: period} }
 }
 
+//test:race
 func TestQueueRateLimitOnOneNode(t *testing.T) {
 	parallel(t)
 	clock, advance := ledClock()

@@ -169,6 +169,7 @@ func TestQueueAtAnyNode(t *testing.T) {
 	}
 }
 
+//test:race
 func TestQueueLongPolls(t *testing.T) {
 	parallel(t)
 	c := startServiceCluster(t)

@@ -79,6 +79,8 @@ func (l *shareLedger) overKafka(cl *kgo.Client, results <-chan error) (accepted 
 
 // HTTP and Kafka workers share one queue. After the loss of a node, both continue, no record is
 // lost, and none whose accept was confirmed is delivered again.
+//
+//test:race
 func TestHTTPAndKafkaWorkersShareAQueue(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)

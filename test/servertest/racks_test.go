@@ -40,6 +40,8 @@ func TestRackFollowsRestarts(t *testing.T) {
 }
 
 // The topic is created as soon as the nodes are ready, which is before they have stored their racks.
+//
+//test:quick
 func TestReplicasAreInDifferentRacks(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 6, WithRacks("a", "a", "b", "b", "c", "c"))
@@ -70,6 +72,7 @@ func TestReplicasAreInDifferentRacks(t *testing.T) {
 	}
 }
 
+//test:race
 func TestDrainKeepsRacks(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 4, WithRacks("a", "a", "b", "b"))

@@ -16,6 +16,8 @@ import (
 
 // A partition moves no faster than its throttle allows, and at once when that
 // is lifted; in-sync replicas of others don't notice.
+//
+//test:race
 func TestReassignThrottled(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)

@@ -243,6 +243,8 @@ func TestRegistryPathsAndBodies(t *testing.T) {
 	}
 }
 
+//test:quick
+//test:race
 func TestRegistryIsReadableAtEveryNodeAtOnce(t *testing.T) {
 	parallel(t)
 	c := startSchemaCluster(t)

@@ -87,6 +87,8 @@ func openRelease(t *testing.T, release, source string, opts ...Option) securedDi
 
 // Data directories, backups and buckets written by the released binaries open with all
 // their content.
+//
+//test:race
 func TestOpensReleasedData(t *testing.T) {
 	eachReleasedSource(t, "b56cab4", func(t *testing.T, release, source string) {
 		log := new(logBuffer)

@@ -109,6 +109,7 @@ func denyRequests(s *s3test.Server, method string) {
 	})
 }
 
+//test:race
 func TestRestorePointsThroughKillAndOutage(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
@@ -161,6 +162,7 @@ func TestRestorePointsThroughKillAndOutage(t *testing.T) {
 	}
 }
 
+//test:race
 func TestRestorePointUnderLoadHasWholeTransactions(t *testing.T) {
 	parallel(t)
 	url := "file://" + TempDir(t)
@@ -192,6 +194,9 @@ func TestRestorePointUnderLoadHasWholeTransactions(t *testing.T) {
 }
 
 // Many records behind an open transaction are uploaded once, and not stored with every point.
+//
+//test:quick
+//test:race
 func TestRestorePointWithOpenTransaction(t *testing.T) {
 	parallel(t)
 	for _, policy := range []string{"delete", "compact"} {
@@ -224,6 +229,8 @@ func TestRestorePointWithOpenTransaction(t *testing.T) {
 	}
 }
 
+//test:quick
+//test:race
 func TestRestorePointSelection(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)

@@ -13,6 +13,9 @@ import (
 )
 
 // Between a request and its retry at another node, another client makes a change that the retry must not undo.
+//
+//test:quick
+//test:race
 func TestRetryWithAnIdempotencyKeyChangesNothing(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3, Unchecked(), NoSync())

@@ -88,6 +88,8 @@ func makeLeader(t *testing.T, c *Cluster, topic string, id int32) {
 
 // A node that was away for longer than the metadata log reaches back returns by
 // a snapshot: it has all topics, is in sync again, leads and serves.
+//
+//test:quick
 func TestClusterReturnBySnapshot(t *testing.T) {
 	parallel(t)
 	var log logBuffer
@@ -137,6 +139,8 @@ func TestClusterReturnBySnapshot(t *testing.T) {
 
 // A node whose disk was lost copies logs that were trimmed and compacted since:
 // it gets in sync, and when it leads, a retry has its first answer.
+//
+//test:quick
 func TestClusterReturnWithoutDisk(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3, WithConfig(func(cfg *config.Config) {

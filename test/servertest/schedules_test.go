@@ -10,6 +10,8 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
+//test:quick
+//test:race
 func TestScheduleLifecycle(t *testing.T) {
 	parallel(t)
 	rig := newScheduleRig()
@@ -128,6 +130,8 @@ func listSchedules(t *testing.T, n *Node, query string, header ...string) (names
 	}
 }
 
+//test:quick
+//test:race
 func TestSchedulesAfterDowntime(t *testing.T) {
 	parallel(t)
 	rig := newScheduleRig()

@@ -111,6 +111,8 @@ func mixedRecords(t *testing.T, n *Node) (records, want []string) {
 	return records, want
 }
 
+//test:quick
+//test:race
 func TestDecodedReads(t *testing.T) {
 	parallel(t)
 	n := Start(t)
@@ -245,6 +247,7 @@ func TestDecodedSearchEndsOnTime(t *testing.T) {
 	}
 }
 
+//test:race
 func TestDecodedReadsNeedPermission(t *testing.T) {
 	parallel(t)
 	e := newPushEndpoint(t).listen()

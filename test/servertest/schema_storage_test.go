@@ -36,6 +36,8 @@ func storeSchema(t *testing.T, n *Node, q schema.Request) int32 {
 }
 
 // In each round, 50 clients register at all nodes, and the controller is killed after the tenth has succeeded.
+//
+//test:race
 func TestSchemaIDsThroughKills(t *testing.T) {
 	parallel(t)
 	const rounds, clients = 2, 50

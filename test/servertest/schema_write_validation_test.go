@@ -50,6 +50,7 @@ func produceBuiltBatch(t testing.TB, c *kgo.Client, topic string, batch []byte) 
 	return resp.Topics[0].Partitions[0]
 }
 
+//test:race
 func TestSchemaValidationOverBothProtocols(t *testing.T) {
 	parallel(t)
 	n := Start(t, NoSync())
@@ -146,6 +147,7 @@ func TestSchemaValidationOverBothProtocols(t *testing.T) {
 	}
 }
 
+//test:race
 func TestSchemaValidationLetsProducersContinue(t *testing.T) {
 	parallel(t)
 	n := Start(t, NoSync())
@@ -173,6 +175,7 @@ func TestSchemaValidationLetsProducersContinue(t *testing.T) {
 	}
 }
 
+//test:race
 func TestSchemaValidationInACluster(t *testing.T) {
 	parallel(t)
 	c := startSchemaCluster(t, NoSync())
@@ -197,6 +200,7 @@ func TestSchemaValidationInACluster(t *testing.T) {
 	n.Kill()
 }
 
+//test:race
 func TestSchemaValidationReachesAnOpenUpload(t *testing.T) {
 	parallel(t)
 	n := Start(t, NoSync(), Unchecked())
@@ -220,6 +224,7 @@ func TestSchemaValidationReachesAnOpenUpload(t *testing.T) {
 	lines.Close()
 }
 
+//test:race
 func TestSchemaValidationHoldsInvalidDeadLetters(t *testing.T) {
 	parallel(t)
 	n := Start(t, NoSync())
@@ -239,6 +244,7 @@ func TestSchemaValidationHoldsInvalidDeadLetters(t *testing.T) {
 	wantValuesInLogs(t, n, "dead", "poison")
 }
 
+//test:race
 func TestSchemaValidationRecognizesStoredSequences(t *testing.T) {
 	parallel(t)
 	n := Start(t, NoSync())
@@ -276,6 +282,7 @@ func TestSchemaValidationRecognizesStoredSequences(t *testing.T) {
 	wantValuesInLogs(t, n, "t", "a", "b", "c", "d")
 }
 
+//test:race
 func TestSchemaValidationRejectsAChunkedBatch(t *testing.T) {
 	parallel(t)
 	n := Start(t, NoSync(), Unchecked(), WithAPILimits(func(l *api.Limits) { l.BatchWait = time.Hour }))

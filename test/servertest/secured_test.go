@@ -84,6 +84,8 @@ func (l *securedLoad) settle(when string) {
 // A cluster comes to speak TLS between its nodes, and gets another secret file,
 // while clients write by TLS. No request fails, and what was valid before opens
 // nothing afterwards.
+//
+//test:race
 func TestSecuredAndRotatedUnderLoad(t *testing.T) {
 	parallel(t)
 	source := secretFile(t)

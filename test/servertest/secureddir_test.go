@@ -152,6 +152,8 @@ func (d securedDir) checkLists() {
 }
 
 // Years later, passwords are good and tokens have ended, but for those without an end.
+//
+//test:race
 func TestOpensSecuredDataYearsLater(t *testing.T) {
 	parallel(t)
 	d := openSecured(t, func(made time.Time) time.Time { return made.AddDate(7, 3, 4) })

@@ -17,6 +17,8 @@ import (
 
 // Both other nodes hang, so nothing commits and nobody is fenced. Stop fails the test if the
 // shutdown returns an error.
+//
+//test:race
 func TestShutdownRespondsToWaitingRequests(t *testing.T) {
 	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil, fenceSilentNodes)

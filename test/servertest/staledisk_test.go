@@ -321,6 +321,8 @@ func TestEmptyLogAboveAnUncleanLeadersStartIsCopiedAgain(t *testing.T) {
 	c.wantAcknowledged(empty)
 }
 
+//test:quick
+//test:race
 func TestStaleLeaderRepeatsATrim(t *testing.T) {
 	parallel(t)
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil)

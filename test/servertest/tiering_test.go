@@ -482,6 +482,8 @@ func TestTieredObjectThatIsPartlyOnDisk(t *testing.T) {
 	wantTiered(t, n, "t", numbers(int(*v.LocalStart), 30))
 }
 
+//test:quick
+//test:race
 func TestTieredTrimRetentionAndDisabling(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
@@ -540,6 +542,9 @@ func TestTieredTrimRetentionAndDisabling(t *testing.T) {
 }
 
 // Records that arrive past retention.ms get that period from their arrival, as they do on the disk.
+//
+//test:quick
+//test:race
 func TestTieredBackfill(t *testing.T) {
 	parallel(t)
 	n := Start(t, withTiering(s3test.Start(t))...)
@@ -637,6 +642,7 @@ func TestTieringConfigsAreChecked(t *testing.T) {
 	wantProblem(t, alterConfigs(t, n, "t", `"cleanup.policy":"compact"`), http.StatusBadRequest, "cannot be tiered")
 }
 
+//test:race
 func TestTieredReadOutlastsAShutdown(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)

@@ -89,6 +89,9 @@ const (
 func traceparent(traceID string) string { return "00-" + traceID + "-b7ad6b7169203331-01" }
 
 // One produce through a node that does not lead is one trace over all three.
+//
+//test:quick
+//test:race
 func TestTraceTreeOfAForwardedProduce(t *testing.T) {
 	c, receiver, leader, front := tracedCluster(t)
 	third := c.Nodes[3-slices.Index(c.Nodes, leader)-slices.Index(c.Nodes, front)]

@@ -84,6 +84,8 @@ func values(t *testing.T, n *Node, topic string, p int, query string) []string {
 
 // Readers see all of what was committed and nothing of what was aborted, through
 // either protocol, from any node.
+//
+//test:quick
 func TestTransactions(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)
@@ -161,6 +163,8 @@ func TestTakeover(t *testing.T) {
 
 // A partition's leader is lost in the middle of a transaction, which goes on with the
 // next one.
+//
+//test:race
 func TestLeaderLostInTransaction(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)
@@ -477,6 +481,8 @@ func TestOffsetsInTransactions(t *testing.T) {
 
 // An order goes from topic to topic exactly once with two requests, though the nodes
 // that lead are lost between them.
+//
+//test:race
 func TestExactlyOnceOverHTTP(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3)

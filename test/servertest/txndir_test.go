@@ -92,6 +92,8 @@ func TestOpensTransactions(t *testing.T) {
 }
 
 // Years later, the open transaction is aborted by itself, and transactions go on.
+//
+//test:race
 func TestOpensTransactionsYearsLater(t *testing.T) {
 	parallel(t)
 	n := openTxns(t, func(made time.Time) time.Time { return made.AddDate(7, 3, 4) })

@@ -125,6 +125,7 @@ func TestUploadIsStoredOnceThroughClusterChanges(t *testing.T) {
 	wantStoredOnce(t, c.Nodes[0], "t", len(lines))
 }
 
+//test:quick
 func TestUploadIsStoredOnceThroughRestarts(t *testing.T) {
 	parallel(t)
 	n := Start(t, Unchecked())
@@ -218,6 +219,8 @@ func TestUploadBegunByAnEarlierReleaseThroughLayoutChanges(t *testing.T) {
 }
 
 // A stream begins while a partition that may have line keys is offline.
+//
+//test:race
 func TestUploadStreamRecoversWithAPartition(t *testing.T) {
 	parallel(t)
 	c := StartCluster(t, 3, Unchecked())

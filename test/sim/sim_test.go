@@ -122,6 +122,8 @@ func TestDeterminism(t *testing.T) {
 }
 
 // The runs are not idle: faults happen, and so does work in spite of them.
+//
+//test:long
 func TestRunsAreEventful(t *testing.T) {
 	long.Only(t)
 	var sum Report
@@ -143,6 +145,8 @@ func TestRunsAreEventful(t *testing.T) {
 }
 
 // The rarer faults and checks all occur, in fewer seeds than CI runs.
+//
+//test:long
 func TestRareEventsOccur(t *testing.T) {
 	long.Only(t)
 	missing := map[string]func(Report) int{

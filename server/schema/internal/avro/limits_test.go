@@ -86,6 +86,7 @@ func TestUnionsThatDifferOnlyInTheirLastField(t *testing.T) {
 	wantError(t, err, "got true")
 }
 
+//test:long
 func TestRecordSizeLimits(t *testing.T) {
 	long.Only(t)
 	zeros := func(n int) []byte { return append(binary.AppendVarint(nil, int64(n)), make([]byte, n)...) }

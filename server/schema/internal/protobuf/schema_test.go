@@ -179,6 +179,7 @@ func TestInvalidSchemas(t *testing.T) {
 	}
 }
 
+//test:long
 func TestSchemaLimits(t *testing.T) {
 	var diamonds []codec.Import
 	for i := range 40 {
