@@ -13,32 +13,77 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  check:
+  list:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+
+      - id: list
+        shell: bash
+        run: |
+          names=$(.ci/run --list | jq -Rcn '[inputs] - ["skips"]')
+          echo "names=$names" >>"$GITHUB_OUTPUT"
+
+  step:
+    name: ${{ matrix.name }}
+    needs: list
+    strategy:
+      fail-fast: false
+      matrix:
+        name: ${{ fromJSON(needs.list.outputs.names) }}
     # Only for a runner that is discarded after the job: the tests get root on it.
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6
         with:
           fetch-depth: 0 # the upgrade tests build earlier releases
           persist-credentials: false
 
-      # A runner guarantees 14 GB, and .ci/run needs 20. The "container" key of a job could not free them.
-      - name: Free disk space
-        run: sudo rm -rf /usr/local/lib/android /usr/local/.ghcup /usr/share/dotnet /usr/share/swift /opt/hostedtoolcache/CodeQL
+      - uses: ./.github/actions/debian
+        with:
+          command: .ci/run ${{ matrix.name }}
 
-      - name: Build the Debian image
-        run: docker build --tag chronik-ci .ci
+      - uses: actions/upload-artifact@v6
+        with:
+          name: events-${{ matrix.name }}
+          path: bin/test-events/
+          if-no-files-found: ignore
+          overwrite: true
+          retention-days: 7
 
-      # --privileged      tests mount file systems, create network namespaces and run strace
-      # --cgroupns host   a container's own cgroup cannot give its children a memory limit
-      # --init            reaps the processes whose parents the tests kill
-      # /dev              shows the loop devices that are created after the start
-      # /tmp              keeps the nodes' data on the runner's ext4 instead of overlayfs
-      - name: Run .ci/run
-        run: |
-          docker run --rm --privileged --cgroupns host --init --shm-size 2g --ulimit nofile=524288 \
-            --volume /dev:/dev --volume /tmp --volume "$PWD:/src" chronik-ci bash .ci/run
+  # The one check to require for a merge. It always runs, because GitHub counts a skipped check as passed.
+  check:
+    needs: step
+    if: always()
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - name: Require all steps
+        run: test "${{ needs.step.result }}" = success
+
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          check-latest: true
+          cache: false
+
+      - uses: actions/download-artifact@v7
+        with:
+          pattern: events-*
+          path: bin/test-events
+          merge-multiple: true
+
+      - run: .ci/run skips
 
   # The release workflow builds the image only after the tag is pushed, when a fix needs another version.
   image:

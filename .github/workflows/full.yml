@@ -1,0 +1,47 @@
+# The long searches and repeats of "make check-full".
+name: Full check
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  list:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+
+      - id: list
+        shell: bash
+        run: |
+          names=$(make full-list | jq -Rcn '[inputs]')
+          echo "names=$names" >>"$GITHUB_OUTPUT"
+
+  part:
+    name: ${{ matrix.name }}
+    needs: list
+    strategy:
+      fail-fast: false
+      matrix:
+        name: ${{ fromJSON(needs.list.outputs.names) }}
+    # Only for a runner that is discarded after the job: the tests get root on it.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0 # the SBOM takes its version from the tags
+          persist-credentials: false
+
+      - uses: ./.github/actions/debian
+        with:
+          command: .ci/install && make ${{ matrix.name }}
