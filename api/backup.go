@@ -91,10 +91,10 @@ func (s *Server) getBackupKeys(w http.ResponseWriter, r *http.Request) error {
 // prepareBackup removes the security data, webhook secrets and mirror credentials that the caller may not see, and pauses push queues.
 func (s *Server) prepareBackup(ctx context.Context, m *server.BackupMetadata) {
 	s.redactSecurity(ctx, m)
-	m.Entries = queue.PrepareBackup(m.Entries, s.seesSecurity(ctx))
 	if !s.seesSecurity(ctx) {
-		m.RedactMirrors()
+		m.RedactSecrets()
 	}
+	m.Entries = queue.PrepareBackup(m.Entries, s.seesSecurity(ctx))
 }
 
 func (s *Server) seesSecurity(ctx context.Context) bool {

@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -211,7 +212,7 @@ func TestUploadIsNotSplitBeforeAgreement(t *testing.T) {
 }
 
 func storedOrigins(b *Broker) (list []Entry) {
-	b.meta.View(func(img *meta.Image) { list = img.Entries(format.OriginSpace) })
+	b.meta.View(func(img *meta.Image) { list = img.Entries(spaces.Origins) })
 	return list
 }
 

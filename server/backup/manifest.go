@@ -14,6 +14,7 @@ import (
 	"unicode"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
 )
 
@@ -283,10 +284,21 @@ func (m *Manifest) checkGroups(ends map[client.TopicPartition]int64) error {
 	return nil
 }
 
+// Queues returns the number of queues in the backup.
+func (m *Manifest) Queues() int { return countDefinitions(&m.Cluster, spaces.Queues) }
+
+// Mirrors returns the number of mirrors in the backup.
+func (m *Manifest) Mirrors() int { return countDefinitions(&m.Cluster, spaces.Mirrors) }
+
+// Schedules returns the number of schedules in the backup.
+func (m *Manifest) Schedules() int { return countDefinitions(&m.Cluster, spaces.Schedules) }
+
 // Schemas returns the number of schema ids in the backup.
-func (m *Manifest) Schemas() (n int) {
-	for _, e := range m.Cluster.Entries {
-		if e.Space == "schemas" && strings.HasPrefix(e.Key, "id/") {
+func (m *Manifest) Schemas() int { return countDefinitions(&m.Cluster, spaces.Schemas) }
+
+func countDefinitions(c *client.ClusterBackup, space string) (n int) {
+	for _, e := range c.Entries {
+		if e.Space == space && spaces.IsDefinition(space, e.Key) {
 			n++
 		}
 	}

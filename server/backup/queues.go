@@ -3,13 +3,11 @@ package backup
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
 
-	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/queue/staterecord"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -18,36 +16,9 @@ const (
 	// queueStateTopic is the log of the queues' delivery state. A backup stores its current
 	// records as a topic of the same name, so that the tool of 0.2.0 can restore it too.
 	queueStateTopic = staterecord.Topic
-	// queueSpace has the metadata entries that define queues.
-	queueSpace = "queues"
 	// stateBatchBytes is the size at which a batch of delivery state is closed.
 	stateBatchBytes = 256 << 10
 )
-
-// Queues returns the number of queues in the backup.
-func (m *Manifest) Queues() int { return countQueues(&m.Cluster) }
-
-func countQueues(c *client.ClusterBackup) (n int) {
-	for _, e := range c.Entries {
-		if e.Space == queueSpace {
-			n++
-		}
-	}
-	return n
-}
-
-// hasQueueControls reports whether an entry is a queue with a filter, a rate limit or custom headers.
-func hasQueueControls(e client.EntryBackup) bool {
-	var q struct {
-		Settings struct {
-			Where     string
-			RateLimit any `json:"rate_limit"`
-			Push      struct{ Headers any }
-		}
-	}
-	s := &q.Settings
-	return e.Space == queueSpace && json.Unmarshal(e.Value, &q) == nil && (s.Where != "" || s.RateLimit != nil || s.Push.Headers != nil)
-}
 
 // statePartition is a partition that a delivery state refers to.
 type statePartition struct {

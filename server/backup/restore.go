@@ -15,6 +15,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
 // ErrTooFewNodes: a topic wants more replicas than the cluster has nodes.
@@ -90,10 +91,15 @@ func (r *restoring) checkRelease(ctx context.Context) error {
 	if len(r.m.Cluster.Configs) == 0 {
 		return nil
 	}
-	err := again(ctx, func() error { _, err := r.c.KnownBackup(ctx); return err })
-	if code(err) == "not_found" { // only 0.1.0 lacks the route
-		return fmt.Errorf("%w: the backup has cluster-wide configs %v, which the node's release ignores: upgrade every node first",
-			ErrNewer, slices.Sorted(maps.Keys(r.m.Cluster.Configs)))
+	return r.requireRoute(ctx, client.Path("cluster", "backup", "known"), // only 0.1.0 lacks it
+		"the backup has cluster-wide configs %v, which the node's release ignores", slices.Sorted(maps.Keys(r.m.Cluster.Configs)))
+}
+
+// requireRoute returns ErrNewer with the reason if the node's release lacks a route.
+func (r *restoring) requireRoute(ctx context.Context, path, reason string, args ...any) error {
+	err := again(ctx, func() error { return r.c.Call(ctx, http.MethodGet, path, nil, &struct{}{}) })
+	if code(err) == "not_found" {
+		return fmt.Errorf("%w: %s: upgrade every node first", ErrNewer, fmt.Sprintf(reason, args...))
 	}
 	return err
 }
@@ -112,11 +118,8 @@ func (r *restoring) checkSupport(ctx context.Context) error {
 		if kind.count == 0 {
 			continue
 		}
-		err := again(ctx, func() error { return r.c.Call(ctx, http.MethodGet, kind.path, nil, &struct{}{}) })
-		if code(err) == "not_found" {
-			return fmt.Errorf("%w: the backup has %d %s(s), which the node's release does not support: upgrade every node first",
-				ErrNewer, kind.count, kind.noun)
-		} else if err != nil {
+		err := r.requireRoute(ctx, kind.path, "the backup has %d %s(s), which the node's release does not support", kind.count, kind.noun)
+		if err != nil {
 			return err
 		}
 	}
@@ -126,19 +129,14 @@ func (r *restoring) checkSupport(ctx context.Context) error {
 // checkQueueControls rejects a node of 0.3.0 if a queue has settings that it would ignore. The entries
 // must have their secrets, which include the custom headers.
 func (r *restoring) checkQueueControls(ctx context.Context, entries []client.EntryBackup) error {
-	i := slices.IndexFunc(entries, hasQueueControls)
+	i := slices.IndexFunc(entries, func(e client.EntryBackup) bool {
+		return e.Space == spaces.Queues && spaces.HasDeliveryControls(e.Key, e.Value)
+	})
 	if i < 0 {
 		return nil
 	}
-	// Schedules came with the same release.
-	err := again(ctx, func() error {
-		return r.c.Call(ctx, http.MethodGet, client.Path("schedules")+"?limit=1", nil, &struct{}{})
-	})
-	if code(err) == "not_found" {
-		return fmt.Errorf("%w: queue %q has a filter, a rate limit or custom headers, which the node's release ignores: "+
-			"upgrade every node first", ErrNewer, entries[i].Key)
-	}
-	return err
+	return r.requireRoute(ctx, client.Path("schedules")+"?limit=1", // schedules came with the same release
+		"queue %q has a filter, a rate limit or custom headers, which the node's release ignores", entries[i].Key)
 }
 
 func (r *restoring) replication(t *client.TopicBackup) int16 {
@@ -151,7 +149,10 @@ func (r *restoring) replication(t *client.TopicBackup) int16 {
 // restoredInternal reports whether a topic of a backup becomes an internal topic.
 func restoredInternal(name string) bool { return name == transactionsTopic || name == queueStateTopic }
 
-const minInsyncConfig = "min.insync.replicas"
+const (
+	minInsyncConfig = "min.insync.replicas"
+	mirrorConfig    = "chronik.mirror" // names the mirror of a read-only topic
+)
 
 // minInsync is how many replicas a topic with these configs asks for, 0 if it
 // does not.

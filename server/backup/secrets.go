@@ -15,7 +15,7 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/secret"
 )
 
@@ -29,93 +29,7 @@ type encryptedSecrets struct {
 	Data []byte `json:"data"`
 }
 
-type jsonObject map[string]json.RawMessage
-
 type entryKey struct{ space, key string }
-
-// secretKind describes a kind of metadata entry that has secrets.
-type secretKind struct {
-	noun, secrets string   // for messages
-	path          []string // to the object with the secret fields
-	fields        []string
-	// associatedData ties secrets to their entry and destination, so that editing a backup cannot send them elsewhere.
-	associatedData func(name string, value []byte) []byte
-}
-
-// secretKindOf returns nil for an entry that cannot have secrets.
-func secretKindOf(e *client.EntryBackup) *secretKind {
-	switch {
-	case e.Space == queueSpace:
-		return &secretKind{
-			noun: "queue", secrets: "webhook secrets", path: []string{"settings", "push"},
-			fields:         []string{"secret", "previous_secret", "previous_expires", "authorization", "headers"},
-			associatedData: queueDestination,
-		}
-	case isMirror(e):
-		return &secretKind{
-			noun: "mirror", secrets: "mirror credentials", path: []string{"settings"}, fields: mirrorspec.SecretFields(),
-			associatedData: mirrorDestination,
-		}
-	}
-	return nil
-}
-
-func queueDestination(name string, value []byte) []byte {
-	var q struct {
-		Settings struct{ Push struct{ URL string } }
-	}
-	_ = json.Unmarshal(value, &q) // a node rejects another type
-	return []byte(name + "\x00" + q.Settings.Push.URL)
-}
-
-// secretEntry is a metadata entry, decoded only along the path to its secrets, so that unknown fields are kept.
-type secretEntry struct {
-	*secretKind
-	name    string
-	parents []jsonObject // the entry's value first
-	holder  jsonObject   // has the secret fields; nil for a queue without an endpoint
-}
-
-// decodeSecretEntry returns nil for an entry that cannot have secrets. After an error, the result only describes the entry.
-func decodeSecretEntry(e *client.EntryBackup) (*secretEntry, error) {
-	s := &secretEntry{secretKind: secretKindOf(e), name: e.Key}
-	if s.secretKind == nil {
-		return nil, nil
-	}
-	err := json.Unmarshal(e.Value, &s.holder)
-	for i, field := range s.path {
-		value, ok := s.holder[field]
-		s.parents, s.holder = append(s.parents, s.holder), nil
-		if err == nil && (ok || i == 0) { // every entry has settings
-			err = json.Unmarshal(value, &s.holder)
-		}
-	}
-	return s, err
-}
-
-func (s *secretEntry) String() string { return fmt.Sprintf("%s %q", s.noun, s.name) }
-
-// encode needs a holder. It cannot fail, because every value is valid JSON.
-func (s *secretEntry) encode() []byte {
-	value, _ := json.Marshal(s.holder)
-	for i, parent := range slices.Backward(s.parents) {
-		parent[s.path[i]] = value
-		value, _ = json.Marshal(parent)
-	}
-	return value
-}
-
-// removeSecrets returns the fields that it removed.
-func (s *secretEntry) removeSecrets() jsonObject {
-	secrets := jsonObject{}
-	for _, field := range s.fields {
-		if value, ok := s.holder[field]; ok && string(value) != `""` {
-			secrets[field] = value
-			delete(s.holder, field)
-		}
-	}
-	return secrets
-}
 
 func newAEAD(key secret.BackupKey) (cipher.AEAD, error) {
 	block, err := aes.NewCipher(key.Key)
@@ -125,31 +39,31 @@ func newAEAD(key secret.BackupKey) (cipher.AEAD, error) {
 	return cipher.NewGCMWithRandomNonce(block)
 }
 
-func (s *secretEntry) encrypt(secrets jsonObject, key secret.BackupKey) error {
+func encrypt(s *spaces.SecretEntry, secrets spaces.Object, key secret.BackupKey) error {
 	aead, err := newAEAD(key)
 	if err != nil {
 		return err
 	}
 	plaintext, _ := json.Marshal(secrets)
-	data := aead.Seal(nil, nil, plaintext, s.associatedData(s.name, s.encode()))
-	s.holder[encryptedField], err = json.Marshal(encryptedSecrets{key.Fingerprint, data})
+	data := aead.Seal(nil, nil, plaintext, s.Destination(s.Name, s.Encode()))
+	s.Holder[encryptedField], err = json.Marshal(encryptedSecrets{key.Fingerprint, data})
 	return err
 }
 
 // decrypt puts the secrets back if one of the keys fits. It returns the fingerprint of the secret file that is needed.
-func (s *secretEntry) decrypt(keys []secret.BackupKey) (fingerprint string, ok bool) {
+func decrypt(s *spaces.SecretEntry, keys []secret.BackupKey) (fingerprint string, ok bool) {
 	var encrypted encryptedSecrets
-	_ = json.Unmarshal(s.holder[encryptedField], &encrypted) // then no key fits
-	delete(s.holder, encryptedField)
-	associated := s.associatedData(s.name, s.encode())
+	_ = json.Unmarshal(s.Holder[encryptedField], &encrypted) // then no key fits
+	delete(s.Holder, encryptedField)
+	associated := s.Destination(s.Name, s.Encode())
 	for _, key := range keys {
 		aead, err := newAEAD(key)
 		if err != nil {
 			continue
 		}
-		var secrets jsonObject
+		var secrets spaces.Object
 		if plaintext, err := aead.Open(nil, nil, encrypted.Data, associated); err == nil && json.Unmarshal(plaintext, &secrets) == nil {
-			maps.Copy(s.holder, secrets)
+			maps.Copy(s.Holder, secrets)
 			return encrypted.Fingerprint, true
 		}
 	}
@@ -180,8 +94,8 @@ var errNoKey = errors.New("the node runs an earlier release, which cannot provid
 // secretsPresent names the kinds of secrets that the metadata has, or may have in an unreadable entry.
 func (t *taking) secretsPresent() (kinds []string) {
 	for _, e := range t.m.Cluster.Entries {
-		if s, err := decodeSecretEntry(&e); s != nil && !slices.Contains(kinds, s.secrets) && (err != nil || len(s.removeSecrets()) > 0) {
-			kinds = append(kinds, s.secrets)
+		if s, err := spaces.DecodeSecrets(e.Space, e.Key, e.Value); s != nil && !slices.Contains(kinds, s.Kind) && (err != nil || len(s.RemoveSecrets()) > 0) {
+			kinds = append(kinds, s.Kind)
 		}
 	}
 	return kinds
@@ -225,16 +139,16 @@ func (t *taking) encryptSecrets(ctx context.Context) error {
 	}
 	kept := t.m.Cluster.Entries[:0]
 	for _, e := range t.m.Cluster.Entries {
-		if s, err := decodeSecretEntry(&e); s != nil {
+		if s, err := spaces.DecodeSecrets(e.Space, e.Key, e.Value); s != nil {
 			if err != nil {
 				t.m.Skipped = append(t.m.Skipped, fmt.Sprintf("%v, whose definition is unreadable and may contain secrets", s))
 				continue
 			}
-			if secrets := s.removeSecrets(); len(secrets) > 0 {
-				if err := s.encrypt(secrets, *t.key); err != nil {
+			if secrets := s.RemoveSecrets(); len(secrets) > 0 {
+				if err := encrypt(s, secrets, *t.key); err != nil {
 					return fmt.Errorf("encrypt the secrets of %v: %w", s, err)
 				}
-				e.Value = s.encode()
+				e.Value = s.Encode()
 			}
 		}
 		kept = append(kept, e)
@@ -248,8 +162,8 @@ func (r *restoring) decryptSecrets(ctx context.Context) error {
 	var keys []secret.BackupKey
 	for i := range r.m.Cluster.Entries {
 		e := &r.m.Cluster.Entries[i]
-		s, err := decodeSecretEntry(e)
-		if s == nil || err != nil || s.holder[encryptedField] == nil {
+		s, err := spaces.DecodeSecrets(e.Space, e.Key, e.Value)
+		if s == nil || err != nil || s.Holder[encryptedField] == nil {
 			continue
 		}
 		if r.undecrypted == nil {
@@ -263,13 +177,13 @@ func (r *restoring) decryptSecrets(ctx context.Context) error {
 				return err
 			}
 		}
-		if fingerprint, ok := s.decrypt(keys); !ok && r.o.BackupSecretFile != "" {
+		if fingerprint, ok := decrypt(s, keys); !ok && r.o.BackupSecretFile != "" {
 			return fmt.Errorf("%s does not decrypt the secrets of %v, which need the secret file with the CA %.64q: "+
 				"name that file, or none to restore without them", r.o.BackupSecretFile, s, fingerprint)
 		} else if !ok {
 			r.undecrypted[entryKey{e.Space, e.Key}] = fingerprint
 		}
-		e.Value = s.encode()
+		e.Value = s.Encode()
 	}
 	return nil
 }
@@ -288,8 +202,8 @@ func (r *restoring) entriesToRestore(ctx context.Context) ([]client.EntryBackup,
 		if _, ok := r.undecrypted[entryKey{e.Space, e.Key}]; !ok {
 			return ""
 		}
-		s, _ := decodeSecretEntry(&e) // an unreadable entry has no id
-		return string(s.parents[0]["id"])
+		s, _ := spaces.DecodeSecrets(e.Space, e.Key, e.Value) // an unreadable entry has no id
+		return string(s.Parents[0]["id"])
 	}
 	created := map[string]bool{}
 	for _, e := range current.Entries {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/secret"
 )
 
@@ -18,7 +19,7 @@ const pushEntry = `{"settings":{"push":{"authorization":"hidden","headers":{"X-K
 func TestSecretsAreBoundToTheirQueue(t *testing.T) {
 	key, other := secret.BackupKey{Key: make([]byte, 32)}, secret.BackupKey{Key: bytes.Repeat([]byte{1}, 32)}
 	taken := &taking{key: &key, m: &Manifest{Cluster: client.ClusterBackup{Entries: []client.EntryBackup{
-		{Space: queueSpace, Key: "unreadable", Value: []byte(pushEntry[1:])}, {Space: queueSpace, Key: "hook", Value: []byte(pushEntry)},
+		{Space: spaces.Queues, Key: "unreadable", Value: []byte(pushEntry[1:])}, {Space: spaces.Queues, Key: "hook", Value: []byte(pushEntry)},
 	}}}}
 	err := taken.encryptSecrets(t.Context())
 	stored := string(taken.m.Cluster.Entries[0].Value)
@@ -35,9 +36,9 @@ func TestSecretsAreBoundToTheirQueue(t *testing.T) {
 		{"renamed", stored, []secret.BackupKey{key}, false},
 		{"hook", strings.Replace(stored, "a.test", "b.test", 1), []secret.BackupKey{key}, false},
 	} {
-		q, _ := decodeSecretEntry(&client.EntryBackup{Space: queueSpace, Key: c.name, Value: []byte(c.value)})
-		if _, ok := q.decrypt(c.keys); ok != c.want || ok && string(q.encode()) != pushEntry {
-			t.Errorf("%+v: %v, %s", c, ok, q.encode())
+		q, _ := spaces.DecodeSecrets(spaces.Queues, c.name, []byte(c.value))
+		if _, ok := decrypt(q, c.keys); ok != c.want || ok && string(q.Encode()) != pushEntry {
+			t.Errorf("%+v: %v, %s", c, ok, q.Encode())
 		}
 	}
 }
@@ -60,7 +61,7 @@ func TestBackupWithoutKey(t *testing.T) {
 		api, _ := client.New(node.URL)
 		warned := false
 		taken := &taking{uploader: &uploader{node: api}, o: Options{Warn: func(string) { warned = true }}, m: &Manifest{}}
-		taken.m.Cluster.Entries = []client.EntryBackup{{Space: queueSpace, Value: []byte(pushEntry)}}
+		taken.m.Cluster.Entries = []client.EntryBackup{{Space: spaces.Queues, Value: []byte(pushEntry)}}
 		if err := taken.encryptSecrets(t.Context()); !errors.Is(err, c.want) || warned != (err == nil) {
 			t.Errorf("%+v: %v, warned: %v", c, err, warned)
 		}
@@ -74,9 +75,9 @@ const mirrorEntry = `{"new":9007199254740993,"settings":{"schemas":"https://r.te
 func TestSecretsAreBoundToTheirMirror(t *testing.T) {
 	key := secret.BackupKey{Key: make([]byte, 32)}
 	taken := &taking{key: &key, m: &Manifest{Cluster: client.ClusterBackup{Entries: []client.EntryBackup{
-		{Space: mirrorSpace, Key: "unreadable", Value: []byte(mirrorEntry[1:])},
-		{Space: mirrorSpace, Key: "old", Value: []byte(mirrorEntry)},
-		{Space: mirrorSpace, Key: "old/orders", Value: []byte("not a definition")},
+		{Space: spaces.Mirrors, Key: "unreadable", Value: []byte(mirrorEntry[1:])},
+		{Space: spaces.Mirrors, Key: "old", Value: []byte(mirrorEntry)},
+		{Space: spaces.Mirrors, Key: "old/orders", Value: []byte("not a definition")},
 	}}}}
 	err := taken.encryptSecrets(t.Context())
 	stored := string(taken.m.Cluster.Entries[0].Value)
@@ -98,28 +99,28 @@ func TestSecretsAreBoundToTheirMirror(t *testing.T) {
 		{"old", `"topics"`, `"schemas_ca":"other","topics"`, false},
 		{"old", `"topics"`, `"SCHEMAS_CA":"other","topics"`, false},
 	} {
-		s, _ := decodeSecretEntry(&client.EntryBackup{Space: mirrorSpace, Key: c.name, Value: []byte(strings.Replace(stored, c.old, c.new, 1))})
-		if _, ok := s.decrypt([]secret.BackupKey{key}); ok != c.want || ok && string(s.encode()) != strings.Replace(mirrorEntry, c.old, c.new, 1) {
-			t.Errorf("%+v: %v, %s", c, ok, s.encode())
+		s, _ := spaces.DecodeSecrets(spaces.Mirrors, c.name, []byte(strings.Replace(stored, c.old, c.new, 1)))
+		if _, ok := decrypt(s, []secret.BackupKey{key}); ok != c.want || ok && string(s.Encode()) != strings.Replace(mirrorEntry, c.old, c.new, 1) {
+			t.Errorf("%+v: %v, %s", c, ok, s.Encode())
 		}
 	}
 }
 
 func FuzzSecretEntry(f *testing.F) {
-	f.Add(mirrorSpace, []byte(mirrorEntry))
-	f.Add(queueSpace, []byte(pushEntry))
-	f.Add(queueSpace, []byte(`{"settings":{"push":{"encrypted_secrets":{"data":"AAAA"}}}}`))
+	f.Add(spaces.Mirrors, []byte(mirrorEntry))
+	f.Add(spaces.Queues, []byte(pushEntry))
+	f.Add(spaces.Queues, []byte(`{"settings":{"push":{"encrypted_secrets":{"data":"AAAA"}}}}`))
 	keys := []secret.BackupKey{{Key: make([]byte, 32)}}
 	f.Fuzz(func(t *testing.T, space string, value []byte) {
-		q, err := decodeSecretEntry(&client.EntryBackup{Space: space, Value: value})
-		if q == nil || err != nil || q.holder == nil {
+		q, err := spaces.DecodeSecrets(space, "", value)
+		if q == nil || err != nil || q.Holder == nil {
 			return
 		}
-		q.decrypt(keys)
-		want := q.encode()
-		err = q.encrypt(q.removeSecrets(), keys[0])
-		if _, ok := q.decrypt(keys); err != nil || !ok || !bytes.Equal(q.encode(), want) {
-			t.Errorf("%s, want %s: %v", q.encode(), want, err)
+		decrypt(q, keys)
+		want := q.Encode()
+		err = encrypt(q, q.RemoveSecrets(), keys[0])
+		if _, ok := decrypt(q, keys); err != nil || !ok || !bytes.Equal(q.Encode(), want) {
+			t.Errorf("%s, want %s: %v", q.Encode(), want, err)
 		}
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/server/internal/objects/storeurl"
 	"github.com/chroniklog/chronik/server/secret"
@@ -188,7 +189,7 @@ func (t *taking) refresh(ctx context.Context) error {
 
 // internalNames returns the internal topics that a backup of this metadata reads.
 func internalNames(of *client.ClusterBackup) []string {
-	if countQueues(of) == 0 {
+	if countDefinitions(of, spaces.Queues) == 0 {
 		return []string{transactionsTopic, offsetsTopic}
 	}
 	return []string{transactionsTopic, offsetsTopic, queueStateTopic}

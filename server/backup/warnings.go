@@ -10,6 +10,8 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
+	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 )
 
 // warn reports how the restored cluster differs from the one that was backed up.
@@ -35,7 +37,7 @@ func (r *restoring) warnf(message string, args ...any) { r.o.Warn(fmt.Sprintf(me
 func (m *Manifest) currentOrigins() map[string]bool {
 	keys := map[string]bool{}
 	for _, e := range m.Cluster.Entries {
-		if e.Space == format.OriginSpace && format.IsBackedUp(e.Value) {
+		if e.Space == spaces.Origins && format.IsBackedUp(e.Value) {
 			keys[e.Key] = true
 		}
 	}
@@ -75,7 +77,7 @@ func (r *restoring) warnQueues() {
 				Push            *struct{ Secret string }
 			}
 		}
-		if e.Space != queueSpace || json.Unmarshal(e.Value, &q) != nil {
+		if e.Space != spaces.Queues || json.Unmarshal(e.Value, &q) != nil {
 			continue
 		}
 		alter := "chronik queue alter " + auth.ShellWord(e.Key)
@@ -95,6 +97,39 @@ func (r *restoring) warnQueues() {
 			r.warnf("queue %q: the backup has neither its webhook secret nor its authorization and custom headers; "+
 				"set them with %s before you resume it", e.Key, alter)
 		}
+	}
+}
+
+func (r *restoring) warnMirrors() {
+	for _, e := range r.m.Cluster.Entries {
+		if e.Space != spaces.Mirrors || !spaces.IsDefinition(e.Space, e.Key) {
+			continue
+		}
+		var d struct {
+			Settings mirrorspec.Settings
+			Promoted bool
+		}
+		_ = json.Unmarshal(e.Value, &d) // a node rejects a definition that is only partly readable
+		if d.Promoted {                 // it has nothing left to copy
+			continue
+		}
+		name := auth.ShellWord(e.Key)
+		r.warnf("mirror %q is paused, so that a trial restore does not connect to its source; resume it with: chronik mirror resume %s", e.Key, name)
+		replace := "chronik mirror create " + name + " --replace"
+		if fingerprint, ok := r.undecrypted[entryKey{e.Space, e.Key}]; ok {
+			r.warnf("mirror %q: its passwords and private keys were not restored by this run, because they are encrypted with the secret "+
+				"file that has the CA %.64q; set them with %s before you resume it, or restore into a new cluster with "+
+				"--backup-secret-file", e.Key, fingerprint, replace)
+		} else if d.Settings.CheckCredentials() != nil {
+			r.warnf("mirror %q: the backup does not have its passwords and private keys; set them with %s before you resume it", e.Key, replace)
+		}
+	}
+}
+
+func (r *restoring) warnSchedules() {
+	if n := r.m.Schedules(); n > 0 {
+		r.warnf("%d schedule(s) continue when the restore ends, unless they were paused, and may repeat runs that the "+
+			"old cluster made after the backup; list them with: chronik schedule list", n)
 	}
 }
 

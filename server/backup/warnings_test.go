@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
 func TestWarningsAboutQueues(t *testing.T) {
@@ -15,7 +16,7 @@ func TestWarningsAboutQueues(t *testing.T) {
 		{"a; b", `"push":{"secret":"s"}`, "chronik queue alter 'a; b' --resume\n"},
 	} {
 		var got string
-		entry := client.EntryBackup{Space: queueSpace, Key: tc.name, Value: []byte(`{"settings":{` + tc.settings + `}}`)}
+		entry := client.EntryBackup{Space: spaces.Queues, Key: tc.name, Value: []byte(`{"settings":{` + tc.settings + `}}`)}
 		r := &restoring{m: &Manifest{Cluster: client.ClusterBackup{Entries: []client.EntryBackup{entry}}}}
 		r.o.Warn = func(w string) { got += w + "\n" }
 		if r.warnQueues(); !strings.HasSuffix(got, tc.want) || (got == "") != (tc.want == "") {

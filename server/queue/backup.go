@@ -3,9 +3,12 @@ package queue
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
 // PrepareBackup returns metadata entries as a backup stores them. Push queues are paused, so that
@@ -13,8 +16,11 @@ import (
 // is set, as are the definitions that cannot be read.
 func PrepareBackup(entries []server.Entry, withSecrets bool) []server.Entry {
 	return editPush(entries, withSecrets, func(p *Push) {
-		if !withSecrets {
-			p.Secret, p.PreviousSecret, p.PreviousExpires, p.Authorization, p.Headers = "", "", 0, "", nil
+		for field, value := range reflect.ValueOf(p).Elem().Fields() {
+			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+			if !withSecrets && slices.Contains(spaces.Of(spaces.Queues).Secrets.Fields, name) {
+				value.SetZero()
+			}
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
 )
@@ -52,6 +53,9 @@ type BackupMetadata struct {
 	Applied  uint64
 }
 
+// RedactSecrets removes the secrets of all definitions, and the unreadable definitions that may have some.
+func (m *BackupMetadata) RedactSecrets() { m.Entries = spaces.Redact(m.Entries, spaces.All()...) }
+
 // BackupMetadata returns a snapshot of the metadata that includes every change acknowledged before the call.
 func (rs *Restorer) BackupMetadata(ctx context.Context) (m BackupMetadata, err error) {
 	if err := rs.meta.AwaitCommitted(ctx); err != nil {
@@ -86,7 +90,7 @@ func (d LocalData) KnownMetadata() (m BackupMetadata) {
 		maps.DeleteFunc(m.Configs, nodes.OfOneNode) // elsewhere the id is another node's
 		m.Producers, m.NextProducer = img.Producers(now)
 		for _, e := range img.AllEntries() {
-			if !metalog.OfThisCluster(e.Space) && e.Space != metalog.OriginSpace {
+			if spaces.Of(e.Space).BackedUp() && e.Space != spaces.Origins { // origins are added with their topics
 				m.Entries = append(m.Entries, e)
 			}
 		}

@@ -75,34 +75,17 @@ const (
 // is true if it continues an interrupted restore of the same backup. Otherwise the cluster must have no topics, or
 // the error is ErrNotEmpty. It returns meta.ErrOvertaken if an entry in m.While has changed.
 func (rs *Restorer) Begin(ctx context.Context, id string, m BackupMetadata) (resumed bool, err error) {
-	if err := rs.checkPeersSecured(ctx, m.Entries); err != nil {
-		return false, fmt.Errorf("restore backup %s: %w", id, err)
+	err = rs.checkEntries(ctx, m)
+	if err == nil {
+		err = rs.checkRestoredConfigs(ctx, m)
 	}
-	if err := rs.checkRestoredConfigs(ctx, m); err != nil {
-		return false, fmt.Errorf("restore backup %s: %w", id, err)
+	if err == nil {
+		resumed, err = rs.markRestore(ctx, id, m)
 	}
-	if slices.ContainsFunc(m.Entries, func(e domain.Entry) bool { return e.Space == metalog.QueueSpace }) {
-		if err := rs.checkRestoreAllowed(ctx, format.Queues, "queues"); err != nil {
-			return false, fmt.Errorf("restore backup %s: %w", id, err)
-		}
+	if err == nil {
+		err = rs.restoreCluster(ctx, m)
 	}
-	if err := rs.checkRestoredQueueControls(ctx, m.Entries); err != nil {
-		return false, fmt.Errorf("restore backup %s: %w", id, err)
-	}
-	if err := rs.checkRestoredMirrors(ctx, m.Entries); err != nil {
-		return false, fmt.Errorf("restore backup %s: %w", id, err)
-	}
-	if err := rs.checkRestoredSchedules(ctx, m.Entries); err != nil {
-		return false, fmt.Errorf("restore backup %s: %w", id, err)
-	}
-	while, err := rs.checkRestoredSchemas(ctx, m.Entries)
 	if err != nil {
-		return false, fmt.Errorf("restore backup %s: %w", id, err)
-	}
-	if resumed, err = rs.markRestore(ctx, id, while); err != nil {
-		return false, fmt.Errorf("restore backup %s: %w", id, err)
-	}
-	if err := rs.restoreCluster(ctx, m); err != nil {
 		return false, fmt.Errorf("restore backup %s: %w", id, err)
 	}
 	return resumed, nil
@@ -110,9 +93,6 @@ func (rs *Restorer) Begin(ctx context.Context, id string, m BackupMetadata) (res
 
 // checkRestoredConfigs rejects configs that some node would ignore or misinterpret.
 func (rs *Restorer) checkRestoredConfigs(ctx context.Context, m BackupMetadata) error {
-	if slices.ContainsFunc(m.Entries, topicmeta.IsBackedUpOrigin) {
-		return rs.checkRestoreAllowed(ctx, format.KafkaConfigs, "topic configs that older releases interpret differently")
-	}
 	for name := range m.Configs {
 		if topicconfig.Default(name) != "" {
 			return rs.checkRestoreAllowed(ctx, format.NodeDefaults, "defaults for topic configs")
@@ -142,8 +122,12 @@ func (rs *Restorer) checkPeersSecured(ctx context.Context, entries []domain.Entr
 }
 
 // markRestore stores the backup's id in the metadata, unless the cluster has topics or another restore is active.
-func (rs *Restorer) markRestore(ctx context.Context, id string, while []meta.EntryAt) (resumed bool, err error) {
+func (rs *Restorer) markRestore(ctx context.Context, id string, m BackupMetadata) (resumed bool, err error) {
 	if err := rs.meta.AwaitCommitted(ctx); err != nil {
+		return false, err
+	}
+	while, err := rs.requireEmptyRegistry(m)
+	if err != nil {
 		return false, err
 	}
 	var names []string
@@ -196,30 +180,12 @@ func (rs *Restorer) restoreCluster(ctx context.Context, m BackupMetadata) error 
 	if err := rs.meta.DeleteOrphanedRanges(ctx); err != nil {
 		return err
 	}
-	for _, e := range m.Entries {
-		if topicmeta.IsBackedUpOrigin(e) {
-			e.Value = rs.topicMeta.OriginValue(format.Current)
+	for _, r := range rules {
+		if part := withRule(m, r.rule); len(part.Entries) > 0 {
+			if err := r.write(rs, ctx, part); err != nil {
+				return err
+			}
 		}
-		if isMirrorDefinition(e) {
-			e.Value = restoredMirror(e.Value)
-		}
-		if metalog.OfThisCluster(e.Space) || isSchemaEntry(e) || isScheduleEntry(e) {
-			continue
-		}
-		// Existing users and permissions are newer than the backup's, so they are kept.
-		cmd := &meta.SetEntry{Space: e.Space, Key: e.Key, Value: e.Value, Check: slices.Contains(auth.Spaces(), e.Space)}
-		if cmd.Check {
-			cmd.While = m.While
-		}
-		if _, err := rs.meta.Propose(ctx, cmd); err != nil && (!cmd.Check || !errors.Is(err, meta.ErrConflict)) {
-			return err
-		}
-	}
-	if err := rs.restoreSchemas(ctx, m.Entries); err != nil {
-		return err
-	}
-	if err := rs.restoreSchedules(ctx, m.Entries); err != nil {
-		return err
 	}
 	for rest := m.Producers; ; rest = rest[min(len(rest), producersPerCommand):] {
 		cmd := &meta.RestoreProducers{Next: m.NextProducer, Names: rest[:min(len(rest), producersPerCommand)]}
@@ -329,8 +295,5 @@ func (rs *Restorer) End(ctx context.Context) error {
 
 // checkRestoreAllowed rejects a part of a backup that some node could not read.
 func (rs *Restorer) checkRestoreAllowed(ctx context.Context, f format.Feature, what string) error {
-	if rs.meta.AwaitAllowed(ctx, f) {
-		return nil
-	}
-	return fmt.Errorf("%w: the backup contains %s: %s", domain.ErrNodeState, what, rs.meta.ExplainUpgrade(ctx))
+	return rs.meta.RequireFormat(ctx, f, fmt.Errorf("%w: the backup contains %s", domain.ErrNodeState, what))
 }

@@ -62,11 +62,6 @@ func (m *Store) OriginValue(origin format.Origin) (value []byte) {
 	return value
 }
 
-// IsBackedUpOrigin reports whether an entry is an origin in the form that backups store.
-func IsBackedUpOrigin(e domain.Entry) bool {
-	return e.Space == metalog.OriginSpace && format.IsBackedUp(e.Value)
-}
-
 // OriginsForBackup returns the known origins of the ambiguous values that a topic has now.
 func OriginsForBackup(img *meta.Image, id domain.TopicID, configs map[string]string) (entries []domain.Entry) {
 	for _, name := range format.AmbiguousNames() {

@@ -18,13 +18,10 @@ const (
 	BackedUp Origin = 3
 )
 
-// OriginSpace is the metadata space that stores origins, each under its OriginKey.
-const OriginSpace = "config-origin"
-
 // OriginKey returns the key of a config's origin. topicID is in hexadecimal, without hyphens.
 func OriginKey(topicID, name string) string { return topicID + "/" + name }
 
-// IsBackedUp reports whether the value of an entry in OriginSpace is BackedUp.
+// IsBackedUp reports whether the value of an entry in spaces.Origins is BackedUp.
 func IsBackedUp(value []byte) bool { return len(value) == 1 && Origin(value[0]) == BackedUp }
 
 const (

@@ -48,29 +48,75 @@ const (
 	RestoreKey = "backup"
 )
 
+// Rule says how a space is restored. Package restore binds each one to its code.
+type Rule int
+
+const (
+	NotBackedUp       Rule = iota // the entries describe this cluster and its nodes, so they would be wrong in another
+	Overwrite                     // the entries are stored as they are
+	KeepAccounts                  // existing entries are newer than the backup's, so they are kept
+	ConvertOrigins                // format.BackedUp becomes format.Current
+	PauseMirrors                  // a trial restore must not connect to the source
+	ContinueSchedules             // the time of the restore is stored too
+	FillEmptyRegistry             // the cluster must have no schemas, because their ids would collide
+)
+
 // Space is a row of the table.
 type Space struct {
 	Name string
 	// Format must be allowed before an entry is stored. It is 0 if every release tolerates the entries.
 	Format format.Feature
-	// BackedUp is false if the entries describe this cluster and its nodes, and so would be wrong in another.
-	BackedUp bool
+	// Contents names the entries in the error of a restore that lacks Format. Without it, a restore does not check Format.
+	Contents  string
+	Additions []Need // the later formats that only some entries need
+	Restore   Rule
+	Secrets   *Secrets
+	defines   func(key string) bool // nil if every entry is a definition
+}
+
+// Need is a format that a cluster must allow before it restores certain entries.
+type Need struct {
+	Format   format.Feature
+	Contents string
+	usedBy   func(key string, value []byte) bool // nil for all entries of the space
 }
 
 var table = []Space{
-	{Name: auth.UserSpace, Format: format.Accounts, BackedUp: true},
-	{Name: auth.TokenSpace, Format: format.Accounts, BackedUp: true},
-	{Name: auth.ACLSpace, Format: format.Accounts, BackedUp: true},
-	{Name: auth.QuotaSpace, Format: format.Accounts, BackedUp: true},
-	{Name: auth.LogoutSpace, Format: format.ProviderLogouts, BackedUp: true},
-	{Name: Layouts, BackedUp: true},
-	{Name: Origins, BackedUp: true},
-	{Name: Queues, Format: format.Queues, BackedUp: true},
-	{Name: MirrorProgress, Format: format.Mirrors, BackedUp: true},
-	{Name: Mirrors, Format: format.Mirrors, BackedUp: true},
-	{Name: Schemas, Format: format.Schemas, BackedUp: true},
-	{Name: ScheduleState, Format: format.Schedules, BackedUp: true},
-	{Name: Schedules, Format: format.Schedules, BackedUp: true},
+	{Name: auth.UserSpace, Format: format.Accounts, Restore: KeepAccounts},
+	{Name: auth.TokenSpace, Format: format.Accounts, Restore: KeepAccounts},
+	{Name: auth.ACLSpace, Format: format.Accounts, Restore: KeepAccounts},
+	{Name: auth.QuotaSpace, Format: format.Accounts, Restore: KeepAccounts},
+	{Name: auth.LogoutSpace, Format: format.ProviderLogouts, Restore: KeepAccounts},
+	{Name: Layouts, Restore: Overwrite},
+	{
+		Name: Origins, Restore: ConvertOrigins,
+		Additions: []Need{{format.KafkaConfigs, "topic configs that older releases interpret differently", isCurrentOrigin}},
+	},
+	{
+		Name: Queues, Format: format.Queues, Contents: "queues", Restore: Overwrite, // after queue.PrepareRestore
+		Additions: []Need{
+			{format.WebhookContentType, "queues with push.content_type", hasContentType},
+			{format.DeliveryControls, "queues with a filter, a rate limit or custom headers", HasDeliveryControls},
+		},
+		Secrets: &Secrets{
+			Noun: "queue", Kind: "webhook secrets", Destination: queueDestination, Path: []string{"settings", "push"},
+			Fields: []string{"secret", "previous_secret", "previous_expires", "authorization", "headers"},
+		},
+	},
+	{
+		Name: Mirrors, Format: format.Mirrors, Contents: "mirrors", Restore: PauseMirrors, defines: isMirrorName,
+		Secrets: &Secrets{
+			Noun: "mirror", Kind: "mirror credentials", Destination: mirrorDestination, Path: []string{"settings"},
+			Fields: []string{"source_password", "source_key", "schemas_password", "schemas_key"},
+		},
+	},
+	{Name: MirrorProgress, Format: format.Mirrors, Contents: "mirrors", Restore: PauseMirrors},
+	{Name: Schedules, Format: format.Schedules, Contents: "schedules", Restore: ContinueSchedules},
+	{Name: ScheduleState, Format: format.Schedules, Restore: ContinueSchedules},
+	{
+		Name: Schemas, Format: format.Schemas, Contents: "schemas", Restore: FillEmptyRegistry, defines: isSchemaID,
+		Additions: []Need{{format.SchemaSpellings, "Protobuf schemas that are numbered by their text", isNumberedSchema}},
+	},
 
 	{Name: auth.PolicySpace, Format: format.Accounts},
 	{Name: meta.VersionSpace},
@@ -99,5 +145,27 @@ func Of(name string) Space {
 	if i := slices.IndexFunc(table, func(s Space) bool { return s.Name == name }); i >= 0 {
 		return table[i]
 	}
-	return Space{Name: name, BackedUp: true}
+	return Space{Name: name, Restore: Overwrite}
+}
+
+// BackedUp reports whether backups include the space.
+func (s Space) BackedUp() bool { return s.Restore != NotBackedUp }
+
+// IsDefinition distinguishes the entries that define something, such as a mirror, from other entries of their space.
+func IsDefinition(space, key string) bool {
+	defines := Of(space).defines
+	return defines == nil || defines(key)
+}
+
+// Needs returns the formats that a restore of entries must check.
+func Needs(entries []meta.Entry) (needs []Need) {
+	for _, s := range table {
+		for _, n := range append([]Need{{Format: s.Format, Contents: s.Contents}}, s.Additions...) {
+			uses := func(e meta.Entry) bool { return e.Space == s.Name && (n.usedBy == nil || n.usedBy(e.Key, e.Value)) }
+			if n.Contents != "" && slices.ContainsFunc(entries, uses) {
+				needs = append(needs, n)
+			}
+		}
+	}
+	return needs
 }
