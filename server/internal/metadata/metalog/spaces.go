@@ -2,7 +2,6 @@ package metalog
 
 import (
 	"context"
-	"errors"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
@@ -34,30 +33,28 @@ const (
 // DeleteOrphanedRanges deletes the remote ranges of deleted topics. A restore brings topic ids back, so it calls
 // this first. A command that another caller has prepared before then fails, because its first entry has changed.
 func (l *Log) DeleteOrphanedRanges(ctx context.Context) error {
-	for {
-		cmd := &meta.SetEntries{Space: meta.RemoteSpace}
-		l.View(func(img *meta.Image) {
-			for _, e := range img.Entries(meta.RemoteSpace) {
-				topic, _, _ := meta.ParseRemoteKey(e.Key)
-				if _, exists := img.TopicByID(topic); exists || len(cmd.Changes) == meta.SweepLimit {
-					continue
+	return l.Update(ctx, func() error {
+		for {
+			cmd := &meta.SetEntries{Space: meta.RemoteSpace}
+			l.View(func(img *meta.Image) {
+				for _, e := range img.Entries(meta.RemoteSpace) {
+					topic, _, _ := meta.ParseRemoteKey(e.Key)
+					if _, exists := img.TopicByID(topic); exists || len(cmd.Changes) == meta.SweepLimit {
+						continue
+					}
+					if cmd.Changes = append(cmd.Changes, meta.EntryChange{Key: e.Key}); cmd.While == nil {
+						cmd.While = []meta.EntryAt{{Space: e.Space, Key: e.Key, Version: e.Version}}
+					}
 				}
-				if cmd.Changes = append(cmd.Changes, meta.EntryChange{Key: e.Key}); cmd.While == nil {
-					cmd.While = []meta.EntryAt{{Space: e.Space, Key: e.Key, Version: e.Version}}
-				}
+			})
+			if len(cmd.Changes) == 0 {
+				return nil
 			}
-		})
-		if len(cmd.Changes) == 0 {
-			return nil
+			if err := l.ProposeAndAwait(ctx, "delete remote ranges", cmd); err != nil {
+				return err
+			}
 		}
-		err := l.ProposeAndAwait(ctx, "delete remote ranges", cmd)
-		if errors.Is(err, meta.ErrOvertaken) {
-			err = l.AwaitCommitted(ctx)
-		}
-		if err != nil {
-			return err
-		}
-	}
+	})
 }
 
 // RestoreInProgress reports whether this node knows of a restore in progress.
