@@ -15,7 +15,7 @@ import (
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/domain"
-	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replication"
 	"github.com/chroniklog/chronik/server/topicconfig"
@@ -442,7 +442,7 @@ func TestRackIsStoredOnceTheVersionIsAgreed(t *testing.T) {
 		command(t, b, meta.SetRack(1, "of the previous process"))
 		wait.Until(t, "the rack is stored again", func() bool { return b.Rack(1) == "a" })
 
-		command(t, b, &meta.SetEntry{Space: metalog.SpreadSpace, Key: "other", Value: []byte("{}")})
+		command(t, b, &meta.SetEntry{Space: spaces.Spread, Key: "other", Value: []byte("{}")})
 		if entries := b.KnownMetadata().Entries; len(entries) > 0 {
 			t.Errorf("a backup would contain %+v", entries)
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
-	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/record"
@@ -46,7 +46,7 @@ func TestRestorationBegunElsewhere(t *testing.T) {
 	if err := restoreTopic(); !errors.Is(err, ErrNotRestoring) {
 		t.Errorf("nothing is restored: %v", err)
 	}
-	if _, err := sole.Propose(t.Context(), &meta.SetEntry{Space: metalog.RestoreSpace, Key: metalog.RestoreKey, Value: []byte("backup")}); err != nil {
+	if _, err := sole.Propose(t.Context(), &meta.SetEntry{Space: spaces.Restore, Key: spaces.RestoreKey, Value: []byte("backup")}); err != nil {
 		t.Fatal(err)
 	}
 	if err := restoreTopic(); !errors.Is(err, ErrInvalidPartitions) {
@@ -154,8 +154,8 @@ func TestRestoredPushContentTypeWaitsForAgreement(t *testing.T) {
 		}
 		check := func(push string) error {
 			_, err := b.BeginRestore(t.Context(), "id", BackupMetadata{Entries: []Entry{
-				{Space: metalog.QueueSpace, Key: "a", Value: []byte(`{"settings":{"where":"true"}}`)},
-				{Space: metalog.QueueSpace, Key: "b", Value: []byte(`{"settings":{"push":` + push + `}}`)},
+				{Space: spaces.Queues, Key: "a", Value: []byte(`{"settings":{"where":"true"}}`)},
+				{Space: spaces.Queues, Key: "b", Value: []byte(`{"settings":{"push":` + push + `}}`)},
 			}})
 			return err
 		}

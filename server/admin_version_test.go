@@ -60,7 +60,7 @@ func TestNewerFormatsWaitForAgreement(t *testing.T) {
 			}
 			for _, m := range []BackupMetadata{
 				{Configs: map[string]string{"log.retention.ms": "0"}},
-				{Entries: []Entry{{Space: metalog.OriginSpace, Value: []byte{byte(format.BackedUp)}}}},
+				{Entries: []Entry{{Space: spaces.Origins, Value: []byte{byte(format.BackedUp)}}}},
 			} {
 				if _, err := b.BeginRestore(ctx, "id", m); !errors.Is(err, restoreErr) {
 					t.Errorf("restoring %+v: %v, want %v", m, err, restoreErr)
@@ -131,7 +131,7 @@ func TestOriginRestoredByOlderReleaseDeletesNothing(t *testing.T) {
 	if len(entries) != 1 || entries[0].Key != format.OriginKey(hex.EncodeToString(topic.ID[:]), "retention.ms") {
 		t.Fatalf("the backup has %+v, want only the origin of the remaining zero", entries)
 	}
-	if err := b.meta.ProposeAndAwait(ctx, "restore", &meta.SetEntry{Space: metalog.OriginSpace, Key: entries[0].Key, Value: entries[0].Value}); err != nil {
+	if err := b.meta.ProposeAndAwait(ctx, "restore", &meta.SetEntry{Space: spaces.Origins, Key: entries[0].Key, Value: entries[0].Value}); err != nil {
 		t.Fatal(err)
 	}
 	if got := b.topicMeta.EffectiveConfigs(topic.ID, zeros)["retention.ms"]; got != "-1" {
@@ -152,8 +152,8 @@ func TestOriginOfAnotherClusterDeletesNothing(t *testing.T) {
 	}
 	topic := mustCreate(t, from, TopicSpec{Name: "t", Configs: zero})
 	var stored []Entry
-	from.meta.View(func(img *meta.Image) { stored = img.Entries(metalog.OriginSpace) })
-	restore := &meta.SetEntry{Space: metalog.OriginSpace, Key: stored[0].Key, Value: stored[0].Value}
+	from.meta.View(func(img *meta.Image) { stored = img.Entries(spaces.Origins) })
+	restore := &meta.SetEntry{Space: spaces.Origins, Key: stored[0].Key, Value: stored[0].Value}
 	if err := to.meta.ProposeAndAwait(t.Context(), "restore", restore); err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/broker/confirm"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
-	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -56,7 +56,7 @@ func (b *Broker) confirmEpoch(ctx context.Context, e *hosted.TopicEntry, rep *re
 func (b *Broker) confirmByMetadata(ctx context.Context, e *hosted.TopicEntry, p, epoch int32) error {
 	ctx, cancel := context.WithTimeout(ctx, confirm.Timeout)
 	defer cancel()
-	res, err := b.meta.Propose(ctx, &meta.SetEntry{Space: metalog.BarrierSpace, Key: metalog.BarrierSpace, Delete: true})
+	res, err := b.meta.Propose(ctx, &meta.SetEntry{Space: spaces.Barrier, Key: spaces.Barrier, Delete: true})
 	if err == nil {
 		err = b.meta.Await(ctx, res.Index)
 	}

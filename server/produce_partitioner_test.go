@@ -9,7 +9,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
-	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -110,7 +110,7 @@ func TestIdempotencyKeyKeepsItsPartition(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.meta.View(func(img *meta.Image) {
-			if left := img.Entries(metalog.LayoutsSpace); len(left) > 0 {
+			if left := img.Entries(spaces.Layouts); len(left) > 0 {
 				t.Errorf("of the deleted topic is left: %v", left)
 			}
 		})

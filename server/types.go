@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/entries"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
 	"github.com/chroniklog/chronik/server/internal/schedule/schedulespec"
@@ -83,8 +84,8 @@ const (
 	TLSOptional        = domain.TLSOptional          // serves TLS and plaintext to every client
 	TLSRemote          = domain.TLSRemote            // serves plaintext only over loopback
 	TLSUnknown         = domain.TLSUnknown           // the mode of a node without TLS, or of a release that publishes none
-	QueueSpace         = metalog.QueueSpace          // the metadata entries that define queues
-	SchemaSpace        = metalog.SchemaSpace         // the metadata entries of the schema registry
+	QueueSpace         = spaces.Queues               // the metadata entries that define queues
+	SchemaSpace        = spaces.Schemas              // the metadata entries of the schema registry
 	AllNodes           = nodes.AllNodes              // selects the configs that apply to every node
 	MaxProducerName    = producerids.MaxProducerName // the longest name of an HTTP producer, in bytes
 	MaxBackupID        = restore.MaxBackupID         // the maximum length of a backup's id, in bytes

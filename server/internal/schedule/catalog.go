@@ -69,7 +69,7 @@ func (s *Service) latest(ctx context.Context, name string) (*Schedule, error) {
 func (s *Service) List(ctx context.Context, prefix, after string) iter.Seq2[*Schedule, error] {
 	return func(yield func(*Schedule, error) bool) {
 		_ = s.syncBriefly(ctx)
-		for _, e := range s.meta.Entries(metalog.ScheduleSpace) {
+		for _, e := range s.meta.Entries(spaces.Schedules) {
 			if e.Key > after && strings.HasPrefix(e.Key, prefix) && !yield(decode(e)) {
 				return
 			}
@@ -126,7 +126,7 @@ func (s *Service) change(name string, current *Schedule, c schedulespec.Change) 
 	next.Definition = next.Change(settings, now, unfinished)
 	if current != nil {
 		var size int
-		s.meta.View(func(img *meta.Image) { _, size = img.SpaceSize(metalog.ScheduleSpace) })
+		s.meta.View(func(img *meta.Image) { _, size = img.SpaceSize(spaces.Schedules) })
 		fitPeriods(&next, current.Earlier, maxCatalogBytes-size+len(was))
 	}
 	return &next, s.checkRoom(current == nil, current == nil || settings.Record.Size() > current.Record.Size(), len(encode(&next))-len(was))
@@ -144,7 +144,7 @@ func fitPeriods(sc *Schedule, previous []timetable.Period, room int) {
 
 func (s *Service) checkRoom(created, grown bool, addedBytes int) error {
 	var count, size int
-	s.meta.View(func(img *meta.Image) { count, size = img.SpaceSize(metalog.ScheduleSpace) })
+	s.meta.View(func(img *meta.Image) { count, size = img.SpaceSize(spaces.Schedules) })
 	switch {
 	case created && count >= maxSchedules:
 		return fmt.Errorf("%w: it has %d; delete those that are no longer used", schedulespec.ErrTooMany, count)
@@ -156,7 +156,7 @@ func (s *Service) checkRoom(created, grown bool, addedBytes int) error {
 
 // store fails with meta.ErrConflict if the entry has changed since sc was read.
 func (s *Service) store(ctx context.Context, sc *Schedule) error {
-	_, err := s.meta.Commit(ctx, &meta.SetEntry{Space: metalog.ScheduleSpace, Key: sc.Name, Value: encode(sc), Check: true, IfVersion: sc.Version})
+	_, err := s.meta.Commit(ctx, &meta.SetEntry{Space: spaces.Schedules, Key: sc.Name, Value: encode(sc), Check: true, IfVersion: sc.Version})
 	return err
 }
 
@@ -168,7 +168,7 @@ func (s *Service) Delete(ctx context.Context, name string, authorize func(*Sched
 			err = authorize(sc)
 		}
 		if err == nil {
-			_, err = s.meta.Commit(ctx, &meta.SetEntry{Space: metalog.ScheduleSpace, Key: name, Delete: true, Check: true, IfVersion: sc.Version})
+			_, err = s.meta.Commit(ctx, &meta.SetEntry{Space: spaces.Schedules, Key: name, Delete: true, Check: true, IfVersion: sc.Version})
 		}
 		return err
 	})

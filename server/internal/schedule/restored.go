@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
@@ -52,7 +52,7 @@ func (l *restoredLogs) of(w *write, end int64) *restoredLog {
 
 // mayBeRestored reports whether the cluster was restored from a backup that may have a due time's record.
 func (s *Service) mayBeRestored(due int64) bool {
-	e, ok := s.meta.Entry(metalog.ScheduleStateSpace, timetable.RestoredKey)
+	e, ok := s.meta.Entry(spaces.ScheduleState, timetable.RestoredKey)
 	at, err := strconv.ParseInt(string(e.Value), 10, 64)
 	return ok && (err != nil || due <= at+clockSkew)
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
-	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/schedule/schedulespec"
 	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
 )
@@ -90,7 +90,7 @@ func decode(e meta.Entry) (*Schedule, error) {
 
 // lookup reads a schedule from this node's metadata.
 func (s *Service) lookup(name string) (*Schedule, error) {
-	e, ok := s.meta.Entry(metalog.ScheduleSpace, name)
+	e, ok := s.meta.Entry(spaces.Schedules, name)
 	if !ok {
 		return nil, fmt.Errorf("%w: %q", schedulespec.ErrUnknown, name)
 	}
@@ -110,7 +110,7 @@ func (s *Service) timetableOf(sc *Schedule) (t timetable.Timetable, state timeta
 		}
 		t.Earlier = append(t.Earlier, c)
 	}
-	if e, ok := s.meta.Entry(metalog.ScheduleStateSpace, sc.ID); ok {
+	if e, ok := s.meta.Entry(spaces.ScheduleState, sc.ID); ok {
 		if state, err = timetable.DecodeState(e.Value); err != nil {
 			return t, state, fmt.Errorf("%w: the state of schedule %q: %v", meta.ErrCorrupt, sc.Name, err)
 		}

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/internal/base/wake"
-	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/schedule/schedulespec"
 	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
 )
@@ -104,8 +104,8 @@ func (s *Service) runScheduler(ctx context.Context, _ uint64) error {
 		inbox:    inbox{changed: map[string]bool{"": true}, finished: map[*slot]error{}, signal: make(chan struct{}, 1)},
 		slots:    map[string]*slot{}, retrying: map[*slot]time.Time{}, topics: map[string]*topicLine{},
 	}
-	s.meta.Watch(metalog.ScheduleSpace, func(name string) { sc.inbox.add(func() { sc.inbox.changed[name] = true }) })
-	defer s.meta.Watch(metalog.ScheduleSpace, nil)
+	s.meta.Watch(spaces.Schedules, func(name string) { sc.inbox.add(func() { sc.inbox.changed[name] = true }) })
+	defer s.meta.Watch(spaces.Schedules, nil)
 	group.Go(func() error { return sc.writer.run(ctx) })
 	sc.loop(ctx)
 	cancel()
@@ -147,12 +147,12 @@ func (sc *scheduler) loop(ctx context.Context) {
 
 // reloadAll also deletes the state of schedules that were deleted while no scheduler ran.
 func (sc *scheduler) reloadAll(ctx context.Context) {
-	states := sc.meta.Entries(metalog.ScheduleStateSpace) // first, so that each one's definition is older
+	states := sc.meta.Entries(spaces.ScheduleState) // first, so that each one's definition is older
 	for name := range sc.slots {
 		sc.reload(ctx, name)
 	}
 	used := map[string]bool{}
-	for _, e := range sc.meta.Entries(metalog.ScheduleSpace) {
+	for _, e := range sc.meta.Entries(spaces.Schedules) {
 		d, err := decode(e)
 		if err != nil {
 			states = nil // any of them may be its state

@@ -7,6 +7,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
 )
 
@@ -31,7 +32,7 @@ type stateChange struct {
 }
 
 func newStateWriter(log *metalog.Log) *stateWriter {
-	guard, _ := log.Entry(metalog.ScheduleStateSpace, timetable.GuardKey)
+	guard, _ := log.Entry(spaces.ScheduleState, timetable.GuardKey)
 	return &stateWriter{meta: log, guard: guard.Version, requests: make(chan stateChange)}
 }
 
@@ -82,11 +83,11 @@ func (w *stateWriter) collect(first stateChange) []stateChange {
 
 func (w *stateWriter) commit(ctx context.Context, batch []stateChange) (err error) {
 	cmd := &meta.SetEntries{
-		Space:   metalog.ScheduleStateSpace,
+		Space:   spaces.ScheduleState,
 		Changes: []meta.EntryChange{{Key: timetable.GuardKey, Value: []byte{1}}},
 		While: []meta.EntryAt{
-			{Space: metalog.ScheduleStateSpace, Key: timetable.GuardKey, Version: w.guard},
-			{Space: metalog.RestoreSpace, Key: metalog.RestoreKey}, // absent
+			{Space: spaces.ScheduleState, Key: timetable.GuardKey, Version: w.guard},
+			{Space: spaces.Restore, Key: spaces.RestoreKey}, // absent
 		},
 	}
 	for _, change := range batch {

@@ -7,7 +7,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/base/wireerr"
-	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/objects/objstore"
 	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
 )
@@ -26,7 +26,7 @@ func (s *Service) Store() (*objstore.Store, error) {
 // Retained implements topicrestore.Points.
 func (s *Service) Retained() (first int64, while meta.EntryAt) {
 	st := s.state()
-	return st.First, meta.EntryAt{Space: metalog.ObjectStoreSpace, Key: stateKey, Version: st.version}
+	return st.First, meta.EntryAt{Space: spaces.ObjectStore, Key: stateKey, Version: st.version}
 }
 
 // RestoreTopic starts the restore of a topic, which the controller then executes.

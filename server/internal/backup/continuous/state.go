@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
-	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
 )
@@ -36,7 +36,7 @@ type state struct {
 }
 
 func (s *Service) state() (st state) {
-	e, _ := s.meta.Entry(metalog.ObjectStoreSpace, stateKey)
+	e, _ := s.meta.Entry(spaces.ObjectStore, stateKey)
 	if json.Unmarshal(e.Value, &st) != nil {
 		st = state{} // bind rebuilds it from the store
 	}
@@ -93,7 +93,7 @@ func (s *Service) storeState(ctx context.Context, st state, ifUnchanged bool) er
 	if err != nil {
 		return err
 	}
-	cmd := &meta.SetEntry{Space: metalog.ObjectStoreSpace, Key: stateKey, Value: value, Check: ifUnchanged, IfVersion: st.version}
+	cmd := &meta.SetEntry{Space: spaces.ObjectStore, Key: stateKey, Value: value, Check: ifUnchanged, IfVersion: st.version}
 	return s.meta.ProposeAndAwait(ctx, "record the state of the backup", cmd)
 }
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/server/internal/domain"
-	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 )
 
@@ -35,9 +35,9 @@ func TestRedactMirrors(t *testing.T) {
 	}
 	value, _ := json.Marshal(stored)
 	m := BackupMetadata{Entries: []domain.Entry{
-		{Space: metalog.MirrorSpace, Key: "unreadable", Value: value[1:]},
-		{Space: metalog.MirrorSpace, Key: "old", Value: value},
-		{Space: metalog.MirrorSpace, Key: "old/orders", Value: []byte("state")},
+		{Space: spaces.Mirrors, Key: "unreadable", Value: value[1:]},
+		{Space: spaces.Mirrors, Key: "old", Value: value},
+		{Space: spaces.Mirrors, Key: "old/orders", Value: []byte("state")},
 	}}
 	if m.RedactMirrors(); len(m.Entries) != 2 || string(m.Entries[1].Value) != "state" {
 		t.Fatalf("%+v", m.Entries)
@@ -49,11 +49,11 @@ func TestRedactMirrors(t *testing.T) {
 
 func TestMalformedMirrorsAreNotRestored(t *testing.T) {
 	for _, e := range []domain.Entry{
-		{Space: metalog.MirrorSpace, Key: "old", Value: []byte(`{"id":"hidden"}`)},
-		{Space: metalog.MirrorSpace, Key: "/state", Value: []byte(`{"importing":1}`)},
-		{Space: metalog.MirrorSpace, Key: "old/orders", Value: []byte(`{"link":1}`)},
-		{Space: metalog.MirrorSpace, Key: "old/orders/0", Value: []byte(`{"lost":1}`)},
-		{Space: metalog.MirrorProgressSpace, Key: "link/0"},
+		{Space: spaces.Mirrors, Key: "old", Value: []byte(`{"id":"hidden"}`)},
+		{Space: spaces.Mirrors, Key: "/state", Value: []byte(`{"importing":1}`)},
+		{Space: spaces.Mirrors, Key: "old/orders", Value: []byte(`{"link":1}`)},
+		{Space: spaces.Mirrors, Key: "old/orders/0", Value: []byte(`{"lost":1}`)},
+		{Space: spaces.MirrorProgress, Key: "link/0"},
 	} {
 		if err := new(Restorer).checkRestoredMirrors(t.Context(), []domain.Entry{e}); !errors.Is(err, mirrorspec.ErrInvalid) || strings.Contains(err.Error(), "hidden") {
 			t.Errorf("%s: %v", e.Key, err)

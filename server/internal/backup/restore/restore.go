@@ -18,6 +18,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
@@ -142,7 +143,7 @@ func (rs *Restorer) markRestore(ctx context.Context, id string, m BackupMetadata
 		if more {
 			names = append(names, "…")
 		}
-		e, _ := img.Entry(metalog.RestoreSpace, metalog.RestoreKey)
+		e, _ := img.Entry(spaces.Restore, spaces.RestoreKey)
 		mark = string(e.Value)
 	})
 	switch {
@@ -156,7 +157,7 @@ func (rs *Restorer) markRestore(ctx context.Context, id string, m BackupMetadata
 		return false, fmt.Errorf("%w: it has topics (%s); restore into a new cluster",
 			domain.ErrNotEmpty, strings.Join(names, ", "))
 	}
-	cmd := &meta.SetEntry{Space: metalog.RestoreSpace, Key: metalog.RestoreKey, Value: []byte(id), Check: true, While: while}
+	cmd := &meta.SetEntry{Space: spaces.Restore, Key: spaces.RestoreKey, Value: []byte(id), Check: true, While: while}
 	_, err = rs.meta.Propose(ctx, cmd)
 	if errors.Is(err, meta.ErrConflict) {
 		return false, fmt.Errorf("%w: another restore has just started", domain.ErrNotEmpty)
@@ -287,7 +288,7 @@ func (rs *Restorer) awaitTopic(ctx context.Context, cmd *meta.RestoreTopic, inde
 
 // End ends the restore. Partitions without an EndPartition stay without a leader.
 func (rs *Restorer) End(ctx context.Context) error {
-	if _, err := rs.meta.Propose(ctx, &meta.SetEntry{Space: metalog.RestoreSpace, Key: metalog.RestoreKey, Delete: true}); err != nil {
+	if _, err := rs.meta.Propose(ctx, &meta.SetEntry{Space: spaces.Restore, Key: spaces.RestoreKey, Delete: true}); err != nil {
 		return fmt.Errorf("finish the restore: %w", err)
 	}
 	return nil

@@ -8,14 +8,14 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/domain"
-	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
 )
 
-func isScheduleDefinition(e domain.Entry) bool { return e.Space == metalog.ScheduleSpace }
+func isScheduleDefinition(e domain.Entry) bool { return e.Space == spaces.Schedules }
 
 func isScheduleState(e domain.Entry) bool {
-	return e.Space == metalog.ScheduleStateSpace && len(e.Key) == timetable.IDLength
+	return e.Space == spaces.ScheduleState && len(e.Key) == timetable.IDLength
 }
 
 // checkRestoredSchedules rejects schedules that a node could not decode.
@@ -53,8 +53,8 @@ func (rs *Restorer) restoreSchedules(ctx context.Context, m BackupMetadata) erro
 	states = append(states,
 		meta.EntryChange{Key: timetable.RestoredKey, Value: strconv.AppendInt(nil, rs.o.Now().UnixMilli(), 10)},
 		meta.EntryChange{Key: timetable.GuardKey, Value: []byte{1}})
-	if err := rs.meta.SetEntries(ctx, metalog.ScheduleStateSpace, states); err != nil {
+	if err := rs.meta.SetEntries(ctx, spaces.ScheduleState, states); err != nil {
 		return err
 	}
-	return rs.meta.SetEntries(ctx, metalog.ScheduleSpace, definitions)
+	return rs.meta.SetEntries(ctx, spaces.Schedules, definitions)
 }

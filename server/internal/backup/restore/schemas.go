@@ -7,7 +7,6 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/domain"
-	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
@@ -18,9 +17,9 @@ func (rs *Restorer) requireEmptyRegistry(m BackupMetadata) (while []meta.EntryAt
 		return nil, nil
 	}
 	rs.meta.View(func(img *meta.Image) {
-		state, _ := img.Entry(metalog.SchemaSpace, metalog.SchemaStateKey)
-		while = []meta.EntryAt{{Space: metalog.SchemaSpace, Key: metalog.SchemaStateKey, Version: state.Version}}
-		if _, resumed := img.Entry(metalog.RestoreSpace, metalog.RestoreKey); !resumed && len(img.Entries(metalog.SchemaSpace)) > 1 {
+		state, _ := img.Entry(spaces.Schemas, spaces.SchemaStateKey)
+		while = []meta.EntryAt{{Space: spaces.Schemas, Key: spaces.SchemaStateKey, Version: state.Version}}
+		if _, resumed := img.Entry(spaces.Restore, spaces.RestoreKey); !resumed && len(img.Entries(spaces.Schemas)) > 1 {
 			err = fmt.Errorf("%w: its schema registry has subjects; restore into a new cluster", domain.ErrNotEmpty)
 		}
 	})

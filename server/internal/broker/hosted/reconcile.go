@@ -9,7 +9,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
-	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
 // pendingChanges collects metadata changes until the reconciler takes them. It never blocks the raft loop.
@@ -55,8 +55,8 @@ func (h *Replicas) Applied(index uint64, events []meta.Event) {
 				t.nodes = true
 			}
 		case meta.EntryChanged:
-			t.waiting = t.waiting || e.Space == metalog.WaitingSpace
-			if e.Space != metalog.OriginSpace || e.Deleted {
+			t.waiting = t.waiting || e.Space == spaces.Waiting
+			if e.Space != spaces.Origins || e.Deleted {
 				continue
 			}
 			if id, ok := topicmeta.OriginTopic(e.Key); ok {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/domain"
-	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/storage/plog"
 )
@@ -31,7 +30,7 @@ type waitingPartition struct {
 
 // publishWaiting stores list as this node's entry, and reports whether the change was applied.
 func (h *Replicas) publishWaiting(list []waitingPartition) bool {
-	cmd := &meta.SetEntry{Space: metalog.WaitingSpace, Key: strconv.Itoa(int(h.o.Node)), Delete: len(list) == 0}
+	cmd := &meta.SetEntry{Space: spaces.Waiting, Key: strconv.Itoa(int(h.o.Node)), Delete: len(list) == 0}
 	if len(list) > 0 {
 		slices.SortFunc(list, func(x, y waitingPartition) int {
 			return cmp.Or(bytes.Compare(x.Topic, y.Topic), cmp.Compare(x.Partition, y.Partition))

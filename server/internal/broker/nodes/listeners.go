@@ -12,7 +12,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/domain"
-	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
 // listenersEntry is the value of a node's entry in ListenersSpace. It is valid only for the process that wrote
@@ -27,7 +27,7 @@ func listenersKey(id domain.NodeID) string { return strconv.Itoa(int(id)) }
 // publishListeners stores this node's listeners in the metadata. It runs before the
 // registration, so that the listeners of a live node are always known.
 func (ns *Set) publishListeners(ctx context.Context) error {
-	cmd := &meta.SetEntry{Space: metalog.ListenersSpace, Key: listenersKey(ns.o.Node)}
+	cmd := &meta.SetEntry{Space: spaces.Listeners, Key: listenersKey(ns.o.Node)}
 	if len(ns.o.Listeners.HTTP)+len(ns.o.Listeners.Kafka)+len(ns.o.Listeners.Bound) > 0 || ns.o.Listeners.TLS != domain.TLSUnknown {
 		value, err := json.Marshal(listenersEntry{hex.EncodeToString(ns.o.Incarnation[:]), ns.o.Listeners})
 		if err != nil {
@@ -46,7 +46,7 @@ func (ns *Set) publishListeners(ctx context.Context) error {
 
 // listenersOf returns the listeners that a node's current process has published.
 func listenersOf(img *meta.Image, n *meta.Broker) (l domain.Listeners) {
-	e, ok := img.Entry(metalog.ListenersSpace, listenersKey(n.ID))
+	e, ok := img.Entry(spaces.Listeners, listenersKey(n.ID))
 	var stored listenersEntry
 	if ok && json.Unmarshal(e.Value, &stored) == nil && stored.Incarnation == hex.EncodeToString(n.Incarnation[:]) {
 		l = stored.Listeners
@@ -122,7 +122,7 @@ func (a *addressCache) applied(events []meta.Event) {
 	for _, e := range events {
 		switch e := e.(type) {
 		case meta.EntryChanged:
-			if e.Space != metalog.ListenersSpace && e.Space != meta.RackSpace {
+			if e.Space != spaces.Listeners && e.Space != meta.RackSpace {
 				continue
 			}
 		case meta.BrokerChanged, meta.BrokerRemoved, meta.ImageReplaced:

@@ -16,7 +16,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/broker/spread"
 	"github.com/chroniklog/chronik/server/internal/domain"
-	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
 const (
@@ -155,7 +155,7 @@ func (sp *Spreader) finishSpread(ctx context.Context, r spreadRequest, skipped i
 	if _, err := sp.elections.ProposeInChunks(ctx, &meta.ElectLeaders{Partition: -1}); err != nil {
 		return err
 	}
-	cmd := &meta.SetEntry{Space: metalog.SpreadSpace, Key: spreadKey, Delete: true, Check: true, IfVersion: r.version}
+	cmd := &meta.SetEntry{Space: spaces.Spread, Key: spreadKey, Delete: true, Check: true, IfVersion: r.version}
 	err := sp.meta.ProposeAndAwait(ctx, "finish the spread", cmd)
 	if errors.Is(err, meta.ErrConflict) {
 		return nil
@@ -193,7 +193,7 @@ func hashMove(m *meta.ReassignPartition) uint64 {
 // ownMoves returns the moves in flight that the spread has started, oldest first.
 func ownMoves(img *meta.Image, r spreadRequest) (moves []*meta.ReassignPartition) {
 	var recorded spreadMoves
-	e, ok := img.Entry(metalog.SpreadSpace, spreadMovesKey)
+	e, ok := img.Entry(spaces.Spread, spreadMovesKey)
 	if !ok || json.Unmarshal(e.Value, &recorded) != nil || recorded.StartedMs != r.StartedMs {
 		return nil
 	}
@@ -229,5 +229,5 @@ func (sp *Spreader) recordMoves(ctx context.Context, r spreadRequest, next []*me
 	if err != nil {
 		return err
 	}
-	return sp.meta.ProposeAndAwait(ctx, "record the spread's moves", &meta.SetEntry{Space: metalog.SpreadSpace, Key: spreadMovesKey, Value: value})
+	return sp.meta.ProposeAndAwait(ctx, "record the spread's moves", &meta.SetEntry{Space: spaces.Spread, Key: spreadMovesKey, Value: value})
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
 // Racks waits until the racks of all live nodes are known; *nodes.Set implements it.
@@ -59,7 +60,7 @@ type spreadRequest struct {
 }
 
 func readSpreadRequest(img *meta.Image) (r spreadRequest) {
-	e, ok := img.Entry(metalog.SpreadSpace, spreadKey)
+	e, ok := img.Entry(spaces.Spread, spreadKey)
 	if !ok || json.Unmarshal(e.Value, &r) != nil {
 		return spreadRequest{}
 	}
@@ -145,7 +146,7 @@ func (sp *Spreader) Start(ctx context.Context, o domain.SpreadOptions) (domain.S
 	if err != nil {
 		return domain.SpreadPlan{}, fmt.Errorf("%s: %w", op, err)
 	}
-	if err := sp.meta.ProposeAndAwait(ctx, op, &meta.SetEntry{Space: metalog.SpreadSpace, Key: spreadKey, Value: value}); err != nil {
+	if err := sp.meta.ProposeAndAwait(ctx, op, &meta.SetEntry{Space: spaces.Spread, Key: spreadKey, Value: value}); err != nil {
 		return domain.SpreadPlan{}, err
 	}
 	return s.describePlan(), nil
@@ -163,7 +164,7 @@ func checkOptions(o domain.SpreadOptions) error {
 
 // Stop ends a running spread. The moves in flight continue.
 func (sp *Spreader) Stop(ctx context.Context) (domain.SpreadStatus, error) {
-	res, err := sp.meta.Propose(ctx, &meta.SetEntry{Space: metalog.SpreadSpace, Key: spreadKey, Delete: true})
+	res, err := sp.meta.Propose(ctx, &meta.SetEntry{Space: spaces.Spread, Key: spreadKey, Delete: true})
 	if err == nil {
 		err = metalog.Translate(sp.meta.Await(ctx, res.Index))
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/domain"
-	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -52,7 +52,7 @@ func (m *Store) FormerLayouts(t *meta.Topic) (former Layouts) {
 	if grown {
 		former.Counts = append(former.Counts, t.Born)
 	}
-	e, _ := m.meta.Entry(metalog.LayoutsSpace, hex.EncodeToString(t.ID[:]))
+	e, _ := m.meta.Entry(spaces.Layouts, hex.EncodeToString(t.ID[:]))
 	for word := range strings.SplitSeq(string(e.Value), ",") {
 		switch count, err := strconv.ParseInt(word, 10, 32); {
 		case err != nil && word != "":
@@ -66,7 +66,7 @@ func (m *Store) FormerLayouts(t *meta.Topic) (former Layouts) {
 
 // StoreLayout stores a topic's partition count or partitioner, before it changes.
 func (m *Store) StoreLayout(ctx context.Context, id domain.TopicID, word string) error {
-	cmd := &meta.SetEntry{Space: metalog.LayoutsSpace, Key: hex.EncodeToString(id[:]), Check: true}
+	cmd := &meta.SetEntry{Space: spaces.Layouts, Key: hex.EncodeToString(id[:]), Check: true}
 	var words []string
 	if e, ok := m.meta.Entry(cmd.Space, cmd.Key); ok {
 		words, cmd.IfVersion = strings.Split(string(e.Value), ","), e.Version
@@ -106,11 +106,11 @@ func (l Layouts) All(current partition.Layout) (list []partition.Layout) {
 
 // BackedUpLayouts returns a topic's value in LayoutsSpace from the entries of a backup, or nil.
 func BackedUpLayouts(id domain.TopicID, entries []domain.Entry) []byte {
-	return valueIn(entries, metalog.LayoutsSpace, hex.EncodeToString(id[:]))
+	return valueIn(entries, spaces.Layouts, hex.EncodeToString(id[:]))
 }
 
 // SetLayouts stores the result of BackedUpLayouts. nil deletes it.
 func (m *Store) SetLayouts(ctx context.Context, id domain.TopicID, value []byte) error {
-	_, err := m.meta.Propose(ctx, &meta.SetEntry{Space: metalog.LayoutsSpace, Key: hex.EncodeToString(id[:]), Value: value, Delete: value == nil})
+	_, err := m.meta.Propose(ctx, &meta.SetEntry{Space: spaces.Layouts, Key: hex.EncodeToString(id[:]), Value: value, Delete: value == nil})
 	return err
 }

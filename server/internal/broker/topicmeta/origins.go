@@ -13,7 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
-	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
 // originRetry is the pause after origins could not be recorded.
@@ -40,7 +40,7 @@ func (m *Store) origin(id domain.TopicID, name string) (origin format.Origin) {
 
 // originIn returns the origin stored under key. A Current origin from another cluster counts as Unknown.
 func originIn(img *meta.Image, key string) format.Origin {
-	e, _ := img.Entry(metalog.OriginSpace, key)
+	e, _ := img.Entry(spaces.Origins, key)
 	for _, origin := range []format.Origin{format.Legacy, format.Current} {
 		if bytes.Equal(e.Value, encodeOrigin(img, origin)) {
 			return origin
@@ -73,7 +73,7 @@ func OriginsForBackup(img *meta.Image, id domain.TopicID, configs map[string]str
 		if origin == format.Current {
 			origin = format.BackedUp
 		}
-		e, _ := img.Entry(metalog.OriginSpace, key)
+		e, _ := img.Entry(spaces.Origins, key)
 		e.Value = encodeOrigin(img, origin)
 		entries = append(entries, e)
 	}
@@ -84,7 +84,7 @@ func OriginsForBackup(img *meta.Image, id domain.TopicID, configs map[string]str
 func BackedUpConfigs(id domain.TopicID, stored map[string]string, entries []domain.Entry) map[string]string {
 	configs := maps.Clone(stored)
 	for _, name := range format.AmbiguousNames() {
-		switch origin := valueIn(entries, metalog.OriginSpace, originKey(id, name)); {
+		switch origin := valueIn(entries, spaces.Origins, originKey(id, name)); {
 		case !format.Ambiguous(name, stored[name]) || format.IsBackedUp(origin):
 		case bytes.Equal(origin, []byte{byte(format.Legacy)}):
 			configs[name] = format.Effective(name, stored[name], format.Legacy)
@@ -98,7 +98,7 @@ func BackedUpConfigs(id domain.TopicID, stored map[string]string, entries []doma
 // setOrigin stores the origin of a config value. It never replaces Current with Legacy.
 func (m *Store) setOrigin(ctx context.Context, id domain.TopicID, name string, origin format.Origin) error {
 	err := m.meta.ProposeAndAwait(ctx, "record the origin of "+name, &meta.SetEntry{
-		Space: metalog.OriginSpace, Key: originKey(id, name), Value: m.OriginValue(origin), Check: origin != format.Current,
+		Space: spaces.Origins, Key: originKey(id, name), Value: m.OriginValue(origin), Check: origin != format.Current,
 	})
 	if errors.Is(err, meta.ErrConflict) {
 		return nil
@@ -150,7 +150,7 @@ func (m *Store) ForgetOrigins(ctx context.Context, id domain.TopicID, topic stri
 		if m.origin(id, name) == format.Unknown {
 			continue
 		}
-		if _, err := m.meta.Propose(ctx, &meta.SetEntry{Space: metalog.OriginSpace, Key: originKey(id, name), Delete: true}); err != nil {
+		if _, err := m.meta.Propose(ctx, &meta.SetEntry{Space: spaces.Origins, Key: originKey(id, name), Delete: true}); err != nil {
 			m.o.Logger.Warn("config origins of a deleted topic are left in the metadata", "topic", topic, "error", err)
 			return
 		}
@@ -162,7 +162,7 @@ func (m *Store) ForgetOrigins(ctx context.Context, id domain.TopicID, topic stri
 func (m *Store) ForgetOrphanedOrigins(ctx context.Context) error {
 	var orphans []string
 	m.meta.View(func(img *meta.Image) {
-		for _, e := range img.Entries(metalog.OriginSpace) {
+		for _, e := range img.Entries(spaces.Origins) {
 			id, _ := OriginTopic(e.Key)
 			if _, exists := img.TopicByID(id); !exists {
 				orphans = append(orphans, e.Key)
@@ -170,7 +170,7 @@ func (m *Store) ForgetOrphanedOrigins(ctx context.Context) error {
 		}
 	})
 	for _, key := range orphans {
-		if _, err := m.meta.Propose(ctx, &meta.SetEntry{Space: metalog.OriginSpace, Key: key, Delete: true}); err != nil {
+		if _, err := m.meta.Propose(ctx, &meta.SetEntry{Space: spaces.Origins, Key: key, Delete: true}); err != nil {
 			return err
 		}
 	}

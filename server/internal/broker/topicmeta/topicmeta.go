@@ -9,6 +9,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
 // Store reads and writes the metadata entries about the past of topics.
@@ -25,7 +26,7 @@ func New(o *domain.Options, log *metalog.Log) *Store {
 
 // WasCompacted reports whether a topic's cleanup.policy has ever changed to or from compact.
 func (m *Store) WasCompacted(id domain.TopicID) bool {
-	_, found := m.meta.Entry(metalog.CompactedSpace, hex.EncodeToString(id[:]))
+	_, found := m.meta.Entry(spaces.Compacted, hex.EncodeToString(id[:]))
 	return found
 }
 
@@ -35,7 +36,7 @@ func (m *Store) MarkCompacted(ctx context.Context, id domain.TopicID) error {
 	if m.WasCompacted(id) {
 		return nil
 	}
-	_, err := m.meta.Propose(ctx, &meta.SetEntry{Space: metalog.CompactedSpace, Key: hex.EncodeToString(id[:]), Value: []byte{1}})
+	_, err := m.meta.Propose(ctx, &meta.SetEntry{Space: spaces.Compacted, Key: hex.EncodeToString(id[:]), Value: []byte{1}})
 	return err
 }
 
@@ -44,7 +45,7 @@ func (m *Store) UnmarkCompacted(ctx context.Context, t domain.Topic) {
 	if !m.WasCompacted(t.ID) {
 		return
 	}
-	if _, err := m.meta.Propose(ctx, &meta.SetEntry{Space: metalog.CompactedSpace, Key: hex.EncodeToString(t.ID[:]), Delete: true}); err != nil {
+	if _, err := m.meta.Propose(ctx, &meta.SetEntry{Space: spaces.Compacted, Key: hex.EncodeToString(t.ID[:]), Delete: true}); err != nil {
 		m.o.Logger.Warn("compaction mark of a deleted topic is left in the metadata", "topic", t.Name, "error", err)
 	}
 }

@@ -49,7 +49,7 @@ func (q *Queues) notify(name string) {
 
 // Get returns the entry of a queue from this node's metadata.
 func (q *Queues) Get(name string) (e domain.Entry, ok bool) {
-	return q.meta.Entry(metalog.QueueSpace, name)
+	return q.meta.Entry(spaces.Queues, name)
 }
 
 // List returns all entries from this node's metadata.
@@ -98,7 +98,7 @@ func (q *Queues) Guard(ctx context.Context) (guard uint64, err error) {
 	if err := q.meta.RequireFormat(ctx, spaces.Of(spaces.QueueGuard).Format, domain.ErrUnavailable); err != nil {
 		return 0, err
 	}
-	res, err := q.meta.Propose(outcome.Ignore(ctx), &meta.SetEntry{Space: metalog.QueueGuardSpace, Key: metalog.QueueGuardSpace})
+	res, err := q.meta.Propose(outcome.Ignore(ctx), &meta.SetEntry{Space: spaces.QueueGuard, Key: spaces.QueueGuard})
 	if err == nil {
 		err = q.meta.AwaitIndex(ctx, res.Index)
 	}
@@ -112,9 +112,9 @@ func (q *Queues) Guard(ctx context.Context) (guard uint64, err error) {
 // index once this node has applied it. It fails with meta.ErrConflict unless the entry has the
 // given version (0: absent), and with meta.ErrOvertaken if guard is neither 0 nor the latest.
 func (q *Queues) Set(ctx context.Context, name string, value []byte, version, guard uint64) (index uint64, err error) {
-	cmd := &meta.SetEntry{Space: metalog.QueueSpace, Key: name, Value: value, Delete: value == nil, Check: true, IfVersion: version}
+	cmd := &meta.SetEntry{Space: spaces.Queues, Key: name, Value: value, Delete: value == nil, Check: true, IfVersion: version}
 	if guard != 0 {
-		cmd.While = []meta.EntryAt{{Space: metalog.QueueGuardSpace, Key: metalog.QueueGuardSpace, Version: guard}}
+		cmd.While = []meta.EntryAt{{Space: spaces.QueueGuard, Key: spaces.QueueGuard, Version: guard}}
 	}
 	return q.meta.Commit(ctx, cmd)
 }

@@ -38,11 +38,11 @@ func (s *Schemas) applied(events []meta.Event) {
 	for _, event := range events {
 		switch e := event.(type) {
 		case meta.EntriesChanged:
-			if e.Space == metalog.SchemaSpace {
+			if e.Space == spaces.Schemas {
 				s.record(e)
 			}
 		case meta.EntryChanged:
-			if e.Space == metalog.SchemaSpace { // a node of an older release restores a backup
+			if e.Space == spaces.Schemas { // a node of an older release restores a backup
 				s.invalidate()
 			}
 		case meta.ImageReplaced:
@@ -59,7 +59,7 @@ func (s *Schemas) record(e meta.EntriesChanged) {
 	}
 	if s.changed != nil && e.Version > s.listed {
 		for _, c := range e.Changes {
-			s.changed[c.Key] = domain.Entry{Space: metalog.SchemaSpace, Key: c.Key, Value: c.Value, Version: e.Version}
+			s.changed[c.Key] = domain.Entry{Space: spaces.Schemas, Key: c.Key, Value: c.Value, Version: e.Version}
 		}
 	}
 	s.revision.Add(1)
@@ -112,8 +112,8 @@ func (s *Schemas) Commit(ctx context.Context, version uint64, changes []meta.Ent
 	if s.meta.RestoreInProgress() {
 		return fmt.Errorf("%w: a backup is being restored; retry when the restore has finished", domain.ErrUnavailable)
 	}
-	index, err := s.meta.Commit(ctx, &meta.SetEntries{Space: metalog.SchemaSpace, Changes: changes, While: []meta.EntryAt{
-		{Space: metalog.SchemaSpace, Key: metalog.SchemaStateKey, Version: version}, {Space: metalog.RestoreSpace, Key: metalog.RestoreKey},
+	index, err := s.meta.Commit(ctx, &meta.SetEntries{Space: spaces.Schemas, Changes: changes, While: []meta.EntryAt{
+		{Space: spaces.Schemas, Key: spaces.SchemaStateKey, Version: version}, {Space: spaces.Restore, Key: spaces.RestoreKey},
 	}})
 	if err != nil {
 		return err

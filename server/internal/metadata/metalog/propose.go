@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/base/outcome"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
 // Propose sends a command to the metadata log and waits until it is applied, on this node or on the controller. Its
@@ -25,7 +26,7 @@ func (l *Log) Propose(ctx context.Context, cmd meta.Command) (meta.Result, error
 	case *meta.CreateTopic:
 		bookkeeping = cmd.Internal
 	case *meta.SetEntry:
-		bookkeeping = cmd.Space == OriginSpace || cmd.Space == LayoutsSpace || cmd.Space == BarrierSpace || cmd.Space == CompactedSpace
+		bookkeeping = cmd.Space == spaces.Origins || cmd.Space == spaces.Layouts || cmd.Space == spaces.Barrier || cmd.Space == spaces.Compacted
 	}
 	if bookkeeping {
 		ctx = outcome.Ignore(ctx)

@@ -7,29 +7,6 @@ import (
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
-// Aliases of the names in package spaces.
-const (
-	QueueSpace          = spaces.Queues
-	QueueGuardSpace     = spaces.QueueGuard
-	SchemaSpace         = spaces.Schemas
-	SchemaStateKey      = spaces.SchemaStateKey
-	ListenersSpace      = spaces.Listeners
-	CompactedSpace      = spaces.Compacted
-	LayoutsSpace        = spaces.Layouts
-	OriginSpace         = spaces.Origins
-	WaitingSpace        = spaces.Waiting
-	SpreadSpace         = spaces.Spread
-	ObjectStoreSpace    = spaces.ObjectStore
-	MirrorSpace         = spaces.Mirrors
-	MirrorProgressSpace = spaces.MirrorProgress
-	ScheduleSpace       = spaces.Schedules
-	ScheduleStateSpace  = spaces.ScheduleState
-	RequestSpace        = spaces.Requests
-	BarrierSpace        = spaces.Barrier
-	RestoreSpace        = spaces.Restore
-	RestoreKey          = spaces.RestoreKey
-)
-
 // DeleteOrphanedRanges deletes the remote ranges of deleted topics. A restore brings topic ids back, so it calls
 // this first. A command that another caller has prepared before then fails, because its first entry has changed.
 func (l *Log) DeleteOrphanedRanges(ctx context.Context) error {
@@ -59,7 +36,7 @@ func (l *Log) DeleteOrphanedRanges(ctx context.Context) error {
 
 // RestoreInProgress reports whether this node knows of a restore in progress.
 func (l *Log) RestoreInProgress() (yes bool) {
-	l.View(func(img *meta.Image) { _, yes = img.Entry(RestoreSpace, RestoreKey) })
+	l.View(func(img *meta.Image) { _, yes = img.Entry(spaces.Restore, spaces.RestoreKey) })
 	return yes
 }
 

@@ -1,7 +1,7 @@
 // Package requestlog remembers administrative requests in the cluster's metadata, so that each runs at
 // most once, whichever node gets its retry.
 //
-// A request has one entry in metalog.RequestSpace, which is created before it runs. The value is the time
+// A request has one entry in spaces.Requests, which is created before it runs. The value is the time
 // of that, as 8 bytes of big-endian Unix milliseconds, followed by the result once there is one.
 package requestlog
 
@@ -56,7 +56,7 @@ func New(metadata *metalog.Log, now func() time.Time, logger *slog.Logger) *Log 
 
 // Has reports whether this node knows of a request with this id.
 func (l *Log) Has(id string) bool {
-	e, _ := l.metadata.Entry(metalog.RequestSpace, id)
+	e, _ := l.metadata.Entry(spaces.Requests, id)
 	return !expired(e, l.now())
 }
 
@@ -93,8 +93,8 @@ func (l *Log) begin(ctx context.Context, id string, version uint64, now time.Tim
 	entries := slices.DeleteFunc(l.metadata.Entries(spaces.Requests), func(e meta.Entry) bool { return e.Key == id })
 	value := binary.BigEndian.AppendUint64(nil, uint64(now.UnixMilli()))
 	res, err := l.metadata.Propose(ctx, &meta.SetEntries{
-		Space: metalog.RequestSpace, Changes: append(l.evictions(entries, now), meta.EntryChange{Key: id, Value: value}),
-		While: []meta.EntryAt{{Space: metalog.RequestSpace, Key: id, Version: version}},
+		Space: spaces.Requests, Changes: append(l.evictions(entries, now), meta.EntryChange{Key: id, Value: value}),
+		While: []meta.EntryAt{{Space: spaces.Requests, Key: id, Version: version}},
 	})
 	return meta.Entry{Key: id, Value: value, Version: uint64(res.Value)}, err
 }
@@ -108,8 +108,8 @@ func (l *Log) finish(ctx context.Context, e meta.Entry, result []byte) {
 		change.Value = slices.Concat(e.Value, result)
 	}
 	_, _ = l.metadata.Propose(ctx, &meta.SetEntries{
-		Space: metalog.RequestSpace, Changes: []meta.EntryChange{change},
-		While: []meta.EntryAt{{Space: metalog.RequestSpace, Key: e.Key, Version: e.Version}},
+		Space: spaces.Requests, Changes: []meta.EntryChange{change},
+		While: []meta.EntryAt{{Space: spaces.Requests, Key: e.Key, Version: e.Version}},
 	})
 }
 

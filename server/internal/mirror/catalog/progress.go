@@ -11,7 +11,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/chroniklog/chronik/raft/meta"
-	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/mirror/convert"
 )
@@ -64,7 +63,7 @@ func (p *Progress) EpochsBelow(end int64) []convert.Epoch {
 
 // Progress returns a partition's progress as this node knows it.
 func (s *Store) Progress(key ProgressKey) (p Progress, found bool) {
-	e, found := s.meta.Entry(metalog.MirrorProgressSpace, key.String())
+	e, found := s.meta.Entry(spaces.MirrorProgress, key.String())
 	if found {
 		p = mustDecode[Progress](e)
 	}
@@ -82,7 +81,7 @@ func (s *Store) SaveProgress(ctx context.Context, progress map[ProgressKey]Progr
 
 // SourceEnd returns the stored end of a partition's source. Its offset is -1 if there is none.
 func (s *Store) SourceEnd(key ProgressKey) SourceEnd {
-	if e, found := s.meta.Entry(metalog.MirrorProgressSpace, key.String()+sourceEndSuffix); found {
+	if e, found := s.meta.Entry(spaces.MirrorProgress, key.String()+sourceEndSuffix); found {
 		return mustDecode[SourceEnd](e)
 	}
 	return SourceEnd{Offset: -1}
@@ -108,8 +107,8 @@ func (s *Store) changeProgress(ctx context.Context, changes []meta.EntryChange) 
 func (s *Store) SweepProgress(ctx context.Context) error {
 	var entries []meta.Entry
 	s.meta.View(func(img *meta.Image) {
-		if _, restoring := img.Entry(metalog.RestoreSpace, metalog.RestoreKey); !restoring {
-			entries = img.Entries(metalog.MirrorProgressSpace)
+		if _, restoring := img.Entry(spaces.Restore, spaces.RestoreKey); !restoring {
+			entries = img.Entries(spaces.MirrorProgress)
 		}
 	})
 	links := map[string]bool{}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 )
 
@@ -46,12 +47,12 @@ func (s *Store) Load() *Catalog {
 	var version uint64
 	var entries []meta.Entry
 	s.meta.View(func(img *meta.Image) {
-		if _, restoring := img.Entry(metalog.RestoreSpace, metalog.RestoreKey); restoring {
+		if _, restoring := img.Entry(spaces.Restore, spaces.RestoreKey); restoring {
 			return
 		}
-		state, _ := img.Entry(metalog.MirrorSpace, stateKey)
+		state, _ := img.Entry(spaces.Mirrors, stateKey)
 		if version = state.Version; version != s.current.Version {
-			entries = img.Entries(metalog.MirrorSpace)
+			entries = img.Entries(spaces.Mirrors)
 		}
 	})
 	if version != s.current.Version {
@@ -94,9 +95,9 @@ func decode[T any](cache map[string]decoded, e meta.Entry) T {
 func Readable(space, key string, value []byte) bool {
 	var into any
 	switch slashes := strings.Count(key, "/"); {
-	case space == metalog.MirrorProgressSpace && strings.HasSuffix(key, sourceEndSuffix):
+	case space == spaces.MirrorProgress && strings.HasSuffix(key, sourceEndSuffix):
 		into = new(SourceEnd)
-	case space == metalog.MirrorProgressSpace:
+	case space == spaces.MirrorProgress:
 		into = new(Progress)
 	case key == stateKey:
 		into = new(State)
@@ -146,8 +147,8 @@ func (s *Store) commit(ctx context.Context, version uint64, state State, changes
 		var part []meta.EntryChange
 		part, changes = metalog.SplitCommand(changes)
 		version, err = s.meta.Commit(ctx, &meta.SetEntries{
-			Space: metalog.MirrorSpace, Changes: append(part, entry(stateKey, state)),
-			While: []meta.EntryAt{{Space: metalog.MirrorSpace, Key: stateKey, Version: version}},
+			Space: spaces.Mirrors, Changes: append(part, entry(stateKey, state)),
+			While: []meta.EntryAt{{Space: spaces.Mirrors, Key: stateKey, Version: version}},
 		})
 	}
 	return err
