@@ -8299,6 +8299,9 @@ components:
             When the responding node lost contact with the last controller. The information about other nodes and
             partitions dates from that time and may be stale. Absent while there is a controller.
         version: {type: string, description: The version of the responding node.}
+        max_format_version:
+          type: integer
+          description: The newest version of stored formats that this node supports. Absent before 0.5.0.
         trace_url:
           type: string
           description: >-

@@ -6,6 +6,7 @@ import (
 
 	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 )
@@ -146,7 +147,7 @@ func (s *Server) DescribeCluster(
 	}
 	out := gen.DescribeCluster200JSONResponse{
 		ClusterId: info.ClusterID, NodeId: info.NodeID, Controller: info.Controller,
-		AsOf: optionalTime(info.AsOf), Version: &s.version, TraceUrl: s.traceURL,
+		AsOf: optionalTime(info.AsOf), Version: &s.version, TraceUrl: s.traceURL, MaxFormatVersion: new(int(meta.CommandVersion())),
 		Nodes: nodes, Topics: new(int32(info.Topics)), Partitions: new(int32(info.Partitions)),
 		OfflinePartitions:         int32(info.OfflinePartitions),
 		UnderReplicatedPartitions: int32(info.UnderReplicatedPartitions),

@@ -1762,6 +1762,9 @@ type Cluster struct {
 	// Limits This node's limits. A topic's `max.message.bytes` may be lower.
 	Limits Limits `json:"limits"`
 
+	// MaxFormatVersion The newest version of stored formats that this node supports. Absent before 0.5.0.
+	MaxFormatVersion *int `json:"max_format_version,omitempty"`
+
 	// NodeId The ID of the responding node.
 	NodeId            int32  `json:"node_id"`
 	Nodes             []Node `json:"nodes"`

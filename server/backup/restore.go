@@ -15,6 +15,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
@@ -55,7 +56,8 @@ func Restore(ctx context.Context, c *client.Client, dir string, o Options) (*Man
 	}
 	r.meter = newMeter(&r.o, len(m.withoutInternal().Logs))
 	for _, step := range []func(context.Context) error{
-		r.fits, r.checkRelease, r.checkSupport, r.decryptSecrets,
+		r.fits, r.checkSupport, r.decryptSecrets,
+		r.checkSupport, // again, because secrets such as custom headers need a format too
 		r.begin, r.confirmSameStore, r.topics, r.logs, r.inSync, r.trims, r.groups, r.warn, r.reportAttached,
 	} {
 		if err := step(ctx); err != nil {
@@ -84,59 +86,49 @@ func (r *restoring) fits(ctx context.Context) error {
 	return nil
 }
 
-// checkRelease rejects a node of 0.1.0 if the backup has cluster-wide configs. That
-// release would store but ignore them, and so delete records that they retain. Later
-// releases check their cluster themselves.
-func (r *restoring) checkRelease(ctx context.Context) error {
-	if len(r.m.Cluster.Configs) == 0 {
-		return nil
-	}
-	return r.requireRoute(ctx, client.Path("cluster", "backup", "known"), // only 0.1.0 lacks it
-		"the backup has cluster-wide configs %v, which the node's release ignores", slices.Sorted(maps.Keys(r.m.Cluster.Configs)))
-}
-
-// requireRoute returns ErrNewer with the reason if the node's release lacks a route.
-func (r *restoring) requireRoute(ctx context.Context, path, reason string, args ...any) error {
-	err := again(ctx, func() error { return r.c.Call(ctx, http.MethodGet, path, nil, &struct{}{}) })
-	if code(err) == "not_found" {
-		return fmt.Errorf("%w: %s: upgrade every node first", ErrNewer, fmt.Sprintf(reason, args...))
-	}
-	return err
-}
-
-// checkSupport rejects a node of a release without queues, mirrors or schedules, which would store their
-// definitions but not use them. Later releases check their cluster themselves.
+// checkSupport rejects a node whose release would store a part of the backup but ignore it.
+// A node that supports a format checks the rest of its cluster itself.
 func (r *restoring) checkSupport(ctx context.Context) error {
-	for _, kind := range []struct {
-		noun, path string
-		count      int
-	}{
-		{"queue", client.Path("queues") + "?limit=1", r.m.Queues()},
-		{"mirror", client.Path("mirrors"), r.m.Mirrors()},
-		{"schedule", client.Path("schedules") + "?limit=1", r.m.Schedules()},
-	} {
-		if kind.count == 0 {
-			continue
-		}
-		err := r.requireRoute(ctx, kind.path, "the backup has %d %s(s), which the node's release does not support", kind.count, kind.noun)
-		if err != nil {
+	entries := make([]spaces.Entry, len(r.m.Cluster.Entries))
+	for i, e := range r.m.Cluster.Entries {
+		entries[i] = spaces.Entry{Space: e.Space, Key: e.Key, Value: e.Value}
+	}
+	needs := spaces.Needs(entries)
+	if names := slices.Sorted(maps.Keys(r.m.Cluster.Configs)); len(names) > 0 {
+		needs = append(needs, spaces.Need{Format: format.NodeDefaults, Contents: fmt.Sprintf("cluster-wide configs %v", names)})
+	}
+	for _, need := range needs {
+		var supported bool
+		if err := again(ctx, func() (err error) { supported, err = r.supports(ctx, need.Format); return err }); err != nil {
 			return err
+		}
+		if !supported {
+			return fmt.Errorf("%w: the backup has %s, which the node's release does not support: upgrade every node first", ErrNewer, need.Contents)
 		}
 	}
 	return nil
 }
 
-// checkQueueControls rejects a node of 0.3.0 if a queue has settings that it would ignore. The entries
-// must have their secrets, which include the custom headers.
-func (r *restoring) checkQueueControls(ctx context.Context, entries []client.EntryBackup) error {
-	i := slices.IndexFunc(entries, func(e client.EntryBackup) bool {
-		return e.Space == spaces.Queues && spaces.HasDeliveryControls(e.Key, e.Value)
-	})
-	if i < 0 {
-		return nil
+// supports reports whether the node's release has a format. Releases before 0.5.0 do not report
+// their version, so each is recognized by a route that it added.
+func (r *restoring) supports(ctx context.Context, f format.Feature) (bool, error) {
+	var route string
+	switch {
+	case f <= format.KafkaConfigs: // 0.2.0
+		route = client.Path("cluster", "backup", "known")
+	case f <= format.Queues: // 0.3.0
+		route = client.Path("queues") + "?limit=1"
+	case f <= format.Schedules: // 0.4.0
+		route = client.Path("schedules") + "?limit=1"
+	default:
+		cluster, err := r.c.Cluster(ctx)
+		return cluster.MaxFormatVersion >= int(f), err
 	}
-	return r.requireRoute(ctx, client.Path("schedules")+"?limit=1", // schedules came with the same release
-		"queue %q has a filter, a rate limit or custom headers, which the node's release ignores", entries[i].Key)
+	err := r.c.Call(ctx, http.MethodGet, route, nil, &struct{}{})
+	if code(err) == "not_found" {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 func (r *restoring) replication(t *client.TopicBackup) int16 {
@@ -184,9 +176,6 @@ func (r *restoring) begin(ctx context.Context) error {
 	cluster.NextProducer += producerGap
 	var err error
 	if cluster.Entries, err = r.entriesToRestore(ctx); err != nil {
-		return err
-	}
-	if err := r.checkQueueControls(ctx, cluster.Entries); err != nil {
 		return err
 	}
 	return again(ctx, func() error {

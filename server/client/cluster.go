@@ -30,6 +30,9 @@ type Cluster struct {
 	// QuorumNeedsOneRack is set if one of Racks holds the quorum, and some node is outside it.
 	QuorumNeedsOneRack bool `json:"quorum_needs_one_rack"`
 
+	// MaxFormatVersion is the newest version of stored formats that the node supports. It is 0 before 0.5.0.
+	MaxFormatVersion int `json:"max_format_version,omitempty"`
+
 	Raft Raft `json:"raft"`
 }
 

@@ -73,3 +73,18 @@ func TestFormatsThatARestoreNeeds(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreChecksTheFormatOfEverySpace(t *testing.T) {
+	// Released restores accept accounts without this check. The schedules' state remains after the last one is deleted.
+	unchecked := []string{auth.UserSpace, auth.TokenSpace, auth.ACLSpace, auth.QuotaSpace, auth.LogoutSpace, spaces.ScheduleState}
+	for _, s := range spaces.All() {
+		if (s.BackedUp() && s.Format != 0 && s.Contents == "") != slices.Contains(unchecked, s.Name) {
+			t.Errorf("%s: a backed-up space with a Format must either have Contents or be listed as unchecked", s.Name)
+		}
+		for _, n := range s.Additions {
+			if n.Contents == "" {
+				t.Errorf("%s: the addition with format %d needs Contents", s.Name, n.Format)
+			}
+		}
+	}
+}

@@ -96,7 +96,7 @@ var table = []Space{
 		Name: Queues, Format: format.Queues, Contents: "queues", Restore: Overwrite, // after queue.PrepareRestore
 		Additions: []Need{
 			{format.WebhookContentType, "queues with push.content_type", hasContentType},
-			{format.DeliveryControls, "queues with a filter, a rate limit or custom headers", HasDeliveryControls},
+			{format.DeliveryControls, "queues with a filter, a rate limit or custom headers", hasDeliveryControls},
 		},
 		Secrets: &Secrets{
 			Noun: "queue", Kind: "webhook secrets", Destination: queueDestination, Path: []string{"settings", "push"},
@@ -157,11 +157,14 @@ func IsDefinition(space, key string) bool {
 	return defines == nil || defines(key)
 }
 
+// Entry lets clients of the HTTP API call Needs.
+type Entry = meta.Entry
+
 // Needs returns the formats that a restore of entries must check.
-func Needs(entries []meta.Entry) (needs []Need) {
+func Needs(entries []Entry) (needs []Need) {
 	for _, s := range table {
 		for _, n := range append([]Need{{Format: s.Format, Contents: s.Contents}}, s.Additions...) {
-			uses := func(e meta.Entry) bool { return e.Space == s.Name && (n.usedBy == nil || n.usedBy(e.Key, e.Value)) }
+			uses := func(e Entry) bool { return e.Space == s.Name && (n.usedBy == nil || n.usedBy(e.Key, e.Value)) }
 			if n.Contents != "" && slices.ContainsFunc(entries, uses) {
 				needs = append(needs, n)
 			}

@@ -25,8 +25,8 @@ func settingsOf[T any](value []byte) T {
 	return definition.Settings
 }
 
-// HasDeliveryControls reports whether a queue has a filter, a rate limit or custom headers.
-func HasDeliveryControls(_ string, value []byte) bool {
+// hasDeliveryControls reports whether a queue has a filter, a rate limit or custom headers.
+func hasDeliveryControls(_ string, value []byte) bool {
 	s := settingsOf[queueSettings](value)
 	return s.Where != "" || s.RateLimit != nil || s.Push.Headers != nil
 }
