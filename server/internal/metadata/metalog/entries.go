@@ -16,9 +16,9 @@ const (
 	ConflictTimeout = 30 * time.Second
 	// maxConflictPause limits the random pause that keeps nodes from invalidating each other's attempts in turn.
 	maxConflictPause = 100 * time.Millisecond
-	// These limits leave room below meta.MaxCommand and meta.MaxEntryChanges for the encoding and a guard entry.
-	commandBytes   = 512 << 10
-	commandEntries = 4000
+	// commandBytes fits a transaction of the smallest metadata store, which is 300 KB. It counts
+	// EntryOverhead, so it also keeps a command below meta.MaxEntryChanges.
+	commandBytes = 200 << 10
 )
 
 // RetryConflicts calls attempt again while it fails with meta.ErrConflict or meta.ErrOvertaken, for up to
@@ -49,8 +49,8 @@ func (l *Log) Update(ctx context.Context, attempt func() error) error {
 // the limit gets its own command. Appending to first does not overwrite rest.
 func SplitCommand(changes []meta.EntryChange) (first, rest []meta.EntryChange) {
 	n := 0
-	for size := 0; n < min(len(changes), commandEntries); n++ {
-		size += len(changes[n].Key) + len(changes[n].Value)
+	for size := 0; n < len(changes); n++ {
+		size += len(changes[n].Key) + len(changes[n].Value) + EntryOverhead
 		if n > 0 && size > commandBytes {
 			break
 		}

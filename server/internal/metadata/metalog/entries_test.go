@@ -163,11 +163,10 @@ func TestSetEntriesSplitsCommands(t *testing.T) {
 		want  []int // the entries of each command
 	}{
 		{"nothing", nil, nil},
-		{"at the size limit", []int{commandBytes - 10, 10}, []int{2}},
-		{"above the size limit", []int{commandBytes - 10, 11, 10}, []int{1, 2}},
+		{"at the size limit", []int{commandBytes - 2*EntryOverhead - 10, 10}, []int{2}},
+		{"above the size limit", []int{commandBytes - 2*EntryOverhead - 10, 11, 10}, []int{1, 2}},
 		{"one large entry", []int{10, commandBytes + 1, 10}, []int{1, 1, 1}},
-		{"above the entry limit", slices.Repeat([]int{10}, commandEntries+1), []int{commandEntries, 1}},
-		{"at both limits", slices.Repeat([]int{commandBytes / commandEntries}, commandEntries), []int{commandEntries}},
+		{"many small entries", slices.Repeat([]int{32}, 2000), []int{1280, 720}},
 	} {
 		l, m := openInMemory()
 		err := l.SetEntries(t.Context(), spaces.Schemas, changesOf(tc.sizes...))
