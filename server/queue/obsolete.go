@@ -46,6 +46,3 @@ func (c *Catalog) withoutLive(keys []statelog.Key) []statelog.Key {
 		return subscribed && k.Generation >= origin.Generation
 	})
 }
-
-// SweepStates deletes obsolete state now, which otherwise happens once a minute.
-func (s *Service) SweepStates(ctx context.Context) error { return s.states.Sweep(ctx) }
