@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 )
 
 const (
@@ -278,7 +280,7 @@ func (x *loop) rescue() {
 // loop. It first blocks briefly on the oldest request only, because one fsync usually completes all of them.
 func (x *loop) await() {
 	x.polled = false
-	if first := x.waiting[0].done; !isClosed(first) {
+	if first := x.waiting[0].done; !wake.Closed(first) {
 		x.timer.Reset(awaitSlice)
 		select {
 		case <-first:
@@ -292,12 +294,12 @@ func (x *loop) await() {
 	waiting := x.waiting
 	x.waiting = x.waiting[:0]
 	lastDone := len(waiting) - 1 // index of the newest completed request, or -1
-	for lastDone >= 0 && !isClosed(waiting[lastDone].done) {
+	for lastDone >= 0 && !wake.Closed(waiting[lastDone].done) {
 		lastDone--
 	}
 	for i, c := range waiting {
 		switch waited := now.Sub(c.awaitStart); {
-		case isClosed(c.done):
+		case wake.Closed(c.done):
 			x.runnable = append(x.runnable, c)
 		case canceled, waited > awaitTimeout, waited > overtakenTimeout && i < lastDone:
 			x.detach(c)
@@ -306,15 +308,6 @@ func (x *loop) await() {
 		}
 	}
 	clear(waiting[len(x.waiting):])
-}
-
-func isClosed(ch <-chan struct{}) bool {
-	select {
-	case <-ch:
-		return true
-	default:
-		return false
-	}
 }
 
 // poll makes the connections with new input runnable. It blocks only if the loop has no other work.
@@ -402,7 +395,7 @@ func (c *loopConn) suspend(reason waitReason) {
 }
 
 func (c *loopConn) await(done <-chan struct{}) {
-	if c.detached || isClosed(done) {
+	if c.detached || wake.Closed(done) {
 		return
 	}
 	c.done = done

@@ -38,9 +38,7 @@ func (o *outbox) put(f *frame) bool {
 func (o *outbox) write(ctx context.Context, conn Conn) error {
 	var spare []byte
 	for {
-		select {
-		case <-o.wake:
-		case <-ctx.Done():
+		if !wake.Wait(ctx, o.wake) {
 			return context.Cause(ctx)
 		}
 		// What has woken whoever queued a frame has mostly woken others, too, and a

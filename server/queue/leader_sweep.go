@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 )
 
@@ -22,7 +23,7 @@ const (
 )
 
 func (p *ledPartition) isLoaded() bool {
-	return isClosed(p.loaded)
+	return wake.Closed(p.loaded)
 }
 
 // runClock expires locks and ends delays in all partitions. It sleeps while there are none.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 )
 
 // maxReceiveRecords limits ReceiveRequest.MaxRecords.
@@ -223,7 +224,7 @@ func (c *receiveCall) checkLeaders(ctx context.Context) (all bool, failure error
 }
 
 func (c *receiveCall) stopped(ctx context.Context) bool {
-	return ctx.Err() != nil || isClosed(c.s.o.Cluster.Draining()) || c.s.ctx.Err() != nil
+	return ctx.Err() != nil || wake.Closed(c.s.o.Cluster.Draining()) || c.s.ctx.Err() != nil
 }
 
 // checkQueue returns the queue's current generation, and whether it has a topic that the caller

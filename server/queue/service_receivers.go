@@ -10,6 +10,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 )
 
 // readyTimeout limits one wait for a node to have records.
@@ -60,7 +61,7 @@ func (r *receivers) refreshIfWaiting() {
 
 // refresh updates the leaders if the metadata has changed. It needs r.mu.
 func (r *receivers) refresh() {
-	if r.metadata != nil && !isClosed(r.metadata) {
+	if r.metadata != nil && !wake.Closed(r.metadata) {
 		return
 	}
 	r.metadata = r.s.o.Cluster.MetadataChanged()
@@ -94,15 +95,6 @@ func (r *receivers) refresh() {
 			r.leaders = append(r.leaders, &queueLeader{node: node})
 			r.wakeOne()
 		}
-	}
-}
-
-func isClosed(ch <-chan struct{}) bool {
-	select {
-	case <-ch:
-		return true
-	default:
-		return false
 	}
 }
 

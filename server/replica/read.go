@@ -196,9 +196,7 @@ func (r *Replica) Trimmed(ctx context.Context, start int64) error {
 			r.notifyAll()
 			return nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !wake.Wait(ctx, changed) {
 			return r.wrap("trim as the leader did", context.Cause(ctx))
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -37,9 +38,7 @@ func (r *Replica) Point(ctx context.Context) (Point, error) {
 		passed = g.committedCh()
 	}
 	r.mu.Unlock()
-	select {
-	case <-passed:
-	case <-ctx.Done():
+	if !wake.Wait(ctx, passed) {
 		return Point{}, r.wrap("find the end of", context.Cause(ctx))
 	}
 	if g != nil && g.commitErr != nil {
@@ -108,9 +107,7 @@ func (r *Replica) Restore(ctx context.Context, epoch int32, batches []byte) (end
 		synced = g.flushedCh()
 	}
 	r.mu.Unlock()
-	select {
-	case <-synced:
-	case <-ctx.Done():
+	if !wake.Wait(ctx, synced) {
 		return 0, r.wrap("restore", fmt.Errorf("%w: %v", partition.ErrOutcomeUnknown, context.Cause(ctx)))
 	}
 	if g != nil && g.flushErr != nil {

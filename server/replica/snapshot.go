@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
@@ -191,9 +192,7 @@ func (r *Replica) snapshot(ctx context.Context) error {
 	r.mu.Unlock()
 
 	state := sn.Encode()
-	select {
-	case <-passed:
-	case <-ctx.Done():
+	if !wake.Wait(ctx, passed) {
 		return context.Cause(ctx)
 	}
 	if g != nil && g.commitErr != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -240,10 +241,7 @@ func (f *Fetcher) enqueue(c *fetchedPartition) {
 }
 
 func (f *Fetcher) signal() {
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
+	wake.Signal(f.wake)
 }
 
 // send sends positions as they change.

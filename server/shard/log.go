@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/record"
@@ -65,12 +66,7 @@ func (l *Log) Wait(ctx context.Context, event <-chan struct{}, timeout <-chan ti
 }
 
 func (l *Log) isGone() bool {
-	select {
-	case <-l.gone:
-		return true
-	default:
-		return false
-	}
+	return wake.Closed(l.gone)
 }
 
 func (l *Log) isLoaded() bool {

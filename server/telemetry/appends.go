@@ -154,12 +154,7 @@ func (ap *Append) Follow(p Pending) {
 }
 
 func isDone(p Pending) bool {
-	select {
-	case <-p.Done():
-		return true
-	default:
-		return false
-	}
+	return wake.Closed(p.Done())
 }
 
 // sweep ends the spans of the appends that are done, until none is left.

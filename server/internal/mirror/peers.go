@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
@@ -49,9 +50,7 @@ func (s *Service) Serve(ctx context.Context, payload []byte) ([]byte, error) {
 }
 
 func (s *Service) serve(ctx context.Context, req request) (res response, err error) {
-	select {
-	case <-s.started:
-	case <-ctx.Done():
+	if !wake.Wait(ctx, s.started) {
 		return res, context.Cause(ctx)
 	}
 	if err := cmp.Or(s.meta.AwaitIndex(ctx, req.Version), s.ctx.Err()); err != nil {

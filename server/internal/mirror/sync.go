@@ -14,6 +14,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/mirror/aclsync"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
@@ -142,10 +143,7 @@ func (r *runner) startSyncs(ctx context.Context, m *catalog.Mirror) (stop func()
 		}
 		wg.Go(func() {
 			if kind == mirrorspec.SyncGroups || kind == mirrorspec.SyncACLs {
-				select {
-				case <-topicsKnown:
-				case <-ctx.Done():
-				}
+				wake.Wait(ctx, topicsKnown)
 			}
 			for first := true; ctx.Err() == nil; first = false {
 				_ = r.sync(ctx, kind, once) // the status shows the error

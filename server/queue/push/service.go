@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/route"
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/queue/push/internal/history"
@@ -113,10 +114,7 @@ func (s *Service) stopDelivery(ctx context.Context) {
 		s.wg.Wait()
 		close(stopped)
 	}()
-	select {
-	case <-stopped:
-	case <-ctx.Done():
-	}
+	wake.Wait(ctx, stopped)
 	s.abort()
 	select {
 	case <-stopped:

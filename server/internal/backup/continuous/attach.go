@@ -42,8 +42,8 @@ func (s *Service) Attach(ctx context.Context, req storestatus.AttachRequest, beg
 	if s.o.Store == nil {
 		return storestatus.ErrNotConfigured
 	}
-	if !s.meta.AwaitAllowed(ctx, format.TieredStorage) {
-		return fmt.Errorf("%w: %s", server.ErrNodeState, s.meta.ExplainUpgrade(ctx))
+	if err := s.meta.RequireFormat(ctx, format.TieredStorage, server.ErrNodeState); err != nil {
+		return err
 	}
 	if err := s.meta.AwaitCommitted(ctx); err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/backup/uploader"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/base/wireerr"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
@@ -73,9 +74,7 @@ func (s *Service) serve(ctx context.Context, req request) (res response, err err
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(s.ctx, func() { cancel(wireerr.New("the node is shutting down", server.ErrUnavailable)) })()
-	select {
-	case <-s.started:
-	case <-ctx.Done():
+	if !wake.Wait(ctx, s.started) {
 		return res, context.Cause(ctx)
 	}
 	switch {

@@ -172,8 +172,8 @@ func (c *scheduler) runPoint(ctx context.Context) {
 
 // backUp creates a point if that is forced or anything has changed. Otherwise it makes no request to the store.
 func (c *scheduler) backUp(ctx context.Context, force bool) error {
-	if !c.meta.AwaitAllowed(ctx, format.ContinuousBackup) {
-		return fmt.Errorf("%w: %s", server.ErrNodeState, c.meta.ExplainUpgrade(ctx))
+	if err := c.meta.RequireFormat(ctx, format.ContinuousBackup, server.ErrNodeState); err != nil {
+		return err
 	}
 	began, st := c.now(), c.state()
 	fingerprint, empty, err := c.fingerprint(ctx)

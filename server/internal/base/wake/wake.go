@@ -20,3 +20,13 @@ func Wait(ctx context.Context, ch <-chan struct{}) bool {
 		return false
 	}
 }
+
+// Closed reports whether ch is closed, without waiting. Nothing may be sent on ch.
+func Closed(ch <-chan struct{}) bool {
+	select {
+	case <-ch:
+		return true
+	default:
+		return false
+	}
+}

@@ -25,7 +25,7 @@ type metadataChanges struct {
 	all        bool // the image was replaced: reload every topic
 	first      bool // the node is starting
 	nodes      bool // node configs changed, which may be defaults for topics
-	waiting    bool // the entries in WaitingSpace changed
+	waiting    bool // the entries in spaces.Waiting changed
 	topics     map[domain.TopicID]struct{}
 	partitions []meta.PartitionChanged
 	remote     []string // keys in meta.RemoteSpace

@@ -15,7 +15,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
-// listenersEntry is the value of a node's entry in ListenersSpace. It is valid only for the process that wrote
+// listenersEntry is the value of a node's entry in spaces.Listeners. It is valid only for the process that wrote
 // it, because the next process may be of an older release.
 type listenersEntry struct {
 	Incarnation string // hexadecimal

@@ -110,8 +110,8 @@ func (sp *Spreader) prepareSpread(ctx context.Context) error {
 	if err := sp.meta.AwaitCommitted(ctx); err != nil {
 		return err
 	}
-	if !sp.meta.AwaitAllowed(ctx, format.Racks) {
-		return fmt.Errorf("%w: %s", domain.ErrNodeState, sp.meta.ExplainUpgrade(ctx))
+	if err := sp.meta.RequireFormat(ctx, format.Racks, domain.ErrNodeState); err != nil {
+		return err
 	}
 	sp.racks.AwaitRacks(ctx)
 	return nil

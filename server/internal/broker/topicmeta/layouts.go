@@ -14,7 +14,7 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// maxLayouts limits a topic's list in LayoutsSpace. The oldest items are dropped.
+// maxLayouts limits a topic's list in spaces.Layouts. The oldest items are dropped.
 const maxLayouts = 16
 
 // Layouts are the partition counts and partitioners that a topic had before its present ones.
@@ -104,7 +104,7 @@ func (l Layouts) All(current partition.Layout) (list []partition.Layout) {
 	return list
 }
 
-// BackedUpLayouts returns a topic's value in LayoutsSpace from the entries of a backup, or nil.
+// BackedUpLayouts returns a topic's value in spaces.Layouts from the entries of a backup, or nil.
 func BackedUpLayouts(id domain.TopicID, entries []domain.Entry) []byte {
 	return valueIn(entries, spaces.Layouts, hex.EncodeToString(id[:]))
 }

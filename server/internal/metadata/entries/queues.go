@@ -13,7 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
-// Queues gives package queue access to the entries of QueueSpace.
+// Queues gives package queue access to the entries of spaces.Queues.
 type Queues struct {
 	meta  *metalog.Log
 	nodes Nodes

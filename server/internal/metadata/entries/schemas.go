@@ -15,7 +15,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
-// Schemas gives package schema access to the entries of SchemaSpace.
+// Schemas gives package schema access to the entries of spaces.Schemas.
 type Schemas struct {
 	meta     *metalog.Log
 	nodes    Nodes

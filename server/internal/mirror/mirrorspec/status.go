@@ -125,11 +125,8 @@ type Range struct {
 	To   int64 `json:"to"`
 }
 
-// The defaults of a PromoteRequest.
-const (
-	DefaultQuietFor = 10 * time.Second
-	DefaultTimeout  = 5 * time.Minute
-)
+// DefaultTimeout is the default of PromoteRequest.Timeout.
+const DefaultTimeout = 5 * time.Minute
 
 // PromoteRequest asks to make topics writable. Without Topics, it applies to the whole mirror.
 type PromoteRequest struct {

@@ -149,12 +149,7 @@ func (c *cache[K, V]) wakeFirst() {
 }
 
 func (e *entry[K, V]) ready() bool {
-	select {
-	case <-e.done:
-		return true
-	default:
-		return false
-	}
+	return wake.Closed(e.done)
 }
 
 func (e *entry[K, V]) wait(ctx context.Context, deadline time.Time) error {
