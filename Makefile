@@ -21,9 +21,9 @@ compat compat-full test-s3: export CHRONIK_COMPAT_DIR ?= $(CACHE)/compat
 
 # The compiler and the linker are faster with fewer garbage collections. Tests keep the
 # default, because some measure memory. "make lint" vets.
-TOOLGC := GOGC=400
+TOOLGC := GOGC=off GOMEMLIMIT=1GiB
 GOTEST ?= go test
-TEST   := $(TOOLGC) $(GOTEST) -vet=off -exec 'env -u GOGC'
+TEST   := $(TOOLGC) $(GOTEST) -vet=off -exec 'env -u GOGC -u GOMEMLIMIT'
 
 .DEFAULT_GOAL := help
 .PHONY: help build run cluster cluster-stop test race fuzz soak lint alerts gen clients realrun sim model browser browser-jaeger
@@ -84,7 +84,7 @@ MODULES := . test/bench test/released/apicheck deploy/check kafka/compat/drivers
 
 lint: ## run gofmt, vet and staticcheck ("make test" checks the other source rules)
 	@out=$$(gofmt -l .); test -z "$$out" || { echo "gofmt -w: $$out"; exit 1; }
-	export $(TOOLGC); for module in $(MODULES); do \
+	export GOGC=400; for module in $(MODULES); do \
 	go -C $$module vet ./... && go -C $$module run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./... || exit 1; done
 	cd test/bench && $(TEST) .
 
@@ -100,16 +100,15 @@ clean: ## remove bin/ and dist/
 
 ##@ More tests
 
-# All tests of packages that use goroutines or locks, and the marked ones of those that start many nodes.
+# All tests of packages that start goroutines, and the marked ones of those that start many nodes.
 # By default, each test binary would sleep for a second before it exits.
 RACE       := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) -race -short -timeout 15m
 RACE_NODES := ./test/servertest ./api ./kafka ./server/chronik
-CONCURRENT  = ./test/coordinator ./test/transactions ./server/internal/mirror/nodetest \
-	$(filter-out $(RACE_NODES),$(sort $(patsubst %/,./%,$(dir $(shell \
-	grep -rlE --include='*.go' --exclude='*_test.go' --exclude-dir=drivers '/?sync(/[a-z]+)?"$$|^[[:space:]]+go ' api kafka raft server storage)))))
+CONCURRENT  = ./server/internal/mirror/nodetest ./test/coordinator ./test/transactions \
+	$(filter-out $(RACE_NODES) ./test/% ./kafka/compat%,$(call sources_with,*.go,^[[:space:]]+go |[.]Go\>|AfterFunc))
 
 race: ## run concurrent code and a few scenarios of every feature under the race detector (needs a C compiler)
-	@$(RACE) -p 3 -parallel 4 $(CONCURRENT)
+	@$(RACE) -p 3 -parallel 4 -skip $(call marked,norace,$(CONCURRENT)) $(CONCURRENT)
 	@$(RACE) -parallel 4 -run $(call marked,race,$(RACE_NODES)) $(RACE_NODES)
 
 test-docs: ## run the commands of the runbooks and operations guides against real processes (needs curl, jq, kcat, openssl, ss)
@@ -139,15 +138,16 @@ browser: ## test every console screen in headless Chromium (needs it: apt-get in
 
 COMPAT ?= short
 
-# librdkafka's tests mostly wait; the other suites need the processors.
+# librdkafka's tests mostly wait. They run beside the first of the other suites, which run one at a time.
 compat: ## run third-party Kafka clients and their test suites (needs npm, python3, a C++ compiler, kcat, jq, a JDK, Maven)
-	CHRONIK_COMPAT=$(COMPAT) $(TEST) -count=1 -timeout 3h -parallel 8 -v -run '^TestLibrdkafka$$' ./kafka/compat
-	CHRONIK_COMPAT=$(COMPAT) $(TEST) -count=1 -timeout 3h -parallel 3 -v -skip '^TestLibrdkafka$$' ./kafka/compat
+	CHRONIK_COMPAT=$(COMPAT) $(TEST) -count=1 -timeout 3h -parallel 8 -v -run '^TestLibrdkafka$$' ./kafka/compat & \
+	CHRONIK_COMPAT=$(COMPAT) $(TEST) -count=1 -timeout 3h -parallel 3 -v -skip '^TestLibrdkafka$$' ./kafka/compat; \
+	status=$$?; wait $$! && exit $$status
 
 ##@ Random searches and long runs
 
 # .github/workflows/full.yml runs each part as a job.
-FULL := full-tests full-race full-sim full-model full-fuzz full-chaos full-compat full-release
+FULL := full-tests full-race full-sim full-model full-fuzz full-chaos full-compat full-clients full-release
 .PHONY: $(FULL)
 check-full: ## run .ci/run, then the long searches and repeats (takes hours; needs root)
 	bash .ci/run
@@ -170,6 +170,8 @@ full-chaos:
 	$(MAKE) chaos-reference
 	CHRONIK_COMMANDS=10 $(MAKE) chaos
 full-compat: compat-full
+full-clients:
+	CHRONIK_TEST_LONG=1 $(MAKE) sdk-scenarios clients
 full-release:
 	$(MAKE) release-check alerts TOOL_FLAGS=--source
 
@@ -261,7 +263,7 @@ sdk-gen: ## regenerate the generated code of the Python and TypeScript clients (
 	api/sdk/typescript/run generate
 
 clients: build ## test generated Go, Java, Python and TypeScript clients against live nodes (needs a JDK, Maven, node, python3)
-	bash api/clients/run
+	bash api/clients/run $(CLIENTS)
 
 ##@ Tracing
 

@@ -185,6 +185,8 @@ func TestDiskLog(t *testing.T) {
 }
 
 // Save splits a large batch of entries (8 MB here) across several transactions.
+//
+//test:norace
 func TestDiskSavesMuch(t *testing.T) {
 	t.Parallel()
 	d := newTestDisk(t)
@@ -284,6 +286,8 @@ func TestFenceDetectsAmnesia(t *testing.T) {
 }
 
 // A flipped bit in a Badger file is either detected or harmless: the log never opens with synced data missing.
+//
+//test:norace
 func TestFlippedBits(t *testing.T) {
 	t.Parallel()
 	build := func(t *testing.T) string {
@@ -533,6 +537,8 @@ func TestMissingKey(t *testing.T) {
 }
 
 // A copy of the disk taken at any step of a snapshot installation opens with either the old or the new state.
+//
+//test:norace
 func TestInstallCrash(t *testing.T) {
 	t.Parallel()
 	src := newTestDisk(t)

@@ -71,6 +71,8 @@ func reopens(t *testing.T, d *Disk, may ...uint64) {
 
 // A crash at any step of a snapshot installation leaves either the complete old state or the complete new
 // state. Long test runs also install a second snapshot right after the first.
+//
+//test:norace
 func TestCrashAtEachWriteOfAnInstallation(t *testing.T) {
 	t.Parallel()
 	src := &growingDisk{Disk: newTestDisk(t), t: t, image: meta.NewImage()}
@@ -100,6 +102,8 @@ func TestCrashAtEachWriteOfAnInstallation(t *testing.T) {
 }
 
 // A crash at any step of a compaction leaves a usable log.
+//
+//test:norace
 func TestCrashAtEachWriteOfACompaction(t *testing.T) {
 	t.Parallel()
 	d := &growingDisk{Disk: newTestDisk(t), t: t, image: meta.NewImage()}

@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
+//test:norace
 func TestCommandsWithoutEventsNeverExpire(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		n := openSole(t, soleOptions(t, t.TempDir()))

@@ -27,6 +27,14 @@ func wanted(t *testing.T) (full bool) {
 	return mode == "full"
 }
 
+// onlyFull skips a test that repeats what others check, or that runs no code of Chronik. .ci/skips lists them.
+func onlyFull(t *testing.T) {
+	t.Helper()
+	if !wanted(t) {
+		t.Skip("part of make compat-full")
+	}
+}
+
 // need fails a test whose tools are missing.
 func need(t *testing.T, tool, install string) {
 	t.Helper()

@@ -7,7 +7,7 @@
 //
 // The clients come from package managers, by name and version:
 //
-//	franz-go     its own suite, from the Go module cache: one node, then three
+//	franz-go     its own suite, from the Go module cache
 //	kcat         Debian's build, based on librdkafka 2.0
 //	librdkafka   its own suite, built from npm's @confluentinc/kafka-javascript
 //	Java         Apache Kafka's command line tools, MirrorMaker and Kafka Streams, from Maven

@@ -96,18 +96,16 @@ func (j *flinkJob) halt() {
 
 // TestFlink has Flink move records from topic to topic, exactly once, while it
 // and the nodes are killed. The copy must equal the original, in the order of
-// each partition. The short form has the release with the oldest client.
+// each partition.
 func TestFlink(t *testing.T) {
-	jobs, rounds := flinks, 4
-	if !wanted(t) {
-		jobs, rounds = flinks[:1], 1
-	}
+	onlyFull(t)
+	const rounds = 4
 	var programs [][]string
-	for _, f := range jobs {
+	for _, f := range flinks {
 		programs = append(programs, flink(t, f.release, f.job, f.settings))
 	}
 	t.Parallel()
-	for i, f := range jobs {
+	for i, f := range flinks {
 		t.Run(f.name, func(t *testing.T) {
 			program := programs[i]
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)

@@ -48,6 +48,11 @@ func java(lib, heap string) []string {
 	return []string{"-Xmx" + heap, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", lib + "/*"}
 }
 
+// javaTool are the options for a short program. Setting up Log4j would take a third of its time.
+func javaTool(lib, heap string) []string {
+	return append(java(lib, heap), "-Dlog4j2.loggerContextFactory=org.apache.logging.log4j.simple.SimpleLoggerContextFactory")
+}
+
 // javaProgram is one that runs beside the test.
 type javaProgram struct {
 	cmd   *exec.Cmd
@@ -201,7 +206,7 @@ func TestJavaTools(t *testing.T) {
 			if strings.HasPrefix(s.class, ".") {
 				class = s.class[1:]
 			}
-			args := append(java(lib, "256m"), class, "--bootstrap-server", nodes)
+			args := append(javaTool(lib, "256m"), class, "--bootstrap-server", nodes)
 			args = append(args, strings.Fields(strings.ReplaceAll(s.args, "-records N", "-records "+records))...)
 			out := command{stdin: s.stdin, limit: 3 * time.Minute}.must(t, "java", args...)
 			for _, want := range s.want {

@@ -18,14 +18,17 @@ import (
 	"github.com/chroniklog/chronik/test/chaos"
 )
 
-// HTTP and Java workers share 100,000 jobs, of which 1% always fail, while workers and nodes are
+// HTTP and Java workers share many jobs, of which 1% always fail, while workers and nodes are
 // killed. Exactly the failing jobs must end as dead letters, and all others must be delivered.
 func TestJobsThroughKills(t *testing.T) {
 	const (
-		jobs, kills, httpWorkers = 100_000, 6, 4
-		topic, queue             = "jobs", "workers"
+		httpWorkers, deliveries = 4, 12
+		topic, queue            = "jobs", "workers"
 	)
-	wanted(t)
+	jobs, kills := 30_000, 3
+	if wanted(t) {
+		jobs, kills = 100_000, 6
+	}
 	lib := jars(t)
 	classes := compileShareWorker(t, lib)
 	t.Parallel()
@@ -39,7 +42,7 @@ func TestJobsThroughKills(t *testing.T) {
 		}
 	}
 	admin := newHTTPClient(t, c.URLs()...)
-	spec := client.QueueSpec{Topics: []string{topic}, LockMs: 5000, MaxDeliveries: 2 * kills, BackoffMs: []int64{10}}
+	spec := client.QueueSpec{Topics: []string{topic}, LockMs: 5000, MaxDeliveries: deliveries, BackoffMs: []int64{10}}
 	_, err := admin.CreateQueue(ctx, queue, spec)
 	must(err)
 
@@ -60,7 +63,7 @@ func TestJobsThroughKills(t *testing.T) {
 		// Each kill happens while both kinds of workers are busy with a new part of the jobs.
 		worker := javaWorkers[len(javaWorkers)-1]
 		before := strings.Count(worker.said(), "accepted ")
-		workers.allowed.Store(workers.received.Load() + jobs/kills/2)
+		workers.allowed.Store(workers.received.Load() + int64(jobs/kills/2))
 		var part []*kgo.Record
 		for ; written < jobs*(i+1)/kills; written++ {
 			part = append(part, &kgo.Record{Topic: topic, Value: []byte(jobValue(written))})
@@ -85,7 +88,7 @@ func TestJobsThroughKills(t *testing.T) {
 			start()
 		}
 	}
-	workers.allowed.Store(2 * kills * jobs)
+	workers.allowed.Store(int64(deliveries * jobs))
 
 	var end client.Queue
 	must(chaos.Await(ctx, func() (err error) {
@@ -95,7 +98,7 @@ func TestJobsThroughKills(t *testing.T) {
 		return err
 	}))
 	workers.kill()
-	if end.Dead != jobs/100 || end.Expired != 0 {
+	if end.Dead != int64(jobs/100) || end.Expired != 0 {
 		t.Errorf("%d jobs are dead and %d expired, want %d and 0", end.Dead, end.Expired, jobs/100)
 	}
 

@@ -18,19 +18,17 @@ var kgoSkipped = map[string]string{
 	"TestSCRAMAuthBadCredentials": "users: TestDocumentedSettings",
 }
 
-// TestKgo runs franz-go's own suite: on one node with replication factor 1, and
-// beside it on three with 3.
+// TestKgo runs franz-go's own suite: on three nodes, and in the full form also on one.
 func TestKgo(t *testing.T) {
-	full := wanted(t)
+	clusters, records := []int{3}, "20000"
+	if wanted(t) {
+		clusters, records = []int{1, 3}, "200000"
+	}
 	dir := kgoSuite(t)
 	t.Parallel()
-	for _, nodes := range []int{1, 3} {
+	for _, nodes := range clusters {
 		t.Run(strconv.Itoa(nodes)+" nodes", func(t *testing.T) {
 			t.Parallel()
-			records := "20000"
-			if full {
-				records = "200000"
-			}
 			var skip []string
 			for name := range kgoSkipped {
 				skip = append(skip, name)

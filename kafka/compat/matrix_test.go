@@ -57,14 +57,13 @@ func TestMatrix(t *testing.T) {
 }
 
 // TestMatrixOnKafka proves that the limitations which TestMatrix accepts are those of the libraries:
-// they must show on Apache Kafka, too. The full form runs all libraries, to validate the drivers and the checks.
+// they must show on Apache Kafka, too. This also validates the drivers and the checks.
 func TestMatrixOnKafka(t *testing.T) {
-	full := wanted(t)
-	rows := slices.DeleteFunc(slices.Clone(libraries), func(l library) bool { return !full && !l.ignoresTransactions })
-	columns := slices.DeleteFunc(shapes(full), func(s shape) bool {
+	onlyFull(t)
+	columns := slices.DeleteFunc(shapes(true), func(s shape) bool {
 		return s.moved || s.restored || slices.ContainsFunc(s.recipes, func(r recipe) bool { return r.chronikOnly })
 	})
-	lib, m := jars(t), newMatrix(t, rows, columns)
+	lib, m := jars(t), newMatrix(t, libraries, columns)
 	t.Parallel()
 	b := apacheBrokers(t, lib)
 	b.compact(t, m.write(t, b, func(shape) bool { return true }))

@@ -28,13 +28,6 @@ type operator struct {
 	env []string
 }
 
-func buildChronik(t *testing.T) string {
-	t.Helper()
-	bin, err := chaos.Build(t.TempDir())
-	noError(t, err)
-	return bin
-}
-
 // run returns standard output, and after a failure also standard error.
 func (o operator) run(t *testing.T, args ...string) (string, error) {
 	t.Helper()

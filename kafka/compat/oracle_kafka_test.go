@@ -75,7 +75,7 @@ func (k *kafkaBroker) format(properties ...string) {
 	noError(k.t, os.WriteFile(filepath.Join(k.dir, "server.properties"), []byte(text), 0o644))
 	id := base64.RawURLEncoding.EncodeToString([]byte("apache-kafka-ref")) // any 16 bytes
 	command{dir: k.dir, limit: 3 * time.Minute}.must(k.t, "java",
-		append(java(k.lib, "512m"), "kafka.tools.StorageTool", "format", "--standalone", "-t", id, "-c", "server.properties")...)
+		append(javaTool(k.lib, "512m"), "kafka.tools.StorageTool", "format", "--standalone", "-t", id, "-c", "server.properties")...)
 }
 
 func (k *kafkaBroker) start() {

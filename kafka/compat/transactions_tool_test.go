@@ -54,7 +54,7 @@ func table(out, own string) (lines []string) {
 // TestTransactionsTool has kafka-transactions.sh look at, and abort, the same
 // transaction of Apache Kafka and of Chronik.
 func TestTransactionsTool(t *testing.T) {
-	wanted(t)
+	onlyFull(t)
 	lib := jars(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
@@ -79,7 +79,7 @@ func TestTransactionsTool(t *testing.T) {
 	for _, step := range transactionSteps {
 		var said [2][]string
 		for i, addr := range sides {
-			args := append(java(lib, "128m"), "org.apache.kafka.tools.TransactionsCommand", "--bootstrap-server", addr)
+			args := append(javaTool(lib, "128m"), "org.apache.kafka.tools.TransactionsCommand", "--bootstrap-server", addr)
 			out, err := command{}.run(t, "java", append(args, strings.Fields(step.args)...)...)
 			said[i] = table(out, step.own)
 			if err != nil {

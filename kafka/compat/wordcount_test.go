@@ -29,11 +29,7 @@ state.dir=%s
 // mortals starts three nodes that can be killed: each is a process of its own.
 func mortals(ctx context.Context, t *testing.T, topics ...string) *chaos.Cluster {
 	t.Helper()
-	bin, err := chaos.Build(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	c, err := chaos.NewDirectCluster(bin, t.TempDir(), 3, "--group-initial-delay", "0s")
+	c, err := chaos.NewDirectCluster(buildChronik(t), t.TempDir(), 3, "--group-initial-delay", "0s")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -172,6 +172,7 @@ func climb(m *Manifest, id string) {
 // has three bytes, a Log has thirty times that.
 //
 //test:long
+//test:norace
 func TestManifestOfManyElements(t *testing.T) {
 	for _, list := range []string{`"logs":[`, `"groups":[`, `"cluster":{"topics":[`}[:long.Size(1, 3)] {
 		text := []byte(`{"format":"chronik-backup","version":1,` + list + strings.Repeat("{},", maxElements) + "{}]")

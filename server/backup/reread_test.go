@@ -22,6 +22,7 @@ func (f *oneFile) open(string) (io.ReadCloser, error) {
 	return io.NopCloser(io.MultiReader(bytes.NewReader(f.data), iotest.ErrReader(f.err))), nil
 }
 
+//test:norace
 func TestRereadReturnsOnlyVerifiedBytes(t *testing.T) {
 	for _, size := range []int{10, 2 * rereadBlock, 2*rereadBlock + 10} {
 		verified := bytes.Repeat([]byte{1}, size)

@@ -146,6 +146,7 @@ func TestProviderLogoutFailsInMixedCluster(t *testing.T) {
 	}
 }
 
+//test:norace
 func TestProviderLogoutsAreBounded(t *testing.T) {
 	t.Parallel()
 	s, issuer := withProvider(t)

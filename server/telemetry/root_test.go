@@ -10,6 +10,8 @@ import (
 )
 
 // The shortcut samples what the SDK's own sampler does, no more and no less.
+//
+//test:norace
 func TestRootSampling(t *testing.T) {
 	const n = 20_000
 	for _, c := range []struct {

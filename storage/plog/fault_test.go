@@ -435,6 +435,8 @@ func TestFlippedBitInASegment(t *testing.T) {
 }
 
 // All records stay readable if a segment's index file is missing or damaged.
+//
+//test:norace
 func TestDamagedIndex(t *testing.T) {
 	for _, how := range []string{"missing", "flipped", "zero"} {
 		t.Run(how, func(t *testing.T) {

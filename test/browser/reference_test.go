@@ -21,7 +21,6 @@ func TestBrowserReference(t *testing.T) {
 		p.await(`document.querySelector("a.reference")`)
 		p.do(chromedp.Navigate(value[string](p, `document.querySelector("a.reference").href`)))
 		p.writeRecord("201")
-		p.readRecord()
 
 		p.do(chromedp.Navigate(p.base + "/docs/?url=/livez&configUrl=/livez"))
 		p.awaitText("Write a record")

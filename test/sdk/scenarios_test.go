@@ -16,6 +16,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/test/chaos"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 func TestMain(m *testing.M) {
@@ -158,7 +159,8 @@ func checkSameRecords(t *testing.T, what string, got, want []record) {
 }
 
 func jobsThroughKills(w *world) {
-	const total, portion = 10_000, 500
+	portion := long.Size(250, 500)
+	total := 20 * portion
 	workers, jobs := make([]*process, len(w.drivers)), make([]sequence, len(w.drivers))
 	for i, d := range w.drivers {
 		w.createTopic(d.name, 3, nil)

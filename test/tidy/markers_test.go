@@ -24,8 +24,8 @@ func markersOf(t *testing.T, s source) (markers []string) {
 			if !intended.MatchString(c.Text) {
 				continue
 			}
-			if !aboveTest[group] || !slices.Contains([]string{"//test:quick", "//test:race", "//test:long"}, c.Text) {
-				t.Errorf("%s:%d: write //test:quick, //test:race or //test:long directly above a test", s.path, s.line(c.Pos()))
+			if !aboveTest[group] || !slices.Contains([]string{"//test:quick", "//test:race", "//test:norace", "//test:long"}, c.Text) {
+				t.Errorf("%s:%d: write //test:quick, //test:race, //test:norace or //test:long directly above a test", s.path, s.line(c.Pos()))
 			}
 			markers = append(markers, strings.TrimPrefix(c.Text, "//test:"))
 		}

@@ -204,6 +204,7 @@ func forPagesAndPolls(t *testing.T, name string, test func(t *testing.T, read fu
 	t.Run(name+"/polls", func(t *testing.T) { test(t, (*pagedClient).poll) })
 }
 
+//test:norace
 func TestPagesCostWhatTheyReturn(t *testing.T) {
 	const partitions = 100
 	for _, tt := range []struct {

@@ -50,6 +50,8 @@ func simulate(t *testing.T, m Mutation, from, seeds uint64) error {
 }
 
 // It runs a fifth of SIM_SEEDS. To replay a seed, set only SIM_FROM.
+//
+//test:norace
 func TestSimulatedUploads(t *testing.T) {
 	from, _ := strconv.ParseUint(os.Getenv("SIM_FROM"), 10, 64)
 	seeds, _ := strconv.ParseUint(os.Getenv("SIM_SEEDS"), 10, 64)

@@ -39,6 +39,8 @@ func simulateTiering(m Mutation, from, seeds uint64) (counts tieringCounts, _ er
 }
 
 // It runs a tenth of SIM_SEEDS. To replay a seed, set only SIM_FROM.
+//
+//test:norace
 func TestSimulatedTiering(t *testing.T) {
 	from, _ := strconv.ParseUint(os.Getenv("SIM_FROM"), 10, 64)
 	seeds, _ := strconv.ParseUint(os.Getenv("SIM_SEEDS"), 10, 64)

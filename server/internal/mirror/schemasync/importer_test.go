@@ -371,6 +371,7 @@ func TestChangesArriveFromEveryProduct(t *testing.T) {
 	}
 }
 
+//test:norace
 func TestLargeSource(t *testing.T) {
 	t.Parallel()
 	local, store := newLocal()

@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/test/s3test"
 )
 
+//test:norace
 func TestLargeUploadHasAChecksumThatTheStoreVerifies(t *testing.T) {
 	for behavior, wantCRC := range map[string]bool{"verifies": true, "ignores": false, "rejects": false} {
 		server := s3test.Start(t)

@@ -145,6 +145,7 @@ func TestReadsAndTimeLookups(t *testing.T) {
 	}
 }
 
+//test:norace
 func TestCostOfReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBucket(t, 3, 1200, 10_000)
