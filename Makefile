@@ -160,7 +160,7 @@ full-tests:
 full-race:
 	.ci/ahead $(MAKE) race-full
 full-sim:
-	SIM_TIME=10m $(MAKE) sim
+	SIM_FROM=$$(date +%s) SIM_TIME=10m $(MAKE) sim
 full-model:
 	MODEL_TIME=30m $(MAKE) model
 # By time, the toolchain can fail a target whose last input is still running when the time ends.
@@ -179,7 +179,7 @@ test-full: ## run the unit and property tests of "make test" with all seeds and 
 	@CHRONIK_TEST_LONG=1 $(TEST) $(WAITING) $(TESTED)
 
 race-full: ## run all of "make test" and "make test-long" under the race detector
-	@CHRONIK_TEST_LONG=1 $(RACE) $(TESTED) $(LONG_ONLY)
+	@CHRONIK_TEST_LONG=1 $(RACE) -timeout 2h $(TESTED) $(LONG_ONLY)
 
 compat-full: ## run "make compat" including the slow tests
 	$(MAKE) compat COMPAT=full
@@ -191,7 +191,7 @@ sim: ## run the simulator for SIM_TIME (24h), starting at seed SIM_FROM; SIM_SEE
 
 model: ## check all features under faults against a model for MODEL_TIME (5m); MODEL_SEED=n replays one seed
 	@if [ -n "$$MODEL_SEED" ]; then $(TEST) -count=1 -v -run '^TestSeed$$' $(MODEL); else \
-	MODEL_TIME=$${MODEL_TIME:-5m} $(TEST) -count=1 -timeout 0 -v -run '^Test(Seeds|Mutations)$$/$(MODEL_MUTATIONS)' $(MODEL); fi
+	MODEL_TIME=$${MODEL_TIME:-5m} $(TEST) -count=1 -timeout 0 -v -run '^Test(Seeds|Mutations)$$' $(MODEL); fi
 
 chaos: ## run all fault scenarios with real processes; two inject random faults for at least CHAOS_TIME (5m) each
 	@mkdir -p bin

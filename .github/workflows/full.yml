@@ -45,3 +45,16 @@ jobs:
       - uses: ./.github/actions/debian
         with:
           command: .ci/install && make ${{ matrix.name }}
+
+      - name: Collect failing fuzz inputs and the artifacts of tests
+        if: failure()
+        run: |
+          { git ls-files --others --exclude-standard; echo bin/_artifacts; } |
+            sudo tar --create --gzip --ignore-failed-read --files-from - --file "$RUNNER_TEMP/failure.tar.gz"
+
+      - uses: actions/upload-artifact@v6
+        if: failure()
+        with:
+          name: ${{ matrix.name }}
+          path: ${{ runner.temp }}/failure.tar.gz
+          overwrite: true

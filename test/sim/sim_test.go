@@ -144,7 +144,7 @@ func TestRunsAreEventful(t *testing.T) {
 	}
 }
 
-// The rarer faults and checks all occur, in fewer seeds than CI runs.
+// The rarer faults and checks all occur, in the seeds that CI runs.
 //
 //test:long
 func TestRareEventsOccur(t *testing.T) {
@@ -157,7 +157,7 @@ func TestRareEventsOccur(t *testing.T) {
 		"tombstone":         func(r Report) int { return r.Tombstones },
 		"failed condition":  func(r Report) int { return r.Rejections },
 	}
-	for seed := uint64(0); seed < 200 && len(missing) > 0; seed++ {
+	for seed := uint64(0); seed < 100 && len(missing) > 0; seed++ {
 		r, err := Run(Options{Seed: seed})
 		if err != nil {
 			t.Fatal(err)

@@ -48,14 +48,14 @@ func TestSimulatedTiering(t *testing.T) {
 	if t.Logf("%+v", c); err != nil {
 		t.Fatal(err)
 	}
-	if from == 0 && seeds >= 500 && c.fenced == 0 { // it is rare; search with SIM_FROM if the simulator changes
+	if from == 0 && seeds >= 100 && c.fenced == 0 { // it is rare; search with SIM_FROM if the simulator changes
 		const deposedSeeds = 72
 		more, err := simulateTiering(Mutation{}, deposedSeeds, 2)
 		if c.fenced = more.fenced; err != nil {
 			t.Fatal(err)
 		}
 	}
-	if from == 0 && (c.aborted == 0 || seeds >= 500 && min(c.inherited, c.fenced, c.restarts) == 0) {
+	if from == 0 && (c.aborted == 0 || seeds >= 100 && min(c.inherited, c.fenced, c.restarts) == 0) {
 		t.Error("the seeds have missed a situation")
 	}
 }

@@ -84,7 +84,7 @@ func request(source *kgo.Client, local *servertest.Node, since time.Time) offset
 	return offsetsync.Request{
 		Source: source, Local: local.Node().Groups(), Match: matches, Topics: []string{"orders"},
 		Logs: func(context.Context) map[offsetsync.Partition]offsetsync.Log {
-			return map[offsetsync.Partition]offsetsync.Log{{"orders", 0}: {Start: 2, End: 10, Since: since}}
+			return map[offsetsync.Partition]offsetsync.Log{{Topic: "orders"}: {Start: 2, End: 10, Since: since}}
 		},
 	}
 }

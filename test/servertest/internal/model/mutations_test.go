@@ -3,7 +3,9 @@ package model
 import (
 	"bytes"
 	"cmp"
+	"maps"
 	"os"
+	"slices"
 	"testing"
 
 	"github.com/chroniklog/chronik/server"
@@ -66,7 +68,15 @@ func TestMutations(t *testing.T) {
 		t.Skip("run by make model")
 	}
 	const seeds = 10
-	for name, m := range mutations() {
+	names := split(os.Getenv("MODEL_MUTATIONS"))
+	if len(names) == 0 {
+		names = slices.Sorted(maps.Keys(mutations()))
+	}
+	for _, name := range names {
+		m, known := mutations()[name]
+		if !known {
+			t.Fatalf("MODEL_MUTATIONS: unknown mutation %q", name)
+		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			for seed := range uint64(seeds) {
