@@ -38,13 +38,13 @@ func simulateTiering(m Mutation, from, seeds uint64) (counts tieringCounts, _ er
 	return counts, nil
 }
 
-// It runs a tenth of SIM_SEEDS. To replay a seed, set only SIM_FROM.
+// It runs half of SIM_SEEDS. To replay a seed, set only SIM_FROM.
 //
 //test:norace
 func TestSimulatedTiering(t *testing.T) {
 	from, _ := strconv.ParseUint(os.Getenv("SIM_FROM"), 10, 64)
 	seeds, _ := strconv.ParseUint(os.Getenv("SIM_SEEDS"), 10, 64)
-	c, err := simulateTiering(Mutation{}, from, max(seeds/10, 2))
+	c, err := simulateTiering(Mutation{}, from, max(seeds/2, 2))
 	if t.Logf("%+v", c); err != nil {
 		t.Fatal(err)
 	}
