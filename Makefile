@@ -11,8 +11,10 @@ ifeq ($(RELEASE),)
 $(error "deploy/release version" failed)
 endif
 
-# One way of compiling for everything, so that nothing is compiled twice.
-export GOFLAGS     ?= -trimpath
+# One way of compiling for everything, so that nothing is compiled twice. No binary is linked
+# with DWARF, so the compiler need not write it. Stack traces and profiles do not use it.
+BUILDFLAGS         := -trimpath -gcflags=all=-dwarf=false
+export GOFLAGS     ?= $(BUILDFLAGS)
 export CGO_ENABLED ?= 0
 
 # Tools and downloads that outlive a checkout.
@@ -55,7 +57,7 @@ WAITING := -parallel 8 -p $(shell expr $$(getconf _NPROCESSORS_ONLN) + 3)
 ##@ Every day
 
 build: ## build the static binary bin/chronik
-	$(TOOLGC) CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/chronik ./server/chronik
+	$(TOOLGC) CGO_ENABLED=0 go build $(BUILDFLAGS) -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/chronik ./server/chronik
 
 run: build ## build and run one node with its data in ./data (ARGS="--http …" adds flags)
 	@exec ./bin/chronik serve --data-dir ./data $(ARGS)
@@ -324,7 +326,7 @@ release: ## build reproducible binaries and archives for Linux and macOS, an SBO
 	@for platform in $(PLATFORMS); do \
 	name=dist/chronik-$(VERSION)-$${platform/\//-}; echo $$name; \
 	GOOS=$${platform%/*} GOARCH=$${platform#*/} CGO_ENABLED=0 \
-	$(TOOLGC) go build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o $$name ./server/chronik && \
+	$(TOOLGC) go build $(BUILDFLAGS) -buildvcs=false -ldflags '$(LDFLAGS)' -o $$name ./server/chronik && \
 	deploy/release archive $$name || exit 1; done
 	@go run github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0 app -json -noserial -licenses=false \
 	-main server/chronik -output dist/sbom.cdx.json .
