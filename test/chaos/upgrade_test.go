@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -44,13 +45,14 @@ func prepareUpgrade(t *testing.T) {
 	t.Parallel()
 }
 
-// buildRelease returns the binary of an earlier commit, which is cached in bin/releases.
+// buildRelease returns the binary of an earlier commit, which is kept in the user's cache.
 func buildRelease(t *testing.T, commit string) string {
 	t.Helper()
-	bin, err := filepath.Abs("../../bin/releases/chronik-" + commit)
+	cache, err := os.UserCacheDir()
 	if err != nil {
 		t.Fatal(err)
 	}
+	bin := filepath.Join(cache, "chronik", "releases", runtime.GOOS+"-"+runtime.GOARCH, "chronik-"+commit)
 	if _, err := os.Stat(bin); err == nil {
 		return bin
 	}
@@ -68,13 +70,13 @@ func buildRelease(t *testing.T, commit string) string {
 	if out, err := exec.CommandContext(t.Context(), "tar", "-xf", archive, "-C", dir).CombinedOutput(); err != nil {
 		t.Fatalf("tar: %v %s", err, out)
 	}
-	// Without the directory's name in it, what was compiled once is compiled for good.
-	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", bin+".tmp", "./server/chronik")
+	unfinished := fmt.Sprint(bin, ".", os.Getpid()) // another checkout may be building it too
+	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", unfinished, "./server/chronik")
 	build.Dir = dir
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build %s: %v\n%s", commit, err, out)
 	}
-	if err := os.Rename(bin+".tmp", bin); err != nil {
+	if err := os.Rename(unfinished, bin); err != nil {
 		t.Fatal(err)
 	}
 	return bin
