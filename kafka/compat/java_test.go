@@ -43,9 +43,14 @@ func mavenJars(t *testing.T, dir, file string, settings ...string) string {
 	return lib
 }
 
-// java are the options that each of the programs is started with.
+// quickStart returns the options of a short-lived JVM, which would spend most of its time verifying and optimizing classes.
+func quickStart() []string {
+	return []string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote"}
+}
+
+// java returns the options for a program in Kafka's jars.
 func java(lib, heap string) []string {
-	return []string{"-Xmx" + heap, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", lib + "/*"}
+	return append(quickStart(), "-Xmx"+heap, "-cp", lib+"/*")
 }
 
 // javaTool are the options for a short program. Setting up Log4j would take a third of its time.
@@ -200,15 +205,19 @@ func TestJavaTools(t *testing.T) {
 	if full {
 		records = "2000000"
 	}
+	// The first tool saves the classes that it has loaded, which halves the time of the others.
+	archive := filepath.Join(t.TempDir(), "classes.jsa")
+	sharing := "-XX:ArchiveClassesAtExit=" + archive
 	for _, s := range javaSteps {
 		t.Run(s.name, func(t *testing.T) {
 			class := "org.apache.kafka.tools." + s.class
 			if strings.HasPrefix(s.class, ".") {
 				class = s.class[1:]
 			}
-			args := append(javaTool(lib, "256m"), class, "--bootstrap-server", nodes)
+			args := append(javaTool(lib, "256m"), sharing, "-Xlog:disable", class, "--bootstrap-server", nodes)
 			args = append(args, strings.Fields(strings.ReplaceAll(s.args, "-records N", "-records "+records))...)
 			out := command{stdin: s.stdin, limit: 3 * time.Minute}.must(t, "java", args...)
+			sharing = "-XX:SharedArchiveFile=" + archive
 			for _, want := range s.want {
 				want = strings.ReplaceAll(want, "NUMBER", records)
 				if !regexp.MustCompile(`(?m)` + want).MatchString(out) {

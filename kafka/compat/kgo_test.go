@@ -77,7 +77,7 @@ func kgoSuite(t *testing.T) string {
 	dir = filepath.Join(dir, "pkg", "kgo")
 	setDeliveryLimit(t, filepath.Join(dir, "share_test.go"))
 	awaitWantedTopics(t, filepath.Join(dir, "consumer_test.go"))
-	command{dir: dir, limit: 10 * time.Minute, env: []string{"GOFLAGS=-mod=mod -trimpath"}}.must(t, "go", "test", "-c", "-vet=off", "-o", "kgo.test", ".")
+	command{dir: dir, limit: 10 * time.Minute}.must(t, "go", "test", "-c", "-mod=mod", "-trimpath", "-ldflags=-w", "-vet=off", "-o", "kgo.test", ".")
 	return dir
 }
 

@@ -66,7 +66,7 @@ func javaDriver(t *testing.T) []string {
 	command{limit: 5 * time.Minute}.must(t, "javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-Xlint:all", "-Werror",
 		"-cp", classPath, "-d", dir, "drivers/java/Driver.java")
 	// A killed JVM leaves the codecs' libraries in its temporary directory.
-	return []string{"java", "-Djava.io.tmpdir=" + dir, "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", classPath, "Driver"}
+	return slices.Concat([]string{"java"}, quickStart(), []string{"-Djava.io.tmpdir=" + dir, "-Xmx256m", "-cp", classPath, "Driver"})
 }
 
 func goDriver(name string) func(*testing.T) []string {

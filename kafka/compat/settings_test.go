@@ -97,7 +97,7 @@ func TestDocumentedSettings(t *testing.T) {
 
 	t.Run("Java", func(t *testing.T) {
 		write(t, "client.properties", settings(t, "properties"))
-		reads(t, command{dir: dir, limit: 3 * time.Minute}.must(t, "java", append(java(lib, "256m"),
+		reads(t, command{dir: dir, limit: 3 * time.Minute}.must(t, "java", append(javaTool(lib, "256m"),
 			"org.apache.kafka.tools.consumer.ConsoleConsumer", "--bootstrap-server", n.Kafka, "--command-config", "client.properties",
 			"--topic", "orders", "--from-beginning", "--max-messages", "3", "--timeout-ms", "60000")...))
 	})
@@ -114,7 +114,7 @@ func TestDocumentedSettings(t *testing.T) {
 		}
 		line = strings.NewReplacer("node1:9092", n.Kafka, "\\\n", "").Replace(line)
 		configs := func(args ...string) string {
-			program := append(java(lib, "256m"), "kafka.admin.ConfigCommand")
+			program := append(javaTool(lib, "256m"), "kafka.admin.ConfigCommand")
 			return command{dir: dir, limit: 3 * time.Minute}.must(t, "java", append(program, args...)...)
 		}
 		configs(strings.Fields(line)...)
@@ -188,7 +188,7 @@ func main() {
 	}
 }
 `)
-		c := command{dir: filepath.Join(dir, "sarama"), limit: 3 * time.Minute, env: []string{"GOFLAGS=-mod=mod -trimpath"}}
+		c := command{dir: filepath.Join(dir, "sarama"), limit: 3 * time.Minute}
 		c.must(t, "go", "mod", "init", "example.com/sarama")
 		c.must(t, "go", "get", sarama)
 		c.must(t, "go", "mod", "tidy")

@@ -73,7 +73,7 @@ func jobValues(n int) (values []string) {
 func compileShareWorker(t *testing.T, lib string) string {
 	t.Helper()
 	classes := t.TempDir()
-	command{limit: 3 * time.Minute}.must(t, "javac", "-proc:none", "-d", classes, "-cp", lib+"/*", "testdata/ShareWorker.java")
+	command{limit: 3 * time.Minute}.must(t, "javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-d", classes, "-cp", lib+"/*", "testdata/ShareWorker.java")
 	return classes
 }
 
@@ -115,7 +115,7 @@ func TestShareConsumers(t *testing.T) {
 	n := servertest.StartCluster(t, 3, servertest.Unchecked()).Nodes[0]
 	tool := func(t *testing.T, class, name string, args ...string) string {
 		common := []string{"org.apache.kafka.tools." + class, "--bootstrap-server", n.Kafka, "--group", name, "--topic", name}
-		return command{limit: 2 * time.Minute}.must(t, "java", slices.Concat(java(lib, "256m"), common, args)...)
+		return command{limit: 2 * time.Minute}.must(t, "java", slices.Concat(javaTool(lib, "256m"), common, args)...)
 	}
 
 	t.Run("Java, explicit", func(t *testing.T) {
