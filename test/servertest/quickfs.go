@@ -19,7 +19,7 @@ const (
 	memoryDir     = "/dev/shm"
 	minMemoryFree = 2 << 30
 	// minHole is the shortest run of zeros that QuickFS does not write.
-	minHole = 1 << 20
+	minHole = 64 << 10
 )
 
 // TempDir is like t.TempDir, but in memory if the machine allows it, so that the syncs of the
