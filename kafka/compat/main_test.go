@@ -1,33 +1,21 @@
 package compat
 
 import (
-	"os"
-	"sync"
 	"testing"
 
 	"github.com/chroniklog/chronik/test/chaos"
 )
 
-// built is the binary that all tests share.
-var built struct {
-	once     sync.Once
-	dir, bin string
-	err      error
-}
+var chronikBinary chaos.SharedBinary
 
 func TestMain(m *testing.M) {
 	m.Run()
-	_ = os.RemoveAll(built.dir) // it is a temporary directory
+	chronikBinary.Remove()
 }
 
 func buildChronik(t *testing.T) string {
 	t.Helper()
-	built.once.Do(func() {
-		built.dir, built.err = os.MkdirTemp("", "chronik-compat-")
-		if built.err == nil {
-			built.bin, built.err = chaos.Build(built.dir)
-		}
-	})
-	noError(t, built.err)
-	return built.bin
+	bin, err := chronikBinary.Path()
+	noError(t, err)
+	return bin
 }

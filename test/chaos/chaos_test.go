@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -21,35 +20,23 @@ func TestMain(m *testing.M) {
 		os.Exit(runMutant(name))
 	}
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
-		if building.dir != "" {
-			_ = os.RemoveAll(building.dir) // a temporary directory: the system cleans up too
-		}
+		chronikBinary.Remove()
 		os.Exit(code)
 	}))
 }
 
-// building is the binary under test, made by the first test that wants it.
-var building struct {
-	once sync.Once
-	dir  string
-	bin  string
-	err  error
-}
+var chronikBinary SharedBinary
 
 func built(t *testing.T) string {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("builds and runs the binary")
 	}
-	building.once.Do(func() {
-		if building.dir, building.err = os.MkdirTemp("", "chronik-chaos-"); building.err == nil {
-			building.bin, building.err = Build(building.dir)
-		}
-	})
-	if building.err != nil {
-		t.Fatal(building.err)
+	bin, err := chronikBinary.Path()
+	if err != nil {
+		t.Fatal(err)
 	}
-	return building.bin
+	return bin
 }
 
 // TestKill kills the node again and again while clients write and read.

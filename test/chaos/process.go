@@ -50,6 +50,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -67,6 +68,29 @@ func Build(dir string) (string, error) {
 		return "", fmt.Errorf("go build: %w\n%s", err, out)
 	}
 	return bin, nil
+}
+
+// SharedBinary builds chronik once for all tests of a package.
+type SharedBinary struct {
+	once      sync.Once
+	dir, path string
+	err       error
+}
+
+// Path builds the binary on the first call.
+func (b *SharedBinary) Path() (string, error) {
+	b.once.Do(func() {
+		b.dir, b.err = os.MkdirTemp("", "chronik-binary-")
+		if b.err == nil {
+			b.path, b.err = Build(b.dir)
+		}
+	})
+	return b.path, b.err
+}
+
+// Remove deletes the binary. Call it after the last test.
+func (b *SharedBinary) Remove() {
+	_ = os.RemoveAll(b.dir) // it is a temporary directory
 }
 
 // Process is one running node.

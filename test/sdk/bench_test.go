@@ -35,7 +35,7 @@ func BenchmarkClients(b *testing.B) {
 	if os.Getenv("BENCH_SHORT") != "" {
 		rounds, divisor = 1, 5
 	}
-	bin, err := chaos.Build(b.TempDir())
+	bin, err := chronikBinary.Path()
 	check(b, err)
 	cluster, err := chaos.NewDirectCluster(bin, b.TempDir(), 1)
 	check(b, err)

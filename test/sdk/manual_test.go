@@ -19,7 +19,7 @@ func TestManual(t *testing.T) {
 	if os.Getenv("CHRONIK_TEST_SDK") == "" {
 		t.Skip("needs python3 and npm: make sdk")
 	}
-	bin, err := chaos.Build(t.TempDir())
+	bin, err := chronikBinary.Path()
 	check(t, err)
 	pages, err := filepath.Glob("../../docs/guides/*.md")
 	check(t, err)

@@ -19,18 +19,21 @@ import (
 	"github.com/chroniklog/chronik/test/long"
 )
 
+var chronikBinary chaos.SharedBinary
+
 func TestMain(m *testing.M) {
 	if os.Getenv(goDriverVariable) != "" {
 		os.Exit(runGoDriver())
 	}
 	m.Run()
+	chronikBinary.Remove()
 }
 
 func TestScenarios(t *testing.T) {
 	if os.Getenv("CHRONIK_TEST_SDK") == "" {
 		t.Skip("needs python3, npm and nginx: make sdk")
 	}
-	bin, err := chaos.Build(t.TempDir())
+	bin, err := chronikBinary.Path()
 	check(t, err)
 	all := drivers(t)
 	for _, tt := range []struct {

@@ -20,7 +20,7 @@ func TestWebhookPage(t *testing.T) {
 	if os.Getenv("CHRONIK_TEST_SDK") == "" {
 		t.Skip("needs python3 and npm: make sdk")
 	}
-	bin, err := chaos.Build(t.TempDir())
+	bin, err := chronikBinary.Path()
 	check(t, err)
 	page, err := os.ReadFile("../../docs/guides/WEBHOOKS.md")
 	check(t, err)
