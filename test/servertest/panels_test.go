@@ -54,7 +54,8 @@ func (s *scrapes) take(t *testing.T, c *Cluster) {
 		add("up", of, "1")
 		for line := range strings.Lines(string(call(t, n, "GET /metrics", "").want(t, http.StatusOK).body)) {
 			m := sampleLine.FindStringSubmatch(line)
-			if m == nil {
+			// The time of promtool grows with the square of the series, and most are zeros for unused routes.
+			if m == nil || m[3] == "0" && strings.Contains(m[2], "route=") {
 				continue
 			}
 			v, err := strconv.ParseFloat(m[3], 64)

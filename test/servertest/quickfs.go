@@ -18,7 +18,7 @@ const (
 	// free, which leaves room above the reserve at which a node rejects appends.
 	memoryDir     = "/dev/shm"
 	minMemoryFree = 2 << 30
-	// minHole is the shortest run of zeros that QuickFS does not write.
+	// minHole is the shortest run of zeros that QuickFS does not write. The journal's writes must be at least as long.
 	minHole = 64 << 10
 )
 
