@@ -96,6 +96,20 @@ func (s *site) focused() {
 		s.do(chromedp.KeyEvent(kb.Escape))
 		s.await(`!document.querySelector("dialog") && document.activeElement === ` + opener)
 	}
+	// The opener gets the focus after the next frame. On a busy machine, the user can be in another field by then.
+	s.show("topics")
+	s.awaitLoaded()
+	s.press("New topic")
+	s.await(`document.querySelector("dialog[open]")`)
+	s.do(chromedp.Evaluate[chromedp.Void](`(async () => {
+		document.querySelector("dialog [aria-label=Close]").click();
+		await null; // the dialog is removed in a microtask
+		document.querySelector("[data-search]").focus();
+		await new Promise((done) => requestAnimationFrame(() => setTimeout(done)));
+	})()`, chromedp.EvalAwaitPromise))
+	if !value[bool](s.tab, `document.activeElement.matches("[data-search]")`) {
+		s.t.Error("a closed dialog took the focus from another field")
+	}
 	// Two Esc in a row, which the browser does not ask about, close it for good.
 	s.show("topics")
 	s.awaitLoaded()

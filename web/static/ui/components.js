@@ -63,7 +63,8 @@ export function useModalDialog() {
     dialog.showModal();
     return () => {
       dialog.close();
-      opener?.focus(); // a dialog that was removed does not restore the focus itself
+      // A removed dialog does not restore the focus itself. This runs a frame later, when the user may have moved on.
+      if (document.activeElement === document.body) opener?.focus();
     };
   }, []);
   return ref;
