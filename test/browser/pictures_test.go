@@ -74,11 +74,10 @@ func (s *site) pictures() {
 			s.pollMail()
 			s.await(`document.querySelector("[data-standing]")`)
 		}
-		dir := s.t.ArtifactDir()
+		s.shot(p.name)
 		if os.Getenv(picturesEnv) != "" && slices.Contains(documented, p.name) {
-			dir = "../../docs/guides/console"
+			s.shotTo(filepath.Join("../../docs/guides/console", p.name+".png"))
 		}
-		s.shotTo(filepath.Join(dir, p.name+".png"))
 	}
 	s.do(chromedp.Evaluate[chromedp.Void](`localStorage.removeItem("chronik.theme")`))
 }

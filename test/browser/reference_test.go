@@ -16,14 +16,13 @@ func TestBrowserReference(t *testing.T) {
 	browser(t) // skip before a node is started
 
 	t.Run("open", func(t *testing.T) {
+		const query = "?url=/livez&configUrl=/livez"
 		p := openTab(t, servertest.Start(t).URL)
 		p.show("")
 		p.await(`document.querySelector("a.reference")`)
-		p.do(chromedp.Navigate(value[string](p, `document.querySelector("a.reference").href`)))
+		p.do(chromedp.Navigate(value[string](p, `document.querySelector("a.reference").href`) + query))
 		p.writeRecord("201")
-
-		p.do(chromedp.Navigate(p.base + "/docs/?url=/livez&configUrl=/livez"))
-		p.awaitText("Write a record")
+		p.await("location.search === " + quoted(query))
 		if value[bool](p, `performance.getEntriesByType("resource").some((r) => r.name.endsWith("/livez"))`) {
 			t.Error("the query string made the page load another description")
 		}
