@@ -68,18 +68,20 @@ cluster: build ## run three nodes on 127.0.0.1:8081 to 8083, with merged logs an
 cluster-stop: ## stop the three nodes
 	@./deploy/cluster down
 
+QUICK = $(call marked,quick,./test/servertest)
+
 # Without the first command, the other two would both compile what they share.
 test: ## run unit tests, and a few cluster scenarios of every feature (needs only Go)
 	@$(TOOLGC) go build ./test/servertest
-	@$(TEST) -run $(call marked,quick,./test/servertest) ./test/servertest & \
+	@$(TEST) -run $(QUICK) ./test/servertest & \
 	$(TEST) $(WAITING) $(TESTED); status=$$?; wait $$! && exit $$status
 
 MARKED_LONG = $(call sources_with,*_test.go,^//test:long)
 
 # The model runs alone: its six nodes drop a follower after 700 ms, which they miss on a share of one processor.
-test-long: ## test all cluster scenarios, the command line, the Go clients, and what "make test" skips
+test-long: ## test what "make test" leaves out: most cluster scenarios, the command line and the Go clients
 	@export CHRONIK_TEST_LONG=1; $(TEST) -p 1 -run $(call marked,long,$(MARKED_LONG)) $(MARKED_LONG) & \
-	$(TEST) $(WAITING) $(filter-out $(MODEL),$(LONG_ONLY)); status=$$?; wait $$! && exit $$status
+	$(TEST) $(WAITING) -skip $(QUICK) $(filter-out $(MODEL),$(LONG_ONLY)); status=$$?; wait $$! && exit $$status
 	CHRONIK_TEST_LONG=1 $(TEST) $(MODEL)
 
 MODULES := . test/bench test/released/apicheck deploy/check kafka/compat/drivers/go
@@ -157,8 +159,8 @@ check-full: ## run .ci/run, then the long searches and repeats (takes hours; nee
 full-list:
 	@printf '%s\n' $(FULL)
 full-tests:
-	.ci/archive
-	$(MAKE) test-full soak realrun
+	CHRONIK_TEST_REPEATS=1 .ci/archive
+	CHRONIK_TEST_REPEATS=1 $(MAKE) test-full test-s3 soak realrun
 full-race:
 	.ci/ahead $(MAKE) race-full
 full-sim:

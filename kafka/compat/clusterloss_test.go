@@ -27,6 +27,7 @@ import (
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/node"
+	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/loopback"
 	"github.com/chroniklog/chronik/test/s3test"
 	"github.com/chroniklog/chronik/test/servertest"
@@ -48,6 +49,9 @@ func TestS3ServersClusterLoss(t *testing.T) {
 		java = javaDriver(t)
 	}
 	s3test.EachProgram(t, func(t *testing.T, address string, store *os.Process) {
+		if strings.HasSuffix(t.Name(), "/WEED") && !long.Repeats() {
+			t.Skip("repeats the run on MinIO: set CHRONIK_TEST_REPEATS=1")
+		}
 		admin, err := minio.New(address, &minio.Options{Creds: credentials.NewEnvAWS(), Region: "us-east-1", MaxRetries: 1})
 		noError(t, err)
 		wait.Until(t, "the server to store an object", func() bool {

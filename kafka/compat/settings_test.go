@@ -95,14 +95,15 @@ func TestDocumentedSettings(t *testing.T) {
 		}
 	}
 
+	write(t, "client.properties", settings(t, "properties"))
 	t.Run("Java", func(t *testing.T) {
-		write(t, "client.properties", settings(t, "properties"))
+		t.Parallel()
 		reads(t, command{dir: dir, limit: 3 * time.Minute}.must(t, "java", append(javaTool(lib, "256m"),
 			"org.apache.kafka.tools.consumer.ConsoleConsumer", "--bootstrap-server", n.Kafka, "--command-config", "client.properties",
 			"--topic", "orders", "--from-beginning", "--max-messages", "3", "--timeout-ms", "60000")...))
 	})
 	t.Run("quotas", func(t *testing.T) {
-		write(t, "client.properties", settings(t, "properties"))
+		t.Parallel()
 		quotas, err := os.ReadFile("../../docs/operations/QUOTAS.md")
 		if err != nil {
 			t.Fatal(err)
@@ -124,11 +125,13 @@ func TestDocumentedSettings(t *testing.T) {
 		}
 	})
 	t.Run("librdkafka", func(t *testing.T) {
+		t.Parallel()
 		need(t, "kcat", "kcat (Debian's package of that name)")
 		write(t, "kcat.conf", settings(t, "ini"))
 		reads(t, command{dir: dir}.must(t, "kcat", "-F", "kcat.conf", "-C", "-t", "orders", "-o", "beginning", "-c", "3"))
 	})
 	t.Run("franz-go", func(t *testing.T) {
+		t.Parallel()
 		write(t, "main.go", `package main
 
 import (
@@ -161,6 +164,7 @@ func main() {
 		reads(t, command{limit: 3 * time.Minute}.must(t, "go", "run", filepath.Join(dir, "main.go"), filepath.Join(dir, "ca.crt"), password))
 	})
 	t.Run("Sarama", func(t *testing.T) {
+		t.Parallel()
 		write(t, "sarama/main.go", `package main
 
 import (
@@ -195,6 +199,7 @@ func main() {
 		reads(t, c.must(t, "go", "run", ".", filepath.Join(dir, "ca.crt"), password))
 	})
 	t.Run("kafka-python", func(t *testing.T) {
+		t.Parallel()
 		write(t, "read.py", settings(t, "python")+`
 for _ in range(3):
     print(next(consumer).value.decode())
@@ -203,6 +208,7 @@ consumer.close()
 		reads(t, command{dir: dir, limit: 3 * time.Minute}.must(t, python, "read.py"))
 	})
 	t.Run("kafkajs", func(t *testing.T) {
+		t.Parallel()
 		need(t, "npm", "Node.js (npm)")
 		write(t, "package.json", "{}")
 		command{dir: dir, limit: 3 * time.Minute}.must(t, "npm", "install", "--no-audit", "--no-fund", kafkaJS)

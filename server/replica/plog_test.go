@@ -13,6 +13,7 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/long"
 )
 
 // disk is a replica on a real plog.Store instead of a fakeLog.
@@ -114,7 +115,7 @@ func (l *ledger) snapshot() map[string]partition.Appended {
 // TestPowerLossKeepsWhatWasAnswered repeatedly crashes a store under load. Every acknowledged append must
 // survive, and its retry must get the same result.
 func TestPowerLossKeepsWhatWasAnswered(t *testing.T) {
-	for seed := range uint64(6) {
+	for seed := range long.Size[uint64](2, 6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { powerLoss(t, seed) })
 	}
 }

@@ -24,3 +24,7 @@ func Size[T any](quick, full T) T {
 	}
 	return quick
 }
+
+// Repeats reports whether CHRONIK_TEST_REPEATS=1 is set, as it is by "make check-full". A test that CI runs in its
+// long form can use it for further rounds of the same checks.
+func Repeats() bool { return os.Getenv("CHRONIK_TEST_REPEATS") == "1" }

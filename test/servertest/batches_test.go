@@ -79,7 +79,6 @@ func stream(t *testing.T, n *Node, idemKey string, lines []string, before func(i
 // have a key. The order of a partition's lines is kept in any case.
 //
 //test:quick
-//test:race
 func TestClusterLinesThroughFailover(t *testing.T) {
 	parallel(t)
 	for _, c := range []struct {

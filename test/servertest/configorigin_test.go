@@ -73,7 +73,6 @@ func checkConfigMeanings(t *testing.T, n *Node, log *logBuffer, release, source 
 	}
 }
 
-//test:race
 func TestBackupKeepsBothMeaningsOfZeroRetention(t *testing.T) {
 	parallel(t)
 	from := openRelease(t, "b56cab4", "data").Node
@@ -104,8 +103,6 @@ func TestBackupKeepsBothMeaningsOfZeroRetention(t *testing.T) {
 }
 
 // An operator undoes a mistaken zero by restoring the backup into the same cluster.
-//
-//test:race
 func TestRestoreIntoTheSameClusterKeepsZeroRetentionUnlimited(t *testing.T) {
 	parallel(t)
 	log := new(logBuffer)

@@ -196,7 +196,6 @@ func TestRestorePointUnderLoadHasWholeTransactions(t *testing.T) {
 // Many records behind an open transaction are uploaded once, and not stored with every point.
 //
 //test:quick
-//test:race
 func TestRestorePointWithOpenTransaction(t *testing.T) {
 	parallel(t)
 	for _, policy := range []string{"delete", "compact"} {
@@ -230,7 +229,6 @@ func TestRestorePointWithOpenTransaction(t *testing.T) {
 }
 
 //test:quick
-//test:race
 func TestRestorePointSelection(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)

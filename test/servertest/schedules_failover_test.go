@@ -31,36 +31,40 @@ func TestScheduleRunsForAWeekThroughControllerKills(t *testing.T) {
 	long.Only(t)
 	parallel(t)
 	const day, week, kills = 24 * 60, 7 * 24 * 60, 9
+	every := 30 // minutes
+	if long.Repeats() {
+		every = 1
+	}
 	rig := newScheduleRig()
 	c := startSchemaCluster(t, rig.option(), WithLargeMetadata())
 	n := c.Nodes[0]
 	create(t, n, `{"name":"t","partitions":2,"replication_factor":3}`)
 	create(t, n, `{"name":"daily","replication_factor":3}`)
-	putSchedule(t, n, "minutely", `{"cron":"* * * * *","timezone":"Europe/Berlin","topic":"t","record":{"value":"tick"}}`)
+	putSchedule(t, n, "frequent", fmt.Sprintf(`{"cron":"*/%d * * * *","timezone":"Europe/Berlin","topic":"t","record":{"value":"tick"}}`, every))
 	putSchedule(t, n, "daily", `{"cron":"30 2 * * *","timezone":"Europe/Berlin","topic":"daily","record":{"value":"report"}}`)
 
 	random := rand.New(rand.NewPCG(54, 1))
 	steps := map[int]string{3*day + 30: stepAppended, 3*day + 60: stepIntended} // 02:30, and the change
 	for len(steps) < kills {
-		steps[1+random.IntN(week)] = []string{stepDue, stepIntended, stepAppended}[len(steps)%3]
+		steps[every*(1+random.IntN(week/every))] = []string{stepDue, stepIntended, stepAppended}[len(steps)%3]
 	}
-	for minute := 1; minute <= week; minute++ {
+	for minute := every; minute <= week; minute += every {
 		if step, kill := steps[minute]; kill {
 			id, _ := rig.holdAt(t, minute, step)
 			killed := c.Nodes[id-1]
 			n = c.Nodes[id%3]
 			killed.Kill()
-			awaitRun(t, n, "minutely", minute)
+			awaitRun(t, n, "frequent", minute)
 			killed.Restart()
 			wait.Until(t, "the node has caught up", func() bool { return allInSync(t, n, "t") && allInSync(t, n, "daily") })
 		} else {
 			rig.set(minute)
 		}
-		wait.Until(t, fmt.Sprint("the record of minute ", minute), func() bool { return recordCount(t.Context(), n, "t") >= int64(minute) })
+		wait.Until(t, fmt.Sprint("the record of minute ", minute), func() bool { return recordCount(t.Context(), n, "t") >= int64(minute/every) })
 	}
-	awaitRun(t, n, "minutely", week)
+	awaitRun(t, n, "frequent", week)
 	awaitRun(t, n, "daily", 6*day+90)
-	wantMinutes(t, n, "t", "minutely", minutesFrom(1, week, 1)...)
+	wantMinutes(t, n, "t", "frequent", minutesFrom(every, week, every)...)
 	wantMinutes(t, n, "daily", "daily", slices.Concat(minutesFrom(30, 3*day+30, day), minutesFrom(4*day+90, week, day))...)
 }
 

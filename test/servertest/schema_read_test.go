@@ -247,7 +247,6 @@ func TestDecodedSearchEndsOnTime(t *testing.T) {
 	}
 }
 
-//test:race
 func TestDecodedReadsNeedPermission(t *testing.T) {
 	parallel(t)
 	e := newPushEndpoint(t).listen()

@@ -147,7 +147,6 @@ func TestSchemaValidationOverBothProtocols(t *testing.T) {
 	}
 }
 
-//test:race
 func TestSchemaValidationLetsProducersContinue(t *testing.T) {
 	parallel(t)
 	n := Start(t, NoSync())
@@ -224,7 +223,6 @@ func TestSchemaValidationReachesAnOpenUpload(t *testing.T) {
 	lines.Close()
 }
 
-//test:race
 func TestSchemaValidationHoldsInvalidDeadLetters(t *testing.T) {
 	parallel(t)
 	n := Start(t, NoSync())
@@ -244,7 +242,6 @@ func TestSchemaValidationHoldsInvalidDeadLetters(t *testing.T) {
 	wantValuesInLogs(t, n, "dead", "poison")
 }
 
-//test:race
 func TestSchemaValidationRecognizesStoredSequences(t *testing.T) {
 	parallel(t)
 	n := Start(t, NoSync())
@@ -282,7 +279,6 @@ func TestSchemaValidationRecognizesStoredSequences(t *testing.T) {
 	wantValuesInLogs(t, n, "t", "a", "b", "c", "d")
 }
 
-//test:race
 func TestSchemaValidationRejectsAChunkedBatch(t *testing.T) {
 	parallel(t)
 	n := Start(t, NoSync(), Unchecked(), WithAPILimits(func(l *api.Limits) { l.BatchWait = time.Hour }))

@@ -2,6 +2,7 @@ package tidy
 
 import (
 	"go/ast"
+	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -33,18 +34,77 @@ func markersOf(t *testing.T, s source) (markers []string) {
 	return markers
 }
 
+// packagesIn returns the folders that a variable of the Makefile names.
+func packagesIn(t *testing.T, variable string) []string {
+	t.Helper()
+	makefile, err := os.ReadFile("../../Makefile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	line := regexp.MustCompile(`(?m)^` + variable + ` *:= (.*)`).FindSubmatch(makefile)
+	if line == nil {
+		t.Fatalf("the Makefile has no %s", variable)
+	}
+	return strings.Fields(strings.ReplaceAll(string(line[1]), "./", ""))
+}
+
+func TestMarkersHaveAnEffect(t *testing.T) {
+	raceNodes, longOnly, ownTarget := packagesIn(t, "RACE_NODES"), packagesIn(t, "LONG_ONLY"), packagesIn(t, "OWN_TARGET")
+	for _, s := range sources(t) {
+		in := func(lists ...[]string) bool { return slices.Contains(slices.Concat(lists...), s.dir()) }
+		effective := map[string]bool{
+			"quick": s.dir() == "test/servertest", "race": in(raceNodes),
+			"norace": !in(raceNodes, ownTarget), "long": !in(longOnly, ownTarget),
+		}
+		for _, marker := range markersOf(t, s) {
+			if !effective[marker] {
+				t.Errorf("%s: //test:%s has no effect in this package; see Markers in docs/internals/TESTING.md", s.path, marker)
+			}
+		}
+	}
+}
+
+// "make test-long" skips the quick scenarios by name, so neither a test of the same name nor a long form would ever run.
+func TestQuickScenariosHideNoTest(t *testing.T) {
+	longOnly := packagesIn(t, "LONG_ONLY")
+	longForm := regexp.MustCompile(`\blong\.[A-Z]`)
+	files := map[string][]string{} // by function name
+	var quick []string
+	for _, s := range sources(t) {
+		if !slices.Contains(longOnly, s.dir()) {
+			continue
+		}
+		for _, decl := range s.file.Decls {
+			f, ok := decl.(*ast.FuncDecl)
+			if !ok {
+				continue
+			}
+			files[f.Name.Name] = append(files[f.Name.Name], s.path)
+			if f.Doc == nil || !slices.ContainsFunc(f.Doc.List, func(c *ast.Comment) bool { return c.Text == "//test:quick" }) {
+				continue
+			}
+			quick = append(quick, f.Name.Name)
+			if longForm.Match(s.text[f.Pos()-s.file.FileStart : f.End()-s.file.FileStart]) {
+				t.Errorf("%s: %s has a long form; remove //test:quick", s.path, f.Name)
+			}
+		}
+	}
+	for _, name := range quick {
+		if len(files[name]) > 1 {
+			t.Errorf("the quick scenario %s needs a name of its own, but is in %v", name, files[name])
+		}
+	}
+}
+
 // A feature is the first word of the file names in test/servertest.
 func TestEveryFeatureHasMarkedScenarios(t *testing.T) {
 	const many = 10 // scenarios; a smaller subject is part of some feature
 	scenarios, markers := map[string]int{}, map[string][]string{}
 	for _, s := range sources(t) {
-		found := markersOf(t, s)
 		if s.dir() == "test/servertest" {
 			feature, _, _ := strings.Cut(path.Base(s.path), "_")
 			scenarios[feature] += strings.Count(string(s.text), "\nfunc Test")
-			markers[feature] = append(markers[feature], found...)
-		} else if slices.Contains(found, "quick") {
-			t.Errorf("%s: //test:quick has an effect only in test/servertest", s.path)
+			markers[feature] = append(markers[feature], markersOf(t, s)...)
 		}
 	}
 	for feature, count := range scenarios {
