@@ -62,8 +62,8 @@ func (l *listeners) notify() {
 }
 
 // Subscribe signals ch whenever the high watermark, log start or leadership changes, or the replica
-// closes. The send never blocks, so give ch a buffer of one, and check Offsets after Subscribe and after
-// each signal. cancel unsubscribes, and may be called more than once.
+// closes, except for changes by retention. The send never blocks, so give ch a buffer of one, and check Offsets
+// after Subscribe and after each signal. cancel unsubscribes, and may be called more than once.
 func (r *Replica) Subscribe(ch chan<- struct{}) (cancel func()) {
 	return r.subs.add(func() { wake.Signal(ch) })
 }

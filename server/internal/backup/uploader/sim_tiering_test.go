@@ -206,3 +206,12 @@ func (s *tieredStore) checkObject(c *tieredChain, k logobject.Key) error {
 		return err
 	})
 }
+
+// In these seeds, retention passes the stale high watermark of a restarted leader.
+func TestSimulatedRetentionAfterRestart(t *testing.T) {
+	for _, seed := range []uint64{1798817950, 1798818522} {
+		if _, err := simulateTiering(Mutation{}, seed, 1); err != nil {
+			t.Error(err)
+		}
+	}
+}
