@@ -96,9 +96,13 @@ func (s *site) focused() {
 		s.do(chromedp.KeyEvent(kb.Escape))
 		s.await(`!document.querySelector("dialog") && document.activeElement === ` + opener)
 	}
-	// The opener gets the focus after the next frame. On a busy machine, the user can be in another field by then.
 	s.show("topics")
 	s.awaitLoaded()
+	s.press("New topic")
+	s.await(`document.querySelector("dialog[open]")`)
+	s.do(chromedp.MouseClickXY(5, 400)) // on the backdrop
+	s.await(`!document.querySelector("dialog") && document.activeElement.innerText === "New topic"`)
+	// The opener gets the focus after the next frame. On a busy machine, the user can be in another field by then.
 	s.press("New topic")
 	s.await(`document.querySelector("dialog[open]")`)
 	s.do(chromedp.Evaluate[chromedp.Void](`(async () => {

@@ -64,7 +64,8 @@ export function useModalDialog() {
     return () => {
       dialog.close();
       // A removed dialog does not restore the focus itself. This runs a frame later, when the user may have moved on.
-      if (document.activeElement === document.body) opener?.focus();
+      // A lost focus is on an ancestor: the body, or the one that a click on the backdrop has focused.
+      if (document.activeElement?.contains(opener)) opener?.focus();
     };
   }, []);
   return ref;
