@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"net/http"
 	"os"
 	"os/exec"
@@ -52,7 +53,8 @@ func buildRelease(t *testing.T, commit string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	bin := filepath.Join(cache, "chronik", "releases", runtime.GOOS+"-"+runtime.GOARCH, "chronik-"+commit)
+	settings := crc32.ChecksumIEEE(fmt.Append(nil, runtime.Version(), runtime.GOOS, runtime.GOARCH, os.Getenv("GOFLAGS")))
+	bin := filepath.Join(cache, "chronik", "releases", fmt.Sprint(settings), "chronik-"+commit)
 	if _, err := os.Stat(bin); err == nil {
 		return bin
 	}

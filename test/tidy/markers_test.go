@@ -48,7 +48,8 @@ func packagesIn(t *testing.T, variable string) []string {
 	return strings.Fields(strings.ReplaceAll(string(line[1]), "./", ""))
 }
 
-func TestMarkersHaveAnEffect(t *testing.T) {
+// It accepts //test:norace in a package that "make race" omits as a whole, where it does no harm.
+func TestMarkersAreInTheirPackages(t *testing.T) {
 	raceNodes, longOnly, ownTarget := packagesIn(t, "RACE_NODES"), packagesIn(t, "LONG_ONLY"), packagesIn(t, "OWN_TARGET")
 	for _, s := range sources(t) {
 		in := func(lists ...[]string) bool { return slices.Contains(slices.Concat(lists...), s.dir()) }
