@@ -12,7 +12,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -53,8 +52,14 @@ func buildRelease(t *testing.T, commit string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	settings := crc32.ChecksumIEEE(fmt.Append(nil, runtime.Version(), runtime.GOOS, runtime.GOARCH, os.Getenv("GOFLAGS")))
-	bin := filepath.Join(cache, "chronik", "releases", fmt.Sprint(settings), "chronik-"+commit)
+	settings, err := exec.CommandContext(t.Context(), "go", "env", "GOVERSION", "GOOS", "GOARCH", "GOFLAGS", "CGO_ENABLED").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if bytes.Contains(settings, []byte("-overlay=")) { // .ci/ahead names a new file in each run
+		cache = filepath.Dir(built(t))
+	}
+	bin := filepath.Join(cache, "chronik", "releases", fmt.Sprint(crc32.ChecksumIEEE(settings)), "chronik-"+commit)
 	if _, err := os.Stat(bin); err == nil {
 		return bin
 	}
