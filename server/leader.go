@@ -85,8 +85,8 @@ func (b *Broker) mayFailOver(err error) bool {
 }
 
 // Subscribe signals ch, without blocking, whenever the partition's high watermark, log start
-// or leader changes, until cancel is called. If this node has no replica, it watches the
-// leader.
+// or leader changes, until cancel is called. Retention need not signal. If this node has no
+// replica, it watches the leader.
 func (b *Broker) Subscribe(topic string, p int32, ch chan<- struct{}) (cancel func(), err error) {
 	e, part, err := b.cache.Partition(topic, p)
 	if err != nil {

@@ -25,6 +25,7 @@ type watchTarget struct {
 // Watch calls changed after each change of the partition's high watermark, log start or
 // leader, until cancel is called. Calls may be combined or spurious. changed must not block or
 // call the broker. Unlike Subscribe, Watch continues when a replica moves or falls behind.
+// Retention need not cause a call.
 func (b *Broker) Watch(topic string, p int32, changed func()) (cancel func(), err error) {
 	e, part, err := b.cache.Partition(topic, p)
 	if err != nil {

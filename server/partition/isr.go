@@ -235,10 +235,10 @@ func (s *State) advanceLeaderHW() bool {
 			low = f.flushed
 		}
 	}
-	if low <= s.hw {
+	if low < s.hw || low == s.hw && !s.advancePending {
 		return false
 	}
-	s.hw = low
+	s.hw, s.advancePending = low, false
 	if s.keys.active {
 		s.keys.settle(s.hw)
 	}

@@ -34,6 +34,8 @@ type State struct {
 	yieldWindow    window // period in which the leader temporarily rejects records; see Yield
 	resumed        int32  // how often a handover was abandoned and appends resumed in this leader epoch
 
+	advancePending bool
+
 	logStart int64
 	hw       int64
 	leaderHW int64 // on a follower: the highest high watermark that the leader sent in this epoch
@@ -113,9 +115,16 @@ func (s *State) SetLogStart(start int64) bool {
 		return false
 	}
 	s.logStart = start
+	if s.role == RoleLeader && start > s.hw {
+		s.advancePending = true
+	}
 	s.hw = max(s.hw, start) // a follower may be told to trim above its own high watermark
 	return true
 }
+
+// AdvancePending reports whether the log start has raised the leader's high watermark, as retention can after a
+// restart. That counts as an advance once the ISR has confirmed it, so that waiters are woken even if nothing follows.
+func (s *State) AdvancePending() bool { return s.advancePending }
 
 // ReadEnd validates a read that starts at offset from, and returns the offset where the read must
 // stop, which is the high watermark. It can fail with OffsetTrimmedError, OffsetBeyondEndError,

@@ -26,6 +26,7 @@ func (r *Replica) Apply(l partition.Leadership) {
 		r.seal() // a batch belongs to the epoch that its records were accepted in
 	}
 	led, before := r.st.Role() == partition.RoleLeader, r.st.HighWatermark()
+	pending := r.st.AdvancePending()
 	served := r.st.FollowerReadable() == nil
 	ahead, elected := r.st.Ahead(), l
 	// A range that this or a later epoch has stored is not older than the election.
@@ -62,7 +63,7 @@ func (r *Replica) Apply(l partition.Leadership) {
 		}
 	}
 	r.proposeIfBlocked()
-	moved := r.st.HighWatermark() != before
+	moved := r.st.HighWatermark() != before || pending && !r.st.AdvancePending()
 	woken = append(woken, r.afterAdvance(moved)...)
 	r.mu.Unlock()
 	woken.wake()

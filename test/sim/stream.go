@@ -43,7 +43,7 @@ func (n *node) pollStreams() {
 				continue
 			}
 			// Retention raises a restarted leader's stale high watermark to the local start. That is not a commit:
-			// as without retention, the signal comes when the followers confirm the remaining records.
+			// as without retention, the signal comes when the followers confirm the log.
 			_, localStart := p.replica.Remote()
 			if o := p.replica.Offsets(); o.HighWatermark > max(s.hw, localStart) || p.replica.Role() != partition.RoleLeader {
 				n.w.fail("a stream of partition %d on %v stalls at offset %d: it was not told of %+v", p.number, n, s.hw, o)
