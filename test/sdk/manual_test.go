@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/chroniklog/chronik/test/chaos"
 )
 
 // TestManual runs the examples of the manual that use a client. One that never ends must print something.
