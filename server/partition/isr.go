@@ -218,8 +218,8 @@ func (s *State) Life(node int32) uint64 {
 }
 
 // advanceLeaderHW raises the high watermark to the lowest synced offset of the replicas in the committed or
-// proposed ISR, and reports whether it moved. It does nothing while the committed ISR is smaller than
-// MinISR or a replica outside the ISR is eligible for election.
+// proposed ISR, and reports whether it moved or a pending advance was confirmed. It does nothing while the
+// committed ISR is smaller than MinISR or a replica outside the ISR is eligible for election.
 func (s *State) advanceLeaderHW() bool {
 	if s.role != RoleLeader || (len(s.isr.committed) < s.cfg.MinISR || len(s.isr.eligible) > 0) && !s.mutation.NoMinISR {
 		return false

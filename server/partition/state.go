@@ -34,7 +34,7 @@ type State struct {
 	yieldWindow    window // period in which the leader temporarily rejects records; see Yield
 	resumed        int32  // how often a handover was abandoned and appends resumed in this leader epoch
 
-	advancePending bool
+	advancePending bool // see AdvancePending; it outlives the epoch, as waiters do
 
 	logStart int64
 	hw       int64

@@ -31,7 +31,13 @@ func TestWaitersWakeAfterRetentionPassedTheHighWatermark(t *testing.T) {
 			if o := b.r.Offsets(); o.HighWatermark != 1 {
 				t.Fatalf("retention did not raise the high watermark: %+v", o)
 			}
+			if a, err := b.r.Fetched(partition.Fetch{Node: 2, LeaderEpoch: 1, Offset: 1}, -1); err != nil || a.Advanced {
+				t.Fatalf("before the follower has synced: %+v, %v", a, err)
+			}
 			confirm(b)
+			if b.r.st.AdvancePending() {
+				t.Error("the advance would be reported again")
+			}
 			if len(signal) == 0 {
 				t.Error("the reader got no signal")
 			}
