@@ -244,7 +244,7 @@ helm: ## check the chart, the Compose file and the scripts in deploy/
 
 alerts: ## check the alert rules, the Prometheus configuration and the dashboard with promtool
 	promtool=$$(./deploy/tool promtool $(TOOL_FLAGS)) && \
-	(cd deploy/prometheus && "$$promtool" check config prometheus.yml compose.yml && "$$promtool" test rules alerts_test.yml) && \
+	(cd deploy/prometheus && "$$promtool" check config prometheus.yml compose.yml && $(TOOLGC) "$$promtool" test rules alerts_test.yml) && \
 	CHRONIK_PROMTOOL=$$promtool $(TEST) -count=1 -run '^TestPanels$$' ./test/servertest
 
 check-clean: ## fail if the work tree has uncommitted changes

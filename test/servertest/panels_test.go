@@ -54,7 +54,7 @@ func (s *scrapes) take(t *testing.T, c *Cluster) {
 		add("up", of, "1")
 		for line := range strings.Lines(string(call(t, n, "GET /metrics", "").want(t, http.StatusOK).body)) {
 			m := sampleLine.FindStringSubmatch(line)
-			// The time of promtool grows with the square of the series, and most are zeros for unused routes.
+			// Most series are zeros for unused routes, and promtool is slow to load them.
 			if m == nil || m[3] == "0" && strings.Contains(m[2], "route=") {
 				continue
 			}
