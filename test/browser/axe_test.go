@@ -107,6 +107,12 @@ func (p *tab) resize(width int64) {
 	p.t.Helper()
 	p.do(chromedp.EmulateViewport(width, 900))
 	p.await(fmt.Sprint("innerWidth === ", width))
+	p.awaitFrame()
+}
+
+// awaitFrame returns after the next frame and the effects that follow it.
+func (p *tab) awaitFrame() {
+	p.t.Helper()
 	p.do(chromedp.Evaluate[chromedp.Void](`new Promise((done) => requestAnimationFrame(() => setTimeout(done)))`, chromedp.EvalAwaitPromise))
 }
 

@@ -264,8 +264,9 @@ func (p *tab) point(x, y float64) {
 func (p *tab) fill(name, text string) {
 	p.t.Helper()
 	p.entries++
-	field := chromedp.CSS(fmt.Sprintf(`[name=%s]`, quoted(name)))
-	p.do(chromedp.Click(field), chromedp.Evaluate[chromedp.Void](`document.activeElement.select?.()`),
+	selector := fmt.Sprintf(`[name=%s]`, quoted(name))
+	field := chromedp.CSS(selector)
+	p.do(chromedp.Click(field), chromedp.Evaluate[chromedp.Void](`document.querySelector(`+quoted(selector)+`).select?.()`),
 		chromedp.SendKeys(field, text))
 }
 

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/chromedp/chromedp"
+
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/test/servertest"
 	"github.com/chroniklog/chronik/test/wait"
@@ -104,8 +106,17 @@ func (s *operator) createWebhook(e *webhookEndpoint) {
 	s.awaitText("Expected a duration with a unit", "“5”")
 	s.fill("backoff", "None")
 	s.fill("name", "..")
+	// The form must scroll to an error as it appears. A frame later, a click that is aimed at a field would miss.
+	s.do(chromedp.Evaluate[chromedp.Void](`new MutationObserver(() => {
+		const dialog = document.querySelector("dialog");
+		if (dialog?.textContent.includes("cannot be used")) window.scrolled ??= dialog.scrollTop;
+	}).observe(document.body, {subtree: true, childList: true, characterData: true})`))
 	s.press("Create")
 	s.awaitText("The queue “..” cannot be used")
+	s.awaitFrame()
+	if late := value[float64](s.tab, `document.querySelector("dialog").scrollTop - window.scrolled`); late != 0 {
+		s.t.Errorf("the form moved by %v pixels after the error had appeared", late)
+	}
 	s.fill("name", "billing")
 	s.press("Create")
 	s.await(`document.querySelector("dialog [role=alert]")?.innerText.includes("where")`)

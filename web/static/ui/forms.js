@@ -1,5 +1,5 @@
 // Dialogs that send a form to the API.
-import {useEffect, useRef, useState} from 'preact/hooks';
+import {useLayoutEffect, useRef, useState} from 'preact/hooks';
 import {Field, Modal, Notice} from './components.js';
 import {CurlButton} from './curl.js';
 import {html} from './html.js';
@@ -34,7 +34,7 @@ export function FormDialog(/** @type {DialogProps} */ props) {
   const {title, button, submit, close, children, commands, danger, disabled, problem, dismiss, wide} = props;
   const {act, busy, error} = useAction();
   const form = /** @type {UI.Ref<HTMLFormElement>} */ (useRef());
-  useEffect(() => {
+  useLayoutEffect(() => { // a frame later, the form would move under the next click
     if (error) form.current.querySelector('footer')?.previousElementSibling?.scrollIntoView({block: 'nearest'});
   }, [error]);
   const onSubmit = (/** @type {Event} */ event) => {
