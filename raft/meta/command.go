@@ -45,6 +45,7 @@ const (
 	kindBeginTopicRestore
 	kindEndTopicRestore
 	kindSetRemoteRanges
+	kindBatch
 	kindEnd
 )
 
@@ -78,6 +79,7 @@ var commands = [kindEnd]struct {
 	kindBeginTopicRestore:   {topicRestoreVersion, func() Command { return new(BeginTopicRestore) }},
 	kindEndTopicRestore:     {topicRestoreVersion, func() Command { return new(EndTopicRestore) }},
 	kindSetRemoteRanges:     {remoteVersion, func() Command { return new(SetRemoteRanges) }},
+	kindBatch:               {BatchVersion, func() Command { return new(Batch) }},
 }
 
 // Encode returns the log entry for a command, in the request's version:

@@ -29,6 +29,12 @@ func Handovers(m *Image, cmd Command) []Handover {
 		return c.handovers(s)
 	case *ReassignPartition:
 		return c.handovers(s)
+	case *Batch:
+		var list []Handover
+		for _, cmd := range c.Commands {
+			list = append(list, Handovers(m, cmd)...)
+		}
+		return list
 	case *AlterPartition:
 		t, _ := s.partition(c.TopicID, c.Partition)
 		if t == nil {

@@ -56,6 +56,7 @@ func everyCommand() []Command {
 		},
 		&EndTopicRestore{ID: id, Description: []byte{1}, CheckedAt: 2, Partitions: []RestoredPartition{{3, nodes, 4}}},
 		&SetRemoteRanges{Changes: []RemoteChange{{id, 1, 2, 3, []byte{4}}, {id, 2, 0, 0, nil}}},
+		&Batch{},
 	}
 }
 
@@ -154,6 +155,11 @@ func genCommand(t *rapid.T) Command {
 			TopicID: id, Partition: small("p"), Leader: node.Draw(t, "leader"), LeaderEpoch: small("le"),
 			PartitionEpoch: small("pe"), ISR: nodes.Draw(t, "isr"),
 		}
+	case kindBatch:
+		return &Batch{Commands: []PartitionCommand{
+			&AlterPartition{TopicID: id, Leader: node.Draw(t, "leader"), PartitionEpoch: small("pe"), ISR: nodes.Draw(t, "isr")},
+			&LeaveISR{TopicID: id, Partition: small("p"), Broker: node.Draw(t, "id")},
+		}}
 	case kindLeaveISR:
 		return &LeaveISR{TopicID: id, Partition: small("p"), Broker: node.Draw(t, "id")}
 	case kindDemoteReplica:

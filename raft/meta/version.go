@@ -2,8 +2,8 @@ package meta
 
 // commandVersion is the newest command version that this release reads. A release that adds fields or changes
 // their meaning increments it, and still reads the older versions. Version 2 added reassignment throttles, 3
-// Partition.Former, 4 the conditions of SetEntry, 6 eligible replicas, and 7 the restore of one topic. Versions 5
-// and 8 change no command, but signal that every node supports transactions (5) or the formats of 0.5.0 (8).
+// Partition.Former, 4 the conditions of SetEntry, 6 eligible replicas, 7 the restore of one topic, and 8 Batch.
+// Version 5 changes no command, but signals that every node supports transactions.
 const commandVersion = 8
 
 // firstVersion is the command version that is used until the cluster agrees on a newer one. Every release
@@ -29,6 +29,9 @@ const topicRestoreVersion = 7
 
 // remoteVersion is the first command version that has SetRemoteRanges.
 const remoteVersion = 7
+
+// BatchVersion is the first command version that has Batch.
+const BatchVersion = 8
 
 // The space and key of the entry that stores the cluster's agreed command version.
 const (

@@ -1,6 +1,7 @@
 package hosted
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"time"
@@ -27,7 +28,7 @@ func (h *Replicas) isrLoop() {
 	for {
 		select {
 		case <-h.isr.wake:
-			h.isr.process(h.proposeISR)
+			h.proposeISR(h.isr.take())
 		case <-t.C:
 			full := h.fullNodes()
 			h.tickLeaders(full)
@@ -67,16 +68,44 @@ func (h *Replicas) tickLeaders(full []domain.NodeID) {
 	}
 }
 
-// proposeISR proposes a leader's pending ISR change, and retries until the outcome is known.
+// isrChange is a leader's pending ISR change.
+type isrChange struct {
+	entry    *TopicEntry
+	part     *PartitionEntry
+	replica  *replica.Replica
+	proposal *partition.Proposal
+	cmd      *meta.AlterPartition
+	shrinks  bool
+}
+
+// proposeISR proposes the leaders' pending ISR changes together, and retries each until its outcome is known.
 // Until then, acknowledgments also wait for the replicas that the change would add.
-func (h *Replicas) proposeISR(e *TopicEntry, p *PartitionEntry) {
+func (h *Replicas) proposeISR(parts map[*PartitionEntry]*TopicEntry) {
+	var changes []*isrChange
+	var cmds []meta.PartitionCommand
+	for p, e := range parts {
+		if c := h.pendingChange(e, p); c != nil {
+			changes, cmds = append(changes, c), append(cmds, c.cmd)
+		}
+	}
+	errs := h.meta.ProposeEach(h.ctx, cmds, func(ctx context.Context, cmd meta.Command) (meta.Result, error) {
+		h.Yield(ctx, cmd)
+		return h.meta.Propose(ctx, cmd)
+	})
+	for i, c := range changes {
+		h.settleChange(c, errs[i])
+	}
+}
+
+// pendingChange returns nil if a partition has no ISR change to propose.
+func (h *Replicas) pendingChange(e *TopicEntry, p *PartitionEntry) *isrChange {
 	r := p.Replica()
 	if r == nil {
-		return
+		return nil
 	}
 	proposal := h.admissibleProposal(r, p)
 	if proposal == nil {
-		return
+		return nil
 	}
 	cmd := &meta.AlterPartition{
 		TopicID: e.Topic.ID, Partition: p.Number, Leader: h.o.Node, BrokerEpoch: h.nodes.Epoch(),
@@ -94,12 +123,16 @@ func (h *Replicas) proposeISR(e *TopicEntry, p *PartitionEntry) {
 		_, start := r.Remote()
 		cmd.Trim = TrimOf(start, own.LastEpoch, p.State())
 	}
-	h.Yield(h.ctx, cmd)
-	_, err := h.meta.Propose(h.ctx, cmd)
+	return &isrChange{entry: e, part: p, replica: r, proposal: proposal, cmd: cmd, shrinks: len(cmd.ISR) < len(isr)}
+}
+
+// settleChange reports the outcome of an ISR change to its replica.
+func (h *Replicas) settleChange(c *isrChange, err error) {
+	e, p, r, proposal, cmd := c.entry, c.part, c.replica, c.proposal, c.cmd
 	switch {
 	case err == nil:
 		r.ProposalStands(proposal) // until the cache reflects it
-		if len(cmd.ISR) < len(isr) {
+		if c.shrinks {
 			h.o.Metrics.ISRShrunk.Inc()
 		} else {
 			h.o.Metrics.ISRGrown.Inc()

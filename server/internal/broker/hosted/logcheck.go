@@ -2,6 +2,7 @@ package hosted
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"sync"
@@ -223,6 +224,8 @@ type comparison struct {
 	state *meta.Partition
 
 	finished bool
+	// demotion is the command that finishes the comparison, if it needs one.
+	demotion *meta.DemoteReplica
 }
 
 // checkRound compares logs once, and returns the comparisons that have to be repeated.
@@ -261,6 +264,7 @@ func (h *Replicas) checkRound(parts map[*PartitionEntry]*TopicEntry, expired boo
 		g.Go(func() error { c.finished = h.conclude(c, epochs); return nil })
 	}
 	_ = g.Wait()
+	h.demote(slices.DeleteFunc(slices.Clone(list), func(c *comparison) bool { return c.demotion == nil }))
 	h.meta.Advance(0) // requests that wait for a leader try again
 	return slices.DeleteFunc(list, func(c *comparison) bool { return c.finished })
 }
@@ -321,9 +325,11 @@ func (h *Replicas) conclude(c *comparison, epochs map[domain.NodeID]uint64) (fin
 	case action == election.Wait || c.part.State() != c.state:
 		return false
 	case action == election.Resign:
-		return h.demote(c, successor, epochs[successor])
+		h.planDemotion(c, successor, epochs[successor])
+		return false
 	case ended:
-		return h.demote(c, h.o.Node, h.nodes.Epoch())
+		h.planDemotion(c, h.o.Node, h.nodes.Epoch())
+		return false
 	case action == election.Lead:
 		check.allow(c)
 		check.confirm()
@@ -354,26 +360,42 @@ func (c *logCheck) allow(by *comparison) {
 	}
 }
 
-// demote removes this node from the ISR, or starts a new leader epoch if successor is this node. It reports whether
-// the command was applied.
-func (h *Replicas) demote(c *comparison, successor domain.NodeID, successorEpoch uint64) bool {
+// planDemotion prepares to remove this node from the ISR, or to start a new leader epoch if successor is this node.
+func (h *Replicas) planDemotion(c *comparison, successor domain.NodeID, successorEpoch uint64) {
 	check := &c.part.check
-	cmd := h.Demotion(&meta.DemoteReplica{
+	c.demotion = &meta.DemoteReplica{
 		TopicID: c.entry.Topic.ID, Partition: c.part.Number, PartitionEpoch: c.state.PartitionEpoch,
 		Broker: h.o.Node, BrokerEpoch: h.nodes.Epoch(), Successor: successor, SuccessorEpoch: successorEpoch, Trim: c.missedTrim(successor),
-	})
+	}
 	check.mu.Lock()
 	check.ended = int64(c.state.LeaderEpoch) + 1 // it may be applied even if it times out
 	check.mu.Unlock()
-	if err := h.propose("demote a replica", cmd); err != nil {
-		h.o.Logger.Debug("a replica was not demoted yet", "topic", c.entry.Topic.Name, "partition", c.part.Number, "error", err)
-		return false
+}
+
+// demote proposes the comparisons' demotions together, and finishes those that were applied.
+func (h *Replicas) demote(list []*comparison) {
+	cmds := make([]meta.PartitionCommand, len(list))
+	for i, c := range list {
+		cmds[i] = h.Demotion(c.demotion).(meta.PartitionCommand)
 	}
-	if successor != h.o.Node {
-		h.o.Logger.Warn("left the in-sync replicas: after the restart, another replica has records that this one lacks",
-			"topic", c.entry.Topic.Name, "partition", c.part.Number, "log_end", c.Own.End, "successor", successor)
+	errs := h.meta.ProposeEach(h.ctx, cmds, func(ctx context.Context, cmd meta.Command) (meta.Result, error) {
+		ctx, cancel := context.WithTimeout(ctx, roleRequestTimeout)
+		defer cancel()
+		res, err := h.meta.Propose(ctx, cmd)
+		if err != nil {
+			return res, err
+		}
+		return res, h.meta.AwaitIndex(ctx, res.Index)
+	})
+	for i, c := range list {
+		c.finished = errs[i] == nil
+		if !c.finished {
+			h.o.Logger.Debug("a replica was not demoted yet", "topic", c.entry.Topic.Name, "partition", c.part.Number, "error", errs[i])
+		} else if successor := c.demotion.Successor; successor != h.o.Node {
+			h.o.Logger.Warn("left the in-sync replicas: after the restart, another replica has records that this one lacks",
+				"topic", c.entry.Topic.Name, "partition", c.part.Number, "log_end", c.Own.End, "successor", successor)
+		}
 	}
-	return true
 }
 
 // Demotion returns d, or a LeaveISR command if the cluster's agreed version does not have d.
