@@ -20,6 +20,16 @@
 // Appends with sampled traces are listed next to their batches (Data.Traced), so
 // followers can create spans without parsing records.
 //
+// # Catch-up
+//
+// A partition in which the follower lacks committed records is catching up. No write waits for it, so all other
+// responses go first. Lagging partitions take turns, and a second goroutine reads their batches.
+//
+// Nothing can overtake bytes in a socket buffer, a router or a running sync, so two windows keep those queues short:
+// one for the bytes that the follower has not received, and one for those that it has not synced. Both adapt to the
+// measured latency. One batch can exceed the first window, so messages travel in fragments, which the follower
+// confirms with receipts. A follower of an older release gets whole messages, and only the second window applies.
+//
 // # Safety
 //
 // Every position carries the follower's broker epoch and leader epoch, and every response carries a leader

@@ -79,6 +79,9 @@ type Fetcher struct {
 	rejected []*fetchedPartition // partitions whose position is resent after refusedRetry
 	paused   []*fetchedPartition // partitions that request no batches because the disk is full, oldest first
 	rounds   int                 // number of calls of Fetcher.retry so far
+	received int                 // fragments that need a receipt
+	// partial belongs to the receiving goroutine.
+	partial reassembly
 	// disconnect closes the connection. It is set before the connection's goroutines start.
 	disconnect func()
 	broken     bool // disconnect was called; only Take reads it, when a simulator drives the Fetcher
@@ -215,7 +218,7 @@ func (f *Fetcher) runConnection(ctx context.Context) error {
 func (f *Fetcher) restart() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.dropped = f.dropped[:0]
+	f.dropped, f.received, f.partial = f.dropped[:0], 0, reassembly{}
 	f.changed, f.rejected, f.paused = f.changed[:0], nil, nil
 	for _, c := range f.parts {
 		c.paused = false
@@ -274,8 +277,15 @@ func (f *Fetcher) send(ctx context.Context, conn peer.Conn) error {
 	}
 }
 
-// next encodes the changed positions as a Fetch message and appends it to dst, if there are any. m is scratch space.
+// next appends the next message to dst, if there is one: a receipt, or else the changed positions. m is scratch space.
 func (f *Fetcher) next(dst []byte, m *Fetch) []byte {
+	f.mu.Lock()
+	received := f.received
+	f.received = 0
+	f.mu.Unlock()
+	if received > 0 {
+		return appendMarked(dst, received)
+	}
 	m.BrokerEpoch = f.epoch()
 	if m.Positions = f.positions(m.Positions[:0]); len(m.Positions) == 0 {
 		return dst
@@ -390,6 +400,16 @@ func (f *Fetcher) receive(ctx context.Context, conn peer.Conn, wg runner) error 
 
 // handleMessage handles each response in a message. The partitions may retain parts of msg.
 func (f *Fetcher) handleMessage(ctx context.Context, msg []byte, wg runner) error {
+	if isMarked(msg) {
+		var err error
+		if msg, err = f.partial.add(msg); err != nil {
+			return err
+		}
+		f.mu.Lock()
+		f.received++
+		f.mu.Unlock()
+		f.signal()
+	}
 	var d Data
 	for bulk := len(msg) >= bulkBytes; len(msg) > 0; {
 		var err error

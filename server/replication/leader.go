@@ -66,6 +66,8 @@ type Leaders interface {
 // returns the reason.
 func Serve(ctx context.Context, conn peer.Conn, follower int32, leaders Leaders) error {
 	s := newSession(conn, follower, leaders)
+	var reads sync.WaitGroup
+	s.background = reads.Go
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
@@ -78,6 +80,7 @@ func Serve(ctx context.Context, conn peer.Conn, follower int32, leaders Leaders)
 	cancel()
 	_ = conn.Close()
 	err := errors.Join(received, <-sent)
+	reads.Wait()
 	s.close()
 	return fmt.Errorf("replicate to node %d: %w", follower, err)
 }
@@ -132,6 +135,9 @@ type session struct {
 	leaders  Leaders
 	wake     chan struct{}
 	after    func(time.Duration, func()) (stop func())
+	now      func() time.Time
+	// background runs a read for the catch-up.
+	background func(func())
 
 	mu        sync.Mutex
 	parts     map[plog.ID]*sessionPartition
@@ -139,13 +145,14 @@ type session struct {
 	delayed   []*sessionPartition // partitions whose new high watermark is sent when the timer fires
 	timer     *time.Timer
 	lastFired time.Time // when timer last fired
+	catchUp   catchUp
 }
 
 func newSession(conn peer.Conn, follower int32, leaders Leaders) *session {
 	s := &session{
 		conn: conn, follower: follower, leaders: leaders,
 		parts: make(map[plog.ID]*sessionPartition), wake: make(chan struct{}, 1),
-		timer: time.NewTimer(watermarkInterval), after: afterFunc,
+		timer: time.NewTimer(watermarkInterval), after: afterFunc, now: time.Now, catchUp: newCatchUp(),
 	}
 	s.timer.Stop()
 	return s
@@ -181,6 +188,13 @@ type sessionPartition struct {
 	// so the session attaches lifeAcked to each fetch. Sending a rejection stores the new number in lifeSent. The
 	// follower's next request for batches proves that it has seen the rejection, and copies lifeSent to lifeAcked.
 	lifeSent, lifeAcked uint64
+
+	lagging bool // batches and snapshots are sent as catch-up
+	waiting bool // the partition is listed in catchUp.waiting
+	// goal is the high watermark that was sent with the last batches, or 0. A follower that has reached it lacks only
+	// what was written since. That counts as live traffic, or the follower could never join a busy partition's ISR.
+	goal     int64
+	unsynced []unsynced
 }
 
 // receive handles the follower's messages until the connection fails.
@@ -199,6 +213,9 @@ func (s *session) receive() error {
 
 // handleFetch decodes a follower's message into f, which is reused, and handles each partition's fetch position.
 func (s *session) handleFetch(msg []byte, f *Fetch) error {
+	if isMarked(msg) {
+		return s.handleReceipt(msg)
+	}
 	if err := DecodeFetch(msg, f); err != nil {
 		return err
 	}
@@ -220,18 +237,22 @@ func (s *session) handlePosition(brokerEpoch uint64, p *Position) error {
 	if err != nil {
 		return err
 	}
-	rejection, stateNeeded, stale := s.checkPosition(pl, brokerEpoch, p)
+	rejection, answer, stale := s.checkPosition(pl, brokerEpoch, p)
 	if stale && !p.Wants {
 		return nil // ignore a stale progress report; the rejection waits for the next request for batches
 	}
 	s.mu.Lock()
 	if p.LeaderEpoch != pl.LeaderEpoch || rejection != nil {
 		pl.stateSent, pl.stateInstalled = 0, false // the follower may have discarded the state snapshot, or will empty its log
+		pl.goal = 0
+		s.settle(pl, nil)
 	}
 	if p.LeaderEpoch != pl.LeaderEpoch {
 		pl.sentHW = -1 // resend the high watermark in the new epoch
 	}
-	pl.stateNeeded = stateNeeded
+	s.settle(pl, p)
+	pl.stateNeeded = answer.Owed
+	pl.lagging = p.Offset < answer.HighWatermark && (pl.goal == 0 || p.Offset < pl.goal)
 	pl.Position, pl.rejection, pl.accepted = *p, rejection, rejection == nil
 	pl.wants = p.Wants || pl.wants
 	respond := pl.wants
@@ -255,7 +276,7 @@ func (s *session) bind(id plog.ID) (*sessionPartition, error) {
 			s.mu.Unlock()
 			return nil, fmt.Errorf("%w: more than %d partitions", ErrMessage, maxSessionPartitions)
 		}
-		pl = &sessionPartition{sentHW: -1}
+		pl = &sessionPartition{Position: Position{ID: id}, sentHW: -1}
 		s.parts[id] = pl
 	}
 	if led == pl.led {
@@ -278,12 +299,12 @@ func (s *session) bind(id plog.ID) (*sessionPartition, error) {
 }
 
 // checkPosition passes a follower's fetch position to the partition. If the position is invalid, it returns the
-// rejection to send instead of batches. Otherwise it returns the offset of the state snapshot that the follower
-// needs, if any. stale means that the position may describe a log that the follower has since discarded.
-func (s *session) checkPosition(pl *sessionPartition, brokerEpoch uint64, p *Position) (rejection *Data, stateNeeded int64, stale bool) {
+// rejection to send instead of batches. Otherwise it returns the partition's answer.
+// stale means that the position may describe a log that the follower has since discarded.
+func (s *session) checkPosition(pl *sessionPartition, brokerEpoch uint64, p *Position) (rejection *Data, a partition.FetchAnswer, stale bool) {
 	led := pl.led // no lock is needed: only this goroutine writes pl.led
 	if led == nil {
-		return &Data{ID: p.ID, Code: CodeNotLeader, LeaderEpoch: p.LeaderEpoch}, 0, false
+		return &Data{ID: p.ID, Code: CodeNotLeader, LeaderEpoch: p.LeaderEpoch}, a, false
 	}
 	s.mu.Lock()
 	if p.Wants {
@@ -312,9 +333,9 @@ func (s *session) checkPosition(pl *sessionPartition, brokerEpoch uint64, p *Pos
 	case a.Diverging != nil:
 		d.Code, d.DivergingEpoch, d.DivergingEnd = CodeDiverging, a.Diverging.Epoch, a.Diverging.End
 	default:
-		return nil, a.Owed, false
+		return nil, a, false
 	}
-	return d, 0, stale
+	return d, partition.FetchAnswer{}, stale
 }
 
 // codeOf returns the wire code for the error with which a partition rejected a fetch.
@@ -381,12 +402,16 @@ func (s *session) releaseWatermarks() {
 // enqueue queues a partition, so that the sending goroutine checks whether it has a response for the follower.
 func (s *session) enqueue(pl *sessionPartition) {
 	s.mu.Lock()
+	s.enqueueLocked(pl)
+	s.mu.Unlock()
+	wake.Signal(s.wake)
+}
+
+func (s *session) enqueueLocked(pl *sessionPartition) {
 	if !pl.queued && !pl.removed {
 		pl.queued = true
 		s.ready = append(s.ready, pl)
 	}
-	s.mu.Unlock()
-	wake.Signal(s.wake)
 }
 
 func (s *session) remove(id plog.ID) {
@@ -396,6 +421,7 @@ func (s *session) remove(id plog.ID) {
 	var cancel func()
 	if pl != nil {
 		pl.removed, cancel = true, pl.cancel
+		s.settle(pl, nil)
 		pl.cancelThrottle()
 	}
 	s.mu.Unlock()
@@ -409,6 +435,9 @@ func (s *session) close() {
 	s.mu.Lock()
 	places := s.parts
 	s.parts = nil
+	if stop := s.catchUp.stopTimeout; stop != nil {
+		stop()
+	}
 	for _, pl := range places {
 		pl.removed = true
 		pl.cancelThrottle()
@@ -437,7 +466,18 @@ func (s *session) send(ctx context.Context) error {
 		if msg, batch, err = s.sendReady(msg, batch); err != nil {
 			return err
 		}
-		if len(batch) > 0 {
+		var advanced bool
+		if msg, advanced, err = s.advanceCatchUp(msg); err != nil {
+			return err
+		}
+		if advanced {
+			select {
+			case <-s.timer.C: // high watermarks do not wait for a pause in the catch-up
+				s.releaseWatermarks()
+			default:
+			}
+		}
+		if len(batch) > 0 || advanced {
 			continue
 		}
 		select {
@@ -457,30 +497,43 @@ func (s *session) sendReady(msg []byte, spare []*sessionPartition) ([]byte, []*s
 	batch := s.ready
 	s.ready = spare[:0]
 	s.mu.Unlock()
-	for _, pl := range batch {
-		var err error
-		if msg, err = s.appendResponse(msg, pl); err != nil {
+	for i, pl := range batch {
+		msg, _ = s.appendResponse(msg, pl, maxPartitionBytes, false)
+		if len(msg) == 0 || len(msg) < maxResponseBytes && i < len(batch)-1 {
+			continue
+		}
+		if err := s.conn.Send(msg); err != nil {
 			return msg, batch, err
 		}
+		msg = shrink(msg)
 	}
-	if len(msg) == 0 {
-		return msg, batch, nil
-	}
-	err := s.conn.Send(msg)
-	return shrink(msg), batch, err
+	return msg, batch, nil
 }
 
-// appendResponse appends a partition's response to msg, if it has one, and sends msg if it is full.
-func (s *session) appendResponse(msg []byte, pl *sessionPartition) ([]byte, error) {
+// appendResponse appends a partition's response to msg, if it has one, and returns the size of its batches or
+// snapshot. A lagging partition gets those only in its turn.
+func (s *session) appendResponse(msg []byte, pl *sessionPartition, maxBytes int, inTurn bool) ([]byte, int) {
 	s.mu.Lock()
+	if !inTurn {
+		pl.queued = false
+		if _, held := s.catchUp.held[pl.ID]; held {
+			s.catchUp.held[pl.ID] = true
+			s.mu.Unlock()
+			return msg, 0
+		}
+	}
 	p, wants, rejection, sentHW, watermarkDue := pl.Position, pl.wants, pl.rejection, pl.sentHW, pl.watermarkDue
-	pl.queued, pl.watermarkDue, pl.rejection = false, false, nil
+	pl.watermarkDue, pl.rejection = false, nil
 	if rejection != nil {
 		pl.wants = false
 	}
 	led, gone, accepted, sentStart := pl.led, pl.removed, pl.accepted, pl.sentStart
 	if wants && accepted && rejection == nil {
 		rejection = s.rejectOldLife(pl)
+	}
+	if pl.wants && pl.lagging && !inTurn {
+		s.catchUp.awaitTurn(pl)
+		wants = false
 	}
 	needsState := led != nil && accepted && wants && rejection == nil && pl.stateNeeded > pl.stateSent
 	if needsState {
@@ -489,13 +542,13 @@ func (s *session) appendResponse(msg []byte, pl *sessionPartition) ([]byte, erro
 	s.mu.Unlock()
 	switch {
 	case gone:
-		return msg, nil
 	case rejection != nil:
-		msg = AppendData(msg, rejection)
+		return AppendData(msg, rejection), 0
 	case needsState:
-		msg = AppendData(msg, s.stateResponse(pl, led, &p))
+		d := s.stateResponse(pl, led, &p)
+		return AppendData(msg, d), len(d.Batches)
 	case led != nil && accepted:
-		r := s.reserve(led, wants)
+		r := s.reserve(led, wants, maxBytes)
 		d, ok := s.readBatches(led, &p, wants, r.maxBytes)
 		if r.settle(len(d.Batches)); r.wait > 0 {
 			s.retryAfter(pl, r.wait)
@@ -504,18 +557,14 @@ func (s *session) appendResponse(msg []byte, pl *sessionPartition) ([]byte, erro
 		case ok || moved && watermarkDue:
 		case moved:
 			s.delayWatermark(pl)
-			return msg, nil
+			return msg, 0
 		default:
-			return msg, nil
+			return msg, 0
 		}
-		s.markSent(pl, &p, &d)
-		msg = AppendData(msg, &d)
+		s.markSent(pl, &p, &d, inTurn)
+		return AppendData(msg, &d), len(d.Batches)
 	}
-	if len(msg) < maxResponseBytes {
-		return msg, nil
-	}
-	err := s.conn.Send(msg)
-	return shrink(msg), err
+	return msg, 0
 }
 
 // rejectOldLife rejects a waiting request if the follower has since left the ISR or registered again. The leader then
@@ -566,9 +615,16 @@ func (s *session) readBatches(led Led, p *Position, wants bool, maxBytes int) (d
 }
 
 // markSent records that d, the response to position p, is being sent. A request from a newer position stays open.
-func (s *session) markSent(pl *sessionPartition, p *Position, d *Data) {
+func (s *session) markSent(pl *sessionPartition, p *Position, d *Data, inTurn bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if len(d.Batches) > 0 {
+		pl.goal = d.HighWatermark
+	}
+	if !inTurn {
+		s.catchUp.link.live += int64(len(d.Batches))
+		s.catchUp.disk.live += int64(len(d.Batches))
+	}
 	if d.Code == CodeOK {
 		pl.sentHW, pl.sentStart = d.HighWatermark, d.LogStart
 	}

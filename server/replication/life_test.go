@@ -40,9 +40,9 @@ func TestPositionsFromBeforeTheQuestionDoNotCount(t *testing.T) {
 	}
 	answer := func() Code {
 		t.Helper()
-		msg, err := s.appendResponse(nil, s.parts[partitionID(0)])
-		if err != nil || len(msg) == 0 {
-			t.Fatalf("no answer: %v", err)
+		msg, _ := s.appendResponse(nil, s.parts[partitionID(0)], maxPartitionBytes, false)
+		if len(msg) == 0 {
+			t.Fatal("no response")
 		}
 		var d Data
 		if _, err := DecodeData(msg, &d); err != nil {

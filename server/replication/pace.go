@@ -67,19 +67,19 @@ type allowance struct {
 }
 
 // reserve returns the follower's allowance for a partition, and reserves it if the follower is throttled.
-func (s *session) reserve(led Led, wants bool) allowance {
+func (s *session) reserve(led Led, wants bool, maxBytes int) allowance {
 	if !wants {
 		return allowance{}
 	}
 	t, ok := led.(Throttled)
 	if !ok {
-		return allowance{maxBytes: maxPartitionBytes}
+		return allowance{maxBytes: maxBytes}
 	}
-	r := allowance{maxBytes: maxPartitionBytes}
+	r := allowance{maxBytes: maxBytes}
 	if r.pace, r.rate = t.Throttle(s.follower); r.rate <= 0 {
-		return allowance{maxBytes: maxPartitionBytes}
+		return allowance{maxBytes: maxBytes}
 	}
-	r.maxBytes = int(min(max(r.rate/burstsPerSecond, minBurstBytes), maxPartitionBytes))
+	r.maxBytes = int(min(max(r.rate/burstsPerSecond, minBurstBytes), int64(maxBytes)))
 	if r.wait = r.pace.Reserve(r.maxBytes, r.rate); r.wait > 0 {
 		r.maxBytes = 0
 	}

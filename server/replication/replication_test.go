@@ -262,10 +262,7 @@ func TestWishOutlivesRefusal(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	msg, err := s.appendResponse(nil, s.parts[partitionID(0)])
-	if err != nil {
-		t.Fatal(err)
-	}
+	msg, _ := s.appendResponse(nil, s.parts[partitionID(0)], maxPartitionBytes, false)
 	var d Data
 	if _, err := DecodeData(msg, &d); err != nil || d.Code != CodeOK || string(d.Batches) != "a" {
 		t.Fatalf("answered %+v, %v", d, err)
@@ -324,7 +321,7 @@ func TestStateIsConfirmedByTheNextRequest(t *testing.T) {
 		leader.epoch = step.epoch
 		err := s.handlePosition(1, &Position{ID: partitionID(0), LeaderEpoch: step.epoch, LastEpoch: -1, Wants: step.wants})
 		if err == nil {
-			_, err = s.appendResponse(nil, s.parts[partitionID(0)])
+			s.appendResponse(nil, s.parts[partitionID(0)], maxPartitionBytes, false)
 		}
 		if err != nil || leader.stateUnconfirmed != step.unconfirmed {
 			t.Fatalf("%s: the state is unconfirmed: %t, %v", step.name, leader.stateUnconfirmed, err)

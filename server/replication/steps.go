@@ -30,10 +30,12 @@ type Feeder struct {
 func NewFeeder(follower int32, leaders Leaders) *Feeder {
 	f := &Feeder{}
 	f.s = newSession(&f.out, follower, leaders)
+	f.s.background = func(read func()) { read() }
+	f.s.now = func() time.Time { return time.Time{} } // a real clock would make runs differ
 	return f
 }
 
-// SetTimer replaces time.AfterFunc for the waits of throttled partitions. after
+// SetTimer replaces time.AfterFunc for the waits of throttled and lagging partitions. after
 // must not call fn before it returns. A call of fn after Close has no effect.
 func (f *Feeder) SetTimer(after func(d time.Duration, fn func())) {
 	f.s.after = func(d time.Duration, fn func()) (stop func()) {
@@ -52,7 +54,8 @@ func (f *Feeder) Take(msg []byte) error {
 func (f *Feeder) Ready() bool {
 	f.s.mu.Lock()
 	defer f.s.mu.Unlock()
-	return len(f.s.ready)+len(f.s.delayed) > 0
+	c := &f.s.catchUp
+	return len(f.s.ready)+len(f.s.delayed) > 0 || c.canRead() || c.canStart() || c.canSend()
 }
 
 // Next returns the messages to send now.
@@ -61,6 +64,7 @@ func (f *Feeder) Next() [][]byte {
 	for f.Ready() {
 		f.s.releaseWatermarks()                         // without a clock, delayed high watermarks are due immediately
 		f.buf, f.list, _ = f.s.sendReady(f.buf, f.list) // sending to a sink cannot fail
+		f.buf, _, _ = f.s.advanceCatchUp(f.buf)
 	}
 	return f.out.sent
 }
@@ -97,7 +101,7 @@ func (f *Fetcher) Begin() {
 func (f *Fetcher) Ready() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return len(f.changed)+len(f.dropped) > 0
+	return len(f.changed)+len(f.dropped)+f.received > 0
 }
 
 // Next returns the messages to send now.

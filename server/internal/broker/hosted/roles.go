@@ -13,6 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/replication"
@@ -196,7 +197,13 @@ type leaderReplica struct {
 	part  *PartitionEntry
 }
 
-var _ replication.Throttled = leaderReplica{}
+var (
+	_ replication.Throttled   = leaderReplica{}
+	_ replication.Fragmenting = leaderReplica{}
+)
+
+// Fragments implements replication.Fragmenting.
+func (l leaderReplica) Fragments() bool { return l.h.meta.AgreedOn(format.Fragments) }
 
 // Staged implements replication.Led. It counts the batches as sent.
 func (l leaderReplica) Staged(epoch int32, from int64, maxBytes int) ([]byte, partition.FetchAnswer, error) {

@@ -1,0 +1,97 @@
+package replication
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// maxWindow limits the bytes of catch-up in flight at any speed, and so the follower's memory for them.
+	maxWindow = 32 << 20
+	// queueDelay is how long catch-up may queue even where a round trip takes no time.
+	queueDelay = 2 * time.Millisecond
+	// A window measures its base latency for probeTime, at each multiple of probeInterval on the wall clock. All
+	// leaders thus pause together, and none takes the others' queue for the length of the path.
+	probeInterval = 4 * time.Second
+	probeTime     = 50 * time.Millisecond
+	// probeRounds is the minimum number of round trips between two probes, which limits their cost on a slow path.
+	probeRounds = 30
+	// probeSamples is how many of its last latencies a probe uses.
+	probeSamples = 9
+)
+
+// window limits the bytes of catch-up in flight to what a path delivers within a target latency. The target is a
+// multiple of the latency without catch-up, so a long or busy path is still filled, but its queue stays short.
+type window struct {
+	least   int     // the lowest limit
+	stretch float64 // the target latency is base × stretch + queueDelay
+
+	limit, inFlight int
+	live            int64 // bytes of live traffic so far
+	base            time.Duration
+	probedAt        time.Time       // when the last probe began
+	probing         bool            // only one send is in flight, to measure base
+	samples         []time.Duration // of the running probe
+}
+
+// flight is one send that a window counts.
+type flight struct {
+	at     time.Time
+	bytes  int
+	queued int   // window.inFlight, including this send
+	live   int64 // window.live
+}
+
+// open reports whether another send, of any size, may start.
+func (w *window) open() bool { return w.inFlight == 0 || !w.probing && w.inFlight < w.limit }
+
+// size returns the limit from which to derive the size of the next send.
+func (w *window) size() int {
+	if w.probing {
+		return w.least
+	}
+	return max(w.limit, w.least)
+}
+
+// sent counts a send of n bytes. The caller subtracts them from inFlight when they have arrived or are lost.
+func (w *window) sent(now time.Time, n int) flight {
+	due := !now.Truncate(probeInterval).Equal(w.probedAt.Truncate(probeInterval))
+	if due && !w.probing && now.Sub(w.probedAt) >= probeRounds*w.base {
+		w.probing, w.probedAt, w.samples = true, now, w.samples[:0]
+	}
+	w.inFlight += n
+	return flight{at: now, bytes: n, queued: w.inFlight, live: w.live}
+}
+
+// measure adjusts the limit to the latency of a send that has arrived.
+func (w *window) measure(now time.Time, f flight) {
+	latency := max(now.Sub(f.at), time.Microsecond)
+	if w.probing {
+		if f.queued == f.bytes {
+			w.sample(now, latency)
+		}
+		return
+	}
+	target := float64(w.base)*w.stretch + float64(queueDelay)
+	fits := float64(f.queued) * min(target/float64(latency), 2)
+	// Catch-up may always send as much as live traffic does, so that no load starves it.
+	want := int(min(max(fits, float64(w.live-f.live), float64(w.least)), maxWindow))
+	switch {
+	case want > w.limit:
+		w.limit = want
+	case float64(latency) > target: // move halfway per round trip, so that one late send costs little
+		w.limit -= int(float64(w.limit-want) * float64(f.bytes) / float64(max(f.queued, w.inFlight)) / 2)
+	}
+}
+
+// sample records a latency without catch-up, and ends the probe when it is complete.
+func (w *window) sample(now time.Time, latency time.Duration) {
+	if len(w.samples) == probeSamples {
+		w.samples = slices.Delete(w.samples, 0, 1)
+	}
+	w.samples = append(w.samples, latency)
+	if now.Sub(w.probedAt) >= probeTime || w.base == 0 && len(w.samples) == probeSamples {
+		slices.Sort(w.samples)
+		w.base, w.probing, w.limit = w.samples[(len(w.samples)-1)/2], false, max(w.limit, w.least)
+	}
+}
