@@ -237,6 +237,10 @@ func codeOf(err error) int16 {
 	if gap, ok := errors.AsType[*partition.SequenceGapError](err); ok && gap.Retriable {
 		return codeNotEnoughReplicas
 	}
+	// Clients would retry a retriable code for days without telling the application.
+	if _, ok := errors.AsType[*server.ClientStateError](err); ok {
+		return codePolicyViolation
+	}
 	if denied, ok := errors.AsType[*permissionError](err); ok {
 		return denied.code()
 	}

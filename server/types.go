@@ -47,6 +47,7 @@ type (
 	SpreadSkip           = domain.SpreadSkip           // why a spread leaves a partition as it is
 	SpreadStatus         = domain.SpreadStatus         // the progress of a spread
 	TLSMode              = domain.TLSMode              // whether an address serves TLS and plaintext
+	ClientStateError     = domain.ClientStateError     // ErrThrottled for a new producer name, group or transactional id
 	ThrottledError       = domain.ThrottledError       // ErrThrottled with the time to wait before a retry
 	TimestampError       = domain.TimestampError       // a timestamp too far from the broker's clock (KIP-937)
 	Topic                = domain.Topic                // a topic as clients see it

@@ -3,6 +3,7 @@ package meta
 import (
 	"cmp"
 	"container/heap"
+	"slices"
 	"strings"
 )
 
@@ -50,6 +51,9 @@ func (c *MapProducer) apply(s *step) Result {
 	}
 	s.expireProducers()
 	p, ok := s.producers[c.Name]
+	if ok {
+		s.expiry.count(p, -1)
+	}
 	if !ok || p.ExpiresMs <= s.now {
 		p = Producer{Name: c.Name, ID: s.nextProducer}
 		s.nextProducer++
@@ -63,36 +67,73 @@ func (c *MapProducer) apply(s *step) Result {
 }
 
 func (s *step) expireProducers() {
-	for n := 0; n < expiredPerCommand && len(s.expiry) > 0 && s.expiry[0].ExpiresMs <= s.now; {
+	for n := 0; n < expiredPerCommand && s.expiry.Len() > 0 && s.expiry.items[0].ExpiresMs <= s.now; {
 		p := heap.Pop(&s.expiry).(Producer)
 		if s.producers[p.Name] != p {
 			continue // stale heap item: the mapping was renewed and has a later item
 		}
 		delete(s.producers, p.Name)
+		s.expiry.count(p, -1)
 		s.del(producerKey(p.Name))
 		n++
 	}
 }
 
+// ProducerBytes estimates the memory of the producer names that have not expired at nowMs.
+// A name counts until the end of the hour in which it expires.
+func (m *Image) ProducerBytes(nowMs int64) (total int64) {
+	for hour, bytes := range m.expiry.bytes {
+		if hour >= nowMs/hourMs {
+			total += bytes
+		}
+	}
+	return total
+}
+
+const (
+	hourMs = 3_600_000
+	// producerBytes is the memory of one mapping, without its name.
+	producerBytes = 160
+)
+
 // expiryHeap orders producers by expiry, then name. It may hold outdated
 // versions of a producer; those are skipped and don't count, so images with
 // different heaps but equal producers behave the same.
-type expiryHeap []Producer
+type expiryHeap struct {
+	items []Producer
+	bytes map[int64]int64 // of the current versions, by the hour in which they expire
+}
 
-func (h *expiryHeap) push(p Producer) { heap.Push(h, p) }
-func (h expiryHeap) Len() int         { return len(h) }
-func (h expiryHeap) Swap(i, j int)    { h[i], h[j] = h[j], h[i] }
-func (h expiryHeap) Less(i, j int) bool {
-	return cmp.Or(cmp.Compare(h[i].ExpiresMs, h[j].ExpiresMs), strings.Compare(h[i].Name, h[j].Name)) < 0
+func (h *expiryHeap) push(p Producer) {
+	heap.Push(h, p)
+	h.count(p, 1)
+}
+
+func (h *expiryHeap) count(p Producer, sign int64) {
+	if h.bytes == nil {
+		h.bytes = map[int64]int64{}
+	}
+	hour := p.ExpiresMs / hourMs
+	h.bytes[hour] += sign * int64(producerBytes+len(p.Name))
+	if h.bytes[hour] == 0 {
+		delete(h.bytes, hour)
+	}
+}
+
+func (h *expiryHeap) Len() int      { return len(h.items) }
+func (h *expiryHeap) Swap(i, j int) { h.items[i], h.items[j] = h.items[j], h.items[i] }
+func (h *expiryHeap) Less(i, j int) bool {
+	a, b := &h.items[i], &h.items[j]
+	return cmp.Or(cmp.Compare(a.ExpiresMs, b.ExpiresMs), strings.Compare(a.Name, b.Name)) < 0
 }
 
 // Push implements heap.Interface.
-func (h *expiryHeap) Push(x any) { *h = append(*h, x.(Producer)) }
+func (h *expiryHeap) Push(x any) { h.items = append(h.items, x.(Producer)) }
 
 // Pop implements heap.Interface.
 func (h *expiryHeap) Pop() any {
-	last := len(*h) - 1
-	p := (*h)[last]
-	*h = (*h)[:last]
+	last := len(h.items) - 1
+	p := h.items[last]
+	h.items = slices.Delete(h.items, last, last+1)
 	return p
 }

@@ -13,14 +13,16 @@ const (
 	unwrittenPart = 8
 	keysShare     = 16
 	objectShare   = 32
+	clientShare   = 16
 	remoteShare   = 16
 
-	mostInFlight  = 256 << 20
-	mostTail      = 16 << 20
-	mostUnwritten = 256 << 20
-	mostKeys      = 64 << 20
-	mostObject    = 64 << 20
-	mostRemote    = 256 << 20
+	mostInFlight    = 256 << 20
+	mostTail        = 16 << 20
+	mostUnwritten   = 256 << 20
+	mostKeys        = 64 << 20
+	mostObject      = 64 << 20
+	mostClientState = 1 << 40
+	mostRemote      = 256 << 20
 
 	leastSize = 1 << 20 // what Validate asks of each
 )
@@ -44,5 +46,6 @@ func (c Config) Fit(memory int64) Config {
 	fit(&c.CompactionBytes, keysShare, leastSize, mostKeys)
 	fit(&c.ObjectStoreObjectBytes, objectShare, leastSize, mostObject)
 	fit(&c.ObjectStoreReadBytes, remoteShare, leastSize, mostRemote)
+	fit(&c.ClientStateBytes, clientShare, leastSize, mostClientState)
 	return c
 }

@@ -251,6 +251,7 @@ func (c *Config) validateLimits() error {
 		between("max-batch-records", c.MaxBatchRecords, 1, 1_000_000),
 		orOpen("memory-limit", c.MemoryLimit, 64<<20, 1<<50),
 		orOpen("max-in-flight-bytes", c.MaxInFlightBytes, leastSize, 1<<40),
+		orOpen("client-state-bytes", c.ClientStateBytes, 64<<10, mostClientState),
 		between("body-timeout", c.BodyTimeout, time.Millisecond, 24*time.Hour),
 		between("lines-timeout", c.LinesTimeout, time.Millisecond, 365*24*time.Hour),
 		between("max-connections", c.MaxConnections, 1, 1_000_000),

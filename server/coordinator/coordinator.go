@@ -54,6 +54,8 @@ type Options struct {
 	Partitions int32
 	// MaxGroups bounds the groups of one partition. Default 100,000.
 	MaxGroups int
+	// MaxBytes is the memory of this node's groups at which new ones are rejected. 0 means no limit.
+	MaxBytes int64
 	// OffsetRetention is how long the offsets of a group without members are
 	// kept. Default 7 days.
 	OffsetRetention time.Duration
@@ -105,6 +107,9 @@ func New(o Options) *Coordinator {
 // Close drops every shard and waits for what runs. What was acknowledged is in
 // the log.
 func (c *Coordinator) Close() { c.shards.Close() }
+
+// Bytes estimates the memory of the groups that this node coordinates.
+func (c *Coordinator) Bytes() int64 { return c.shards.Bytes() }
 
 // steady is the time that sessions, rebalances and the age of offsets go by.
 func (c *Coordinator) steady() int64 { return c.clock.Steady() }

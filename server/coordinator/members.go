@@ -95,6 +95,7 @@ func (s *shard) apply(e *entry, effects []group.Effect) {
 			led = append(led, s.share(e, x))
 		}
 	}
+	s.activate(e)
 	e.notice(false)
 	for _, l := range led {
 		s.apply(e, e.g.Step(s.c.steady(), l))
@@ -143,12 +144,17 @@ func (s *shard) Tick() {
 	now := s.c.steady()
 	s.startPruning(now)
 	s.startReadingMarkers()
-	for id, e := range s.groups {
+	for e := range s.active {
 		if at := e.g.Deadline(); at > 0 && at <= now {
 			s.apply(e, e.g.Step(now, group.Tick{}))
 		}
-		if e.g.Generation() == 0 && len(e.offsets) == 0 && e.idle() {
-			delete(s.groups, id) // it was never more than a request
+		s.activate(e)
+		switch {
+		case !e.idle():
+		case e.g.Generation() == 0 && len(e.offsets) == 0:
+			s.remove(e) // nothing of it is stored
+		default:
+			delete(s.active, e)
 		}
 	}
 }

@@ -25,7 +25,7 @@ func (c *Coordinator) checkNewName(id string) error {
 
 // commitError is the error of a commit whose group neither exists nor can be created.
 func commitError(cause error) error {
-	if errors.Is(cause, ErrQueueName) {
+	if !errors.Is(cause, group.ErrUnknownGroup) {
 		return cause
 	}
 	return fmt.Errorf("%w: %w", group.ErrIllegalGeneration, cause)

@@ -81,6 +81,7 @@ func (s *shard) beginStore(e *entry, offsets map[group.TopicPartition]group.Comm
 		return nil, err
 	}
 	e.writes++
+	s.activate(e)
 	for _, tp := range order {
 		e.commits[tp]++
 	}
@@ -255,7 +256,7 @@ func (s *shard) forget(id string, judge func(*entry) (drop []group.TopicPartitio
 		return err
 	}
 	if all { // a request that comes now makes a new group, after the tombstones
-		delete(s.groups, id)
+		s.remove(e)
 	}
 	s.mu.Unlock()
 	done, err := s.Await(pending)
@@ -269,5 +270,6 @@ func (s *shard) forget(id string, judge func(*entry) (drop []group.TopicPartitio
 			s.overruled(id, tp, done.Offset)
 		}
 	}
+	s.activate(e)
 	return err
 }

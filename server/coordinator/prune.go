@@ -3,8 +3,6 @@ package coordinator
 import (
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/group"
@@ -85,8 +83,16 @@ func (s *shard) startPruning(now int64) {
 // pruneAll writes tombstones for the offsets of deleted topics, whether their
 // groups have members or not, as Kafka does. See keepsOrphan for the exception.
 func (s *shard) pruneAll() error {
+	var ids []string
 	s.mu.Lock()
-	ids := slices.Sorted(maps.Keys(s.groups))
+	for id, e := range s.groups {
+		for _, k := range e.offsets {
+			if s.orphaned(&k) {
+				ids = append(ids, id)
+				break
+			}
+		}
+	}
 	s.mu.Unlock()
 	busy := false
 	for _, id := range ids {

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/internal/domain"
 	shards "github.com/chroniklog/chronik/server/shard"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -17,6 +18,8 @@ type shard struct {
 
 	mu     sync.Mutex
 	groups map[string]*entry
+	// active holds the groups that are in use, so that Tick costs nothing for the others.
+	active map[*entry]struct{}
 	acking map[acker]chan struct{} // HTTP members whose ack is being committed; closed when that ends
 	tokens group.Token
 	prune  pruning
@@ -35,6 +38,8 @@ type entry struct {
 	// promised counts, per partition, the open transactions that include an offset commit of this group.
 	promised map[group.TopicPartition]int
 
+	bytes int64 // as last added to the shard's estimate
+
 	settled chan struct{} // closed when no log write is in flight; nil if no caller is waiting
 	changed chan struct{} // closed when the group changes; nil if no caller is watching
 	stood   standing
@@ -49,7 +54,7 @@ type entry struct {
 
 func newShard(c *Coordinator, l *shards.Log) *shard {
 	return &shard{
-		Log: l, c: c, groups: map[string]*entry{}, prune: pruning{due: true},
+		Log: l, c: c, groups: map[string]*entry{}, active: map[*entry]struct{}{}, prune: pruning{due: true},
 		acking: map[acker]chan struct{}{}, undecided: undecided{},
 	}
 }
@@ -66,6 +71,7 @@ func (s *shard) entry(id string, create bool) (*entry, error) {
 	e := s.groups[id]
 	switch {
 	case e != nil:
+		s.active[e] = struct{}{}
 		return e, nil
 	case !create:
 		return nil, fmt.Errorf("%w: %q", group.ErrUnknownGroup, id)
@@ -75,9 +81,35 @@ func (s *shard) entry(id string, create bool) (*entry, error) {
 	if err := s.c.checkNewName(id); err != nil {
 		return nil, err
 	}
+	if err := domain.CheckClientState(s.c.o.Logger, "consumer groups", s.c.Bytes(), s.c.o.MaxBytes); err != nil {
+		return nil, err
+	}
 	e = newEntry(group.New(id, s.c.o.Group))
 	s.groups[id] = e
+	s.activate(e)
 	return e, nil
+}
+
+// The memory of a group without its id, and of each offset and member.
+const groupBytes, offsetBytes, memberBytes = 2048, 200, 512
+
+// activate updates the estimate of a group's memory, and makes Tick visit the group until it is idle.
+// It ignores a group that has been removed. The caller holds s.mu.
+func (s *shard) activate(e *entry) {
+	if s.groups[e.g.ID()] != e {
+		return
+	}
+	s.active[e] = struct{}{}
+	bytes := int64(groupBytes + len(e.g.ID()) + offsetBytes*len(e.offsets) + memberBytes*e.g.Size())
+	s.AddBytes(bytes - e.bytes)
+	e.bytes = bytes
+}
+
+// remove deletes a group from memory. The caller holds s.mu.
+func (s *shard) remove(e *entry) {
+	delete(s.groups, e.g.ID())
+	delete(s.active, e)
+	s.AddBytes(-e.bytes)
 }
 
 // wrote records that one of the group's log writes has finished. The caller holds shard.mu.
@@ -227,6 +259,9 @@ func (r *replayed) Finish() {
 	maps.DeleteFunc(r.s.groups, func(id string, e *entry) bool {
 		return len(e.offsets) == 0 && len(e.promised) == 0 && r.metadata[id] == nil && r.consumers[id] == nil
 	})
+	for _, e := range r.s.groups {
+		r.s.activate(e)
+	}
 	r.s.markers.enabled = true
 	r.s.readMarkers() // apply the transaction markers that were committed during the replay
 }

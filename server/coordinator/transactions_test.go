@@ -23,7 +23,7 @@ func TestPromisedOffsetsKeepTheirGroup(t *testing.T) {
 	for _, commit := range []bool{true, false} {
 		now := time.UnixMilli(1e12)
 		clock := shards.NewClock(func() time.Time { return now }, nil)
-		s := newShard(&Coordinator{o: Options{Topics: unchanged{}, MaxGroups: 1}, clock: clock}, &shards.Log{})
+		s := newShard(&Coordinator{o: Options{Topics: unchanged{}, MaxGroups: 1}, clock: clock, shards: shards.New[*shard](shards.Options{}, nil)}, &shards.Log{})
 		s.prune = pruning{}
 		if _, err := s.entry(of.group, true); err != nil {
 			t.Fatal(err)

@@ -19,7 +19,7 @@ func (n *Node) newCoordinator() *coordinator.Coordinator {
 	metadata, _, _ := n.broker.Internals()
 	return coordinator.New(coordinator.Options{
 		Topics: n.broker, Logs: n.broker.LedLogs(), Node: n.cfg.NodeID, Now: n.o.Now, InitialPartitions: initial,
-		Logger: n.log.With("part", "groups"), StoresKnownPartitions: n.broker.StoresKnownPartitions,
+		Logger: n.log.With("part", "groups"), StoresKnownPartitions: n.broker.StoresKnownPartitions, MaxBytes: int64(n.cfg.ClientStateBytes),
 		Group: group.Config{InitialDelay: delay, MinSession: n.cfg.GroupMinSessionTimeout, MaxSession: n.cfg.GroupMaxSessionTimeout},
 		IsRestoring: func(id server.TopicID) bool {
 			return metadata.RestoreInProgress() || metadata.RestoreState(id).Incomplete()

@@ -112,10 +112,14 @@ type Tuning struct {
 	AbortMarkers int
 	// DirectBytes is that of plog.Options.
 	DirectBytes int64
+	// TransactionRequests is MaxRequests of transactions.Options.
+	TransactionRequests int
 	// MemTable is that of raft.Options.
 	MemTable int64
 	// QueueMutation disables safeguards of queues, to check that tests then fail.
 	QueueMutation queue.Mutation
+	// QueueMemoryBytes is MemoryBytes of queue.Options.
+	QueueMemoryBytes int64
 	// StaleAfter is how long a restore point waits for an unavailable partition.
 	StaleAfter time.Duration
 	// SweepIgnoresChains deletes objects that restore points need, to check that tests then fail.
@@ -275,7 +279,7 @@ func (n *Node) open(ctx context.Context) error {
 		Now: n.o.Now, Logger: n.log, Metrics: n.metrics, Tracer: n.tracing.Tracer(),
 		AutoCreate: n.cfg.AutoCreateTopics, Partitions: n.cfg.DefaultPartitions,
 		Replication: n.cfg.DefaultReplicationFactor, MinInsync: n.cfg.MinInsyncReplicas,
-		MaxPartitions: n.cfg.MaxPartitions, MaxBatchRecords: n.cfg.MaxBatchRecords,
+		MaxPartitions: n.cfg.MaxPartitions, MaxBatchRecords: n.cfg.MaxBatchRecords, MaxProducerBytes: int64(n.cfg.ClientStateBytes),
 		MaxDecompressed: maxDecompressed, Mutation: n.o.Mutation, Audited: n.secured != nil,
 		OrphanAge: n.cfg.TransactionMaxTimeout + time.Minute, Tuning: n.o.Tuning.Broker, HasObjectStore: n.objects.store != nil,
 	})
@@ -312,6 +316,7 @@ func (n *Node) open(ctx context.Context) error {
 	n.groups = n.newCoordinator()
 	n.registry.MustRegister(coordinator.NewCollector(n.groups, n.broker))
 	n.openTransactions()
+	n.registerClientState()
 	n.openSchemas()
 	n.openQueues()
 	n.openSchedules()

@@ -21,6 +21,7 @@ func (n *Node) openTransactions() {
 		Peer:   func(id server.NodeID) transactions.Peer { return n.peers.cluster.Leader(id) },
 		Logger: n.log.With("part", "transactions"), Ready: n.knowsTransactions(), Ended: n.groups.Ended,
 		Rules: txn.Rules{MaxTimeout: n.cfg.TransactionMaxTimeout}, Epoch: n.broker.Epoch, Gone: n.gone, Absent: metadata.PartitionAbsent,
+		MaxBytes: int64(n.cfg.ClientStateBytes), MaxRequests: n.o.Tuning.TransactionRequests,
 		Owners: n.broker.StoresOwners, AwaitedNodes: func(ctx context.Context) string { return raft.AwaitedNodes(ctx, n.raft) },
 	})
 	n.front = transactions.NewFront(n.txns, n.broker)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/chroniklog/chronik/server"
@@ -20,6 +21,7 @@ type host struct {
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
+	bytes  atomic.Int64 // sum over the shards that are not dropped
 }
 
 // Log is one partition in one leader epoch.
@@ -31,7 +33,10 @@ type Log struct {
 	loaded chan struct{} // closed when the log has been read, or failed is set
 	failed error
 	gone   chan struct{} // closed when the shard is dropped
-	once   sync.Once
+
+	mu      sync.Mutex
+	bytes   int64
+	dropped bool
 
 	builder *record.Builder
 }
@@ -45,7 +50,25 @@ func newLog(h *host, p, epoch int32) *Log {
 
 // Drop ends the shard: who waits is told to look for the coordinator anew, and the
 // next request reads the log again.
-func (l *Log) Drop() { l.once.Do(func() { close(l.gone) }) }
+func (l *Log) Drop() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.dropped {
+		l.dropped = true
+		l.host.bytes.Add(-l.bytes)
+		close(l.gone)
+	}
+}
+
+// AddBytes adds n, which may be negative, to the estimate of the shard's memory.
+func (l *Log) AddBytes(n int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.dropped && l.host != nil {
+		l.bytes += n
+		l.host.bytes.Add(n)
+	}
+}
 
 // Gone is closed when the shard is dropped.
 func (l *Log) Gone() <-chan struct{} { return l.gone }

@@ -238,6 +238,9 @@ func (s *Set[S]) Each(ctx context.Context, n int32, visit func(S) error) error {
 	return nil
 }
 
+// Bytes estimates the memory of all shards; see Log.AddBytes. It takes no lock.
+func (s *Set[S]) Bytes() int64 { return s.bytes.Load() }
+
 // Loaded are the shards whose logs have been read.
 func (s *Set[S]) Loaded() (list []S) {
 	s.mu.Lock()

@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"regexp"
 	"runtime"
 	"time"
 
@@ -76,7 +77,8 @@ func NewRegistry(version string) *prometheus.Registry {
 		ConstLabels: prometheus.Labels{"version": version, "go": runtime.Version()},
 	})
 	build.Set(1)
-	r.MustRegister(collectors.NewGoCollector(),
+	liveHeap := collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile(`^/gc/heap/live:bytes$`)}
+	r.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(liveHeap)),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), build)
 	return r
 }

@@ -91,6 +91,8 @@ type Options struct {
 	// requests that it remembers: the oldest are forgotten first. One takes some 200
 	// bytes. Defaults 100,000, 20,000.
 	MaxIDs, MaxRequests int
+	// MaxBytes is the memory of this node's transactional ids at which new ones are rejected. 0 means no limit.
+	MaxBytes int64
 	// IDRetention is how long a transactional id is kept without use, and
 	// RequestRetention a request. Default 7 days, a day.
 	IDRetention, RequestRetention time.Duration
@@ -146,6 +148,9 @@ type Coordinator struct {
 	metrics *metrics
 	began   int64 // by the steady clock
 }
+
+// Bytes estimates the memory of the transactional ids that this node coordinates.
+func (c *Coordinator) Bytes() int64 { return c.shards.Bytes() }
 
 // New makes a coordinator that has loaded nothing.
 func New(o Options) *Coordinator {

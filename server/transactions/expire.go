@@ -62,6 +62,7 @@ func (s *shard) expire(ids []string, before int64) error {
 		}
 		w.items = append(w.items, item{key: txn.Key(id), apply: func(txn.Number, *write) {
 			delete(s.ids, id)
+			s.AddBytes(-e.bytes())
 			s.counts[e.t.State]--
 			s.own = slices.DeleteFunc(s.own, func(other *entry) bool { return other == e })
 		}})

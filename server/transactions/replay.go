@@ -44,12 +44,10 @@ func (r replayed) Finish() {
 	s, opened := r.s, r.s.Opened
 	s.mu.Lock() // markers may be written before the last one is sent
 	defer s.mu.Unlock()
-	for id, e := range s.ids {
+	for _, e := range s.ids {
 		e.t.Resume(opened.At, opened.Ahead)
 		s.counts[e.t.State]++
-		if own(id) {
-			s.own = append(s.own, e)
-		}
+		s.added(e)
 		if !e.t.State.Idle() {
 			s.active[e] = struct{}{}
 		}

@@ -288,7 +288,9 @@ func (w *turn) forget(id requestKey) {
 		if q := s.requests[id]; q != nil && q.Committed { // it is one of the first
 			list := s.ended(q)
 			i := slices.Index(*list, q)
-			*list = slices.Delete(*list, i, i+1)
+			copy((*list)[1:], (*list)[:i]) // moves the few before it instead of all after it
+			(*list)[0] = nil
+			*list = (*list)[1:]
 		}
 		delete(s.requests, id)
 	}})

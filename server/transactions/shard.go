@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/internal/base/wake"
+	"github.com/chroniklog/chronik/server/internal/domain"
 	shards "github.com/chroniklog/chronik/server/shard"
 	"github.com/chroniklog/chronik/server/txn"
 	"github.com/chroniklog/chronik/storage/record"
@@ -128,12 +129,23 @@ func (w *turn) judge(e *entry, spare int64, ev txn.Event) txn.Outcome {
 	return o
 }
 
+// bytes estimates the memory of an idle transactional id.
+func (e *entry) bytes() int64 { return int64(512 + len(e.t.ID)) }
+
+// added accounts for an id that is new in s.ids. Called with mu held.
+func (s *shard) added(e *entry) {
+	s.AddBytes(e.bytes())
+	if own(e.t.ID) {
+		s.own = append(s.own, e)
+	}
+}
+
 // moved notes that a transaction has left a state. Called with mu held.
 func (s *shard) moved(e *entry, before txn.State) {
 	if _, known := s.ids[e.t.ID]; known {
 		s.counts[before]--
-	} else if own(e.t.ID) {
-		s.own = append(s.own, e)
+	} else {
+		s.added(e)
 	}
 	s.counts[e.t.State]++
 	s.ids[e.t.ID] = e
@@ -204,8 +216,13 @@ func (s *shard) decide(id string, spare int64, ev txn.Event) (decision, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e, w := s.entry(id), turn{s: s}
-	if _, full := ev.(txn.Init); full && e.t.State == txn.Dead && len(s.ids) >= s.c.o.MaxIDs {
-		return decision{}, fmt.Errorf("%w: the limit of %d transactional ids is reached", ErrUnavailable, len(s.ids))
+	if _, creates := ev.(txn.Init); creates && e.t.State == txn.Dead {
+		if len(s.ids) >= s.c.o.MaxIDs {
+			return decision{}, fmt.Errorf("%w: the limit of %d transactional ids is reached", ErrUnavailable, len(s.ids))
+		}
+		if err := domain.CheckClientState(s.c.o.Logger, "transactional ids", s.c.Bytes(), s.c.o.MaxBytes); err != nil {
+			return decision{}, err
+		}
 	}
 	o := w.judge(e, spare, ev)
 	if err := w.write(); err != nil {

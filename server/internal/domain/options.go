@@ -42,6 +42,8 @@ type Options struct {
 	MaxPartitions int
 	// MaxBatchRecords and MaxDecompressed limit one batch.
 	MaxBatchRecords, MaxDecompressed int
+	// MaxProducerBytes limits the memory of HTTP producers' names. 0 means no limit.
+	MaxProducerBytes int64
 
 	// OrphanAge is how long a transaction may be open before the partition's leader checks that it
 	// still has a coordinator. The default of 16 minutes exceeds the longest transaction timeout.

@@ -23,9 +23,10 @@ type Topic struct {
 }
 
 // CompactedSpec returns the settings that the topics of all coordinators share.
+// Segments are small, because a new coordinator must replay the active one, which is not compacted.
 func CompactedSpec(name string, partitions int32) server.TopicSpec {
 	return server.TopicSpec{Name: name, Partitions: partitions, Configs: map[string]string{
-		"cleanup.policy": "compact", "max.message.bytes": "16777216", "segment.bytes": "104857600",
+		"cleanup.policy": "compact", "max.message.bytes": "16777216", "segment.bytes": "16777216",
 	}}
 }
 

@@ -136,6 +136,13 @@ func (a *Allocator) mapProducer(ctx context.Context, name string) (int64, error)
 	if err := a.disk.CheckDiskSpace(); err != nil {
 		return 0, err
 	}
+	if !found {
+		var used int64
+		a.meta.View(func(img *meta.Image) { used = img.ProducerBytes(now) })
+		if err := domain.CheckClientState(a.o.Logger, "producer names", used, a.o.MaxProducerBytes); err != nil {
+			return 0, err
+		}
+	}
 	res, err := a.meta.Propose(ctx, &meta.MapProducer{Name: name, TTLMs: producerTTL.Milliseconds()})
 	if err == nil {
 		err = metalog.Translate(a.meta.Await(ctx, res.Index))
