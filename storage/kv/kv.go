@@ -346,9 +346,7 @@ func (s *Snapshot) Close() { s.txn.Discard() }
 // CheckSpace tells, without writing, whether a write of n bytes would be
 // refused for want of space: ErrDiskFull.
 func (d *DB) CheckSpace(n int) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.space.check(n)
+	return d.space.room(n)
 }
 
 // Close flushes and closes the store; writes fail from then on. Snapshots must
