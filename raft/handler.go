@@ -14,6 +14,7 @@ import (
 
 // Message implements Handler.
 func (n *Node) Message(m *pb.Message) {
+	n.respondDuringWrite(m)
 	select {
 	case n.inbox <- m:
 	default: // the inbox is full; raft resends lost messages as needed

@@ -25,12 +25,10 @@ func (n *Node) run() {
 	defer ticker.Stop()
 	for {
 		for n.core.HasReady() {
-			began := time.Now()
-			if err := n.core.Process(); err != nil {
+			if err := n.process(); err != nil {
 				n.fail(err)
 				return
 			}
-			n.opts.Metrics.Round(time.Since(began))
 			n.publishStatus()
 			n.waiters.setApplied(n.Status().Applied)
 			n.drain()
@@ -44,7 +42,9 @@ func (n *Node) run() {
 		case <-n.ctx.Done():
 			return
 		case <-ticker.C:
-			n.core.Tick()
+			if n.clock.due(n.core.State()) {
+				n.core.Tick()
+			}
 			n.maintain()
 		case m := <-n.inbox:
 			n.step(m)

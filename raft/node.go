@@ -56,6 +56,8 @@ type Node struct {
 	turns         atomic.Uint64 // iterations of the event loop
 	progress      progress
 	confirmations confirmations
+	clock         electionClock
+	round         atomic.Pointer[round] // nil between rounds
 
 	stop   context.CancelFunc
 	ctx    context.Context
