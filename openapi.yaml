@@ -8369,6 +8369,12 @@ components:
           format: date-time
           description: When the controller declared the node down, or when the node left. Absent while it is alive.
         draining: {type: boolean, description: Whether the node is draining. A draining node is not given leadership.}
+        health:
+          type: string
+          description: >-
+            `healthy`, `slow_disk`, `slow_network`, or `probation` after the node was slow or failed repeatedly. A node
+            that is not healthy leads only the partitions that no healthier replica can lead. Independent of `alive`.
+        health_reason: {type: string, description: Why the node is not healthy. Absent if it is.}
         voter:
           type: boolean
           description: Whether the node votes in the metadata Raft group. A node that joins starts as a learner.

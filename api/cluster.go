@@ -128,6 +128,7 @@ func nodeJSON(ctx context.Context, n server.NodeInfo) gen.Node {
 	out := gen.Node{
 		Id: n.ID, Http: n.HTTPFor(via), Kafka: n.KafkaFor(kafka), Peer: n.Peer, Alive: n.Alive, Draining: &n.Draining, Voter: &n.Voter,
 		Leaders: new(int32(n.Leaders)), Replicas: new(int32(n.Replicas)), Reassigning: new(int32(n.Leaving)), Rack: optional(n.Rack),
+		Health: optional(n.Health), HealthReason: optional(n.HealthReason),
 	}
 	if !n.Alive {
 		out.DownSince = optionalTime(n.DownSince)

@@ -1058,6 +1058,12 @@ type Node struct {
 	// Draining Whether the node is draining. A draining node is not given leadership.
 	Draining *bool `json:"draining,omitempty"`
 
+	// Health `healthy`, `slow_disk`, `slow_network`, or `probation` after the node was slow or failed repeatedly. A node that is not healthy leads only the partitions that no healthier replica can lead. Independent of `alive`.
+	Health *string `json:"health,omitempty"`
+
+	// HealthReason Why the node is not healthy. Absent if it is.
+	HealthReason *string `json:"health_reason,omitempty"`
+
 	// Http The node's HTTP address for clients of the listener that received this request. Empty if it has none for them.
 	Http string `json:"http"`
 	Id   int32  `json:"id"`

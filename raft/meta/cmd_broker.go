@@ -251,6 +251,7 @@ func (c *RemoveBroker) apply(s *step) Result {
 			}
 		}
 	}
+	SetHealth(c.ID, BrokerHealth{}).apply(s)
 	delete(s.brokers, c.ID)
 	s.del(brokerKey(c.ID))
 	s.emit(BrokerRemoved{Broker: *b})

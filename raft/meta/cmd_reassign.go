@@ -169,10 +169,11 @@ func (c *ElectLeaders) apply(s *step) Result {
 }
 
 func (s *step) electPreferred(p Partition) (Partition, bool) {
-	if p.Lost || p.Leader == p.Replicas[0] || s.chooseLeader(&p) != p.Replicas[0] {
+	to := s.BetterLeader(&p)
+	if to == 0 {
 		return p, false
 	}
-	setLeader(&p, p.Replicas[0])
+	setLeader(&p, to)
 	return p, true
 }
 

@@ -152,25 +152,22 @@ func (m *Image) live(id NodeID) bool {
 	return b != nil && b.Live()
 }
 
-// chooseLeader returns the first live ISR member in replica order, preferring one that is not draining. It
+// chooseLeader returns the first live ISR member in replica order, among those of the best leaderRank. It
 // returns 0 if there is none.
 func (m *Image) chooseLeader(p *Partition) NodeID {
 	if p.Lost {
 		return 0
 	}
-	var fallback NodeID
+	var best NodeID
 	for _, id := range p.Replicas {
 		if !slices.Contains(p.ISR, id) || !m.live(id) {
 			continue
 		}
-		if !m.brokers[id].Draining {
-			return id
-		}
-		if fallback == 0 {
-			fallback = id
+		if best == 0 || m.leaderRank(id) < m.leaderRank(best) {
+			best = id
 		}
 	}
-	return fallback
+	return best
 }
 
 // setLeader sets the leader (0 for none) and increments the leader epoch.

@@ -76,11 +76,19 @@ func (c ClusterStatusCmd) Run(ctx context.Context, streams Streams, api *client.
 		rows = append(rows, row)
 	}
 	header := "NODE STATE LEADERS REPLICAS HTTP KAFKA PEER"
-	if len(s.Racks) == 0 {
-		return writeTable(streams.Out, header, rows)
+	if len(s.Racks) > 0 {
+		header += " RACK"
 	}
-	if err := writeTable(streams.Out, header+" RACK", rows); err != nil {
+	if err := writeTable(streams.Out, header, rows); err != nil {
 		return err
+	}
+	for _, n := range s.Nodes {
+		if n.HealthReason != "" {
+			fmt.Fprintf(streams.Out, "\nnode %d is unhealthy (%s): %s\n", n.ID, n.Health, n.HealthReason)
+		}
+	}
+	if len(s.Racks) == 0 {
+		return nil
 	}
 	return writeRacks(streams.Out, s)
 }
@@ -122,6 +130,9 @@ func nodeState(n client.Node) string {
 	}
 	if n.Draining {
 		state += ",draining"
+	}
+	if n.HealthReason != "" {
+		state += "," + n.Health
 	}
 	if !n.Voter {
 		state += ",learner"

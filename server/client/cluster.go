@@ -73,6 +73,9 @@ type Node struct {
 	// BytesLeft is about what is still to be copied before those leave; nil if
 	// that is not known.
 	BytesLeft *int64 `json:"bytes_left"`
+	// Health is "healthy", "probation", "slow_disk" or "slow_network", or empty from an older release.
+	Health       string `json:"health,omitempty"`
+	HealthReason string `json:"health_reason,omitempty"` // empty if the node is healthy
 }
 
 // Cluster asks the node what it knows of the cluster.

@@ -42,7 +42,7 @@ type Endpoint interface {
 	Handle(class wire.Class, h wire.Handler)
 }
 
-// Options of a Cluster; all are required but for Full, Staging and Transfer.
+// Options of a Cluster; all are required but for Controller, Full, Written, Staging and Transfer.
 type Options struct {
 	Node     int32
 	Endpoint Endpoint
@@ -52,10 +52,14 @@ type Options struct {
 	// Healthy tells whether the disk has taken a sync write lately.
 	Healthy func() bool
 	// Full tells whether the disk takes no appends for want of space. Nil: never.
-	Full   func() bool
-	Logger *slog.Logger
-	Errors forward.Errors
-	Rules  controller.Rules
+	Full func() bool
+	// Controller returns the node to send heartbeats to. Nil: the leader in the metadata's status.
+	Controller func() meta.NodeID
+	// Written returns the total bytes of records that the node has synced. Nil: none.
+	Written func() int64
+	Logger  *slog.Logger
+	Errors  forward.Errors
+	Rules   controller.Rules
 	// Staging is plog.Options': what others hand on in one message gets one sync, and
 	// requests that are handled in a row are handed on in one message. Nil: not.
 	Staging *sync.RWMutex
@@ -86,6 +90,7 @@ type Cluster struct {
 
 	reach         atomic.Pointer[map[int32]reach] // by node; see reached
 	disconnection disconnection
+	meter         meter
 
 	mu       sync.Mutex
 	callers  map[callKey]*peer.Caller
@@ -104,11 +109,17 @@ func New(o Options) *Cluster {
 	if o.Full == nil {
 		o.Full = func() bool { return false }
 	}
+	if o.Controller == nil {
+		o.Controller = func() meta.NodeID { return o.Metadata.Status().Leader }
+	}
+	if o.Written == nil {
+		o.Written = func() int64 { return 0 }
+	}
 	if o.Staging == nil {
 		o.Staging = new(sync.RWMutex)
 	}
 	c := &Cluster{
-		o: o, callers: map[callKey]*peer.Caller{},
+		o: o, meter: meter{began: time.Now()}, callers: map[callKey]*peer.Caller{},
 		fetchers: map[int32]*fetcher{}, leaders: map[plog.ID]int32{},
 	}
 	c.ctx, c.stop = context.WithCancel(context.Background())
@@ -162,6 +173,7 @@ func (c *Cluster) Run(ctx context.Context) {
 	wg.Go(func() { c.beat(ctx) })
 	wg.Go(func() { c.disconnectFenced(ctx) })
 	wg.Go(func() { c.watchReach(ctx) })
+	wg.Go(func() { c.timeLinks(ctx) })
 	wg.Go(func() { retry.Every(ctx, forgetEvery, c.forget) })
 	wg.Wait()
 }

@@ -156,10 +156,14 @@ func TestRestWaitsForTheLastHeartbeat(t *testing.T) {
 // Heartbeats of older releases are shorter, those of newer ones longer.
 func TestHeartbeatOnTheWire(t *testing.T) {
 	h := controller.Heartbeat{Broker: 3, Epoch: 9, Healthy: true, Reads: 7, Full: true}
-	b := encodeBeat(h)
+	measured := h
+	measured.Speed = controller.Speed{
+		Measured: true, Disk: controller.Latency{LowMs: 1, HighMs: 2}, Network: controller.Latency{LowMs: 3, HighMs: 4}, WriteRate: 5,
+	}
+	b := encodeBeat(measured)
 	first, second := h, h
 	first.Reads, first.Full, second.Full = 0, false, false
-	for n, want := range map[int]controller.Heartbeat{13: first, 14: second, 15: h, 16: h} {
+	for n, want := range map[int]controller.Heartbeat{13: first, 14: second, 15: h, 55: h, 56: measured, 57: measured} {
 		if got, ok := decodeBeat(append(b, 1)[:n]); !ok || got != want {
 			t.Errorf("%d bytes: %+v, %v, want %+v", n, got, ok, want)
 		}

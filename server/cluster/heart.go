@@ -21,7 +21,7 @@ const beatEvery = 250 * time.Millisecond
 // restTime leaves a node that stops most of its time to hand over.
 const restTime = time.Second
 
-// methodBeat is the only call of its class.
+// methodBeat carries a heartbeat.
 const methodBeat peer.Method = 1
 
 // beat tells the controller that this node lives.
@@ -32,7 +32,7 @@ func (c *Cluster) beat(ctx context.Context) {
 		if epoch := c.o.Epoch(); epoch != 0 {
 			c.tell(ctx, controller.Heartbeat{
 				Broker: meta.NodeID(c.o.Node), Epoch: epoch, Healthy: c.o.Healthy() && !c.metadataStuck(), Reads: meta.CommandVersion(),
-				Full: c.o.Full(),
+				Full: c.o.Full(), Speed: c.speed(),
 			})
 		}
 		select {
@@ -62,7 +62,7 @@ func (c *Cluster) Rest() {
 // must not delay the next one, which may go to another.
 func (c *Cluster) tell(ctx context.Context, h controller.Heartbeat) {
 	status := c.o.Metadata.Status()
-	to := status.Leader
+	to := c.o.Controller()
 	c.heart.Lock()
 	defer c.heart.Unlock()
 	if c.resting {
@@ -106,12 +106,16 @@ type metadataLag struct {
 // stuckAfter is how long a node that lags may apply nothing.
 const stuckAfter = 5 * time.Second
 
+// stuckSyncs extends stuckAfter on a slow disk, by the syncs of two rounds of the metadata log.
+const stuckSyncs = 6
+
 // metadataStuck reports whether the controller hears this node, but its metadata does not arrive.
 // That happens to a learner that accepts no connections. Its followers cannot reach it either, so
 // it must be fenced. A node with a full disk applies nothing, and still serves reads.
 func (c *Cluster) metadataStuck() bool {
 	lag := c.lag.Load()
-	return lag != nil && time.Since(lag.appliedAt) > stuckAfter && c.o.Metadata.Status().Applied == lag.applied && !c.o.Full()
+	return lag != nil && time.Since(lag.appliedAt) > stuckAfter+stuckSyncs*c.syncTime() &&
+		c.o.Metadata.Status().Applied == lag.applied && !c.o.Full()
 }
 
 // noteAccepted takes the index that the controller had applied when it accepted a heartbeat. The
@@ -157,9 +161,9 @@ func (c *Cluster) IsolatedFor() time.Duration {
 }
 
 func encodeBeat(h controller.Heartbeat) []byte {
-	b := binary.BigEndian.AppendUint32(make([]byte, 0, beatSize+2), uint32(h.Broker))
+	b := binary.BigEndian.AppendUint32(make([]byte, 0, 64), uint32(h.Broker))
 	b = binary.BigEndian.AppendUint64(b, h.Epoch)
-	return append(b, bit(h.Healthy), h.Reads, bit(h.Full))
+	return appendSpeed(append(b, bit(h.Healthy), h.Reads, bit(h.Full)), h.Speed)
 }
 
 func bit(b bool) byte {
@@ -186,6 +190,7 @@ func decodeBeat(b []byte) (h controller.Heartbeat, ok bool) {
 	}
 	if len(b) > beatSize+1 {
 		h.Full = b[beatSize+1] == 1
+		h.Speed = decodeSpeed(b[beatSize+2:])
 	}
 	return h, true
 }
@@ -198,6 +203,10 @@ type listener struct {
 
 // Begin implements peer.Handler.
 func (l *listener) Begin(_ context.Context, m peer.Method, payload []byte, reply peer.Reply) func() {
+	if m == methodEcho {
+		reply(nil, false)
+		return nil
+	}
 	h, ok := decodeBeat(payload)
 	accepted := m == methodBeat && ok && l.controller.Heard(h)
 	// A node takes an accepted heartbeat as proof that its metadata is current.

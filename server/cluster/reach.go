@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/raft/wire"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/peer"
@@ -60,8 +59,7 @@ func (c *Cluster) watchReach(ctx context.Context) {
 }
 
 func (c *Cluster) checkReach(ctx context.Context, pings *sync.WaitGroup) {
-	var nodes []meta.Broker
-	c.o.Metadata.View(func(img *meta.Image) { nodes = img.Brokers() })
+	nodes := c.brokers()
 	before, now := c.reached(), map[int32]reach{}
 	var stuck []*peer.Caller
 	for _, n := range nodes {

@@ -51,6 +51,8 @@ type Node struct {
 
 	Rack string `name:"rack" env:"CHRONIK_RACK" placeholder:"NAME" help:"Rack or availability zone of this node. Replicas of a partition are placed in different racks. Case-sensitive."`
 
+	EvictUnhealthyNodes bool `name:"evict-unhealthy-nodes" env:"CHRONIK_EVICT_UNHEALTHY_NODES" default:"true" negatable:"" help:"Move leadership away from slow and flapping nodes, and remove them from the in-sync replicas. Use the same value on every node."`
+
 	HTTPAdvertise  string `name:"http-advertise" env:"CHRONIK_HTTP_ADVERTISE" placeholder:"HOST:PORT" help:"HTTP address to advertise, if it differs from the listen address. Use NAME://HOST:PORT,... for several listeners."`
 	KafkaAdvertise string `name:"kafka-advertise" env:"CHRONIK_KAFKA_ADVERTISE" placeholder:"HOST:PORT" help:"Kafka address to advertise, if it differs from the listen address. Use NAME://HOST:PORT,... for several listeners."`
 	PeerAdvertise  string `name:"peer-advertise" env:"CHRONIK_PEER_ADVERTISE" placeholder:"HOST:PORT" help:"Peer address to advertise, if it differs from the listen address."`

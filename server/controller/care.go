@@ -79,7 +79,7 @@ func (c *Core) amend(img *meta.Image, t *meta.Topic, brokers []meta.Broker) meta
 		switch {
 		case arrived(p):
 			return &meta.ReassignPartition{TopicID: t.ID, Partition: int32(i), Target: p.Target, Throttle: p.Throttle}
-		case displaced(p, brokers): // for all topics, because there is one handover per period
+		case displaced(img, p, brokers): // for all topics, because there is one handover per period
 			return &meta.ElectLeaders{Partition: -1}
 		case undrained(p, brokers):
 			return &meta.DrainBroker{ID: p.Leader, Draining: true}
@@ -112,11 +112,10 @@ func arrived(p *meta.Partition) bool {
 	return len(p.Target) > 0 && !slices.ContainsFunc(p.Target, missing)
 }
 
-// displaced tells whether a partition's preferred replica could lead and does
-// not.
-func displaced(p *meta.Partition, brokers []meta.Broker) bool {
-	first := p.Replicas[0]
-	return !p.Lost && p.Leader != first && slices.Contains(p.ISR, first) && usable(first, brokers)
+// displaced reports whether a partition's preferred replica, or a healthier one, could lead and does not.
+func displaced(img *meta.Image, p *meta.Partition, brokers []meta.Broker) bool {
+	to := img.BetterLeader(p)
+	return to != 0 && usable(to, brokers)
 }
 
 // undrained tells whether a draining broker leads a partition that another one

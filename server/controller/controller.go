@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -22,6 +23,8 @@ const (
 	probeTimeout = 500 * time.Millisecond
 	// proposeTimeout bounds a command; the next round proposes again.
 	proposeTimeout = 5 * time.Second
+	// handOverTimeout also leaves time for the appends in flight on a slow leader.
+	handOverTimeout = 2 * proposeTimeout
 )
 
 // Metadata is what the controller asks of the metadata log; *raft.Node is one.
@@ -246,6 +249,9 @@ func (c *Controller) act(ctx context.Context) {
 			c.o.Fenced(cause)
 			c.o.Logger.Warn("broker fenced", "broker", f.ID, "broker_epoch", f.Epoch, "cause", cause, "index", index)
 		}
+		if e, ok := cmd.(*meta.SetEntry); ok && e.Space == meta.HealthSpace {
+			c.logHealth(ctx, e.Key)
+		}
 		if e, ok := cmd.(*meta.SetEntry); ok && e.Space == meta.FullSpace {
 			if e.Delete {
 				c.o.Logger.Info("a broker's disk has space again: it may lead", "broker", e.Key)
@@ -256,22 +262,39 @@ func (c *Controller) act(ctx context.Context) {
 	}
 }
 
-// passOn begins to make another node the controller if this one's disk is full.
+func (c *Controller) logHealth(ctx context.Context, key string) {
+	id, _ := strconv.Atoi(key) // the key of meta.SetHealth
+	var h meta.BrokerHealth
+	c.o.Metadata.View(func(img *meta.Image) { h = img.BrokerHealth(meta.NodeID(id)) })
+	level := slog.LevelWarn
+	if h.State == meta.Healthy {
+		level = slog.LevelInfo
+	}
+	c.o.Logger.Log(ctx, level, "node health changed", "broker", id, "health", h.State.String(), "failures", h.Failures, "reason", h.Reason)
+}
+
+// passOn begins to make another node the controller if this one is unhealthy or its disk is full.
 func (c *Controller) passOn(ctx context.Context) bool {
 	status := c.o.Metadata.Status()
 	if c.o.Transfer == nil || !status.Controller() || c.electing.Load() {
 		return false
 	}
 	var to meta.NodeID
+	var full bool
 	c.o.Metadata.View(func(img *meta.Image) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		to = c.core.Successor(c.now(), status.Leader, status.Voters, img)
+		full = c.core.seen[status.Leader].full
 	})
 	if to == 0 || c.electing.Swap(true) {
 		return false
 	}
-	c.o.Logger.Warn("the controller's disk is full: another node takes over", "to", to)
+	if full {
+		c.o.Logger.Warn("the controller's disk is full: another node takes over", "to", to)
+	} else {
+		c.o.Logger.Warn("the controller is unhealthy: another node takes over", "to", to)
+	}
 	c.elections.Go(func() {
 		defer c.electing.Store(false)
 		ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
@@ -339,7 +362,11 @@ func (c *Controller) cause(f *meta.FenceBroker) string {
 
 // propose repeats a command that visits many partitions until it is complete, and returns its last log index.
 func (c *Controller) propose(ctx context.Context, cmd meta.Command) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	timeout := proposeTimeout
+	if handsOver(cmd) {
+		timeout = handOverTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
 		if handsOver(cmd) && c.o.Yield != nil {

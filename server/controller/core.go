@@ -24,6 +24,13 @@
 // node has space, the controller drains it, which every release understands. An
 // entry in the metadata (meta.FullSpace) distinguishes this from a drain by an
 // operator. A controller with a full disk is drained too, and hands over its role.
+//
+// # Slow and flapping nodes
+//
+// Heartbeats carry the latency of each node's disk and links (Meter). The controller records
+// a node that is much slower than a majority, or that it has fenced repeatedly, in
+// meta.HealthSpace. Elections then avoid that node, and leaders, which know their
+// min.insync.replicas, evict it from their ISRs. Its probation doubles with each failure.
 package controller
 
 import (
@@ -48,6 +55,11 @@ type Rules struct {
 	// SpaceMs is how long a broker whose disk was full has to have space before
 	// it leads again, as long as others have some.
 	SpaceMs int64
+	// ProbationMs is how long a broker must stay healthy after it was slow once. Each further
+	// failure doubles it. With 0, slow and flapping brokers are treated like all others.
+	ProbationMs int64
+	// ForgetMs is how long a broker must be healthy for one failure to be forgotten.
+	ForgetMs int64
 	// OutlivesTerm lets a controller decide and propose after it was replaced, to check that tests then fail.
 	OutlivesTerm bool
 }
@@ -55,7 +67,7 @@ type Rules struct {
 // DefaultRules are a session of 1.5 s, doubts after two heartbeats that did not
 // come, three replicas, and half a minute of space.
 func DefaultRules() Rules {
-	return Rules{SessionMs: 1500, DoubtMs: 600, CareMs: 1000, ReplicationFactor: 3, SpaceMs: 30_000}
+	return Rules{SessionMs: 1500, DoubtMs: 600, CareMs: 1000, ReplicationFactor: 3, SpaceMs: 30_000, ProbationMs: 15_000, ForgetMs: 600_000}
 }
 
 // Heartbeat is a broker's sign of life.
@@ -68,7 +80,8 @@ type Heartbeat struct {
 	// 0: it does not tell.
 	Reads byte
 	// Full: the disk takes no appends for want of space.
-	Full bool
+	Full  bool
+	Speed Speed
 }
 
 // Core is the controller's mind. Times are Unix milliseconds of one monotonic
@@ -78,6 +91,7 @@ type Core struct {
 	leading bool
 	seen    map[meta.NodeID]session
 	refused map[meta.NodeID]uint64 // broker epoch whose address refused
+	watches map[meta.NodeID]*watch
 
 	handingOver bool // a command that replaces leaders is in flight
 	cared       int64
@@ -94,6 +108,7 @@ type session struct {
 	beat  bool  // there was a healthy heartbeat, not just the benefit of the doubt
 	reads byte  // Heartbeat.Reads
 	full  bool  // Heartbeat.Full
+	speed Speed
 	// filled is when that was last so, or may have been.
 	filled int64
 	// fenced: it is known to be, and beat tells of the time since.
@@ -111,7 +126,7 @@ func (s *session) see(b *meta.Broker) {
 
 // NewCore makes the mind of a node that doesn't lead.
 func NewCore(r Rules) *Core {
-	return &Core{rules: r, seen: map[meta.NodeID]session{}, refused: map[meta.NodeID]uint64{}}
+	return &Core{rules: r, seen: map[meta.NodeID]session{}, refused: map[meta.NodeID]uint64{}, watches: map[meta.NodeID]*watch{}}
 }
 
 // Leading tells whether this node leads, as far as Core was told.
@@ -123,6 +138,7 @@ func (c *Core) Lead(now int64, img *meta.Image) {
 	c.todo.addAll()
 	clear(c.seen)
 	clear(c.refused)
+	clear(c.watches)
 	for _, b := range img.Brokers() {
 		c.seen[b.ID] = session{epoch: b.Epoch, last: now, heard: now, filled: now, fenced: b.Fenced}
 	}
@@ -144,7 +160,7 @@ func (c *Core) Heard(now int64, h Heartbeat) bool {
 	if h.Epoch > s.epoch {
 		s = session{epoch: h.Epoch, last: now}
 	}
-	s.heard, s.reads, s.full = now, h.Reads, h.Full
+	s.heard, s.reads, s.full, s.speed = now, h.Reads, h.Full, h.Speed
 	if h.Full {
 		s.filled = now
 	}
@@ -205,8 +221,20 @@ func (c *Core) Changed(events []meta.Event) {
 			c.todo.add(e.ID)
 		case meta.PartitionChanged:
 			c.todo.add(e.TopicID)
+		case meta.EntryChanged:
+			if e.Space == meta.HealthSpace {
+				c.todo.addAll()
+				c.cared -= c.rules.CareMs // writes wait until the leaders have moved
+			}
+		case meta.BrokerRemoved:
+			delete(c.seen, e.Broker.ID)
+			delete(c.refused, e.Broker.ID)
+			delete(c.watches, e.Broker.ID)
 		case meta.BrokerChanged:
 			c.todo.addAll()
+			if w := c.watches[e.New.ID]; w != nil && e.New.Fenced && w.fencing == e.New.Epoch {
+				w.fencing, w.failed = 0, e.New.Epoch
+			}
 			if s, ok := c.seen[e.New.ID]; ok {
 				s.see(&e.New)
 				c.seen[e.New.ID] = s
@@ -239,6 +267,9 @@ func (c *Core) Next(now int64, img *meta.Image) meta.Command {
 		if v := c.common(img, brokers); v > img.Version() {
 			return meta.AgreeOn(v)
 		}
+	}
+	if cmd := c.nextHealth(now, img, brokers); cmd != nil {
+		return cmd
 	}
 	if now-c.cared < c.rules.CareMs {
 		return nil
@@ -298,6 +329,13 @@ func (c *Core) liveness(now int64, img *meta.Image, b *meta.Broker, mayFence boo
 	c.seen[b.ID] = s
 	silent := now-s.last > c.rules.SessionMs
 	dead := silent || c.HasRefused(b.ID, b.Epoch)
+	if w := c.watchOf(now, b.ID); !b.Fenced {
+		w.fencing = 0
+		// A process that ended before this controller heard it may have been stopped with the whole cluster.
+		if dead && !b.Draining && (s.beat || !c.HasRefused(b.ID, b.Epoch)) {
+			w.fencing = b.Epoch
+		}
+	}
 	switch {
 	case dead && (b.Fenced && img.Unfinished(b.ID) || !b.Fenced && mayFence):
 		return &meta.FenceBroker{ID: b.ID, Epoch: b.Epoch}
@@ -322,6 +360,9 @@ func describe(cmd meta.Command) string {
 	case *meta.SetEntry:
 		if c.Space == meta.FullSpace {
 			return "note a full disk of broker " + c.Key
+		}
+		if c.Space == meta.HealthSpace {
+			return "record the health of broker " + c.Key
 		}
 		return "agree on the version of commands"
 	case *meta.DrainBroker:

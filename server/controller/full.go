@@ -48,18 +48,32 @@ func (c *Core) hasSpace(b *meta.Broker) bool {
 // passEvery is how often another controller is looked for, in milliseconds.
 const passEvery = 10_000
 
-// Successor is the voter with space that should control from now on, because
-// this broker's disk is full and will soon take no command. 0 if it need not,
-// or there is none. It is named once in a while.
-func (c *Core) Successor(now int64, self meta.NodeID, voters []meta.NodeID, img *meta.Image) meta.NodeID {
-	if !c.leading || !c.seen[self].full || now < c.passAgain {
+// Successor returns the voter that should become the controller, because this broker is
+// unhealthy, or its disk is full and will soon take no command. It returns 0 if there is no
+// need or no such voter, and for a while after it has named one.
+func (c *Core) Successor(now int64, self meta.NodeID, voters []meta.NodeID, img *meta.Image) (to meta.NodeID) {
+	if !c.leading || now < c.passAgain {
 		return 0
 	}
-	for _, b := range img.Brokers() {
-		if b.ID != self && !b.Draining && slices.Contains(voters, b.ID) && c.hasSpace(&b) {
-			c.passAgain = now + passEvery
-			return b.ID
+	own, _ := img.Broker(self)
+	brokers, full := img.Brokers(), c.seen[self].full
+	if !full && !c.unfit(img, &own, brokers) {
+		return 0
+	}
+	for _, b := range brokers {
+		if b.ID == self || b.Draining || !slices.Contains(voters, b.ID) || !c.hasSpace(&b) {
+			continue
+		}
+		if !c.unfit(img, &b, brokers) {
+			to = b.ID
+			break
+		}
+		if full { // a slow controller is better than a full one
+			to = b.ID
 		}
 	}
-	return 0
+	if to != 0 {
+		c.passAgain = now + passEvery
+	}
+	return to
 }

@@ -152,6 +152,9 @@ func (n *Node) handOver(ctx context.Context) {
 				others = append(others, b.ID)
 			}
 		}
+		slices.SortStableFunc(others, func(a, b server.NodeID) int { // the healthiest becomes the controller
+			return int(img.BrokerHealth(a).State) - int(img.BrokerHealth(b).State)
+		})
 	})
 	if len(others) == 0 {
 		return

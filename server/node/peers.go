@@ -33,6 +33,7 @@ type peers struct {
 	endpoint *wire.Endpoint
 	cluster  *cluster.Cluster
 	health   *health
+	raft     *raft.Node
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
 }
@@ -110,15 +111,19 @@ func (n *Node) join() error {
 	if rf := int(n.cfg.DefaultReplicationFactor); rf > 0 {
 		rules.ReplicationFactor = rf
 	}
+	if !n.cfg.EvictUnhealthyNodes {
+		rules.ProbationMs = 0
+	}
 	if tune := n.o.Tuning.Controller; tune != nil {
 		tune(&rules)
 	}
 	c := cluster.New(cluster.Options{
 		Node: n.cfg.NodeID, Endpoint: n.peers.endpoint, Metadata: n.raft, Epoch: n.broker.Epoch, Rules: rules,
+		Written: n.metrics.SyncedBytes, Controller: n.raft.LatestController,
 		Healthy: n.peers.health.ok, Full: n.store.DiskFull, Transfer: n.raft.TransferController, Logger: n.log, Errors: forwardedErrors(),
 		Staging: &n.staging, Leads: n.metrics.ControllerTerms.Inc, Fenced: func(cause string) { n.metrics.Fenced.WithLabelValues(cause).Inc() },
 	})
-	n.peers.cluster = c
+	n.peers.cluster, n.peers.raft = c, n.raft
 	n.joined.Store(c)
 	n.broker.Join(c)
 	return nil
@@ -161,7 +166,7 @@ func (p *peers) run(local cluster.Local, groups forward.Groups) {
 	p.cancel = cancel
 	p.cluster.Serve(local, groups)
 	p.wg.Go(func() { p.cluster.Run(ctx) })
-	p.wg.Go(func() { p.health.run(ctx) })
+	p.wg.Go(func() { p.probeDisk(ctx) })
 }
 
 // leave ends what run began; the metadata log goes on over the endpoint.
@@ -228,7 +233,8 @@ func (h *health) probe() error {
 
 func (h *health) ok() bool { return time.Since(h.began)-time.Duration(h.last.Load()) < probeAge }
 
-func (h *health) run(ctx context.Context) {
+// probeDisk syncs the probe file until ctx is done, so that the disk of an idle node is measured too.
+func (p *peers) probeDisk(ctx context.Context) {
 	t := time.NewTicker(probeEvery)
 	defer t.Stop()
 	for {
@@ -237,9 +243,11 @@ func (h *health) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if err := h.probe(); err != nil {
-			h.fatal(fmt.Errorf("sync %s: %w", probeName, err))
+		took, err := p.cluster.TimeSync(p.health.probe)
+		if err != nil {
+			p.health.fatal(fmt.Errorf("sync %s: %w", probeName, err))
 			return
 		}
+		p.raft.SetSyncTime(took)
 	}
 }

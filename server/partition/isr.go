@@ -38,8 +38,9 @@ func (f *follower) updateLag(now, end int64) {
 type isrState struct {
 	replicas     []int32
 	committed    []int32
-	eligible     []int32   // replicas outside the ISR that may be elected; they block the high watermark
-	full         []int32   // nodes whose disks are full
+	eligible     []int32 // replicas outside the ISR that may be elected; they block the high watermark
+	full         []int32 // nodes whose disks are full
+	evictions    Evictions
 	proposal     *Proposal // the ISR change in flight, or nil
 	maybeApplied bool      // the controller has applied the ISR change in flight, or may still apply it
 	followers    []follower
@@ -271,7 +272,6 @@ func (s *State) Propose(now int64) *Proposal {
 		return nil
 	}
 	p := &Proposal{LeaderEpoch: s.leaderEpoch, PartitionEpoch: s.partitionEpoch, MinISR: int32(s.cfg.MinISR)}
-	changed := s.BlockedByEligible()
 	for _, node := range s.isr.replicas {
 		f := s.isr.follower(node)
 		member := slices.Contains(s.isr.committed, node)
@@ -283,9 +283,10 @@ func (s *State) Propose(now int64) *Proposal {
 			}
 			p.ISR = append(p.ISR, m)
 		}
-		changed = changed || wanted != member
 	}
-	if !changed {
+	p.ISR = s.evict(p.ISR)
+	joins := func(m Member) bool { return !slices.Contains(s.isr.committed, m.Node) }
+	if len(p.ISR) == len(s.isr.committed) && !slices.ContainsFunc(p.ISR, joins) && !s.BlockedByEligible() {
 		return nil
 	}
 	s.setProposal(p)

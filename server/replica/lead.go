@@ -150,14 +150,16 @@ func (r *Replica) repeatTrim(start int64, epoch int32) {
 }
 
 // proposeIfBlocked proposes an ISR change without waiting for Tick if replicas outside the ISR are still eligible for
-// election (KIP-966). They block the high watermark until a proposal ends their eligibility. The caller holds mu.
+// election (KIP-966). They block the high watermark until a proposal ends their eligibility. Writes may also be
+// waiting for an evicted node to leave or rejoin. The caller holds mu.
 func (r *Replica) proposeIfBlocked() {
-	if r.st.BlockedByEligible() {
+	if r.st.BlockedByEligible() || len(r.opts.Evictions().Nodes) > 0 {
 		r.propose(r.elapsedMs())
 	}
 }
 
 func (r *Replica) propose(now int64) {
+	r.st.SetEvictions(r.opts.Evictions())
 	if p := r.st.Propose(now); p != nil {
 		r.opts.OnProposal(p)
 	}

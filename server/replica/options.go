@@ -65,6 +65,8 @@ type Options struct {
 	// OnProposal receives the ISR changes that this leader proposes. It is called under the replica's
 	// lock, so it must not block or call the replica.
 	OnProposal func(*partition.Proposal)
+	// Evictions returns the nodes to keep out of the ISR, under the same conditions. Nil means none.
+	Evictions func() partition.Evictions
 	// Go starts fn, a background snapshot, and must not block. fn may wait until the high watermark reaches the
 	// log end. The default starts a goroutine; simulators replace it.
 	Go func(fn func())
@@ -92,6 +94,9 @@ type Options struct {
 
 func (o *Options) setDefaults() {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	if o.Evictions == nil {
+		o.Evictions = func() partition.Evictions { return partition.Evictions{} }
+	}
 	if o.OnProposal == nil {
 		o.OnProposal = func(*partition.Proposal) {}
 	}

@@ -53,3 +53,12 @@ func total(c prometheus.Collector) int64 {
 	}
 	return int64(sum)
 }
+
+// SyncedBytes returns the total bytes of all commit cycles, as leader and as follower.
+func (m *Metrics) SyncedBytes() int64 {
+	var h dto.Metric
+	if err := m.cycleBytes.Write(&h); err != nil {
+		return 0
+	}
+	return int64(h.GetHistogram().GetSampleSum())
+}

@@ -38,6 +38,8 @@ type State struct {
 	// those of them that are in a single rack.
 	UnderSpread, OneRack int
 	RaftNeedsOneRack     bool // the loss of one of several racks would leave no majority of voters
+	// Health is the state of each node of the cluster, as the API names it.
+	Health map[int32]string
 }
 
 // MostHeld bounds the topics that have series of their own: transactions may be open in
@@ -72,6 +74,7 @@ type StateCollector struct {
 	metrics                []stateMetric
 	lagRecords, lagSeconds *prometheus.Desc
 	heldRecords, heldFor   *prometheus.Desc
+	health                 *prometheus.Desc
 }
 
 // NewStateCollector makes a collector over read, which must be quick and safe
@@ -79,6 +82,8 @@ type StateCollector struct {
 func NewStateCollector(read func() State) *StateCollector {
 	c := &StateCollector{
 		read: read,
+		health: prometheus.NewDesc("chronik_node_health",
+			"1 for the state of each node in the cluster: healthy, slow_disk, slow_network or probation.", []string{"node_id", "state"}, nil),
 		lagRecords: prometheus.NewDesc("chronik_replication_lag_records",
 			"A follower's highest lag in offsets, among the partitions that this node leads.",
 			[]string{"follower"}, nil),
@@ -184,6 +189,7 @@ func (c *StateCollector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- c.lagSeconds
 	ch <- c.heldRecords
 	ch <- c.heldFor
+	ch <- c.health
 }
 
 // Collect implements prometheus.Collector.
@@ -192,6 +198,9 @@ func (c *StateCollector) Collect(ch chan<- prometheus.Metric) {
 	for i := range c.metrics {
 		m := &c.metrics[i]
 		ch <- prometheus.MustNewConstMetric(m.desc, prometheus.GaugeValue, m.value(&s))
+	}
+	for node, state := range s.Health {
+		ch <- prometheus.MustNewConstMetric(c.health, prometheus.GaugeValue, 1, strconv.Itoa(int(node)), state)
 	}
 	for _, l := range s.Lags {
 		follower := strconv.Itoa(int(l.Node))

@@ -3,6 +3,7 @@ package browser
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/page"
@@ -112,5 +113,11 @@ func (s *site) crammed() {
 		s.awaitText("Node 1 has no disk space left", "since ", "work for all others", "Free disk space")
 		s.await(`document.querySelector("[data-card] a").href.endsWith("#chronikdiskfull")`)
 		s.checkAccessibility("full disk")
+	})
+	slow := strings.NewReplacer("/cluster/load", "/cluster", "load.nodes[0].disk_full = true",
+		`Object.assign(load.nodes[0], {health: "slow_disk", health_reason: "its syncs took 500 ms"})`).Replace(full)
+	s.with(slow, func() {
+		s.show("")
+		s.awaitText("Node 1 is slow: its syncs took 500 ms", "Check the disk of node 1", "slow disk")
 	})
 }

@@ -275,6 +275,7 @@ func (n *Node) tuning() node.Tuning {
 	t.MemTable = cmp.Or(t.MemTable, n.o.memTable)
 	t.Controller = func(r *controller.Rules) {
 		r.SessionMs = cmp.Or(n.o.sessionMs, r.SessionMs)
+		r.ProbationMs = min(r.ProbationMs, 20) // tests stop nodes all the time
 		if tune := n.o.tuning.Controller; tune != nil {
 			tune(r)
 		}

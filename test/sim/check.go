@@ -12,11 +12,14 @@ import (
 )
 
 // settle lets time pass until the healed cluster works: liveness. Nobody helps.
-func (w *world) settle() {
+func (w *world) settle() { w.await(w.unsettled) }
+
+// await lets time pass until obstacle returns nil, for at most Options.Heal.
+func (w *world) await(obstacle func() error) {
 	end := w.now + w.o.Heal
 	for w.failed == nil {
 		w.runUntil(w.now + 100*time.Millisecond)
-		why := w.unsettled()
+		why := obstacle()
 		if why == nil {
 			return
 		}

@@ -38,6 +38,9 @@
 // high watermark, and all waiting clients have a response. The logs are then compared
 // with what clients saw and what was acknowledged (safety).
 //
+// With Options.Slow, disks and links also become slow. Such a run ends by checking that a
+// slow node is evicted, and returns to the ISRs that need it when another node dies (slow.go).
+//
 // # Replay
 //
 // Equal options give equal traces, which Report.Hash shows. Rerun a failing seed with

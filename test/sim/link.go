@@ -120,7 +120,7 @@ func (c *conn) send(way int, msg []byte) {
 		c.breakUp()
 		return
 	}
-	at := max(c.arrived[way], c.w.now+c.w.net.delay())
+	at := max(c.arrived[way], c.w.now+c.w.net.delay()+c.w.linkDelay(from.id, to.id))
 	c.arrived[way] = at
 	life := c.lives[way]
 	c.w.after(at-c.w.now, func() {

@@ -217,6 +217,9 @@ func (n *node) beat() {
 		return
 	}
 	h := controller.Heartbeat{Broker: n.id, Epoch: n.epoch, Healthy: true}
+	if n.w.o.Slow {
+		h.Reads, h.Speed = meta.CommandVersion(), n.meter.Sample(n.monotonic(), 0, n.core.Image().Brokers())
+	}
 	if lead := nodeOf(n.core.State().Lead); n.w.node(lead) != nil {
 		n.w.net.send(n.id, lead, func(c *node) { c.controller.Heard(c.monotonic(), h) })
 	}
@@ -234,6 +237,9 @@ func (n *node) control() {
 	case !n.controller.Leading():
 		n.w.note("controller", n.id)
 		n.controller.Lead(n.monotonic(), n.core.Image())
+	}
+	if n.w.o.Slow {
+		n.passOn()
 	}
 	n.act()
 }

@@ -82,6 +82,9 @@ func (w *world) faults(d time.Duration) {
 		w.after(first, w.electLagging)
 		first += 4 * time.Second
 	}
+	if w.o.Slow { // early, because the detection takes seconds
+		w.after(first, func() { w.slowDown(pick(w, w.nodes...)) })
+	}
 	w.after(first, w.nemesis)
 	w.runUntil(w.now + d)
 }
@@ -129,6 +132,10 @@ func (w *world) drawTroubles() {
 			w.troubles = append(w.troubles, t)
 			w.weights += t.weight
 		}
+	}
+	if w.o.Slow {
+		w.troubles = append(w.troubles, trouble{1, w.slowDown})
+		w.weights++
 	}
 	if len(w.nodes) == 1 { // most faults need a peer, but these matter most without one
 		w.troubles = append(w.troubles, trouble{16, w.crashRepeatedly})
@@ -361,6 +368,7 @@ func (w *world) heal(dead *node) {
 			n.resume()
 		}
 		n.busyUntil, n.crashesLeft = 0, 0
+		n.syncDelay, n.linkDelay = 0, 0
 		n.makeRoom()
 		n.start()
 	}

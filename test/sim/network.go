@@ -55,7 +55,7 @@ func (n *network) deliver(from, to int32, dup float64, fn func(*node)) {
 		if nth > 0 && n.w.chance(0.5) { // a duplicate may arrive after later requests
 			delay = between(n.w.rng, delay, 500*time.Millisecond)
 		}
-		n.w.after(delay, func() {
+		n.w.after(delay+n.w.linkDelay(from, to), func() {
 			if !n.cut(from, to) {
 				dest.receive(func() { fn(dest) })
 			}

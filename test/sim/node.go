@@ -23,6 +23,8 @@ type node struct {
 	mem       *vfs.Mem     // of the logs
 	log       *raft.Memory // of the metadata
 	skew      time.Duration
+	// syncDelay and linkDelay are added to its syncs, and to the messages between it and other nodes.
+	syncDelay, linkDelay time.Duration
 
 	life   int // of the process; a new one for every start
 	up     bool
@@ -61,6 +63,7 @@ type process struct {
 	raftDisk    *raftDisk
 	pace        *replication.Pace
 	controller  *controller.Core
+	meter       controller.Meter
 	acting      bool // a command of the controller is in flight
 	store       *plog.Store
 	epoch       uint64 // of the broker; 0: not registered yet
@@ -145,7 +148,7 @@ func (n *node) start() {
 	n.life++
 	n.up, n.paused, n.held = true, false, nil
 	n.process = process{
-		disk: &disk{FS: n.mem}, incarnation: n.w.newID(), controller: controller.NewCore(controller.DefaultRules()),
+		disk: &disk{FS: n.mem}, incarnation: n.w.newID(), controller: controller.NewCore(controllerRules()),
 		asks: map[meta.ID]*ask{}, asked: map[meta.ID][]int32{}, links: make([]*link, len(n.w.nodes)+1),
 		pace: replication.NewPace(func() time.Time { return time.Unix(0, int64(n.w.now)) }),
 	}
@@ -187,6 +190,9 @@ func (n *node) start() {
 	n.every(60*time.Millisecond, n.writeBehind)
 	n.every(pick(n.w, n.w.profile.maintenance...), n.maintain)
 	n.after(0, n.register)
+	if n.w.o.Slow {
+		n.every(500*time.Millisecond, n.probe)
+	}
 	if n.w.o.Observer != nil {
 		n.every(300*time.Millisecond, n.observe)
 	}
@@ -259,7 +265,7 @@ func (n *node) pump() {
 	n.poll()
 	if !n.planned.raft && n.core.HasReady() {
 		n.planned.raft = true
-		n.after(max(between(n.w.rng, 50*time.Microsecond, 2*time.Millisecond), n.raftDisk.stalledUntil-n.w.now), n.processRaft)
+		n.after(max(between(n.w.rng, 50*time.Microsecond, 2*time.Millisecond), n.raftDisk.stalledUntil-n.w.now, n.syncDelay), n.processRaft)
 	}
 	if !n.planned.cycle && n.store.Pending() {
 		n.planned.cycle = true
@@ -290,7 +296,7 @@ func (n *node) beginCycle() {
 	if n.w.chance(n.w.net.slow) {
 		d = between(n.w.rng, 10*time.Millisecond, 600*time.Millisecond)
 	}
-	n.after(d, func() {
+	n.after(d+n.syncDelay, func() {
 		n.planned.cycle = false
 		n.endCycle()
 	})

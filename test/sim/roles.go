@@ -244,6 +244,7 @@ func (n *node) openReplica(p *part) (err error) {
 		},
 		Limits:     partition.Limits{FollowerLag: 2 * time.Second},
 		OnProposal: func(*partition.Proposal) { n.after(0, func() { n.alter(p) }) },
+		Evictions:  func() partition.Evictions { return n.evictions(p) },
 		Go:         func(fn func()) { n.background = append(n.background, snapshot{p, fn}) },
 		// Snapshots every few kilobytes; their timer never.
 		SnapshotBytes: 4 << 10, SnapshotInterval: 1 << 62, Mutation: n.w.o.Mutation.Partition,

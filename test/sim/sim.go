@@ -21,6 +21,8 @@ type Options struct {
 	// Heal bounds the time until everything works again after a round; default
 	// 60 s.
 	Heal time.Duration
+	// Slow adds slow disks and links to the faults, and lets the controller evict unhealthy nodes.
+	Slow bool
 	// Mutation switches safeguards off.
 	Mutation Mutation
 	// Trace is told every event; nil: nobody.
@@ -91,6 +93,9 @@ func Run(o Options) (Report, error) {
 		w.heal(dead)
 		w.settle()
 		w.check()
+	}
+	if o.Slow && len(w.nodes) >= 3 && w.failed == nil {
+		w.checkEviction()
 	}
 	w.close()
 	r := w.report

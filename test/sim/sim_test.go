@@ -42,6 +42,7 @@ func TestSeed(t *testing.T) {
 	}
 	r, err := Run(Options{
 		Seed: number(t, "SIM_SEED", 0), Transactors: int(number(t, "SIM_TRANSACTORS", 0)), Trace: os.Stdout,
+		Slow: number(t, "SIM_SLOW", 0) != 0,
 	})
 	t.Logf("%+v", r)
 	if err != nil {
@@ -50,7 +51,7 @@ func TestSeed(t *testing.T) {
 }
 
 // TestSeeds runs SIM_SEEDS seeds from SIM_FROM on, or for as long as SIM_TIME
-// says, each without and with transactions. A seed that fails belongs into
+// says, each without and with transactions, and some with slow nodes. A seed that fails belongs into
 // testdata/seeds.txt.
 func TestSeeds(t *testing.T) {
 	const seeds = 2 // "make sim" runs many
@@ -68,6 +69,9 @@ func TestSeeds(t *testing.T) {
 			if err := search(from+ran, from+ran+n, o); err != nil {
 				t.Fatalf("%v\nsee what happens with: make sim SIM_TRANSACTORS=%d SIM_SEED=…", err, o.Transactors)
 			}
+		}
+		if err := search(from+ran, from+ran+max(n/16, seeds), Options{Slow: true}); err != nil {
+			t.Fatalf("%v\nsee what happens with: make sim SIM_SLOW=1 SIM_SEED=…", err)
 		}
 		ran += n
 		perMinute := float64(ran) / time.Since(began).Minutes()

@@ -145,6 +145,8 @@ type NodeInfo struct {
 	// Leaders and Replicas count the partitions that the node leads and holds. Leaving counts the replicas that it loses
 	// when the reassignments in progress complete.
 	Leaders, Replicas, Leaving int
+	// Health is "healthy", "probation", "slow_disk" or "slow_network". HealthReason explains all but the first.
+	Health, HealthReason string
 }
 
 // ClusterInfo is the cluster as this node knows it.

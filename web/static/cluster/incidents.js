@@ -40,8 +40,8 @@ const impactText = (n, partial) => (n === 0 ? 'work'
 const nodesText = (ids) => `Node${ids.length > 1 ? 's' : ''} ${ids.join(', ')}`;
 const partitionsText = (n) => `${count(n)} ${n === 1 ? 'partition' : 'partitions'}`;
 
-// causesOf returns [{title, began, advice, alert}] for nodes that are down and disks that are full. If there are
-// none, it describes the affected partitions.
+// causesOf returns [{title, began, advice, alert}] for nodes that are down or unhealthy, and disks that are full.
+// If there are none, it describes the affected partitions.
 function causesOf({nodes, offline_partitions: offline, under_replicated_partitions: under}, full, blocked) {
   const down = nodes.filter((node) => !node.alive), names = nodesText(down.map((node) => node.id));
   const causes = [];
@@ -59,6 +59,14 @@ function causesOf({nodes, offline_partitions: offline, under_replicated_partitio
       alert: 'ChronikDiskFull',
     });
   }
+  for (const {id, health, health_reason: reason} of nodes.filter((node) => node.alive && node.health_reason)) {
+    const slow = health !== 'probation';
+    causes.push({
+      title: `Node ${id} is ${slow ? 'slow' : 'on probation'}: ${reason}`,
+      advice: `${slow ? `Check the ${health.replace('slow_', '')} of node ${id}. It` : `Node ${id}`} leads again after it has stayed healthy.`,
+      alert: 'ChronikNodeUnhealthy',
+    });
+  }
   if (causes.length > 0) return causes;
   return [offline > 0 ? {
     title: `${partitionsText(offline)} without a leader`, began: activeSince('offline'),
@@ -71,8 +79,8 @@ function causesOf({nodes, offline_partitions: offline, under_replicated_partitio
   }];
 }
 
-// IncidentCard is shown if a partition is degraded, a node is down or a disk is full. full lists the IDs of the
-// nodes with a full disk.
+// IncidentCard is shown if a partition is degraded, a node is down or unhealthy, or a disk is full. full lists the
+// IDs of the nodes with a full disk.
 export function IncidentCard({cluster, full}) {
   const {list = [], partial} = useLoad(fetchDegraded, [], 5000).data ?? {};
   const offline = cluster.offline_partitions;

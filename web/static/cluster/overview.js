@@ -49,7 +49,7 @@ export function Overview({query, children}) {
 }
 
 const isDegraded = ({nodes, offline_partitions: offline, under_replicated_partitions: under}) =>
-  offline + under > 0 || nodes.some((node) => !node.alive);
+  offline + under > 0 || nodes.some((node) => !node.alive || node.health_reason);
 
 function Health({cluster}) {
   const alive = cluster.nodes.filter((node) => node.alive).length;

@@ -58,9 +58,11 @@ func (a *Admin) Cluster() domain.ClusterInfo {
 			has := img.Tally(n.ID)
 			down, _ := img.DownSince(&n)
 			rack, _ := img.Rack(n.ID)
+			health := img.BrokerHealth(n.ID)
 			info.Nodes = append(info.Nodes, domain.NodeInfo{
 				ID: n.ID, HTTP: n.HTTP, Kafka: n.Kafka, Peer: n.Peer, Alive: n.Live(), DownSince: down, Draining: n.Draining, Rack: rack,
 				Voter: slices.Contains(status.Voters, n.ID), Leaders: has.Leaders, Replicas: has.Replicas, Leaving: has.Leaving,
+				Health: health.State.String(), HealthReason: health.Reason,
 			})
 		}
 	})

@@ -23,6 +23,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/replication"
 	"github.com/chroniklog/chronik/server/telemetry"
@@ -62,6 +63,7 @@ type Replicas struct {
 	recovering atomic.Int64                                 // partitions that recoverPartitions has yet to open
 	previous   atomic.Pointer[meta.ID]                      // the incarnation that this process's registration replaced
 	waiting    atomic.Pointer[map[plog.ID]waitingPartition] // see WaitingFor
+	evictions  atomic.Pointer[partition.Evictions]          // nil: none so far
 }
 
 // New returns Replicas with an empty cache. Their background work stops when ctx is canceled.
@@ -93,6 +95,7 @@ func (h *Replicas) Start(ctx context.Context) error {
 	h.wg.Go(h.reconciler)
 	h.wg.Go(h.roleLoop)
 	h.wg.Go(h.isrLoop)
+	h.wg.Go(h.watchEvictions)
 	h.compared.Store(h.checks.empty())
 	h.wg.Go(h.checkLogs)
 	h.wg.Go(h.resumeCleanup)

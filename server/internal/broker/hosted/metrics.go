@@ -28,8 +28,10 @@ func (h *Replicas) State() telemetry.State {
 		s.Topics, s.Partitions = img.Counts()
 		s.OfflinePartitions, s.UnderReplicated = img.Health()
 		s.Moving = img.Moving()
+		s.Health = map[int32]string{}
 		for _, n := range img.Brokers() {
 			s.Brokers++
+			s.Health[n.ID] = img.BrokerHealth(n.ID).State.String()
 			if n.Fenced {
 				s.BrokersFenced++
 			}

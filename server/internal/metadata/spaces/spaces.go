@@ -122,6 +122,7 @@ var table = []Space{
 	{Name: meta.VersionSpace},
 	{Name: meta.FullSpace},
 	{Name: meta.DownSpace},
+	{Name: meta.HealthSpace, Format: meta.HealthVersion},
 	{Name: meta.RackSpace, Format: format.Racks},
 	{Name: meta.TopicRestoreSpace, Format: format.ContinuousBackup},
 	{Name: meta.EpochSpace, Format: format.ContinuousBackup},
