@@ -96,7 +96,7 @@ func newConn(l *Listener, nc net.Conn) *conn {
 func (c *conn) prepare() {
 	c.remote, c.response.header = c.RemoteAddr().String(), make(http.Header)
 	c.response.send, c.response.closing = c.send, &c.l.closing
-	c.ctx, c.cancel = context.WithCancel(c.l.Context)
+	c.ctx, c.cancel = context.WithCancel(withSocket(c.l.Context, c.socket))
 	if c.l.ConnContext != nil {
 		c.ctx = c.l.ConnContext(c.ctx, c.Conn)
 	}

@@ -29,6 +29,7 @@ func Configure(s *http.Server, refuse func(w http.ResponseWriter, r *http.Reques
 		if h := asHandoff(c); h != nil {
 			ctx, c = context.WithValue(ctx, handoffKey{}, h), h.Conn
 		}
+		ctx = withSocket(ctx, c)
 		if connContext != nil {
 			ctx = connContext(ctx, c)
 		}
@@ -44,6 +45,8 @@ func Configure(s *http.Server, refuse func(w http.ResponseWriter, r *http.Reques
 		h, ok := r.Context().Value(handoffKey{}).(*handoffConn)
 		if ok && r.ProtoMajor == 1 {
 			why = h.checkRequest(r)
+			h.responded.Store(false)
+			defer h.responded.Store(true)
 		}
 		if why == nil {
 			h.serve(handler, w, r)
@@ -78,6 +81,8 @@ type handoffConn struct {
 	lastWasPost  atomic.Bool
 	shouldReturn atomic.Bool // the next Read should return the connection to the fast path
 	lastServed   atomic.Bool // no more requests will be served, so Close must drain unread input
+	inBody       atomic.Bool // the input so far ends inside a request body
+	responded    atomic.Bool // the handler has returned, and the rest of its body is not discarded yet
 	ended        atomic.Bool // closed or returned to the fast path; net/http reads EOF
 
 	resetState atomic.Int32 // whether Close must reset the connection to abort an HTTP/1.0 response; see reset.go
@@ -149,6 +154,7 @@ func (h *handoffConn) Read(p []byte) (n int, err error) {
 	if h.framing.feed(p[:n]); h.framing.err != nil {
 		h.faulty.Store(&h.framing)
 	}
+	h.inBody.Store(h.framing.inBody())
 	return n, err
 }
 
@@ -158,6 +164,8 @@ func (h *handoffConn) Close() error {
 	}
 	if h.resetState.Load() == resetting {
 		_ = socketOf(h.Conn).Close() // close the socket first, because TLS would signal a clean end
+	} else if h.inBody.Load() && h.responded.Load() && !h.l.closing.Load() { // Server.Close must not wait
+		_ = h.CloseWrite()
 	} else if h.lastServed.Load() {
 		_ = h.SetWriteDeadline(time.Now()) // Server.Close may run while the response is being flushed
 		linger(h.Conn)
@@ -166,9 +174,14 @@ func (h *handoffConn) Close() error {
 }
 
 // CloseWrite half-closes the connection, unless an incomplete response requires a reset.
+// It then discards the rest of a body that the handler has not read.
 func (h *handoffConn) CloseWrite() error {
 	if half, ok := h.Conn.(interface{ CloseWrite() error }); ok && h.resetState.Load() != resetting {
-		return half.CloseWrite()
+		err := half.CloseWrite()
+		if err == nil && h.inBody.Load() && h.responded.Swap(false) {
+			h.discardInput()
+		}
+		return err
 	}
 	return errors.ErrUnsupported
 }

@@ -1,6 +1,7 @@
 package http1
 
 import (
+	"context"
 	"net"
 	"net/http"
 )
@@ -38,6 +39,23 @@ func (h *handoffConn) Write(p []byte) (int, error) {
 		setLinger(h.Conn, 0)
 	}
 	return h.Conn.Write(p)
+}
+
+type socketKey struct{}
+
+func withSocket(ctx context.Context, c net.Conn) context.Context {
+	return context.WithValue(ctx, socketKey{}, socketOf(c))
+}
+
+// Reset ends the connection of a request with a TCP reset, which interrupts a blocked write and frees
+// the kernel's buffers. It returns false if ctx is not from a Listener, or from a server with Configure.
+func Reset(ctx context.Context) bool {
+	socket, ok := ctx.Value(socketKey{}).(net.Conn)
+	if ok {
+		setLinger(socket, 0)
+		_ = socket.Close() // fails only if it is closed already
+	}
+	return ok
 }
 
 // socketOf returns the connection beneath TLS and other wrappers.
