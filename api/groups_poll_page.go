@@ -34,6 +34,7 @@ func (s *Server) newGroupPage(ctx context.Context, w http.ResponseWriter, p *pol
 	who, opts := middleware.Identity(w), p.Options
 	g := &groupPage{s: s, p: p, seat: seat, client: readClient{s: s, who: who, account: quota.NewAccount(s.ledger, who, p.quotaClientID)}}
 	g.scope, g.out = read.SeveralTopics, s.newResponse(w, response.JSON)
+	opts.Memory = middleware.Memory(w)
 	g.client.attach(&opts)
 	g.client.attachDecoder(ctx, &opts, p.value)
 	g.style = recordStyle{withTopic: true, form: p.value, decoder: s.decoderFor(ctx, g.out, p.value, opts.Decoder)}
@@ -71,6 +72,7 @@ func appendAssigned(b []byte, list []coordinator.Assigned) []byte {
 func (g *groupPage) release() {
 	g.group.Close()
 	g.out.Release()
+	middleware.Memory(g.out.W).Hold(0) // the poll may go on to wait for a rebalance
 }
 
 // Commit implements read.Member.

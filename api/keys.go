@@ -94,8 +94,7 @@ func (s *Server) getKey(w http.ResponseWriter, r *http.Request) error {
 			return server.ErrUnknownKey
 		}
 		// The index names only committed records, also above the last stable offset.
-		var one oneRecord
-		one.uncommitted = true
+		one := oneRecord{uncommitted: true, memory: middleware.Memory(w)}
 		if _, err := s.fetchRecord(r.Context(), t, p, offset, &one); err != nil {
 			return err
 		}

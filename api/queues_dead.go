@@ -182,9 +182,14 @@ func (s *Server) listDeadLetters(w http.ResponseWriter, r *http.Request, name st
 	}
 	var jobs []queue.DeadJob
 	size, maxBytes := 0, int(account.PageSize(s.limits.MaxReadBytes))
+	memory := middleware.Memory(w)
+	if err := memory.Wait(r.Context(), receiveBytes); err != nil {
+		return err
+	}
 	err = s.searchDead(r.Context(), who, &query.deadSearch, int(query.limit), func(job *queue.DeadJob) bool {
 		jobs, size = append(jobs, *job), size+deadJobBytes(job)
-		return len(jobs) == int(query.limit) || size >= maxBytes
+		memory.Hold(size)
+		return len(jobs) == int(query.limit) || size >= maxBytes || size >= receiveBytes && memory.Full()
 	})
 	if err != nil {
 		return err

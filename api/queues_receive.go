@@ -8,9 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/budget"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/queue"
@@ -49,7 +51,7 @@ func (s *Server) receiveFromQueue(w http.ResponseWriter, r *http.Request, name s
 		return err
 	}
 	// After acknowledgements, an error is left to the next request: a problem would say that nothing was applied.
-	if err := rc.receive(r.Context()); err != nil && len(rc.results) == 0 {
+	if err := rc.receiveWithinBudget(r.Context(), middleware.Memory(w)); err != nil && len(rc.results) == 0 {
 		return err
 	}
 	rc.respond(w, r, body.Value)
@@ -87,6 +89,38 @@ func (s *Server) queueToReceiveFrom(
 // awaitsTopics reports whether a worker may choose a queue's topics. Kafka clients create queues
 // without any. A push queue is excluded, because it would send the worker's records to its endpoint.
 func awaitsTopics(s *queue.Settings) bool { return len(s.Topics) == 0 && s.Push == nil }
+
+// receiveWithinBudget is receive for records that the response has memory for. It never waits for
+// memory while it has records locked, or acknowledgements to apply, because locks would expire.
+func (rc *receiver) receiveWithinBudget(ctx context.Context, memory *budget.Share) error {
+	const recordOverhead = 512 // a queue.Received with its receipt
+	deadline, need := time.Now().Add(rc.request.Wait), rc.request.MaxBytes
+	for fits := false; ; {
+		rc.request.Wait = max(time.Until(deadline).Round(time.Millisecond), 0)
+		if len(rc.request.Acks) == 0 && !fits && memory.Full() {
+			if err := memory.Wait(ctx, need); err != nil {
+				return err
+			}
+			rc.request.Wait = 0 // it must not keep the memory while the queue is empty
+		}
+		if err := rc.receive(ctx); err != nil {
+			return err
+		}
+		cost := rc.costOf(rc.records)
+		need = cost + len(rc.records)*recordOverhead + min(cost, response.FlushSize)
+		fits = memory.TryHold(need)
+		if !fits {
+			rc.Charge(-cost)
+			rc.returnRecords(ctx, 0)
+			rc.records = nil
+		} else if len(rc.records) > 0 || rc.request.Wait > 0 || !time.Now().Before(deadline) {
+			return nil
+		}
+		if len(rc.request.Acks) > 0 {
+			return nil
+		}
+	}
+}
 
 // receive applies the acknowledgements and locks records.
 func (rc *receiver) receive(ctx context.Context) (err error) {

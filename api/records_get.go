@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/chroniklog/chronik/api/internal/budget"
 	"github.com/chroniklog/chronik/api/internal/logheader"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
@@ -30,6 +31,7 @@ type oneRecord struct {
 	uncommitted  bool
 	linearizable bool
 	minWatermark int64 // from read.Engine.Confirm
+	memory       *budget.Share
 
 	found bool
 	rec   record.Record
@@ -106,7 +108,7 @@ func (s *Server) readRecord(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	one := oneRecord{known: recordGetParams}
+	one := oneRecord{known: recordGetParams, memory: middleware.Memory(w)}
 	if err := request.ParseQuery(r.URL.RawQuery, &one); err != nil {
 		return err
 	}
@@ -146,7 +148,7 @@ func (s *Server) fetchRecord(ctx context.Context, t server.Topic, number int32, 
 	if one.uncommitted {
 		isolation = partition.ReadUncommitted
 	}
-	offsets, err := s.reads.ReadRecord(ctx, t, number, offset, one.minWatermark, isolation, one)
+	offsets, err := s.reads.ReadRecord(ctx, t, number, offset, one.minWatermark, isolation, one.memory, one)
 	if beyond, ok := errors.AsType[*server.OffsetBeyondEndError](err); ok {
 		return offsets, unknownRecord(t.Name, number, offset, beyond.HighWatermark)
 	}

@@ -39,7 +39,10 @@ func (pg *page) EndRound() bool {
 }
 
 // Idle implements read.PageSink.
-func (pg *page) Idle() { pg.out.ClearDeadline() }
+func (pg *page) Idle() {
+	pg.out.ClearDeadline()
+	pg.out.Shrink()
+}
 
 // writePage responds with one page. An error after the first record only ends the page
 // early: the next page starts at the same error, and returns it as a problem.

@@ -129,6 +129,7 @@ func (s *Server) serveRead(w http.ResponseWriter, r *http.Request, p *readParams
 	}
 	who := middleware.Identity(w)
 	p.client = readClient{s: s, who: who, account: s.readAccountOf(r, who)}
+	p.Memory = middleware.Memory(w)
 	p.client.attach(&p.Options)
 	p.client.attachDecoder(r.Context(), &p.Options, p.value)
 	// Under a quota, a stream is paused and a page is kept small. A closed range keeps its

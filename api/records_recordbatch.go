@@ -45,9 +45,6 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 		}
 		taken, corrupt := reader.TakeBatches(ctx, batches)
 		if len(taken) > 0 {
-			if p.PauseBytes > 0 && delay > 0 && p.client.throttle(ctx, out, delay, nil) != nil {
-				panic(http.ErrAbortHandler) // the client has disconnected, or has lost its permission
-			}
 			delay = p.client.Charge(len(taken))
 		}
 		failed := corrupt != nil || err != nil
@@ -57,7 +54,9 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 		}
 		fetched, sent = sent, fetched
 		var prefetch chan struct{}
-		if !last && len(taken) > read.BatchFetchBytes/2 { // fetch the next batches while these are encrypted and sent
+		throttled := p.PauseBytes > 0 && delay > 0
+		yields := throttled || p.Memory.ShouldYield()
+		if !last && !yields && len(taken) > read.BatchFetchBytes/2 { // fetch the next batches while these are encrypted and sent
 			prefetch = make(chan struct{})
 			go func() {
 				defer close(prefetch)
@@ -75,6 +74,13 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 		}
 		if last || out.Err != nil {
 			break
+		}
+		if yields {
+			batches = nil
+			reader.Release()
+		}
+		if throttled && p.client.throttle(ctx, out, delay, nil) != nil {
+			panic(http.ErrAbortHandler) // the client has disconnected, or has lost its permission
 		}
 		if prefetch == nil {
 			batches, err = reader.FetchBatches(ctx, fetched)

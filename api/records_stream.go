@@ -103,6 +103,7 @@ func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, p *readPara
 	}
 	// What arrives may be a control record, such as a fence. Then the wait continues.
 	for more, deadline := p.Wait > 0 && !st.search, s.now().Add(p.Wait); more && n == 0 && err == nil && !p.Live; {
+		st.Shrink()
 		if more, err = reader.Await(r.Context(), deadline.Sub(s.now())); err == nil {
 			n, err = st.next()
 		}
@@ -166,6 +167,9 @@ func (st *stream) run(err error) {
 		case delay > 0:
 			err = st.throttle(delay)
 			continue
+		case st.p.Memory.ShouldYield():
+			st.releaseMemory()
+			continue
 		}
 		var n int
 		switch n, err = st.next(); {
@@ -188,7 +192,19 @@ func (st *stream) run(err error) {
 	}
 }
 
+// releaseMemory sends what is buffered, and leaves the stream's memory to other responses.
+func (st *stream) releaseMemory() {
+	if st.Buffered() > 0 {
+		st.Drain()
+	}
+	st.Release()
+	st.reader.Release()
+}
+
 func (st *stream) throttle(delay time.Duration) error {
+	if delay > time.Second || st.p.Memory.Full() {
+		st.releaseMemory()
+	}
 	var heartbeat func()
 	if st.p.Live {
 		heartbeat = st.heartbeat

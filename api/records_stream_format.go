@@ -119,6 +119,7 @@ func (st *stream) end(reason string) {
 
 // endValues completes a stream of raw values. Their position is a header if nothing was sent yet.
 func (st *stream) endValues() {
+	st.Acquire()
 	h := st.W.Header()
 	if st.scope == read.OnePartition {
 		h[st.trailerName()] = []string{itoa(st.reader.Position(0).Next)}

@@ -15,6 +15,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/chroniklog/chronik/api/internal/budget"
 )
 
 // Config makes a Chain. Logger, Now, Registry, Fail and the limits are
@@ -50,6 +52,7 @@ type Chain struct {
 	hosts     hosts
 	origins   *origins
 	admission *Admission
+	responses *budget.Budget
 	metrics   *Metrics
 	unrouted  *routeMetrics
 	codecs    codecs
@@ -66,6 +69,7 @@ func NewChain(cfg Config) (*Chain, error) {
 	}
 	c := &Chain{
 		cfg: cfg, hosts: newHosts(cfg.AllowedHosts), origins: trusted, admission: newAdmission(cfg.MaxInFlightBytes, cfg.Now),
+		responses: budget.New(max(responseFactor*cfg.MaxInFlightBytes, minResponseBytes)),
 	}
 	c.metrics = newMetrics(cfg.Registry, cfg.Buckets, c)
 	c.unrouted = c.metrics.route("any", "none")
@@ -92,6 +96,7 @@ func (o *outer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		resp = new(Response)
 	}
 	resp.ResponseWriter, resp.chain, resp.started = w, c, c.cfg.Now()
+	resp.request, resp.memory.Budget, resp.memory.Client = r, c.responses, (*responseClient)(resp)
 	c.inFlight.Add(1)
 	defer c.finish(resp, r)
 	w.Header()["X-Content-Type-Options"] = nosniff
@@ -131,9 +136,14 @@ func (c *Chain) finish(resp *Response, r *http.Request) {
 	if err := resp.endEncoding(abort); err != nil && resp.err == nil {
 		resp.err = err
 	}
+	if resp.memory.Close() {
+		abort, resp.err = true, budget.ErrAborted
+	}
 	// HTTP/2 resets a stream whose body is unread, and curl 7.88 then drops the redirect.
 	if resp.duplex || r.ProtoMajor == 2 && resp.status == http.StatusTemporaryRedirect {
-		resp.settle(r)
+		resp.settle(r, 256<<10, time.Second) // as much as the server would read
+	} else if r.ProtoMajor == 2 && resp.status >= 400 && r.ContentLength != 0 && strings.Contains(r.UserAgent(), "curl/") {
+		resp.settle(r, 256<<20, 5*time.Second) // it drops errors too; other clients need not wait for theirs
 	}
 	if resp.body.src != nil {
 		_ = resp.body.Close() // gives the decoder back, never fails

@@ -58,6 +58,15 @@ func newMetrics(r prometheus.Registerer, buckets []float64, c *Chain) *Metrics {
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "chronik_http_body_bytes_in_flight", Help: "Bytes of request bodies in flight.",
 		}, func() float64 { return float64(c.admission.used.Load()) }),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "chronik_http_response_bytes_in_flight", Help: "Memory that responses hold for their clients.",
+		}, func() float64 { return float64(c.responses.Stats().Used) }),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "chronik_http_response_memory_rejections_total", Help: "Reads that timed out waiting for response memory.",
+		}, func() float64 { return float64(c.responses.Stats().Rejected) }),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "chronik_http_response_memory_aborts_total", Help: "Responses to paused clients that were aborted to free memory.",
+		}, func() float64 { return float64(c.responses.Stats().Aborted) }),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "chronik_http_admission_refusals_total", Help: "Requests rejected because of --max-in-flight-bytes.",
 		}, func() float64 { return float64(c.admission.refused.Load()) }))

@@ -15,6 +15,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/chroniklog/chronik/api/internal/budget"
 	"github.com/chroniklog/chronik/server/auth"
 )
 
@@ -42,6 +43,10 @@ type Response struct {
 	audited bool // Config.Audit has recorded an error
 
 	rechecked recheckedBody
+
+	request  *http.Request
+	memory   budget.Share
+	declares bool // the handler has called Memory
 }
 
 // Unwrap is for http.ResponseController.
@@ -73,10 +78,7 @@ func (w *Response) Write(p []byte) (int, error) {
 		w.WriteHeader(http.StatusOK)
 	}
 	w.written += int64(len(p))
-	if w.enc != nil {
-		return w.enc.Write(p)
-	}
-	return w.ResponseWriter.Write(p)
+	return w.send(p)
 }
 
 // FlushError sends what is buffered, through the encoder too.
@@ -85,6 +87,10 @@ func (w *Response) FlushError() error {
 		w.accept = identity
 		w.WriteHeader(http.StatusOK)
 	}
+	return w.blocking(0, w.flush)
+}
+
+func (w *Response) flush() error {
 	if w.enc != nil {
 		if err := w.enc.Flush(); err != nil {
 			return err
@@ -105,10 +111,9 @@ func (w *Response) EnableFullDuplex() error {
 // settle reads the rest of a body that a full-duplex handler has left. The
 // server itself would do so after it has stopped watching the connection, and
 // panic when that ends the body. What does not end soon is cut.
-func (w *Response) settle(r *http.Request) {
-	const rest = 256 << 10 // as much as the server would read
+func (w *Response) settle(r *http.Request, rest int64, timeout time.Duration) {
 	rc := http.NewResponseController(w.ResponseWriter)
-	_ = rc.SetReadDeadline(time.Now().Add(time.Second)) // fails where there is no connection to settle
+	_ = rc.SetReadDeadline(time.Now().Add(timeout)) // fails where there is no connection to settle
 	if _, err := io.CopyN(io.Discard, r.Body, rest); !errors.Is(err, io.EOF) {
 		_ = rc.SetReadDeadline(time.Unix(1, 0))
 	}
@@ -213,7 +218,7 @@ func (w *Response) beginEncoding(status int) {
 		h.Set("Vary", "Accept-Encoding")
 	}
 	if status < 200 || status == http.StatusNoContent || status == http.StatusNotModified ||
-		h["Content-Encoding"] != nil || !compressible(h.Get("Content-Type")) || short(h.Get("Content-Length")) {
+		h["Content-Encoding"] != nil || !compressible(h.Get("Content-Type")) || short(h.Get("Content-Length")) || !w.reserveEncoder() {
 		return
 	}
 	h.Del("Content-Length")
@@ -238,7 +243,7 @@ func (w *Response) endEncoding(aborted bool) (err error) {
 		return nil
 	}
 	if !aborted {
-		err = w.enc.Close()
+		err = w.blocking(0, w.enc.Close)
 	}
 	w.chain.codecs.recycle(w.accept, w.enc)
 	w.enc = nil

@@ -58,6 +58,8 @@ type Route struct {
 	name    string // of the span
 	metrics *routeMetrics
 	next    http.Handler
+
+	largeBytes *atomic.Int64 // the size of the last large response; see awaitMemory
 }
 
 // Route is the inner half of the chain, around next.
@@ -67,7 +69,7 @@ func (c *Chain) Route(spec Spec, next http.Handler) *Route {
 	}
 	return &Route{
 		chain: c, spec: &spec, name: spec.Method + " " + spec.Pattern,
-		metrics: c.metrics.route(spec.Method, spec.Pattern), next: next,
+		metrics: c.metrics.route(spec.Method, spec.Pattern), next: next, largeBytes: new(atomic.Int64),
 	}
 }
 
@@ -89,6 +91,10 @@ func (rt *Route) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			rt.chain.cfg.Fail(w, r, err)
 			return
 		}
+	}
+	if err := rt.awaitMemory(resp, r); err != nil {
+		rt.chain.cfg.Fail(w, r, err)
+		return
 	}
 	v := r.Header["Accept-Encoding"]
 	if len(v) > 0 {

@@ -4,8 +4,8 @@ import "math"
 
 // What a node holds in memory by its own choice is given these shares of the
 // memory that it may use, up to what is enough for any machine. In-flight
-// bytes count four times: HTTP's bodies, Kafka's requests, what those decode
-// into, and answers. With everything full and an object store that is 13/16; the rest
+// bytes count six times: HTTP's bodies, HTTP's responses (twice), Kafka's requests,
+// what those decode into, and Kafka's responses. What the shares leave
 // is the metadata store's, connections' and the collector's.
 const (
 	inFlightShare = 16

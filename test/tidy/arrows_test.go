@@ -77,7 +77,7 @@ var arrows = []arrow{
 
 	// Adapters turn a protocol into calls of the broker; they never meet.
 	{"api/client", nil},
-	{"api/internal/read", []string{"api/internal/cpuload", "server/...", "storage/..."}},
+	{"api/internal/read", []string{"api/internal/budget", "api/internal/cpuload", "server/...", "storage/..."}},
 	{"api/...", []string{"api/...", "server/...", "raft/...", "storage/..."}},
 	{"kafka/...", []string{"kafka/...", "server/...", "raft/...", "storage/..."}},
 	{"web", nil},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/chroniklog/chronik/api/internal/budget"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
@@ -45,6 +46,8 @@ var sentinels = [...]mapping{
 	{middleware.ErrBodyTooLarge, CodeBodyTooLarge},
 	{middleware.ErrDecompressedTooLarge, CodeDecompressedTooLarge},
 	{middleware.ErrTooManyBytes, CodeTooManyBytes},
+	{budget.ErrFull, CodeTooManyBytes},
+	{budget.ErrAborted, CodeTooManyBytes},
 	{middleware.ErrUnsupportedEncoding, CodeUnsupportedEncoding},
 	{middleware.ErrInvalidCompression, CodeInvalidCompression},
 	{middleware.ErrPanic, CodeInternal},

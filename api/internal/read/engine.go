@@ -27,6 +27,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/chroniklog/chronik/api/internal/budget"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
@@ -174,9 +175,10 @@ type Options struct {
 	// Decoder is the one that Query or the Sink uses, or nil. The Reader refreshes it for each round.
 	Decoder *schema.Decoder
 
-	Authorizer Authorizer // nil: no checks
-	Quota      Quota      // nil: none
-	PauseBytes int        // a round ends after this much Quota cost, so that the caller can pause; 0: never
+	Memory     *budget.Share // counts what the read holds (memory.go); nil: no limit
+	Authorizer Authorizer    // nil: no checks
+	Quota      Quota         // nil: none
+	PauseBytes int           // a round ends after this much Quota cost, so that the caller can pause; 0: never
 }
 
 // DefaultOptions read all committed records of partition 0.

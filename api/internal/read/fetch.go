@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 
+	"github.com/chroniklog/chronik/api/internal/budget"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
@@ -27,7 +28,7 @@ func (r *Reader) fetch(ctx context.Context, ps *partitionState, maxBytes int) ([
 	const tries = 3 // another trim or leader change can overtake each move
 	wanted := ps.next
 	for try := 0; ; try++ {
-		res, err := r.readLog(ctx, server.ReadRequest{
+		res, err := r.readWithinBudget(ctx, server.ReadRequest{
 			Topic: ps.topic.Name, Partition: ps.partition, Offset: ps.next,
 			MaxBytes: maxBytes, Isolation: r.opts.Isolation, AtLeast: ps.minWatermark,
 			Nearest: r.nearest(), Known: r.knownOffsets(ps),
@@ -171,7 +172,7 @@ func (r *Reader) readOnce(ctx context.Context, ps *partitionState, maxBytes int,
 	if err != nil {
 		return 0, err
 	}
-	if rest != nil {
+	if rest != nil && r.opts.Memory.TryHold(r.heldBytes()+rest.bytes+min(rest.bytes, FetchBytes)) { // it may outlive its place in the cache
 		return r.metered(ctx, func() (int, error) { return r.deliverRest(ps, rest, to), nil })
 	}
 	batches, err := r.fetch(ctx, ps, maxBytes)
@@ -234,6 +235,7 @@ func (r *Reader) decodeBatch(ps *partitionState, batch []byte, n int, to Sink) (
 	if err != nil {
 		return n, false, err
 	}
+	r.countDecoder(&h, len(r.decoder.Rest()))
 	r.decoder.SkipTo(ps.next)
 	for rec, start := &r.rec, ps.next; r.decoder.Next(rec); {
 		if rec.Offset < ps.next {
@@ -261,9 +263,9 @@ func (r *Reader) decodeBatch(ps *partitionState, batch []byte, n int, to Sink) (
 
 // ReadRecord delivers the record at an offset, if there is one. minWatermark comes from Confirm.
 func (e *Engine) ReadRecord(
-	ctx context.Context, t server.Topic, p int32, offset, minWatermark int64, isolation partition.Isolation, to Sink,
+	ctx context.Context, t server.Topic, p int32, offset, minWatermark int64, isolation partition.Isolation, memory *budget.Share, to Sink,
 ) (partition.Offsets, error) {
-	r := e.newReader(Options{Isolation: isolation, MaxRecords: 1})
+	r := e.newReader(Options{Isolation: isolation, MaxRecords: 1, Memory: memory})
 	ps := &partitionState{topicState: r.addTopic(t), partition: p, next: offset, end: offset + 1, minWatermark: minWatermark}
 	_, err := r.readPartition(ctx, ps, 1, to)
 	return ps.offsets, err
@@ -273,7 +275,7 @@ func (e *Engine) ReadRecord(
 // batches included. Only TakeBatches moves past them. They are valid until loan is released.
 func (r *Reader) FetchBatches(ctx context.Context, loan *server.Loan) ([]byte, error) {
 	if r.follow == nil { // otherwise other readers share the result
-		ctx = server.WithLoan(ctx, loan)
+		ctx, r.loan = server.WithLoan(ctx, loan), loan
 	}
 	size := min(r.bytesLeft, BatchFetchBytes)
 	if r.opts.PauseBytes > 0 {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/storage/record"
 )
 
 // recheckPartitions is how many partitions a stream reads per interval without a signal, in turn.
@@ -35,8 +34,8 @@ func (r *Reader) Idle(ctx context.Context, interval time.Duration) (waited bool,
 		return false, r.startFollowing(interval)
 	}
 	r.search.release()
-	r.decoder, r.rec = record.Reader{}, record.Record{} // they refer to the last batch
-	_, _ = r.sleep(ctx, nil, nil)                       // fails only for a group
+	r.Release()
+	_, _ = r.sleep(ctx, nil, nil) // fails only for a group
 	if f.due.Swap(false) {
 		f.timer.Reset(interval)
 		for range min(recheckPartitions, len(r.parts)) {

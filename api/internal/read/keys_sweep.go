@@ -216,6 +216,7 @@ func (r *Reader) fetchLatest(ctx context.Context, ps *partitionState, keys []has
 		}
 		latest := make([]*record.Record, len(keys))
 		size, err := r.loadRecords(ctx, *ps, wanted, latest)
+		r.countKeys(size)
 		switch {
 		case err != nil:
 			return nil, err

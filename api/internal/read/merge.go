@@ -175,6 +175,11 @@ func (m *merge) find(ctx context.Context, i int32) error {
 		m.ranks[i], m.found[i], ps.exhausted = it.rank(), result == ready, false
 		m.siftDown()
 	}
+	if err == nil && result == ready {
+		if records := it.peek(); records != nil {
+			m.r.countDecoder(&records.h, records.decoded)
+		}
+	}
 	grown := it.buffer().size() - before
 	if m.buffered += grown; grown > 0 && (m.buffered > m.allowance || m.buffered > m.reported+FetchBytes) {
 		m.fit(i)
@@ -215,9 +220,29 @@ func (m *merge) fit(except int32) {
 // report tells the pool what the merge holds, and updates the allowance.
 func (m *merge) report() {
 	m.allowance = m.r.engine.Merges.update(m.reported, m.buffered)
-	if m.reported = m.buffered; m.small {
+	m.reported = m.buffered
+	if m.buffered > 0 {
+		m.r.opts.Memory.Hold(m.r.heldBytes())
+	}
+	if m.small || m.r.opts.Memory.Full() {
 		m.allowance = minMergeBytes
 	}
+}
+
+// release empties the buffers of a merge that continues. m may be nil.
+func (m *merge) release() {
+	if m == nil {
+		return
+	}
+	m.decoder, m.rec, m.buffered = record.Reader{}, record.Record{}, 0
+	for i, it := range m.iters {
+		if b := it.buffer(); b.size() > 0 {
+			b.trim(0)
+			m.buffered += b.size()
+			m.found[i] = false
+		}
+	}
+	m.report()
 }
 
 // close gives up the buffers, and parks them if the client is likely to request another page.

@@ -15,6 +15,7 @@ type heldRecords struct {
 	data    []byte
 	refs    []recordRef // in the order of delivery
 	first   int         // index in refs of the next record
+	decoded int         // bytes of all records of the batch
 	partial bool        // the batch has more records after the last of refs
 }
 
@@ -84,6 +85,7 @@ func (hr *heldRecords) index(decoder *record.Reader, batch []byte, ps *partition
 		return err
 	}
 	hr.data = decoder.Rest()
+	hr.decoded = len(hr.data)
 	hr.refs = slices.Grow(hr.refs, min(int(hr.h.Count), most))
 	var rec record.Record
 	for at, end := 0, 0; decoder.Next(&rec) && rec.Offset < to; at = end {

@@ -2,7 +2,10 @@ package read
 
 import (
 	"context"
+	"errors"
 	"time"
+
+	"github.com/chroniklog/chronik/api/internal/budget"
 )
 
 // afterFirstMatch is how long the page of a search continues after its first match.
@@ -57,7 +60,7 @@ func (r *Reader) fillPage(ctx context.Context, to PageSink) (complete bool, err 
 		}
 		index, n, err := r.round(ctx, size, to)
 		switch {
-		case err != nil && n == 0 && r.group != nil:
+		case err != nil && n == 0 && r.group != nil && !errors.Is(err, budget.ErrFull):
 			r.group.tolerate(&r.parts[index], err)
 			continue
 		case err != nil:

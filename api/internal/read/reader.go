@@ -62,6 +62,9 @@ type Reader struct {
 	uncharged  int // quota cost of the records delivered since the last charge
 	quotaDelay time.Duration
 
+	holds holdings
+	loan  *server.Loan // of the last FetchBatches
+
 	decoder record.Reader
 	rec     record.Record
 	trace   *telemetry.Receive // set during readPartition, if the request is sampled
@@ -206,6 +209,7 @@ func (r *Reader) deliver(to Sink, ps *partitionState, rec *record.Record) bool {
 	r.recordsLeft--
 	size, more := to.Emit(ps.topic.Name, ps.partition, rec)
 	r.bytesLeft -= int64(size)
+	r.holds.emitted += size
 	return more && !r.Full() && r.recordsLeft > r.roundEnd && !r.search.roundIsOver() &&
 		(r.opts.PauseBytes == 0 || r.uncharged < r.opts.PauseBytes)
 }

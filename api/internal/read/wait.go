@@ -74,6 +74,7 @@ func (r *Reader) await(
 		return false, nil
 	}
 	r.search.release()
+	r.Release()
 	if err := r.subscribe(); err != nil {
 		return false, err
 	}
@@ -128,6 +129,7 @@ func (r *Reader) sleep(ctx context.Context, timeout <-chan time.Time, rebalanced
 	case <-rebalanced:
 		return false, ErrRebalanced
 	case <-timeout:
+	case <-r.opts.Memory.Pressure():
 	case <-ctx.Done():
 	case <-r.engine.Broker.Draining():
 	}

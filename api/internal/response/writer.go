@@ -59,6 +59,14 @@ func (w *Writer) Acquire() {
 	}
 }
 
+// Shrink returns a mostly unused buffer to its pool before a long wait, and keeps the contents.
+func (w *Writer) Shrink() {
+	if b := w.Buf.B; cap(b) > 2*max(len(b), bufpool.InitialSize) {
+		w.Buf.B = append(make([]byte, 0, max(len(b), bufpool.InitialSize)), b...)
+		bufpool.Put(&bufpool.Buffer{B: b})
+	}
+}
+
 // Buffered returns the number of bytes in the buffer, which may be released.
 func (w *Writer) Buffered() int {
 	if w.Buf == nil {

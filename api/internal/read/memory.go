@@ -1,0 +1,93 @@
+package read
+
+import (
+	"context"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// expansion is the assumed size of records in a response, relative to their stored size.
+const expansion = 4
+
+// holdings are the sizes, in bytes, from which a Reader computes what it holds of Options.Memory.
+type holdings struct {
+	fetched      int // the last fetch
+	decompressed int // the decoder's buffer
+	keys         int // the queue and the records of a key listing's pass by hash
+	emitted      int // since the last Release; the Sink buffers up to FetchBytes of it
+}
+
+func (r *Reader) heldBytes() int {
+	h := &r.holds
+	n := h.keys + h.fetched + h.decompressed + min(h.emitted+expansion*(h.fetched+h.decompressed), FetchBytes)
+	if r.merge != nil { // it is about to fetch from every partition
+		n += max(r.merge.buffered, min(h.fetched*(len(r.parts)-1), minMergeBytes))
+	}
+	return n
+}
+
+// readWithinBudget is readLog for a result that the response has memory for.
+func (r *Reader) readWithinBudget(ctx context.Context, req server.ReadRequest) (server.ReadResult, error) {
+	for {
+		res, err := r.readLog(ctx, req)
+		if err != nil || len(res.Batches) == 0 {
+			return res, err
+		}
+		r.holds.fetched = len(res.Batches)
+		need := r.heldBytes()
+		if r.opts.Memory.Full() && hasCompressed(res.Batches) { // even a tiny batch may expand to a large one
+			need += FetchBytes
+		}
+		if r.opts.Memory.TryHold(need) {
+			return res, nil
+		}
+		if r.loan != nil {
+			r.loan.Release()
+		}
+		r.PauseScan() // a scan that holds memory may need the slot to finish
+		if err := r.opts.Memory.Wait(ctx, need); err != nil {
+			return server.ReadResult{}, err
+		}
+	}
+}
+
+func hasCompressed(batches []byte) bool {
+	for len(batches) > 0 {
+		if _, h, err := cutBatch(&batches); err != nil || h.Codec() != record.CodecNone {
+			return err == nil
+		}
+	}
+	return false
+}
+
+// countDecoder counts the buffer of a decoder that has opened a batch with n bytes of records.
+func (r *Reader) countDecoder(h *record.Header, n int) {
+	if h.Codec() != record.CodecNone && n > r.holds.decompressed {
+		r.holds.decompressed = n
+		r.opts.Memory.Hold(r.heldBytes())
+	}
+}
+
+// countKeys counts the queue of a key listing, and the size of the records that it has loaded.
+func (r *Reader) countKeys(loaded int) {
+	const keyOverhead = 48
+	r.holds.keys = loaded
+	for _, k := range r.keys.sweep.queue {
+		r.holds.keys += keyOverhead + len(k.key)
+	}
+	r.opts.Memory.Hold(r.heldBytes())
+}
+
+// Release drops the data that the reader holds between two rounds. The next round fetches it again.
+// The caller releases its own buffer, except for that of a page, which stays counted.
+func (r *Reader) Release() {
+	r.decoder, r.rec = record.Reader{}, record.Record{} // they refer to the last batch
+	r.merge.release()
+	kept := 0
+	if r.paged {
+		kept = min(r.holds.emitted, FetchBytes)
+	}
+	r.holds = holdings{emitted: kept}
+	r.opts.Memory.Hold(kept)
+}
