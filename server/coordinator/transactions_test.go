@@ -46,6 +46,9 @@ func TestPromisedOffsetsKeepTheirGroup(t *testing.T) {
 		if s.Tick(); (s.groups[of.group] != nil) != commit {
 			t.Errorf("commit %v: is the group there: %v", commit, !commit)
 		}
+		if len(s.active) != 0 {
+			t.Errorf("commit %v: ticks still visit the idle group", commit)
+		}
 		if len(s.undecided) != 0 {
 			t.Errorf("commit %v: %d producers are remembered", commit, len(s.undecided))
 		}

@@ -61,7 +61,8 @@ func (n *Node) openAccounts() error {
 // securityOptions lack only Audit. The caller closes the provider, which may be nil.
 func (n *Node) securityOptions() (o security.Options, provider *oidc.Provider, err error) {
 	o = security.Options{
-		Metadata: n.raft, Now: n.o.Now, Logger: n.log.With("part", "security"), Lenient: n.lenient(),
+		MaxTokens: n.o.Tuning.Tokens,
+		Metadata:  n.raft, Now: n.o.Now, Logger: n.log.With("part", "security"), Lenient: n.lenient(),
 		Derivations: max(runtime.GOMAXPROCS(0)/2, 1), SecurePeers: n.securePeersFor, Confirm: n.confirmApplied,
 	}
 	if n.secured == nil {

@@ -114,6 +114,10 @@ type Tuning struct {
 	DirectBytes int64
 	// TransactionRequests is MaxRequests of transactions.Options.
 	TransactionRequests int
+	// AdminRequests is how many administrative requests with an Idempotency-Key are remembered.
+	AdminRequests int
+	// Tokens is MaxTokens of security.Options.
+	Tokens int
 	// MemTable is that of raft.Options.
 	MemTable int64
 	// QueueMutation disables safeguards of queues, to check that tests then fail.

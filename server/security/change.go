@@ -223,8 +223,8 @@ const Never time.Duration = -1
 // maxTokens limits the tokens per user, because every node keeps all tokens in memory.
 const maxTokens = 1000
 
-// makeRoomForToken makes sure that owner may have one more token. If owner is at maxTokens, it deletes the
-// expired tokens. It returns an error if owner has maxTokens unexpired ones.
+// makeRoomForToken makes sure that owner may have one more token. If owner is at the limit, it deletes the
+// expired tokens. It returns an error if owner has that many unexpired ones.
 func (s *Service) makeRoomForToken(ctx context.Context, az *changeAuth, owner string) error {
 	now, expired, left := s.o.Now().UnixMilli(), []string(nil), 0
 	for _, t := range az.Tokens() {
@@ -236,10 +236,11 @@ func (s *Service) makeRoomForToken(ctx context.Context, az *changeAuth, owner st
 			left++
 		}
 	}
-	if left >= maxTokens {
+	limit := cmp.Or(s.o.MaxTokens, maxTokens)
+	if left >= limit {
 		return fmt.Errorf("%w: %.64q already has %d tokens: revoke some first", auth.ErrInvalid, owner, left)
 	}
-	if left+len(expired) < maxTokens {
+	if left+len(expired) < limit {
 		return nil
 	}
 	quiet := *az

@@ -78,6 +78,8 @@ type Options struct {
 	Provider *oidc.Provider
 	// Lenient makes this node serve unauthenticated clients as long as the cluster does not enforce authentication.
 	Lenient bool
+	// MaxTokens limits the tokens per user. 0 means 1,000.
+	MaxTokens int
 	// Derivations limits the concurrent password key derivations (PBKDF2). The default is 1.
 	Derivations int
 }

@@ -39,6 +39,7 @@ const (
 
 // Log implements api.RequestLog.
 type Log struct {
+	limit    int // of entries
 	metadata *metalog.Log
 	now      func() time.Time
 	logger   *slog.Logger
@@ -46,10 +47,10 @@ type Log struct {
 	ignored, evicted rate.Sometimes // limit the warnings
 }
 
-// New returns the log in the given metadata.
-func New(metadata *metalog.Log, now func() time.Time, logger *slog.Logger) *Log {
+// New returns the log in the given metadata. limit is the number of entries, or 0 for the default.
+func New(metadata *metalog.Log, now func() time.Time, logger *slog.Logger, limit int) *Log {
 	return &Log{
-		metadata: metadata, now: now, logger: logger,
+		metadata: metadata, now: now, logger: logger, limit: cmp.Or(limit, maxEntries),
 		ignored: rate.Sometimes{Interval: warningInterval}, evicted: rate.Sometimes{Interval: warningInterval},
 	}
 }
@@ -119,12 +120,12 @@ func (l *Log) evictions(entries []meta.Entry, now time.Time) (changes []meta.Ent
 	size := 0
 	for i, e := range entries {
 		size += len(e.Value)
-		if (i+1 >= maxEntries || size > maxBytes || expired(e, now)) && len(changes) < maxEvictions {
+		if (i+1 >= l.limit || size > maxBytes || expired(e, now)) && len(changes) < maxEvictions {
 			changes = append(changes, meta.EntryChange{Key: e.Key})
 			if !expired(e, now) {
 				l.evicted.Do(func() {
 					l.logger.Warn("too many administrative requests have an Idempotency-Key; the oldest are forgotten early, so their retries run again",
-						"age", now.Sub(timeOf(e)).Round(time.Second), "max_requests", maxEntries, "max_bytes", maxBytes)
+						"age", now.Sub(timeOf(e)).Round(time.Second), "max_requests", l.limit, "max_bytes", maxBytes)
 				})
 			}
 		}

@@ -29,7 +29,7 @@ func TestOldestEntriesAreEvicted(t *testing.T) {
 			entries = append(entries, meta.Entry{Key: strconv.Itoa(i), Version: uint64(i + 1), Value: value})
 		}
 		var logged strings.Builder
-		l := New(nil, nil, slog.New(slog.NewTextHandler(&logged, nil)))
+		l := New(nil, nil, slog.New(slog.NewTextHandler(&logged, nil)), 0)
 		if got := l.evictions(entries, began.Add(c.age)); len(got) != c.want || c.want > 0 && got[0].Key != strconv.Itoa(c.want-1) {
 			t.Errorf("%s: evicts %v, want the oldest %d", c.name, got, c.want)
 		}
