@@ -3684,6 +3684,42 @@ paths:
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
+  /v1/cluster/recovery:
+    post:
+      operationId: recoverPartitions
+      tags: [cluster]
+      summary: Recover all offline partitions
+      description: >-
+        Runs an unclean election for each offline partition, including those of internal topics, and chooses the live
+        replica with the latest log. **Acknowledged records may be lost.** With `dry_run`, nothing changes.
+
+
+        The request waits up to 15 seconds for partitions whose nodes have just stopped or started. A partition that
+        stays offline does not fail the request, so check `failed`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/RecoveryRequest'}
+            example: {dry_run: true}
+      responses:
+        '200':
+          description: The result for each partition that was offline.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Recovery'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
   /v1/login:
     get:
       operationId: whoAmI
@@ -8496,9 +8532,34 @@ components:
       properties:
         elected: {type: integer, format: int32, description: The number of partitions whose leader changed.}
         plan: {$ref: '#/components/schemas/ElectionPlan'}
+    RecoveryRequest:
+      type: object
+      additionalProperties: false
+      properties:
+        topic: {type: string, description: The topic to recover. Defaults to all topics.}
+        dry_run: {type: boolean, description: 'Return the plans, and change nothing.'}
+        accept_data_loss: {type: boolean, description: Must be true unless `dry_run` is.}
+    Recovery:
+      type: object
+      required: [offline, failed, partitions]
+      properties:
+        offline: {type: integer, description: The number of partitions that were offline.}
+        failed: {type: integer, description: 'How many of them stay offline, or would after a dry run.'}
+        partitions:
+          type: array
+          description: The offline partitions of the topics that the user may describe, sorted by topic and number.
+          items: {$ref: '#/components/schemas/PartitionRecovery'}
+    PartitionRecovery:
+      type: object
+      required: [topic, partition]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        plan: {$ref: '#/components/schemas/ElectionPlan'}
+        error: {type: string, description: Why the partition stays offline.}
     ElectionPlan:
       type: object
-      description: The effect that an unclean election would have. Returned only for a dry run.
+      description: The effect of an unclean election. Returned for a dry run and for a recovery.
       required: [leader, replicas]
       properties:
         leader: {type: integer, format: int32, description: The replica that would become the leader.}

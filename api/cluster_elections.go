@@ -34,7 +34,7 @@ func (s *Server) electOne(ctx context.Context, topic string, e *gen.Election,
 	case topic == "":
 		return nil, problem.InvalidField("topic", "is required for an unclean election and for an election of one partition")
 	case e.Partition == nil:
-		return nil, problem.InvalidField("partition", "is required: an unclean election applies to one partition")
+		return nil, problem.InvalidField("partition", "is required: an unclean election applies to one partition; POST /v1/cluster/recovery covers all")
 	case e.Leader != nil && !unclean:
 		return nil, problem.InvalidField("leader", "applies only to unclean elections; the preferred leader is always the first replica")
 	case deref(e.DryRun):
@@ -59,6 +59,10 @@ func (s *Server) planUnclean(ctx context.Context, topic string, p int32, leader 
 	if err != nil {
 		return nil, err
 	}
+	return gen.ElectLeaders200JSONResponse{Plan: electionPlanJSON(plan)}, nil
+}
+
+func electionPlanJSON(plan server.UncleanPlan) *gen.ElectionPlan {
 	out := &gen.ElectionPlan{Leader: plan.Leader}
 	for _, r := range plan.Replicas {
 		log := gen.ReplicaLog{Node: r.Node, Alive: r.Alive, Complete: r.Complete}
@@ -70,5 +74,5 @@ func (s *Server) planUnclean(ctx context.Context, topic string, p int32, leader 
 		}
 		out.Replicas = append(out.Replicas, log)
 	}
-	return gen.ElectLeaders200JSONResponse{Plan: out}, nil
+	return out
 }

@@ -18,6 +18,7 @@ import (
 // Packages read, write, authz and quota look up the optional methods that they call.
 type extensions struct {
 	elections    electionPlanner   // if nil, the dry run of an unclean election is rejected
+	recovery     recoverer         // if nil, the recovery route responds with 404
 	racks        rackReporter      // if nil, the description of the cluster has no racks
 	spread       spreader          // if nil, the spread routes respond with 404
 	stats        topicMeasurer     // if nil, topics have no stats
@@ -34,6 +35,10 @@ type extensions struct {
 
 type electionPlanner interface {
 	PlanUnclean(ctx context.Context, topic string, p int32, leader server.NodeID) (server.UncleanPlan, error)
+}
+
+type recoverer interface {
+	Recover(ctx context.Context, topic string, dryRun bool) ([]server.Recovery, error)
 }
 
 type rackReporter interface{ Racks() server.RackReport }
@@ -80,11 +85,12 @@ type ownedTransactions interface {
 // This compiles only if the node's types have every optional method. The literal has no keys, so that a
 // new field must be added to it.
 func _(b *server.Broker, g *coordinator.Front, s *security.Service, t *transactions.Front, q *queue.Service) extensions {
-	return extensions{b, b, b, b, b, g, g, g, s, s, t, q, q}
+	return extensions{b, b, b, b, b, b, g, g, g, s, s, t, q, q}
 }
 
 func extensionsOf(d *Deps) (e extensions) {
 	e.elections, _ = d.Broker.(electionPlanner)
+	e.recovery, _ = d.Broker.(recoverer)
 	e.racks, _ = d.Broker.(rackReporter)
 	e.spread, _ = d.Broker.(spreader)
 	e.stats, _ = d.Broker.(topicMeasurer)

@@ -180,6 +180,10 @@ func (s *Server) routes() []route {
 		{"GET /v1/cluster/load/history", s.describeLoadHistory, authz.OnCluster(auth.Describe), noInput},
 		{"POST /v1/cluster/controller", g.MoveController, authz.OnCluster(auth.Alter), jsonBody[gen.ControllerMove]().retried(replayed)},
 		{"POST /v1/cluster/elections", g.ElectLeaders, authz.OnCluster(auth.Alter), optionalBody[gen.Election]().retried(replayed)},
+		{
+			"POST /v1/cluster/recovery", handle(s.recoverPartitions),
+			authz.OnCluster(auth.Alter).And(namesTopics), jsonBody[recoveryRequestJSON]().retried(replayed),
+		},
 		{"GET /v1/cluster/spread", s.withSpreader(s.describeSpread), authz.OnCluster(auth.Describe).And(namesTopics), noInput},
 		{
 			"POST /v1/cluster/spread", s.withSpreader(s.startSpread),

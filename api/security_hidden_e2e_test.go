@@ -69,6 +69,7 @@ func indirectRequests() [][2]string {
 		{"POST /v1/transactions", `{"produce":[{"topic":"NAME","value":"x"}]}`},
 		{"POST /v1/transactions", `{"commit":{"group":"shared","offsets":[{"topic":"NAME","partition":7,"offset":0}]}}`},
 		{"POST /v1/transactions", `{"commit":{"group":"NAME","offsets":[{"topic":"mine","partition":0,"offset":0}]}}`},
+		{"POST /v1/cluster/recovery", `{"topic":"NAME","dry_run":true}`},
 		{"POST /v1/cluster/elections", `{"topic":"NAME"}`},
 		{"POST /v1/tokens", `{"owner":"NAME"}`},
 		{"POST /v1/acls/check", `{"principal":"User:NAME","type":"topic","name":"mine","operation":"read"}`},

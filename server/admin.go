@@ -124,6 +124,11 @@ func (b *Broker) ElectUnclean(ctx context.Context, topic string, p int32, leader
 	return b.cluster.ElectUnclean(ctx, topic, p, leader)
 }
 
+// Recover runs or plans an unclean election for each offline partition of a topic, or of all topics if it is empty.
+func (b *Broker) Recover(ctx context.Context, topic string, dryRun bool) ([]Recovery, error) {
+	return b.cluster.Recover(ctx, topic, dryRun)
+}
+
 // AlterNodeConfigs changes the configs of a node, or of AllNodes, at run time.
 func (b *Broker) AlterNodeConfigs(ctx context.Context, id NodeID, changes map[string]*string, validateOnly bool) error {
 	return b.cluster.AlterNodeConfigs(ctx, id, changes, validateOnly)

@@ -23,6 +23,7 @@ import (
 // for example by "go doc github.com/chroniklog/chronik/server/internal/domain.TopicSpec".
 type (
 	NodeLoad             = clusteradmin.NodeLoad       // the counters of one node
+	Recovery             = clusteradmin.Recovery       // the unclean election of one offline partition
 	ReplicaLog           = clusteradmin.ReplicaLog     // one replica in an UncleanPlan
 	UncleanPlan          = clusteradmin.UncleanPlan    // what an unclean election would do
 	ClusterInfo          = domain.ClusterInfo          // the cluster as this node knows it

@@ -1880,7 +1880,7 @@ type Elected struct {
 	// Elected The number of partitions whose leader changed.
 	Elected int32 `json:"elected"`
 
-	// Plan The effect that an unclean election would have. Returned only for a dry run.
+	// Plan The effect of an unclean election. Returned for a dry run and for a recovery.
 	Plan *ElectionPlan `json:"plan,omitempty"`
 }
 
@@ -1902,7 +1902,7 @@ type Election struct {
 	Unclean *bool `json:"unclean,omitempty"`
 }
 
-// ElectionPlan The effect that an unclean election would have. Returned only for a dry run.
+// ElectionPlan The effect of an unclean election. Returned for a dry run and for a recovery.
 type ElectionPlan struct {
 	// Leader The replica that would become the leader.
 	Leader int32 `json:"leader"`
@@ -2932,6 +2932,17 @@ type PartitionPosition struct {
 	Topic *string `json:"topic,omitempty"`
 }
 
+// PartitionRecovery defines model for PartitionRecovery.
+type PartitionRecovery struct {
+	// Error Why the partition stays offline.
+	Error     *string `json:"error,omitempty"`
+	Partition int32   `json:"partition"`
+
+	// Plan The effect of an unclean election. Returned for a dry run and for a recovery.
+	Plan  *ElectionPlan `json:"plan,omitempty"`
+	Topic string        `json:"topic"`
+}
+
 // PasswordChange defines model for PasswordChange.
 type PasswordChange struct {
 	// OldPassword The current password. Required when users change their own.
@@ -3618,6 +3629,30 @@ type RecordPage struct {
 
 	// Search The progress of a search since the start of this request.
 	Search *Search `json:"search,omitempty"`
+}
+
+// Recovery defines model for Recovery.
+type Recovery struct {
+	// Failed How many of them stay offline, or would after a dry run.
+	Failed int `json:"failed"`
+
+	// Offline The number of partitions that were offline.
+	Offline int `json:"offline"`
+
+	// Partitions The offline partitions of the topics that the user may describe, sorted by topic and number.
+	Partitions []PartitionRecovery `json:"partitions"`
+}
+
+// RecoveryRequest defines model for RecoveryRequest.
+type RecoveryRequest struct {
+	// AcceptDataLoss Must be true unless `dry_run` is.
+	AcceptDataLoss *bool `json:"accept_data_loss,omitempty"`
+
+	// DryRun Return the plans, and change nothing.
+	DryRun *bool `json:"dry_run,omitempty"`
+
+	// Topic The topic to recover. Defaults to all topics.
+	Topic *string `json:"topic,omitempty"`
 }
 
 // Refusal defines model for Refusal.

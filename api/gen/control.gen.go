@@ -725,7 +725,7 @@ type Elected struct {
 	// Elected The number of partitions whose leader changed.
 	Elected int32 `json:"elected"`
 
-	// Plan The effect that an unclean election would have. Returned only for a dry run.
+	// Plan The effect of an unclean election. Returned for a dry run and for a recovery.
 	Plan *ElectionPlan `json:"plan,omitempty"`
 }
 
@@ -747,7 +747,7 @@ type Election struct {
 	Unclean *bool `json:"unclean,omitempty"`
 }
 
-// ElectionPlan The effect that an unclean election would have. Returned only for a dry run.
+// ElectionPlan The effect of an unclean election. Returned for a dry run and for a recovery.
 type ElectionPlan struct {
 	// Leader The replica that would become the leader.
 	Leader int32 `json:"leader"`

@@ -162,6 +162,18 @@ func (j *httpBroker) Racks() server.RackReport {
 	return b.Racks()
 }
 
+// Recover is an optional method.
+func (j *httpBroker) Recover(ctx context.Context, topic string, dryRun bool) ([]server.Recovery, error) {
+	j.touch(ctx, "Broker.Recover", "")
+	b, ok := j.Broker.(interface {
+		Recover(ctx context.Context, topic string, dryRun bool) ([]server.Recovery, error)
+	})
+	if !ok {
+		return nil, errors.ErrUnsupported
+	}
+	return b.Recover(ctx, topic, dryRun)
+}
+
 // spreader has the optional methods of the spread routes.
 type spreader interface {
 	PlanSpread(ctx context.Context) (server.SpreadPlan, error)

@@ -58,6 +58,7 @@ func TestEveryMethodTakesProof(t *testing.T) {
 		}
 	}
 	seen["Groups.Page"], seen["Groups.Overviews"], seen["Broker.KeyOffsets"] = true, true, true // are optional
+	seen["Broker.Recover"] = true
 	seen["Broker.PlanUnclean"], seen["Broker.RecordForTime"], seen["Logs.RemoteOffsets"] = true, true, true
 	for method := range reflect.TypeFor[spreader]().Methods() {
 		seen["Broker."+method.Name] = true

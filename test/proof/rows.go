@@ -108,6 +108,7 @@ func methodRows() map[string]row {
 		"Broker.ElectLeader":       cluster(alter),
 		"Broker.ElectUnclean":      cluster(alter),
 		"Broker.PlanUnclean":       cluster(alter),
+		"Broker.Recover":           cluster(alter),
 		"Broker.PlanSpread":        cluster(alter),
 		"Broker.StartSpread":       cluster(alter),
 		"Broker.SpreadStatus":      cluster(describe),

@@ -25,6 +25,7 @@ type Replicas interface {
 	Demotion(d *meta.DemoteReplica) meta.Command
 	WaitingFor(topic domain.TopicID, p int32, leaderEpoch int32) []domain.NodeID
 	CountWaiting() int
+	Serving(ctx context.Context, e *hosted.TopicEntry, p *hosted.PartitionEntry) bool
 	MovingBytes(leaving domain.NodeID) int64
 	LocalLoad() telemetry.Load
 }
