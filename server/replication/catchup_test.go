@@ -188,7 +188,7 @@ func TestCatchUpFillsThePathWithoutDelayingWrites(t *testing.T) {
 	}{
 		"slow link":      {path{4e6, 1e9, ms / 5, 2 * ms, false}, 500e3, 5000 * ms, 7 * ms},
 		"fast link":      {path{1e9, 2e9, ms / 5, ms, false}, 16e3, 60 * ms, 6 * ms},
-		"distant link":   {path{10e6, 1e9, 80 * ms, 2 * ms, false}, 16e3, 4000 * ms, 170 * ms},
+		"distant link":   {path{10e6, 1e9, 80 * ms, 2 * ms, false}, 16e3, 4000 * ms, 3 * 82 * ms},
 		"slow disk":      {path{1e9, 50e6, ms / 5, 5 * ms, false}, 16e3, 500 * ms, 25 * ms},
 		"older follower": {path{4e6, 1e9, ms / 5, 2 * ms, true}, 16e3, 3000 * ms, 100 * ms},
 	} {

@@ -10,6 +10,9 @@ const (
 	maxWindow = 32 << 20
 	// queueDelay is how long catch-up may queue even where a round trip takes no time.
 	queueDelay = 2 * time.Millisecond
+	// lateInterval is how long all sends must be late before a window shrinks, as in CoDel. A queue delays every send,
+	// but a busy CPU only some.
+	lateInterval = 50 * time.Millisecond
 	// A window measures its base latency for probeTime, at each multiple of probeInterval on the wall clock. All
 	// leaders thus pause together, and none takes the others' queue for the length of the path.
 	probeInterval = 4 * time.Second
@@ -29,6 +32,8 @@ type window struct {
 	limit, inFlight int
 	live            int64 // bytes of live traffic so far
 	base            time.Duration
+	reviewedAt      time.Time       // when a send was last on time, or the limit was lowered
+	best            int             // the highest limit that a send has supported since
 	probedAt        time.Time       // when the last probe began
 	probing         bool            // only one send is in flight, to measure base
 	samples         []time.Duration // of the running probe
@@ -76,11 +81,11 @@ func (w *window) measure(now time.Time, f flight) {
 	fits := float64(f.queued) * min(target/float64(latency), 2)
 	// Catch-up may always send as much as live traffic does, so that no load starves it.
 	want := int(min(max(fits, float64(w.live-f.live), float64(w.least)), maxWindow))
-	switch {
-	case want > w.limit:
-		w.limit = want
-	case float64(latency) > target: // move halfway per round trip, so that one late send costs little
-		w.limit -= int(float64(w.limit-want) * float64(f.bytes) / float64(max(f.queued, w.inFlight)) / 2)
+	w.limit, w.best = max(w.limit, want), max(w.best, want)
+	if float64(latency) <= target {
+		w.reviewedAt, w.best = now, 0
+	} else if now.Sub(w.reviewedAt) >= max(lateInterval, 2*latency) {
+		w.limit, w.reviewedAt, w.best = max(w.best, w.limit/2), now, 0
 	}
 }
 
