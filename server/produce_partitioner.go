@@ -121,13 +121,19 @@ func (b *Broker) remembers(ctx context.Context, topic string, p int32, k partiti
 // Remembers implements forward.Local.
 func (l *Local) Remembers(_ context.Context, id plog.ID, key string) (bool, error) {
 	r, err := l.usedReplica(id)
-	return r != nil && r.Remembers(key), err
+	if r == nil {
+		return false, err
+	}
+	return r.LookUpKey(key)
 }
 
 // RemembersFor implements forward.KeyScoper.
 func (l *Local) RemembersFor(_ context.Context, id plog.ID, k partition.Attempt) (bool, error) {
 	r, err := l.usedReplica(id)
-	return r != nil && r.RemembersFor(k), err
+	if r == nil {
+		return false, err
+	}
+	return r.LookUpAttempt(k)
 }
 
 // usedReplica is the replica of a partition that this node leads. It is nil for one that

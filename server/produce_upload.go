@@ -289,5 +289,5 @@ func (l *Local) DescribeUpload(_ context.Context, id plog.ID, key partition.Scop
 	if r == nil {
 		return partition.UploadInfo{}, err
 	}
-	return r.DescribeUpload(key), nil
+	return r.LookUpUpload(key)
 }

@@ -121,5 +121,5 @@ func (l *Local) UploadLines(_ context.Context, id plog.ID, q forward.LinesQuery)
 	if r == nil {
 		return nil, err
 	}
-	return r.UploadLines(q.Key, q.First), nil
+	return r.LookUpLines(q.Key, q.First)
 }

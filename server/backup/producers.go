@@ -28,7 +28,7 @@ func producersOf(state []byte) (ps producers, offset int64, err error) {
 		return ps, 0, nil
 	}
 	st := partition.New(0, partition.DefaultConfig(), partition.Limits{Producers: math.MaxInt32})
-	if err := st.Restore(state); err != nil {
+	if err := st.RestoreWith(state, nil); err != nil {
 		return nil, 0, fmt.Errorf("decode the partition's state: %w", err)
 	}
 	for id, number := range st.LastMarkers() {

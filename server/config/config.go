@@ -110,6 +110,7 @@ type Storage struct {
 	JournalBytes           Bytes         `name:"journal-bytes" env:"CHRONIK_JOURNAL_BYTES" default:"64MiB" help:"Size of each file of the shared journal."`
 	MaxUnwrittenBytes      Bytes         `name:"max-unwritten-bytes" env:"CHRONIK_MAX_UNWRITTEN_BYTES" default:"0" help:"Maximum bytes that are in the journal but not yet in segment files. Producers wait at this limit. 0 means 1/8 of the memory limit, at most 256MiB."`
 	CompactionBytes        Bytes         `name:"compaction-bytes" env:"CHRONIK_COMPACTION_BYTES" default:"0" help:"Memory for the keys of one compaction pass. 0 means 1/16 of the memory limit, at most 64MiB."`
+	IdempotencyBytes       Bytes         `name:"idempotency-bytes" env:"CHRONIK_IDEMPOTENCY_BYTES" default:"0" help:"Memory for the idempotency keys of all partitions. The rest of their windows is on disk. 0 means 1/16 of the memory limit, at most 1GiB."`
 	MaxOpenFiles           int           `name:"max-open-files" env:"CHRONIK_MAX_OPEN_FILES" default:"1024" help:"Maximum number of open segment files."`
 	RetentionCheckInterval time.Duration `name:"retention-check-interval" env:"CHRONIK_RETENTION_CHECK_INTERVAL" default:"1m" help:"How often retention and compaction check for work."`
 

@@ -10,6 +10,7 @@ import "math"
 const (
 	inFlightShare = 16
 	tailShare     = 16
+	dedupShare    = 16
 	unwrittenPart = 8
 	keysShare     = 16
 	objectShare   = 32
@@ -18,6 +19,7 @@ const (
 
 	mostInFlight    = 256 << 20
 	mostTail        = 16 << 20
+	mostDedup       = 1 << 30
 	mostUnwritten   = 256 << 20
 	mostKeys        = 64 << 20
 	mostObject      = 64 << 20
@@ -42,6 +44,7 @@ func (c Config) Fit(memory int64) Config {
 	batch := max(int64(c.MaxBatchBytes), leastSize)
 	fit(&c.MaxInFlightBytes, inFlightShare, batch, max(mostInFlight, batch))
 	fit(&c.TailCacheBytes, tailShare, leastSize, mostTail)
+	fit(&c.IdempotencyBytes, dedupShare, leastSize, mostDedup)
 	fit(&c.MaxUnwrittenBytes, unwrittenPart, batch, max(mostUnwritten, batch))
 	fit(&c.CompactionBytes, keysShare, leastSize, mostKeys)
 	fit(&c.ObjectStoreObjectBytes, objectShare, leastSize, mostObject)

@@ -292,6 +292,7 @@ func (c *Config) validateStorage() error {
 		between("journal-bytes", c.JournalBytes, 1<<20, 4<<30),
 		orOpen("max-unwritten-bytes", c.MaxUnwrittenBytes, leastSize, 1<<40),
 		orOpen("compaction-bytes", c.CompactionBytes, leastSize, 1<<40),
+		orOpen("idempotency-bytes", c.IdempotencyBytes, leastSize, 1<<40),
 		between("max-open-files", c.MaxOpenFiles, 16, 1_000_000),
 		between("retention-check-interval", c.RetentionCheckInterval, 10*time.Millisecond, 24*time.Hour),
 	}

@@ -112,6 +112,8 @@ type Tuning struct {
 	AbortMarkers int
 	// DirectBytes is that of plog.Options.
 	DirectBytes int64
+	// IdempotencyBytes replaces the setting, and may be below its minimum.
+	IdempotencyBytes int64
 	// TransactionRequests is MaxRequests of transactions.Options.
 	TransactionRequests int
 	// AdminRequests is how many administrative requests with an Idempotency-Key are remembered.
@@ -274,13 +276,17 @@ func (n *Node) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	idempotency, err := n.openIdempotency()
+	if err != nil {
+		return err
+	}
 	n.broker = server.New(server.Options{
 		Node: n.cfg.NodeID, Incarnation: incarnation, Directory: directory, Rack: n.cfg.RackName(),
 		HTTP: n.web.entrances[0].told, Kafka: n.kafka.entrances[0].told, Peer: n.peerAddr(),
 		Listeners: server.Listeners{
 			HTTP: byName(n.web.entrances), Kafka: byName(n.kafka.entrances), TLS: n.tlsMode(), Bound: n.boundListeners(),
 		},
-		Now: n.o.Now, Logger: n.log, Metrics: n.metrics, Tracer: n.tracing.Tracer(),
+		Now: n.o.Now, Logger: n.log, Metrics: n.metrics, Tracer: n.tracing.Tracer(), Idempotency: idempotency,
 		AutoCreate: n.cfg.AutoCreateTopics, Partitions: n.cfg.DefaultPartitions,
 		Replication: n.cfg.DefaultReplicationFactor, MinInsync: n.cfg.MinInsyncReplicas,
 		MaxPartitions: n.cfg.MaxPartitions, MaxBatchRecords: n.cfg.MaxBatchRecords, MaxProducerBytes: int64(n.cfg.ClientStateBytes),

@@ -45,7 +45,7 @@ type Limits struct {
 	IdempotencyKeys int
 	// IdempotencyTTL is how long an Idempotency-Key is kept. Default 24 h.
 	IdempotencyTTL time.Duration
-	// UploadBytes limits the memory for deduplicating bulk uploads. Each uploaded batch has a Manifest of about
+	// UploadBytes limits the state for deduplicating bulk uploads. Each uploaded batch has a Manifest of about
 	// 180 bytes, plus its Idempotency-Key, plus 5 bytes per record. The oldest manifest is evicted first. The
 	// default, 24 MiB, keeps a snapshot of the partition's state small enough to send to a follower.
 	UploadBytes int

@@ -30,4 +30,6 @@
 // across trims, compaction and restarts. A snapshot is valid for exactly the offset at which it was taken. The
 // caller saves it only after the high watermark has passed that offset, so the log is never truncated below it. The
 // index of a compacted topic's keys is not in the snapshot; it is rebuilt from the log on first use.
+//
+// The caller may keep older idempotency keys and manifests outside memory; see Spill and Query.
 package partition

@@ -142,6 +142,11 @@ type idempotency struct {
 
 	byUpload map[ScopedKey]uint64 // for each bulk upload with per-line keys (LineKey), its newest entry number
 	uploads  uploadIndex
+
+	peak     int          // the most entries that the queue has held; its tables keep that capacity
+	keyBytes int          // total length of the keys in the queue
+	spilled  Spilled      // the older entries, which the caller holds
+	recalled *idempotency // those of them that the current call needs, or nil
 }
 
 func newIdempotency(limit int, ttl int64) idempotency {
@@ -153,6 +158,9 @@ func (x *idempotency) slot(n uint64) *idemEntry { return &x.queue[n&uint64(len(x
 // get returns the entry for a key and owner, or nil if there is none or it has expired. k must be in stored form.
 func (x *idempotency) get(now int64, k ScopedKey) *idemEntry {
 	n, ok := x.find(k)
+	if !ok && x.recalled != nil {
+		return x.recalled.get(now, k)
+	}
 	if !ok {
 		return nil
 	}
@@ -181,6 +189,7 @@ func (x *idempotency) put(e idemEntry) {
 		x.byUpload[ScopedKey{e.owner, uploadKey}] = x.tail
 	}
 	x.tail++
+	x.peak, x.keyBytes = max(x.peak, int(x.tail-x.head)), x.keyBytes+len(e.key)
 }
 
 // expire removes the expired entries and upload manifests from the front of their queues.
@@ -189,6 +198,9 @@ func (x *idempotency) expire(now int64) {
 		x.drop()
 	}
 	x.uploads.expire(now - x.ttl)
+	if len(x.uploads.queue)+x.spilled[SpilledBatches].Count == 0 {
+		x.uploads = uploadIndex{}
+	}
 }
 
 // drop removes the oldest entry.
@@ -198,6 +210,7 @@ func (x *idempotency) drop() {
 	if uploadKey, ok := uploadOf(e.key); ok && x.byUpload[ScopedKey{e.owner, uploadKey}] == x.head {
 		delete(x.byUpload, ScopedKey{e.owner, uploadKey})
 	}
+	x.keyBytes -= len(e.key)
 	*e = idemEntry{}
 	x.head++
 }
@@ -237,6 +250,11 @@ func (s *State) IdempotencyWindow(now int64) time.Duration {
 	}
 	if at := x.uploads.evictedAt; at != 0 {
 		window = min(window, now-at)
+	}
+	for kind, limit := range [...]int{SpilledKeys: x.max, SpilledBatches: s.limits.UploadBytes} {
+		if sum := &x.spilled[kind]; sum.Weight >= limit {
+			window = min(window, now-sum.Oldest)
+		}
 	}
 	return time.Duration(max(window, 0)) * time.Millisecond
 }

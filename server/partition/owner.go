@@ -125,6 +125,9 @@ func (x *idempotency) ofAnyOwner(now int64, key string, hash *[16]byte) (newest 
 	for _, n := range x.byKey.others[key] {
 		consider(n)
 	}
+	if newest == nil && x.recalled != nil {
+		return x.recalled.ofAnyOwner(now, key, hash)
+	}
 	return newest
 }
 

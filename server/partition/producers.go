@@ -155,7 +155,13 @@ func (ps *producers) expire(now int64) {
 		}
 		p = next
 	}
+	if len(ps.byID) == 0 {
+		ps.byID = nil // a map keeps its capacity
+	}
 }
+
+// ExpireProducers frees the producers that have expired at now, a lower bound of the time in Unix milliseconds.
+func (s *State) ExpireProducers(now int64) { s.producers.expire(now) }
 
 func (ps *producers) remove(p *producer) {
 	p.unlink()

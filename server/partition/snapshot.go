@@ -23,6 +23,7 @@ type Snapshot struct {
 	producers []producer // longest idle first; prev and next are nil
 	idem      []idemEntry
 	uploads   uploadSnapshot
+	spilled   Spilled
 }
 
 // Offset returns the log end offset at which the snapshot was taken.
@@ -37,12 +38,13 @@ func (sn *Snapshot) WithoutProducers() *Snapshot {
 
 // Empty reports whether the snapshot contains no state.
 func (sn *Snapshot) Empty() bool {
-	return len(sn.producers) == 0 && len(sn.idem) == 0 && len(sn.uploads.batches) == 0 && sn.fence.offset == NoOffset
+	return len(sn.producers) == 0 && len(sn.idem) == 0 && len(sn.uploads.batches) == 0 && !sn.spilled.any() && sn.fence.offset == NoOffset
 }
 
 // HasDerived reports whether there is any producer, idempotency key, upload or fence to put in a snapshot.
 func (s *State) HasDerived() bool {
-	return len(s.producers.byID) > 0 || s.idem.head != s.idem.tail || len(s.idem.uploads.queue) > 0 || s.fence.offset != NoOffset
+	return len(s.producers.byID) > 0 || s.idem.head != s.idem.tail || len(s.idem.uploads.queue) > 0 ||
+		s.idem.spilled.any() || s.fence.offset != NoOffset
 }
 
 // Snapshot removes the producers, idempotency keys and uploads that have expired at now, a lower bound of
@@ -50,7 +52,7 @@ func (s *State) HasDerived() bool {
 func (s *State) Snapshot(now int64) *Snapshot {
 	s.producers.expire(now)
 	s.idem.expire(now)
-	sn := &Snapshot{offset: s.end, fence: s.fence, producers: make([]producer, 0, len(s.producers.byID))}
+	sn := &Snapshot{offset: s.end, fence: s.fence, spilled: s.idem.spilled, producers: make([]producer, 0, len(s.producers.byID))}
 	for p := s.producers.root.next; p != s.producers.root; p = p.next {
 		c := *p
 		c.prev, c.next = nil, nil
@@ -67,8 +69,16 @@ func (s *State) Snapshot(now int64) *Snapshot {
 }
 
 // Encode serializes the snapshot. Integers are varints, and each list is preceded by its length.
+// If entries are spilled, use EncodeWith.
 func (sn *Snapshot) Encode() []byte {
-	b := make([]byte, 0, 64+len(sn.producers)*80+len(sn.idem)*80)
+	b, _ := sn.EncodeWith(nil, 0) // only a source can fail
+	return b
+}
+
+// EncodeWith is like Encode, and includes the entries that were spilled when the snapshot was taken. size is an
+// estimate of their bytes. The format is the same.
+func (sn *Snapshot) EncodeWith(source SpillSource, size int) ([]byte, error) {
+	b := make([]byte, 0, 128+len(sn.producers)*80+len(sn.idem)*80+sn.uploads.maxSize()+size)
 	version := sn.version()
 	b = append(b, version)
 	b = binary.AppendVarint(b, sn.offset)
@@ -81,30 +91,53 @@ func (sn *Snapshot) Encode() []byte {
 			b = sn.producers[i].appendTransaction(b)
 		}
 	}
-	b = binary.AppendUvarint(b, uint64(len(sn.idem)))
+	b = binary.AppendUvarint(b, uint64(sn.spilled[SpilledKeys].Count+len(sn.idem)))
+	b, err := appendSpilled(b, source, SpilledKeys, version)
+	if err != nil {
+		return nil, err
+	}
 	for i := range sn.idem {
-		e := &sn.idem[i]
-		b = appendString(b, e.key)
-		if version > 3 {
-			b = appendOwner(b, e.owner)
-		}
-		b = append(b, e.hash[:]...)
-		b = binary.AppendVarint(b, e.offset)
-		b = binary.AppendVarint(b, e.timestamp)
-		b = binary.AppendVarint(b, e.at)
+		b = sn.idem[i].append(b, version)
 	}
 	if version > 2 {
-		b = sn.uploads.append(b, version)
+		return sn.uploads.append(b, version, &sn.spilled, source)
 	}
-	return b
+	return b, nil
+}
+
+func (e *idemEntry) append(b []byte, version byte) []byte {
+	b = appendString(b, e.key)
+	if version > 3 {
+		b = appendOwner(b, e.owner)
+	}
+	b = append(b, e.hash[:]...)
+	b = binary.AppendVarint(b, e.offset)
+	b = binary.AppendVarint(b, e.timestamp)
+	return binary.AppendVarint(b, e.at)
+}
+
+func (d *decoder) idemEntry(version byte) idemEntry {
+	e := idemEntry{key: d.string(MaxIdempotencyKey)}
+	if version > 3 {
+		e.owner = d.optionalOwner()
+	}
+	d.Fill(e.hash[:])
+	e.offset, e.timestamp, e.at = d.offset(), d.Varint(), d.Varint()
+	return e
 }
 
 func (sn *Snapshot) version() byte {
 	if slices.ContainsFunc(sn.idem, func(e idemEntry) bool { return !e.owner.Unknown() }) ||
+		slices.ContainsFunc(sn.spilled[:], func(m SpillSummary) bool { return m.owned }) ||
 		slices.ContainsFunc(sn.uploads.batches, func(b *uploadBatch) bool { return b.owner.isUser() }) {
 		return 4
 	}
-	if len(sn.uploads.batches) > 0 {
+	for k := range sn.uploads.evicted {
+		if k.Owner.isUser() {
+			return 4
+		}
+	}
+	if len(sn.uploads.batches)+sn.spilled[SpilledBatches].Count > 0 {
 		return 3
 	}
 	for i := range sn.producers {
@@ -149,10 +182,14 @@ func appendOwner(b []byte, o Owner) []byte { return append(append(b, byte(o.size
 // Restore replaces the derived state with an encoded snapshot. The snapshot's offset becomes the
 // log end offset, and Replay continues from there. On ErrSnapshot, the derived state is empty and
 // the log end offset is 0.
-func (s *State) Restore(b []byte) error {
+func (s *State) Restore(b []byte) error { return s.RestoreWith(b, func() {}) }
+
+// RestoreWith is like Restore, and calls added after each idempotency entry so that the caller can spill. If added
+// is nil, those entries are only validated.
+func (s *State) RestoreWith(b []byte, added func()) error {
 	s.clearDerived(0)
 	d := decoder{binread.New(b)}
-	s.restore(&d)
+	s.restore(&d, added)
 	if err := d.End(ErrSnapshot); err != nil {
 		s.clearDerived(0)
 		return fmt.Errorf("%w (%d bytes)", err, len(b))
@@ -163,7 +200,7 @@ func (s *State) Restore(b []byte) error {
 // ResetDerived clears the producers, idempotency keys and fence, and sets the log end offset to offset.
 func (s *State) ResetDerived(offset int64) { s.clearDerived(offset) }
 
-func (s *State) restore(d *decoder) {
+func (s *State) restore(d *decoder, added func()) {
 	version := d.Byte()
 	if version < 1 || version > snapshotVersion {
 		d.Fail("unknown version")
@@ -180,18 +217,13 @@ func (s *State) restore(d *decoder) {
 		d.Fail("invalid open transactions")
 	}
 	for n := d.Count(1); n > 0 && !d.Failed(); n-- {
-		e := idemEntry{key: d.string(MaxIdempotencyKey)}
-		if version > 3 {
-			e.owner = d.optionalOwner()
-		}
-		d.Fill(e.hash[:])
-		e.offset, e.timestamp, e.at = d.offset(), d.Varint(), d.Varint()
-		if !d.Failed() && e.key != "" {
+		if e := d.idemEntry(version); !d.Failed() && e.key != "" && added != nil {
 			s.idem.put(e)
+			added()
 		}
 	}
 	if version > 2 {
-		s.restoreUploads(d, version)
+		s.restoreUploads(d, version, added)
 	}
 }
 

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -41,6 +42,10 @@ type eviction struct {
 	at    int64 // when the most recently evicted batch was accepted, in Unix milliseconds
 }
 
+func (e eviction) with(other eviction) eviction {
+	return eviction{below: max(e.below, other.below), at: max(e.at, other.at)}
+}
+
 // uploadIndex holds the manifests of recent upload batches. It evicts the oldest first.
 type uploadIndex struct {
 	queue     []*uploadBatch // in log order
@@ -54,16 +59,37 @@ func (u *upload) from(line int64) int {
 	return sort.Search(len(u.batches), func(i int) bool { return u.batches[i].first >= line })
 }
 
-// put adds b, then evicts the oldest batches until the index fits in limit bytes or only b remains.
-func (x *uploadIndex) put(b *uploadBatch, limit int) {
-	u := x.byKey[b.scopedKey()]
+// ensure returns the upload with the key, and adds it if it is missing.
+func (x *uploadIndex) ensure(k ScopedKey) *upload {
+	u := x.byKey[k]
 	if u == nil {
 		if x.byKey == nil {
 			x.byKey = make(map[ScopedKey]*upload)
 		}
 		u = new(upload)
-		x.byKey[b.scopedKey()] = u
+		x.byKey[k] = u
 	}
+	return u
+}
+
+// upload returns the batches of an upload that are in memory or recalled, or nil if nothing is known of it.
+func (x *idempotency) upload(k ScopedKey) *upload {
+	recent := x.uploads.byKey[k]
+	if x.recalled == nil {
+		return recent
+	}
+	older := x.recalled.uploads.byKey[k]
+	if recent == nil || older == nil {
+		return cmp.Or(recent, older)
+	}
+	batches := slices.Concat(older.batches, recent.batches)
+	slices.SortStableFunc(batches, func(a, b *uploadBatch) int { return cmp.Compare(a.first, b.first) })
+	return &upload{batches: batches, widest: max(older.widest, recent.widest), evicted: older.evicted.with(recent.evicted)}
+}
+
+// put adds b, then evicts the oldest batches until the index fits in limit bytes or only b remains.
+func (x *uploadIndex) put(b *uploadBatch, limit int) {
+	u := x.ensure(b.scopedKey())
 	u.batches = slices.Insert(u.batches, u.from(b.first+1), b)
 	u.widest = max(u.widest, b.last-b.first)
 	x.queue = append(x.queue, b)
@@ -93,9 +119,6 @@ func (x *uploadIndex) drop() (*uploadBatch, *upload) {
 func (x *uploadIndex) expire(horizon int64) {
 	for len(x.queue) > 0 && x.queue[0].at <= horizon {
 		x.drop()
-	}
-	if len(x.queue) == 0 {
-		*x = uploadIndex{}
 	}
 }
 
@@ -132,7 +155,10 @@ func (u *upload) find(m *Manifest, horizon int64) (found []storedLine) {
 			if found == nil {
 				found = make([]storedLine, m.count)
 			}
-			found[i] = storedLine{batch: b, index: c.index, same: c.digest == digests[i]}
+			// A line is here twice if an earlier leader had already evicted it when it was sent again.
+			if other := found[i].batch; other == nil || other.base <= b.base {
+				found[i] = storedLine{batch: b, index: c.index, same: c.digest == digests[i]}
+			}
 		}
 	}
 	return found
@@ -150,7 +176,7 @@ func (s LineSet) Has(i int64) bool { return i/8 < int64(len(s)) && s[i/8]&(1<<(i
 // UploadLines returns which of the LineSetSize lines starting at first are known to be stored.
 // Batches that have expired at now are ignored.
 func (s *State) UploadLines(now int64, k ScopedKey, first int64) (set LineSet) {
-	u := s.idem.uploads.byKey[k.stored()]
+	u := s.idem.upload(k.stored())
 	if u == nil || first < 0 || first > math.MaxInt64-LineSetSize {
 		return nil
 	}
@@ -173,8 +199,8 @@ func (s *State) UploadLines(now int64, k ScopedKey, first int64) (set LineSet) {
 
 // lines looks up the lines of m in owner's upload with the same key; see upload.find. The index may have
 // forgotten lines with numbers less than below, so such a line may be in the log even if it is not found.
-func (x *uploadIndex) lines(owner Owner, m *Manifest, horizon int64) (found []storedLine, below int64) {
-	u := x.byKey[ScopedKey{owner, string(m.key)}]
+func (x *idempotency) lines(owner Owner, m *Manifest, horizon int64) (found []storedLine, below int64) {
+	u := x.upload(ScopedKey{owner, string(m.key)})
 	if u == nil {
 		return nil, 0
 	}
@@ -187,7 +213,7 @@ func (x *uploadIndex) lines(owner Owner, m *Manifest, horizon int64) (found []st
 // earlierLines finds the lines of m that earlier attempts have stored. An authenticated user's earlier attempt
 // may have been saved without an owner. So an ownerless upload with the same key also counts, unless one of its
 // lines differs from m's. Evicted lines of that upload cannot be compared, so they are ignored.
-func (x *uploadIndex) earlierLines(m *Manifest, horizon int64) (found []storedLine, below int64) {
+func (x *idempotency) earlierLines(m *Manifest, horizon int64) (found []storedLine, below int64) {
 	found, below = x.lines(m.owner, m, horizon)
 	if !m.owner.isUser() {
 		return found, below
@@ -211,7 +237,7 @@ func (x *uploadIndex) earlierLines(m *Manifest, horizon int64) (found []storedLi
 // new. Otherwise the verdict has Answer.Lines, and is final unless some record must still be appended.
 func (s *State) checkUpload(now int64, a *BatchAppend) (v Verdict, known bool) {
 	m, horizon := a.Upload, now-s.idem.ttl
-	found, below := s.idem.uploads.earlierLines(m, horizon)
+	found, below := s.idem.earlierLines(m, horizon)
 	if found == nil && m.first >= below {
 		return v, false
 	}
@@ -310,16 +336,21 @@ type UploadInfo struct {
 // DescribeUpload returns the unexpired state of an upload at now (Unix milliseconds).
 func (s *State) DescribeUpload(now int64, k ScopedKey) (info UploadInfo) {
 	x, horizon := &s.idem, now-s.idem.ttl
-	if u := x.uploads.byKey[k.stored()]; u != nil {
+	if u := x.upload(k.stored()); u != nil {
 		if i := slices.IndexFunc(u.batches, func(b *uploadBatch) bool { return b.at > horizon }); i >= 0 {
 			info.Layout = u.batches[i].layout
 		}
 	}
+	info.LineKeys = x.hasLineKeys(k, horizon)
+	info.AnyLineKeys = len(x.byUpload) > 0 || x.spilled[SpilledKeys].lineKeys
+	return info
+}
+
+func (x *idempotency) hasLineKeys(k ScopedKey, horizon int64) bool {
 	for _, key := range [...]ScopedKey{{Key: k.Key}, k} {
 		if n, ok := x.byUpload[key]; ok && x.slot(n).at > horizon {
-			info.LineKeys = true
+			return true
 		}
 	}
-	info.AnyLineKeys = len(x.byUpload) > 0
-	return info
+	return x.recalled != nil && x.recalled.hasLineKeys(k, horizon)
 }

@@ -25,49 +25,83 @@ func (x *uploadIndex) snapshot() uploadSnapshot {
 	return sn
 }
 
-func (sn *uploadSnapshot) append(b []byte, version byte) []byte {
-	size := 0
+func (sn *uploadSnapshot) maxSize() (size int) {
 	for _, u := range sn.batches {
 		size += len(u.encoded) + 4*binary.MaxVarintLen64
 	}
-	b = binary.AppendUvarint(slices.Grow(b, size+64), uint64(len(sn.batches)))
-	for _, u := range sn.batches {
-		b = append(binary.AppendUvarint(b, uint64(len(u.encoded))), u.encoded...)
-		b = binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(b, u.base), u.appendTime), u.at)
+	return size
+}
+
+func (sn *uploadSnapshot) append(b []byte, version byte, spilled *Spilled, source SpillSource) ([]byte, error) {
+	b = binary.AppendUvarint(b, uint64(spilled[SpilledBatches].Count+len(sn.batches)))
+	b, err := appendSpilled(b, source, SpilledBatches, version)
+	if err != nil {
+		return nil, err
 	}
-	b = binary.AppendUvarint(b, uint64(len(sn.evicted)))
+	for _, u := range sn.batches {
+		b = u.append(b)
+	}
+	b = binary.AppendUvarint(b, uint64(spilled[SpilledEvictions].Count+len(sn.evicted)))
+	b, err = appendSpilled(b, source, SpilledEvictions, version)
+	if err != nil {
+		return nil, err
+	}
 	order := func(a, b ScopedKey) int {
 		return cmp.Or(cmp.Compare(a.Key, b.Key), bytes.Compare(a.Owner[:], b.Owner[:]))
 	}
 	for _, k := range slices.SortedFunc(maps.Keys(sn.evicted), order) {
-		if b = appendString(b, k.Key); version > 3 {
-			b = appendOwner(b, k.Owner)
-		}
-		e := sn.evicted[k]
-		b = binary.AppendVarint(binary.AppendVarint(b, e.below), e.at)
+		b = sn.evicted[k].append(b, k, version)
 	}
-	return binary.AppendVarint(b, sn.evictedAt)
+	return binary.AppendVarint(b, sn.evictedAt), nil
 }
 
-func (s *State) restoreUploads(d *decoder, version byte) {
+func (b *uploadBatch) append(dst []byte) []byte {
+	dst = append(binary.AppendUvarint(dst, uint64(len(b.encoded))), b.encoded...)
+	return binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(dst, b.base), b.appendTime), b.at)
+}
+
+// uploadBatch returns nil if the decoder has failed.
+func (d *decoder) uploadBatch() *uploadBatch {
+	m, err := ParseManifest(bytes.Clone(d.Bytes()))
+	b := &uploadBatch{Manifest: m, base: d.offset(), appendTime: d.Varint(), at: d.Varint()}
+	if err != nil {
+		d.Fail("bad manifest")
+	}
+	if d.Failed() {
+		return nil
+	}
+	return b
+}
+
+func (e eviction) append(b []byte, k ScopedKey, version byte) []byte {
+	b = appendString(b, k.Key)
+	if version > 3 {
+		b = appendOwner(b, k.Owner)
+	}
+	return binary.AppendVarint(binary.AppendVarint(b, e.below), e.at)
+}
+
+func (d *decoder) eviction(version byte) (ScopedKey, eviction) {
+	k := ScopedKey{Key: d.string(MaxIdempotencyKey)}
+	if version > 3 {
+		k.Owner = d.optionalOwner()
+	}
+	return k, eviction{below: d.offset(), at: d.Varint()}
+}
+
+func (s *State) restoreUploads(d *decoder, version byte, added func()) {
 	x := &s.idem.uploads
 	for n := d.Count(1); n > 0 && !d.Failed(); n-- {
-		m, err := ParseManifest(bytes.Clone(d.Bytes()))
-		base, appendTime, at := d.offset(), d.Varint(), d.Varint()
-		if err != nil {
-			d.Fail("bad manifest")
-		} else if !d.Failed() {
-			s.StageUpload(at, m, base, appendTime)
+		if b := d.uploadBatch(); b != nil && added != nil {
+			x.put(b, s.limits.UploadBytes)
+			added()
 		}
 	}
 	for n := d.Count(1); n > 0 && !d.Failed(); n-- {
-		key := ScopedKey{Key: d.string(MaxIdempotencyKey)}
-		if version > 3 {
-			key.Owner = d.optionalOwner()
-		}
-		e := eviction{below: d.offset(), at: d.Varint()}
-		if u := x.byKey[key]; u != nil {
-			u.evicted = eviction{below: max(e.below, u.evicted.below), at: max(e.at, u.evicted.at)}
+		if key, e := d.eviction(version); x.byKey[key] != nil || s.idem.spilled[SpilledBatches].Count > 0 {
+			u := x.ensure(key)
+			u.evicted = e.with(u.evicted)
+			added()
 		}
 	}
 	x.evictedAt = max(x.evictedAt, d.Varint())

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -14,7 +15,7 @@ var errNeedKey = errors.New("key is not in memory")
 
 // BeginRecord stages one record, copying its bytes. If it returns an error (from package partition, or
 // from package record for a malformed record), nothing was appended. It blocks only if the append is
-// conditional on a key that must be looked up in the log.
+// conditional on a key that must be looked up in the log, or if idempotency entries must be read or spilled.
 func (r *Replica) BeginRecord(a partition.RecordAppend) (*Pending, error) {
 	p, err := r.tryRecord(&a, nil)
 	if !errors.Is(err, errNeedKey) {
@@ -33,21 +34,32 @@ func (r *Replica) BeginRecord(a partition.RecordAppend) (*Pending, error) {
 }
 
 func (r *Replica) tryRecord(a *partition.RecordAppend, known *partition.KnownKey) (*Pending, error) {
-	now := r.moment(a.Producer != nil || a.IdempotencyKey != "")
+	keyed := a.IdempotencyKey != ""
+	var noRoom, err error // a duplicate needs no room
+	if keyed {
+		noRoom = r.makeRoom()
+	}
+	now := r.moment(a.Producer != nil || keyed)
 	r.mu.Lock()
-	if r.down != nil {
-		err := r.down
+	var spilled *partition.Recalled
+	if keyed {
+		spilled, err = r.recall(now.earliest, partition.KeyQuery(a.IdempotencyKey))
+	}
+	if err := cmp.Or(r.down, err); err != nil {
 		r.mu.Unlock()
 		return nil, err
 	}
 	r.endYieldIfDue(now)
-	if v := r.st.CheckRecord(now.earliest, a, known); v.Final() {
+	r.st.Recall(spilled)
+	v := r.st.CheckRecord(now.earliest, a, known)
+	r.st.Recall(nil)
+	if v.Final() {
 		p, err := r.pendingForVerdict(&v, a.Acks)
 		r.mu.Unlock()
 		return p, err
 	}
 	size := record.RecordSize(a.Key, a.Value, a.Headers)
-	if err := r.checkLimits(size); err != nil {
+	if err := cmp.Or(r.checkLimits(size), noRoom); err != nil {
 		r.mu.Unlock()
 		return nil, err
 	}
@@ -110,12 +122,16 @@ func (r *Replica) fits(a *partition.RecordAppend, size int) bool {
 
 // BeginBatch stages a client's batch, or rejects it as BeginRecord does. It takes ownership of a.Batch.
 func (r *Replica) BeginBatch(a partition.BatchAppend) (*Pending, error) {
+	var noRoom error
+	if a.Upload != nil {
+		noRoom = r.makeRoom()
+	}
 	now := r.moment(a.Header.ProducerID >= 0 || a.Upload != nil)
 	keys, err := r.lockWithKeys(a.Batch)
 	if err != nil {
 		return nil, err
 	}
-	p, first, err := r.tryBatch(now, &a, keys)
+	p, first, err := r.tryBatch(now, &a, keys, noRoom)
 	r.mu.Unlock()
 	if first {
 		r.log.MarkDirty()
@@ -140,7 +156,25 @@ func (r *Replica) lockWithKeys(batch []byte) (keys []partition.BatchKey, err err
 	return keys, err
 }
 
-func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, keys []partition.BatchKey) (*Pending, bool, error) {
+// recallWithKeys is recall after lockWithKeys. It fills in keys if the key index was activated while mu was released.
+func (r *Replica) recallWithKeys(now moment, q partition.Query, batch []byte, keys *[]partition.BatchKey) (*partition.Recalled, error) {
+	spilled, err := r.recall(now.earliest, q)
+	if err == nil && *keys == nil && r.st.IndexesKeys() {
+		*keys, err = r.hashKeys(batch)
+	}
+	return spilled, err
+}
+
+// tryBatch returns noRoom, the result of makeRoom, unless the batch is a duplicate.
+func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, keys []partition.BatchKey, noRoom error) (*Pending, bool, error) {
+	if a.Upload != nil {
+		spilled, err := r.recallWithKeys(now, partition.BatchQuery(a.Upload), a.Batch, &keys)
+		if err != nil {
+			return nil, false, err
+		}
+		r.st.Recall(spilled)
+		defer r.st.Recall(nil)
+	}
 	if r.down != nil {
 		return nil, false, r.down
 	}
@@ -153,7 +187,7 @@ func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, keys []partitio
 		p, err := r.pendingForVerdict(&v, a.Acks)
 		return p, false, err
 	}
-	if err := r.checkLimits(len(a.Batch)); err != nil {
+	if err := cmp.Or(r.checkLimits(len(a.Batch)), noRoom); err != nil {
 		return nil, false, err
 	}
 	if v.Answer.Lines != nil {
@@ -347,21 +381,27 @@ func (r *Replica) checkLimits(size int) error {
 	return nil
 }
 
-// Remembers reports whether this partition remembers the Idempotency-Key. Adding partitions to a topic can
+// LookUpKey reports whether this partition remembers the Idempotency-Key. Adding partitions to a topic can
 // route a retry to a different partition, so the broker first looks for the key in the original one.
-func (r *Replica) Remembers(key string) bool {
-	now := r.earliest()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.st.Remembers(now, key)
+func (r *Replica) LookUpKey(key string) (bool, error) {
+	return lookUpWindow(r, partition.KeyQuery(key), func(now int64) bool { return r.st.Remembers(now, key) })
 }
 
-// RemembersFor reports whether an append of k would be a duplicate or fail with partition.ErrIdempotencyMismatch.
+// LookUpAttempt reports whether an append of k would be a duplicate or fail with partition.ErrIdempotencyMismatch.
+func (r *Replica) LookUpAttempt(k partition.Attempt) (bool, error) {
+	return lookUpWindow(r, partition.KeyQuery(k.Key), func(now int64) bool { return r.st.RemembersFor(now, k) })
+}
+
+// Remembers is LookUpKey for a replica without a Budget, where it cannot fail.
+func (r *Replica) Remembers(key string) bool {
+	known, err := r.LookUpKey(key)
+	return known || err != nil
+}
+
+// RemembersFor is LookUpAttempt for a replica without a Budget, where it cannot fail.
 func (r *Replica) RemembersFor(k partition.Attempt) bool {
-	now := r.earliest()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.st.RemembersFor(now, k)
+	known, err := r.LookUpAttempt(k)
+	return known || err != nil
 }
 
 // moment is one reading of the clocks, in milliseconds.

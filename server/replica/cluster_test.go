@@ -28,6 +28,7 @@ type cluster struct {
 	minISR int
 	// compacts makes the topic compacted, so that logs have gaps.
 	compacts bool
+	budget   *Budget // nil, or so small that nearly every key is on disk
 }
 
 type member struct {
@@ -42,6 +43,9 @@ type member struct {
 func newCluster(t *rapid.T) *cluster {
 	c := &cluster{t: t, acked: map[int64]string{}, open: map[string]*Pending{}}
 	c.compacts = rapid.Bool().Draw(t, "compacts")
+	if rapid.Bool().Draw(t, "spills") {
+		c.budget, _ = testBudget(t, 512)
+	}
 	c.minISR = rapid.IntRange(1, 2).Draw(t, "min isr")
 	all := []int32{1, 2, 3}
 	isr := slices.Clone(all[:rapid.IntRange(1, 3).Draw(t, "isr")])
@@ -57,7 +61,7 @@ func (c *cluster) start(m *member) {
 	cfg := partition.DefaultConfig()
 	cfg.MinISR, cfg.Compact = c.minISR, c.compacts
 	r, err := Open(context.Background(), Options{
-		Topic: "t", Log: m.log, Node: m.id, Config: cfg, SnapshotBytes: 300,
+		Topic: "t", Log: m.log, Node: m.id, Config: cfg, SnapshotBytes: 300, Budget: c.budget,
 		Now:        func() time.Time { return time.UnixMilli(1) },
 		OnProposal: func(p *partition.Proposal) { c.props = append(c.props, p) },
 	})
@@ -290,10 +294,11 @@ func (m *member) hint(t *rapid.T) int64 {
 	}
 	m.r.mu.Lock()
 	settled := m.r.st.HighWatermark() == m.r.st.End() && !m.r.st.Ahead()
-	sn := m.r.st.Snapshot(1)
+	sn := m.r.copyState()
+	defer m.r.opts.Budget.release(sn.files)
 	m.r.mu.Unlock()
 	if settled {
-		if err := m.r.save(sn.Offset(), sn.Encode()); err != nil {
+		if err := m.r.saveCopy(context.Background(), sn); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -327,6 +332,9 @@ func liveAndHeal(t *rapid.T) {
 	defer func() {
 		for _, m := range c.nodes[1:] {
 			c.crash(m)
+		}
+		if c.budget != nil {
+			wantUnused(t, c.budget)
 		}
 	}()
 	for range rapid.IntRange(1, 120).Draw(t, "steps") {
@@ -365,7 +373,7 @@ func (c *cluster) check() {
 			c.t.Fatalf("%d is in sync, and not as far as the state that it was given", m.id)
 		}
 		for offset, value := range c.acked { // any replica may become leader, so each must know every Idempotency-Key
-			if !m.r.st.Remembers(1, value) {
+			if known, err := m.r.LookUpKey(value); !known || err != nil {
 				c.t.Fatalf("%d forgot %s, which was acknowledged at %d", m.id, value, offset)
 			}
 		}

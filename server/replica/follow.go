@@ -114,9 +114,17 @@ func (r *Replica) followBatch(ctx context.Context, epoch int32, batch []byte) er
 	}
 	var reader record.Reader
 	now := r.latest()
+	if partition.Marked(&h) {
+		if err := r.opts.Budget.makeRoom(r); err != nil {
+			return err
+		}
+	}
 	for {
 		r.mu.Lock()
-		if err := r.checkFollower(epoch); err != nil {
+		if partition.Marked(&h) {
+			_, err = r.recall(now, partition.Query{})
+		}
+		if err := cmp.Or(r.checkFollower(epoch), err); err != nil {
 			r.mu.Unlock()
 			return err
 		}
@@ -221,18 +229,18 @@ func (r *Replica) beginRepair() wakeups {
 func (r *Replica) finishRepair(cut func(context.Context) error) error {
 	defer r.wg.Done()
 	err := cut(r.ctx)
-	var st *partition.State
-	var saved, bytesSince int64
+	var d derived
 	if err == nil {
-		st, saved, bytesSince, err = r.derive(r.ctx)
+		d, err = r.derive(r.ctx)
 	}
 	r.mu.Lock()
 	if err == nil {
-		r.st.Adopt(st)
+		r.st.Adopt(d.st)
+		r.replaceWindow(d.files)
 		r.st.Truncated(r.log.EndOffset())
 		r.st.SetLogStart(r.log.StartOffset())
 		r.st.Flushed(r.log.FlushedOffset()) // the store does not call Flushed for a log that was reset
-		r.snap.saved, r.snap.bytesSince = saved, bytesSince
+		r.snap.saved, r.snap.bytesSince = d.saved, d.bytesSince
 		if end := r.log.EndOffset(); r.snap.retentionLimit > end {
 			// After an unclean election, the log can be truncated below the high watermark. The records that replace
 			// the lost ones are not committed yet, so lower the offset up to which the log may compact and delete.
@@ -253,6 +261,7 @@ func (r *Replica) finishRepair(cut func(context.Context) error) error {
 	if err != nil {
 		return r.wrap("repair", err)
 	}
+	_ = r.opts.Budget.makeRoom(r) // a failure is logged, and the next batch with a key reports it
 	return nil
 }
 

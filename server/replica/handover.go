@@ -77,18 +77,24 @@ func (r *Replica) TakeState(_ context.Context, epoch int32, state []byte) error 
 // emptyLog empties a log that ends where its leader's starts, so that they cannot be compared. An in-sync replica
 // may be elected before the leader's snapshot arrives, so it keeps its own state until then. It is a repair.
 func (r *Replica) emptyLog(ctx context.Context) error {
+	return withStableWindow(func() error { return r.tryEmptyLog(ctx) })
+}
+
+func (r *Replica) tryEmptyLog(ctx context.Context) error {
 	r.mu.Lock()
 	end := r.log.EndOffset()
 	keep := end > 0 && r.st.Complete() && r.st.HasDerived() && !r.st.Ahead() && r.log.FlushedOffset() == end
-	var sn *partition.Snapshot
-	if r.unconfirmedState = keep; keep {
-		sn = r.st.Snapshot(r.earliest())
+	r.unconfirmedState = keep
+	var sn stateCopy
+	if keep {
+		sn = r.copyState()
+		defer r.opts.Budget.release(sn.files)
 	}
 	r.mu.Unlock()
 	if !keep {
 		return r.log.Reset(ctx, end)
 	}
-	if err := r.log.SaveState(end, sn.Encode()); err != nil {
+	if err := r.encodeState(ctx, sn, true, func(state []byte) error { return r.log.SaveState(end, state) }); err != nil {
 		return err
 	}
 	return r.log.Empty(ctx)
@@ -118,6 +124,7 @@ func (r *Replica) setUnconfirmed(unconfirmed bool) {
 // replaceLostState starts a new snapshot, because the saved one describes records that were lost in an unclean
 // election. The old one must not be sent to a follower or loaded after a restart. The caller holds mu.
 func (r *Replica) replaceLostState() {
+	r.replaceWindow(fileSet{})
 	r.snap.saved = 0
 	r.snapshotNow()
 }
@@ -135,7 +142,7 @@ func (r *Replica) checkTakenState(h *record.Header) {
 // stateOffset returns the offset up to which an encoded snapshot covers the log.
 func (r *Replica) stateOffset(state []byte) (int64, error) {
 	st := partition.New(r.opts.Node, partition.DefaultConfig(), r.opts.Limits)
-	if err := st.Restore(state); err != nil {
+	if err := st.RestoreWith(state, nil); err != nil {
 		return 0, err
 	}
 	return st.End(), nil
@@ -148,7 +155,9 @@ func (r *Replica) truncate(ctx context.Context, to int64) error {
 		return err
 	}
 	end := r.log.EndOffset()
+	done := r.opts.Budget.beginLoad()
 	_, state, ok, err := r.log.LoadState(end)
+	done()
 	if err != nil || !ok {
 		return err
 	}

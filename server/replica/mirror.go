@@ -13,6 +13,11 @@ func (r *Replica) BeginMirror(epoch int32, batch []byte) (*Pending, error) {
 	if err != nil {
 		return nil, r.wrap("mirror", err)
 	}
+	if partition.Marked(&h) {
+		if err := r.makeRoom(); err != nil {
+			return nil, err
+		}
+	}
 	now := r.moment(partition.Marked(&h))
 	keys, err := r.lockWithKeys(batch)
 	if err != nil {
@@ -30,6 +35,11 @@ func (r *Replica) BeginMirror(epoch int32, batch []byte) (*Pending, error) {
 }
 
 func (r *Replica) tryMirror(now moment, epoch int32, batch []byte, h *record.Header, keys []partition.BatchKey) (*Pending, bool, error) {
+	if partition.Marked(h) {
+		if _, err := r.recallWithKeys(now, partition.Query{}, batch, &keys); err != nil {
+			return nil, false, err
+		}
+	}
 	if r.down != nil {
 		return nil, false, r.down
 	}

@@ -70,6 +70,8 @@ type Options struct {
 	// Go starts fn, a background snapshot, and must not block. fn may wait until the high watermark reaches the
 	// log end. The default starts a goroutine; simulators replace it.
 	Go func(fn func())
+	// Budget is the memory for idempotency state that a node's replicas share. Without it, nothing is spilled to disk.
+	Budget *Budget
 	// Remote reads the records that are only in tiered storage. Without it, such reads fail.
 	Remote RemoteReader
 	// Mutation disables safety checks, to verify that tests detect their absence.
@@ -87,6 +89,7 @@ type Options struct {
 	SnapshotBytes int64
 	// SnapshotInterval is the longest time between a change to the state derived from the log and the next
 	// snapshot of that state. Retention and compaction request one when they need it. The default is 5 minutes.
+	// It is up to 12 times as long while over 1 MiB is spilled and less than that was appended.
 	SnapshotInterval time.Duration
 	// MaxDecompressed limits the decompressed size of a batch. The default is 256 MiB.
 	MaxDecompressed int

@@ -102,6 +102,7 @@ func (r *Replica) append(batch []byte, g *gate) {
 	r.log.Append(batch, h)
 	r.unannounced = true
 	r.gates.push(g)
+	r.account()
 }
 
 // gateAt returns the gate on which a request can wait until the records below offset are synced or committed.

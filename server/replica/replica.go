@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
@@ -21,8 +22,12 @@ type Replica struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // counts the running snapshots and log truncations or resets
 
+	rebuildMu   sync.Mutex   // serializes rebuildWindow; it is locked before mu
+	recentBytes atomic.Int64 // the memory of st that opts.Budget counts; it changes under mu
+
 	mu          sync.Mutex // guards the fields below; never held during I/O
 	st          *partition.State
+	window      *window
 	down        error // why the replica was closed or has failed; nil until then
 	pack        pack
 	gates       gates
@@ -77,17 +82,22 @@ func open(ctx context.Context, store fullStore, log fullLog, opts Options) (*Rep
 		store: store,
 		began: opts.Now(),
 
+		window:     new(window),
 		stateEpoch: -1,
 	}
-	var err error
-	if r.st, r.snap.saved, r.snap.bytesSince, err = r.derive(ctx); err != nil {
+	d, err := r.derive(ctx)
+	if err != nil {
 		return nil, r.wrap("open", err)
 	}
+	r.st, r.snap.saved, r.snap.bytesSince = d.st, d.saved, d.bytesSince
+	r.setFiles(d.files)
 	r.st.Mutate(opts.Mutation)
 	r.st.SetLogStart(r.log.StartOffset())
 	r.st.Flushed(r.log.FlushedOffset())
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.log.Bind(r)
+	opts.Budget.join(r)
+	_ = opts.Budget.makeRoom(r) // a failure is logged, and must not prevent reads and trims
 	return r, nil
 }
 
@@ -95,6 +105,7 @@ func open(ctx context.Context, store fullStore, log fullLog, opts Options) (*Rep
 // ones are synced. It saves a snapshot if that spares the next Open a long replay. Appends that still wait for
 // other replicas then fail. If ctx is done first, Close stops waiting and returns ctx's error.
 func (r *Replica) Close(ctx context.Context) error {
+	defer r.closeWindow()
 	r.mu.Lock()
 	if r.down != nil {
 		r.mu.Unlock()
@@ -119,7 +130,7 @@ func (r *Replica) Close(ctx context.Context) error {
 	var err error
 	select {
 	case <-synced:
-		err = r.finalSnapshot()
+		err = r.finalSnapshot(ctx)
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	}

@@ -19,7 +19,15 @@ type Point struct {
 }
 
 // Point returns the leader's current log end once it is committed, so the records below it are final.
-func (r *Replica) Point(ctx context.Context) (Point, error) {
+func (r *Replica) Point(ctx context.Context) (p Point, err error) {
+	err = withStableWindow(func() (err error) {
+		p, err = r.tryPoint(ctx)
+		return err
+	})
+	return p, err
+}
+
+func (r *Replica) tryPoint(ctx context.Context) (Point, error) {
 	r.mu.Lock()
 	if err := r.checkLeader(); err != nil {
 		r.mu.Unlock()
@@ -27,9 +35,10 @@ func (r *Replica) Point(ctx context.Context) (Point, error) {
 	}
 	r.seal() // End must be a batch boundary
 	p := Point{LogStart: r.offsets().LogStart, End: r.st.End(), LeaderEpoch: r.st.LeaderEpoch()}
-	var sn *partition.Snapshot
+	var sn stateCopy
 	if r.st.HasDerived() {
-		sn = r.st.Snapshot(r.earliest())
+		sn = r.copyState()
+		defer r.opts.Budget.release(sn.files)
 	}
 	var g *gate
 	var passed <-chan struct{} = closedChan
@@ -44,8 +53,11 @@ func (r *Replica) Point(ctx context.Context) (Point, error) {
 	if g != nil && g.commitErr != nil {
 		return Point{}, r.wrap("find the end of", fmt.Errorf("%w: %v", partition.ErrNotLeader, g.commitErr))
 	}
-	if sn != nil {
-		p.State = sn.Encode()
+	if sn.Snapshot == nil {
+		return p, nil
+	}
+	if err := r.encodeState(ctx, sn, false, func(state []byte) error { p.State = state; return nil }); err != nil {
+		return Point{}, r.wrap("copy the state of", err)
 	}
 	return p, nil
 }

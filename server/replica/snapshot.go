@@ -9,7 +9,6 @@ import (
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
-	"github.com/chroniklog/chronik/storage/record"
 )
 
 // minFinalSnapshotBytes is how much must have been appended since the last snapshot for Close to save a
@@ -24,6 +23,7 @@ type snapshots struct {
 	bytesSince     int64 // bytes appended since the last snapshot
 	running        bool  // snapshotAndTrim is running
 	pendingTrim    int64 // the offset to trim to after the next snapshot, or 0
+	postponed      int   // intervals by which the timed snapshot is overdue
 	timer          *time.Timer
 	nextSave       chan struct{} // is closed when a snapshot is saved; nil if nobody waits
 	// leaderStart is the last trim that this follower learned of: the leader's log start offset and epoch. If this
@@ -36,52 +36,6 @@ func (s *snapshots) stopTimer() {
 		s.timer.Stop()
 		s.timer = nil
 	}
-}
-
-// derive rebuilds the producers, idempotency keys and fence from the last snapshot and the batches after
-// it. It also returns the snapshot's offset, or 0 if there is none, and the number of bytes replayed.
-func (r *Replica) derive(ctx context.Context) (st *partition.State, saved, bytesSince int64, err error) {
-	for {
-		start := r.log.StartOffset()
-		st, saved, bytesSince, err = r.deriveFrom(ctx, start)
-		// Retention may delete records before the replay has read them. It removes nothing that the state depends
-		// on (see updateRetentionLimit), so retrying from the new start gives the same state.
-		if !errors.Is(err, plog.ErrTrimmed) || r.log.StartOffset() <= start {
-			return st, saved, bytesSince, err
-		}
-	}
-}
-
-func (r *Replica) deriveFrom(ctx context.Context, start int64) (st *partition.State, saved, bytesSince int64, err error) {
-	st = partition.New(r.opts.Node, r.opts.Config, r.opts.Limits)
-	end := r.log.EndOffset()
-	from, state, ok, err := r.log.LoadState(end)
-	if err != nil {
-		return nil, 0, 0, fmt.Errorf("load state: %w", err)
-	}
-	if ok {
-		// A snapshot received from a leader may cover offsets that this log has not reached yet.
-		if err = st.Restore(state); err == nil && st.End() < from {
-			err = fmt.Errorf("%w: snapshot of offset %d, saved as %d", partition.ErrSnapshot, st.End(), from)
-		}
-		if err != nil {
-			return nil, 0, 0, fmt.Errorf("state at %d: %w", from, err)
-		}
-		saved = st.End()
-	} else {
-		st.ResetDerived(start)
-	}
-	now := r.latest()
-	var reader record.Reader
-	err = r.log.Scan(ctx, min(max(start, saved), end), func(batch []byte, h record.Header) error {
-		bytesSince += int64(len(batch))
-		return st.Replay(now, batch, &h, &reader, r.opts.MaxDecompressed)
-	})
-	if err != nil {
-		return nil, 0, 0, fmt.Errorf("replay from %d: %w", max(start, saved), err)
-	}
-	st.Replayed(end)
-	return st, saved, bytesSince, nil
 }
 
 // snapshotNow starts a snapshot in the background, unless one is running. The caller holds mu.
@@ -132,7 +86,7 @@ func (r *Replica) RequestSnapshot() <-chan struct{} {
 func (r *Replica) timedSnapshot() {
 	r.mu.Lock()
 	r.snap.timer = nil
-	if r.snap.running || r.down != nil {
+	if r.snap.running || r.down != nil || r.postponeSnapshot() {
 		r.mu.Unlock()
 		return
 	}
@@ -140,6 +94,18 @@ func (r *Replica) timedSnapshot() {
 	r.wg.Add(1)
 	r.mu.Unlock()
 	r.snapshotAndTrim()
+}
+
+// postponeSnapshot restarts the timer if a snapshot would rewrite a large window to spare a restart a short replay.
+// Retention and compaction do not depend on the timer; see RequestSnapshot. The caller holds mu.
+func (r *Replica) postponeSnapshot() bool {
+	const maxIntervals = 12
+	if r.snap.bytesSince >= minFinalSnapshotBytes || r.window.files.size() < minFinalSnapshotBytes || r.snap.postponed+1 >= maxIntervals {
+		return false
+	}
+	r.snap.postponed++
+	r.snapshotIfDue()
+	return true
 }
 
 // snapshotAndTrim saves a snapshot, and then performs the trims that were waiting for it.
@@ -174,14 +140,19 @@ func (r *Replica) nextTrim(to *int64) bool {
 
 // snapshot copies the producers, idempotency keys and fence, waits until the log end is committed, and saves the copy.
 func (r *Replica) snapshot(ctx context.Context) error {
+	return withStableWindow(func() error { return r.trySnapshot(ctx) })
+}
+
+func (r *Replica) trySnapshot(ctx context.Context) error {
 	r.mu.Lock()
 	if r.st.Ahead() { // a snapshot received from the leader is newer, and already saved
 		r.mu.Unlock()
 		return nil
 	}
 	r.seal() // a snapshot must end at a batch boundary
-	sn := r.st.Snapshot(r.earliest())
-	r.snap.bytesSince = 0
+	sn := r.copyState()
+	defer r.opts.Budget.release(sn.files)
+	r.snap.bytesSince, r.snap.postponed = 0, 0
 	r.snap.stopTimer()
 	var g *gate
 	var passed <-chan struct{} = closedChan
@@ -191,14 +162,17 @@ func (r *Replica) snapshot(ctx context.Context) error {
 	}
 	r.mu.Unlock()
 
-	state := sn.Encode()
 	if !wake.Wait(ctx, passed) {
 		return context.Cause(ctx)
 	}
 	if g != nil && g.commitErr != nil {
 		return fmt.Errorf("%w: %v", partition.ErrNotLeader, g.commitErr)
 	}
-	return r.save(sn.Offset(), state)
+	return r.saveCopy(ctx, sn)
+}
+
+func (r *Replica) saveCopy(ctx context.Context, sn stateCopy) error {
+	return r.encodeState(ctx, sn, false, func(state []byte) error { return r.save(sn.Offset(), state) })
 }
 
 func (r *Replica) save(offset int64, state []byte) error {
@@ -217,14 +191,19 @@ func (r *Replica) save(offset int64, state []byte) error {
 }
 
 // finalSnapshot saves a snapshot during Close, if the whole log is committed and replaying it would be slow.
-func (r *Replica) finalSnapshot() error {
+func (r *Replica) finalSnapshot(ctx context.Context) error {
 	r.mu.Lock()
 	if r.st.HighWatermark() < r.st.End() || r.snap.bytesSince < minFinalSnapshotBytes || r.st.Ahead() {
 		r.mu.Unlock()
 		return nil
 	}
-	sn := r.st.Snapshot(r.earliest())
+	sn := r.copyState()
+	defer r.opts.Budget.release(sn.files)
 	r.snap.bytesSince = 0
 	r.mu.Unlock()
-	return r.save(sn.Offset(), sn.Encode())
+	err := r.saveCopy(ctx, sn)
+	if errors.Is(err, errNotRebuilt) || errors.Is(err, errWindowChanged) {
+		return nil // the next Open replays the log instead
+	}
+	return err
 }

@@ -14,6 +14,8 @@ type State struct {
 	UnderMinISR                        int // of the partitions that this node leads
 	// IdempotencyWindow is the shortest deduplication window among them.
 	IdempotencyWindow time.Duration
+	// IdempotencyMemory and IdempotencyDisk are the bytes of the windows of all replicas on this node.
+	IdempotencyMemory, IdempotencyDisk int64
 	// The open transaction that began first in one of them, and the most records that
 	// readers of committed ones wait for in one.
 	OldestTransaction                 time.Duration
@@ -113,6 +115,10 @@ func NewStateCollector(read func() State) *StateCollector {
 		func(s *State) float64 { return float64(s.Undecided) })
 	c.add("chronik_idempotency_window_seconds", "Shortest deduplication window among the partitions that this node leads.",
 		func(s *State) float64 { return s.IdempotencyWindow.Seconds() })
+	c.add("chronik_idempotency_memory_bytes", "Memory for recent idempotency keys, and for the filters of those on disk.",
+		func(s *State) float64 { return float64(s.IdempotencyMemory) })
+	c.add("chronik_idempotency_disk_bytes", "Size of the files with the idempotency keys that are not in memory.",
+		func(s *State) float64 { return float64(s.IdempotencyDisk) })
 	c.add("chronik_moving_partitions", "Partitions in the cluster whose replicas are being moved.",
 		func(s *State) float64 { return float64(s.Moving) })
 	c.add("chronik_brokers", "Nodes registered in the cluster.",

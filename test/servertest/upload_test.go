@@ -259,3 +259,23 @@ func TestUploadStreamRecoversWithAPartition(t *testing.T) {
 	wantRetry(t, nil, results, len(lines))
 	wantRetry(t, results, upload(t, c.Nodes[1], "t", lines), len(lines))
 }
+
+//test:quick
+//test:race
+func TestSpilledKeysSurviveAKillAndLeaveWithTheirTopic(t *testing.T) {
+	parallel(t)
+	n := Start(t, Unchecked(), WithTuning(node.Tuning{IdempotencyBytes: 1 << 10}))
+	create(t, n, `{"name":"t","partitions":4,"configs":{"max.message.bytes":"2000"}}`)
+	spilled := func() bool {
+		return !strings.Contains(string(call(t, n, "GET /metrics", "").body), "\nchronik_idempotency_disk_bytes 0\n")
+	}
+	lines := uploadLines(1000)
+	first := upload(t, n, "t", lines)
+	wait.Until(t, "keys are on disk", spilled)
+	n.Kill()
+	n.Restart()
+	wantRetry(t, first, upload(t, n, "t", lines), len(lines))
+	wantStoredOnce(t, n, "t", len(lines))
+	call(t, n, "DELETE /v1/topics/t", "").want(t, http.StatusNoContent)
+	wait.Until(t, "the files are removed", func() bool { return !spilled() })
+}

@@ -7,6 +7,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/telemetry"
 )
 
@@ -42,6 +43,8 @@ type Options struct {
 	MaxPartitions int
 	// MaxBatchRecords and MaxDecompressed limit one batch.
 	MaxBatchRecords, MaxDecompressed int
+	// Idempotency is the memory for the replicas' idempotency state. The broker runs it. nil means no limit.
+	Idempotency *replica.Budget
 	// MaxProducerBytes limits the memory of HTTP producers' names. 0 means no limit.
 	MaxProducerBytes int64
 

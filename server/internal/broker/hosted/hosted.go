@@ -99,6 +99,9 @@ func (h *Replicas) Start(ctx context.Context) error {
 	h.compared.Store(h.checks.empty())
 	h.wg.Go(h.checkLogs)
 	h.wg.Go(h.resumeCleanup)
+	if b := h.o.Idempotency; b != nil {
+		h.wg.Go(func() { b.Run(h.ctx) })
+	}
 	h.wg.Go(h.removalLoop)
 	h.wg.Go(h.recallLoop)
 	h.wg.Go(h.publishLoop)

@@ -38,6 +38,9 @@ func (h *Replicas) State() telemetry.State {
 		}
 	})
 	s.OfflinePartitions += h.CountWaiting()
+	if b := h.o.Idempotency; b != nil {
+		s.IdempotencyMemory, s.IdempotencyDisk = b.Usage()
+	}
 	h.scans.add(&s, h.o.Now, func(s *telemetry.State) {
 		r := h.nodes.Racks()
 		s.UnderSpread, s.OneRack, s.RaftNeedsOneRack = r.UnderSpreadPartitions, r.OneRackPartitions, r.QuorumNeedsOneRack

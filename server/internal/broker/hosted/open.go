@@ -61,7 +61,7 @@ func (h *Replicas) openReplica(e *TopicEntry, p *PartitionEntry) (*replica.Repli
 		Now: h.o.Now, Logger: h.o.Logger, Config: h.partitionConfig(e, state), Builders: h.builders,
 		OnProposal: func(*partition.Proposal) { h.isr.add(e, p) },
 		Evictions:  func() partition.Evictions { return h.evictionsOf(p) },
-		Mutation:   h.o.Mutation.Partition, Remote: h.remote,
+		Mutation:   h.o.Mutation.Partition, Remote: h.remote, Budget: h.o.Idempotency,
 
 		Limits: h.o.Tuning.Partition, SnapshotBytes: h.o.Tuning.SnapshotBytes, SnapshotInterval: h.o.Tuning.SnapshotInterval,
 	})
