@@ -132,10 +132,18 @@ func (c *Core) slowness(b *meta.Broker, brokers []meta.Broker) (state meta.Healt
 
 // recovered reports whether a slow broker keeps up with a majority of the cluster, itself included.
 func (c *Core) recovered(b *meta.Broker, brokers []meta.Broker) bool {
-	own, matched := c.speed(b), 0
+	var speeds []Speed
 	for i := range brokers {
-		peer := c.speed(&brokers[i])
-		if peer.Measured && 2*own.Disk.HighMs < max(slowDiskMs, slowFactor*peer.Disk.HighMs) &&
+		if s := c.speed(&brokers[i]); s.Measured {
+			speeds = append(speeds, s)
+		}
+	}
+	own, matched := c.speed(b), 0
+	for _, peer := range speeds {
+		if len(speeds) == 2 { // both measure the same link
+			peer.Network = Latency{}
+		}
+		if 2*own.Disk.HighMs < max(slowDiskMs, slowFactor*peer.Disk.HighMs) &&
 			2*own.Network.HighMs < max(slowNetworkMs, slowFactor*peer.Network.HighMs) {
 			matched++
 		}

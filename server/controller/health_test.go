@@ -164,6 +164,25 @@ func TestSlowNodeLeadsIfNoOtherCan(t *testing.T) {
 	f.expectLeader(3)
 }
 
+func TestSlowLinksDoNotRecoverWhenAPeerDies(t *testing.T) {
+	f := newFleet(t)
+	f.run(5)
+	f.nodes[3].linkMs = 500
+	f.run(5)
+	f.nodes[1].hung = true
+	f.run(30)
+	f.expect(meta.SlowNetwork, 1)
+}
+
+func TestBrokenLinkIsNotFast(t *testing.T) {
+	var m Meter
+	m.Link(1).End(1, false)
+	m.Link(2).End(maxDistanceMs+500, true)
+	if got, _ := m.readLinks(1000, []meta.Broker{{ID: 1}, {ID: 2}}); got != 500 {
+		t.Errorf("a delay of %d ms, want 500", got)
+	}
+}
+
 func TestProbationGrowsAndDecays(t *testing.T) {
 	f := newFleet(t)
 	f.run(1)

@@ -32,6 +32,7 @@ type Probe struct {
 	running        bool
 	began          int64
 	last, previous int64 // durations
+	failed         bool  // the last operation
 	completed      bool
 	best           int64 // the shortest duration, if completed
 }
@@ -47,7 +48,7 @@ func (p *Probe) Begin(now int64) bool {
 
 // End finishes the operation. One that failed says nothing about speed.
 func (p *Probe) End(now int64, ok bool) {
-	p.running = false
+	p.running, p.failed = false, !ok
 	if !ok {
 		p.last, p.previous = 0, 0
 		return
@@ -107,14 +108,14 @@ func (m *Meter) Sample(now, written int64, brokers []meta.Broker) Speed {
 	}
 }
 
-// readLinks is Probe.read for the median link to the brokers that are not fenced. It forgets removed brokers.
+// readLinks is Probe.read for the median of the working links. It forgets removed brokers.
 func (m *Meter) readLinks(now int64, brokers []meta.Broker) (present, repeated int64) {
 	maps.DeleteFunc(m.links, func(id meta.NodeID, _ *Probe) bool {
 		return !slices.ContainsFunc(brokers, func(b meta.Broker) bool { return b.ID == id })
 	})
 	var presents, repeats []int64
 	for i := range brokers {
-		if p := m.links[brokers[i].ID]; p != nil && !brokers[i].Fenced {
+		if p := m.links[brokers[i].ID]; p != nil && !p.failed && !brokers[i].Fenced {
 			present, repeated := p.read(now)
 			distance := min(p.best, maxDistanceMs)
 			presents, repeats = append(presents, max(present-distance, 0)), append(repeats, max(repeated-distance, 0))

@@ -87,6 +87,7 @@ func (w *world) checkEviction() {
 	w.await(func() error { return w.dependsOn(slow) })
 	w.crash(other)
 	other.gone = true
+	w.runUntil(w.now + 5*time.Second) // until the measurements reflect it
 	w.await(func() error { return w.dependsOn(slow) })
 	other.gone = false
 	w.heal(nil)
