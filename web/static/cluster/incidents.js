@@ -63,7 +63,8 @@ function causesOf({nodes, offline_partitions: offline, under_replicated_partitio
     const slow = health !== 'probation';
     causes.push({
       title: `Node ${id} is ${slow ? 'slow' : 'on probation'}: ${reason}`,
-      advice: `${slow ? `Check the ${health.replace('slow_', '')} of node ${id}. It` : `Node ${id}`} leads again after it has stayed healthy.`,
+      advice: `Check the ${slow ? health.replace('slow_', '') : 'log'} of node ${id}. ` +
+        'It leads again after it has stayed healthy.',
       alert: 'ChronikNodeUnhealthy',
     });
   }

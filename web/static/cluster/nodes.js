@@ -70,7 +70,8 @@ function State({node, cluster}) {
   return html`
     <span class=${'badge ' + severity}>${label}</span>
     ${node.id === cluster.controller && html` <span class="badge">controller</span>`}
-    ${node.health_reason && html` <span class="badge warn" title=${node.health_reason}>${node.health.replace('_', ' ')}</span>`}
+    ${node.health_reason && html` <span class="badge warn" title=${node.health_reason}>${
+      node.health.replace('_', ' ')}</span>`}
     ${node.draining && html` <span class="badge warn">draining</span>`}
     ${node.reassigning > 0 && html` <span class="badge warn">${count(node.reassigning)} reassigning</span>`}
     ${node.voter === false && html` <span class="badge">learner</span>`}
