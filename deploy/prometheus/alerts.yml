@@ -84,6 +84,15 @@ groups:
           summary: '{{ $value }} node(s) are fenced: the controller considers them dead.'
           runbook: 'docs/OPERATIONS.md#chronikbrokerfenced'
           runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbrokerfenced'
+      - alert: ChronikNodeUnhealthy
+        expr: >-
+          max by (job, node_id) (chronik_node_health{state!="healthy"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Node {{ $labels.node_id }} is slow or on probation, so other nodes do its work.'
+          runbook: 'docs/OPERATIONS.md#chroniknodeunhealthy'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniknodeunhealthy'
       - alert: ChronikUnderReplicated
         expr: >-
           max by (job) (chronik_under_replicated_partitions) > 0

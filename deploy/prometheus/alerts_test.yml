@@ -525,6 +525,24 @@ tests:
       - {expr: 'count by (job) (ALERTS{alertname="ChronikBrokerFenced",alertstate="firing"})', eval_time: 2m45s, exp_samples: []}
       - {expr: 'count by (job) (ALERTS{alertname="ChronikBrokerFenced",alertstate="firing"})', eval_time: 3m, exp_samples: [{labels: '{job="over"}', value: 1}]}
 
+  - name: the edge of ChronikNodeUnhealthy
+    interval: 15s
+    input_series:
+      - {series: 'chronik_node_health{job="chronik",instance="a",node_id="1",state="healthy"}', values: '1x16'}
+      - {series: 'chronik_node_health{job="chronik",instance="a",node_id="3",state="slow_disk"}', values: '_x4 1x3 stale'}
+      - {series: 'chronik_node_health{job="chronik",instance="a",node_id="3",state="probation"}', values: '_x8 1x8'}
+      - {series: 'chronik_node_health{job="chronik",instance="b",node_id="3",state="probation"}', values: '_x8 1x8'}
+    alert_rule_test:
+      - {alertname: ChronikNodeUnhealthy, eval_time: 2m45s, exp_alerts: []}
+      - alertname: ChronikNodeUnhealthy
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, node_id: '3'}
+            exp_annotations:
+              summary: 'Node 3 is slow or on probation, so other nodes do its work.'
+              runbook: 'docs/OPERATIONS.md#chroniknodeunhealthy'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniknodeunhealthy'
+
   - name: the edge of ChronikUnderReplicated
     interval: 15s
     input_series:
