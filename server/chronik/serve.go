@@ -66,6 +66,7 @@ func (c ServeCmd) Run(ctx context.Context, streams Streams, strange []stranger) 
 		"tail_cache", cfg.TailCacheBytes.String(), "unwritten", cfg.MaxUnwrittenBytes.String(),
 		"compaction", cfg.CompactionBytes.String())
 	o := node.Options{Version: buildVersion(), Logger: logger, Fatal: func(error) { os.Exit(exitFailed) }}
+	o.Tuning.QueueMemoryBytes = config.QueueMemory(memory)
 	if c.SecretFile != "" { // without it SIGHUP ends the node, as ever
 		reload := make(chan os.Signal, 1)
 		signal.Notify(reload, syscall.SIGHUP)

@@ -29,6 +29,7 @@ func (n *Node) openQueues() {
 			return n.schemas.NewDecoder(ctx, schema.DecoderOptions{Topics: n.broker, May: may, Backoff: backoff, Confirm: true})
 		},
 		ASCIIHeaders: n.cfg.ASCIIHeaders,
+		MemoryBytes:  n.o.Tuning.QueueMemoryBytes,
 		Mutation:     n.o.Tuning.QueueMutation,
 	})
 	n.registry.MustRegister(queue.NewCollector(n.queues))

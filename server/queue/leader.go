@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"runtime"
@@ -38,6 +39,7 @@ type Leader struct {
 	scanSlots   chan struct{} // limits those that filter in the background
 	added       chan struct{} // signals that led has grown
 	watchers    watchers
+	memory      delayMemory
 
 	ownerSearches ownerSearches // belongs to recoverOwners
 
@@ -63,6 +65,7 @@ func newLeader(o Options, catalog *Catalog, states *statelog.Store, permits perm
 		led: map[Partition]*ledPartition{}, queues: map[string]*ledQueue{},
 		requestPermits: permits, scanSlots: make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 1)),
 	}
+	l.memory.bytes = cmp.Or(o.MemoryBytes, defaultMemoryBytes)
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.wg.Go(l.runClock)
 	l.wg.Go(l.runSweeps)
@@ -162,6 +165,7 @@ func (l *Leader) partition(ctx context.Context, id Partition) (*ledPartition, er
 		}
 		p := newLedPartition(l, id, current, l.queues[id.Queue])
 		l.led[id] = p
+		l.memory.partitions.Add(1)
 		l.wg.Go(p.load)
 		wake.Signal(l.added)
 	}

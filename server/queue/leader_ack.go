@@ -90,6 +90,13 @@ func (p *ledPartition) acknowledgeLeases(acks []Ack, results []error) error {
 			return err
 		}
 	}
+	for i, a := range acks {
+		if results[i] == nil && a.Action == Accept {
+			if err := p.recall(a.First, a.Last); err != nil {
+				return err
+			}
+		}
+	}
 	for i := range acks {
 		if results[i] == nil && !p.state.Acknowledge(acks[i].event()) {
 			results[i] = ErrLockExpired

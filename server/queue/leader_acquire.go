@@ -80,7 +80,7 @@ func (l *Leader) enterConfirmed(ctx context.Context, id Partition, holdsRecords 
 	if err != nil {
 		return nil, err
 	}
-	if err := p.refresh(); err != nil || !p.mayDeliver() || p.state.Ready() == 0 && p.state.Next() >= p.end || p.shared.gate.postpone(id) {
+	if err := p.refresh(); err != nil || !p.mayDeliver() || p.drained() || p.shared.gate.postpone(id) {
 		p.leave()
 		return nil, err
 	}
@@ -99,6 +99,10 @@ func (l *Leader) enterConfirmed(ctx context.Context, id Partition, holdsRecords 
 		return nil, err
 	}
 	return p, nil
+}
+
+func (p *ledPartition) drained() bool {
+	return p.state.Ready() == 0 && p.state.Next() >= p.end && !p.state.CanUnpark()
 }
 
 func (p *ledPartition) recentlyConfirmed() bool {
@@ -148,13 +152,14 @@ func (p *ledPartition) acquire(r AcquireRequest, allowed permits, cost func(loca
 		r.MaxBytes = math.MaxInt
 	}
 	var previous *storedBatch
-	taken := 0
+	taken, last := 0, int64(-1)
+	p.unpark(&examination{ready: min(r.MaxRecords, allowed.left, lookahead)}) // together, so that they are in order
 	for size, batchBytes := 0, 0; p.mayDeliver() && taken < allowed.left; x.ready = 1 {
 		if err == nil && p.state.Ready() < x.ready && !req.Full(p.state.Next()) {
 			err = p.examine(&x)
 		}
 		it, ok := p.state.Candidate(&req)
-		if !ok {
+		if !ok || it.Offset < last && !r.Probe { // a Kafka consumer needs ascending offsets, and a recalled one may be lower
 			break
 		}
 		next, found, readErr := p.locate(it)
@@ -187,7 +192,7 @@ func (p *ledPartition) acquire(r AcquireRequest, allowed permits, cost func(loca
 			}
 		}
 		take(acquired{next, it, Lease(p.state.Lock(&req, it.Offset))})
-		taken, previous = taken+1, next.batch
+		taken, previous, last = taken+1, next.batch, it.Offset
 		if r.WholeBatches && next.batch != nil {
 			req.Through = next.batch.header.LastOffset()
 		}

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"bytes"
+	"cmp"
 	"math"
 	"slices"
 	"sort"
@@ -22,7 +23,8 @@ const (
 	maxChunks    = 256
 	// maxIndexedBytes limits what a chunk keeps decompressed, apart from the latest batch.
 	maxIndexedBytes = 16 << 20
-	// maxCachedBytes limits the caches of a node. Above half of it, each read replaces older ones.
+	// The limit of a node's caches follows its memory within this range.
+	minCachedBytes = 16 << 20
 	maxCachedBytes = 256 << 20
 )
 
@@ -113,8 +115,14 @@ func (b *storedBatch) find(offset int64) (located, bool) {
 type batchCache struct {
 	chunks    []*chunk // the most recently used first
 	nodeBytes *atomic.Int64
+	memory    int64 // Options.MemoryBytes
 	decoder   record.Reader
 	cursor    batchCursor
+}
+
+// nodeLimit limits the caches of a node. Above half of it, each read replaces older ones.
+func (c *batchCache) nodeLimit() int64 {
+	return min(max(cmp.Or(c.memory, defaultMemoryBytes), minCachedBytes), maxCachedBytes)
 }
 
 func (c *batchCache) find(log logName, offset int64) *chunk {
@@ -137,7 +145,7 @@ func (c *batchCache) add(added *chunk, needed func(*chunk) bool) {
 			c.drop(func(cached *chunk) bool { return cached == old })
 		}
 	}
-	for len(c.chunks) > 1 && c.nodeBytes.Load() > maxCachedBytes/2 {
+	for len(c.chunks) > 1 && c.nodeBytes.Load() > c.nodeLimit()/2 {
 		c.keep(len(c.chunks) - 1)
 	}
 	c.keep(maxChunks)
@@ -226,7 +234,7 @@ func (c *batchCache) clear() { c.keep(0) }
 
 // limit enforces the node's limit at the end of a request.
 func (c *batchCache) limit() {
-	if c.nodeBytes.Load() > maxCachedBytes {
+	if c.nodeBytes.Load() > c.nodeLimit() {
 		c.clear()
 	}
 }

@@ -148,7 +148,7 @@ func (p *ledPartition) findJob(offset int64) (j foundJob, err error) {
 		return j, fmt.Errorf("%w: %s has no record: it is a transaction marker, was aborted, or was removed by compaction",
 			ErrUnknownJob, p.jobID(offset))
 	}
-	j.summary = j.record.batch.from(offset)[0].Record
+	j.summary = j.record.summary(offset)
 	if j.Job = p.state.Job(j.summary); offset < p.origin.Offset {
 		j.Job = skippedJob(offset, fmt.Sprintf("the queue starts at offset %d", p.origin.Offset))
 	} else if j.IfMatches {
@@ -185,10 +185,12 @@ func (p *ledPartition) changeJob(offset int64, change JobChange) (job delivery.J
 		change != CancelJob && state == delivery.Waiting && !j.Dying && offset < p.state.Next():
 		changed = false
 	case change == CancelJob && (state.Unfinished() || state == delivery.Dead):
+		p.state.Recall(j.summary)
 		fits = p.state.Cancel(offset)
 	case change == CancelJob:
 		err = reject("only a waiting, delayed, locked or dead job can be canceled")
 	case state == delivery.Delayed, state == delivery.Waiting && !j.Dying:
+		p.state.Recall(j.summary)
 		fits = p.state.MakeDue(offset)
 	case state == delivery.Locked:
 		err = reject("wait until its delivery ends, or cancel it first")

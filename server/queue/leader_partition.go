@@ -21,7 +21,8 @@ import (
 
 // Limits of each queue and partition.
 const (
-	// MaxDelayed limits the records that are delayed or wait for their key.
+	// MaxDelayed limits the records in memory that are delayed or wait for their key. Further delayed records are
+	// left in the log until they are due.
 	MaxDelayed = 100_000
 	// MaxDead limits the dead records that can be redriven. Beyond it, the oldest are forgotten.
 	MaxDead = 1_000_000
@@ -55,6 +56,8 @@ type ledPartition struct {
 	queue   *Queue
 	now     int64
 	open    bool // Acquire may have found a record at the last leave
+	budget  delivery.Budget
+	usage   delivery.Usage // as last reported to the node
 
 	logStart    int64 // as last seen
 	end         int64 // of the readable log, as last seen
@@ -82,7 +85,7 @@ type ledPartition struct {
 func newLedPartition(l *Leader, id Partition, current leadership, shared *ledQueue) *ledPartition {
 	p := &ledPartition{l: l, id: id, leadership: current, shared: shared, loaded: make(chan struct{})}
 	p.ctx, p.cancel = context.WithCancel(l.ctx)
-	p.cache.nodeBytes = &l.cachedBytes
+	p.cache.nodeBytes, p.cache.memory = &l.cachedBytes, l.o.MemoryBytes
 	p.wakeAt.Store(delivery.Never)
 	return p
 }
@@ -203,6 +206,7 @@ func (p *ledPartition) enterLocked() error {
 		p.l.watchers.notify(p.id)
 	}
 	p.now = p.l.o.Now().UnixNano()
+	p.renewBudget()
 	p.state.Advance(p.now)
 	return nil
 }
@@ -218,6 +222,8 @@ func (p *ledPartition) leave() {
 		p.lettering = true
 		p.l.wg.Go(p.writeLetters)
 	}
+	p.reportUsage(p.state.Usage())
+	canUnpark := p.state.CanUnpark()
 	wakeAt := p.state.WakeAt()
 	p.wakeAt.Store(wakeAt)
 	p.l.wakeBy(wakeAt)
@@ -225,7 +231,7 @@ func (p *ledPartition) leave() {
 	p.cache.limit()
 	wasOpen := p.open
 	mayFindMore := p.state.Next() < p.end && !p.state.Stalled() && p.examineErr == nil && !p.scanning
-	p.open = p.mayDeliver() && (p.state.Ready() > 0 || mayFindMore)
+	p.open = p.mayDeliver() && (p.state.Ready() > 0 || canUnpark || mayFindMore)
 	opened := p.open && !wasOpen && !p.shared.gate.postpone(p.id)
 	p.mu.Unlock()
 	if opened {
@@ -259,6 +265,8 @@ func (p *ledPartition) stop(cause error) {
 	}
 	p.stopped = cause
 	wasLoaded := p.state != nil
+	p.reportUsage(delivery.Usage{})
+	p.l.memory.partitions.Add(-1)
 	p.cache.clear()
 	p.flushed.end(cause)
 	p.upcoming.end(cause)

@@ -38,7 +38,7 @@ const (
 var errNotReadable = fmt.Errorf("%w: the offset is not readable yet", partition.ErrOffsetNotAvailable)
 
 // errDownloading ends a background examination, which continues at the next sweep.
-var errDownloading = errors.New("the records are being downloaded")
+var errDownloading = delivery.ErrLater
 
 func (p *ledPartition) offsets() (partition.Offsets, error) {
 	offsets, err := p.l.logs.Offsets(p.topic, p.id.Index)
@@ -142,10 +142,22 @@ type examination struct {
 	through int64
 	budget  int       // bytes; examine lowers it
 	slice   timeSlice // takes the place of budget if the queue has a filter
+	reread  *rereader // of parked records; nil until it is needed
 }
 
-// examine passes new records to the state machine. It never skips a batch that it cannot read.
+// examine makes records ready: first the parked ones that are due, and then new ones.
 func (p *ledPartition) examine(x *examination) error {
+	p.unpark(x)
+	for {
+		err := p.examineNew(x)
+		if !p.unpark(x) || err != nil { // new records may need a check of their keys
+			return err
+		}
+	}
+}
+
+// examineNew passes new records to the state machine. It never skips a batch that it cannot read.
+func (p *ledPartition) examineNew(x *examination) error {
 	if p.examineErr != nil && p.now < p.examineNext {
 		if p.examineErr != errFilterWaits {
 			return p.examineErr
@@ -245,6 +257,9 @@ type located struct {
 	encoded  []byte // a part of the batch's body
 	restored *record.Record
 }
+
+// summary describes a record that is in a batch.
+func (r located) summary(offset int64) delivery.Record { return r.batch.from(offset)[0].Record }
 
 func (r located) size() int {
 	if r.batch == nil {

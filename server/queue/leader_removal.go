@@ -85,8 +85,9 @@ func (p *ledPartition) dropCompacted() {
 func (p *ledPartition) preemptRetention(limits server.TopicLimits) {
 	margin := min(max(limits.Retention/10, minExpiryMargin), maxExpiryMargin)
 	expiries, _ := p.l.logs.Expiries(p.topic, p.id.Index, millis(p.now)+margin.Milliseconds()) // the next sweep retries
-	first := int64(0)
+	first, log := int64(0), p.newRereader(true)
 	for _, e := range expiries {
+		p.state.RecallExpiring(log, first, e.End, nanos(e.At))
 		p.state.Expiring(first, e.End, nanos(e.At))
 		first = e.End
 	}

@@ -156,6 +156,7 @@ func (p *ledPartition) examineSelected(r *record.Record, v evaluation, x *examin
 	case !p.state.Examine(summary):
 		return false, nil
 	case v.result == failRecord && p.state.Job(summary).Redrives == 0: // a resend overrides the limit
+		p.state.Recall(summary)
 		p.state.Fail(r.Offset, v.reason())
 	}
 	if p.filter.undecoded {
@@ -205,10 +206,12 @@ func (p *ledPartition) refilter(it delivery.Item, r located) (filterResult, erro
 		p.scan.recheckWait, p.scan.rechecked = v.reason(), min(p.scan.rechecked, it.Offset)
 		p.state.NoteFailure(p.scan.recheckWait)
 	case v.result == skipRecord:
+		p.state.Recall(r.summary(it.Offset))
 		p.state.Skip(it.Offset)
 		p.countSkipped(v)
 		return skipRecord, nil
 	case v.result == failRecord:
+		p.state.Recall(r.summary(it.Offset))
 		p.state.Fail(it.Offset, v.reason())
 	}
 	p.scan.health.note(v, p.now)

@@ -44,7 +44,7 @@ func (l *Leader) Status(ctx context.Context, id Partition) (PartitionStatus, err
 		status.Blocked = BlockedByFilter
 	case !p.state.HasRoom():
 		status.Blocked = BlockedByLocked
-	case p.state.Stalled():
+	case p.state.Stalled(), p.state.HoldsParked():
 		status.Blocked = BlockedByDelayed
 	}
 	return status, nil

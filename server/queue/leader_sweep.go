@@ -147,6 +147,7 @@ func (p *ledPartition) tend() {
 		// Pass transaction markers before retention deletes them, or they would count as expired.
 		p.examineInBackground(1)
 		p.followRemovals()
+		p.state.Maintain(p.newRereader(true))
 	}
 	forget := p.now >= p.forgetNext
 	if forget {

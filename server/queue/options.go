@@ -75,6 +75,9 @@ type Options struct {
 	FilterDecoder func(ctx context.Context, may func(op auth.Operation, topic string) bool) FilterDecoder
 	// ASCIIHeaders escapes the headers of dead letters that are not printable ASCII.
 	ASCIIHeaders bool
+	// MemoryBytes is the node's memory for records that are delayed or wait for their key. Cached reads may take as
+	// much again. 0: 1 GiB.
+	MemoryBytes int64
 	// Mutation is for tests that check that other tests detect a bug.
 	Mutation Mutation
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/test/long"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -65,21 +64,6 @@ func TestJobsBehindAnOpenTransaction(t *testing.T) {
 	wait.Until(t, "the abort", func() bool { return call(t, n, "GET "+workJobs+"0/2", "").StatusCode == http.StatusOK })
 	call(t, n, "POST /v1/queues/work/purge", "").want(t, http.StatusOK)
 	wantJobs(t, n, map[string]string{"0/0": "canceled 0", "0/2": "canceled 0"})
-}
-
-func TestDeliverNowReachesADueJobBehindDelayedOnes(t *testing.T) {
-	long.Only(t)
-	n := startJobQueue(t, "")
-	const perWrite = 1000
-	for range queue.MaxDelayed/perWrite + 1 {
-		body := `{"records":[` + strings.Repeat(`{"value":"x","delay":"1h"},`, perWrite-1) + `{"value":"x","delay":"1h"}]}`
-		call(t, n, "POST /v1/topics/jobs/batches", body, jsonType).want(t, http.StatusOK)
-	}
-	produce(t, n, "jobs", "due")
-	call(t, n, "POST "+workJobs+"0/101000/deliver-now", "").want(t, http.StatusOK)
-	if _, ok := storedReceive(t, n, 1)["due"]; !ok {
-		t.Error("another job was delivered")
-	}
 }
 
 func TestResendOfAJobWhoseDeadLetterIsBlocked(t *testing.T) {

@@ -11,7 +11,7 @@ const blockedReasons = {
   max_delayed: {
     label: 'too many delayed',
     cause: 'A partition has reached its limit of records that are delayed or wait for their key.',
-    action: 'Due records are still delivered. Fix the failing jobs, or move long delays to another topic.',
+    action: 'Fix the failing jobs, move long delays to another topic, or give the nodes more memory.',
   },
   filter_waiting: {
     label: 'filter waiting', cause: 'The filter cannot be applied to the next record of a partition.',

@@ -88,6 +88,8 @@ const (
 	// WebhookContentType is a push queue's content type. An older node would deliver without it, and remove it
 	// when it changes the queue.
 	WebhookContentType Feature = 8
+	// ParkedJobs are version 2 pages of the delivery state, which an older node cannot load.
+	ParkedJobs Feature = 8
 	// KnownPartitions is the tagged field of an offset record that tells which partitions are new to its group.
 	KnownPartitions Feature = 8
 	// LinkedAppends are forwarded appends that name their predecessor (partition.Link). They are not

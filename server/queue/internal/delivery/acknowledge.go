@@ -45,9 +45,9 @@ type Ack struct {
 }
 
 // Acknowledge applies the acknowledgement of a worker that presents a lease, and reports whether
-// it was valid. Its offsets must have been examined. It can be confirmed once all changes are stored.
+// it was valid. Its offsets must have been examined, and not be parked. It can be confirmed once all changes are stored.
 func (s *State) Acknowledge(a Ack) bool {
-	if a.First < 0 || a.First > a.Last || a.Last >= s.next {
+	if a.First < 0 || a.First > a.Last || a.Last >= s.next || s.parked.first(a.First, a.Last+1) <= a.Last {
 		return false
 	}
 	list := s.between(a.First, a.Last+1)
@@ -231,7 +231,9 @@ func (s *State) retry(e *entry, from int64, delay time.Duration) {
 		delay = s.backoff(e)
 	}
 	e.due = after(from, delay)
-	s.schedule(e)
+	if !s.parkRetry(e) {
+		s.schedule(e)
+	}
 	s.changed(e.offset)
 }
 
@@ -242,5 +244,9 @@ func (s *State) backoff(e *entry) time.Duration {
 	}
 	d := s.cfg.Backoff[min(max(int(e.failures), 1), len(s.cfg.Backoff))-1]
 	s.seed = s.seed*6364136223846793005 + 1442695040888963407 // Knuth's linear congruential generator
-	return d + d/5/1024*time.Duration(s.seed>>54)
+	jitter := s.seed
+	if s.parksRetries() { // the records of a page can share a group only if they share their jitter
+		jitter = uint64(pageOf(e.offset)+int64(e.failures)) * 0x9e3779b97f4a7c15
+	}
+	return d + d/5/1024*time.Duration(jitter>>54)
 }

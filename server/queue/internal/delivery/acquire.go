@@ -53,9 +53,14 @@ func (s *State) HasRoom() bool {
 	return s.count[locked]+s.count[dying]-min(s.dead.held, s.cfg.MaxHeld) < s.cfg.MaxLocked
 }
 
-// Stalled reports whether MaxDelayed keeps new records from being examined.
+// Stalled reports whether MaxDelayed, or a parked record whose key cannot be read, keeps new records from being examined.
 func (s *State) Stalled() bool {
-	return s.stalled && s.count[delayed]+s.count[queued] >= s.cfg.MaxDelayed
+	return s.stalled && s.waiting() >= s.maxWaiting() || s.count[unchecked] >= maxUnchecked && !s.canCheckKeys()
+}
+
+// HoldsParked reports whether MaxDelayed keeps parked records that are due from being recalled.
+func (s *State) HoldsParked() bool {
+	return s.waiting() > s.maxWaiting()+s.margin() && s.parked.firstDue(s.now) != nil
 }
 
 // Candidate returns the ready record that the request gets next: the one with the lowest offset.

@@ -249,16 +249,21 @@ func (s *State) revive(list []deadRecord) {
 	}
 }
 
-// insert adds an available entry that belongs to no key chain. It replaces one that has ended.
+// insert adds an available entry. It replaces one that has ended and belongs to no key chain.
 func (s *State) insert(e entry) {
 	i := s.search(e.offset)
 	if i < len(s.entries) && s.entries[i].offset == e.offset {
 		s.count[s.entries[i].phase]--
 		s.entries[i] = e
+	} else if i > 0 && s.entries[i-1].phase == removed { // saves moving the later entries
+		i--
+		s.count[removed]--
+		s.entries[i] = e
 	} else {
 		s.entries = slices.Insert(s.entries, i, e)
 	}
 	s.count[e.phase]++
+	s.linkAt(i)
 	s.schedule(&s.entries[i])
 }
 

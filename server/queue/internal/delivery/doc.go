@@ -2,9 +2,11 @@
 //
 // The state is sparse. Every record from State.Next on is unexamined. Below that offset, the state
 // lists only the unfinished and the dead records, and all others are finished. Bounded notes
-// keep errors, and the endings that differ from an accept at the first delivery.
+// keep errors, and the endings that differ from an accept at the first delivery. Beyond a Budget, delayed
+// records are parked: each takes one bit, and is read from the log again when it is due.
 //
 //	Examine, SkipTo          the caller reports what the log contains
+//	Unpark, Recall           parked records return
 //	Candidate, Lock          a worker receives records
 //	Acknowledge              a worker reports the outcome
 //	Advance, Trim            time passes, and the log start moves

@@ -13,10 +13,14 @@ func (s *State) OnlySkipped() bool {
 
 // NextAvailable returns the first examined record at or after an offset that waits for a delivery.
 func (s *State) NextAvailable(from int64) (Item, bool) {
-	for i := s.search(from); i < len(s.entries); i++ {
+	parked := s.parked.first(from, s.next)
+	for i := s.search(from); i < len(s.entries) && s.entries[i].offset < parked; i++ {
 		if e := &s.entries[i]; e.available() {
 			return s.item(e, int(e.failures)+1), true
 		}
+	}
+	if g := s.parked.find(parked); g != nil {
+		return Item{Offset: parked, Count: int(g.failures) + 1, Letter: NoLetter()}, true
 	}
 	return Item{}, false
 }

@@ -72,7 +72,9 @@ func (s *State) Job(r Record) Job {
 		Offset: r.Offset, Redrives: int(n.redrives), Letter: NoLetter(), LastError: n.reason, LastErrorAt: n.errorAt * int64(time.Millisecond),
 	}
 	d, dead := s.dead.find(r.Offset)
-	switch e := s.find(r.Offset); {
+	switch e, g := s.find(r.Offset), s.parked.find(r.Offset); {
+	case g != nil:
+		s.describeEntry(&j, &entry{offset: r.Offset, due: g.dueOf(r), key: r.Key, failures: g.failures, phase: delayed})
 	case e != nil && e.unfinished():
 		s.describeEntry(&j, e)
 	case dead:
@@ -235,16 +237,18 @@ func (s *State) Purge(end int64, includeDead bool) int64 {
 			s.changed(e.offset)
 		}
 	}
+	count, parked := len(list), s.parked.count
+	list = append(list, s.purgeParked()...)
 	s.ready, s.delayed = offsetHeap{}, nil
 	backlog := span{s.next, max(end, s.next)}
 	_, canceled := s.notes.countMarks(backlog.first, backlog.end)
-	if end > s.next {
+	if end > s.next || parked > 0 {
 		s.store.purges++
 	}
 	s.SkipTo(end)
 	s.advanceFrontier(s.next)
 	s.notePurge(list, backlog)
-	return int64(len(list)) + backlog.end - backlog.first - canceled
+	return int64(count+parked) + backlog.end - backlog.first - canceled
 }
 
 // notePurge stores the backlog and long runs of records as ranges, and notes for the rest.

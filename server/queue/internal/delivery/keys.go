@@ -1,6 +1,9 @@
 package delivery
 
-import "hash/fnv"
+import (
+	"hash/fnv"
+	"slices"
+)
 
 // HashKey returns the stored hash of a record's key, or 0 for a null key. Two keys with the same
 // hash are ordered as one.
@@ -33,6 +36,40 @@ func (s *State) link(e *entry) {
 		s.keys.successor[previous], e.behind = e.offset, true
 	}
 	s.keys.last[e.key] = e.offset
+}
+
+// linkAt inserts the entry at an index into the chain of its key.
+func (s *State) linkAt(i int) {
+	e := &s.entries[i]
+	if last, ok := s.keys.last[e.key]; !ok || last < e.offset {
+		s.link(e)
+		return
+	}
+	inChain := func(other entry) bool { return other.key == e.key && other.phase != removed }
+	j := i - 1
+	for j >= 0 && !inChain(s.entries[j]) {
+		j--
+	}
+	if j < 0 {
+		j = i + 1 + slices.IndexFunc(s.entries[i+1:], func(other entry) bool { return inChain(other) && !other.behind })
+		if head := &s.entries[j]; head.available() {
+			s.keys.successor[e.offset], head.behind = head.offset, true
+			s.schedule(head)
+			return
+		}
+	}
+	previous := s.entries[j].offset
+	next, ok := s.keys.successor[previous]
+	for ok && next < e.offset {
+		previous = next
+		next, ok = s.keys.successor[previous]
+	}
+	s.keys.successor[previous], e.behind = e.offset, true
+	if ok {
+		s.keys.successor[e.offset] = next
+	} else {
+		s.keys.last[e.key] = e.offset
+	}
 }
 
 // yieldKey moves the first entry of a chain, whose lock is ending, behind those with lower offsets.

@@ -22,11 +22,17 @@ func (s *State) AnyAvailable(first, end int64) bool {
 }
 
 // Examine adds the first record at or after Next. It returns false, and adds nothing, if
-// MaxDelayed holds the record back.
+// MaxDelayed holds the record back, or if Unpark has to check keys first.
 func (s *State) Examine(r Record) bool {
-	if waiting := s.count[delayed] + s.count[queued]; waiting >= s.cfg.MaxDelayed && !s.passesLimit(r.Offset, waiting) {
+	if s.parkNew(r) {
+		return true
+	}
+	if s.count[unchecked] >= maxUnchecked {
+		return false
+	}
+	if waiting := s.waiting(); waiting >= s.maxWaiting() && !s.passesLimit(r.Offset, waiting) {
 		_, behind := s.keys.last[r.Key]
-		if waiting > s.cfg.MaxDelayed || behind || r.DeliverAt > s.now {
+		if waiting > s.maxWaiting()+2*s.margin() || behind || r.DeliverAt > s.now {
 			s.stalled = true
 			return false
 		}
@@ -37,12 +43,15 @@ func (s *State) Examine(r Record) bool {
 
 // passesLimit reports whether a record is canceled, or must be examined to reach one that was made due.
 func (s *State) passesLimit(offset int64, waiting int) bool {
-	return offset < s.notes.dueEnd && waiting < overdueFactor*s.cfg.MaxDelayed ||
+	return offset < s.notes.dueEnd && waiting < overdueFactor*s.maxWaiting() ||
 		offset < s.notes.marksEnd && s.notes.get(offset).ending == Canceled
 }
 
 // Admit is Examine without the limit, for the records that a previous leader has examined.
 func (s *State) Admit(r Record) {
+	if s.parkNew(r) {
+		return
+	}
 	s.SkipTo(r.Offset)
 	var mark note
 	if r.Offset < s.notes.marksEnd {
@@ -90,6 +99,7 @@ func (s *State) Trim(logStart int64) {
 	s.blank = false
 	trimmed := s.between(s.logStart, logStart)
 	s.logStart = logStart
+	s.trimParked()
 	for i := range trimmed {
 		e := &trimmed[i]
 		// A dying record's letter may be in flight. If it is not, the caller reports it as Missing.
@@ -109,6 +119,10 @@ func (s *State) Trim(logStart int64) {
 // Missing ends an unfinished record that can no longer be read. It counts as expired unless
 // compaction or an aborted transaction has removed it.
 func (s *State) Missing(offset int64) {
+	if g := s.parked.find(offset); g != nil {
+		s.parked.remove(g, offset)
+		s.changed(offset)
+	}
 	e := s.find(offset)
 	if e == nil || !e.unfinished() {
 		return

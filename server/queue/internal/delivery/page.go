@@ -13,10 +13,11 @@ var ErrCorrupt = errors.New("the stored delivery state is corrupt or has a newer
 
 // The page format is described in server/queue/FORMAT.md.
 const (
-	pageVersion = 1
-	headerPage  = 0
-	pageOffsets = 512
-	maxOffset   = 1 << 62
+	pageVersion   = 1
+	parkedVersion = 2 // of a page with parked records
+	headerPage    = 0
+	pageOffsets   = 512
+	maxOffset     = 1 << 62
 	// MaxStoredReason is where a reason is truncated, which keeps a page smaller than a write.
 	MaxStoredReason = 256
 )
@@ -64,7 +65,7 @@ func decodeHeader(data []byte) (header, error) {
 func (s *State) encodePage(number int64) []byte {
 	first := firstOffset(number)
 	entries, dead := s.between(first, min(first+pageOffsets, s.store.frontier)), s.dead.pages[number]
-	b := append(make([]byte, 0, 64), pageVersion)
+	b := s.beginPage(number)
 	due := int64(0)
 	for i := range entries {
 		e := &entries[i]
@@ -133,8 +134,13 @@ func readRecord(r *binread.Reader, first int64) (flags byte, e entry, letter Loc
 
 // decodePage adds the records of a page. It drops those from s.next on, which the log has lost.
 func (s *State) decodePage(page Page) error {
-	r := openPage(page.Data)
+	r := binread.New(page.Data)
 	var listed [pageOffsets]bool
+	if version := r.Byte(); version == parkedVersion {
+		s.readGroups(&r, page.Number, &listed)
+	} else if version != pageVersion {
+		r.Fail("unknown version")
+	}
 	for due := int64(0); r.Len() > 0 && !r.Failed(); {
 		flags, e, letter := readRecord(&r, firstOffset(page.Number))
 		reason := ""

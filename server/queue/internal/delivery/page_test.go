@@ -54,6 +54,8 @@ func TestCorruptPages(t *testing.T) {
 		"unknown flag":    {head, {1, []byte{1, 0x80, 0, 0, 0}}},
 		"cut short":       {head, {1, []byte{1, flagKey, 0, 1, 2}}},
 		"listed twice":    {head, {1, []byte{1, 0, 5, 0, 0, flagDead, 5}}},
+		"parked and dead": {head, {1, []byte{2, 1, 0, 0, 0, 1, 0, flagDead, 5}}},
+		"newer records":   {head, {1, []byte{3, 0}}},
 		"descending":      {head, {1, []byte{1, 0, 5, 0, 0, 0, 4, 0, 0}}},
 		"beyond its page": {head, {1, []byte{1, flagDead, 0x80, 4}}},
 	} {
@@ -98,6 +100,8 @@ func TestPartialWriteLosesNoRecord(t *testing.T) {
 func FuzzLoad(f *testing.F) {
 	d := sample(f).disk
 	f.Add(d[0], d[1], d[2], []byte(nil), []byte(nil))
+	d = parkedSample(f).disk
+	f.Add(d[0], d[1], []byte{pageVersion}, []byte(nil), []byte(nil))
 	noted := notedSample(f)
 	d = noted.disk
 	f.Add(d[0], d[1], []byte{pageVersion}, noted.outcomes.encode(), appendNotes(nil, noted.notes.pages[1]))

@@ -3,7 +3,7 @@ package delivery
 const reasonRetention = "retention would delete the record before it is due; raise retention.ms, or use a shorter delay"
 
 // Waits reports whether any record is delayed or waits for its key.
-func (s *State) Waits() bool { return s.count[delayed]+s.count[queued] > 0 }
+func (s *State) Waits() bool { return s.waiting()+s.parked.count > 0 }
 
 // restorable reports whether a record can also be read from its dead letter.
 func (s *State) restorable(offset int64) bool {
@@ -42,17 +42,21 @@ func (s *State) Defers(a Ack) (until int64, ok bool) {
 
 // NextUnfinished returns the offset of the first unfinished record at or after from that only the log has.
 func (s *State) NextUnfinished(from int64) (offset int64, ok bool) {
-	for i := s.search(from); i < len(s.entries); i++ {
+	parked := s.parked.first(from, s.next)
+	for i := s.search(from); i < len(s.entries) && s.entries[i].offset < parked; i++ {
 		if e := &s.entries[i]; e.unfinished() && !s.restorable(e.offset) {
 			return e.offset, true
 		}
 	}
-	return 0, false
+	return parked, parked < s.next
 }
 
 // Removed reports that compaction has removed a record. It returns false, and has to be called
 // again, while a worker holds the record or its dead letter may be in flight.
 func (s *State) Removed(offset int64) bool {
+	if s.Parked(offset) {
+		s.Missing(offset)
+	}
 	e := s.find(offset)
 	if e == nil || s.restorable(offset) {
 		return true

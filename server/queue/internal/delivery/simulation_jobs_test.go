@@ -17,11 +17,13 @@ func (m *simulation) operate() {
 		m.purge(m.rng.IntN(2) == 0)
 	case r.Offset < m.logStart:
 	case n < 8 && (state.Unfinished() || state == Dead):
+		m.state.Recall(r.Record)
 		if m.state.Cancel(r.Offset) {
 			m.canceled(r)
 		}
 	case n < 8:
 	case state == Delayed:
+		m.state.Recall(r.Record)
 		if m.state.MakeDue(r.Offset) {
 			r.changes, r.notBefore, r.madeDue = r.changes+1, 0, true
 			deliveries := r.deliveries

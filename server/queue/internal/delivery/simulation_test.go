@@ -43,6 +43,10 @@ type simulation struct {
 	logEnd   int64
 	sparse   bool // the log has gaps, so that it spans many pages
 
+	parks       bool
+	budget      Budget
+	pausedUntil int64 // after a failed read of a parked record
+
 	receipts []Ack
 	letters  []Letter
 	write    []Page
@@ -65,6 +69,7 @@ func (m *simulation) load() *State {
 	if err != nil {
 		panic(err)
 	}
+	s.SetBudget(m.budget)
 	s.Trim(m.logStart)
 	return s
 }
@@ -89,7 +94,7 @@ func (m *simulation) produce() {
 		m.logEnd += m.rng.Int64N(300)
 	}
 	r := &modelRecord{Record: Record{Offset: m.logEnd, Key: m.rng.Uint64N(4), Timestamp: m.now}}
-	if m.rng.IntN(4) == 0 {
+	if m.rng.IntN(4) == 0 || m.parks && m.rng.IntN(2) == 0 {
 		r.DeliverAt = m.now + m.rng.Int64N(60*second)
 	}
 	m.log, m.logEnd = append(m.log, r), m.logEnd+1
@@ -109,6 +114,8 @@ func (m *simulation) examine(admitThrough int64) {
 
 func (m *simulation) receive() {
 	m.examine(-1)
+	m.state.Unpark(m, 2)
+	m.checkProgress()
 	req := Request{MaxRecords: 1 + m.rng.IntN(4), Through: -1, Probe: m.rng.IntN(10) == 0}
 	for it, ok := m.state.Candidate(&req); ok; it, ok = m.state.Candidate(&req) {
 		r := m.record(it.Offset)
@@ -143,7 +150,8 @@ func (m *simulation) checkOrder(r *modelRecord) {
 	}
 	next := m.load()
 	for _, earlier := range m.log {
-		if earlier.Offset < r.Offset && earlier.Key == r.Key && (earlier.Offset >= next.Next() || next.find(earlier.Offset) != nil) {
+		o, e := earlier.Offset, next.find(earlier.Offset)
+		if o < r.Offset && earlier.Key == r.Key && (o >= next.Next() || e != nil && e.unfinished() || next.Parked(o)) {
 			m.fail("offset %d was delivered before the end of %d was stored", r.Offset, earlier.Offset)
 		}
 	}
@@ -162,6 +170,9 @@ func (m *simulation) acknowledge() {
 func (m *simulation) send(a Ack) {
 	r := m.record(a.First)
 	m.examine(a.Last)
+	if a.Action == Accept {
+		m.state.Recall(r.Record)
+	}
 	locked := m.now < r.lockedTo
 	held := locked && r.holder == a.Lease
 	before := m.state.Job(r.Record).State
@@ -185,7 +196,7 @@ func (m *simulation) send(a Ack) {
 	case Renew:
 		r.lockedTo = m.now + int64(m.cfg.Lock)
 	case Release:
-		if due, e := m.now+int64(a.Delay), m.state.find(r.Offset); e != nil && e.phase == delayed {
+		if due, e := m.now+int64(a.Delay), m.state.find(r.Offset); e != nil && e.phase == delayed || m.state.Parked(r.Offset) {
 			m.confirmFor(r, func() { r.notBefore = due })
 		}
 	}
@@ -245,6 +256,9 @@ func (m *simulation) pass(d int64) {
 }
 
 func (m *simulation) step() {
+	if m.parks && m.rng.IntN(40) == 0 {
+		m.changeBudget()
+	}
 	if m.cfg.Outcomes && m.rng.IntN(10) == 0 {
 		m.operate()
 		m.checkJobs()
@@ -261,7 +275,9 @@ func (m *simulation) step() {
 	case n < 175:
 		m.letter(m.rng.IntN(3) > 0)
 	case n < 177: // retention is about to delete the older half
-		m.state.Expiring(0, (m.logStart+m.logEnd)/2, m.now+m.rng.Int64N(30*second))
+		end, at := (m.logStart+m.logEnd)/2, m.now+m.rng.Int64N(30*second)
+		m.state.RecallExpiring(m, 0, end, at)
+		m.state.Expiring(0, end, at)
 	case n < 190:
 		m.pass(m.rng.Int64N(15 * second))
 	case n < 196:
@@ -273,7 +289,7 @@ func (m *simulation) step() {
 		m.state.Redrive()
 		for _, r := range m.log {
 			if e := m.state.find(r.Offset); e != nil && e.redrives > 0 {
-				r.changes, r.notBefore, r.DeliverAt = r.changes+1, 0, 0
+				r.changes, r.notBefore, r.madeDue = r.changes+1, 0, true
 			}
 		}
 	default:
@@ -316,7 +332,7 @@ func (m *simulation) drain() {
 
 func simulate(seed uint64, mutation Mutation) error {
 	m := &simulation{
-		rng: rand.New(rand.NewPCG(seed, 0)), now: epoch, disk: disk{}, sparse: seed%2 == 0,
+		rng: rand.New(rand.NewPCG(seed, 0)), now: epoch, disk: disk{}, sparse: seed%2 == 0, parks: seed%5 >= 2,
 		logStart: simulatedOrigin, logEnd: simulatedOrigin,
 		cfg: Config{
 			Lock: 20 * time.Second, MaxDeliveries: 3, MaxLocked: 5, MaxHeld: 2, MaxDelayed: 8, MaxDead: 1000,

@@ -21,7 +21,7 @@ type Config struct {
 	MaxLocked int
 	// MaxHeld records whose dead letter has failed are exempt from MaxLocked, so that other work continues.
 	MaxHeld int
-	// MaxDelayed limits the records that are delayed or wait for their key. Only new records are
+	// MaxDelayed limits the records that are delayed or wait for their key, and are not parked. Only new records are
 	// held back, so retries can exceed it.
 	MaxDelayed int
 	// MaxDead limits the dead records that are remembered for a redrive.
@@ -46,14 +46,15 @@ type Config struct {
 type phase uint8
 
 const (
-	ready    phase = iota // can be delivered
-	delayed               // until its due time
-	queued                // behind an earlier record with its key
-	locked                // has a lock
-	dying                 // waits for its dead letter
-	finished              // done or dead, but still blocks its key until that is stored
-	retired               // finished and stored; stays only to link the records of its key
-	removed               // a free slot
+	ready     phase = iota // can be delivered
+	delayed                // until its due time
+	queued                 // behind an earlier record with its key
+	unchecked              // due, but a parked record may precede it and have its key
+	locked                 // has a lock
+	dying                  // waits for its dead letter
+	finished               // done or dead, but still blocks its key until that is stored
+	retired                // finished and stored; stays only to link the records of its key
+	removed                // a free slot
 	phases
 )
 
@@ -88,10 +89,11 @@ type Failure struct {
 
 // State is the delivery state of one queue in one partition.
 type State struct {
-	cfg   Config
-	now   int64
-	seed  uint64 // of the jitter
-	lease uint64 // the last one issued
+	cfg    Config
+	budget Budget
+	now    int64
+	seed   uint64 // of the jitter
+	lease  uint64 // the last one issued
 
 	logStart int64
 	next     int64 // the first offset that has not been examined
@@ -111,9 +113,11 @@ type State struct {
 	nextExpiry int64 // no lock expires earlier
 	lastProbe  int64
 
-	keys  keyChains
-	dead  deadRecords
-	store storeState
+	parked parkedRecords
+	check  keyCheck
+	keys   keyChains
+	dead   deadRecords
+	store  storeState
 
 	notes    noteTable
 	outcomes outcomes
@@ -128,6 +132,9 @@ func (s *State) Configure(cfg Config) {
 	s.cfg = cfg
 	s.configureOutcomes()
 	if reorder {
+		for _, g := range s.parked.groups {
+			g.keys = keyFilter{}
+		}
 		s.reindex()
 	}
 	if !cfg.DeadLetters {
@@ -149,17 +156,27 @@ func (s *State) Advance(now int64) {
 			s.schedule(e)
 		}
 	}
+	s.parked.advance(now)
+	if s.count[unchecked] == 0 {
+		s.check = keyCheck{}
+	}
 	s.compact()
 	if now >= s.nextShrink {
 		s.entries, s.locks.spare, s.nextShrink = shrink(s.entries), nil, after(now, shrinkInterval)
 	}
 }
 
-// WakeAt returns the earliest time at which Advance or TakeLetters may have work, or Never.
+// WakeAt returns the earliest time at which Advance, Unpark or TakeLetters may have work, or Never.
 func (s *State) WakeAt() int64 {
 	at := min(s.nextExpiry, s.dead.nextAttempt)
 	if len(s.delayed) > 0 {
 		at = min(at, s.delayed[0].due)
+	}
+	if len(s.parked.timers) > 0 {
+		at = min(at, s.parked.timers[0].due)
+	}
+	if s.check.resumeAt > s.now {
+		at = min(at, s.check.resumeAt)
 	}
 	return at
 }
@@ -241,10 +258,17 @@ func (s *State) schedule(e *entry) {
 		if e.follows = previous != nil && previous.phase == delayed && previous.due <= e.due; !e.follows {
 			s.delayed.push(byDue{e.due, e.offset})
 		}
+	case s.needsCheck(e):
+		s.setPhase(e, unchecked)
+		s.check.upcoming = append(s.check.upcoming, e.offset)
 	default:
-		s.setPhase(e, ready)
-		s.ready.push(e.offset)
+		s.makeReady(e)
 	}
+}
+
+func (s *State) makeReady(e *entry) {
+	s.setPhase(e, ready)
+	s.ready.push(e.offset)
 }
 
 // finish ends a record. The caller marks it as changed.
@@ -271,7 +295,7 @@ func (s *State) compact() {
 // reindex derives the counts, heaps and key chains from the entries.
 func (s *State) reindex() {
 	s.entries = slices.DeleteFunc(s.entries, func(e entry) bool { return e.phase >= retired })
-	s.count, s.ready, s.delayed, s.keys = [phases]int{}, offsetHeap{}, nil, keyChains{}
+	s.count, s.ready, s.delayed, s.keys, s.check = [phases]int{}, offsetHeap{}, nil, keyChains{}, keyCheck{}
 	holders := map[uint64]*entry{} // a record that returns must wait for the worker that has its key
 	for i := range s.entries {
 		e := &s.entries[i]

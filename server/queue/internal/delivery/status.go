@@ -13,7 +13,7 @@ type Status struct {
 	LastFailure   Failure
 }
 
-// Status takes time in proportion to the unfinished records.
+// Status takes time in proportion to the entries and groups.
 func (s *State) Status() Status {
 	st := Status{Dead: int64(s.dead.count), Expired: s.expired, Start: s.next, Oldest: Never, LastFailure: s.lastFailure}
 	for i := range s.entries {
@@ -32,6 +32,14 @@ func (s *State) Status() Status {
 			st.Waiting++
 		}
 		st.Oldest = min(st.Oldest, e.due)
+	}
+	st.Start = s.parked.first(0, st.Start)
+	for _, g := range s.parked.groups {
+		due := g.dueBy(s.now)
+		st.Waiting, st.Delayed = st.Waiting+due, st.Delayed+int64(g.count)-due
+		if due > 0 {
+			st.Oldest = min(st.Oldest, g.due, g.latest)
+		}
 	}
 	_, canceled := s.notes.countMarks(s.next, maxOffset)
 	st.Waiting -= canceled

@@ -164,6 +164,9 @@ func (s *State) advanceFrontier(to int64) {
 			s.store.dirty[n], marked = struct{}{}, n
 		}
 	}
+	for _, g := range s.parked.between(s.store.frontier, to) {
+		s.store.dirty[g.page] = struct{}{}
+	}
 	s.store.frontier = to
 }
 
@@ -181,11 +184,11 @@ func (s *State) header() header {
 // discard the state and load it again.
 func (s *State) Flush(maxBytes int) (pages []Page, complete bool) {
 	// Pass the offsets without a record, so that they do not count as expired after a reload.
+	end := s.next
 	if i := s.search(s.store.frontier); i < len(s.entries) {
-		s.store.frontier = s.entries[i].offset
-	} else {
-		s.store.frontier = s.next
+		end = s.entries[i].offset
 	}
+	s.store.frontier = s.parked.first(s.store.frontier, end)
 	h := s.header()
 	pages, complete = []Page{{Number: headerPage}}, true
 	size := 4*pageOverhead + len(h.outcomes) // the header and its additions

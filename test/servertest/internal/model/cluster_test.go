@@ -176,6 +176,7 @@ func (r *run) smallLimits(changes ...func(*node.Tuning)) servertest.Option {
 		SweepIgnoresChains:     mutations()[r.plan.mutation].sweepIgnoresChains,
 		RestoreSkipsPartitions: mutations()[r.plan.mutation].restoreSkipsPartitions,
 		DirectBytes:            r.plan.directBytes,
+		QueueMemoryBytes:       pick[int64](r.plan.random("queue memory"), 0, 4<<10),
 		QueueMutation:          mutations()[r.plan.mutation].Mutation,
 		ScheduleClock:          r.schedules.clock.now,
 		ClockMoved:             r.schedules.clock.nextJump,

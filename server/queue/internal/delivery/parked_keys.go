@@ -1,0 +1,176 @@
+package delivery
+
+import (
+	"maps"
+	"math/bits"
+	"slices"
+)
+
+const (
+	// maxUnchecked limits the records whose keys wait for a check.
+	maxUnchecked = 512
+	// MaxKeyBits is the highest useful Budget.KeyBits.
+	MaxKeyBits = 32
+)
+
+// keyFilter is a Bloom filter of a group's keys. It is not stored. The zero value may contain any key.
+type keyFilter struct {
+	words   []uint64
+	probes  uint8
+	keyBits uint8  // of the budget for which it was built
+	records uint16 // in the group at that time
+	room    uint16 // for further keys
+}
+
+// newKeyFilter takes the key of each record of a group, and reorders them.
+func newKeyFilter(keys []uint64, keyBits int) keyFilter {
+	records := len(keys)
+	slices.Sort(keys)
+	keys = slices.Compact(keys)
+	words := max(min(records*keyBits, len(keys)*MaxKeyBits)/64, 1)
+	f := keyFilter{words: make([]uint64, words), keyBits: uint8(keyBits), records: uint16(records)}
+	f.room = uint16(len(keys) + len(keys)/8 + 1)
+	f.probes = uint8(min(max(words*44/int(f.room), 1), 16)) // the best number is ln 2 times the bits for each key
+	for _, key := range keys {
+		f.add(key)
+	}
+	return f
+}
+
+// probe returns one of a key's bits. It mixes as SplitMix64 does, because the hashes of similar keys are similar.
+func (f *keyFilter) probe(key uint64, i uint8) (word *uint64, bit uint64) {
+	h := key + uint64(i)*0x9e3779b97f4a7c15
+	h = (h ^ h>>30) * 0xbf58476d1ce4e5b9
+	h = (h ^ h>>27) * 0x94d049bb133111eb
+	index, _ := bits.Mul64(h, uint64(len(f.words)))
+	return &f.words[index], 1 << (h >> 32 % 64)
+}
+
+func (f *keyFilter) mayContain(key uint64) bool {
+	for i := range f.probes {
+		if word, bit := f.probe(key, i); *word&bit == 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// add drops a filter that is full.
+func (f *keyFilter) add(key uint64) {
+	switch {
+	case key == 0 || f.mayContain(key):
+	case f.room == 0:
+		*f = keyFilter{}
+	default:
+		f.room--
+		for i := range f.probes {
+			word, bit := f.probe(key, i)
+			*word |= bit
+		}
+	}
+}
+
+// keyCheck searches the groups for the keys of unchecked entries. Parked records are in no key chain, so the first
+// entry of a chain is ready only if none of them precedes it. One that does is recalled, and then leads the chain.
+//
+// The pages that a search has passed stay valid: a record is parked only if it is new, or no other entry has its key.
+type keyCheck struct {
+	upcoming []int64          // the offsets for the next search; some may be outdated
+	current  map[uint64]int64 // the offsets of this search, by key
+	page     int64            // where it continues
+	resumeAt int64            // after a failed read
+}
+
+// needsCheck reports whether a parked record may have to be delivered before an entry.
+func (s *State) needsCheck(e *entry) bool {
+	return s.cfg.OrderByKey && e.key != 0 && s.parked.count > 0 && s.parked.first(0, e.offset) < e.offset
+}
+
+func (s *State) canCheckKeys() bool { return s.count[unchecked] > 0 && s.check.resumeAt <= s.now }
+
+// checkKeys starts or continues a search.
+func (s *State) checkKeys(log Log) {
+	c := &s.check
+	if c.current == nil {
+		c.current, c.page = map[uint64]int64{}, 0
+		n := min(len(c.upcoming), maxUnchecked)
+		for _, offset := range c.upcoming[:n] {
+			if e := s.find(offset); e != nil && e.phase == unchecked {
+				c.current[e.key] = offset
+			}
+		}
+		c.upcoming = c.upcoming[n:]
+	}
+	for s.skipToMatch() {
+		for _, g := range slices.Clone(s.parked.inPage(c.page)) {
+			if !s.readKeys(log, g, c.current) {
+				c.resumeAt = after(s.now, rereadPause)
+				return
+			}
+		}
+		c.page++
+		if log.Exhausted() {
+			return
+		}
+	}
+	for _, offset := range slices.Sorted(maps.Values(c.current)) {
+		if e := s.find(offset); e != nil && e.phase == unchecked {
+			s.makeReady(e)
+		}
+	}
+	c.current = nil
+}
+
+// skipToMatch moves the search to the next page that may have one of its keys, if there is one.
+func (s *State) skipToMatch() bool {
+	c := &s.check
+	keys, end := make([]uint64, 0, len(c.current)), int64(0)
+	for key, offset := range c.current {
+		keys, end = append(keys, key), max(end, offset)
+	}
+	for _, g := range s.parked.groups[s.parked.search(c.page):] {
+		if firstOffset(g.page) >= end {
+			break
+		}
+		if slices.ContainsFunc(keys, g.keys.mayContain) {
+			c.page = g.page
+			return true
+		}
+	}
+	return false
+}
+
+// readKeys renews the filter of a group. It recalls a record that precedes the wanted offset of its key, and
+// then deletes that key from wanted.
+func (s *State) readKeys(log Log, g *group, wanted map[uint64]int64) bool {
+	keys := make([]uint64, 0, g.count)
+	ok := s.reread(log, g, g.all(), func(r Record) bool {
+		if r.Offset < wanted[r.Key] {
+			delete(wanted, r.Key)
+			s.Recall(r)
+		} else {
+			keys = append(keys, r.Key)
+		}
+		return true
+	})
+	if ok && (!s.fitsBudget(g) || len(keys) < int(g.keys.records)) {
+		g.keys = newKeyFilter(keys, s.budget.KeyBits)
+	}
+	return ok
+}
+
+// fitsBudget tolerates small changes of the budget, so that the reads for a growing backlog add up to a few for each group.
+func (s *State) fitsBudget(g *group) bool {
+	f := &g.keys
+	built, allowed := int(f.keyBits), s.budget.KeyBits
+	return f.words != nil && allowed/2 <= built && 64*(len(f.words)-1) <= int(g.count)*(allowed+allowed/4)
+}
+
+// renewKeyFilters builds filters before a delivery has to wait for them.
+func (s *State) renewKeyFilters(log Log) {
+	for i := 0; s.cfg.OrderByKey && i < len(s.parked.groups); i++ { // the next call finds a group that a removal has moved
+		if g := s.parked.groups[i]; !s.fitsBudget(g) && (log.Exhausted() || !s.readKeys(log, g, nil)) {
+			return
+		}
+	}
+}

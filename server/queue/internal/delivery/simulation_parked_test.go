@@ -1,0 +1,52 @@
+package delivery
+
+import (
+	"errors"
+	"slices"
+)
+
+// Record implements Log, and sometimes fails.
+func (m *simulation) Record(offset int64) (Record, bool, error) {
+	if m.rng.IntN(30) == 0 {
+		m.pausedUntil = after(m.now, rereadPause)
+		return Record{}, false, errors.New("unreadable")
+	}
+	return m.record(offset).Record, offset >= m.logStart, nil
+}
+
+// Exhausted implements Log.
+func (m *simulation) Exhausted() bool { return m.rng.IntN(4) == 0 }
+
+// changeBudget stands for an upgrade, and for other partitions that take and free memory.
+func (m *simulation) changeBudget() {
+	m.budget = Budget{Resident: m.rng.IntN(2), Waiting: 1 + m.rng.IntN(10), Groups: 1 + m.rng.IntN(30), KeyBits: 1 + m.rng.IntN(MaxKeyBits)}
+	m.state.SetBudget(m.budget)
+	m.state.Maintain(m)
+}
+
+// checkProgress checks that a due record waits only for its key, or for a reason that the status shows.
+func (m *simulation) checkProgress() {
+	s := m.state
+	if s.Ready() > 0 || s.CanUnpark() || s.HoldsParked() || m.now < m.pausedUntil {
+		return
+	}
+	unfinished := int64(0)
+	for _, r := range m.log {
+		j := s.Job(r.Record)
+		if r.Offset >= s.Next() || !j.State.Unfinished() {
+			continue
+		}
+		unfinished++
+		blocks := func(other *modelRecord) bool {
+			e := s.find(other.Offset)
+			return m.cfg.OrderByKey && r.Key != 0 && other.Key == r.Key && e != nil && (other.Offset < r.Offset || !e.available())
+		}
+		if j.State == Waiting && !j.Dying && (s.Parked(r.Offset) || !slices.ContainsFunc(m.log, blocks)) {
+			m.fail("offset %d is due, but is not delivered", r.Offset)
+		}
+	}
+	_, canceled := s.notes.countMarks(s.next, maxOffset)
+	if st := s.Status(); st.Waiting+canceled+st.Locked+st.Delayed != unfinished {
+		m.fail("%d records are unfinished, but the status is %+v", unfinished, st)
+	}
+}

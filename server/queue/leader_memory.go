@@ -1,0 +1,66 @@
+package queue
+
+import (
+	"cmp"
+	"sync/atomic"
+
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/queue/internal/delivery"
+)
+
+const (
+	defaultMemoryBytes = 1 << 30
+	// maxResident limits the delayed records that a partition keeps in memory when it could park them.
+	maxResident = 4096
+	// minWaiting lets a partition work, however many share the node.
+	minWaiting = 16
+)
+
+// delayMemory divides a node's memory for delayed records among its queues and partitions. A quarter is for records
+// that are not parked. The rest is for the groups of parked records, and key filters take what those leave.
+type delayMemory struct {
+	bytes   int64
+	parking atomic.Bool // all nodes can load parked records
+
+	partitions, waiting, groups, keys atomic.Int64
+}
+
+// budget lets a partition use what the others leave free. Half of an equal share is always available, so that one
+// queue cannot stop all others.
+func (m *delayMemory) budget(own delivery.Usage, previous delivery.Budget) delivery.Budget {
+	partitions, parkedBytes := max(m.partitions.Load(), 1), m.bytes/4*3
+	waiting, groups := m.bytes/4/delivery.WaitingBytes, parkedBytes/delivery.GroupBytes
+	share := func(total, used int64, own int) int { return int(max(total-used+int64(own), total/2/partitions, 1)) }
+	// A partition above its limit stops, so the growth of others must not push it there.
+	kept := min(own.Waiting, cmp.Or(previous.Waiting, MaxDelayed))
+	filterBits := 8 * (parkedBytes - m.groups.Load()*delivery.GroupBytes)
+	return delivery.Budget{
+		Resident: int(min(waiting/4/partitions, maxResident)),
+		Waiting:  min(max(share(waiting, m.waiting.Load(), own.Waiting), kept, minWaiting), MaxDelayed),
+		Groups:   share(groups, m.groups.Load(), own.Groups),
+		KeyBits:  int(min(max(filterBits/max(m.keys.Load(), 1), 1), delivery.MaxKeyBits)),
+	}
+}
+
+// renewBudget leaves the state without a budget while an older node may have to load it.
+func (p *ledPartition) renewBudget() {
+	m := &p.l.memory
+	if !m.parking.Load() {
+		if !p.l.catalog.entries.Allows(format.ParkedJobs) {
+			return
+		}
+		m.parking.Store(true)
+	}
+	p.reportUsage(p.state.Usage())
+	p.budget = m.budget(p.usage, p.budget)
+	p.state.SetBudget(p.budget)
+}
+
+func (p *ledPartition) reportUsage(u delivery.Usage) {
+	if m := &p.l.memory; u != p.usage {
+		m.waiting.Add(int64(u.Waiting - p.usage.Waiting))
+		m.groups.Add(int64(u.Groups - p.usage.Groups))
+		m.keys.Add(int64(u.Keys - p.usage.Keys))
+		p.usage = u
+	}
+}

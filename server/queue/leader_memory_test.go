@@ -1,0 +1,29 @@
+package queue
+
+import (
+	"testing"
+
+	"github.com/chroniklog/chronik/server/queue/internal/delivery"
+)
+
+func TestPartitionsShareTheMemoryForDelays(t *testing.T) {
+	const bytes, partitions = 32 << 20, 1000
+	l := &Leader{memory: delayMemory{bytes: bytes}}
+	m := &l.memory
+	m.partitions.Store(partitions)
+	var all []*ledPartition
+	for i := range partitions { // each takes all that it may
+		p := &ledPartition{l: l, budget: m.budget(delivery.Usage{}, delivery.Budget{})}
+		if p.budget.Groups < 50 || p.budget.Waiting < 50 {
+			t.Fatalf("partition %d is left with %+v", i, p.budget)
+		}
+		p.reportUsage(delivery.Usage{Waiting: p.budget.Waiting, Groups: p.budget.Groups})
+		all = append(all, p)
+	}
+	if used := m.waiting.Load()*delivery.WaitingBytes + m.groups.Load()*delivery.GroupBytes; used > bytes*3/2 {
+		t.Errorf("they use %d bytes", used)
+	}
+	if first := all[0]; m.budget(first.usage, first.budget).Waiting < first.usage.Waiting {
+		t.Error("the others have pushed the first partition beyond its limit")
+	}
+}
