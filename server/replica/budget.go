@@ -47,7 +47,7 @@ type Budget struct {
 	recentBytes, filterBytes, diskBytes atomic.Int64
 
 	lastFile atomic.Uint64
-	replays  atomic.Int64 // the states that are being derived
+	replays  atomic.Int64 // the states that are being derived, except for those that wait in beginLoad
 	loads    chan struct{}
 	encoding *semaphore.Weighted // the bytes of the snapshots that are being encoded or saved
 	wake     chan struct{}
@@ -266,11 +266,13 @@ func (b *Budget) removeUnused() {
 	files := b.unused
 	b.unused = nil
 	b.mu.Unlock()
+	var err error
 	for _, f := range files {
 		b.diskBytes.Add(-f.Size())
-		if err := f.Remove(); err != nil {
-			b.logger.Warn("file was not removed", "dir", b.dir, "error", err)
-		}
+		err = cmp.Or(err, f.Remove())
+	}
+	if err != nil {
+		b.logger.Warn("unused idempotency files stay until the next start", "dir", b.dir, "error", err)
 	}
 }
 

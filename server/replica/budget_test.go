@@ -339,6 +339,22 @@ func TestLargeWindowPostponesTimedSnapshots(t *testing.T) {
 	}
 }
 
+func TestCloseSkipsASpilledSnapshotNearItsDeadline(t *testing.T) {
+	for timeout, want := range map[time.Duration]int64{closeReserve: 0, time.Hour: 50} {
+		budget, _ := testBudget(t, 1<<10)
+		b := lead(t, within(budget))
+		b.putKeys(0, 50, false)
+		b.r.snap.bytesSince = minFinalSnapshotBytes
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		b.must(b.r.Close(ctx))
+		cancel()
+		if b.r.snap.saved != want {
+			t.Errorf("with %v left, the snapshot is at %d", timeout, b.r.snap.saved)
+		}
+		b.restarted().putKeys(0, 50, true)
+	}
+}
+
 // BenchmarkFullWindow compares a partition that spills with one that keeps its 100,000 keys in memory.
 func BenchmarkFullWindow(b *testing.B) {
 	for _, mode := range []string{"memory", "spilled"} {

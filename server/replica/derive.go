@@ -21,10 +21,6 @@ type derived struct {
 
 // derive rebuilds the producers, idempotency keys and fence.
 func (r *Replica) derive(ctx context.Context) (derived, error) {
-	if b := r.opts.Budget; b != nil {
-		b.replays.Add(1)
-		defer b.replays.Add(-1)
-	}
 	for {
 		start := r.log.StartOffset()
 		d := derived{st: partition.New(r.opts.Node, r.opts.Config, r.opts.Limits)}
@@ -42,14 +38,21 @@ func (r *Replica) derive(ctx context.Context) (derived, error) {
 }
 
 func (r *Replica) deriveFrom(ctx context.Context, d *derived, start int64) error {
-	end := r.log.EndOffset()
 	d.st.ResetDerived(start)
-	if err := r.loadSnapshot(d, end); err != nil {
+	done := r.opts.Budget.beginLoad()
+	if b := r.opts.Budget; b != nil {
+		b.replays.Add(1)
+		defer b.replays.Add(-1)
+	}
+	end := r.log.EndOffset()
+	err := r.loadSnapshot(d, end)
+	done()
+	if err != nil {
 		return err
 	}
 	now := r.latest()
 	var reader record.Reader
-	err := r.log.Scan(ctx, min(max(start, d.saved), end), func(batch []byte, h record.Header) error {
+	err = r.log.Scan(ctx, min(max(start, d.saved), end), func(batch []byte, h record.Header) error {
 		d.bytesSince += int64(len(batch))
 		defer r.spillDerived(d)
 		return d.st.Replay(now, batch, &h, &reader, r.opts.MaxDecompressed)
@@ -62,8 +65,6 @@ func (r *Replica) deriveFrom(ctx context.Context, d *derived, start int64) error
 }
 
 func (r *Replica) loadSnapshot(d *derived, end int64) error {
-	done := r.opts.Budget.beginLoad()
-	defer done()
 	from, state, ok, err := r.log.LoadState(end)
 	if err != nil {
 		return fmt.Errorf("load state: %w", err)

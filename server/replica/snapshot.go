@@ -15,6 +15,10 @@ import (
 // new one. Replaying less than this is faster than saving.
 const minFinalSnapshotBytes = 1 << 20
 
+// closeReserve is the time before the deadline of Close from which no snapshot of a spilled window starts. Those
+// snapshots take turns, and many of them would leave no time for the rest of a shutdown.
+const closeReserve = 5 * time.Second
+
 // snapshots tracks the snapshots of the producers, idempotency keys and fence, and the deletions that wait for them.
 type snapshots struct {
 	saved          int64 // the offset of the last saved snapshot, or 0
@@ -201,8 +205,13 @@ func (r *Replica) finalSnapshot(ctx context.Context) error {
 	defer r.opts.Budget.release(sn.files)
 	r.snap.bytesSince = 0
 	r.mu.Unlock()
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-closeReserve))
+		defer cancel()
+	}
 	err := r.saveCopy(ctx, sn)
-	if errors.Is(err, errNotRebuilt) || errors.Is(err, errWindowChanged) {
+	if errors.Is(err, errNotRebuilt) || errors.Is(err, errWindowChanged) || errors.Is(err, context.DeadlineExceeded) {
 		return nil // the next Open replays the log instead
 	}
 	return err
