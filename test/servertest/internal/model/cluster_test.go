@@ -175,6 +175,7 @@ func (r *run) smallLimits(changes ...func(*node.Tuning)) servertest.Option {
 		StaleAfter:             500 * time.Millisecond,
 		SweepIgnoresChains:     mutations()[r.plan.mutation].sweepIgnoresChains,
 		RestoreSkipsPartitions: mutations()[r.plan.mutation].restoreSkipsPartitions,
+		IdempotencyBytes:       r.plan.idempotencyBytes,
 		DirectBytes:            r.plan.directBytes,
 		QueueMemoryBytes:       pick[int64](r.plan.random("queue memory"), 0, 4<<10),
 		QueueMutation:          mutations()[r.plan.mutation].Mutation,

@@ -43,6 +43,8 @@ type plan struct {
 	indexedKeys int
 	// fewIdempotencyKeys makes partitions forget Idempotency-Keys during the run.
 	fewIdempotencyKeys bool
+	// idempotencyBytes is a node's memory for those keys; 0: the default, which none reaches.
+	idempotencyBytes int64
 	// directBytes is the size from which appends bypass the journal; 0: the default, which none reaches.
 	directBytes int64
 	mirror      mirrorPlan
@@ -80,6 +82,7 @@ func newPlan(s selection) (plan, error) {
 		p.soleCompactor = 1 + rng.Int32N(3)
 	}
 	p.directBytes = pick[int64](p.random("direct writes"), 0, 1<<10, 6<<10)
+	p.idempotencyBytes = pick[int64](p.random("spills"), 0, 512, 4<<10)
 	p.mirror = newMirrorPlan(p)
 	return p, nil
 }
@@ -118,6 +121,7 @@ func (p plan) random(purpose string) *rand.Rand {
 func (p plan) String() string {
 	limits := fmt.Sprintf("append timeout %v, dirty ratio %s, sole compactor %d, %d indexed keys, few idempotency keys %v, direct bytes %d",
 		p.appendTimeout, p.dirtyRatio, p.soleCompactor, p.indexedKeys, p.fewIdempotencyKeys, p.directBytes)
+	limits += fmt.Sprintf(", idempotency bytes %d", p.idempotencyBytes)
 	if slices.Contains(split(p.operations), "mirror") {
 		limits += fmt.Sprintf("\nmirror: %+v", p.mirror)
 	}
