@@ -43,7 +43,7 @@ marked = '$(or $(shell .ci/marked $(1) $(2)),$(error .ci/marked failed))'
 
 # Packages that only "make test-long" tests completely, and packages with targets of their own.
 MODEL      := ./test/servertest/internal/model
-LONG_ONLY  := ./test/servertest ./server/chronik ./server/client ./api/client $(MODEL)
+LONG_ONLY  := ./test/servertest ./server/chronik ./server/client ./api/client ./test/endurance $(MODEL)
 OWN_TARGET := ./test/browser ./test/chaos ./test/sdk ./kafka/compat
 
 # The longest packages start first.
@@ -151,7 +151,7 @@ compat: ## run third-party Kafka clients and their test suites (needs npm, pytho
 ##@ Random searches and long runs
 
 # .github/workflows/full.yml runs each part as a job.
-FULL := full-tests full-race full-sim full-model full-fuzz full-chaos full-compat full-clients full-release
+FULL := full-tests full-race full-sim full-model full-fuzz full-chaos full-endurance full-compat full-clients full-release
 .PHONY: $(FULL)
 check-full: ## run .ci/run, then the long searches and repeats (takes hours; needs root)
 	bash .ci/run
@@ -173,6 +173,8 @@ full-fuzz:
 full-chaos:
 	$(MAKE) chaos-reference
 	CHRONIK_COMMANDS=10 $(MAKE) chaos
+full-endurance:
+	ENDURANCE_TIME=$${ENDURANCE_TIME:-1h} $(TEST) -count=1 -timeout 0 -v -run TestRealLimits ./test/endurance
 full-compat: compat-full
 full-clients:
 	CHRONIK_TEST_LONG=1 $(MAKE) sdk-scenarios clients

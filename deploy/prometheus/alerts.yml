@@ -190,6 +190,15 @@ groups:
           summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit.'
           runbook: 'docs/OPERATIONS.md#chronikmemoryhigh'
           runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikmemoryhigh'
+      - alert: ChronikClientStateHigh
+        expr: >-
+          chronik_client_state_ratio > 0.6
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The table {{ $labels.table }} of {{ $labels.instance }} is {{ $value | humanizePercentage }} full.'
+          runbook: 'docs/OPERATIONS.md#chronikclientstatehigh'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikclientstatehigh'
       - alert: ChronikMetadataLag
         expr: >-
           max by (job) (chronik_raft_commit_index) - on (job) group_right () chronik_raft_applied_index > 1000

@@ -1034,3 +1034,19 @@ tests:
               runbook: 'docs/OPERATIONS.md#chronikmirrorsourcewritten'
               runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikmirrorsourcewritten'
       - {alertname: ChronikMirrorSourceWritten, eval_time: 12m, exp_alerts: []}
+
+  - name: groups that fill their table, until some are deleted
+    interval: 1m
+    input_series:
+      - {series: 'chronik_client_state_ratio{job="chronik",instance="a",table="groups"}', values: '0.6x6 0.7x6 0.1x2'}
+    alert_rule_test:
+      - {alertname: ChronikClientStateHigh, eval_time: 11m, exp_alerts: []}
+      - alertname: ChronikClientStateHigh
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, instance: a, table: groups}
+            exp_annotations:
+              summary: 'The table groups of a is 70% full.'
+              runbook: 'docs/OPERATIONS.md#chronikclientstatehigh'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikclientstatehigh'
+      - {alertname: ChronikClientStateHigh, eval_time: 15m, exp_alerts: []}
