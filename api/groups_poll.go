@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/authz"
+	"github.com/chroniklog/chronik/api/internal/budget"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/read"
@@ -194,6 +195,8 @@ func (s *Server) serveAssignment(
 	switch {
 	case generationEnded(err), errors.Is(err, read.ErrRebalanced):
 		return false, nil
+	case p.newMember && errors.Is(err, budget.ErrFull):
+		// Without its id, the client would join again, and this member would block the group until its session ends.
 	case err != nil && !g.hasRecords && !p.ackCommitted:
 		return false, s.readProblem(err)
 	}

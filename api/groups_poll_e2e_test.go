@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api"
+	"github.com/chroniklog/chronik/api/internal/budget"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/coordinator"
@@ -268,4 +270,23 @@ func TestWaitingPollDoesNotRejoinAfterItsMemberHasLeft(t *testing.T) {
 	if got := <-status; got != http.StatusOK || members() != 0 {
 		t.Errorf("the poll ends with %d, and the group has %d members", got, members())
 	}
+}
+
+// fullBroker fails each read as a wait for memory does.
+type fullBroker struct{ api.Broker }
+
+func (fullBroker) Read(context.Context, server.ReadRequest) (server.ReadResult, error) {
+	return server.ReadResult{}, budget.ErrFull
+}
+
+func TestFirstPollWithoutMemoryNamesItsMember(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t, servertest.Unchecked(), servertest.WithAPIDeps(func(d *api.Deps) { d.Broker = fullBroker{d.Broker} }))
+	call(t, n, "POST /v1/topics/t/records", []byte("x")).want(http.StatusCreated)
+	poll := func(fields string) answer {
+		return call(t, n, "POST /v1/groups/g/poll", []byte(`{"topics":["t"],"wait_ms":30000`+fields+`}`), asJSON)
+	}
+	var first pollPage
+	poll("").want(http.StatusOK).decode(&first)
+	poll(`,"member":"`+first.Member+`"`).problem(http.StatusTooManyRequests, "too_many_bytes_in_flight")
 }
