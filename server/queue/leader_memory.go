@@ -14,6 +14,8 @@ const (
 	maxResident = 4096
 	// minWaiting lets a partition work, however many share the node.
 	minWaiting = 16
+	// A partition may take 1/reserveParts of what the others have left of the reserve.
+	reserveParts = 8
 )
 
 // delayMemory divides a node's memory for delayed records among its queues and partitions. A quarter is for records
@@ -33,10 +35,12 @@ func (m *delayMemory) budget(own delivery.Usage, previous delivery.Budget) deliv
 	share := func(total, used int64, own int) int { return int(max(total-used+int64(own), total/2/partitions, 1)) }
 	// A partition above its limit stops, so the growth of others must not push it there.
 	kept := min(own.Waiting, cmp.Or(previous.Waiting, MaxDelayed))
+	// An equal share is tiny among many idle partitions, so the few busy ones also draw on a reserve of the same total.
+	reserve := int((2*waiting - m.waiting.Load() + int64(own.Waiting)) / reserveParts)
 	filterBits := 8 * (parkedBytes - m.groups.Load()*delivery.GroupBytes)
 	return delivery.Budget{
 		Resident: int(min(waiting/4/partitions, maxResident)),
-		Waiting:  min(max(share(waiting, m.waiting.Load(), own.Waiting), kept, minWaiting), MaxDelayed),
+		Waiting:  min(max(share(waiting, m.waiting.Load(), own.Waiting), reserve, kept, minWaiting), MaxDelayed),
 		Groups:   share(groups, m.groups.Load(), own.Groups),
 		KeyBits:  int(min(max(filterBits/max(m.keys.Load(), 1), 1), delivery.MaxKeyBits)),
 	}

@@ -20,10 +20,22 @@ func TestPartitionsShareTheMemoryForDelays(t *testing.T) {
 		p.reportUsage(delivery.Usage{Waiting: p.budget.Waiting, Groups: p.budget.Groups})
 		all = append(all, p)
 	}
-	if used := m.waiting.Load()*delivery.WaitingBytes + m.groups.Load()*delivery.GroupBytes; used > bytes*3/2 {
+	if used := m.waiting.Load()*delivery.WaitingBytes + m.groups.Load()*delivery.GroupBytes; used > bytes*7/4 {
 		t.Errorf("they use %d bytes", used)
 	}
 	if first := all[0]; m.budget(first.usage, first.budget).Waiting < first.usage.Waiting {
 		t.Error("the others have pushed the first partition beyond its limit")
+	}
+}
+
+func TestFullQueuesLeaveRoomAmongIdlePartitions(t *testing.T) {
+	m := &delayMemory{bytes: 32 << 20}
+	m.partitions.Store(1000)
+	for full := range 10 {
+		room := m.budget(delivery.Usage{}, delivery.Budget{}).Waiting
+		if room < 5000 {
+			t.Fatalf("%d full partitions leave room for %d jobs", full, room)
+		}
+		m.waiting.Add(int64(room))
 	}
 }
