@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/queue/staterecord"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -165,6 +166,40 @@ func TestRestoredPushContentTypeWaitsForAgreement(t *testing.T) {
 		}
 		agree()
 		if err := check(auto); err != nil {
+			t.Errorf("after the upgrade: %v", err)
+		}
+	})
+}
+
+func TestRestoredParkedJobsWaitForAgreement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, ctx := newBroker(t, nil), t.Context()
+		apply := func(cmd meta.Command) {
+			if err := b.meta.ProposeAndAwait(ctx, "set up", cmd); err != nil {
+				t.Fatal(err)
+			}
+		}
+		apply(meta.AgreeOn(byte(format.ParkedJobs - 1)))
+		if _, err := b.BeginRestore(ctx, "id", BackupMetadata{}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := b.RestoreTopic(ctx, BackupTopic{ID: TopicID{1}, Name: staterecord.Topic, Partitions: 1, Born: 1, Epochs: []int32{0}}); err != nil {
+			t.Fatal(err)
+		}
+		apply(&meta.RegisterBroker{ID: 2, Incarnation: [16]byte{3}, Directory: [16]byte{4}})
+		restore := func(offset int64, pageVersion byte) error {
+			var builder record.Builder
+			builder.Reset(offset, 0)
+			staterecord.AddHead(&builder, 1, staterecord.Key{}, &staterecord.Head{LeaderEpoch: 2}) // begins like a parked page
+			staterecord.AddPage(&builder, 1, staterecord.Key{}, 1, []byte{pageVersion})
+			_, err := b.RestorePartition(ctx, staterecord.Topic, 0, builder.Build(nil))
+			return err
+		}
+		if plain, parked := restore(0, 1), restore(2, 2); plain != nil || !errors.Is(parked, ErrNodeState) {
+			t.Errorf("with a node of 0.4.0: page version 1: %v; version 2: %v", plain, parked)
+		}
+		apply(meta.AgreeOn(byte(format.ParkedJobs)))
+		if err := restore(2, 2); err != nil {
 			t.Errorf("after the upgrade: %v", err)
 		}
 	})

@@ -3,11 +3,14 @@ package backup
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
 
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/queue/staterecord"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -132,6 +135,32 @@ func verifyQueueState(src source, m *Manifest) error {
 		}
 		if err != nil {
 			return fmt.Errorf("%w: %s: %w", ErrCorrupt, l.file(), err)
+		}
+	}
+	return nil
+}
+
+// checkParkedJobs is checkSupport for the delivery state. It reads that state again only for an older node.
+func (r *restoring) checkParkedJobs(ctx context.Context) error {
+	id := r.m.queueStateID()
+	if id == "" {
+		return nil
+	}
+	unsupported := r.require(ctx, spaces.Need{Format: format.ParkedJobs, Contents: "queues with parked jobs"})
+	if !errors.Is(unsupported, ErrNewer) {
+		return unsupported
+	}
+	for _, l := range r.m.Logs {
+		if l.TopicID != id || l.Bytes == 0 {
+			continue
+		}
+		if err := eachBatch(r.src, l.file(), io.Discard, func(batch []byte, _ record.Header) error {
+			if staterecord.HasParkedJobs(batch) {
+				return unsupported
+			}
+			return nil
+		}); err != nil {
+			return err
 		}
 	}
 	return nil

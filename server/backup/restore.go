@@ -56,7 +56,7 @@ func Restore(ctx context.Context, c *client.Client, dir string, o Options) (*Man
 	}
 	r.meter = newMeter(&r.o, len(m.withoutInternal().Logs))
 	for _, step := range []func(context.Context) error{
-		r.fits, r.checkSupport, r.decryptSecrets,
+		r.fits, r.checkSupport, r.checkParkedJobs, r.decryptSecrets,
 		r.checkSupport, // again, because secrets such as custom headers need a format too
 		r.begin, r.confirmSameStore, r.topics, r.logs, r.inSync, r.trims, r.groups, r.warn, r.reportAttached,
 	} {
@@ -97,6 +97,10 @@ func (r *restoring) checkSupport(ctx context.Context) error {
 	if names := slices.Sorted(maps.Keys(r.m.Cluster.Configs)); len(names) > 0 {
 		needs = append(needs, spaces.Need{Format: format.NodeDefaults, Contents: fmt.Sprintf("cluster-wide configs %v", names)})
 	}
+	return r.require(ctx, needs...)
+}
+
+func (r *restoring) require(ctx context.Context, needs ...spaces.Need) error {
 	for _, need := range needs {
 		var supported bool
 		if err := again(ctx, func() (err error) { supported, err = r.supports(ctx, need.Format); return err }); err != nil {

@@ -2,8 +2,11 @@ package servertest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -14,6 +17,8 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/backup"
+	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/node"
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/test/long"
@@ -160,4 +165,49 @@ func TestParkingAwaitsTheUpgrade(t *testing.T) {
 	acceptStored(t, n, storedReceive(t, n, 1))
 	c.Stop(n)
 	awaitDelayed(t, c.Nodes[old], "work", queue.MaxDelayed+perWrite, "")
+}
+
+// unpackParked returns the files of testdata/make-parkeddir, and a clock by which one of their parked jobs is due.
+func unpackParked(t *testing.T) (dir string, clock Option) {
+	t.Helper()
+	d := securedDir{t: t, files: TempDir(t)}
+	unpack(t, "testdata/parkeddir-v1.tar.gz", d.files)
+	made, err := time.Parse(time.RFC3339, d.file("made"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d.files, WithClock(clockFrom(made.Add(2 * time.Hour)))
+}
+
+func TestOpensStoredParkedJobs(t *testing.T) {
+	parallel(t)
+	dir, clock := unpackParked(t)
+	opened, restored := Start(t, clock, WithConfig(func(c *config.Config) { c.DataDir = filepath.Join(dir, "data") })), Start(t, clock)
+	storedRestore(t, filepath.Join(dir, "backup"), restored)
+	for _, n := range []*Node{opened, restored} {
+		if _, ok := storedReceive(t, n, 1)["soon"]; !ok {
+			t.Error("another job was delivered")
+		}
+		awaitDelayed(t, n, "work", 5000, "")
+	}
+}
+
+func TestParkedJobsAreNotRestoredThroughAnOlderNode(t *testing.T) {
+	parallel(t)
+	dir, _ := unpackParked(t)
+	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet {
+			w.WriteHeader(http.StatusBadRequest)
+		}
+		_, _ = fmt.Fprint(w, `{"nodes":[{"id":1}]}`) // 0.4.0 has no max_format_version
+	}))
+	defer old.Close()
+	c, err := client.New(old.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := backup.Restore(t.Context(), c, filepath.Join(dir, "backup"), backupOptions()); !errors.Is(err, backup.ErrNewer) {
+		t.Errorf("the restore returned %v", err)
+	}
 }

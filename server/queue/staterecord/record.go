@@ -179,3 +179,26 @@ func (t Table) apply(key, value []byte) error {
 	}
 	return nil
 }
+
+// HasParkedJobs reports whether batches of Topic have a page that release 0.4.0 cannot load. It stops at a malformed batch.
+func HasParkedJobs(batches []byte) bool {
+	var reader record.Reader
+	for len(batches) > 0 {
+		batch, rest, err := record.Split(batches)
+		if err == nil {
+			_, err = reader.Reset(batch, 0)
+		}
+		if err != nil {
+			return false
+		}
+		for rec := (record.Record{}); reader.Next(&rec); {
+			key := binread.New(rec.Key)
+			kind, _ := key.Byte(), ReadKey(&key)
+			if kind == kindPage && (delivery.Page{Number: key.Varint(), Data: rec.Value}).HasParked() {
+				return true
+			}
+		}
+		batches = rest
+	}
+	return false
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/queue/staterecord"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
@@ -96,6 +97,11 @@ func (rs *Restorer) Append(ctx context.Context, topic string, p int32, batches [
 	}
 	if err := rs.checkRestoredBatches(ctx, batches); err != nil {
 		return 0, err
+	}
+	if topic == staterecord.Topic && !rs.meta.Allows(format.ParkedJobs) && staterecord.HasParkedJobs(batches) {
+		if err := rs.checkRestoreAllowed(ctx, format.ParkedJobs, "queues with parked jobs"); err != nil {
+			return 0, err
+		}
 	}
 	node, err := rs.receiver(e, part)
 	if err != nil {

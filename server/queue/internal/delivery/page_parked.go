@@ -8,6 +8,11 @@ import (
 	"github.com/chroniklog/chronik/storage/binread"
 )
 
+// HasParked reports whether a stored page has parked records.
+func (p Page) HasParked() bool {
+	return p.Number > headerPage && len(p.Data) > 0 && p.Data[0] == parkedVersion
+}
+
 // beginPage encodes the version of a page of records, and its parked records below the frontier.
 func (s *State) beginPage(number int64) []byte {
 	var groups []byte
