@@ -25,6 +25,9 @@ const (
 	proposeTimeout = 5 * time.Second
 	// handOverTimeout also leaves time for the appends in flight on a slow leader.
 	handOverTimeout = 2 * proposeTimeout
+	// slowDiskTimeout applies while a disk is slow. If the quorum needs that disk, a command that is proposed again
+	// costs it another round of syncs, which delays the failover.
+	slowDiskTimeout = raft.DefaultProposeTimeout
 )
 
 // Metadata is what the controller asks of the metadata log; *raft.Node is one.
@@ -360,12 +363,22 @@ func (c *Controller) cause(f *meta.FenceBroker) string {
 	return "silent"
 }
 
+// timeoutOf returns how long the controller waits for a command before it decides again.
+func timeoutOf(img *meta.Image, cmd meta.Command) time.Duration {
+	slow := func(b meta.Broker) bool { return b.Live() && img.BrokerHealth(b.ID).State == meta.SlowDisk }
+	switch {
+	case handsOver(cmd):
+		return handOverTimeout
+	case slices.ContainsFunc(img.Brokers(), slow):
+		return slowDiskTimeout
+	}
+	return proposeTimeout
+}
+
 // propose repeats a command that visits many partitions until it is complete, and returns its last log index.
 func (c *Controller) propose(ctx context.Context, cmd meta.Command) (uint64, error) {
-	timeout := proposeTimeout
-	if handsOver(cmd) {
-		timeout = handOverTimeout
-	}
+	var timeout time.Duration
+	c.o.Metadata.View(func(img *meta.Image) { timeout = timeoutOf(img, cmd) })
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {

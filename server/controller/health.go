@@ -62,7 +62,7 @@ func (c *Core) watchOf(now int64, id meta.NodeID) *watch {
 func (c *Core) assess(now int64, b *meta.Broker, brokers []meta.Broker, w *watch) meta.BrokerHealth {
 	h := w.recorded
 	if h.State.Slow() {
-		if !c.recovered(b, brokers) {
+		if !c.recovered(b, h.State, brokers) {
 			w.since = now
 		}
 		if now-w.since < c.rules.CareMs {
@@ -130,8 +130,9 @@ func (c *Core) slowness(b *meta.Broker, brokers []meta.Broker) (state meta.Healt
 	return meta.Healthy, ""
 }
 
-// recovered reports whether a slow broker keeps up with a majority of the cluster, itself included.
-func (c *Core) recovered(b *meta.Broker, brokers []meta.Broker) bool {
+// recovered reports whether a slow broker keeps up with a majority of the cluster, itself included. Only the
+// probe that made it slow counts, so that its state never names a cause that is gone.
+func (c *Core) recovered(b *meta.Broker, state meta.HealthState, brokers []meta.Broker) bool {
 	var speeds []Speed
 	for i := range brokers {
 		if s := c.speed(&brokers[i]); s.Measured {
@@ -143,8 +144,8 @@ func (c *Core) recovered(b *meta.Broker, brokers []meta.Broker) bool {
 		if len(speeds) == 2 { // both measure the same link
 			peer.Network = Latency{}
 		}
-		if 2*own.Disk.HighMs < max(slowDiskMs, slowFactor*peer.Disk.HighMs) &&
-			2*own.Network.HighMs < max(slowNetworkMs, slowFactor*peer.Network.HighMs) {
+		if state == meta.SlowDisk && 2*own.Disk.HighMs < max(slowDiskMs, slowFactor*peer.Disk.HighMs) ||
+			state == meta.SlowNetwork && 2*own.Network.HighMs < max(slowNetworkMs, slowFactor*peer.Network.HighMs) {
 			matched++
 		}
 	}

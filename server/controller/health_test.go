@@ -2,6 +2,7 @@ package controller
 
 import (
 	"testing"
+	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
 )
@@ -228,4 +229,33 @@ func TestRestartOnProbationEndsOnlyTheEviction(t *testing.T) {
 	f.apply(&meta.FenceBroker{ID: 3})
 	f.apply(&meta.RemoveBroker{ID: 3})
 	f.expect(meta.Healthy, 0)
+}
+
+func TestFencingIsNotRepeatedWhileASlowVoterSyncs(t *testing.T) {
+	f, fence := newFleet(t), &meta.FenceBroker{ID: 2}
+	f.run(5)
+	if got := timeoutOf(f.img, fence); got != proposeTimeout {
+		t.Errorf("timeout %v on healthy disks", got)
+	}
+	f.nodes[3].syncMs = 2000
+	f.run(10)
+	if got, twoRounds := timeoutOf(f.img, fence), 20*time.Second; got < twoRounds {
+		t.Errorf("timeout %v, but the slow voter may need %v", got, twoRounds)
+	}
+}
+
+func TestSlowDiskStateEndsWhenTheDiskRecovers(t *testing.T) {
+	for linkMs, want := range map[int64]meta.HealthState{0: meta.Healthy, 450: meta.SlowNetwork} {
+		f := newFleet(t)
+		f.nodes[3].syncMs = 2000
+		f.run(15)
+		f.expect(meta.SlowDisk, 1)
+		f.nodes[3].linkMs = linkMs
+		f.run(10)
+		f.nodes[3].syncMs = 0
+		f.run(30)
+		if h := f.img.BrokerHealth(3); h.State != want {
+			t.Errorf("with round trips of %d ms, node 3 is %+v, want %v", linkMs, h, want)
+		}
+	}
 }
