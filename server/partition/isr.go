@@ -20,12 +20,20 @@ type follower struct {
 	// end offset at time since (Unix milliseconds). The follower's lag is measured from that time.
 	behind        bool
 	since, target int64
+	// If reached is set, the follower has synced the log as it was at time reachedSince.
+	reached      bool
+	reachedSince int64
+	wasEvicted   bool // and has not been in the ISR since
+	awaited      bool // see State.AwaitEvicted
 }
 
 // updateLag compares the follower's progress with the leader's log end offset. The lag timer
 // restarts whenever the follower reaches its previous target.
 func (f *follower) updateLag(now, end int64) {
 	f.since = min(f.since, now) // a clock that was set back must not extend the lag timeout
+	if f.behind && f.flushed >= f.target {
+		f.reached, f.reachedSince = true, f.since
+	}
 	switch {
 	case f.flushed >= end:
 		f.behind = false
@@ -185,6 +193,7 @@ func (s *State) resetLeavers(isr []int32) {
 		f := &s.isr.followers[k]
 		if slices.Contains(s.isr.committed, f.node) && !slices.Contains(isr, f.node) && !s.mutation.OldProgress {
 			f.fetched, f.flushed, f.incarnation = unknownOffset, unknownOffset, s.nextIncarnation(false)
+			f.reached, f.awaited = false, false
 		}
 	}
 }
@@ -232,7 +241,7 @@ func (s *State) advanceLeaderHW() bool {
 		if s.mutation.CommittedISR {
 			member = slices.Contains(s.isr.committed, f.node)
 		}
-		if f.flushed < low && member {
+		if f.flushed < low && (member || f.awaited) {
 			low = f.flushed
 		}
 	}

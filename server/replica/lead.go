@@ -123,10 +123,11 @@ func (r *Replica) InMaximalISR(epoch, node int32) bool {
 // Tick proposes an ISR change if one is due. Call it about once a second if there are followers.
 func (r *Replica) Tick() {
 	now := r.elapsedMs()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.propose(now)
-	r.holdPurge(now)
+	r.updateProposal(func() bool {
+		r.propose(now)
+		r.holdPurge(now)
+		return r.st.AwaitEvicted(now)
+	})
 }
 
 // SetFullNodes sets the nodes whose disks are full. Such a follower leaves the ISR soon after it begins to

@@ -56,8 +56,13 @@ func (n *node) evictions(p *part) (e partition.Evictions) {
 		return e
 	}
 	e.Nodes, e.Draining = n.core.Image().Evictions()
+	for _, b := range n.core.Image().Brokers() {
+		if !b.Live() {
+			e.Fenced = append(e.Fenced, b.ID)
+		}
+	}
 	if p.state.MoveAwaits(e.Nodes) {
-		return partition.Evictions{}
+		e.Required = p.state.Target
 	}
 	return e
 }
@@ -109,7 +114,7 @@ func (w *world) dependsOn(slow *node) error {
 			continue
 		}
 		others := w.alive(s.Replicas) - 1
-		if slices.Contains(s.ISR, slow.id) != (others < w.profile.minISR) || (s.Leader == slow.id) != (others == 0) {
+		if slices.Contains(s.ISR, slow.id) != (others < max(w.profile.minISR, 2)) || (s.Leader == slow.id) != (others == 0) {
 			return fmt.Errorf("%v is slow, min.insync.replicas is %d, and partition %d is %+v", slow, w.profile.minISR, p, *s)
 		}
 	}

@@ -14,10 +14,17 @@ func (h *Replicas) watchEvictions() {
 	for {
 		changed := h.meta.Changed()
 		var next partition.Evictions
-		h.meta.View(func(img *meta.Image) { next.Nodes, next.Draining = img.Evictions() })
+		h.meta.View(func(img *meta.Image) {
+			next.Nodes, next.Draining = img.Evictions()
+			for _, b := range img.Brokers() {
+				if !b.Live() {
+					next.Fenced = append(next.Fenced, b.ID)
+				}
+			}
+		})
+		h.evictions.Store(&next)
 		if !slices.Equal(next.Nodes, last.Nodes) || len(next.Nodes) > 0 && !slices.Equal(next.Draining, last.Draining) {
 			last = next
-			h.evictions.Store(&next)
 			h.tickLeaders(h.fullNodes())
 		}
 		if !wake.Wait(h.ctx, changed) {
@@ -28,8 +35,13 @@ func (h *Replicas) watchEvictions() {
 
 // evictionsOf returns a partition's evictions. They must not keep a reassignment from completing.
 func (h *Replicas) evictionsOf(p *PartitionEntry) partition.Evictions {
-	if e := h.evictions.Load(); e != nil && !p.State().MoveAwaits(e.Nodes) {
-		return *e
+	all := h.evictions.Load()
+	if all == nil {
+		return partition.Evictions{}
 	}
-	return partition.Evictions{}
+	e := *all
+	if s := p.State(); s.MoveAwaits(e.Nodes) {
+		e.Required = s.Target
+	}
+	return e
 }
