@@ -238,7 +238,7 @@ func codeOf(err error) int16 {
 		return codeNotEnoughReplicas
 	}
 	// Clients would retry a retriable code for days without telling the application.
-	if _, ok := errors.AsType[*server.ClientStateError](err); ok {
+	if clientStateFull(err) {
 		return codePolicyViolation
 	}
 	if denied, ok := errors.AsType[*permissionError](err); ok {
@@ -250,6 +250,13 @@ func codeOf(err error) int16 {
 		}
 	}
 	return codeUnknown
+}
+
+// clientStateFull reports whether err is a rejection because of --client-state-bytes.
+func clientStateFull(err error) bool {
+	_, names := errors.AsType[*server.ClientStateError](err)
+	_, producers := errors.AsType[*replica.ProducerLimitError](err)
+	return names || producers
 }
 
 // message returns the error message for a response. The text of an unmapped error is not sent to clients.

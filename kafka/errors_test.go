@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/replica"
 )
 
 // Each error in the sentinels table, even when wrapped, maps to the error code of its row. The
@@ -27,6 +28,11 @@ func TestSentinelsBecomeCodes(t *testing.T) {
 	}
 	if got := codeOf(errors.New("disk sector 7")); got != codeUnknown {
 		t.Errorf("an unforeseen error has code %d", got)
+	}
+	for _, err := range []error{&server.ClientStateError{}, &replica.ProducerLimitError{}} {
+		if got := codeOf(err); got != codePolicyViolation {
+			t.Errorf("%T has code %d", err, got)
+		}
 	}
 	if got := codeOf(&server.TimestampError{}); got != codeInvalidTimestamp {
 		t.Errorf("a timestamp out of range has code %d", got)

@@ -313,7 +313,7 @@ func (a *appender) begin(ctx context.Context, topic string, part *producePart, r
 			r.Transaction = &partition.Transaction{ID: a.p.txn, Fresh: a.call.version >= produceTxnV2}
 		}
 		pending, err := a.c.k.logs.BeginBatch(ctx, topic, index, r)
-		if err == nil || !errors.Is(err, partition.ErrThrottled) || !a.pause(err) {
+		if err == nil || !errors.Is(err, partition.ErrThrottled) || clientStateFull(err) || !a.pause(err) {
 			return pending, part.cause(err)
 		}
 	}

@@ -13,10 +13,14 @@ func (n *Node) registerClientState() {
 		return bytes
 	}
 	for table, bytes := range map[string]func() int64{"producer_names": producers, "groups": n.groups.Bytes, "transactional_ids": n.txns.Bytes} {
-		n.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name:        "chronik_client_state_ratio",
-			Help:        "Share of --client-state-bytes that a table uses. At 1, new entries are rejected.",
-			ConstLabels: prometheus.Labels{"table": table},
-		}, func() float64 { return float64(bytes()) / float64(n.cfg.ClientStateBytes) }))
+		n.registerClientTable(table, func() float64 { return float64(bytes()) / float64(n.cfg.ClientStateBytes) })
 	}
+}
+
+func (n *Node) registerClientTable(table string, ratio func() float64) {
+	n.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name:        "chronik_client_state_ratio",
+		Help:        "Share of --client-state-bytes that a table uses. At 1, new entries are rejected.",
+		ConstLabels: prometheus.Labels{"table": table},
+	}, ratio))
 }

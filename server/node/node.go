@@ -47,6 +47,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/mirror"
 	"github.com/chroniklog/chronik/server/internal/schedule"
 	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/server/transactions"
@@ -162,6 +163,7 @@ type Node struct {
 	registry  *prometheus.Registry
 	metrics   *telemetry.Metrics
 	store     *plog.Store
+	dedup     *replica.Budget
 	staging   sync.RWMutex // of plog.Options: the HTTP listeners, and what serves peers, hold it for reading
 	raft      *raft.Node
 	broker    *server.Broker
@@ -276,7 +278,7 @@ func (n *Node) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	idempotency, err := n.openIdempotency()
+	n.dedup, err = n.openIdempotency()
 	if err != nil {
 		return err
 	}
@@ -286,7 +288,7 @@ func (n *Node) open(ctx context.Context) error {
 		Listeners: server.Listeners{
 			HTTP: byName(n.web.entrances), Kafka: byName(n.kafka.entrances), TLS: n.tlsMode(), Bound: n.boundListeners(),
 		},
-		Now: n.o.Now, Logger: n.log, Metrics: n.metrics, Tracer: n.tracing.Tracer(), Idempotency: idempotency,
+		Now: n.o.Now, Logger: n.log, Metrics: n.metrics, Tracer: n.tracing.Tracer(), Idempotency: n.dedup,
 		AutoCreate: n.cfg.AutoCreateTopics, Partitions: n.cfg.DefaultPartitions,
 		Replication: n.cfg.DefaultReplicationFactor, MinInsync: n.cfg.MinInsyncReplicas,
 		MaxPartitions: n.cfg.MaxPartitions, MaxBatchRecords: n.cfg.MaxBatchRecords, MaxProducerBytes: int64(n.cfg.ClientStateBytes),

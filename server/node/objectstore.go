@@ -41,6 +41,7 @@ func (n *Node) openContinuousBackup() {
 		UploadInterval: n.cfg.ObjectStoreUploadInterval, PointInterval: n.cfg.RestorePointInterval, Retention: n.cfg.RestorePointRetention,
 		StaleAfter: n.o.Tuning.StaleAfter, SweepIgnoresChains: n.o.Tuning.SweepIgnoresChains, RestoreSkipsPartitions: n.o.Tuning.RestoreSkipsPartitions,
 		Groups: n.groupFront(), Queues: n.queues.List, RestoreBytes: int64(n.cfg.MaxInFlightBytes), ReadBytes: int64(n.cfg.ObjectStoreReadBytes),
+		SnapshotsThatFit: func(most int) int { return n.dedup.SnapshotsWithin(int64(n.cfg.IdempotencyBytes), most) },
 	})
 }
 

@@ -163,6 +163,17 @@ func (ps *producers) expire(now int64) {
 // ExpireProducers frees the producers that have expired at now, a lower bound of the time in Unix milliseconds.
 func (s *State) ExpireProducers(now int64) { s.producers.expire(now) }
 
+// producerBytes is the memory of a producer, including its entry in the map.
+const producerBytes = 240
+
+// ProducerBytes estimates the memory of the producer states.
+func (s *State) ProducerBytes() int64 { return int64(len(s.producers.byID)) * producerBytes }
+
+// GrowsWithProducer reports whether an append of the producer would add a state, rather than update or replace one.
+func (s *State) GrowsWithProducer(id int64) bool {
+	return s.producers.byID[id] == nil && len(s.producers.byID) != s.producers.max
+}
+
 func (ps *producers) remove(p *producer) {
 	p.unlink()
 	delete(ps.byID, p.id)

@@ -58,6 +58,9 @@ func (r *Replica) tryRecord(a *partition.RecordAppend, known *partition.KnownKey
 		r.mu.Unlock()
 		return p, err
 	}
+	if a.Producer != nil && noRoom == nil {
+		noRoom = r.admitProducer(a.Producer.ID)
+	}
 	size := record.RecordSize(a.Key, a.Value, a.Headers)
 	if err := cmp.Or(r.checkLimits(size), noRoom); err != nil {
 		r.mu.Unlock()
@@ -186,6 +189,9 @@ func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, keys []partitio
 	if v.Final() {
 		p, err := r.pendingForVerdict(&v, a.Acks)
 		return p, false, err
+	}
+	if h := &a.Header; h.ProducerID >= 0 && !h.Transactional() && noRoom == nil {
+		noRoom = r.admitProducer(h.ProducerID)
 	}
 	if err := cmp.Or(r.checkLimits(len(a.Batch)), noRoom); err != nil {
 		return nil, false, err

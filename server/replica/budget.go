@@ -8,6 +8,7 @@ import (
 	"hash/maphash"
 	"log/slog"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -46,6 +47,10 @@ type Budget struct {
 
 	recentBytes, filterBytes, diskBytes atomic.Int64
 
+	// Producer states cannot spill, so they have a limit of their own.
+	producerBytes atomic.Int64
+	producerLimit int64
+
 	lastFile atomic.Uint64
 	replays  atomic.Int64 // the states that are being derived, except for those that wait in beginLoad
 	loads    chan struct{}
@@ -67,7 +72,7 @@ func NewBudget(fsys vfs.FS, dir string, limit int64, logger *slog.Logger) (*Budg
 		return nil, fmt.Errorf("remove old idempotency files: %w", err)
 	}
 	b := &Budget{
-		fs: fsys, dir: dir, limit: limit, logger: logger, seed: maphash.MakeSeed(),
+		fs: fsys, dir: dir, limit: limit, logger: logger, seed: maphash.MakeSeed(), producerLimit: math.MaxInt64,
 		loads: make(chan struct{}, parallelLoads), wake: make(chan struct{}, 1), replicas: map[*Replica]struct{}{},
 	}
 	b.encoding = semaphore.NewWeighted(b.workLimit())
@@ -77,6 +82,25 @@ func NewBudget(fsys vfs.FS, dir string, limit int64, logger *slog.Logger) (*Budg
 // Usage returns the bytes of idempotency state in memory and on disk.
 func (b *Budget) Usage() (memory, disk int64) {
 	return b.recentBytes.Load() + b.filterBytes.Load(), b.diskBytes.Load()
+}
+
+// SnapshotsWithin returns how many snapshots of any of the replicas fit in the given memory together, up to most.
+func (b *Budget) SnapshotsWithin(memory int64, most int) int {
+	var sizes []int64
+	for _, r := range b.list() {
+		r.mu.Lock()
+		sizes = append(sizes, r.window.files.size())
+		r.mu.Unlock()
+	}
+	slices.Sort(sizes)
+	slices.Reverse(sizes)
+	for i, size := range sizes {
+		memory -= size
+		if memory < 0 {
+			return min(i, most)
+		}
+	}
+	return most
 }
 
 func (b *Budget) workLimit() int64   { return b.limit/8 + 1 }
@@ -124,6 +148,7 @@ func (b *Budget) requestPass() {
 
 // account updates what the budget counts for r, which is nothing once r can no longer spill. The caller holds mu.
 func (r *Replica) account() {
+	r.accountProducers()
 	b, before, bytes := r.opts.Budget, r.recentBytes.Load(), r.st.IdempotencyBytes()
 	if r.down != nil {
 		bytes = 0

@@ -94,6 +94,46 @@ func (b *bench) upload(k partition.ScopedKey, digest uint32, lines ...int64) par
 	return b.wait(p)
 }
 
+func TestNewProducersAreRejectedAtTheNodesLimit(t *testing.T) {
+	budget, _ := testBudget(t, 1<<20)
+	open := lead(t, within(budget))
+	capped := lead(t, func(o *Options) { o.Budget, o.Limits.Producers = budget, 1 })
+	open.put(producing(1, 0))
+	capped.put(producing(1, 0))
+	budget.LimitProducers(budget.producerBytes.Load())
+	open = open.restarted()
+
+	_, single := open.r.BeginRecord(producing(2, 0))
+	_, batched := open.r.BeginBatch(batch(t, 1, func(b *record.Builder) { b.SetProducer(2, 0, 0) }))
+	for _, err := range []error{single, batched} {
+		if _, ok := errors.AsType[*ProducerLimitError](err); !ok || !errors.Is(err, partition.ErrThrottled) {
+			t.Fatalf("a new producer: %v", err)
+		}
+	}
+	if !open.put(producing(1, 0)).Duplicate || open.put(producing(1, 1)).Offset != 1 {
+		t.Fatal("a known producer was forgotten")
+	}
+	open.put(rec("without a producer"))
+	capped.put(producing(2, 0)) // replaces producer 1
+	if got := budget.ProducerRatio(); got != 1 {
+		t.Fatalf("the ratio is %v", got)
+	}
+	_ = capped.r.Close(canceled())
+	open.put(producing(2, 0))
+}
+
+func TestSnapshotsWithinCountsTheLargestFirst(t *testing.T) {
+	budget, _ := testBudget(t, 256)
+	lead(t, within(budget)).putKeys(0, 10, false)
+	lead(t, within(budget)).putKeys(0, 100, false)
+	_, disk := budget.Usage()
+	for memory, want := range map[int64]int{disk / 2: 0, disk - 1: 1, disk: 32} {
+		if got := budget.SnapshotsWithin(memory, 32); got != want {
+			t.Errorf("%d of %d bytes: %d snapshots, want %d", memory, disk, got, want)
+		}
+	}
+}
+
 // Snapshots must be equal too, because followers, backups and older releases read them.
 func TestSpillingChangesNoResult(t *testing.T) {
 	owners := []partition.Owner{{}, partition.Anonymous(), partition.OwnerOf("alice"), partition.OwnerOf("bob")}

@@ -22,8 +22,9 @@ type Replica struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // counts the running snapshots and log truncations or resets
 
-	rebuildMu   sync.Mutex   // serializes rebuildWindow; it is locked before mu
-	recentBytes atomic.Int64 // the memory of st that opts.Budget counts; it changes under mu
+	rebuildMu     sync.Mutex   // serializes rebuildWindow; it is locked before mu
+	recentBytes   atomic.Int64 // the memory of st that opts.Budget counts; it changes under mu
+	producerBytes int64        // the same for its producer states; mu guards it
 
 	mu          sync.Mutex // guards the fields below; never held during I/O
 	st          *partition.State

@@ -213,10 +213,19 @@ func (c *scheduler) backUp(ctx context.Context, force bool) error {
 	return nil
 }
 
+// parallel returns how many partitions a point works on at once. Each holds its whole snapshot until that is written.
+func (c *scheduler) parallel() int {
+	const least = 4 // keeps one slow partition from delaying all others
+	if c.o.SnapshotsThatFit == nil {
+		return parallelPartitions
+	}
+	return max(c.o.SnapshotsThatFit(parallelPartitions), least)
+}
+
 // createPoint retries while a partition is unavailable, and finally continues without it.
 func (c *scheduler) createPoint(ctx context.Context, st state) (*restorepoint.Point, error) {
 	o := backup.PointOptions{Store: c.store.Store, Staging: c.o.Staging, Keys: c.o.Keys, Owns: c.Owns, Number: st.First, Options: backup.Options{
-		Parallel: parallelPartitions, Release: c.o.Release, Now: c.now,
+		Parallel: c.parallel(), Release: c.o.Release, Now: c.now,
 		Progress: func(p backup.Progress) {
 			c.locked(func() { c.progress.Done, c.progress.Partitions = p.Done, p.Partitions })
 		},

@@ -56,6 +56,8 @@ type Options struct {
 	Staging string          // a local directory for the point that is being created
 	// RestoreBytes is the memory for restores of topics, and ReadBytes that for reads of tiered storage.
 	RestoreBytes, ReadBytes int64
+	// SnapshotsThatFit returns how many partitions' snapshots may be in memory at once, up to most. Nil means most.
+	SnapshotsThatFit func(most int) int
 
 	ObjectBytes, Bandwidth                   int64
 	UploadInterval, PointInterval, Retention time.Duration
