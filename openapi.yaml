@@ -9635,15 +9635,15 @@ components:
       outcome: not_applied
       description: >-
         The node has too much pending work, such as writes or searches. Retry after `Retry-After` and reduce
-        concurrency.
+        concurrency. If `detail` names `--client-state-bytes`, the node has no memory for a new producer name or group.
     too_many_bytes_in_flight:
       title: Too many bytes are in flight on this node
       status: 429
       retryable: true
       outcome: not_applied
       description: >-
-        The request bodies held by the node have reached `--max-in-flight-bytes`. Retry after `Retry-After` and reduce
-        concurrency.
+        The request bodies held by the node have reached `--max-in-flight-bytes`, or its responses twice that. Retry after
+        `Retry-After` and reduce concurrency.
     internal:
       title: An internal error occurred
       status: 500

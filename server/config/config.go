@@ -96,7 +96,7 @@ type Limits struct {
 	MaxBatchBytes    Bytes `name:"max-batch-bytes" env:"CHRONIK_MAX_BATCH_BYTES" default:"10MiB" help:"Maximum batch size, compressed or uncompressed. Larger batches are rejected with 413."`
 	MaxBatchRecords  int   `name:"max-batch-records" env:"CHRONIK_MAX_BATCH_RECORDS" default:"10000" help:"Maximum number of records in a batch."`
 	MaxInFlightBytes Bytes `name:"max-in-flight-bytes" env:"CHRONIK_MAX_IN_FLIGHT_BYTES" default:"0" help:"Memory for request bodies in flight. Further requests are rejected with 429. 0 means 1/16 of the memory limit, at most 256MiB."`
-	ClientStateBytes Bytes `name:"client-state-bytes" env:"CHRONIK_CLIENT_STATE_BYTES" default:"0" help:"Memory for HTTP producer names, and as much each for consumer groups and Kafka transactional ids. At the limit, new ones are rejected. 0 means 1/16 of the memory limit."`
+	ClientStateBytes Bytes `name:"client-state-bytes" env:"CHRONIK_CLIENT_STATE_BYTES" default:"0" help:"Memory for HTTP producer names, and as much each for consumer groups and Kafka transactional ids. Producer sequences get four times as much. At the limit, new ones are rejected. 0 means 1/16 of the memory limit."`
 	MaxConnections   int   `name:"max-connections" env:"CHRONIK_MAX_CONNECTIONS" default:"16384" help:"Maximum number of client connections. Further connections wait to be accepted."`
 	MaxPartitions    int   `name:"max-partitions" env:"CHRONIK_MAX_PARTITIONS" default:"100000" help:"Maximum number of partitions across all topics."`
 
