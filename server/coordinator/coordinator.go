@@ -68,7 +68,8 @@ type Options struct {
 	InitialPartitions func(server.TopicID) int32
 	// StoresKnownPartitions reports whether the cluster may store group.Commit.KnownPartitions. nil means that it may.
 	StoresKnownPartitions func() bool
-	// IsRestoring reports whether a restore may still bring back offsets in a topic. Optional.
+	// IsRestoring reports whether a restore may still bring back offsets in a topic.
+	// For the zero id, it reports whether the cluster is being restored. Optional.
 	IsRestoring func(server.TopicID) bool
 }
 

@@ -81,13 +81,22 @@ func (s *shard) entry(id string, create bool) (*entry, error) {
 	if err := s.c.checkNewName(id); err != nil {
 		return nil, err
 	}
-	if err := domain.CheckClientState(s.c.o.Logger, "consumer groups", s.c.Bytes(), s.c.o.MaxBytes); err != nil {
+	if err := s.c.checkRoom(); err != nil {
 		return nil, err
 	}
 	e = newEntry(group.New(id, s.c.o.Group))
 	s.groups[id] = e
 	s.activate(e)
 	return e, nil
+}
+
+// checkRoom rejects a new group at Options.MaxBytes, except during the restore of a cluster,
+// which may bring the groups of several nodes to one.
+func (c *Coordinator) checkRoom() error {
+	if c.o.IsRestoring != nil && c.o.IsRestoring(domain.TopicID{}) {
+		return nil
+	}
+	return domain.CheckClientState(c.o.Logger, "consumer groups", c.Bytes(), c.o.MaxBytes)
 }
 
 // The memory of a group without its id, and of each offset and member.

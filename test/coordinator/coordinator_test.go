@@ -8,11 +8,13 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
 
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/test/servertest"
@@ -237,5 +239,24 @@ func TestExpiry(t *testing.T) {
 		}
 		c.Close()
 		c = open()
+	}
+}
+
+func TestFullCoordinatorRejectsOnlyNewGroups(t *testing.T) {
+	n := servertest.Start(t, servertest.Unchecked())
+	ctx := within(t, 30*time.Second)
+	var restoring atomic.Bool
+	c := start(t, n, coordinator.Options{Now: time.Now, MaxBytes: 1, IsRestoring: func(server.TopicID) bool { return restoring.Load() }})
+	for _, step := range []struct {
+		group     string
+		restoring bool
+		want      error
+	}{{"first", false, nil}, {"second", false, server.ErrThrottled}, {"first", false, nil}, {"second", true, nil}} {
+		restoring.Store(step.restoring)
+		offsets := map[group.TopicPartition]group.Commit{{Topic: "t"}: {Offset: 1}}
+		err := c.Commit(ctx, coordinator.Committer{Group: step.group, Generation: -1}, offsets)
+		if !errors.Is(err, step.want) {
+			t.Errorf("%+v: %v", step, err)
+		}
 	}
 }
