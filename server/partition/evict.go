@@ -49,10 +49,13 @@ func (s *State) evict(isr []Member) []Member {
 // writes, a slow or distant follower would otherwise never reach it. As for a member, the wait ends at the
 // lag limit. Call it periodically. It reports whether the high watermark advanced.
 func (s *State) AwaitEvicted(now int64) (advanced bool) {
-	released := false
+	released, limit := false, s.limits.FollowerLag.Milliseconds()
 	for k := range s.isr.followers {
 		f := &s.isr.followers[k]
-		keepsUp := f.reached && now-f.reachedSince <= s.limits.FollowerLag.Milliseconds()
+		keepsUp := f.reached && now-f.reachedSince <= limit
+		if f.awaited { // it needs as long as it lagged when the wait began
+			keepsUp = !f.behind || now-f.since <= limit
+		}
 		f.wasEvicted = (f.wasEvicted || slices.Contains(s.isr.evictions.Nodes, f.node)) && !slices.Contains(s.isr.committed, f.node)
 		awaited := f.wasEvicted && keepsUp && s.mayRejoin(f.node)
 		released = released || f.awaited && !awaited

@@ -90,11 +90,11 @@ func TestWaitForEvictedFollowerEndsAtLagLimit(t *testing.T) {
 	s, write := trailingLeader(t, Evictions{Draining: []int32{2}})
 	write(0, 0)
 	write(1000, 1)
-	write(10_000, 1)
+	write(11_000, 1)
 	if s.hw != 2 {
 		t.Fatalf("high watermark %d within the limit, want 2", s.hw)
 	}
-	if !s.AwaitEvicted(10_001) || s.hw != 3 {
+	if !s.AwaitEvicted(11_001) || s.hw != 3 {
 		t.Errorf("high watermark %d after the limit, want a reported advance to 3", s.hw)
 	}
 }
