@@ -38,6 +38,9 @@ func TestRealLimits(t *testing.T) {
 		took := c.failOver(round)
 		time.Sleep(time.Until(began.Add(total * time.Duration(round+1) / rounds))) // lets the nodes' timers run
 		c.measure(u, took)
+		if used := c.metric("go_memstats_sys_bytes") - c.metric("go_memstats_heap_released_bytes"); used > 512<<20 {
+			t.Errorf("round %d: node 1 uses %d MiB without its mapped files", round, used>>20)
+		}
 		t.Logf("resident MiB: %d", c.metric("process_resident_memory_bytes")>>20)
 	}
 	c.checkLevel(u, map[string]int{heap: 16, goroutines: 30, openFiles: 30, files: 30, tables: 16, restart: 1000})

@@ -55,7 +55,7 @@ func TestScaledLimits(t *testing.T) {
 func startScaled(t *testing.T, skipped func() time.Duration) (*cluster, []*servertest.Node) {
 	c, began := &cluster{t: t}, time.Now()
 	tuning := node.Tuning{
-		TransactionRequests: scaledWindow, AdminRequests: 5, Tokens: 8, IdempotencyBytes: 8 << 10, QueueMemoryBytes: 16 << 10,
+		TransactionRequests: scaledWindow, AdminRequests: 5, Tokens: 8, IdempotencyBytes: 8 << 10, QueueMemoryBytes: 256 << 10,
 		Monotonic: func() time.Duration { return time.Since(began) + skipped() },
 	}
 	tuning.Broker.Partition = partition.Limits{Producers: scaledWindow, IdempotencyKeys: scaledWindow, UploadBytes: 64 << 10, Keys: scaledWindow}

@@ -33,7 +33,7 @@ func workloads() []workload {
 		{name: "idempotency keys", scaled: 2 * scaledWindow, real: 27_000, run: writeWithKey},
 		{name: "batch keys", scaled: 2 * scaledWindow, real: 1_500, run: writeBatchWithKey},
 		{name: "record keys", scaled: 1, real: 550, run: writeRecordKeys},
-		{name: "delayed jobs", scaled: 1, real: 30, serial: true, run: passDelayedJobs},
+		{name: "delayed jobs", scaled: 12, real: 30, serial: true, run: passDelayedJobs},
 		{name: "fetch sessions", scaled: 350, real: 350, run: openFetchSession},
 		{name: "tokens", scaled: 4, real: 400, serial: true, run: createToken},
 		{name: "administrative keys", scaled: 10, real: 1_100, serial: true, run: func(c *client, id string) error {
