@@ -38,10 +38,19 @@ func newClient(t *testing.T, url, kafkaAddr string) *client {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(kafka.Close)
 	web := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: concurrency}, Timeout: time.Minute}
-	t.Cleanup(web.CloseIdleConnections)
-	return &client{ctx: t.Context(), url: url, http: web, kafka: kafka}
+	c := &client{ctx: t.Context(), url: url, http: web, kafka: kafka}
+	t.Cleanup(c.close)
+	return c
+}
+
+// close also frees the Kafka client's cache, which has the coordinator of every transactional id.
+func (c *client) close() {
+	c.http.CloseIdleConnections()
+	if c.kafka != nil {
+		c.kafka.Close()
+		c.kafka = nil
+	}
 }
 
 // call sends a request such as "GET /v1/cluster", and returns the body of a successful response.

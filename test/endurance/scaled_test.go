@@ -44,6 +44,8 @@ func TestScaledLimits(t *testing.T) {
 			n.Node().ServedTransactions().Coordinator.Expire()
 			c.must(n.Node().Maintain(t.Context()))
 		}
+		c.close() // the client shares the nodes' heap
+		c.client = newClient(t, nodes[0].URL, nodes[0].Kafka)
 		runtime.GC()
 		runtime.GC() // the second one empties the pools
 		c.measure(u, took)
@@ -59,7 +61,7 @@ func startScaled(t *testing.T, skipped func() time.Duration) (*cluster, []*serve
 		Monotonic: func() time.Duration { return time.Since(began) + skipped() },
 	}
 	tuning.Broker.Partition = partition.Limits{Producers: scaledWindow, IdempotencyKeys: scaledWindow, UploadBytes: 64 << 10, Keys: scaledWindow}
-	tuning.Broker.SnapshotBytes = 16 << 10
+	tuning.Broker.SnapshotBytes = 256 // every log has both of its snapshots after a few rounds
 	kafkaAddrs, err := loopback.New().Addresses(3) // they must survive restarts
 	c.must(err)
 	nodes := servertest.StartCluster(t, 3,
