@@ -61,7 +61,7 @@ func startScaled(t *testing.T, skipped func() time.Duration) (*cluster, []*serve
 		Monotonic: func() time.Duration { return time.Since(began) + skipped() },
 	}
 	tuning.Broker.Partition = partition.Limits{Producers: scaledWindow, IdempotencyKeys: scaledWindow, UploadBytes: 64 << 10, Keys: scaledWindow}
-	tuning.Broker.SnapshotBytes = 256 // every log has both of its snapshots after a few rounds
+	tuning.Broker.SnapshotBytes = 256              // every log has both of its snapshots after a few rounds
 	kafkaAddrs, err := loopback.New().Addresses(3) // they must survive restarts
 	c.must(err)
 	nodes := servertest.StartCluster(t, 3,
