@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"runtime/debug"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -172,10 +173,17 @@ func (n *Node) runLater(f func(*Core)) {
 }
 
 // runOnLoop runs f on the event loop and returns its error, or ErrClosed if the node stops first.
+// f never runs after that, so it may write to the caller's variables.
 func (n *Node) runOnLoop(f func(*Core) error) error {
 	done := make(chan error, 1)
+	var claimed atomic.Bool // by the loop to run f, or by the caller to cancel it
+	run := func(c *Core) {
+		if claimed.CompareAndSwap(false, true) {
+			done <- f(c)
+		}
+	}
 	select {
-	case n.control <- func(c *Core) { done <- f(c) }:
+	case n.control <- run:
 	case <-n.ctx.Done():
 		return ErrClosed
 	}
@@ -183,7 +191,10 @@ func (n *Node) runOnLoop(f func(*Core) error) error {
 	case err := <-done:
 		return err
 	case <-n.ctx.Done():
-		return ErrClosed
+		if claimed.CompareAndSwap(false, true) {
+			return ErrClosed
+		}
+		return <-done
 	}
 }
 
