@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	// recoveryPatience is how long Recover retries. It exceeds the time until a dead node is fenced, and until a
+	// recoveryRetryTime is how long Recover retries. It exceeds the time until a dead node is fenced, and until a
 	// restarted leader reports that it waits.
-	recoveryPatience = 15 * time.Second
-	recoveryPause    = 250 * time.Millisecond
+	recoveryRetryTime = 15 * time.Second
+	recoveryPause     = 250 * time.Millisecond
 )
 
 // Recovery is the unclean election of one offline partition.
@@ -44,7 +44,7 @@ func (a *Admin) Recover(ctx context.Context, topic string, dryRun bool) ([]Recov
 	if err != nil {
 		return nil, fmt.Errorf("recover partitions: %w", err)
 	}
-	patience, cancel := context.WithTimeout(ctx, recoveryPatience)
+	retryCtx, cancel := context.WithTimeout(ctx, recoveryRetryTime)
 	defer cancel()
 	for pending := slices.Clone(all); ; {
 		var g errgroup.Group
@@ -54,7 +54,7 @@ func (a *Admin) Recover(ctx context.Context, topic string, dryRun bool) ([]Recov
 		}
 		_ = g.Wait()
 		pending = slices.DeleteFunc(pending, func(r *recovering) bool { return r.Err == nil || errors.Is(r.Err, meta.ErrIneligibleReplica) })
-		if len(pending) == 0 || !retry.Sleep(patience, recoveryPause) {
+		if len(pending) == 0 || !retry.Sleep(retryCtx, recoveryPause) {
 			break
 		}
 	}
