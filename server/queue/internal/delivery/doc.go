@@ -2,8 +2,8 @@
 //
 // The state is sparse. Every record from State.Next on is unexamined. Below that offset, the state
 // lists only the unfinished and the dead records, and all others are finished. Bounded notes
-// keep errors, and the endings that differ from an accept at the first delivery. Beyond a Budget, delayed
-// records are parked: each takes one bit, and is read from the log again when it is due.
+// keep errors, and the endings that differ from an accept at the first delivery. Beyond a Budget, records that
+// wait for a time or their key are parked: each takes one bit, and is read from the log again when its turn comes.
 //
 //	Examine, SkipTo          the caller reports what the log contains
 //	Unpark, Recall           parked records return

@@ -74,7 +74,12 @@ func (s *State) Job(r Record) Job {
 	d, dead := s.dead.find(r.Offset)
 	switch e, g := s.find(r.Offset), s.parked.find(r.Offset); {
 	case g != nil:
-		s.describeEntry(&j, &entry{offset: r.Offset, due: g.dueOf(r), key: r.Key, failures: g.failures, phase: delayed})
+		parked := g.entryOf(r, s.now)
+		parked.phase = delayed
+		if g.blocked {
+			parked.phase = queued
+		}
+		s.describeEntry(&j, &parked)
 	case e != nil && e.unfinished():
 		s.describeEntry(&j, e)
 	case dead:

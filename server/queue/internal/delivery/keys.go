@@ -1,9 +1,6 @@
 package delivery
 
-import (
-	"hash/fnv"
-	"slices"
-)
+import "hash/fnv"
 
 // HashKey returns the stored hash of a record's key, or 0 for a null key. Two keys with the same
 // hash are ordered as one.
@@ -19,8 +16,19 @@ func HashKey(key []byte) uint64 {
 // keyChains link the entries of each key in offset order, except that a locked one precedes those that were
 // redriven during its lock. They are empty without OrderByKey.
 type keyChains struct {
-	last      map[uint64]int64 // by key
-	successor map[int64]int64  // by offset
+	ends      map[uint64]chainEnds // by key
+	successor map[int64]int64      // by offset
+}
+
+// chainEnds are the offsets of a chain's first and last entry.
+type chainEnds struct{ first, last int64 }
+
+func (c *keyChains) setFirst(key uint64, offset int64) {
+	c.ends[key] = chainEnds{offset, c.ends[key].last}
+}
+
+func (c *keyChains) setLast(key uint64, offset int64) {
+	c.ends[key] = chainEnds{c.ends[key].first, offset}
 }
 
 // link appends an entry to the chain of its key.
@@ -29,19 +37,21 @@ func (s *State) link(e *entry) {
 	if !s.cfg.OrderByKey || e.key == 0 {
 		return
 	}
-	if s.keys.last == nil {
-		s.keys = keyChains{last: map[uint64]int64{}, successor: map[int64]int64{}}
+	if s.keys.ends == nil {
+		s.keys = keyChains{ends: map[uint64]chainEnds{}, successor: map[int64]int64{}}
 	}
-	if previous, ok := s.keys.last[e.key]; ok {
-		s.keys.successor[previous], e.behind = e.offset, true
+	first := e.offset
+	if chain, ok := s.keys.ends[e.key]; ok {
+		s.keys.successor[chain.last], e.behind, first = e.offset, true, chain.first
 	}
-	s.keys.last[e.key] = e.offset
+	s.keys.ends[e.key] = chainEnds{first, e.offset}
 }
 
 // linkAt inserts the entry at an index into the chain of its key.
 func (s *State) linkAt(i int) {
 	e := &s.entries[i]
-	if last, ok := s.keys.last[e.key]; !ok || last < e.offset {
+	chain, ok := s.keys.ends[e.key]
+	if !ok || chain.last < e.offset {
 		s.link(e)
 		return
 	}
@@ -51,9 +61,10 @@ func (s *State) linkAt(i int) {
 		j--
 	}
 	if j < 0 {
-		j = i + 1 + slices.IndexFunc(s.entries[i+1:], func(other entry) bool { return inChain(other) && !other.behind })
+		j = s.search(chain.first)
 		if head := &s.entries[j]; head.available() {
 			s.keys.successor[e.offset], head.behind = head.offset, true
+			s.keys.setFirst(e.key, e.offset)
 			s.schedule(head)
 			return
 		}
@@ -68,7 +79,7 @@ func (s *State) linkAt(i int) {
 	if ok {
 		s.keys.successor[e.offset] = next
 	} else {
-		s.keys.last[e.key] = e.offset
+		s.keys.setLast(e.key, e.offset)
 	}
 }
 
@@ -87,14 +98,27 @@ func (s *State) yieldKey(e *entry) {
 		s.keys.successor[e.offset] = next
 	} else {
 		delete(s.keys.successor, e.offset)
-		s.keys.last[e.key] = e.offset
+		s.keys.setLast(e.key, e.offset)
 	}
+	s.keys.setFirst(e.key, first)
 	head := s.find(first)
 	if head.behind = false; head.phase == queued {
 		s.schedule(head)
 	} else if head.phase == retired {
 		s.retire(head)
 	}
+}
+
+// unlinkAfter removes the entry that follows an offset in its chain.
+func (s *State) unlinkAfter(previous int64, e *entry) {
+	if next, ok := s.keys.successor[e.offset]; ok {
+		s.keys.successor[previous] = next
+		delete(s.keys.successor, e.offset)
+	} else {
+		delete(s.keys.successor, previous)
+		s.keys.setLast(e.key, previous)
+	}
+	s.setPhase(e, removed)
 }
 
 // retire removes a finished entry and unblocks its successor. An entry that finished out of
@@ -105,10 +129,11 @@ func (s *State) retire(e *entry) {
 		s.setPhase(e, removed)
 		offset, ok := s.keys.successor[e.offset]
 		if !ok {
-			delete(s.keys.last, e.key)
+			delete(s.keys.ends, e.key)
 			return
 		}
 		delete(s.keys.successor, e.offset)
+		s.keys.setFirst(e.key, offset)
 		e = s.find(offset)
 		if e.behind = false; e.phase == queued {
 			s.schedule(e)

@@ -10,6 +10,14 @@ type Record struct {
 	DeliverAt int64  // 0: no delay
 }
 
+// due returns when a record that is examined at a time became or becomes available.
+func (r Record) due(examined int64) int64 {
+	if r.Timestamp > 0 {
+		examined = min(examined, r.Timestamp)
+	}
+	return max(examined, r.DeliverAt)
+}
+
 // Next returns the first offset that has not been examined.
 func (s *State) Next() int64 { return s.next }
 
@@ -31,7 +39,7 @@ func (s *State) Examine(r Record) bool {
 		return false
 	}
 	if waiting := s.waiting(); waiting >= s.maxWaiting() && !s.passesLimit(r.Offset, waiting) {
-		_, behind := s.keys.last[r.Key]
+		_, behind := s.keys.ends[r.Key]
 		if waiting > s.maxWaiting()+2*s.margin() || behind || r.DeliverAt > s.now {
 			s.stalled = true
 			return false
@@ -59,11 +67,7 @@ func (s *State) Admit(r Record) {
 			r.DeliverAt = 0
 		}
 	}
-	due := s.now
-	if r.Timestamp > 0 {
-		due = min(due, r.Timestamp)
-	}
-	s.entries = append(s.entries, entry{offset: r.Offset, due: max(due, r.DeliverAt), key: r.Key, redrives: mark.redrives})
+	s.entries = append(s.entries, entry{offset: r.Offset, due: r.due(s.now), key: r.Key, redrives: mark.redrives})
 	s.count[ready]++
 	e := &s.entries[len(s.entries)-1]
 	s.link(e)
@@ -121,6 +125,7 @@ func (s *State) Trim(logStart int64) {
 func (s *State) Missing(offset int64) {
 	if g := s.parked.find(offset); g != nil {
 		s.parked.remove(g, offset)
+		s.releaseAllKeys()
 		s.changed(offset)
 	}
 	e := s.find(offset)

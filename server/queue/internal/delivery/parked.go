@@ -1,7 +1,6 @@
 package delivery
 
 import (
-	"cmp"
 	"iter"
 	"math/bits"
 	"slices"
@@ -26,6 +25,9 @@ type group struct {
 	// retry means that all records are due at latest, after this number of failures.
 	retry    bool
 	failures uint16
+	// blocked means that the records became due from due to latest, and wait for their keys instead of a time. A page has at
+	// most one such group. It is stored as a retry without failures, so a new leader checks its records again.
+	blocked bool
 }
 
 func (g *group) has(offset int64) bool {
@@ -57,6 +59,14 @@ func (g *group) dueOf(r Record) int64 {
 	return r.DeliverAt
 }
 
+func (g *group) entryOf(r Record, now int64) entry {
+	e := entry{offset: r.Offset, due: g.dueOf(r), key: r.Key, failures: g.failures, tried: g.retry && !g.blocked}
+	if g.retry && g.latest <= now { // a record that was blocked keeps its age
+		e.due = min(max(r.due(now), g.due), g.latest)
+	}
+	return e
+}
+
 // dueBy estimates how many records are due at a time. It is exact if that is none or all of them.
 func (g *group) dueBy(now int64) int64 {
 	switch {
@@ -73,6 +83,7 @@ type parkedRecords struct {
 	groups    []*group // sorted by page; none is empty
 	count     int      // of records
 	schedules int
+	blocked   int // groups
 	// The heaps have the numbers of the pages whose groups will be due, and are due. Elements may be outdated.
 	timers  minHeap[byDue]
 	overdue minHeap[byOffset]
@@ -127,6 +138,9 @@ func (p *parkedRecords) first(first, end int64) int64 {
 func (p *parkedRecords) insert(g *group) {
 	p.groups = slices.Insert(p.groups, p.search(g.page+1), g)
 	p.count += int(g.count)
+	if g.blocked {
+		p.blocked++
+	}
 	p.setDue(g, g.due)
 }
 
@@ -146,6 +160,9 @@ func (p *parkedRecords) remove(g *group, offset int64) {
 		return
 	}
 	p.setSchedule(g, nil)
+	if g.blocked {
+		p.blocked--
+	}
 	switch i := p.search(g.page) + slices.Index(p.inPage(g.page), g); {
 	case len(p.groups) == 1:
 		*p = parkedRecords{}
@@ -163,7 +180,9 @@ func (p *parkedRecords) setSchedule(g *group, schedule []int64) {
 
 func (p *parkedRecords) setDue(g *group, due int64) {
 	g.due = due
-	p.timers.push(byDue{due, g.page})
+	if !g.blocked {
+		p.timers.push(byDue{due, g.page})
+	}
 }
 
 // advance notes the groups that have become due, and limits the outdated elements of the heaps.
@@ -183,11 +202,15 @@ func (p *parkedRecords) advance(now int64) {
 // firstDue returns the due group with the lowest page, or nil.
 func (p *parkedRecords) firstDue(now int64) *group {
 	for p.advance(now); len(p.overdue) > 0; p.overdue.pop() {
-		groups := p.inPage(int64(p.overdue[0]))
-		if len(groups) == 0 {
+		var g *group
+		for _, other := range p.inPage(int64(p.overdue[0])) {
+			if !other.blocked && (g == nil || other.due < g.due) {
+				g = other
+			}
+		}
+		if g == nil {
 			continue
 		}
-		g := slices.MinFunc(groups, func(a, b *group) int { return cmp.Compare(a.due, b.due) })
 		if g.due <= now {
 			return g
 		}
@@ -199,12 +222,18 @@ func (p *parkedRecords) firstDue(now int64) *group {
 // Parked reports whether a record must be recalled before it is acknowledged or changed.
 func (s *State) Parked(offset int64) bool { return s.parked.find(offset) != nil }
 
-// parkNew parks the first record at or after Next, if it is delayed and the budget asks for that.
+// parkNew parks the first record at or after Next, if it has to wait and the budget asks for that.
 func (s *State) parkNew(r Record) bool {
-	if r.DeliverAt <= s.now || s.count[delayed] < s.budget.Resident && s.waiting() < s.maxWaiting() {
+	if r.Offset < s.notes.marksEnd && s.notes.get(r.Offset) != (note{offset: r.Offset}) {
 		return false
 	}
-	if r.Offset < s.notes.marksEnd && s.notes.get(r.Offset) != (note{offset: r.Offset}) || !s.park(r) {
+	var parked bool
+	if r.DeliverAt <= s.now {
+		parked = s.blockBehindEntry(entry{offset: r.Offset, due: r.due(s.now), key: r.Key})
+	} else if s.waiting() >= min(s.budget.Resident, s.maxWaiting()) {
+		parked = s.park(r)
+	}
+	if !parked {
 		return false
 	}
 	s.SkipTo(r.Offset)
@@ -246,13 +275,17 @@ func (s *State) mayPark(e *entry) bool {
 
 // parkRetry replaces the entry of a record whose delivery has just ended, if the budget asks for that.
 func (s *State) parkRetry(e *entry) bool {
-	if !s.parksRetries() || !s.mayPark(e) {
+	if !s.parksRetries() || e.due <= s.now || e.behind {
+		return false
+	}
+	s.blockSuccessors(e)
+	if !s.mayPark(e) {
 		return false
 	}
 	var g *group
 	groups, latest := s.parked.inPage(pageOf(e.offset)), e.due+min((e.due-s.now)/retrySlack, Never-e.due)
 	fits := func(g *group) bool {
-		return g.retry && g.failures == e.failures && e.due <= g.latest && g.latest <= latest
+		return g.retry && g.due >= g.latest && !g.blocked && g.failures == e.failures && e.due <= g.latest && g.latest <= latest
 	}
 	switch i := slices.IndexFunc(groups, fits); {
 	case i >= 0:
@@ -272,7 +305,7 @@ func (s *State) parkRetry(e *entry) bool {
 func (s *State) Recall(r Record) {
 	if g := s.parked.find(r.Offset); g != nil {
 		s.parked.remove(g, r.Offset)
-		s.insert(entry{offset: r.Offset, due: g.dueOf(r), key: r.Key, failures: g.failures, tried: g.retry})
+		s.insert(g.entryOf(r, s.now))
 	}
 }
 
@@ -285,6 +318,7 @@ func (s *State) trimParked() {
 			s.countExpired(1)
 		}
 		if last >= 0 {
+			s.releaseAllKeys()
 			s.changed(last)
 		}
 	}

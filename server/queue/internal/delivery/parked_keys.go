@@ -71,9 +71,11 @@ func (f *keyFilter) add(key uint64) {
 }
 
 // keyCheck searches the groups for the keys of unchecked entries. Parked records are in no key chain, so the first
-// entry of a chain is ready only if none of them precedes it. One that does is recalled, and then leads the chain.
+// entry of a chain is ready only if none of them precedes it. One that does is recalled, and then leads the chain,
+// or else the chain is blocked.
 //
-// The pages that a search has passed stay valid: a record is parked only if it is new, or no other entry has its key.
+// The pages that a search has passed stay valid: no earlier record with its key is parked while an entry is unchecked,
+// and an entry that becomes unchecked again waits for the next search.
 type keyCheck struct {
 	upcoming []int64          // the offsets for the next search; some may be outdated
 	current  map[uint64]int64 // the offsets of this search, by key
@@ -101,9 +103,10 @@ func (s *State) checkKeys(log Log) {
 		}
 		c.upcoming = c.upcoming[n:]
 	}
-	for s.skipToMatch() {
+	for match := s.parked.match(c.page, c.current, false); match != nil; match = s.parked.match(c.page, c.current, false) {
+		c.page = match.page
 		for _, g := range slices.Clone(s.parked.inPage(c.page)) {
-			if !s.readKeys(log, g, c.current) {
+			if !s.checkGroup(log, g) {
 				c.resumeAt = after(s.now, rereadPause)
 				return
 			}
@@ -121,34 +124,48 @@ func (s *State) checkKeys(log Log) {
 	c.current = nil
 }
 
-// skipToMatch moves the search to the next page that may have one of its keys, if there is one.
-func (s *State) skipToMatch() bool {
-	c := &s.check
-	keys, end := make([]uint64, 0, len(c.current)), int64(0)
-	for key, offset := range c.current {
+// match returns the first group from a page on that may have one of the wanted keys below its offset, or nil.
+func (p *parkedRecords) match(page int64, wanted map[uint64]int64, onlyBlocked bool) *group {
+	keys, end := make([]uint64, 0, len(wanted)), int64(0)
+	for key, offset := range wanted {
 		keys, end = append(keys, key), max(end, offset)
 	}
-	for _, g := range s.parked.groups[s.parked.search(c.page):] {
+	for _, g := range p.groups[p.search(page):] {
 		if firstOffset(g.page) >= end {
 			break
 		}
-		if slices.ContainsFunc(keys, g.keys.mayContain) {
-			c.page = g.page
-			return true
+		if onlyBlocked && !g.blocked {
+			continue
+		}
+		for _, key := range keys {
+			if g.keys.mayContain(key) && firstOffset(g.page) < wanted[key] {
+				return g
+			}
 		}
 	}
-	return false
+	return nil
 }
 
-// readKeys renews the filter of a group. It recalls a record that precedes the wanted offset of its key, and
-// then deletes that key from wanted.
-func (s *State) readKeys(log Log, g *group, wanted map[uint64]int64) bool {
+// checkGroup ends the search for each entry that a record of a group precedes.
+func (s *State) checkGroup(log Log, g *group) bool {
+	return s.readKeys(log, g, func(r Record) {
+		offset := s.check.current[r.Key]
+		if r.Offset >= offset {
+			return
+		}
+		delete(s.check.current, r.Key)
+		if g.blocked || g.dueOf(r) <= s.now || !s.blockChain(offset) {
+			s.Recall(r)
+		}
+	})
+}
+
+// readKeys renews the filter of a group. It passes each record to visit, which may recall it but adds none to the group.
+func (s *State) readKeys(log Log, g *group, visit func(Record)) bool {
 	keys := make([]uint64, 0, g.count)
 	ok := s.reread(log, g, g.all(), func(r Record) bool {
-		if r.Offset < wanted[r.Key] {
-			delete(wanted, r.Key)
-			s.Recall(r)
-		} else {
+		visit(r)
+		if g.has(r.Offset) {
 			keys = append(keys, r.Key)
 		}
 		return true
@@ -169,7 +186,7 @@ func (s *State) fitsBudget(g *group) bool {
 // renewKeyFilters builds filters before a delivery has to wait for them.
 func (s *State) renewKeyFilters(log Log) {
 	for i := 0; s.cfg.OrderByKey && i < len(s.parked.groups); i++ { // the next call finds a group that a removal has moved
-		if g := s.parked.groups[i]; !s.fitsBudget(g) && (log.Exhausted() || !s.readKeys(log, g, nil)) {
+		if g := s.parked.groups[i]; !s.fitsBudget(g) && (log.Exhausted() || !s.readKeys(log, g, func(Record) {})) {
 			return
 		}
 	}

@@ -57,16 +57,18 @@ func (s *State) mayRecall() bool {
 
 // CanUnpark reports whether Unpark has work.
 func (s *State) CanUnpark() bool {
-	return s.canCheckKeys() || s.parked.firstDue(s.now) != nil && s.mayRecall()
+	return s.canReleaseKeys() || s.canCheckKeys() || s.parked.firstDue(s.now) != nil && s.mayRecall()
 }
 
-// Unpark recalls the parked records that are due, lowest page first, and checks keys, until want records are ready.
-// It reports whether it had work.
+// Unpark recalls the parked records whose key is free or that are due, lowest page first, and checks keys, until want
+// records are ready. It reports whether it had work.
 func (s *State) Unpark(log Log, want int) (worked bool) {
 	for s.Ready() < want && s.CanUnpark() && !log.Exhausted() {
 		worked = true
 		g := s.parked.firstDue(s.now)
-		if g == nil || !s.mayRecall() || s.canCheckKeys() && s.Ready()+s.count[unchecked] >= want {
+		if s.canReleaseKeys() {
+			s.releaseKeys(log)
+		} else if g == nil || !s.mayRecall() || s.canCheckKeys() && s.Ready()+s.count[unchecked] >= want {
 			s.checkKeys(log)
 		} else if !s.recallScheduled(log, g) {
 			s.recallDue(log, g, max(want, s.budget.Resident, minRecall))
@@ -88,7 +90,7 @@ func (s *State) recallScheduled(log Log, g *group) bool {
 		offsets[i] = firstOffset(g.page) + at&position
 	}
 	ok := s.reread(log, g, slices.Values(offsets), func(r Record) bool {
-		s.Recall(r)
+		s.recallOrBlock(g, r)
 		return true
 	})
 	if ok && g.count > 0 {
@@ -109,7 +111,7 @@ func (s *State) recallDue(log Log, g *group, limit int) {
 			due, later = min(due, at), append(later, at&^(pageOffsets-1)|r.Offset%pageOffsets)
 		case limit > 0 && s.mayRecall():
 			limit--
-			s.Recall(r)
+			s.recallOrBlock(g, r)
 		default:
 			complete = false
 		}

@@ -24,9 +24,24 @@ func (m *simulation) changeBudget() {
 	m.state.Maintain(m)
 }
 
+// checkChains compares the ends of the key chains with the entries.
+func (m *simulation) checkChains() {
+	s := m.state
+	for _, e := range s.entries {
+		if !m.cfg.OrderByKey || e.key == 0 || e.phase == removed {
+			continue
+		}
+		_, hasSuccessor := s.keys.successor[e.offset]
+		if chain := s.keys.ends[e.key]; e.behind == (chain.first == e.offset) || hasSuccessor == (chain.last == e.offset) {
+			m.fail("%+v is in the chain %+v", e, chain)
+		}
+	}
+}
+
 // checkProgress checks that a due record waits only for its key, or for a reason that the status shows.
 func (m *simulation) checkProgress() {
 	s := m.state
+	m.checkChains()
 	if s.Ready() > 0 || s.CanUnpark() || s.HoldsParked() || m.now < m.pausedUntil {
 		return
 	}
@@ -39,9 +54,11 @@ func (m *simulation) checkProgress() {
 		unfinished++
 		blocks := func(other *modelRecord) bool {
 			e := s.find(other.Offset)
-			return m.cfg.OrderByKey && r.Key != 0 && other.Key == r.Key && e != nil && (other.Offset < r.Offset || !e.available())
+			return m.cfg.OrderByKey && r.Key != 0 && other.Key == r.Key &&
+				(other.Offset < r.Offset && (e != nil || s.Parked(other.Offset)) || e != nil && !e.available())
 		}
-		if j.State == Waiting && !j.Dying && (s.Parked(r.Offset) || !slices.ContainsFunc(m.log, blocks)) {
+		g := s.parked.find(r.Offset)
+		if j.State == Waiting && !j.Dying && (g != nil && !g.blocked || !slices.ContainsFunc(m.log, blocks)) {
 			m.fail("offset %d is due, but is not delivered", r.Offset)
 		}
 	}

@@ -43,6 +43,7 @@ type simulation struct {
 	logEnd   int64
 	sparse   bool // the log has gaps, so that it spans many pages
 
+	burst       int // further records of each write
 	parks       bool
 	budget      Budget
 	pausedUntil int64 // after a failed read of a parked record
@@ -265,7 +266,9 @@ func (m *simulation) step() {
 	}
 	switch n := m.rng.IntN(200); {
 	case n < 20:
-		m.produce()
+		for range 1 + m.burst {
+			m.produce()
+		}
 	case n < 60:
 		m.receive()
 	case n < 110:
@@ -330,8 +333,10 @@ func (m *simulation) drain() {
 	}
 }
 
-func simulate(seed uint64, mutation Mutation) error {
-	m := &simulation{
+func simulate(seed uint64, mutation Mutation) error { return newSimulation(seed, mutation).run() }
+
+func newSimulation(seed uint64, mutation Mutation) *simulation {
+	return &simulation{
 		rng: rand.New(rand.NewPCG(seed, 0)), now: epoch, disk: disk{}, sparse: seed%2 == 0, parks: seed%5 >= 2,
 		logStart: simulatedOrigin, logEnd: simulatedOrigin,
 		cfg: Config{
@@ -340,6 +345,9 @@ func simulate(seed uint64, mutation Mutation) error {
 			Outcomes: seed%3 > 0, MaxNotes: []int{0, 0, 3}[seed%3],
 		},
 	}
+}
+
+func (m *simulation) run() error {
 	m.crash()
 	for i := 0; i < 600 && m.violation == nil; i++ {
 		m.step()
@@ -353,6 +361,16 @@ const simulatedSeeds = 400
 func TestSimulation(t *testing.T) {
 	for seed := range long.Size[uint64](50, simulatedSeeds) {
 		if err := simulate(seed, Mutation{}); err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+	}
+}
+
+func TestSimulationWithKeyBacklogs(t *testing.T) {
+	for seed := range long.Size[uint64](50, simulatedSeeds) {
+		m := newSimulation(seed, Mutation{})
+		m.parks, m.cfg.OrderByKey, m.burst = true, true, 2
+		if err := m.run(); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}

@@ -113,11 +113,12 @@ type State struct {
 	nextExpiry int64 // no lock expires earlier
 	lastProbe  int64
 
-	parked parkedRecords
-	check  keyCheck
-	keys   keyChains
-	dead   deadRecords
-	store  storeState
+	parked  parkedRecords
+	check   keyCheck
+	release keyRelease
+	keys    keyChains
+	dead    deadRecords
+	store   storeState
 
 	notes    noteTable
 	outcomes outcomes
@@ -135,6 +136,7 @@ func (s *State) Configure(cfg Config) {
 		for _, g := range s.parked.groups {
 			g.keys = keyFilter{}
 		}
+		s.releaseAllKeys()
 		s.reindex()
 	}
 	if !cfg.DeadLetters {
@@ -159,6 +161,9 @@ func (s *State) Advance(now int64) {
 	s.parked.advance(now)
 	if s.count[unchecked] == 0 {
 		s.check = keyCheck{}
+	}
+	if s.parked.blocked == 0 {
+		s.release = keyRelease{}
 	}
 	s.compact()
 	if now >= s.nextShrink {
@@ -260,6 +265,7 @@ func (s *State) schedule(e *entry) {
 		}
 	case s.needsCheck(e):
 		s.setPhase(e, unchecked)
+		delete(s.check.current, e.key)
 		s.check.upcoming = append(s.check.upcoming, e.offset)
 	default:
 		s.makeReady(e)

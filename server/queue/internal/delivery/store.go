@@ -234,7 +234,9 @@ func (s *State) Flush(maxBytes int) (pages []Page, complete bool) {
 // Stored reports that the pages of the last Flush are durable.
 func (s *State) Stored() {
 	for _, offset := range s.store.flushed {
-		s.retire(s.find(offset))
+		e := s.find(offset)
+		s.releaseKey(e.key)
+		s.retire(e)
 	}
 	s.store.flushed, s.store.storedPurges = shrink(s.store.flushed[:0]), s.store.flushedPurges
 	s.compact()
