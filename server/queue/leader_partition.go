@@ -21,7 +21,7 @@ import (
 
 // Limits of each queue and partition.
 const (
-	// MaxDelayed limits the records in memory that are delayed or wait for their key. Further delayed records are
+	// MaxDelayed limits the records in memory that are delayed or wait for their key. Further ones are
 	// left in the log until they are due.
 	MaxDelayed = 100_000
 	// MaxDead limits the dead records that can be redriven. Beyond it, the oldest are forgotten.

@@ -103,6 +103,27 @@ func TestParkedJobsSurviveRestartAndRestore(t *testing.T) {
 	}
 }
 
+func TestKeyBacklogsBeyondTheNodesMemoryHoldBackNoOtherKey(t *testing.T) {
+	parallel(t)
+	n := Start(t, withParking(new(atomic.Int64))...)
+	create(t, n, `{"name":"jobs","partitions":1}`)
+	call(t, n, "PUT /v1/queues/work", `{"topics":["jobs"],"ordering":"key","lock_ms":600000}`, jsonType).want(t, http.StatusCreated)
+	var records strings.Builder
+	for i := range 1000 {
+		fmt.Fprintf(&records, `{"key":"hot","value":"%d"},`, i)
+	}
+	call(t, n, "POST /v1/topics/jobs/batches", `{"records":[`+records.String()+`{"key":"other","value":"free"}]}`, jsonType).want(t, http.StatusOK)
+	acceptStored(t, n, storedReceive(t, n, 2))
+	n.Restart()
+	for i := 1; i < 30; i++ {
+		jobs := storedReceive(t, n, 1)
+		if _, ok := jobs[fmt.Sprint(i)]; !ok {
+			t.Fatalf("delivery %d of the key is %v", i, jobs)
+		}
+		acceptStored(t, n, jobs)
+	}
+}
+
 func TestParkedJobsReachWebhooksAndShareConsumers(t *testing.T) {
 	parallel(t)
 	var ahead atomic.Int64

@@ -103,3 +103,39 @@ func TestReleasedKeysAreLimited(t *testing.T) {
 		t.Errorf("%d keys were kept, and %d records delivered", keys, n)
 	}
 }
+
+func TestKeyCheckCoversBlockedRecords(t *testing.T) {
+	f := newBlockingFixture(t)
+	f.SetBudget(Budget{Waiting: 1, Groups: 10})
+	f.write(2, Record{Key: 1})
+	f.deliver(0)
+	f.ack(Accept, 0)
+	f.sync()
+	f.write(1, Record{Key: 1})
+	f.checkKeys(f) // before the key is released
+	f.receive(1)
+}
+
+// onePageLog interrupts a search after each page.
+type onePageLog struct{ Log }
+
+func (onePageLog) Exhausted() bool { return true }
+
+func TestKeyCheckStartsAgainAfterARecordIsParkedInAPassedPage(t *testing.T) {
+	f := newBlockingFixture(t)
+	f.SetBudget(Budget{Waiting: 8, Groups: 20})
+	f.write(pageOffsets, Record{DeliverAt: epoch + hour})
+	first := f.write(1, Record{Key: 1, DeliverAt: epoch + hour})
+	f.write(1, Record{DeliverAt: epoch + hour})
+	later := f.write(1, Record{Key: 1})
+	f.checkKeys(onePageLog{f})
+	f.Trim(first)
+	f.Recall(f.log[first])
+	f.MakeDue(first)
+	f.checkKeys(onePageLog{f})
+	f.receive(first)
+	f.SetBudget(Budget{Waiting: 1, Groups: 20})
+	f.ack(Release, first)
+	f.Recall(f.log[later])
+	f.deliver()
+}
