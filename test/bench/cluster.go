@@ -30,7 +30,7 @@ type trio struct {
 }
 
 // startTrio founds a cluster and waits until every node is ready.
-func (b *bench) startTrio(ctx context.Context, name string) (*trio, error) {
+func (b *bench) startTrio(ctx context.Context, binary, name string, flags ...string) (*trio, error) {
 	host := loopback()
 	t := &trio{nodes: make([]*process, clusterSize)}
 	https, peers := make([]string, clusterSize), make([]string, clusterSize)
@@ -47,11 +47,11 @@ func (b *bench) startTrio(ctx context.Context, name string) (*trio, error) {
 	}
 	for i := range clusterSize {
 		name := fmt.Sprintf("%s%d", name, i+1)
-		t.members = append(t.members, member{name, https[i], b.chronik, []string{
+		t.members = append(t.members, member{name, https[i], binary, append([]string{
 			"serve", "--node-id", fmt.Sprint(i + 1), "--data-dir", b.file("data-" + name),
 			"--peers", strings.Join(founders, ","), "--http", https[i], "--peer", peers[i], "--kafka", host + ":0",
 			"--log-level", "warn",
-		}})
+		}, flags...)})
 		if err := b.startMember(t, i); err != nil {
 			return nil, err
 		}

@@ -94,7 +94,7 @@ func (b *bench) startClusters(ctx context.Context) (clusterServers, error) {
 			return s, err
 		}
 	}
-	if s.three, err = b.startTrio(ctx, "three"); err != nil {
+	if s.three, err = b.startTrio(ctx, b.chronik, "three"); err != nil {
 		return s, err
 	}
 	for topic, partitions := range map[string]int{"w2": 1, "w3": 1, "w4": 1, "w10": clusterSize, "lag": 1} {
@@ -208,7 +208,7 @@ func (b *bench) idle(ctx context.Context, s clusterServers) error {
 	s.three.kill()
 	s.always.kill()
 	s.lazy.kill()
-	t, err := b.startTrio(ctx, "idle")
+	t, err := b.startTrio(ctx, b.chronik, "idle")
 	if err != nil {
 		return err
 	}

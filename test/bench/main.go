@@ -72,7 +72,7 @@ func run(ctx context.Context, args []string) error {
 	nats := flags.String("nats", "../../bin/nats-server", "nats-server's binary; built when it is missing")
 	only := flags.String("only", "", "comma-separated workloads, such as write,latency; empty is all")
 	keep := flags.Bool("keep", false, "keep the temporary directory")
-	three := flags.Bool("cluster", false, "measure three nodes instead of one")
+	three := flags.Bool("cluster", false, "measure three nodes instead of one; with -before, writes with an Idempotency-Key on both binaries")
 	kafka := flags.Bool("kafka", false, "measure the Kafka listener against Apache Kafka")
 	jars := flags.String("jars", "../../bin/kafka", "Apache Kafka's jars; fetched by Maven when they are missing")
 	pom := flags.String("pom", "../../kafka/compat/testdata/pom.xml", "what Maven fetches")
@@ -91,6 +91,9 @@ func run(ctx context.Context, args []string) error {
 	defer b.close()
 	if *queues {
 		return b.runQueues(ctx, *before)
+	}
+	if *three && *before != "" {
+		return b.runIdempotent(ctx, *before)
 	}
 	if *before != "" {
 		return b.runBefore(ctx, *before)

@@ -59,7 +59,7 @@ func (b *bench) polls(ctx context.Context, _ servers) error {
 	if node.kill(); err != nil {
 		return err
 	}
-	three, err := b.startTrio(ctx, "poll")
+	three, err := b.startTrio(ctx, b.chronik, "poll")
 	if err != nil {
 		return err
 	}

@@ -93,7 +93,8 @@ func (c narrowConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// BenchmarkCatchUp measures small writes to one topic while a node copies the backlog of another. Use -benchtime 1x.
+// BenchmarkCatchUp measures small writes to one topic while a node copies the backlog of another. One stall
+// of the disk decides a p99, so use -benchtime 1x -count 7 and take the median.
 func BenchmarkCatchUp(b *testing.B) {
 	b.Run("4MBps", func(b *testing.B) { measureCatchUp(b, 4e6, 30) })
 	b.Run("loopback", func(b *testing.B) { measureCatchUp(b, 0, 450) })
@@ -123,7 +124,7 @@ func measureCatchUp(b *testing.B, rate, megabytes int) {
 		slices.Sort(took)
 		return took[len(took)*99/100].Seconds() * 1000
 	}
-	b.ReportMetric(p99(func(writes int) bool { return writes == 250 }), "normal-p99-ms")
+	normal := p99(func(writes int) bool { return writes == 400 })
 	c.Stop(late)
 	value := strings.Repeat("x", 500e3)
 	for i := range 2 * megabytes {
@@ -136,6 +137,8 @@ func measureCatchUp(b *testing.B, rate, megabytes int) {
 		states, err := front.Broker.PartitionStates("orders")
 		return err == nil && len(states[0].ISR)+len(states[1].ISR) > 4
 	})
-	b.ReportMetric(p99(func(int) bool { return front.Broker.Cluster().UnderReplicatedPartitions == 0 }), "p99-ms")
+	during := p99(func(int) bool { return front.Broker.Cluster().UnderReplicatedPartitions == 0 })
+	b.ReportMetric(during, "p99-ms")
+	b.ReportMetric(during/normal, "p99/normal")
 	b.ReportMetric(float64(megabytes)/time.Since(began).Seconds(), "copied-MB/s")
 }
