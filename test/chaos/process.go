@@ -199,6 +199,9 @@ func (p *Process) Done() <-chan struct{} { return p.done }
 // PID is the process id.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
+// PID is the process id of a running node.
+func (m *Member) PID() int { return m.proc.PID() }
+
 // ExitCode is the process's, after Done; -1 when a signal ended it.
 func (p *Process) ExitCode() int { return p.cmd.ProcessState.ExitCode() }
 

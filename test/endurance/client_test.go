@@ -33,7 +33,7 @@ type client struct {
 	padding string
 }
 
-func newClient(t *testing.T, url, kafkaAddr string) *client {
+func newClient(t testing.TB, url, kafkaAddr string) *client {
 	kafka, err := kgo.NewClient(kgo.SeedBrokers(kafkaAddr), kgo.SASL(scram.Auth{User: adminUser, Pass: adminPassword}.AsSha256Mechanism()))
 	if err != nil {
 		t.Fatal(err)

@@ -24,7 +24,7 @@ func TestRealLimits(t *testing.T) {
 		t.Fatalf("ENDURANCE_TIME: %v", err)
 	}
 	const rounds = 12
-	c := startProcesses(t)
+	c, _ := startProcesses(t, "512MiB")
 	c.must(createResources(c.client))
 	c.useEstablishedNames()
 	u, began := usage{}, time.Now()
@@ -46,13 +46,13 @@ func TestRealLimits(t *testing.T) {
 	c.checkLevel(u, map[string]int{heap: 16, goroutines: 30, openFiles: 30, files: 30, tables: 16, restart: 1000})
 }
 
-func startProcesses(t *testing.T) *cluster {
+func startProcesses(t testing.TB, memoryLimit string) (*cluster, *chaos.Cluster) {
 	c, dir := &cluster{t: t}, t.TempDir()
 	bin, err := chaos.Build(dir)
 	c.must(err)
 	secretFile := filepath.Join(dir, "chronik.secret")
 	c.must(secret.New(secretFile, time.Now()))
-	nodes, err := chaos.NewDirectCluster(bin, dir, 3, "--secret-file", secretFile, "--memory-limit", "512MiB", "--evict-unhealthy-nodes")
+	nodes, err := chaos.NewDirectCluster(bin, dir, 3, "--secret-file", secretFile, "--memory-limit", memoryLimit, "--evict-unhealthy-nodes")
 	c.must(err)
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -72,5 +72,5 @@ func startProcesses(t *testing.T) *cluster {
 	c.padding = strings.Repeat("x", 240)
 	c.kill = func(id int) { nodes.Kill(nodes.Members[id-1]) }
 	c.start = func(id int) error { return nodes.StartNode(t.Context(), nodes.Members[id-1]) }
-	return c
+	return c, nodes
 }

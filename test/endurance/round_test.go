@@ -15,7 +15,7 @@ import (
 // cluster is three nodes, in this process or in their own.
 type cluster struct {
 	*client
-	t     *testing.T
+	t     testing.TB
 	dir   string // the data directory of node 1
 	kill  func(node int)
 	start func(node int) error
