@@ -57,3 +57,28 @@ func TestTablesAreMerged(t *testing.T) {
 		}
 	}
 }
+
+// A log never writes a key twice, so only merges that drop deleted keys keep it small.
+func TestDeletedKeysFreeTheirTables(t *testing.T) {
+	const table, value, kept = 4 << 20, 32 << 10, 64
+	d := open(t, Options{Dir: t.TempDir(), MinFree: -1, MemTable: table})
+	key := func(i int) []byte { return fmt.Appendf(nil, "log%09d", i) }
+	for i := 0; i < 3*level0Stall*table/value; {
+		var b Batch
+		for range 8 {
+			b.Put(key(i+kept), make([]byte, value))
+			b.Delete(key(i))
+			i++
+		}
+		if err := d.Write(&b); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var merged int64
+	for _, level := range d.db.Levels()[1:] {
+		merged += level.Size
+	}
+	if merged == 0 || merged > 2*table {
+		t.Errorf("merged tables have %d bytes, for %d bytes of values", merged, kept*value)
+	}
+}
