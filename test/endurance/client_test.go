@@ -29,7 +29,7 @@ type client struct {
 	url   string
 	http  *http.Client
 	kafka *kgo.Client
-	// padding lengthens names, so that fewer requests reach a limit in bytes.
+	// padding lengthens transactional ids, so that fewer requests reach a limit in bytes.
 	padding string
 }
 

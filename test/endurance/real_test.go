@@ -43,7 +43,8 @@ func TestRealLimits(t *testing.T) {
 		}
 		t.Logf("resident MiB: %d", c.metric("process_resident_memory_bytes")>>20)
 	}
-	c.checkLevel(u, map[string]int{heap: 16, goroutines: 30, openFiles: 30, files: 30, tables: 16, restart: 1000})
+	// Each of Badger's two stores collects 64 MiB between merges. Without merges, they would grow by 300 MiB per third.
+	c.checkLevel(u, map[string]int{heap: 16, goroutines: 30, openFiles: 30, files: 30, tables: 128, restart: 1000})
 }
 
 func startProcesses(t testing.TB, memoryLimit string) (*cluster, *chaos.Cluster) {
@@ -69,7 +70,7 @@ func startProcesses(t testing.TB, memoryLimit string) (*cluster, *chaos.Cluster)
 		t.Fatalf("create a user: %v\n%s", err, out)
 	}
 	c.client, c.dir = newClient(t, first.URL, nodes.KafkaAddrs()[0]), first.Dir
-	c.padding = strings.Repeat("x", 240)
+	c.padding = strings.Repeat("x", 960)
 	c.kill = func(id int) { nodes.Kill(nodes.Members[id-1]) }
 	c.start = func(id int) error { return nodes.StartNode(t.Context(), nodes.Members[id-1]) }
 	return c, nodes

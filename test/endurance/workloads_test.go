@@ -26,7 +26,7 @@ type workload struct {
 
 func workloads() []workload {
 	return []workload{
-		{name: "producer names", scaled: 700, real: 22_000, fills: true, run: writeAsProducer},
+		{name: "producer names", scaled: 700, real: 45_000, fills: true, run: writeAsProducer},
 		{name: "groups", scaled: 150, real: 11_000, fills: true, run: commitOffsets},
 		{name: "transactional ids", scaled: 750, real: 18_000, fills: true, run: initTransactions},
 		{name: "HTTP transaction ids", scaled: 2 * scaledWindow, real: 5_500, run: transact},
@@ -39,6 +39,7 @@ func workloads() []workload {
 		{name: "administrative keys", scaled: 10, real: 1_100, serial: true, run: func(c *client, id string) error {
 			return c.do("POST /v1/cluster/elections", `{"topic":"events"}`, "Idempotency-Key", id)
 		}},
+		{name: "large metadata changes", scaled: 2, real: 2_000, serial: true, run: replaceSchedule},
 		{name: "no-op requests", scaled: 30, real: 17_000, run: func(c *client, _ string) error {
 			return c.do("POST /v1/cluster/elections", `{"topic":"events"}`)
 		}},
@@ -63,7 +64,7 @@ func createResources(c *client) error {
 }
 
 func writeAsProducer(c *client, id string) error {
-	return c.do("POST /v1/topics/events/records?partition=0", "v", "Producer-Id", id+c.padding, "Producer-Epoch", "0", "Producer-Seq", "0")
+	return c.do("POST /v1/topics/events/records?partition=0", "v", "Producer-Id", id, "Producer-Epoch", "0", "Producer-Seq", "0")
 }
 
 func commitOffsets(c *client, id string) error {
@@ -72,7 +73,7 @@ func commitOffsets(c *client, id string) error {
 
 func initTransactions(c *client, id string) error {
 	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionalID, req.TransactionTimeoutMillis = new(id+strings.Repeat(c.padding, 4)), 10_000
+	req.TransactionalID, req.TransactionTimeoutMillis = new(id+c.padding), 10_000
 	resp, err := req.RequestWith(c.ctx, c.kafka)
 	switch {
 	case err != nil:
@@ -139,6 +140,11 @@ func openFetchSession(c *client, _ string) error {
 
 func createToken(c *client, id string) error {
 	return c.do("POST /v1/tokens", `{"note":"`+id+`","expires_in_seconds":1}`)
+}
+
+// replaceSchedule fills the Raft log and Badger's tables, but does not add to the metadata.
+func replaceSchedule(c *client, id string) error {
+	return c.do("PUT /v1/schedules/large", `{"cron":"0 6 29 2 *","topic":"events","record":{"value":"`+id+strings.Repeat("x", 15_000)+`"}}`)
 }
 
 func createAndDelete(c *client, id string) error {
