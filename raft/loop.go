@@ -43,7 +43,7 @@ func (n *Node) run() {
 		case <-n.ctx.Done():
 			return
 		case <-ticker.C:
-			if n.clock.due(n.core.State()) {
+			if n.clock.due(n.core.State(), n.needsSlowVoter) {
 				n.core.Tick()
 			}
 			n.maintain()
@@ -98,6 +98,7 @@ func (n *Node) step(m *pb.Message) {
 			return
 		}
 	}
+	n.appended = n.appended || m.GetType() == pb.MsgApp
 	n.noteResponse(m)
 	n.core.Step(m)
 }
@@ -131,7 +132,7 @@ func (n *Node) send(msgs []*pb.Message) {
 	if n.opts.Transport == nil {
 		return
 	}
-	for _, m := range msgs {
+	for _, m := range withoutRepeats(msgs) {
 		if m.GetType() == pb.MsgSnap {
 			n.sendSnapshot(m)
 			continue

@@ -57,6 +57,7 @@ type Node struct {
 	progress      progress
 	confirmations confirmations
 	clock         electionClock
+	appended      bool                  // the event loop has stepped a MsgApp since its last round
 	round         atomic.Pointer[round] // nil between rounds
 
 	stop   context.CancelFunc

@@ -34,14 +34,15 @@ type electionClock struct {
 	diskStretch atomic.Int64 // ticks to skip for each one that counts
 
 	skipped   int64
+	lead      uint64 // raft id of the last known leader
 	term      uint64 // of the last campaign
 	campaigns int    // since a leader was last known
 }
 
 // due reports whether a tick counts. A leader's always do, because they also time its heartbeats.
-func (c *electionClock) due(st State) bool {
+func (c *electionClock) due(st State, needsSlowVoter func(State) bool) bool {
 	if st.Lead != etcd.None {
-		c.campaigns = 0
+		c.lead, c.campaigns = st.Lead, 0
 	}
 	stretch := 1 + c.diskStretch.Load()
 	switch st.Role {
@@ -56,6 +57,9 @@ func (c *electionClock) due(st State) bool {
 		for i := 1; i < c.campaigns && stretch < maxStretch; i++ {
 			stretch *= 4
 		}
+		if needsSlowVoter(st) { // another campaign would discard the vote that is being synced
+			stretch = maxStretch
+		}
 	}
 	c.skipped++
 	if c.skipped < min(stretch, maxStretch) {
@@ -65,18 +69,78 @@ func (c *electionClock) due(st State) bool {
 	return true
 }
 
-// round describes a call of Core.Process, during which the term and the leader cannot change.
+// needsSlowVoter reports whether this node needs a voter with a slow disk to replace the last leader.
+func (n *Node) needsSlowVoter(st State) bool {
+	img, voters := n.core.Image(), st.Conf.GetVoters()
+	var fast, slow int
+	for _, id := range voters {
+		b, _ := img.Broker(n.nodeOf(id))
+		switch {
+		case id == n.core.cfg.ID:
+			fast++
+		case id == n.clock.lead || b.Fenced:
+		case img.BrokerHealth(b.ID).State == meta.SlowDisk:
+			slow++
+		default:
+			fast++
+		}
+	}
+	return fast <= len(voters)/2 && fast+slow > len(voters)/2
+}
+
+// gatherEntries delays a slow follower's next write by about an eighth of a sync. The leader's next entries often
+// follow within milliseconds, and would otherwise wait for all syncs of this round.
+func (n *Node) gatherEntries() {
+	if stretch := min(n.clock.diskStretch.Load(), maxStretch); stretch > 0 && n.appended {
+		n.beginRound() // a new leader sends further entries only after a response to its heartbeat
+		time.Sleep(time.Duration(stretch) * n.opts.Tick / 3)
+		n.round.Store(nil)
+		n.drain()
+	}
+	n.appended = false
+}
+
+// withoutRepeats omits the responses that equal an earlier one. Hundreds accumulate during a slow round. They would
+// fill the transport's queue, which then drops the last message: the one that acknowledges the new entries.
+func withoutRepeats(msgs []*pb.Message) []*pb.Message {
+	type response struct {
+		kind            pb.MessageType
+		to, term, index uint64
+		context         string
+	}
+	seen := map[response]bool{}
+	kept := make([]*pb.Message, 0, len(msgs))
+	for _, m := range msgs {
+		if kind := m.GetType(); kind == pb.MsgHeartbeatResp || kind == pb.MsgAppResp && !m.GetReject() {
+			r := response{kind, m.GetTo(), m.GetTerm(), m.GetIndex(), string(m.GetContext())}
+			if seen[r] {
+				continue
+			}
+			seen[r] = true
+		}
+		kept = append(kept, m)
+	}
+	return kept
+}
+
+// round describes a call of Core.Process or the wait before it, during which the term and the leader cannot change.
 type round struct {
 	began            time.Time
 	self, lead, term uint64
 	heard            atomic.Uint64 // raft id of the leader whose heartbeat arrived last during the round
 }
 
-// process runs one round of the core.
-func (n *Node) process() error {
+func (n *Node) beginRound() *round {
 	st := n.core.State()
 	r := &round{began: time.Now(), self: n.core.cfg.ID, lead: st.Lead, term: st.Term}
 	n.round.Store(r)
+	return r
+}
+
+// process runs one round of the core.
+func (n *Node) process() error {
+	n.gatherEntries()
+	r := n.beginRound()
 	defer n.round.Store(nil)
 	if err := n.core.Process(); err != nil {
 		return err

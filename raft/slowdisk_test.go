@@ -1,8 +1,13 @@
 package raft
 
 import (
+	"slices"
 	"testing"
 	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/chroniklog/chronik/raft/meta"
 )
 
 // slowDown makes each sync of a node take d.
@@ -67,4 +72,46 @@ func TestSlowNodeKnowsTheNextControllerDuringAWrite(t *testing.T) {
 			t.Errorf("controller %d, want %d before the status has it: %+v", got, next, slow.Status())
 		}
 	})
+}
+
+func TestFailoverTakesTwoWritesOfASlowVoter(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const sync = 4 * electionTicks * testTick
+		c := newTestCluster(t, 1, 2, 3)
+		c.static(1, 2, 3)
+		first := c.leader()
+		fast, slow := c.nodes[first%3+1], (first+1)%3+1
+		propose(t, fast.Node, register(slow))
+		propose(t, fast.Node, meta.SetHealth(slow, meta.BrokerHealth{State: meta.SlowDisk}))
+		c.converged()
+		time.Sleep(2 * testTick)
+		slowDown(t, c.nodes[slow], sync)
+		term, began := fast.Status().Term, time.Now()
+		gone := c.nodes[first].Status().RaftID
+		c.stop(first)
+		fast.Gone(gone)
+		c.nodes[slow].Gone(gone)
+		propose(t, fast.Node, register(first))
+		if campaigns := fast.Status().Term - term; campaigns != 1 {
+			t.Errorf("%d campaigns, want 1", campaigns)
+		}
+		if took := time.Since(began); took > 5*sync {
+			t.Errorf("took %v, want two syncs of %v for the vote and two for the entries", took, sync)
+		}
+	})
+}
+
+func TestRepeatedResponsesAreSentOnce(t *testing.T) {
+	distinct := []*pb.Message{
+		{Type: pb.MsgHeartbeatResp.Enum()},
+		{Type: pb.MsgHeartbeatResp.Enum(), Context: []byte("read")},
+		{Type: pb.MsgAppResp.Enum()},
+		{Type: pb.MsgAppResp.Enum(), Index: new(uint64(1))},
+		{Type: pb.MsgAppResp.Enum(), Term: new(uint64(1))},
+		{Type: pb.MsgAppResp.Enum(), To: new(uint64(1))},
+	}
+	others := []*pb.Message{{Type: pb.MsgAppResp.Enum(), Reject: new(true)}, {Type: pb.MsgApp.Enum()}, {Type: pb.MsgApp.Enum()}}
+	if got := withoutRepeats(slices.Concat(distinct, distinct, others)); !slices.Equal(got, slices.Concat(distinct, others)) {
+		t.Errorf("sent %v", got)
+	}
 }
