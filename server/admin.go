@@ -111,6 +111,9 @@ func (b *Broker) ElectLeader(ctx context.Context, topic string, p int32) error {
 	return b.cluster.ElectLeader(ctx, topic, p)
 }
 
+// PrepareLeave waits until evicted nodes have rejoined the ISRs that would be too small after Leave.
+func (b *Broker) PrepareLeave(ctx context.Context) error { return b.cluster.PrepareLeave(ctx) }
+
 // Leave hands over this node's leaderships and removes it from all ISRs before a shutdown.
 func (b *Broker) Leave(ctx context.Context) error { return b.cluster.Leave(ctx) }
 

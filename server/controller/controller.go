@@ -276,7 +276,7 @@ func (c *Controller) logHealth(ctx context.Context, key string) {
 	c.o.Logger.Log(ctx, level, "node health changed", "broker", id, "health", h.State.String(), "failures", h.Failures, "reason", h.Reason)
 }
 
-// passOn begins to make another node the controller if this one is unhealthy or its disk is full.
+// passOn begins to make another node the controller if Core names a successor.
 func (c *Controller) passOn(ctx context.Context) bool {
 	status := c.o.Metadata.Status()
 	if c.o.Transfer == nil || !status.Controller() || c.electing.Load() {
@@ -296,7 +296,7 @@ func (c *Controller) passOn(ctx context.Context) bool {
 	if full {
 		c.o.Logger.Warn("the controller's disk is full: another node takes over", "to", to)
 	} else {
-		c.o.Logger.Warn("the controller is unhealthy: another node takes over", "to", to)
+		c.o.Logger.Warn("the controller is unhealthy or draining: another node takes over", "to", to)
 	}
 	c.elections.Go(func() {
 		defer c.electing.Store(false)
@@ -363,13 +363,17 @@ func (c *Controller) cause(f *meta.FenceBroker) string {
 	return "silent"
 }
 
+func hasSlowDisk(img *meta.Image) bool {
+	slow := func(b meta.Broker) bool { return b.Live() && img.BrokerHealth(b.ID).State == meta.SlowDisk }
+	return slices.ContainsFunc(img.Brokers(), slow)
+}
+
 // timeoutOf returns how long the controller waits for a command before it decides again.
 func timeoutOf(img *meta.Image, cmd meta.Command) time.Duration {
-	slow := func(b meta.Broker) bool { return b.Live() && img.BrokerHealth(b.ID).State == meta.SlowDisk }
 	switch {
 	case handsOver(cmd):
 		return handOverTimeout
-	case slices.ContainsFunc(img.Brokers(), slow):
+	case hasSlowDisk(img):
 		return slowDiskTimeout
 	}
 	return proposeTimeout

@@ -49,7 +49,7 @@ func (c *Core) hasSpace(b *meta.Broker) bool {
 const passEvery = 10_000
 
 // Successor returns the voter that should become the controller, because this broker is
-// unhealthy, or its disk is full and will soon take no command. It returns 0 if there is no
+// unhealthy, drains while a disk is slow, or has a full disk. It returns 0 if there is no
 // need or no such voter, and for a while after it has named one.
 func (c *Core) Successor(now int64, self meta.NodeID, voters []meta.NodeID, img *meta.Image) (to meta.NodeID) {
 	if !c.leading || now < c.passAgain {
@@ -57,7 +57,9 @@ func (c *Core) Successor(now int64, self meta.NodeID, voters []meta.NodeID, img 
 	}
 	own, _ := img.Broker(self)
 	brokers, full := img.Brokers(), c.seen[self].full
-	if !full && !c.unfit(img, &own, brokers) {
+	// A draining node is about to stop, and an election after that may need the slow node's vote.
+	leaving := own.Draining && hasSlowDisk(img)
+	if !full && !leaving && !c.unfit(img, &own, brokers) {
 		return 0
 	}
 	for _, b := range brokers {

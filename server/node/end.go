@@ -63,6 +63,7 @@ func (n *Node) attend(ctx context.Context, manager systemd.Notifier) {
 // Shutdown ends the node in good order. When ctx ends first, connections are
 // cut and what is left is abandoned: that loses nothing that was acknowledged.
 func (n *Node) Shutdown(ctx context.Context) error {
+	n.awaitEvicted(ctx)
 	n.ready.Store(false)
 	n.progress.close()
 	n.history.close()
@@ -100,6 +101,15 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	}
 	note("data directory", n.dir.close())
 	return errors.Join(errs...)
+}
+
+// awaitEvicted keeps serving until evicted nodes can replace this one. It leaves a third of the timeout for the other steps.
+func (n *Node) awaitEvicted(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.ShutdownTimeout/3*2)
+	defer cancel()
+	if err := n.broker.PrepareLeave(ctx); err != nil {
+		n.log.Warn("stopping before the evicted nodes are in sync: writes may be rejected", "error", err)
+	}
 }
 
 func (n *Node) closeServices() {

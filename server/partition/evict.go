@@ -64,6 +64,12 @@ func (s *State) AwaitEvicted(now int64) (advanced bool) {
 	return released && s.advanceLeaderHW()
 }
 
+// WaitsFor reports whether this leader's high watermark waits for a follower.
+func (s *State) WaitsFor(node int32) bool {
+	f := s.isr.follower(node)
+	return f != nil && (f.awaited || s.isr.inMaximalISR(node))
+}
+
 // mayRejoin reports whether a node outside the ISR is needed there, or is no longer evicted.
 func (s *State) mayRejoin(node int32) bool {
 	e := &s.isr.evictions

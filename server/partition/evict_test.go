@@ -80,6 +80,9 @@ func TestEvictedFollowerRejoinsUnderConstantWrites(t *testing.T) {
 		for i := range int64(3) {
 			write(i*c.lagMs, i)
 		}
+		if got := s.WaitsFor(3); got != c.rejoins {
+			t.Errorf("%s: WaitsFor is %v", name, got)
+		}
 		if joins, waits := s.Propose(2*c.lagMs).has(3), s.hw < s.end; joins != c.rejoins || waits != c.rejoins {
 			t.Errorf("%s: it joins: %v, writes wait: %v, want %v", name, joins, waits, c.rejoins)
 		}
@@ -107,5 +110,17 @@ func TestDistantFollowerRejoinsAfterItsEviction(t *testing.T) {
 	write(600, 2)
 	if p := s.Propose(600); !p.has(3) {
 		t.Errorf("proposed %+v at high watermark %d", p, s.hw)
+	}
+}
+
+func TestLagOfEvictedFollowerStartsAtItsFirstFetch(t *testing.T) {
+	s, write := trailingLeader(t, Evictions{Draining: []int32{2}})
+	s.end++
+	s.Propose(0)
+	s.AwaitEvicted(0)
+	write(11_000, 0)
+	write(13_000, 2)
+	if !s.WaitsFor(3) {
+		t.Error("writes do not wait for a follower that is 2 s behind")
 	}
 }

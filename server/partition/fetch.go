@@ -91,6 +91,9 @@ func (s *State) Fetched(now int64, f *Fetch, lastEpoch int32, local EpochEnd) (F
 		// It lacks the records in between, so it must reset its log.
 		return a, &OffsetTrimmedError{Offset: f.Offset, LogStart: s.logStart}
 	}
+	if w.wasEvicted && w.flushed == unknownOffset {
+		w.behind = false // a slow node learns of a new leader late, which says nothing about whether it keeps up
+	}
 	w.brokerEpoch = f.BrokerEpoch // after a follower restart, its offsets may be lower than the recorded ones
 	w.fetched, w.flushed = f.Offset, min(f.Flushed, f.Offset)
 	w.updateLag(now, s.end)

@@ -120,6 +120,13 @@ func (r *Replica) InMaximalISR(epoch, node int32) bool {
 	return r.st.Leading(epoch) == nil && r.st.InMaximalISR(node)
 }
 
+// WaitsFor reports whether this leader's high watermark waits for a follower.
+func (r *Replica) WaitsFor(node int32) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.st.WaitsFor(node)
+}
+
 // Tick proposes an ISR change if one is due. Call it about once a second if there are followers.
 func (r *Replica) Tick() {
 	now := r.elapsedMs()

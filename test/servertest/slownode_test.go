@@ -63,6 +63,7 @@ func TestSlowControllerIsEvictedUntilItIsNeeded(t *testing.T) {
 	disks := &laggingFS{FS: QuickFS(), delay: 200 * time.Millisecond}
 	c := StartCluster(t, 3, WithFS(disks))
 	create(t, c.Nodes[0], `{"name":"t","partitions":3,"replication_factor":3}`)
+	create(t, c.Nodes[0], `{"name":"moved","partitions":1,"replication_factor":3}`)
 	slow := clusterSeenBy(t, c.Nodes[0]).Controller
 	front, other := c.Nodes[slow%3], c.Nodes[(slow+1)%3]
 	hasRoles := func(inSync, leads int) func() bool {
@@ -80,7 +81,35 @@ func TestSlowControllerIsEvictedUntilItIsNeeded(t *testing.T) {
 	if !strings.Contains(string(call(t, front, "GET /metrics", "").body), series) {
 		t.Errorf("no metric %s", series)
 	}
-	c.Stop(other)
+
+	// The move needs the evicted replica, which the throttle would keep from catching up.
+	move := fmt.Sprintf(`{"replicas":[%d,%d],"throttle_bytes_per_second":1024}`, partitions(t, front, "moved")[0].Leader, slow)
+	produce(t, front, "moved", "x")
+	call(t, front, "PUT /v1/topics/moved/partitions/0/replicas", move, "Content-Type: application/json").want(t, http.StatusAccepted)
+	wait.Until(t, "the move completes under writes", func() bool {
+		produce(t, front, "moved", strings.Repeat("x", 20<<10))
+		return len(partitions(t, front, "moved")[0].Replicas) == 2
+	})
+	call(t, front, "DELETE /v1/topics/moved", "").want(t, http.StatusNoContent)
+
+	// A drain returns once the node can be stopped, and moves the controller while the fast nodes have a quorum.
+	drained := clusterSeenBy(t, front).Controller
+	drain := fmt.Sprintf(" /v1/cluster/nodes/%d/drain", drained)
+	call(t, front, "POST"+drain, "{}", "Content-Type: application/json").want(t, http.StatusAccepted)
+	if !hasRoles(3, 0)() {
+		t.Errorf("after the drain: %+v", partitions(t, front, "t"))
+	}
+	wait.Until(t, "the controller moves", func() bool { return !slices.Contains([]int32{0, drained}, clusterSeenBy(t, front).Controller) })
+	call(t, front, "DELETE"+drain, "").want(t, http.StatusOK)
+	wait.Until(t, "it is evicted again", hasRoles(0, 0))
+
+	var stopped atomic.Bool
+	var stopping sync.WaitGroup
+	defer stopping.Wait()
+	stopping.Go(func() { c.Stop(other); stopped.Store(true) })
+	for !stopped.Load() {
+		call(t, front, "POST /v1/topics/t/records", "x").want(t, http.StatusCreated)
+	}
 	wait.Until(t, "it replaces the stopped node", hasRoles(3, 0))
 	call(t, front, "POST /v1/topics/t/records", "x").want(t, http.StatusCreated)
 	disks.slow.Store(nil)

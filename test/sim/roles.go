@@ -369,6 +369,9 @@ func (l led) Throttle(follower int32) (*replication.Pace, int64) {
 	if s.Throttle == 0 || l.n.w.healing || slices.Contains(s.ISR, follower) || !slices.Contains(s.Target, follower) {
 		return nil, 0
 	}
+	if l.WaitsFor(follower) || slices.Contains(s.Former, follower) && slices.Contains(l.n.evictions(l.part).Nodes, follower) {
+		return nil, 0
+	}
 	l.n.w.report.ThrottledFetches++
 	return l.n.pace, s.Throttle
 }

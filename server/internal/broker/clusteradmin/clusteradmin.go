@@ -19,6 +19,7 @@ import (
 
 // Replicas is what an Admin needs from *hosted.Replicas.
 type Replicas interface {
+	MinISR(e *hosted.TopicEntry, s *meta.Partition) int
 	Partition(ctx context.Context, topic string, p int32) (domain.PartitionInfo, error)
 	Yield(ctx context.Context, cmd meta.Command)
 	QueryLogs(ctx context.Context, requests []hosted.LogRequest) (epochs map[domain.NodeID]uint64)

@@ -34,7 +34,8 @@ func (a *Admin) Node(id domain.NodeID) (domain.NodeInfo, error) {
 // leading a partition until that has another in-sync replica.
 //
 // It returns ErrUnknownNode, or ErrNotEnoughBrokers if no node can take one of the replicas.
-// Nothing has changed then.
+// Nothing has changed then. Without replicas, it also waits for the evicted nodes that must replace
+// the node in an ISR, and returns partition.ErrNotEnoughReplicas after rejoinTimeout.
 func (a *Admin) DrainNode(ctx context.Context, id domain.NodeID, replicas bool, throttle int64) (domain.NodeInfo, error) {
 	op := fmt.Sprintf("drain node %d", id)
 	a.nodes.AwaitRegistered(ctx, []domain.NodeID{id})
@@ -56,6 +57,12 @@ func (a *Admin) DrainNode(ctx context.Context, id domain.NodeID, replicas bool, 
 		if err := a.moveReplicas(ctx, id, throttle); err != nil {
 			return domain.NodeInfo{}, fmt.Errorf("%s: %w", op, err)
 		}
+		return a.Node(id)
+	}
+	ctx, cancel := context.WithTimeout(ctx, rejoinTimeout)
+	defer cancel()
+	if err := a.awaitRejoin(ctx, id, a.evictedExcept(id)); err != nil {
+		return domain.NodeInfo{}, fmt.Errorf("%s: %w; repeat the request before you stop it", op, err)
 	}
 	return a.Node(id)
 }

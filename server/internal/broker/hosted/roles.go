@@ -224,6 +224,10 @@ func (l leaderReplica) Throttle(follower int32) (*replication.Pace, int64) {
 	if rate == 0 || slices.Contains(s.ISR, follower) || !slices.Contains(s.Target, follower) {
 		return nil, 0
 	}
+	// An evicted replica from before the move must keep up, because the ISR may need it at any time.
+	if l.WaitsFor(follower) || slices.Contains(s.Former, follower) && slices.Contains(l.h.evictionsOf(l.part).Nodes, follower) {
+		return nil, 0
+	}
 	return l.h.pace, rate
 }
 
