@@ -28,6 +28,7 @@ type Cluster struct {
 	bin    string
 	args   []string
 	direct bool // the nodes' traffic does not go through Net
+	evicts bool // Healthy does not wait for evicted nodes to rejoin the ISRs
 	host   *loopback.Host
 	client *http.Client
 }
@@ -242,8 +243,9 @@ type Status struct {
 	ClusterID  string `json:"cluster_id"`
 	Controller int    `json:"controller"`
 	Nodes      []struct {
-		ID    int  `json:"id"`
-		Alive bool `json:"alive"`
+		ID     int    `json:"id"`
+		Alive  bool   `json:"alive"`
+		Health string `json:"health"`
 	} `json:"nodes"`
 	Offline         int `json:"offline_partitions"`
 	UnderReplicated int `json:"under_replicated_partitions"`
@@ -320,13 +322,17 @@ func (c *Cluster) Healthy(ctx context.Context, topics ...string) error {
 			if err != nil {
 				return err
 			}
+			var evicted []int
 			for _, n := range s.Nodes {
+				if c.evicts && n.Health != "healthy" {
+					evicted = append(evicted, n.ID)
+				}
 				if !n.Alive {
 					return fmt.Errorf("node %d says that node %d is dead", m.ID, n.ID)
 				}
 			}
 			for _, topic := range topics {
-				if err := c.inSync(ctx, m, topic); err != nil {
+				if err := c.inSync(ctx, m, topic, evicted...); err != nil {
 					return err
 				}
 			}
@@ -335,14 +341,17 @@ func (c *Cluster) Healthy(ctx context.Context, topics ...string) error {
 	})
 }
 
-// inSync is nil when a node says that the topic's replicas are all in sync.
-func (c *Cluster) inSync(ctx context.Context, m *Member, topic string) error {
+// inSync is nil when a node says that the topic's replicas are all in sync. Evicted ones may be missing if two remain.
+func (c *Cluster) inSync(ctx context.Context, m *Member, topic string, evicted ...int) error {
 	parts, err := c.Partitions(ctx, m, topic)
 	if err != nil {
 		return err
 	}
 	for _, p := range parts {
-		if p.Leader == 0 || len(p.ISR) != len(p.Replicas) {
+		missing := func(id int) bool {
+			return !slices.Contains(p.ISR, id) && (len(p.ISR) < 2 || !slices.Contains(evicted, id))
+		}
+		if p.Leader == 0 || slices.ContainsFunc(p.Replicas, missing) {
 			return fmt.Errorf("node %d says %s/%d has leader %d, isr %v of %v",
 				m.ID, topic, p.Number, p.Leader, p.ISR, p.Replicas)
 		}

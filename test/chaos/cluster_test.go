@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -123,7 +124,8 @@ func (d *deck) next(s *Scene) (n Nemesis) {
 // and checks what the clients were told against what the logs hold. disk, if
 // it is not "", is a small file system for one of the nodes.
 func suffer(t *testing.T, seed uint64, disk string, next func(s *Scene, round int) (Nemesis, bool)) {
-	c := startClusterOn(t, 3, disk, "--journal-bytes", "16MiB", "--max-unwritten-bytes", "32MiB")
+	c := startClusterOn(t, 3, disk, "--journal-bytes", "16MiB", "--max-unwritten-bytes", "32MiB", "--evict-unhealthy-nodes")
+	c.evicts = true
 	for _, topic := range crowdTopics() {
 		createTopic(t, c.Members[0].URL, fmt.Sprintf(
 			`{"name":%q,"partitions":3,"replication_factor":3,"configs":{"segment.bytes":"1048576"}}`, topic))
@@ -153,12 +155,33 @@ func suffer(t *testing.T, seed uint64, disk string, next func(s *Scene, round in
 	crowd.Quiet()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
+	endEvictions(ctx, t, c)
 	report, faults := crowd.Check(ctx, c, artifacts(t))
 	t.Log(report)
 	if len(faults) > 0 {
 		t.Errorf("promises broken:\n%s\n%s", strings.Join(faults, "\n"), c.Logs())
 	}
 	expectEqualLogs(ctx, t, c)
+}
+
+// endEvictions restarts the nodes that are on probation, which can last minutes. They then rejoin the ISRs.
+func endEvictions(ctx context.Context, t *testing.T, c *Cluster) {
+	t.Helper()
+	s, err := c.Status(ctx, c.Members[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range s.Nodes {
+		if n.Health == "healthy" {
+			continue
+		}
+		t.Logf("restarting node %d, whose health is %s", n.ID, n.Health)
+		m := c.Members[n.ID-1]
+		if err := errors.Join(c.StopNode(ctx, m), c.StartNode(ctx, m)); err != nil {
+			t.Fatalf("%v\n%s", err, c.Logs())
+		}
+	}
+	c.evicts = false
 }
 
 // strike lets one nemesis strike and waits until everything flows again.
