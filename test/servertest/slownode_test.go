@@ -103,13 +103,19 @@ func TestSlowControllerIsEvictedUntilItIsNeeded(t *testing.T) {
 	call(t, front, "DELETE"+drain, "").want(t, http.StatusOK)
 	wait.Until(t, "it is evicted again", hasRoles(0, 0))
 
+	produce(t, front, "t", "x") // the slow node needs a sync before it can rejoin
 	var stopped atomic.Bool
 	var stopping sync.WaitGroup
 	defer stopping.Wait()
 	stopping.Go(func() { c.Stop(other); stopped.Store(true) })
-	for !stopped.Load() {
-		call(t, front, "POST /v1/topics/t/records", "x").want(t, http.StatusCreated)
-	}
+	wait.Until(t, "the node stops", func() bool {
+		for _, p := range partitions(t, front, "t") {
+			if len(p.ISR) < 2 {
+				t.Fatalf("below the minimum during a shutdown: %+v", p)
+			}
+		}
+		return stopped.Load()
+	})
 	wait.Until(t, "it replaces the stopped node", hasRoles(3, 0))
 	call(t, front, "POST /v1/topics/t/records", "x").want(t, http.StatusCreated)
 	disks.slow.Store(nil)
