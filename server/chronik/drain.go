@@ -66,10 +66,7 @@ func (c ClusterDrainCmd) Run(ctx context.Context, streams Streams) error {
 	if c.End {
 		n, err = api.EndDrain(ctx, c.Node)
 	} else {
-		n, err = api.Drain(ctx, c.Node, c.Replicas, int64(c.Throttle))
-	}
-	if err == nil && c.Wait {
-		n, err = c.await(ctx, api, streams.Err, n)
+		n, err = c.drain(ctx, api, streams.Err)
 	}
 	if err != nil {
 		return err
@@ -79,6 +76,36 @@ func (c ClusterDrainCmd) Run(ctx context.Context, streams Streams) error {
 	}
 	_, err = fmt.Fprintln(streams.Err, c.report(n))
 	return err
+}
+
+// drain starts the drain. With --wait, it repeats a request that timed out, as one does while an evicted node
+// catches up, and then waits until the node is drained.
+func (c ClusterDrainCmd) drain(ctx context.Context, api *client.Client, out io.Writer) (client.Node, error) {
+	n, err := api.Drain(ctx, c.Node, c.Replicas, int64(c.Throttle))
+	if !c.Wait {
+		return n, err
+	}
+	if c.Timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, c.Timeout)
+		defer cancel()
+	}
+	var problem *client.Problem
+	for errors.As(err, &problem) && problem.Code == "outcome_unknown" {
+		fmt.Fprintf(out, "repeating the request: %s\n", problem.Detail)
+		select {
+		case <-time.After(drainEvery):
+			n, err = api.Drain(ctx, c.Node, c.Replicas, int64(c.Throttle))
+		case <-ctx.Done():
+		}
+		if err != nil && ctx.Err() != nil {
+			return n, fmt.Errorf("node %d is not drained yet: %w", c.Node, context.Cause(ctx))
+		}
+	}
+	if err != nil {
+		return n, err
+	}
+	return c.await(ctx, api, out, n)
 }
 
 // mind tells what is lost when no node is left for a third copy, and asks a
@@ -134,11 +161,6 @@ func agreed(in io.Reader, out io.Writer) error {
 func (c ClusterDrainCmd) await(
 	ctx context.Context, api *client.Client, out io.Writer, n client.Node,
 ) (client.Node, error) {
-	if c.Timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, c.Timeout)
-		defer cancel()
-	}
 	shown := &drainProgress{out: out, terminal: isTerminal(out), shown: time.Now()}
 	defer shown.clear()
 	tick := time.NewTicker(drainEvery)

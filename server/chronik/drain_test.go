@@ -2,7 +2,10 @@ package main
 
 import (
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -48,6 +51,37 @@ func TestDrainTellsOfCopiesThatGo(t *testing.T) {
 	for answer, want := range map[string]error{"y\n": nil, "Yes\r\n": nil, "n\n": errNotAgreed, "\n": errNotAgreed, "": errNotAgreed} {
 		if err := agreed(strings.NewReader(answer), io.Discard); err != want {
 			t.Errorf("%q: %v", answer, err)
+		}
+	}
+}
+
+func TestDrainWaitRepeatsARequestThatTimedOut(t *testing.T) {
+	var timeouts atomic.Int32
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		if r.Method == http.MethodPost && timeouts.Add(-1) >= 0 {
+			w.WriteHeader(http.StatusGatewayTimeout)
+			_, _ = io.WriteString(w, `{"code":"outcome_unknown","outcome":"unknown","detail":"writes need it"}`)
+			return
+		}
+		_, _ = io.WriteString(w, `{"id":1,"draining":true}`)
+	}))
+	defer node.Close()
+	t.Setenv("CHRONIK_SERVER", node.URL)
+	for _, c := range []struct {
+		flags    string
+		timeouts int32
+		code     int
+		want     string
+	}{
+		{"", 1, 1, "writes need it"},
+		{"--wait", 2, 0, "node 1 is drained"},
+		{"--wait --timeout 10ms", 100, 1, "node 1 is not drained yet"},
+	} {
+		timeouts.Store(c.timeouts)
+		got := chronik(t, "", strings.Fields("cluster drain 1 "+c.flags)...)
+		if got.code != c.code || !strings.Contains(got.err, c.want) {
+			t.Errorf("%q: %+v", c.flags, got)
 		}
 	}
 }
