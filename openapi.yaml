@@ -3496,6 +3496,11 @@ paths:
         possible destination, the request returns 503 `not_enough_brokers` and changes nothing.
 
 
+        Without `replicas`, the request waits until evicted nodes have rejoined each ISR that would fall below
+        `min.insync.replicas` without this node. After 20 s it returns 504 `outcome_unknown`, and the drain continues.
+        Repeat it until it returns 202 before you stop the node.
+
+
         Track progress with `GET /v1/cluster/nodes/{node}`. After a failure, retry the request to resume the drain.
       requestBody:
         required: false

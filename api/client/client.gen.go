@@ -6395,6 +6395,8 @@ type ClientInterface interface {
 	//
 	// Immediately moves the node's leaderships to other in-sync replicas. The node gets no leadership until the drain is ended. With `replicas`, each of its replicas is also reassigned to another live node. If any replica has no possible destination, the request returns 503 `not_enough_brokers` and changes nothing.
 	//
+	// Without `replicas`, the request waits until evicted nodes have rejoined each ISR that would fall below `min.insync.replicas` without this node. After 20 s it returns 504 `outcome_unknown`, and the drain continues. Repeat it until it returns 202 before you stop the node.
+	//
 	// Track progress with `GET /v1/cluster/nodes/{node}`. After a failure, retry the request to resume the drain.
 	//
 	// Takes any type of body and a specified content type.
@@ -6405,6 +6407,8 @@ type ClientInterface interface {
 	// DrainNode Drain a node
 	//
 	// Immediately moves the node's leaderships to other in-sync replicas. The node gets no leadership until the drain is ended. With `replicas`, each of its replicas is also reassigned to another live node. If any replica has no possible destination, the request returns 503 `not_enough_brokers` and changes nothing.
+	//
+	// Without `replicas`, the request waits until evicted nodes have rejoined each ISR that would fall below `min.insync.replicas` without this node. After 20 s it returns 504 `outcome_unknown`, and the drain continues. Repeat it until it returns 202 before you stop the node.
 	//
 	// Track progress with `GET /v1/cluster/nodes/{node}`. After a failure, retry the request to resume the drain.
 	//
@@ -7563,6 +7567,8 @@ func (c *Client) EndDrain(ctx context.Context, node NodePath, reqEditors ...Requ
 //
 // Immediately moves the node's leaderships to other in-sync replicas. The node gets no leadership until the drain is ended. With `replicas`, each of its replicas is also reassigned to another live node. If any replica has no possible destination, the request returns 503 `not_enough_brokers` and changes nothing.
 //
+// Without `replicas`, the request waits until evicted nodes have rejoined each ISR that would fall below `min.insync.replicas` without this node. After 20 s it returns 504 `outcome_unknown`, and the drain continues. Repeat it until it returns 202 before you stop the node.
+//
 // Track progress with `GET /v1/cluster/nodes/{node}`. After a failure, retry the request to resume the drain.
 //
 // Takes any type of body and a specified content type.
@@ -7583,6 +7589,8 @@ func (c *Client) DrainNodeWithBody(ctx context.Context, node NodePath, contentTy
 // DrainNode Drain a node
 //
 // Immediately moves the node's leaderships to other in-sync replicas. The node gets no leadership until the drain is ended. With `replicas`, each of its replicas is also reassigned to another live node. If any replica has no possible destination, the request returns 503 `not_enough_brokers` and changes nothing.
+//
+// Without `replicas`, the request waits until evicted nodes have rejoined each ISR that would fall below `min.insync.replicas` without this node. After 20 s it returns 504 `outcome_unknown`, and the drain continues. Repeat it until it returns 202 before you stop the node.
 //
 // Track progress with `GET /v1/cluster/nodes/{node}`. After a failure, retry the request to resume the drain.
 //
@@ -15745,6 +15753,8 @@ type ClientWithResponsesInterface interface {
 	//
 	// Immediately moves the node's leaderships to other in-sync replicas. The node gets no leadership until the drain is ended. With `replicas`, each of its replicas is also reassigned to another live node. If any replica has no possible destination, the request returns 503 `not_enough_brokers` and changes nothing.
 	//
+	// Without `replicas`, the request waits until evicted nodes have rejoined each ISR that would fall below `min.insync.replicas` without this node. After 20 s it returns 504 `outcome_unknown`, and the drain continues. Repeat it until it returns 202 before you stop the node.
+	//
 	// Track progress with `GET /v1/cluster/nodes/{node}`. After a failure, retry the request to resume the drain.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
@@ -15755,6 +15765,8 @@ type ClientWithResponsesInterface interface {
 	// DrainNodeWithResponse Drain a node
 	//
 	// Immediately moves the node's leaderships to other in-sync replicas. The node gets no leadership until the drain is ended. With `replicas`, each of its replicas is also reassigned to another live node. If any replica has no possible destination, the request returns 503 `not_enough_brokers` and changes nothing.
+	//
+	// Without `replicas`, the request waits until evicted nodes have rejoined each ISR that would fall below `min.insync.replicas` without this node. After 20 s it returns 504 `outcome_unknown`, and the drain continues. Repeat it until it returns 202 before you stop the node.
 	//
 	// Track progress with `GET /v1/cluster/nodes/{node}`. After a failure, retry the request to resume the drain.
 	//
@@ -27390,6 +27402,8 @@ func (c *ClientWithResponses) EndDrainWithResponse(ctx context.Context, node Nod
 //
 // Immediately moves the node's leaderships to other in-sync replicas. The node gets no leadership until the drain is ended. With `replicas`, each of its replicas is also reassigned to another live node. If any replica has no possible destination, the request returns 503 `not_enough_brokers` and changes nothing.
 //
+// Without `replicas`, the request waits until evicted nodes have rejoined each ISR that would fall below `min.insync.replicas` without this node. After 20 s it returns 504 `outcome_unknown`, and the drain continues. Repeat it until it returns 202 before you stop the node.
+//
 // Track progress with `GET /v1/cluster/nodes/{node}`. After a failure, retry the request to resume the drain.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
@@ -27406,6 +27420,8 @@ func (c *ClientWithResponses) DrainNodeWithBodyWithResponse(ctx context.Context,
 // DrainNodeWithResponse Drain a node
 //
 // Immediately moves the node's leaderships to other in-sync replicas. The node gets no leadership until the drain is ended. With `replicas`, each of its replicas is also reassigned to another live node. If any replica has no possible destination, the request returns 503 `not_enough_brokers` and changes nothing.
+//
+// Without `replicas`, the request waits until evicted nodes have rejoined each ISR that would fall below `min.insync.replicas` without this node. After 20 s it returns 504 `outcome_unknown`, and the drain continues. Repeat it until it returns 202 before you stop the node.
 //
 // Track progress with `GET /v1/cluster/nodes/{node}`. After a failure, retry the request to resume the drain.
 //
