@@ -55,7 +55,7 @@ func (s *State) HasRoom() bool {
 
 // Stalled reports whether MaxDelayed, or a parked record whose key cannot be read, keeps new records from being examined.
 func (s *State) Stalled() bool {
-	return s.stalled && s.waiting() >= s.maxWaiting() || s.count[unchecked] >= maxUnchecked && !s.canCheckKeys()
+	return s.stalled && s.waiting() >= s.maxWaiting() || s.count[unchecked] >= s.uncheckedLimit() && !s.canCheckKeys()
 }
 
 // HoldsParked reports whether MaxDelayed keeps parked records that are due from being recalled.

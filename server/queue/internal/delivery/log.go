@@ -35,7 +35,7 @@ func (s *State) Examine(r Record) bool {
 	if s.parkNew(r) {
 		return true
 	}
-	if s.count[unchecked] >= maxUnchecked {
+	if s.count[unchecked] >= s.uncheckedLimit() {
 		return false
 	}
 	if waiting := s.waiting(); waiting >= s.maxWaiting() && !s.passesLimit(r.Offset, waiting) {

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -138,4 +139,22 @@ func TestKeyCheckStartsAgainAfterARecordIsParkedInAPassedPage(t *testing.T) {
 	f.ack(Release, first)
 	f.Recall(f.log[later])
 	f.deliver()
+}
+
+func TestScatteredKeysShareTheReadsOfTheirCheck(t *testing.T) {
+	const keys = 32 * pageOffsets
+	f := newBlockingFixture(t)
+	for key := range uint64(keys) {
+		f.write(1, Record{Key: 1 + key, DeliverAt: epoch + hour})
+	}
+	for _, key := range rand.New(rand.NewPCG(1, 2)).Perm(keys) {
+		f.write(1, Record{Key: uint64(1 + key), DeliverAt: epoch + second})
+	}
+	free := f.write(1, Record{Key: 1 + keys, DeliverAt: epoch + second})
+	f.SetBudget(Budget{Resident: 4096, Waiting: 32, Groups: 200, KeyBits: 20})
+	f.pass(time.Second)
+	f.deliver(free)
+	if f.reads > 12*keys {
+		t.Errorf("each key cost %d reads", f.reads/keys)
+	}
 }

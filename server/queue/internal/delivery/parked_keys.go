@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// maxUnchecked limits the records whose keys wait for a check.
+	// maxUnchecked limits the records whose keys wait for a check, apart from State.extraUnchecked.
 	maxUnchecked = 512
 	// MaxKeyBits is the highest useful Budget.KeyBits.
 	MaxKeyBits = 32
@@ -79,6 +79,7 @@ func (f *keyFilter) add(key uint64) {
 type keyCheck struct {
 	upcoming []int64          // the offsets for the next search; some may be outdated
 	current  map[uint64]int64 // the offsets of this search, by key
+	size     int              // of current, when the search began
 	page     int64            // where it continues
 	resumeAt int64            // after a failed read
 }
@@ -88,6 +89,12 @@ func (s *State) needsCheck(e *entry) bool {
 	return s.cfg.OrderByKey && e.key != 0 && s.parked.count > 0 && s.parked.first(0, e.offset) < e.offset
 }
 
+// extraUnchecked enlarges a search if the last one found many of its keys. Each such key costs the read of a
+// group, which the keys of one search share.
+func (s *State) extraUnchecked() int { return min(2*s.preceded, s.budget.Resident) }
+
+func (s *State) uncheckedLimit() int { return maxUnchecked + s.extraUnchecked() }
+
 func (s *State) canCheckKeys() bool { return s.count[unchecked] > 0 && s.check.resumeAt <= s.now }
 
 // checkKeys starts or continues a search.
@@ -95,13 +102,13 @@ func (s *State) checkKeys(log Log) {
 	c := &s.check
 	if c.current == nil {
 		c.current, c.page = map[uint64]int64{}, 0
-		n := min(len(c.upcoming), maxUnchecked)
+		n := min(len(c.upcoming), s.uncheckedLimit())
 		for _, offset := range c.upcoming[:n] {
 			if e := s.find(offset); e != nil && e.phase == unchecked {
 				c.current[e.key] = offset
 			}
 		}
-		c.upcoming = c.upcoming[n:]
+		c.upcoming, c.size = c.upcoming[n:], len(c.current)
 	}
 	for match := s.parked.match(c.page, c.current, false); match != nil; match = s.parked.match(c.page, c.current, false) {
 		c.page = match.page
@@ -121,7 +128,7 @@ func (s *State) checkKeys(log Log) {
 			s.makeReady(e)
 		}
 	}
-	c.current = nil
+	s.preceded, c.current = c.size-len(c.current), nil
 }
 
 // match returns the first group from a page on that may have one of the wanted keys below its offset, or nil.

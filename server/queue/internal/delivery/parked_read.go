@@ -52,7 +52,7 @@ func (s *State) reread(log Log, g *group, offsets iter.Seq[int64], visit func(Re
 }
 
 func (s *State) mayRecall() bool {
-	return s.waiting() <= s.maxWaiting()+s.margin() && s.count[unchecked] < maxUnchecked
+	return s.waiting() <= s.maxWaiting()+s.margin() && s.count[unchecked] < s.uncheckedLimit()
 }
 
 // CanUnpark reports whether Unpark has work.
@@ -68,13 +68,24 @@ func (s *State) Unpark(log Log, want int) (worked bool) {
 		g := s.parked.firstDue(s.now)
 		if s.canReleaseKeys() {
 			s.releaseKeys(log)
-		} else if g == nil || !s.mayRecall() || s.canCheckKeys() && s.Ready()+s.count[unchecked] >= want {
+		} else if g == nil || !s.mayRecall() || s.canCheckKeys() && s.Ready()+s.count[unchecked]-s.extraUnchecked() >= want {
 			s.checkKeys(log)
-		} else if !s.recallScheduled(log, g) {
-			s.recallDue(log, g, max(want, s.budget.Resident, minRecall))
+		} else {
+			s.recallGroup(log, g, want)
 		}
 	}
 	return worked
+}
+
+// recallGroup recalls records of a group that is due.
+func (s *State) recallGroup(log Log, g *group, want int) {
+	before := s.count[unchecked]
+	if !s.recallScheduled(log, g) {
+		s.recallDue(log, g, max(want, s.budget.Resident, minRecall))
+	}
+	if s.count[unchecked] <= before {
+		s.preceded = 0 // the key check waits for more keys only while they come
+	}
 }
 
 // recallScheduled reports whether the schedule has sufficed to recall all records of a group that are due.

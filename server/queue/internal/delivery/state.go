@@ -119,6 +119,8 @@ type State struct {
 	keys    keyChains
 	dead    deadRecords
 	store   storeState
+	// preceded counts the entries of the last key check that had to wait for an earlier record.
+	preceded int
 
 	notes    noteTable
 	outcomes outcomes
