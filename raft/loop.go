@@ -180,7 +180,9 @@ func (n *Node) runOnLoop(f func(*Core) error) error {
 	var claimed atomic.Bool // by the loop to run f, or by the caller to cancel it
 	run := func(c *Core) {
 		if claimed.CompareAndSwap(false, true) {
-			done <- f(c)
+			err := ErrClosed // if f panics, which stops the node
+			defer func() { done <- err }()
+			err = f(c)
 		}
 	}
 	select {
