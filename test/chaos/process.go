@@ -135,7 +135,8 @@ func launch(bin, dir string, args ...string) (p *Process, ready <-chan string, e
 	}
 	args = append(args, given...)
 	p = &Process{cmd: exec.Command(bin, args...), done: make(chan struct{})}
-	// Repeated faults would lead to probations of minutes. Older releases ignore the variable, but would reject a flag.
+	// Eviction is off unless args has --evict-unhealthy-nodes, because repeated faults lead to probations of minutes.
+	// Older releases ignore the variable, but would reject a flag.
 	p.cmd.Env = append(p.cmd.Environ(), "CHRONIK_EVICT_UNHEALTHY_NODES=false")
 	stderr, err := p.cmd.StderrPipe()
 	if err != nil {
