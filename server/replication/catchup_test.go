@@ -212,6 +212,13 @@ func TestCatchUpFillsThePathWithoutDelayingWrites(t *testing.T) {
 	}
 }
 
+func TestCatchUpStartsQuicklyWithSlowSyncs(t *testing.T) {
+	w := newWorld(t, path{link: 1e9, disk: 100e6, roundTrip: time.Millisecond, sync: time.Second}, 1, 200e3)
+	if rate := w.run(5 * time.Second); rate < 3e6 {
+		t.Errorf("%d bytes/s", rate)
+	}
+}
+
 func TestCatchUpIsNotStarved(t *testing.T) {
 	for name, disturb := range map[string]func(*world){
 		"live traffic fills the link": func(w *world) { w.write(200e3, 0, new([]time.Duration)) },
