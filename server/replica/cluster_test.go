@@ -419,6 +419,23 @@ func (c *cluster) checkBytes(m, leader *member) {
 	}
 }
 
+type backlogLog struct {
+	*fakeLog
+	backlogEnd int64
+}
+
+func (l *backlogLog) ExpectBacklog(end int64) { l.backlogEnd = end }
+
+func TestFollowerMarksCommittedBatchesAsBacklog(t *testing.T) {
+	log := &backlogLog{fakeLog: &fakeLog{}}
+	b := openBench(t, log.fakeLog, func(o *Options) { o.Log = log })
+	b.r.BecomeFollower(3, 2)
+	b.must(b.r.Follow(t.Context(), 3, partition.FetchAnswer{HighWatermark: 9}, batch(t, 2, nil).Batch))
+	if log.backlogEnd != 9 {
+		t.Errorf("the backlog ends at %d, want the leader's high watermark", log.backlogEnd)
+	}
+}
+
 func TestFollowerRefusesWhatDoesNotFit(t *testing.T) {
 	b := openBench(t, &fakeLog{}, nil)
 	b.r.BecomeFollower(3, 2)

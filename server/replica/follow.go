@@ -49,6 +49,7 @@ func (r *Replica) Follow(ctx context.Context, epoch int32, a partition.FetchAnsw
 	if err := r.dropUnconfirmedState(epoch, a.LogStart); err != nil {
 		return err
 	}
+	r.log.ExpectBacklog(a.HighWatermark)
 	for rest := batches; len(rest) > 0; {
 		var (
 			batch []byte

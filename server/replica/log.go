@@ -11,6 +11,7 @@ type fullLog interface {
 	localPurger
 	remover
 	emptier
+	backlogWriter
 }
 
 // fullStore is everything that a Replica needs from the store. Unlike the exported Store, it may gain methods.

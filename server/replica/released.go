@@ -29,8 +29,9 @@ type (
 		Expiries(until int64) []plog.Expiry
 		Rewrites() uint64
 	}
-	emptier     interface{ Empty(context.Context) error }
-	exhaustible interface{ DiskExhausted() bool }
+	emptier       interface{ Empty(context.Context) error }
+	backlogWriter interface{ ExpectBacklog(end int64) }
+	exhaustible   interface{ DiskExhausted() bool }
 )
 
 // adaptedLog adds the optional methods to a Log. Each field is the log itself if it has them, or else a fallback.
@@ -43,6 +44,7 @@ type adaptedLog struct {
 	localPurger
 	remover
 	emptier
+	backlogWriter
 }
 
 func adaptLog(log Log) fullLog {
@@ -51,6 +53,7 @@ func adaptLog(log Log) fullLog {
 	return &adaptedLog{ // unkeyed, so that a new field without a value does not compile
 		log, methodsOr[streamer](log, f), methodsOr[abortLister](log, f), methodsOr[timeFinder](log, f),
 		p, methodsOr[localPurger](p, purgedLocally(p.PurgedOffset)), methodsOr[remover](log, f), methodsOr[emptier](log, f),
+		methodsOr[backlogWriter](log, f),
 	}
 }
 
@@ -70,6 +73,7 @@ type fallbackLog struct{ Log }
 func (fallbackLog) Stream(int64, int64, int, bool) *plog.Stream { return nil }
 func (fallbackLog) PurgedOffset() int64                         { return 0 }
 func (fallbackLog) LimitPurge(int64)                            {}
+func (fallbackLog) ExpectBacklog(int64)                         {}
 func (fallbackLog) Expiries(int64) []plog.Expiry                { return nil }
 func (fallbackLog) Rewrites() uint64                            { return 0 }
 

@@ -232,7 +232,7 @@ func (s *Store) take(l *Log, c *Cycle) {
 		return
 	}
 	p := part{log: l, owner: owner, from: l.taken, end: l.end.Load(), bytes: l.staged}
-	p.direct = s.wantsDirect(p.bytes, c.Bytes) && l.io.TryLock()
+	p.direct = s.wantsDirect(p.bytes, c.Bytes, p.from < l.backlogEnd.Load()) && l.io.TryLock()
 	l.direct = p.direct
 	if p.locked = p.direct; p.direct {
 		s.directs++

@@ -35,14 +35,18 @@ const (
 // The journal has the lower latency, because it overwrites existing blocks while a segment has to grow. But
 // journaled bytes are written twice, which costs throughput. The default of Options.DirectBytes is where the
 // two meet for one log (BenchmarkCrossover). A cycle that is already long is limited by the disk's bandwidth, and
-// its syncs overlap, so there a much smaller write is worth its sync.
-func (s *Store) wantsDirect(bytes, gathered int64) bool {
+// its syncs overlap, so there a much smaller write is worth its sync. So is one of a catch-up, which no client waits for.
+func (s *Store) wantsDirect(bytes, gathered int64, catchingUp bool) bool {
 	least := s.opts.DirectBytes
 	if least < 0 || bytes == 0 || s.directs >= maxDirect {
 		return false
 	}
-	return bytes >= least || gathered/2 >= least && bytes >= least/8
+	return bytes >= least || (catchingUp || gathered/2 >= least) && bytes >= least/8
 }
+
+// ExpectBacklog marks the batches below an offset as a follower's catch-up, so that more of them bypass the journal.
+// Otherwise a checkpoint syncs them in one burst, which delays the writes of all logs.
+func (l *Log) ExpectBacklog(end int64) { l.backlogEnd.Store(end) }
 
 // writeDirect writes the batches of the logs that bypass the journal in this commit cycle to their segments. It
 // records each written range in a journal frame (an extent). On a full disk, it journals the batches instead.

@@ -54,6 +54,23 @@ func TestManyLogsBypassTheJournal(t *testing.T) {
 	}
 }
 
+func TestBacklogBypassesTheJournal(t *testing.T) {
+	const directBytes = 16 << 10
+	k := newKit(t, Config{}, func(o *Options) { o.Manual, o.DirectBytes = true, directBytes })
+	f := newFeeder(createLog(t, k.s, testID(2), Config{}))
+	f.l.ExpectBacklog(2)
+	for offset, tc := range []struct{ size, direct int }{{directBytes / 16, 0}, {directBytes / 8, 1}, {directBytes / 8, 0}} {
+		f.add(rec(1, "", value(offset, tc.size)))
+		u := k.s.gather()
+		direct := k.s.directs
+		if err := k.s.complete(u); err != nil || direct != tc.direct {
+			t.Fatalf("offset %d: %d direct writes, want %d; error %v", offset, direct, tc.direct, err)
+		}
+	}
+	k.crash(1, Config{})
+	sameBatches(t, "after a crash", readAll(t, createLog(t, k.s, f.l.ID(), Config{})), f.model)
+}
+
 // Direct writes that run out of space go to the journal. A batch that arrives meanwhile must get there only once.
 func TestFullDiskDuringManyDirectWrites(t *testing.T) {
 	for seed := range uint64(8) {

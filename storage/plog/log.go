@@ -21,6 +21,7 @@ type Log struct {
 	start, end, flushed atomic.Int64
 	hw, stable          atomic.Int64
 	purged, localPurged atomic.Int64
+	backlogEnd          atomic.Int64 // see ExpectBacklog
 	// purgeLimit is the offset from which compaction must keep tombstones and transaction markers; see LimitPurge.
 	purgeLimit  atomic.Int64
 	purgePauses atomic.Int32 // see PausePurge
