@@ -11,7 +11,7 @@ import (
 
 const (
 	// minLinkWindow and minDiskWindow are the bytes that catch-up may always have in flight.
-	minLinkWindow = 8 << 10
+	minLinkWindow = 4 << 10
 	minDiskWindow = 128 << 10
 	// minDiskRate is the bytes per second that any disk is assumed to write. If a sync takes a second, a window that
 	// grows from minDiskWindow leaves the follower further behind for a long time.

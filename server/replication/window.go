@@ -9,7 +9,7 @@ const (
 	// maxWindow limits the bytes of catch-up in flight at any speed, and so the follower's memory for them.
 	maxWindow = 32 << 20
 	// queueDelay is how long catch-up may queue even where a round trip takes no time.
-	queueDelay = 2 * time.Millisecond
+	queueDelay = time.Millisecond
 	// lateInterval is how long all sends must be late before a window shrinks, as in CoDel. A queue delays every send,
 	// but a busy CPU only some.
 	lateInterval = 50 * time.Millisecond
