@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -97,6 +98,7 @@ func (c narrowConn) Read(b []byte) (int, error) {
 // of the disk decides a p99, so use -benchtime 1x -count 7 and take the median.
 func BenchmarkCatchUp(b *testing.B) {
 	b.Run("4MBps", func(b *testing.B) { measureCatchUp(b, 4e6, 30) })
+	b.Run("40MBps", func(b *testing.B) { measureCatchUp(b, 40e6, 210) })
 	b.Run("loopback", func(b *testing.B) { measureCatchUp(b, 0, 450) })
 }
 
@@ -105,6 +107,8 @@ func measureCatchUp(b *testing.B, rate, megabytes int) {
 	front, late := c.Nodes[0], c.Nodes[2]
 	createFollowedByThird(b, c, "bulk", 30)
 	createFollowedByThird(b, c, "orders", 2)
+	late.o.dial = (&narrowLink{rate: rate}).dial
+	rejoinThird(b, c)
 	// Writes do not wait for each other, so that one long stall is not a single sample.
 	p99 := func(done func(writes int) bool) float64 {
 		var took []time.Duration
@@ -124,13 +128,14 @@ func measureCatchUp(b *testing.B, rate, megabytes int) {
 		slices.Sort(took)
 		return took[len(took)*99/100].Seconds() * 1000
 	}
+	syscall.Sync()
 	normal := p99(func(writes int) bool { return writes == 400 })
 	c.Stop(late)
 	value := strings.Repeat("x", 500e3)
 	for i := range 2 * megabytes {
 		call(b, front, fmt.Sprint("POST /v1/topics/bulk/records?partition=", i%30), value).want(b, http.StatusCreated)
 	}
-	late.o.dial = (&narrowLink{rate: rate}).dial
+	syscall.Sync() // or the kernel writes the leaders' backlog during the measurement
 	began := time.Now()
 	late.start()
 	wait.Until(b, "writes wait for node 3", func() bool {
