@@ -35,7 +35,7 @@ const (
 // The journal has the lower latency, because it overwrites existing blocks while a segment has to grow. But
 // journaled bytes are written twice, which costs throughput. The default of Options.DirectBytes is where the
 // two meet for one log (BenchmarkCrossover). A cycle that is already long is limited by the disk's bandwidth, and
-// its syncs overlap, so there a much smaller write is worth its sync. So is one of a catch-up, which no client waits for.
+// its syncs overlap, so there a much smaller write is worth its sync. So is one of a catch-up; see ExpectBacklog.
 func (s *Store) wantsDirect(bytes, gathered int64, catchingUp bool) bool {
 	least := s.opts.DirectBytes
 	if least < 0 || bytes == 0 || s.directs >= maxDirect {
@@ -51,6 +51,9 @@ func (l *Log) ExpectBacklog(end int64) { l.backlogEnd.Store(end) }
 // writeDirect writes the batches of the logs that bypass the journal in this commit cycle to their segments. It
 // records each written range in a journal frame (an extent). On a full disk, it journals the batches instead.
 func (s *Store) writeDirect() error {
+	if err := s.prepareStaleLogs(); err != nil {
+		return err
+	}
 	few := s.directs <= maxReserving
 	for i := range s.parts {
 		p := &s.parts[i]
@@ -78,12 +81,31 @@ func (s *Store) writeDirect() error {
 	return nil
 }
 
-// writeDirect writes the batches of p to the log's segments. If the disk is full, it undoes the partial write.
-func (l *Log) writeDirect(p *part, reserve int64) error {
-	err := l.flush(p.from, 0) // first write the older batches, which so far are durable only in the journal
-	var last *segment.Segment
+// prepareStaleLogs overlaps the syncs that each log needs before its first direct write after a restart.
+func (s *Store) prepareStaleLogs() error {
+	var stale []*part
+	for i := range s.parts {
+		if p := &s.parts[i]; p.direct && p.log.stale {
+			stale = append(stale, p)
+		}
+	}
+	if len(stale) < 2 {
+		return nil
+	}
+	return s.parallel(len(stale), directSyncs, func(i int) error {
+		_, _, err := stale[i].log.prepareDirect(stale[i].from)
+		if isDiskFull(err) {
+			return nil // the write prepares the log again, and then falls back to the journal
+		}
+		return err
+	})
+}
+
+// prepareDirect makes the segments ready for a direct write at an offset, and returns their number and the last one.
+func (l *Log) prepareDirect(from int64) (n int, last *segment.Segment, err error) {
+	err = l.flush(from, 0) // first write the older batches, which so far are durable only in the journal
 	l.mu.Lock()
-	n := len(l.segs)
+	n = len(l.segs)
 	if n > 0 {
 		last = l.segs[n-1]
 	}
@@ -94,6 +116,12 @@ func (l *Log) writeDirect(p *part, reserve int64) error {
 	if err == nil {
 		err = l.unlessDeleted(l.eraseStale(last))
 	}
+	return n, last, err
+}
+
+// writeDirect writes the batches of p to the log's segments. If the disk is full, it undoes the partial write.
+func (l *Log) writeDirect(p *part, reserve int64) error {
+	n, last, err := l.prepareDirect(p.from)
 	if err != nil {
 		return err
 	}

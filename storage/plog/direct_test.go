@@ -2,6 +2,7 @@ package plog
 
 import (
 	"bytes"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
@@ -69,6 +70,33 @@ func TestBacklogBypassesTheJournal(t *testing.T) {
 	}
 	k.crash(1, Config{})
 	sameBatches(t, "after a crash", readAll(t, createLog(t, k.s, f.l.ID(), Config{})), f.model)
+}
+
+func TestStaleLogsArePreparedBeforeAnyIsWritten(t *testing.T) {
+	x := newFaulty(t, func(o *Options) { o.Manual, o.DirectBytes = true, 4<<10 })
+	write := func() (logs []*Log) {
+		for i := range 3 {
+			l := createLog(t, x.s, testID(byte(2+i)), Config{})
+			l.markStale()
+			newFeeder(l).add(rec(1, "", value(i, 8<<10)))
+			logs = append(logs, l)
+		}
+		return logs
+	}
+	write()
+	x.cycle()
+	logs, writes := write(), 0
+	x.ft.Add(vfs.Rule{Op: vfs.OpWrite, Glob: "*.seg", Err: syscall.EIO, If: func() bool {
+		writes++
+		if slices.ContainsFunc(logs, func(l *Log) bool { return l.stale }) {
+			t.Error("a log's sync waits for the write of another")
+		}
+		return false
+	}})
+	x.cycle()
+	if writes < len(logs) {
+		t.Errorf("%d direct writes", writes)
+	}
 }
 
 // Direct writes that run out of space go to the journal. A batch that arrives meanwhile must get there only once.

@@ -37,7 +37,7 @@ type Options struct {
 	CheckpointBytes int64
 	// DirectBytes is the size from which a log's batches in one commit cycle bypass the journal and are
 	// written directly to the log's segment. Once a cycle has twice this size, an eighth is enough for
-	// the remaining logs. Default 512 KiB; negative disables direct writes.
+	// the remaining logs, as it is for a backlog. Default 512 KiB; negative disables direct writes.
 	DirectBytes int64
 	// TailBytes is the memory budget for caching the most recent batches of all logs. Default 64 MiB.
 	TailBytes int64
