@@ -13,9 +13,9 @@ const (
 	// minLinkWindow and minDiskWindow are the bytes that catch-up may always have in flight.
 	minLinkWindow = 4 << 10
 	minDiskWindow = 128 << 10
-	// minDiskRate is the bytes per second that any disk is assumed to write. If a sync takes a second, a window that
-	// grows from minDiskWindow leaves the follower further behind for a long time.
-	minDiskRate = 16 << 20
+	// startDiskRate is the bytes per second that a disk is first assumed to write. If a sync takes a second, a window
+	// that grows from minDiskWindow leaves the follower further behind for a long time.
+	startDiskRate = 16 << 20
 	// maxFragmentBytes limits a fragment, which otherwise has an eighth of the link's window.
 	maxFragmentBytes = 256 << 10
 	// maxLoadPartitions limits the partitions in one message of catch-up.
@@ -174,7 +174,7 @@ func (s *session) cut(l *load) []byte {
 	if l.fragmented {
 		out = out[:min(len(out), c.link.size()/8, maxFragmentBytes)]
 		c.fragments = append(c.fragments, c.link.sent(now, len(out)))
-		c.disk.minRate = minDiskRate // without fragments, the disk's window also protects the link
+		c.disk.startRate = startDiskRate // without fragments, the disk's window also protects the link
 	}
 	l.sent += len(out)
 	if l.sent < len(l.msg) {

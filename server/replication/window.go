@@ -26,9 +26,9 @@ const (
 // window limits the bytes of catch-up in flight to what a path delivers within a target latency. The target is a
 // multiple of the latency without catch-up, so a long or busy path is still filled, but its queue stays short.
 type window struct {
-	least   int     // the lowest limit
-	minRate float64 // raises that to these bytes per second of the base latency
-	stretch float64 // the target latency is base × stretch + queueDelay
+	least     int     // the lowest limit
+	startRate float64 // the first limit is these bytes per second of the base latency
+	stretch   float64 // the target latency is base × stretch + queueDelay
 
 	limit, inFlight int
 	live            int64 // bytes of live traffic so far
@@ -59,9 +59,6 @@ func (w *window) size() int {
 	return max(w.limit, w.least)
 }
 
-// floor returns the lowest limit outside a probe.
-func (w *window) floor() int { return max(w.least, int(min(w.minRate*w.base.Seconds(), maxWindow))) }
-
 // sent counts a send of n bytes. The caller subtracts them from inFlight when they have arrived or are lost.
 func (w *window) sent(now time.Time, n int) flight {
 	due := !now.Truncate(probeInterval).Equal(w.probedAt.Truncate(probeInterval))
@@ -84,7 +81,7 @@ func (w *window) measure(now time.Time, f flight) {
 	target := float64(w.base)*w.stretch + float64(queueDelay)
 	fits := float64(f.queued) * min(target/float64(latency), 2)
 	// Catch-up may always send as much as live traffic does, so that no load starves it.
-	want := int(min(max(fits, float64(w.live-f.live), float64(w.floor())), maxWindow))
+	want := int(min(max(fits, float64(w.live-f.live), float64(w.least)), maxWindow))
 	w.limit, w.best = max(w.limit, want), max(w.best, want)
 	if float64(latency) <= target {
 		w.reviewedAt, w.best = now, 0
@@ -102,6 +99,8 @@ func (w *window) sample(now time.Time, latency time.Duration) {
 	if now.Sub(w.probedAt) >= probeTime || w.base == 0 && len(w.samples) == probeSamples {
 		slices.Sort(w.samples)
 		w.base, w.probing = w.samples[(len(w.samples)-1)/2], false
-		w.limit = max(w.limit, w.floor())
+		if w.limit == 0 {
+			w.limit = max(w.least, int(min(w.startRate*w.base.Seconds(), maxWindow)))
+		}
 	}
 }
