@@ -49,7 +49,7 @@ func (b *bench) startTrio(ctx context.Context, binary, name string, flags ...str
 		name := fmt.Sprintf("%s%d", name, i+1)
 		t.members = append(t.members, member{name, https[i], binary, append([]string{
 			"serve", "--node-id", fmt.Sprint(i + 1), "--data-dir", b.file("data-" + name),
-			"--peers", strings.Join(founders, ","), "--http", https[i], "--peer", peers[i], "--kafka", host + ":0",
+			"--peers", strings.Join(founders, ","), "--http", https[i], "--peer", peers[i], "--kafka", "127.0.0.1:0",
 			"--log-level", "warn",
 		}, flags...)})
 		if err := b.startMember(t, i); err != nil {

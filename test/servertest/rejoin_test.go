@@ -1,3 +1,5 @@
+//go:build unix
+
 package servertest
 
 import (
@@ -95,7 +97,7 @@ func (c narrowConn) Read(b []byte) (int, error) {
 }
 
 // BenchmarkCatchUp measures small writes to one topic while a node copies the backlog of another. One stall
-// of the disk decides a p99, so use -benchtime 1x -count 7 and take the median.
+// of the disk decides a p99, so run one case at a time with -benchtime 1x, several times, on an idle machine.
 func BenchmarkCatchUp(b *testing.B) {
 	b.Run("4MBps", func(b *testing.B) { measureCatchUp(b, 4e6, 30) })
 	b.Run("40MBps", func(b *testing.B) { measureCatchUp(b, 40e6, 210) })
@@ -107,6 +109,9 @@ func measureCatchUp(b *testing.B, rate, megabytes int) {
 	front, late := c.Nodes[0], c.Nodes[2]
 	createFollowedByThird(b, c, "bulk", 30)
 	createFollowedByThird(b, c, "orders", 2)
+	for p := range 30 { // after a restart, the first write to an existing segment needs more syncs
+		call(b, front, fmt.Sprint("POST /v1/topics/bulk/records?partition=", p), "x").want(b, http.StatusCreated)
+	}
 	late.o.dial = (&narrowLink{rate: rate}).dial
 	rejoinThird(b, c)
 	// Writes do not wait for each other, so that one long stall is not a single sample.
