@@ -27,17 +27,17 @@ func (b *bench) runIdempotent(ctx context.Context, before string) error {
 		return err
 	}
 	earlier, err1 := b.fillWindow(ctx, before, "before")
-	memory, err2 := b.fillWindow(ctx, b.chronik, "memory")
-	disk, err3 := b.fillWindow(ctx, b.chronik, "disk", "--idempotency-bytes=4MiB")
+	standard, err2 := b.fillWindow(ctx, b.chronik, "default")
+	small, err3 := b.fillWindow(ctx, b.chronik, "small", "--idempotency-bytes=4MiB")
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}
 	b.goals = []goal{
-		{id: "idempotent", what: "a full window, over the earlier build", over: "memory /s", under: "before /s", want: 0.9, unit: "req/s"},
-		{id: "idempotent", what: "… with most keys on disk", over: "disk /s", under: "before /s", want: 0.9, unit: "req/s"},
+		{id: "idempotent", what: "a full window, over the earlier build", over: "default /s", under: "before /s", want: 0.9, unit: "req/s"},
+		{id: "idempotent", what: "… with 4 MiB for keys", over: "small /s", under: "before /s", want: 0.9, unit: "req/s"},
 	}
 	b.rounds, b.length = 3*b.rounds, b.length/2 // a difference of a few percent needs more rounds
-	writers := []*idempotentWriter{earlier, memory, disk}
+	writers := []*idempotentWriter{earlier, standard, small}
 	err = b.inRounds(began, func() error {
 		writers = append(writers[1:], writers[0])
 		for _, w := range writers {
