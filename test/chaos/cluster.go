@@ -243,9 +243,8 @@ type Status struct {
 	ClusterID  string `json:"cluster_id"`
 	Controller int    `json:"controller"`
 	Nodes      []struct {
-		ID     int    `json:"id"`
-		Alive  bool   `json:"alive"`
-		Health string `json:"health"`
+		ID    int  `json:"id"`
+		Alive bool `json:"alive"`
 	} `json:"nodes"`
 	Offline         int `json:"offline_partitions"`
 	UnderReplicated int `json:"under_replicated_partitions"`
@@ -288,6 +287,20 @@ func (c *Cluster) Status(ctx context.Context, m *Member) (s Status, err error) {
 	return s, c.Get(ctx, m, "/v1/cluster", &s)
 }
 
+// healthStatus is separate from Status, whose released type of Nodes cannot gain a field.
+type healthStatus struct {
+	Nodes []struct {
+		ID     int    `json:"id"`
+		Alive  bool   `json:"alive"`
+		Health string `json:"health"`
+	} `json:"nodes"`
+}
+
+func (c *Cluster) health(ctx context.Context, m *Member) (s healthStatus, err error) {
+	err = c.Get(ctx, m, "/v1/cluster", &s)
+	return s, err
+}
+
 // Partitions asks a node for those of a topic.
 func (c *Cluster) Partitions(ctx context.Context, m *Member, topic string) ([]Partition, error) {
 	var answer struct {
@@ -318,7 +331,7 @@ func Await(ctx context.Context, done func() error) error {
 func (c *Cluster) Healthy(ctx context.Context, topics ...string) error {
 	return Await(ctx, func() error {
 		for _, m := range c.Members {
-			s, err := c.Status(ctx, m)
+			s, err := c.health(ctx, m)
 			if err != nil {
 				return err
 			}

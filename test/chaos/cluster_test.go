@@ -167,7 +167,7 @@ func suffer(t *testing.T, seed uint64, disk string, next func(s *Scene, round in
 // endEvictions restarts the nodes that are on probation, which can last minutes. They then rejoin the ISRs.
 func endEvictions(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
-	s, err := c.Status(ctx, c.Members[0])
+	s, err := c.health(ctx, c.Members[0])
 	if err != nil {
 		t.Fatal(err)
 	}
