@@ -542,7 +542,8 @@ func slowRestorePoint(t *testing.T, deletes bool) {
 	wait.Until(t, "the upload", func() bool { return uploading.Load() && storageStatus(t, n).InProgress != nil })
 	afterCut := time.Now().Truncate(time.Millisecond)
 	if deletes {
-		call(t, n, "DELETE /v1/topics/t", "").want(t, http.StatusNoContent)
+		// Another node could respond before the controller, which creates the point, has applied the deletion.
+		call(t, c.Nodes[n.Broker.Cluster().Controller-1], "DELETE /v1/topics/t", "").want(t, http.StatusNoContent)
 	}
 	close(resume)
 	wait.Until(t, "the point", func() bool { return !storageStatus(t, n).CurrentAt.Before(requested.At) })
