@@ -178,9 +178,13 @@ func (d *Disk) openLog() error {
 }
 
 func (d *Disk) openKV(name string, ballast int64) (*kv.DB, error) {
+	memTable := d.memTable
+	if name == logDir {
+		memTable = cmp.Or(memTable, kv.HalfMemTable)
+	}
 	db, err := kv.Open(kv.Options{
 		Dir: filepath.FromSlash(path.Join(d.dir, name)), Logger: d.logger, MinFree: d.minFree,
-		Ballast: ballast, FS: d.files, MemTable: d.memTable,
+		Ballast: ballast, FS: d.files, MemTable: memTable,
 	})
 	return db, translateStoreError(err)
 }

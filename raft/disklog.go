@@ -143,6 +143,12 @@ func (d *Disk) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	return out, nil
 }
 
+// The limits of a transaction in the log's store, which has kv.HalfMemTable.
+const (
+	maxLogBatch     = kv.MaxBatch / 2
+	maxLogBatchKeys = kv.MaxBatchKeys / 2
+)
+
 // Save implements Storage. Entries that do not fit into one transaction are split across several. Each
 // transaction also stores the log's last index and the new hard state, so a crash between them leaves a
 // consistent log. Storing the hard state before the remaining entries is safe, because it only moves forward.
@@ -158,7 +164,7 @@ func (d *Disk) Save(entries []*pb.Entry, hard *pb.HardState) error {
 	var batch kv.Batch
 	for _, e := range entries {
 		v := encodeEntry(e)
-		if batch.Len() > 0 && (batch.Size()+len(v) > kv.MaxBatch-1024 || batch.Len() >= kv.MaxBatchKeys-2) {
+		if batch.Len() > 0 && (batch.Size()+len(v) > maxLogBatch-1024 || batch.Len() >= maxLogBatchKeys-2) {
 			if err := d.writeLog(&batch); err != nil {
 				return err
 			}
@@ -229,7 +235,7 @@ func (d *Disk) dropBelow(from []byte, index uint64) error {
 	}
 	for len(keys) > 0 {
 		var batch kv.Batch
-		n := min(len(keys), kv.MaxBatchKeys)
+		n := min(len(keys), maxLogBatchKeys)
 		for _, k := range keys[:n] {
 			batch.Delete(k)
 		}

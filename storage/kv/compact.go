@@ -1,6 +1,9 @@
 package kv
 
-import "log/slog"
+import (
+	"log/slog"
+	"time"
+)
 
 // When tables are merged.
 const (
@@ -8,7 +11,9 @@ const (
 	level0Stall  = 10 // at that many writes wait for it
 	// compactEvery is how many bytes are written between two looks: below what
 	// fills a memtable, whose own overhead is not counted here.
-	compactEvery = 4 << 20
+	compactEvery = 1 << 20
+	// releaseEvery is how often memory is released during a merge.
+	releaseEvery = 5 * time.Millisecond
 )
 
 // compactor merges tables when enough was written. Badger's own compactors look
@@ -21,7 +26,8 @@ type compactor struct {
 }
 
 func newCompactor() compactor {
-	c := compactor{wake: make(chan struct{}, 1), ended: make(chan struct{})}
+	// The first write releases the pages that the caller read at its start.
+	c := compactor{written: compactEvery, wake: make(chan struct{}, 1), ended: make(chan struct{})}
 	c.wake <- struct{}{} // what an earlier process left
 	return c
 }
@@ -51,11 +57,27 @@ func (c *compactor) stop() {
 func (d *DB) compact(l *slog.Logger) {
 	defer close(d.compactor.ended)
 	for range d.compactor.wake {
+		d.release(l)
 		for d.db.Levels()[0].NumTables > level0Tables && d.space.room(0) == nil {
-			if err := d.db.Flatten(1); err != nil {
+			if err := d.merge(l); err != nil {
 				l.Warn("merge tables", "dir", d.dir, "error", err)
 				break
 			}
+		}
+	}
+}
+
+// merge moves all tables into one level, and releases memory meanwhile.
+func (d *DB) merge(l *slog.Logger) error {
+	defer d.release(l)
+	done := make(chan error)
+	go func() { done <- d.db.Flatten(1) }()
+	for {
+		select {
+		case err := <-done:
+			return err
+		case <-time.After(releaseEvery):
+			d.release(l)
 		}
 	}
 }

@@ -24,9 +24,9 @@
 //
 // # Settings
 //
-// Every transaction is synced. There are two memtables of 16 MiB, caches are
-// 4 MiB, nothing is compressed, and values stay in the LSM tree. A store with
-// 100 MB of metadata uses about 100 MiB of memory.
+// Every transaction is synced. Nothing is compressed, and values stay in the LSM
+// tree. Between flushes and merges, a store holds one memtable and its mapped log.
+// BenchmarkMemory measures the peaks.
 package kv
 
 import (
@@ -54,10 +54,22 @@ const (
 	MaxValue     = 1<<20 - 64
 )
 
+// HalfMemTable is the Options.MemTable for a caller whose transactions have at most half of
+// MaxBatch and MaxBatchKeys. It halves the memory of a memtable and of its flush.
+const HalfMemTable = memTable / 2
+
 const (
+	// memTable is the size in all releases. Badger limits a transaction to 15% of it.
 	memTable = 16 << 20
 	cache    = 4 << 20
 	vlogFile = 1 << 20 // unused: values stay in the tree
+
+	// A merge builds up to 13 tables at once on the heap. At this size, each takes 2 to 6 MiB.
+	tableSize = 768 << 10
+	// While a table is built, a value that exceeds a block takes three times its size.
+	blockSize = 32 << 10
+	// Up to this size, a merge writes directly to the last level instead of writing twice.
+	baseLevel = 128 << 20
 )
 
 var (
@@ -91,8 +103,8 @@ type Options struct {
 	Ballast int64
 	// FS is where free space is asked for; nil: the machine's.
 	FS vfs.FS
-	// MemTable is the size of a memtable in bytes; 0 selects 16 MiB. Only tests lower it:
-	// a transaction of more than 15% of it makes the store fail.
+	// MemTable is the size of a memtable in bytes; 0 selects 16 MiB.
+	// A transaction of more than 15% of it makes the store fail.
 	MemTable int64
 }
 
@@ -132,6 +144,9 @@ func Open(o Options) (db *DB, err error) {
 		return nil, fmt.Errorf("open %s: %w", o.Dir, err)
 	}
 	lost := new(atomic.Pointer[string])
+	if err := prepareLogs(o, lost); err != nil {
+		return nil, fmt.Errorf("open %s: %w", o.Dir, err)
+	}
 	b, err := badger.Open(settings(o, lost))
 	if err != nil {
 		return nil, fmt.Errorf("%w: open %s: %w", ErrCorrupt, o.Dir, err)
@@ -146,11 +161,15 @@ func Open(o Options) (db *DB, err error) {
 
 func settings(o Options, lost *atomic.Pointer[string]) badger.Options {
 	size := cmp.Or(o.MemTable, memTable)
-	return badger.DefaultOptions(o.Dir).
+	defaults := badger.DefaultOptions(o.Dir)
+	defaults.TableSizeMultiplier = 1
+	return defaults.
 		WithSyncWrites(true).
 		WithDetectConflicts(false).
 		WithMemTableSize(size).
-		WithBaseTableSize(size / 8).
+		WithBaseTableSize(min(size/8, tableSize)).
+		WithBaseLevelSize(baseLevel).
+		WithBlockSize(blockSize).
 		WithNumMemtables(2).
 		WithNumLevelZeroTables(level0Tables).
 		WithNumLevelZeroTablesStall(level0Stall).

@@ -19,7 +19,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-func open(t *testing.T, o Options) *DB {
+func open(t testing.TB, o Options) *DB {
 	t.Helper()
 	d, err := Open(o)
 	if err != nil {

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path"
 	"path/filepath"
+	"slices"
 
 	"github.com/chroniklog/chronik/storage/vfs"
 )
@@ -18,7 +20,7 @@ const defaultMinFree = 64 << 20
 
 // reserveEvery is how many bytes are written between two looks at which log
 // files there are: well below what fits into one memtable.
-const reserveEvery = 4 << 20
+const reserveEvery = 2 << 20
 
 // space watches the disk of one store.
 type space struct {
@@ -112,6 +114,9 @@ func (s *space) reserve() error {
 	if err != nil {
 		return err
 	}
+	maps.DeleteFunc(s.full, func(name string, _ bool) bool {
+		return !slices.ContainsFunc(names, func(info vfs.Info) bool { return info.Name == name })
+	})
 	for _, info := range names {
 		if ext := path.Ext(info.Name); ext != ".mem" && ext != ".vlog" || s.full[info.Name] {
 			continue

@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
+	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/fb"
 	"github.com/dgraph-io/badger/v4/pb"
+	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
 	"google.golang.org/protobuf/proto"
 )
@@ -18,7 +21,7 @@ import (
 // some damage makes it panic in a goroutine of its own, where nobody can turn
 // that into an error.
 func verifyTables(dir string) error {
-	names, err := filepath.Glob(filepath.Join(dir, "*.sst"))
+	names, err := liveTables(dir)
 	if err != nil {
 		return err
 	}
@@ -32,6 +35,32 @@ func verifyTables(dir string) error {
 		}
 	}
 	return nil
+}
+
+// liveTables lists the table files that the manifest names. A crash during a flush or
+// a merge leaves others incomplete, and Badger deletes those without reading them.
+func liveTables(dir string) ([]string, error) {
+	names, err := filepath.Glob(filepath.Join(dir, "*.sst"))
+	if err != nil || len(names) == 0 {
+		return nil, err
+	}
+	f, err := os.Open(filepath.Join(dir, badger.ManifestFilename))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	manifest, _, err := badger.ReplayManifestFile(f, 0, badger.Options{})
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s: %w", ErrCorrupt, f.Name(), err)
+	}
+	return slices.DeleteFunc(names, func(name string) bool {
+		id, _ := table.ParseFileID(name)
+		_, live := manifest.Tables[id]
+		return !live
+	}), nil
 }
 
 var errTable = errors.New("malformed table")

@@ -43,7 +43,7 @@ func TestRealLimits(t *testing.T) {
 		}
 		t.Logf("resident MiB: %d", c.metric("process_resident_memory_bytes")>>20)
 	}
-	// Each of Badger's two stores collects 64 MiB between merges. Without merges, they would grow by 300 MiB per third.
+	// Badger's two stores collect 32 and 64 MiB between merges. Without merges, they would grow by 300 MiB per third.
 	c.checkLevel(u, map[string]int{heap: 16, goroutines: 30, openFiles: 30, files: 30, tables: 128, restart: 1000})
 }
 

@@ -36,10 +36,12 @@ func (c *cluster) measure(u usage, restartTime time.Duration) {
 		if err != nil || info.IsDir() {
 			return nil // the node deletes files meanwhile
 		}
-		now[files]++
 		if strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".vlog") {
 			now[tables] += int(info.Size())
+			now[openFiles]-- // their number follows their size, which has its own check
+			return nil
 		}
+		now[files]++
 		return nil
 	}))
 	now[tables] >>= 20
