@@ -58,9 +58,7 @@ func (c ServeCmd) Run(ctx context.Context, streams Streams, strange []stranger) 
 		return err
 	}
 	cfg := c.Fit(memory)
-	if cfg.ObjectStore != "" {
-		reserveOutsideHeap(memory, int64(cfg.ObjectStoreReadBytes))
-	}
+	reserveOutsideHeap(memory, outsideHeap(cfg, memory))
 	logger.Info("build", "version", buildVersion(), "commit", buildCommit())
 	logger.Info("memory", "limit", config.Bytes(memory&^(1<<20-1)).String(), "in_flight", cfg.MaxInFlightBytes.String(),
 		"tail_cache", cfg.TailCacheBytes.String(), "unwritten", cfg.MaxUnwrittenBytes.String(),
