@@ -10,7 +10,7 @@ import (
 
 const (
 	defaultMemoryBytes = 1 << 30
-	// maxResident limits the delayed records that a partition keeps in memory when it could park them.
+	// maxResident limits the delayed records that a partition keeps in memory when it could park them, without key order.
 	maxResident = 4096
 	// minWaiting lets a partition work, however many share the node.
 	minWaiting = 16
@@ -19,7 +19,7 @@ const (
 )
 
 // delayMemory divides a node's memory for delayed records among its queues and partitions. A quarter is for records
-// that are not parked. The rest is for the groups of parked records, and key filters take what those leave.
+// that are not parked. The rest is for the groups of parked records, and their keys take what those leave.
 type delayMemory struct {
 	bytes   int64
 	parking atomic.Bool // all nodes can load parked records
@@ -37,12 +37,15 @@ func (m *delayMemory) budget(own delivery.Usage, previous delivery.Budget) deliv
 	kept := min(own.Waiting, cmp.Or(previous.Waiting, MaxDelayed))
 	// An equal share is tiny among many idle partitions, so the few busy ones also draw on a reserve of the same total.
 	reserve := int((2*waiting - m.waiting.Load() + int64(own.Waiting)) / reserveParts)
-	filterBits := 8 * (parkedBytes - m.groups.Load()*delivery.GroupBytes)
+	keyBits := 8 * (parkedBytes - m.groups.Load()*delivery.GroupBytes)
+	limit := min(max(share(waiting, m.waiting.Load(), own.Waiting), reserve, kept, minWaiting), MaxDelayed)
 	return delivery.Budget{
 		Resident: int(min(waiting/4/partitions, maxResident)),
-		Waiting:  min(max(share(waiting, m.waiting.Load(), own.Waiting), reserve, kept, minWaiting), MaxDelayed),
-		Groups:   share(groups, m.groups.Load(), own.Groups),
-		KeyBits:  int(min(max(filterBits/max(m.keys.Load(), 1), 1), delivery.MaxKeyBits)),
+		// Records that could be parked leave half of both limits to those that cannot.
+		Ordered: min(limit/2, max(int(waiting/2-m.waiting.Load())+own.Waiting, 0)),
+		Waiting: limit,
+		Groups:  share(groups, m.groups.Load(), own.Groups),
+		KeyBits: int(min(max(keyBits/max(m.keys.Load(), 1), 1), delivery.MaxKeyBits)),
 	}
 }
 

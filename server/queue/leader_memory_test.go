@@ -39,3 +39,15 @@ func TestFullQueuesLeaveRoomAmongIdlePartitions(t *testing.T) {
 		m.waiting.Add(int64(room))
 	}
 }
+
+func TestOrderedQueuesKeepDelayedJobsInHalfOfTheNodesLimit(t *testing.T) {
+	m := &delayMemory{bytes: 32 << 20}
+	m.partitions.Store(1000)
+	for i, want := range []int{50_000, 15_536, 0} {
+		got := m.budget(delivery.Usage{}, delivery.Budget{}).Ordered
+		if got != want {
+			t.Fatalf("partition %d may keep %d, want %d", i, got, want)
+		}
+		m.waiting.Add(int64(got))
+	}
+}

@@ -171,6 +171,7 @@ func (p *ledPartition) examineNew(x *examination) error {
 		x.ready = 0 // a paused queue skips nothing, so it examines only what an acknowledgement needs
 	}
 	for more := true; more && p.wants(x) && p.state.Next() < p.end && x.budget > 0; {
+		p.renewBudget() // other partitions may be taking the same free memory
 		c, err := p.chunkAt(p.source(), p.state.Next(), examineReadBytes)
 		if err == nil && p.filter != nil && !suspended {
 			more, err = p.filterChunk(c, x)

@@ -10,18 +10,21 @@ const (
 type Budget struct {
 	// Resident records may be delayed before further ones are parked.
 	Resident int
+	// Ordered raises Resident with Config.OrderByKey. Pages store the keys of entries, but a new leader must read
+	// those of parked records before it delivers a later one.
+	Ordered int
 	// Waiting replaces Config.MaxDelayed.
 	Waiting int
 	// Groups limits the groups of parked records.
 	Groups int
-	// KeyBits is the size of the key filters for each parked record.
+	// KeyBits is the size of the key sets for each parked record.
 	KeyBits int
 }
 
 // Usage is what counts toward a Budget.
 type Usage struct {
 	Waiting, Groups int
-	// Keys are the parked records that need room in a key filter.
+	// Keys are the parked records that need room in a key set.
 	Keys int
 }
 
@@ -38,6 +41,14 @@ func (s *State) Usage() Usage {
 }
 
 func (s *State) waiting() int { return s.count[delayed] + s.count[queued] }
+
+// resident returns how many records may wait before delayed ones are parked.
+func (s *State) resident() int {
+	if s.cfg.OrderByKey {
+		return max(s.budget.Resident, s.budget.Ordered)
+	}
+	return s.budget.Resident
+}
 
 func (s *State) maxWaiting() int {
 	if s.budget == (Budget{}) {

@@ -31,6 +31,12 @@ func (c *keyChains) setLast(key uint64, offset int64) {
 	c.ends[key] = chainEnds{c.ends[key].first, offset}
 }
 
+// precedes reports whether the chain of a key begins below an offset.
+func (c *keyChains) precedes(key uint64, offset int64) bool {
+	chain, ok := c.ends[key]
+	return ok && chain.first < offset
+}
+
 // link appends an entry to the chain of its key.
 func (s *State) link(e *entry) {
 	e.behind = false
@@ -57,6 +63,9 @@ func (s *State) linkAt(i int) {
 	}
 	inChain := func(other entry) bool { return other.key == e.key && other.phase != removed }
 	j := i - 1
+	if chain.first > e.offset && s.find(chain.first).phase == unchecked {
+		j = -1 // no earlier entry has the key
+	}
 	for j >= 0 && !inChain(s.entries[j]) {
 		j--
 	}

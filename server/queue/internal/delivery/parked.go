@@ -20,7 +20,7 @@ type group struct {
 	// schedule has the records that are due first, in that order: a time whose low bits are the position in the page.
 	// It is optional, and saves reading the whole group for each of them.
 	schedule []int64
-	keys     keyFilter
+	keys     *keySet
 	count    uint16
 	// retry means that all records are due at latest, after this number of failures.
 	retry    bool
@@ -83,7 +83,9 @@ type parkedRecords struct {
 	groups    []*group // sorted by page; none is empty
 	count     int      // of records
 	schedules int
-	blocked   int // groups
+	blocked   int   // groups
+	filling   int64 // the page that a record was last added to
+	fitted    int   // the index of the group that fitSomeKeys visited last
 	// The heaps have the numbers of the pages whose groups will be due, and are due. Elements may be outdated.
 	timers  minHeap[byDue]
 	overdue minHeap[byOffset]
@@ -144,11 +146,10 @@ func (p *parkedRecords) insert(g *group) {
 	p.setDue(g, g.due)
 }
 
-func (p *parkedRecords) add(g *group, offset int64, key uint64) {
+func (p *parkedRecords) add(g *group, offset int64) {
 	g.members[offset%pageOffsets/64] |= 1 << (offset % 64)
 	g.count++
 	p.count++
-	g.keys.add(key)
 	p.setSchedule(g, nil)
 }
 
@@ -230,7 +231,7 @@ func (s *State) parkNew(r Record) bool {
 	var parked bool
 	if r.DeliverAt <= s.now {
 		parked = s.blockBehindEntry(entry{offset: r.Offset, due: r.due(s.now), key: r.Key})
-	} else if s.waiting() >= min(s.budget.Resident, s.maxWaiting()) {
+	} else if s.waiting() >= min(s.resident(), s.maxWaiting()) {
 		parked = s.park(r)
 	}
 	if !parked {
@@ -255,7 +256,7 @@ func (s *State) park(r Record) bool {
 		g = &group{page: pageOf(r.Offset), due: r.DeliverAt}
 		s.parked.insert(g)
 	}
-	s.parked.add(g, r.Offset, r.Key)
+	s.addParked(g, r.Offset, r.Key)
 	g.latest = max(g.latest, r.DeliverAt)
 	if r.DeliverAt < g.due {
 		s.parked.setDue(g, r.DeliverAt)
@@ -296,7 +297,7 @@ func (s *State) parkRetry(e *entry) bool {
 		g = &group{page: pageOf(e.offset), due: latest, latest: latest, retry: true, failures: e.failures}
 		s.parked.insert(g)
 	}
-	s.parked.add(g, e.offset, e.key)
+	s.addParked(g, e.offset, e.key)
 	s.retire(e)
 	return true
 }

@@ -1,9 +1,6 @@
 package delivery
 
-import (
-	"maps"
-	"slices"
-)
+import "slices"
 
 // keyRelease searches the blocked groups for the next record of each key whose record has ended.
 //
@@ -17,6 +14,9 @@ type keyRelease struct {
 
 // maxReleases limits keyRelease.upcoming, together with the limits of the entries.
 const maxReleases = 4096
+
+// releaseLookups limits the keys times the groups of a large search. Its keys share the reads of the groups.
+const releaseLookups = 4 << 20
 
 // parksQueued reports whether records that wait for their key are parked. Once some are, later ones leave
 // the memory to them.
@@ -41,18 +41,14 @@ func (s *State) block(e entry) bool {
 		g = &group{page: pageOf(e.offset), due: e.due, retry: true, blocked: true}
 		s.parked.insert(g)
 	}
-	s.parked.add(g, e.offset, e.key)
+	s.addParked(g, e.offset, e.key)
 	g.due, g.latest = min(g.due, e.due), max(g.latest, e.due)
 	return true
 }
 
 // blockBehindEntry blocks a record without an entry, if an earlier entry has its key and the budget asks for that.
 func (s *State) blockBehindEntry(e entry) bool {
-	if !s.parksQueued() {
-		return false
-	}
-	chain, ok := s.keys.ends[e.key]
-	return ok && chain.first < e.offset && s.block(e)
+	return s.parksQueued() && s.keys.precedes(e.key, e.offset) && s.block(e)
 }
 
 // blockSuccessors blocks the later entries of a chain, as far as possible.
@@ -69,10 +65,10 @@ func (s *State) blockSuccessors(head *entry) {
 	}
 }
 
-// blockChain blocks an unchecked entry that a parked record precedes, and its successors, if the budget asks for that.
+// blockChain blocks an unchecked entry that a parked record precedes, and its successors, if the budget allows that.
 func (s *State) blockChain(offset int64) bool {
 	e := s.find(offset)
-	if e == nil || e.phase != unchecked || !s.parksQueued() || !s.block(*e) {
+	if e == nil || e.phase != unchecked || !s.block(*e) {
 		return false
 	}
 	s.blockSuccessors(e)
@@ -121,12 +117,22 @@ func (s *State) canReleaseKeys() bool {
 	return s.parked.blocked > 0 && len(s.release.upcoming)+len(s.release.current) > 0
 }
 
+func (s *State) releaseLimit() int {
+	return max(min(releaseLookups/s.parked.blocked, s.resident()), maxUnchecked)
+}
+
+// releaseAwaits reports whether a due group, which may be nil, precedes all blocked ones, and a search has room for its keys.
+func (s *State) releaseAwaits(g *group) bool {
+	return g != nil && len(s.release.upcoming) < s.releaseLimit() &&
+		!slices.ContainsFunc(s.parked.between(0, firstOffset(g.page+1)), func(g *group) bool { return g.blocked })
+}
+
 // releaseKeys starts or continues a search.
 func (s *State) releaseKeys(log Log) {
 	r := &s.release
 	if len(r.current) == 0 {
 		r.current, r.page = map[uint64]int64{}, 0
-		n := min(len(r.upcoming), maxUnchecked)
+		n := min(len(r.upcoming), s.releaseLimit())
 		for _, key := range r.upcoming[:n] {
 			r.current[key] = s.next
 			if chain, ok := s.keys.ends[key]; ok {
@@ -135,7 +141,8 @@ func (s *State) releaseKeys(log Log) {
 		}
 		r.upcoming = r.upcoming[n:]
 	}
-	for g := s.parked.match(r.page, r.current, true); g != nil; g = s.parked.match(r.page, r.current, true) {
+	wanted := newWantedKeys(r.current)
+	for g := s.parked.match(r.page, wanted, true); g != nil; g = s.parked.match(r.page, wanted, true) {
 		s.recallReleased(log, g)
 		r.page = g.page + 1
 		if log.Exhausted() {
@@ -146,16 +153,20 @@ func (s *State) releaseKeys(log Log) {
 }
 
 // recallReleased recalls a group's first record of each key of the search. While there is room, the key's other
-// records follow, which saves reading the group for each.
+// records follow, and those that wait for an entry, which saves reading the group for each.
 func (s *State) recallReleased(log Log, g *group) {
 	wanted, found := s.release.current, map[uint64]bool{}
 	ok := s.readKeys(log, g, func(r Record) {
 		if r.Offset < wanted[r.Key] && (!found[r.Key] || s.waiting() < s.maxWaiting()*3/4) {
 			found[r.Key] = true
 			s.Recall(r)
+		} else if !s.parksRetries() && s.keys.precedes(r.Key, r.Offset) {
+			s.Recall(r)
 		}
 	})
-	maps.DeleteFunc(wanted, func(key uint64, _ int64) bool { return found[key] })
+	for key := range found {
+		delete(wanted, key)
+	}
 	if !ok {
 		s.parked.unblock(g) // a due group is read again after a pause
 	}

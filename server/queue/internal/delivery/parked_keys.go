@@ -1,74 +1,14 @@
 package delivery
 
 import (
+	"cmp"
+	"iter"
 	"maps"
-	"math/bits"
 	"slices"
 )
 
-const (
-	// maxUnchecked limits the records whose keys wait for a check, apart from State.extraUnchecked.
-	maxUnchecked = 512
-	// MaxKeyBits is the highest useful Budget.KeyBits.
-	MaxKeyBits = 32
-)
-
-// keyFilter is a Bloom filter of a group's keys. It is not stored. The zero value may contain any key.
-type keyFilter struct {
-	words   []uint64
-	probes  uint8
-	keyBits uint8  // of the budget for which it was built
-	records uint16 // in the group at that time
-	room    uint16 // for further keys
-}
-
-// newKeyFilter takes the key of each record of a group, and reorders them.
-func newKeyFilter(keys []uint64, keyBits int) keyFilter {
-	records := len(keys)
-	slices.Sort(keys)
-	keys = slices.Compact(keys)
-	words := max(min(records*keyBits, len(keys)*MaxKeyBits)/64, 1)
-	f := keyFilter{words: make([]uint64, words), keyBits: uint8(keyBits), records: uint16(records)}
-	f.room = uint16(len(keys) + len(keys)/8 + 1)
-	f.probes = uint8(min(max(words*44/int(f.room), 1), 16)) // the best number is ln 2 times the bits for each key
-	for _, key := range keys {
-		f.add(key)
-	}
-	return f
-}
-
-// probe returns one of a key's bits. It mixes as SplitMix64 does, because the hashes of similar keys are similar.
-func (f *keyFilter) probe(key uint64, i uint8) (word *uint64, bit uint64) {
-	h := key + uint64(i)*0x9e3779b97f4a7c15
-	h = (h ^ h>>30) * 0xbf58476d1ce4e5b9
-	h = (h ^ h>>27) * 0x94d049bb133111eb
-	index, _ := bits.Mul64(h, uint64(len(f.words)))
-	return &f.words[index], 1 << (h >> 32 % 64)
-}
-
-func (f *keyFilter) mayContain(key uint64) bool {
-	for i := range f.probes {
-		if word, bit := f.probe(key, i); *word&bit == 0 {
-			return false
-		}
-	}
-	return true
-}
-
-// add drops a filter that is full.
-func (f *keyFilter) add(key uint64) {
-	switch {
-	case key == 0 || f.mayContain(key):
-	case f.room == 0:
-		*f = keyFilter{}
-	default:
-		f.room--
-		for i := range f.probes {
-			word, bit := f.probe(key, i)
-			*word |= bit
-		}
-	}
-}
+// maxUnchecked limits the records whose keys wait for a check, apart from State.extraUnchecked.
+const maxUnchecked = 512
 
 // keyCheck searches the groups for the keys of unchecked entries. Parked records are in no key chain, so the first
 // entry of a chain is ready only if none of them precedes it. One that does is recalled, and then leads the chain,
@@ -89,7 +29,7 @@ func (s *State) needsCheck(e *entry) bool {
 	return s.cfg.OrderByKey && e.key != 0 && s.parked.count > 0 && s.parked.first(0, e.offset) < e.offset
 }
 
-// extraUnchecked enlarges a search if the last one found many of its keys. Each such key costs the read of a
+// extraUnchecked enlarges a search if the last one found many of its keys. Each such key can cost the read of a
 // group, which the keys of one search share.
 func (s *State) extraUnchecked() int { return min(2*s.preceded, s.budget.Resident) }
 
@@ -110,10 +50,11 @@ func (s *State) checkKeys(log Log) {
 		}
 		c.upcoming, c.size = c.upcoming[n:], len(c.current)
 	}
-	for match := s.parked.match(c.page, c.current, false); match != nil; match = s.parked.match(c.page, c.current, false) {
+	wanted := newWantedKeys(c.current)
+	for match := s.parked.match(c.page, wanted, false); match != nil; match = s.parked.match(c.page, wanted, false) {
 		c.page = match.page
 		for _, g := range slices.Clone(s.parked.inPage(c.page)) {
-			if !s.checkGroup(log, g) {
+			if !s.blockBehind(g, wanted) && !s.checkGroup(log, g) {
 				c.resumeAt = after(s.now, rereadPause)
 				return
 			}
@@ -131,26 +72,67 @@ func (s *State) checkKeys(log Log) {
 	s.preceded, c.current = c.size-len(c.current), nil
 }
 
-// match returns the first group from a page on that may have one of the wanted keys below its offset, or nil.
-func (p *parkedRecords) match(page int64, wanted map[uint64]int64, onlyBlocked bool) *group {
-	keys, end := make([]uint64, 0, len(wanted)), int64(0)
-	for key, offset := range wanted {
-		keys, end = append(keys, key), max(end, offset)
+// wantedKeys are the keys of a search, prepared for lookups.
+type wantedKeys struct {
+	below  map[uint64]int64 // by key, the offset below which it is wanted; the search deletes those that it finds
+	sorted []wantedKey      // by hash, which is the order of a keySet's memory
+	end    int64            // the highest offset
+}
+
+type wantedKey struct {
+	probe
+	key uint64
+}
+
+func newWantedKeys(below map[uint64]int64) *wantedKeys {
+	w := &wantedKeys{below: below, sorted: make([]wantedKey, 0, len(below))}
+	for key, offset := range below {
+		w.sorted, w.end = append(w.sorted, wantedKey{newProbe(mix(key)), key}), max(w.end, offset)
+	}
+	slices.SortFunc(w.sorted, func(a, b wantedKey) int { return cmp.Compare(a.hash, b.hash) })
+	return w
+}
+
+// in yields the keys that a group may have below their offsets.
+func (w *wantedKeys) in(g *group) iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		for _, k := range w.sorted {
+			if g.keys.mayContain(k.probe) && firstOffset(g.page) < w.below[k.key] && !yield(k.key) {
+				return
+			}
+		}
+	}
+}
+
+// match returns the first group from a page on that may have one of the wanted keys, or nil.
+func (p *parkedRecords) match(page int64, wanted *wantedKeys, onlyBlocked bool) *group {
+	if len(wanted.below) < len(wanted.sorted)*3/4 {
+		*wanted = *newWantedKeys(wanted.below)
 	}
 	for _, g := range p.groups[p.search(page):] {
-		if firstOffset(g.page) >= end {
+		if firstOffset(g.page) >= wanted.end {
 			break
 		}
 		if onlyBlocked && !g.blocked {
 			continue
 		}
-		for _, key := range keys {
-			if g.keys.mayContain(key) && firstOffset(g.page) < wanted[key] {
-				return g
-			}
+		for range wanted.in(g) {
+			return g
 		}
 	}
 	return nil
+}
+
+// blockBehind blocks the entries that a delayed group is known to precede. It returns false if the group has to be read.
+func (s *State) blockBehind(g *group, wanted *wantedKeys) bool {
+	for key := range wanted.in(g) {
+		offset := wanted.below[key]
+		if !g.knowsKeys() || g.blocked || g.due <= s.now || g.page == pageOf(offset) || !s.blockChain(offset) {
+			return false
+		}
+		delete(wanted.below, key)
+	}
+	return true
 }
 
 // checkGroup ends the search for each entry that a record of a group precedes.
@@ -161,40 +143,8 @@ func (s *State) checkGroup(log Log, g *group) bool {
 			return
 		}
 		delete(s.check.current, r.Key)
-		if g.blocked || g.dueOf(r) <= s.now || !s.blockChain(offset) {
+		if g.blocked || g.dueOf(r) <= s.now || !s.parksQueued() || !s.blockChain(offset) {
 			s.Recall(r)
 		}
 	})
-}
-
-// readKeys renews the filter of a group. It passes each record to visit, which may recall it but adds none to the group.
-func (s *State) readKeys(log Log, g *group, visit func(Record)) bool {
-	keys := make([]uint64, 0, g.count)
-	ok := s.reread(log, g, g.all(), func(r Record) bool {
-		visit(r)
-		if g.has(r.Offset) {
-			keys = append(keys, r.Key)
-		}
-		return true
-	})
-	if ok && (!s.fitsBudget(g) || len(keys) < int(g.keys.records)) {
-		g.keys = newKeyFilter(keys, s.budget.KeyBits)
-	}
-	return ok
-}
-
-// fitsBudget tolerates small changes of the budget, so that the reads for a growing backlog add up to a few for each group.
-func (s *State) fitsBudget(g *group) bool {
-	f := &g.keys
-	built, allowed := int(f.keyBits), s.budget.KeyBits
-	return f.words != nil && allowed/2 <= built && 64*(len(f.words)-1) <= int(g.count)*(allowed+allowed/4)
-}
-
-// renewKeyFilters builds filters before a delivery has to wait for them.
-func (s *State) renewKeyFilters(log Log) {
-	for i := 0; s.cfg.OrderByKey && i < len(s.parked.groups); i++ { // the next call finds a group that a removal has moved
-		if g := s.parked.groups[i]; !s.fitsBudget(g) && (log.Exhausted() || !s.readKeys(log, g, func(Record) {})) {
-			return
-		}
-	}
 }

@@ -66,12 +66,19 @@ func (s *State) Unpark(log Log, want int) (worked bool) {
 	for s.Ready() < want && s.CanUnpark() && !log.Exhausted() {
 		worked = true
 		g := s.parked.firstDue(s.now)
-		if s.canReleaseKeys() {
-			s.releaseKeys(log)
-		} else if g == nil || !s.mayRecall() || s.canCheckKeys() && s.Ready()+s.count[unchecked]-s.extraUnchecked() >= want {
+		if !s.mayRecall() {
+			g = nil
+		}
+		// Released keys wait while earlier work is left, so that more of them share a search.
+		switch {
+		case s.canCheckKeys() && s.Ready()+s.count[unchecked]-s.extraUnchecked() >= want:
 			s.checkKeys(log)
-		} else {
+		case s.canReleaseKeys() && !s.releaseAwaits(g):
+			s.releaseKeys(log)
+		case g != nil:
 			s.recallGroup(log, g, want)
+		default:
+			s.checkKeys(log)
 		}
 	}
 	return worked
@@ -140,19 +147,19 @@ func (s *State) recallDue(log Log, g *group, limit int) {
 	s.parked.setDue(g, due)
 }
 
-// Maintain brings the state within a budget that has shrunk or is new, and prepares the key filters.
+// Maintain brings the state within a budget that has shrunk or is new, and reads the keys that groups lack.
 func (s *State) Maintain(log Log) {
-	if s.count[delayed] > 2*s.budget.Resident && s.hasSpareGroups() {
+	if s.count[delayed] > 2*s.resident() && s.hasSpareGroups() {
 		s.parkExamined(log)
 	}
-	s.renewKeyFilters(log)
+	s.renewKeys(log)
 }
 
 // parkExamined parks the delayed entries whose due time is the one in the log.
 func (s *State) parkExamined(log Log) {
 	before := s.count[delayed]
 	parkable := func(e *entry) bool { return e.phase == delayed && e.failures == 0 && !e.tried && s.mayPark(e) }
-	for i := len(s.entries) - 1; i >= 0 && s.count[delayed] > s.budget.Resident; i-- {
+	for i := len(s.entries) - 1; i >= 0 && s.count[delayed] > s.resident(); i-- {
 		if !parkable(&s.entries[i]) {
 			continue
 		}

@@ -7,7 +7,7 @@ import (
 
 // Record implements Log, and sometimes fails.
 func (m *simulation) Record(offset int64) (Record, bool, error) {
-	if m.rng.IntN(30) == 0 {
+	if !m.repaired && m.rng.IntN(30) == 0 {
 		m.pausedUntil = after(m.now, rereadPause)
 		return Record{}, false, errors.New("unreadable")
 	}
@@ -19,7 +19,8 @@ func (m *simulation) Exhausted() bool { return m.rng.IntN(4) == 0 }
 
 // changeBudget stands for an upgrade, and for other partitions that take and free memory.
 func (m *simulation) changeBudget() {
-	m.budget = Budget{Resident: m.rng.IntN(2), Waiting: 1 + m.rng.IntN(10), Groups: 1 + m.rng.IntN(30), KeyBits: 1 + m.rng.IntN(MaxKeyBits)}
+	m.budget = Budget{Resident: m.rng.IntN(2), Waiting: 1 + m.rng.IntN(10), Groups: 1 + m.rng.IntN(30), KeyBits: MaxKeyBits >> m.rng.IntN(7)}
+	m.budget.Ordered = m.rng.IntN(1 + m.budget.Waiting/2)
 	m.state.SetBudget(m.budget)
 	m.state.Maintain(m)
 }
@@ -38,10 +39,26 @@ func (m *simulation) checkChains() {
 	}
 }
 
+// checkKeySets checks that a group matches all its keys, and no other if it claims to know them.
+func (m *simulation) checkKeySets() {
+	for _, g := range m.state.parked.groups {
+		var has [simulatedKeys]bool
+		for offset := range g.all() {
+			has[m.record(offset).Key] = true
+		}
+		for key := uint64(1); key < simulatedKeys; key++ {
+			if matches := g.keys.mayContain(newProbe(mix(key))); matches != has[key] && (has[key] || g.knowsKeys()) {
+				m.fail("page %d has the keys %v, but the set %+v", g.page, has, g.keys)
+			}
+		}
+	}
+}
+
 // checkProgress checks that a due record waits only for its key, or for a reason that the status shows.
 func (m *simulation) checkProgress() {
 	s := m.state
 	m.checkChains()
+	m.checkKeySets()
 	if s.Ready() > 0 || s.CanUnpark() || s.HoldsParked() || m.now < m.pausedUntil {
 		return
 	}

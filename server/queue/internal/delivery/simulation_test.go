@@ -47,6 +47,7 @@ type simulation struct {
 	parks       bool
 	budget      Budget
 	pausedUntil int64 // after a failed read of a parked record
+	repaired    bool  // reads no longer fail
 
 	receipts []Ack
 	letters  []Letter
@@ -57,7 +58,10 @@ type simulation struct {
 	violation          error
 }
 
-const simulatedOrigin = pageOffsets - 20
+const (
+	simulatedOrigin = pageOffsets - 20
+	simulatedKeys   = 4 // including 0, which is no key
+)
 
 func (m *simulation) fail(format string, args ...any) {
 	if m.violation == nil {
@@ -94,7 +98,7 @@ func (m *simulation) produce() {
 	if m.sparse {
 		m.logEnd += m.rng.Int64N(300)
 	}
-	r := &modelRecord{Record: Record{Offset: m.logEnd, Key: m.rng.Uint64N(4), Timestamp: m.now}}
+	r := &modelRecord{Record: Record{Offset: m.logEnd, Key: m.rng.Uint64N(simulatedKeys), Timestamp: m.now}}
 	if m.rng.IntN(4) == 0 || m.parks && m.rng.IntN(2) == 0 {
 		r.DeliverAt = m.now + m.rng.Int64N(60*second)
 	}
@@ -308,6 +312,7 @@ func (m *simulation) drain() {
 			m.fail("the queue is stuck: %+v", m.state.Status())
 			return
 		}
+		m.repaired = i > 5*len(m.log) // a key check rarely reads a large page without any failure
 		m.pass(60 * second)
 		m.receipts = nil
 		m.receive()

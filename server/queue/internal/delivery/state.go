@@ -136,7 +136,7 @@ func (s *State) Configure(cfg Config) {
 	s.configureOutcomes()
 	if reorder {
 		for _, g := range s.parked.groups {
-			g.keys = keyFilter{}
+			g.keys = nil
 		}
 		s.releaseAllKeys()
 		s.reindex()
