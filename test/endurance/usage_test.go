@@ -18,6 +18,7 @@ const (
 	openFiles  = "open files"
 	files      = "files"
 	tables     = "Badger MiB"
+	topics     = "topics"
 	restart    = "restart ms"
 )
 
@@ -30,7 +31,7 @@ func (c *cluster) measure(u usage, restartTime time.Duration) {
 	c.http.CloseIdleConnections()
 	now := map[string]int{
 		heap: c.metric("go_gc_heap_live_bytes") >> 20, goroutines: c.metric("go_goroutines"),
-		openFiles: c.metric("process_open_fds"), restart: int(restartTime.Milliseconds()),
+		openFiles: c.metric("process_open_fds"), restart: int(restartTime.Milliseconds()), topics: c.metric("chronik_topics"),
 	}
 	c.must(filepath.Walk(c.dir, func(name string, info fs.FileInfo, err error) error {
 		if err != nil || info.IsDir() {

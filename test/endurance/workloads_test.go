@@ -156,5 +156,6 @@ func createAndDelete(c *client, id string) error {
 		"POST"+queue+"/receive", `{}`,
 		"PUT"+schedule, `{"cron":"0 6 * * *","topic":"`+id+`","record":{"value":"v"}}`,
 		"DELETE"+schedule, "", "DELETE"+queue, "", "DELETE"+topic, "",
+		"DELETE /v1/topics/q"+id+".dead", "", // a dead-letter topic outlives its queue
 	)
 }
