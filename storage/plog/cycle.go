@@ -41,10 +41,12 @@ func (s *Store) wake() {
 // a cycle are written by the next one, which starts as soon as the current cycle's sync has returned.
 func (s *Store) runCommitter() {
 	defer s.committer.Done()
+	defer s.preparations.Wait()
 	for {
 		select {
 		case <-s.wakeup:
 		case <-s.stopping:
+			s.preparations.Wait() // each queues its log again
 			if s.aborted.Load() || !s.hasWork() {
 				return
 			}
@@ -232,7 +234,15 @@ func (s *Store) take(l *Log, c *Cycle) {
 		return
 	}
 	p := part{log: l, owner: owner, from: l.taken, end: l.end.Load(), bytes: l.staged}
-	p.direct = s.wantsDirect(p.bytes, c.Bytes, p.from < l.backlogEnd.Load()) && l.io.TryLock()
+	catchingUp := p.from < l.backlogEnd.Load()
+	p.direct = s.wantsDirect(p.bytes, c.Bytes, catchingUp) && l.io.TryLock()
+	if p.direct && l.stale && !s.opts.Manual {
+		p.direct = false
+		s.prepareInBackground(l)
+	}
+	if catchingUp && l.preparing {
+		return // no client waits for these batches, and the leader sends less until they are synced
+	}
 	l.direct = p.direct
 	if p.locked = p.direct; p.direct {
 		s.directs++

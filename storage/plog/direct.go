@@ -51,9 +51,6 @@ func (l *Log) ExpectBacklog(end int64) { l.backlogEnd.Store(end) }
 // writeDirect writes the batches of the logs that bypass the journal in this commit cycle to their segments. It
 // records each written range in a journal frame (an extent). On a full disk, it journals the batches instead.
 func (s *Store) writeDirect() error {
-	if err := s.prepareStaleLogs(); err != nil {
-		return err
-	}
 	few := s.directs <= maxReserving
 	for i := range s.parts {
 		p := &s.parts[i]
@@ -79,26 +76,6 @@ func (s *Store) writeDirect() error {
 		}
 	}
 	return nil
-}
-
-// prepareStaleLogs overlaps the syncs that each log needs before its first direct write after a restart.
-func (s *Store) prepareStaleLogs() error {
-	var stale []*part
-	for i := range s.parts {
-		if p := &s.parts[i]; p.direct && p.log.stale {
-			stale = append(stale, p)
-		}
-	}
-	if len(stale) < 2 {
-		return nil
-	}
-	return s.parallel(len(stale), directSyncs, func(i int) error {
-		_, _, err := stale[i].log.prepareDirect(stale[i].from)
-		if isDiskFull(err) {
-			return nil // the write prepares the log again, and then falls back to the journal
-		}
-		return err
-	})
 }
 
 // prepareDirect makes the segments ready for a direct write at an offset, and returns their number and the last one.

@@ -41,6 +41,7 @@ type Log struct {
 	unusable   error  // ErrDeleted or the corruption error; nil while the log is usable
 	deleteLSN  uint64 // journal sequence number of the frame that deletes the log
 	wasCorrupt bool   // the log was corrupt when it was deleted, so its files are quarantined
+	preparing  bool   // see prepareInBackground
 	tail       tail
 	staged     int64 // bytes of appended batches that no commit cycle has picked up yet
 	taken      int64 // batches below this offset are durable or in the current commit cycle

@@ -28,6 +28,34 @@ func (l *Log) markStale() {
 	}
 }
 
+// prepareInBackground makes a stale log ready for direct writes, and then releases l.io. That can read hundreds of
+// batches for the index, so a commit cycle must not wait for it. The caller is the committer, and holds l.io and l.mu.
+func (s *Store) prepareInBackground(l *Log) {
+	if s.diskFull.Load() || s.running.Err() != nil {
+		l.io.Unlock()
+		return
+	}
+	l.preparing = true
+	s.preparations.Go(func() {
+		s.prepareSlots <- struct{}{}
+		var err error
+		if s.running.Err() == nil {
+			_, _, err = l.prepareDirect(l.flushed.Load())
+		}
+		<-s.prepareSlots
+		if isDiskFull(err) {
+			s.noteDiskFull(err)
+		} else if err != nil && !errors.Is(err, ErrClosed) {
+			s.fail(l.wrap("prepare", err))
+		}
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.preparing = false
+		l.MarkDirty() // first, so that a waiting trim is not durable before the batches
+		l.io.Unlock()
+	})
+}
+
 // eraseStale durably removes discarded (stale) batches from the end of the segment file. The caller holds l.io.
 //
 // It must run before a write that bypasses the journal. The journal records only the range of such a write, and

@@ -105,6 +105,9 @@ type Store struct {
 	stopping  chan struct{} // closed by Close and Abort
 	closeOnce sync.Once
 	closeErr  error
+
+	preparations sync.WaitGroup // see prepareInBackground; the committer waits for them
+	prepareSlots chan struct{}  // limits how many run concurrently
 }
 
 // MaxBatchBytes is the size of the largest batch that fits in a journal file, and so the limit for
