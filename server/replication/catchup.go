@@ -11,12 +11,12 @@ import (
 
 const (
 	// minLinkWindow and minDiskWindow are the bytes that catch-up may always have in flight.
-	minLinkWindow = 4 << 10
+	minLinkWindow = 2 << 10
 	minDiskWindow = 128 << 10
 	// startDiskRate is the bytes per second that a disk is first assumed to write. If a sync takes a second, a window
 	// that grows from minDiskWindow leaves the follower further behind for a long time.
 	startDiskRate = 16 << 20
-	// maxFragmentBytes limits a fragment, which otherwise has an eighth of the link's window.
+	// maxFragmentBytes limits a fragment, which otherwise has a quarter of the link's window.
 	maxFragmentBytes = 256 << 10
 	// maxLoadPartitions limits the partitions in one message of catch-up.
 	maxLoadPartitions = 128
@@ -45,11 +45,16 @@ type catchUp struct {
 	period      int
 	periodBytes [2]int // by period modulo 2
 	stopTimeout func()
+
+	stopPause func() // is set while no load may start
+	// urgent has the lagging partitions that have grown at least half as fast as they were copied. Until they have
+	// caught up, the windows ignore the latency of live traffic, because a slower catch-up might never end.
+	urgent map[plog.ID]bool
 }
 
 func newCatchUp() catchUp {
 	return catchUp{
-		held: map[plog.ID]bool{},
+		held: map[plog.ID]bool{}, urgent: map[plog.ID]bool{},
 		link: window{least: minLinkWindow, stretch: 1.5},
 		disk: window{least: minDiskWindow, stretch: 2}, // a response usually waits for the running sync, too
 	}
@@ -79,9 +84,20 @@ func (c *catchUp) awaitTurn(pl *sessionPartition) {
 	}
 }
 
-func (c *catchUp) canRead() bool  { return !c.reading && c.next == nil && len(c.waiting) > 0 }
-func (c *catchUp) canStart() bool { return c.current == nil && c.next != nil && c.disk.open() }
-func (c *catchUp) canSend() bool  { return c.current != nil && c.link.open() }
+func (c *catchUp) canRead() bool { return !c.reading && c.next == nil && len(c.waiting) > 0 }
+func (c *catchUp) canSend() bool { return c.current != nil && c.link.admits(c.fragmentBytes()) }
+
+func (c *catchUp) fragmentBytes() int { return min(c.link.size()/4, maxFragmentBytes) }
+
+func (c *catchUp) canStart() bool {
+	if c.current != nil || c.next == nil || c.stopPause != nil {
+		return false
+	}
+	if n := len(c.next.msg); c.disk.delaysLive(n) {
+		return c.disk.admits(n)
+	}
+	return c.disk.admits(1) // one more load keeps the disk busy
+}
 
 // advanceCatchUp sends at most one fragment, using buf, and starts to read the next load. It reports whether it did
 // either. The caller must have sent all responses that it has built.
@@ -172,7 +188,7 @@ func (s *session) release(parts []*sessionPartition) {
 func (s *session) cut(l *load) []byte {
 	c, now, out := &s.catchUp, s.now(), l.msg[l.sent:]
 	if l.fragmented {
-		out = out[:min(len(out), c.link.size()/8, maxFragmentBytes)]
+		out = out[:min(len(out), c.fragmentBytes())]
 		c.fragments = append(c.fragments, c.link.sent(now, len(out)))
 		c.disk.startRate = startDiskRate // without fragments, the disk's window also protects the link
 	}
@@ -225,7 +241,9 @@ func (s *session) settle(pl *sessionPartition, p *Position) {
 			continue
 		}
 		if p != nil && p.Flushed > pl.Flushed {
-			c.disk.measure(s.now(), u.flight)
+			now := s.now()
+			c.disk.measure(now, u.flight)
+			s.pause(c.disk.pauseAfter(now, u.flight))
 		}
 		if c.period-u.period < 2 {
 			c.disk.inFlight -= u.bytes
@@ -234,6 +252,55 @@ func (s *session) settle(pl *sessionPartition, p *Position) {
 	}
 	pl.unsynced = kept
 	wake.Signal(s.wake)
+}
+
+// pause delays the next load by d. The caller holds session.mu.
+func (s *session) pause(d time.Duration) {
+	c := &s.catchUp
+	if d <= 0 || c.stopPause != nil {
+		return
+	}
+	c.stopPause = s.after(d, func() {
+		s.mu.Lock()
+		c.stopPause = nil
+		s.mu.Unlock()
+		wake.Signal(s.wake)
+	})
+}
+
+// sentLive counts n bytes of live traffic at an offset, and times them during a catch-up. The caller holds session.mu.
+func (s *session) sentLive(pl *sessionPartition, offset int64, n int) {
+	c := &s.catchUp
+	c.link.live += int64(n)
+	c.disk.live += int64(n)
+	if pl.liveSentAt.IsZero() && (len(c.held) > 0 || c.disk.inFlight > 0) {
+		pl.liveSentAt, pl.liveFrom = s.now(), offset
+	}
+}
+
+// track decides from the follower's new position p whether a partition lags, and measures its progress. The caller
+// holds session.mu.
+func (s *session) track(pl *sessionPartition, p *Position, highWatermark int64) {
+	c, lagged, copied := &s.catchUp, pl.lagging, p.Offset-pl.Offset
+	pl.lagging = p.Offset < highWatermark && (pl.goal == 0 || p.Offset < pl.goal)
+	if !pl.lagging {
+		delete(c.urgent, pl.ID)
+	} else if lagged && copied > 0 && 2*(highWatermark-pl.copiedHW) >= copied {
+		c.urgent[pl.ID] = true
+		c.link.forgetLive()
+		c.disk.forgetLive()
+	}
+	if !lagged || copied > 0 {
+		pl.copiedHW = highWatermark
+	}
+	if !pl.liveSentAt.IsZero() && p.Flushed > pl.liveFrom {
+		if len(c.urgent) == 0 {
+			latency := s.now().Sub(pl.liveSentAt)
+			c.link.measureLive(latency)
+			c.disk.measureLive(latency)
+		}
+		pl.liveSentAt = time.Time{}
+	}
 }
 
 // handleReceipt stops counting the fragments that the follower has received.

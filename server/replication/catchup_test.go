@@ -212,6 +212,40 @@ func TestCatchUpFillsThePathWithoutDelayingWrites(t *testing.T) {
 	}
 }
 
+func TestLargeBatchesLeaveTheDiskToLiveWrites(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		growth, least   int64 // bytes per second of the backlog, and of the catch-up
+		median, slowest time.Duration
+	}{
+		"idle backlog":    {0, 12e6, 2 * ms, 13 * ms},
+		"growing backlog": {25e6, 35e6, 50 * ms, 50 * ms},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, path{link: 1e9, disk: 50e6, roundTrip: ms / 5, sync: ms}, 4, 500e3)
+			w.run(ms)
+			var took []time.Duration
+			w.write(100, 3*ms, &took)
+			var grow func()
+			grow = func() {
+				for _, l := range w.logs[1:] {
+					l.end += c.growth / 4 / 100
+					l.hw = l.end
+				}
+				w.after(10*ms, grow)
+			}
+			grow()
+			w.run(500 * ms)
+			took = nil
+			rate := w.run(time.Second)
+			slices.Sort(took)
+			if median, slowest := took[len(took)/2], took[len(took)-1]; rate < c.least || median > c.median || slowest > c.slowest {
+				t.Errorf("%d bytes/s; the median write took %v, and the slowest %v", rate, median, slowest)
+			}
+		})
+	}
+}
+
 func TestCatchUpStartsQuicklyWithSlowSyncs(t *testing.T) {
 	w := newWorld(t, path{link: 1e9, disk: 100e6, roundTrip: time.Millisecond, sync: time.Second}, 1, 200e3)
 	if rate := w.run(5 * time.Second); rate < 3e6 {

@@ -194,7 +194,11 @@ type sessionPartition struct {
 	// goal is the high watermark that was sent with the last batches, or 0. A follower that has reached it lacks only
 	// what was written since. That counts as live traffic, or the follower could never join a busy partition's ISR.
 	goal     int64
+	copiedHW int64 // the high watermark when the follower's log last grew, or began to lag
 	unsynced []unsynced
+	// liveSentAt is when the live batches at offset liveFrom were sent, or zero if none are being timed.
+	liveSentAt time.Time
+	liveFrom   int64
 }
 
 // receive handles the follower's messages until the connection fails.
@@ -250,9 +254,9 @@ func (s *session) handlePosition(brokerEpoch uint64, p *Position) error {
 	if p.LeaderEpoch != pl.LeaderEpoch {
 		pl.sentHW = -1 // resend the high watermark in the new epoch
 	}
+	s.track(pl, p, answer.HighWatermark)
 	s.settle(pl, p)
 	pl.stateNeeded = answer.Owed
-	pl.lagging = p.Offset < answer.HighWatermark && (pl.goal == 0 || p.Offset < pl.goal)
 	pl.Position, pl.rejection, pl.accepted = *p, rejection, rejection == nil
 	pl.wants = p.Wants || pl.wants
 	respond := pl.wants
@@ -418,6 +422,7 @@ func (s *session) remove(id plog.ID) {
 	s.mu.Lock()
 	pl := s.parts[id]
 	delete(s.parts, id)
+	delete(s.catchUp.urgent, id)
 	var cancel func()
 	if pl != nil {
 		pl.removed, cancel = true, pl.cancel
@@ -435,8 +440,10 @@ func (s *session) close() {
 	s.mu.Lock()
 	places := s.parts
 	s.parts = nil
-	if stop := s.catchUp.stopTimeout; stop != nil {
-		stop()
+	for _, stop := range []func(){s.catchUp.stopTimeout, s.catchUp.stopPause} {
+		if stop != nil {
+			stop()
+		}
 	}
 	for _, pl := range places {
 		pl.removed = true
@@ -621,9 +628,8 @@ func (s *session) markSent(pl *sessionPartition, p *Position, d *Data, inTurn bo
 	if len(d.Batches) > 0 {
 		pl.goal = d.HighWatermark
 	}
-	if !inTurn {
-		s.catchUp.link.live += int64(len(d.Batches))
-		s.catchUp.disk.live += int64(len(d.Batches))
+	if !inTurn && len(d.Batches) > 0 {
+		s.sentLive(pl, p.Offset, len(d.Batches))
 	}
 	if d.Code == CodeOK {
 		pl.sentHW, pl.sentStart = d.HighWatermark, d.LogStart

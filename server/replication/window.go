@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -21,6 +22,8 @@ const (
 	probeRounds = 30
 	// probeSamples is how many of its last latencies a probe uses.
 	probeSamples = 9
+	// maxPause limits the pause after a large batch, which may have been slow for another reason.
+	maxPause = 100 * time.Millisecond
 )
 
 // window limits the bytes of catch-up in flight to what a path delivers within a target latency. The target is a
@@ -28,7 +31,7 @@ const (
 type window struct {
 	least     int     // the lowest limit
 	startRate float64 // the first limit is these bytes per second of the base latency
-	stretch   float64 // the target latency is base × stretch + queueDelay
+	stretch   float64 // the target latency is about base × stretch
 
 	limit, inFlight int
 	live            int64 // bytes of live traffic so far
@@ -38,6 +41,8 @@ type window struct {
 	probedAt        time.Time       // when the last probe began
 	probing         bool            // only one send is in flight, to measure base
 	samples         []time.Duration // of the running probe
+	// These are the lowest latencies of live traffic since the last probe but one, and since the last, or 0.
+	fastest, nextFastest time.Duration
 }
 
 // flight is one send that a window counts.
@@ -48,8 +53,8 @@ type flight struct {
 	live   int64 // window.live
 }
 
-// open reports whether another send, of any size, may start.
-func (w *window) open() bool { return w.inFlight == 0 || !w.probing && w.inFlight < w.limit }
+// admits reports whether a send of n bytes may start.
+func (w *window) admits(n int) bool { return w.inFlight == 0 || !w.probing && w.inFlight+n <= w.limit }
 
 // size returns the limit from which to derive the size of the next send.
 func (w *window) size() int {
@@ -64,6 +69,7 @@ func (w *window) sent(now time.Time, n int) flight {
 	due := !now.Truncate(probeInterval).Equal(w.probedAt.Truncate(probeInterval))
 	if due && !w.probing && now.Sub(w.probedAt) >= probeRounds*w.base {
 		w.probing, w.probedAt, w.samples = true, now, w.samples[:0]
+		w.fastest, w.nextFastest = w.nextFastest, 0
 	}
 	w.inFlight += n
 	return flight{at: now, bytes: n, queued: w.inFlight, live: w.live}
@@ -78,7 +84,7 @@ func (w *window) measure(now time.Time, f flight) {
 		}
 		return
 	}
-	target := float64(w.base)*w.stretch + float64(queueDelay)
+	target := float64(w.target())
 	fits := float64(f.queued) * min(target/float64(latency), 2)
 	// Catch-up may always send as much as live traffic does, so that no load starves it.
 	want := int(min(max(fits, float64(w.live-f.live), float64(w.least)), maxWindow))
@@ -88,6 +94,36 @@ func (w *window) measure(now time.Time, f flight) {
 	} else if now.Sub(w.reviewedAt) >= max(lateInterval, 2*latency) {
 		w.limit, w.reviewedAt, w.best = max(w.best, w.limit/2), now, 0
 	}
+}
+
+// measureLive records the latency of live traffic.
+func (w *window) measureLive(latency time.Duration) {
+	w.fastest = min(cmp.Or(w.fastest, latency), latency)
+	w.nextFastest = min(cmp.Or(w.nextFastest, latency), latency)
+}
+
+func (w *window) forgetLive() { w.fastest, w.nextFastest = 0, 0 }
+
+// target returns the latency that a send may have. Fast live traffic lowers it, because base includes the time for a
+// whole batch, which may be large.
+func (w *window) target() time.Duration {
+	stretched := time.Duration(float64(w.base) * w.stretch)
+	if w.fastest == 0 {
+		return stretched + queueDelay
+	}
+	return min(stretched+min(queueDelay, w.fastest/8), 4*w.fastest)
+}
+
+// delaysLive reports whether there is live traffic, and a send of n bytes takes most of the window by itself.
+func (w *window) delaysLive(n int) bool { return w.fastest > 0 && n > max(w.least, w.limit*3/4) }
+
+// pauseAfter returns how long to leave the path to live traffic after a send has arrived. A window cannot shrink
+// below one batch, so large batches may delay live traffic for only a third of the time, unless that is heavy too.
+func (w *window) pauseAfter(now time.Time, f flight) time.Duration {
+	if !w.delaysLive(f.bytes) || f.queued > f.bytes || 3*(w.live-f.live) >= int64(f.bytes) {
+		return 0
+	}
+	return min(2*(now.Sub(f.at)-w.fastest), maxPause)
 }
 
 // sample records a latency without catch-up, and ends the probe when it is complete.
@@ -100,7 +136,7 @@ func (w *window) sample(now time.Time, latency time.Duration) {
 		slices.Sort(w.samples)
 		w.base, w.probing = w.samples[(len(w.samples)-1)/2], false
 		if w.limit == 0 {
-			w.limit = max(w.least, int(min(w.startRate*w.base.Seconds(), maxWindow)))
+			w.limit = max(w.least, int(min(w.startRate*min(w.base, w.target()).Seconds(), maxWindow)))
 		}
 	}
 }

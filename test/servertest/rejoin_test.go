@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -97,7 +98,7 @@ func (c narrowConn) Read(b []byte) (int, error) {
 }
 
 // BenchmarkCatchUp measures small writes to one topic while a node copies the backlog of another. One stall
-// of the disk decides a p99, so run one case at a time with -benchtime 1x, several times, on an idle machine.
+// of the disk decides a p99, so it reports the medians of its rounds. Run it with -benchtime 7x on an idle machine.
 func BenchmarkCatchUp(b *testing.B) {
 	b.Run("4MBps", func(b *testing.B) { measureCatchUp(b, 4e6, 30) })
 	b.Run("40MBps", func(b *testing.B) { measureCatchUp(b, 40e6, 210) })
@@ -105,11 +106,13 @@ func BenchmarkCatchUp(b *testing.B) {
 }
 
 func measureCatchUp(b *testing.B, rate, megabytes int) {
+	// A sync holds a thread, so each node gets as many as it would have as a process.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(3 * runtime.NumCPU()))
 	c := StartCluster(b, 3, Unchecked(), WithLongSession())
 	front, late := c.Nodes[0], c.Nodes[2]
 	createFollowedByThird(b, c, "bulk", 30)
 	createFollowedByThird(b, c, "orders", 2)
-	for p := range 30 { // after a restart, the first write to an existing segment needs more syncs
+	for p := range 30 { // after a restart, an existing segment must be prepared for its first write
 		call(b, front, fmt.Sprint("POST /v1/topics/bulk/records?partition=", p), "x").want(b, http.StatusCreated)
 	}
 	late.o.dial = (&narrowLink{rate: rate}).dial
@@ -133,22 +136,28 @@ func measureCatchUp(b *testing.B, rate, megabytes int) {
 		slices.Sort(took)
 		return took[len(took)*99/100].Seconds() * 1000
 	}
-	syscall.Sync()
-	normal := p99(func(writes int) bool { return writes == 400 })
-	c.Stop(late)
 	value := strings.Repeat("x", 500e3)
-	for i := range 2 * megabytes {
-		call(b, front, fmt.Sprint("POST /v1/topics/bulk/records?partition=", i%30), value).want(b, http.StatusCreated)
+	var normals, durings, rates []float64
+	for b.Loop() {
+		syscall.Sync()
+		normals = append(normals, p99(func(writes int) bool { return writes == 400 }))
+		c.Stop(late)
+		for i := range 2 * megabytes {
+			call(b, front, fmt.Sprint("POST /v1/topics/bulk/records?partition=", i%30), value).want(b, http.StatusCreated)
+		}
+		syscall.Sync() // or the kernel writes the leaders' backlog during the measurement
+		began := time.Now()
+		late.start()
+		wait.Until(b, "writes wait for node 3", func() bool {
+			states, err := front.Broker.PartitionStates("orders")
+			return err == nil && len(states[0].ISR)+len(states[1].ISR) > 4
+		})
+		durings = append(durings, p99(func(int) bool { return front.Broker.Cluster().UnderReplicatedPartitions == 0 }))
+		rates = append(rates, float64(megabytes)/time.Since(began).Seconds())
 	}
-	syscall.Sync() // or the kernel writes the leaders' backlog during the measurement
-	began := time.Now()
-	late.start()
-	wait.Until(b, "writes wait for node 3", func() bool {
-		states, err := front.Broker.PartitionStates("orders")
-		return err == nil && len(states[0].ISR)+len(states[1].ISR) > 4
-	})
-	during := p99(func(int) bool { return front.Broker.Cluster().UnderReplicatedPartitions == 0 })
-	b.ReportMetric(during, "p99-ms")
-	b.ReportMetric(during/normal, "p99/normal")
-	b.ReportMetric(float64(megabytes)/time.Since(began).Seconds(), "copied-MB/s")
+	median := func(s []float64) float64 { return slices.Sorted(slices.Values(s))[len(s)/2] }
+	fmt.Printf("p99 in ms by round: normal %.1f, in the catch-up %.1f\n", normals, durings) // the nodes fill the benchmark's log
+	b.ReportMetric(median(durings), "p99-ms")
+	b.ReportMetric(median(durings)/median(normals), "p99/normal")
+	b.ReportMetric(median(rates), "copied-MB/s")
 }
