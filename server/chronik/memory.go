@@ -29,25 +29,6 @@ func limitMemory(configured config.Bytes) (int64, error) {
 	return limit, nil
 }
 
-// The program and the metadata stores' files are mapped, and get this share of a configured limit.
-// A detected limit already leaves room for them; see collectorShare.
-const (
-	mappedShare = 4
-	mostMapped  = 128 << 20
-)
-
-// outsideHeap is the part of the limit for memory that the collector does not count.
-func outsideHeap(c config.Config, limit int64) int64 {
-	var bytes int64
-	if c.MemoryLimit > 0 {
-		bytes = min(limit/mappedShare, mostMapped)
-	}
-	if c.ObjectStore != "" {
-		bytes += int64(c.ObjectStoreReadBytes)
-	}
-	return bytes
-}
-
 // reserveOutsideHeap lowers the collector's limit for memory that it does not count, by at most half.
 func reserveOutsideHeap(limit, bytes int64) { debug.SetMemoryLimit(max(limit-bytes, limit/2)) }
 

@@ -58,7 +58,9 @@ func (c ServeCmd) Run(ctx context.Context, streams Streams, strange []stranger) 
 		return err
 	}
 	cfg := c.Fit(memory)
-	reserveOutsideHeap(memory, outsideHeap(cfg, memory))
+	if cfg.ObjectStore != "" {
+		reserveOutsideHeap(memory, int64(cfg.ObjectStoreReadBytes))
+	}
 	logger.Info("build", "version", buildVersion(), "commit", buildCommit())
 	logger.Info("memory", "limit", config.Bytes(memory&^(1<<20-1)).String(), "in_flight", cfg.MaxInFlightBytes.String(),
 		"tail_cache", cfg.TailCacheBytes.String(), "unwritten", cfg.MaxUnwrittenBytes.String(),

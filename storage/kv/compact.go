@@ -26,8 +26,7 @@ type compactor struct {
 }
 
 func newCompactor() compactor {
-	// The first write releases the pages that the caller read at its start.
-	c := compactor{written: compactEvery, wake: make(chan struct{}, 1), ended: make(chan struct{})}
+	c := compactor{wake: make(chan struct{}, 1), ended: make(chan struct{})}
 	c.wake <- struct{}{} // what an earlier process left
 	return c
 }
@@ -57,9 +56,9 @@ func (c *compactor) stop() {
 func (d *DB) compact(l *slog.Logger) {
 	defer close(d.compactor.ended)
 	for range d.compactor.wake {
-		d.release(l)
+		d.releaseBuffers()
 		for d.db.Levels()[0].NumTables > level0Tables && d.space.room(0) == nil {
-			if err := d.merge(l); err != nil {
+			if err := d.merge(); err != nil {
 				l.Warn("merge tables", "dir", d.dir, "error", err)
 				break
 			}
@@ -68,8 +67,8 @@ func (d *DB) compact(l *slog.Logger) {
 }
 
 // merge moves all tables into one level, and releases memory meanwhile.
-func (d *DB) merge(l *slog.Logger) error {
-	defer d.release(l)
+func (d *DB) merge() error {
+	defer d.releaseBuffers()
 	done := make(chan error)
 	go func() { done <- d.db.Flatten(1) }()
 	for {
@@ -77,7 +76,7 @@ func (d *DB) merge(l *slog.Logger) error {
 		case err := <-done:
 			return err
 		case <-time.After(releaseEvery):
-			d.release(l)
+			d.releaseBuffers()
 		}
 	}
 }

@@ -2,11 +2,9 @@ package kv
 
 import (
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime/debug"
 	"runtime/metrics"
 	"strings"
@@ -128,22 +126,10 @@ func TestBuffersAreReleased(t *testing.T) {
 	close(d.compactor.ended)
 	fill(t, d, 90, 5)
 	awaitFlushes(t, d)
-	if err := d.merge(slog.Default()); err != nil {
+	if err := d.merge(); err != nil {
 		t.Fatal(err)
 	}
 	if held := z.Allocators(); strings.Contains(held, "MiB") {
 		t.Errorf("Badger still holds buffers: %s", held)
 	}
-}
-
-func TestTablesDoNotStayResident(t *testing.T) {
-	d := flushed(t)
-	checkFilled(t, d, 140)
-	fill(t, d, 15, 5) // wakes the compactor
-	released := regexp.MustCompile(regexp.QuoteMeta(d.dir) + `/\d+\.sst\n(?:\w+:.*\n)*?Rss: +0 kB`)
-	wait.Until(t, "the tables are released", func() bool {
-		mappings, _ := os.ReadFile("/proc/self/smaps")
-		return len(released.FindAll(mappings, -1)) == 3
-	})
-	checkFilled(t, d, 140)
 }

@@ -1,19 +1,10 @@
 package kv
 
 import (
-	"log/slog"
 	"reflect"
 
 	"github.com/dgraph-io/ristretto/v2/z"
 )
-
-// release frees the memory that Badger keeps after flushes, merges and reads.
-func (d *DB) release(l *slog.Logger) {
-	d.releaseBuffers()
-	if err := d.releaseTables(); err != nil {
-		l.Debug("release mapped tables", "dir", d.dir, "error", err)
-	}
-}
 
 // pooledBuffers is the capacity of Badger's pool.
 const pooledBuffers = 8

@@ -16,8 +16,7 @@ import (
 // BenchmarkMemory reports the peak resident memory of the largest of three nodes, while delayed jobs, idempotency
 // keys and paused readers add up. Use -benchtime 1x.
 func BenchmarkMemory(b *testing.B) {
-	b.Setenv("GOMEMLIMIT", "460MiB") // what a node chooses in a container of 512 MiB
-	c, nodes := startProcesses(b, "0")
+	c, nodes := startProcesses(b, "460MiB") // what a node chooses in a container of 512 MiB
 	report := func(stage string) {
 		peak := 0
 		for _, m := range nodes.Members {
