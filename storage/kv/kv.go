@@ -64,6 +64,8 @@ const (
 	cache    = 4 << 20
 	vlogFile = 1 << 20 // unused: values stay in the tree
 
+	// flushQueue is how many full memtables may wait for a flush.
+	flushQueue = 2
 	// A merge builds up to 13 tables at once on the heap. At this size, each takes 2 to 6 MiB.
 	tableSize = 768 << 10
 	// While a table is built, a value that exceeds a block takes three times its size.
@@ -170,7 +172,7 @@ func settings(o Options, lost *atomic.Pointer[string]) badger.Options {
 		WithBaseTableSize(min(size/8, tableSize)).
 		WithBaseLevelSize(baseLevel).
 		WithBlockSize(blockSize).
-		WithNumMemtables(2).
+		WithNumMemtables(flushQueue).
 		WithNumLevelZeroTables(level0Tables).
 		WithNumLevelZeroTablesStall(level0Stall).
 		WithNumCompactors(0). // see compactor

@@ -15,7 +15,7 @@ func prepareLogs(o Options, lost *atomic.Pointer[string]) error {
 	if err != nil {
 		return err
 	}
-	replay := false
+	replay, logs := false, 0
 	for _, file := range files {
 		ext := filepath.Ext(file.Name())
 		if ext != ".mem" && ext != ".vlog" {
@@ -30,18 +30,22 @@ func prepareLogs(o Options, lost *atomic.Pointer[string]) error {
 		case info.Size() == 0:
 			// A log is briefly empty while Badger creates or deletes it.
 			err = os.Remove(name)
-		case ext == ".mem" && !replay && o.MemTable > 0 && o.MemTable < memTable:
-			replay, err = mayOverflow(name, info.Size(), o.MemTable)
+		case ext == ".mem":
+			logs++
+			if !replay && o.MemTable > 0 && o.MemTable < memTable {
+				replay, err = mayOverflow(name, info.Size(), o.MemTable)
+			}
 		}
 		if err != nil {
 			return err
 		}
 	}
-	if !replay {
+	if !replay && logs <= flushQueue {
 		return nil
 	}
-	// Badger exits the process if a log overflows its memtable. Closing turns the logs into tables.
-	o.MemTable = memTable
+	// Badger exits the process if a log overflows its memtable. It also waits until all logs are in its flush
+	// queue, which is forever if level 0 is full. Closing turns the logs into tables even then.
+	o.MemTable = max(o.MemTable, memTable)
 	b, err := badger.Open(settings(o, lost).WithNumMemtables(len(files)))
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)

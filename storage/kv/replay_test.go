@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // crashed returns what a crash would leave of an idle store.
@@ -76,4 +78,25 @@ func TestHalfMemTableTakesHalfATransaction(t *testing.T) {
 	}
 	put(t, d, pairs...)
 	put(t, d, "largest", string(make([]byte, MaxValue)), "position", string(make([]byte, 1024)))
+}
+
+// Writes that outrun the merges leave level 0 full, and every memtable waiting for its flush.
+func TestOpenAfterACrashDuringAStall(t *testing.T) {
+	o := Options{Dir: t.TempDir(), MinFree: -1, MemTable: 1 << 20}
+	d := open(t, o)
+	d.compactor.stop()
+	d.compactor = newCompactor()
+	close(d.compactor.ended)
+	const perMemTable = 11
+	const values = (level0Stall+3)*perMemTable + 1
+	fill(t, d, values, 1)
+	wait.Until(t, "the flush stalls", func() bool {
+		tables, _ := liveTables(d.dir)
+		return len(tables) > level0Stall
+	})
+	o.Dir = crashed(t, d)
+	if err := d.merge(); err != nil { // ends the stall, so that d can close
+		t.Fatal(err)
+	}
+	checkFilled(t, open(t, o), values)
 }
