@@ -2,14 +2,14 @@ package plog
 
 import (
 	"bytes"
-	"context"
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/chroniklog/chronik/storage/journal"
 	"github.com/chroniklog/chronik/storage/vfs"
-	"github.com/chroniklog/chronik/test/wait"
 )
 
 // A long commit cycle writes the bytes of many logs only once, without preallocation, and all of them survive a power loss.
@@ -76,45 +76,50 @@ func TestBacklogBypassesTheJournal(t *testing.T) {
 func TestOnlyItsBacklogWaitsForAStaleLog(t *testing.T) {
 	for _, name := range []string{"live", "backlog", "full disk", "close"} {
 		t.Run(name, func(t *testing.T) {
-			x := newFaulty(t, func(o *Options) { o.DirectBytes = 4 << 10 })
-			x.add(rec(1, "", value(0, 8<<10)))
-			x.checkpoint()
-			x.l.lockFiles()
-			x.l.mu.Lock()
-			x.l.markStale()
-			x.l.mu.Unlock()
-			x.l.io.Unlock()
-			rule := vfs.Rule{Op: vfs.OpTruncate, Glob: "*.seg", Block: true}
-			if name == "full disk" {
-				rule.Err = syscall.ENOSPC
-			}
-			erase, flushed := x.ft.Add(rule), int64(2)
-			if name != "live" {
-				x.l.ExpectBacklog(2)
-				flushed = 1
-			}
-			x.f.add(rec(1, "", value(1, 8<<10)))
-			wait.Until(t, "the log is being prepared", func() bool { return erase.Waiting() > 0 })
-			other := newFeeder(createLog(t, x.s, testID(2), Config{}))
-			other.add(rec(1, "", "x"))
-			other.wait(t, 1)
-			if got := x.l.FlushedOffset(); got != flushed {
-				t.Errorf("flushed %d during the preparation, want %d", got, flushed)
-			}
-			if name == "close" {
-				context.AfterFunc(x.s.running, erase.Release)
-				if err := x.s.Close(t.Context()); err != nil {
-					t.Fatal(err)
-				}
-			} else {
-				erase.Release()
-				x.f.wait(t, 2)
-			}
-			want := x.f.model
-			x.crash(1, Config{})
-			sameBatches(t, "after a crash", readAll(t, x.l), want)
+			synctest.Test(t, func(t *testing.T) { prepareStaleLog(t, name) })
 		})
 	}
+}
+
+func prepareStaleLog(t *testing.T, name string) {
+	x := newFaulty(t, func(o *Options) { o.DirectBytes = 4 << 10 })
+	x.add(rec(1, "", value(0, 8<<10)))
+	x.checkpoint()
+	x.l.lockFiles()
+	x.l.mu.Lock()
+	x.l.markStale()
+	x.l.mu.Unlock()
+	x.l.io.Unlock()
+	rule := vfs.Rule{Op: vfs.OpTruncate, Glob: "*.seg", Block: true}
+	if name == "full disk" {
+		rule.Err = syscall.ENOSPC
+	}
+	erase, flushed := x.ft.Add(rule), int64(2)
+	if name != "live" {
+		x.l.ExpectBacklog(2)
+		flushed = 1
+	}
+	x.f.add(rec(1, "", value(1, 8<<10)))
+	<-erase.Entered()
+	other := newFeeder(createLog(t, x.s, testID(2), Config{}))
+	other.add(rec(1, "", "x"))
+	other.wait(t, 1)
+	if got := x.l.FlushedOffset(); got != flushed {
+		t.Errorf("flushed %d during the preparation, want %d", got, flushed)
+	}
+	if name == "close" {
+		synctest.Wait()
+		time.AfterFunc(time.Second, erase.Release) // simulated time passes only once Close is blocked
+		if err := x.s.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	} else {
+		erase.Release()
+		x.f.wait(t, 2)
+	}
+	want := x.f.model
+	x.crash(1, Config{})
+	sameBatches(t, "after a crash", readAll(t, x.l), want)
 }
 
 // Direct writes that run out of space go to the journal. A batch that arrives meanwhile must get there only once.
