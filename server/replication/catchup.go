@@ -16,6 +16,8 @@ const (
 	// startDiskRate is the bytes per second that a disk is first assumed to write. If a sync takes a second, a window
 	// that grows from minDiskWindow leaves the follower further behind for a long time.
 	startDiskRate = 16 << 20
+	// slowDiskRate is the bytes per second that a slow disk writes, apart from the time of its syncs.
+	slowDiskRate = 100e6
 	// maxFragmentBytes limits a fragment, which otherwise has a quarter of the link's window.
 	maxFragmentBytes = 256 << 10
 	// maxLoadPartitions limits the partitions in one message of catch-up.
@@ -56,7 +58,8 @@ func newCatchUp() catchUp {
 	return catchUp{
 		held: map[plog.ID]bool{}, urgent: map[plog.ID]bool{},
 		link: window{least: minLinkWindow, stretch: 1.5},
-		disk: window{least: minDiskWindow, stretch: 2}, // a response usually waits for the running sync, too
+		// A response usually waits for the running sync, too.
+		disk: window{least: minDiskWindow, slowRate: slowDiskRate, stretch: 2},
 	}
 }
 

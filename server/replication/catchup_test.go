@@ -253,6 +253,21 @@ func TestCatchUpStartsQuicklyWithSlowSyncs(t *testing.T) {
 	}
 }
 
+func TestOneFastWriteDoesNotSlowACatchUp(t *testing.T) {
+	const ms = time.Millisecond
+	for _, batch := range []int64{4e3, 200e3} {
+		w := newWorld(t, path{link: 1e9, disk: 50e6, roundTrip: ms / 5, sync: 40 * ms}, 4, batch)
+		w.run(ms)
+		w.write(100, ms, new([]time.Duration))
+		w.run(100 * ms)
+		w.feeder.s.catchUp.disk.measureLive(ms)
+		w.run(500 * ms)
+		if rate := w.run(time.Second); rate < w.disk/3 {
+			t.Errorf("batches of %d bytes: %d bytes/s", batch, rate)
+		}
+	}
+}
+
 func TestCatchUpIsNotStarved(t *testing.T) {
 	for name, disturb := range map[string]func(*world){
 		"live traffic fills the link": func(w *world) { w.write(200e3, 0, new([]time.Duration)) },

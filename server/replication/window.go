@@ -31,11 +31,13 @@ const (
 type window struct {
 	least     int     // the lowest limit
 	startRate float64 // the first limit is these bytes per second of the base latency
+	slowRate  float64 // if set, the size of a send explains at most its time at these bytes per second
 	stretch   float64 // the target latency is about base × stretch
 
 	limit, inFlight int
 	live            int64 // bytes of live traffic so far
 	base            time.Duration
+	fixed           time.Duration   // the part of base that the size of a send does not explain; see slowRate
 	reviewedAt      time.Time       // when a send was last on time, or the limit was lowered
 	best            int             // the highest limit that a send has supported since
 	probedAt        time.Time       // when the last probe began
@@ -80,7 +82,7 @@ func (w *window) measure(now time.Time, f flight) {
 	latency := max(now.Sub(f.at), time.Microsecond)
 	if w.probing {
 		if f.queued == f.bytes {
-			w.sample(now, latency)
+			w.sample(now, latency, f.bytes)
 		}
 		return
 	}
@@ -105,13 +107,13 @@ func (w *window) measureLive(latency time.Duration) {
 func (w *window) forgetLive() { w.fastest, w.nextFastest = 0, 0 }
 
 // target returns the latency that a send may have. Fast live traffic lowers it, because base includes the time for a
-// whole batch, which may be large.
+// whole batch, which may be large. The rest of base stays, or one lucky sync would make all usual ones late.
 func (w *window) target() time.Duration {
 	stretched := time.Duration(float64(w.base) * w.stretch)
 	if w.fastest == 0 {
 		return stretched + queueDelay
 	}
-	return min(stretched+min(queueDelay, w.fastest/8), 4*w.fastest)
+	return min(stretched+min(queueDelay, w.fastest/8), max(4*w.fastest, time.Duration(float64(w.fixed)*w.stretch)))
 }
 
 // delaysLive reports whether there is live traffic, and a send of n bytes takes most of the window by itself.
@@ -126,8 +128,8 @@ func (w *window) pauseAfter(now time.Time, f flight) time.Duration {
 	return min(2*(now.Sub(f.at)-w.fastest), maxPause)
 }
 
-// sample records a latency without catch-up, and ends the probe when it is complete.
-func (w *window) sample(now time.Time, latency time.Duration) {
+// sample records the latency of n bytes without catch-up, and ends the probe when it is complete.
+func (w *window) sample(now time.Time, latency time.Duration, n int) {
 	if len(w.samples) == probeSamples {
 		w.samples = slices.Delete(w.samples, 0, 1)
 	}
@@ -135,6 +137,9 @@ func (w *window) sample(now time.Time, latency time.Duration) {
 	if now.Sub(w.probedAt) >= probeTime || w.base == 0 && len(w.samples) == probeSamples {
 		slices.Sort(w.samples)
 		w.base, w.probing = w.samples[(len(w.samples)-1)/2], false
+		if w.slowRate > 0 {
+			w.fixed = w.base - time.Duration(float64(n)/w.slowRate*float64(time.Second))
+		}
 		if w.limit == 0 {
 			w.limit = max(w.least, int(min(w.startRate*min(w.base, w.target()).Seconds(), maxWindow)))
 		}
