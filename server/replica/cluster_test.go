@@ -424,7 +424,8 @@ type backlogLog struct {
 	backlogEnd int64
 }
 
-func (l *backlogLog) ExpectBacklog(end int64) { l.backlogEnd = end }
+func (l *backlogLog) ExpectBacklog(end int64)     { l.backlogEnd = end }
+func (l *backlogLog) LiveSyncTime() time.Duration { return 0 }
 
 func TestFollowerMarksCommittedBatchesAsBacklog(t *testing.T) {
 	log := &backlogLog{fakeLog: &fakeLog{}}

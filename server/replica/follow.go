@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
@@ -37,6 +38,9 @@ func (r *Replica) Position() (p Position, ok bool) {
 		Flushed: r.log.FlushedOffset(), LastEpoch: r.log.LastEpoch(),
 	}, true
 }
+
+// LiveSyncTime returns the typical time of a sync on this node, or 0 if a catch-up has no other writes to delay.
+func (r *Replica) LiveSyncTime() time.Duration { return r.log.LiveSyncTime() }
 
 // Follow appends the leader's batches, which it may retain, and adopts the leader's high watermark and log
 // start. It blocks while too many bytes are unsynced. If a batch fails, those before it stay appended. The

@@ -30,8 +30,11 @@ type (
 		Rewrites() uint64
 	}
 	emptier       interface{ Empty(context.Context) error }
-	backlogWriter interface{ ExpectBacklog(end int64) }
-	exhaustible   interface{ DiskExhausted() bool }
+	backlogWriter interface {
+		ExpectBacklog(end int64)
+		LiveSyncTime() time.Duration
+	}
+	exhaustible interface{ DiskExhausted() bool }
 )
 
 // adaptedLog adds the optional methods to a Log. Each field is the log itself if it has them, or else a fallback.
@@ -74,6 +77,7 @@ func (fallbackLog) Stream(int64, int64, int, bool) *plog.Stream { return nil }
 func (fallbackLog) PurgedOffset() int64                         { return 0 }
 func (fallbackLog) LimitPurge(int64)                            {}
 func (fallbackLog) ExpectBacklog(int64)                         {}
+func (fallbackLog) LiveSyncTime() time.Duration                 { return 0 }
 func (fallbackLog) Expiries(int64) []plog.Expiry                { return nil }
 func (fallbackLog) Rewrites() uint64                            { return 0 }
 

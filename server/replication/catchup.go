@@ -16,8 +16,6 @@ const (
 	// startDiskRate is the bytes per second that a disk is first assumed to write. If a sync takes a second, a window
 	// that grows from minDiskWindow leaves the follower further behind for a long time.
 	startDiskRate = 16 << 20
-	// slowDiskRate is the bytes per second that a slow disk writes, apart from the time of its syncs.
-	slowDiskRate = 100e6
 	// maxFragmentBytes limits a fragment, which otherwise has a quarter of the link's window.
 	maxFragmentBytes = 256 << 10
 	// maxLoadPartitions limits the partitions in one message of catch-up.
@@ -58,8 +56,7 @@ func newCatchUp() catchUp {
 	return catchUp{
 		held: map[plog.ID]bool{}, urgent: map[plog.ID]bool{},
 		link: window{least: minLinkWindow, stretch: 1.5},
-		// A response usually waits for the running sync, too.
-		disk: window{least: minDiskWindow, slowRate: slowDiskRate, stretch: 2},
+		disk: window{least: minDiskWindow, stretch: 2}, // a response usually waits for the running sync, too
 	}
 }
 
@@ -271,17 +268,7 @@ func (s *session) pause(d time.Duration) {
 	})
 }
 
-// sentLive counts n bytes of live traffic at an offset, and times them during a catch-up. The caller holds session.mu.
-func (s *session) sentLive(pl *sessionPartition, offset int64, n int) {
-	c := &s.catchUp
-	c.link.live += int64(n)
-	c.disk.live += int64(n)
-	if pl.liveSentAt.IsZero() && (len(c.held) > 0 || c.disk.inFlight > 0) {
-		pl.liveSentAt, pl.liveFrom = s.now(), offset
-	}
-}
-
-// track decides from the follower's new position p whether a partition lags, and measures its progress. The caller
+// track decides from the follower's new position p whether a partition lags, and is urgent. The caller
 // holds session.mu.
 func (s *session) track(pl *sessionPartition, p *Position, highWatermark int64) {
 	c, lagged, copied := &s.catchUp, pl.lagging, p.Offset-pl.Offset
@@ -290,32 +277,22 @@ func (s *session) track(pl *sessionPartition, p *Position, highWatermark int64) 
 		delete(c.urgent, pl.ID)
 	} else if lagged && copied > 0 && 2*(highWatermark-pl.copiedHW) >= copied {
 		c.urgent[pl.ID] = true
-		c.link.forgetLive()
-		c.disk.forgetLive()
 	}
 	if !lagged || copied > 0 {
 		pl.copiedHW = highWatermark
-	}
-	if !pl.liveSentAt.IsZero() && p.Flushed > pl.liveFrom {
-		if len(c.urgent) == 0 {
-			latency := s.now().Sub(pl.liveSentAt)
-			c.link.measureLive(latency)
-			c.disk.measureLive(latency)
-		}
-		pl.liveSentAt = time.Time{}
 	}
 }
 
 // handleReceipt stops counting the fragments that the follower has received.
 func (s *session) handleReceipt(msg []byte) error {
-	n, rest, err := decodeMarked(msg)
+	n, liveSync, err := decodeReceipt(msg)
 	if err != nil {
 		return err
 	}
 	c, now := &s.catchUp, s.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if n > len(c.fragments) || len(rest) > 0 {
+	if n > len(c.fragments) {
 		return fmt.Errorf("%w: receipt for %d of %d fragments", ErrMessage, n, len(c.fragments))
 	}
 	for _, f := range c.fragments[:n] {
@@ -323,6 +300,12 @@ func (s *session) handleReceipt(msg []byte) error {
 		c.link.inFlight -= f.bytes
 	}
 	c.fragments = c.fragments[n:]
+	var latency time.Duration
+	if liveSync > 0 && len(c.urgent) == 0 {
+		latency = c.link.base + liveSync
+	}
+	c.link.setLiveLatency(latency)
+	c.disk.setLiveLatency(latency)
 	wake.Signal(s.wake)
 	return nil
 }

@@ -23,15 +23,16 @@ type path struct {
 // world runs a leader and a follower over a path, in simulated time. Partition 0 is live, and the others lag.
 type world struct {
 	path
-	t       *testing.T
-	clock   *hand
-	events  []event // by time
-	logs    []*sizedLog
-	feeder  *Feeder
-	fetcher *Fetcher
-	freeAt  time.Time // of the link
-	syncing bool
-	full    bool // the follower's disk
+	t        *testing.T
+	clock    *hand
+	events   []event // by time
+	logs     []*sizedLog
+	feeder   *Feeder
+	fetcher  *Fetcher
+	freeAt   time.Time // of the link
+	syncing  bool
+	full     bool          // the follower's disk
+	liveSync time.Duration // that the follower reports
 }
 
 type event struct {
@@ -73,7 +74,8 @@ type sizedCopy struct {
 	l *sizedLog
 }
 
-func (c sizedCopy) Watch(fn func()) func() { c.l.onCopy = fn; return func() {} }
+func (c sizedCopy) LiveSyncTime() time.Duration { return c.l.w.liveSync }
+func (c sizedCopy) Watch(fn func()) func()      { c.l.onCopy = fn; return func() {} }
 func (c sizedCopy) Position() (Position, bool) {
 	return Position{Offset: c.l.copied, Flushed: c.l.flushed}, true
 }
@@ -172,6 +174,7 @@ func (w *world) startSync() {
 func (w *world) write(size int64, pause time.Duration, took *[]time.Duration) {
 	l, began := w.logs[0], w.clock.t
 	l.end += size
+	w.liveSync = w.sync
 	l.onCommit = func() {
 		*took = append(*took, w.clock.t.Sub(began))
 		w.after(pause, func() { w.write(size, pause, took) })
@@ -246,25 +249,21 @@ func TestLargeBatchesLeaveTheDiskToLiveWrites(t *testing.T) {
 	}
 }
 
+func TestCatchUpYieldsToTheWritesOfOtherLeaders(t *testing.T) {
+	w := newWorld(t, path{link: 1e9, disk: 50e6, roundTrip: time.Millisecond, sync: time.Millisecond}, 4, 500e3)
+	for _, liveSync := range []time.Duration{0, w.sync, 0} {
+		w.liveSync = liveSync
+		w.run(200 * time.Millisecond)
+		if rate := w.run(300 * time.Millisecond); rate < w.disk/4 || (rate < w.disk/2) != (liveSync > 0) {
+			t.Errorf("%d bytes/s with live syncs of %v", rate, liveSync)
+		}
+	}
+}
+
 func TestCatchUpStartsQuicklyWithSlowSyncs(t *testing.T) {
 	w := newWorld(t, path{link: 1e9, disk: 100e6, roundTrip: time.Millisecond, sync: time.Second}, 1, 200e3)
 	if rate := w.run(5 * time.Second); rate < 3e6 {
 		t.Errorf("%d bytes/s", rate)
-	}
-}
-
-func TestOneFastWriteDoesNotSlowACatchUp(t *testing.T) {
-	const ms = time.Millisecond
-	for _, batch := range []int64{4e3, 200e3} {
-		w := newWorld(t, path{link: 1e9, disk: 50e6, roundTrip: ms / 5, sync: 40 * ms}, 4, batch)
-		w.run(ms)
-		w.write(100, ms, new([]time.Duration))
-		w.run(100 * ms)
-		w.feeder.s.catchUp.disk.measureLive(ms)
-		w.run(500 * ms)
-		if rate := w.run(time.Second); rate < w.disk/3 {
-			t.Errorf("batches of %d bytes: %d bytes/s", batch, rate)
-		}
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/peer"
+	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
@@ -58,6 +59,13 @@ type Followed interface {
 	Watch(fn func()) (cancel func())
 }
 
+// syncTimer is implemented by a Followed that knows the node's other writes, which a catch-up should not delay.
+type syncTimer interface {
+	LiveSyncTime() time.Duration
+}
+
+var _ syncTimer = (*replica.Replica)(nil) // the broker's and the simulator's Followed types embed a Replica
+
 // Dial opens a replication connection to a leader.
 type Dial func(ctx context.Context, leader int32) (peer.Conn, error)
 
@@ -80,6 +88,7 @@ type Fetcher struct {
 	paused   []*fetchedPartition // partitions that request no batches because the disk is full, oldest first
 	rounds   int                 // number of calls of Fetcher.retry so far
 	received int                 // fragments that need a receipt
+	liveSync time.Duration       // for the next receipt
 	// partial belongs to the receiving goroutine.
 	partial reassembly
 	// disconnect closes the connection. It is set before the connection's goroutines start.
@@ -280,11 +289,11 @@ func (f *Fetcher) send(ctx context.Context, conn peer.Conn) error {
 // next appends the next message to dst, if there is one: a receipt, or else the changed positions. m is scratch space.
 func (f *Fetcher) next(dst []byte, m *Fetch) []byte {
 	f.mu.Lock()
-	received := f.received
+	received, liveSync := f.received, f.liveSync
 	f.received = 0
 	f.mu.Unlock()
 	if received > 0 {
-		return appendMarked(dst, received)
+		return appendReceipt(dst, received, liveSync)
 	}
 	m.BrokerEpoch = f.epoch()
 	if m.Positions = f.positions(m.Positions[:0]); len(m.Positions) == 0 {
@@ -475,6 +484,9 @@ func (f *Fetcher) follow(ctx context.Context, c *fetchedPartition, d *Data, bulk
 	err := c.followed.Follow(ctx, d.LeaderEpoch, answer, d.Batches)
 	full := errors.Is(err, partition.ErrDiskFull)
 	f.mu.Lock()
+	if timer, ok := c.followed.(syncTimer); ok {
+		f.liveSync = timer.LiveSyncTime()
+	}
 	if full && !c.paused {
 		c.paused, f.paused = true, append(f.paused, c)
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/chroniklog/chronik/storage/binread"
 )
@@ -13,7 +14,7 @@ import (
 // response, and too many positions in a Fetch.
 //
 //	fragment: mark, bytes of the message after this fragment uvarint, bytes
-//	receipt:  mark, fragments received since the last receipt uvarint
+//	receipt:  mark, fragments received since the last receipt uvarint, LiveSyncTime in microseconds uvarint
 const fragmentMark = "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff"
 
 // Fragmenting is implemented by a Led that knows whether its followers' release can reassemble fragments.
@@ -21,7 +22,7 @@ type Fragmenting interface {
 	Fragments() bool
 }
 
-// appendMarked appends a receipt, or the header of a fragment.
+// appendMarked appends the header of a fragment or a receipt.
 func appendMarked(dst []byte, n int) []byte {
 	return binary.AppendUvarint(append(dst, fragmentMark...), uint64(n))
 }
@@ -33,6 +34,20 @@ func decodeMarked(msg []byte) (n int, rest []byte, err error) {
 	d := binread.New(msg[len(fragmentMark):])
 	n = int(d.UvarintMax(MaxMessageBytes))
 	return n, d.Rest(), d.Err(ErrMessage)
+}
+
+// maxLiveSync limits the time in a receipt.
+const maxLiveSync = time.Minute
+
+func appendReceipt(dst []byte, fragments int, liveSync time.Duration) []byte {
+	return binary.AppendUvarint(appendMarked(dst, fragments), uint64(min(liveSync, maxLiveSync)/time.Microsecond))
+}
+
+func decodeReceipt(msg []byte) (fragments int, liveSync time.Duration, err error) {
+	d := binread.New(msg[len(fragmentMark):])
+	fragments = int(d.UvarintMax(MaxMessageBytes))
+	liveSync = time.Duration(d.UvarintMax(uint64(maxLiveSync/time.Microsecond))) * time.Microsecond
+	return fragments, liveSync, d.End(ErrMessage)
 }
 
 // reassembly collects the fragments of one message at a time.

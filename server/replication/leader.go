@@ -196,9 +196,6 @@ type sessionPartition struct {
 	goal     int64
 	copiedHW int64 // the high watermark when the follower's log last grew, or began to lag
 	unsynced []unsynced
-	// liveSentAt is when the live batches at offset liveFrom were sent, or zero if none are being timed.
-	liveSentAt time.Time
-	liveFrom   int64
 }
 
 // receive handles the follower's messages until the connection fails.
@@ -628,8 +625,9 @@ func (s *session) markSent(pl *sessionPartition, p *Position, d *Data, inTurn bo
 	if len(d.Batches) > 0 {
 		pl.goal = d.HighWatermark
 	}
-	if !inTurn && len(d.Batches) > 0 {
-		s.sentLive(pl, p.Offset, len(d.Batches))
+	if !inTurn {
+		s.catchUp.link.live += int64(len(d.Batches))
+		s.catchUp.disk.live += int64(len(d.Batches))
 	}
 	if d.Code == CodeOK {
 		pl.sentHW, pl.sentStart = d.HighWatermark, d.LogStart

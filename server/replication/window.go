@@ -1,7 +1,6 @@
 package replication
 
 import (
-	"cmp"
 	"slices"
 	"time"
 )
@@ -31,20 +30,17 @@ const (
 type window struct {
 	least     int     // the lowest limit
 	startRate float64 // the first limit is these bytes per second of the base latency
-	slowRate  float64 // if set, the size of a send explains at most its time at these bytes per second
 	stretch   float64 // the target latency is about base × stretch
 
 	limit, inFlight int
 	live            int64 // bytes of live traffic so far
 	base            time.Duration
-	fixed           time.Duration   // the part of base that the size of a send does not explain; see slowRate
 	reviewedAt      time.Time       // when a send was last on time, or the limit was lowered
 	best            int             // the highest limit that a send has supported since
 	probedAt        time.Time       // when the last probe began
 	probing         bool            // only one send is in flight, to measure base
 	samples         []time.Duration // of the running probe
-	// These are the lowest latencies of live traffic since the last probe but one, and since the last, or 0.
-	fastest, nextFastest time.Duration
+	liveLatency     time.Duration   // what a live write to the follower takes, or 0 if there are none
 }
 
 // flight is one send that a window counts.
@@ -71,7 +67,6 @@ func (w *window) sent(now time.Time, n int) flight {
 	due := !now.Truncate(probeInterval).Equal(w.probedAt.Truncate(probeInterval))
 	if due && !w.probing && now.Sub(w.probedAt) >= probeRounds*w.base {
 		w.probing, w.probedAt, w.samples = true, now, w.samples[:0]
-		w.fastest, w.nextFastest = w.nextFastest, 0
 	}
 	w.inFlight += n
 	return flight{at: now, bytes: n, queued: w.inFlight, live: w.live}
@@ -82,7 +77,7 @@ func (w *window) measure(now time.Time, f flight) {
 	latency := max(now.Sub(f.at), time.Microsecond)
 	if w.probing {
 		if f.queued == f.bytes {
-			w.sample(now, latency, f.bytes)
+			w.sample(now, latency)
 		}
 		return
 	}
@@ -98,26 +93,27 @@ func (w *window) measure(now time.Time, f flight) {
 	}
 }
 
-// measureLive records the latency of live traffic.
-func (w *window) measureLive(latency time.Duration) {
-	w.fastest = min(cmp.Or(w.fastest, latency), latency)
-	w.nextFastest = min(cmp.Or(w.nextFastest, latency), latency)
+// setLiveLatency sets liveLatency. When live traffic begins, the limit follows the target immediately.
+func (w *window) setLiveLatency(latency time.Duration) {
+	begins, before := w.liveLatency == 0, w.target()
+	w.liveLatency = latency
+	if begins && latency > 0 && w.limit > 0 {
+		w.limit, w.best = max(int(float64(w.limit)*float64(w.target())/float64(before)), w.least), 0
+	}
 }
 
-func (w *window) forgetLive() { w.fastest, w.nextFastest = 0, 0 }
-
 // target returns the latency that a send may have. Fast live traffic lowers it, because base includes the time for a
-// whole batch, which may be large. The rest of base stays, or one lucky sync would make all usual ones late.
+// whole batch, which may be large.
 func (w *window) target() time.Duration {
 	stretched := time.Duration(float64(w.base) * w.stretch)
-	if w.fastest == 0 {
+	if w.liveLatency == 0 {
 		return stretched + queueDelay
 	}
-	return min(stretched+min(queueDelay, w.fastest/8), max(4*w.fastest, time.Duration(float64(w.fixed)*w.stretch)))
+	return min(stretched+min(queueDelay, w.liveLatency/8), 3*w.liveLatency)
 }
 
 // delaysLive reports whether there is live traffic, and a send of n bytes takes most of the window by itself.
-func (w *window) delaysLive(n int) bool { return w.fastest > 0 && n > max(w.least, w.limit*3/4) }
+func (w *window) delaysLive(n int) bool { return w.liveLatency > 0 && n > max(w.least, w.limit*3/4) }
 
 // pauseAfter returns how long to leave the path to live traffic after a send has arrived. A window cannot shrink
 // below one batch, so large batches may delay live traffic for only a third of the time, unless that is heavy too.
@@ -125,11 +121,11 @@ func (w *window) pauseAfter(now time.Time, f flight) time.Duration {
 	if !w.delaysLive(f.bytes) || f.queued > f.bytes || 3*(w.live-f.live) >= int64(f.bytes) {
 		return 0
 	}
-	return min(2*(now.Sub(f.at)-w.fastest), maxPause)
+	return min(2*(now.Sub(f.at)-w.liveLatency), maxPause)
 }
 
-// sample records the latency of n bytes without catch-up, and ends the probe when it is complete.
-func (w *window) sample(now time.Time, latency time.Duration, n int) {
+// sample records a latency without catch-up, and ends the probe when it is complete.
+func (w *window) sample(now time.Time, latency time.Duration) {
 	if len(w.samples) == probeSamples {
 		w.samples = slices.Delete(w.samples, 0, 1)
 	}
@@ -137,9 +133,6 @@ func (w *window) sample(now time.Time, latency time.Duration, n int) {
 	if now.Sub(w.probedAt) >= probeTime || w.base == 0 && len(w.samples) == probeSamples {
 		slices.Sort(w.samples)
 		w.base, w.probing = w.samples[(len(w.samples)-1)/2], false
-		if w.slowRate > 0 {
-			w.fixed = w.base - time.Duration(float64(n)/w.slowRate*float64(time.Second))
-		}
 		if w.limit == 0 {
 			w.limit = max(w.least, int(min(w.startRate*min(w.base, w.target()).Seconds(), maxWindow)))
 		}

@@ -21,6 +21,8 @@ type part struct {
 	batches int
 	direct  bool // written directly to the segments, bypassing the journal
 	locked  bool // the commit cycle holds the log's file lock (Log.io) for a direct write
+
+	catchingUp bool // see ExpectBacklog
 }
 
 func (s *Store) enqueue(l *Log) {
@@ -207,6 +209,7 @@ func (s *Store) run(c *Cycle) error {
 		return err
 	}
 	c.End = s.opts.Now()
+	s.liveSync.observe(s.opts.Monotonic(), c.End.Sub(c.Start), s.parts)
 	return s.failure() // acknowledge nothing if another goroutine's sync has failed
 }
 
@@ -234,13 +237,13 @@ func (s *Store) take(l *Log, c *Cycle) {
 		return
 	}
 	p := part{log: l, owner: owner, from: l.taken, end: l.end.Load(), bytes: l.staged}
-	catchingUp := p.from < l.backlogEnd.Load()
-	p.direct = s.wantsDirect(p.bytes, c.Bytes, catchingUp) && l.io.TryLock()
+	p.catchingUp = p.from < l.backlogEnd.Load()
+	p.direct = s.wantsDirect(p.bytes, c.Bytes, p.catchingUp) && l.io.TryLock()
 	if p.direct && l.stale && !s.opts.Manual {
 		p.direct = false
 		s.prepareInBackground(l)
 	}
-	if catchingUp && l.preparing {
+	if p.catchingUp && l.preparing {
 		return // no client waits for these batches, and the leader sends less until they are synced
 	}
 	l.direct = p.direct
@@ -280,8 +283,10 @@ func (s *Store) addFrame(l *Log, f journal.Frame) uint64 {
 // space. Meanwhile nothing is acknowledged, but reads continue.
 func (s *Store) writeJournal() error {
 	for stalled := false; ; stalled = true {
+		began := s.opts.Now()
 		err := s.journal.Write(s.frames)
 		if err == nil {
+			s.liveSync.journal = s.opts.Now().Sub(began)
 			s.journaled.Store(s.lsn)
 		}
 		if stalled && err == nil {

@@ -61,6 +61,7 @@ type Store struct {
 	parts    []part
 	cycleOps []*op // trims, truncations, resets and deletions in the current commit cycle
 	directs  int   // number of logs that the current commit cycle writes directly to segments
+	liveSync liveSync
 	// needsCheckpoint is set if the disk was too full for Open to write a checkpoint. The first commit cycle then
 	// writes it. Before that, it syncs the logs in torn, whose last write to a segment was interrupted by a crash.
 	needsCheckpoint bool
