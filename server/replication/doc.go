@@ -29,6 +29,7 @@
 // one for the bytes that the follower has not received, and one for those that it has not synced. Both adapt to the
 // measured latency. One batch can exceed the first window, so messages travel in fragments, which the follower
 // confirms with receipts. A follower of an older release gets whole messages, and only the second window applies.
+// A receipt also reports how long the follower's live writes take, from any leader. The windows then keep to that latency.
 //
 // # Safety
 //
