@@ -24,23 +24,28 @@ const (
 	sarama  = "github.com/IBM/sarama@v1.62.0"
 )
 
-// securedNode is a node that wants logins, with three records in the topic orders.
-// dir has what the documented settings name: ca.crt and billing.password.
-func securedNode(t *testing.T) (n *servertest.Node, dir, password string) {
+// securedNode requires authentication, and has three records in the topic orders.
+type securedNode struct {
+	*servertest.Node
+	dir      string // has the files that the documented settings name: ca.crt and billing.password
+	password string
+}
+
+func startSecured(t *testing.T) securedNode {
 	t.Helper()
-	dir = t.TempDir()
+	dir := t.TempDir()
 	file := filepath.Join(dir, "chronik.secret")
 	if err := secret.New(file, time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	n = servertest.Start(t, servertest.Unchecked(), servertest.WithEnforced(),
+	n := servertest.Start(t, servertest.Unchecked(), servertest.WithEnforced(),
 		servertest.WithConfig(func(c *config.Config) { c.SecretFile = file }))
 	login := n.Login("billing", auth.AdminRole) // it is about settings, not rights
 	pair, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(login, "Basic "))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, password, _ = strings.Cut(string(pair), ":")
+	_, password, _ := strings.Cut(string(pair), ":")
 	if err := os.WriteFile(filepath.Join(dir, "billing.password"), []byte(password+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -58,36 +63,39 @@ func securedNode(t *testing.T) (n *servertest.Node, dir, password string) {
 			t.Fatal(resp.Status, err)
 		}
 	}
-	return n, dir, password
+	return securedNode{n, dir, password}
 }
 
-// TestDocumentedSettings reads a topic of a secured node with the settings that
-// docs/operations/SECURITY.md has for clients, as they are but for address and password.
-func TestDocumentedSettings(t *testing.T) {
-	wanted(t)
-	lib, python := jars(t), pythonWith(t, "drivers-python", pythonPins)
+// settings returns the manual's first code block in a language. With "LANGUAGE, TEXT", it is the first one after TEXT.
+func (n securedNode) settings(t *testing.T, language string) string {
+	t.Helper()
 	page, err := os.ReadFile("../../docs/operations/SECURITY.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, dir, password := securedNode(t)
-	settings := func(t *testing.T, language string) string {
-		t.Helper()
-		language, of, _ := strings.Cut(language, ", ")
-		_, text, _ := bytes.Cut(page, []byte(of))
-		m := regexp.MustCompile("(?s)\n```" + language + "\n(.*?)\n```\n").FindSubmatch(text)
-		if m == nil {
-			t.Fatalf("there is no %s", language)
-		}
-		return strings.NewReplacer("node1:9092", n.Kafka, "PASSWORD", password).Replace(string(m[1])) + "\n"
+	language, after, _ := strings.Cut(language, ", ")
+	_, text, _ := bytes.Cut(page, []byte(after))
+	m := regexp.MustCompile("(?s)\n```" + language + "\n(.*?)\n```\n").FindSubmatch(text)
+	if m == nil {
+		t.Fatalf("there is no %s", language)
 	}
-	write := func(t *testing.T, name, text string) {
-		t.Helper()
-		if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700),
-			os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600)); err != nil {
-			t.Fatal(err)
-		}
+	return strings.NewReplacer("node1:9092", n.Kafka, "PASSWORD", n.password).Replace(string(m[1])) + "\n"
+}
+
+func (n securedNode) write(t *testing.T, name, text string) {
+	t.Helper()
+	file := filepath.Join(n.dir, name)
+	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(text), 0o600)); err != nil {
+		t.Fatal(err)
 	}
+}
+
+// TestDocumentedSettings reads a topic of a secured node with the settings that
+// docs/operations/SECURITY.md has for clients, as they are but for address and password.
+// Each client has its own node, because several use the same group and would consume each other's records.
+func TestDocumentedSettings(t *testing.T) {
+	wanted(t)
+	lib, python := jars(t), pythonWith(t, "drivers-python", pythonPins)
 	reads := func(t *testing.T, out string) {
 		t.Helper()
 		if !regexp.MustCompile(`(?m)^one\n(.*\n)*two\n(.*\n)*three$`).MatchString(out) {
@@ -95,15 +103,18 @@ func TestDocumentedSettings(t *testing.T) {
 		}
 	}
 
-	write(t, "client.properties", settings(t, "properties"))
 	t.Run("Java", func(t *testing.T) {
 		t.Parallel()
-		reads(t, command{dir: dir, limit: 3 * time.Minute}.must(t, "java", append(javaTool(lib, "256m"),
+		n := startSecured(t)
+		n.write(t, "client.properties", n.settings(t, "properties"))
+		reads(t, command{dir: n.dir, limit: 3 * time.Minute}.must(t, "java", append(javaTool(lib, "256m"),
 			"org.apache.kafka.tools.consumer.ConsoleConsumer", "--bootstrap-server", n.Kafka, "--command-config", "client.properties",
 			"--topic", "orders", "--from-beginning", "--max-messages", "3", "--timeout-ms", "60000")...))
 	})
 	t.Run("quotas", func(t *testing.T) {
 		t.Parallel()
+		n := startSecured(t)
+		n.write(t, "client.properties", n.settings(t, "properties"))
 		quotas, err := os.ReadFile("../../docs/operations/QUOTAS.md")
 		if err != nil {
 			t.Fatal(err)
@@ -116,7 +127,7 @@ func TestDocumentedSettings(t *testing.T) {
 		line = strings.NewReplacer("node1:9092", n.Kafka, "\\\n", "").Replace(line)
 		configs := func(args ...string) string {
 			program := append(javaTool(lib, "256m"), "kafka.admin.ConfigCommand")
-			return command{dir: dir, limit: 3 * time.Minute}.must(t, "java", append(program, args...)...)
+			return command{dir: n.dir, limit: 3 * time.Minute}.must(t, "java", append(program, args...)...)
 		}
 		configs(strings.Fields(line)...)
 		got := configs("--bootstrap-server", n.Kafka, "--command-config", "client.properties", "--describe", "--entity-type", "users")
@@ -126,13 +137,15 @@ func TestDocumentedSettings(t *testing.T) {
 	})
 	t.Run("librdkafka", func(t *testing.T) {
 		t.Parallel()
+		n := startSecured(t)
 		need(t, "kcat", "kcat (Debian's package of that name)")
-		write(t, "kcat.conf", settings(t, "ini"))
-		reads(t, command{dir: dir}.must(t, "kcat", "-F", "kcat.conf", "-C", "-t", "orders", "-o", "beginning", "-c", "3"))
+		n.write(t, "kcat.conf", n.settings(t, "ini"))
+		reads(t, command{dir: n.dir}.must(t, "kcat", "-F", "kcat.conf", "-C", "-t", "orders", "-o", "beginning", "-c", "3"))
 	})
 	t.Run("franz-go", func(t *testing.T) {
 		t.Parallel()
-		write(t, "main.go", `package main
+		n := startSecured(t)
+		n.write(t, "main.go", `package main
 
 import (
 	"context"
@@ -148,7 +161,7 @@ import (
 func main() {
 	ca, _ := os.ReadFile(os.Args[1])
 	password := os.Args[2]
-`+settings(t, "go")+`
+`+n.settings(t, "go")+`
 	if err != nil {
 		panic(err)
 	}
@@ -161,11 +174,13 @@ func main() {
 	client.Close()
 }
 `)
-		reads(t, command{limit: 3 * time.Minute}.must(t, "go", "run", filepath.Join(dir, "main.go"), filepath.Join(dir, "ca.crt"), password))
+		c := command{limit: 3 * time.Minute}
+		reads(t, c.must(t, "go", "run", filepath.Join(n.dir, "main.go"), filepath.Join(n.dir, "ca.crt"), n.password))
 	})
 	t.Run("Sarama", func(t *testing.T) {
 		t.Parallel()
-		write(t, "sarama/main.go", `package main
+		n := startSecured(t)
+		n.write(t, "sarama/main.go", `package main
 
 import (
 	"crypto/tls"
@@ -179,7 +194,7 @@ import (
 func main() {
 	ca, _ := os.ReadFile(os.Args[1])
 	password := os.Args[2]
-`+settings(t, "go, [Sarama]")+`
+`+n.settings(t, "go, [Sarama]")+`
 	if err != nil {
 		panic(err)
 	}
@@ -192,27 +207,29 @@ func main() {
 	}
 }
 `)
-		c := command{dir: filepath.Join(dir, "sarama"), limit: 3 * time.Minute}
+		c := command{dir: filepath.Join(n.dir, "sarama"), limit: 3 * time.Minute}
 		c.must(t, "go", "mod", "init", "example.com/sarama")
 		c.must(t, "go", "get", sarama)
 		c.must(t, "go", "mod", "tidy")
-		reads(t, c.must(t, "go", "run", ".", filepath.Join(dir, "ca.crt"), password))
+		reads(t, c.must(t, "go", "run", ".", filepath.Join(n.dir, "ca.crt"), n.password))
 	})
 	t.Run("kafka-python", func(t *testing.T) {
 		t.Parallel()
-		write(t, "read.py", settings(t, "python")+`
+		n := startSecured(t)
+		n.write(t, "read.py", n.settings(t, "python")+`
 for _ in range(3):
     print(next(consumer).value.decode())
 consumer.close()
 `)
-		reads(t, command{dir: dir, limit: 3 * time.Minute}.must(t, python, "read.py"))
+		reads(t, command{dir: n.dir, limit: 3 * time.Minute}.must(t, python, "read.py"))
 	})
 	t.Run("kafkajs", func(t *testing.T) {
 		t.Parallel()
+		n := startSecured(t)
 		need(t, "npm", "Node.js (npm)")
-		write(t, "package.json", "{}")
-		command{dir: dir, limit: 3 * time.Minute}.must(t, "npm", "install", "--no-audit", "--no-fund", kafkaJS)
-		write(t, "read.js", settings(t, "js")+`
+		n.write(t, "package.json", "{}")
+		command{dir: n.dir, limit: 3 * time.Minute}.must(t, "npm", "install", "--no-audit", "--no-fund", kafkaJS)
+		n.write(t, "read.js", n.settings(t, "js")+`
 const consumer = kafka.consumer({ groupId: 'kafkajs' })
 let seen = 0
 const eachMessage = async ({ message }) => {
@@ -224,6 +241,6 @@ consumer.connect()
   .then(() => consumer.run({ eachMessage }))
   .catch((err) => { console.error(err); process.exit(1) })
 `)
-		reads(t, command{dir: dir, limit: 3 * time.Minute}.must(t, "node", "read.js"))
+		reads(t, command{dir: n.dir, limit: 3 * time.Minute}.must(t, "node", "read.js"))
 	})
 }
