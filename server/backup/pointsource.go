@@ -36,6 +36,13 @@ type pointSource struct {
 	point *restorepoint.Point
 	dirs  map[string]string // of the objects that precede a log's file; without it, only that file is read
 	from  int64             // objects that end before this offset were read by an earlier attempt
+	ahead *readAhead        // nil unless the files are read one at a time
+}
+
+// readAhead is a range of the data object. It never extends beyond end.
+type readAhead struct {
+	position, end int64
+	data          []byte
 }
 
 // include makes a log's file begin with its objects.
@@ -44,7 +51,7 @@ func (s *pointSource) include(l *Log) error {
 	if !ok || objects.Start != l.Start || objects.Boundary > l.End {
 		return badManifest("it does not match the restore point")
 	}
-	if objects.Boundary > objects.Start {
+	if objects.Boundary > objects.Start && s.dirs != nil {
 		s.dirs[l.file()] = l.objectDir()
 	}
 	return nil
@@ -109,9 +116,24 @@ func (r *storeReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
+func (s *pointSource) download(ctx context.Context, file restorepoint.File) (io.ReadCloser, error) {
+	a, end := s.ahead, file.Position+file.Size
+	if a == nil || file.Size > readAheadBytes || end > a.end {
+		return s.store.GetRange(ctx, s.point.DataKey(), file.Position, file.Size)
+	}
+	if file.Position < a.position || end > a.position+int64(len(a.data)) {
+		data, err := s.store.ReadRange(ctx, s.point.DataKey(), file.Position, min(readAheadBytes, a.end-file.Position))
+		if err != nil {
+			return nil, err
+		}
+		a.position, a.data = file.Position, data
+	}
+	return io.NopCloser(bytes.NewReader(a.data[file.Position-a.position : end-a.position])), nil
+}
+
 func (s *pointSource) copyFile(ctx context.Context, w io.Writer, name string) error {
 	file, key := s.point.Files[name], s.point.DataKey()
-	body, err := s.store.GetRange(ctx, key, file.Position, file.Size)
+	body, err := s.download(ctx, file)
 	if err != nil {
 		if listed, listErr := s.store.List(ctx, key, "", 1); listErr == nil && (len(listed) == 0 || listed[0].Size < file.Position+file.Size) {
 			return fmt.Errorf("%w: %s is missing or truncated", ErrCorrupt, key)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/objects/objstore"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 )
 
@@ -52,7 +53,7 @@ var errOtherCluster = errors.New("another cluster wrote the restore point")
 
 // lost reports whether a retry cannot read a part of an earlier point either.
 func lost(err error) bool {
-	return errors.Is(err, ErrCorrupt) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, restorepoint.ErrUnreadable)
+	return errors.Is(err, ErrCorrupt) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, restorepoint.ErrUnreadable) || errors.Is(err, objstore.ErrArchived)
 }
 
 func (p *pointTaking) readPrevious(ctx context.Context, id restorepoint.ID) (*previousPoint, error) {

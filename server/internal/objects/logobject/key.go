@@ -22,6 +22,13 @@ func Dir(topicID string, partition int32) string {
 	return fmt.Sprintf("%s%s/%06d/", Root, topicID, partition)
 }
 
+// SplitDir returns the arguments of Dir.
+func SplitDir(dir string) (topicID string, partition int32) {
+	topicID, number, _ := strings.Cut(strings.TrimPrefix(dir, Root), "/")
+	p, _ := strconv.ParseInt(strings.TrimSuffix(number, "/"), 10, 32)
+	return topicID, int32(p)
+}
+
 // Link identifies the end of a chain.
 type Link struct {
 	Next int64  `json:"next"` // the offset after its last batch

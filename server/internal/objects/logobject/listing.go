@@ -2,8 +2,10 @@ package logobject
 
 import (
 	"fmt"
+	"iter"
 	"math"
 	"slices"
+	"sort"
 )
 
 // Ref selects the records of a chain from Start on.
@@ -89,6 +91,40 @@ func (l *Listing) Resolve(r Ref) (chain []Key, err error) {
 	}
 	slices.Reverse(chain)
 	return chain, nil
+}
+
+// Part is an object of a chain, or a gap in it. The Key of a gap has only Link and First.
+type Part struct {
+	Key
+	Missing bool
+}
+
+// Parts yields the parts of r, the newest first. Up to the first gap, they are the objects of Resolve. It then
+// continues with the closest earlier object, which may belong to another chain.
+func (l *Listing) Parts(r Ref) iter.Seq[Part] {
+	return func(yield func(Part) bool) {
+		for at := r.Head; at.Next > r.Start; {
+			part := Part{Key: Key{Link: at}, Missing: true}
+			if found, ok := l.longest[at]; ok {
+				part = Part{Key: l.keys[found.index]}
+				at = part.parent()
+			} else {
+				at = l.before(at.Next)
+				part.First = max(at.Next, r.Start)
+			}
+			if !yield(part) {
+				return
+			}
+		}
+	}
+}
+
+// before returns the end of the last object that ends below an offset, or a zero Link.
+func (l *Listing) before(offset int64) Link {
+	if i := sort.Search(len(l.keys), func(i int) bool { return l.keys[i].Next >= offset }); i > 0 {
+		return l.keys[i-1].Link
+	}
+	return Link{}
 }
 
 // Unused returns the objects that no ref needs.

@@ -98,7 +98,7 @@ func (d directory) list(r *request, prefix, after string, limit int) (objects []
 			case !isDir && strings.HasPrefix(key, prefix) && key > after:
 				info, err := os.Lstat(filepath.Join(string(d), key))
 				if err == nil {
-					objects = append(objects, Object{key, info.Size()})
+					objects = append(objects, Object{Key: key, Size: info.Size()})
 				} else if !errors.Is(err, fs.ErrNotExist) {
 					return err
 				}

@@ -44,6 +44,7 @@ type download struct {
 }
 
 func (d *download) open() error {
+	d.store.charge(d.ctx, requestBytes)
 	r := newRequest(d.ctx)
 	body, length, err := d.store.backend.get(r, d.store.dir+d.key, d.offset, d.left)
 	if err != nil {
@@ -69,6 +70,7 @@ func (d *download) Read(p []byte) (n int, err error) {
 		n, err = d.readOnce(p[:min(int64(len(p)), d.left)])
 		return err
 	})
+	d.store.charge(d.ctx, n)
 	return n, d.store.wrap("read", d.key, err)
 }
 

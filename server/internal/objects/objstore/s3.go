@@ -136,7 +136,9 @@ func (b *bucket) list(r *request, prefix, after string, limit int) (objects []Ob
 			continue
 		}
 		r.progress()
-		if objects = append(objects, Object{strings.TrimPrefix(info.Key, b.url.Prefix), info.Size}); len(objects) == limit {
+		archived := info.StorageClass == "GLACIER" || info.StorageClass == "DEEP_ARCHIVE"
+		objects = append(objects, Object{strings.TrimPrefix(info.Key, b.url.Prefix), info.Size, archived})
+		if len(objects) == limit {
 			break
 		}
 	}

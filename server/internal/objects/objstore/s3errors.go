@@ -70,7 +70,7 @@ func (b *bucket) explainResponse(e minio.ErrorResponse, permission string) error
 	case "RequestTimeTooSkewed":
 		return errors.New("this machine's clock differs too much from the store's: synchronize them")
 	case "InvalidObjectState":
-		return errors.New("the object is archived: restore it to a storage class that can be read immediately")
+		return ErrArchived
 	case "RequestTimeout", "IncompleteBody", "InternalError", "SlowDown", "OperationAborted":
 		return fmt.Errorf("%w: it responded with %s", ErrUnavailable, response)
 	}

@@ -2,7 +2,7 @@
 //
 // A backend makes single requests. Store adds timeouts and retries, resumes interrupted
 // downloads, and splits large uploads into parts. An object becomes visible whole or not at
-// all. Callers never write different content to one key, so every request is safe to retry.
+// all. Callers overwrite an object only with equivalent content, so every request is safe to retry.
 //
 // Errors say what to fix, and contain no credentials.
 package objstore
@@ -19,6 +19,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/objects/storeurl"
 )
@@ -26,10 +28,15 @@ import (
 // ErrUnavailable is matched by the errors that a retry may resolve.
 var ErrUnavailable = errors.New("the object store is unavailable")
 
+// ErrArchived is matched by the error for an object that cannot be read in its storage class.
+var ErrArchived = errors.New("the object is archived: restore it to a storage class that can be read immediately")
+
 // Object is an entry of a listing. Key is relative to the store's prefix.
 type Object struct {
 	Key  string
 	Size int64
+	// Archived is set if its storage class usually cannot be read immediately.
+	Archived bool
 }
 
 // backend makes one attempt per call. Long calls report their progress to the request.
@@ -71,7 +78,8 @@ type Store struct {
 	backend   backend
 	partBytes int
 	reached   *atomic.Bool
-	dir       string // below the URL's prefix; empty, or ends with a slash
+	pace      *rate.Limiter // nil unless it is Paced
+	dir       string        // below the URL's prefix; empty, or ends with a slash
 }
 
 // Open validates the URL and reads static credentials. It makes no request.
@@ -125,6 +133,7 @@ func (s *Store) List(ctx context.Context, prefix, after string, limit int) (obje
 		objects, err = s.backend.list(r, s.dir+prefix, after, limit)
 		return err
 	})
+	s.charge(ctx, (1+len(objects)/maxPageKeys)*requestBytes)
 	for i := range objects {
 		objects[i].Key = strings.TrimPrefix(objects[i].Key, s.dir)
 	}

@@ -71,7 +71,7 @@ func TestBackendsAgree(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s, ctx := open(t, url), t.Context()
-			want := []Object{{"a-b", 1}, {"a/b", 999}, {"a/c/d", 1000}, {"a0", 1001}, {"b", 3000}, {"c", 4500}}
+			want := []Object{{"a-b", 1, false}, {"a/b", 999, false}, {"a/c/d", 1000, false}, {"a0", 1001, false}, {"b", 3000, false}, {"c", 4500, false}}
 			for _, o := range slices.Backward(want) {
 				data := randomBytes(int(o.Size))
 				must(t, upload(ctx, s, o.Key, data))

@@ -47,7 +47,7 @@ var ErrNoFormat = errors.New("the cluster's FORMAT object is missing: give all n
 // CheckFormat returns nil if this release can use a cluster's directory.
 func CheckFormat(ctx context.Context, store *objstore.Store) error {
 	text, err := readLine(ctx, store, formatKey)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, objstore.ErrArchived) { // the controller writes it again
 		return fmt.Errorf("%s: %w", store, ErrNoFormat)
 	} else if err == nil && text != strings.TrimSpace(formatText) {
 		err = fmt.Errorf("%s/%s is %q, but this release reads %q: upgrade it, or delete the object if it is damaged", store, formatKey, text, strings.TrimSpace(formatText))
@@ -123,13 +123,13 @@ type RangeReader interface {
 	ReadRange(ctx context.Context, key string, offset, length int64) ([]byte, error)
 }
 
-// ReadTrailer returns a zero Trailer for an object that is missing or damaged.
+// ReadTrailer returns a zero Trailer for an object that is missing, archived or damaged.
 func ReadTrailer(ctx context.Context, store RangeReader, dir string, k logobject.Key, size int64) (none logobject.Trailer, _ error) {
 	if size < logobject.TrailerBytes {
 		return none, nil
 	}
 	end, err := store.ReadRange(ctx, dir+k.String(), size-logobject.TrailerBytes, logobject.TrailerBytes)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, objstore.ErrArchived) {
 		return none, err
 	}
 	if t, _ := logobject.ParseTrailer(end); t.Next == k.Next && int64(t.BatchBytes)+t.FooterBytes() == size {

@@ -26,7 +26,7 @@ const (
 	parallelReads = 8
 )
 
-// ErrUnreadable is matched by the error for a point that is damaged, or from a newer release.
+// ErrUnreadable is matched by the error for a point that is damaged, archived or from a newer release.
 var ErrUnreadable = errors.New("the restore point is unreadable")
 
 // ErrUnconfirmed is matched by a failure after which the point may exist nevertheless.
@@ -114,7 +114,9 @@ func Write(ctx context.Context, store *objstore.Store, p *Point) error {
 // Read returns an error that matches fs.ErrNotExist if the point has expired.
 func Read(ctx context.Context, store *objstore.Store, id ID) (*Point, error) {
 	body, err := store.Get(ctx, id.Key())
-	if err != nil {
+	if errors.Is(err, objstore.ErrArchived) {
+		return nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
+	} else if err != nil {
 		return nil, err
 	}
 	defer body.Close()

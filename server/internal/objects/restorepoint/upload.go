@@ -24,6 +24,15 @@ type Upload struct {
 	Boundary int64      `json:"boundary,omitempty"`
 }
 
+// Repair asks a leader to upload a part of a chain again. Its JSON form is sent between nodes.
+type Repair struct {
+	Part  logobject.Part `json:"part"`
+	Bytes int64          `json:"bytes,omitempty"` // of the damaged object
+	// Newest is set if the newest point needs the part, and Tiered if the remote range does.
+	Newest bool `json:"newest,omitempty"`
+	Tiered bool `json:"tiered,omitempty"`
+}
+
 // Uploaded is the leader's response.
 type Uploaded struct {
 	logobject.Ref
@@ -31,6 +40,8 @@ type Uploaded struct {
 	TieredEnd   int64 `json:"tiered_end,omitempty"` // as in Log
 	// Lost names offsets of a tiered partition that neither the store nor the leader's disk has. Ref begins after them.
 	Lost string `json:"lost,omitempty"`
+	// Repaired is the only field of the response to a Repair.
+	Repaired bool `json:"repaired,omitempty"`
 }
 
 // PartitionError is the failure of one partition or its leader, which need not stop the backup of the others.

@@ -32,6 +32,7 @@ type Status struct {
 	InProgress  *Progress `json:"in_progress,omitempty"`
 	Nodes       []Node    `json:"nodes"`
 
+	Verification  *Verification  `json:"verification,omitempty"`
 	TopicRestores []TopicRestore `json:"topic_restores,omitempty"` // running or failed
 }
 
@@ -63,6 +64,7 @@ type Point struct {
 	StalePartitions int       `json:"stale_partitions"`
 	Stale           []Stale   `json:"stale,omitempty"`
 	Error           string    `json:"error,omitempty"`
+	Damage          string    `json:"damage,omitempty"`
 }
 
 // Stale is a partition that was unavailable, so that a point repeats it from the previous one.

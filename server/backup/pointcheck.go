@@ -1,0 +1,48 @@
+package backup
+
+import (
+	"context"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/chroniklog/chronik/server/internal/objects/logobject"
+	"github.com/chroniklog/chronik/server/internal/objects/objstore"
+	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
+)
+
+// This file lets a cluster verify its points in parts, because they share most of their log objects.
+
+// readAheadBytes of a data object are downloaded at once, because it can have a small file for every partition.
+const readAheadBytes = 4 << 20
+
+// VerifyPointData checks all of a point but its log objects, as a restore does. Only the nodes of this module can call it.
+func VerifyPointData(ctx context.Context, store *objstore.Store, p *restorepoint.Point) error {
+	src := &pointSource{ctx: ctx, store: store, point: p}
+	m, err := readPointManifest(src)
+	if err != nil {
+		return err
+	}
+	src.ahead = &readAhead{end: p.Files[manifestFile].Position} // the files are stored in the order of their names
+	slices.SortFunc(m.Logs, func(a, b Log) int { return strings.Compare(a.file(), b.file()) })
+	return verifyPoint(ctx, src, src, m, Options{Parallel: 1})
+}
+
+// VerifyObject checks a log object, as a restore does. Only the nodes of this module can call it.
+func VerifyObject(ctx context.Context, store *objstore.Store, dir string, k logobject.Key) error {
+	src := &pointSource{ctx: ctx, store: store, point: &restorepoint.Point{}}
+	return src.copyObject(ctx, io.Discard, dir, k, nil)
+}
+
+// TopicNames returns the topics of a point by id. Only the nodes of this module can call it.
+func TopicNames(ctx context.Context, store *objstore.Store, p *restorepoint.Point) (map[string]string, error) {
+	m, err := readPointManifest(&pointSource{ctx: ctx, store: store, point: p})
+	if err != nil {
+		return nil, err
+	}
+	names := make(map[string]string, len(m.Cluster.Topics))
+	for _, t := range m.Cluster.Topics {
+		names[t.ID] = t.Name
+	}
+	return names, nil
+}
