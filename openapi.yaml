@@ -3257,10 +3257,10 @@ paths:
       summary: Get the state of the continuous backup
       description: >-
         Returns the newest restore point, and each node's upload lag and last error. It makes no request to the object
-        store. Only an administrator sees the causes of errors and the names of stale partitions.
+        store. Only an administrator sees the causes of errors, and the names of stale or damaged partitions.
       responses:
         '200':
-          description: The state. Without an object store, `configured` is false.
+          description: The state. Without an object store, `configured` is false, and `error` is present if the cluster had one.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/StorageStatus'}
@@ -3319,6 +3319,60 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/RestorePointRequest'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/storage/verify:
+    post:
+      operationId: verifyStorage
+      tags: [cluster]
+      summary: Verify the continuous backup now
+      description: >-
+        Makes the controller read all retained restore points and tiered records back, and repair what it can. A running
+        pass starts over. The request has no fields. Returns 409 `object_store_not_configured` without a store, and 409
+        `node_state` during an upgrade or a restore.
+      responses:
+        '202':
+          description: Poll `GET /v1/storage` until `verification.completed_pass` has reached `pass`.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/VerificationRequest'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/storage/confirm:
+    post:
+      operationId: confirmStorageChange
+      tags: [cluster]
+      summary: Confirm a change of the continuous backup
+      description: >-
+        Accepts a change that the cluster cannot tell from an accident. The `error` of `GET /v1/storage` names the one that
+        is needed. Returns 409 `object_store_not_configured` without a store, and 409 `node_state` during an upgrade or
+        while the live nodes have different settings.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/StorageConfirmation'}
+            example: {change: settings}
+      responses:
+        '204': {description: 'The change is confirmed, or there was none.'}
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -7095,6 +7149,64 @@ components:
           type: array
           description: The first 100 running or failed topic restores, by name. Only an administrator sees them. They do not affect `ok`.
           items: {$ref: '#/components/schemas/TopicRestore'}
+        verification: {$ref: '#/components/schemas/StorageVerification'}
+    StorageVerification:
+      type: object
+      description: The result of reading the backup back. Absent until the upgrade to release 0.5.0 is finalized.
+      required: [completed_pass, repaired, damaged]
+      properties:
+        point_time: {type: string, format: date-time, description: The time of the newest retained point that was read back without damage.}
+        point_age_ms: {type: integer, format: int64, description: The age of that point.}
+        completed_pass: {type: integer, format: int64, description: The number of the last pass that has read the whole backup. 0 before the first.}
+        completed_at: {type: string, format: date-time, description: When that pass ended.}
+        running_since: {type: string, format: date-time, description: Present while a pass runs.}
+        error: {type: string, description: Why the verification does not advance. It is retried.}
+        repaired: {type: integer, format: int64, description: How many objects it has had uploaded again.}
+        damaged: {type: integer, format: int32, description: How many ranges of records or points cannot be read and were not repaired.}
+        damage:
+          type: array
+          description: Up to 30 of them, with tiered storage and the newest points first. Only an administrator sees them.
+          items: {$ref: '#/components/schemas/StorageDamage'}
+    StorageDamage:
+      type: object
+      description: '`points` has the numbers of the affected restore points. `records` is absent if their own objects are damaged.'
+      required: [reason]
+      properties:
+        records: {$ref: '#/components/schemas/DamagedRecords'}
+        points: {$ref: '#/components/schemas/NumberRange'}
+        tiered: {type: boolean, description: Whether readers of a tiered topic are affected too.}
+        reason: {type: string, description: What is wrong with the first object of the range.}
+    DamagedRecords:
+      type: object
+      required: [topic, topic_id, partition, offsets]
+      properties:
+        topic: {type: string}
+        topic_id: {type: string}
+        partition: {type: integer, format: int32}
+        offsets: {$ref: '#/components/schemas/NumberRange'}
+    NumberRange:
+      type: object
+      description: Both ends are included.
+      required: [first, last]
+      properties:
+        first: {type: integer, format: int64}
+        last: {type: integer, format: int64}
+    VerificationRequest:
+      type: object
+      required: [pass]
+      properties:
+        pass: {type: integer, format: int64, description: The number of a pass that begins after the request.}
+    StorageConfirmation:
+      type: object
+      additionalProperties: false
+      required: [change]
+      properties:
+        change:
+          type: string
+          description: >-
+            `settings` adopts the flags of the live nodes, which can shorten the retention or end the backup. `loss` stops
+            reporting the points that are known to be damaged or missing. `owner` takes the backup over from another copy of
+            the cluster.
     NodeStorageStatus:
       type: object
       required: [id, alive, pending_bytes, sent_bytes, upload_lag_ms]
@@ -7121,6 +7233,7 @@ components:
           description: The first ten of them.
           items: {$ref: '#/components/schemas/StalePartition'}
         error: {type: string, description: Why the point is unreadable. Its counts are then 0.}
+        damage: {type: string, description: Present if the verification has found that the point cannot be restored whole.}
     StalePartition:
       type: object
       required: [topic, partition, reason]

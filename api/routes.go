@@ -211,6 +211,8 @@ func (s *Server) routes() []route {
 		{"GET /v1/storage", handle(s.describeStorage), authz.OnCluster(auth.Describe), noInput},
 		{"GET /v1/storage/points", handle(s.listRestorePoints), admin, params("topic", "limit", "page_token")},
 		{"POST /v1/storage/points", handle(s.createRestorePoint), admin, optionalBody[struct{}]().retried(creates)},
+		{"POST /v1/storage/verify", handle(s.verifyStorage), admin, optionalBody[struct{}]().retried(harmless)},
+		{"POST /v1/storage/confirm", handle(s.confirmStorageChange), admin, jsonBody[storageConfirmationJSON]().retried(replayed)},
 		{"POST /v1/storage/check", handle(s.checkStorage), admin, optionalBody[struct{}]().retried(harmless)},
 
 		{"GET /v1/login", g.WhoAmI, anyUser, noInput},

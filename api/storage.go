@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"encoding/json"
 	"math"
 	"net/http"
 	"slices"
@@ -68,6 +69,50 @@ type ContinuousBackup interface {
 	AttachPartition(ctx context.Context, topic string, p int32, remote []byte) error
 }
 
+// verifiedBackup has the methods that were added after ContinuousBackup was released.
+type verifiedBackup interface {
+	Verify(context.Context) (server.RequestedPass, error)
+	Confirm(context.Context, server.StorageChange) error
+}
+
+// verifyStorage implements POST /v1/storage/verify.
+func (s *Server) verifyStorage(w http.ResponseWriter, r *http.Request) error {
+	backup, ok := s.backup.(verifiedBackup)
+	if !ok {
+		return server.ErrNoObjectStore
+	}
+	pass, err := backup.Verify(r.Context())
+	if err != nil {
+		return err
+	}
+	return response.WriteJSONStatus(w, http.StatusAccepted, "", pass)
+}
+
+type storageConfirmationJSON struct {
+	Change string `json:"change"`
+}
+
+// confirmStorageChange implements POST /v1/storage/confirm.
+func (s *Server) confirmStorageChange(w http.ResponseWriter, r *http.Request) error {
+	var body storageConfirmationJSON
+	if err := json.NewDecoder(r.Body).Decode(&body); err != nil {
+		return err
+	}
+	change := server.StorageChange(strings.ToLower(strings.TrimSpace(body.Change)))
+	if !change.Valid() {
+		return problem.InvalidField("change", "got %s; expected settings, loss or owner", problem.Quote(body.Change))
+	}
+	backup, ok := s.backup.(verifiedBackup)
+	if !ok {
+		return server.ErrNoObjectStore
+	}
+	if err := backup.Confirm(r.Context(), change); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
 // describeStorage implements GET /v1/storage.
 func (s *Server) describeStorage(w http.ResponseWriter, r *http.Request) error {
 	status := server.StorageStatus{Nodes: []server.StorageNode{}}
@@ -87,6 +132,11 @@ func (s *Server) describeStorage(w http.ResponseWriter, r *http.Request) error {
 		}
 		if status.Newest != nil {
 			status.Newest.Stale = nil
+			redact(&status.Newest.Damage)
+		}
+		if v := status.Verification; v != nil {
+			v.Damage = nil
+			redact(&v.Error)
 		}
 	}
 	return response.WriteJSON(w, status)

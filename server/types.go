@@ -147,6 +147,9 @@ type (
 	RestorePoint   = storestatus.Point     // a summary
 	RequestedPoint = storestatus.Requested // the result of a request for a restore point
 
+	RequestedPass = storestatus.RequestedPass // the result of a request for a verification
+	StorageChange = storestatus.Change        // what an administrator confirms
+
 	AttachRequest       = storestatus.AttachRequest  // selects the point of a cluster restore that takes over its objects
 	TopicRestoreRequest = storestatus.RestoreRequest // selects a topic in a restore point
 	TopicRestore        = storestatus.TopicRestore   // its progress or result

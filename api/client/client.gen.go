@@ -1866,6 +1866,15 @@ type NewUser struct {
 	Roles    []string `json:"roles"`
 }
 
+// DamagedRecords defines model for DamagedRecords.
+type DamagedRecords struct {
+	// Offsets Both ends are included.
+	Offsets   NumberRange `json:"offsets"`
+	Partition int32       `json:"partition"`
+	Topic     string      `json:"topic"`
+	TopicId   string      `json:"topic_id"`
+}
+
 // Drain defines model for Drain.
 type Drain struct {
 	// Replicas Also move the node's replicas to other nodes.
@@ -2785,6 +2794,12 @@ type NodeStorageStatus struct {
 
 	// UploadLagMs How long the oldest of those records has waited.
 	UploadLagMs int64 `json:"upload_lag_ms"`
+}
+
+// NumberRange Both ends are included.
+type NumberRange struct {
+	First int64 `json:"first"`
+	Last  int64 `json:"last"`
 }
 
 // OIDCCode defines model for OIDCCode.
@@ -3839,6 +3854,9 @@ type RestoreAttach struct {
 type RestorePoint struct {
 	ClusterId string `json:"cluster_id"`
 
+	// Damage Present if the verification has found that the point cannot be restored whole.
+	Damage *string `json:"damage,omitempty"`
+
 	// Error Why the point is unreadable. Its counts are then 0.
 	Error *string `json:"error,omitempty"`
 
@@ -4155,6 +4173,25 @@ type StorageCheck struct {
 	Ok bool `json:"ok"`
 }
 
+// StorageConfirmation defines model for StorageConfirmation.
+type StorageConfirmation struct {
+	// Change `settings` adopts the flags of the live nodes, which can shorten the retention or end the backup. `loss` stops reporting the points that are known to be damaged or missing. `owner` takes the backup over from another copy of the cluster.
+	Change string `json:"change"`
+}
+
+// StorageDamage `points` has the numbers of the affected restore points. `records` is absent if their own objects are damaged.
+type StorageDamage struct {
+	// Points Both ends are included.
+	Points *NumberRange `json:"points,omitempty"`
+
+	// Reason What is wrong with the first object of the range.
+	Reason  string          `json:"reason"`
+	Records *DamagedRecords `json:"records,omitempty"`
+
+	// Tiered Whether readers of a tiered topic are affected too.
+	Tiered *bool `json:"tiered,omitempty"`
+}
+
 // StorageStatus defines model for StorageStatus.
 type StorageStatus struct {
 	// Configured Whether any live node has an object store.
@@ -4194,6 +4231,39 @@ type StorageStatus struct {
 
 	// TopicRestores The first 100 running or failed topic restores, by name. Only an administrator sees them. They do not affect `ok`.
 	TopicRestores *[]TopicRestore `json:"topic_restores,omitempty"`
+
+	// Verification The result of reading the backup back. Absent until the upgrade to release 0.5.0 is finalized.
+	Verification *StorageVerification `json:"verification,omitempty"`
+}
+
+// StorageVerification The result of reading the backup back. Absent until the upgrade to release 0.5.0 is finalized.
+type StorageVerification struct {
+	// CompletedAt When that pass ended.
+	CompletedAt *time.Time `json:"completed_at,omitempty"`
+
+	// CompletedPass The number of the last pass that has read the whole backup. 0 before the first.
+	CompletedPass int64 `json:"completed_pass"`
+
+	// Damage Up to 30 of them, with tiered storage and the newest points first. Only an administrator sees them.
+	Damage *[]StorageDamage `json:"damage,omitempty"`
+
+	// Damaged How many ranges of records or points cannot be read and were not repaired.
+	Damaged int32 `json:"damaged"`
+
+	// Error Why the verification does not advance. It is retried.
+	Error *string `json:"error,omitempty"`
+
+	// PointAgeMs The age of that point.
+	PointAgeMs *int64 `json:"point_age_ms,omitempty"`
+
+	// PointTime The time of the newest retained point that was read back without damage.
+	PointTime *time.Time `json:"point_time,omitempty"`
+
+	// Repaired How many objects it has had uploaded again.
+	Repaired int64 `json:"repaired"`
+
+	// RunningSince Present while a pass runs.
+	RunningSince *time.Time `json:"running_since,omitempty"`
 }
 
 // Throttle The maximum rate, in bytes per second, at which each node sends data to new replicas until they are in sync. Unlimited by default. In-sync replicas are never throttled. All partitions being moved share a node's rate, and if their throttles differ, the highest applies. To change the rate, repeat the request with a new value. The rate must exceed the partitions' write rate, or the new replicas never catch up.
@@ -4556,6 +4626,12 @@ type UserSpec struct {
 	// Password The password. At least 12 characters.
 	Password *string   `json:"password,omitempty"`
 	Roles    *[]string `json:"roles,omitempty"`
+}
+
+// VerificationRequest defines model for VerificationRequest.
+type VerificationRequest struct {
+	// Pass The number of a pass that begins after the request.
+	Pass int64 `json:"pass"`
 }
 
 // WebhookAttempt One request to a queue's endpoint.

@@ -17,10 +17,12 @@ import (
 
 // StorageCmd groups the commands for object stores.
 type StorageCmd struct {
-	Check  StorageCheckCmd  `cmd:"" help:"Test that an object store is reachable and compatible."`
-	Status StorageStatusCmd `cmd:"" help:"Show the newest restore point, and each node's upload lag and errors."`
-	Points StoragePointsCmd `cmd:"" help:"List restore points."`
-	Backup StorageBackupCmd `cmd:"" help:"Create a restore point now."`
+	Check   StorageCheckCmd   `cmd:"" help:"Test that an object store is reachable and compatible."`
+	Status  StorageStatusCmd  `cmd:"" help:"Show the newest and the verified restore point, any damage, and each node's upload lag and errors."`
+	Points  StoragePointsCmd  `cmd:"" help:"List restore points."`
+	Backup  StorageBackupCmd  `cmd:"" help:"Create a restore point now."`
+	Verify  StorageVerifyCmd  `cmd:"" help:"Read the whole backup back now, and repair what the disks still have."`
+	Confirm StorageConfirmCmd `cmd:"" help:"Confirm a change of the backup that could be an accident."`
 }
 
 // StorageCheckCmd tests an object store.

@@ -47,15 +47,23 @@ func (c StorageStatusCmd) Run(ctx context.Context, streams Streams) error {
 	}
 	defer api.Close()
 	s, err := storageStatus(ctx, api)
-	if err == nil && c.JSON() {
+	if err != nil {
+		return err
+	}
+	return c.show(streams, &s)
+}
+
+// show returns the backup's problem.
+func (c StorageStatusCmd) show(streams Streams, s *storestatus.Status) (err error) {
+	if c.JSON() {
 		err = writeJSON(streams.Out, s)
-	} else if err == nil && s.Configured {
-		err = writeStorageStatus(streams, &s)
+	} else if s.Configured {
+		err = writeStorageStatus(streams, s)
 	}
 	switch {
 	case err != nil || s.OK:
 		return err
-	case !s.Configured:
+	case s.Error == "":
 		return storestatus.ErrNotConfigured
 	}
 	return errors.New(s.Error)
@@ -71,6 +79,9 @@ func writeStorageStatus(streams Streams, s *storestatus.Status) error {
 		}
 	}
 	fmt.Fprintf(streams.Out, "store          %s\ndirectory      %s\nrestore point  %s\n", s.Store, s.Directory, newest)
+	if s.Verification != nil {
+		writeVerification(streams.Out, s.Verification)
+	}
 	if s.StoredBytes > 0 {
 		fmt.Fprintf(streams.Out, "stored         %s\n", size(float64(s.StoredBytes)))
 	}
@@ -115,7 +126,8 @@ type StorageBackupCmd struct {
 // Help shows examples.
 func (StorageBackupCmd) Help() string {
 	return `Waits until everything that was acknowledged before the command is in the object store.
-Exits with 1 if that fails, or if a partition is unavailable. See docs/operations/CONTINUOUS-BACKUP.md.
+Exits with 1 if that fails, a partition is unavailable, or the point has known damage.
+See docs/operations/CONTINUOUS-BACKUP.md.
 
 Examples:
 
@@ -144,6 +156,9 @@ func (c StorageBackupCmd) Run(ctx context.Context, streams Streams) error {
 	}
 	if err == nil && p.StalePartitions > 0 {
 		err = fmt.Errorf("the restore point has %d stale partition(s)", p.StalePartitions)
+	}
+	if err == nil && p.Damage != "" {
+		err = fmt.Errorf("the restore point shares damaged objects: %s; if you have repaired them, run chronik storage verify", p.Damage)
 	}
 	return err
 }
@@ -228,6 +243,9 @@ func (c StoragePointsCmd) Run(ctx context.Context, streams Streams) error {
 		state := cmp.Or(p.Error, "complete")
 		if p.StalePartitions > 0 {
 			state = fmt.Sprintf("%d stale partition(s)", p.StalePartitions)
+		}
+		if p.Damage != "" {
+			state = "damaged"
 		}
 		rows = append(rows, []any{p.Time.Format(restorepoint.TimeLayout), p.ClusterID, p.Topics, p.Partitions, state})
 	}

@@ -275,10 +275,14 @@ func (c *Config) validateObjectStore() error {
 		orOpen("object-store-object-bytes", c.ObjectStoreObjectBytes, 1<<10, 1<<30),
 		orOpen("object-store-read-bytes", c.ObjectStoreReadBytes, 1<<20, 1<<40),
 		orOpen("object-store-bandwidth", c.ObjectStoreBandwidth, 64<<10, 1<<40),
+		orOpen("restore-point-verify-bandwidth", c.RestorePointVerifyBandwidth, 1<<20, 1<<40),
 		between("restore-point-retention", c.RestorePointRetention, 100*time.Millisecond, 3660*day),
 	}
 	if _, err := storeurl.Parse(c.ObjectStore); err != nil {
 		faults = append(faults, invalid("object-store", "%v", err))
+	}
+	if c.RestorePointVerifyInterval != 0 {
+		faults = append(faults, between("restore-point-verify-interval", c.RestorePointVerifyInterval, 100*time.Millisecond, 366*day))
 	}
 	if c.RestorePointInterval != 0 {
 		faults = append(faults, between("restore-point-interval", c.RestorePointInterval, 100*time.Millisecond, 7*day))

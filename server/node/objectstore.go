@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/chroniklog/chronik/api"
+	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/backup/continuous"
 	"github.com/chroniklog/chronik/server/internal/backup/storecheck"
@@ -38,7 +39,8 @@ func (n *Node) openContinuousBackup() {
 		Peers: peerMethod{n.peers.cluster, forward.MethodContinuousBackup}, Checker: n.objects.checker, Keys: n.backupKeys,
 		Logger: n.log.With("part", "backup"), Registry: n.registry, Store: n.objects.store, Staging: filepath.Join(n.cfg.DataDir, stagingDir),
 		ObjectBytes: int64(n.cfg.ObjectStoreObjectBytes), Bandwidth: int64(n.cfg.ObjectStoreBandwidth),
-		UploadInterval: n.cfg.ObjectStoreUploadInterval, PointInterval: n.cfg.RestorePointInterval, Retention: n.cfg.RestorePointRetention,
+		UploadInterval: n.cfg.ObjectStoreUploadInterval, VerifyBandwidth: int64(n.cfg.RestorePointVerifyBandwidth), DefaultRetention: config.Default().RestorePointRetention,
+		Policy:     continuous.Policy{PointInterval: n.cfg.RestorePointInterval, Retention: n.cfg.RestorePointRetention, VerifyInterval: n.cfg.RestorePointVerifyInterval},
 		StaleAfter: n.o.Tuning.StaleAfter, SweepIgnoresChains: n.o.Tuning.SweepIgnoresChains, RestoreSkipsPartitions: n.o.Tuning.RestoreSkipsPartitions,
 		Groups: n.groupFront(), Queues: n.queues.List, RestoreBytes: int64(n.cfg.MaxInFlightBytes), ReadBytes: int64(n.cfg.ObjectStoreReadBytes),
 		SnapshotsThatFit: func(most int) int { return n.dedup.SnapshotsWithin(int64(n.cfg.IdempotencyBytes), most) },

@@ -3,7 +3,6 @@ package servertest
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -267,14 +266,14 @@ func TestAttachWhileTheOldClusterRuns(t *testing.T) {
 	mustAttach(t, n, s.URL(""), backup.Options{})
 
 	// Without the marker, the old cluster would replace the point, and then delete the topic's objects.
-	before := s.Objects()
+	before := contentKeys(s)
 	fillTiered(t, old, "t", 20, 25)
 	awaitStorageError(t, old, "has taken over")
 	call(t, old, "DELETE /v1/topics/t", "").want(t, http.StatusNoContent)
 	wantProblem(t, call(t, old, "POST /v1/storage/points", ""), http.StatusConflict, "object_store_taken", n.Broker.Cluster().ClusterID)
 	wantProblem(t, call(t, old, "GET /metrics", ""), http.StatusOK, "chronik_object_store_taken 1")
-	if after := s.Objects(); !slices.Equal(slices.Sorted(maps.Keys(before)), slices.Sorted(maps.Keys(after))) {
-		t.Errorf("the store has changed from %v to %v", slices.Sorted(maps.Keys(before)), slices.Sorted(maps.Keys(after)))
+	if after := contentKeys(s); !slices.Equal(before, after) {
+		t.Errorf("the store has changed from %v to %v", before, after)
 	}
 
 	other := Start(t, withTiering(s)...)

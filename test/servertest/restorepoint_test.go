@@ -28,10 +28,12 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// withStore creates points only on request, unless the interval is set.
+// withStore creates points only on request, unless the interval is set. It verifies only on request, so that a test
+// chooses when objects are read and repaired.
 func withStore(url string, interval, retention time.Duration) Option {
 	return WithConfig(func(c *config.Config) {
 		c.ObjectStore, c.RestorePointInterval, c.RestorePointRetention = url, interval, retention
+		c.RestorePointVerifyInterval = 0
 	})
 }
 
@@ -79,6 +81,11 @@ func restorePoint(t *testing.T, url string, o backup.Options) *Node {
 
 func objectKeys(s *s3test.Server, part string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.Objects())), func(key string) bool { return !strings.Contains(key, part) })
+}
+
+// contentKeys omits the claims, which a running cluster replaces.
+func contentKeys(s *s3test.Server) []string {
+	return slices.DeleteFunc(objectKeys(s, ""), func(key string) bool { return strings.Contains(key, "/claims/") })
 }
 
 func wantRecords(t *testing.T, n *Node, topic string, p int32, want ...string) {
@@ -362,7 +369,7 @@ func TestRestorePointsExpire(t *testing.T) {
 	awaitStorageError(t, n, "s3:DeleteObject")
 	s.Intercept(nil)
 	wait.UntilState(t, "only FORMAT, README and the objects of one point to remain", func() (bool, any) {
-		keys := objectKeys(s, "")
+		keys := contentKeys(s)
 		return len(keys) == 5 && slices.Contains(keys, id+"/logs/README"), keys
 	})
 	wantRecords(t, restorePoint(t, s.URL(""), backup.Options{}), "trimmed", 0, "kept")
@@ -409,6 +416,7 @@ func TestUploadsBetweenPoints(t *testing.T) {
 	}
 }
 
+// Only the check of the claim has its own schedule.
 func TestIdleClusterSendsNoRequests(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
@@ -417,7 +425,9 @@ func TestIdleClusterSendsNoRequests(t *testing.T) {
 	produce(t, n, "t", "a")
 	awaitBackup(t, n)
 	s.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
-		t.Errorf("%s %s", r.Method, r.URL)
+		if !strings.HasSuffix(r.URL.Query().Get("prefix"), "/claims/") {
+			t.Errorf("%s %s", r.Method, r.URL)
+		}
 		store.ServeHTTP(w, r)
 	})
 	for range 3 {
@@ -601,6 +611,8 @@ func TestRestorePointsAfterDiskRollback(t *testing.T) {
 	rollBack()
 	n.Restart()
 	produce(t, n, "t", "replacing")
+	wantProblem(t, call(t, n, "POST /v1/storage/points", ""), http.StatusConflict, "chronik storage confirm owner")
+	call(t, n, "POST /v1/storage/confirm", `{"change":"owner"}`, jsonType).want(t, http.StatusNoContent)
 	createPoint(t, n)
 	wantRecords(t, restorePoint(t, url, backup.Options{}), "t", 0, "a", "replacing")
 	wantRecords(t, restorePoint(t, url, backup.Options{At: earlier.Time}), "t", 0, "a", "discarded")

@@ -104,7 +104,7 @@ var top = map[string][]string{
 		"server/chronik", "test/realrun", "server/backup", "server/internal/backup/continuous",
 		"server/internal/mirror/schemacopy", "server/internal/mirror/schemasync",
 	},
-	"server/backup":  {"server/chronik", "server/internal/backup/continuous", "server/internal/backup/topicrestore"},
+	"server/backup":  {"server/chronik", "server/internal/backup/continuous", "server/internal/backup/topicrestore", "server/internal/backup/verifier"},
 	"server/loadgen": {"server/chronik"},
 	"server/config":  {"server/chronik", "server/node", "server/telemetry", "server/servertest", "test/servertest", "test/tidy", "api/..."},
 }

@@ -28,9 +28,15 @@ type report struct {
 	Progress *storestatus.Progress      `json:"progress,omitempty"`
 	Failure  string                     `json:"failure,omitempty"`
 	Restores []storestatus.TopicRestore `json:"restores,omitempty"`
+
+	Verification *storestatus.Verification `json:"verification,omitempty"`
 }
 
+var errRestoring = errors.New("a restore of this cluster is unfinished, so it creates no restore points: if chronik cluster restore " +
+	"is not running anymore, stop the applications and repeat it")
+
 func (s *Service) report() (r report) {
+	verified := s.verified()
 	uploads, restores := s.uploader.Status(), s.restores.Incomplete()
 	r.Store, r.UploadLagMs = s.o.Store.String(), uploads.Lag.Milliseconds()
 	r.PendingBytes, r.SentBytes, r.Oversized = uploads.PendingBytes, s.root.Sent(), uploads.Oversized
@@ -46,12 +52,41 @@ func (s *Service) report() (r report) {
 	if r.State, r.Restores = new(s.state()), restores; c.progress != nil || c.requested != nil {
 		r.Progress = new(*cmp.Or(c.progress, &storestatus.Progress{}))
 	}
-	if c.pointErr != nil {
-		r.Failure = "create a restore point: " + c.pointErr.Error()
-	} else if c.sweepErr != nil {
-		r.Failure = c.sweepErr.Error()
+	verified.describe(r.State.Newest)
+	progress := c.verifier.Progress()
+	if s.safeguarded() {
+		r.Verification = s.describeVerification(verified, *r.State)
+		r.Verification.Error = text(progress.Err)
 	}
+	r.Failure = text(cmp.Or(during("create a restore point", c.pointErr), c.bindErr, c.claimErr, verified.checkEmptied(), c.sweepErr,
+		s.checkContent(verified), progress.Inspecting, during("verify the backup", progress.Err)))
 	return r
+}
+
+func text(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}
+
+func during(action string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", action, err)
+}
+
+// checkCluster returns a problem that the metadata shows.
+func (s *Service) checkCluster() error {
+	switch current := s.settings.get(); {
+	case s.meta.RestoreInProgress():
+		return errRestoring
+	case s.disputed():
+		return errDisputed
+	default:
+		return cmp.Or(current.check(s.liveNodes()), s.checkFlags())
+	}
 }
 
 func (s *Service) reports(ctx context.Context, nodes []server.NodeInfo) []report {
@@ -82,17 +117,28 @@ func (s *Service) Status(ctx context.Context) (out storestatus.Status) {
 		out.Nodes, out.Store = append(out.Nodes, r.Node), cmp.Or(out.Store, r.Store)
 		if r.State != nil && r.ID == cluster.Controller {
 			st, out.InProgress, out.Error, out.TopicRestores = *r.State, r.Progress, r.Failure, r.Restores
+			out.Verification = r.Verification
 		}
 		if r.Error != "" {
 			nodeError = cmp.Or(nodeError, fmt.Sprintf("node %d: %s", r.ID, r.Error))
 		}
 	}
 	if out.Store == "" {
-		return storestatus.Status{Nodes: []storestatus.Node{}}
+		out = storestatus.Status{Nodes: []storestatus.Node{}}
+		if err := s.checkFlags(); err != nil {
+			out.Store, out.Error = st.Store, err.Error()
+		}
+		return out
 	}
 	out.Configured, out.Store, out.Error = true, cmp.Or(st.Store, out.Store), cmp.Or(out.Error, nodeError)
 	out.Directory = st.directory(s.o.ClusterID)
 	out.Newest, out.CurrentAt, out.StoredBytes = st.Newest, st.CurrentAt, st.StoredBytes
+	if out.Verification == nil && s.safeguarded() { // a new controller has not reported yet
+		verified := s.verified()
+		out.Verification = s.describeVerification(verified, st)
+		out.Error = cmp.Or(out.Error, text(verified.checkEmptied()), text(s.checkContent(verified)))
+	}
+	out.Error = cmp.Or(out.Error, text(s.checkCluster()))
 	if cluster.Controller == 0 {
 		out.Error = "the cluster has no controller, so it creates no restore points"
 	}
@@ -106,8 +152,13 @@ func (s *Service) Status(ctx context.Context) (out storestatus.Status) {
 }
 
 // CreatePoint asks the controller for a point that begins after the call, and waits up to pointWait for it.
-func (s *Service) CreatePoint(ctx context.Context) (_ storestatus.Requested, err error) {
-	var res response
+func (s *Service) CreatePoint(ctx context.Context) (storestatus.Requested, error) {
+	res, err := s.callController(ctx, "create a restore point", request{Point: true})
+	return res.Requested, err
+}
+
+// callController retries during an election.
+func (s *Service) callController(ctx context.Context, action string, req request) (res response, err error) {
 	attempt := func() (again bool) {
 		controller := s.meta.Status().Leader
 		if err = server.ErrUnavailable; controller == 0 {
@@ -116,19 +167,19 @@ func (s *Service) CreatePoint(ctx context.Context) (_ storestatus.Requested, err
 		ctx, stop := s.meta.While(ctx, func() bool { return s.meta.Status().Leader == controller }, wireerr.New(errDeposed.Error(), server.ErrUnavailable))
 		defer stop()
 		write := outcome.Start(ctx)
-		if res, err = s.call(ctx, controller, request{Point: true}); err == nil {
+		if res, err = s.call(ctx, controller, req); err == nil {
 			return false
 		}
 		if !errors.Is(err, server.ErrUnavailable) && !errors.Is(err, server.ErrOutcomeUnknown) {
 			write.Rejected()
 		}
-		err = fmt.Errorf("create a restore point on node %d: %w", controller, err)
+		err = fmt.Errorf("%s on node %d: %w", action, controller, err)
 		return errors.Is(err, server.ErrUnavailable)
 	}
 	if attempt() {
 		retry.Loop(ctx, server.FailoverTime, s.meta.AwaitChange, attempt)
 	}
-	return res.Requested, err
+	return res, err
 }
 
 // Points describes up to limit points with a number below before, the newest first. If topic is set, they are those that have it.
@@ -146,6 +197,10 @@ func (s *Service) Points(ctx context.Context, topic string, before int64, limit 
 	}
 	if err != nil {
 		return nil, wireerr.New(err.Error(), storestatus.ErrUnavailable)
+	}
+	verified := s.verified()
+	for i := range list {
+		verified.describe(&list[i])
 	}
 	return list, nil
 }

@@ -82,13 +82,28 @@ func (m *metrics) register(s *Service) {
 		}
 		return 0
 	})
+	gauge("chronik_object_store_verified_point_age_seconds", "Age of the newest restore point that was read back without damage; NaN without one.", func() float64 {
+		if age := s.describeVerification(s.verified(), s.state()).PointAgeMs; age != nil {
+			return float64(*age) / 1000
+		}
+		return math.NaN()
+	})
+	gauge("chronik_object_store_verification_overdue_seconds", "How long ago the whole backup should have been read back again.",
+		func() float64 { return s.overdueBy(s.verified()).Seconds() })
+	gauge("chronik_object_store_damaged", "Ranges of records or restore points that cannot be read and were not repaired, plus 1 if the store was emptied.", func() float64 {
+		v := s.verified()
+		return float64(int64(v.Damaged()) + min(v.Emptied, 1))
+	})
+	s.o.Registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
+		Name: "chronik_object_store_repairs_total", Help: "Damaged, archived or missing objects that the verification had uploaded again, in the whole cluster.",
+	}, func() float64 { return float64(s.verified().Repaired) }))
 	gauge("chronik_object_store_topic_restores", "Topics that are being restored.", func() float64 { return float64(len(s.restores.Pinned())) })
 	gauge("chronik_object_store_topic_restores_stalled", "On the controller, the topic restores that have not advanced since an attempt failed.",
 		func() float64 { return float64(s.restores.Stalled()) })
-	gauge("chronik_object_store_taken", "1 if this node has found that another cluster has taken over the backup.", s.taken)
+	gauge("chronik_object_store_taken", "1 if this node has found that another cluster, or another copy of this one, has taken over the backup.", s.taken)
 	gauge("chronik_object_store_cleanup_failed", "1 on the controller if the last cleanup failed, or found a missing object.", func() (failed float64) {
 		s.locked(func() {
-			if s.scheduler != nil && s.scheduler.sweepErr != nil {
+			if s.scheduler != nil && (s.scheduler.sweepErr != nil || s.scheduler.bindErr != nil) {
 				failed = 1
 			}
 		})
@@ -100,7 +115,7 @@ func (s *Service) taken() float64 {
 	err := s.uploader.Status().Err
 	s.locked(func() {
 		if err = errors.Join(err, s.probeErr); s.scheduler != nil {
-			err = errors.Join(err, s.scheduler.pointErr, s.scheduler.sweepErr)
+			err = errors.Join(err, s.scheduler.pointErr, s.scheduler.sweepErr, s.scheduler.bindErr, s.scheduler.claimErr)
 		}
 	})
 	if errors.Is(err, storestatus.ErrTaken) {
@@ -128,11 +143,42 @@ func (s *Service) pointAge() float64 {
 
 func (s *Service) overdue() float64 {
 	switch last := s.state().CurrentAt; {
-	case s.o.PointInterval == 0:
+	case s.policy().PointInterval == 0:
 		return 0
 	case last.IsZero():
 		return time.Since(s.created).Seconds()
 	default:
-		return max(s.now().Sub(last)-s.o.PointInterval, 0).Seconds()
+		return max(s.now().Sub(last)-s.policy().PointInterval, 0).Seconds()
+	}
+}
+
+// problemCollector also works without a store, so that a lost flag does not remove the metric that reports it.
+type problemCollector struct {
+	*Service
+	desc *prometheus.Desc
+}
+
+func newProblemCollector(s *Service) problemCollector {
+	return problemCollector{s, prometheus.NewDesc("chronik_object_store_problem",
+		"1 if this node's flags differ from the cluster's (settings), it cannot use the cluster's store (store), "+
+			"a copy of the cluster uses that too (copy), or a cluster restore is unfinished (restore).", []string{"cause"}, nil)}
+}
+
+func (c problemCollector) Describe(out chan<- *prometheus.Desc) { out <- c.desc }
+
+func (c problemCollector) Collect(out chan<- prometheus.Metric) {
+	if !c.expected() {
+		return
+	}
+	unusable := c.o.Store == nil || c.checkStore() != nil
+	c.locked(func() { unusable = unusable || c.probeErr != nil || c.scheduler != nil && c.scheduler.claimErr != nil })
+	for cause, holds := range map[string]bool{
+		"settings": c.o.Store != nil && c.checkFlags() != nil, "store": unusable, "copy": c.disputed(), "restore": c.meta.RestoreInProgress(),
+	} {
+		var value float64
+		if holds {
+			value = 1
+		}
+		out <- prometheus.MustNewConstMetric(c.desc, prometheus.GaugeValue, value, cause)
 	}
 }

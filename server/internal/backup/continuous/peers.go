@@ -26,18 +26,21 @@ const (
 
 // request is sent between nodes as JSON. Without fields, it asks for the node's report.
 type request struct {
-	Upload  *uploader.Request `json:"upload,omitempty"`
-	Point   bool              `json:"point,omitempty"`
-	Restore string            `json:"restore,omitempty"` // a topic
+	Upload  *uploader.Request  `json:"upload,omitempty"`
+	Point   bool               `json:"point,omitempty"`
+	Restore string             `json:"restore,omitempty"` // a topic
+	Verify  bool               `json:"verify,omitempty"`
+	Confirm storestatus.Change `json:"confirm,omitempty"`
 }
 
 type response struct {
-	Uploaded  *restorepoint.Uploaded   `json:"uploaded,omitempty"` // nil if the upload is unfinished
-	Requested storestatus.Requested    `json:"requested,omitzero"`
-	Restore   storestatus.TopicRestore `json:"restore,omitzero"`
-	Report    report                   `json:"report,omitzero"`
-	Error     string                   `json:"error,omitempty"`
-	Code      uint8                    `json:"code,omitempty"`
+	Uploaded  *restorepoint.Uploaded    `json:"uploaded,omitempty"` // nil if the upload is unfinished
+	Requested storestatus.Requested     `json:"requested,omitzero"`
+	Restore   storestatus.TopicRestore  `json:"restore,omitzero"`
+	Pass      storestatus.RequestedPass `json:"pass,omitzero"`
+	Report    report                    `json:"report,omitzero"`
+	Error     string                    `json:"error,omitempty"`
+	Code      uint8                     `json:"code,omitempty"`
 }
 
 func errorCodes() wireerr.Table {
@@ -84,6 +87,10 @@ func (s *Service) serve(ctx context.Context, req request) (res response, err err
 		res.Uploaded, err = s.serveUpload(ctx, *req.Upload)
 	case req.Restore != "":
 		res.Restore, err = s.restores.Describe(req.Restore)
+	case req.Verify:
+		res.Pass, err = s.serveVerify(ctx)
+	case req.Confirm != "":
+		err = s.serveConfirm(ctx, req.Confirm)
 	case req.Point:
 		res.Requested, err = s.servePoint(ctx)
 	default:
@@ -152,15 +159,19 @@ func (s *Service) checkStore() error {
 	return nil
 }
 
+// clientWait leaves time for the response.
+func clientWait(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return min(pointWait, time.Until(deadline)*3/4)
+	}
+	return pointWait
+}
+
 func (s *Service) servePoint(ctx context.Context) (storestatus.Requested, error) {
 	result := storestatus.Requested{At: s.now()}
-	r := s.request(ctx)
-	if r == nil {
-		return result, fmt.Errorf("%w: %w", server.ErrUnavailable, errDeposed)
-	}
-	wait := pointWait
-	if deadline, ok := ctx.Deadline(); ok {
-		wait = min(wait, time.Until(deadline)*3/4)
+	r, err := s.request(ctx)
+	if err != nil {
+		return result, err
 	}
 	select {
 	case <-r.done:
@@ -169,7 +180,7 @@ func (s *Service) servePoint(ctx context.Context) (storestatus.Requested, error)
 			return result, wireerr.New(r.err.Error(), server.ErrOutcomeUnknown)
 		}
 		return result, r.err
-	case <-time.After(wait):
+	case <-time.After(clientWait(ctx)):
 		return result, nil
 	case <-ctx.Done():
 		return result, wireerr.New(context.Cause(ctx).Error(), server.ErrUnavailable)

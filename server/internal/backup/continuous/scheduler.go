@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/backup"
+	"github.com/chroniklog/chronik/server/internal/backup/verifier"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
@@ -37,8 +39,19 @@ type scheduler struct {
 	store restorepoint.Directory
 	wake  chan struct{}
 
+	verifier      *verifier.Verifier
+	confirmations chan confirmation
+	// Other goroutines set these to ask for a bind, or for a point that replaces the newest one.
+	rebind, replace atomic.Bool
+
+	writer    string // in its claims
+	claiming  sync.Mutex
+	claimedAt atomic.Pointer[uint64] // the tieredVersion before its last claim; nil before the first
+
 	listing            string // uploader.Request.Listing
 	pointDue, sweepDue time.Time
+	bindDue            time.Time
+	scheduled          Policy // for which pointDue and sweepDue were set
 	backoff            time.Duration
 	damaged            bool              // the newest point lacks an object
 	points             []restorepoint.ID // as of the last sweep; nil if another sweep has work
@@ -48,6 +61,7 @@ type scheduler struct {
 	requested          *pointRequest // shared by all clients that wait for the next point
 	progress           *storestatus.Progress
 	pointErr, sweepErr error
+	bindErr, claimErr  error
 }
 
 type pointRequest struct {
@@ -58,15 +72,18 @@ type pointRequest struct {
 
 func (c *scheduler) sameDirectory() bool { return c.state().directory(c.o.ClusterID) == c.store.Name() }
 
-// control runs a scheduler and the restores of topics, until the term ends or the cluster takes over another directory.
+// control runs the controller's goroutines until the term ends or the cluster takes over another directory.
 func (s *Service) control(ctx context.Context, term uint64) error {
-	c := &scheduler{Service: s, term: term, store: s.directory(), wake: make(chan struct{}, 1)}
+	c := &scheduler{Service: s, term: term, store: s.directory(), wake: make(chan struct{}, 1), confirmations: make(chan confirmation), writer: rand.Text()}
+	c.verifier = verifier.New(verifierCluster{c}, c.store.Paced(s.o.VerifyBandwidth), s.o.Logger)
 	ctx, stop := retry.While(ctx, pollInterval, c.sameDirectory, errDeposed)
 	defer stop()
-	var restores sync.WaitGroup
-	restores.Go(func() { s.restores.Run(ctx) })
+	var wg sync.WaitGroup
+	wg.Go(func() { s.restores.Run(ctx) })
+	wg.Go(func() { c.watchClaim(ctx) })
+	wg.Go(func() { c.verifier.Run(ctx) })
 	c.run(ctx)
-	restores.Wait()
+	wg.Wait()
 	return nil
 }
 
@@ -80,9 +97,6 @@ func (c *scheduler) invalidateListings() { c.listing = rand.Text() }
 
 func (c *scheduler) run(ctx context.Context) {
 	c.invalidateListings()
-	if st := c.state(); c.bound() {
-		c.pointDue, c.sweepDue = c.dueAfter(st.CurrentAt, c.o.PointInterval), c.dueAfter(st.SweptAt, c.sweepInterval())
-	}
 	c.locked(func() {
 		c.scheduler = c
 		close(c.scheduling)
@@ -94,7 +108,8 @@ func (c *scheduler) run(ctx context.Context) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
-		c.bindForTiering(ctx)
+		c.bindIfNeeded(ctx)
+		c.reschedule()
 		if c.pointWanted() {
 			c.runPoint(ctx)
 		}
@@ -105,7 +120,26 @@ func (c *scheduler) run(ctx context.Context) {
 		case <-ctx.Done():
 		case <-tick.C:
 		case <-c.wake:
+		case request := <-c.confirmations:
+			request.result <- c.runConfirmation(ctx, request.change)
 		}
+	}
+}
+
+// replacePoint may be called from any goroutine.
+func (c *scheduler) replacePoint() { c.replace.Store(true) }
+
+// reschedule applies a new policy, and replacePoint.
+func (c *scheduler) reschedule() {
+	if p := c.policy(); p != c.scheduled {
+		c.scheduled = p
+		if st := c.state(); c.bound() {
+			c.pointDue, c.sweepDue = c.dueAfter(st.CurrentAt, p.PointInterval), c.dueAfter(st.SweptAt, p.sweepInterval())
+		}
+	}
+	if c.replace.Swap(false) {
+		c.damaged, c.pointDue = true, time.Time{}
+		c.invalidateListings()
 	}
 }
 
@@ -115,29 +149,40 @@ func (c *scheduler) dueAfter(last time.Time, interval time.Duration) time.Time {
 }
 
 func (c *scheduler) pointWanted() bool {
-	scheduled := c.o.PointInterval > 0 && time.Now().After(c.pointDue) && !c.meta.RestoreInProgress()
+	scheduled := c.policy().PointInterval > 0 && time.Now().After(c.pointDue) && !c.meta.RestoreInProgress()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.requested != nil || scheduled
 }
 
-// request returns nil unless this node is the controller. The point begins after the call.
-func (s *Service) request(ctx context.Context) (r *pointRequest) {
+// withScheduler calls f while it holds mu, or fails if this node is not the controller.
+func (s *Service) withScheduler(ctx context.Context, f func(*scheduler)) error {
 	ctx, stop := s.meta.While(ctx, func() bool { return s.meta.Status().Controller() }, errDeposed)
 	defer stop()
 	for {
 		s.mu.Lock()
-		if c := s.scheduler; c != nil {
-			c.requested = cmp.Or(c.requested, &pointRequest{done: make(chan struct{})})
-			r = c.requested
-			wake.Signal(c.wake)
+		c, scheduling := s.scheduler, s.scheduling
+		if c != nil {
+			f(c)
 		}
-		scheduling := s.scheduling
 		s.mu.Unlock()
-		if r != nil || !wake.Wait(ctx, scheduling) { // a new controller first catches up
-			return r
+		if c != nil {
+			return nil
+		}
+		if !wake.Wait(ctx, scheduling) { // a new controller first catches up
+			return fmt.Errorf("%w: %w", server.ErrUnavailable, errDeposed)
 		}
 	}
+}
+
+// request asks for a point that begins after the call.
+func (s *Service) request(ctx context.Context) (r *pointRequest, _ error) {
+	err := s.withScheduler(ctx, func(c *scheduler) {
+		c.requested = cmp.Or(c.requested, &pointRequest{done: make(chan struct{})})
+		r = c.requested
+		wake.Signal(c.wake)
+	})
+	return r, err
 }
 
 func (r *pointRequest) finish(point *storestatus.Point, err error) {
@@ -156,14 +201,14 @@ func (c *scheduler) runPoint(ctx context.Context) {
 	}
 	switch err := c.backUp(ctx, request != nil || c.damaged); {
 	case err == nil:
-		c.pointDue, c.backoff = began.Add(c.o.PointInterval), 0
+		c.pointDue, c.backoff = began.Add(c.policy().PointInterval), 0
 		c.locked(func() { c.progress, c.pointErr = nil, nil })
-		request.finish(c.state().Newest, nil)
+		request.finish(c.verified().describe(c.state().Newest), nil)
 	case ctx.Err() != nil || errors.Is(err, errDeposed):
 		request.finish(nil, fmt.Errorf("%w: %w", server.ErrUnavailable, errDeposed))
 	default:
 		c.backoff = min(max(2*c.backoff, minBackoff), maxBackoff)
-		c.pointDue = time.Now().Add(min(c.backoff, max(c.o.PointInterval, minBackoff)))
+		c.pointDue = time.Now().Add(min(c.backoff, max(c.policy().PointInterval, minBackoff)))
 		c.o.Logger.Warn("restore point failed", "error", err)
 		c.locked(func() { c.progress, c.pointErr = nil, err })
 		request.finish(nil, err)
@@ -183,9 +228,11 @@ func (c *scheduler) backUp(ctx context.Context, force bool) error {
 	unchanged := st.Newest == nil && empty || st.Newest != nil && st.Newest.StalePartitions == 0 && st.Fingerprint == fingerprint
 	force = force || unchanged && slices.ContainsFunc(c.reports(ctx, c.o.Broker.Cluster().Nodes), func(r report) bool { return r.Oversized })
 	if force || !unchanged || !c.bound() || c.pointErr != nil {
-		if err := c.prepare(ctx); err != nil {
+		if err := c.prepare(ctx, ""); err != nil {
 			return err
 		}
+		c.reschedule()
+		force = force || c.damaged
 	}
 	if st = c.state(); !force && (st.Newest == nil && empty || st.Newest != nil && unchanged) {
 		return c.update(ctx, func(st *state) { st.CurrentAt = began })
@@ -209,6 +256,9 @@ func (c *scheduler) backUp(ctx context.Context, force bool) error {
 	}
 	if err := c.update(ctx, func(st *state) { st.Newest, st.CurrentAt, st.Fingerprint = new(p.Summary()), began, fingerprint }); err != nil {
 		return fmt.Errorf("%w: %w", restorepoint.ErrUnconfirmed, err)
+	}
+	if force {
+		c.verifier.Hurry()
 	}
 	return nil
 }

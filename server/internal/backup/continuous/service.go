@@ -5,6 +5,9 @@
 // goroutine, and has leaders list their objects again after any deletion. So a new point does not
 // refer to a deleted object. If a store executes a deletion late, the next sweep finds the gap.
 //
+// The controller also reads the backup back (verification.go). The nodes agree on the settings (settings.go), and prove
+// that they share the store and that no copy of the cluster uses it (claims.go).
+//
 // The package also connects tiered storage to the store: its reader, and the objects that a sweep keeps (tiering.go).
 // A restored cluster can take over the objects of its predecessor (attach.go).
 package continuous
@@ -16,6 +19,7 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -25,7 +29,6 @@ import (
 	"github.com/chroniklog/chronik/server/internal/backup/storecheck"
 	"github.com/chroniklog/chronik/server/internal/backup/topicrestore"
 	"github.com/chroniklog/chronik/server/internal/backup/uploader"
-	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
 	"github.com/chroniklog/chronik/server/internal/objects/objstore"
@@ -59,8 +62,9 @@ type Options struct {
 	// SnapshotsThatFit returns how many partitions' snapshots may be in memory at once, up to most. Nil means most.
 	SnapshotsThatFit func(most int) int
 
-	ObjectBytes, Bandwidth                   int64
-	UploadInterval, PointInterval, Retention time.Duration
+	ObjectBytes, Bandwidth, VerifyBandwidth int64
+	UploadInterval, DefaultRetention        time.Duration
+	Policy                                  Policy
 	// StaleAfter is how long a point waits for an unavailable partition. Zero selects the default.
 	StaleAfter time.Duration
 	// SweepIgnoresChains keeps only the last object of each log, to check that the model test notices.
@@ -82,6 +86,11 @@ type Service struct {
 	restores *topicrestore.Service
 	created  time.Time
 
+	settings     entry[settings]
+	ownership    entry[ownership]
+	verification entry[verification]
+	neededClaim  atomic.Int64 // see requestClaim
+
 	ctx     context.Context
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
@@ -94,6 +103,7 @@ type Service struct {
 	scheduling chan struct{}       // closed while there is a scheduler
 	uploads    map[plog.ID]*upload // that a controller has requested
 	probeErr   error
+	ownedSince time.Time // when this node first saw a new claim of its cluster in the store
 }
 
 // New returns a Service whose requests wait for Start. It must precede the start of the broker.
@@ -104,6 +114,9 @@ func New(o Options) *Service {
 		Memory: o.RestoreBytes, Bandwidth: o.Bandwidth, SkipsPartitions: o.RestoreSkipsPartitions,
 	}
 	s.meta, s.replicas, s.restorer = o.Broker.Internals()
+	s.settings = entry[settings]{s.meta, "settings"}
+	s.ownership = entry[ownership]{s.meta, "ownership"}
+	s.verification = entry[verification]{s.meta, "verification"}
 	restores.Meta, restores.Restorer = s.meta, s.restorer
 	s.restores = topicrestore.New(restores)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -137,12 +150,14 @@ func (r readerStore) GetRange(ctx context.Context, key string, offset, length in
 // Start needs a started broker. It does not wait for the store.
 func (s *Service) Start() {
 	defer close(s.started)
+	s.o.Registry.MustRegister(newProblemCollector(s))
+	s.wg.Go(s.publishFlags)
 	if s.o.Store == nil {
 		return
 	}
 	s.uploader = uploader.New(uploader.Options{
 		Directory: s.directory, Replicas: s.replicas, Logs: s.o.Logs, Logger: s.o.Logger, ObjectBytes: s.o.ObjectBytes, Interval: s.o.UploadInterval,
-		OnlyTiered: s.o.PointInterval == 0,
+		Check: s.check, OnlyTiered: func() bool { return s.policy().PointInterval == 0 },
 	})
 	s.metrics.register(s)
 	s.wg.Go(func() { s.uploader.Run(s.ctx, s.bound) })
@@ -155,17 +170,6 @@ func (s *Service) Start() {
 		s.meta.RunAsController(s.ctx, s.control, nil)
 	})
 	s.wg.Go(s.probe)
-}
-
-// probe shows a restart with wrong credentials in the status, long before the next upload would.
-func (s *Service) probe() {
-	defer s.locked(func() { s.probeErr = nil })
-	for wait := minBackoff; s.bound(); wait = min(2*wait, 10*time.Second) {
-		err := s.directory().Check(s.ctx)
-		if s.locked(func() { s.probeErr = err }); err == nil || !retry.Sleep(s.ctx, wait) {
-			return
-		}
-	}
 }
 
 // closeTimeout ends the wait for a file system that hangs.

@@ -227,8 +227,14 @@ func (s *source) Fetch(ctx context.Context, f client.FetchRequest) (client.Fetch
 }
 
 // Upload has no timeout, because a backlog can take hours. It ends if the leader changes.
-func (s *source) Upload(ctx context.Context, topicID string, p int32, what restorepoint.Upload) (none restorepoint.Uploaded, _ error) {
-	topic, err := s.o.Broker.TopicByID(server.TopicID(uuid.MustParse(topicID)))
+func (s *source) Upload(ctx context.Context, topicID string, p int32, what restorepoint.Upload) (restorepoint.Uploaded, error) {
+	log := domain.LogID(server.TopicID(uuid.MustParse(topicID)), p)
+	return s.send(ctx, uploader.Request{Upload: what, Log: log, Attempt: s.attempt, Listing: s.listing})
+}
+
+func (s *source) send(ctx context.Context, req uploader.Request) (none restorepoint.Uploaded, _ error) {
+	p := req.Log.Partition
+	topic, err := s.o.Broker.TopicByID(req.Log.Topic)
 	if err != nil {
 		return none, translate(err)
 	}
@@ -241,9 +247,8 @@ func (s *source) Upload(ctx context.Context, topicID string, p int32, what resto
 	}
 	ctx, stop := retry.While(ctx, pollInterval, func() bool { now, _ := s.leader(topic.Name, p); return now == leader }, partition.ErrNotLeader)
 	defer stop()
-	req := request{Upload: &uploader.Request{Upload: what, Log: domain.LogID(topic.ID, p), Attempt: s.attempt, Listing: s.listing}}
 	for {
-		res, err := s.call(ctx, leader, req)
+		res, err := s.call(ctx, leader, request{Upload: &req})
 		if _, deleted := s.o.Broker.TopicByID(topic.ID); err != nil {
 			return none, translate(cmp.Or(deleted, fmt.Errorf("node %d: %w", leader, err)))
 		} else if res.Uploaded != nil {

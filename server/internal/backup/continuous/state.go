@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
@@ -68,10 +67,25 @@ func (c *scheduler) confirm(ctx context.Context) error {
 	return err
 }
 
-// confirmOwner also fails if another cluster has taken over the directory.
+// confirmOwner also fails if another cluster, or another copy of this one, has taken over the directory.
 func (c *scheduler) confirmOwner(ctx context.Context) error {
-	if err := c.store.Check(ctx); err != nil {
+	err := c.check(ctx)
+	if needsBind(err) {
+		c.rebind.Store(true)
+	}
+	if err != nil {
 		return err
+	}
+	return c.confirm(ctx)
+}
+
+// confirmSoleOwner also fails while another copy of this cluster may need the objects.
+func (c *scheduler) confirmSoleOwner(ctx context.Context) error {
+	claims, err := c.checkClaims(ctx)
+	if err != nil {
+		return err
+	} else if claims.Disputed || !c.mayDelete() {
+		return errDisputed
 	}
 	return c.confirm(ctx)
 }
@@ -95,69 +109,4 @@ func (s *Service) storeState(ctx context.Context, st state, ifUnchanged bool) er
 	}
 	cmd := &meta.SetEntry{Space: spaces.ObjectStore, Key: stateKey, Value: value, Check: ifUnchanged, IfVersion: st.version}
 	return s.meta.ProposeAndAwait(ctx, "record the state of the backup", cmd)
-}
-
-// prepare initializes the store if it is new or was emptied.
-func (c *scheduler) prepare(ctx context.Context) error {
-	err := c.store.Check(ctx)
-	if errors.Is(err, restorepoint.ErrNoFormat) || err == nil && !c.bound() {
-		return c.bind(ctx)
-	}
-	return err
-}
-
-// checkSameStore is cheaper than checkStoreOnNodes, so it can be repeated while a rolling restart changes the flag.
-func (s *Service) checkSameStore(ctx context.Context) error {
-	for _, n := range s.reports(ctx, s.o.Broker.Cluster().Nodes) {
-		if own := s.o.Store.String(); n.Alive && n.Store != own {
-			return fmt.Errorf("node %d does not report the store %s: start every node with the same --object-store", n.ID, own)
-		}
-	}
-	return nil
-}
-
-func (s *Service) checkStoreOnNodes(ctx context.Context) error {
-	nodes := s.o.Broker.Cluster().Nodes
-	for i, r := range s.o.Checker.Check(ctx, nodes) {
-		if r.Error != "" && nodes[i].Alive {
-			return fmt.Errorf("the storage check failed on node %d: %s", r.Node, r.Error)
-		}
-	}
-	return nil
-}
-
-// bind makes this node's store the cluster's, once all live nodes share it.
-func (c *scheduler) bind(ctx context.Context) error {
-	if err := c.checkSameStore(ctx); err != nil {
-		return err
-	}
-	if err := c.checkStoreOnNodes(ctx); err != nil {
-		return err
-	}
-	if err := c.checkRemoteRanges(ctx); err != nil {
-		return err
-	}
-	ids, err := restorepoint.List(ctx, c.store)
-	if err != nil {
-		return err
-	}
-	c.invalidateListings()
-	c.sweep = nil
-	err = c.update(ctx, func(st *state) {
-		*st = state{Store: c.o.Store.String(), Initializing: true, Attached: st.Attached, First: 1, SweptAt: c.now(), version: st.version}
-		if len(ids) > 0 {
-			st.First = ids[0].Number
-		}
-	})
-	if err == nil {
-		err = c.store.Initialize(ctx)
-	}
-	if err == nil {
-		err = c.update(ctx, func(st *state) { st.Initializing = false })
-	}
-	if err == nil {
-		c.locked(func() { c.sweepErr = nil })
-		c.o.Logger.Info("continuous backup started", "store", c.store.String())
-	}
-	return err
 }

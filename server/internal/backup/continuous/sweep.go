@@ -32,11 +32,12 @@ const (
 // sweep is one pass over the cluster's objects. It deletes those that no listed point or tiered partition needs, and only then
 // the expired points. So a restore that has read a point has until the next sweep to read its objects.
 type sweep struct {
-	points []restorepoint.ID
-	read   int                        // how many of them are in refs
-	others map[restorepoint.ID]bool   // those of an abandoned takeover
-	state  state                      // when the sweep began
-	refs   map[string][]logobject.Ref // by directory
+	points   []restorepoint.ID
+	read     int                        // how many of them are in refs
+	others   map[restorepoint.ID]bool   // those of an abandoned takeover
+	state    state                      // when the sweep began
+	verified verification               // the same
+	refs     map[string][]logobject.Ref // by directory
 	// unvisited has the logs of the newest point whose directories have not been listed yet.
 	unvisited map[string]restorepoint.Log
 	remote    map[string]logobject.Ref // the same for the remote ranges from when the sweep began
@@ -51,8 +52,6 @@ type sweep struct {
 }
 
 var errYield = errors.New("a restore point is due")
-
-func (c *scheduler) sweepInterval() time.Duration { return min(time.Hour, c.o.Retention) }
 
 func (w *sweep) retain(p *restorepoint.Point) {
 	for dir, l := range p.Logs {
@@ -77,15 +76,22 @@ func expired(points []restorepoint.ID, cutoff, now time.Time) (n int) {
 
 func (c *scheduler) countExpired(points []restorepoint.ID) int {
 	earliest, latest := c.o.Logs.Times() // a wall clock that jumps ahead does not move earliest
-	return expired(points, time.UnixMilli(earliest).Add(-c.o.Retention), time.UnixMilli(latest))
+	return expired(points, time.UnixMilli(earliest).Add(-c.policy().Retention), time.UnixMilli(latest))
 }
 
 func (c *scheduler) runSweep(ctx context.Context) {
 	st := c.state()
 	idle := c.points != nil && c.countExpired(c.points) == 0 && c.now().Sub(st.SweptAt).Abs() < idleSweepInterval
-	if c.bound() && (st.Newest != nil && !idle || c.o.PointInterval == 0) { // tiered records also expire without a new point
+	if c.bound() && (st.Newest != nil && !idle || c.policy().PointInterval == 0) { // tiered records also expire without a new point
+		if !c.mayDelete() {
+			c.sweep = nil // another copy of the cluster may add points
+			return
+		}
 		c.points = nil
 		err := c.continueSweep(ctx, st)
+		if errors.Is(err, errDisputed) { // the status reports that for as long as it lasts
+			err = nil
+		}
 		if errors.Is(err, errYield) || ctx.Err() != nil {
 			return
 		}
@@ -94,7 +100,7 @@ func (c *scheduler) runSweep(ctx context.Context) {
 		}
 		c.locked(func() { c.sweepErr = err })
 	}
-	c.sweepDue = time.Now().Add(c.sweepInterval())
+	c.sweepDue = time.Now().Add(c.policy().sweepInterval())
 }
 
 func (c *scheduler) continueSweep(ctx context.Context, st state) (err error) {
@@ -145,15 +151,14 @@ func (c *scheduler) continueSweep(ctx context.Context, st state) (err error) {
 }
 
 func (c *scheduler) beginSweep(ctx context.Context, st state) (w *sweep, err error) {
-	if err := c.store.Check(ctx); err != nil {
-		c.damaged = c.damaged || errors.Is(err, restorepoint.ErrNoFormat)
+	if err := c.confirmOwner(ctx); err != nil {
 		return nil, err
 	}
-	w = &sweep{state: st, refs: map[string][]logobject.Ref{}, others: map[restorepoint.ID]bool{}}
+	w = &sweep{state: st, verified: c.verified(), remote: c.remoteRefs(), refs: map[string][]logobject.Ref{}, others: map[restorepoint.ID]bool{}}
 	if w.points, err = restorepoint.List(ctx, c.store); err != nil {
 		return nil, err
 	}
-	if w.remote, err = c.remoteRefs(ctx); err != nil || st.Newest == nil {
+	if err := c.meta.DeleteOrphanedRanges(ctx); err != nil || st.Newest == nil {
 		return w, err
 	}
 	listed := map[int64]bool{}
@@ -162,7 +167,8 @@ func (c *scheduler) beginSweep(ctx context.Context, st state) (w *sweep, err err
 	}
 	listed[st.Newest.Number] = slices.ContainsFunc(w.points, st.isNewest)
 	for n := st.Newest.Number; n >= st.First && w.suspended == nil; n-- {
-		if !listed[n] {
+		if !listed[n] && !w.verified.Abandons(n) {
+			c.verifier.SuspectPoint(n)
 			w.suspended = fmt.Errorf("restore point %d is missing from %s, so no records are deleted there until it would have expired", n, c.store)
 		}
 	}
@@ -189,7 +195,9 @@ func (c *scheduler) readPoints(ctx context.Context, w *sweep) error {
 		}
 		id := w.points[w.read]
 		switch p, err := restorepoint.Read(ctx, c.store.Store, id); {
+		case errors.Is(err, restorepoint.ErrUnreadable) && w.verified.Abandons(id.Number) && !slices.Contains(c.restores.Pinned(), id.Number):
 		case errors.Is(err, restorepoint.ErrUnreadable):
+			c.verifier.SuspectPoint(id.Number)
 			w.suspended = fmt.Errorf("no records are deleted from the store until this point expires: %w", err)
 			if w.state.isNewest(id) {
 				c.noteDamage(w, err)
@@ -262,9 +270,16 @@ func (c *scheduler) sweepLog(ctx context.Context, w *sweep, dir string, objects 
 	for i, o := range objects {
 		keys[i], _ = logobject.ParseKey(path.Base(o.Key))
 		sizes[keys[i]] = o.Size
+		if o.Archived {
+			c.verifier.SuspectObject(dir, keys[i])
+		}
 	}
 	whole := logobject.NewListing(logobject.DropTruncated(keys, sizes))
+	if slices.ContainsFunc(w.refs[dir], func(r logobject.Ref) bool { return whole.First(r.Head) > r.Start }) {
+		c.verifier.SuspectGap(dir)
+	}
 	if err := whole.Check(w.remote[dir]); err != nil {
+		c.verifier.SuspectGap(dir)
 		w.damage = cmp.Or(w.damage, c.repairTier(ctx, dir, err))
 	}
 	if err := whole.Check(w.unvisited[dir].Ref); err != nil {
@@ -323,7 +338,7 @@ func (c *scheduler) unusedObjects(ctx context.Context, w *sweep, dir string, key
 	case o.tiered && !c.o.SweepIgnoresChains:
 		ref := listedPart(o.remote, keys)
 		unused, limit = listing.Unused(append(slices.Clone(w.refs[dir]), ref)), ref.Head.Next
-	case c.o.PointInterval == 0:
+	case c.policy().PointInterval == 0:
 		limit = max(limit, c.logStart(ctx, o))
 	}
 	return slices.DeleteFunc(unused, func(k logobject.Key) bool { return k.Next > limit }), nil
@@ -344,12 +359,16 @@ func (c *scheduler) sweepPointData(ctx context.Context, w *sweep, st state) erro
 		} else {
 			w.bytes += o.Size
 		}
+		if ok && o.Archived {
+			c.verifier.SuspectPoint(id.Number)
+		}
 		return nil
 	})
 	if err != nil {
 		return err
 	}
 	if !found {
+		c.verifier.SuspectPoint(st.Newest.Number)
 		c.noteDamage(w, fmt.Errorf("%s/%s is missing, so that restore point is damaged: check the bucket's lifecycle rules", c.store, newest))
 	}
 	return c.delete(ctx, w, keys)
@@ -359,7 +378,7 @@ func (c *scheduler) sweepPointData(ctx context.Context, w *sweep, st state) erro
 func (c *scheduler) delete(ctx context.Context, w *sweep, keys []string) error {
 	var mu sync.Mutex
 	for chunk := range slices.Chunk(keys, deletesPerCheck) {
-		if err := c.confirmOwner(ctx); err != nil {
+		if err := c.confirmSoleOwner(ctx); err != nil {
 			return err
 		}
 		g, ctx := errgroup.WithContext(ctx)

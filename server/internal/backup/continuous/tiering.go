@@ -6,9 +6,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
-	"time"
 
 	"github.com/google/uuid"
 
@@ -24,28 +21,8 @@ import (
 
 // This file has the controller's part in tiered storage, which also works without restore points.
 
-// bindForTiering initializes the store when no scheduled restore point will: for a tiered topic, or to finish an
-// interrupted initialization.
-func (c *scheduler) bindForTiering(ctx context.Context) {
-	if c.o.PointInterval > 0 || time.Now().Before(c.pointDue) {
-		return
-	}
-	c.pointDue = time.Now().Add(minBackoff)
-	tiered := func(e *hosted.TopicEntry) bool { return e.Values.Tiering.Enabled }
-	if c.bound() || c.state().Store != c.o.Store.String() && !slices.ContainsFunc(c.replicas.Cache().All(), tiered) {
-		return
-	}
-	err := c.prepare(ctx)
-	if err != nil && ctx.Err() == nil {
-		c.backoff = min(max(2*c.backoff, minBackoff), maxBackoff)
-		c.pointDue = time.Now().Add(c.backoff)
-		c.o.Logger.Warn("the object store cannot be initialized", "error", err)
-	}
-	c.locked(func() { c.sweepErr = err })
-}
-
-// remoteRefs returns the remote ranges by directory, and deletes those of deleted topics.
-func (c *scheduler) remoteRefs(ctx context.Context) (map[string]logobject.Ref, error) {
+// remoteRefs returns the remote ranges by directory.
+func (c *scheduler) remoteRefs() map[string]logobject.Ref {
 	refs := map[string]logobject.Ref{}
 	c.meta.View(func(img *meta.Image) {
 		for _, e := range img.Entries(meta.RemoteSpace) {
@@ -56,17 +33,13 @@ func (c *scheduler) remoteRefs(ctx context.Context) (map[string]logobject.Ref, e
 			}
 		}
 	})
-	return refs, c.meta.DeleteOrphanedRanges(ctx)
+	return refs
 }
 
 // checkRemoteRanges keeps the cluster from adopting a store that lacks its tiered records. No restore point
 // there could be restored.
 func (c *scheduler) checkRemoteRanges(ctx context.Context) error {
-	refs, err := c.remoteRefs(ctx)
-	if err != nil {
-		return err
-	}
-	for dir, ref := range refs {
+	for dir, ref := range c.remoteRefs() {
 		keys, _, err := restorepoint.ListLog(ctx, c.store, dir)
 		if err != nil {
 			return err
@@ -74,7 +47,7 @@ func (c *scheduler) checkRemoteRanges(ctx context.Context) error {
 		if missing := logobject.NewListing(keys).Check(ref); missing != nil {
 			o, err := c.ownerOf(ctx, dir)
 			return cmp.Or(err, fmt.Errorf("%s/%d is tiered, but %w in %s/%s: copy the cluster's objects there, "+
-				"return to the previous --object-store, or disable its tiering",
+				"return to the previous --object-store, or run chronik storage confirm loss to continue with the records on the disks",
 				o.topic, o.partition, missing, c.store, dir))
 		}
 	}
@@ -144,11 +117,7 @@ func (c *scheduler) repairTier(ctx context.Context, dir string, gap error) error
 
 // parseLogDir accepts only what logobject.Dir returns.
 func parseLogDir(dir string) (id plog.ID, ok bool) {
-	names := strings.Split(dir, "/")
-	if len(names) != 4 {
-		return id, false
-	}
-	topic, _ := uuid.Parse(names[1]) // the comparison below rejects it
-	p, _ := strconv.ParseInt(names[2], 10, 32)
-	return plog.ID{Topic: topic, Partition: int32(p)}, dir == logobject.Dir(topic.String(), int32(p))
+	topicID, p := logobject.SplitDir(dir)
+	topic, _ := uuid.Parse(topicID) // the comparison below rejects it
+	return plog.ID{Topic: topic, Partition: p}, dir == logobject.Dir(topic.String(), p)
 }

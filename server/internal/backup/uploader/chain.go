@@ -27,6 +27,8 @@ const (
 	copySlack = 64 << 10
 )
 
+var errNoBatch = errors.New("no batch ends at offset")
+
 // Store is a cluster's directory in an object store.
 type Store interface {
 	restorepoint.Lister
@@ -51,6 +53,8 @@ type Chain struct {
 	// purged is Log.LocalPurgedOffset from before the chain's first batch was read.
 	purged  int64
 	horizon logobject.Horizon
+	// unusable is set if the chain has a damaged object that the log cannot replace.
+	unusable bool
 
 	// See tiered.go.
 	tiered     bool
@@ -145,6 +149,14 @@ func (c *Chain) RestartIfOversized() {
 	}
 }
 
+// restartIfUnusable must be part of a restore point, or else a cleanup could delete the new copy.
+func (c *Chain) restartIfUnusable() {
+	if c.unusable && !c.tiered {
+		c.head = logobject.Key{}
+	}
+	c.unusable = false
+}
+
 func oversized(chainBytes int64, log *plog.Log) bool { return chainBytes > 2*log.Size()+copySlack }
 
 // Upload writes the next object, with about maxBytes of the committed batches below limit. It
@@ -201,7 +213,7 @@ func (c *Chain) read(b *logobject.Builder, limit, maxBytes int64) error {
 	for b.Next() < limit && b.Size() < maxBytes {
 		batches, aborted, err := c.Log.ReadWithAborted(b.Next(), limit, int(min(readBytes, maxBytes-b.Size())))
 		if err == nil && len(batches) == 0 {
-			err = fmt.Errorf("no batch ends at offset %d", limit)
+			err = fmt.Errorf("%w %d", errNoBatch, limit)
 		}
 		if err = cmp.Or(err, b.Add(batches)); err != nil {
 			return err

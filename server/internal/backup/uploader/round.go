@@ -12,12 +12,17 @@ import (
 // round is the Store of one scan or restore point. Its first request checks that the store is the
 // cluster's. Once the store is unavailable, the rest of the round fails without waiting for it.
 type round struct {
-	id    string
+	id    string // the Request.Attempt of a restore point
 	store restorepoint.Directory
+	owned func(context.Context) error
 
 	mu      sync.Mutex
 	checked bool
 	err     error
+}
+
+func (u *Uploader) newRound(id string) *round {
+	return &round{id: id, store: u.o.Directory(), owned: u.o.Check}
 }
 
 func (r *round) do(ctx context.Context, request func() error) error {
@@ -37,7 +42,7 @@ func (r *round) check(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.checked {
-		err := r.store.Check(ctx)
+		err := r.owned(ctx)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}

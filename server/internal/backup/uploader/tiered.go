@@ -2,13 +2,11 @@ package uploader
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
 	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
-	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -113,7 +111,7 @@ func (c *Chain) repair(ctx context.Context, store Store, logStart int64) error {
 func (c *Chain) findAnchor(keys []logobject.Key, parent logobject.Key, gapEnd int64, to logobject.Link) (logobject.Key, bool, error) {
 	var candidates []logobject.Key
 	for _, k := range slices.Backward(keys) {
-		if k.Next > parent.Next && k.Next < gapEnd && len(candidates) < maxCandidates {
+		if k.Next >= parent.Next && k.Link != parent.Link && k.Next < gapEnd && len(candidates) < maxCandidates {
 			candidates = append(candidates, k)
 		}
 	}
@@ -140,25 +138,4 @@ func (c *Chain) anchorOnDisk(parent logobject.Key, gapEnd int64, head logobject.
 	_, err := c.rebuild(at, head.Link, func(key logobject.Key, _ [][]byte, _ int64) error { last = key; return nil })
 	at.Sum, at.Bytes, at.MaxTimestamp = logobject.SumBefore(head.Sum, last.Sum, last.Bytes), max(head.Bytes-last.Bytes, 0), parent.MaxTimestamp
 	return at, err == nil && last.Next == head.Next, err
-}
-
-// rebuild passes the objects after at to put, and reports whether they end at a link.
-func (c *Chain) rebuild(at logobject.Key, to logobject.Link, put func(key logobject.Key, parts [][]byte, batchBytes int64) error) (bool, error) {
-	for at.Next < to.Next {
-		b := logobject.NewBuilder(c.ID.Topic, c.ID.Partition, at, at.Next)
-		err := c.read(b, to.Next, repairBytes)
-		if _, deposed := c.Offsets(); deposed != nil { // the log may have been truncated during the read
-			return false, deposed
-		} else if errors.Is(err, plog.ErrTrimmed) || errors.Is(err, record.ErrCorrupt) { // another chain may end within a batch
-			return false, nil
-		} else if err != nil {
-			return false, err
-		}
-		key, parts := b.Finish(to.Next, logobject.Horizon{})
-		if err := put(key, parts, b.Size()); err != nil {
-			return false, err
-		}
-		at = key
-	}
-	return at.Link == to, nil
 }

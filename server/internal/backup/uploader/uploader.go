@@ -40,12 +40,13 @@ const (
 // Options are all required.
 type Options struct {
 	Directory   func() restorepoint.Directory
+	Check       func(context.Context) error // returns nil if the node may write to the directory
 	Replicas    *hosted.Replicas
 	Logs        *plog.Store
 	Logger      *slog.Logger
 	ObjectBytes int64
 	Interval    time.Duration // after which records are uploaded although their object is not full
-	OnlyTiered  bool          // other topics are uploaded only for a restore point
+	OnlyTiered  func() bool   // other topics are uploaded only for a restore point
 }
 
 // Uploader is safe for concurrent use.
@@ -89,6 +90,8 @@ type Request struct {
 	Attempt string `json:"attempt"`
 	// Listing changes whenever objects may have been deleted, so that the leader lists them again.
 	Listing string `json:"listing"`
+	// Repair, unless it is zero, replaces Upload, Attempt and Listing.
+	Repair restorepoint.Repair `json:"repair,omitzero"`
 }
 
 // Serve returns when the upload is complete.
@@ -103,8 +106,9 @@ func (u *Uploader) Serve(ctx context.Context, req Request) (res restorepoint.Upl
 	}
 	u.mu.Lock()
 	p := u.track(topic, entry.Number, rep)
-	if u.attempt == nil || u.attempt.id != req.Attempt {
-		u.attempt = &round{id: req.Attempt, store: u.o.Directory()}
+	repairs := req.Repair != restorepoint.Repair{}
+	if !repairs && (u.attempt == nil || u.attempt.id != req.Attempt) {
+		u.attempt = u.newRound(req.Attempt)
 	}
 	store := u.attempt
 	u.mu.Unlock()
@@ -115,6 +119,10 @@ func (u *Uploader) Serve(ctx context.Context, req Request) (res restorepoint.Upl
 		return res, err
 	}
 	defer p.busy.Release(1)
+	if repairs {
+		res.Repaired, err = u.repair(ctx, p, req.Repair)
+		return res, err
+	}
 	if err := u.upload(ctx, store, p, req.Upload, req.Listing); err != nil {
 		return res, err
 	}
@@ -145,7 +153,7 @@ func (u *Uploader) track(topic *hosted.TopicEntry, number int32, rep *replica.Re
 }
 
 // upload needs p.busy.
-func (u *Uploader) upload(ctx context.Context, store Store, p *ledPartition, what restorepoint.Upload, listing string) error {
+func (u *Uploader) upload(ctx context.Context, store *round, p *ledPartition, what restorepoint.Upload, listing string) error {
 	c, began := &p.chain, time.Now()
 	o, err := c.Offsets()
 	if err != nil {
@@ -166,6 +174,10 @@ func (u *Uploader) upload(ctx context.Context, store Store, p *ledPartition, wha
 			return u.noteFailure(ctx, p, err)
 		}
 		p.listed = listing
+	}
+	// FullObjects may upload nothing, and the next Resume would then return to the old chain.
+	if store.id != "" && what.Kind != restorepoint.FullObjects {
+		c.restartIfUnusable()
 	}
 	limit := o.HighWatermark
 	if what.Kind == restorepoint.UpToBoundary {
@@ -234,6 +246,7 @@ func (u *Uploader) Status() Status {
 // scan forgets the partitions that the node no longer leads, and returns the uploads that are due.
 // A replica that nobody has opened waits for the next restore point.
 func (u *Uploader) scan() (s Status, due map[*ledPartition]restorepoint.Upload) {
+	onlyTiered := u.o.OnlyTiered()
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	led, now := make(map[plog.ID]*ledPartition, len(u.partitions)), time.Now()
@@ -244,7 +257,7 @@ func (u *Uploader) scan() (s Status, due map[*ledPartition]restorepoint.Upload) 
 				if p := u.track(topic, number, rep); p != nil {
 					led[p.chain.ID] = p
 					p.tiered = p.tiered && topic.Values.Tiering.Copies() && p.generation == p.entry.TieringGeneration()
-					if !u.o.OnlyTiered || topic.Values.Tiering.Copies() {
+					if !onlyTiered || topic.Values.Tiering.Copies() {
 						uploaded[p] = topic
 					}
 					s.Oversized = s.Oversized || topic.Values.Compact && oversized(p.bytes, p.chain.Log)
@@ -313,7 +326,7 @@ func (u *Uploader) Run(ctx context.Context, enabled func() bool) {
 		}
 		var g errgroup.Group
 		g.SetLimit(parallel)
-		store := &round{store: u.o.Directory()}
+		store := u.newRound("")
 		for p, what := range due {
 			g.Go(func() error {
 				if !p.busy.TryAcquire(1) {

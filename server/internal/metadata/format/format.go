@@ -98,6 +98,9 @@ const (
 	// RequestResults are the metadata entries with the responses of administrative requests. An older
 	// node would run a retry again, and copy the entries into backups.
 	RequestResults Feature = 8
+	// BackupSafeguards are the metadata entries with the backup's settings, ownership and verification, and the claims in the
+	// object store. An older controller would write no claims, and an older leader would repair nothing.
+	BackupSafeguards Feature = 8
 )
 
 // Allowed reports whether f may be stored under the agreed version.

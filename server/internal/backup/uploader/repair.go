@@ -1,0 +1,145 @@
+package uploader
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/chroniklog/chronik/server/internal/objects/logobject"
+	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
+	"github.com/chroniklog/chronik/storage/plog"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// Repair uploads a part of any chain again, and reports whether the log has the same batches. It deletes nothing,
+// because a damaged or archived object may have the only copy of some records.
+func (c *Chain) Repair(ctx context.Context, store Store, r restorepoint.Repair) (repaired bool, err error) {
+	o, err := c.Offsets()
+	if err != nil || r.Part.Next <= c.Log.StartOffset() || r.Part.Next > o.HighWatermark {
+		return false, err
+	}
+	put := func(key logobject.Key, parts [][]byte, size int64) error { return c.put(ctx, store, key, parts, size) }
+	if r.Part.Missing {
+		repaired, err = c.fillGap(ctx, store, r.Part.Key, put)
+	} else {
+		repaired, err = c.replace(r.Part.Key, r.Bytes, put)
+	}
+	switch {
+	case repaired || err != nil:
+	case r.Tiered && r.Part.Missing:
+		err = c.Resume(ctx, store)
+	case r.Tiered:
+		err = c.saveLocalPart(r.Part.Key, put)
+	case r.Newest && !r.Part.Missing && !c.unusable: // Resume avoids a missing object by itself
+		c.unusable, err = c.contains(ctx, store, r.Part)
+	}
+	return repaired, err
+}
+
+// contains is false once a restore point has replaced the chain that has a part.
+func (c *Chain) contains(ctx context.Context, store Store, part logobject.Part) (bool, error) {
+	keys, _, err := restorepoint.ListLog(ctx, store, c.dir())
+	return slices.Contains(slices.Collect(logobject.NewListing(keys).Parts(c.Ref())), part), err
+}
+
+type putFunc func(key logobject.Key, parts [][]byte, batchBytes int64) error
+
+// fillGap continues a listed object, or begins a chain.
+func (c *Chain) fillGap(ctx context.Context, store Store, gap logobject.Key, put putFunc) (bool, error) {
+	if gap.First < c.Log.StartOffset() {
+		return false, nil
+	}
+	keys, _, err := restorepoint.ListLog(ctx, store, c.dir())
+	if err != nil {
+		return false, err
+	}
+	origin := logobject.Key{Link: logobject.Link{Next: c.Log.StartOffset()}}
+	if c.tiered && !c.remote.Empty() && c.remote.Origin.Next == origin.Next {
+		keys = slices.Insert(keys, 0, c.remote.Parent(0))
+	}
+	from, ok, err := c.findAnchor(keys, origin, gap.Next, gap.Link)
+	if !ok {
+		return false, err
+	}
+	return c.rebuild(from, gap.Link, put)
+}
+
+// replace overwrites an object. The checksum in its name proves that the batches are the same.
+func (c *Chain) replace(k logobject.Key, maxBytes int64, put putFunc) (bool, error) {
+	b, err := c.reread(parentOf(k), k.Next, maxBytes)
+	if b == nil {
+		return false, err
+	}
+	key, parts := c.finishRepair(b)
+	if key.Link != k.Link {
+		return false, nil
+	}
+	return true, put(k, parts, b.Size())
+}
+
+// parentOf returns what an object's name says about the one before it. Its MaxTimestamp is an upper limit.
+func parentOf(k logobject.Key) logobject.Key {
+	return logobject.Key{Link: logobject.Link{Next: k.First, Sum: k.ParentSum}, MaxTimestamp: k.MaxTimestamp}
+}
+
+// saveLocalPart uploads the end of a damaged tiered object, before local retention deletes those records too.
+func (c *Chain) saveLocalPart(k logobject.Key, put putFunc) error {
+	from, ok, err := c.anchorOnDisk(parentOf(k), k.Next, k)
+	if ok {
+		_, err = c.rebuild(from, k.Link, put)
+	}
+	return err
+}
+
+// rebuild passes the objects after at to put, and reports whether they end at a link.
+func (c *Chain) rebuild(at logobject.Key, to logobject.Link, put putFunc) (bool, error) {
+	for at.Next < to.Next {
+		b, err := c.reread(at, to.Next, repairBytes)
+		if b == nil {
+			return false, err
+		}
+		key, parts := c.finishRepair(b)
+		if err := put(key, parts, b.Size()); err != nil {
+			return false, err
+		}
+		at = key
+	}
+	return at.Link == to, nil
+}
+
+// reread returns the object after parent, or nil if the log does not have its batches.
+func (c *Chain) reread(parent logobject.Key, limit, maxBytes int64) (*logobject.Builder, error) {
+	b := logobject.NewBuilder(c.ID.Topic, c.ID.Partition, parent, parent.Next)
+	err := c.read(b, limit, maxBytes)
+	switch _, deposed := c.Offsets(); {
+	case deposed != nil: // the log may have been truncated during the read
+		return nil, deposed
+	case errors.Is(err, plog.ErrTrimmed), errors.Is(err, record.ErrCorrupt), errors.Is(err, errNoBatch): // another chain may end within a batch
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	return b, nil
+}
+
+// finishRepair uses the end of the log as the horizon, because the original one is unknown.
+func (c *Chain) finishRepair(b *logobject.Builder) (logobject.Key, [][]byte) {
+	o := c.Replica.Offsets()
+	return b.Finish(o.LastStable, logobject.Horizon{Offset: o.HighWatermark, Epoch: c.Log.EpochAt(o.HighWatermark - 1)})
+}
+
+// repair needs p.busy.
+func (u *Uploader) repair(ctx context.Context, p *ledPartition, r restorepoint.Repair) (bool, error) {
+	store := u.newRound("")
+	// An upload up to offset 0 only prepares the chain.
+	if err := u.upload(ctx, store, p, restorepoint.Upload{Kind: restorepoint.UpToBoundary}, p.listed); err != nil {
+		return false, err
+	}
+	memory := min(max(r.Bytes, repairBytes), bufferedObjects*u.o.ObjectBytes)
+	if err := u.memory.Acquire(ctx, memory); err != nil {
+		return false, err
+	}
+	defer u.memory.Release(memory)
+	r.Bytes = max(r.Bytes, u.o.ObjectBytes+readBytes) // the object may be truncated
+	return p.chain.Repair(ctx, store, r)
+}
