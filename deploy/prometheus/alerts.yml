@@ -446,6 +446,40 @@ groups:
           summary: 'A restore point has been overdue for an hour, so recent changes are not backed up.'
           runbook: 'docs/OPERATIONS.md#chronikbackupoverdue'
           runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupoverdue'
+      - alert: ChronikBackupDamaged
+        expr: >-
+          max by (job) (chronik_object_store_damaged) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: 'Parts of the backup cannot be read, and could not be repaired.'
+          runbook: 'docs/OPERATIONS.md#chronikbackupdamaged'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupdamaged'
+      - alert: ChronikBackupRepaired
+        expr: >-
+          max by (job) (increase(chronik_object_store_repairs_total[1d])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'Objects of the backup were damaged, archived or missing, and were uploaded again.'
+          runbook: 'docs/OPERATIONS.md#chronikbackuprepaired'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackuprepaired'
+      - alert: ChronikBackupUnverified
+        expr: >-
+          min by (job) (chronik_object_store_verification_overdue_seconds) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The backup has not been read back for two verification intervals.'
+          runbook: 'docs/OPERATIONS.md#chronikbackupunverified'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupunverified'
+      - alert: ChronikBackupProblem
+        expr: >-
+          chronik_object_store_problem > 0
+        for: 30m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} has a problem with the backup: {{ $labels.cause }}.'
+          runbook: 'docs/OPERATIONS.md#chronikbackupproblem'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupproblem'
       - alert: ChronikBackupStalePartitions
         expr: >-
           max by (job) (chronik_object_store_stale_partitions) > 0

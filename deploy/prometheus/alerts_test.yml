@@ -1050,3 +1050,47 @@ tests:
               runbook: 'docs/OPERATIONS.md#chronikclientstatehigh'
               runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikclientstatehigh'
       - {alertname: ChronikClientStateHigh, eval_time: 15m, exp_alerts: []}
+  - name: the backup is damaged, unverified or misconfigured
+    interval: 1m
+    input_series:
+      - {series: 'chronik_object_store_damaged{job="chronik",instance="a"}', values: '0x9 1x40'}
+      - {series: 'chronik_object_store_repairs_total{job="chronik",instance="a"}', values: '0x9 1x40'}
+      - {series: 'chronik_object_store_verification_overdue_seconds{job="chronik",instance="a"}', values: '0x9 1x40'}
+      - {series: 'chronik_object_store_problem{job="chronik",instance="a",cause="store"}', values: '0x9 1x40'}
+    alert_rule_test:
+      - {alertname: ChronikBackupDamaged, eval_time: 9m, exp_alerts: []}
+      - alertname: ChronikBackupDamaged
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chronik}
+            exp_annotations:
+              summary: 'Parts of the backup cannot be read, and could not be repaired.'
+              runbook: 'docs/OPERATIONS.md#chronikbackupdamaged'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupdamaged'
+      - {alertname: ChronikBackupRepaired, eval_time: 9m, exp_alerts: []}
+      - alertname: ChronikBackupRepaired
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik}
+            exp_annotations:
+              summary: 'Objects of the backup were damaged, archived or missing, and were uploaded again.'
+              runbook: 'docs/OPERATIONS.md#chronikbackuprepaired'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackuprepaired'
+      - {alertname: ChronikBackupUnverified, eval_time: 39m, exp_alerts: []}
+      - alertname: ChronikBackupUnverified
+        eval_time: 41m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik}
+            exp_annotations:
+              summary: 'The backup has not been read back for two verification intervals.'
+              runbook: 'docs/OPERATIONS.md#chronikbackupunverified'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupunverified'
+      - {alertname: ChronikBackupProblem, eval_time: 39m, exp_alerts: []}
+      - alertname: ChronikBackupProblem
+        eval_time: 41m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chronik, instance: a, cause: store}
+            exp_annotations:
+              summary: 'a has a problem with the backup: store.'
+              runbook: 'docs/OPERATIONS.md#chronikbackupproblem'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikbackupproblem'

@@ -24,6 +24,19 @@ func TestBrowserBackup(t *testing.T) {
 	s.await(`document.querySelector('[data-tile="Object store"] dd')?.innerText === 'healthy'`)
 	s.await(`document.querySelector('[data-tile="Last restore point"] dd').innerText.endsWith(' ago')`)
 
+	s.call("POST", "/v1/storage/points", `{}`)
+	for key := range store.Objects() {
+		if strings.Contains(key, "/points/0000000001-") {
+			store.Set(key, []byte("damaged"))
+		}
+	}
+	s.call("POST", "/v1/storage/verify", `{}`)
+	s.await(`/1 to 1.*<img>/s.test(document.querySelector('[data-damage]')?.innerText)`)
+	s.await(`document.querySelector('[data-tile="Verified point"] dd').innerText.endsWith(' ago')`)
+	s.checkAccessibility("backup damage")
+	s.shot("backup-damage")
+	s.call("POST", "/v1/storage/confirm", `{"change":"loss"}`)
+
 	s.call("POST", "/v1/topics", `{"name":"orders","configs":{"remote.storage.enable":"true"}}`)
 	s.call("POST", "/v1/topics/orders/records", `{}`)
 	s.call("POST", "/v1/storage/points", `{}`)

@@ -12,7 +12,20 @@ declare namespace API {
     one_rack_partitions?: number;
     quorum_needs_one_rack?: boolean;
   }
+  interface NumberRange {
+    first: number;
+    last: number;
+  }
+
+  interface StorageDamage {
+    records?: {topic: string; partition: number; offsets: NumberRange};
+    points?: NumberRange;
+    tiered?: boolean;
+    reason: string;
+  }
+
   interface StorageStatus {
+    verification?: {point_age_ms?: number; damaged: number; damage?: StorageDamage[]};
     configured: boolean; ok: boolean; error?: string; newest_point?: { stale_partitions: number };
     newest_point_age_ms?: number; stored_bytes?: number; nodes: { pending_bytes: number }[];
     topic_restores?: TopicRestore[];
