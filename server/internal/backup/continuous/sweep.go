@@ -74,9 +74,13 @@ func expired(points []restorepoint.ID, cutoff, now time.Time) (n int) {
 	return n
 }
 
+func (c *scheduler) cutoff() time.Time {
+	earliest, _ := c.o.Logs.Times() // a wall clock that jumps ahead does not move earliest
+	return time.UnixMilli(earliest).Add(-c.policy().Retention)
+}
+
 func (c *scheduler) countExpired(points []restorepoint.ID) int {
-	earliest, latest := c.o.Logs.Times() // a wall clock that jumps ahead does not move earliest
-	return expired(points, time.UnixMilli(earliest).Add(-c.policy().Retention), time.UnixMilli(latest))
+	return expired(points, c.cutoff(), c.now())
 }
 
 func (c *scheduler) runSweep(ctx context.Context) {
@@ -126,8 +130,11 @@ func (c *scheduler) continueSweep(ctx context.Context, st state) (err error) {
 	if c.damaged { // an earlier point may be the only one that can be restored
 		n = 0
 	}
+	// Points that are missing before the oldest listed one expire too.
+	advance := n > 0 || len(w.points) > 0 && !c.damaged && !w.others[w.points[0]] && !w.points[0].Time.After(c.cutoff())
 	err = c.update(ctx, func(st *state) {
-		if st.SweptAt, st.StoredBytes = c.now(), w.bytes; n > 0 {
+		st.SweptAt, st.StoredBytes = c.now(), w.bytes
+		if advance {
 			st.First = max(st.First, w.points[n].Number)
 		}
 	})
