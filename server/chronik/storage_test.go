@@ -40,11 +40,13 @@ func backUpAndRestore(t *testing.T, url string, megabytes int) {
 	must(t, "", "consume", "small", "--group", "g", "--limit", "1")
 
 	at := strings.Fields(must(t, "", "storage", "backup"))[2]
-	for _, args := range [][]string{{"storage", "status"}, {"storage", "points", "--topic", "small"}, {"storage", "points", continuous}} {
+	for _, args := range [][]string{{"storage", "status"}, {"storage", "verify"}, {"storage", "points", "--topic", "small"}, {"storage", "points", continuous}} {
 		if out := must(t, "", args...); !strings.Contains(out, at) {
 			t.Errorf("%v lacks %s: %s", args, at, out)
 		}
 	}
+
+	must(t, "", "storage", "confirm", "settings")
 
 	targets, staging := []*servertest.Node{servertest.Start(t), servertest.Start(t)}, t.TempDir()
 	t.Setenv("TMPDIR", staging)
@@ -68,7 +70,7 @@ func backUpAndRestore(t *testing.T, url string, megabytes int) {
 	for i, source := range [][]string{{url}, {continuous, "--at", at}} {
 		must(t, "", append([]string{"cluster", "backup", "--verify"}, source...)...)
 		t.Setenv("CHRONIK_SERVER", targets[i].URL)
-		for _, command := range []string{"check", "status", "points", "backup"} {
+		for _, command := range []string{"check", "status", "points", "backup", "verify"} {
 			refused(t, "--object-store", "storage", command)
 		}
 		must(t, "", append([]string{"cluster", "restore"}, source...)...)

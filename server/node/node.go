@@ -133,6 +133,8 @@ type Tuning struct {
 	SweepIgnoresChains bool
 	// RestoreSkipsPartitions restores only a topic's first partition, for the same purpose.
 	RestoreSkipsPartitions bool
+	// VerifySkipsObjects makes the verification of the backup only list the log objects, for the same purpose.
+	VerifySkipsObjects bool
 	// GroupsSkipAddedPartitions applies a group's start to partitions that are newer than it, for the same purpose.
 	GroupsSkipAddedPartitions bool
 	// MirrorInterval is the time between a mirror's synchronizations of metadata.

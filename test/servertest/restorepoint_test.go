@@ -33,7 +33,7 @@ import (
 func withStore(url string, interval, retention time.Duration) Option {
 	return WithConfig(func(c *config.Config) {
 		c.ObjectStore, c.RestorePointInterval, c.RestorePointRetention = url, interval, retention
-		c.RestorePointVerifyInterval = 0
+		c.RestorePointVerifyInterval, c.RestorePointVerifyBandwidth = 0, 0
 	})
 }
 
@@ -680,6 +680,14 @@ func TestRestorePointOfSecuredCluster(t *testing.T) {
 	})
 	if got := storageStatus(t, n, viewer).TopicRestores; got != nil {
 		t.Errorf("a user sees %+v", got)
+	}
+
+	call(t, n, "DELETE /v1/topics/jobs", "", admin).want(t, http.StatusNoContent)
+	if seen := verifyBackup(t, n, admin).Error; !strings.Contains(seen, "jobs/0") {
+		t.Errorf("an administrator sees %q", seen)
+	}
+	if seen := call(t, n, "GET /v1/storage", "", viewer).body; bytes.Contains(seen, []byte("jobs")) || !bytes.Contains(seen, []byte(`"damaged":1`)) {
+		t.Errorf("a user sees %s", seen)
 	}
 
 	denyRequests(s, http.MethodGet)

@@ -76,6 +76,7 @@ func (c *scheduler) sameDirectory() bool { return c.state().directory(c.o.Cluste
 func (s *Service) control(ctx context.Context, term uint64) error {
 	c := &scheduler{Service: s, term: term, store: s.directory(), wake: make(chan struct{}, 1), confirmations: make(chan confirmation), writer: rand.Text()}
 	c.verifier = verifier.New(verifierCluster{c}, c.store.Paced(s.o.VerifyBandwidth), s.o.Logger)
+	c.verifier.SkipsObjects = s.o.VerifySkipsObjects
 	ctx, stop := retry.While(ctx, pollInterval, c.sameDirectory, errDeposed)
 	defer stop()
 	var wg sync.WaitGroup

@@ -71,6 +71,8 @@ type Options struct {
 	SweepIgnoresChains bool
 	// RestoreSkipsPartitions is topicrestore.Options.SkipsPartitions.
 	RestoreSkipsPartitions bool
+	// VerifySkipsObjects is verifier.Verifier.SkipsObjects.
+	VerifySkipsObjects bool
 }
 
 // Service runs on every node, also without a store, because any node serves any request.

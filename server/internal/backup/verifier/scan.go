@@ -213,6 +213,8 @@ func (v *Verifier) readParts(ctx context.Context, dir string, parts []logobject.
 	for i, part := range parts {
 		if part.Missing {
 			faults[i] = errMissing
+		}
+		if part.Missing || v.SkipsObjects {
 			continue
 		}
 		g.Go(func() (err error) {

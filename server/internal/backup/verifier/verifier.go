@@ -63,6 +63,9 @@ type Schedule struct {
 
 // Verifier serves one term of a controller.
 type Verifier struct {
+	// SkipsObjects reads no log object, to check that the model test notices.
+	SkipsObjects bool
+
 	cluster Cluster
 	store   *objstore.Store
 	logger  *slog.Logger
@@ -116,6 +119,9 @@ func (v *Verifier) Wake() {
 
 // Run works until ctx is done.
 func (v *Verifier) Run(ctx context.Context) {
+	if st := v.cluster.State(); st.Requested > st.Completed {
+		v.Wake()
+	}
 	for {
 		select {
 		case <-ctx.Done():

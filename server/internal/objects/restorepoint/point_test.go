@@ -40,7 +40,11 @@ func TestClustersSkipsOtherObjects(t *testing.T) {
 func FuzzPoint(f *testing.F) {
 	f.Add(`{"version":2,"logs":{"a":{"head":{"next":3},"boundary":2}},"files":{"a":{"size":1}},"stale":[{"topic":"t"}]}`)
 	f.Add("0000000001-20261230T101112.131Z")
+	f.Add("claims/n9223372036854775806-A-B")
 	f.Fuzz(func(t *testing.T, text string) {
+		if c, ok := parseClaim(text); ok && (Claim{Number: c.Number + 1}).key() >= text {
+			t.Errorf("the claim after %+v does not sort first", c)
+		}
 		if id, ok := ParseID(text); ok && id.DataKey() != DataDir+text {
 			t.Error(id)
 		}

@@ -66,6 +66,7 @@ func (r *run) withBucket() servertest.Option {
 	return servertest.WithConfig(func(c *config.Config) {
 		c.ObjectStore, c.ObjectStoreObjectBytes = b.URL(""), 64<<10
 		c.ObjectStoreUploadInterval, c.RestorePointRetention = 500*time.Millisecond, 400*time.Millisecond
+		c.RestorePointVerifyBandwidth = 128 << 20
 		if r.uses("tiering") {
 			c.ObjectStoreUploadInterval = 150 * time.Millisecond
 			if !r.uses("restore-point") { // sweeps then run without a new point
@@ -125,11 +126,11 @@ func (r *run) verifyPoints() {
 }
 
 // copyBucket omits the other points.
-func (w *worker) copyBucket(p *server.RestorePoint) (dir string, retained bool) {
-	w.bucket.frozen.Lock()
-	objects := w.bucket.Objects()
-	w.bucket.frozen.Unlock()
-	dir = servertest.TempDir(w.t)
+func (r *run) copyBucket(p *server.RestorePoint) (dir string, retained bool) {
+	r.bucket.frozen.Lock()
+	objects := r.bucket.Objects()
+	r.bucket.frozen.Unlock()
+	dir = servertest.TempDir(r.t)
 	for key, data := range objects {
 		path := filepath.Join(dir, key)
 		if name, ok := strings.CutPrefix(key, p.ClusterID+"/points/"); ok {
@@ -139,7 +140,7 @@ func (w *worker) copyBucket(p *server.RestorePoint) (dir string, retained bool) 
 			retained = true
 		}
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, data, 0o600)); err != nil {
-			w.violate("copy the bucket: %v", err)
+			r.violate("copy the bucket: %v", err)
 		}
 	}
 	return dir, retained

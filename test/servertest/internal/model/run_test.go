@@ -150,6 +150,7 @@ func (r *run) execute() {
 	r.verifyUsage(baseline)
 	r.verifyBackups("backup", r.backups)
 	r.verifyPoints()
+	r.verifyDamageIsFound()
 }
 
 func (r *run) uses(operation string) bool {

@@ -1,0 +1,47 @@
+package continuous
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
+)
+
+func TestSettingsKeepTheSafestFlags(t *testing.T) {
+	const defaultRetention = 72
+	both := []server.NodeID{1, 2}
+	var s settings
+	for i, step := range []struct {
+		node        server.NodeID
+		members     []server.NodeID
+		flags, want Policy
+		agreed      bool
+	}{
+		{1, both, Policy{10, 720, 0}, Policy{10, 720, 0}, true},
+		{2, both, Policy{0, 100, 5}, Policy{10, 720, 5}, false},
+		{1, both, Policy{0, 100, 5}, Policy{0, 100, 5}, true},
+		{1, both, Policy{0, 72, 5}, Policy{0, 100, 5}, false},
+		{2, both, Policy{0, 72, 5}, Policy{0, 100, 5}, false},
+		{2, both, Policy{0, 3, 5}, Policy{0, 100, 5}, false},
+		{2, both[1:], Policy{0, 3, 5}, Policy{0, 3, 5}, true},
+		{2, both[1:], Policy{}, Policy{0, 3, 5}, false},
+	} {
+		s.report(step.node, step.flags, step.members, defaultRetention)
+		if err := s.check(both); s.Policy != step.want || (err == nil) != step.agreed {
+			t.Fatalf("step %d: %+v, %v", i, s, err)
+		}
+	}
+}
+
+func TestOwnershipKeepsTheStoredClaim(t *testing.T) {
+	var o ownership
+	stored := restorepoint.Claim{Number: 1, Writer: "stored"}
+	o.add(stored, restorepoint.Claim{})
+	for i := range 2 * maxWriters {
+		o.add(restorepoint.Claim{Number: o.last() + 1, Writer: fmt.Sprint(i)}, stored)
+	}
+	if !o.knows(stored) || o.knows(restorepoint.Claim{Number: 2, Writer: "stored"}) || len(o.Claims) != maxWriters {
+		t.Errorf("%+v", o)
+	}
+}
