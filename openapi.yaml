@@ -7176,6 +7176,7 @@ components:
         points: {$ref: '#/components/schemas/NumberRange'}
         tiered: {type: boolean, description: Whether readers of a tiered topic are affected too.}
         reason: {type: string, description: What is wrong with the first object of the range.}
+        repair_error: {type: string, description: Why the partition's leader could not try a repair. It is retried hourly.}
     DamagedRecords:
       type: object
       required: [topic, topic_id, partition, offsets]

@@ -4188,6 +4188,9 @@ type StorageDamage struct {
 	Reason  string          `json:"reason"`
 	Records *DamagedRecords `json:"records,omitempty"`
 
+	// RepairError Why the partition's leader could not try a repair. It is retried hourly.
+	RepairError *string `json:"repair_error,omitempty"`
+
 	// Tiered Whether readers of a tiered topic are affected too.
 	Tiered *bool `json:"tiered,omitempty"`
 }

@@ -245,7 +245,7 @@ func (c StoragePointsCmd) Run(ctx context.Context, streams Streams) error {
 			state = fmt.Sprintf("%d stale partition(s)", p.StalePartitions)
 		}
 		if p.Damage != "" {
-			state = "damaged"
+			state = fmt.Sprintf("damaged (number %d)", p.Number)
 		}
 		rows = append(rows, []any{p.Time.Format(restorepoint.TimeLayout), p.ClusterID, p.Topics, p.Partitions, state})
 	}

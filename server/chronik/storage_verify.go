@@ -95,7 +95,7 @@ func (StorageConfirmCmd) Help() string {
 	return `Run this only when chronik storage status asks for it, because objects can be deleted afterward.
 
 "settings" adopts the flags of the live nodes, which can shorten the retention or end the backup.
-"loss" stops reporting the restore points that are known to be damaged or missing.
+"loss" stops reporting the restore points that are known to be damaged or missing; see chronik storage points.
 "owner" takes the backup over from another copy of this cluster, such as after restoring disk snapshots.
 See docs/operations/BACKUP-CHANGES.md.
 

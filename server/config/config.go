@@ -122,7 +122,7 @@ type Storage struct {
 	RestorePointInterval      time.Duration `name:"restore-point-interval" env:"CHRONIK_RESTORE_POINT_INTERVAL" default:"10m" help:"How often a restore point is created in the object store, if anything has changed. 0 means only on request."`
 	RestorePointRetention     time.Duration `name:"restore-point-retention" env:"CHRONIK_RESTORE_POINT_RETENTION" default:"72h" help:"How far back restore points reach. Deleted records stay in the object store for this long."`
 
-	RestorePointVerifyInterval  time.Duration `name:"restore-point-verify-interval" env:"CHRONIK_RESTORE_POINT_VERIFY_INTERVAL" default:"72h" help:"How often the controller downloads and checks the whole backup. Up to 72h, a shorter retention shortens it. 0 means only on request."`
+	RestorePointVerifyInterval  time.Duration `name:"restore-point-verify-interval" env:"CHRONIK_RESTORE_POINT_VERIFY_INTERVAL" default:"72h" help:"How often the controller downloads and checks the whole backup. 0 means only on request."`
 	RestorePointVerifyBandwidth Bytes         `name:"restore-point-verify-bandwidth" env:"CHRONIK_RESTORE_POINT_VERIFY_BANDWIDTH" default:"16MiB" help:"Maximum bytes per second that the controller downloads to check the backup. Each request counts as 256KiB more. 0 means no limit."`
 }
 

@@ -239,6 +239,102 @@ func TestVerificationCountsDamageBeyondItsList(t *testing.T) {
 		}
 		n.Restart()
 	}
+
+	createPoint(t, n)
+	newest := createPoint(t, n)
+	archiveObjects(s, keys...)
+	verifyBackup(t, n)
+	n.Restart()
+	confirmChange(t, n, "loss")
+	awaitStorage(t, n, "the intact point", func(s server.StorageStatus) bool { return s.OK && s.Verification.PointTime.Equal(newest.Time) })
+	if list := call(t, n, "GET /v1/storage/points", "").body; bytes.Count(list, []byte(`"damage"`)) != 1 {
+		t.Errorf("intact points were given up: %s", list)
+	}
+}
+
+func TestPointThatIsReadableAgainIsReadWhole(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, withStore(s.URL(""), 0, time.Hour))
+	produce(t, n, "t", "a")
+	createPoint(t, n)
+	flipBit(s, objectKeys(s, "/logs/")[0])
+	var failed atomic.Bool
+	s.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		if strings.Contains(r.URL.Path, "/points/") && !failed.Swap(true) {
+			s3test.Fail(w, http.StatusNotFound, "NoSuchKey", "")
+		} else {
+			store.ServeHTTP(w, r)
+		}
+	})
+	if st := verifyBackup(t, n); !st.OK || st.Verification.Repaired != 1 {
+		t.Errorf("%q, %+v", st.Error, st.Verification)
+	}
+}
+
+// A lifecycle rule deletes the oldest objects, of which the log has only some. After a compaction, it has other batches.
+func TestVerificationRepairsTheStartOfATrimmedLog(t *testing.T) {
+	parallel(t)
+	for _, compacts := range []bool{false, true} {
+		s := s3test.Start(t)
+		n := Start(t, withStore(s.URL(""), 0, time.Hour))
+		produce(t, n, "t?key=a", "a")
+		createPoint(t, n)
+		var points []server.RestorePoint
+		for _, key := range []string{"b", "c", "b"} {
+			produce(t, n, "t?key="+key, key)
+			createPoint(t, n) // before the trim, so that the chain continues
+			call(t, n, "DELETE /v1/topics/t/partitions/0/records?before=1", "").want(t, http.StatusNoContent)
+			points = append(points, createPoint(t, n))
+		}
+		if compacts {
+			alterConfigs(t, n, "t", `"cleanup.policy":"compact","max.compaction.lag.ms":"1"`).want(t, http.StatusOK)
+			wait.Until(t, "the compaction", func() bool {
+				return n.Node().Maintain(t.Context()) == nil && len(read(t, n, "t", 0, "from=earliest").Records) == 2
+			})
+		}
+		keys := objectKeys(s, "/logs/")
+		for _, key := range keys[:3] {
+			s.Set(key, nil)
+		}
+		if v := verifyBackup(t, n).Verification; (v.Repaired == 0) != compacts {
+			t.Errorf("compacted: %v, but %+v", compacts, v)
+		} else if !compacts {
+			wantRecords(t, restorePoint(t, s.URL(""), backup.Options{At: points[1].Time}), "t", 0, "b", "c")
+		}
+	}
+}
+
+func TestRestartedLeaderAvoidsADamagedChain(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, withStore(s.URL(""), 0, time.Hour))
+	produce(t, n, "t", "trimmed")
+	produce(t, n, "t", "kept")
+	createPoint(t, n)
+	flipBit(s, objectKeys(s, "/logs/")[0])
+	denyRequests(s, http.MethodPut)
+	if st := verifyBackup(t, n); !strings.Contains(st.Error, "the repair failed") {
+		t.Error(st.Error)
+	}
+	s.Intercept(nil)
+	wantProblem(t, call(t, n, "POST /v1/storage/confirm", `{"change":"loss"}`, jsonType), http.StatusConflict, "may still have")
+	call(t, n, "DELETE /v1/topics/t/partitions/0/records?before=1", "").want(t, http.StatusNoContent)
+	n.Restart()
+	createPoint(t, n)
+	wantRecords(t, restorePoint(t, s.URL(""), backup.Options{}), "t", 0, "kept")
+}
+
+func TestCleanupHasTruncatedObjectsVerified(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, withStore(s.URL(""), 0, shortest))
+	produce(t, n, "t", "a")
+	createPoint(t, n)
+	s.Set(objectKeys(s, "/logs/")[0], nil)
+	awaitStorage(t, n, "the repair", func(s server.StorageStatus) bool { return s.OK && s.Verification.Repaired == 1 })
+	s.Set(objectKeys(s, "/point-data/")[0], []byte{})
+	awaitStorageError(t, n, "restore point 1: point-data/")
 }
 
 // countReads returns how often each object below a directory was downloaded whole since the last call.

@@ -159,9 +159,6 @@ func (c *scheduler) noteReplacedStore(ctx context.Context, old state, ids []rest
 			v.EmptiedAt, v.Emptied = c.now(), cmp.Or(v.Emptied, old.Newest.Number)
 		}
 		v.noteListed(ids)
-		v.Verified, v.Read = restorepoint.ID{}, storestatus.Span{}
-		if c.policy().VerifyInterval > 0 {
-			v.Request()
-		}
+		v.Invalidate(c.policy().VerifyInterval > 0)
 	})
 }

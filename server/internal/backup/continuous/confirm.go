@@ -136,6 +136,9 @@ func (c *scheduler) abandonDamage(ctx context.Context) error {
 	if st.Newest == nil {
 		return nil
 	}
+	if err := v.CheckAbandon(); err != nil {
+		return wireerr.New(err.Error(), server.ErrNodeState)
+	}
 	if st.Newest.Number <= v.Emptied || v.DamageOf(st.Newest.Number) != "" {
 		c.locked(func() { c.progress = &storestatus.Progress{} })
 		defer c.locked(func() { c.progress = nil })

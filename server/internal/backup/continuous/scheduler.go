@@ -238,6 +238,7 @@ func (c *scheduler) backUp(ctx context.Context, force bool) error {
 	if st = c.state(); !force && (st.Newest == nil && empty || st.Newest != nil && unchanged) {
 		return c.update(ctx, func(st *state) { st.CurrentAt = began })
 	}
+	c.avoidDamage(ctx)
 	p, err := c.createPoint(ctx, st)
 	if errors.Is(err, restorepoint.ErrUnconfirmed) {
 		c.sweep = nil // it must read that point too

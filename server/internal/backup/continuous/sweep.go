@@ -38,6 +38,7 @@ type sweep struct {
 	state    state                      // when the sweep began
 	verified verification               // the same
 	refs     map[string][]logobject.Ref // by directory
+	data     map[restorepoint.ID]int64  // the sizes of their data objects, until those are listed
 	// unvisited has the logs of the newest point whose directories have not been listed yet.
 	unvisited map[string]restorepoint.Log
 	remote    map[string]logobject.Ref // the same for the remote ranges from when the sweep began
@@ -49,6 +50,20 @@ type sweep struct {
 	suspended error
 	damage    error
 	rejected  error // of a deletion
+}
+
+// damageError is a sweep's finding that the verification can refute.
+type damageError struct {
+	error
+	remaining error
+}
+
+func (c *scheduler) forgetSweepDamage() {
+	c.locked(func() {
+		if damage, ok := errors.AsType[damageError](c.sweepErr); ok {
+			c.sweepErr = damage.remaining
+		}
+	})
 }
 
 var errYield = errors.New("a restore point is due")
@@ -149,7 +164,11 @@ func (c *scheduler) continueSweep(ctx context.Context, st state) (err error) {
 		}
 	}
 	err = c.delete(ctx, w, keys)
-	if err = cmp.Or(err, w.damage, w.suspended, w.rejected); w.deleted > 0 {
+	if damage := cmp.Or(w.damage, w.suspended); err == nil && damage != nil {
+		err = damageError{damage, w.rejected}
+	}
+	err = cmp.Or(err, w.rejected)
+	if w.deleted > 0 {
 		c.o.Logger.Info("expired objects deleted", "objects", w.deleted, "restore_points", len(keys))
 	} else if err == nil && st.Newest != nil && w.points[len(w.points)-1].Number >= st.Newest.Number {
 		c.points = slices.DeleteFunc(w.points, func(id restorepoint.ID) bool { return w.others[id] })
@@ -162,6 +181,7 @@ func (c *scheduler) beginSweep(ctx context.Context, st state) (w *sweep, err err
 		return nil, err
 	}
 	w = &sweep{state: st, verified: c.verified(), remote: c.remoteRefs(), refs: map[string][]logobject.Ref{}, others: map[restorepoint.ID]bool{}}
+	w.data = map[restorepoint.ID]int64{}
 	if w.points, err = restorepoint.List(ctx, c.store); err != nil {
 		return nil, err
 	}
@@ -212,7 +232,7 @@ func (c *scheduler) readPoints(ctx context.Context, w *sweep) error {
 		case err != nil:
 			return err
 		default:
-			w.others[id] = !c.Owns(p)
+			w.others[id], w.data[id] = !c.Owns(p), p.DataBytes()
 			if w.retain(p); w.state.isNewest(id) {
 				w.unvisited = p.Logs
 			}
@@ -366,16 +386,18 @@ func (c *scheduler) sweepPointData(ctx context.Context, w *sweep, st state) erro
 		} else {
 			w.bytes += o.Size
 		}
-		if ok && o.Archived {
-			c.verifier.SuspectPoint(id.Number)
+		if ok && !o.Archived && o.Size >= w.data[id] {
+			delete(w.data, id)
 		}
 		return nil
 	})
 	if err != nil {
 		return err
 	}
+	for id := range w.data {
+		c.verifier.SuspectPoint(id.Number)
+	}
 	if !found {
-		c.verifier.SuspectPoint(st.Newest.Number)
 		c.noteDamage(w, fmt.Errorf("%s/%s is missing, so that restore point is damaged: check the bucket's lifecycle rules", c.store, newest))
 	}
 	return c.delete(ctx, w, keys)

@@ -113,18 +113,21 @@ func (s *Service) describeVerification(v verification, st state) *storestatus.Ve
 	return out
 }
 
+// avoidDamage precedes a point, because a leader that has restarted no longer knows that its chain is unusable.
+func (c *scheduler) avoidDamage(ctx context.Context) {
+	for dir, r := range c.verified().Unusable {
+		_, _ = verifierCluster{c}.Repair(ctx, dir, r) // the point reports a leader that fails
+	}
+}
+
 // verifierCluster implements verifier.Cluster.
 type verifierCluster struct{ *scheduler }
 
 func (c verifierCluster) Schedule() verifier.Schedule {
 	p := c.policy()
-	pass := p.VerifyInterval
-	if pass <= c.o.DefaultRetention { // a longer one was chosen to save downloads
-		pass = min(pass, p.Retention)
-	}
 	return verifier.Schedule{
 		Ready: c.safeguarded() && c.bound() && !c.meta.RestoreInProgress(),
-		Pass:  pass, Round: p.sweepInterval(), Step: min(p.checkInterval(), cmp.Or(pass, time.Hour)),
+		Pass:  p.VerifyInterval, Round: p.sweepInterval(), Step: min(p.checkInterval(), cmp.Or(p.VerifyInterval, time.Hour)),
 	}
 }
 
@@ -157,13 +160,13 @@ func (c verifierCluster) TopicName(dir string) string {
 
 func (c verifierCluster) Check(ctx context.Context) error { return c.confirmOwner(ctx) }
 
-func (c verifierCluster) Repair(ctx context.Context, dir string, r restorepoint.Repair) (bool, error) {
+func (c verifierCluster) Repair(ctx context.Context, dir string, r restorepoint.Repair) (restorepoint.RepairResult, error) {
 	log, _ := parseLogDir(dir)
 	res, err := (&source{scheduler: c.scheduler}).send(ctx, uploader.Request{Log: log, Repair: r})
 	if _, deleted := errors.AsType[*client.Problem](err); deleted {
-		return false, nil
+		return "", nil
 	}
-	return res.Repaired, err
+	return res.Repair, err
 }
 
 func (c verifierCluster) ReplacePoint() { c.replacePoint() }
@@ -171,7 +174,13 @@ func (c verifierCluster) ReplacePoint() { c.replacePoint() }
 func (c verifierCluster) State() verifier.State { return c.verified().State }
 
 func (c verifierCluster) Update(ctx context.Context, change func(*verifier.State)) error {
-	return c.updateVerification(ctx, func(v *verification) { change(&v.State) })
+	return c.updateVerification(ctx, func(v *verification) {
+		before := v.State
+		change(&v.State)
+		if v.Damaged() == 0 && (v.Repaired > before.Repaired || v.Completed > before.Completed) {
+			c.forgetSweepDamage()
+		}
+	})
 }
 
 func (c verifierCluster) Now() time.Time { return c.now() }

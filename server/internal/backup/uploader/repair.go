@@ -11,13 +11,14 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// Repair uploads a part of any chain again, and reports whether the log has the same batches. It deletes nothing,
+// Repair uploads a part of any chain again if the log has the same batches. It deletes nothing,
 // because a damaged or archived object may have the only copy of some records.
-func (c *Chain) Repair(ctx context.Context, store Store, r restorepoint.Repair) (repaired bool, err error) {
+func (c *Chain) Repair(ctx context.Context, store Store, r restorepoint.Repair) (restorepoint.RepairResult, error) {
 	o, err := c.Offsets()
 	if err != nil || r.Part.Next <= c.Log.StartOffset() || r.Part.Next > o.HighWatermark {
-		return false, err
+		return "", err
 	}
+	var repaired bool
 	put := func(key logobject.Key, parts [][]byte, size int64) error { return c.put(ctx, store, key, parts, size) }
 	if r.Part.Missing {
 		repaired, err = c.fillGap(ctx, store, r.Part.Key, put)
@@ -25,7 +26,10 @@ func (c *Chain) Repair(ctx context.Context, store Store, r restorepoint.Repair) 
 		repaired, err = c.replace(r.Part.Key, r.Bytes, put)
 	}
 	switch {
-	case repaired || err != nil:
+	case err != nil:
+		return "", err
+	case repaired:
+		return restorepoint.Repaired, nil
 	case r.Tiered && r.Part.Missing:
 		err = c.Resume(ctx, store)
 	case r.Tiered:
@@ -33,7 +37,7 @@ func (c *Chain) Repair(ctx context.Context, store Store, r restorepoint.Repair) 
 	case r.Newest && !r.Part.Missing && !c.unusable: // Resume avoids a missing object by itself
 		c.unusable, err = c.contains(ctx, store, r.Part)
 	}
-	return repaired, err
+	return restorepoint.Differs, err
 }
 
 // contains is false once a restore point has replaced the chain that has a part.
@@ -46,9 +50,6 @@ type putFunc func(key logobject.Key, parts [][]byte, batchBytes int64) error
 
 // fillGap continues a listed object, or begins a chain.
 func (c *Chain) fillGap(ctx context.Context, store Store, gap logobject.Key, put putFunc) (bool, error) {
-	if gap.First < c.Log.StartOffset() {
-		return false, nil
-	}
 	keys, _, err := restorepoint.ListLog(ctx, store, c.dir())
 	if err != nil {
 		return false, err
@@ -58,10 +59,34 @@ func (c *Chain) fillGap(ctx context.Context, store Store, gap logobject.Key, put
 		keys = slices.Insert(keys, 0, c.remote.Parent(0))
 	}
 	from, ok, err := c.findAnchor(keys, origin, gap.Next, gap.Link)
+	if !ok && err == nil && gap.First <= origin.Next {
+		from, ok, err = c.deriveAnchor(keys, gap.Link)
+	}
 	if !ok {
 		return false, err
 	}
 	return c.rebuild(from, gap.Link, put)
+}
+
+// deriveAnchor works back from an object after a gap to where the log begins. If that passes through the gap's end, the log
+// has the same batches and epochs from there on. It then has the same earlier ones too, unless it was compacted.
+func (c *Chain) deriveAnchor(keys []logobject.Key, to logobject.Link) (none logobject.Key, _ bool, _ error) {
+	later := slices.DeleteFunc(keys, func(k logobject.Key) bool { return k.Next <= to.Next })
+	for _, k := range later[:min(len(later), maxCandidates)] {
+		from, ok, err := c.anchorOnDisk(logobject.Key{Link: logobject.Link{Next: -1}, MaxTimestamp: k.MaxTimestamp}, to.Next, k)
+		at := from
+		for ok && at.Next < to.Next {
+			b, err := c.reread(at, to.Next, repairBytes)
+			if b == nil || b.Sparse() {
+				return none, false, err
+			}
+			at, _ = c.finishRepair(b)
+		}
+		if err != nil || ok && at.Link == to {
+			return from, err == nil, err
+		}
+	}
+	return none, false, nil
 }
 
 // replace overwrites an object. The checksum in its name proves that the batches are the same.
@@ -129,15 +154,15 @@ func (c *Chain) finishRepair(b *logobject.Builder) (logobject.Key, [][]byte) {
 }
 
 // repair needs p.busy.
-func (u *Uploader) repair(ctx context.Context, p *ledPartition, r restorepoint.Repair) (bool, error) {
+func (u *Uploader) repair(ctx context.Context, p *ledPartition, r restorepoint.Repair) (restorepoint.RepairResult, error) {
 	store := u.newRound("")
 	// An upload up to offset 0 only prepares the chain.
 	if err := u.upload(ctx, store, p, restorepoint.Upload{Kind: restorepoint.UpToBoundary}, p.listed); err != nil {
-		return false, err
+		return "", err
 	}
 	memory := min(max(r.Bytes, repairBytes), bufferedObjects*u.o.ObjectBytes)
 	if err := u.memory.Acquire(ctx, memory); err != nil {
-		return false, err
+		return "", err
 	}
 	defer u.memory.Release(memory)
 	r.Bytes = max(r.Bytes, u.o.ObjectBytes+readBytes) // the object may be truncated

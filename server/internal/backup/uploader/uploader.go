@@ -120,7 +120,7 @@ func (u *Uploader) Serve(ctx context.Context, req Request) (res restorepoint.Upl
 	}
 	defer p.busy.Release(1)
 	if repairs {
-		res.Repaired, err = u.repair(ctx, p, req.Repair)
+		res.Repair, err = u.repair(ctx, p, req.Repair)
 		return res, err
 	}
 	if err := u.upload(ctx, store, p, req.Upload, req.Listing); err != nil {

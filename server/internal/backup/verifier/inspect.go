@@ -17,7 +17,7 @@ import (
 const (
 	// pointsDir stands for the points themselves where a directory is expected.
 	pointsDir = ""
-	// maxSpans limits the suspects and the damage of one directory. The last entry covers any more.
+	// maxSpans limits the suspects of a directory, and the damage of a log. The last entry covers any more.
 	maxSpans = 32
 )
 
@@ -71,7 +71,8 @@ type inspection struct {
 	newest   int64 // point
 	needs    needs
 	found    map[string][]damage
-	names    map[string]string // of deleted topics, by id
+	names    map[string]string              // of deleted topics, by id
+	unusable map[string]restorepoint.Repair // as in State
 	repaired int64
 }
 
@@ -82,6 +83,7 @@ func (v *Verifier) inspect(ctx context.Context) (*inspection, error) {
 	if len(in.spans) == 0 {
 		return in, nil
 	}
+	in.unusable = map[string]restorepoint.Repair{}
 	for dir, list := range v.damage {
 		for _, d := range list {
 			if dir == pointsDir {
@@ -145,12 +147,15 @@ func (in *inspection) inspectPoints(ctx context.Context) error {
 			return err
 		} else if fault != nil {
 			faults[id.Number] = fault
+		} else if in.unread[id.Number] {
+			in.incomplete = true
 		}
 		for dir := range in.spans {
 			in.needs.add(dir, p.Logs[dir].Ref, id.Number)
 		}
 	}
 	first, _ := in.cluster.Retained()
+	maps.DeleteFunc(in.unread, func(n int64, _ bool) bool { return faults[n] == nil })
 	for _, n := range slices.Sorted(maps.Keys(faults)) {
 		if n >= first {
 			in.record(pointsDir, damage{Points: only(n), Reason: reasonOf(faults[n])})
@@ -166,7 +171,7 @@ func (in *inspection) record(dir string, d damage) {
 		last := &list[n-1]
 		adjacent := d.Records.Offsets.First <= last.Records.Offsets.Last+1 && d.Tiered == last.Tiered &&
 			d.Points.Overlaps(span{First: last.Points.First - 1, Last: last.Points.Last + 1})
-		if adjacent || n == maxSpans {
+		if adjacent || n == maxSpans && dir != pointsDir {
 			last.Records.Offsets, last.Points = cover(last.Records.Offsets, d.Records.Offsets), coverPoints(last.Points, d.Points)
 			last.Tiered = last.Tiered || d.Tiered
 			return

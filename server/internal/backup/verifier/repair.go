@@ -39,7 +39,10 @@ func (in *inspection) inspectLog(ctx context.Context, dir string) error {
 	}
 	for _, f := range faults {
 		if l.failure != nil {
-			f.Reason += "; the repair failed: " + reasonOf(l.failure)
+			f.RepairError = reasonOf(l.failure)
+		}
+		if r := l.request(f); r.Newest && !r.Tiered && !r.Part.Missing && len(in.unusable) < maxListed {
+			in.unusable[dir] = r
 		}
 		in.record(dir, f.damage)
 	}
@@ -116,26 +119,30 @@ func (l *logInspection) attribute(ctx context.Context, listing *logobject.Listin
 	return faults
 }
 
+func (l *logInspection) request(f *fault) restorepoint.Repair {
+	return restorepoint.Repair{Part: f.part, Bytes: f.bytes, Newest: f.Points.Contains(l.newest), Tiered: f.Tiered}
+}
+
 // repair goes from the oldest fault to the newest, so that each gap is filled once although many points end in it.
 // It reports whether the directory may have changed.
 func (l *logInspection) repair(ctx context.Context, faults []*fault) (changed bool) {
 	unfilled := map[int64]bool{} // the first offsets of gaps; a longer gap from there needs the same batches
 	for _, f := range faults {
-		r := restorepoint.Repair{Part: f.part, Bytes: f.bytes, Newest: f.Points.Contains(l.newest), Tiered: f.Tiered}
+		r := l.request(f)
 		skipped := l.tried[f.part] || f.part.Missing && unfilled[f.part.First] && !r.Newest && !r.Tiered
 		l.tried[f.part] = true
 		if skipped || l.failure != nil {
 			continue
 		}
 		l.announce(f.damage)
-		var repaired bool
-		repaired, l.failure = l.cluster.Repair(ctx, l.dir, r)
+		var result restorepoint.RepairResult
+		result, l.failure = l.cluster.Repair(ctx, l.dir, r)
 		if f.part.Missing {
-			unfilled[f.part.First] = !repaired
+			unfilled[f.part.First] = result == restorepoint.Differs
 			l.spans[l.dir] = merge(append(l.spans[l.dir], f.Records.Offsets), maxSpans)
 			changed = true // the leader of a tiered partition also fills a part of a gap
 		}
-		if repaired {
+		if result == restorepoint.Repaired {
 			l.logger.Warn("a damaged or missing object was uploaded again", "damage", f.String())
 			delete(l.results, f.part)
 			l.repaired, changed = l.repaired+1, true

@@ -54,8 +54,9 @@ func (n needs) add(dir string, ref logobject.Ref, point int64) {
 // listPoints sets v.points to the retained ones, and suspects any that are missing.
 func (v *Verifier) listPoints(ctx context.Context) error {
 	_, missing, err := v.findPoints(ctx)
-	if len(missing) > 0 {
-		v.SuspectPoint(missing[0])
+	for _, n := range missing {
+		v.unread[n] = true
+		v.SuspectPoint(n)
 	}
 	return err
 }
@@ -89,11 +90,11 @@ func (v *Verifier) try(ctx context.Context, read func() error) (fault, failure e
 		switch err := read(); {
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
-		case err == nil || errors.Is(err, objstore.ErrUnavailable):
-			return nil, err
+		case err == nil:
+			return nil, nil
 		case errors.Is(err, backup.ErrCorrupt), errors.Is(err, restorepoint.ErrUnreadable), errors.Is(err, fs.ErrNotExist), errors.Is(err, objstore.ErrArchived):
 			return err, nil
-		default: // a denial or an I/O error is a fault if it repeats while the store works
+		default: // any other error is a fault if it repeats while the store works
 			if failure := v.cluster.Check(ctx); failure != nil || checked {
 				return err, failure
 			}
@@ -129,6 +130,7 @@ func (v *Verifier) scan(ctx context.Context, s scan) error {
 		if err != nil {
 			return err
 		} else if fault != nil {
+			v.unread[id.Number] = v.unread[id.Number] || p.Number == 0
 			v.SuspectPoint(id.Number)
 		}
 		for dir, l := range p.Logs {

@@ -2,6 +2,7 @@ package verifier
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
@@ -11,9 +12,9 @@ import (
 
 // These limits keep a State within a metadata entry.
 const (
-	maxListed    = 30
-	maxReason    = 600
-	maxAbandoned = 100
+	maxListed     = 30
+	maxReason     = 350
+	maxPointSpans = 100
 )
 
 type (
@@ -39,6 +40,8 @@ type State struct {
 	Unlisted Unlisted `json:"unlisted,omitzero"`
 	// Inspected is the newest point that Damage accounts for.
 	Inspected int64 `json:"inspected,omitempty"`
+	// Unusable has, by directory, a damaged object that the next point must avoid.
+	Unusable map[string]restorepoint.Repair `json:"unusable,omitempty"`
 	// Abandoned are the points whose loss an administrator has confirmed.
 	Abandoned []span `json:"abandoned,omitempty"`
 }
@@ -56,8 +59,13 @@ type Pass struct {
 
 // Unlisted summarizes the damage that does not fit the list.
 type Unlisted struct {
-	Count  int  `json:"count"`
-	Points span `json:"points,omitzero"`
+	Count  int    `json:"count"`
+	Points []span `json:"points,omitempty"`
+	Tiered bool   `json:"tiered,omitempty"`
+	// Repairable is set if some of it has a RepairError.
+	Repairable bool `json:"repairable,omitempty"`
+	// The points after SharedAfter, unless that is 0, may have the damage too. Only a pass can tell.
+	SharedAfter int64 `json:"shared_after,omitempty"`
 }
 
 // Running reports whether a pass has begun and not ended.
@@ -67,6 +75,14 @@ func (s *State) Running() bool { return s.Pass.Number > s.Completed }
 func (s *State) Request() int64 {
 	s.Requested = s.Pass.Number + 1
 	return s.Requested
+}
+
+// Invalidate forgets which points have been read. A running pass starts over, and so does a scheduled one.
+func (s *State) Invalidate(scheduled bool) {
+	s.Verified, s.Read = restorepoint.ID{}, span{}
+	if scheduled || s.Running() {
+		s.Request()
+	}
 }
 
 func (s *State) advance(pass Pass) {
@@ -81,7 +97,7 @@ func (s *State) Damaged() int { return len(s.Damage) + s.Unlisted.Count }
 
 // Abandons reports whether a point's loss was confirmed.
 func (s *State) Abandons(point int64) bool {
-	return slices.ContainsFunc(s.Abandoned, func(a span) bool { return a.Contains(point) })
+	return slices.ContainsFunc(s.Abandoned, only(point).Overlaps)
 }
 
 // DamageOf returns why a point cannot be restored, or "" if no reason is known.
@@ -93,24 +109,44 @@ func (s *State) DamageOf(point int64) string {
 			return d.String()
 		}
 	}
-	if s.Unlisted.Points.Contains(point) || s.Abandons(point) {
+	if slices.ContainsFunc(s.Unlisted.Points, only(point).Overlaps) || s.Abandons(point) {
 		return "some of its objects were found damaged or missing"
 	}
 	return ""
 }
 
-// Abandon confirms the loss of the damaged points below newest. first is the oldest retained point.
+// CheckAbandon returns an error if Abandon would give up points that a later repair may save.
+func (s *State) CheckAbandon() error {
+	if s.Unlisted.Repairable || slices.ContainsFunc(s.Damage, func(d damage) bool { return d.RepairError != "" }) {
+		return errors.New("the disks may still have some of the damaged records: remove the cause of the failed repair, and run chronik storage verify")
+	}
+	return nil
+}
+
+// Abandon confirms the loss of the damaged points below newest, and of lost. first is the oldest retained point.
 func (s *State) Abandon(first, newest int64, lost ...span) {
 	for _, d := range s.Damage {
 		lost = append(lost, d.Points)
 	}
-	lost = append(lost, s.Unlisted.Points)
+	lost = append(lost, s.Unlisted.Points...)
 	for i := range lost {
 		lost[i].Last = min(lost[i].Last, newest-1)
 	}
 	lost = slices.DeleteFunc(append(lost, s.Abandoned...), func(a span) bool { return a.Last < max(a.First, first, 1) })
-	s.Abandoned = merge(lost, maxAbandoned)
-	s.Damage = slices.DeleteFunc(s.Damage, func(d damage) bool { return !d.Tiered && d.Points.Last < newest })
+	s.Abandoned = merge(lost, maxPointSpans)
+	s.dropSettled(first)
+}
+
+// dropSettled removes the damage whose points have all expired or been abandoned.
+func (s *State) dropSettled(first int64) {
+	matters := func(points span) bool {
+		return points.Last >= first &&
+			!slices.ContainsFunc(s.Abandoned, func(a span) bool { return a.Contains(max(points.First, first)) && a.Contains(points.Last) })
+	}
+	s.Damage = slices.DeleteFunc(s.Damage, func(d damage) bool { return !d.Tiered && !matters(d.Points) })
+	if u := s.Unlisted; !u.Tiered && u.SharedAfter == 0 && !slices.ContainsFunc(u.Points, matters) {
+		s.Unlisted = Unlisted{}
+	}
 }
 
 // setDamage lists the damage to tiered storage first, and then that of the newest points.
@@ -124,16 +160,22 @@ func (s *State) setDamage(all []damage, unknown Unlisted) {
 	slices.SortStableFunc(all, func(a, b damage) int { return cmp.Compare(urgency(b), urgency(a)) })
 	s.Damage, s.Unlisted = all[:min(len(all), maxListed)], unknown
 	s.Unlisted.Count = max(unknown.Count, len(all)-len(s.Damage))
+	points := slices.Clone(unknown.Points)
 	for _, d := range all[len(s.Damage):] {
-		s.Unlisted.Points = coverPoints(s.Unlisted.Points, d.Points)
+		s.Unlisted.Tiered, s.Unlisted.Repairable = s.Unlisted.Tiered || d.Tiered, s.Unlisted.Repairable || d.RepairError != ""
+		if d.Points != (span{}) {
+			points = append(points, d.Points)
+		}
 	}
+	s.Unlisted.Points = merge(points, maxPointSpans)
 }
 
 // selectVerified sets Verified to one of the given points, which are in order.
 func (s *State) selectVerified(points []restorepoint.ID) {
 	s.Verified = restorepoint.ID{}
 	for _, id := range slices.Backward(points) {
-		if s.Read.First > 0 && s.Read.Contains(id.Number) && s.DamageOf(id.Number) == "" {
+		unproven := s.Unlisted.SharedAfter > 0 && id.Number > s.Unlisted.SharedAfter
+		if !unproven && s.Read.First > 0 && s.Read.Contains(id.Number) && s.DamageOf(id.Number) == "" {
 			s.Verified = id
 			return
 		}

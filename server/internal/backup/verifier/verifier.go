@@ -41,8 +41,8 @@ type Cluster interface {
 	TopicName(dir string) string
 	// Check returns nil if the store responds, and is the cluster's.
 	Check(context.Context) error
-	// Repair reports whether the partition's leader has uploaded the part again.
-	Repair(ctx context.Context, dir string, r restorepoint.Repair) (bool, error)
+	// Repair asks the partition's leader to upload a part again.
+	Repair(ctx context.Context, dir string, r restorepoint.Repair) (restorepoint.RepairResult, error)
 	// ReplacePoint asks for a new point, because the newest one is damaged.
 	ReplacePoint()
 	State() State
@@ -74,10 +74,14 @@ type Verifier struct {
 	// Only Run uses these:
 	damage map[string][]damage // by directory; those of the points themselves are under pointsDir
 	// unknown is the unlisted damage of an earlier controller. It stands until a whole pass has run in this term.
-	unknown                              Unlisted
-	beganPass                            bool
-	points                               []restorepoint.ID // as last listed
-	passAt, roundDue, stepDue, replaceAt time.Time
+	unknown   Unlisted
+	beganPass bool
+	// unread are the points whose logs a scan could not find. If one of them is readable again, what was read is incomplete.
+	unread     map[int64]bool
+	incomplete bool
+	points     []restorepoint.ID // as last listed
+
+	passAt, roundDue, stepDue, inspectionDue, replaceAt time.Time
 
 	mu       sync.Mutex
 	suspects suspects
@@ -148,13 +152,12 @@ func (v *Verifier) work(ctx context.Context) error {
 		return nil
 	}
 	if v.damage == nil {
-		v.damage, v.unknown = byDirectory(st.Damage), st.Unlisted
-		v.passAt = time.Now()
+		v.resume(st)
 	}
 	_, newest := v.cluster.Retained()
 	firstPoint := st.Read.Last == 0 && newest.Number > 0
 	elapsed := max(time.Since(v.passAt), v.cluster.Now().Sub(st.Pass.StartedAt)) > schedule.Pass // a clock may have been ahead
-	due := schedule.Pass > 0 && !st.Running() && (firstPoint || v.unknown.Count > 0 || elapsed)
+	due := schedule.Pass > 0 && !st.Running() && (firstPoint || v.unknown.Count > 0 && st.Unlisted.Count > 0 || elapsed)
 	if due || st.Requested > st.Pass.Number {
 		if err := v.beginPass(ctx); err != nil {
 			return err
@@ -164,6 +167,19 @@ func (v *Verifier) work(ctx context.Context) error {
 		return v.between(ctx, nil)
 	}
 	return v.runPass(ctx)
+}
+
+// resume takes over the findings of the previous controller.
+func (v *Verifier) resume(st State) {
+	v.damage, v.unknown, v.unread, v.passAt = byDirectory(st.Damage), st.Unlisted, map[int64]bool{}, time.Now()
+	if slices.ContainsFunc(v.unknown.Points, only(st.Inspected).Overlaps) {
+		v.unknown.SharedAfter = cmp.Or(v.unknown.SharedAfter, st.Inspected)
+	}
+	for _, d := range v.damage[pointsDir] {
+		for n := d.Points.First; n <= d.Points.Last; n++ {
+			v.unread[n] = true
+		}
+	}
 }
 
 func (v *Verifier) beginPass(ctx context.Context) error {
@@ -230,7 +246,7 @@ func (v *Verifier) between(ctx context.Context, pass *Pass) error {
 	if hurried {
 		v.roundDue, v.stepDue = time.Time{}, time.Time{}
 	}
-	if time.Now().Before(v.stepDue) {
+	if now := time.Now(); now.Before(v.stepDue) && (!suspicious || now.Before(v.inspectionDue)) {
 		return nil
 	}
 	if st := v.cluster.State(); st.Requested > st.Pass.Number {
@@ -285,21 +301,40 @@ func (v *Verifier) save(ctx context.Context, progress func(*State)) error {
 	if err != nil {
 		return err
 	}
-	v.stepDue = time.Now().Add(max(v.cluster.Schedule().Step, inspectionPause*time.Since(began)))
+	schedule, pause := v.cluster.Schedule(), inspectionPause*time.Since(began)
+	v.stepDue, v.inspectionDue = time.Now().Add(max(schedule.Step, pause)), time.Now().Add(pause)
+	var advanced bool
 	err = v.cluster.Update(ctx, func(st *State) {
-		progress(st)
-		st.Repaired, st.Inspected = st.Repaired+found.repaired, max(st.Inspected, found.newest)
-		if v.unknown.Count > 0 {
-			v.unknown.Points = coverPoints(v.unknown.Points, only(st.Read.Last)) // it may share the damage
+		before := st.Pass
+		if v.incomplete {
+			st.Invalidate(schedule.Pass > 0)
+		} else if st.Requested <= st.Pass.Number { // otherwise the store may have been replaced
+			progress(st)
 		}
+		advanced = st.Pass != before
+		if len(found.spans) > 0 {
+			st.Repaired, st.Inspected, st.Unusable = st.Repaired+found.repaired, found.newest, found.unusable
+		}
+		first, _ := v.cluster.Retained()
 		st.setDamage(v.allDamage(), v.unknown)
+		st.dropSettled(first)
 		st.selectVerified(v.points)
 	})
 	if err != nil {
 		v.Hurry()
 		return err
 	}
-	v.locked(func() { v.progress = Progress{} })
+	v.locked(func() {
+		v.progress.Inspecting = nil
+		if advanced {
+			v.progress.Err = nil
+		}
+	})
+	if st := v.cluster.State(); v.incomplete || st.Requested > st.Pass.Number {
+		v.incomplete = false
+		wake.Signal(v.wake)
+		return errRestart
+	}
 	return nil
 }
 

@@ -80,6 +80,14 @@ func (s Stale) String() string {
 	return fmt.Sprintf("partition %d of topic %q %s, because it was unavailable: %q", s.Partition, s.Topic, state, s.Reason)
 }
 
+// DataBytes returns the size of the point's data object.
+func (p *Point) DataBytes() (n int64) {
+	for _, f := range p.Files {
+		n = max(n, f.Position+f.Size)
+	}
+	return n
+}
+
 // Lineage returns the cluster that wrote p, and its predecessors.
 func (p *Point) Lineage() []string { return append(slices.Clone(p.Predecessors), p.ClusterID) }
 

@@ -33,6 +33,16 @@ type Repair struct {
 	Tiered bool `json:"tiered,omitempty"`
 }
 
+// RepairResult is empty if the leader's log does not have the offsets.
+type RepairResult string
+
+const (
+	// Repaired means that the part was uploaded again, as far as the log has its offsets.
+	Repaired RepairResult = "repaired"
+	// Differs means that the log does not have the same batches, or cannot prove that.
+	Differs RepairResult = "differs"
+)
+
 // Uploaded is the leader's response.
 type Uploaded struct {
 	logobject.Ref
@@ -40,8 +50,8 @@ type Uploaded struct {
 	TieredEnd   int64 `json:"tiered_end,omitempty"` // as in Log
 	// Lost names offsets of a tiered partition that neither the store nor the leader's disk has. Ref begins after them.
 	Lost string `json:"lost,omitempty"`
-	// Repaired is the only field of the response to a Repair.
-	Repaired bool `json:"repaired,omitempty"`
+	// Repair is the only field of the response to a Repair.
+	Repair RepairResult `json:"repair,omitempty"`
 }
 
 // PartitionError is the failure of one partition or its leader, which need not stop the backup of the others.

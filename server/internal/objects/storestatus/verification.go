@@ -50,6 +50,8 @@ type Damage struct {
 	Points  Span    `json:"points,omitzero"`  // their numbers; zero if none is affected
 	Tiered  bool    `json:"tiered,omitempty"` // readers of the topic are affected
 	Reason  string  `json:"reason"`
+	// RepairError is set if the leader may have the records, but could not be asked or could not upload.
+	RepairError string `json:"repair_error,omitempty"`
 }
 
 // Records are offsets of a partition.
@@ -72,6 +74,9 @@ func (d Damage) String() string {
 		where = "tiered storage"
 	case d.Tiered:
 		where += " and tiered storage"
+	}
+	if d.RepairError != "" {
+		d.Reason += "; the repair failed: " + d.RepairError
 	}
 	r := d.Records
 	return fmt.Sprintf("offsets %d to %d of %s/%d in %s: %s", r.Offsets.First, r.Offsets.Last, r.Topic, r.Partition, where, d.Reason)

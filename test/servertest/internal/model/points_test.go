@@ -66,7 +66,7 @@ func (r *run) withBucket() servertest.Option {
 	return servertest.WithConfig(func(c *config.Config) {
 		c.ObjectStore, c.ObjectStoreObjectBytes = b.URL(""), 64<<10
 		c.ObjectStoreUploadInterval, c.RestorePointRetention = 500*time.Millisecond, 400*time.Millisecond
-		c.RestorePointVerifyBandwidth = 128 << 20
+		c.RestorePointVerifyInterval, c.RestorePointVerifyBandwidth = time.Second, 128<<20
 		if r.uses("tiering") {
 			c.ObjectStoreUploadInterval = 150 * time.Millisecond
 			if !r.uses("restore-point") { // sweeps then run without a new point
