@@ -37,6 +37,7 @@ type PointOptions struct {
 	Store        *objstore.Store // the cluster's directory
 	Staging      string          // a local directory, which TakePoint replaces and removes
 	Number       int64
+	Retention    time.Duration
 	Predecessors []string // as in restorepoint.Point
 	Keys         func(backupID string) []secret.BackupKey
 	// Earlier points, the oldest first, supply the partitions that are unavailable. Unless
@@ -182,6 +183,7 @@ func (t *taking) publishPoint(ctx context.Context) error {
 	p := &t.point.result
 	p.ID = restorepoint.ID{Number: t.point.Number, Time: t.m.Ended}
 	p.ClusterID, p.Transactional = t.m.Cluster.ClusterID, t.byName[transactionsTopic] != nil
+	p.RetentionMs = t.point.Retention.Milliseconds()
 	p.Predecessors, p.Logs = t.point.Predecessors, map[string]restorepoint.Log{}
 	for _, topic := range t.topics {
 		if topic.internal || t.deleted[topic.ID] {

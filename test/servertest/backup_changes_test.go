@@ -1,6 +1,9 @@
 package servertest
 
 import (
+	"bytes"
+	"compress/gzip"
+	"fmt"
 	"net/http"
 	"os"
 	"slices"
@@ -68,6 +71,13 @@ func TestOlderCopyOfADiskLeavesTheBackupAlone(t *testing.T) {
 	createPoint(t, n)
 	wantTiered(t, n, "t", numbers(0, 20))
 
+	n.stop()
+	for _, key := range objectKeys(s, "/claims/") {
+		s.Set(key, nil)
+	}
+	wantProblem(t, call(t, copied, "POST /v1/storage/points", ""), http.StatusConflict, "another copy")
+	n.Restart()
+
 	copied.o.cfg.ObjectStore = s.URL("test")
 	copied.Restart()
 	createPoint(t, copied)
@@ -102,10 +112,10 @@ func TestRunningOriginalTakesItsBackupBack(t *testing.T) {
 	produce(t, n, "t", "a")
 	createPoint(t, n)
 
-	// This is the claim that a copy of the current disk writes: it sorts first, and names the running writer as replaced.
+	// This is the claim that a copy of the current disk writes after a restart: it sorts first, and names the running writer as replaced.
 	newest := objectKeys(s, "/claims/")[0]
 	dir, name, _ := strings.Cut(newest, "/claims/")
-	s.Set(dir+"/claims/n9223372036854775000-COPY-"+strings.Split(name, "-")[1], []byte("\n"))
+	s.Set(dir+"/claims/n9223372036854775000-COPY-RESTARTED."+strings.Split(name, "-")[1], []byte("\n"))
 	createPoint(t, n)
 	awaitStorageError(t, n, "another copy of this cluster runs")
 	if claim := objectKeys(s, "/claims/")[0]; strings.Contains(claim, "COPY") {
@@ -141,6 +151,7 @@ func TestMoveToAnotherEndpoint(t *testing.T) {
 	first, second := s3test.Start(t), s3test.Start(t)
 	c := StartCluster(t, 3, withStore(first.URL(""), 0, time.Hour))
 	n := c.Nodes[c.Nodes[0].Broker.Cluster().Controller%3]
+	create(t, n, `{"name":"t","replication_factor":3}`)
 	produce(t, n, "t", "a")
 	copyObjects := func() {
 		for key, data := range first.Objects() {
@@ -152,6 +163,7 @@ func TestMoveToAnotherEndpoint(t *testing.T) {
 	move := func(n *Node) {
 		n.o.cfg.ObjectStore = second.URL("")
 		n.Restart()
+		wait.Until(t, "the node to be in sync", func() bool { return len(partitions(t, n, "t")[0].ISR) == 3 })
 	}
 	move(n)
 	awaitStorageError(t, n, "another store or an outdated copy")
@@ -214,12 +226,12 @@ func TestShorterRetentionNeedsEveryNode(t *testing.T) {
 	parallel(t)
 	var age atomic.Int64
 	s, began := s3test.Start(t), time.Now()
-	c := StartCluster(t, 2, WithClock(func() time.Time { return began.Add(time.Duration(age.Load())) }), PerNode(func(id int32) []Option {
-		return []Option{withStore(s.URL(""), 0, time.Duration(id)*2*shortest)}
+	c := StartCluster(t, 3, WithClock(func() time.Time { return began.Add(time.Duration(age.Load())) }), PerNode(func(id int32) []Option {
+		return []Option{withStore(s.URL(""), 0, time.Duration(2-id%2)*2*shortest)}
 	}))
 	n := c.Nodes[0]
 	awaitStorageError(t, c.Nodes[1], "node 1 has --restore-point-retention=200ms, but the cluster uses 400ms")
-	if n.Broker.Cluster().Controller != 1 {
+	if n.Broker.Cluster().Controller == 2 { // the only node with the longer retention
 		call(t, n, "POST /v1/cluster/controller", `{"node":1}`, jsonType).want(t, http.StatusOK)
 	}
 	createPoint(t, n)
@@ -283,4 +295,76 @@ func TestArchivedFormatIsWrittenAgain(t *testing.T) {
 	p := createPoint(t, n)
 	verifyBackup(t, n)
 	awaitStorage(t, n, "the verified point", func(s server.StorageStatus) bool { return s.OK && s.Verification.PointTime.Equal(p.Time) })
+}
+
+func TestMoveToAnotherPrefixKeepsTheOrderOfPoints(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, withStore(s.URL("old"), 0, time.Hour))
+	copyObjects := func() {
+		for _, key := range objectKeys(s, "old/") {
+			s.Set(strings.Replace(key, "old/", "new/", 1), s.Objects()[key])
+		}
+	}
+	createPoint(t, n)
+	copyObjects()
+	createPoint(t, n)
+	createPoint(t, n)
+	n.o.cfg.ObjectStore = s.URL("new")
+	n.Restart()
+	produce(t, n, "t", "a")
+	createPoint(t, n)
+	if st := verifyBackup(t, n); !strings.Contains(st.Error, "restore points 2 to 3") {
+		t.Errorf("before the second copy: %q", st.Error)
+	}
+	copyObjects()
+	if st := verifyBackup(t, n); !st.OK {
+		t.Error(st.Error)
+	}
+	wantRecords(t, restorePoint(t, s.URL("new"), backup.Options{}), "t", 0, "a")
+}
+
+func TestAttachedClusterKeepsTheRetention(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	old, _ := backedUpTiered(t, append(withTiering(s), withStore(s.URL(""), 0, 720*time.Hour))...)
+	old.Kill()
+	n := Start(t, withStore(s.URL(""), 0, config.Default().RestorePointRetention))
+	mustAttach(t, n, s.URL(""), backup.Options{})
+	awaitStorageError(t, n, "the cluster uses 720h")
+
+	n.o.cfg.ObjectStore = ""
+	n.Restart()
+	wantProblem(t, call(t, n, "POST /v1/storage/confirm", `{"change":"settings"}`, jsonType), http.StatusConflict, "has tiered records")
+}
+
+// A copy of the disk would not know the topic, and would delete its objects.
+func TestTieredTopicIsClaimedAtOnce(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, withStore(s.URL(""), 0, time.Hour))
+	createPoint(t, n)
+	for _, topic := range []string{"a", "b"} {
+		before := objectKeys(s, "/claims/")[0]
+		createTiered(t, n, topic, 1)
+		wait.Until(t, "a claim", func() bool { return objectKeys(s, "/claims/")[0] != before })
+	}
+}
+
+func TestPointOfACopyWithoutClaimsStopsTheCleanup(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, withStore(s.URL(""), 0, shortest))
+	p := createPoint(t, n)
+	at := p.Time.Add(time.Millisecond)
+	var point bytes.Buffer
+	w := gzip.NewWriter(&point)
+	if _, err := fmt.Fprintf(w, `{"version":2,"number":2,"time":%q,"cluster_id":%q}`, at.Format(time.RFC3339Nano), p.ClusterID); err != nil || w.Close() != nil {
+		t.Fatal(err)
+	}
+	s.Set(p.ClusterID+"/points/0000000002-"+at.Format("20060102T150405.000Z")+".json.gz", point.Bytes())
+	awaitStorageError(t, n, "with release 0.4.0")
+	createPoint(t, n)
+	confirmChange(t, n, "owner")
+	wait.Until(t, "the cleanup", func() bool { return len(objectKeys(s, "/points/")) == 1 })
 }

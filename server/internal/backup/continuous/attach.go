@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"time"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/base/wireerr"
@@ -82,11 +83,24 @@ func (s *Service) Attach(ctx context.Context, req storestatus.AttachRequest, beg
 	for _, id := range ids {
 		st.First, st.Attached.Last = min(st.First, id.Number), max(st.Attached.Last, id.Number)
 	}
+	if err := s.inheritRetention(ctx, p); err != nil {
+		return err
+	}
 	if err := s.storeState(ctx, st, false); err != nil {
 		return err
 	}
 	s.o.Logger.Info("object store attached", "store", dir.String(), "point", id.Time.Format(restorepoint.TimeLayout))
 	return nil
+}
+
+// inheritRetention keeps new nodes that lack the flag from deleting the old cluster's history.
+func (s *Service) inheritRetention(ctx context.Context, p *restorepoint.Point) error {
+	if !s.safeguarded() {
+		return nil
+	}
+	return s.settings.update(ctx, func(all *settings) {
+		all.Policy.Retention = max(all.Policy.Retention, time.Duration(p.RetentionMs)*time.Millisecond)
+	})
 }
 
 func explainAttach(dir restorepoint.Directory, err error) error {

@@ -93,8 +93,8 @@ func (c *scheduler) checkAdoptable(ctx context.Context, confirmed storestatus.Ch
 	return c.checkRemoteRanges(ctx)
 }
 
-// bind makes this node's store the cluster's. Under a new URL, the backup starts over. Under the same one, the cluster
-// still expects its points, and reports those that are gone.
+// bind makes this node's store the cluster's. Under the same URL, or in a copy of its directory, the cluster still
+// expects its points, and reports those that are gone. Elsewhere, the backup starts over.
 func (c *scheduler) bind(ctx context.Context, confirmed storestatus.Change) error {
 	if err := c.checkAdoptable(ctx, confirmed); err != nil {
 		return err
@@ -106,7 +106,7 @@ func (c *scheduler) bind(ctx context.Context, confirmed storestatus.Change) erro
 	c.invalidateListings()
 	c.sweep, c.points = nil, nil
 	old := c.state()
-	continues := old.Store == c.o.Store.String() && old.Newest != nil
+	continues := old.Newest != nil && (old.Store == c.o.Store.String() || len(ids) > 0 && ids[len(ids)-1].Number <= old.Newest.Number)
 	if continues {
 		err = c.noteReplacedStore(ctx, old, ids)
 	}
@@ -120,7 +120,7 @@ func (c *scheduler) bind(ctx context.Context, confirmed storestatus.Change) erro
 		err = c.store.Initialize(ctx)
 	}
 	if err == nil {
-		err = c.update(ctx, func(st *state) { st.Initializing = false })
+		err = c.update(ctx, func(st *state) { st.Store, st.Initializing = c.o.Store.String(), false })
 	}
 	if err == nil {
 		c.locked(func() { c.sweepErr = nil })
@@ -130,6 +130,9 @@ func (c *scheduler) bind(ctx context.Context, confirmed storestatus.Change) erro
 }
 
 func (c *scheduler) startOver(ctx context.Context, ids []restorepoint.ID) error {
+	if old := c.state(); old.Newest != nil {
+		c.o.Logger.Warn("the backup starts over in another object store, and its restore points stay in the previous one", "previous", old.Store)
+	}
 	if c.safeguarded() {
 		if err := c.verification.update(ctx, func(v *verification) { *v = verification{} }); err != nil {
 			return err

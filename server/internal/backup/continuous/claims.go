@@ -10,13 +10,14 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/base/wireerr"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
 )
 
 // The newest claim in the store says who may write there. The controller adds one when a node or its term has started, before
-// each point, and when records were tiered.
+// each point, for a new tiered topic, and at its next check after records were tiered.
 //
 //   - A claim that the metadata does not know is from another copy of the cluster. This one then only marks the backup as
 //     disputed, which stops the other's deletions, because neither can tell which is the original.
@@ -36,6 +37,8 @@ var (
 		"give all nodes the same --object-store, with its endpoint or mount")
 	errDisputed = errors.New("another copy of this cluster runs with the same --object-store, so nothing is deleted there: " +
 		"stop the one that was started from copied disks; this message then ends within six minutes")
+	errOlderCopy = errors.New("a copy of this cluster with release 0.4.0 writes restore points to the same --object-store, so nothing is deleted there: " +
+		"stop the one that was started from copied disks; if that is the other one, run chronik storage confirm owner")
 )
 
 // ownership is the metadata entry with the cluster's claims.
@@ -48,6 +51,10 @@ type ownership struct {
 	// CheckInterval is the longest of any writer, so that a copy with other flags waits long enough.
 	CheckInterval time.Duration `json:"check_interval,omitempty"`
 	DisputedAt    time.Time     `json:"disputed_at,omitzero"`
+	// Since is when the first claim was added, or the owner was confirmed.
+	Since time.Time `json:"since,omitzero"`
+	// Lost is the store in which another copy had the newest claim. That still holds if the store is emptied.
+	Lost string `json:"lost,omitempty"`
 }
 
 func (o ownership) last() int64 {
@@ -95,9 +102,15 @@ func (s *Service) readClaims(ctx context.Context, dir restorepoint.Directory, ne
 	case claims.Newest.Number < max(before.Stored, needed):
 		return claims, fmt.Errorf("%s: %w", dir, errOutdated)
 	case needed > 0:
+		s.held.Store(true)
 		s.locked(func() { s.ownedSince = cmp.Or(s.ownedSince, time.Now()) })
 	}
 	return claims, nil
+}
+
+// ofOlderCopy reports whether release 0.4.0 wrote a point for this cluster after its upgrade.
+func (s *Service) ofOlderCopy(p *restorepoint.Point) bool {
+	return p.RetentionMs == 0 && p.ClusterID == s.o.ClusterID && s.safeguarded() && p.Time.After(s.ownership.get().Since)
 }
 
 func (s *Service) disputed() bool {
@@ -129,7 +142,7 @@ func (c *scheduler) claim(ctx context.Context, mode claimMode) (err error) {
 	}
 	c.claiming.Lock()
 	defer c.claiming.Unlock()
-	defer c.locked(func() { c.claimErr = err })
+	defer func() { c.noteClaim(err) }()
 	if err := c.requestClaim(ctx); err != nil {
 		return err
 	}
@@ -137,11 +150,19 @@ func (c *scheduler) claim(ctx context.Context, mode claimMode) (err error) {
 	if err == nil && claims.Newest.Number == 0 {
 		err = c.checkUnclaimed(ctx)
 	}
+	o := c.ownership.get()
+	if errors.Is(err, errOutdated) && o.Lost == c.o.Store.String() {
+		err = errCopy(c.store)
+	}
+	replaced := c.held.Load() && o.Lost == "" && !c.wasAbsent() && claims.Newest.Replaces(o.Claims[len(o.Claims)-1].Writer)
 	switch taken := errors.Is(err, storestatus.ErrTaken); {
-	case taken && (mode == ifTaken || claims.Newest.Replaced == c.writer):
+	case taken && (mode == ifTaken || replaced):
 		return c.takeOver(ctx, claims, mode == ifTaken)
-	case taken && !claims.Disputed:
-		return cmp.Or(err, c.store.SetDisputed(ctx, true))
+	case taken:
+		if !claims.Disputed {
+			_ = c.store.SetDisputed(ctx, true) // the next check repeats a failure
+		}
+		return cmp.Or(c.ownership.update(ctx, func(o *ownership) { o.Lost = c.o.Store.String() }), err)
 	case errors.Is(err, errOutdated) && mode >= ifOutdated:
 	case err != nil:
 		return err
@@ -155,10 +176,28 @@ func (c *scheduler) claim(ctx context.Context, mode claimMode) (err error) {
 	if mode == ifReplaced {
 		return nil
 	}
-	if claims.Newest.Writer == c.writer {
-		return c.addClaim(ctx, claims, claims.Newest.Replaced)
+	return c.addClaim(ctx, claims, claims.Newest.ReplacedBy(c.writer))
+}
+
+// wasAbsent reports whether claims have failed for so long that a copy may have replaced this cluster on purpose, or
+// that the original has had no chance to notice this one.
+func (c *scheduler) wasAbsent() bool {
+	return !c.failingSince.IsZero() && time.Since(c.failingSince) > c.ownership.get().CheckInterval
+}
+
+// noteClaim needs c.claiming.
+func (c *scheduler) noteClaim(err error) {
+	absent := c.wasAbsent()
+	c.failingSince = cmp.Or(c.failingSince, time.Now())
+	if err == nil {
+		c.failingSince = time.Time{}
 	}
-	return c.addClaim(ctx, claims, claims.Newest.Writer)
+	c.locked(func() {
+		c.claimErr = err
+		if absent || err == nil && c.ownedSince.IsZero() {
+			c.ownedSince = time.Now()
+		}
+	})
 }
 
 // checkUnclaimed recognizes a copy of a cluster that still runs release 0.4.0, which writes no claims. One unknown
@@ -183,7 +222,16 @@ func (c *scheduler) takeOver(ctx context.Context, claims restorepoint.Claims, co
 	} else if err := c.noteDispute(ctx); err != nil {
 		return err
 	}
-	return c.addClaim(ctx, claims, "")
+	if err := c.addClaim(ctx, claims, ""); err != nil {
+		return err
+	}
+	ids, _ := restorepoint.List(ctx, c.store) // a failure only omits the warning
+	for _, id := range ids {
+		if own := c.state().Newest; own == nil || id.Number > own.Number {
+			c.o.Logger.Warn("a restore point has the state of another copy of this cluster", "point", id.Time.Format(restorepoint.TimeLayout))
+		}
+	}
+	return nil
 }
 
 func (c *scheduler) noteDispute(ctx context.Context) error {
@@ -199,9 +247,14 @@ func (c *scheduler) addClaim(ctx context.Context, stored restorepoint.Claims, re
 		return err
 	}
 	claim, tiered := restorepoint.Claim{Writer: c.writer, Replaced: replaced}, c.tieredVersion()
+	since := c.now()
+	if p := c.state().Newest; p != nil && p.Time.After(since) { // the previous controller's clock was ahead
+		since = p.Time
+	}
 	err := c.ownership.update(ctx, func(o *ownership) {
 		claim.Number = max(o.last(), stored.Newest.Number) + 1
 		o.CheckInterval = max(o.CheckInterval, c.policy().checkInterval())
+		o.Since, o.Lost = cmp.Or(o.Since, since), ""
 		o.add(claim, stored.Newest)
 	})
 	if err == nil {
@@ -227,12 +280,26 @@ func (s *Service) tieredVersion() (version uint64) {
 	return version
 }
 
+func (s *Service) tieredPartitions() (n int) {
+	for _, topic := range s.replicas.Cache().All() {
+		if topic.Values.Tiering.Enabled {
+			n += len(topic.Partitions)
+		}
+	}
+	return n
+}
+
 // watchClaim has its own goroutine, because a point can take hours, and waits for the nodes that wait for a claim.
 func (c *scheduler) watchClaim(ctx context.Context) {
 	var backoff time.Duration
+	var tiered, claimedTiered int
+	var changed <-chan struct{}
 	for due := time.Now().Add(c.policy().checkInterval()); ; {
 		o, claimedAt := c.ownership.get(), c.claimedAt.Load()
-		requested := claimedAt == nil || o.Requested > o.Stored
+		if changed == nil || wake.Closed(changed) {
+			changed, tiered = c.meta.Changed(), c.tieredPartitions()
+		}
+		requested := claimedAt == nil || o.Requested > o.Stored || tiered != claimedTiered
 		if (time.Now().After(due) || requested && backoff == 0) && c.safeguarded() && c.bound() {
 			err := c.checkClaim(ctx, requested || *claimedAt != c.tieredVersion())
 			interval := c.policy().checkInterval()
@@ -241,7 +308,7 @@ func (c *scheduler) watchClaim(ctx context.Context) {
 			}
 			backoff = min(max(2*backoff, minBackoff), interval)
 			if err == nil {
-				backoff = 0
+				backoff, claimedTiered = 0, tiered
 			}
 			due = time.Now().Add(cmp.Or(backoff, interval))
 		}
@@ -257,7 +324,9 @@ func (c *scheduler) checkClaim(ctx context.Context, renew bool) (err error) {
 	} else if err = c.store.Check(ctx); err == nil {
 		err = c.claim(ctx, ifCurrent)
 	} else {
-		c.locked(func() { c.claimErr = err })
+		c.claiming.Lock()
+		c.noteClaim(err)
+		c.claiming.Unlock()
 	}
 	if needsBind(err) {
 		c.rebind.Store(true)

@@ -1,10 +1,11 @@
 package continuous
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/chroniklog/chronik/server"
@@ -67,6 +68,10 @@ func (s *Service) confirmSettings(ctx context.Context) error {
 	if s.o.Store == nil && s.state().Store == "" {
 		return storestatus.ErrNotConfigured
 	}
+	if refs := s.remoteRefs(); s.o.Store == nil && len(refs) > 0 {
+		return wireerr.New(fmt.Sprintf("topic %q has tiered records in the store: turn its tiering off or delete it before you end the backup",
+			s.TopicName(slices.Min(slices.Collect(maps.Keys(refs))))), server.ErrNodeState)
+	}
 	if err := s.publish(ctx); err != nil {
 		return err
 	}
@@ -123,6 +128,11 @@ func (c *scheduler) runConfirmation(ctx context.Context, change storestatus.Chan
 			return err
 		}
 	}
+	if change == storestatus.ChangeOwner {
+		if err := c.ownership.update(ctx, func(o *ownership) { o.Since = c.now() }); err != nil {
+			return err
+		}
+	}
 	c.sweep, c.points, c.sweepDue = nil, nil, time.Time{}
 	c.locked(func() { c.sweepErr, c.pointErr = nil, nil })
 	c.pointDue = time.Time{}
@@ -147,7 +157,7 @@ func (c *scheduler) abandonDamage(ctx context.Context) error {
 			return fmt.Errorf("replace the newest restore point: %w", err)
 		}
 	}
-	newest := cmp.Or(c.state().Newest, st.Newest).Number
+	newest := c.state().Newest.Number
 	return c.updateVerification(ctx, func(v *verification) {
 		v.Abandon(st.First, newest, storestatus.Span{First: st.First, Last: v.Emptied})
 		v.Emptied, v.EmptiedAt = 0, time.Time{}

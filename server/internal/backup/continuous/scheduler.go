@@ -44,9 +44,10 @@ type scheduler struct {
 	// Other goroutines set these to ask for a bind, or for a point that replaces the newest one.
 	rebind, replace atomic.Bool
 
-	writer    string // in its claims
-	claiming  sync.Mutex
-	claimedAt atomic.Pointer[uint64] // the tieredVersion before its last claim; nil before the first
+	writer       string // in its claims
+	claiming     sync.Mutex
+	failingSince time.Time              // when claim began to fail; guarded by claiming
+	claimedAt    atomic.Pointer[uint64] // the tieredVersion before its last claim; nil before the first
 
 	listing            string // uploader.Request.Listing
 	pointDue, sweepDue time.Time
@@ -295,6 +296,7 @@ func (c *scheduler) createPoint(ctx context.Context, st state) (*restorepoint.Po
 	if len(ids) > 0 {
 		o.Number = max(o.Number, ids[len(ids)-1].Number+1)
 	}
+	o.Retention = c.policy().Retention
 	o.Earlier, o.Predecessors = st.Attached.ancestors(ids), st.Attached.Predecessors
 	firstFailure, moves := time.Time{}, 0
 	for wait := pollInterval; ; wait = min(2*wait, 2*time.Second) {

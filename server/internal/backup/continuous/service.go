@@ -91,6 +91,7 @@ type Service struct {
 	settings     entry[settings]
 	ownership    entry[ownership]
 	verification entry[verification]
+	held         atomic.Bool  // ownedSince has been set
 	neededClaim  atomic.Int64 // see requestClaim
 
 	ctx     context.Context

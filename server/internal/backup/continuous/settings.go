@@ -45,7 +45,7 @@ func (s *settings) wanted() (p Policy) {
 }
 
 // report records a node's flags, and forgets the nodes that are not among members. A retention that falls to its
-// default may be a lost flag, so it needs confirm.
+// default may be a lost flag, so it needs confirm. So does a shorter one while a member has no flags.
 func (s *settings) report(node server.NodeID, flags Policy, members []server.NodeID, defaultRetention time.Duration) {
 	s.keep(members)
 	s.Nodes[node] = flags
@@ -53,7 +53,8 @@ func (s *settings) report(node server.NodeID, flags Policy, members []server.Nod
 	if wanted == (Policy{}) {
 		return
 	}
-	if wanted.Retention == defaultRetention {
+	undecided := slices.ContainsFunc(members, func(id server.NodeID) bool { return s.Nodes[id] == Policy{} })
+	if wanted.Retention == defaultRetention || undecided {
 		wanted.Retention = max(wanted.Retention, s.Policy.Retention)
 	}
 	s.Policy, s.Ended = wanted, false

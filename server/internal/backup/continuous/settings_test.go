@@ -24,6 +24,7 @@ func TestSettingsKeepTheSafestFlags(t *testing.T) {
 		{1, both, Policy{0, 72, 5}, Policy{0, 100, 5}, false},
 		{2, both, Policy{0, 72, 5}, Policy{0, 100, 5}, false},
 		{2, both, Policy{0, 3, 5}, Policy{0, 100, 5}, false},
+		{1, both, Policy{}, Policy{0, 100, 5}, false},
 		{2, both[1:], Policy{0, 3, 5}, Policy{0, 3, 5}, true},
 		{2, both[1:], Policy{}, Policy{0, 3, 5}, false},
 	} {

@@ -231,6 +231,8 @@ func (c *scheduler) readPoints(ctx context.Context, w *sweep) error {
 			}
 		case err != nil:
 			return err
+		case c.ofOlderCopy(p):
+			return errOlderCopy
 		default:
 			w.others[id], w.data[id] = !c.Owns(p), p.DataBytes()
 			if w.retain(p); w.state.isNewest(id) {

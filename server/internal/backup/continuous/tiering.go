@@ -22,9 +22,9 @@ import (
 // This file has the controller's part in tiered storage, which also works without restore points.
 
 // remoteRefs returns the remote ranges by directory.
-func (c *scheduler) remoteRefs() map[string]logobject.Ref {
+func (s *Service) remoteRefs() map[string]logobject.Ref {
 	refs := map[string]logobject.Ref{}
-	c.meta.View(func(img *meta.Image) {
+	s.meta.View(func(img *meta.Image) {
 		for _, e := range img.Entries(meta.RemoteSpace) {
 			topic, p, _ := meta.ParseRemoteKey(e.Key)
 			_, exists := img.TopicByID(topic)
@@ -47,7 +47,7 @@ func (c *scheduler) checkRemoteRanges(ctx context.Context) error {
 		if missing := logobject.NewListing(keys).Check(ref); missing != nil {
 			o, err := c.ownerOf(ctx, dir)
 			return cmp.Or(err, fmt.Errorf("%s/%d is tiered, but %w in %s/%s: copy the cluster's objects there, "+
-				"return to the previous --object-store, or run chronik storage confirm loss to continue with the records on the disks",
+				"return to the previous --object-store unless this is a test copy, or run chronik storage confirm loss to continue with the records on the disks",
 				o.topic, o.partition, missing, c.store, dir))
 		}
 	}

@@ -88,6 +88,9 @@ func (v verification) checkEmptied() error {
 // checkContent returns the most important problem with what the store has.
 func (s *Service) checkContent(v verification) error {
 	switch {
+	case len(v.Damage) > 0 && v.Damage[0].Tiered:
+		return fmt.Errorf("the backup is damaged in %d place(s), including %s; bring the object back, or give up all records before offset %d "+
+			"with a trim, and run chronik storage verify", v.Damaged(), v.Damage[0], v.Damage[0].Records.Offsets.Last+1)
 	case len(v.Damage) > 0:
 		return fmt.Errorf("the backup is damaged in %d place(s), including %s", v.Damaged(), v.Damage[0])
 	case v.Damaged() > 0:
@@ -152,9 +155,10 @@ func (c verifierCluster) RemoteRef(dir string) (ref logobject.Ref) {
 	return ref
 }
 
-func (c verifierCluster) TopicName(dir string) string {
+// TopicName implements verifier.Cluster.
+func (s *Service) TopicName(dir string) string {
 	log, _ := parseLogDir(dir)
-	topic, _ := c.o.Broker.TopicByID(log.Topic) // it fails only for a deleted topic
+	topic, _ := s.o.Broker.TopicByID(log.Topic) // it fails only for a deleted topic
 	return topic.Name
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -16,14 +17,30 @@ const (
 	// disputeKey sorts before the claims.
 	disputeKey = claimDir + "DISPUTED"
 	maxClaims  = 16
+	// maxReplaced keeps a key short enough for a file name.
+	maxReplaced = 6
 )
 
 // Claim is an object whose name says which controller writes to a cluster's directory. The highest number counts.
 type Claim struct {
 	Number int64  `json:"number"`
 	Writer string `json:"writer"` // random for each term of a controller
-	// Replaced is the writer that this one assumes to have stopped.
-	Replaced string `json:"replaced,omitempty"`
+	// Replaced are the writers that this one assumes to have stopped, the latest first and separated by dots.
+	Replaced string `json:"-"`
+}
+
+// Replaces reports whether c assumes that a writer has stopped.
+func (c Claim) Replaces(writer string) bool {
+	return slices.Contains(strings.Split(c.Replaced, "."), writer)
+}
+
+// ReplacedBy returns Replaced for the claim of a writer that continues c.
+func (c Claim) ReplacedBy(writer string) string {
+	if c.Writer == writer {
+		return c.Replaced
+	}
+	writers := strings.Split(strings.TrimSuffix(c.Writer+"."+c.Replaced, "."), ".")
+	return strings.Join(writers[:min(len(writers), maxReplaced)], ".")
 }
 
 // key sorts the newest claim first, so that one page finds it even if old ones cannot be deleted.

@@ -47,6 +47,8 @@ type Point struct {
 	Stale []Stale         `json:"stale,omitempty"`
 	// Transactional is set if the cluster uses transactions, of which a stale partition may lack its part.
 	Transactional bool `json:"transactional,omitempty"`
+	// RetentionMs is that of the cluster's points. Release 0.4.0 omits and ignores it.
+	RetentionMs int64 `json:"retention_ms,omitempty"`
 }
 
 // Log is the part of a partition that is in log objects.
