@@ -39,7 +39,8 @@ export function Backup() {
       </div>`}
     <dl class="tiles">${tiles.map(([name, value, severity]) => html`
       <div class=${'tile ' + severity} data-tile=${name}><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>
-    ${status.verification?.damage && html`<${Damage} list=${status.verification.damage} total=${status.verification.damaged} />`}
+    ${status.verification?.damage && html`
+      <${Damage} list=${status.verification.damage} total=${status.verification.damaged} />`}
     ${status.topic_restores && html`<${TopicRestores} restores=${status.topic_restores} />`}`;
 }
 
@@ -48,7 +49,9 @@ function Damage(/** @type {{list: API.StorageDamage[], total: number}} */ {list,
   <${Table} label="Damage in the backup" lines head=${['Partition', 'Offsets', 'Restore points', 'Reason']}>
     ${list.map((d) => html`
       <tr data-damage>
-        <th scope="row">${d.records ? `${d.records.topic}/${d.records.partition}` : 'all'}${d.tiered && ' (tiered)'}</th>
+        <th scope="row">
+          ${d.records ? `${d.records.topic}/${d.records.partition}` : 'all'}${d.tiered && ' (tiered)'}
+        </th>
         <td data-of="offsets">${range(d.records?.offsets)}</td>
         <td data-of="restore points">${range(d.points)}</td>
         <td class="name"><bdi>${d.reason}</bdi></td>
