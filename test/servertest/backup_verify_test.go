@@ -417,3 +417,24 @@ func TestStalledVerificationIsReported(t *testing.T) {
 	s.Intercept(nil)
 	awaitHealthyBackup(t, n)
 }
+
+func TestObjectThatAloneFailsIsDamaged(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, withStore(s.URL(""), 0, time.Hour))
+	produce(t, n, "t", "a")
+	createPoint(t, n)
+	var written atomic.Bool
+	s.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		isLog := strings.Contains(r.URL.Path, "/logs/")
+		written.CompareAndSwap(false, isLog && r.Method == http.MethodPut)
+		if isLog && !written.Load() {
+			s3test.Fail(w, http.StatusBadRequest, "KMS.DisabledException", "")
+		} else {
+			store.ServeHTTP(w, r)
+		}
+	})
+	if st := verifyBackup(t, n); !st.OK || st.Verification.Repaired != 1 {
+		t.Errorf("%q, %+v", st.Error, st.Verification)
+	}
+}
