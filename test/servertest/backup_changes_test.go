@@ -324,13 +324,32 @@ func TestMoveToAnotherPrefixKeepsTheOrderOfPoints(t *testing.T) {
 	wantRecords(t, restorePoint(t, s.URL("new"), backup.Options{}), "t", 0, "a")
 }
 
+func TestReturnToAnEarlierStore(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t)
+	for i, prefix := range []string{"a", "b", "a"} {
+		n.o.cfg.ObjectStore = s.URL(prefix)
+		n.Restart()
+		for range i + 1 {
+			createPoint(t, n)
+		}
+		if st := verifyBackup(t, n); !st.OK {
+			t.Errorf("store %d: %s", i, st.Error)
+		}
+	}
+}
+
 func TestAttachedClusterKeepsTheRetention(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
-	old, _ := backedUpTiered(t, append(withTiering(s), withStore(s.URL(""), 0, 720*time.Hour))...)
+	old, p := backedUpTiered(t, withLastingPoints(s)...)
+	old.o.cfg.RestorePointRetention = 720 * time.Hour
+	old.Restart()
+	createPoint(t, old)
 	old.Kill()
 	n := Start(t, withStore(s.URL(""), 0, config.Default().RestorePointRetention))
-	mustAttach(t, n, s.URL(""), backup.Options{})
+	mustAttach(t, n, s.URL(""), backup.Options{At: p.Time})
 	awaitStorageError(t, n, "the cluster uses 720h")
 
 	n.o.cfg.ObjectStore = ""

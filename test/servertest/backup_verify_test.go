@@ -438,3 +438,23 @@ func TestObjectThatAloneFailsIsDamaged(t *testing.T) {
 		t.Errorf("%q, %+v", st.Error, st.Verification)
 	}
 }
+
+func TestDamageInAStoreThatRejectsOverwrites(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, withStore(s.URL(""), 0, time.Hour))
+	produce(t, n, "t", "a")
+	createPoint(t, n)
+	key := objectKeys(s, "/logs/")[0]
+	flipBit(s, key)
+	s.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		if r.Method == http.MethodPut && strings.HasSuffix(r.URL.Path, key) {
+			s3test.Fail(w, http.StatusForbidden, "AccessDenied", "")
+		} else {
+			store.ServeHTTP(w, r)
+		}
+	})
+	verifyBackup(t, n)
+	createPoint(t, n)
+	wantRecords(t, restorePoint(t, s.URL(""), backup.Options{}), "t", 0, "a")
+}

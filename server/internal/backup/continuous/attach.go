@@ -83,7 +83,7 @@ func (s *Service) Attach(ctx context.Context, req storestatus.AttachRequest, beg
 	for _, id := range ids {
 		st.First, st.Attached.Last = min(st.First, id.Number), max(st.Attached.Last, id.Number)
 	}
-	if err := s.inheritRetention(ctx, p); err != nil {
+	if err := s.inheritRetention(ctx, dir, p, ids); err != nil {
 		return err
 	}
 	if err := s.storeState(ctx, st, false); err != nil {
@@ -94,12 +94,23 @@ func (s *Service) Attach(ctx context.Context, req storestatus.AttachRequest, beg
 }
 
 // inheritRetention keeps new nodes that lack the flag from deleting the old cluster's history.
-func (s *Service) inheritRetention(ctx context.Context, p *restorepoint.Point) error {
+func (s *Service) inheritRetention(ctx context.Context, dir restorepoint.Directory, p *restorepoint.Point, ids []restorepoint.ID) error {
 	if !s.safeguarded() {
 		return nil
 	}
+	retentionMs := p.RetentionMs
+	for _, id := range slices.Backward(ids) { // it may have been raised after p
+		newest, err := restorepoint.Read(ctx, dir.Store, id)
+		if errors.Is(err, restorepoint.ErrUnreadable) || errors.Is(err, fs.ErrNotExist) {
+			continue
+		} else if err != nil {
+			return explainAttach(dir, err)
+		}
+		retentionMs = max(retentionMs, newest.RetentionMs)
+		break
+	}
 	return s.settings.update(ctx, func(all *settings) {
-		all.Policy.Retention = max(all.Policy.Retention, time.Duration(p.RetentionMs)*time.Millisecond)
+		all.Policy.Retention = max(all.Policy.Retention, time.Duration(retentionMs)*time.Millisecond)
 	})
 }
 

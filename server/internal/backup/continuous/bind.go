@@ -106,7 +106,7 @@ func (c *scheduler) bind(ctx context.Context, confirmed storestatus.Change) erro
 	c.invalidateListings()
 	c.sweep, c.points = nil, nil
 	old := c.state()
-	continues := old.Newest != nil && (old.Store == c.o.Store.String() || len(ids) > 0 && ids[len(ids)-1].Number <= old.Newest.Number)
+	continues := old.Newest != nil && (old.Store == c.o.Store.String() || c.areCopied(ids, old))
 	if continues {
 		err = c.noteReplacedStore(ctx, old, ids)
 	}
@@ -129,12 +129,18 @@ func (c *scheduler) bind(ctx context.Context, confirmed storestatus.Change) erro
 	return err
 }
 
+// areCopied tells the points in a copy of the current store from those in a store that the cluster used earlier.
+func (c *scheduler) areCopied(ids []restorepoint.ID, st state) bool {
+	n := len(ids)
+	return n > 0 && ids[n-1].Number <= st.Newest.Number && !ids[n-1].Time.Before(c.verified().StartedOver)
+}
+
 func (c *scheduler) startOver(ctx context.Context, ids []restorepoint.ID) error {
 	if old := c.state(); old.Newest != nil {
 		c.o.Logger.Warn("the backup starts over in another object store, and its restore points stay in the previous one", "previous", old.Store)
 	}
 	if c.safeguarded() {
-		if err := c.verification.update(ctx, func(v *verification) { *v = verification{} }); err != nil {
+		if err := c.verification.update(ctx, func(v *verification) { *v = verification{Directory: c.store.Name(), StartedOver: c.now()} }); err != nil {
 			return err
 		}
 	}

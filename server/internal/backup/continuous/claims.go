@@ -55,6 +55,8 @@ type ownership struct {
 	Since time.Time `json:"since,omitzero"`
 	// Lost is the store in which another copy had the newest claim. That still holds if the store is emptied.
 	Lost string `json:"lost,omitempty"`
+	// HoldUntil delays deletions after an upgrade. If this is a copy, the original then has time to write a point with 0.4.0.
+	HoldUntil time.Time `json:"hold_until,omitzero"`
 }
 
 func (o ownership) last() int64 {
@@ -68,6 +70,13 @@ func (o ownership) knows(c restorepoint.Claim) bool {
 	return c.Number == 0 || slices.ContainsFunc(o.Claims, func(own restorepoint.Claim) bool { return own.Writer == c.Writer && own.Number >= c.Number })
 }
 
+// wronglyReplacedBy reports whether a copy assumes that the cluster stopped after its last stored claim, although
+// this node has run since before that one. needed is the first claim after the node's start.
+func (o ownership) wronglyReplacedBy(other restorepoint.Claim, needed int64) bool {
+	return o.Lost == "" && o.Stored >= needed &&
+		slices.ContainsFunc(o.Claims, func(own restorepoint.Claim) bool { return own.Number >= o.Stored && other.Replaces(own.Writer) })
+}
+
 // add keeps the writer of the stored claim, however many later ones fail to write theirs.
 func (o *ownership) add(c, stored restorepoint.Claim) {
 	o.Claims = append(slices.DeleteFunc(o.Claims, func(own restorepoint.Claim) bool { return own.Writer == c.Writer }), c)
@@ -79,7 +88,7 @@ func (o *ownership) add(c, stored restorepoint.Claim) {
 
 func errCopy(dir restorepoint.Directory) error {
 	return wireerr.New(fmt.Sprintf("another copy of this cluster has written to %s, so this one neither uploads nor deletes there: "+
-		"if it was started from copied disks, stop it or give it another --object-store; "+
+		"if it was started from copied disks, stop it or give its --object-store another bucket, prefix or path; "+
 		"if it is the one to keep, stop the other and run chronik storage confirm owner", dir), storestatus.ErrTaken)
 }
 
@@ -102,7 +111,6 @@ func (s *Service) readClaims(ctx context.Context, dir restorepoint.Directory, ne
 	case claims.Newest.Number < max(before.Stored, needed):
 		return claims, fmt.Errorf("%s: %w", dir, errOutdated)
 	case needed > 0:
-		s.held.Store(true)
 		s.locked(func() { s.ownedSince = cmp.Or(s.ownedSince, time.Now()) })
 	}
 	return claims, nil
@@ -122,7 +130,10 @@ func (s *Service) disputed() bool {
 func (s *Service) mayDelete() bool {
 	var since time.Time
 	s.locked(func() { since = s.ownedSince })
-	return !s.safeguarded() || !since.IsZero() && time.Since(since) > probationChecks*s.ownership.get().CheckInterval && !s.disputed()
+	o := s.ownership.get()
+	left := o.HoldUntil.Sub(s.now())
+	held := left > 0 && left <= idleSweepInterval // more is the result of a wrong clock
+	return !s.safeguarded() || !since.IsZero() && time.Since(since) > probationChecks*o.CheckInterval && !held && !s.disputed()
 }
 
 // claimMode says when the controller adds a claim. Each mode includes the cases of those before it.
@@ -154,7 +165,7 @@ func (c *scheduler) claim(ctx context.Context, mode claimMode) (err error) {
 	if errors.Is(err, errOutdated) && o.Lost == c.o.Store.String() {
 		err = errCopy(c.store)
 	}
-	replaced := c.held.Load() && o.Lost == "" && !c.wasAbsent() && claims.Newest.Replaces(o.Claims[len(o.Claims)-1].Writer)
+	replaced := o.wronglyReplacedBy(claims.Newest, c.neededClaim.Load()) && !c.wasAbsent()
 	switch taken := errors.Is(err, storestatus.ErrTaken); {
 	case taken && (mode == ifTaken || replaced):
 		return c.takeOver(ctx, claims, mode == ifTaken)
@@ -254,6 +265,9 @@ func (c *scheduler) addClaim(ctx context.Context, stored restorepoint.Claims, re
 	err := c.ownership.update(ctx, func(o *ownership) {
 		claim.Number = max(o.last(), stored.Newest.Number) + 1
 		o.CheckInterval = max(o.CheckInterval, c.policy().checkInterval())
+		if o.Since.IsZero() && c.bound() {
+			o.HoldUntil = since.Add(min(2*c.policy().PointInterval, idleSweepInterval))
+		}
 		o.Since, o.Lost = cmp.Or(o.Since, since), ""
 		o.add(claim, stored.Newest)
 	})

@@ -91,7 +91,6 @@ type Service struct {
 	settings     entry[settings]
 	ownership    entry[ownership]
 	verification entry[verification]
-	held         atomic.Bool  // ownedSince has been set
 	neededClaim  atomic.Int64 // see requestClaim
 
 	ctx     context.Context

@@ -46,3 +46,16 @@ func TestOwnershipKeepsTheStoredClaim(t *testing.T) {
 		t.Errorf("%+v", o)
 	}
 }
+
+func TestOnlyARunningOriginalIsWronglyReplaced(t *testing.T) {
+	o := ownership{Claims: []restorepoint.Claim{{Number: 2, Writer: "old"}, {Number: 5, Writer: "stored"}, {Number: 7, Writer: "failed"}}, Stored: 5}
+	for _, c := range []struct {
+		replaced string
+		needed   int64
+		want     bool
+	}{{"stored.old", 1, true}, {"copy.stored", 5, true}, {"stored", 6, false}, {"old", 1, false}, {"", 1, false}} {
+		if o.wronglyReplacedBy(restorepoint.Claim{Number: 6, Writer: "other", Replaced: c.replaced}, c.needed) != c.want {
+			t.Errorf("%+v", c)
+		}
+	}
+}

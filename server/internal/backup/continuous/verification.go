@@ -24,7 +24,8 @@ const minOverdue = time.Minute
 
 // verification is the metadata entry with what is known about the content of one directory.
 type verification struct {
-	Directory string `json:"directory,omitempty"`
+	Directory   string    `json:"directory,omitempty"`
+	StartedOver time.Time `json:"started_over,omitzero"` // when the backup last did so
 	verifier.State
 	// Emptied is the newest point of a store that was found without any. It does not expire with that point, because the
 	// later ones may be below the mount point of a missing volume.
@@ -94,7 +95,7 @@ func (s *Service) checkContent(v verification) error {
 	case len(v.Damage) > 0:
 		return fmt.Errorf("the backup is damaged in %d place(s), including %s", v.Damaged(), v.Damage[0])
 	case v.Damaged() > 0:
-		return fmt.Errorf("the backup was damaged in %d place(s), which the next verification checks again", v.Damaged())
+		return fmt.Errorf("the backup was damaged in %d place(s), which the next pass or chronik storage verify checks again", v.Damaged())
 	case s.overdueBy(v) > 0:
 		return fmt.Errorf("the backup has not been read back completely since %s: raise --restore-point-verify-bandwidth "+
 			"or --restore-point-verify-interval", v.CompletedAt.Format(time.RFC3339))

@@ -44,7 +44,7 @@ type Chain struct {
 	Replica  *replica.Replica
 	Log      *plog.Log
 	Mutation Mutation
-	// Salt begins a tiered chain, and must be random and not 0. Now returns Unix milliseconds. Only SetTiered needs them.
+	// Salt begins a tiered chain, and must be random and not 0. Now returns Unix milliseconds. Only SetTiered and Repair need them.
 	Salt func() uint32
 	Now  func() int64
 
@@ -53,8 +53,9 @@ type Chain struct {
 	// purged is Log.LocalPurgedOffset from before the chain's first batch was read.
 	purged  int64
 	horizon logobject.Horizon
-	// unusable is set if the chain has a damaged object that the log cannot replace.
-	unusable bool
+	// unusable, unless it is zero, is a damaged object of the chain that could not be replaced.
+	unusable logobject.Key
+	salted   bool // a new chain must not reuse the names of an unusable one
 
 	// See tiered.go.
 	tiered     bool
@@ -151,10 +152,10 @@ func (c *Chain) RestartIfOversized() {
 
 // restartIfUnusable must be part of a restore point, or else a cleanup could delete the new copy.
 func (c *Chain) restartIfUnusable() {
-	if c.unusable && !c.tiered {
-		c.head = logobject.Key{}
+	if c.unusable.Next > 0 && !c.tiered {
+		c.head, c.salted = logobject.Key{}, true
 	}
-	c.unusable = false
+	c.unusable = logobject.Key{}
 }
 
 func oversized(chainBytes int64, log *plog.Log) bool { return chainBytes > 2*log.Size()+copySlack }
@@ -177,7 +178,7 @@ func (c *Chain) Upload(ctx context.Context, store Store, limit, maxBytes int64) 
 		return true, nil
 	}
 	parent := c.head
-	if c.tiered && parent.Next == 0 {
+	if (c.tiered || c.salted) && parent.Next == 0 {
 		parent.Sum, c.remote = c.Salt(), remotelog.Range{Start: from}
 	}
 	b := logobject.NewBuilder(c.ID.Topic, c.ID.Partition, parent, from)

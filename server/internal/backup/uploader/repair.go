@@ -1,11 +1,13 @@
 package uploader
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
+	"github.com/chroniklog/chronik/server/internal/objects/objstore"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
@@ -26,24 +28,33 @@ func (c *Chain) Repair(ctx context.Context, store Store, r restorepoint.Repair) 
 		repaired, err = c.replace(r.Part.Key, r.Bytes, put)
 	}
 	switch {
-	case err != nil:
-		return "", err
-	case repaired:
+	case repaired && err == nil:
+		if c.unusable == r.Part.Key {
+			c.unusable = logobject.Key{}
+		}
 		return restorepoint.Repaired, nil
-	case r.Tiered && r.Part.Missing:
+	case errors.Is(err, objstore.ErrUnavailable):
+	case r.Newest && !r.Tiered && !r.Part.Missing: // also if the store rejects an overwrite; Resume avoids a missing object
+		err = cmp.Or(err, c.noteUnusable(ctx, store, r.Part))
+	case err != nil || !r.Tiered:
+	case r.Part.Missing:
 		err = c.Resume(ctx, store)
-	case r.Tiered:
+	default:
 		err = c.saveLocalPart(r.Part.Key, put)
-	case r.Newest && !r.Part.Missing && !c.unusable: // Resume avoids a missing object by itself
-		c.unusable, err = c.contains(ctx, store, r.Part)
 	}
 	return restorepoint.Differs, err
 }
 
-// contains is false once a restore point has replaced the chain that has a part.
-func (c *Chain) contains(ctx context.Context, store Store, part logobject.Part) (bool, error) {
+// noteUnusable has no effect once a restore point has replaced the chain that has the part.
+func (c *Chain) noteUnusable(ctx context.Context, store Store, part logobject.Part) error {
+	if c.unusable.Next > 0 {
+		return nil
+	}
 	keys, _, err := restorepoint.ListLog(ctx, store, c.dir())
-	return slices.Contains(slices.Collect(logobject.NewListing(keys).Parts(c.Ref())), part), err
+	if slices.Contains(slices.Collect(logobject.NewListing(keys).Parts(c.Ref())), part) {
+		c.unusable = part.Key
+	}
+	return err
 }
 
 type putFunc func(key logobject.Key, parts [][]byte, batchBytes int64) error

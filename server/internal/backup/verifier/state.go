@@ -133,8 +133,17 @@ func (s *State) Abandon(first, newest int64, lost ...span) {
 		lost[i].Last = min(lost[i].Last, newest-1)
 	}
 	lost = slices.DeleteFunc(append(lost, s.Abandoned...), func(a span) bool { return a.Last < max(a.First, first, 1) })
-	s.Abandoned = merge(lost, maxPointSpans)
+	s.Abandoned, s.Unlisted = merge(lost, maxPointSpans), s.unlistedAhead()
 	s.dropSettled(first)
+}
+
+// unlistedAhead returns Unlisted as it applies to points that no inspection has seen.
+func (s *State) unlistedAhead() Unlisted {
+	u := s.Unlisted
+	if slices.ContainsFunc(u.Points, only(s.Inspected).Overlaps) {
+		u.SharedAfter = cmp.Or(u.SharedAfter, s.Inspected)
+	}
+	return u
 }
 
 // dropSettled removes the damage whose points have all expired or been abandoned.

@@ -171,10 +171,7 @@ func (v *Verifier) work(ctx context.Context) error {
 
 // resume takes over the findings of the previous controller.
 func (v *Verifier) resume(st State) {
-	v.damage, v.unknown, v.unread, v.passAt = byDirectory(st.Damage), st.Unlisted, map[int64]bool{}, time.Now()
-	if slices.ContainsFunc(v.unknown.Points, only(st.Inspected).Overlaps) {
-		v.unknown.SharedAfter = cmp.Or(v.unknown.SharedAfter, st.Inspected)
-	}
+	v.damage, v.unknown, v.unread, v.passAt = byDirectory(st.Damage), st.unlistedAhead(), map[int64]bool{}, time.Now()
 	for _, d := range v.damage[pointsDir] {
 		for n := d.Points.First; n <= d.Points.Last; n++ {
 			v.unread[n] = true
