@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -386,4 +387,17 @@ func TestPointOfACopyWithoutClaimsStopsTheCleanup(t *testing.T) {
 	createPoint(t, n)
 	confirmChange(t, n, "owner")
 	wait.Until(t, "the cleanup", func() bool { return len(objectKeys(s, "/points/")) == 1 })
+}
+
+// The original still runs release 0.4.0, so only its later points show that the upgraded disk is a copy.
+func TestUpgradedCopyOfADiskLeavesTheBackupAlone(t *testing.T) {
+	parallel(t)
+	dir := TempDir(t)
+	unpack(t, "testdata/attacheddir-v1.tar.gz", dir)
+	markers, _ := filepath.Glob(dir + "/store/*/taken-by-*")
+	if err := os.WriteFile(filepath.Dir(markers[0])+"/points/0000000009-20270101T000000.000Z.json.gz", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	n := Start(t, withStore("file://"+dir+"/store", 0, time.Hour), WithConfig(func(c *config.Config) { c.DataDir = dir + "/data" }))
+	wantProblem(t, call(t, n, "POST /v1/storage/points", ""), http.StatusConflict, "another copy")
 }

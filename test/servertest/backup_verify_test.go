@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/config"
@@ -457,4 +459,33 @@ func TestDamageInAStoreThatRejectsOverwrites(t *testing.T) {
 	verifyBackup(t, n)
 	createPoint(t, n)
 	wantRecords(t, restorePoint(t, s.URL(""), backup.Options{}), "t", 0, "a")
+}
+
+// The index of a repaired object has only upper limits of the timestamps.
+func TestTimeLookupsInARepairedObject(t *testing.T) {
+	parallel(t)
+	s := s3test.Start(t)
+	n := Start(t, append(withLastingPoints(s), WithConfig(func(c *config.Config) { c.ObjectStoreObjectBytes = 4 << 20 }))...)
+	create(t, n, `{"name":"t","configs":{"segment.bytes":"65536"}}`)
+	const records = 60
+	cl, first := tieredClient(t, n, kgo.ProducerBatchCompression(kgo.NoCompression())), time.Now().Add(-time.Second).UnixMilli()
+	for i := range records {
+		if err := cl.ProduceSync(t.Context(), &kgo.Record{Value: []byte(tieredValue(i)), Timestamp: time.UnixMilli(first + int64(i))}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	alterConfigs(t, n, "t", `"remote.storage.enable":"true"`).want(t, http.StatusOK)
+	awaitTiered(t, n, "t", "the upload", func(v tieredView) bool { return v.RemoteEnd == records })
+	flipBit(s, objectKeys(s, "/logs/")[0])
+	if v := verifyBackup(t, n).Verification; v.Repaired != 1 {
+		t.Fatalf("%+v", v)
+	}
+	alterConfigs(t, n, "t", `"local.retention.ms":"0"`).want(t, http.StatusOK)
+	awaitEviction(t, n, "t")
+	wantTiered(t, n, "t", numbers(0, records))
+	for i := range int64(records) {
+		if got := listOffset(t, cl, first+i); got.Offset != i {
+			t.Fatalf("the time of offset %d leads to %+v", i, got)
+		}
+	}
 }

@@ -179,3 +179,17 @@ func FuzzParseCredentials(f *testing.F) {
 		}
 	})
 }
+
+func TestListingShowsArchivedObjects(t *testing.T) {
+	t.Parallel()
+	server := s3test.Start(t)
+	s := open(t, server.URL(""))
+	for class, want := range map[string]bool{"STANDARD": false, "GLACIER_IR": false, "GLACIER": true, "DEEP_ARCHIVE": true} {
+		server.Intercept(func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
+			fmt.Fprintf(w, "<ListBucketResult><Contents><Key>a</Key><StorageClass>%s</StorageClass></Contents></ListBucketResult>", class)
+		})
+		if got, err := s.List(t.Context(), "", "", 1); err != nil || len(got) != 1 || got[0].Archived != want {
+			t.Errorf("%s: %+v, %v", class, got, err)
+		}
+	}
+}
