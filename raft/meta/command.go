@@ -46,6 +46,7 @@ const (
 	kindEndTopicRestore
 	kindSetRemoteRanges
 	kindBatch
+	kindRetireTopic
 	kindEnd
 )
 
@@ -80,6 +81,7 @@ var commands = [kindEnd]struct {
 	kindEndTopicRestore:     {topicRestoreVersion, func() Command { return new(EndTopicRestore) }},
 	kindSetRemoteRanges:     {remoteVersion, func() Command { return new(SetRemoteRanges) }},
 	kindBatch:               {BatchVersion, func() Command { return new(Batch) }},
+	kindRetireTopic:         {RetireVersion, func() Command { return new(RetireTopic) }},
 }
 
 // Encode returns the log entry for a command, in the request's version:

@@ -56,6 +56,7 @@ func everyCommand() []Command {
 		},
 		&EndTopicRestore{ID: id, Description: []byte{1}, CheckedAt: 2, Partitions: []RestoredPartition{{3, nodes, 4}}},
 		&SetRemoteRanges{Changes: []RemoteChange{{id, 1, 2, 3, []byte{4}}, {id, 2, 0, 0, nil}}},
+		&RetireTopic{ID: id, Description: []byte{1}},
 		&Batch{},
 	}
 }
@@ -146,6 +147,8 @@ func genCommand(t *rapid.T) Command {
 		return &CreateTopic{ID: id, Name: name, Assignments: lists.Draw(t, "lists"), RFExplicit: rapid.Bool().Draw(t, "rf")}
 	case kindDeleteTopic:
 		return &DeleteTopic{ID: id}
+	case kindRetireTopic:
+		return &RetireTopic{ID: id, Description: []byte{1}}
 	case kindCreatePartitions:
 		return &CreatePartitions{ID: id, From: small("from"), Assignments: lists.Draw(t, "lists")}
 	case kindAlterConfig:

@@ -33,6 +33,9 @@ const remoteVersion = 7
 // BatchVersion is the first command version that has Batch.
 const BatchVersion = 8
 
+// RetireVersion is the first version with RetireTopic.
+const RetireVersion = 8
+
 // The space and key of the entry that stores the cluster's agreed command version.
 const (
 	// VersionSpace is internal to the cluster and must not be included in backups.

@@ -101,6 +101,11 @@ const (
 	// BackupSafeguards are the metadata entries with the backup's settings, ownership and verification, and the claims in the
 	// object store. An older controller would write no claims, and an older leader would repair nothing.
 	BackupSafeguards Feature = 8
+	// PartialRestores are restore points with known gaps, and topic restores that accept gaps or that a client uploads. An
+	// older controller would fail them.
+	PartialRestores Feature = 8
+	// DeletedTopics come with the RetireTopic command.
+	DeletedTopics Feature = meta.RetireVersion
 )
 
 // Allowed reports whether f may be stored under the agreed version.

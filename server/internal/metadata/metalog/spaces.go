@@ -2,6 +2,7 @@ package metalog
 
 import (
 	"context"
+	"slices"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
@@ -16,7 +17,7 @@ func (l *Log) DeleteOrphanedRanges(ctx context.Context) error {
 			l.View(func(img *meta.Image) {
 				for _, e := range img.Entries(meta.RemoteSpace) {
 					topic, _, _ := meta.ParseRemoteKey(e.Key)
-					if _, exists := img.TopicByID(topic); exists || len(cmd.Changes) == meta.SweepLimit {
+					if _, exists := img.TopicByID(topic); exists || img.Retired(topic) || len(cmd.Changes) == meta.SweepLimit {
 						continue
 					}
 					if cmd.Changes = append(cmd.Changes, meta.EntryChange{Key: e.Key}); cmd.While == nil {
@@ -32,6 +33,26 @@ func (l *Log) DeleteOrphanedRanges(ctx context.Context) error {
 			}
 		}
 	})
+}
+
+// Retired reports whether the logs of a deleted topic must be kept.
+func (l *Log) Retired(id meta.ID) (yes bool) {
+	l.View(func(img *meta.Image) { yes = img.Retired(id) })
+	return yes
+}
+
+// ReleaseRetired lets the nodes remove the logs of deleted topics, given by their keys in meta.RetiredSpace.
+func (l *Log) ReleaseRetired(ctx context.Context, keys []string) error {
+	for chunk := range slices.Chunk(keys, meta.SweepLimit) {
+		cmd := &meta.SetEntries{Space: meta.RetiredSpace}
+		for _, key := range chunk {
+			cmd.Changes = append(cmd.Changes, meta.EntryChange{Key: key})
+		}
+		if err := l.ProposeAndAwait(ctx, "release the logs of deleted topics", cmd); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // RestoreInProgress reports whether this node knows of a restore in progress.

@@ -127,6 +127,7 @@ var table = []Space{
 	{Name: meta.TopicRestoreSpace, Format: format.ContinuousBackup},
 	{Name: meta.EpochSpace, Format: format.ContinuousBackup},
 	{Name: meta.RemoteSpace, Format: format.TieredStorage},
+	{Name: meta.RetiredSpace, Format: format.DeletedTopics},
 	{Name: QueueGuard, Format: format.Queues},
 	{Name: Requests, Format: format.RequestResults},
 	{Name: ObjectStore, Format: format.ContinuousBackup},
