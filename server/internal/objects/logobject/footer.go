@@ -33,8 +33,8 @@ type IndexEntry struct {
 
 // EpochStart is the object's first batch of a leader epoch.
 type EpochStart struct {
-	Offset int64
-	Epoch  int32
+	Offset int64 `json:"offset"`
+	Epoch  int32 `json:"epoch"`
 }
 
 // Aborted is an aborted transaction with a batch in the object. Its marker may be in a later one.

@@ -101,15 +101,18 @@ type Part struct {
 
 // Parts yields the parts of r, the newest first. Up to the first gap, they are the objects of Resolve. It then
 // continues with the closest earlier object, which may belong to another chain.
-func (l *Listing) Parts(r Ref) iter.Seq[Part] {
+func (l *Listing) Parts(r Ref) iter.Seq[Part] { return l.PartsIn(r, Identity{}) }
+
+// PartsIn is Parts without the objects that contradict the chain's identity.
+func (l *Listing) PartsIn(r Ref, id Identity) iter.Seq[Part] {
 	return func(yield func(Part) bool) {
-		for at := r.Head; at.Next > r.Start; {
+		for at, proven := r.Head, true; at.Next > r.Start; {
 			part := Part{Key: Key{Link: at}, Missing: true}
-			if found, ok := l.longest[at]; ok {
+			if found, ok := l.longest[at]; ok && (proven || !id.excludes(at)) {
 				part = Part{Key: l.keys[found.index]}
-				at = part.parent()
+				at, proven = part.parent(), proven || at.Next <= id.SumsTo
 			} else {
-				at = l.before(at.Next)
+				at, proven = l.before(at.Next, &id), false
 				part.First = max(at.Next, r.Start)
 			}
 			if !yield(part) {
@@ -119,12 +122,32 @@ func (l *Listing) Parts(r Ref) iter.Seq[Part] {
 	}
 }
 
-// before returns the end of the last object that ends below an offset, or a zero Link.
-func (l *Listing) before(offset int64) Link {
-	if i := sort.Search(len(l.keys), func(i int) bool { return l.keys[i].Next >= offset }); i > 0 {
-		return l.keys[i-1].Link
+// endingBelow counts the objects that end below an offset.
+func (l *Listing) endingBelow(offset int64) int {
+	return sort.Search(len(l.keys), func(i int) bool { return l.keys[i].Next >= offset })
+}
+
+// before returns the end of the last object that ends below an offset and fits id, or a zero Link.
+func (l *Listing) before(offset int64, id *Identity) Link {
+	for _, k := range slices.Backward(l.keys[:l.endingBelow(offset)]) {
+		if id.fits(k) {
+			return k.Link
+		}
 	}
 	return Link{}
+}
+
+// Substitutes returns other objects with the last batches of k, or with all of them. A retry or a repair has uploaded those.
+func (l *Listing) Substitutes(k Key) (keys []Key) {
+	others := slices.Clone(l.keys[l.endingBelow(k.First+1):l.endingBelow(k.Next+1)])
+	others = slices.DeleteFunc(others, func(other Key) bool { return other == k })
+	for part := range NewListing(others).Parts(Ref{k.Link, k.First}) {
+		if part.Missing {
+			break
+		}
+		keys = append(keys, part.Key)
+	}
+	return keys
 }
 
 // Unused returns the objects that no ref needs.

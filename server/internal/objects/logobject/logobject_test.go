@@ -2,6 +2,7 @@ package logobject
 
 import (
 	"bytes"
+	"encoding/hex"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -111,6 +112,13 @@ func FuzzObject(f *testing.F) {
 			t.Error("the footer encodes differently")
 		}
 		if key, ok := ParseKey(name); ok {
+			trailer, _ := ParseTrailer(data)
+			runs, _ := Salvage(data, Dir(hex.EncodeToString(trailer.TopicID[:]), trailer.Partition), key)
+			for _, run := range runs {
+				if run.Next > key.Next || len(run.Batches) == 0 {
+					t.Errorf("offsets %d to %d are not in %v", run.First, run.Next, key)
+				}
+			}
 			_ = Scan(bytes.NewReader(data), key, func(_ []byte, h *record.Header) error {
 				if h.BaseOffset < key.First || h.NextOffset() > key.Next {
 					t.Errorf("%+v is outside %v", h, key)
