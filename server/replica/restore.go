@@ -128,6 +128,34 @@ func (r *Replica) Restore(ctx context.Context, epoch int32, batches []byte) (end
 	return end, nil
 }
 
+// TrimRestored deletes the local records that are in tiered storage, while the partition is being restored.
+func (r *Replica) TrimRestored(ctx context.Context, epoch int32) error {
+	if _, err := r.restoreEnd(epoch); err != nil {
+		return err
+	}
+	remote, _ := r.Remote()
+	before := min(remote.End(), r.log.FlushedOffset())
+	if before <= r.log.StartOffset() {
+		return nil
+	}
+	// Restored batches are final, so the snapshot does not wait for a high watermark.
+	err := withStableWindow(func() error {
+		r.mu.Lock()
+		if !r.st.HasDerived() || r.snap.saved >= before {
+			r.mu.Unlock()
+			return nil
+		}
+		sn := r.copyState()
+		r.mu.Unlock()
+		defer r.opts.Budget.release(sn.files)
+		return r.saveCopy(ctx, sn)
+	})
+	if err != nil {
+		return r.wrap("restore", err)
+	}
+	return r.trim(ctx, before)
+}
+
 // restoreEnd returns the log end, after checking that the partition is in epoch and has no leader.
 func (r *Replica) restoreEnd(epoch int32) (int64, error) {
 	r.mu.Lock()

@@ -206,6 +206,15 @@ func (r Range) Trim(start int64) Range {
 	return r
 }
 
+// RetainedSince starts retention.ms over for all records, at a time in Unix milliseconds.
+func (r Range) RetainedSince(now int64) Range {
+	r.Spans = slices.Clone(r.Spans)
+	for i := range r.Spans {
+		r.Spans[i].Time = now
+	}
+	return r
+}
+
 // RetainedFrom returns the offset below which the records are older than cutoff, or not needed to keep
 // maxBytes. A maxBytes of 0 or less is no limit. laterBytes is the size of the log after r.
 func (r Range) RetainedFrom(cutoff, maxBytes, laterBytes int64) int64 {
