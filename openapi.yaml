@@ -289,6 +289,7 @@ paths:
         cluster's restore points. It has no leaders until the restore is complete, and deleting it cancels the restore.
         Repeating the request returns the running restore. Returns 409 `topic_exists` if the name is in use, 404
         `unknown_restore_point` if no point matches, and 409 `unusable_restore_point` if that one is damaged or stale.
+        For a deleted topic, it first waits up to 20 seconds for the upload of its last records, and then returns 503.
       requestBody:
         content:
           application/json:
@@ -336,6 +337,76 @@ paths:
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
+  /v1/topics/{topic}/restore/upload:
+    parameters:
+      - {$ref: '#/components/parameters/TopicName'}
+    put:
+      operationId: beginTopicUpload
+      tags: [topics]
+      summary: Start restoring a topic from another backup
+      description: >-
+        Used by `chronik topic restore --from`, which reads the backup itself. Creates the topic with a new id and without
+        leaders. Send its records to the partitions' `restore/upload` paths with that `topic_id`. Repeating the request
+        returns the running restore, and deleting the topic cancels it. Returns 409 `topic_exists` if the name is in use.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/TopicUpload'}
+            example: {backup_id: monday, point_time: '2026-01-31T12:00:00Z', source: greetings, source_id: 5b0f0c1e-7c57-4d0b-9a57-3c1f2a6d8e90, leader_epochs: [1]}
+      responses:
+        '200':
+          description: The restore is running.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TopicRestore'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '422': {$ref: '#/components/responses/Problem422'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+        '507': {$ref: '#/components/responses/Problem507'}
+    post:
+      operationId: completeTopicUpload
+      tags: [topics]
+      summary: Finish restoring a topic from another backup
+      description: >-
+        Restores the offsets of groups, and elects the leaders of all partitions. Returns 503 if a live replica lacks records:
+        send them again, and repeat the request.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/TopicUploadResult'}
+            example: {topic_id: 5b0f0c1e-7c57-4d0b-9a57-3c1f2a6d8e90, partitions: [{first: 0, start: 0, end: 0}]}
+      responses:
+        '200':
+          description: The restore is complete.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TopicRestore'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '422': {$ref: '#/components/responses/Problem422'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+        '507': {$ref: '#/components/responses/Problem507'}
   /v1/topics/{topic}/partitions:
     parameters:
       - {$ref: '#/components/parameters/TopicName'}
@@ -1291,6 +1362,73 @@ paths:
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
+  /v1/topics/{topic}/partitions/{partition}/restore/upload:
+    parameters:
+      - {$ref: '#/components/parameters/TopicName'}
+      - {$ref: '#/components/parameters/PartitionPath'}
+      - {name: topic_id, in: query, required: true, description: The id that the start of the upload has returned., schema: {type: string, format: uuid}}
+    put:
+      operationId: beginPartitionUpload
+      tags: [topics]
+      summary: Start a partition of a topic's upload
+      description: Works like the same method of the partition's `restore` endpoint, but writes to all live replicas.
+      parameters:
+        - name: start
+          in: query
+          required: true
+          description: The first offset of the first batch, or the log start offset if there are no batches.
+          schema: {$ref: '#/components/schemas/Offset'}
+      requestBody:
+        required: false
+        content:
+          application/octet-stream:
+            schema: {$ref: '#/components/schemas/Bytes'}
+      responses:
+        '204':
+          description: The partition is ready. Send batches starting at `Log-Next-Offset`.
+          headers:
+            Log-Next-Offset: {$ref: '#/components/headers/Log-Next-Offset'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+        '507': {$ref: '#/components/responses/Problem507'}
+    post:
+      operationId: uploadBatches
+      tags: [topics]
+      summary: Send record batches of a topic's upload
+      description: Works like the same method of the partition's `restore` endpoint, but writes to all live replicas.
+      requestBody:
+        required: true
+        content:
+          application/vnd.kafka.recordbatch.v2:
+            schema: {$ref: '#/components/schemas/Bytes'}
+      responses:
+        '204':
+          description: The batches are on disk.
+          headers:
+            Log-Next-Offset: {$ref: '#/components/headers/Log-Next-Offset'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+        '507': {$ref: '#/components/responses/Problem507'}
   /v1/topics/{topic}/partitions/{partition}/restore:
     parameters:
       - {$ref: '#/components/parameters/TopicName'}
@@ -7150,6 +7288,7 @@ components:
           description: The first 100 running or failed topic restores, by name. Only an administrator sees them. They do not affect `ok`.
           items: {$ref: '#/components/schemas/TopicRestore'}
         verification: {$ref: '#/components/schemas/StorageVerification'}
+        pending_deletions: {type: integer, format: int32, description: How many deleted topics stay on the disks until a restore point has them.}
     StorageVerification:
       type: object
       description: The result of reading the backup back. Absent until the upgrade to release 0.5.0 is finalized.
@@ -7235,6 +7374,18 @@ components:
           items: {$ref: '#/components/schemas/StalePartition'}
         error: {type: string, description: Why the point is unreadable. Its counts are then 0.}
         damage: {type: string, description: Present if the verification has found that the point cannot be restored whole.}
+        nodes: {type: array, items: {type: string}, description: 'The addresses of up to ten nodes, and the controller''s host name. Absent in points of 0.4.0.'}
+        topic_names: {type: array, items: {type: string}, description: The first ten topics.}
+        deleted_topics:
+          type: array
+          description: Up to ten topics that the point has as they were at their deletion. Only a topic restore uses them.
+          items:
+            type: object
+            required: [topic, topic_id, deleted_at]
+            properties:
+              topic: {type: string}
+              topic_id: {type: string, format: uuid}
+              deleted_at: {type: string, format: date-time}
     StalePartition:
       type: object
       required: [topic, partition, reason]
@@ -7245,7 +7396,8 @@ components:
         first_offset:
           type: integer
           format: int64
-          description: Present if a tiered partition has lost an object. The point has only the records from this offset on.
+          description: Replaces `has_gaps` in points of 0.4.0, which have only the records from this offset on.
+        has_gaps: {type: boolean, description: 'The partition is up to date, but has lost tiered objects. The point has all other records.'}
         reason: {type: string}
     RestorePointList:
       type: object
@@ -7273,6 +7425,7 @@ components:
             time without a zone is UTC. Defaults to `latest`.
         groups: {type: boolean, description: Also restores the offsets of groups that have no active members.}
         allow_stale: {type: boolean, description: Accepts a point that may have parts of transactions because of stale partitions.}
+        allow_gaps: {type: boolean, description: 'Restores the intact records of a damaged topic, and lists the rest in `gaps`.'}
         replication_factor:
           type: integer
           format: int32
@@ -7299,6 +7452,65 @@ components:
           description: An earlier topic with the same name, stale partitions, skipped groups, and queues that deliver the records again.
           items: {type: string}
         error: {type: string, description: 'Why the restore has failed, or why a running one does not advance.'}
+        deleted_at: {type: string, format: date-time, description: Present if the source is restored as it was at its deletion.}
+        backup_id: {type: string, description: Present if a client uploads the records. `copied_offsets` is then 0 until the end.}
+        gap_count: {type: integer, format: int32, description: How many parts of the backup were damaged.}
+        gaps: {type: array, description: The first 50 of them., items: {$ref: '#/components/schemas/BackupGap'}}
+    BackupGap:
+      type: object
+      additionalProperties: false
+      required: [topic, partition, reason]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        offsets: {$ref: '#/components/schemas/NumberRange'}
+        partial: {type: boolean, description: 'Records are restored at these offsets, but some may be missing or outdated.'}
+        reason: {type: string, description: 'What is damaged. Without `offsets`, no record is lost.'}
+    TopicUpload:
+      type: object
+      additionalProperties: false
+      required: [backup_id, point_time, source, source_id, leader_epochs]
+      properties:
+        backup_id: {type: string, description: Identifies the records. Only a request with the same id resumes the restore.}
+        point_time: {type: string, format: date-time, description: The time of the backup.}
+        source: {type: string, description: The topic's name in the backup.}
+        source_id: {type: string, format: uuid, description: Its id there.}
+        replication_factor: {type: integer, format: int32, minimum: 1}
+        configs: {type: object, additionalProperties: {type: string}}
+        born: {type: integer, format: int32, description: How many partitions it was created with.}
+        leader_epochs: {type: array, items: {type: integer, format: int32}, description: 'For each partition, an epoch above those of its batches.'}
+        entries: {type: array, items: {$ref: '#/components/schemas/EntryBackup'}, description: The backup's entries about the topic.}
+        total_offsets: {type: integer, format: int64}
+        groups: {type: boolean, description: Whether the last request restores the offsets of groups.}
+        gap_count: {type: integer, format: int32}
+        gaps: {type: array, items: {$ref: '#/components/schemas/BackupGap'}}
+    TopicUploadResult:
+      type: object
+      additionalProperties: false
+      required: [topic_id, partitions]
+      properties:
+        topic_id: {type: string, format: uuid}
+        partitions:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            required: [first, start, end]
+            properties:
+              first: {type: integer, format: int64, description: The first offset of the first batch.}
+              start: {type: integer, format: int64, description: The log start offset.}
+              end: {type: integer, format: int64, description: The offset after the last batch.}
+        offsets:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            required: [group, partition, offset]
+            properties:
+              group: {type: string}
+              partition: {type: integer, format: int32}
+              offset: {type: integer, format: int64}
+              metadata: {type: string}
     StorageCheck:
       type: object
       required: [ok, nodes]

@@ -275,7 +275,14 @@ func writeBackupData(w http.ResponseWriter, mediaType string, logStart int64, le
 
 // putRestore prepares a partition for its records.
 func (s *Server) putRestore(w http.ResponseWriter, r *http.Request) error {
-	return s.restore(w, r, "start", func(ctx context.Context, t string, p int32, start int64) (int64, error) {
+	return s.restore(w, r, "start", withState(w, r, s.broker.BeginRestorePartition))
+}
+
+// restoreStep returns the offset at which the next step begins, or NoOffset.
+type restoreStep func(ctx context.Context, topic string, p int32, at int64) (int64, error)
+
+func withState(w http.ResponseWriter, r *http.Request, begin func(context.Context, string, int32, int64, []byte) (int64, error)) restoreStep {
+	return func(ctx context.Context, t string, p int32, start int64) (int64, error) {
 		if media := request.BodyType(r); media != response.TypeOctetStream && r.ContentLength != 0 {
 			return 0, request.UnsupportedType(r, response.TypeOctetStream)
 		}
@@ -283,8 +290,8 @@ func (s *Server) putRestore(w http.ResponseWriter, r *http.Request) error {
 		if err != nil {
 			return 0, err
 		}
-		return s.broker.BeginRestorePartition(ctx, t, p, start, state)
-	})
+		return begin(ctx, t, p, start, state)
+	}
 }
 
 // putRemoteRange attaches a partition's records in tiered storage.
@@ -306,7 +313,11 @@ func (s *Server) putRemoteRange(w http.ResponseWriter, r *http.Request) error {
 
 // postRestore appends batches of a backup.
 func (s *Server) postRestore(w http.ResponseWriter, r *http.Request) error {
-	return s.restore(w, r, "", func(ctx context.Context, t string, p int32, _ int64) (int64, error) {
+	return s.restore(w, r, "", withBatches(w, r, s.broker.RestorePartition))
+}
+
+func withBatches(w http.ResponseWriter, r *http.Request, write func(context.Context, string, int32, []byte) (int64, error)) restoreStep {
+	return func(ctx context.Context, t string, p int32, _ int64) (int64, error) {
 		if request.BodyType(r) != response.TypeRecordBatch {
 			return 0, request.UnsupportedType(r, response.TypeRecordBatch)
 		}
@@ -314,8 +325,8 @@ func (s *Server) postRestore(w http.ResponseWriter, r *http.Request) error {
 		if err != nil {
 			return 0, err
 		}
-		return s.broker.RestorePartition(ctx, t, p, batches)
-	})
+		return write(ctx, t, p, batches)
+	}
 }
 
 // deleteRestore completes the restore of a partition, which then gets a leader.
@@ -326,11 +337,9 @@ func (s *Server) deleteRestore(w http.ResponseWriter, r *http.Request) error {
 }
 
 // restore runs one step of restoring a partition. param names the step's required query
-// parameter, if it has one. step returns the offset at which the next step begins, or NoOffset.
-func (s *Server) restore(w http.ResponseWriter, r *http.Request, param string,
-	step func(ctx context.Context, topic string, p int32, at int64) (int64, error),
-) error {
-	p, err := s.findPartition(r, strings.Fields(param)...)
+// parameter, if it has one. The caller reads the other parameters.
+func (s *Server) restore(w http.ResponseWriter, r *http.Request, param string, step restoreStep, others ...string) error {
+	p, err := s.findPartition(r, append(strings.Fields(param), others...)...)
 	if err != nil {
 		return err
 	}

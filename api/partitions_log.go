@@ -30,6 +30,9 @@ func (p *partitionRequest) Set(name, v string) (err error) {
 		p.linearizable, err = request.ParseBool(name, v)
 		return err
 	}
+	if name == "topic_id" { // uploadPartition reads it
+		return nil
+	}
 	if name == "timestamp" {
 		p.n, err = request.ParseMillis(name, v, p.now)
 	} else {

@@ -85,6 +85,14 @@ func (s *Server) routes() []route {
 		{"DELETE " + topic, g.DeleteTopic, authz.OnTopic(auth.Delete), noInput.retried(replayed)},
 		{"POST " + topic + "/restore", handle(s.startTopicRestore), admin, optionalBody[topicRestoreJSON]().retried(replayed)},
 		{"GET " + topic + "/restore", handle(s.describeTopicRestore), admin, noInput},
+		{
+			"PUT " + topic + "/restore/upload", uploadStep(s, checkTopicUpload, server.TopicUploads.BeginUpload), admin,
+			jsonBody[server.TopicUpload]().retried(resumable),
+		},
+		{
+			"POST " + topic + "/restore/upload", uploadStep(s, checkUploadResult, server.TopicUploads.CompleteUpload), admin,
+			jsonBody[server.TopicUploadResult]().upTo(maxRestoreBytes).retried(resumable),
+		},
 
 		{"GET " + topic + "/partitions", g.ListPartitions, authz.OnTopic(auth.Describe), noInput},
 		{"POST " + topic + "/partitions", g.AddPartitions, authz.OnTopic(auth.Alter), jsonBody[gen.AddPartitions]().retried(replayed)},
@@ -206,6 +214,8 @@ func (s *Server) routes() []route {
 		{"PUT " + partition + "/restore", handle(s.putRestore), admin, restores.retried(resumable)},
 		{"PUT " + partition + "/restore/remote", handle(s.putRemoteRange), admin, raw.upTo(maxRemoteRangeBytes).retried(resumable)},
 		{"POST " + partition + "/restore", handle(s.postRestore), admin, restores.retried(resumable)},
+		{"PUT " + partition + "/restore/upload", handle(s.uploadPartition), admin, restores.retried(resumable)},
+		{"POST " + partition + "/restore/upload", handle(s.uploadPartition), admin, restores.retried(resumable)},
 		{"DELETE " + partition + "/restore", handle(s.deleteRestore), admin, raw.retried(resumable)},
 
 		{"GET /v1/storage", handle(s.describeStorage), authz.OnCluster(auth.Describe), noInput},

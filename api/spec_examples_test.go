@@ -123,6 +123,9 @@ func tryAll(t *testing.T, n *servertest.Node, ops map[string]map[string]describe
 		// They need a source: test/servertest does them.
 		"PUT /v1/mirrors/{mirror}", "GET /v1/mirrors/{mirror}", "DELETE /v1/mirrors/{mirror}", "POST /v1/mirrors/{mirror}/pause",
 		"POST /v1/mirrors/{mirror}/resume", "POST /v1/mirrors/{mirror}/verify", "POST /v1/mirrors/{mirror}/promote",
+		// They need a backup: test/servertest does them.
+		"PUT /v1/topics/{topic}/restore/upload", "POST /v1/topics/{topic}/restore/upload",
+		"PUT /v1/topics/{topic}/partitions/{partition}/restore/upload", "POST /v1/topics/{topic}/partitions/{partition}/restore/upload",
 		// Only in an empty cluster: test/servertest does them.
 		"POST /v1/cluster/restore", "DELETE /v1/cluster/restore", "POST /v1/cluster/restore/topics",
 		"PUT /v1/topics/{topic}/partitions/{partition}/restore",

@@ -131,7 +131,7 @@ func (s *Server) describeStorage(w http.ResponseWriter, r *http.Request) error {
 			redact(&status.Nodes[i].Error)
 		}
 		if status.Newest != nil {
-			status.Newest.Stale = nil
+			status.Newest.Stale, status.Newest.TopicNames, status.Newest.Deleted, status.Newest.Nodes = nil, nil, nil, nil
 			redact(&status.Newest.Damage)
 		}
 		if v := status.Verification; v != nil {

@@ -348,6 +348,9 @@ func (b *Broker) Internals() (*metalog.Log, *hosted.Replicas, *restore.Restorer)
 	return b.meta, b.replicas, b.restorer
 }
 
+// RetireTopics sets topicadmin.Admin.Retirer, before the broker starts. It is not for use outside this module.
+func (b *Broker) RetireTopics(r topicadmin.Retirer) { b.topics.Retirer = r }
+
 // MirrorAdmin returns what creates and changes mirrored topics. It is not for use outside this module.
 // awaited names the mirror that will create a missing topic, if any; producers then do not create it.
 func (b *Broker) MirrorAdmin(awaited func(topic string) (mirror string)) *topicadmin.Admin {

@@ -153,6 +153,10 @@ type (
 	AttachRequest       = storestatus.AttachRequest  // selects the point of a cluster restore that takes over its objects
 	TopicRestoreRequest = storestatus.RestoreRequest // selects a topic in a restore point
 	TopicRestore        = storestatus.TopicRestore   // its progress or result
+
+	TopicUploads      = storestatus.Uploads      // the restores whose records a client sends
+	TopicUpload       = storestatus.TopicUpload  // begins one
+	TopicUploadResult = storestatus.UploadResult // completes it
 )
 
 // The errors of requests that need the object store.

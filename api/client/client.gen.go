@@ -1634,6 +1634,20 @@ type Assigned struct {
 	Topic     string `json:"topic"`
 }
 
+// BackupGap defines model for BackupGap.
+type BackupGap struct {
+	// Offsets Both ends are included.
+	Offsets *NumberRange `json:"offsets,omitempty"`
+
+	// Partial Records are restored at these offsets, but some may be missing or outdated.
+	Partial   *bool `json:"partial,omitempty"`
+	Partition int32 `json:"partition"`
+
+	// Reason What is damaged. Without `offsets`, no record is lost.
+	Reason string `json:"reason"`
+	Topic  string `json:"topic"`
+}
+
 // BackupKey defines model for BackupKey.
 type BackupKey struct {
 	// Fingerprint Identifies the secret file's CA, as `chronik secret check` shows it.
@@ -3857,8 +3871,18 @@ type RestorePoint struct {
 	// Damage Present if the verification has found that the point cannot be restored whole.
 	Damage *string `json:"damage,omitempty"`
 
+	// DeletedTopics Up to ten topics that the point has as they were at their deletion. Only a topic restore uses them.
+	DeletedTopics *[]struct {
+		DeletedAt time.Time          `json:"deleted_at"`
+		Topic     string             `json:"topic"`
+		TopicId   openapi_types.UUID `json:"topic_id"`
+	} `json:"deleted_topics,omitempty"`
+
 	// Error Why the point is unreadable. Its counts are then 0.
 	Error *string `json:"error,omitempty"`
+
+	// Nodes The addresses of up to ten nodes, and the controller's host name. Absent in points of 0.4.0.
+	Nodes *[]string `json:"nodes,omitempty"`
 
 	// Number The position among the cluster's points.
 	Number     int64 `json:"number"`
@@ -3871,8 +3895,11 @@ type RestorePoint struct {
 	StalePartitions int32 `json:"stale_partitions"`
 
 	// Time When its end offsets had been chosen, or when it was complete if it reflects a deletion in between.
-	Time   time.Time `json:"time"`
-	Topics int32     `json:"topics"`
+	Time time.Time `json:"time"`
+
+	// TopicNames The first ten topics.
+	TopicNames *[]string `json:"topic_names,omitempty"`
+	Topics     int32     `json:"topics"`
 }
 
 // RestorePointList defines model for RestorePointList.
@@ -4158,11 +4185,14 @@ type StalePartition struct {
 	// AsOf The last point at which it was available. Absent if it is restored empty.
 	AsOf *time.Time `json:"as_of,omitempty"`
 
-	// FirstOffset Present if a tiered partition has lost an object. The point has only the records from this offset on.
+	// FirstOffset Replaces `has_gaps` in points of 0.4.0, which have only the records from this offset on.
 	FirstOffset *int64 `json:"first_offset,omitempty"`
-	Partition   int32  `json:"partition"`
-	Reason      string `json:"reason"`
-	Topic       string `json:"topic"`
+
+	// HasGaps The partition is up to date, but has lost tiered objects. The point has all other records.
+	HasGaps   *bool  `json:"has_gaps,omitempty"`
+	Partition int32  `json:"partition"`
+	Reason    string `json:"reason"`
+	Topic     string `json:"topic"`
 }
 
 // StorageCheck defines model for StorageCheck.
@@ -4225,6 +4255,9 @@ type StorageStatus struct {
 
 	// Ok Whether a store is configured and no problem is known.
 	Ok bool `json:"ok"`
+
+	// PendingDeletions How many deleted topics stay on the disks until a restore point has them.
+	PendingDeletions *int32 `json:"pending_deletions,omitempty"`
 
 	// Store The store's URL without parameters.
 	Store *string `json:"store,omitempty"`
@@ -4386,12 +4419,24 @@ type TopicPatch struct {
 
 // TopicRestore defines model for TopicRestore.
 type TopicRestore struct {
+	// BackupId Present if a client uploads the records. `copied_offsets` is then 0 until the end.
+	BackupId *string `json:"backup_id,omitempty"`
+
 	// CopiedOffsets Those that all live replicas have. A new controller counts them again.
-	CopiedOffsets int64      `json:"copied_offsets"`
-	EndedAt       *time.Time `json:"ended_at,omitempty"`
+	CopiedOffsets int64 `json:"copied_offsets"`
+
+	// DeletedAt Present if the source is restored as it was at its deletion.
+	DeletedAt *time.Time `json:"deleted_at,omitempty"`
+	EndedAt   *time.Time `json:"ended_at,omitempty"`
 
 	// Error Why the restore has failed, or why a running one does not advance.
 	Error *string `json:"error,omitempty"`
+
+	// GapCount How many parts of the backup were damaged.
+	GapCount *int32 `json:"gap_count,omitempty"`
+
+	// Gaps The first 50 of them.
+	Gaps *[]BackupGap `json:"gaps,omitempty"`
 
 	// Groups As in the request.
 	Groups     bool  `json:"groups"`
@@ -4419,6 +4464,9 @@ type TopicRestore struct {
 
 // TopicRestoreRequest defines model for TopicRestoreRequest.
 type TopicRestoreRequest struct {
+	// AllowGaps Restores the intact records of a damaged topic, and lists the rest in `gaps`.
+	AllowGaps *bool `json:"allow_gaps,omitempty"`
+
 	// AllowStale Accepts a point that may have parts of transactions because of stale partitions.
 	AllowStale *bool `json:"allow_stale,omitempty"`
 
@@ -4477,6 +4525,59 @@ type TopicStats struct {
 
 	// UnavailablePartitions The number of partitions that are missing from the sums because they have no leader, or the leader did not respond within one second or runs an older release.
 	UnavailablePartitions int32 `json:"unavailable_partitions"`
+}
+
+// TopicUpload defines model for TopicUpload.
+type TopicUpload struct {
+	// BackupId Identifies the records. Only a request with the same id resumes the restore.
+	BackupId string `json:"backup_id"`
+
+	// Born How many partitions it was created with.
+	Born    *int32             `json:"born,omitempty"`
+	Configs *map[string]string `json:"configs,omitempty"`
+
+	// Entries The backup's entries about the topic.
+	Entries  *[]EntryBackup `json:"entries,omitempty"`
+	GapCount *int32         `json:"gap_count,omitempty"`
+	Gaps     *[]BackupGap   `json:"gaps,omitempty"`
+
+	// Groups Whether the last request restores the offsets of groups.
+	Groups *bool `json:"groups,omitempty"`
+
+	// LeaderEpochs For each partition, an epoch above those of its batches.
+	LeaderEpochs []int32 `json:"leader_epochs"`
+
+	// PointTime The time of the backup.
+	PointTime         time.Time `json:"point_time"`
+	ReplicationFactor *int32    `json:"replication_factor,omitempty"`
+
+	// Source The topic's name in the backup.
+	Source string `json:"source"`
+
+	// SourceId Its id there.
+	SourceId     openapi_types.UUID `json:"source_id"`
+	TotalOffsets *int64             `json:"total_offsets,omitempty"`
+}
+
+// TopicUploadResult defines model for TopicUploadResult.
+type TopicUploadResult struct {
+	Offsets *[]struct {
+		Group     string  `json:"group"`
+		Metadata  *string `json:"metadata,omitempty"`
+		Offset    int64   `json:"offset"`
+		Partition int32   `json:"partition"`
+	} `json:"offsets,omitempty"`
+	Partitions []struct {
+		// End The offset after the last batch.
+		End int64 `json:"end"`
+
+		// First The first offset of the first batch.
+		First int64 `json:"first"`
+
+		// Start The log start offset.
+		Start int64 `json:"start"`
+	} `json:"partitions"`
+	TopicId openapi_types.UUID `json:"topic_id"`
 }
 
 // Transaction defines model for Transaction.

@@ -14,8 +14,10 @@ import (
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
+	"github.com/chroniklog/chronik/server/internal/objects/objstore"
 	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
+	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
 )
 
 const (
@@ -49,19 +51,23 @@ func (r *restoring) planAttach(ctx context.Context, src *pointSource, m *Manifes
 		tiered[t.ID] = t.Configs[remoteStorageConfig] == "true"
 	}
 	planned, meter := make([]remotelog.Range, len(m.Logs)), &meter{tell: r.o.VerifyProgress, partitions: len(m.Logs)}
+	gaps := make([][]Gap, len(m.Logs))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallelListings)
 	for i := range m.Logs {
 		g.Go(func() (err error) {
 			defer meter.add(1, 0, 0)
 			if l := &m.Logs[i]; tiered[l.TopicID] && src.point.Logs[l.objectDir()].TieredEnd > l.Start && ctx.Err() == nil {
-				planned[i], err = src.attachable(ctx, l)
+				planned[i], gaps[i], err = src.attachable(ctx, m, l)
 			}
 			return m.locate(&m.Logs[i], err)
 		})
 	}
 	if err := cmp.Or(g.Wait(), context.Cause(src.ctx)); err != nil {
 		return err
+	}
+	if missing := slices.Concat(gaps...); len(missing) > 0 && !r.o.AllowGaps { // the verification would download all that follows them
+		return gapError(missing, clusterRemedy)
 	}
 	r.attach = &attachment{
 		src: src, target: target.ClusterID, remote: map[string]remotelog.Range{},
@@ -96,32 +102,65 @@ func epochGap(clusterID string) int32 {
 	return 1000 * (1 + int32(crc32.ChecksumIEEE([]byte(clusterID))%1000))
 }
 
-// attachable lists a log's objects, and selects those before any transaction that is open in the point. Later ones say how
-// the old cluster ended it.
-func (s *pointSource) attachable(ctx context.Context, l *Log) (none remotelog.Range, _ error) {
-	objects := s.point.Logs[l.objectDir()]
+// attachable lists a log's objects, and selects those before any missing or archived one, and any transaction that is open
+// in the point. Later ones say how the old cluster ended it. Damage that it does not return is left to the verification.
+func (s *pointSource) attachable(ctx context.Context, m *Manifest, l *Log) (none remotelog.Range, gaps []Gap, _ error) {
+	dir := l.objectDir()
+	objects := s.point.Logs[dir]
 	if objects.Start != l.Start || objects.Boundary > l.End {
-		return none, badManifest("it does not match the restore point")
+		return none, nil, badManifest("it does not match the restore point")
 	}
 	state, err := readState(s, l)
-	if err != nil {
-		return none, err
+	if lost(err) {
+		return none, nil, nil
+	} else if err != nil {
+		return none, nil, err
 	}
 	producers, _, err := producersOf(state)
 	if err != nil {
-		return none, err
+		return none, nil, err
 	}
+	lister := archiveLister{s.store, map[string]bool{}}
+	keys, sizes, err := restorepoint.ListLog(ctx, lister, dir)
+	if err != nil {
+		return none, nil, err
+	}
+	var chain []logobject.Key
 	stable := producers.lastStable(min(objects.Boundary, objects.TieredEnd))
-	chain, sizes, err := s.resolve(ctx, l.objectDir())
-	if chain = slices.DeleteFunc(chain, func(k logobject.Key) bool { return k.Next > stable }); len(chain) == 0 {
-		return none, err
+	for _, part := range partsOf(logobject.NewListing(keys), objects) {
+		if part.Missing {
+			offsets := &storestatus.Span{First: part.First, Last: min(part.Next, objects.Boundary) - 1}
+			gaps = append(gaps, Gap{Topic: m.topicOf(l).Name, Partition: l.Partition, Offsets: offsets, Reason: errMissingIn(dir, part.Key).Error()})
+		} else if lister.archived[dir+part.String()] {
+			stable = 0
+		} else if len(gaps) == 0 && part.Next <= stable {
+			chain = append(chain, part.Key)
+		}
+	}
+	if len(chain) == 0 {
+		return none, gaps, nil
 	}
 	// The keys imply the size of every object but the first.
-	first, err := restorepoint.ReadTrailer(ctx, s.store, l.objectDir(), chain[0], sizes[chain[0]])
-	if err == nil && first.Next == 0 {
-		err = fmt.Errorf("%w: the object with offsets %d to %d is missing or truncated in %s", ErrCorrupt, chain[0].First, chain[0].Next-1, l.objectDir())
+	first, err := restorepoint.ReadTrailer(ctx, s.store, dir, chain[0], sizes[chain[0]])
+	if first.Next == 0 {
+		return none, gaps, err
 	}
-	return rangeOf(chain, int64(first.BatchBytes)).Trim(l.Start), err
+	return rangeOf(chain, int64(first.BatchBytes)).Trim(l.Start), gaps, nil
+}
+
+// archiveLister notes the archived objects of a listing.
+type archiveLister struct {
+	store    *objstore.Store
+	archived map[string]bool
+}
+
+func (l archiveLister) Walk(ctx context.Context, prefix, after string, visit func(objstore.Object) error) error {
+	return l.store.Walk(ctx, prefix, after, func(o objstore.Object) error {
+		if o.Archived {
+			l.archived[o.Key] = true
+		}
+		return visit(o)
+	})
 }
 
 // rangeOf describes a chain from its keys. Each epoch then seems to begin at the last record of an object. That is
@@ -150,8 +189,11 @@ func (r *restoring) reportAttached(context.Context) error {
 	if r.o.Attached != nil {
 		r.o.Attached(sum)
 	}
-	if sum.Partitions == 0 && r.o.Warn != nil {
-		r.warnf("the restore point has no records in tiered storage, so all records were copied")
+	switch {
+	case sum.Partitions > 0 && r.o.AllowGaps:
+		r.o.warn("the attached objects were not read, and consumers stop at a damaged one: run chronik storage verify")
+	case sum.Partitions == 0 && !r.src.partial && len(r.src.gaps) == 0:
+		r.o.warn("the restore point has no records in tiered storage, so all records were copied")
 	}
 	return nil
 }

@@ -64,7 +64,8 @@
 // The controller creates a restore point with the same cut, through its broker (takepoint.go).
 // Leaders upload each log up to a boundary, and its file has only the rest. An unavailable
 // partition is repeated from the previous point (stale.go). For verifying and restoring, the
-// objects and files are presented as a full backup (pointsource.go).
+// objects and files are presented as a full backup (pointsource.go). A point also has the final
+// state of the topics that were deleted before it (takedeleted.go).
 //
 // # Restoring
 //
@@ -73,4 +74,7 @@
 // to one replica, which becomes the leader in a higher leader epoch, and the other
 // replicas copy from it. Every step is idempotent, so an interrupted restore resumes
 // when it is run again.
+//
+// A log that fails its verification is read again without its damaged parts (salvage.go).
+// Their offsets become holes, as after compaction, if the operator accepts that (selection.go).
 package backup

@@ -16,6 +16,7 @@ import (
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
+	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 )
 
 // Format and Version name what this release writes and reads.
@@ -26,7 +27,7 @@ const (
 
 // Names in the directory.
 const (
-	manifestFile = "manifest.json"
+	manifestFile = restorepoint.ManifestFile
 	sumsFile     = "SHA256SUMS"
 	logsDir      = "logs"
 )

@@ -25,6 +25,7 @@ type offsetRecord struct {
 	deleted  bool
 	hasEpoch bool  // only Kafka consumers commit a leader epoch
 	at       int64 // offset of the record
+	time     int64 // its timestamp
 }
 
 type offsetKey struct {
@@ -58,7 +59,7 @@ func eachOffset(batch []byte, fn func(*offsetRecord)) error {
 				TopicPartition: client.TopicPartition{Topic: key.Topic, Partition: key.Partition},
 				Offset:         value.Offset, Metadata: value.Metadata, Mirrored: group.IsMirrored(&value),
 			},
-			group: key.Group, topicID: value.TopicID, deleted: r.Value == nil, hasEpoch: value.LeaderEpoch >= 0, at: r.Offset,
+			group: key.Group, topicID: value.TopicID, deleted: r.Value == nil, hasEpoch: value.LeaderEpoch >= 0, at: r.Offset, time: r.Timestamp,
 		})
 	}
 	return reader.Err()
@@ -75,6 +76,7 @@ type offsetsLog struct {
 	// that an incomplete one has committed.
 	losses *losses
 	frozen map[offsetKey]bool
+	taken  func(o, replaced *offsetRecord) // may be nil, as may replaced
 }
 
 func (l *offsetsLog) apply(batch []byte, h *record.Header) error {
@@ -116,6 +118,9 @@ func (l *offsetsLog) commit(m *record.Marker, ts int64) {
 func (l *offsetsLog) take(o *offsetRecord) {
 	if last := l.offsets[o.key()]; !l.frozen[o.key()] && (last == nil || last.at < o.at) {
 		l.offsets[o.key()] = o
+		if l.taken != nil {
+			l.taken(o, last)
+		}
 	}
 }
 
@@ -130,6 +135,9 @@ func (t *taking) groups(lost *losses) (list []Group, err error) {
 		log := offsetsLog{
 			point: l.pinnedAt, offsets: map[offsetKey]*offsetRecord{}, undecided: map[int64][]*offsetRecord{},
 			losses: lost, frozen: map[offsetKey]bool{},
+		}
+		if t.point != nil && len(t.point.deleted) > 0 {
+			log.taken = t.point.noteOffset
 		}
 		if err := l.scan(log.apply); err != nil {
 			return nil, fmt.Errorf("read the offsets of groups: %w", err)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -14,11 +13,12 @@ import (
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 )
 
+var errOwnPoints = errors.New("the target cluster's own")
+
 var errNoPoints = errors.New("no restore points were found: give the URL of the nodes' --object-store; " +
 	"--at, --cluster and --attach do not apply to a full backup")
 
-// openPoint selects a restore point. target is the cluster to restore into, or nil.
-func openPoint(ctx context.Context, location string, o *Options, target *client.Client) (_ *pointSource, err error) {
+func openPoint(ctx context.Context, location string, selectPoint func(*objstore.Store) (*pointSource, error)) (_ *reader, err error) {
 	store, err := objstore.OpenLocation(location)
 	if err != nil {
 		return nil, err
@@ -28,14 +28,39 @@ func openPoint(ctx context.Context, location string, o *Options, target *client.
 			store.Close()
 		}
 	}()
-	c, err := selectCluster(ctx, store, o.Cluster, target)
+	src, err := selectPoint(store)
 	if err != nil {
 		return nil, err
 	}
-	if c.Owns == nil {
-		if c.Owns, err = currentLineage(ctx, c); err != nil {
-			return nil, err
-		}
+	b, err := readPoint(src)
+	if lost(err) {
+		return nil, fmt.Errorf("%s: %w; select an earlier point with --at", src, err)
+	} else if err != nil {
+		return nil, fmt.Errorf("%s: %w", src, err)
+	}
+	return b, nil
+}
+
+func readPoint(src *pointSource) (b *reader, err error) {
+	b = newReader(src.ctx, src)
+	b.m, err = readPointManifest(b)
+	return b, err
+}
+
+// selectLineage is selectCluster without the points of a takeover that was undone.
+func selectLineage(ctx context.Context, store *objstore.Store, id string, target *client.Client) (restorepoint.Cluster, error) {
+	c, err := selectCluster(ctx, store, id, target)
+	if err == nil && c.Owns == nil {
+		c.Owns, err = currentLineage(ctx, c)
+	}
+	return c, err
+}
+
+// selectPoint selects the restore point of a whole cluster. target is the cluster to restore into, or nil.
+func selectPoint(ctx context.Context, store *objstore.Store, o *Options, target *client.Client) (*pointSource, error) {
+	c, err := selectLineage(ctx, store, o.Cluster, target)
+	if err != nil {
+		return nil, err
 	}
 	oldest := c.Points[0].Time.Format(restorepoint.TimeLayout)
 	c.Points = slices.DeleteFunc(c.Points, func(id restorepoint.ID) bool { return !o.At.IsZero() && id.Time.After(o.At) })
@@ -54,10 +79,8 @@ func openPoint(ctx context.Context, location string, o *Options, target *client.
 	if o.Selected != nil {
 		o.Selected(p.ClusterID, p.Time)
 	}
-	for _, s := range p.Stale {
-		if o.Warn != nil {
-			o.Warn(s.String())
-		}
+	for _, s := range p.Outdated() {
+		o.warn(s.String())
 	}
 	return &pointSource{ctx: ctx, store: c.Store, point: p, dirs: map[string]string{}}, nil
 }
@@ -100,7 +123,7 @@ func selectCluster(ctx context.Context, store *objstore.Store, id string, target
 		err = again(ctx, func() (err error) { own, err = target.Cluster(ctx); return err })
 		found = slices.DeleteFunc(found, func(c restorepoint.Cluster) bool { return c.ID == own.ClusterID })
 		if err == nil && len(found) == 0 {
-			err = fmt.Errorf("these restore points in %s are the target cluster's own: restore into a new cluster, or correct the URL", store)
+			err = fmt.Errorf("these restore points in %s are %w: restore into a new cluster, or correct the URL", store, errOwnPoints)
 		}
 	}
 	switch {
@@ -114,12 +137,13 @@ func selectCluster(ctx context.Context, store *objstore.Store, id string, target
 	default:
 		var choices []string
 		for _, c := range found {
+			origin := "unreadable"
 			if p, err := newestPoint(ctx, c); err == nil { // it may have been taken over
-				c.ID = p.ClusterID
+				c.ID, origin = p.ClusterID, restorepoint.Origin(p.Summary())
 			}
-			choices = append(choices, fmt.Sprintf("%s (newest point %s)", c.ID, c.Points[len(c.Points)-1].Time.Format(restorepoint.TimeLayout)))
+			choices = append(choices, fmt.Sprintf("%s (newest point %s): %s", c.ID, c.Points[len(c.Points)-1].Time.Format(restorepoint.TimeLayout), origin))
 		}
-		err = fmt.Errorf("%s has %d clusters: select one with --cluster: %s", store, len(found), strings.Join(choices, ", "))
+		err = fmt.Errorf("%s has %d clusters: select one with --cluster:\n  %s", store, len(found), strings.Join(choices, "\n  "))
 	}
 	return restorepoint.Cluster{}, err
 }
@@ -130,23 +154,4 @@ func readPointManifest(src source) (*Manifest, error) {
 		return nil, err
 	}
 	return parseManifest(text)
-}
-
-// verifyPoint reads all of a point through src, which wraps it. It turns m into the manifest of an equal full backup.
-func verifyPoint(ctx context.Context, point *pointSource, src source, m *Manifest, o Options) error {
-	for _, l := range m.withoutInternal().Logs {
-		if err := point.include(&l); err != nil {
-			return m.locate(&l, err)
-		}
-	}
-	return verifyLogs(ctx, src, m, o, func(ctx context.Context, l *Log, meter *meter) (err error) {
-		if l.Bytes > 0 || point.dirs[l.file()] != "" {
-			l.First = 0 // only the objects show where the first batch begins
-			if *l, err = scanLog(ctx, src, l, io.Discard, meter); err != nil {
-				return err
-			}
-		}
-		_, err = readState(src, l)
-		return err
-	})
 }

@@ -50,6 +50,18 @@ type Options struct {
 	// objects. The old cluster then stops uploading and deleting. Attached is called with the result.
 	Attach   bool
 	Attached func(Attached)
+
+	// Topics, unless empty, are the only ones to verify or restore. ExcludedTopics are left out.
+	Topics, ExcludedTopics []string
+	// AllowGaps permits restoring a damaged backup. Damaged is called with all that it lacks, with or without AllowGaps.
+	AllowGaps bool
+	Damaged   func([]Gap)
+}
+
+func (o *Options) warn(text string) {
+	if o.Warn != nil && text != "" {
+		o.Warn(text)
+	}
 }
 
 // Attached counts what a restore has left in tiered storage.

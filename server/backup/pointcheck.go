@@ -18,14 +18,23 @@ const readAheadBytes = 4 << 20
 
 // VerifyPointData checks all of a point but its log objects, as a restore does. Only the nodes of this module can call it.
 func VerifyPointData(ctx context.Context, store *objstore.Store, p *restorepoint.Point) error {
-	src := &pointSource{ctx: ctx, store: store, point: p}
-	m, err := readPointManifest(src)
+	ahead := &readAhead{end: p.Files[manifestFile].Position} // the files are stored in the order of their names
+	for _, d := range p.Deleted {
+		if err := verifyFiles(&pointSource{ctx: ctx, store: store, point: p.OfDeleted(d.TopicID)}, ahead); err != nil {
+			return err
+		}
+	}
+	return verifyFiles(&pointSource{ctx: ctx, store: store, point: p}, ahead)
+}
+
+func verifyFiles(src *pointSource, ahead *readAhead) error {
+	b, err := readPoint(src)
 	if err != nil {
 		return err
 	}
-	src.ahead = &readAhead{end: p.Files[manifestFile].Position} // the files are stored in the order of their names
-	slices.SortFunc(m.Logs, func(a, b Log) int { return strings.Compare(a.file(), b.file()) })
-	return verifyPoint(ctx, src, src, m, Options{Parallel: 1})
+	src.ahead, b.strict = ahead, true
+	slices.SortFunc(b.m.Logs, func(a, b Log) int { return strings.Compare(a.file(), b.file()) })
+	return b.verify(src.ctx, Options{Parallel: 1})
 }
 
 // VerifyObject checks a log object, as a restore does. Only the nodes of this module can call it.
@@ -43,6 +52,9 @@ func TopicNames(ctx context.Context, store *objstore.Store, p *restorepoint.Poin
 	names := make(map[string]string, len(m.Cluster.Topics))
 	for _, t := range m.Cluster.Topics {
 		names[t.ID] = t.Name
+	}
+	for _, d := range p.Deleted {
+		names[d.TopicID] = d.Topic
 	}
 	return names, nil
 }

@@ -72,23 +72,31 @@ func (s *pointSource) open(name string) (io.ReadCloser, error) {
 	if !stored && s.dirs[name] == "" {
 		return nil, fmt.Errorf("%w: the restore point lacks %s", ErrCorrupt, name)
 	}
-	ctx, cancel := context.WithCancel(s.ctx)
-	r, pipe := io.Pipe()
-	f := &pipedFile{PipeReader: r, cancel: cancel}
-	f.writer.Go(func() (err error) {
-		w := bufio.NewWriterSize(pipe, 64<<10)
+	return pipeFrom(s.ctx, func(ctx context.Context, w io.Writer) (err error) {
 		if dir := s.dirs[name]; dir != "" {
 			err = s.copyObjects(ctx, w, dir)
 		}
 		if err == nil && stored {
 			err = s.copyFile(ctx, w, name)
 		}
+		return err
+	}), nil
+}
+
+// pipeFrom returns a file with what write produces.
+func pipeFrom(ctx context.Context, write func(context.Context, io.Writer) error) io.ReadCloser {
+	ctx, cancel := context.WithCancel(ctx)
+	r, pipe := io.Pipe()
+	f := &pipedFile{PipeReader: r, cancel: cancel}
+	f.writer.Go(func() error {
+		w := bufio.NewWriterSize(pipe, 64<<10)
+		err := write(ctx, w)
 		if err == nil {
 			err = w.Flush()
 		}
 		return pipe.CloseWithError(err)
 	})
-	return f, nil
+	return f
 }
 
 type pipedFile struct {
@@ -166,6 +174,13 @@ func (s *pointSource) resolve(ctx context.Context, dir string) (chain []logobjec
 		return nil, nil, fmt.Errorf("%w: %w in %s", ErrCorrupt, err, dir)
 	}
 	return slices.DeleteFunc(chain, func(k logobject.Key) bool { return k.First >= log.Boundary || k.Next < min(s.from, log.Boundary) }), sizes, nil
+}
+
+// partsOf is resolve for a log that may have gaps.
+func partsOf(listing *logobject.Listing, log restorepoint.Log) []logobject.Part {
+	parts := slices.Collect(listing.PartsIn(log.Ref, *cmp.Or(log.Identity, &logobject.Identity{})))
+	slices.Reverse(parts)
+	return slices.DeleteFunc(parts, func(p logobject.Part) bool { return p.First >= log.Boundary })
 }
 
 func (s *pointSource) copyObjects(ctx context.Context, w io.Writer, dir string) error {

@@ -11,7 +11,8 @@ import (
 
 const rereadBlock = 1 << 20
 
-var errChanged = errors.New("has changed since it was verified, or was damaged in transit; run the restore again")
+// ErrChanged means that a file differs from what was verified.
+var ErrChanged = errors.New("has changed since it was verified, or was damaged in transit; run the restore again")
 
 // stableSource returns only the bytes that the first complete read of a file returned.
 //
@@ -38,6 +39,13 @@ func (s *stableSource) open(name string) (io.ReadCloser, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return &stableFile{ReadCloser: f, source: s, name: name, want: s.blocks[name]}, nil
+}
+
+// forget makes the next read of a file its first.
+func (s *stableSource) forget(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.blocks, name)
 }
 
 type stableFile struct {
@@ -69,7 +77,7 @@ func (f *stableFile) fill() error {
 	}
 	sum := blockSum{uint32(n), crc32.ChecksumIEEE(f.block.Bytes())}
 	if f.want != nil && f.want[len(f.seen)] != sum {
-		return fmt.Errorf("%s %w", f.name, errChanged)
+		return fmt.Errorf("%s %w", f.name, ErrChanged)
 	}
 	if f.seen = append(f.seen, sum); err == io.EOF {
 		f.source.mu.Lock()

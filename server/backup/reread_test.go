@@ -33,7 +33,7 @@ func TestRereadReturnsOnlyVerifiedBytes(t *testing.T) {
 		for i, data := range [][]byte{verified, flipped, verified[:size/2], nil, slices.Concat(verified, []byte{1}), verified} {
 			file.data = data
 			got, err := readSmall(src, "log")
-			if same := bytes.Equal(data, verified); !bytes.HasPrefix(verified, got) || errors.Is(err, errChanged) == same || same && len(got) != size {
+			if same := bytes.Equal(data, verified); !bytes.HasPrefix(verified, got) || errors.Is(err, ErrChanged) == same || same && len(got) != size {
 				t.Errorf("size %d, read %d: %d bytes, %v", size, i, len(got), err)
 			}
 		}

@@ -25,7 +25,7 @@ var ErrTooFewNodes = errors.New("the cluster has too few nodes")
 // restoring is a backup that is being restored.
 type restoring struct {
 	c      *client.Client
-	src    source
+	src    *reader
 	m      *Manifest
 	o      Options
 	meter  *meter
@@ -184,9 +184,9 @@ func (r *restoring) begin(ctx context.Context) error {
 	}
 	return again(ctx, func() error {
 		if r.attach != nil { // another id, because only a restore of the same kind can resume it
-			_, err = r.c.BeginAttach(ctx, r.m.ID+"-attached", cluster, r.attach.request)
+			_, err = r.c.BeginAttach(ctx, r.src.restoreID()+"-attached", cluster, r.attach.request)
 		} else {
-			_, err = r.c.BeginRestore(ctx, r.m.ID, cluster)
+			_, err = r.c.BeginRestore(ctx, r.src.restoreID(), cluster)
 		}
 		return err
 	})

@@ -1,7 +1,9 @@
 package backup
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/objects/logobject"
 	"github.com/chroniklog/chronik/server/internal/objects/objstore"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 )
@@ -21,7 +24,7 @@ type partitionName struct {
 func staleTimes(p *restorepoint.Point) map[partitionName]time.Time {
 	times := map[partitionName]time.Time{}
 	if p != nil {
-		for _, s := range p.Stale {
+		for _, s := range p.Outdated() {
 			times[partitionName{s.Topic, s.Partition}] = s.AsOf
 		}
 	}
@@ -138,10 +141,16 @@ func (l *logTaking) repeat(previous *previousPoint) (found bool, err error) {
 	}
 	if l.inObjects() {
 		objects := previous.src.point.Logs[old.objectDir()]
-		if _, _, err := previous.src.resolve(previous.src.ctx, old.objectDir()); err != nil { // a gap would invalidate the whole point
+		keys, _, err := restorepoint.ListLog(previous.src.ctx, previous.src.store, old.objectDir())
+		if err != nil {
 			return false, err
 		}
-		*l.log, l.uploaded.Ref, l.uploaded.TieredEnd, l.boundary = *old, objects.Ref, objects.TieredEnd, objects.Boundary
+		complete := logobject.Ref{Head: objects.Head, Start: logobject.NewListing(keys).First(objects.Head)}
+		if complete.Start > objects.Start && !l.t.point.KeepsGaps {
+			return false, ErrCorrupt
+		}
+		*l.log, l.boundary = *old, objects.Boundary
+		l.uploaded = restorepoint.Uploaded{Ref: complete, TieredEnd: objects.TieredEnd, Identity: objects.Identity}
 		state, err := readState(previous.src, old)
 		if err := errors.Join(err, l.writeState(state)); err != nil {
 			return false, err
@@ -184,4 +193,25 @@ func (t *taking) previousGroups(previous *previousPoint, partition int32) (group
 		groups = append(groups, g)
 	}
 	return groups
+}
+
+// checkNews implements PointOptions.NeedsNews. A restore prefers the newest point, but needs consent for a stale one.
+func (t *taking) checkNews(ctx context.Context) error {
+	p, stale := t.point, t.point.result.Outdated()
+	if !p.NeedsNews || len(stale) == 0 || len(p.result.Deleted) > 0 || len(p.Earlier) == 0 {
+		return nil
+	}
+	content := func(m *Manifest) []byte {
+		m = m.withoutInternal()
+		for i, l := range m.Logs {
+			m.Logs[i] = Log{Start: l.Start, End: l.End}
+		}
+		text, _ := json.Marshal([]any{m.Cluster.Topics, m.Cluster.Configs, m.Cluster.Entries, m.Logs, m.Groups}) // none of its types can fail
+		return text
+	}
+	previous, _ := p.readPrevious(ctx, p.Earlier[len(p.Earlier)-1]) // an unreadable point needs a successor
+	if previous != nil && bytes.Equal(content(&previous.manifest), content(t.m)) {
+		return fmt.Errorf("partition %d of topic %q is unavailable, and the newest point has all records of the available ones", stale[0].Partition, stale[0].Topic)
+	}
+	return nil
 }

@@ -87,6 +87,9 @@ func (t *taking) take(ctx context.Context) (*Manifest, error) {
 	if err == nil {
 		err = t.repeatStale(ctx)
 	}
+	if err == nil && t.point != nil {
+		err = t.commitInDeleted()
+	}
 	if err != nil {
 		return nil, err
 	}

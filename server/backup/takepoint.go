@@ -46,6 +46,13 @@ type PointOptions struct {
 	AllowStale bool
 	// Owns is false for the earlier points of another cluster.
 	Owns func(*restorepoint.Point) bool
+	// KeepsGaps refers to the objects before a lost one too. Release 0.4.0 cannot restore such a point.
+	KeepsGaps bool
+	Nodes     []string // as in restorepoint.Point
+	// NeedsNews rejects a point that differs from the previous one mainly in having stale partitions.
+	NeedsNews bool
+	// Deleted, unless nil, lists the deleted topics that no point has yet, the oldest first.
+	Deleted func() []DeletedTopic
 }
 
 // pointTaking is what a restore point adds to a backup.
@@ -54,6 +61,7 @@ type pointTaking struct {
 	cluster  pointCluster
 	wasStale map[partitionName]time.Time // in the previous point
 	result   restorepoint.Point
+	deleted  map[string]*deletedTaking // by topic id
 
 	cutAt  time.Time            // when the ends had been chosen
 	starts map[*logTaking]int64 // of the logs that existed then
@@ -79,6 +87,9 @@ func TakePoint(ctx context.Context, c pointCluster, o PointOptions) (*restorepoi
 	}
 	if keys := o.Keys(t.m.ID); len(keys) > 0 {
 		t.key = &keys[0]
+	}
+	if err := t.uploadDeleted(ctx); err != nil {
+		return nil, err
 	}
 	if _, err := t.take(ctx); err != nil {
 		return nil, err
@@ -140,7 +151,9 @@ func (l *logTaking) uploadPinned(ctx context.Context) error {
 	if l.uploaded.Start <= l.log.Start { // the gap has been trimmed
 		l.uploaded.Lost = ""
 	}
-	l.log.Start = min(max(l.log.Start, l.uploaded.Start), l.log.End)
+	if l.uploaded.Lost == "" || !l.t.point.KeepsGaps {
+		l.log.Start = min(max(l.log.Start, l.uploaded.Start), l.log.End)
+	}
 	l.boundary = min(l.log.End, l.uploaded.Head.Next)
 	l.next = max(l.boundary, l.log.Start)
 	return err
@@ -178,12 +191,27 @@ func (l *logTaking) pinCompacted(ctx context.Context) error {
 	return restorepoint.PartitionError{Err: errCompaction}
 }
 
+// objects returns the part of the log that its leader has uploaded.
+func (l *logTaking) objects() restorepoint.Log {
+	log := restorepoint.Log{Ref: logobject.Ref{Start: l.log.Start}, Boundary: l.log.Start}
+	if l.boundary > log.Start {
+		log.Head, log.Boundary, log.TieredEnd, log.Identity = l.uploaded.Head, l.boundary, l.uploaded.TieredEnd, l.uploaded.Identity
+		if !l.compacted && log.Identity != nil { // its other chains have the same records
+			log.Identity = &logobject.Identity{Epochs: log.Epochs}
+		}
+		if l.uploaded.Start > log.Start {
+			log.CompleteFrom = l.uploaded.Start
+		}
+	}
+	return log
+}
+
 // publishPoint uploads the staged files as one object, and then the point that refers to it.
 func (t *taking) publishPoint(ctx context.Context) error {
 	p := &t.point.result
 	p.ID = restorepoint.ID{Number: t.point.Number, Time: t.m.Ended}
 	p.ClusterID, p.Transactional = t.m.Cluster.ClusterID, t.byName[transactionsTopic] != nil
-	p.RetentionMs = t.point.Retention.Milliseconds()
+	p.RetentionMs, p.Nodes = t.point.Retention.Milliseconds(), t.point.Nodes
 	p.Predecessors, p.Logs = t.point.Predecessors, map[string]restorepoint.Log{}
 	for _, topic := range t.topics {
 		if topic.internal || t.deleted[topic.ID] {
@@ -191,16 +219,22 @@ func (t *taking) publishPoint(ctx context.Context) error {
 		}
 		p.Topics = append(p.Topics, topic.Name)
 		for _, l := range topic.logs {
-			log := restorepoint.Log{Ref: logobject.Ref{Start: l.log.Start}, Boundary: l.log.Start}
-			if l.boundary > log.Start {
-				log.Head, log.Boundary, log.TieredEnd = l.uploaded.Head, l.boundary, l.uploaded.TieredEnd
+			p.Logs[l.log.objectDir()] = l.objects()
+			if l.uploaded.Lost == "" || l.stale {
+				continue
 			}
-			if p.Logs[l.log.objectDir()] = log; l.uploaded.Lost != "" && !l.stale {
-				p.Stale = append(p.Stale, restorepoint.Stale{
-					Topic: l.topic, Partition: l.log.Partition, AsOf: p.Time, FirstOffset: log.Start, Reason: l.uploaded.Lost,
-				})
+			stale := restorepoint.Stale{Topic: l.topic, Partition: l.log.Partition, AsOf: p.Time, HasGaps: t.point.KeepsGaps, Reason: l.uploaded.Lost}
+			if !stale.HasGaps {
+				stale.FirstOffset = l.log.Start
 			}
+			p.Stale = append(p.Stale, stale)
 		}
+	}
+	if err := t.addDeleted(); err != nil {
+		return err
+	}
+	if err := t.checkNews(ctx); err != nil {
+		return err
 	}
 	if err := t.uploadPointData(ctx); err != nil {
 		return err

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/objects/objstore"
 	"github.com/chroniklog/chronik/server/internal/objects/storeurl"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -36,112 +37,148 @@ func Verify(ctx context.Context, dir string, o Options) (*Manifest, error) {
 	return m.withoutInternal(), nil
 }
 
-// openVerified opens the full backup at a location, or else a restore point. The source returns
-// only what was verified. r is nil unless it is for a restore.
-func openVerified(ctx context.Context, location string, o Options, r *restoring) (src source, m *Manifest, err error) {
+// reader is an open backup. After verify, it returns only what was verified, and m describes that as a full backup.
+type reader struct {
+	*stableSource
+	salvaged *salvageSource // below stableSource
+	m        *Manifest
+	point    *pointSource      // nil for a full backup
+	sums     map[string]string // of a full backup
+	strict   bool              // verify stops at the first damage
+	partial  bool              // topics were left out
+	gaps     []Gap
+}
+
+func newReader(ctx context.Context, src source) *reader {
+	salvaged := &salvageSource{source: src, ctx: ctx, logs: map[string]*damagedLog{}}
+	point, _ := src.(*pointSource)
+	return &reader{stableSource: newStableSource(salvaged), salvaged: salvaged, point: point}
+}
+
+// openBackup opens the full backup at a location, or else the restore point that selectPoint returns.
+func openBackup(ctx context.Context, location string, o *Options, selectPoint func(*objstore.Store) (*pointSource, error)) (*reader, error) {
 	var notFull error
+	if o.At.IsZero() && o.Cluster == "" && !o.Attach {
+		src, err := openSource(ctx, location)
+		if err != nil {
+			return nil, err
+		}
+		b := newReader(ctx, src)
+		if err = b.readFullManifest(); err == nil {
+			return b, nil
+		}
+		b.close()
+		notFull = fmt.Errorf("%s: %w", b, err)
+		if !errors.Is(err, ErrForeign) && !errors.Is(err, ErrUnfinished) {
+			return nil, notFull
+		}
+	}
+	b, err := openPoint(ctx, location, selectPoint)
+	if errors.Is(err, errNoPoints) || !storeurl.IsURL(location) && errors.Is(err, fs.ErrPermission) {
+		err = cmp.Or(notFull, err)
+	}
+	return b, err
+}
+
+// openVerified opens and verifies the backup of a cluster. r is nil unless it is for a restore.
+func openVerified(ctx context.Context, location string, o Options, r *restoring) (*reader, *Manifest, error) {
 	var target *client.Client
 	if r != nil {
 		target = r.c
 	}
-	attach := o.Attach && r != nil
-	if o.At.IsZero() && o.Cluster == "" && !attach {
-		if src, err = openSource(ctx, location); err != nil {
-			return nil, nil, err
-		}
-		src = newStableSource(src)
-		if m, err = verify(ctx, src, o); err == nil {
-			return src, m, nil
-		}
-		src.close()
-		if notFull = fmt.Errorf("%s: %w", src, err); !errors.Is(err, ErrForeign) && !errors.Is(err, ErrUnfinished) {
-			return nil, nil, notFull
-		}
-	}
-	point, err := openPoint(ctx, location, &o, target)
+	o.Attach = o.Attach && r != nil
+	b, err := openBackup(ctx, location, &o, func(store *objstore.Store) (*pointSource, error) { return selectPoint(ctx, store, &o, target) })
 	if err != nil {
-		if errors.Is(err, errNoPoints) || !storeurl.IsURL(location) && errors.Is(err, fs.ErrPermission) {
-			err = cmp.Or(notFull, err)
-		}
 		return nil, nil, err
 	}
-	src = newStableSource(point)
-	if m, err = readPointManifest(src); err == nil && attach {
-		err = r.planAttach(ctx, point, m)
+	err = b.selectTopics(&o)
+	if err == nil && o.Attach {
+		err = r.planAttach(ctx, b.point, b.m)
 	}
 	if err == nil {
-		err = verifyPoint(ctx, point, src, m, o)
+		err = b.verify(ctx, o)
+	}
+	if err == nil {
+		err = b.checkGaps(&o, clusterRemedy)
 	}
 	if err != nil {
-		src.close()
-		return nil, nil, fmt.Errorf("%s: %w", src, err)
+		b.close()
+		return nil, nil, fmt.Errorf("%s: %w", b, err)
 	}
-	return src, m, nil
+	return b, b.m, nil
 }
 
-func verify(ctx context.Context, src source, o Options) (*Manifest, error) {
-	sums, err := readSums(src)
-	if err != nil {
-		return nil, err
+func (b *reader) readFullManifest() (err error) {
+	if b.sums, err = readSums(b); err != nil {
+		return err
 	}
-	text, err := readSmall(src, manifestFile)
+	text, err := readSmall(b, manifestFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w: %w", ErrForeign, err)
 	}
 	if err != nil {
-		return nil, err
+		return err
 	}
-	// A newer release may sum up differently: its version comes first.
-	m, err := parseManifest(text)
+	// A newer release may use other checksums, so its version is checked first.
+	b.m, err = parseManifest(text)
 	if errors.Is(err, ErrNewer) || errors.Is(err, ErrForeign) {
-		return nil, err
+		return err
 	}
-	if sum := sha256.Sum256(text); hex.EncodeToString(sum[:]) != sums[manifestFile] {
-		return nil, fmt.Errorf("%w: %s does not match its checksum", ErrCorrupt, manifestFile)
+	sum := sha256.Sum256(text)
+	if err := cmp.Or(checkSum(manifestFile, sum[:], b.sums), err); err != nil {
+		return err
 	}
-	if err == nil {
-		err = complete(src, m, sums)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return m, verifyLogs(ctx, src, m, o, func(ctx context.Context, l *Log, meter *meter) error { return verifyLog(ctx, src, l, sums, meter) })
+	return checkNames(b, b.m, b.sums)
 }
 
-func verifyLogs(ctx context.Context, src source, m *Manifest, o Options, check func(context.Context, *Log, *meter) error) error {
-	meter := newMeter(&o, len(m.Logs))
+// verify reads every log, and collects the gaps.
+func (b *reader) verify(ctx context.Context, o Options) error {
+	m := b.m
+	if b.point != nil {
+		for _, l := range m.withoutInternal().Logs {
+			if err := b.point.include(&l); err != nil {
+				return m.locate(&l, err)
+			}
+		}
+	}
+	meter, gaps := newMeter(&o, len(m.Logs)), make([][]Gap, len(m.Logs))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(o.Parallel)
 	for i := range m.Logs {
-		g.Go(func() error {
+		g.Go(func() (err error) {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
 			defer meter.add(1, 0, 0)
-			return m.locate(&m.Logs[i], check(ctx, &m.Logs[i], meter))
+			gaps[i], err = b.verifyLog(ctx, &m.Logs[i], meter)
+			return m.locate(&m.Logs[i], err)
 		})
 	}
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	return verifyQueueState(src, m)
+	b.gaps = slices.Concat(gaps...)
+	return verifyQueueState(b, m)
+}
+
+func (m *Manifest) topicOf(l *Log) *client.TopicBackup {
+	return &m.Cluster.Topics[slices.IndexFunc(m.Cluster.Topics, func(t client.TopicBackup) bool { return t.ID == l.TopicID })]
 }
 
 // locate adds the partition and offsets of a log to an error about a corrupt or missing file.
 func (m *Manifest) locate(l *Log, err error) error {
-	if !errors.Is(err, ErrCorrupt) && !errors.Is(err, errChanged) && !errors.Is(err, fs.ErrNotExist) {
+	if !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrChanged) && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	topic := m.Cluster.Topics[slices.IndexFunc(m.Cluster.Topics, func(t client.TopicBackup) bool { return t.ID == l.TopicID })]
 	offsets := "no records"
 	if l.End > l.Start {
 		offsets = fmt.Sprintf("offsets %d to %d", l.Start, l.End-1)
 	}
-	return fmt.Errorf("%w (topic %q, partition %d, %s)", err, topic.Name, l.Partition, offsets)
+	return fmt.Errorf("%w (topic %q, partition %d, %s)", err, m.topicOf(l).Name, l.Partition, offsets)
 }
 
-// complete holds the files that are there against the manifest and the sums.
-func complete(src source, m *Manifest, sums map[string]string) error {
+// checkNames compares the files with the manifest and the sums. A missing one is the damage of its log.
+func checkNames(src source, m *Manifest, sums map[string]string) error {
 	want := append(m.files(), manifestFile)
 	for _, name := range want {
 		if sums[name] == "" {
@@ -158,14 +195,7 @@ func complete(src source, m *Manifest, sums map[string]string) error {
 	slices.Sort(have)
 	for _, name := range have { // sums has what is wanted, and nothing else
 		if name != sumsFile && name != logsDir && !transient(name) && sums[name] == "" {
-			return fmt.Errorf("%w: %s is not part of the backup", ErrCorrupt, strings.Trim(strconv.Quote(name), `"`))
-		}
-	}
-	for _, l := range m.Logs {
-		for _, name := range []string{l.file(), l.stateFile()} {
-			if _, found := slices.BinarySearch(have, name); !found && sums[name] != "" {
-				return m.locate(&l, fmt.Errorf("%w: %s is missing", ErrCorrupt, name))
-			}
+			return fmt.Errorf("%w: %s is not part of the backup: move it elsewhere", ErrCorrupt, strings.Trim(strconv.Quote(name), `"`))
 		}
 	}
 	return nil
@@ -193,13 +223,42 @@ func scanLog(ctx context.Context, src source, l *Log, sum io.Writer, meter *mete
 	return seen, err
 }
 
-// verifyLog reads a partition's files through.
-func verifyLog(ctx context.Context, src source, l *Log, sums map[string]string, meter *meter) (err error) {
+// verifyLog changes l to describe what can be restored.
+func (b *reader) verifyLog(ctx context.Context, l *Log, meter *meter) (gaps []Gap, _ error) {
+	state, err := readState(b, l)
+	if sum := sha256.Sum256(state); err == nil && state != nil && b.point == nil {
+		err = checkSum(l.stateFile(), sum[:], b.sums)
+	}
+	if lost(err) && !b.strict {
+		state, l.StateBytes = nil, 0
+		gaps = append(gaps, Gap{Reason: reasonOf(err) + ", so producers, idempotency keys and the fence are rebuilt from the records"})
+	} else if err != nil {
+		return nil, err
+	}
+	err = b.verifyBatches(ctx, l, meter)
+	if lost(err) && !b.strict {
+		var more []Gap
+		more, err = b.salvage(ctx, l, state, err)
+		gaps = append(gaps, more...)
+	}
+	for i := range gaps {
+		gaps[i].Topic, gaps[i].Partition = b.m.topicOf(l).Name, l.Partition
+	}
+	return gaps, err
+}
+
+func (b *reader) verifyBatches(ctx context.Context, l *Log, meter *meter) (err error) {
+	if b.point != nil {
+		if l.Bytes == 0 && b.point.dirs[l.file()] == "" {
+			return nil
+		}
+		return b.measure(ctx, l, meter)
+	}
 	var seen Log
 	if l.Bytes > 0 {
 		sum := sha256.New()
-		seen, err = scanLog(ctx, src, l, sum, meter)
-		if err := cmp.Or(err, checkSum(l.file(), sum.Sum(nil), sums)); err != nil {
+		seen, err = scanLog(ctx, b, l, sum, meter)
+		if err := cmp.Or(err, checkSum(l.file(), sum.Sum(nil), b.sums)); err != nil {
 			return err
 		}
 	}
@@ -207,14 +266,18 @@ func verifyLog(ctx context.Context, src source, l *Log, sums map[string]string, 
 		return fmt.Errorf("%w: %s has %d records in %d bytes, not %d in %d", ErrCorrupt, l.file(),
 			seen.Records, seen.Bytes, l.Records, l.Bytes)
 	}
-	if l.StateBytes > 0 {
-		state, err := readState(src, l)
-		sum := sha256.Sum256(state)
-		if err := cmp.Or(err, checkSum(l.stateFile(), sum[:], sums)); err != nil {
-			return err
-		}
-	}
 	return nil
+}
+
+// measure is scanLog for a file that the manifest does not describe. It changes l unless it fails.
+func (b *reader) measure(ctx context.Context, l *Log, meter *meter) error {
+	unknown := *l
+	unknown.First = 0
+	seen, err := scanLog(ctx, b, &unknown, io.Discard, meter)
+	if err == nil {
+		*l = seen
+	}
+	return err
 }
 
 // readState reads what a partition's leader remembered, nil if that is nothing.

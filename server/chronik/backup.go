@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os/signal"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -14,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
+	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
 	"github.com/chroniklog/chronik/server/when"
 )
 
@@ -28,23 +30,40 @@ type ClusterBackupCmd struct {
 	PointFlags `embed:""`
 }
 
-// PointFlags select a restore point of a continuous backup.
+// PointFlags select a restore point, and the topics of any backup.
 type PointFlags struct {
 	At      *string `name:"at" placeholder:"TIME" help:"Use the newest restore point at or before this time, such as 2026-01-31T12:00:00Z or -2h. Default: the newest."`
 	Cluster string  `name:"cluster" placeholder:"ID" help:"Cluster whose restore points to use, if the location has several."`
 
+	Topics         []string `name:"topic" sep:"none" placeholder:"NAME" help:"Verify or restore only this topic. Repeatable."`
+	ExcludedTopics []string `name:"exclude-topic" sep:"none" placeholder:"NAME" help:"Leave this topic out of the verification or restore. Repeatable."`
+
+	gaps     []backup.Gap
 	selected string // the exact time of the point
 	attached *backup.Attached
 }
 
 func (f *PointFlags) apply(o *backup.Options, streams Streams) (err error) {
-	o.Cluster = f.Cluster
+	o.Cluster, o.Topics, o.ExcludedTopics = f.Cluster, splitNames(f.Topics), splitNames(f.ExcludedTopics)
+	o.Damaged = func(gaps []backup.Gap) { f.gaps = gaps }
 	o.Selected = func(cluster string, at time.Time) {
 		f.selected = at.Format(restorepoint.TimeLayout)
-		fmt.Fprintf(streams.Err, "using the restore point --cluster %s --at %s\n", cluster, f.selected)
+		printSelected(streams, cluster, at)
 	}
 	o.At, err = parsePointTime(f.At)
 	return err
+}
+
+func printSelected(streams Streams, cluster string, at time.Time) {
+	fmt.Fprintf(streams.Err, "using the restore point --cluster %s --at %s\n", cluster, at.Format(restorepoint.TimeLayout))
+}
+
+// splitNames keeps an empty name, so that an unset variable does not select all topics.
+func splitNames(values []string) (names []string) {
+	for _, v := range values {
+		names = append(names, strings.Split(v, ",")...)
+	}
+	return names
 }
 
 // parsePointTime returns the zero time for the newest point.
@@ -87,7 +106,10 @@ func (c ClusterBackupCmd) Run(ctx context.Context, streams Streams) error {
 		Parallel: c.Parallel, Progress: shown.show, UploadProgress: shown.showUpload, Release: buildVersion(), Now: time.Now,
 		Warn: func(w string) { warnings = append(warnings, w) },
 	}
-	if !c.Verify && c.PointFlags != (PointFlags{}) {
+	if !c.Verify && len(c.Topics)+len(c.ExcludedTopics) > 0 {
+		return usagef("a backup has all topics: --topic and --exclude-topic need --verify")
+	}
+	if !c.Verify && (c.At != nil || c.Cluster != "") {
 		return usagef("--at and --cluster select a restore point to verify: add --verify")
 	}
 	if c.Verify {
@@ -160,6 +182,7 @@ type ClusterRestoreCmd struct {
 
 	PointFlags `embed:""`
 	AllowStale bool `name:"allow-stale" help:"Restore a point with partitions that were unavailable, although it may have parts of transactions."`
+	AllowGaps  bool `name:"allow-gaps" help:"Restore the intact records of a damaged backup, and list the missing offsets."`
 	Attach     bool `name:"attach" help:"Read tiered records in place instead of copying them. The new nodes need the same --object-store. They take over the backup, and the old cluster stops uploading."`
 }
 
@@ -179,6 +202,7 @@ Examples:
     chronik cluster restore 's3://backups/2026-11-25?region=eu-central-1&credentials=env'
     chronik cluster restore 's3://backups/chronik?region=eu-central-1&credentials=env' --at 2026-11-25T09:00Z
     chronik cluster restore 's3://backups/chronik?region=eu-central-1&credentials=env' --attach
+    chronik cluster restore /backup/2026-11-25 --exclude-topic debug
     chronik cluster restore /backup/2026-11-25 --replication-factor 1    # into a single node`
 }
 
@@ -198,7 +222,7 @@ func (c ClusterRestoreCmd) Run(ctx context.Context, streams Streams) error {
 	shown := newBackupProgress(streams.Err)
 	var warnings []string
 	o := backup.Options{
-		Parallel: c.Parallel, Progress: shown.show, VerifyProgress: shown.showVerify, AllowStale: c.AllowStale,
+		Parallel: c.Parallel, Progress: shown.show, VerifyProgress: shown.showVerify, AllowStale: c.AllowStale, AllowGaps: c.AllowGaps,
 		Attach: c.Attach, Attached: func(a backup.Attached) { c.attached = &a },
 		Replication: c.Replication, SecretFile: c.authenticatingSecretFile(), BackupSecretFile: c.BackupSecretFile,
 		Warn: func(w string) { warnings = append(warnings, w) },
@@ -219,9 +243,7 @@ func (f *PointFlags) reportBackup(r Remote, streams Streams, m *backup.Manifest,
 	for _, s := range m.Skipped {
 		fmt.Fprintf(streams.Err, "not in the backup: %s\n", s)
 	}
-	for _, w := range warnings {
-		fmt.Fprintf(streams.Err, "warning: %s\n", w)
-	}
+	printWarnings(streams, warnings...)
 	partitions, records, bytes := m.Totals()
 	if r.JSON() {
 		out := map[string]any{
@@ -229,6 +251,9 @@ func (f *PointFlags) reportBackup(r Remote, streams Streams, m *backup.Manifest,
 			"topics": len(m.Cluster.Topics), "partitions": partitions, "records": records, "bytes": bytes,
 			"groups": len(m.Groups), "queues": m.Queues(), "schedules": m.Schedules(), "schemas": m.Schemas(), "mirrors": m.Mirrors(),
 			"skipped": len(m.Skipped), "warnings": append([]string{}, warnings...),
+		}
+		if len(f.gaps) > 0 {
+			out["gaps"] = f.gaps
 		}
 		if a := f.attached; a != nil {
 			out["attached_partitions"], out["attached_offsets"], out["attached_bytes"] = a.Partitions, a.Offsets, a.Bytes
@@ -251,10 +276,23 @@ func (f *PointFlags) reportBackup(r Remote, streams Streams, m *backup.Manifest,
 	if a := f.attached; a != nil {
 		others += fmt.Sprintf("; attached in place: %d offset(s), %.1f MB, in %d partition(s)", a.Offsets, float64(a.Bytes)/1e6, a.Partitions)
 	}
+	others += withoutGaps(f.gaps, len(f.gaps))
 	_, err = fmt.Fprintf(streams.Err, "backup %s of %s %s %d record(s), %.1f MB, in %d partition(s) of %d topic(s); "+
 		"offsets of %d group(s)%s\n", m.ID, cmp.Or(f.selected, m.Ended.Format(time.RFC3339)), verb, records, float64(bytes)/1e6, partitions,
 		len(m.Cluster.Topics), len(m.Groups), others)
 	return err
+}
+
+// withoutGaps summarizes n gaps, of which some may not be listed.
+func withoutGaps(gaps []backup.Gap, n int) string {
+	if n == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("; %d offset(s) are lost in %d damaged part(s)", storestatus.LostOffsets(gaps), n)
+	if len(gaps) < n || slices.ContainsFunc(gaps, func(g backup.Gap) bool { return g.Partial }) {
+		text += ", and more may be: see the warnings"
+	}
+	return text
 }
 
 // backupProgress shows how far a backup or restoration has come: at a terminal

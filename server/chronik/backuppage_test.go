@@ -1,10 +1,7 @@
 package main
 
 import (
-	"encoding/json"
-	"os"
-	"os/exec"
-	"regexp"
+	"bytes"
 	"strings"
 	"testing"
 	"time"
@@ -12,7 +9,6 @@ import (
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/test/s3test"
 	"github.com/chroniklog/chronik/test/servertest"
-	"github.com/chroniklog/chronik/test/wait"
 )
 
 // backupPage runs the commands of a page about backups in the working directory.
@@ -28,7 +24,7 @@ func (p backupPage) run(commands []command) {
 		p.t.Fatal("the page lacks the commands")
 	}
 	for _, c := range commands {
-		line, file, redirected := strings.Cut(c.line, " > ")
+		line := c.line
 		for example, actual := range p.examples {
 			line = strings.ReplaceAll(line, example, actual)
 		}
@@ -40,43 +36,12 @@ func (p backupPage) run(commands []command) {
 		switch name, value, assigns := strings.Cut(words[0], "="); {
 		case assigns:
 			p.variables[name] = value
-		case name == "mkdir":
-			err = os.Mkdir(words[1], 0o700)
 		case name != "chronik":
 			p.t.Fatalf("the page runs %q, which this test does not know", c.line)
-		case words[1] == "serve":
-			p.serve(words[1:])
-		case redirected:
-			err = os.WriteFile(file, []byte(must(p.t, "", words[1:]...)), 0o600)
 		default:
 			must(p.t, "", words[1:]...)
 		}
-		if err != nil {
-			p.t.Fatal(err)
-		}
 	}
-}
-
-// serve starts the page's temporary node on free ports, which later commands then use.
-func (p backupPage) serve(args []string) {
-	p.t.Helper()
-	for i := range args {
-		args[i] = regexp.MustCompile(`:\d+$`).ReplaceAllString(args[i], ":0")
-	}
-	var log lockedBuffer
-	node := exec.CommandContext(p.t.Context(), installCommand(p.t, p.t.TempDir()), append(args, "--log-format", "json")...)
-	node.Stdout, node.Stderr = &log, &log
-	if err := node.Start(); err != nil {
-		p.t.Fatal(err)
-	}
-	p.t.Cleanup(func() { _ = node.Wait() }) // the context has killed it
-	var ready struct{ HTTP, Kafka string }
-	wait.UntilState(p.t, "the temporary node", func() (bool, any) {
-		line := regexp.MustCompile(`.*"msg":"ready".*`).FindString(log.String())
-		return json.Unmarshal([]byte(line), &ready) == nil, &log
-	})
-	_, p.examples["127.0.0.1:8090"], _ = strings.Cut(ready.HTTP, "://")
-	p.examples["127.0.0.1:9190"] = ready.Kafka
 }
 
 // TestBackupPages follows BACKUP.md, and then restores a deleted topic in both ways of TOPIC-RESTORE.md.
@@ -84,13 +49,13 @@ func TestBackupPages(t *testing.T) {
 	backup := shellCommands(t, "../../docs/operations/BACKUP.md")
 	restore := shellCommands(t, "../../docs/operations/TOPIC-RESTORE.md")
 	fromPoint := 0
-	for fromPoint < len(restore) && !strings.HasPrefix(restore[fromPoint].line, "mkdir ") {
+	for fromPoint < len(restore) && !strings.Contains(restore[fromPoint].line, "--from") {
 		fromPoint++
 	}
 	store := s3test.Start(t)
 	next, secretFile := withSecured(t)
 	n := servertest.Start(t, servertest.WithConfig(func(c *config.Config) {
-		c.ObjectStore, c.MirrorAllow = store.URL("chronik"), []string{"127.0.0.1"}
+		c.ObjectStore = store.URL("chronik")
 	}))
 	nextAddress := strings.TrimPrefix(next.URL, "http://")
 	t.Setenv("CHRONIK_SERVER", n.URL)
@@ -106,7 +71,6 @@ func TestBackupPages(t *testing.T) {
 		",https://node2:8080": "",
 		" chronik.secret":     " '" + secretFile + "'",
 		"2026-12-29 09:00":    time.Now().Add(time.Hour).Format(time.RFC3339),
-		"promote rescue":      "promote rescue --quiet-for 0s",
 	}}
 	wantOrders := func(where ...string) {
 		t.Helper()
@@ -132,5 +96,28 @@ func TestBackupPages(t *testing.T) {
 	}
 	if got := must(t, "", "consume", "orders-old"); got != "a\nb\n" {
 		t.Errorf("the topic that was restored under another name has %q", got)
+	}
+}
+
+func TestDamagedBackupPage(t *testing.T) {
+	store := s3test.Start(t)
+	t.Setenv("CHRONIK_SERVER", servertest.Start(t).URL)
+	for _, topic := range []string{"orders", "payments", "debug"} {
+		must(t, topic+" record\n", "produce", topic)
+	}
+	must(t, "", "cluster", "backup", store.URL(""))
+	for key, data := range store.Objects() {
+		store.Set(key, bytes.ReplaceAll(data, []byte("debug record"), []byte("debug RECORD")))
+	}
+	page := backupPage{t: t, variables: map[string]string{"STORE": store.URL("")}}
+	for _, c := range shellCommands(t, "../../docs/operations/DAMAGED-BACKUP.md") {
+		t.Setenv("CHRONIK_SERVER", servertest.Start(t).URL)
+		page.run([]command{c})
+		if got := must(t, "", "consume", "payments"); got != "payments record\n" {
+			t.Errorf("%s has restored %q", c.line, got)
+		}
+	}
+	if got := must(t, "", "topic", "restore", "debug", "--as", "copy", "--from", store.URL(""), "--allow-gaps"); !strings.Contains(got, "1 offset(s) are lost") {
+		t.Error(got)
 	}
 }

@@ -88,6 +88,9 @@ func writeStorageStatus(streams Streams, s *storestatus.Status) error {
 	if s.InProgress != nil {
 		fmt.Fprintf(streams.Out, "in progress    %s\n", pointProgress(s))
 	}
+	if s.PendingDeletions > 0 {
+		fmt.Fprintf(streams.Out, "deleted        %d topic(s) stay on the disks until the next restore point\n", s.PendingDeletions)
+	}
 	for _, r := range s.TopicRestores {
 		fmt.Fprintf(streams.Out, "topic restore  %s: %s\n", r.Topic, restoreProgress(r))
 	}
@@ -239,13 +242,23 @@ func (c StoragePointsCmd) Run(ctx context.Context, streams Streams) error {
 		return nil
 	}
 	var rows [][]any
+	described := map[string]bool{}
 	for _, p := range points {
+		if c.URL != nil && p.Error == "" && !described[p.ClusterID] {
+			described[p.ClusterID] = true
+			fmt.Fprintf(streams.Err, "cluster %s: %s\n", p.ClusterID, restorepoint.Origin(p))
+		}
 		state := cmp.Or(p.Error, "complete")
 		if p.StalePartitions > 0 {
 			state = fmt.Sprintf("%d stale partition(s)", p.StalePartitions)
 		}
 		if p.Damage != "" {
 			state = fmt.Sprintf("damaged (number %d)", p.Number)
+		}
+		for _, d := range p.Deleted {
+			if c.Topic != "" {
+				state += "; has the topic that was deleted at " + d.DeletedAt.Format(restorepoint.TimeLayout)
+			}
 		}
 		rows = append(rows, []any{p.Time.Format(restorepoint.TimeLayout), p.ClusterID, p.Topics, p.Partitions, state})
 	}
@@ -288,6 +301,11 @@ func (c StoragePointsCmd) fromNode(ctx context.Context, streams Streams) (points
 		err = api.Call(ctx, http.MethodGet, client.Path("storage", "points")+"?"+query.Encode(), nil, &page)
 		query.Set("page_token", page.Next)
 		points, more = append(points, page.Points...), page.Next != ""
+	}
+	if c.Topic != "" && err == nil {
+		if s, _ := storageStatus(ctx, api); s.PendingDeletions > 0 { // a failure only omits the warning
+			printWarnings(streams, fmt.Sprintf("the last records of %d deleted topic(s) are in no point yet", s.PendingDeletions))
+		}
 	}
 	return points, more, err
 }

@@ -16,7 +16,7 @@ type TopicCmd struct {
 	Describe TopicDescribeCmd `cmd:"" help:"Show a topic's partitions, offsets and configs."`
 	Alter    TopicAlterCmd    `cmd:"" help:"Change a topic's configs or add partitions."`
 	Delete   TopicDeleteCmd   `cmd:"" aliases:"rm" help:"Delete topics and their records."`
-	Restore  TopicRestoreCmd  `cmd:"" help:"Restore a topic from the continuous backup."`
+	Restore  TopicRestoreCmd  `cmd:"" help:"Restore a topic from a backup."`
 	Sign     TopicSignCmd     `cmd:"" help:"Print an expiring URL that reads or writes a topic without credentials."`
 }
 

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
@@ -22,7 +24,7 @@ const (
 	restoreSilence = time.Minute
 )
 
-// TopicRestoreCmd restores one topic from the continuous backup.
+// TopicRestoreCmd restores one topic from a backup.
 type TopicRestoreCmd struct {
 	Remote            `embed:""`
 	Source            string   `arg:"" name:"topic" help:"Name of the topic in the restore point."`
@@ -31,58 +33,49 @@ type TopicRestoreCmd struct {
 	Groups            bool     `name:"groups" help:"Also restore the offsets of groups that have no active members."`
 	ReplicationFactor replicas `name:"replication-factor" short:"R" placeholder:"N" help:"Number of replicas. Default: that of the original topic."`
 	AllowStale        bool     `name:"allow-stale" help:"Restore a point with partitions that were unavailable, although it may have parts of transactions."`
+	AllowGaps         bool     `name:"allow-gaps" help:"Restore the intact records of a damaged topic, and list the missing offsets."`
+	From              *string  `name:"from" placeholder:"LOCATION" help:"Directory or URL of a full backup, or another cluster's --object-store. Default: this cluster's restore points."`
+	Cluster           string   `name:"cluster" placeholder:"ID" help:"Cluster whose restore points to use, if --from has several."`
 }
 
 // Help shows examples.
 func (TopicRestoreCmd) Help() string {
-	return `Creates a topic with the records, offsets and configs that it had in a restore point, and waits
-until clients can use it. The cluster continues if you interrupt the command, and running it
-again shows the progress. To cancel, delete the new topic. If a client has created the deleted
-topic again, give --at with a time before the deletion. See docs/operations/TOPIC-RESTORE.md.
+	return `Creates a topic with the records, offsets and configs that it had in a backup, and waits until
+clients can use it. A deleted topic returns as it was at its deletion. The cluster continues if
+you interrupt the command, except with --from, where running it again resumes. To cancel, delete
+the new topic. See docs/operations/TOPIC-RESTORE.md.
 
 Examples:
 
     chronik topic restore orders --groups
-    chronik topic restore orders --as orders-old --at 2026-11-25T09:00Z`
+    chronik topic restore orders --as orders-old --at 2026-11-25T09:00Z
+    chronik topic restore orders --from /backup/2026-11-25`
 }
 
-// Run starts the restore and waits for it.
-func (c TopicRestoreCmd) Run(ctx context.Context, streams Streams) (err error) {
-	body := struct {
-		Source            string    `json:"source"`
-		At                time.Time `json:"at,omitzero"`
-		Groups            bool      `json:"groups,omitempty"`
-		AllowStale        bool      `json:"allow_stale,omitempty"`
-		ReplicationFactor int32     `json:"replication_factor,omitempty"`
-	}{Source: c.Source, Groups: c.Groups, AllowStale: c.AllowStale, ReplicationFactor: int32(c.ReplicationFactor)}
-	if body.At, err = parsePointTime(c.At); err != nil {
+// Run restores the topic.
+func (c TopicRestoreCmd) Run(ctx context.Context, streams Streams) error {
+	name, restore := *cmp.Or(c.As, &c.Source), c.fromOwnPoints
+	at, err := parsePointTime(c.At)
+	switch invalid := server.CheckTopicName(name); {
+	case err != nil:
 		return err
-	}
-	name := *cmp.Or(c.As, &c.Source)
-	if err := server.CheckTopicName(name); err != nil {
-		return usagef("%v", err)
+	case invalid != nil:
+		return usagef("%v", invalid)
+	case c.From == nil && c.Cluster != "":
+		return usagef("--cluster selects a cluster in another location: add --from URL")
+	case c.From != nil && strings.TrimSpace(*c.From) == "":
+		return usagef("--from is empty: give a directory or a URL")
+	case c.From != nil:
+		restore = c.fromLocation
 	}
 	api, err := c.client(ctx, streams)
 	if err != nil {
 		return err
 	}
 	defer api.Close()
-	var started storestatus.TopicRestore
-	if err := api.Call(ctx, http.MethodPost, client.Path("topics", name, "restore"), body, &started); err != nil {
-		return err
-	}
-	fmt.Fprintf(streams.Err, "using the restore point --at %s\n", started.PointTime.Format(restorepoint.TimeLayout))
-	for _, w := range started.Warnings {
-		fmt.Fprintf(streams.Err, "warning: %s\n", w)
-	}
-	r, err := awaitTopicRestore(ctx, api, started, newBackupProgress(streams.Err))
+	r, err := restore(ctx, streams, api, name, at)
 	if err != nil {
 		return err
-	}
-	for _, w := range r.Warnings {
-		if !slices.Contains(started.Warnings, w) {
-			fmt.Fprintf(streams.Err, "warning: %s\n", w)
-		}
 	}
 	if c.JSON() {
 		return writeJSON(streams.Out, r)
@@ -91,8 +84,67 @@ func (c TopicRestoreCmd) Run(ctx context.Context, streams Streams) (err error) {
 	if r.Groups {
 		groups = fmt.Sprintf(", and the offsets of %d group(s)", r.RestoredGroups)
 	}
-	_, err = fmt.Fprintf(streams.Out, "restored topic %s: %d offset(s) in %d partition(s)%s\n", r.Topic, r.TotalOffsets, r.Partitions, groups)
+	_, err = fmt.Fprintf(streams.Out, "restored topic %s: %d offset(s) in %d partition(s)%s%s\n", r.Topic, r.TotalOffsets, r.Partitions, groups,
+		withoutGaps(r.Gaps, r.GapCount))
 	return err
+}
+
+func printWarnings(streams Streams, warnings ...string) {
+	for _, w := range warnings {
+		fmt.Fprintf(streams.Err, "warning: %s\n", w)
+	}
+}
+
+func (c TopicRestoreCmd) fromLocation(ctx context.Context, streams Streams, api *client.Client, name string, at time.Time) (storestatus.TopicRestore, error) {
+	shown := newBackupProgress(streams.Err)
+	o := backup.Options{
+		At: at, Cluster: c.Cluster, AllowStale: c.AllowStale, AllowGaps: c.AllowGaps, Replication: int16(max(c.ReplicationFactor, 0)),
+		VerifyProgress: shown.showVerify, Warn: func(w string) { shown.clear(); printWarnings(streams, w) },
+		Selected: func(cluster string, at time.Time) { printSelected(streams, cluster, at) },
+		Progress: func(p backup.Progress) {
+			shown.print(func() string {
+				return fmt.Sprintf("%d of %d partition(s), %s sent", p.Done, p.Partitions, size(float64(p.Bytes)))
+			})
+		},
+	}
+	r, err := backup.RestoreTopic(ctx, api, *c.From, backup.TopicOptions{Options: o, Source: strings.TrimSpace(c.Source), Name: name, Groups: c.Groups})
+	shown.clear()
+	printWarnings(streams, r.Warnings...)
+	return r, invalidURLAsUsage(err)
+}
+
+func (c TopicRestoreCmd) fromOwnPoints(ctx context.Context, streams Streams, api *client.Client, name string, at time.Time) (storestatus.TopicRestore, error) {
+	body := struct {
+		Source            string    `json:"source"`
+		At                time.Time `json:"at,omitzero"`
+		Groups            bool      `json:"groups,omitempty"`
+		AllowStale        bool      `json:"allow_stale,omitempty"`
+		AllowGaps         bool      `json:"allow_gaps,omitempty"`
+		ReplicationFactor int32     `json:"replication_factor,omitempty"`
+	}{c.Source, at, c.Groups, c.AllowStale, c.AllowGaps, int32(c.ReplicationFactor)}
+	var started storestatus.TopicRestore
+	for started.State == "" {
+		err := api.Call(ctx, http.MethodPost, client.Path("topics", name, "restore"), body, &started)
+		if p, ok := errors.AsType[*client.Problem](err); ok && strings.Contains(p.Detail, storestatus.StillUploading) && retry.Sleep(ctx, time.Second) {
+			fmt.Fprintf(streams.Err, "waiting: %s\n", p.Detail)
+		} else if err != nil {
+			return started, err
+		}
+	}
+	fmt.Fprintf(streams.Err, "using the restore point --at %s\n", started.AsOf().Format(restorepoint.TimeLayout))
+	printWarnings(streams, started.Warnings...)
+	r, err := awaitTopicRestore(ctx, api, started, newBackupProgress(streams.Err))
+	if err != nil {
+		return r, err
+	}
+	printWarnings(streams, slices.DeleteFunc(slices.Clone(r.Warnings), func(w string) bool { return slices.Contains(started.Warnings, w) })...)
+	for _, g := range r.Gaps {
+		printWarnings(streams, "damaged in the backup: "+g.String())
+	}
+	if more := r.GapCount - len(r.Gaps); more > 0 {
+		printWarnings(streams, fmt.Sprintf("the controller's log lists %d more damaged part(s)", more))
+	}
+	return r, nil
 }
 
 func awaitTopicRestore(ctx context.Context, api *client.Client, started storestatus.TopicRestore, shown *backupProgress) (storestatus.TopicRestore, error) {

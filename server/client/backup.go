@@ -201,6 +201,17 @@ func (c *Client) RestoreBatches(
 	return c.restore(ctx, http.MethodPost, partitionPath(topic, partition, "restore"), nil, batches)
 }
 
+// BeginPartitionUpload is BeginPartitionRestore for the upload of one topic.
+func (c *Client) BeginPartitionUpload(ctx context.Context, topic, topicID string, partition int32, start int64, state []byte) (next int64, err error) {
+	query := url.Values{"topic_id": {topicID}, "start": {strconv.FormatInt(start, 10)}}
+	return c.restore(ctx, http.MethodPut, partitionPath(topic, partition, "restore")+"/upload", query, state)
+}
+
+// UploadBatches is RestoreBatches for the upload of one topic.
+func (c *Client) UploadBatches(ctx context.Context, topic, topicID string, partition int32, batches []byte) (next int64, err error) {
+	return c.restore(ctx, http.MethodPost, partitionPath(topic, partition, "restore")+"/upload", url.Values{"topic_id": {topicID}}, batches)
+}
+
 // EndPartitionRestore has the partition led, whose log must end at end.
 func (c *Client) EndPartitionRestore(ctx context.Context, topic string, partition int32, end int64) error {
 	query := url.Values{"end": {strconv.FormatInt(end, 10)}}

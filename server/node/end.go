@@ -64,13 +64,21 @@ func (n *Node) attend(ctx context.Context, manager systemd.Notifier) {
 // cut and what is left is abandoned: that loses nothing that was acknowledged.
 func (n *Node) Shutdown(ctx context.Context) error {
 	n.awaitEvicted(ctx)
+	last := false // the cluster stops with this node
+	n.forBackup(ctx, func(ctx context.Context) { last = n.objects.backup.BeginStop(ctx) })
 	n.ready.Store(false)
 	n.progress.close()
 	n.history.close()
 	stopEnding := n.endStalledWaits()
-	n.closeServices()
+	for _, s := range n.services {
+		if !last || s != service(n.objects.backup) {
+			s.Close()
+		}
+	}
 	n.push.close(ctx)
-	n.handOver(ctx)
+	if !last {
+		n.handOver(ctx)
+	}
 	n.broker.Drain()
 	var errs []error
 	note := func(what string, err error) {
@@ -81,6 +89,13 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	n.groups.Close() // joins that wait are sent elsewhere
 	note("kafka", n.kafka.shutdown(ctx))
 	note("http", n.web.shutdown(ctx))
+	if last {
+		stopEnding() // uploads can take longer
+		n.forBackup(ctx, n.objects.backup.EndStop)
+		stopEnding = n.endStalledWaits()
+		n.objects.backup.Close()
+		n.handOver(ctx)
+	}
 	n.closeQueues()
 	defer n.objects.close()
 	defer n.objects.backup.CloseReader()
@@ -110,6 +125,17 @@ func (n *Node) awaitEvicted(ctx context.Context) {
 	if err := n.broker.PrepareLeave(ctx); err != nil {
 		n.log.Warn("stopping before the evicted nodes are in sync: writes may be rejected", "error", err)
 	}
+}
+
+// forBackup gives a step half of the remaining time.
+func (n *Node) forBackup(ctx context.Context, step func(context.Context)) {
+	left := n.cfg.ShutdownTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		left = min(left, time.Until(deadline))
+	}
+	ctx, cancel := context.WithTimeout(ctx, left/2)
+	defer cancel()
+	step(ctx)
 }
 
 func (n *Node) closeServices() {

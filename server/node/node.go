@@ -135,6 +135,8 @@ type Tuning struct {
 	RestoreSkipsPartitions bool
 	// VerifySkipsObjects makes the verification of the backup only list the log objects, for the same purpose.
 	VerifySkipsObjects bool
+	// SkipsDeletedRecords uploads nothing of a deleted topic, for the same purpose.
+	SkipsDeletedRecords bool
 	// GroupsSkipAddedPartitions applies a group's start to partitions that are newer than it, for the same purpose.
 	GroupsSkipAddedPartitions bool
 	// MirrorInterval is the time between a mirror's synchronizations of metadata.

@@ -42,8 +42,8 @@ func (n *Node) openContinuousBackup() {
 		UploadInterval: n.cfg.ObjectStoreUploadInterval, VerifyBandwidth: int64(n.cfg.RestorePointVerifyBandwidth), DefaultRetention: config.Default().RestorePointRetention,
 		Policy:     continuous.Policy{PointInterval: n.cfg.RestorePointInterval, Retention: n.cfg.RestorePointRetention, VerifyInterval: n.cfg.RestorePointVerifyInterval},
 		StaleAfter: n.o.Tuning.StaleAfter, SweepIgnoresChains: n.o.Tuning.SweepIgnoresChains, RestoreSkipsPartitions: n.o.Tuning.RestoreSkipsPartitions,
-		VerifySkipsObjects: n.o.Tuning.VerifySkipsObjects,
-		Groups:             n.groupFront(), Queues: n.queues.List, RestoreBytes: int64(n.cfg.MaxInFlightBytes), ReadBytes: int64(n.cfg.ObjectStoreReadBytes),
+		VerifySkipsObjects: n.o.Tuning.VerifySkipsObjects, SkipsDeletedRecords: n.o.Tuning.SkipsDeletedRecords,
+		Groups: n.groupFront(), Queues: n.queues.List, RestoreBytes: int64(n.cfg.MaxInFlightBytes), ReadBytes: int64(n.cfg.ObjectStoreReadBytes),
 		SnapshotsThatFit: func(most int) int { return n.dedup.SnapshotsWithin(int64(n.cfg.IdempotencyBytes), most) },
 	})
 }

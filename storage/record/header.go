@@ -194,6 +194,12 @@ func StampAppendTime(b []byte, ts int64) {
 	binary.BigEndian.PutUint32(b[atCRC:], checksum(b))
 }
 
+// ClearTransactional takes a batch out of its transaction, and detaches it from its producer.
+func ClearTransactional(b []byte) {
+	binary.BigEndian.PutUint16(b[atAttributes:], binary.BigEndian.Uint16(b[atAttributes:])&^bitTransactional)
+	SetProducer(b, -1, -1, -1)
+}
+
 // SetProducer replaces the producer fields of b in place, and updates the CRC. b must be exactly one valid batch.
 func SetProducer(b []byte, id int64, epoch int16, sequence int32) {
 	binary.BigEndian.PutUint64(b[atProducerID:], uint64(id))

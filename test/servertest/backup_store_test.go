@@ -2,6 +2,7 @@ package servertest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -130,7 +131,8 @@ func TestBackupToObjectStore(t *testing.T) {
 		whole := s.Objects()[plainLog]
 		wantLocated := func(damage, want string) {
 			_, err := backup.Restore(t.Context(), checked(t, restored), s.URL(""), backupOptions())
-			if !strings.Contains(fmt.Sprint(err), want) || !strings.Contains(err.Error(), `topic "plain", partition 0, offsets 0 to 2`) {
+			offsets := cmp.Or(map[string]string{"truncated": "2 to 2", "changed": "0 to 0"}[damage], "0 to 2")
+			if !strings.Contains(fmt.Sprint(err), want) || !strings.Contains(err.Error(), `topic "plain", partition 0, offsets `+offsets) {
 				t.Errorf("%s: %v", damage, err)
 			}
 		}

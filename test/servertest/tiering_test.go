@@ -359,10 +359,11 @@ func TestTieredTopicWithDamagedObjects(t *testing.T) {
 	}
 	n.Restart()
 	awaitStorageError(t, n, "a tiered topic has lost records")
-	if stale := createPoint(t, n).Stale; len(stale) != 1 || stale[0].FirstOffset != int64(next) {
+	if stale := createPoint(t, n).Stale; len(stale) != 1 || !stale[0].HasGaps {
 		t.Errorf("the point has the stale partitions %+v", stale)
 	}
-	wantTiered(t, restorePoint(t, s.URL(""), backup.Options{}), "t", numbers(next, 20))
+	gap := acceptingGaps(t, fmt.Sprintf("t/0 %d to %d", first, next-1))
+	wantTiered(t, restorePoint(t, s.URL(""), gap), "t", append(numbers(0, first), numbers(next, 20)...))
 	_, err := backup.Take(t.Context(), checked(t, n), TempDir(t), backupOptions())
 	wantFailure(t, err, fmt.Sprintf("offsets %d to %d", first, next-1))
 	s.Set(key, whole)
@@ -467,14 +468,14 @@ func TestTieredObjectThatIsPartlyOnDisk(t *testing.T) {
 		t.Fatalf("%v", lost)
 	}
 	s.Set(lost[0], nil)
-	if stale := createPoint(t, n).Stale; len(stale) != 1 || stale[0].FirstOffset != *v.LocalStart {
+	if stale := createPoint(t, n).Stale; len(stale) != 1 || !stale[0].HasGaps {
 		t.Fatalf("the disk begins at %d, and the point has the stale partitions %+v", *v.LocalStart, stale)
 	}
 	fillTiered(t, n, "t", 20, 30)
 	alterConfigs(t, n, "t", `"local.retention.ms":"0"`).want(t, http.StatusOK)
 	awaitEviction(t, n, "t")
 	createPoint(t, n)
-	wantTiered(t, restorePoint(t, s.URL(""), backup.Options{}), "t", numbers(int(*v.LocalStart), 30))
+	wantTiered(t, restorePoint(t, s.URL(""), acceptingGaps(t, fmt.Sprint("t/0 0 to ", *v.LocalStart-1))), "t", numbers(int(*v.LocalStart), 30))
 	wantProblem(t, call(t, n, "GET /v1/topics/t/partitions/0/records?offset=0", ""), http.StatusInternalServerError, fmt.Sprint("offsets 0 to ", *v.LocalStart-1))
 	if _, err := n.Broker.Trim(t.Context(), "t", 0, *v.LocalStart); err != nil {
 		t.Fatal(err)

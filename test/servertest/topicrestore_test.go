@@ -241,7 +241,7 @@ func TestRestoredTopicFollowsItsPredecessor(t *testing.T) {
 		}
 		return r
 	}
-	if r := replace(0); len(r.Warnings) > 0 {
+	if r := replace(0); len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "after "+at+" are missing") {
 		t.Error(r.Warnings)
 	}
 	createPoint(t, n)
@@ -397,7 +397,7 @@ func TestRunningTopicRestore(t *testing.T) {
 	startRestore(t, n, "second", `{"source":"t"}`)
 	n.Restart()
 	resume()
-	if r := awaitRestore(t, n, "t", "complete"); len(r.Warnings) != 2 || r.RestoredGroups != 0 {
+	if r := awaitRestore(t, n, "t", "complete"); len(r.Warnings) != 3 || r.RestoredGroups != 0 {
 		t.Errorf("%+v", r)
 	}
 	if _, ok := storedReceive(t, n, 1)["a"]; !ok {

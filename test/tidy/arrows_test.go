@@ -46,7 +46,7 @@ var arrows = []arrow{
 	{"server/loadgen", nil},
 	{"server/backup", []string{ // and the stored formats
 		"server/auth", "server/client", "server/internal/metadata/format", "server/internal/objects/objstore", "server/internal/base/retry",
-		"server/internal/objects/storeurl", "server/partition", "server/queue/staterecord", "server/secret", "server/txn", "storage/record",
+		"server/internal/objects/storeurl", "server/internal/objects/storestatus", "server/partition", "server/queue/staterecord", "server/secret", "server/txn", "storage/record",
 		"server/internal/objects/logobject", "server/internal/objects/remotelog", "server/internal/objects/restorepoint", "server/internal/base/wireerr", "server/group",
 		"server/internal/mirror/mirrorspec", "server/internal/metadata/spaces",
 	}},

@@ -36,7 +36,7 @@ var errRestoring = errors.New("a restore of this cluster is unfinished, so it cr
 	"is not running anymore, stop the applications and repeat it")
 
 func (s *Service) report() (r report) {
-	verified := s.verified()
+	verified, retired := s.verified(), s.countRetired()
 	uploads, restores := s.uploader.Status(), s.restores.Incomplete()
 	r.Store, r.UploadLagMs = s.o.Store.String(), uploads.Lag.Milliseconds()
 	r.PendingBytes, r.SentBytes, r.Oversized = uploads.PendingBytes, s.root.Sent(), uploads.Oversized
@@ -60,6 +60,10 @@ func (s *Service) report() (r report) {
 	}
 	r.Failure = text(cmp.Or(during("create a restore point", c.pointErr), c.bindErr, c.claimErr, verified.checkEmptied(), c.sweepErr,
 		s.checkContent(verified), progress.Inspecting, during("verify the backup", progress.Err)))
+	if retired == 0 {
+		c.retiredErr = nil
+	}
+	r.Failure = cmp.Or(r.Failure, text(c.retiredErr))
 	return r
 }
 
@@ -131,7 +135,7 @@ func (s *Service) Status(ctx context.Context) (out storestatus.Status) {
 		return out
 	}
 	out.Configured, out.Store, out.Error = true, cmp.Or(st.Store, out.Store), cmp.Or(out.Error, nodeError)
-	out.Directory = st.directory(s.o.ClusterID)
+	out.Directory, out.PendingDeletions = st.directory(s.o.ClusterID), s.countRetired()
 	out.Newest, out.CurrentAt, out.StoredBytes = st.Newest, st.CurrentAt, st.StoredBytes
 	if out.Verification == nil && s.safeguarded() { // a new controller has not reported yet
 		verified := s.verified()
@@ -187,6 +191,9 @@ func (s *Service) Points(ctx context.Context, topic string, before int64, limit 
 	store, err := s.Store()
 	if err != nil {
 		return nil, err
+	}
+	if topic != "" {
+		_ = s.AwaitDeleted(ctx, topic, time.Time{}) // the status and a restore report a failure
 	}
 	probe, cancel := context.WithTimeout(ctx, restorepoint.ProbeTimeout)
 	defer cancel()

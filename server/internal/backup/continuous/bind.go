@@ -48,7 +48,7 @@ func (c *scheduler) bindIfNeeded(ctx context.Context) {
 	}
 	c.bindDue = time.Now().Add(minBackoff)
 	tiered := func(e *hosted.TopicEntry) bool { return e.Values.Tiering.Enabled }
-	unscheduled := !c.bound() && c.policy().PointInterval == 0 &&
+	unscheduled := !c.bound() && (c.policy().PointInterval == 0 || c.meta.RestoreInProgress()) &&
 		(c.state().Store == c.o.Store.String() || slices.ContainsFunc(c.replicas.Cache().All(), tiered))
 	if !unscheduled && !c.rebind.Load() {
 		return

@@ -10,7 +10,7 @@ import (
 
 // The files have every field of the entries as release 0.5.0 stores them.
 func TestStoredEntriesAreReadWhole(t *testing.T) {
-	for name, value := range map[string]any{"settings": &settings{}, "ownership": &ownership{}, "verification": &verification{}} {
+	for name, value := range map[string]any{"settings": &settings{}, "ownership": &ownership{}, "verification": &verification{}, "retired": &retiredTopic{}} {
 		var want bytes.Buffer
 		stored, err := os.ReadFile("testdata/" + name + ".json")
 		if err := errors.Join(err, json.Compact(&want, stored), json.Unmarshal(stored, value)); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/backup/uploader"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/base/wireerr"
+	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
 	"github.com/chroniklog/chronik/server/internal/route"
@@ -31,6 +32,10 @@ type request struct {
 	Restore string             `json:"restore,omitempty"` // a topic
 	Verify  bool               `json:"verify,omitempty"`
 	Confirm storestatus.Change `json:"confirm,omitempty"`
+	Retired *retiredTopic      `json:"retired,omitempty"`
+	Stop    *stopRequest       `json:"stop,omitempty"`
+	// IfChanged accepts the newest Point if nothing has changed since.
+	IfChanged bool `json:"if_changed,omitempty"`
 }
 
 type response struct {
@@ -39,6 +44,8 @@ type response struct {
 	Restore   storestatus.TopicRestore  `json:"restore,omitzero"`
 	Pass      storestatus.RequestedPass `json:"pass,omitzero"`
 	Report    report                    `json:"report,omitzero"`
+	Logs      []hosted.RetiredLog       `json:"logs,omitempty"`
+	Last      bool                      `json:"last,omitempty"` // see BeginStop
 	Error     string                    `json:"error,omitempty"`
 	Code      uint8                     `json:"code,omitempty"`
 }
@@ -81,6 +88,8 @@ func (s *Service) serve(ctx context.Context, req request) (res response, err err
 		return res, context.Cause(ctx)
 	}
 	switch {
+	case req.Retired != nil:
+		res.Logs, err = s.serveRetired(ctx, req.Retired)
 	case s.o.Store == nil:
 		err = storestatus.ErrNotConfigured
 	case req.Upload != nil:
@@ -91,8 +100,15 @@ func (s *Service) serve(ctx context.Context, req request) (res response, err err
 		res.Pass, err = s.serveVerify(ctx)
 	case req.Confirm != "":
 		err = s.serveConfirm(ctx, req.Confirm)
+	case req.Stop != nil:
+		res.Last, err = s.serveStop(ctx, *req.Stop)
 	case req.Point:
-		res.Requested, err = s.servePoint(ctx)
+		res.Requested, err = s.servePoint(ctx, !req.IfChanged)
+		s.locked(func() {
+			if s.scheduler != nil && res.Requested.Point != nil {
+				res.Report.Failure = text(s.scheduler.retiredErr)
+			}
+		})
 	default:
 		res.Report = s.report()
 	}
@@ -167,9 +183,9 @@ func clientWait(ctx context.Context) time.Duration {
 	return pointWait
 }
 
-func (s *Service) servePoint(ctx context.Context) (storestatus.Requested, error) {
+func (s *Service) servePoint(ctx context.Context, force bool) (storestatus.Requested, error) {
 	result := storestatus.Requested{At: s.now()}
-	r, err := s.request(ctx)
+	r, err := s.request(ctx, force)
 	if err != nil {
 		return result, err
 	}

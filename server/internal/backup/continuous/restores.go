@@ -40,7 +40,7 @@ func (s *Service) TopicRestore(ctx context.Context, topic string) (storestatus.T
 	if err == nil && r.State == storestatus.Complete {
 		err = s.restores.AwaitServed(ctx, topic)
 	}
-	if err != nil || r.State != storestatus.Running {
+	if err != nil || r.State != storestatus.Running || r.BackupID != "" {
 		return r, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
@@ -54,3 +54,6 @@ func (s *Service) TopicRestore(ctx context.Context, topic string) (storestatus.T
 	}
 	return r, nil
 }
+
+// Uploads serves the topic restores whose records a client sends.
+func (s *Service) Uploads() storestatus.Uploads { return s.restores }

@@ -6,7 +6,9 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -63,9 +65,11 @@ type scheduler struct {
 	progress           *storestatus.Progress
 	pointErr, sweepErr error
 	bindErr, claimErr  error
+	retiredErr         error // of a deleted topic that the last point has left out
 }
 
 type pointRequest struct {
+	force bool // even if nothing has changed
 	done  chan struct{}
 	point *storestatus.Point
 	err   error
@@ -178,10 +182,11 @@ func (s *Service) withScheduler(ctx context.Context, f func(*scheduler)) error {
 }
 
 // request asks for a point that begins after the call.
-func (s *Service) request(ctx context.Context) (r *pointRequest, _ error) {
+func (s *Service) request(ctx context.Context, force bool) (r *pointRequest, _ error) {
 	err := s.withScheduler(ctx, func(c *scheduler) {
 		c.requested = cmp.Or(c.requested, &pointRequest{done: make(chan struct{})})
 		r = c.requested
+		r.force = r.force || force
 		wake.Signal(c.wake)
 	})
 	return r, err
@@ -198,10 +203,11 @@ func (c *scheduler) runPoint(ctx context.Context) {
 	var request *pointRequest
 	c.locked(func() { request, c.requested, c.progress = c.requested, nil, &storestatus.Progress{} })
 	began := time.Now()
-	if request != nil { // the operator may have deleted a damaged object
+	force := request != nil && request.force
+	if force { // the operator may have deleted a damaged object
 		c.invalidateListings()
 	}
-	switch err := c.backUp(ctx, request != nil || c.damaged); {
+	switch err := c.backUp(ctx, force || c.damaged); {
 	case err == nil:
 		c.pointDue, c.backoff = began.Add(c.policy().PointInterval), 0
 		c.locked(func() { c.progress, c.pointErr = nil, nil })
@@ -227,6 +233,7 @@ func (c *scheduler) backUp(ctx context.Context, force bool) error {
 	if err != nil {
 		return err
 	}
+	force = force || c.countRetired() > 0
 	unchanged := st.Newest == nil && empty || st.Newest != nil && st.Newest.StalePartitions == 0 && st.Fingerprint == fingerprint
 	force = force || unchanged && slices.ContainsFunc(c.reports(ctx, c.o.Broker.Cluster().Nodes), func(r report) bool { return r.Oversized })
 	if force || !unchanged || !c.bound() || c.pointErr != nil {
@@ -240,7 +247,7 @@ func (c *scheduler) backUp(ctx context.Context, force bool) error {
 		return c.update(ctx, func(st *state) { st.CurrentAt = began })
 	}
 	c.avoidDamage(ctx)
-	p, err := c.createPoint(ctx, st)
+	p, source, err := c.createPoint(ctx, st)
 	if errors.Is(err, restorepoint.ErrUnconfirmed) {
 		c.sweep = nil // it must read that point too
 	}
@@ -250,10 +257,13 @@ func (c *scheduler) backUp(ctx context.Context, force bool) error {
 	if after, _, _ := c.fingerprint(ctx); after != fingerprint {
 		fingerprint = "" // the point may have a change that is reverted later
 	}
+	if len(p.Deleted) > 0 {
+		fingerprint = "" // the newest point never expires, so it must not keep deleted topics
+	}
 	if c.damaged, c.points = false, nil; c.sweep != nil {
 		c.sweep.retain(p)
 	}
-	c.o.Logger.Info("restore point created", "point", p.Time.Format(restorepoint.TimeLayout), "partitions", len(p.Logs), "took", c.now().Sub(began).String())
+	c.o.Logger.Info("restore point created", "point", p.Time.Format(restorepoint.TimeLayout), "partitions", p.Summary().Partitions, "took", c.now().Sub(began).String())
 	if len(p.Stale) > 0 {
 		c.o.Logger.Warn("restore point has stale partitions", "count", len(p.Stale), "first", p.Stale[0].String())
 	}
@@ -263,6 +273,11 @@ func (c *scheduler) backUp(ctx context.Context, force bool) error {
 	if force {
 		c.verifier.Hurry()
 	}
+	err = cmp.Or(c.meta.ReleaseRetired(ctx, source.uploadedKeys), source.deletedErr)
+	if err != nil && ctx.Err() == nil {
+		c.o.Logger.Warn("a deleted topic waits for the next restore point", "error", err)
+	}
+	c.locked(func() { c.retiredErr = err })
 	return nil
 }
 
@@ -275,8 +290,20 @@ func (c *scheduler) parallel() int {
 	return max(c.o.SnapshotsThatFit(parallelPartitions), least)
 }
 
+// addresses adds the controller's host name, because an IP address says little.
+func (c *scheduler) addresses() (list []string) {
+	nodes := c.o.Broker.Cluster().Nodes
+	for _, n := range nodes[:min(len(nodes), 10)] {
+		if host, _ := os.Hostname(); n.ID == c.o.Node && !strings.Contains(n.HTTP, host) { // it is empty after a failure
+			n.HTTP += " (" + host + ")"
+		}
+		list = append(list, n.HTTP)
+	}
+	return list
+}
+
 // createPoint retries while a partition is unavailable, and finally continues without it.
-func (c *scheduler) createPoint(ctx context.Context, st state) (*restorepoint.Point, error) {
+func (c *scheduler) createPoint(ctx context.Context, st state) (*restorepoint.Point, *source, error) {
 	o := backup.PointOptions{Store: c.store.Store, Staging: c.o.Staging, Keys: c.o.Keys, Owns: c.Owns, Number: st.First, Options: backup.Options{
 		Parallel: c.parallel(), Release: c.o.Release, Now: c.now,
 		Progress: func(p backup.Progress) {
@@ -285,7 +312,7 @@ func (c *scheduler) createPoint(ctx context.Context, st state) (*restorepoint.Po
 	}}
 	ids, err := restorepoint.List(ctx, c.store)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if st.Newest != nil {
 		o.Number = st.Newest.Number + 1
@@ -296,18 +323,19 @@ func (c *scheduler) createPoint(ctx context.Context, st state) (*restorepoint.Po
 	if len(ids) > 0 {
 		o.Number = max(o.Number, ids[len(ids)-1].Number+1)
 	}
-	o.Retention = c.policy().Retention
+	o.Retention, o.KeepsGaps, o.Nodes = c.policy().Retention, c.meta.Allows(format.PartialRestores), c.addresses()
 	o.Earlier, o.Predecessors = st.Attached.ancestors(ids), st.Attached.Predecessors
 	firstFailure, moves := time.Time{}, 0
 	for wait := pollInterval; ; wait = min(2*wait, 2*time.Second) {
 		source, err := c.newSource()
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
+		o.Deleted = func() []backup.DeletedTopic { return source.deletedTopics(ctx) }
 		p, err := backup.TakePoint(ctx, source, o)
 		failure, ok := errors.AsType[restorepoint.PartitionError](err)
 		if o.AllowStale || !ok || !retry.Sleep(ctx, wait) {
-			return p, err
+			return p, source, err
 		}
 		c.locked(func() { c.progress.Retries++ })
 		if failure.Moving && moves < maxMoves {
@@ -315,6 +343,8 @@ func (c *scheduler) createPoint(ctx context.Context, st state) (*restorepoint.Po
 			continue
 		}
 		firstFailure = cmp.Or(firstFailure, time.Now())
-		o.AllowStale = time.Since(firstFailure) >= cmp.Or(c.o.StaleAfter, defaultStaleAfter)
+		waited := time.Since(firstFailure)
+		o.NeedsNews = c.anyStopsBefore(stopReleased)
+		o.AllowStale = waited >= cmp.Or(c.o.StaleAfter, defaultStaleAfter) || waited >= stopStaleAfter && o.NeedsNews
 	}
 }

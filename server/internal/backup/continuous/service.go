@@ -8,6 +8,8 @@
 // The controller also reads the backup back (verification.go). The nodes agree on the settings (settings.go), and prove
 // that they share the store and that no copy of the cluster uses it (claims.go).
 //
+// A point also has the last records of deleted topics (retired.go), and a stopping cluster waits for one (stop.go).
+//
 // The package also connects tiered storage to the store: its reader, and the objects that a sweep keeps (tiering.go).
 // A restored cluster can take over the objects of its predecessor (attach.go).
 package continuous
@@ -29,6 +31,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/backup/storecheck"
 	"github.com/chroniklog/chronik/server/internal/backup/topicrestore"
 	"github.com/chroniklog/chronik/server/internal/backup/uploader"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
 	"github.com/chroniklog/chronik/server/internal/objects/objstore"
@@ -73,6 +76,8 @@ type Options struct {
 	RestoreSkipsPartitions bool
 	// VerifySkipsObjects is verifier.Verifier.SkipsObjects.
 	VerifySkipsObjects bool
+	// SkipsDeletedRecords uploads nothing of a deleted topic, to check that the model test notices.
+	SkipsDeletedRecords bool
 }
 
 // Service runs on every node, also without a store, because any node serves any request.
@@ -92,6 +97,8 @@ type Service struct {
 	ownership    entry[ownership]
 	verification entry[verification]
 	neededClaim  atomic.Int64 // see requestClaim
+	// awaitingRetired counts the stopping nodes whose last point lacks only deleted topics.
+	awaitingRetired atomic.Int32
 
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -106,6 +113,10 @@ type Service struct {
 	uploads    map[plog.ID]*upload // that a controller has requested
 	probeErr   error
 	ownedSince time.Time // when this node first saw a new claim of its cluster in the store
+
+	stopping        map[server.NodeID]stoppingNode
+	offloads        map[*plog.Log]*offload
+	offloadFailedAt time.Time
 }
 
 // New returns a Service whose requests wait for Start. It must precede the start of the broker.
@@ -116,6 +127,8 @@ func New(o Options) *Service {
 		Memory: o.RestoreBytes, Bandwidth: o.Bandwidth, SkipsPartitions: o.RestoreSkipsPartitions,
 	}
 	s.meta, s.replicas, s.restorer = o.Broker.Internals()
+	s.stopping, s.offloads = map[server.NodeID]stoppingNode{}, map[*plog.Log]*offload{}
+	o.Broker.RetireTopics(s)
 	s.settings = entry[settings]{s.meta, "settings"}
 	s.ownership = entry[ownership]{s.meta, "ownership"}
 	s.verification = entry[verification]{s.meta, "verification"}
@@ -132,6 +145,7 @@ func New(o Options) *Service {
 			},
 		})
 		s.replicas.UseRemote(s.reader)
+		s.restorer.Tierer = s
 	}
 	return s
 }
@@ -154,6 +168,7 @@ func (s *Service) Start() {
 	defer close(s.started)
 	s.o.Registry.MustRegister(newProblemCollector(s))
 	s.wg.Go(s.publishFlags)
+	s.wg.Go(s.limitRetired)
 	if s.o.Store == nil {
 		return
 	}
@@ -172,6 +187,7 @@ func (s *Service) Start() {
 		s.meta.RunAsController(s.ctx, s.control, nil)
 	})
 	s.wg.Go(s.probe)
+	s.wg.Go(func() { retry.Every(s.ctx, time.Minute, s.forgetOffloads) })
 }
 
 // closeTimeout ends the wait for a file system that hangs.

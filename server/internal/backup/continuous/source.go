@@ -36,13 +36,17 @@ const (
 type source struct {
 	*scheduler
 	attempt string
+	began   time.Time
 	room    atomic.Int64 // how many more bytes its temporary files may take
 	epochs  sync.Map     // client.TopicPartition to the leader epoch in which its end was first chosen
+
+	uploadedKeys []string // in meta.RetiredSpace
+	deletedErr   error    // of one of the other deleted topics
 }
 
 func (c *scheduler) newSource() (*source, error) {
 	_, free, err := c.o.Broker.DiskSpace()
-	s := &source{scheduler: c, attempt: rand.Text()}
+	s := &source{scheduler: c, attempt: rand.Text(), began: time.Now()}
 	s.room.Store(free / 2)
 	return s, err
 }
@@ -105,21 +109,30 @@ func (s *source) Backup(ctx context.Context) (client.ClusterBackup, error) {
 	m, err := s.metadata(ctx)
 	b := client.ClusterBackup{
 		ClusterID: m.ClusterID, Configs: nonNil(m.Configs), NextProducer: m.NextProducer,
-		Entries: []client.EntryBackup{}, Producers: []client.ProducerBackup{},
+		Entries: entryBackups(queue.PrepareBackup(m.Entries, true)), Producers: []client.ProducerBackup{},
 	}
 	for _, t := range m.Topics {
-		b.Topics = append(b.Topics, client.TopicBackup{
-			ID: uuid.UUID(t.ID).String(), Name: t.Name, Partitions: t.Partitions, Replication: t.Replication,
-			Configs: nonNil(t.Configs), CreatedAt: t.CreatedAt, Born: t.Born,
-		})
-	}
-	for _, e := range queue.PrepareBackup(m.Entries, true) {
-		b.Entries = append(b.Entries, client.EntryBackup{Space: e.Space, Key: e.Key, Value: e.Value})
+		b.Topics = append(b.Topics, topicBackup(t))
 	}
 	for _, p := range m.Producers {
 		b.Producers = append(b.Producers, client.ProducerBackup{Name: p.Name, ID: p.ID, ExpiresAt: time.UnixMilli(p.ExpiresMs).UTC()})
 	}
 	return b, err
+}
+
+func topicBackup(t server.BackupTopic) client.TopicBackup {
+	return client.TopicBackup{
+		ID: uuid.UUID(t.ID).String(), Name: t.Name, Partitions: t.Partitions, Replication: t.Replication,
+		Configs: nonNil(t.Configs), CreatedAt: t.CreatedAt, Born: t.Born,
+	}
+}
+
+func entryBackups(entries []server.Entry) []client.EntryBackup {
+	list := make([]client.EntryBackup, len(entries))
+	for i, e := range entries {
+		list[i] = client.EntryBackup{Space: e.Space, Key: e.Key, Value: e.Value}
+	}
+	return list
 }
 
 func nonNil(configs map[string]string) map[string]string {

@@ -311,7 +311,7 @@ func (c *scheduler) sweepLog(ctx context.Context, w *sweep, dir string, objects 
 		c.verifier.SuspectGap(dir)
 		w.damage = cmp.Or(w.damage, c.repairTier(ctx, dir, err))
 	}
-	if err := whole.Check(w.unvisited[dir].Ref); err != nil {
+	if err := whole.Check(w.unvisited[dir].Complete()); err != nil {
 		c.noteDamage(w, fmt.Errorf("%w in %s/%s, so earlier restore points are damaged: check the bucket's lifecycle rules", err, c.store, dir))
 	}
 	unused, err := c.unusedObjects(ctx, w, dir, keys)
@@ -360,7 +360,7 @@ func (c *scheduler) unusedObjects(ctx context.Context, w *sweep, dir string, key
 	newest, current := w.unvisited[dir]
 	limit := newest.Boundary
 	switch {
-	case err != nil:
+	case err != nil || o.retired:
 		return nil, err
 	case o.topic == "" && !current:
 		return unused, nil

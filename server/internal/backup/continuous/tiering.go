@@ -60,6 +60,7 @@ type owner struct {
 	partition int32
 	tiered    bool
 	remote    remotelog.Range
+	retired   bool // the next point may need any of its objects
 }
 
 // ownerOf must follow the listing of dir, so that it knows every change that preceded those objects.
@@ -71,8 +72,9 @@ func (c *scheduler) ownerOf(ctx context.Context, dir string) (o owner, err error
 	c.meta.View(func(img *meta.Image) {
 		if t, ok := img.TopicByID(log.Topic); ok {
 			remote, version := hosted.RemoteRangeIn(img, log)
-			o = owner{t.Name, log.Partition, version != 0 || t.Configs[topicconfig.RemoteStorage] == "true", remote}
+			o = owner{t.Name, log.Partition, version != 0 || t.Configs[topicconfig.RemoteStorage] == "true", remote, false}
 		}
+		o.retired = img.Retired(log.Topic)
 	})
 	return o, nil
 }

@@ -90,8 +90,8 @@ func (v verification) checkEmptied() error {
 func (s *Service) checkContent(v verification) error {
 	switch {
 	case len(v.Damage) > 0 && v.Damage[0].Tiered:
-		return fmt.Errorf("the backup is damaged in %d place(s), including %s; bring the object back, or give up all records before offset %d "+
-			"with a trim, and run chronik storage verify", v.Damaged(), v.Damage[0], v.Damage[0].Records.Offsets.Last+1)
+		return fmt.Errorf("the backup is damaged in %d place(s), including %s; bring the object back, copy the intact records with "+
+			"chronik topic restore --as NAME --allow-gaps, or give up all records before offset %d with a trim, and run chronik storage verify", v.Damaged(), v.Damage[0], v.Damage[0].Records.Offsets.Last+1)
 	case len(v.Damage) > 0:
 		return fmt.Errorf("the backup is damaged in %d place(s), including %s", v.Damaged(), v.Damage[0])
 	case v.Damaged() > 0:

@@ -97,9 +97,9 @@ func (d LocalData) KnownMetadata() (m BackupMetadata) {
 		topics, _ := img.Topics("", "", 0)
 		for _, t := range topics {
 			if t.Internal {
-				m.Internal = append(m.Internal, backupTopic(t))
+				m.Internal = append(m.Internal, DescribeTopic(t))
 			} else if state, _ := img.TopicRestore(t.ID); !state.Incomplete() {
-				m.Topics = append(m.Topics, backupTopic(t))
+				m.Topics = append(m.Topics, DescribeTopic(t))
 				m.Entries = append(m.Entries, topicmeta.OriginsForBackup(img, t.ID, t.Configs)...)
 			}
 		}
@@ -148,7 +148,8 @@ func (d LocalData) Copy(topic string, p int32, from int64, maxBytes int) (c Copy
 	return c, err
 }
 
-func backupTopic(t *meta.Topic) BackupTopic {
+// DescribeTopic returns what a backup stores about a topic.
+func DescribeTopic(t *meta.Topic) BackupTopic {
 	b := BackupTopic{
 		ID: t.ID, Name: t.Name, Partitions: int32(len(t.Partitions)), Configs: maps.Clone(t.Configs),
 		CreatedAt: time.UnixMilli(t.CreatedMs).UTC(), Born: t.Born,

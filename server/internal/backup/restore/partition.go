@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,7 +53,7 @@ func (rs *Restorer) BeginPartition(
 const maxAttachedOffset = 1 << 53
 
 // AttachPartition stores the remote range of a tiered partition, at whose end BeginPartition must then start its log. A
-// repeated call changes nothing, and returns partition.OffsetConflictError if the stored range ends elsewhere.
+// repeated call changes nothing, and returns partition.OffsetConflictError if the stored range lacks a part of it.
 func (rs *Restorer) AttachPartition(ctx context.Context, topic string, p int32, encoded []byte) error {
 	op := fmt.Sprintf("attach %s/%d", topic, p)
 	e, part, err := rs.cache.Partition(topic, p)
@@ -70,16 +71,14 @@ func (rs *Restorer) AttachPartition(ctx context.Context, topic string, p int32, 
 	if !e.Values.Tiering.Enabled {
 		return fmt.Errorf("%s: %w: the topic is not tiered", op, domain.ErrNotRestoring)
 	}
-	for i := range remote.Spans { // the keys of objects do not tell when backfilled records arrived
-		remote.Spans[i].Time = rs.o.Now().UnixMilli()
-	}
+	remote = remote.RetainedSince(rs.o.Now().UnixMilli()) // the keys of objects do not tell when backfilled records arrived
 	if remote.LeaderEpoch = epoch; rs.o.Mutation.AttachesTooLittle {
 		remote = remote.Trim(remote.Spans[0].Next)
 	}
 	err = rs.meta.ProposeAndAwait(ctx, op, &meta.SetRemoteRanges{Changes: []meta.RemoteChange{
 		{TopicID: e.Topic.ID, Partition: p, LeaderEpoch: epoch, Value: remote.Encode()},
 	}})
-	if stored, _ := part.Remote(); err == nil && stored.End() != remote.End() {
+	if stored, _ := part.Remote(); err == nil && (stored.Start != remote.Start || stored.End() < remote.End()) {
 		err = fmt.Errorf("%s: %w", op, &partition.OffsetConflictError{Expected: remote.End(), Current: stored.End()})
 	}
 	return err
@@ -92,7 +91,7 @@ func (rs *Restorer) Append(ctx context.Context, topic string, p int32, batches [
 	if err != nil {
 		return 0, err
 	}
-	if err := checkContiguous(batches); err != nil {
+	if err := CheckContiguous(batches); err != nil {
 		return 0, fmt.Errorf("restore %s/%d: %w", topic, p, err)
 	}
 	if err := rs.checkRestoredBatches(ctx, batches); err != nil {
@@ -115,8 +114,8 @@ func (rs *Restorer) Append(ctx context.Context, topic string, p int32, batches [
 	return end, rs.replicas.RemoteError(e, p, err)
 }
 
-// checkContiguous rejects an upload that is cut off or skips offsets, before any of it is written.
-func checkContiguous(batches []byte) error {
+// CheckContiguous rejects an upload that is cut off or skips offsets, before any of it is written.
+func CheckContiguous(batches []byte) error {
 	for next := int64(-1); len(batches) > 0; {
 		batch, rest, err := record.Split(batches)
 		if errors.Is(err, io.ErrUnexpectedEOF) {
@@ -228,7 +227,7 @@ func (rs *Restorer) receiver(e *hosted.TopicEntry, p *hosted.PartitionEntry) (*f
 
 // restored opens this node's replica of a partition that is being restored here. The epoch, which has no leader, is
 // the current one.
-func (rs *Restorer) restored(id plog.ID) (e *hosted.TopicEntry, rep *replica.Replica, epoch int32, err error) {
+func (rs *Restorer) restored(ctx context.Context, id plog.ID) (e *hosted.TopicEntry, rep *replica.Replica, epoch int32, err error) {
 	e, p, err := rs.cache.PartitionByID(id)
 	if err != nil {
 		return nil, nil, 0, err
@@ -241,16 +240,24 @@ func (rs *Restorer) restored(id plog.ID) (e *hosted.TopicEntry, rep *replica.Rep
 	if s.Leader != 0 || !s.Lost || len(s.ISR) != 1 || !slices.Contains(receivers, rs.o.Node) {
 		return nil, nil, 0, fmt.Errorf("%w: %s/%d is not being restored on this node", domain.ErrNotRestoring, e.Topic.Name, p.Number)
 	}
-	if err := checkDisk(); err != nil {
+	if rep, err = rs.replicas.Open(e, p); err != nil {
+		return nil, nil, 0, err
+	}
+	if e.Values.Tiering.Copies() && rs.Tierer != nil { // first, because it can free a full disk
+		if i := slices.IndexFunc(receivers, func(id domain.NodeID) bool { return !rs.meta.Fenced(id) }); i >= 0 && receivers[i] == rs.o.Node {
+			rs.Tierer.TierRestored(ctx, e, p)
+		}
+		err = rep.TrimRestored(ctx, s.LeaderEpoch)
+	}
+	if err := cmp.Or(err, checkDisk()); err != nil {
 		return nil, nil, 0, fmt.Errorf("restore %s/%d: %w", e.Topic.Name, p.Number, err)
 	}
-	rep, err = rs.replicas.Open(e, p)
-	return e, rep, s.LeaderEpoch, err
+	return e, rep, s.LeaderEpoch, nil
 }
 
 // BeginLocal is BeginPartition on the node that receives the records.
 func (rs *Restorer) BeginLocal(ctx context.Context, id plog.ID, start int64, state []byte) (end int64, err error) {
-	e, r, epoch, err := rs.restored(id)
+	e, r, epoch, err := rs.restored(ctx, id)
 	if err != nil {
 		return 0, err
 	}
@@ -263,7 +270,7 @@ func (rs *Restorer) BeginLocal(ctx context.Context, id plog.ID, start int64, sta
 
 // AppendLocal is Append on the node that receives the records.
 func (rs *Restorer) AppendLocal(ctx context.Context, id plog.ID, batches []byte) (end int64, err error) {
-	e, r, epoch, err := rs.restored(id)
+	e, r, epoch, err := rs.restored(ctx, id)
 	if err != nil {
 		return 0, err
 	}

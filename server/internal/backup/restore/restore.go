@@ -52,6 +52,13 @@ type Restorer struct {
 	topicMeta *topicmeta.Store
 	topics    Topics
 	replicas  Replicas
+
+	Tierer Tierer // may be nil
+}
+
+// Tierer moves the restored records of a tiered partition to the object store, as far as that works.
+type Tierer interface {
+	TierRestored(context.Context, *hosted.TopicEntry, *hosted.PartitionEntry)
 }
 
 // New returns a Restorer.
@@ -151,7 +158,8 @@ func (rs *Restorer) markRestore(ctx context.Context, id string, m BackupMetadata
 		return true, nil
 	case mark != "":
 		return false, fmt.Errorf("%w: the restore of backup %s is incomplete; finish it, or start with empty data directories; "+
-			"for a restore point, pass the --cluster and --at that the first attempt printed, and --attach if it had that",
+			"for a restore point, pass the --cluster and --at that the first attempt printed, and --attach if it had that; "+
+			"the topics and the gaps must be the same too",
 			domain.ErrNotEmpty, mark)
 	case len(names) > 0:
 		return false, fmt.Errorf("%w: it has topics (%s); restore into a new cluster",
@@ -176,6 +184,13 @@ func (rs *Restorer) restoreCluster(ctx context.Context, m BackupMetadata) error 
 		}
 	}
 	if err := rs.topicMeta.ForgetOrphanedOrigins(ctx); err != nil {
+		return err
+	}
+	var retired []string // the backup may have topics with their ids
+	for _, e := range rs.meta.Entries(meta.RetiredSpace) {
+		retired = append(retired, e.Key)
+	}
+	if err := rs.meta.ReleaseRetired(ctx, retired); err != nil {
 		return err
 	}
 	if err := rs.meta.DeleteOrphanedRanges(ctx); err != nil {

@@ -9,8 +9,10 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
 	"github.com/chroniklog/chronik/server/topicconfig"
 	"github.com/chroniklog/chronik/storage/plog"
 )
@@ -79,4 +81,26 @@ func (rs *Restorer) AppendOn(ctx context.Context, node domain.NodeID, id plog.ID
 		return rs.AppendLocal(ctx, id, slices.Clone(batches))
 	}
 	return rs.nodes.Peers.Leader(node).Restore(ctx, id, batches)
+}
+
+// ChangeRemote replaces the remote range of a partition that is being restored. change returns false to keep it.
+func (rs *Restorer) ChangeRemote(ctx context.Context, id plog.ID, change func(remotelog.Range) (remotelog.Range, bool, error)) (changed bool, _ error) {
+	var stored remotelog.Range
+	c, restoring := meta.RemoteChange{TopicID: id.Topic, Partition: id.Partition}, false
+	rs.meta.View(func(img *meta.Image) {
+		if t, ok := img.TopicByID(id.Topic); ok {
+			c.LeaderEpoch, restoring = t.Partitions[id.Partition].LeaderEpoch, t.Partitions[id.Partition].Leader == 0
+			stored, c.IfVersion = hosted.RemoteRangeIn(img, id)
+		}
+	})
+	if err := rs.meta.AwaitApplied(ctx); err != nil || !restoring {
+		return false, err
+	}
+	next, ok, err := change(stored)
+	if err != nil || !ok || next.End() < stored.End() {
+		return false, err
+	}
+	next.LeaderEpoch = c.LeaderEpoch
+	c.Value = next.Trim(stored.Start).Encode()
+	return true, rs.meta.ProposeAndAwait(ctx, "store the remote range", &meta.SetRemoteRanges{Changes: []meta.RemoteChange{c}})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
@@ -75,7 +76,21 @@ func (p *partitionCopy) check(ctx context.Context) (r meta.RestoredPartition, er
 	if err == nil && end != p.end {
 		p.complete, err = false, fmt.Errorf("a replica has lost the records from offset %d on", end)
 	}
-	return r, err
+	if err != nil {
+		return r, err
+	}
+	return r, p.finishRemote(ctx)
+}
+
+// finishRemote does for the records in tiered storage what meta.EndTopicRestore does for the local ones.
+func (p *partitionCopy) finishRemote(ctx context.Context) (err error) {
+	now := p.topic.o.Now().UnixMilli()
+	for changed := true; changed && err == nil; { // a concurrent upload can overtake the change
+		changed, err = p.topic.o.Restorer.ChangeRemote(ctx, p.id(), func(r remotelog.Range) (remotelog.Range, bool, error) {
+			return r.Trim(p.log.Start).RetainedSince(now), !r.Empty() && (r.Start < p.log.Start || r.Spans[0].Time < now), nil
+		})
+	}
+	return err
 }
 
 // Begin is called by backup.PointTopic.Copy.
@@ -92,10 +107,22 @@ func (p *partitionCopy) Append(ctx context.Context, batches []byte) (end int64, 
 			return 0, err
 		}
 	}
+	return p.write(ctx, batches)
+}
+
+func (p *partitionCopy) write(ctx context.Context, batches []byte) (end int64, err error) {
 	return p.onEach(ctx, func(ctx context.Context, node domain.NodeID) (int64, error) {
 		return p.topic.o.Restorer.AppendOn(ctx, node, p.id(), batches)
 	})
 }
+
+// replicaError does not wrap its cause, because that says nothing about the point.
+type replicaError struct {
+	node  domain.NodeID
+	cause error
+}
+
+func (e replicaError) Error() string { return fmt.Sprintf("node %d: %v", e.node, e.cause) }
 
 // onEach returns the lowest end offset.
 func (p *partitionCopy) onEach(ctx context.Context, call func(context.Context, domain.NodeID) (int64, error)) (int64, error) {
@@ -108,7 +135,7 @@ func (p *partitionCopy) onEach(ctx context.Context, call func(context.Context, d
 	for i, node := range p.nodes {
 		g.Go(func() (err error) {
 			if ends[i], err = call(ctx, node); err != nil {
-				return fmt.Errorf("node %d: %v", node, err) // not wrapped, because it says nothing about the point
+				return replicaError{node, err}
 			}
 			return nil
 		})

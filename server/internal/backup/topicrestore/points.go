@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/backup"
@@ -20,7 +19,9 @@ import (
 func (s *Service) Pinned() (numbers []int64) {
 	s.o.Meta.View(func(img *meta.Image) {
 		for _, t := range img.Restores(meta.RestoreRunning) {
-			numbers = append(numbers, jobOf(img, t).PointNumber)
+			if j := jobOf(img, t); j.BackupID == "" {
+				numbers = append(numbers, j.PointNumber)
+			}
 		}
 	})
 	return numbers
@@ -61,45 +62,29 @@ func (s *Service) listPoints(ctx context.Context, store *objstore.Store) ([]rest
 	return ids, nil
 }
 
-// warnIfRecreated names the last point with the previous topic of the name, which is often the one that was meant.
-func (s *Service) warnIfRecreated(ctx context.Context, store *objstore.Store, j *job, createdAt time.Time) {
-	ctx, cancel := context.WithTimeout(ctx, predecessorSearch)
-	defer cancel()
-	ids, _ := s.listPoints(ctx, store) // a failure only omits the warning
-	ids = slices.DeleteFunc(ids, func(id restorepoint.ID) bool { return id.Number >= j.PointNumber || !id.Time.Before(createdAt) })
-	earlier := restorepoint.Cluster{Store: store, Points: ids, Owns: s.o.Points.Owns}
-	if found, _ := earlier.Summaries(ctx, j.Source, 1); len(found) > 0 && found[0].Error == "" {
-		j.warnf("this topic was created or restored at %s; if you meant the earlier one with its name, restore with --at %s",
-			createdAt.UTC().Format(restorepoint.TimeLayout), found[0].Time.Format(restorepoint.TimeLayout))
+// selectPoint returns the retained points, and their newest version of the topic at or before req.At.
+func (s *Service) selectPoint(
+	ctx context.Context, store *objstore.Store, req storestatus.RestoreRequest,
+) (c restorepoint.Cluster, v restorepoint.TopicVersion, err error) {
+	c = restorepoint.Cluster{Store: store, Owns: s.o.Points.Owns}
+	if c.Points, err = s.listPoints(ctx, store); err != nil {
+		return c, v, err
 	}
-}
-
-// selectPoint returns the newest retained point at or before req.At that has the topic.
-func (s *Service) selectPoint(ctx context.Context, store *objstore.Store, req storestatus.RestoreRequest) (*restorepoint.Point, error) {
-	ids, err := s.listPoints(ctx, store)
-	if err != nil {
-		return nil, err
+	if v, err = c.FindTopic(ctx, req.Source, req.At); err != nil {
+		return c, v, storeError(fmt.Errorf("search %d restore points, which --at can narrow: %w", len(c.Points), err))
 	}
-	oldest, when := ids[0].Time.Format(restorepoint.TimeLayout), ""
-	if !req.At.IsZero() {
-		ids = slices.DeleteFunc(ids, func(id restorepoint.ID) bool { return id.Time.After(req.At) })
-		when = " at or before " + req.At.UTC().Format(restorepoint.TimeLayout)
+	if v.Point == nil {
+		when := ""
+		if !req.At.IsZero() {
+			when = " at or before " + req.At.UTC().Format(restorepoint.TimeLayout)
+		}
+		return c, v, wireerr.New(fmt.Sprintf("no restore point%s has this topic, and the oldest is from %s; see chronik storage points --topic %s",
+			when, c.Points[0].Time.Format(restorepoint.TimeLayout), req.Source), storestatus.ErrUnknownPoint)
 	}
-	found, err := restorepoint.Cluster{Store: store, Points: ids, Owns: s.o.Points.Owns}.Summaries(ctx, req.Source, 1)
-	if err != nil {
-		return nil, storeError(fmt.Errorf("search %d restore points, which --at can narrow: %w", len(ids), err))
-	} else if len(found) == 0 {
-		return nil, wireerr.New(fmt.Sprintf("no restore point%s has this topic, and the oldest is from %s; see chronik storage points --topic %s",
-			when, oldest, req.Source), storestatus.ErrUnknownPoint)
+	if err := v.Point.CheckStale(); err != nil && !req.AllowStale {
+		return c, v, wireerr.New(err.Error(), storestatus.ErrUnusablePoint)
 	}
-	p, err := restorepoint.Read(ctx, store, restorepoint.ID{Number: found[0].Number, Time: found[0].Time})
-	if err != nil {
-		return nil, storeError(err)
-	}
-	if err := p.CheckStale(); err != nil && !req.AllowStale {
-		return nil, wireerr.New(err.Error(), storestatus.ErrUnusablePoint)
-	}
-	return p, nil
+	return c, v, nil
 }
 
 // damaged reports whether a retry cannot read a point either.

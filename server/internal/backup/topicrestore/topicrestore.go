@@ -4,6 +4,8 @@
 // the job, which keeps the point from expiring. The controller copies the records to all live replicas
 // (copy.go), and then elects all leaders in one command, so no client sees a part of the topic. The
 // replicas' logs are the only record of progress, and the next controller continues from their ends.
+//
+// For a backup that the nodes cannot read, a client takes the controller's part (upload.go).
 package topicrestore
 
 import (
@@ -14,6 +16,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -27,6 +30,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/backup/restore"
 	"github.com/chroniklog/chronik/server/internal/base/wireerr"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
 	"github.com/chroniklog/chronik/server/internal/objects/objstore"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
@@ -35,13 +39,12 @@ import (
 )
 
 const (
-	// maxWarnings keeps a job small enough for a metadata entry.
+	// maxWarnings and maxReason keep a job small enough for a metadata entry.
 	maxWarnings = 20
+	maxReason   = 300
 	// maxListed limits the restores in the status of the backup.
-	maxListed = 100
-	// predecessorSearch limits the search for an earlier topic with the same name.
-	predecessorSearch = 5 * time.Second
-	burstBytes        = 1 << 20
+	maxListed  = 100
+	burstBytes = 1 << 20
 )
 
 // Points is the cluster's continuous backup.
@@ -52,6 +55,10 @@ type Points interface {
 	Retained() (first int64, while meta.EntryAt)
 	// Owns reports whether the cluster or one that it has replaced wrote a point.
 	Owns(*restorepoint.Point) bool
+	// AwaitDeleted returns once a point has the topics of a name that were deleted at or before a time, which may be zero.
+	AwaitDeleted(ctx context.Context, name string, at time.Time) error
+	// PendingDeletion returns when a topic was deleted, or zero unless it waits for a point.
+	PendingDeletion(topicID string) time.Time
 }
 
 // Groups is implemented by *coordinator.Front.
@@ -91,8 +98,12 @@ func New(o Options) *Service {
 // job is stored as JSON in meta.TopicRestoreSpace.
 type job struct {
 	storestatus.TopicRestore
-	PointNumber int64 `json:"point_number"`
-	Replication int16 `json:"replication_factor"` // as requested or in the point; 0 is the default
+	PointNumber int64  `json:"point_number"`
+	Replication int16  `json:"replication_factor"`   // as requested or in the point; 0 is the default
+	DeletedID   string `json:"deleted_id,omitempty"` // selects a deleted topic of the point
+	AllowGaps   bool   `json:"allow_gaps,omitempty"`
+	// Verified identifies the gaps, once they are known. Every attempt must find the same.
+	Verified string `json:"verified,omitempty"`
 }
 
 func (j *job) point() restorepoint.ID {
@@ -109,6 +120,17 @@ func (j *job) warnf(format string, args ...any) {
 		j.Warnings = append(slices.Clip(j.Warnings), fmt.Sprintf("%.400s", fmt.Sprintf(format, args...)))
 	} else if len(j.Warnings) == maxWarnings {
 		j.Warnings = append(slices.Clip(j.Warnings), "further warnings are omitted")
+	}
+}
+
+// setGaps keeps the job small enough for a metadata entry.
+func (j *job) setGaps(gaps []storestatus.Gap, count int) {
+	j.Gaps, j.GapCount = slices.Clone(gaps[:min(len(gaps), storestatus.MaxGaps)]), max(count, len(gaps))
+	for i, g := range j.Gaps {
+		if n := len(g.Reason); n > maxReason { // an object's name is in the middle
+			g.Reason = strings.ToValidUTF8(g.Reason[:maxReason/2]+"…"+g.Reason[n-maxReason/2:], "")
+		}
+		j.Gaps[i].Topic, j.Gaps[i].Reason = j.Source, g.Reason
 	}
 }
 
@@ -182,6 +204,9 @@ func (s *Service) withProgress(r storestatus.TopicRestore) storestatus.TopicRest
 			r.Error = fmt.Sprintf("%d other restores are running", parallelTopics)
 		}
 	}
+	if r.BackupID != "" && r.State == storestatus.Running {
+		r.Error = "a client uploads the records; if chronik topic restore --from has stopped, repeat it or delete the topic"
+	}
 	return r
 }
 
@@ -199,15 +224,19 @@ func (s *Service) Stalled() (n int) {
 
 // Begin starts a restore. If the same one is already running, it returns that.
 func (s *Service) Begin(ctx context.Context, req storestatus.RestoreRequest) (storestatus.TopicRestore, error) {
-	j, err := s.begin(ctx, req)
+	return beginJob(req.Source, func() (job, error) { return s.begin(ctx, req) })
+}
+
+func beginJob(source string, begin func() (job, error)) (storestatus.TopicRestore, error) {
+	j, err := begin()
 	if errors.Is(err, meta.ErrTopicExists) { // a concurrent request may be the same
-		j, err = s.begin(ctx, req)
+		j, err = begin()
 	}
 	if errors.Is(err, domain.ErrNotEnoughBrokers) {
 		err = fmt.Errorf("%w; choose a lower --replication-factor", err)
 	}
 	if err != nil {
-		err = fmt.Errorf("restore topic %q: %w", req.Source, err)
+		err = fmt.Errorf("restore topic %q: %w", source, err)
 	}
 	return j.TopicRestore, err
 }
@@ -217,96 +246,131 @@ func (s *Service) begin(ctx context.Context, req storestatus.RestoreRequest) (j 
 	if err != nil {
 		return j, err
 	}
-	if err := s.o.Meta.AwaitCommitted(ctx); err != nil {
-		return j, err
-	}
-	if err := s.o.Restorer.CheckNewTopic(ctx, req.Source, req.Topic); err != nil {
+	if err := s.checkRequest(ctx, req.Source, req.Topic, req.AllowGaps); err != nil {
 		return j, err
 	}
 	if j, exists := s.lookUp(req.Topic); exists {
-		return j, s.checkRepeated(ctx, store, &j, req)
+		return j, j.checkRepeated(req.Topic, j.State == storestatus.Running && s.repeats(ctx, store, &j, req))
 	}
-	if domain.AlwaysInternal(req.Source) {
-		return j, fmt.Errorf("%w: only a cluster restore restores internal topics; for the offsets of groups, use --groups", domain.ErrReservedTopic)
+	if err := s.o.Points.AwaitDeleted(ctx, req.Source, req.At); err != nil {
+		return j, err
 	}
-	p, err := s.selectPoint(ctx, store, req)
+	points, v, err := s.selectPoint(ctx, store, req)
 	if err != nil {
 		return j, err
 	}
-	t, err := backup.OpenTopic(ctx, store, p, req.Source, req.Replication)
+	t, err := backup.OpenTopic(ctx, store, v.Point, req.Source, req.Replication)
 	if err != nil {
 		return j, storeError(err)
 	}
-	if j = s.newJob(req, p, t); req.At.IsZero() {
-		s.warnIfRecreated(ctx, store, &j, t.Topic.CreatedAt)
+	topic := t.Upload()
+	j = s.newJob(req.Topic, &topic)
+	j.PointNumber, j.PointTime, j.DeletedID, j.DeletedAt = v.Point.Number, v.Point.Time, v.Deleted.TopicID, v.Deleted.DeletedAt
+	j.Groups, j.AllowGaps = req.Groups, req.AllowGaps
+	for _, stale := range v.Point.Outdated() {
+		if stale.Topic == req.Source || req.Groups && stale.Topic == coordinator.Topic {
+			j.warnf("%s", stale)
+		}
 	}
-	id, err := s.create(ctx, &j, t)
-	if j.TopicID = uuid.UUID(id).String(); err == nil {
-		s.o.Logger.Info("topic restore started", "topic", j.Topic, "source", j.Source, "point", j.PointTime.Format(restorepoint.TimeLayout))
+	for _, text := range t.Notes(v) {
+		j.warnf("%s", text)
 	}
+	if j.DeletedID == "" {
+		v.DeletedLater = cmp.Or(v.DeletedLater, s.o.Points.PendingDeletion(t.Topic.ID))
+	}
+	if text := points.Alternative(ctx, req.Source, req.At, v, t.Topic.CreatedAt); text != "" {
+		j.warnf("%s", text)
+	}
+	if j.DeletedID == "" && v.Final(t.Topic.ID) && !s.exists(t.Topic.ID) {
+		j.warnf("%s", v.Incomplete())
+	}
+	// A cleanup either sees the job, or has prevented it.
+	err = s.o.Meta.Update(ctx, func() error {
+		while, retained := s.retained(j.PointNumber)
+		if !retained {
+			return wireerr.New("the restore point has just expired", storestatus.ErrUnknownPoint)
+		}
+		return s.create(ctx, &j, &topic, while)
+	})
 	return j, err
 }
 
-// checkRepeated returns nil if a request for the name of an existing topic asks for its running restore.
-func (s *Service) checkRepeated(ctx context.Context, store *objstore.Store, j *job, req storestatus.RestoreRequest) error {
+func (s *Service) exists(topicID string) (ok bool) {
+	s.o.Meta.View(func(img *meta.Image) { _, ok = img.TopicByID(domain.TopicID(uuid.MustParse(topicID))) })
+	return ok
+}
+
+// checkRequest also waits for the latest metadata. partial is set if the job needs format.PartialRestores.
+func (s *Service) checkRequest(ctx context.Context, source, name string, partial bool) error {
+	err := s.o.Meta.AwaitCommitted(ctx)
+	if err == nil && partial {
+		err = s.o.Meta.RequireFormat(ctx, format.PartialRestores, domain.ErrNodeState)
+	}
+	if err == nil {
+		err = s.o.Restorer.CheckNewTopic(ctx, source, name)
+	}
+	if err == nil && domain.AlwaysInternal(source) {
+		err = fmt.Errorf("%w: only a cluster restore restores internal topics; for the offsets of groups, use --groups", domain.ErrReservedTopic)
+	}
+	return err
+}
+
+// repeats reports whether a request asks for a running job.
+func (s *Service) repeats(ctx context.Context, store *objstore.Store, j *job, req storestatus.RestoreRequest) bool {
+	same := j.BackupID == "" && j.Source == req.Source && j.Groups == req.Groups && j.AllowGaps == req.AllowGaps &&
+		(req.Replication == 0 || req.Replication == j.Replication)
+	if same && !req.At.IsZero() && !req.At.Equal(j.AsOf()) {
+		_, v, err := s.selectPoint(ctx, store, req)
+		same = err == nil && v.Point.Number == j.PointNumber && v.Deleted.TopicID == j.DeletedID
+	}
+	return same
+}
+
+// checkRepeated returns nil if a request for the name of an existing topic is the same as its running restore.
+func (j *job) checkRepeated(name string, same bool) error {
 	why := ""
-	switch from := fmt.Sprintf("from %q as of %s", j.Source, j.PointTime.Format(restorepoint.TimeLayout)); j.State {
+	switch from := fmt.Sprintf("from %q as of %s", j.Source, j.AsOf().Format(restorepoint.TimeLayout)); j.State {
 	case storestatus.Complete:
 		why = ", which was restored " + from
 	case storestatus.Failed:
 		why = ", whose restore has failed"
 	case storestatus.Running:
-		same := j.Source == req.Source && j.Groups == req.Groups && (req.Replication == 0 || req.Replication == j.Replication)
-		if same && !req.At.IsZero() && !req.At.Equal(j.PointTime) {
-			p, err := s.selectPoint(ctx, store, req)
-			same = err == nil && p.Number == j.PointNumber
-		}
 		if same {
 			return nil
 		}
 		why = ", which a request with other options is restoring " + from
 	}
-	return fmt.Errorf("%w: %q%s; choose another name (--as), or delete it first", domain.ErrTopicExists, req.Topic, why)
+	return fmt.Errorf("%w: %q%s; choose another name (--as), or delete it first", domain.ErrTopicExists, name, why)
 }
 
-func (s *Service) newJob(req storestatus.RestoreRequest, p *restorepoint.Point, t *backup.PointTopic) job {
-	j := job{PointNumber: p.Number, Replication: t.Topic.Replication, TopicRestore: storestatus.TopicRestore{
-		Topic: req.Topic, Source: req.Source, PointTime: p.Time, Groups: req.Groups,
-		State: storestatus.Running, StartedAt: s.o.Now(), Partitions: t.Topic.Partitions,
+func (s *Service) newJob(name string, t *storestatus.TopicUpload) job {
+	j := job{Replication: t.Replication, TopicRestore: storestatus.TopicRestore{
+		Topic: name, Source: t.Source, PointTime: t.PointTime.UTC(), BackupID: t.BackupID, Groups: t.Groups,
+		State: storestatus.Running, StartedAt: s.o.Now(), Partitions: int32(len(t.LeaderEpochs)), TotalOffsets: t.TotalOffsets,
 	}}
-	for _, l := range t.Logs {
-		j.TotalOffsets += l.End - l.Start
-	}
+	j.setGaps(t.Gaps, t.GapCount)
 	for _, q := range s.o.Queues() {
-		if slices.Contains(q.Settings.Topics, req.Topic) {
+		if slices.Contains(q.Settings.Topics, name) {
 			j.warnf("queue %s delivers all restored records, including those that it has delivered before", auth.ShellWord(q.Name))
-		}
-	}
-	for _, stale := range p.Stale {
-		if stale.Topic == req.Source || req.Groups && stale.Topic == coordinator.Topic {
-			j.warnf("%s", stale)
 		}
 	}
 	return j
 }
 
-// create succeeds only while the job's point is retained, so a cleanup either sees the job or has prevented it.
-func (s *Service) create(ctx context.Context, j *job, t *backup.PointTopic) (id domain.TopicID, err error) {
+func (s *Service) create(ctx context.Context, j *job, t *storestatus.TopicUpload, while ...meta.EntryAt) error {
+	sourceID, _ := uuid.Parse(t.SourceID) // it only selects entries
 	topic := restore.BackupTopic{
-		ID: domain.TopicID(uuid.MustParse(t.Topic.ID)), Name: j.Topic, Partitions: t.Topic.Partitions,
-		Replication: t.Topic.Replication, Configs: t.Topic.Configs, Born: t.Topic.Born, Epochs: t.Topic.LeaderEpochs,
+		ID: domain.TopicID(sourceID), Name: j.Topic, Partitions: j.Partitions,
+		Replication: t.Replication, Configs: t.Configs, Born: t.Born, Epochs: t.LeaderEpochs,
 	}
 	entries := make([]domain.Entry, len(t.Entries))
 	for i, e := range t.Entries {
 		entries[i] = domain.Entry{Space: e.Space, Key: e.Key, Value: e.Value}
 	}
-	err = s.o.Meta.Update(ctx, func() (err error) {
-		while, retained := s.retained(j.PointNumber)
-		if !retained {
-			return wireerr.New("the restore point has just expired", storestatus.ErrUnknownPoint)
-		}
-		id, err = s.o.Restorer.BeginTopic(ctx, topic, entries, j.encode(), while)
-		return err
-	})
-	return id, err
+	id, err := s.o.Restorer.BeginTopic(ctx, topic, entries, j.encode(), while...)
+	if err == nil {
+		j.TopicID = uuid.UUID(id).String()
+		s.o.Logger.Info("topic restore started", "topic", j.Topic, "source", j.Source, "point", j.PointTime.Format(restorepoint.TimeLayout))
+	}
+	return err
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sort"
 
 	"github.com/google/uuid"
 
@@ -14,7 +15,6 @@ import (
 	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/server/partition"
-	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -23,6 +23,8 @@ const (
 	readBytes = 1 << 20
 	// maxCandidates limits the chains whose last object a new leader reads.
 	maxCandidates = 8
+	// pointEpochs limits restorepoint.Log.Epochs.
+	pointEpochs = 8
 	// copySlack keeps a small compacted log from being copied again for every restore point.
 	copySlack = 64 << 10
 )
@@ -36,12 +38,19 @@ type Store interface {
 	Put(ctx context.Context, key string, parts ...[]byte) error
 }
 
+// Replica is implemented by *replica.Replica.
+type Replica interface {
+	TailKnown() error
+	Offsets() partition.Offsets
+	Remote() (remote remotelog.Range, localStart int64)
+}
+
 // Chain uploads one partition during one leader epoch. It has no goroutine or clock, so that
 // the simulator can run it, and it is not safe for concurrent use.
 type Chain struct {
 	ID       plog.ID
 	Epoch    int32
-	Replica  *replica.Replica
+	Replica  Replica
 	Log      *plog.Log
 	Mutation Mutation
 	// Salt begins a tiered chain, and must be random and not 0. Now returns Unix milliseconds. Only SetTiered and Repair need them.
@@ -51,8 +60,9 @@ type Chain struct {
 	head  logobject.Key // of the last verified object
 	first int64         // the chain is complete from here on
 	// purged is Log.LocalPurgedOffset from before the chain's first batch was read.
-	purged  int64
-	horizon logobject.Horizon
+	purged   int64
+	horizon  logobject.Horizon
+	identity logobject.Identity // without Epochs
 	// unusable, unless it is zero, is a damaged object of the chain that could not be replaced.
 	unusable logobject.Key
 	salted   bool // a new chain must not reuse the names of an unusable one
@@ -61,6 +71,7 @@ type Chain struct {
 	tiered     bool
 	copies     bool // the remote range grows with the chain
 	generation uint64
+	final      bool // the topic is deleted, so only a restore reads further objects
 	remote     remotelog.Range
 	lost       error // names the missing offsets before first
 }
@@ -86,6 +97,25 @@ func (c *Chain) Ref() logobject.Ref {
 		return logobject.Ref{Start: c.Replica.Offsets().LogStart}
 	}
 	return logobject.Ref{Head: c.head.Link, Start: c.first}
+}
+
+// uploaded describes the chain to a restore point.
+func (c *Chain) uploaded() restorepoint.Uploaded {
+	u := restorepoint.Uploaded{Ref: c.Ref(), LeaderEpoch: c.Epoch, TieredEnd: c.tieredEnd()}
+	if c.lost != nil {
+		u.Lost = c.lost.Error()
+	}
+	if c.tiered {
+		u.Identity = &logobject.Identity{Epochs: c.remote.Epochs[max(len(c.remote.Epochs)-pointEpochs, 0):]}
+		return u
+	}
+	u.Identity = new(c.identity)
+	for end := c.head.Next; end > c.Log.StartOffset() && len(u.Epochs) < pointEpochs; {
+		epoch, start := c.Log.EpochAt(end-1), c.Log.StartOffset()
+		end = start + int64(sort.Search(int(end-start), func(i int) bool { return c.Log.EpochAt(start+int64(i)) >= epoch }))
+		u.Epochs = slices.Insert(u.Epochs, 0, logobject.EpochStart{Offset: end, Epoch: epoch})
+	}
+	return u
 }
 
 // Resume lists the partition's objects, and continues the longest complete chain that is a prefix
@@ -128,8 +158,12 @@ func (c *Chain) Resume(ctx context.Context, store Store) error {
 			}
 		}
 	}
-	c.first = listing.First(c.head.Link)
-	return nil
+	c.first, c.identity = listing.First(c.head.Link), logobject.Identity{}
+	chain, err := listing.Resolve(logobject.Ref{Head: c.head.Link, Start: c.first})
+	for _, k := range chain {
+		c.identity.Add(k.Link)
+	}
+	return err
 }
 
 // matches reports whether the log has a chain's last batch, and the records that replace those it
@@ -164,7 +198,7 @@ func oversized(chainBytes int64, log *plog.Log) bool { return chainBytes > 2*log
 // reports whether nothing below limit is left.
 func (c *Chain) Upload(ctx context.Context, store Store, limit, maxBytes int64) (done bool, err error) {
 	o, err := c.Offsets()
-	if c.continueStored(); c.tiered && !c.Mutation.TiersOpenTransactions {
+	if c.continueStored(); c.tiered && !c.final && !c.Mutation.TiersOpenTransactions {
 		limit = min(limit, o.LastStable)
 	}
 	if limit = min(limit, o.HighWatermark); err != nil || c.head.Next >= limit {
@@ -202,8 +236,9 @@ func (c *Chain) Upload(ctx context.Context, store Store, limit, maxBytes int64) 
 		return false, err
 	}
 	if c.head.Next == 0 {
-		c.first = key.First
+		c.first, c.identity = key.First, logobject.Identity{}
 	}
+	c.identity.Add(key.Link)
 	if c.head = key; c.tiered {
 		c.addToRange(key, b, o.LogStart)
 	}

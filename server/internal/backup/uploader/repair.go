@@ -171,11 +171,15 @@ func (u *Uploader) repair(ctx context.Context, p *ledPartition, r restorepoint.R
 	if err := u.upload(ctx, store, p, restorepoint.Upload{Kind: restorepoint.UpToBoundary}, p.listed); err != nil {
 		return "", err
 	}
+	return u.repairChain(ctx, store, &p.chain, r)
+}
+
+func (u *Uploader) repairChain(ctx context.Context, store Store, c *Chain, r restorepoint.Repair) (restorepoint.RepairResult, error) {
 	memory := min(max(r.Bytes, repairBytes), bufferedObjects*u.o.ObjectBytes)
 	if err := u.memory.Acquire(ctx, memory); err != nil {
 		return "", err
 	}
 	defer u.memory.Release(memory)
 	r.Bytes = max(r.Bytes, u.o.ObjectBytes+readBytes) // the object may be truncated
-	return p.chain.Repair(ctx, store, r)
+	return c.Repair(ctx, store, r)
 }

@@ -92,10 +92,18 @@ type Request struct {
 	Listing string `json:"listing"`
 	// Repair, unless it is zero, replaces Upload, Attempt and Listing.
 	Repair restorepoint.Repair `json:"repair,omitzero"`
+	// Retired replaces Upload and Listing for the log of a deleted topic, whose last leader epoch is at most Epoch.
+	Retired bool  `json:"retired,omitempty"`
+	Epoch   int32 `json:"epoch,omitempty"`
+	// ReadBack is how long such a log may verify its earlier objects.
+	ReadBack time.Duration `json:"read_back,omitempty"`
 }
 
 // Serve returns when the upload is complete.
 func (u *Uploader) Serve(ctx context.Context, req Request) (res restorepoint.Uploaded, err error) {
+	if req.Retired {
+		return u.uploadRetired(ctx, req)
+	}
 	topic, entry, err := u.o.Replicas.Cache().PartitionByID(req.Log)
 	if err != nil {
 		return res, err
@@ -106,11 +114,6 @@ func (u *Uploader) Serve(ctx context.Context, req Request) (res restorepoint.Upl
 	}
 	u.mu.Lock()
 	p := u.track(topic, entry.Number, rep)
-	repairs := req.Repair != restorepoint.Repair{}
-	if !repairs && (u.attempt == nil || u.attempt.id != req.Attempt) {
-		u.attempt = u.newRound(req.Attempt)
-	}
-	store := u.attempt
 	u.mu.Unlock()
 	if p == nil {
 		return res, partition.ErrNotLeader
@@ -119,17 +122,31 @@ func (u *Uploader) Serve(ctx context.Context, req Request) (res restorepoint.Upl
 		return res, err
 	}
 	defer p.busy.Release(1)
-	if repairs {
+	if req.Repair != (restorepoint.Repair{}) {
 		res.Repair, err = u.repair(ctx, p, req.Repair)
 		return res, err
 	}
-	if err := u.upload(ctx, store, p, req.Upload, req.Listing); err != nil {
+	if err := u.upload(ctx, u.roundOf(req.Attempt), p, req.Upload, req.Listing); err != nil {
 		return res, err
 	}
-	if res.Ref, res.LeaderEpoch, res.TieredEnd = p.chain.Ref(), p.chain.Epoch, p.chain.tieredEnd(); p.chain.lost != nil {
-		res.Lost = p.chain.lost.Error()
+	return p.chain.uploaded(), nil
+}
+
+// roundOf returns the Store of a restore point's attempt.
+func (u *Uploader) roundOf(attempt string) *round {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.attempt == nil || u.attempt.id != attempt {
+		u.attempt = u.newRound(attempt)
 	}
-	return res, nil
+	return u.attempt
+}
+
+func (u *Uploader) newChain(log *plog.Log, rep Replica, epoch int32) Chain {
+	return Chain{
+		ID: log.ID(), Epoch: epoch, Replica: rep, Log: log,
+		Salt: func() uint32 { return rand.Uint32() | 1 }, Now: func() int64 { _, latest := u.o.Logs.Times(); return latest },
+	}
 }
 
 // track returns nil if the log was deleted. The caller holds mu.
@@ -144,10 +161,7 @@ func (u *Uploader) track(topic *hosted.TopicEntry, number int32, rep *replica.Re
 	}
 	u.partitions[id] = &ledPartition{
 		name: fmt.Sprintf("%s/%d", topic.Topic.Name, number), busy: semaphore.NewWeighted(1),
-		entry: topic.Partitions[number], chain: Chain{
-			ID: id, Epoch: epoch, Replica: rep, Log: log,
-			Salt: func() uint32 { return rand.Uint32() | 1 }, Now: func() int64 { _, latest := u.o.Logs.Times(); return latest },
-		},
+		entry: topic.Partitions[number], chain: u.newChain(log, rep, epoch),
 	}
 	return u.partitions[id]
 }

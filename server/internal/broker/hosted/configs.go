@@ -49,6 +49,18 @@ func (h *Replicas) restoredAt(t *meta.Topic) int64 {
 	return t.CreatedMs
 }
 
+// restoredSegmentBytes lets the restore of a tiered partition free its disk space early.
+const restoredSegmentBytes = 4 << 20
+
+// logConfigIn is logConfig for a partition that may be being restored.
+func (h *Replicas) logConfigIn(e *TopicEntry, s *meta.Partition) plog.Config {
+	cfg := e.logConfig()
+	if s.Lost && h.remote != nil && e.Values.Tiering.Copies() {
+		cfg.SegmentBytes = min(cfg.SegmentBytes, restoredSegmentBytes)
+	}
+	return cfg
+}
+
 func (e *TopicEntry) logConfig() plog.Config {
 	cfg := logConfig(&e.Values)
 	cfg.RestoredAt = e.restoredAt

@@ -9,7 +9,7 @@
 //
 // An unused partition costs about 200 bytes: the first request that needs its log and replica
 // opens them. Metadata changes reach an open replica immediately. Deleting a topic closes its
-// replicas and removes their logs.
+// replicas and removes their logs, once the backup does not need them (retired.go).
 package hosted
 
 import (
@@ -53,6 +53,7 @@ type Replicas struct {
 	isr       partitionQueue
 	checks    partitionQueue // of logs that predate this process
 	removals  removalQueue
+	retired   sync.Map // the ids of deleted topics whose replicas are closed, and whose logs are kept
 	redirects redirects
 	scans     scanCache
 	tiered    tieredSet

@@ -47,12 +47,12 @@ func (h *Replicas) openReplica(e *TopicEntry, p *PartitionEntry) (*replica.Repli
 	if p.corrupt.Load() {
 		return nil, fmt.Errorf("%w: the replica on this node is corrupt", domain.ErrNoLeader)
 	}
-	if p.removing.Load() {
+	if p.removing.Load() || h.keeps(e.Topic.ID) { // a cluster restore brings topic ids back
 		return nil, fmt.Errorf("%w: the replica on this node is being removed", domain.ErrNoLeader)
 	}
 	e = cmp.Or(p.configured, e)
 	id := domain.LogID(e.Topic.ID, p.Number)
-	log, err := h.store.Create(id, e.logConfig(), h.incarnation(id, state))
+	log, err := h.store.Create(id, h.logConfigIn(e, state), h.incarnation(id, state))
 	if err != nil {
 		return nil, err
 	}
@@ -154,6 +154,10 @@ func (h *Replicas) reconcileLogs(ctx context.Context) error {
 	g.SetLimit(closeParallel)
 	for _, id := range h.store.IDs() {
 		e := h.cache.TopicByID(id.Topic)
+		if e == nil && h.meta.Retired(id.Topic) {
+			h.retired.Store(domain.TopicID(id.Topic), true)
+			continue
+		}
 		if e == nil || int(id.Partition) >= len(e.Partitions) {
 			g.Go(func() error {
 				h.o.Logger.Info("removing the log of a deleted topic", "topic_id", fmt.Sprintf("%x", id.Topic),
@@ -168,7 +172,7 @@ func (h *Replicas) reconcileLogs(ctx context.Context) error {
 			g.Go(func() error { return h.removeReplica(e, p) })
 			continue
 		}
-		_, err := h.store.Create(id, e.logConfig(), h.incarnation(id, state))
+		_, err := h.store.Create(id, h.logConfigIn(e, state), h.incarnation(id, state))
 		if errors.Is(err, plog.ErrCorrupt) && h.replicatedHere(state) {
 			h.Corrupt(id)
 			continue

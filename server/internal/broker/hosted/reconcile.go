@@ -63,6 +63,9 @@ func (h *Replicas) Applied(index uint64, events []meta.Event) {
 				t.topics[id] = struct{}{}
 			}
 		case meta.EntriesChanged:
+			if e.Space == meta.RetiredSpace {
+				wake.Signal(h.removals.wake)
+			}
 			for _, change := range e.Changes {
 				if e.Space == meta.RemoteSpace {
 					t.remote = append(t.remote, change.Key)
@@ -77,6 +80,7 @@ func (h *Replicas) Applied(index uint64, events []meta.Event) {
 			}
 		case meta.ImageReplaced:
 			t.all, t.partitions = true, nil
+			wake.Signal(h.removals.wake)
 		}
 	}
 	t.index = max(t.index, index)
@@ -233,7 +237,7 @@ func (h *Replicas) updatePartition(e *TopicEntry, p *PartitionEntry, s *meta.Par
 		h.reconfigure(e, p)
 	}
 	h.applyLatestState(p)
-	if to < from {
+	if to < from || was.Lost && !s.Lost {
 		h.reconfigure(e, p)
 	}
 	h.queueCheck(e, p)
@@ -326,6 +330,6 @@ func (h *Replicas) reconfigure(e *TopicEntry, p *PartitionEntry) {
 		r.SetConfig(h.partitionConfig(e, p.State()))
 	}
 	if log, ok := h.store.Log(domain.LogID(e.Topic.ID, p.Number)); ok {
-		log.SetConfig(e.logConfig())
+		log.SetConfig(h.logConfigIn(e, p.State()))
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/storage/plog"
 )
 
 // closeParallel is how many replicas are closed, or logs deleted, concurrently. It is high
@@ -48,11 +49,18 @@ func (h *Replicas) removalLoop() {
 					"topic", e.Topic.Name, "error", err)
 			}
 		}
+		if err := h.removeReleased(); err != nil && h.ctx.Err() == nil {
+			h.o.Logger.Error("removing the logs of a deleted topic failed; the next start tries again", "error", err)
+		}
 	}
 }
 
-// removeTopicLogs closes the replicas of a deleted topic and deletes their logs.
+// removeTopicLogs closes the replicas of a deleted topic and deletes their logs, unless it is retired.
 func (h *Replicas) removeTopicLogs(e *TopicEntry) error {
+	retired := h.meta.Retired(e.Topic.ID)
+	if retired {
+		defer h.retired.Store(e.Topic.ID, true)
+	}
 	g, ctx := errgroup.WithContext(h.ctx)
 	g.SetLimit(closeParallel)
 	for _, p := range e.Partitions {
@@ -67,7 +75,11 @@ func (h *Replicas) removeTopicLogs(e *TopicEntry) error {
 			if err := closePartition(ctx, p); err != nil {
 				return err
 			}
-			if _, ok := h.store.Log(id); !ok {
+			log, ok := h.store.Log(id)
+			if !ok {
+				return nil
+			} else if retired {
+				log.SetConfig(plog.Config{}) // stops retention and compaction
 				return nil
 			}
 			return h.store.Delete(ctx, id)

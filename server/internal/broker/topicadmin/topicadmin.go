@@ -44,7 +44,12 @@ type Admin struct {
 	nodes     Nodes
 	disk      Disk
 	mirror    bool // see ForMirrors
+
+	Retirer Retirer // may be nil
 }
+
+// Retirer returns the description of a topic whose logs must outlast its deletion, or nil.
+type Retirer interface{ DescribeRetired(domain.TopicID) []byte }
 
 // New returns an Admin.
 func New(o *domain.Options, log *metalog.Log, cache *hosted.Cache, m *topicmeta.Store, ns Nodes, disk Disk) *Admin {
@@ -178,7 +183,13 @@ func (a *Admin) DeleteTopic(ctx context.Context, name string) error {
 	if e.Topic.Internal || domain.AlwaysInternal(name) {
 		return fmt.Errorf("delete topic %q: %w", name, domain.ErrReservedTopic)
 	}
-	if err := a.meta.ProposeAndAwait(ctx, fmt.Sprintf("delete topic %q", name), &meta.DeleteTopic{ID: e.Topic.ID}); err != nil {
+	var cmd meta.Command = &meta.DeleteTopic{ID: e.Topic.ID}
+	if a.Retirer != nil {
+		if description := a.Retirer.DescribeRetired(e.Topic.ID); description != nil {
+			cmd = &meta.RetireTopic{ID: e.Topic.ID, Description: description}
+		}
+	}
+	if err := a.meta.ProposeAndAwait(ctx, fmt.Sprintf("delete topic %q", name), cmd); err != nil {
 		return err
 	}
 	a.topicMeta.DeleteLayouts(ctx, e.Topic, e.Former)

@@ -45,7 +45,8 @@ func (o object) name() string { return directory(o.log) + o.key.String() }
 // damaged returns the error for offsets from first to next-1. A restore point needs whole objects, so a trim
 // must reach end.
 func damaged(first, next, end int64, where, why string) error {
-	return damageError(fmt.Sprintf("offsets %d to %d cannot be read from %s: %s; restore the object, or give up its records with a trim to offset %d",
+	return damageError(fmt.Sprintf("offsets %d to %d cannot be read from %s: %s; restore the object, copy the intact records with chronik topic "+
+		"restore --as NAME --allow-gaps, or give up these and all earlier records with a trim to offset %d",
 		first, next-1, where, why, end))
 }
 

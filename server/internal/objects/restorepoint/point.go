@@ -8,10 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"slices"
-
-	"golang.org/x/sync/errgroup"
+	"time"
 
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
 	"github.com/chroniklog/chronik/server/internal/objects/objstore"
@@ -22,8 +20,7 @@ const (
 	// version follows that of a full backup's manifest.
 	version = 2
 	// maxBytes limits a decompressed Point. 100,000 partitions take about 60 MB.
-	maxBytes      = 256 << 20
-	parallelReads = 8
+	maxBytes = 256 << 20
 )
 
 // ErrUnreadable is matched by the error for a point that is damaged, archived or from a newer release.
@@ -40,15 +37,22 @@ type Point struct {
 	// Predecessors are the clusters whose backup that one continues, because it or one of them was attached to their points.
 	Predecessors []string `json:"predecessors,omitempty"`
 	Topics       []string `json:"topics"`
-	// Logs has every partition of Topics, by its logobject.Dir.
+	// Logs has every partition of Topics and Deleted, by its logobject.Dir.
 	Logs map[string]Log `json:"logs"`
 	// Files are those of a full backup, by name. A log's file has only the batches from its boundary on.
 	Files map[string]File `json:"files"`
 	Stale []Stale         `json:"stale,omitempty"`
 	// Transactional is set if the cluster uses transactions, of which a stale partition may lack its part.
 	Transactional bool `json:"transactional,omitempty"`
-	// RetentionMs is that of the cluster's points. Release 0.4.0 omits and ignores it.
-	RetentionMs int64 `json:"retention_ms,omitempty"`
+
+	// Release 0.4.0 omits and ignores the following fields.
+
+	RetentionMs int64    `json:"retention_ms,omitempty"` // of the cluster's points
+	Nodes       []string `json:"nodes,omitempty"`        // some addresses, by which people recognize the cluster
+	// Deleted are topics that only a topic restore reads. Each has its own manifest.
+	Deleted []storestatus.DeletedTopic `json:"deleted,omitempty"`
+	// PendingSince is the time of the oldest deletion that is left to a later point.
+	PendingSince time.Time `json:"pending_since,omitzero"`
 }
 
 // Log is the part of a partition that is in log objects.
@@ -58,6 +62,14 @@ type Log struct {
 	Boundary int64 `json:"boundary"`
 	// Below TieredEnd, the chain also serves tiered storage, so that each object lists all of its aborted transactions.
 	TieredEnd int64 `json:"tiered_end,omitempty"`
+	// CompleteFrom is set if objects below it were already missing when the point was created.
+	CompleteFrom        int64 `json:"complete_from,omitempty"`
+	*logobject.Identity       // may be nil
+}
+
+// Complete returns the part of the log that had no gap when the point was created.
+func (l Log) Complete() logobject.Ref {
+	return logobject.Ref{Head: l.Head, Start: max(l.Start, l.CompleteFrom)}
 }
 
 // File is a range of the point's data object.
@@ -71,6 +83,9 @@ type File struct {
 type Stale storestatus.Stale
 
 func (s Stale) String() string {
+	if s.HasGaps {
+		return fmt.Sprintf("partition %d of topic %q has lost tiered records: %q", s.Partition, s.Topic, s.Reason)
+	}
 	if s.FirstOffset > 0 {
 		return fmt.Sprintf("partition %d of topic %q lacks the offsets below %d, and is as of %s: %q",
 			s.Partition, s.Topic, s.FirstOffset, s.AsOf.Format(TimeLayout), s.Reason)
@@ -93,14 +108,20 @@ func (p *Point) DataBytes() (n int64) {
 // Lineage returns the cluster that wrote p, and its predecessors.
 func (p *Point) Lineage() []string { return append(slices.Clone(p.Predecessors), p.ClusterID) }
 
+// Outdated omits the stale partitions that only have gaps, because a restore finds those itself.
+func (p *Point) Outdated() []Stale {
+	return slices.DeleteFunc(slices.Clone(p.Stale), func(s Stale) bool { return s.HasGaps })
+}
+
 // CheckStale returns an error if a restore needs the operator's consent.
 func (p *Point) CheckStale() error {
-	if len(p.Stale) == 0 || !p.Transactional {
+	stale := p.Outdated()
+	if len(stale) == 0 || !p.Transactional {
 		return nil
 	}
 	return fmt.Errorf("restore point %s may have parts of transactions, because it has %d stale partition(s): %s; "+
 		"add --allow-stale, or select a point without any with --at (see chronik storage points)",
-		p.Time.Format(TimeLayout), len(p.Stale), p.Stale[0])
+		p.Time.Format(TimeLayout), len(stale), stale[0])
 }
 
 // Write publishes a point whose other objects exist, and reads it back.
@@ -177,50 +198,4 @@ func parse(text []byte) (*Point, error) {
 		}
 	}
 	return p, nil
-}
-
-// maxStale keeps a summary small enough for a metadata entry.
-const maxStale = 10
-
-// Summary describes the point to operators.
-func (p *Point) Summary() storestatus.Point {
-	s := storestatus.Point{
-		Number: p.Number, Time: p.Time, ClusterID: p.ClusterID, Topics: len(p.Topics), Partitions: len(p.Logs), StalePartitions: len(p.Stale),
-	}
-	for _, stale := range p.Stale[:min(len(p.Stale), maxStale)] {
-		s.Stale = append(s.Stale, storestatus.Stale(stale))
-	}
-	return s
-}
-
-// Summaries describes up to limit points, the newest first. If topic is set, they are those that have it.
-func (c Cluster) Summaries(ctx context.Context, topic string, limit int) ([]storestatus.Point, error) {
-	list, newest := []storestatus.Point{}, slices.Clone(c.Points)
-	slices.Reverse(newest)
-	for ids := range slices.Chunk(newest, parallelReads) {
-		var g errgroup.Group
-		read := make([]storestatus.Point, len(ids))
-		for i, id := range ids {
-			g.Go(func() error {
-				switch p, err := Read(ctx, c.Store, id); {
-				case errors.Is(err, fs.ErrNotExist): // it has just expired
-				case errors.Is(err, ErrUnreadable):
-					read[i] = storestatus.Point{Number: id.Number, Time: id.Time, ClusterID: c.ID, Error: err.Error()}
-				case err != nil:
-					return err
-				case c.Owns != nil && !c.Owns(p):
-				case topic == "" || slices.Contains(p.Topics, topic):
-					read[i] = p.Summary()
-				}
-				return nil
-			})
-		}
-		if err := g.Wait(); err != nil {
-			return nil, err
-		}
-		if list = append(list, slices.DeleteFunc(read, func(s storestatus.Point) bool { return s.Time.IsZero() })...); len(list) >= limit {
-			return list[:limit], nil
-		}
-	}
-	return list, nil
 }

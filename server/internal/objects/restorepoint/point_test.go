@@ -48,7 +48,7 @@ func FuzzPoint(f *testing.F) {
 		if id, ok := ParseID(text); ok && id.DataKey() != DataDir+text {
 			t.Error(id)
 		}
-		if p, err := parse([]byte(text)); err == nil && len(p.Summary().Stale) > maxStale {
+		if p, err := parse([]byte(text)); err == nil && len(p.Summary().Stale) > maxListed {
 			t.Error(p.Summary())
 		}
 	})

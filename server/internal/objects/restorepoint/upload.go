@@ -46,12 +46,21 @@ const (
 // Uploaded is the leader's response.
 type Uploaded struct {
 	logobject.Ref
-	LeaderEpoch int32 `json:"leader_epoch"`
-	TieredEnd   int64 `json:"tiered_end,omitempty"` // as in Log
+	*logobject.Identity       // may be nil
+	LeaderEpoch         int32 `json:"leader_epoch"`
+	TieredEnd           int64 `json:"tiered_end,omitempty"` // as in Log
 	// Lost names offsets of a tiered partition that neither the store nor the leader's disk has. Ref begins after them.
-	Lost string `json:"lost,omitempty"`
+	Lost    string      `json:"lost,omitempty"`
+	Retired *RetiredLog `json:"retired,omitempty"`
 	// Repair is the only field of the response to a Repair.
 	Repair RepairResult `json:"repair,omitempty"`
+}
+
+// RetiredLog describes the log of a deleted topic.
+type RetiredLog struct {
+	Start int64  `json:"start"`
+	End   int64  `json:"end"`
+	State []byte `json:"state,omitempty"`
 }
 
 // PartitionError is the failure of one partition or its leader, which need not stop the backup of the others.

@@ -34,6 +34,8 @@ type Status struct {
 
 	Verification  *Verification  `json:"verification,omitempty"`
 	TopicRestores []TopicRestore `json:"topic_restores,omitempty"` // running or failed
+	// PendingDeletions counts the deleted topics that stay on the disks until a point has them.
+	PendingDeletions int `json:"pending_deletions,omitempty"`
 }
 
 // Node is the state of one node's uploads.
@@ -65,6 +67,17 @@ type Point struct {
 	Stale           []Stale   `json:"stale,omitempty"`
 	Error           string    `json:"error,omitempty"`
 	Damage          string    `json:"damage,omitempty"`
+
+	Nodes      []string       `json:"nodes,omitempty"`
+	TopicNames []string       `json:"topic_names,omitempty"`
+	Deleted    []DeletedTopic `json:"deleted_topics,omitempty"`
+}
+
+// DeletedTopic is a topic that a point has as it was at its deletion.
+type DeletedTopic struct {
+	Topic     string    `json:"topic"`
+	TopicID   string    `json:"topic_id"`
+	DeletedAt time.Time `json:"deleted_at"`
 }
 
 // Stale is a partition that was unavailable, so that a point repeats it from the previous one.
@@ -72,7 +85,9 @@ type Stale struct {
 	Topic     string    `json:"topic"`
 	Partition int32     `json:"partition"`
 	AsOf      time.Time `json:"as_of,omitzero"` // zero if no point has its records
-	// FirstOffset is set if a tiered partition has lost objects, so that the point lacks the records below it.
+	// HasGaps is set if the partition was available, but has lost tiered objects. Release 0.4.0 sets
+	// FirstOffset instead, and its point lacks all records below that.
+	HasGaps     bool   `json:"has_gaps,omitempty"`
 	FirstOffset int64  `json:"first_offset,omitempty"`
 	Reason      string `json:"reason"`
 }
