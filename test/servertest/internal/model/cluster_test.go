@@ -174,6 +174,7 @@ func (r *run) smallLimits(changes ...func(*node.Tuning)) servertest.Option {
 		},
 		StaleAfter:             500 * time.Millisecond,
 		SweepIgnoresChains:     mutations()[r.plan.mutation].sweepIgnoresChains,
+		SkipsDeletedRecords:    mutations()[r.plan.mutation].skipsDeletedRecords,
 		VerifySkipsObjects:     mutations()[r.plan.mutation].verifySkipsObjects,
 		RestoreSkipsPartitions: mutations()[r.plan.mutation].restoreSkipsPartitions,
 		IdempotencyBytes:       r.plan.idempotencyBytes,

@@ -1,13 +1,18 @@
 package model
 
 import (
+	"errors"
 	"fmt"
 	"maps"
+	"net"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/backup"
+	"github.com/chroniklog/chronik/test/servertest"
 )
 
 // verifyDamageIsFound damages and removes random objects, so it comes last. After the next pass, the newest point
@@ -54,4 +59,105 @@ func (r *run) verificationPass() (status server.StorageStatus) {
 		return err
 	})
 	return status
+}
+
+// verifyDamagedRestore compares two restores of a point, before and after random log objects are damaged or removed.
+func (r *run) verifyDamagedRestore() {
+	if r.bucket == nil {
+		return
+	}
+	var dir string
+	r.await("a restore point is copied", func() error {
+		p, err := r.requestPoint(1)
+		if retained := false; err == nil {
+			if dir, retained = r.copyBucket(p); !retained {
+				err = errors.New("it has expired")
+			}
+		}
+		return err
+	})
+	m, want, gaps := r.restoreWithGaps(dir, "intact")
+	if m == nil || len(gaps) > 0 {
+		r.violate("the restore of an intact point reports %v", gaps)
+		return
+	}
+	damaged := r.damageCopy(dir, m)
+	_, got, gaps := r.restoreWithGaps(dir, "damaged")
+	r.note("a restore of a damaged point reports %d gaps", len(gaps))
+	for p, records := range want {
+		if extra := without(got[p], records); len(extra) > 0 {
+			r.violate("damaged restore: %v has the wrong records %v", p, extra)
+		}
+		restored := map[int64]bool{}
+		for _, record := range got[p] {
+			restored[record.Offset] = true
+		}
+		for _, record := range records {
+			var named, partial bool
+			for _, g := range gaps {
+				if (partitionID{g.Topic, g.Partition}) == p && g.Offsets != nil && g.Offsets.Contains(record.Offset) {
+					named, partial = true, partial || g.Partial
+				}
+			}
+			if !partial && (restored[record.Offset] == named || named && !damaged[p][record.Offset]) {
+				r.violate("damaged restore: %v@%d is restored: %t, damaged: %t; the gaps are %v", p, record.Offset,
+					restored[record.Offset], damaged[p][record.Offset], gaps)
+				return
+			}
+		}
+	}
+}
+
+// damageCopy returns the offsets in the objects that it has changed.
+func (r *run) damageCopy(dir string, m *backup.Manifest) map[partitionID]map[int64]bool {
+	damaged, rng := map[partitionID]map[int64]bool{}, r.plan.random("damage a copy")
+	for _, topic := range m.Cluster.Topics {
+		for p := range topic.Partitions {
+			offsets := map[int64]bool{}
+			damaged[partitionID{topic.Name, p}] = offsets
+			names, _ := filepath.Glob(fmt.Sprintf("%s/*/logs/%s/%06d/*", dir, topic.ID, p))
+			for _, name := range names {
+				if rng.IntN(5) > 0 {
+					continue
+				}
+				var first, next int64
+				_, _ = fmt.Sscanf(filepath.Base(name), "%d-%d", &next, &first)
+				for ; first < next; first++ {
+					offsets[first] = true
+				}
+				data, err := os.ReadFile(name)
+				if err == nil && rng.IntN(3) == 0 {
+					err = os.Remove(name)
+				} else if err == nil {
+					data[rng.IntN(len(data))] ^= 1
+					err = os.WriteFile(name, data[:len(data)/(1+rng.IntN(2))], 0o600)
+				}
+				if err != nil {
+					r.violate("damage an object: %v", err)
+				}
+			}
+		}
+	}
+	return damaged
+}
+
+// restoreWithGaps returns the committed records of the topics that the restored node does not change by itself.
+func (r *run) restoreWithGaps(dir, name string) (m *backup.Manifest, logs map[partitionID][]storedRecord, gaps []backup.Gap) {
+	n := servertest.Start(r.t, r.nodeOptions("restored-"+name), r.smallLimits())
+	defer n.Kill()
+	c := newClient(r, []string{strings.TrimPrefix(n.URL, "http://")}, []string{n.Kafka}, new(net.Dialer).DialContext)
+	m, err := backup.Restore(r.ctx, c.api(1), dir, backup.Options{Replication: 1, AllowGaps: true, Damaged: func(all []backup.Gap) { gaps = all }})
+	if err != nil {
+		r.violate("%s restore: %v", name, err)
+		return nil, nil, nil
+	}
+	logs = map[partitionID][]storedRecord{}
+	for _, topic := range m.Cluster.Topics {
+		for i := range topic.Partitions {
+			if p := (partitionID{topic.Name, i}); slices.Contains([]string{events, feed, jobs}, topic.Name) {
+				r.await(p.String()+" is read", func() (err error) { logs[p], err = c.readPages(1, p.path()+"/records?from=earliest"); return err })
+			}
+		}
+	}
+	return m, logs, gaps
 }

@@ -20,6 +20,7 @@ type mutation struct {
 	omitsScheduleKey, outlivesTerm             bool
 	sweepIgnoresChains, restoreSkipsPartitions bool
 	skipsAddedPartitions, verifySkipsObjects   bool
+	skipsDeletedRecords                        bool
 	mirror                                     func(*node.Tuning)
 	mirrorPlan                                 *mirrorPlan // replaces the seed's, so that a short run shows the mutation
 	operations, faults, violation              string
@@ -42,6 +43,7 @@ func mutations() map[string]mutation {
 		"verifies-no-objects":    {verifySkipsObjects: true, operations: "append,restore-point", violation: "unreported damage"},
 		"keeps-remote-records":   {broker: server.Mutation{KeepsRemoteRecords: true}, operations: "tiering,trim", violation: "trimmed, but readable"},
 		"attaches-too-little":    {broker: server.Mutation{AttachesTooLittle: true}, operations: "restore-point,tiering", violation: "attached point"},
+		"skips-deleted-records":  {skipsDeletedRecords: true, operations: "append,topic-restore", violation: "undone deletion"},
 		"restores-one-partition": {restoreSkipsPartitions: true, operations: "append,topic-restore", violation: "restored topic copy-"},
 
 		"outlives-term":    {outlivesTerm: true, operations: "append", faults: "controller", violation: "decided by a replaced controller"},

@@ -150,6 +150,8 @@ func (r *run) execute() {
 	r.verifyUsage(baseline)
 	r.verifyBackups("backup", r.backups)
 	r.verifyPoints()
+	r.verifyDamagedRestore()
+	r.verifyUndoneDeletion()
 	r.verifyDamageIsFound()
 }
 

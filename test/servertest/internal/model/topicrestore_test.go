@@ -1,7 +1,9 @@
 package model
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -95,5 +97,37 @@ func (r *run) verifyCopies() {
 			}
 		}
 		r.report("restored topic "+c.name, check.found)
+	}
+}
+
+// verifyUndoneDeletion writes to a copy of events, deletes it at once, and requires the same records after its restore.
+func (r *run) verifyUndoneDeletion() {
+	if !r.uses("topic-restore") || r.uses("tiering") && !r.uses("restore-point") { // that has no scheduled points
+		return
+	}
+	restore := func(name, source string) *topicCopy {
+		c := &topicCopy{name: name}
+		r.await("undone deletion: "+name+" is restored", func() error {
+			res := r.cluster.send(r.ctx, 1, "POST /v1/topics/"+name+"/restore", fmt.Sprintf(`{"source":%q}`, source), jsonType)
+			if res.problem.Code == "unknown_restore_point" && source != events {
+				r.violate("undone deletion: %v", res.err())
+				return nil
+			}
+			return r.readCopy(c, 1)
+		})
+		return c
+	}
+	deleted := restore("deleted", events)
+	r.await("the copy has a new record", func() error {
+		return cmp.Or(r.cluster.send(r.ctx, 1, "POST /v1/topics/deleted/records", "last").err(), r.readCopy(deleted, 1))
+	})
+	r.await("the copy is deleted", func() error {
+		if res := r.cluster.send(r.ctx, 1, "DELETE /v1/topics/deleted", ""); res.problem.Code != "unknown_topic" {
+			return res.err()
+		}
+		return nil
+	})
+	if undone := restore("undone", "deleted"); undone.state != nil && !maps.EqualFunc(undone.state.logs, deleted.state.logs, slices.Equal) {
+		r.violate("undone deletion: the topic had %v, and now has %v", deleted.state.ranges, undone.state.ranges)
 	}
 }
