@@ -37,6 +37,12 @@ func bodyRequests(t *testing.T) []bodyRequest {
 			case route == "PUT /v1/topics/{topic}/partitions/{partition}/restore":
 				target, _, _ = strings.Cut(target, "?")
 				target += "?start=0"
+			case strings.HasSuffix(route, "{partition}/restore/upload"):
+				target, _, _ = strings.Cut(target, "?")
+				target += "?topic_id=5b0f0c1e-7c57-4d0b-9a57-3c1f2a6d8e90"
+				if method == http.MethodPut {
+					target += "&start=0"
+				}
 			case strings.HasSuffix(route, "/batches"):
 				target += "?partition=0"
 			}
