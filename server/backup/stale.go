@@ -195,10 +195,10 @@ func (t *taking) previousGroups(previous *previousPoint, partition int32) (group
 	return groups
 }
 
-// checkNews implements PointOptions.NeedsNews. A restore prefers the newest point, but needs consent for a stale one.
-func (t *taking) checkNews(ctx context.Context) error {
+// checkChanged implements PointOptions.RequiresChanges. A restore prefers the newest point, but needs consent for a stale one.
+func (t *taking) checkChanged(ctx context.Context) error {
 	p, stale := t.point, t.point.result.Outdated()
-	if !p.NeedsNews || len(stale) == 0 || len(p.result.Deleted) > 0 || len(p.Earlier) == 0 {
+	if !p.RequiresChanges || len(stale) == 0 || len(p.result.Deleted) > 0 || len(p.Earlier) == 0 {
 		return nil
 	}
 	content := func(m *Manifest) []byte {

@@ -49,8 +49,8 @@ type PointOptions struct {
 	// KeepsGaps refers to the objects before a lost one too. Release 0.4.0 cannot restore such a point.
 	KeepsGaps bool
 	Nodes     []string // as in restorepoint.Point
-	// NeedsNews rejects a point that differs from the previous one mainly in having stale partitions.
-	NeedsNews bool
+	// RequiresChanges rejects a point that differs from the previous one mainly in having stale partitions.
+	RequiresChanges bool
 	// Deleted, unless nil, lists the deleted topics that no point has yet, the oldest first.
 	Deleted func() []DeletedTopic
 }
@@ -233,7 +233,7 @@ func (t *taking) publishPoint(ctx context.Context) error {
 	if err := t.addDeleted(); err != nil {
 		return err
 	}
-	if err := t.checkNews(ctx); err != nil {
+	if err := t.checkChanged(ctx); err != nil {
 		return err
 	}
 	if err := t.uploadPointData(ctx); err != nil {

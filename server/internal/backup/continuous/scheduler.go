@@ -344,7 +344,7 @@ func (c *scheduler) createPoint(ctx context.Context, st state) (*restorepoint.Po
 		}
 		firstFailure = cmp.Or(firstFailure, time.Now())
 		waited := time.Since(firstFailure)
-		o.NeedsNews = c.anyStopsBefore(stopReleased)
-		o.AllowStale = waited >= cmp.Or(c.o.StaleAfter, defaultStaleAfter) || waited >= stopStaleAfter && o.NeedsNews
+		o.RequiresChanges = c.anyStopsBefore(stopReleased)
+		o.AllowStale = waited >= cmp.Or(c.o.StaleAfter, defaultStaleAfter) || waited >= stopStaleAfter && o.RequiresChanges
 	}
 }
