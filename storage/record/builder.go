@@ -56,6 +56,9 @@ func (b *Builder) SetProducer(id int64, epoch int16, seq int32) {
 // SetControl makes it a control batch, which consumers skip.
 func (b *Builder) SetControl() { b.h.Attributes |= bitControl }
 
+// AddAttributes sets bits that Kafka leaves unused.
+func (b *Builder) AddAttributes(bits int16) { b.h.Attributes |= bits }
+
 // SetTransactional makes it part of its producer's transaction.
 func (b *Builder) SetTransactional() { b.h.Attributes |= bitTransactional }
 

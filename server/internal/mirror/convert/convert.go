@@ -208,6 +208,7 @@ func cut(batch []byte, h *record.Header, from int64, maxBatch int) ([]byte, erro
 	}
 	b := record.NewBuilder(h.Codec())
 	b.Reset(from, h.LeaderEpoch)
+	b.AddAttributes(h.Attributes & partition.MarkUpload) // otherwise the leader's headers would count as a client's
 	if h.LogAppendTime() {
 		b.SetAppendTime(h.MaxTimestamp)
 	}

@@ -224,6 +224,18 @@ func TestOnlyChroniksMarksAreKept(t *testing.T) {
 	}
 }
 
+func TestACutBatchKeepsItsMarks(t *testing.T) {
+	for _, marks := range []int16{0, partition.MarkIdempotency, partition.MarkUpload} {
+		for chronik, want := range map[bool]int16{false: 0, true: marks} {
+			batch := withAttributes(data(record.CodecNone, -1, 0, 2, 0, 1, 2), marks)
+			out, err := Convert(Input{Batches: batch, From: 1, MaxBatch: maxBatch, Chronik: chronik})
+			if h, _ := record.ParseHeader(out.Batches[0]); err != nil || len(stored(t, 1, out)) != 2 || h.Attributes != want {
+				t.Errorf("marks %x, Chronik %v: %+v, %v", marks, chronik, h, err)
+			}
+		}
+	}
+}
+
 func FuzzConvert(f *testing.F) {
 	f.Add(legacyLog(), uint8(1))
 	f.Add(slices.Concat(data(record.CodecZstd, 1, 0, 5, 1, 4), marker(1, 6, false), data(record.CodecNone, 1, 9, 9, 9)), uint8(2))
