@@ -48,7 +48,7 @@ func (b *bucket) verifiesCRC(r *request) bool {
 	}
 	key, data := CheckPrefix+rand.Text(), []byte("checksum")
 	put := func(summed []byte) error {
-		_, err := b.client.PutObject(r, b.url.Bucket, b.url.Prefix+key, bytes.NewReader(data), int64(len(data)), "", "", withCRC(summed))
+		_, err := b.client.PutObject(r, b.url.Bucket, b.url.Prefix+key, bytes.NewReader(data), int64(len(data)), "", "", b.encrypted(withCRC(summed)))
 		return err
 	}
 	err, verifies := put(data), false

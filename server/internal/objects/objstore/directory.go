@@ -81,7 +81,15 @@ func (d directory) get(_ *request, key string, offset, length int64) (io.ReadClo
 	return f, length, nil
 }
 
+// list starts over if a file vanishes, because its replacement may be newer than the names that were read.
 func (d directory) list(r *request, prefix, after string, limit int) (objects []Object, err error) {
+	for attempt, vanished := 0, true; vanished && err == nil && attempt < 10; attempt++ {
+		objects, vanished, err = d.listOnce(r, prefix, after, limit)
+	}
+	return objects, err
+}
+
+func (d directory) listOnce(r *request, prefix, after string, limit int) (objects []Object, vanished bool, err error) {
 	var walk func(dir string) error
 	walk = func(dir string) error {
 		keys, err := d.children(dir)
@@ -102,12 +110,13 @@ func (d directory) list(r *request, prefix, after string, limit int) (objects []
 				} else if !errors.Is(err, fs.ErrNotExist) {
 					return err
 				}
+				vanished = vanished || err != nil
 			}
 		}
 		return err
 	}
 	err = walk(prefix[:strings.LastIndex(prefix, "/")+1])
-	return objects, err
+	return objects, vanished, err
 }
 
 // children returns the keys in a directory. Subdirectories end with a slash, which gives them S3's order.

@@ -27,9 +27,14 @@ func (s *Store) ReadRange(ctx context.Context, key string, offset, length int64)
 	if err != nil {
 		return nil, err
 	}
+	return ReadBody(body, length)
+}
+
+// ReadBody reads and closes a download of a known length.
+func ReadBody(body io.ReadCloser, length int64) ([]byte, error) {
 	defer body.Close()
 	data := make([]byte, length)
-	_, err = io.ReadFull(body, data)
+	_, err := io.ReadFull(body, data)
 	return data, err
 }
 

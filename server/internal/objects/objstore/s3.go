@@ -14,6 +14,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 
 	"github.com/chroniklog/chronik/server/internal/objects/storeurl"
 )
@@ -38,7 +39,7 @@ func openBucket(u storeurl.URL) (*bucket, error) {
 	if err != nil {
 		return nil, err
 	}
-	transport.Proxy, transport.ResponseHeaderTimeout, transport.MaxIdleConnsPerHost = nil, 0, 64
+	transport.Proxy, transport.ResponseHeaderTimeout, transport.MaxIdleConnsPerHost = nil, 0, 128
 	b := &bucket{url: u, transport: transport}
 	if b.credentials, err = newProvider(u, transport); err != nil {
 		return nil, err
@@ -71,8 +72,28 @@ func (b *bucket) put(r *request, key string, parts [][]byte) error {
 	body := &requestBody{request: r, data: slices.Clone(parts)}
 	defer body.release()
 	md5, options := b.checksum(r, parts)
-	_, err := b.client.PutObject(r, b.url.Bucket, b.url.Prefix+key, body, totalBytes(parts), md5, "", options)
+	_, err := b.client.PutObject(r, b.url.Bucket, b.url.Prefix+key, body, totalBytes(parts), md5, "", b.encrypted(options))
 	return b.explain(err, "s3:PutObject")
+}
+
+// encrypted is for the requests that begin an object. S3 rejects these headers in all others.
+func (b *bucket) encrypted(o minio.PutObjectOptions) minio.PutObjectOptions {
+	if b.url.Encryption != "" {
+		o.ServerSideEncryption = encryption{b.url.Encryption, b.url.KMSKey}
+	}
+	return o
+}
+
+// encryption implements encrypt.ServerSide, whose own types lack aws:kms:dsse.
+type encryption struct{ algorithm, key string }
+
+func (encryption) Type() encrypt.Type { return encrypt.KMS }
+
+func (e encryption) Marshal(h http.Header) {
+	h.Set(encrypt.SseGenericHeader, e.algorithm)
+	if e.key != "" {
+		h.Set(encrypt.SseKmsKeyID, e.key)
+	}
 }
 
 func totalBytes(parts [][]byte) (n int64) {
@@ -150,7 +171,7 @@ func (b *bucket) delete(r *request, key string) error {
 }
 
 func (b *bucket) beginMultipart(r *request, key string) (multipart, error) {
-	id, err := b.client.NewMultipartUpload(r, b.url.Bucket, b.url.Prefix+key, minio.PutObjectOptions{})
+	id, err := b.client.NewMultipartUpload(r, b.url.Bucket, b.url.Prefix+key, b.encrypted(minio.PutObjectOptions{}))
 	if err != nil {
 		return nil, b.explain(err, "s3:PutObject")
 	}

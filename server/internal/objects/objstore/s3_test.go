@@ -46,6 +46,9 @@ func TestErrorsNameTheFixWithoutCredentials(t *testing.T) {
 		{507, "Full", "", "is full", false},
 		{400, "Unheard", "", "400 Unheard", false},
 		{400, "BadDigest", "", "BadDigest", true},
+		{400, "ThrottlingException", "", "ThrottlingException", true},
+		{400, "KMS.ThrottlingException", "", "ThrottlingException", true},
+		{400, "InvalidPart", "", "set part_size", false},
 		{503, "SlowDown", "", "SlowDown", true},
 	} {
 		server.Intercept(func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
@@ -58,6 +61,33 @@ func TestErrorsNameTheFixWithoutCredentials(t *testing.T) {
 			errors.Is(err, ErrUnavailable) != c.retryable || errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("%+v: %v", c, err)
 		}
+	}
+}
+
+func TestEncryptionHeadersBeginEveryObject(t *testing.T) {
+	server := s3test.Start(t)
+	server.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		want := ""
+		if query := r.URL.Query(); r.Method == http.MethodPut && !query.Has("partNumber") || query.Has("uploads") {
+			want = "aws:kmsalias/a"
+		}
+		if got := r.Header.Get("X-Amz-Server-Side-Encryption") + r.Header.Get("X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id"); got != want {
+			t.Errorf("%s %s: %q", r.Method, r.URL, got)
+		}
+		store.ServeHTTP(w, r)
+	})
+	s := open(t, server.URL("")+"&kms_key=alias/a")
+	must(t, errors.Join(upload(t.Context(), s, "parts", randomBytes(2500)), s.Put(t.Context(), "large", make([]byte, minCRCBytes))))
+	_, err := read(s.Get(t.Context(), "parts"))
+	must(t, err)
+}
+
+func TestPartSizeIsFixedOnRequest(t *testing.T) {
+	s, err := Open(s3test.Start(t).URL("") + "&part_size=32MiB")
+	must(t, err)
+	u := Upload{store: s, parts: maxParts}
+	if err := u.sendPart(); u.partSize() != 32<<20 || !strings.Contains(fmt.Sprint(err), "a larger part_size") {
+		t.Error(u.partSize(), err)
 	}
 }
 

@@ -1,6 +1,7 @@
 package objstore
 
 import (
+	"cmp"
 	"crypto/tls"
 	"encoding/xml"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"io/fs"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
@@ -71,28 +73,42 @@ func (b *bucket) explainResponse(e minio.ErrorResponse, permission string) error
 		return errors.New("this machine's clock differs too much from the store's: synchronize them")
 	case "InvalidObjectState":
 		return ErrArchived
-	case "RequestTimeout", "IncompleteBody", "InternalError", "SlowDown", "OperationAborted":
+	case "RequestTimeout", "IncompleteBody", "InternalError", "OperationAborted":
 		return fmt.Errorf("%w: it responded with %s", ErrUnavailable, response)
 	}
 	switch status := e.StatusCode; {
 	case status == http.StatusInsufficientStorage:
 		return fmt.Errorf("the store is full: it responded with %s", response)
-	case isChecksumMismatch(e.Code),
+	case isChecksumMismatch(e.Code), isThrottling(e.Code),
 		status >= 500 && status != http.StatusNotImplemented, status == http.StatusTooManyRequests, status == http.StatusRequestTimeout:
 		return fmt.Errorf("%w: it responded with %s", ErrUnavailable, response)
 	case status == http.StatusForbidden, status == http.StatusUnauthorized:
-		return fmt.Errorf("the store responded with %s: check %s, and allow %s on the bucket", response, b.credentials, permission)
+		advice := ""
+		if strings.HasPrefix(b.url.Encryption, "aws:kms") {
+			advice = ", and kms:GenerateDataKey and kms:Decrypt on its key"
+		} else if permission == "s3:PutObject" {
+			advice = "; if its policy requires encryption, set encryption or kms_key in the URL"
+		}
+		return fmt.Errorf("the store responded with %s: check %s, and allow %s on the bucket%s", response, b.credentials, permission, advice)
+	case e.Code == "InvalidPart" && b.url.PartBytes == 0:
+		return fmt.Errorf("the store responded with %s: if it needs parts of equal size, set part_size in the URL", response)
 	case e.Region != "" && e.Region != b.url.Region:
 		return fmt.Errorf("the bucket is not in region %s: use region=%s", b.url.Region, b.credentials.redact(e.Region))
 	case status/100 == 3:
 		return errors.New("the store responded with a redirect, which is never followed: correct the endpoint or region")
 	case status == http.StatusRequestEntityTooLarge:
 		return fmt.Errorf("the request is too large: a proxy in front of the store must accept bodies of %d MiB, "+
-			"and from nodes a little more than --object-store-object-bytes", partBytes>>20)
+			"and from nodes a little more than --object-store-object-bytes", cmp.Or(b.url.PartBytes, partBytes)>>20)
 	case strings.Contains(e.Message, "HTTPS") && !b.url.TLS:
 		return fmt.Errorf("%s requires TLS: use https:// in the endpoint", b.url.Host)
 	case e.XMLName.Local == "":
 		return fmt.Errorf("the request failed with %s: check the bucket name, and that %s is an S3 endpoint", response, b.url.Host)
 	}
 	return fmt.Errorf("the store responded with %s", response)
+}
+
+// isThrottling ignores the status, because S3 passes on the throttling of its key service as a 400.
+func isThrottling(code string) bool {
+	return slices.ContainsFunc([]string{"Throttl", "SlowDown", "TooManyRequests", "RequestLimitExceeded", "BandwidthLimitExceeded"},
+		func(part string) bool { return strings.Contains(code, part) })
 }

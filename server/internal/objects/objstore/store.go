@@ -31,6 +31,9 @@ var ErrUnavailable = errors.New("the object store is unavailable")
 // ErrArchived is matched by the error for an object that cannot be read in its storage class.
 var ErrArchived = errors.New("the object is archived: restore it to a storage class that can be read immediately")
 
+// Lost reports whether an error says that an object is missing or archived.
+func Lost(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrArchived) }
+
 // Object is an entry of a listing. Key is relative to the store's prefix.
 type Object struct {
 	Key  string
@@ -88,7 +91,7 @@ func Open(url string) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{url: u, partBytes: partBytes, reached: new(atomic.Bool)}
+	s := &Store{url: u, partBytes: cmp.Or(u.PartBytes, partBytes), reached: new(atomic.Bool)}
 	if u.Dir != "" {
 		s.backend = directory(u.Dir)
 	} else if s.backend, err = openBucket(u); err != nil {
@@ -142,15 +145,35 @@ func (s *Store) List(ctx context.Context, prefix, after string, limit int) (obje
 
 // Walk is List without a limit. It stops at the first error of visit, and returns that.
 func (s *Store) Walk(ctx context.Context, prefix, after string, visit func(Object) error) error {
+	return Walk(ctx, s, prefix, after, visit)
+}
+
+// Lister is implemented by *Store.
+type Lister interface {
+	fmt.Stringer
+	List(ctx context.Context, prefix, after string, limit int) ([]Object, error)
+}
+
+// ListSorted is List, but it fails if the store does not keep the order.
+func ListSorted(ctx context.Context, s Lister, prefix, after string, limit int) ([]Object, error) {
+	objects, err := s.List(ctx, prefix, after, limit)
+	for _, o := range objects {
+		if err == nil && o.Key <= after {
+			return nil, fmt.Errorf("list %s/%s: the listing is not sorted: test the store with chronik storage check", s, prefix)
+		}
+		after = o.Key
+	}
+	return objects, err
+}
+
+// Walk is Store.Walk for any Lister.
+func Walk(ctx context.Context, s Lister, prefix, after string, visit func(Object) error) error {
 	for {
-		objects, err := s.List(ctx, prefix, after, walkKeys)
+		objects, err := ListSorted(ctx, s, prefix, after, walkKeys)
 		if err != nil {
 			return err
 		}
 		for _, o := range objects {
-			if o.Key <= after {
-				return s.wrap("list", prefix, errors.New("the listing is not sorted: test the store with chronik storage check"))
-			}
 			if err := visit(o); err != nil {
 				return err
 			}

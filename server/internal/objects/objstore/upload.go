@@ -3,12 +3,14 @@ package objstore
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"golang.org/x/sync/errgroup"
 )
 
 // S3 allows 10,000 parts, and the size of an upload is not known in advance. The first
-// equalParts have partBytes each. The size then doubles every 1,000 parts, for a total of 1 TiB.
+// equalParts have partBytes each. The size then doubles every 1,000 parts, for a total of 1 TiB,
+// unless the URL fixes it.
 const (
 	partBytes  = 16 << 20
 	equalParts = 5000
@@ -37,7 +39,7 @@ func (s *Store) Create(ctx context.Context, key string) *Upload {
 }
 
 func (u *Upload) partSize() int {
-	if u.parts < equalParts {
+	if u.parts < equalParts || u.store.url.PartBytes > 0 {
 		return u.store.partBytes
 	}
 	return u.store.partBytes << (1 + (u.parts-equalParts)/1000)
@@ -64,7 +66,9 @@ func (u *Upload) sendPart() error {
 	if err := u.sender.Wait(); err != nil {
 		return err
 	}
-	if u.parts == maxParts {
+	if size := u.store.url.PartBytes; u.parts == maxParts && size > 0 {
+		return fmt.Errorf("the object exceeds %d parts of %d MiB: set a larger part_size in the URL", maxParts, size>>20)
+	} else if u.parts == maxParts {
 		return errTooLarge
 	}
 	if err := u.begin(); err != nil {

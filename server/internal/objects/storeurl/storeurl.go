@@ -41,14 +41,16 @@ const (
 type URL struct {
 	Dir string // absolute
 
-	Bucket          string
-	Prefix          string // empty, or ends with a slash
-	Region          string
-	Host            string // of the endpoint, with its port unless that is the default
-	TLS             bool
-	PathStyle       *bool // nil: chosen by the endpoint
-	Credentials     Source
-	CredentialsFile string
+	Bucket             string
+	Prefix             string // empty, or ends with a slash
+	Region             string
+	Host               string // of the endpoint, with its port unless that is the default
+	TLS                bool
+	PathStyle          *bool // nil: chosen by the endpoint
+	Credentials        Source
+	CredentialsFile    string
+	Encryption, KMSKey string // as in the headers of an upload
+	PartBytes          int    // of all parts of a multipart upload; 0 lets them grow
 }
 
 const (
@@ -62,6 +64,7 @@ const (
 var (
 	urlLike    = regexp.MustCompile(`(?i)^([a-z][a-z0-9+.-]+://|s3:|file:/|(s3|file)//|[^/.].*[?&](credentials|endpoint|region)=)`)
 	bucketName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{1,61}[a-z0-9]$`)
+	keyName    = regexp.MustCompile(`^[A-Za-z0-9:/._-]+$`)
 	regionName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 )
 
@@ -145,8 +148,41 @@ func parseS3(u *url.URL) (URL, error) {
 		}
 		out.PathStyle = &style
 	}
-	err = cmp.Or(out.setCredentials(params["credentials"]), out.setEndpoint(params["endpoint"], params["region"]))
+	err = cmp.Or(out.setCredentials(params["credentials"]), out.setEndpoint(params["endpoint"], params["region"]),
+		out.setEncryption(params["encryption"], params["kms_key"]), out.setPartSize(params["part_size"]))
 	return out, err
+}
+
+func (u *URL) setEncryption(name, key string) error {
+	u.Encryption, u.KMSKey = strings.ToLower(name), key
+	if name == "" && key != "" {
+		u.Encryption = "aws:kms"
+	}
+	switch {
+	case !slices.Contains([]string{"", "aes256", "aws:kms", "aws:kms:dsse"}, u.Encryption):
+		return errors.New("encryption must be AES256, aws:kms or aws:kms:dsse")
+	case key != "" && (u.Encryption == "aes256" || !keyName.MatchString(key)):
+		return errors.New("kms_key must be the ARN, id or alias of a key, and does not apply to encryption=AES256")
+	case u.Encryption == "aes256":
+		u.Encryption = "AES256"
+	}
+	return nil
+}
+
+// setPartSize must follow setEndpoint, because Cloudflare R2 rejects parts of different sizes.
+func (u *URL) setPartSize(text string) error {
+	if text == "" && strings.HasSuffix(u.Host, ".r2.cloudflarestorage.com") {
+		text = "16MiB"
+	} else if text == "" {
+		return nil
+	}
+	number, hasUnit := strings.CutSuffix(strings.TrimSuffix(strings.ToLower(text), "b"), "mi")
+	mib, err := strconv.Atoi(strings.TrimSpace(number))
+	if err != nil || !hasUnit || mib < 5 || mib > 512 {
+		return errors.New("part_size must be 5MiB to 512MiB, in whole MiB")
+	}
+	u.PartBytes = mib << 20
+	return nil
 }
 
 func parameters(query string) (map[string]string, error) {
@@ -154,7 +190,7 @@ func parameters(query string) (map[string]string, error) {
 	if err != nil {
 		return nil, errors.New("the parameters are malformed: separate them with &, and write %25 for %")
 	}
-	known := []string{"credentials", "endpoint", "path_style", "region"}
+	known := []string{"credentials", "encryption", "endpoint", "kms_key", "part_size", "path_style", "region"}
 	params := map[string]string{}
 	for _, given := range slices.Sorted(maps.Keys(values)) {
 		name, distance := suggest.Closest(strings.ToLower(textinput.Trim(given)), known, func(s string) string { return s })

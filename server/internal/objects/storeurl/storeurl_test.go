@@ -22,6 +22,9 @@ func TestParse(t *testing.T) {
 			Bucket: "backups", Prefix: "März 1+2/", Region: "us-east-1", Host: "store", PathStyle: new(true),
 			Credentials: File, CredentialsFile: "/a+b",
 		},
+		"s3://backups?endpoint=https://a.r2.cloudflarestorage.com&credentials=env&encryption=aes256": {
+			Bucket: "backups", Region: "us-east-1", Host: "a.r2.cloudflarestorage.com", TLS: true, Credentials: Env, Encryption: "AES256", PartBytes: 16 << 20,
+		},
 		"file:///mnt/a%20b/":   {Dir: "/mnt/a b"},
 		"FILE://localhost/mnt": {Dir: "/mnt"},
 	} {
@@ -39,6 +42,9 @@ func TestErrorsNameTheFixAndQuoteNothing(t *testing.T) {
 		"s3://id:HID/DEN@backups":                  "must not contain an access key",
 		"s3://HIDDEN:12/34@backups":                "bucket name",
 		"s3://localhost:9000/backups":              "endpoint=",
+		valid + "&encryption=HIDDEN":               "encryption must be",
+		valid + "&kms_key=HIDDEN%0Ax":              "kms_key must be",
+		valid + "&part_size=4MiB":                  "part_size must be",
 		"s3://backups?region=r":                    "in quotes",
 		"s3://backups?credentials=env":             "add region=",
 		"s3://backups?region=r&credentials=HIDDEN": "not a key",
