@@ -98,5 +98,7 @@ func (b *Builder) AddAborted(a Aborted) {
 func (b *Builder) Finish(lastStable int64, horizon Horizon) (Key, [][]byte) {
 	b.footer.Stable = min(lastStable, b.key.Next)
 	b.footer.First, b.footer.Next, b.footer.Horizon = b.key.First, b.key.Next, horizon
-	return b.key, append(b.parts, b.footer.encode())
+	parts := append(b.parts, b.footer.encode())
+	b.parts = nil // the caller decides how long they stay in memory
+	return b.key, parts
 }

@@ -8,6 +8,7 @@
 package logobject
 
 import (
+	"cmp"
 	"fmt"
 	"hash/crc32"
 	"strconv"
@@ -16,6 +17,9 @@ import (
 
 // Root is the directory of all log objects of a cluster.
 const Root = "logs/"
+
+// FormatKey names the object that every cluster has.
+const FormatKey = "FORMAT"
 
 // Dir returns the directory of a partition's objects. topicID is a UUID.
 func Dir(topicID string, partition int32) string {
@@ -28,6 +32,9 @@ func SplitDir(dir string) (topicID string, partition int32) {
 	p, _ := strconv.ParseInt(strings.TrimSuffix(number, "/"), 10, 32)
 	return topicID, int32(p)
 }
+
+// TopicDir returns the part of a Dir that all partitions of its topic share.
+func TopicDir(dir string) string { return dir[:strings.LastIndexByte(dir[:len(dir)-1], '/')+1] }
 
 // Link identifies the end of a chain.
 type Link struct {
@@ -75,6 +82,12 @@ func (k Key) parent() Link { return Link{k.First, k.ParentSum} }
 // String returns the object's name within Dir. Names sort by Next.
 func (k Key) String() string {
 	return fmt.Sprintf("%019d-%019d-%010d-%019d-%019d-%010d-%010d", k.Next, k.First, k.Epoch, k.MaxTimestamp, k.Bytes, k.ParentSum, k.Sum)
+}
+
+// Compare gives the order of the names.
+func (k Key) Compare(o Key) int {
+	return cmp.Or(cmp.Compare(k.Next, o.Next), cmp.Compare(k.First, o.First), cmp.Compare(k.Epoch, o.Epoch), cmp.Compare(k.MaxTimestamp, o.MaxTimestamp),
+		cmp.Compare(k.Bytes, o.Bytes), cmp.Compare(k.ParentSum, o.ParentSum), cmp.Compare(k.Sum, o.Sum))
 }
 
 // ParseKey accepts only what Key.String returns.

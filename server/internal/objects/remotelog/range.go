@@ -166,9 +166,24 @@ func (r Range) Append(o Object, localStart int64) Range {
 	if local > maxSpans/2 {
 		i = closestPair(r.Spans[:local])
 	}
-	a, b := r.Spans[i], &r.Spans[i+1]
+	r.Spans = joinNext(r.Spans, i)
+	return r
+}
+
+func joinNext(spans []Span, i int) []Span {
+	a, b := spans[i], &spans[i+1]
 	b.Bytes, b.MaxTimestamp = a.Bytes+b.Bytes, max(a.MaxTimestamp, b.MaxTimestamp)
-	r.Spans = slices.Delete(r.Spans, i, i+1)
+	return slices.Delete(spans, i, i+1)
+}
+
+// JoinSpans joins each span whose end is selected with the next one.
+func (r Range) JoinSpans(selected func(end int64) bool) Range {
+	r.Spans = slices.Clone(r.Spans)
+	for i := len(r.Spans) - 2; i >= 0; i-- {
+		if selected(r.Spans[i].Next) {
+			r.Spans = joinNext(r.Spans, i)
+		}
+	}
 	return r
 }
 
