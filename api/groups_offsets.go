@@ -6,12 +6,15 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/topicconfig"
 	"github.com/chroniklog/chronik/server/when"
 )
 
@@ -61,12 +64,12 @@ func (s *Server) ResetGroup(
 	}
 	out := gen.ResetGroup200JSONResponse{Group: req.Group, DryRun: deref(req.Body.DryRun), Offsets: []gen.OffsetMove{}}
 	var commits []coordinator.Committed
-	for _, p := range partitions {
-		to, err := s.resetTo(ctx, topic.Name, p, req.Body)
-		if err != nil {
-			return nil, err
-		}
-		tp := group.TopicPartition{Topic: topic.Name, Partition: p}
+	offsets, err := s.resetOffsets(ctx, topic, partitions, req.Body)
+	if err != nil {
+		return nil, err
+	}
+	for i, p := range partitions {
+		to, tp := offsets[i], group.TopicPartition{Topic: topic.Name, Partition: p}
 		move := gen.OffsetMove{Topic: topic.Name, Partition: p, To: to}
 		if from, ok := before[tp]; ok {
 			move.From = &from
@@ -135,6 +138,25 @@ func (s *Server) checkReset(body *gen.OffsetReset) error {
 		body.To, body.Timestamp = gen.OffsetResetToTimestamp, new(at.UnixMilli())
 	}
 	return nil
+}
+
+func (s *Server) resetOffsets(ctx context.Context, topic server.Topic, partitions []int32, body *gen.OffsetReset) ([]int64, error) {
+	offsets := make([]int64, len(partitions))
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(1)
+	if topic.Configs[topicconfig.RemoteStorage] == "true" {
+		g.SetLimit(server.ParallelTieredLookups)
+	}
+	for i, p := range partitions {
+		g.Go(func() (err error) {
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			offsets[i], err = s.resetTo(ctx, topic.Name, p, body)
+			return err
+		})
+	}
+	return offsets, g.Wait()
 }
 
 // resetTo returns the new offset of one partition.

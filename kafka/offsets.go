@@ -4,7 +4,9 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
 )
@@ -39,30 +41,45 @@ func (k *Listener) listOffsets(ctx context.Context, call *call, req *kmsg.ListOf
 	}
 	resp := kmsg.NewPtrListOffsetsResponse()
 	twice := repeated(req)
+	var tiered errgroup.Group
+	tiered.SetLimit(server.ParallelTieredLookups)
 	for i := range req.Topics {
 		t := kmsg.NewListOffsetsResponseTopic()
 		t.Topic = req.Topics[i].Topic
 		denied := codeOf(call.authorize(auth.Topic, t.Topic))
-		for j := range req.Topics[i].Partitions {
-			want := &req.Topics[i].Partitions[j]
-			p := kmsg.NewListOffsetsResponseTopicPartition()
-			p.Partition = want.Partition
-			found, code := noPosition(), codeInvalidRequest
+		t.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, len(req.Topics[i].Partitions))
+		for j := range t.Partitions {
+			want, p := &req.Topics[i].Partitions[j], &t.Partitions[j]
+			p.Default()
+			respond := func(found position, code int16) {
+				p.Partition, p.ErrorCode, p.Offset, p.Timestamp, p.LeaderEpoch = want.Partition, code, found.offset, found.timestamp, found.epoch
+			}
 			switch {
 			case denied != codeNone:
-				code = denied
-			case twice[fetchKey{name: t.Topic, index: p.Partition}]:
+				respond(noPosition(), denied)
+			case twice[fetchKey{name: t.Topic, index: want.Partition}]:
+				respond(noPosition(), codeInvalidRequest)
 			case ctx.Err() != nil: // searches by timestamp may read from disk and use up the timeout
-				code = codeRequestTimedOut
+				respond(noPosition(), codeRequestTimedOut)
+			case k.searchesTier(t.Topic, want):
+				tiered.Go(func() error { respond(k.listOffset(req, t.Topic, want)); return nil })
 			default:
-				found, code = k.listOffset(req, t.Topic, want)
+				respond(k.listOffset(req, t.Topic, want))
 			}
-			p.ErrorCode, p.Offset, p.Timestamp, p.LeaderEpoch = code, found.offset, found.timestamp, found.epoch
-			t.Partitions = append(t.Partitions, p)
 		}
 		resp.Topics = append(resp.Topics, t)
 	}
+	_ = tiered.Wait() // each partition has its own error code
 	return resp
+}
+
+// searchesTier reports whether a lookup may wait for the object store.
+func (k *Listener) searchesTier(topic string, want *kmsg.ListOffsetsRequestTopicPartition) bool {
+	if k.ext.tiers == nil || want.Timestamp < 0 && want.Timestamp != timeMax {
+		return false
+	}
+	localStart, remoteEnd, err := k.ext.tiers.RemoteOffsets(topic, want.Partition)
+	return err == nil && localStart > 0 && remoteEnd > 0
 }
 
 // repeated returns a map that is true for each partition that the request lists more than once, which is invalid.

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/broker/timeblocks"
@@ -175,19 +177,27 @@ type TimeLookup struct {
 	Found             bool
 }
 
-// ListRemoteTimes runs the lookups that need another node, with one call to each leader. The
+// ParallelTieredLookups is how many partitions of tiered topics one request should search at a time. Such
+// lookups mostly wait for the object store, whereas others need the CPU.
+const ParallelTieredLookups = 128
+
+// ListRemoteTimes runs the lookups that need tiered storage or another node, with one call to each leader. The
 // caller runs the others with RecordForTime. They include those that have failed, and those whose
 // leader runs an older release.
 func (b *Broker) ListRemoteTimes(ctx context.Context, list []TimeLookup) {
 	byLeader := map[NodeID][]timeTarget{}
+	var tiered []*TimeLookup
 	for i := range list {
 		l := &list[i]
 		e, part, err := b.cache.Partition(l.Topic, l.Partition)
-		if err != nil || b.nodes.Peers == nil {
+		if err != nil {
 			continue
 		}
 		leader := part.State().Leader
-		if _, _, local := b.timeFollower(e, part, l.Query); local || leader == 0 || leader == b.o.Node {
+		if _, _, local := b.timeFollower(e, part, l.Query); local || leader == 0 || leader == b.o.Node || b.nodes.Peers == nil {
+			if leader != 0 && e.Values.Tiering.Enabled {
+				tiered = append(tiered, l)
+			}
 			continue
 		}
 		q := forward.TimeQuery{ID: domain.LogID(e.Topic.ID, l.Partition), Timestamp: l.Query.Timestamp, From: l.Query.From, Isolation: l.Query.Isolation}
@@ -197,7 +207,31 @@ func (b *Broker) ListRemoteTimes(ctx context.Context, list []TimeLookup) {
 	for leader, targets := range byLeader {
 		wg.Go(func() { listTimesAt(ctx, b.nodes.Peers.Leader(leader), targets) })
 	}
+	b.lookUpTiered(ctx, tiered)
 	wg.Wait()
+}
+
+// lookUpTiered stops at the first failure, so that an outage does not cost a timeout for every round.
+func (b *Broker) lookUpTiered(ctx context.Context, list []*TimeLookup) {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(ParallelTieredLookups)
+	for _, l := range list {
+		g.Go(func() error {
+			if ctx.Err() != nil {
+				return nil
+			}
+			return b.lookUp(ctx, l)
+		})
+	}
+	_ = g.Wait() // the caller repeats what is not known
+}
+
+func (b *Broker) lookUp(ctx context.Context, l *TimeLookup) (err error) {
+	q := l.Query
+	q.Before = 0
+	l.Offset, l.Timestamp, l.Found, err = b.RecordForTime(ctx, l.Topic, l.Partition, q)
+	l.Known = err == nil
+	return err
 }
 
 type timeTarget struct {
@@ -228,6 +262,8 @@ func (l *Local) ListTimes(ctx context.Context, queries []forward.TimeQuery) []fo
 	if l.b.nodes.Isolated() { // RecordForTime might wait for a confirmation in each partition
 		return list
 	}
+	var tiered []*TimeLookup
+	lookups := make([]TimeLookup, len(queries))
 	for i, q := range queries {
 		e, part, err := l.b.cache.PartitionByID(q.ID)
 		if err == nil {
@@ -236,10 +272,17 @@ func (l *Local) ListTimes(ctx context.Context, queries []forward.TimeQuery) []fo
 		if err != nil {
 			continue
 		}
+		lookups[i] = TimeLookup{Topic: e.Topic.Name, Partition: part.Number, Query: TimeQuery{Timestamp: q.Timestamp, From: q.From, Isolation: q.Isolation}}
+		if e.Values.Tiering.Enabled {
+			tiered = append(tiered, &lookups[i])
+		} else {
+			_ = l.b.lookUp(ctx, &lookups[i]) // the caller repeats it
+		}
+	}
+	l.b.lookUpTiered(ctx, tiered)
+	for i, found := range lookups {
 		at := &list[i]
-		at.Offset, at.Timestamp, at.OK, err = l.b.RecordForTime(ctx, e.Topic.Name, part.Number,
-			TimeQuery{Timestamp: q.Timestamp, From: q.From, Isolation: q.Isolation})
-		at.Known = err == nil
+		at.Known, at.Offset, at.Timestamp, at.OK = found.Known, found.Offset, found.Timestamp, found.Found
 	}
 	return list
 }

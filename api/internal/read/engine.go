@@ -23,6 +23,7 @@ package read
 import (
 	"context"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -78,9 +79,10 @@ type Engine struct {
 	// SchemaSync is shared by the decoders of all reads.
 	SchemaSync schema.SyncBackoff
 
-	shared  sharedBatches
-	rests   restCache
-	lookups lookupCache
+	shared   sharedBatches
+	rests    restCache
+	lookups  lookupCache
+	preloads atomic.Int32
 }
 
 // Draining reports whether the node is shutting down.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"time"
 
 	"github.com/chroniklog/chronik/api/internal/budget"
 	"github.com/chroniklog/chronik/server"
@@ -28,6 +29,7 @@ func (r *Reader) fetch(ctx context.Context, ps *partitionState, maxBytes int) ([
 	const tries = 3 // another trim or leader change can overtake each move
 	wanted := ps.next
 	for try := 0; ; try++ {
+		began := time.Now()
 		res, err := r.readWithinBudget(ctx, server.ReadRequest{
 			Topic: ps.topic.Name, Partition: ps.partition, Offset: ps.next,
 			MaxBytes: maxBytes, Isolation: r.opts.Isolation, AtLeast: ps.minWatermark,
@@ -39,6 +41,7 @@ func (r *Reader) fetch(ctx context.Context, ps *partitionState, maxBytes int) ([
 			}
 			return nil, err
 		}
+		r.noteFetch(ctx, ps, &res, time.Since(began))
 		if res.TopicID != ps.topic.ID {
 			return nil, &Error{Err: ErrTopicRecreated, Topic: ps.topic.Name}
 		}

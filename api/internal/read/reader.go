@@ -69,10 +69,11 @@ type Reader struct {
 	rec     record.Record
 	trace   *telemetry.Receive // set during readPartition, if the request is sampled
 
-	changes *subscription // nil until the first wait
-	timer   *time.Timer   // reused by every wait for records
-	follow  *following    // nil until a live stream is idle
-	encoder Encoder       // see ShareEncoding
+	changes  *subscription // nil until the first wait
+	timer    *time.Timer   // reused by every wait for records
+	follow   *following    // nil until a live stream is idle
+	encoder  Encoder       // see ShareEncoding
+	slowPart int           // the index after that of the last partition with a slow fetch
 }
 
 // topicState is what the partitions of one topic share.
@@ -106,7 +107,8 @@ type partitionState struct {
 
 	schemasKnownTo int64 // search: the records below it were written before the decoder's last Refresh
 
-	prefetched *server.TimeLookup // for the next firstSince
+	prefetched  *server.TimeLookup // for the next firstSince
+	preloadedTo int64
 
 	changesFrom int64 // key listing: the end of the log when the listing reached this partition
 	committed   int64 // group: the committed offset; negative: none
