@@ -9,12 +9,12 @@ import (
 	"math"
 	"path"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
-	"github.com/chroniklog/chronik/server/internal/objects/objstore"
 	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
@@ -120,18 +120,17 @@ func (s *pointSource) attachable(ctx context.Context, m *Manifest, l *Log) (none
 	if err != nil {
 		return none, nil, err
 	}
-	lister := archiveLister{s.store, map[string]bool{}}
-	keys, sizes, err := restorepoint.ListLog(ctx, lister, dir)
+	log, err := s.listLog(ctx, dir, time.Time{})
 	if err != nil {
 		return none, nil, err
 	}
 	var chain []logobject.Key
 	stable := producers.lastStable(min(objects.Boundary, objects.TieredEnd))
-	for _, part := range partsOf(logobject.NewListing(keys), objects) {
+	for _, part := range partsOf(log.Whole(), objects) {
 		if part.Missing {
 			offsets := &storestatus.Span{First: part.First, Last: min(part.Next, objects.Boundary) - 1}
-			gaps = append(gaps, Gap{Topic: m.topicOf(l).Name, Partition: l.Partition, Offsets: offsets, Reason: errMissingIn(dir, part.Key).Error()})
-		} else if lister.archived[dir+part.String()] {
+			gaps = append(gaps, Gap{Topic: m.topicOf(l).Name, Partition: l.Partition, Offsets: offsets, Reason: errMissingIn(log.Where(), part.Key).Error()})
+		} else if log.Object(part.Key).Archived {
 			stable = 0
 		} else if len(gaps) == 0 && part.Next <= stable {
 			chain = append(chain, part.Key)
@@ -141,26 +140,11 @@ func (s *pointSource) attachable(ctx context.Context, m *Manifest, l *Log) (none
 		return none, gaps, nil
 	}
 	// The keys imply the size of every object but the first.
-	first, err := restorepoint.ReadTrailer(ctx, s.store, dir, chain[0], sizes[chain[0]])
+	first, err := restorepoint.ReadTrailer(ctx, log, dir, chain[0], log.Sizes[chain[0]])
 	if first.Next == 0 {
 		return none, gaps, err
 	}
 	return rangeOf(chain, int64(first.BatchBytes)).Trim(l.Start), gaps, nil
-}
-
-// archiveLister notes the archived objects of a listing.
-type archiveLister struct {
-	store    *objstore.Store
-	archived map[string]bool
-}
-
-func (l archiveLister) Walk(ctx context.Context, prefix, after string, visit func(objstore.Object) error) error {
-	return l.store.Walk(ctx, prefix, after, func(o objstore.Object) error {
-		if o.Archived {
-			l.archived[o.Key] = true
-		}
-		return visit(o)
-	})
 }
 
 // rangeOf describes a chain from its keys. Each epoch then seems to begin at the last record of an object. That is

@@ -68,6 +68,9 @@ func (t *taking) findCut(ctx context.Context) error {
 	if err := t.each(ctx, t.logsOf(allTopics), func(ctx context.Context, l *logTaking) error { return l.uploadBacklog(ctx) }); err != nil {
 		return err
 	}
+	if t.point != nil && t.point.Pack != nil {
+		t.point.Pack(ctx)
+	}
 	// Most of the compacted logs is read first, so that all points are close together.
 	err := t.each(ctx, t.logsOf(allTopics), func(ctx context.Context, l *logTaking) error {
 		if !l.compacted {

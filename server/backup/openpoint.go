@@ -82,7 +82,7 @@ func selectPoint(ctx context.Context, store *objstore.Store, o *Options, target 
 	for _, s := range p.Outdated() {
 		o.warn(s.String())
 	}
-	return &pointSource{ctx: ctx, store: c.Store, point: p, dirs: map[string]string{}}, nil
+	return newPointSource(ctx, c.Store, p), nil
 }
 
 // currentLineage selects the points of the cluster that wrote the newest readable one, and of its predecessors. Others

@@ -35,6 +35,8 @@ type Options struct {
 	BackupSecretFile string
 	// VerifyProgress is like Progress, for the verification that precedes a restore.
 	VerifyProgress func(Progress)
+	// NoTempFile makes a restore from S3 download the records again after their verification, instead of keeping them on disk.
+	NoTempFile bool
 	// UploadProgress reports the Bytes of the staged files that a backup to an object store has uploaded.
 	UploadProgress func(Progress)
 

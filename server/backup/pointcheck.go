@@ -2,11 +2,11 @@ package backup
 
 import (
 	"context"
-	"io"
 	"slices"
 	"strings"
 
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
+	"github.com/chroniklog/chronik/server/internal/objects/logstore"
 	"github.com/chroniklog/chronik/server/internal/objects/objstore"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 )
@@ -38,9 +38,8 @@ func verifyFiles(src *pointSource, ahead *readAhead) error {
 }
 
 // VerifyObject checks a log object, as a restore does. Only the nodes of this module can call it.
-func VerifyObject(ctx context.Context, store *objstore.Store, dir string, k logobject.Key) error {
-	src := &pointSource{ctx: ctx, store: store, point: &restorepoint.Point{}}
-	return src.copyObject(ctx, io.Discard, dir, k, nil)
+func VerifyObject(ctx context.Context, log *logstore.Log, k logobject.Key) error {
+	return (&objectCopy{log: log}).copyObject(ctx, k, nil)
 }
 
 // TopicNames returns the topics of a point by id. Only the nodes of this module can call it.

@@ -10,22 +10,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/chroniklog/chronik/server/internal/objects/logobject"
+	"github.com/chroniklog/chronik/server/internal/objects/logstore"
 	"github.com/chroniklog/chronik/server/internal/objects/objstore"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
-	"github.com/chroniklog/chronik/storage/record"
-)
-
-// A slow partition has many small objects, so several are downloaded at a time.
-const (
-	prefetchObjects = 16
-	smallObject     = 512 << 10
 )
 
 // pointSource presents a restore point as the files of a full backup. A reader returns io.EOF
@@ -34,9 +26,14 @@ type pointSource struct {
 	ctx   context.Context
 	store *objstore.Store
 	point *restorepoint.Point
+	view  *logstore.View    // needed only with dirs
 	dirs  map[string]string // of the objects that precede a log's file; without it, only that file is read
 	from  int64             // objects that end before this offset were read by an earlier attempt
 	ahead *readAhead        // nil unless the files are read one at a time
+}
+
+func newPointSource(ctx context.Context, store *objstore.Store, p *restorepoint.Point) *pointSource {
+	return &pointSource{ctx: ctx, store: store, point: p, dirs: map[string]string{}, view: logstore.NewView(store, logstore.NewIndexes(), logstore.Topics)}
 }
 
 // readAhead is a range of the data object. It never extends beyond end.
@@ -156,86 +153,6 @@ func (s *pointSource) copyFile(ctx context.Context, w io.Writer, name string) er
 	}
 	if err != nil || fmt.Sprintf("%x", sum.Sum(nil)) != file.SHA256 {
 		return cmp.Or(download.err, fmt.Errorf("%w: %s in %s does not match its checksum", ErrCorrupt, name, key))
-	}
-	return nil
-}
-
-// resolve lists the objects that the point needs from a directory.
-func (s *pointSource) resolve(ctx context.Context, dir string) (chain []logobject.Key, sizes map[logobject.Key]int64, err error) {
-	log := s.point.Logs[dir]
-	if log.Empty() {
-		return nil, nil, nil
-	}
-	keys, sizes, err := restorepoint.ListLog(ctx, s.store, dir)
-	if err != nil {
-		return nil, nil, err
-	}
-	if chain, err = logobject.NewListing(keys).Resolve(log.Ref); err != nil {
-		return nil, nil, fmt.Errorf("%w: %w in %s", ErrCorrupt, err, dir)
-	}
-	return slices.DeleteFunc(chain, func(k logobject.Key) bool { return k.First >= log.Boundary || k.Next < min(s.from, log.Boundary) }), sizes, nil
-}
-
-// partsOf is resolve for a log that may have gaps.
-func partsOf(listing *logobject.Listing, log restorepoint.Log) []logobject.Part {
-	parts := slices.Collect(listing.PartsIn(log.Ref, *cmp.Or(log.Identity, &logobject.Identity{})))
-	slices.Reverse(parts)
-	return slices.DeleteFunc(parts, func(p logobject.Part) bool { return p.First >= log.Boundary })
-}
-
-func (s *pointSource) copyObjects(ctx context.Context, w io.Writer, dir string) error {
-	chain, sizes, err := s.resolve(ctx, dir)
-	if err != nil {
-		return err
-	}
-	for keys := range slices.Chunk(chain, prefetchObjects) {
-		var g errgroup.Group
-		content := make([][]byte, len(keys))
-		for i, k := range keys {
-			if sizes[k] <= smallObject {
-				g.Go(func() (err error) {
-					content[i], err = s.store.ReadRange(ctx, dir+k.String(), 0, sizes[k])
-					return objectError(k, err)
-				})
-			}
-		}
-		err := g.Wait()
-		for i := 0; err == nil && i < len(keys); i++ {
-			err = objectError(keys[i], s.copyObject(ctx, w, dir, keys[i], content[i]))
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func objectError(k logobject.Key, err error) error {
-	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: the object with offsets %d to %d is missing: %w", ErrCorrupt, k.First, k.Next-1, err)
-	}
-	return err
-}
-
-// copyObject downloads the object if content is nil.
-func (s *pointSource) copyObject(ctx context.Context, w io.Writer, dir string, k logobject.Key, content []byte) error {
-	download, log := &storeReader{Reader: bytes.NewReader(content)}, s.point.Logs[dir]
-	if content == nil {
-		body, err := s.store.Get(ctx, dir+k.String())
-		if err != nil {
-			return err
-		}
-		defer body.Close()
-		download.Reader = body
-	}
-	err := logobject.Scan(download, k, func(batch []byte, h *record.Header) (err error) {
-		if h.NextOffset() > log.Start && h.BaseOffset < log.Boundary {
-			_, err = w.Write(batch)
-		}
-		return err
-	})
-	if err != nil {
-		return cmp.Or(download.err, fmt.Errorf("%w: the object with offsets %d to %d is damaged: %s%s: %v", ErrCorrupt, k.First, k.Next-1, dir, k, err))
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ type PointTopic struct {
 
 // OpenTopic reads a point's manifest. replication is as in Options. Only the nodes of this module can call it.
 func OpenTopic(ctx context.Context, store *objstore.Store, p *restorepoint.Point, name string, replication int16) (*PointTopic, error) {
-	b, err := readPoint(&pointSource{ctx: ctx, store: store, point: p, dirs: map[string]string{}})
+	b, err := readPoint(newPointSource(ctx, store, p))
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (t *PointTopic) Copy(ctx context.Context, partition int32, to logTarget) (f
 
 // beginUnverified is begin for a log that is downloaded only once.
 func (l *logRestoring) beginUnverified(ctx context.Context, of *pointSource) (err error) {
-	src := &pointSource{ctx: ctx, store: of.store, point: of.point, dirs: map[string]string{}}
+	src := &pointSource{ctx: ctx, store: of.store, point: of.point, view: of.view, dirs: map[string]string{}}
 	if err := src.include(l.log); err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 	"sync"
 )
 
@@ -21,24 +22,35 @@ var ErrChanged = errors.New("has changed since it was verified, or was damaged i
 // keeps what was sent. So each block is compared before any of it is returned.
 type stableSource struct {
 	source
+	spool  *spool // may be nil
 	mu     sync.Mutex
 	blocks map[string][]blockSum // by file name; the last block is short, and may be empty
 }
 
-type blockSum struct{ size, crc uint32 }
+type blockSum struct {
+	size, crc uint32
+	spooledAt int64
+}
 
 func newStableSource(src source) *stableSource {
 	return &stableSource{source: src, blocks: map[string][]blockSum{}}
 }
 
 func (s *stableSource) open(name string) (io.ReadCloser, error) {
-	f, err := s.source.open(name)
-	if err != nil {
-		return nil, err
-	}
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	return &stableFile{ReadCloser: f, source: s, name: name, want: s.blocks[name]}, nil
+	f := &stableFile{source: s, name: name, want: s.blocks[name]}
+	s.mu.Unlock()
+	if f.want == nil || slices.ContainsFunc(f.want, func(b blockSum) bool { return b.spooledAt == notSpooled }) {
+		if err := f.openOriginal(); err != nil {
+			return nil, err
+		}
+	}
+	return f, nil
+}
+
+func (s *stableSource) close() {
+	s.spool.close()
+	s.source.close()
 }
 
 // forget makes the next read of a file its first.
@@ -49,7 +61,7 @@ func (s *stableSource) forget(name string) {
 }
 
 type stableFile struct {
-	io.ReadCloser
+	original   io.ReadCloser // nil while the spool has the blocks
 	source     *stableSource
 	name       string
 	want, seen []blockSum // want is nil in the first read
@@ -69,17 +81,67 @@ func (f *stableFile) Read(p []byte) (int, error) {
 	return f.block.Read(p)
 }
 
+func (f *stableFile) Close() error {
+	if f.original == nil {
+		return nil
+	}
+	return f.original.Close()
+}
+
+// openOriginal skips the blocks that came from the spool.
+func (f *stableFile) openOriginal() error {
+	original, err := f.source.source.open(f.name)
+	if err != nil {
+		return err
+	}
+	f.original = original
+	_, err = io.CopyN(io.Discard, original, int64(len(f.seen))*rereadBlock)
+	if err == io.EOF {
+		return fmt.Errorf("%s %w", f.name, ErrChanged)
+	}
+	return err
+}
+
+func (f *stableFile) readSpooled() (ok bool) {
+	want := f.want[len(f.seen)]
+	f.block.Grow(int(want.size))
+	block := f.block.AvailableBuffer()[:want.size]
+	if !f.source.spool.read(block, want.spooledAt) || crc32.ChecksumIEEE(block) != want.crc {
+		return false
+	}
+	f.block.Write(block)
+	f.seen = append(f.seen, want)
+	return true
+}
+
 // fill returns io.EOF with the last block.
 func (f *stableFile) fill() error {
-	n, err := io.CopyN(&f.block, f.ReadCloser, rereadBlock)
+	if f.original == nil && !f.readSpooled() {
+		if err := f.openOriginal(); err != nil {
+			return err
+		}
+	}
+	if f.original != nil {
+		return f.readOriginal()
+	} else if len(f.seen) == len(f.want) {
+		return io.EOF
+	}
+	return nil
+}
+
+func (f *stableFile) readOriginal() error {
+	n, err := io.CopyN(&f.block, f.original, rereadBlock)
 	if err != nil && err != io.EOF {
 		return err
 	}
-	sum := blockSum{uint32(n), crc32.ChecksumIEEE(f.block.Bytes())}
-	if f.want != nil && f.want[len(f.seen)] != sum {
+	sum := blockSum{uint32(n), crc32.ChecksumIEEE(f.block.Bytes()), notSpooled}
+	if f.want == nil {
+		sum.spooledAt = f.source.spool.add(f.block.Bytes())
+	} else if want := f.want[len(f.seen)]; want.size != sum.size || want.crc != sum.crc {
 		return fmt.Errorf("%s %w", f.name, ErrChanged)
 	}
-	if f.seen = append(f.seen, sum); err == io.EOF {
+	f.seen = append(f.seen, sum)
+	if err == io.EOF {
 		f.source.mu.Lock()
 		defer f.source.mu.Unlock()
 		f.source.blocks[f.name] = f.seen

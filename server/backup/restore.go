@@ -64,6 +64,7 @@ func Restore(ctx context.Context, c *client.Client, dir string, o Options) (*Man
 			return nil, err
 		}
 	}
+	r.o.warn(src.spool.warning())
 	return r.m.withoutInternal(), again(ctx, func() error { return c.EndRestore(ctx) })
 }
 

@@ -42,6 +42,7 @@ func RestoreTopic(ctx context.Context, c *client.Client, location string, o Topi
 		return none, err
 	}
 	defer b.close()
+	b.keepDownloads(location, &o.Options)
 	request, err := u.verify(ctx, b)
 	if err != nil {
 		return none, fmt.Errorf("%s: %w", b, err)
@@ -54,6 +55,7 @@ func RestoreTopic(ctx context.Context, c *client.Client, location string, o Topi
 	} else if err != nil {
 		return none, fmt.Errorf("%w; repeat the command to resume, or cancel with: chronik topic delete %s", err, o.Name)
 	}
+	o.warn(b.spool.warning())
 	u.restore.Gaps = b.gaps
 	return u.restore, nil
 }
@@ -122,7 +124,7 @@ func (u *topicUpload) selectPoint(ctx context.Context, store *objstore.Store) (_
 			u.o.warn(s.String())
 		}
 	}
-	return &pointSource{ctx: ctx, store: u.points.Store, point: p, dirs: map[string]string{}}, nil
+	return newPointSource(ctx, u.points.Store, p), nil
 }
 
 func (u *topicUpload) verify(ctx context.Context, b *reader) (request storestatus.TopicUpload, err error) {

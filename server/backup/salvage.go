@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -15,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
-	"github.com/chroniklog/chronik/server/internal/objects/objstore"
+	"github.com/chroniklog/chronik/server/internal/objects/logstore"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -96,8 +95,8 @@ func (b *reader) salvage(ctx context.Context, l *Log, state []byte, cause error)
 func (s *salvageSource) copyPoint(ctx context.Context, w *gapWriter, point *pointSource) error {
 	name := w.log.file()
 	if dir := point.dirs[name]; dir != "" {
-		objects := objectSalvage{store: point.store, dir: dir, log: point.point.Logs[dir], large: &s.large, w: w}
-		if err := objects.copy(ctx); err != nil {
+		objects := objectSalvage{log: point.point.Logs[dir], large: &s.large, w: w}
+		if err := point.followMerges(ctx, dir, func(log *logstore.Log, final bool) error { return objects.copy(ctx, log, final) }); err != nil {
 			return err
 		}
 	}
@@ -118,14 +117,14 @@ func (s *salvageSource) copyPoint(ctx context.Context, w *gapWriter, point *poin
 
 // objectSalvage copies the blocks of a log's objects whose checksums match.
 type objectSalvage struct {
-	store *objstore.Store
-	dir   string
 	log   restorepoint.Log
 	large *sync.Mutex
 	w     *gapWriter
 
 	listing    *logobject.Listing
-	sizes      map[logobject.Key]int64
+	stored     *logstore.Log
+	final      bool  // an object that has vanished is lost, and not merged
+	copied     int64 // the end of the last part
 	linkedFrom int64 // the end of the last missing object
 }
 
@@ -135,25 +134,17 @@ type salvagedObject struct {
 	damage error
 }
 
-func (s *objectSalvage) copy(ctx context.Context) (err error) {
-	if _, s.sizes, err = restorepoint.ListLog(ctx, s.store, s.dir); err != nil {
-		return err
-	}
-	// The name of a truncated object still links its neighbors.
-	s.listing = logobject.NewListing(slices.SortedFunc(maps.Keys(s.sizes), func(a, b logobject.Key) int {
-		if a.Next != b.Next {
-			return cmp.Compare(a.Next, b.Next)
-		}
-		return strings.Compare(a.String(), b.String())
-	}))
+func (s *objectSalvage) copy(ctx context.Context, stored *logstore.Log, final bool) error {
+	s.stored, s.final = stored, final
+	s.listing = logobject.NewListing(stored.Keys) // the name of a truncated object still links its neighbors
 	s.linkedFrom = s.listing.First(s.log.Head)
-	for parts := range slices.Chunk(partsOf(s.listing, s.log), prefetchObjects) {
+	for parts := range slices.Chunk(slices.DeleteFunc(partsOf(s.listing, s.log), func(p logobject.Part) bool { return p.Next <= s.copied }), prefetchObjects) {
 		var g errgroup.Group
 		objects := make([]*salvagedObject, len(parts))
 		for i, part := range parts {
 			if part.Missing {
-				objects[i] = &salvagedObject{damage: errMissingIn(s.dir, part.Key)}
-			} else if s.sizes[part.Key] <= smallObject {
+				objects[i] = &salvagedObject{damage: errMissingIn(stored.Where(), part.Key)}
+			} else if stored.Sizes[part.Key] <= smallObject {
 				g.Go(func() (err error) {
 					objects[i], err = s.read(ctx, part.Key)
 					return err
@@ -176,18 +167,15 @@ func errMissingIn(dir string, k logobject.Key) error {
 }
 
 func (s *objectSalvage) read(ctx context.Context, k logobject.Key) (o *salvagedObject, err error) {
-	var content []byte
-	if s.sizes[k] > 0 {
-		content, err = s.store.ReadRange(ctx, s.dir+k.String(), 0, s.sizes[k])
-	}
-	if lost(err) {
+	content, err := s.stored.Reread(ctx, k)
+	if lost(err) && (s.final || !errors.Is(err, fs.ErrNotExist)) {
 		return &salvagedObject{damage: err}, nil
 	}
-	runs, whole := logobject.Salvage(content, s.dir, k)
+	runs, whole := logobject.Salvage(content, s.stored.Dir, k)
 	if whole {
 		return &salvagedObject{runs: runs}, nil
 	}
-	return &salvagedObject{runs, fmt.Errorf("the object with offsets %d to %d is damaged or truncated: %s%s", k.First, k.Next-1, s.dir, k)}, err
+	return &salvagedObject{runs, fmt.Errorf("the object with offsets %d to %d is damaged or truncated: %s", k.First, k.Next-1, s.stored.Location(k))}, err
 }
 
 // copyPart downloads the object if o is nil.
@@ -232,5 +220,6 @@ func (s *objectSalvage) copyPart(ctx context.Context, k logobject.Key, o *salvag
 		s.w.skip(min(run.Next, s.log.Boundary))
 	}
 	s.w.lose(min(k.Next, s.log.Boundary), o.damage)
+	s.copied = k.Next
 	return nil
 }

@@ -67,7 +67,7 @@ func (p *pointTaking) readPrevious(ctx context.Context, id restorepoint.ID) (*pr
 	if !p.Owns(point) {
 		return nil, errOtherCluster
 	}
-	src := &pointSource{ctx: ctx, store: p.Store, point: point}
+	src := newPointSource(ctx, p.Store, point)
 	m, err := readPointManifest(src)
 	if err != nil {
 		return nil, err
@@ -141,16 +141,16 @@ func (l *logTaking) repeat(previous *previousPoint) (found bool, err error) {
 	}
 	if l.inObjects() {
 		objects := previous.src.point.Logs[old.objectDir()]
-		keys, _, err := restorepoint.ListLog(previous.src.ctx, previous.src.store, old.objectDir())
+		log, err := previous.src.view.List(previous.src.ctx, old.objectDir(), time.Time{})
 		if err != nil {
 			return false, err
 		}
-		complete := logobject.Ref{Head: objects.Head, Start: logobject.NewListing(keys).First(objects.Head)}
+		complete := logobject.Ref{Head: objects.Head, Start: log.Whole().First(objects.Head)}
 		if complete.Start > objects.Start && !l.t.point.KeepsGaps {
 			return false, ErrCorrupt
 		}
 		*l.log, l.boundary = *old, objects.Boundary
-		l.uploaded = restorepoint.Uploaded{Ref: complete, TieredEnd: objects.TieredEnd, Identity: objects.Identity}
+		l.uploaded = restorepoint.Uploaded{Ref: complete, TieredEnd: objects.TieredEnd, Identity: objects.Identity, InPacks: log.InPacks()}
 		state, err := readState(previous.src, old)
 		if err := errors.Join(err, l.writeState(state)); err != nil {
 			return false, err

@@ -51,6 +51,8 @@ type PointOptions struct {
 	Nodes     []string // as in restorepoint.Point
 	// RequiresChanges rejects a point that differs from the previous one mainly in having stale partitions.
 	RequiresChanges bool
+	// Pack, unless nil, has the leaders upload the latest records of their quiet partitions together.
+	Pack func(context.Context)
 	// Deleted, unless nil, lists the deleted topics that no point has yet, the oldest first.
 	Deleted func() []DeletedTopic
 }
@@ -220,6 +222,9 @@ func (t *taking) publishPoint(ctx context.Context) error {
 		p.Topics = append(p.Topics, topic.Name)
 		for _, l := range topic.logs {
 			p.Logs[l.log.objectDir()] = l.objects()
+			if l.uploaded.InPacks {
+				p.NeedsPacks()
+			}
 			if l.uploaded.Lost == "" || l.stale {
 				continue
 			}

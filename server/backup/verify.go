@@ -91,6 +91,9 @@ func openVerified(ctx context.Context, location string, o Options, r *restoring)
 	if err != nil {
 		return nil, nil, err
 	}
+	if r != nil {
+		b.keepDownloads(location, &o)
+	}
 	err = b.selectTopics(&o)
 	if err == nil && o.Attach {
 		err = r.planAttach(ctx, b.point, b.m)

@@ -183,6 +183,7 @@ type ClusterRestoreCmd struct {
 	PointFlags `embed:""`
 	AllowStale bool `name:"allow-stale" help:"Restore a point with partitions that were unavailable, although it may have parts of transactions."`
 	AllowGaps  bool `name:"allow-gaps" help:"Restore the intact records of a damaged backup, and list the missing offsets."`
+	NoTempFile bool `name:"no-temp-file" help:"Download the records from S3 again after their verification, instead of keeping them in TMPDIR or /var/tmp."`
 	Attach     bool `name:"attach" help:"Read tiered records in place instead of copying them. The new nodes need the same --object-store. They take over the backup, and the old cluster stops uploading."`
 }
 
@@ -223,7 +224,7 @@ func (c ClusterRestoreCmd) Run(ctx context.Context, streams Streams) error {
 	var warnings []string
 	o := backup.Options{
 		Parallel: c.Parallel, Progress: shown.show, VerifyProgress: shown.showVerify, AllowStale: c.AllowStale, AllowGaps: c.AllowGaps,
-		Attach: c.Attach, Attached: func(a backup.Attached) { c.attached = &a },
+		NoTempFile: c.NoTempFile, Attach: c.Attach, Attached: func(a backup.Attached) { c.attached = &a },
 		Replication: c.Replication, SecretFile: c.authenticatingSecretFile(), BackupSecretFile: c.BackupSecretFile,
 		Warn: func(w string) { warnings = append(warnings, w) },
 	}

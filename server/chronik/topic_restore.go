@@ -35,6 +35,7 @@ type TopicRestoreCmd struct {
 	AllowStale        bool     `name:"allow-stale" help:"Restore a point with partitions that were unavailable, although it may have parts of transactions."`
 	AllowGaps         bool     `name:"allow-gaps" help:"Restore the intact records of a damaged topic, and list the missing offsets."`
 	From              *string  `name:"from" placeholder:"LOCATION" help:"Directory or URL of a full backup, or another cluster's --object-store. Default: this cluster's restore points."`
+	NoTempFile        bool     `name:"no-temp-file" help:"With --from, download the records again after their verification, instead of keeping them in TMPDIR or /var/tmp."`
 	Cluster           string   `name:"cluster" placeholder:"ID" help:"Cluster whose restore points to use, if --from has several."`
 }
 
@@ -99,7 +100,7 @@ func (c TopicRestoreCmd) fromLocation(ctx context.Context, streams Streams, api 
 	shown := newBackupProgress(streams.Err)
 	o := backup.Options{
 		At: at, Cluster: c.Cluster, AllowStale: c.AllowStale, AllowGaps: c.AllowGaps, Replication: int16(max(c.ReplicationFactor, 0)),
-		VerifyProgress: shown.showVerify, Warn: func(w string) { shown.clear(); printWarnings(streams, w) },
+		NoTempFile: c.NoTempFile, VerifyProgress: shown.showVerify, Warn: func(w string) { shown.clear(); printWarnings(streams, w) },
 		Selected: func(cluster string, at time.Time) { printSelected(streams, cluster, at) },
 		Progress: func(p backup.Progress) {
 			shown.print(func() string {

@@ -120,7 +120,7 @@ type Storage struct {
 	ObjectStoreReadBytes      Bytes         `name:"object-store-read-bytes" env:"CHRONIK_OBJECT_STORE_READ_BYTES" default:"0" help:"Memory for records that are downloaded from tiered storage. 0 means 1/16 of the memory limit, at most 256MiB."`
 	ObjectStoreBandwidth      Bytes         `name:"object-store-bandwidth" env:"CHRONIK_OBJECT_STORE_BANDWIDTH" default:"0" help:"Maximum bytes per second that this node uploads, and that it copies for topic restores. 0 means no limit."`
 	RestorePointInterval      time.Duration `name:"restore-point-interval" env:"CHRONIK_RESTORE_POINT_INTERVAL" default:"10m" help:"How often a restore point is created in the object store, if anything has changed. 0 means only on request."`
-	RestorePointRetention     time.Duration `name:"restore-point-retention" env:"CHRONIK_RESTORE_POINT_RETENTION" default:"72h" help:"How far back restore points reach. Deleted records stay in the object store for this long."`
+	RestorePointRetention     time.Duration `name:"restore-point-retention" env:"CHRONIK_RESTORE_POINT_RETENTION" default:"72h" help:"How far back restore points reach. Deleted records stay in the object store for this long, and up to 27 hours more."`
 
 	RestorePointVerifyInterval  time.Duration `name:"restore-point-verify-interval" env:"CHRONIK_RESTORE_POINT_VERIFY_INTERVAL" default:"72h" help:"How often the controller downloads and checks the whole backup. 0 means only on request."`
 	RestorePointVerifyBandwidth Bytes         `name:"restore-point-verify-bandwidth" env:"CHRONIK_RESTORE_POINT_VERIFY_BANDWIDTH" default:"16MiB" help:"Maximum bytes per second that the controller downloads to check the backup. Each request counts as 256KiB more. 0 means no limit."`

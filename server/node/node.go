@@ -129,8 +129,12 @@ type Tuning struct {
 	QueueMemoryBytes int64
 	// StaleAfter is how long a restore point waits for an unavailable partition.
 	StaleAfter time.Duration
+	// SweepsPerMerge is how often the cleanup of the object store merges objects. Zero selects the default.
+	SweepsPerMerge int
 	// SweepIgnoresChains deletes objects that restore points need, to check that tests then fail.
 	SweepIgnoresChains bool
+	// MergeSkipsSource loses records when objects are merged, to check that tests then fail.
+	MergeSkipsSource bool
 	// RestoreSkipsPartitions restores only a topic's first partition, for the same purpose.
 	RestoreSkipsPartitions bool
 	// VerifySkipsObjects makes the verification of the backup only list the log objects, for the same purpose.

@@ -146,7 +146,7 @@ func TestAttachAbortsOpenTransactions(t *testing.T) {
 	// The uploads of a fill the controller's slots after it has chosen the ends. So t is uploaded after its commit.
 	create(t, old, `{"name":"a","partitions":32}`)
 	for p := range 32 {
-		produce(t, old, fmt.Sprint("a?partition=", p), "x")
+		produce(t, old, fmt.Sprint("a?partition=", p), tieredValue(0)) // too large for a pack
 	}
 	held, release := make(chan struct{}, 32), make(chan struct{})
 	s.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {

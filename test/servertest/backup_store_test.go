@@ -129,8 +129,10 @@ func TestBackupToObjectStore(t *testing.T) {
 		s, restored := s3test.Start(t), Start(t)
 		mustTake(t, s.URL(""))
 		whole := s.Objects()[plainLog]
+		o := backupOptions()
+		o.NoTempFile = true
 		wantLocated := func(damage, want string) {
-			_, err := backup.Restore(t.Context(), checked(t, restored), s.URL(""), backupOptions())
+			_, err := backup.Restore(t.Context(), checked(t, restored), s.URL(""), o)
 			offsets := cmp.Or(map[string]string{"truncated": "2 to 2", "changed": "0 to 0"}[damage], "0 to 2")
 			if !strings.Contains(fmt.Sprint(err), want) || !strings.Contains(err.Error(), `topic "plain", partition 0, offsets `+offsets) {
 				t.Errorf("%s: %v", damage, err)

@@ -224,11 +224,11 @@ func TestVerificationReportsLostTieredRecords(t *testing.T) {
 func TestVerificationCountsDamageBeyondItsList(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
-	n := Start(t, NoSync(), withStore(s.URL(""), 0, time.Hour))
+	n := Start(t, NoSync(), withStore(s.URL(""), 0, time.Hour), WithConfig(func(c *config.Config) { c.ObjectStoreObjectBytes = 1 << 10 }))
 	name := strings.Repeat("t", 249)
 	create(t, n, `{"name":"`+name+`","partitions":100}`)
 	for p := range 100 {
-		produce(t, n, fmt.Sprint(name, "?partition=", p), "x")
+		produce(t, n, fmt.Sprint(name, "?partition=", p), strings.Repeat("x", 300)) // too large for a pack
 	}
 	createPoint(t, n)
 	call(t, n, "DELETE /v1/topics/"+name, "").want(t, http.StatusNoContent)

@@ -39,7 +39,7 @@ func withStore(url string, interval, retention time.Duration) Option {
 
 const shortest = 100 * time.Millisecond
 
-func createPoint(t *testing.T, n *Node, header ...string) server.RestorePoint {
+func createPoint(t testing.TB, n *Node, header ...string) server.RestorePoint {
 	t.Helper()
 	var result server.RequestedPoint
 	call(t, n, "POST /v1/storage/points", "", header...).want(t, http.StatusCreated).decode(t, &result)
@@ -314,7 +314,7 @@ func TestDamagedRestorePoint(t *testing.T) {
 func countSweeps(t *testing.T, s *s3test.Server) (await func()) {
 	var sweeps atomic.Int32
 	s.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
-		if strings.HasSuffix(r.URL.Query().Get("prefix"), "/logs/") {
+		if strings.HasSuffix(r.URL.Query().Get("prefix"), "/point-data/") {
 			sweeps.Add(1)
 		}
 		store.ServeHTTP(w, r)

@@ -28,6 +28,7 @@ var arrows = []arrow{
 	{"server/internal/broker/spread", []string{"raft/meta"}},
 	{"server/internal/base/retry", nil},
 	{"server/internal/objects/logobject", []string{"storage/record"}},
+	{"server/internal/objects/pack", []string{"server/internal/objects/logobject"}},
 	{"server/internal/objects/remotelog", []string{"server/internal/objects/logobject", "storage/binread"}},
 	{"server/internal/metadata/spaces", []string{"raft/meta", "server/auth", "server/internal/metadata/format"}},
 	{"server/jsonscan", nil},
@@ -48,7 +49,7 @@ var arrows = []arrow{
 		"server/auth", "server/client", "server/internal/metadata/format", "server/internal/objects/objstore", "server/internal/base/retry",
 		"server/internal/objects/storeurl", "server/internal/objects/storestatus", "server/partition", "server/queue/staterecord", "server/secret", "server/txn", "storage/record",
 		"server/internal/objects/logobject", "server/internal/objects/remotelog", "server/internal/objects/restorepoint", "server/internal/base/wireerr", "server/group",
-		"server/internal/mirror/mirrorspec", "server/internal/metadata/spaces",
+		"server/internal/mirror/mirrorspec", "server/internal/metadata/spaces", "server/internal/objects/logstore", "storage/vfs",
 	}},
 	{"server/config", []string{
 		"server/internal/egress/allowlist", "server/internal/base/duration", "server/internal/objects/storeurl", "server/internal/base/suggest",

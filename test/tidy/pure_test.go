@@ -11,6 +11,7 @@ import (
 // what lets a simulator run the real code.
 var pure = []string{
 	"server/queue/push/internal/breaker", "server/internal/egress/allowlist", "server/internal/objects/logobject", "server/internal/objects/remotelog",
+	"server/internal/objects/pack",
 	"storage/record", "raft/meta", "server/partition", "server/group", "server/search", "server/jsonscan", "server/txn",
 	"server/auth", "server/internal/broker/election", "server/internal/broker/spread", "server/topicconfig", "storage/binread", "server/internal/base/suggest",
 	"server/internal/base/textinput", "server/internal/mirror/convert",

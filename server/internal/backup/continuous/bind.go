@@ -104,7 +104,7 @@ func (c *scheduler) bind(ctx context.Context, confirmed storestatus.Change) erro
 		return err
 	}
 	c.invalidateListings()
-	c.sweep, c.points = nil, nil
+	c.forgetSweeps()
 	old := c.state()
 	continues := old.Newest != nil && (old.Store == c.o.Store.String() || c.areCopied(ids, old))
 	if continues {
@@ -145,7 +145,7 @@ func (c *scheduler) startOver(ctx context.Context, ids []restorepoint.ID) error 
 		}
 	}
 	return c.update(ctx, func(st *state) {
-		*st = state{Store: c.o.Store.String(), Initializing: true, Attached: st.Attached, First: 1, SweptAt: c.now(), version: st.version}
+		*st = state{Store: c.o.Store.String(), Initializing: true, Attached: st.Attached, First: 1, SweptAt: c.now(), MergedAt: c.now(), version: st.version}
 		if len(ids) > 0 {
 			st.First = ids[0].Number
 		}

@@ -133,7 +133,8 @@ func (c *scheduler) runConfirmation(ctx context.Context, change storestatus.Chan
 			return err
 		}
 	}
-	c.sweep, c.points, c.sweepDue = nil, nil, time.Time{}
+	c.forgetSweeps()
+	c.sweepDue = time.Time{}
 	c.locked(func() { c.sweepErr, c.pointErr = nil, nil })
 	c.pointDue = time.Time{}
 	c.verifier.Wake()

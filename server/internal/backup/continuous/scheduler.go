@@ -51,7 +51,8 @@ type scheduler struct {
 	failingSince time.Time              // when claim began to fail; guarded by claiming
 	claimedAt    atomic.Pointer[uint64] // the tieredVersion before its last claim; nil before the first
 
-	listing            string // uploader.Request.Listing
+	listing            string            // uploader.Request.Listing
+	listings           map[string]string // replace it for some directories
 	pointDue, sweepDue time.Time
 	bindDue            time.Time
 	scheduled          Policy // for which pointDue and sweepDue were set
@@ -59,6 +60,10 @@ type scheduler struct {
 	damaged            bool              // the newest point lacks an object
 	points             []restorepoint.ID // as of the last sweep; nil if another sweep has work
 	sweep              *sweep            // nil unless one was interrupted
+	needs              *pointNeeds       // nil unless a sweep has read the points
+	swept              *sweptLogs        // nil if the next sweep must list everything
+	undeleted          []rewrite         // whose old packs remain
+	newPacks           int               // since they were last merged
 
 	// Guarded by Service.mu:
 	requested          *pointRequest // shared by all clients that wait for the next point
@@ -99,7 +104,10 @@ func (s *Service) locked(f func()) {
 	f()
 }
 
-func (c *scheduler) invalidateListings() { c.listing = rand.Text() }
+func (c *scheduler) invalidateListings() { c.listing, c.listings = rand.Text(), map[string]string{} }
+
+// invalidateListing is invalidateListings for one directory.
+func (c *scheduler) invalidateListing(dir string) { c.listings[dir] = rand.Text() }
 
 func (c *scheduler) run(ctx context.Context) {
 	c.invalidateListings()
@@ -122,6 +130,7 @@ func (c *scheduler) run(ctx context.Context) {
 		if time.Now().After(c.sweepDue) && !c.meta.RestoreInProgress() { // an attached point may have expired
 			c.runSweep(ctx)
 		}
+		c.runPackMerge(ctx)
 		select {
 		case <-ctx.Done():
 		case <-tick.C:
@@ -260,8 +269,9 @@ func (c *scheduler) backUp(ctx context.Context, force bool) error {
 	if len(p.Deleted) > 0 {
 		fingerprint = "" // the newest point never expires, so it must not keep deleted topics
 	}
-	if c.damaged, c.points = false, nil; c.sweep != nil {
-		c.sweep.retain(p)
+	c.damaged, c.points = false, nil
+	if c.needs != nil {
+		c.needs.add(p, false)
 	}
 	c.o.Logger.Info("restore point created", "point", p.Time.Format(restorepoint.TimeLayout), "partitions", p.Summary().Partitions, "took", c.now().Sub(began).String())
 	if len(p.Stale) > 0 {
@@ -332,6 +342,7 @@ func (c *scheduler) createPoint(ctx context.Context, st state) (*restorepoint.Po
 			return nil, nil, err
 		}
 		o.Deleted = func() []backup.DeletedTopic { return source.deletedTopics(ctx) }
+		o.Pack = source.pack
 		p, err := backup.TakePoint(ctx, source, o)
 		failure, ok := errors.AsType[restorepoint.PartitionError](err)
 		if o.AllowStale || !ok || !retry.Sleep(ctx, wait) {

@@ -1,7 +1,7 @@
 // Package continuous keeps a backup of the cluster in its object store.
 //
 // Every node uploads the partitions that it leads (package uploader). The controller also creates
-// restore points (scheduler.go) and deletes what no point needs (sweep.go). It does both in one
+// restore points (scheduler.go), deletes what no point needs (sweep.go) and merges small objects (merge.go). It does all in one
 // goroutine, and has leaders list their objects again after any deletion. So a new point does not
 // refer to a deleted object. If a store executes a deletion late, the next sweep finds the gap.
 //
@@ -34,6 +34,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/objects/logstore"
 	"github.com/chroniklog/chronik/server/internal/objects/objstore"
 	"github.com/chroniklog/chronik/server/internal/objects/remoteread"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
@@ -70,8 +71,12 @@ type Options struct {
 	Policy                                  Policy
 	// StaleAfter is how long a point waits for an unavailable partition. Zero selects the default.
 	StaleAfter time.Duration
+	// SweepsPerMerge is 0 except in tests.
+	SweepsPerMerge int
 	// SweepIgnoresChains keeps only the last object of each log, to check that the model test notices.
 	SweepIgnoresChains bool
+	// MergeSkipsSource is merger.Merger.SkipsSource.
+	MergeSkipsSource bool
 	// RestoreSkipsPartitions is topicrestore.Options.SkipsPartitions.
 	RestoreSkipsPartitions bool
 	// VerifySkipsObjects is verifier.Verifier.SkipsObjects.
@@ -87,6 +92,7 @@ type Service struct {
 	replicas *hosted.Replicas
 	restorer *restore.Restorer
 	root     *objstore.Store // Options.Store with metrics
+	indexes  *logstore.Indexes
 	metrics  *metrics
 	uploader *uploader.Uploader
 	reader   *remoteread.Reader
@@ -136,10 +142,10 @@ func New(o Options) *Service {
 	s.restores = topicrestore.New(restores)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if o.Store != nil {
-		s.metrics = newMetrics()
+		s.metrics, s.indexes = newMetrics(), logstore.NewIndexes()
 		s.root = o.Store.Metered(s.metrics.observe, o.Bandwidth)
 		s.reader = remoteread.New(remoteread.Options{
-			Store: readerStore{s.directory}, Memory: o.ReadBytes, Logger: o.Logger, Failed: s.metrics.readFailed,
+			Store: readerStore{s.directory}, Indexes: s.indexes, Memory: o.ReadBytes, Logger: o.Logger, Failed: s.metrics.readFailed,
 			Check: func(ctx context.Context) error {
 				return cmp.Or(s.checkStore(), restorepoint.CheckFormat(ctx, s.directory().Store))
 			},
@@ -174,7 +180,7 @@ func (s *Service) Start() {
 	}
 	s.uploader = uploader.New(uploader.Options{
 		Directory: s.directory, Replicas: s.replicas, Logs: s.o.Logs, Logger: s.o.Logger, ObjectBytes: s.o.ObjectBytes, Interval: s.o.UploadInterval,
-		Check: s.check, OnlyTiered: func() bool { return s.policy().PointInterval == 0 },
+		Check: s.check, Indexes: s.indexes, MayPack: s.mayPack, OnlyTiered: func() bool { return s.policy().PointInterval == 0 },
 	})
 	s.metrics.register(s)
 	s.wg.Go(func() { s.uploader.Run(s.ctx, s.bound) })

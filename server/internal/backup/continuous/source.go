@@ -21,6 +21,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/backup/uploader"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/objects/logobject"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/queue"
@@ -242,7 +243,7 @@ func (s *source) Fetch(ctx context.Context, f client.FetchRequest) (client.Fetch
 // Upload has no timeout, because a backlog can take hours. It ends if the leader changes.
 func (s *source) Upload(ctx context.Context, topicID string, p int32, what restorepoint.Upload) (restorepoint.Uploaded, error) {
 	log := domain.LogID(server.TopicID(uuid.MustParse(topicID)), p)
-	return s.send(ctx, uploader.Request{Upload: what, Log: log, Attempt: s.attempt, Listing: s.listing})
+	return s.send(ctx, uploader.Request{Upload: what, Log: log, Attempt: s.attempt, Listing: cmp.Or(s.listings[logobject.Dir(topicID, p)], s.listing)})
 }
 
 func (s *source) send(ctx context.Context, req uploader.Request) (none restorepoint.Uploaded, _ error) {
@@ -273,3 +274,29 @@ func (s *source) send(ctx context.Context, req uploader.Request) (none restorepo
 func (*source) GroupPartition(group string, n int32) int32 { return coordinator.PartitionOf(group, n) }
 
 func (s *source) Confirm(ctx context.Context) error { return s.confirmOwner(ctx) }
+
+// pack implements backup.PointOptions.Pack. The uploads that follow repeat whatever fails.
+func (s *source) pack(ctx context.Context) {
+	if !s.mayPack() {
+		return
+	}
+	var wg sync.WaitGroup
+	var packs atomic.Int64
+	for _, node := range s.liveNodes() {
+		wg.Go(func() {
+			ctx, stop := retry.While(ctx, pollInterval, func() bool { return slices.Contains(s.liveNodes(), node) }, server.ErrUnavailable)
+			defer stop()
+			for {
+				res, err := s.call(ctx, node, request{Upload: &uploader.Request{Pack: true, Attempt: s.attempt}})
+				if err != nil {
+					return
+				} else if res.Uploaded != nil {
+					packs.Add(int64(res.Uploaded.Packs))
+					return
+				}
+			}
+		})
+	}
+	wg.Wait()
+	s.newPacks += int(packs.Load())
+}

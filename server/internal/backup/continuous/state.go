@@ -29,6 +29,7 @@ type state struct {
 	CurrentAt   time.Time `json:"current_at,omitzero"`
 	Fingerprint string    `json:"fingerprint,omitempty"`
 	SweptAt     time.Time `json:"swept_at,omitzero"`
+	MergedAt    time.Time `json:"merged_at,omitzero"`
 	StoredBytes int64     `json:"stored_bytes,omitempty"` // as of SweptAt
 
 	version uint64

@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -33,24 +31,28 @@ const (
 // the expired points. So a restore that has read a point has until the next sweep to read its objects.
 type sweep struct {
 	points   []restorepoint.ID
-	read     int                        // how many of them are in refs
-	others   map[restorepoint.ID]bool   // those of an abandoned takeover
-	state    state                      // when the sweep began
-	verified verification               // the same
-	refs     map[string][]logobject.Ref // by directory
-	data     map[restorepoint.ID]int64  // the sizes of their data objects, until those are listed
-	// unvisited has the logs of the newest point whose directories have not been listed yet.
-	unvisited map[string]restorepoint.Log
-	remote    map[string]logobject.Ref // the same for the remote ranges from when the sweep began
-	after     string                   // the last key that is done
-	bytes     int64
-	deleted   int
+	read     int                         // how many of them are in scheduler.needs
+	state    state                       // when the sweep began
+	verified verification                // the same
+	remote   map[string]logobject.Ref    // the same
+	newest   map[string]restorepoint.Log // the logs of the newest point
+	logs     *logSweep                   // nil until the points are read
+	merge    *merging                    // nil in a routine sweep
+	repaired string                      // the last directory that was given to repairTier
+	deletions
 
 	// suspended is why the needs of some point are unknown, so that no log object may be deleted.
 	suspended error
 	damage    error
-	rejected  error // of a deletion
 }
+
+// deletions are the results of scheduler.delete.
+type deletions struct {
+	deleted  int
+	rejected error
+}
+
+func (d *deletions) rejectsAll() bool { return d.rejected != nil && d.deleted == 0 }
 
 // damageError is a sweep's finding that the verification can refute.
 type damageError struct {
@@ -68,12 +70,9 @@ func (c *scheduler) forgetSweepDamage() {
 
 var errYield = errors.New("a restore point is due")
 
-func (w *sweep) retain(p *restorepoint.Point) {
-	for dir, l := range p.Logs {
-		if refs := w.refs[dir]; !l.Empty() && (len(refs) == 0 || refs[len(refs)-1] != l.Ref) {
-			w.refs[dir] = append(refs, l.Ref)
-		}
-	}
+// forgetSweeps makes the next sweep start over, and read and list everything.
+func (c *scheduler) forgetSweeps() {
+	c.sweep, c.points, c.needs, c.swept, c.undeleted = nil, nil, nil, nil, nil
 }
 
 // expired returns how many of the oldest points are no longer needed to restore any time since cutoff.
@@ -100,10 +99,11 @@ func (c *scheduler) countExpired(points []restorepoint.ID) int {
 
 func (c *scheduler) runSweep(ctx context.Context) {
 	st := c.state()
-	idle := c.points != nil && c.countExpired(c.points) == 0 && c.now().Sub(st.SweptAt).Abs() < idleSweepInterval
+	idle := c.points != nil && c.countExpired(c.points) == 0 && c.now().Sub(st.SweptAt).Abs() < idleSweepInterval &&
+		(!st.MergedAt.Before(st.SweptAt) || !c.mergeDue(st))
 	if c.bound() && (st.Newest != nil && !idle || c.policy().PointInterval == 0) { // tiered records also expire without a new point
 		if !c.mayDelete() {
-			c.sweep = nil // another copy of the cluster may add points
+			c.sweep, c.needs, c.undeleted = nil, nil, nil // another copy of the cluster may add points
 			return
 		}
 		c.points = nil
@@ -114,7 +114,9 @@ func (c *scheduler) runSweep(ctx context.Context) {
 		if errors.Is(err, errYield) || ctx.Err() != nil {
 			return
 		}
-		if c.sweep = nil; err != nil {
+		c.sweep = nil
+		if err != nil {
+			c.needs, c.swept = nil, nil // the problem stays in the status until a whole sweep finds none
 			c.o.Logger.Warn("cleanup of the object store found a problem", "error", err)
 		}
 		c.locked(func() { c.sweepErr = err })
@@ -135,20 +137,47 @@ func (c *scheduler) continueSweep(ctx context.Context, st state) (err error) {
 	if err := c.sweepLogs(ctx, w); err != nil {
 		return err
 	}
-	if err := c.sweepPointData(ctx, w, st); err != nil {
+	if err := c.purgePacks(ctx, w); err != nil {
 		return err
 	}
+	dataBytes, err := c.sweepPointData(ctx, w, st)
+	if err != nil {
+		return err
+	}
+	c.swept = new(w.logs.sweptLogs)
+	if err := c.expirePoints(ctx, w, max(w.logs.bytes, 0)+dataBytes); err != nil {
+		return err
+	}
+	err = c.mergePacks(ctx)
+	if w.merge != nil {
+		err = cmp.Or(err, cmp.Or(w.merge.failures...))
+	}
+	err = cmp.Or(w.rejected, err)
+	if damage := cmp.Or(w.damage, w.suspended); damage != nil {
+		return damageError{damage, err}
+	}
+	if err == nil && w.deleted == 0 && (w.merge == nil || !w.merge.unfinished()) && len(c.undeleted) == 0 && st.Newest != nil && w.points[len(w.points)-1].Number >= st.Newest.Number {
+		c.points = slices.DeleteFunc(w.points, c.needs.isOther)
+	}
+	return err
+}
+
+// expirePoints also records the end of the sweep.
+func (c *scheduler) expirePoints(ctx context.Context, w *sweep, storedBytes int64) error {
 	n := c.countExpired(w.points)
-	for n > 0 && w.others[w.points[n]] { // it does not replace this cluster's earlier point
+	for n > 0 && c.needs.isOther(w.points[n]) { // it does not replace this cluster's earlier point
 		n--
 	}
 	if c.damaged { // an earlier point may be the only one that can be restored
 		n = 0
 	}
 	// Points that are missing before the oldest listed one expire too.
-	advance := n > 0 || len(w.points) > 0 && !c.damaged && !w.others[w.points[0]] && !w.points[0].Time.After(c.cutoff())
-	err = c.update(ctx, func(st *state) {
-		st.SweptAt, st.StoredBytes = c.now(), w.bytes
+	advance := n > 0 || len(w.points) > 0 && !c.damaged && !c.needs.isOther(w.points[0]) && !w.points[0].Time.After(c.cutoff())
+	err := c.update(ctx, func(st *state) {
+		st.SweptAt, st.StoredBytes = c.now(), storedBytes
+		if w.merge != nil && !w.merge.unfinished() && w.rejected == nil && w.suspended == nil {
+			st.MergedAt = st.SweptAt
+		}
 		if advance {
 			st.First = max(st.First, w.points[n].Number)
 		}
@@ -163,15 +192,9 @@ func (c *scheduler) continueSweep(ctx context.Context, st state) (err error) {
 			keys = append(keys, id.Key())
 		}
 	}
-	err = c.delete(ctx, w, keys)
-	if damage := cmp.Or(w.damage, w.suspended); err == nil && damage != nil {
-		err = damageError{damage, w.rejected}
-	}
-	err = cmp.Or(err, w.rejected)
+	err = c.delete(ctx, &w.deletions, keys)
 	if w.deleted > 0 {
 		c.o.Logger.Info("expired objects deleted", "objects", w.deleted, "restore_points", len(keys))
-	} else if err == nil && st.Newest != nil && w.points[len(w.points)-1].Number >= st.Newest.Number {
-		c.points = slices.DeleteFunc(w.points, func(id restorepoint.ID) bool { return w.others[id] })
 	}
 	return err
 }
@@ -180,11 +203,19 @@ func (c *scheduler) beginSweep(ctx context.Context, st state) (w *sweep, err err
 	if err := c.confirmOwner(ctx); err != nil {
 		return nil, err
 	}
-	w = &sweep{state: st, verified: c.verified(), remote: c.remoteRefs(), refs: map[string][]logobject.Ref{}, others: map[restorepoint.ID]bool{}}
-	w.data = map[restorepoint.ID]int64{}
+	w = &sweep{state: st, verified: c.verified(), remote: c.remoteRefs()}
+	if c.mergeDue(st) {
+		w.merge, c.needs = &merging{dropped: dropped{}}, nil
+		c.indexes.Expire(time.Now())
+		if len(c.listings) > 0 { // it would otherwise keep deleted topics
+			c.invalidateListings()
+		}
+	}
 	if w.points, err = restorepoint.List(ctx, c.store); err != nil {
 		return nil, err
 	}
+	c.needs = cmp.Or(c.needs, newPointNeeds())
+	c.needs.dropExpired(w.points)
 	if err := c.meta.DeleteOrphanedRanges(ctx); err != nil || st.Newest == nil {
 		return w, err
 	}
@@ -221,6 +252,9 @@ func (c *scheduler) readPoints(ctx context.Context, w *sweep) error {
 			return err
 		}
 		id := w.points[w.read]
+		if _, known := c.needs.points[id.Key()]; known && !w.state.isNewest(id) {
+			continue
+		}
 		switch p, err := restorepoint.Read(ctx, c.store.Store, id); {
 		case errors.Is(err, restorepoint.ErrUnreadable) && w.verified.Abandons(id.Number) && !slices.Contains(c.restores.Pinned(), id.Number):
 		case errors.Is(err, restorepoint.ErrUnreadable):
@@ -234,9 +268,9 @@ func (c *scheduler) readPoints(ctx context.Context, w *sweep) error {
 		case c.ofOlderCopy(p):
 			return errOlderCopy
 		default:
-			w.others[id], w.data[id] = !c.Owns(p), p.DataBytes()
-			if w.retain(p); w.state.isNewest(id) {
-				w.unvisited = p.Logs
+			c.needs.add(p, !c.Owns(p))
+			if w.state.isNewest(id) {
+				w.newest = p.Logs
 			}
 		}
 	}
@@ -249,132 +283,22 @@ func (c *scheduler) noteDamage(w *sweep, err error) {
 	c.invalidateListings()
 }
 
-func (c *scheduler) sweepLogs(ctx context.Context, w *sweep) error {
-	var objects []objstore.Object // of one directory
-	dir, began := "", time.Now()
-	finishDir := func() error {
-		if len(objects) == 0 {
-			return nil
-		}
-		if err := c.sweepLog(ctx, w, dir, objects, began); err != nil {
-			return err
-		}
-		w.after, objects = objects[len(objects)-1].Key, objects[:0]
-		return c.yield(began)
-	}
-	err := c.store.Walk(ctx, logobject.Root, w.after, func(o objstore.Object) error {
-		parent, name := path.Split(o.Key)
-		_, isLog := parseLogDir(parent)
-		if _, ok := logobject.ParseKey(name); !ok || !isLog { // not Chronik's
-			return nil
-		}
-		if parent != dir {
-			if err := finishDir(); err != nil {
-				return err
-			}
-		}
-		dir, objects = parent, append(objects, o)
-		return nil
-	})
-	if err == nil {
-		err = finishDir()
-	}
-	for _, dir := range slices.Concat(slices.Collect(maps.Keys(w.unvisited)), slices.Collect(maps.Keys(w.remote))) {
-		if err == nil {
-			err = c.sweepLog(ctx, w, dir, nil, began)
-		}
-	}
-	return err
+// lastPointWanted may be called from any goroutine.
+func (c *scheduler) lastPointWanted() (requested bool) {
+	c.locked(func() { requested = c.requested != nil })
+	return requested && c.anyStopsBefore(stopReleased)
 }
 
 func (c *scheduler) yield(began time.Time) error {
-	if time.Since(began) > minSweepSlice && c.pointWanted() {
+	if time.Since(began) > minSweepSlice && c.pointWanted() || c.lastPointWanted() {
 		return errYield
 	}
 	return nil
 }
 
-func (c *scheduler) sweepLog(ctx context.Context, w *sweep, dir string, objects []objstore.Object, began time.Time) error {
-	keys, sizes := make([]logobject.Key, len(objects)), make(map[logobject.Key]int64, len(objects))
-	for i, o := range objects {
-		keys[i], _ = logobject.ParseKey(path.Base(o.Key))
-		sizes[keys[i]] = o.Size
-		if o.Archived {
-			c.verifier.SuspectObject(dir, keys[i])
-		}
-	}
-	whole := logobject.NewListing(logobject.DropTruncated(keys, sizes))
-	if slices.ContainsFunc(w.refs[dir], func(r logobject.Ref) bool { return whole.First(r.Head) > r.Start }) {
-		c.verifier.SuspectGap(dir)
-	}
-	if err := whole.Check(w.remote[dir]); err != nil {
-		c.verifier.SuspectGap(dir)
-		w.damage = cmp.Or(w.damage, c.repairTier(ctx, dir, err))
-	}
-	if err := whole.Check(w.unvisited[dir].Complete()); err != nil {
-		c.noteDamage(w, fmt.Errorf("%w in %s/%s, so earlier restore points are damaged: check the bucket's lifecycle rules", err, c.store, dir))
-	}
-	unused, err := c.unusedObjects(ctx, w, dir, keys)
-	if err != nil {
-		return err
-	}
-	for chunk := range slices.Chunk(unused, deletesPerCheck) {
-		var names []string
-		for _, k := range chunk {
-			names = append(names, dir+k.String())
-		}
-		c.invalidateListings()
-		before := w.deleted
-		if err := c.delete(ctx, w, names); err != nil {
-			return err
-		}
-		if w.deleted == before { // the store rejects them, perhaps because of Object Lock
-			break
-		}
-		for _, k := range chunk {
-			delete(sizes, k)
-		}
-		if err := c.yield(began); err != nil {
-			return err
-		}
-	}
-	for _, size := range sizes {
-		w.bytes += size
-	}
-	delete(w.unvisited, dir)
-	delete(w.remote, dir)
-	return nil
-}
-
-// unusedObjects spares those that may belong to the next point or remote range.
-func (c *scheduler) unusedObjects(ctx context.Context, w *sweep, dir string, keys []logobject.Key) ([]logobject.Key, error) {
-	listing := logobject.NewListing(keys)
-	unused := listing.Unused(w.refs[dir])
-	if c.o.SweepIgnoresChains {
-		unused = keys[:max(len(keys)-1, 0)]
-	}
-	if len(unused) == 0 || w.suspended != nil {
-		return nil, nil
-	}
-	o, err := c.ownerOf(ctx, dir)
-	newest, current := w.unvisited[dir]
-	limit := newest.Boundary
-	switch {
-	case err != nil || o.retired:
-		return nil, err
-	case o.topic == "" && !current:
-		return unused, nil
-	case o.tiered && !c.o.SweepIgnoresChains:
-		ref := listedPart(o.remote, keys)
-		unused, limit = listing.Unused(append(slices.Clone(w.refs[dir]), ref)), ref.Head.Next
-	case c.policy().PointInterval == 0:
-		limit = max(limit, c.logStart(ctx, o))
-	}
-	return slices.DeleteFunc(unused, func(k logobject.Key) bool { return k.Next > limit }), nil
-}
-
-func (c *scheduler) sweepPointData(ctx context.Context, w *sweep, st state) error {
+func (c *scheduler) sweepPointData(ctx context.Context, w *sweep, st state) (bytes int64, _ error) {
 	var keys []string
+	intact := map[string]bool{}
 	pinned := c.restores.Pinned()
 	newest, found := "", st.Newest == nil
 	if !found {
@@ -386,27 +310,27 @@ func (c *scheduler) sweepPointData(ctx context.Context, w *sweep, st state) erro
 		if found = found || o.Key == newest; ok && id.Number < st.First && !listed && !slices.Contains(pinned, id.Number) {
 			keys = append(keys, o.Key)
 		} else {
-			w.bytes += o.Size
+			bytes += o.Size
 		}
-		if ok && !o.Archived && o.Size >= w.data[id] {
-			delete(w.data, id)
-		}
+		intact[o.Key] = !o.Archived && o.Size >= c.needs.points[id.Key()].dataBytes
 		return nil
 	})
 	if err != nil {
-		return err
+		return 0, err
 	}
-	for id := range w.data {
-		c.verifier.SuspectPoint(id.Number)
+	for _, id := range w.points {
+		if _, read := c.needs.points[id.Key()]; read && !intact[id.DataKey()] {
+			c.verifier.SuspectPoint(id.Number)
+		}
 	}
 	if !found {
 		c.noteDamage(w, fmt.Errorf("%s/%s is missing, so that restore point is damaged: check the bucket's lifecycle rules", c.store, newest))
 	}
-	return c.delete(ctx, w, keys)
+	return bytes, c.delete(ctx, &w.deletions, keys)
 }
 
 // delete continues after a deletion that the store rejects. The next sweep tries it again.
-func (c *scheduler) delete(ctx context.Context, w *sweep, keys []string) error {
+func (c *scheduler) delete(ctx context.Context, d *deletions, keys []string) error {
 	var mu sync.Mutex
 	for chunk := range slices.Chunk(keys, deletesPerCheck) {
 		if err := c.confirmSoleOwner(ctx); err != nil {
@@ -420,9 +344,9 @@ func (c *scheduler) delete(ctx context.Context, w *sweep, keys []string) error {
 				mu.Lock()
 				defer mu.Unlock()
 				if err == nil {
-					w.deleted++
+					d.deleted++
 				} else if !errors.Is(err, objstore.ErrUnavailable) {
-					w.rejected, err = err, nil
+					d.rejected, err = err, nil
 				}
 				return err
 			})

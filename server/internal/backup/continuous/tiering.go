@@ -5,7 +5,9 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"slices"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -13,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
+	"github.com/chroniklog/chronik/server/internal/objects/logstore"
 	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/server/topicconfig"
@@ -39,12 +42,13 @@ func (s *Service) remoteRefs() map[string]logobject.Ref {
 // checkRemoteRanges keeps the cluster from adopting a store that lacks its tiered records. No restore point
 // there could be restored.
 func (c *scheduler) checkRemoteRanges(ctx context.Context) error {
-	for dir, ref := range c.remoteRefs() {
-		keys, _, err := restorepoint.ListLog(ctx, c.store, dir)
+	refs, view := c.remoteRefs(), logstore.NewView(c.store, logstore.NewIndexes(), logstore.Listings)
+	for _, dir := range slices.Sorted(maps.Keys(refs)) {
+		log, err := view.List(ctx, dir, time.Time{})
 		if err != nil {
 			return err
 		}
-		if missing := logobject.NewListing(keys).Check(ref); missing != nil {
+		if missing := log.Whole().Check(refs[dir]); missing != nil {
 			o, err := c.ownerOf(ctx, dir)
 			return cmp.Or(err, fmt.Errorf("%s/%d is tiered, but %w in %s/%s: copy the cluster's objects there, "+
 				"return to the previous --object-store unless this is a test copy, or run chronik storage confirm loss to continue with the records on the disks",

@@ -33,7 +33,12 @@ var errNoBatch = errors.New("no batch ends at offset")
 
 // Store is a cluster's directory in an object store.
 type Store interface {
-	restorepoint.Lister
+	writer
+	// ListLog returns the objects in a logobject.Dir and their sizes. A truncated one counts as missing.
+	ListLog(ctx context.Context, dir string) ([]logobject.Key, map[logobject.Key]int64, error)
+}
+
+type writer interface {
 	restorepoint.RangeReader
 	Put(ctx context.Context, key string, parts ...[]byte) error
 }
@@ -132,7 +137,7 @@ func (c *Chain) Resume(ctx context.Context, store Store) error {
 		c.head = logobject.Key{}
 		return nil
 	}
-	keys, sizes, err := restorepoint.ListLog(ctx, store, c.dir())
+	keys, sizes, err := store.ListLog(ctx, c.dir())
 	if err != nil {
 		return err
 	}
@@ -197,19 +202,40 @@ func oversized(chainBytes int64, log *plog.Log) bool { return chainBytes > 2*log
 // Upload writes the next object, with about maxBytes of the committed batches below limit. It
 // reports whether nothing below limit is left.
 func (c *Chain) Upload(ctx context.Context, store Store, limit, maxBytes int64) (done bool, err error) {
+	o, done, err := c.build(limit, maxBytes)
+	if o == nil {
+		return done, err
+	}
+	if err := c.put(ctx, store, o.key, o.parts); err != nil {
+		return false, err
+	}
+	c.add(o)
+	return done, nil
+}
+
+// object follows the head of a chain, but is not stored yet.
+type object struct {
+	key      logobject.Key
+	parts    [][]byte
+	builder  *logobject.Builder
+	logStart int64
+}
+
+// build is the first half of Upload. It returns nil if there is nothing to store.
+func (c *Chain) build(limit, maxBytes int64) (_ *object, done bool, err error) {
 	o, err := c.Offsets()
 	if c.continueStored(); c.tiered && !c.final && !c.Mutation.TiersOpenTransactions {
 		limit = min(limit, o.LastStable)
 	}
 	if limit = min(limit, o.HighWatermark); err != nil || c.head.Next >= limit {
-		return true, err
+		return nil, true, err
 	}
 	from := c.head.Next
 	if from == 0 || from < o.LogStart {
 		c.head, c.horizon, c.purged, from = logobject.Key{}, logobject.Horizon{}, c.Log.LocalPurgedOffset(), o.LogStart
 	}
 	if from >= limit {
-		return true, nil
+		return nil, true, nil
 	}
 	parent := c.head
 	if (c.tiered || c.salted) && parent.Next == 0 {
@@ -221,28 +247,30 @@ func (c *Chain) Upload(ctx context.Context, store Store, limit, maxBytes int64) 
 		c.horizon = logobject.Horizon{Offset: end, Epoch: c.Log.EpochAt(end - 1)}
 	}
 	if _, deposed := c.Offsets(); deposed != nil { // the log may have been truncated during the read
-		return false, deposed
+		return nil, false, deposed
 	}
 	// A missed tombstone or marker would revive the records that it deleted or aborted.
 	if errors.Is(err, plog.ErrTrimmed) || c.Log.LocalPurgedOffset() > max(c.purged, from) && !c.Mutation.IgnoresPurges {
 		c.head = logobject.Key{}
-		return false, nil
+		return nil, false, nil
 	}
 	if err != nil {
-		return false, err
+		return nil, false, err
 	}
 	key, parts := b.Finish(o.LastStable, c.horizon)
-	if err := c.put(ctx, store, key, parts, b.Size()); err != nil {
-		return false, err
-	}
+	return &object{key, parts, b, o.LogStart}, key.Next >= limit, nil
+}
+
+// add continues the chain with an object that was stored.
+func (c *Chain) add(o *object) {
 	if c.head.Next == 0 {
-		c.first, c.identity = key.First, logobject.Identity{}
+		c.first, c.identity = o.key.First, logobject.Identity{}
 	}
-	c.identity.Add(key.Link)
-	if c.head = key; c.tiered {
-		c.addToRange(key, b, o.LogStart)
+	c.identity.Add(o.key.Link)
+	c.head = o.key
+	if c.tiered {
+		c.addToRange(o.key, o.builder, o.logStart)
 	}
-	return key.Next >= limit, nil
 }
 
 func (c *Chain) read(b *logobject.Builder, limit, maxBytes int64) error {
@@ -261,18 +289,25 @@ func (c *Chain) read(b *logobject.Builder, limit, maxBytes int64) error {
 	return nil
 }
 
-// put reads the footer back, which proves that the store has the whole object.
-func (c *Chain) put(ctx context.Context, store Store, key logobject.Key, parts [][]byte, batchBytes int64) error {
-	name, footer := c.dir()+key.String(), parts[len(parts)-1]
+func (c *Chain) put(ctx context.Context, store Store, key logobject.Key, parts [][]byte) error {
+	return putAndVerify(ctx, store, c.dir()+key.String(), parts, fmt.Sprintf("offsets %d to %d", key.First, key.Next-1))
+}
+
+// putAndVerify reads the last part back, which proves that the store has the whole object.
+func putAndVerify(ctx context.Context, store writer, name string, parts [][]byte, what string) error {
 	if err := store.Put(ctx, name, parts...); err != nil {
 		return err
 	}
-	stored, err := store.ReadRange(ctx, name, batchBytes, int64(len(footer)))
-	if err == nil && !bytes.Equal(stored, footer) {
+	last, position := parts[len(parts)-1], int64(0)
+	for _, part := range parts[:len(parts)-1] {
+		position += int64(len(part))
+	}
+	stored, err := store.ReadRange(ctx, name, position, int64(len(last)))
+	if err == nil && !bytes.Equal(stored, last) {
 		err = errors.New("the store returned other data than it received: test it with chronik storage check")
 	}
 	if err != nil {
-		return fmt.Errorf("verify the upload of offsets %d to %d: %w", key.First, key.Next-1, err)
+		return fmt.Errorf("verify the upload of %s: %w", what, err)
 	}
 	return nil
 }

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
+	"github.com/chroniklog/chronik/server/internal/objects/logstore"
 	"github.com/chroniklog/chronik/server/internal/objects/objstore"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -21,7 +23,7 @@ func (c *Chain) Repair(ctx context.Context, store Store, r restorepoint.Repair) 
 		return "", err
 	}
 	var repaired bool
-	put := func(key logobject.Key, parts [][]byte, size int64) error { return c.put(ctx, store, key, parts, size) }
+	put := func(key logobject.Key, parts [][]byte) error { return c.put(ctx, store, key, parts) }
 	if r.Part.Missing {
 		repaired, err = c.fillGap(ctx, store, r.Part.Key, put)
 	} else {
@@ -50,18 +52,18 @@ func (c *Chain) noteUnusable(ctx context.Context, store Store, part logobject.Pa
 	if c.unusable.Next > 0 {
 		return nil
 	}
-	keys, _, err := restorepoint.ListLog(ctx, store, c.dir())
+	keys, _, err := store.ListLog(ctx, c.dir())
 	if slices.Contains(slices.Collect(logobject.NewListing(keys).Parts(c.Ref())), part) {
 		c.unusable = part.Key
 	}
 	return err
 }
 
-type putFunc func(key logobject.Key, parts [][]byte, batchBytes int64) error
+type putFunc func(key logobject.Key, parts [][]byte) error
 
 // fillGap continues a listed object, or begins a chain.
 func (c *Chain) fillGap(ctx context.Context, store Store, gap logobject.Key, put putFunc) (bool, error) {
-	keys, _, err := restorepoint.ListLog(ctx, store, c.dir())
+	keys, _, err := store.ListLog(ctx, c.dir())
 	if err != nil {
 		return false, err
 	}
@@ -110,7 +112,7 @@ func (c *Chain) replace(k logobject.Key, maxBytes int64, put putFunc) (bool, err
 	if key.Link != k.Link {
 		return false, nil
 	}
-	return true, put(k, parts, b.Size())
+	return true, put(k, parts)
 }
 
 // parentOf returns what an object's name says about the one before it. Its MaxTimestamp is an upper limit.
@@ -135,7 +137,7 @@ func (c *Chain) rebuild(at logobject.Key, to logobject.Link, put putFunc) (bool,
 			return false, err
 		}
 		key, parts := c.finishRepair(b)
-		if err := put(key, parts, b.Size()); err != nil {
+		if err := put(key, parts); err != nil {
 			return false, err
 		}
 		at = key
@@ -166,12 +168,13 @@ func (c *Chain) finishRepair(b *logobject.Builder) (logobject.Key, [][]byte) {
 
 // repair needs p.busy.
 func (u *Uploader) repair(ctx context.Context, p *ledPartition, r restorepoint.Repair) (restorepoint.RepairResult, error) {
-	store := u.newRound("")
+	round := u.newRound("", logstore.OnePartition)
+	u.o.Indexes.Expire(time.Now().Add(-time.Minute))
 	// An upload up to offset 0 only prepares the chain.
-	if err := u.upload(ctx, store, p, restorepoint.Upload{Kind: restorepoint.UpToBoundary}, p.listed); err != nil {
+	if err := u.upload(ctx, round, p, restorepoint.Upload{Kind: restorepoint.UpToBoundary}, p.listed); err != nil {
 		return "", err
 	}
-	return u.repairChain(ctx, store, &p.chain, r)
+	return u.repairChain(ctx, round.of(&p.stored), &p.chain, r)
 }
 
 func (u *Uploader) repairChain(ctx context.Context, store Store, c *Chain, r restorepoint.Repair) (restorepoint.RepairResult, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
+	"github.com/chroniklog/chronik/server/internal/objects/logstore"
 	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -79,7 +80,7 @@ func (r *Restored) Next(ctx context.Context, segmentBytes int64) (_ remotelog.Ra
 	}
 	c := r.u.newChain(r.log, r, o.LeaderEpoch)
 	c.SetTiered(true, 0)
-	if _, err := r.u.uploadObject(ctx, r.u.newRound(""), &c, o.LastStable, size); err != nil {
+	if _, err := r.u.uploadObject(ctx, r.u.newRound("", logstore.OnePartition).of(&stored{}), &c, o.LastStable, size); err != nil {
 		return remote, false, err
 	}
 	remote, ok = c.Verified()

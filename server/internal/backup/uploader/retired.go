@@ -23,7 +23,7 @@ func (u *Uploader) uploadRetired(ctx context.Context, req Request) (res restorep
 	if err != nil {
 		return res, err
 	}
-	store, c := u.roundOf(req.Attempt), u.newChain(log, rep, at.LeaderEpoch)
+	store, c := u.roundOf(req.Attempt).of(new(storedAt(rep))), u.newChain(log, rep, at.LeaderEpoch)
 	c.final = true
 	c.SetTiered(false, 0)
 	err = c.Resume(ctx, store)
@@ -34,6 +34,7 @@ func (u *Uploader) uploadRetired(ctx context.Context, req Request) (res restorep
 		done, err = u.uploadObject(ctx, store, &c, at.End, min(2*log.SizeBetween(c.head.Next, at.End)+readBytes, u.o.ObjectBytes))
 	}
 	res = c.uploaded()
+	res.InPacks = store.inPacks
 	res.Retired = &restorepoint.RetiredLog{Start: at.LogStart, End: at.End}
 	if len(at.State) <= maxStateBytes {
 		res.Retired.State = at.State
@@ -43,15 +44,16 @@ func (u *Uploader) uploadRetired(ctx context.Context, req Request) (res restorep
 
 // readBack is the last chance to repair the objects whose records are on the disk. The newest ones come first, because
 // the verification may not have read them.
-func (u *Uploader) readBack(ctx context.Context, store *round, c *Chain, limit time.Duration) error {
-	keys, sizes, err := restorepoint.ListLog(ctx, store, c.dir())
+func (u *Uploader) readBack(ctx context.Context, store *partitionStore, c *Chain, limit time.Duration) error {
+	keys, sizes, err := store.ListLog(ctx, c.dir())
 	if err != nil {
 		return err
 	}
+	log := store.log
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for part := range logobject.NewListing(keys).Parts(logobject.Ref{Head: c.head.Link, Start: max(c.first, c.Log.StartOffset())}) {
-		body, err := store.store.Get(limited, c.dir()+part.String())
+		body, err := log.Open(limited, part.Key)
 		if err == nil {
 			err = logobject.Scan(body, part.Key, func([]byte, *record.Header) error { return nil })
 			body.Close()

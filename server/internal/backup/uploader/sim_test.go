@@ -17,7 +17,6 @@ import (
 
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
 	"github.com/chroniklog/chronik/server/internal/objects/objstore"
-	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/test/sim"
@@ -110,13 +109,14 @@ func (b *bucket) ReadRange(_ context.Context, key string, offset, length int64) 
 	return nil, fs.ErrNotExist
 }
 
-func (b *bucket) Walk(_ context.Context, prefix, after string, visit func(objstore.Object) error) (err error) {
-	for _, key := range slices.Sorted(maps.Keys(b.objects)) {
-		if err == nil && key > after && strings.HasPrefix(key, prefix) {
-			err = visit(objstore.Object{Key: key, Size: int64(len(b.objects[key]))})
+func (b *bucket) ListLog(_ context.Context, dir string) (keys []logobject.Key, sizes map[logobject.Key]int64, _ error) {
+	sizes = map[logobject.Key]int64{}
+	for _, name := range slices.Sorted(maps.Keys(b.objects)) {
+		if k, ok := logobject.ParseKey(strings.TrimPrefix(name, dir)); ok {
+			keys, sizes[k] = append(keys, k), int64(len(b.objects[name]))
 		}
 	}
-	return err
+	return logobject.DropTruncated(keys, sizes), sizes, nil
 }
 
 // advance begins outages, and completes late writes.
@@ -131,7 +131,7 @@ func (b *bucket) advance(now time.Duration) {
 }
 
 func (b *bucket) list(dir string) *logobject.Listing {
-	keys, _, _ := restorepoint.ListLog(context.Background(), b, dir) // Walk does not fail
+	keys, _, _ := b.ListLog(context.Background(), dir)
 	return logobject.NewListing(keys)
 }
 

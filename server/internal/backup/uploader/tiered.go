@@ -6,7 +6,6 @@ import (
 
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
 	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
-	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -69,7 +68,7 @@ func (c *Chain) repair(ctx context.Context, store Store, logStart int64) error {
 	if c.lost = nil; c.head.Next == 0 || remote.Empty() {
 		return nil
 	}
-	keys, sizes, err := restorepoint.ListLog(ctx, store, c.dir())
+	keys, sizes, err := store.ListLog(ctx, c.dir())
 	if err != nil {
 		return err
 	}
@@ -78,6 +77,7 @@ func (c *Chain) repair(ctx context.Context, store Store, logStart int64) error {
 	}
 	keys = logobject.DropTruncated(keys, sizes)
 	listing := logobject.NewListing(keys)
+	remote = remote.JoinSpans(listing.Inside(remote.Ref()))
 	c.first = remote.Start
 	for i, span := range remote.Spans {
 		parent := remote.Parent(i)
@@ -92,7 +92,7 @@ func (c *Chain) repair(ctx context.Context, store Store, logStart int64) error {
 				from, ok, err = c.anchorOnDisk(parent, gapEnd, head)
 			}
 			if ok {
-				ok, err = c.rebuild(from, ref.Head, func(key logobject.Key, parts [][]byte, size int64) error { return c.put(ctx, store, key, parts, size) })
+				ok, err = c.rebuild(from, ref.Head, func(key logobject.Key, parts [][]byte) error { return c.put(ctx, store, key, parts) })
 			}
 			if err != nil {
 				return err
@@ -116,7 +116,7 @@ func (c *Chain) findAnchor(keys []logobject.Key, parent logobject.Key, gapEnd in
 		}
 	}
 	for _, k := range append(candidates, parent) {
-		if ok, err := c.rebuild(k, to, func(logobject.Key, [][]byte, int64) error { return nil }); ok || err != nil {
+		if ok, err := c.rebuild(k, to, func(logobject.Key, [][]byte) error { return nil }); ok || err != nil {
 			return k, ok, err
 		}
 	}
@@ -135,7 +135,7 @@ func (c *Chain) anchorOnDisk(parent logobject.Key, gapEnd int64, head logobject.
 		return at, false, nil
 	}
 	var last logobject.Key
-	_, err := c.rebuild(at, head.Link, func(key logobject.Key, _ [][]byte, _ int64) error { last = key; return nil })
+	_, err := c.rebuild(at, head.Link, func(key logobject.Key, _ [][]byte) error { last = key; return nil })
 	at.Sum, at.Bytes, at.MaxTimestamp = logobject.SumBefore(head.Sum, last.Sum, last.Bytes), max(head.Bytes-last.Bytes, 0), parent.MaxTimestamp
 	return at, err == nil && last.Next == head.Next, err
 }

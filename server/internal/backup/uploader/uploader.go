@@ -6,11 +6,14 @@ package uploader
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -19,6 +22,8 @@ import (
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/objects/logstore"
+	"github.com/chroniklog/chronik/server/internal/objects/pack"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
@@ -46,13 +51,18 @@ type Options struct {
 	Logger      *slog.Logger
 	ObjectBytes int64
 	Interval    time.Duration // after which records are uploaded although their object is not full
-	OnlyTiered  func() bool   // other topics are uploaded only for a restore point
+	MayPack     func() bool
+	Indexes     *logstore.Indexes
+	OnlyTiered  func() bool // other topics are uploaded only for a restore point
 }
 
 // Uploader is safe for concurrent use.
 type Uploader struct {
 	o      Options
 	memory *semaphore.Weighted
+
+	packLimit     pack.Limit
+	unlistedPacks atomic.Int32 // written since crowded last listed them
 
 	mu         sync.Mutex
 	partitions map[plog.ID]*ledPartition
@@ -61,11 +71,13 @@ type Uploader struct {
 
 // ledPartition is a partition in one leader epoch.
 type ledPartition struct {
-	name   string
-	entry  *hosted.PartitionEntry
-	busy   *semaphore.Weighted // guards chain and listed
-	chain  Chain
-	listed string // the Request.Listing that chain was resumed for
+	name, dir string
+	entry     *hosted.PartitionEntry
+	busy      *semaphore.Weighted // guards the following fields
+	chain     Chain
+	listed    string // the Request.Listing that chain was resumed for
+	packedIn  string // the attempt whose pack has all earlier records
+	stored
 
 	// Guarded by Uploader.mu:
 	resumed    bool
@@ -79,7 +91,7 @@ type ledPartition struct {
 
 // New returns an Uploader that serves requests. Run adds the uploads between restore points.
 func New(o Options) *Uploader {
-	return &Uploader{o: o, memory: semaphore.NewWeighted(bufferedObjects * o.ObjectBytes), partitions: map[plog.ID]*ledPartition{}}
+	return &Uploader{o: o, memory: semaphore.NewWeighted(bufferedObjects * o.ObjectBytes), packLimit: pack.LimitFor(o.ObjectBytes), partitions: map[plog.ID]*ledPartition{}}
 }
 
 // Request asks a leader to upload for a restore point. Its JSON form is sent between nodes.
@@ -90,6 +102,8 @@ type Request struct {
 	Attempt string `json:"attempt"`
 	// Listing changes whenever objects may have been deleted, so that the leader lists them again.
 	Listing string `json:"listing"`
+	// Pack replaces Upload, Log and Listing. It asks for the small uploads of all partitions that the node leads.
+	Pack bool `json:"pack,omitempty"`
 	// Repair, unless it is zero, replaces Upload, Attempt and Listing.
 	Repair restorepoint.Repair `json:"repair,omitzero"`
 	// Retired replaces Upload and Listing for the log of a deleted topic, whose last leader epoch is at most Epoch.
@@ -103,6 +117,9 @@ type Request struct {
 func (u *Uploader) Serve(ctx context.Context, req Request) (res restorepoint.Uploaded, err error) {
 	if req.Retired {
 		return u.uploadRetired(ctx, req)
+	} else if req.Pack {
+		res.Packs, err = u.packForPoint(ctx, req)
+		return res, err
 	}
 	topic, entry, err := u.o.Replicas.Cache().PartitionByID(req.Log)
 	if err != nil {
@@ -129,15 +146,17 @@ func (u *Uploader) Serve(ctx context.Context, req Request) (res restorepoint.Upl
 	if err := u.upload(ctx, u.roundOf(req.Attempt), p, req.Upload, req.Listing); err != nil {
 		return res, err
 	}
-	return p.chain.uploaded(), nil
+	res = p.chain.uploaded()
+	res.InPacks = p.inPacks
+	return res, nil
 }
 
-// roundOf returns the Store of a restore point's attempt.
+// roundOf returns the round of a restore point's attempt.
 func (u *Uploader) roundOf(attempt string) *round {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.attempt == nil || u.attempt.id != attempt {
-		u.attempt = u.newRound(attempt)
+		u.attempt = u.newRound(attempt, logstore.Everything)
 	}
 	return u.attempt
 }
@@ -159,87 +178,12 @@ func (u *Uploader) track(topic *hosted.TopicEntry, number int32, rep *replica.Re
 	if !ok {
 		return nil
 	}
+	chain := u.newChain(log, rep, epoch)
 	u.partitions[id] = &ledPartition{
 		name: fmt.Sprintf("%s/%d", topic.Topic.Name, number), busy: semaphore.NewWeighted(1),
-		entry: topic.Partitions[number], chain: u.newChain(log, rep, epoch),
+		entry: topic.Partitions[number], chain: chain, dir: chain.dir(), stored: storedAt(rep),
 	}
 	return u.partitions[id]
-}
-
-// upload needs p.busy.
-func (u *Uploader) upload(ctx context.Context, store *round, p *ledPartition, what restorepoint.Upload, listing string) error {
-	c, began := &p.chain, time.Now()
-	o, err := c.Offsets()
-	if err != nil {
-		return err
-	}
-	generation := p.entry.TieringGeneration() // before the configs, so that it is not newer than they are
-	topic := u.o.Replicas.Cache().TopicByID(c.ID.Topic)
-	if topic == nil {
-		return plog.ErrDeleted
-	}
-	if c.SetTiered(topic.Values.Tiering.Copies(), generation) {
-		u.mu.Lock()
-		p.resumed = false
-		u.mu.Unlock()
-	}
-	if !p.resumed || p.listed != listing {
-		if err := c.Resume(ctx, store); err != nil {
-			return u.noteFailure(ctx, p, err)
-		}
-		p.listed = listing
-	}
-	// FullObjects may upload nothing, and the next Resume would then return to the old chain.
-	if store.id != "" && what.Kind != restorepoint.FullObjects {
-		c.restartIfUnusable()
-	}
-	limit := o.HighWatermark
-	if what.Kind == restorepoint.UpToBoundary {
-		limit = what.Boundary
-	} else if what.Kind == restorepoint.Compacted {
-		c.RestartIfOversized()
-	}
-	if c.Log.SizeBetween(max(c.head.Next, o.LastStable), limit) < min(maxUnstableBytes, u.o.ObjectBytes) || what.Kind == restorepoint.FullObjects || c.tiered {
-		limit = min(limit, o.LastStable)
-	}
-	defer c.Log.PausePurge()() // otherwise a large copy might start over forever
-	from := c.head.Next
-	for done := false; ; {
-		left := c.Log.SizeBetween(c.head.Next, limit)
-		done = done || c.head.Next >= limit || what.Kind == restorepoint.FullObjects && left < u.o.ObjectBytes
-		u.mu.Lock()
-		p.tiered, p.generation = c.tiered, generation
-		if p.resumed, p.next, p.bytes = true, c.head.Next, c.head.Bytes; done && p.next != from {
-			p.since, p.err = began, nil
-		}
-		u.mu.Unlock()
-		if verified, ok := c.Verified(); ok {
-			u.o.Replicas.Verified(topic, p.entry, verified, generation)
-		}
-		if done {
-			return nil
-		}
-		if done, err = u.uploadObject(ctx, store, c, limit, min(2*left+readBytes, u.o.ObjectBytes)); err != nil {
-			return u.noteFailure(ctx, p, err)
-		}
-	}
-}
-
-func (u *Uploader) uploadObject(ctx context.Context, store Store, c *Chain, limit, maxBytes int64) (done bool, err error) {
-	if err := u.memory.Acquire(ctx, maxBytes); err != nil {
-		return false, err
-	}
-	defer u.memory.Release(maxBytes)
-	return c.Upload(ctx, store, limit, maxBytes)
-}
-
-func (u *Uploader) noteFailure(ctx context.Context, p *ledPartition, err error) error {
-	if _, deposed := p.chain.Offsets(); ctx.Err() == nil && deposed == nil && !errors.Is(err, plog.ErrDeleted) {
-		u.mu.Lock()
-		defer u.mu.Unlock()
-		p.err = fmt.Errorf("upload %s: %w", p.name, err)
-	}
-	return err
 }
 
 // Status describes the partitions that a node leads.
@@ -260,7 +204,7 @@ func (u *Uploader) Status() Status {
 // scan forgets the partitions that the node no longer leads, and returns the uploads that are due.
 // A replica that nobody has opened waits for the next restore point.
 func (u *Uploader) scan() (s Status, due map[*ledPartition]restorepoint.Upload) {
-	onlyTiered := u.o.OnlyTiered()
+	onlyTiered, mayPack := u.o.OnlyTiered(), u.o.MayPack()
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	led, now := make(map[plog.ID]*ledPartition, len(u.partitions)), time.Now()
@@ -280,6 +224,7 @@ func (u *Uploader) scan() (s Status, due map[*ledPartition]restorepoint.Upload) 
 		}
 	}
 	u.partitions, due = led, map[*ledPartition]restorepoint.Upload{}
+	early := map[*ledPartition]restorepoint.Upload{} // small uploads that share the pack of an overdue one
 	for p, topic := range uploaded {
 		o, err := p.chain.Offsets()
 		tiers := topic.Values.Tiering.Copies()
@@ -304,7 +249,12 @@ func (u *Uploader) scan() (s Status, due map[*ledPartition]restorepoint.Upload) 
 			due[p] = restorepoint.Upload{Kind: restorepoint.UpToBoundary, Boundary: o.LastStable}
 		} else if size >= u.o.ObjectBytes || !p.resumed || tiers && !p.tiered {
 			due[p] = restorepoint.Upload{Kind: restorepoint.FullObjects}
+		} else if size <= u.packLimit.MemberBytes() && lag >= u.o.Interval/2 {
+			early[p] = restorepoint.Upload{Kind: restorepoint.UpToBoundary, Boundary: o.LastStable}
 		}
+	}
+	if s.Lag >= u.o.Interval && len(early) >= minPacked && mayPack {
+		maps.Copy(due, early)
 	}
 	return s, due
 }
@@ -338,18 +288,26 @@ func (u *Uploader) Run(ctx context.Context, enabled func() bool) {
 		if s.Err != nil {
 			u.o.Logger.Warn("upload to the object store failed", "error", s.Err)
 		}
-		var g errgroup.Group
-		g.SetLimit(parallel)
-		store := u.newRound("")
-		for p, what := range due {
-			g.Go(func() error {
-				if !p.busy.TryAcquire(1) {
-					return nil
-				}
-				defer p.busy.Release(1)
-				return u.upload(ctx, store, p, what, p.listed)
-			})
-		}
-		_ = g.Wait() // the next scan reports it
+		u.uploadDue(ctx, due)
 	}
 }
+
+// uploadDue leaves its failures to the next scan.
+func (u *Uploader) uploadDue(ctx context.Context, due map[*ledPartition]restorepoint.Upload) {
+	r := u.newRound("", logstore.Everything)
+	_, _ = u.packSmall(ctx, r, due)
+	var g errgroup.Group
+	g.SetLimit(parallel)
+	for _, p := range slices.SortedFunc(maps.Keys(due), compareDirs) {
+		g.Go(func() error {
+			if !p.busy.TryAcquire(1) {
+				return nil
+			}
+			defer p.busy.Release(1)
+			return u.upload(ctx, r, p, due[p], p.listed)
+		})
+	}
+	_ = g.Wait()
+}
+
+func compareDirs(a, b *ledPartition) int { return strings.Compare(a.dir, b.dir) }

@@ -83,6 +83,7 @@ func (v *Verifier) inspect(ctx context.Context) (*inspection, error) {
 	if len(in.spans) == 0 {
 		return in, nil
 	}
+	v.indexes.Expire(time.Now())
 	in.unusable = map[string]restorepoint.Repair{}
 	for dir, list := range v.damage {
 		for _, d := range list {

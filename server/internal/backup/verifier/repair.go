@@ -2,10 +2,14 @@ package verifier
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
+	"time"
 
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
+	"github.com/chroniklog/chronik/server/internal/objects/logstore"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
 )
@@ -49,21 +53,34 @@ func (in *inspection) inspectLog(ctx context.Context, dir string) error {
 	return err
 }
 
-func (l *logInspection) findFaults(ctx context.Context) (faults []*fault, _ error) {
+// findFaults accepts that an object is missing only if two listings in a row agree, because the cleanup may be merging it.
+func (l *logInspection) findFaults(ctx context.Context) (faults []*fault, err error) {
+	missing := func(f *fault) bool { return f.part.Missing || errors.Is(l.results[f.part], fs.ErrNotExist) }
+	for range maxRepairRounds {
+		before := faults
+		faults, err = l.listFaults(ctx)
+		if !slices.ContainsFunc(faults, missing) || slices.EqualFunc(before, faults, func(a, b *fault) bool { return a.part == b.part }) {
+			break
+		}
+	}
+	return faults, err
+}
+
+func (l *logInspection) listFaults(ctx context.Context) (faults []*fault, _ error) {
 	if len(l.needs[l.dir]) == 0 {
 		return nil, nil
 	}
-	keys, sizes, err := restorepoint.ListLog(ctx, l.store, l.dir)
+	log, err := logstore.NewView(l.store, l.indexes, logstore.OnePartition).List(ctx, l.dir, time.Time{})
 	if err != nil {
 		return nil, err
 	}
-	listing := logobject.NewListing(keys)
+	listing := log.Whole()
 	parts := partsOf(listing, l.needs[l.dir])
 	unread := slices.DeleteFunc(slices.Clone(parts), func(p logobject.Part) bool {
 		_, read := l.results[p]
 		return read || !p.Missing && !slices.ContainsFunc(l.spans[l.dir], offsetsOf(p.Key).Overlaps)
 	})
-	results, err := l.readParts(ctx, l.dir, unread)
+	results, err := l.readParts(ctx, log, unread)
 	if err != nil {
 		return nil, err
 	}
@@ -72,9 +89,9 @@ func (l *logInspection) findFaults(ctx context.Context) (faults []*fault, _ erro
 	}
 	for _, p := range parts {
 		if cause := l.results[p]; p.Missing {
-			faults = append(faults, &fault{damage{Reason: fmt.Sprintf("%v in %s", errMissing, l.dir)}, p, 0})
+			faults = append(faults, &fault{damage{Reason: fmt.Sprintf("%v in %s", errMissing, log.Where())}, p, 0})
 		} else if cause != nil {
-			faults = append(faults, &fault{damage{Reason: reasonOf(cause)}, p, sizes[p.Key]})
+			faults = append(faults, &fault{damage{Reason: reasonOf(cause)}, p, log.Sizes[p.Key]})
 		}
 	}
 	return l.attribute(ctx, listing, faults), nil

@@ -7,24 +7,31 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
+	"github.com/chroniklog/chronik/server/internal/objects/logstore"
 	"github.com/chroniklog/chronik/server/internal/objects/objstore"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 )
 
-const parallelReads = 8
+const (
+	parallelReads = 8
+	// maxListingAge keeps a long scan from suspecting many objects that were merged meanwhile.
+	maxListingAge = 5 * time.Minute
+)
 
 // scan selects some points to read.
 type scan struct {
 	points   []restorepoint.ID
 	remote   bool              // the remote ranges too
 	known    []restorepoint.ID // at most one point that was read before, whose objects are skipped
-	position *Pass             // its Dir and Offset advance
-	pause    func() error      // called between steps; may be nil
+	view     *logstore.View
+	position *Pass        // its Dir and Offset advance
+	pause    func() error // called between steps; may be nil
 }
 
 func (s *scan) yield() error {
@@ -147,6 +154,7 @@ func (v *Verifier) scan(ctx context.Context, s scan) error {
 			wanted.add(dir, v.cluster.RemoteRef(dir), 0)
 		}
 	}
+	s.view = logstore.NewView(v.store, v.indexes, logstore.Everything)
 	for _, dir := range slices.Sorted(maps.Keys(wanted)) {
 		if dir < s.position.Dir {
 			continue
@@ -159,11 +167,11 @@ func (v *Verifier) scan(ctx context.Context, s scan) error {
 }
 
 func (v *Verifier) scanLog(ctx context.Context, s scan, dir string, wanted []need, known logobject.Ref) error {
-	keys, _, err := restorepoint.ListLog(ctx, v.store, dir)
+	log, err := s.view.List(ctx, dir, time.Now().Add(-maxListingAge))
 	if err != nil {
 		return err
 	}
-	listing, skipped := logobject.NewListing(keys), map[logobject.Link]bool{}
+	listing, skipped := log.Whole(), map[logobject.Link]bool{}
 	for part := range listing.Parts(known) {
 		skipped[part.Link] = !part.Missing
 	}
@@ -172,7 +180,7 @@ func (v *Verifier) scanLog(ctx context.Context, s scan, dir string, wanted []nee
 	})
 	slices.Reverse(parts)
 	for chunk := range slices.Chunk(parts, parallelReads) {
-		faults, err := v.readParts(ctx, dir, chunk)
+		faults, err := v.readParts(ctx, log, chunk)
 		if err != nil {
 			return err
 		}
@@ -208,7 +216,7 @@ func partsOf(listing *logobject.Listing, wanted []need) (parts []logobject.Part)
 var errMissing = errors.New("the object is missing or truncated")
 
 // readParts returns the fault of each part.
-func (v *Verifier) readParts(ctx context.Context, dir string, parts []logobject.Part) ([]error, error) {
+func (v *Verifier) readParts(ctx context.Context, log *logstore.Log, parts []logobject.Part) ([]error, error) {
 	faults := make([]error, len(parts))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallelReads)
@@ -220,7 +228,7 @@ func (v *Verifier) readParts(ctx context.Context, dir string, parts []logobject.
 			continue
 		}
 		g.Go(func() (err error) {
-			faults[i], err = v.try(ctx, func() error { return backup.VerifyObject(ctx, v.store, dir, part.Key) })
+			faults[i], err = v.try(ctx, func() error { return backup.VerifyObject(ctx, log, part.Key) })
 			return err
 		})
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
+	"github.com/chroniklog/chronik/server/internal/objects/logstore"
 	"github.com/chroniklog/chronik/server/internal/objects/objstore"
 	"github.com/chroniklog/chronik/server/internal/objects/restorepoint"
 )
@@ -72,7 +73,8 @@ type Verifier struct {
 	wake    chan struct{}
 
 	// Only Run uses these:
-	damage map[string][]damage // by directory; those of the points themselves are under pointsDir
+	indexes *logstore.Indexes   // each pass and inspection reads them again
+	damage  map[string][]damage // by directory; those of the points themselves are under pointsDir
 	// unknown is the unlisted damage of an earlier controller. It stands until a whole pass has run in this term.
 	unknown   Unlisted
 	beganPass bool
@@ -97,7 +99,7 @@ type Progress struct {
 
 // New returns a Verifier that reads through store, which sets its pace.
 func New(cluster Cluster, store *objstore.Store, logger *slog.Logger) *Verifier {
-	return &Verifier{cluster: cluster, store: store, logger: logger, wake: make(chan struct{}, 1), suspects: suspects{}}
+	return &Verifier{cluster: cluster, store: store, logger: logger, wake: make(chan struct{}, 1), suspects: suspects{}, indexes: logstore.NewIndexes()}
 }
 
 func (v *Verifier) locked(f func()) {
@@ -186,6 +188,7 @@ func (v *Verifier) beginPass(ctx context.Context) error {
 		st.CompletedAt = cmp.Or(st.CompletedAt, st.Pass.StartedAt)
 		st.Read.Last = cmp.Or(st.Read.Last, newest.Number)
 	})
+	v.indexes.Expire(time.Now())
 	v.beganPass, v.replaceAt = v.beganPass || err == nil, time.Time{}
 	return err
 }

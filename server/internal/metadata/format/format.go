@@ -104,6 +104,8 @@ const (
 	// PartialRestores are restore points with known gaps, and topic restores that accept gaps or that a client uploads. An
 	// older controller would fail them.
 	PartialRestores Feature = 8
+	// PackedObjects are log objects in packs, and merged ones. An older node would report the originals as lost.
+	PackedObjects Feature = 8
 	// DeletedTopics come with the RetireTopic command.
 	DeletedTopics Feature = meta.RetireVersion
 )

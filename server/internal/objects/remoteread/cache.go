@@ -18,7 +18,7 @@ const (
 	holdTime = time.Second
 	// idleTime is when a partly read entry counts as abandoned.
 	idleTime     = 10 * time.Second
-	maxDownloads = 32
+	maxDownloads = 128
 	maxStandIns  = 1024
 	// roomPause is how often the first waiting reader checks whether holdTime has ended for an entry.
 	roomPause  = 20 * time.Millisecond
@@ -58,6 +58,7 @@ type entry[K comparable, V any] struct {
 	err   error
 	// prefetched is set if no reader had asked for the entry when its download began.
 	prefetched bool
+	began      time.Time
 
 	// Guarded by cache.mu:
 	element            *list.Element
@@ -86,12 +87,17 @@ func (c *cache[K, V]) get(ctx context.Context, d download[K, V], notify func()) 
 		return nil, err
 	}
 	if err := e.wait(ctx, deadline); err != nil {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		e.pins--
+		c.unpin(e)
 		return nil, err
 	}
 	return e, nil
+}
+
+// unpin is release for a reader that will ask for the entry again.
+func (c *cache[K, V]) unpin(e *entry[K, V]) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e.pins--
 }
 
 // awaitRoom pins an entry. Readers get room in the order of their arrival.
@@ -244,6 +250,15 @@ func (c *cache[K, V]) distrust(key K) {
 	}
 }
 
+// forget removes a complete entry whose download began before a time. Readers may still use it, so the cache must have no free.
+func (c *cache[K, V]) forget(key K, before time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e := c.entries[key]; e != nil && e.ready() && e.began.Before(before) {
+		c.remove(e)
+	}
+}
+
 func (c *cache[K, V]) find(key K, now time.Time) *entry[K, V] {
 	e := c.entries[key]
 	if e != nil && e.pins == 0 && now.Sub(e.loaded) > holdTime && (e.err != nil || e.distrusted) {
@@ -257,7 +272,7 @@ func (c *cache[K, V]) add(d download[K, V], now time.Time, prefetch bool) *entry
 	if !c.makeRoom(d.bytes+entryBytes, now, prefetch) {
 		return nil
 	}
-	e := &entry[K, V]{key: d.key, done: make(chan struct{}), prefetched: prefetch, bytes: d.bytes + entryBytes, pins: 1, used: now}
+	e := &entry[K, V]{key: d.key, done: make(chan struct{}), prefetched: prefetch, bytes: d.bytes + entryBytes, pins: 1, began: now, used: now}
 	if !c.start(func(context.Context) { c.fill(e, d) }) {
 		return nil
 	}

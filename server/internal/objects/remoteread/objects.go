@@ -7,40 +7,37 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"slices"
 	"sort"
-	"strings"
+	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
-	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
+	"github.com/chroniklog/chronik/server/internal/objects/logstore"
 	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// This file downloads and verifies the three things that a read needs: the listing of a span,
-// the footer of an object, and a chunk of its batches.
+// This file downloads and verifies the footer of an object, and a chunk of its batches.
 
-const (
-	firstPageKeys   = 32
-	pageKeys        = 1000
-	maxAlternatives = 8
-	objectBytes     = 96 // in memory
-	// footerGuess covers the footer of a full object, unless it has many aborted transactions.
-	footerGuess = 16 << 10
-)
+// footerGuess covers the footer of a full object, unless it has many aborted transactions.
+const footerGuess = 16 << 10
 
-// object is an object of a partition.
+// object is a stored copy of a partition's object.
 type object struct {
-	log  plog.ID
-	key  logobject.Key
-	size int64
+	log      plog.ID
+	key      logobject.Key
+	size     int64
+	pack     string // empty for a separate object
+	position int64
 }
+
+// small reports whether the object has only one block. One request then reads it with its footer.
+func (o object) small() bool { return o.size <= smallChunk }
 
 func directory(id plog.ID) string { return logobject.Dir(uuid.UUID(id.Topic).String(), id.Partition) }
 
-func (o object) name() string { return directory(o.log) + o.key.String() }
+func (o object) name() string { return cmp.Or(o.pack, directory(o.log)+o.key.String()) }
 
 // damaged returns the error for offsets from first to next-1. A restore point needs whole objects, so a trim
 // must reach end.
@@ -58,81 +55,28 @@ func (damageError) Is(target error) bool {
 	return target == plog.ErrCorrupt || target == storestatus.ErrDamaged
 }
 
+// vanishedError is for a listed object that no longer exists. It is final only if a later listing has no replacement.
+type vanishedError struct {
+	error
+	at time.Time
+}
+
+func (e vanishedError) Unwrap() error { return e.error }
+
+func (r *Reader) invalidFooter(o object) error {
+	return r.damagedObject(o, o.key.First, o.key.Next, "the object is truncated, or its footer is damaged")
+}
+
 func (r *Reader) damagedObject(o object, first, next int64, why string) error {
-	return damaged(first, next, o.key.Next, r.o.Store.String()+"/"+o.name(), why)
-}
-
-type spanKey struct {
-	log   plog.ID
-	first int64
-	link  logobject.Link
-}
-
-// listSpan returns the usable objects of a span, in the order of their ends.
-func (r *Reader) listSpan(ctx context.Context, span spanKey, rng remotelog.Range) (objects []object, _ error) {
-	var keys []logobject.Key
-	dir, sizes := directory(span.log), map[logobject.Key]int64{}
-	after, last := fmt.Sprintf("%s%019d~", dir, span.first), fmt.Sprintf("%s%019d~", dir, span.link.Next)
-	for limit := firstPageKeys; after < last; limit = pageKeys {
-		page, err := r.o.Store.List(ctx, dir, after, limit)
-		if err != nil {
-			return nil, err
-		}
-		for _, o := range page {
-			if o.Key <= after {
-				return nil, errors.New("the listing is not sorted: test the store with chronik storage check")
-			}
-			if k, ok := logobject.ParseKey(strings.TrimPrefix(o.Key, dir)); ok && o.Key < last {
-				keys, sizes[k] = append(keys, k), o.Size
-			}
-			after = o.Key
-		}
-		if len(page) < limit {
-			break
-		}
-	}
-	complete := logobject.NewListing(keys).First(span.link)
-	if complete > span.first {
-		if err := r.o.Check(ctx); err != nil {
-			return nil, err
-		}
-	}
-	chain := map[logobject.Link]bool{span.link: true}
-	for _, k := range slices.Backward(keys) {
-		if chain[k.Link] {
-			chain[logobject.Link{Next: k.First, Sum: k.ParentSum}] = true
-		}
-		// The chain does not lead past a missing object. Before that, equal epochs at an offset prove equal records.
-		if chain[k.Link] || k.Next <= complete && k.Epoch == rng.EpochAt(k.Next-1) {
-			objects = append(objects, object{span.log, k, sizes[k]})
-		}
-	}
-	slices.Reverse(objects)
-	return objects, nil
-}
-
-// objectsAt returns objects of a listed span that have an offset. There are several after a retry or a repair.
-func (r *Reader) objectsAt(objects []object, span spanKey, offset int64) (found []object, _ error) {
-	next := span.link.Next
-	for i, o := range objects[sort.Search(len(objects), func(i int) bool { return objects[i].key.Next > offset }):] {
-		if len(found) > 0 && i >= maxAlternatives {
-			break
-		} else if o.key.First <= offset {
-			found = append(found, o)
-		}
-		next = min(next, o.key.First)
-	}
-	if len(found) == 0 {
-		return nil, damaged(offset, next, next, r.o.Store.String()+"/"+directory(span.log), "their object is missing")
-	}
-	return found, nil
+	location := logstore.Object{Key: o.key, Pack: o.pack, Position: o.position}.Location(directory(o.log))
+	return damaged(first, next, o.key.Next, r.o.Store.String()+"/"+location, why)
 }
 
 // fetch fills buf with the bytes of an object from a position on.
 func (r *Reader) fetch(ctx context.Context, o object, position int64, buf []byte) error {
-	body, err := r.o.Store.GetRange(ctx, o.name(), position, int64(len(buf)))
+	body, err := r.o.Store.GetRange(ctx, o.name(), o.position+position, int64(len(buf)))
 	if errors.Is(err, fs.ErrNotExist) {
-		return cmp.Or(r.o.Check(ctx), r.damagedObject(o, o.key.First, o.key.Next, "the object is missing"))
+		return cmp.Or(r.o.Check(ctx), error(vanishedError{r.damagedObject(o, o.key.First, o.key.Next, "the object is missing"), time.Now()}))
 	} else if err != nil {
 		return err
 	}
@@ -142,12 +86,6 @@ func (r *Reader) fetch(ctx context.Context, o object, position int64, buf []byte
 }
 
 func (r *Reader) readFooter(ctx context.Context, o object) (*logobject.Footer, error) {
-	invalid := func() error {
-		return r.damagedObject(o, o.key.First, o.key.Next, "the object is truncated, or its footer is damaged")
-	}
-	if o.size < logobject.TrailerBytes {
-		return nil, invalid()
-	}
 	end := make([]byte, min(o.size, footerGuess))
 	if err := r.fetch(ctx, o, o.size-int64(len(end)), end); err != nil {
 		return nil, err
@@ -155,7 +93,7 @@ func (r *Reader) readFooter(ctx context.Context, o object) (*logobject.Footer, e
 	t, err := logobject.ParseTrailer(end)
 	size := t.FooterBytes()
 	if err != nil || int64(t.BatchBytes)+size != o.size {
-		return nil, invalid()
+		return nil, r.invalidFooter(o)
 	}
 	if size > int64(len(end)) {
 		end = make([]byte, size)
@@ -165,7 +103,7 @@ func (r *Reader) readFooter(ctx context.Context, o object) (*logobject.Footer, e
 	}
 	f, err := logobject.ParseFooter(end[int64(len(end))-size:])
 	if err != nil || !f.Describes(o.key) {
-		return nil, invalid()
+		return nil, r.invalidFooter(o)
 	}
 	return f, nil
 }
@@ -188,10 +126,14 @@ func chunkAround(o object, f *logobject.Footer, block int, size uint32) chunkKey
 // chunk has the batches of some blocks.
 type chunk struct {
 	data    []byte
-	damaged []int // blocks, in order
+	damaged []int             // blocks, in order
+	footer  *logobject.Footer // of a small object
 }
 
 func (r *Reader) readChunk(ctx context.Context, k chunkKey, f *logobject.Footer) (c chunk, err error) {
+	if k.small() {
+		return r.readSmall(ctx, k.object)
+	}
 	base := f.Index[k.first].Position
 	c.data = r.buffers.get(int(f.Boundary(k.key, k.end).Position - base))
 	if err := r.fetch(ctx, k.object, int64(base), c.data); err != nil {
@@ -203,6 +145,26 @@ func (r *Reader) readChunk(ctx context.Context, k chunkKey, f *logobject.Footer)
 		if logobject.Sum(from.Sum, c.data[from.Position-base:to.Position-base]) != to.Sum {
 			c.damaged = append(c.damaged, i)
 		}
+	}
+	return c, nil
+}
+
+// readSmall returns the only chunk of a small object.
+func (r *Reader) readSmall(ctx context.Context, o object) (c chunk, err error) {
+	if o.size < logobject.TrailerBytes {
+		return c, r.invalidFooter(o)
+	}
+	c.data = r.buffers.get(int(o.size))
+	err = r.fetch(ctx, o, 0, c.data)
+	if t, _ := logobject.ParseTrailer(c.data); err == nil {
+		c.footer, _ = logobject.ParseFooter(c.data[min(int64(t.BatchBytes), o.size):])
+	}
+	if c.footer == nil || !c.footer.Describes(o.key) || len(c.footer.Index) != 1 {
+		r.buffers.put(c.data)
+		return chunk{}, cmp.Or(err, r.invalidFooter(o))
+	}
+	if logobject.Sum(o.key.ParentSum, c.data[:c.footer.BatchBytes]) != o.key.Sum {
+		c.damaged = []int{0}
 	}
 	return c, nil
 }

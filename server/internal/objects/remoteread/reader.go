@@ -9,7 +9,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"slices"
 	"sort"
@@ -18,7 +17,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
-	"github.com/chroniklog/chronik/server/internal/objects/objstore"
+	"github.com/chroniklog/chronik/server/internal/objects/logstore"
 	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
 	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
 	"github.com/chroniklog/chronik/server/replica"
@@ -30,6 +29,9 @@ const (
 	// The sizes of chunks. The smallest one is a single block.
 	smallChunk, mediumChunk, largeChunk = logobject.IndexInterval, 1 << 20, 4 << 20
 	prefetchedChunks                    = 4
+	// smallPerChunk is how many small objects are prefetched in place of a chunk.
+	smallPerChunk = 12
+	maxMoves      = 4
 	// downloadTimeout also limits how long a dead connection delays readers after an outage.
 	downloadTimeout = 20 * time.Second
 	// keepTime is how long unused downloads stay in memory, and a failure stays in the status.
@@ -37,18 +39,12 @@ const (
 	logInterval = 10 * time.Second
 )
 
-// Store is a cluster's directory in an object store.
-type Store interface {
-	fmt.Stringer
-	List(ctx context.Context, prefix, after string, limit int) ([]objstore.Object, error)
-	GetRange(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error)
-}
-
 // Options are all required.
 type Options struct {
-	Store  Store
-	Memory int64
-	Logger *slog.Logger
+	Store   logstore.Store
+	Indexes *logstore.Indexes
+	Memory  int64
+	Logger  *slog.Logger
 	// Check fails unless Store is the cluster's. Otherwise a wrong URL or mount would look like lost records.
 	Check func(context.Context) error
 	// Failed counts a read that has failed. damaged is false if a retry may succeed.
@@ -58,7 +54,8 @@ type Options struct {
 // Reader is safe for concurrent use. It implements replica.RemoteReader.
 type Reader struct {
 	o       Options
-	spans   *cache[spanKey, []object]
+	view    *logstore.View
+	spans   *cache[spanKey, listedSpan]
 	footers *cache[object, *logobject.Footer]
 	chunks  *cache[chunkKey, chunk]
 	buffers buffers
@@ -75,9 +72,9 @@ type Reader struct {
 
 // New returns a Reader that serves reads until Run returns.
 func New(o Options) *Reader {
-	r := &Reader{o: o, buffers: buffers{limit: o.Memory / 8}}
+	r := &Reader{o: o, view: logstore.NewView(o.Store, o.Indexes, logstore.OnePartition), buffers: buffers{limit: o.Memory / 8}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
-	r.spans, r.footers = newCache[spanKey, []object](o.Memory/16, r.start), newCache[object, *logobject.Footer](o.Memory/16, r.start)
+	r.spans, r.footers = newCache[spanKey, listedSpan](o.Memory/16, r.start), newCache[object, *logobject.Footer](o.Memory/16, r.start)
 	r.chunks = newCache[chunkKey, chunk](o.Memory-o.Memory/8-r.buffers.limit, r.start)
 	r.chunks.free = func(c chunk) { r.buffers.put(c.data) }
 	return r
@@ -166,17 +163,12 @@ func (r *Reader) explain(q *replica.RemoteRead, err error) error {
 	return err
 }
 
-func spanAt(q *replica.RemoteRead, offset int64) spanKey {
-	s, first := q.Range.SpanAt(offset)
-	return spanKey{q.ID, first, s.Link}
-}
-
 // locate returns the objects that have an offset of the range.
 func (r *Reader) locate(ctx context.Context, q *replica.RemoteRead, offset int64) ([]object, error) {
 	span, rng := spanAt(q, offset), q.Range
-	e, err := r.spans.get(ctx, newDownload(r, span, firstPageKeys*objectBytes, func(ctx context.Context) ([]object, int64, error) {
-		objects, err := r.listSpan(ctx, span, rng)
-		return objects, int64(cap(objects)) * objectBytes, err
+	e, err := r.spans.get(ctx, newDownload(r, span, firstPageKeys*objectBytes, func(ctx context.Context) (listedSpan, int64, error) {
+		l, err := r.listSpan(ctx, span, rng)
+		return l, int64(cap(l.objects)) * objectBytes, err
 	}), q.Downloaded)
 	if err != nil {
 		return nil, err
@@ -196,7 +188,15 @@ func (r *Reader) open(ctx context.Context, q *replica.RemoteRead, objects []obje
 }
 
 func (r *Reader) footer(ctx context.Context, q *replica.RemoteRead, o object) (*logobject.Footer, error) {
-	e, err := r.footers.get(ctx, newDownload(r, o, min(o.size, footerGuess), func(ctx context.Context) (*logobject.Footer, int64, error) {
+	if o.small() {
+		e, err := r.chunks.get(ctx, r.chunkDownload(chunkKey{o, 0, 1}, nil), q.Downloaded)
+		if err != nil {
+			return nil, err
+		}
+		defer r.chunks.unpin(e)
+		return e.value.footer, nil
+	}
+	e, err := r.footers.get(ctx, newDownload(r, o, footerGuess, func(ctx context.Context) (*logobject.Footer, int64, error) {
 		f, err := r.readFooter(ctx, o)
 		if err != nil {
 			return nil, 0, err
@@ -210,9 +210,13 @@ func (r *Reader) footer(ctx context.Context, q *replica.RemoteRead, o object) (*
 	return e.value, nil
 }
 
+// chunkDownload needs no footer for a small object.
 func (r *Reader) chunkDownload(k chunkKey, f *logobject.Footer) download[chunkKey, chunk] {
-	size := r.buffers.capacity(int(f.Boundary(k.key, k.end).Position - f.Index[k.first].Position))
-	return newDownload(r, k, int64(size), func(ctx context.Context) (chunk, int64, error) {
+	size := int(k.size)
+	if !k.small() {
+		size = int(f.Boundary(k.key, k.end).Position - f.Index[k.first].Position)
+	}
+	return newDownload(r, k, int64(r.buffers.capacity(size)), func(ctx context.Context) (chunk, int64, error) {
 		c, err := r.readChunk(ctx, k, f)
 		if len(c.damaged) > 0 {
 			r.chunks.distrust(k)
@@ -241,20 +245,20 @@ func (r *Reader) chunkFor(o object, f *logobject.Footer, block, maxBytes int) ch
 
 // Read implements replica.RemoteReader.
 func (r *Reader) Read(ctx context.Context, q replica.RemoteRead) (batches []byte, aborted []plog.AbortedTransaction, err error) {
-	var o object
 	var f *logobject.Footer
-	objects, err := r.locate(ctx, &q, q.From)
-	if err == nil {
+	err = r.withObjects(ctx, &q, func(objects []object) (err error) {
+		var o object
 		o, f, err = r.open(ctx, &q, objects)
-	}
-	if err == nil && q.Committed && f.Stable < f.Next { // only a substitute for a missing object can be like that
-		err = r.damagedObject(o, q.From, f.Next, "the object that lists their aborted transactions is missing")
-	}
-	if err == nil {
-		batches, err = r.readObject(ctx, &q, o, f, q.From)
-	}
+		if err == nil && q.Committed && f.Stable < f.Next { // only a substitute for a missing object can be like that
+			err = r.damagedObject(o, q.From, f.Next, "the object that lists their aborted transactions is missing")
+		}
+		if err == nil {
+			batches, err = r.readObject(ctx, &q, o, f, q.From, true)
+		}
+		return err
+	})
 	if err != nil {
-		return nil, nil, r.failed(&q, objects, err)
+		return nil, nil, err
 	}
 	if q.Committed {
 		for _, a := range f.Aborted {
@@ -264,6 +268,24 @@ func (r *Reader) Read(ctx context.Context, q replica.RemoteRead) (batches []byte
 		}
 	}
 	return batches, aborted, nil
+}
+
+// withObjects calls read with the objects at q.From, and again if they were merged or moved since their listing.
+func (r *Reader) withObjects(ctx context.Context, q *replica.RemoteRead, read func([]object) error) error {
+	for moves := 0; ; moves++ {
+		objects, err := r.locate(ctx, q, q.From)
+		if err == nil {
+			err = read(objects)
+		}
+		if err == nil {
+			return nil
+		}
+		vanished, ok := errors.AsType[vanishedError](err)
+		if !ok || moves == maxMoves {
+			return r.failed(q, objects, err)
+		}
+		r.spans.forget(spanAt(q, q.From), vanished.at)
+	}
 }
 
 func (r *Reader) failed(q *replica.RemoteRead, objects []object, err error) error {
@@ -277,7 +299,7 @@ func (r *Reader) failed(q *replica.RemoteRead, objects []object, err error) erro
 }
 
 // readObject returns batches from one chunk.
-func (r *Reader) readObject(ctx context.Context, q *replica.RemoteRead, o object, f *logobject.Footer, from int64) ([]byte, error) {
+func (r *Reader) readObject(ctx context.Context, q *replica.RemoteRead, o object, f *logobject.Footer, from int64, sequential bool) ([]byte, error) {
 	for block := blockAt(f, from); block < len(f.Index); {
 		k := r.chunkFor(o, f, block, q.MaxBytes)
 		e, err := r.chunks.get(ctx, r.chunkDownload(k, f), q.Downloaded)
@@ -291,10 +313,11 @@ func (r *Reader) readObject(ctx context.Context, q *replica.RemoteRead, o object
 		base := f.Index[k.first].Position
 		batches, rest, err := cut(e.value.data[f.Index[block].Position-base:f.Boundary(o.key, end).Position-base], from, q.Limit, q.MaxBytes)
 		batches = r.retain(e, batches, q.Loan)
-		r.chunks.release(e, len(rest) == 0)
+		r.chunks.release(e, len(rest) == 0 && sequential)
 		switch {
 		case err != nil || end == block:
 			return nil, r.damagedObject(o, f.Index[block].Offset, f.Boundary(o.key, block+1).Offset, "their checksum does not match")
+		case !sequential:
 		case e.prefetched && (len(rest) == 0 || block == k.first):
 			r.prefetch(q, f.Boundary(o.key, k.end).Offset, prefetchedChunks)
 		case len(rest) == 0:
@@ -343,8 +366,16 @@ func (r *Reader) prefetch(read *replica.RemoteRead, offset int64, chunks int) {
 	cancel()
 	q := *read
 	q.Downloaded = nil
-	for ; chunks > 0 && offset < min(q.LocalStart, q.Range.End()); chunks-- {
+	for left := chunks * smallPerChunk; left > 0 && offset < min(q.LocalStart, q.Range.End()); {
 		objects, err := r.locate(ctx, &q, offset)
+		if err == nil && objects[0].small() {
+			if !r.chunks.prefetch(r.chunkDownload(chunkKey{objects[0], 0, 1}, nil)) {
+				return
+			}
+			offset, left = objects[0].key.Next, left-1
+			continue
+		}
+		left -= smallPerChunk
 		if err != nil {
 			offset = spanAt(&q, offset).link.Next
 			continue
@@ -371,12 +402,12 @@ func (r *Reader) FindTime(ctx context.Context, q replica.RemoteRead, ts int64) (
 			continue
 		}
 		var next int64
-		objects, err := r.locate(ctx, &q, q.From)
-		if err == nil {
+		err := r.withObjects(ctx, &q, func(objects []object) (err error) {
 			m, ok, next, err = r.searchObject(ctx, &q, objects, ts)
-		}
+			return err
+		})
 		if err != nil {
-			return m, false, r.failed(&q, objects, err)
+			return m, false, err
 		} else if ok || next <= q.From {
 			return m, ok, nil
 		}
@@ -398,7 +429,7 @@ func (r *Reader) searchObject(ctx context.Context, q *replica.RemoteRead, object
 	if next = max(q.From, f.Boundary(o.key, first).Offset); next >= q.LocalStart {
 		return m, false, next, nil
 	}
-	batches, err := r.readObject(ctx, q, o, f, next)
+	batches, err := r.readObject(ctx, q, o, f, next, false)
 	if err != nil || len(batches) == 0 {
 		return m, false, q.LocalStart, err
 	}

@@ -21,6 +21,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/objects/logobject"
+	"github.com/chroniklog/chronik/server/internal/objects/logstore"
 	"github.com/chroniklog/chronik/server/internal/objects/objstore"
 	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
 	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
@@ -51,9 +52,9 @@ func (b *bucket) request(ctx context.Context) error {
 	return nil
 }
 
-func (b *bucket) List(ctx context.Context, _, after string, limit int) (list []objstore.Object, _ error) {
+func (b *bucket) List(ctx context.Context, prefix, after string, limit int) (list []objstore.Object, _ error) {
 	for _, key := range slices.Sorted(maps.Keys(b.objects)) {
-		if key > after && len(list) < limit {
+		if key > after && strings.HasPrefix(key, prefix) && len(list) < limit {
 			list = append(list, objstore.Object{Key: key, Size: int64(len(b.objects[key]))})
 		}
 	}
@@ -103,7 +104,7 @@ func newBucket(t *testing.T, objects, records, size int) *bucket {
 }
 
 func (b *bucket) reader(t *testing.T, memory int64) *Reader {
-	r := New(Options{Store: b, Memory: memory, Logger: slog.New(slog.DiscardHandler), Failed: func(bool) {}, Check: func(context.Context) error { return nil }})
+	r := New(Options{Store: b, Indexes: logstore.NewIndexes(), Memory: memory, Logger: slog.New(slog.DiscardHandler), Failed: func(bool) {}, Check: func(context.Context) error { return nil }})
 	var wg sync.WaitGroup
 	wg.Go(func() { r.Run(t.Context()) })
 	t.Cleanup(wg.Wait)
@@ -287,4 +288,42 @@ func TestDamage(t *testing.T) {
 			b.check(t, r, failures[0], 1)
 		})
 	}
+}
+
+func TestSmallObjectsAreReadTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBucket(t, 144, 10, 1000)
+		r, began := b.reader(t, 32<<20), time.Now()
+		for next := int64(0); next < b.remote.End(); {
+			next = b.check(t, r, next, 1<<20)
+		}
+		if serial := time.Since(began) / (10 * time.Millisecond); serial > 8 || b.requests.Load() != 145 {
+			t.Errorf("%d of %d requests were serial", serial, b.requests.Load())
+		}
+	})
+}
+
+// The merged object also crosses the ends of spans.
+func TestReadFollowsAMerge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, dir := newBucket(t, 4, 4, 10), directory(plog.ID{})
+		b.remote.Spans[2].Bytes = sharedBytes
+		r := b.reader(t, 2<<20)
+		b.check(t, r, 0, 1)
+		var keys []logobject.Key
+		var contents [][]byte
+		for _, name := range slices.Sorted(maps.Keys(b.objects)) {
+			if k, _ := logobject.ParseKey(name[len(dir):]); k.Epoch == 2 {
+				keys, contents = append(keys, k), append(contents, b.objects[name])
+			}
+		}
+		merged, content, err := logobject.Merge(dir, keys, contents, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.objects = map[string][]byte{dir + merged.String(): content}
+		for _, offset := range []int64{4, 8, 12, 0} {
+			b.check(t, r, offset, 1)
+		}
+	})
 }

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"strconv"
 	"strings"
 	"time"
@@ -21,7 +20,7 @@ import (
 )
 
 const (
-	formatKey  = "FORMAT"
+	formatKey  = logobject.FormatKey
 	formatText = "chronik tier 1\n"
 
 	pointDir    = "points/"
@@ -47,7 +46,7 @@ var ErrNoFormat = errors.New("the cluster's FORMAT object is missing: give all n
 // CheckFormat returns nil if this release can use a cluster's directory.
 func CheckFormat(ctx context.Context, store *objstore.Store) error {
 	text, err := readLine(ctx, store, formatKey)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, objstore.ErrArchived) { // the controller writes it again
+	if objstore.Lost(err) { // the controller writes it again
 		return fmt.Errorf("%s: %w", store, ErrNoFormat)
 	} else if err == nil && text != strings.TrimSpace(formatText) {
 		err = fmt.Errorf("%s/%s is %q, but this release reads %q: upgrade it, or delete the object if it is damaged", store, formatKey, text, strings.TrimSpace(formatText))
@@ -106,18 +105,6 @@ func List(ctx context.Context, store Lister) (ids []ID, err error) {
 	return ids, err
 }
 
-// ListLog returns the objects in a logobject.Dir and their sizes. A truncated one counts as missing.
-func ListLog(ctx context.Context, store Lister, dir string) (keys []logobject.Key, sizes map[logobject.Key]int64, err error) {
-	sizes = map[logobject.Key]int64{}
-	err = store.Walk(ctx, dir, "", func(o objstore.Object) error {
-		if k, ok := logobject.ParseKey(strings.TrimPrefix(o.Key, dir)); ok {
-			keys, sizes[k] = append(keys, k), o.Size
-		}
-		return nil
-	})
-	return logobject.DropTruncated(keys, sizes), sizes, err
-}
-
 // RangeReader is implemented by *objstore.Store.
 type RangeReader interface {
 	ReadRange(ctx context.Context, key string, offset, length int64) ([]byte, error)
@@ -129,7 +116,7 @@ func ReadTrailer(ctx context.Context, store RangeReader, dir string, k logobject
 		return none, nil
 	}
 	end, err := store.ReadRange(ctx, dir+k.String(), size-logobject.TrailerBytes, logobject.TrailerBytes)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, objstore.ErrArchived) {
+	if err != nil && !objstore.Lost(err) {
 		return none, err
 	}
 	if t, _ := logobject.ParseTrailer(end); t.Next == k.Next && int64(t.BatchBytes)+t.FooterBytes() == size {

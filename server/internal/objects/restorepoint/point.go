@@ -19,6 +19,8 @@ import (
 const (
 	// version follows that of a full backup's manifest.
 	version = 2
+	// packedVersion differs only in that release 0.4.0, which reads no packs, rejects it.
+	packedVersion = 3
 	// maxBytes limits a decompressed Point. 100,000 partitions take about 60 MB.
 	maxBytes = 256 << 20
 )
@@ -97,6 +99,9 @@ func (s Stale) String() string {
 	return fmt.Sprintf("partition %d of topic %q %s, because it was unavailable: %q", s.Partition, s.Topic, state, s.Reason)
 }
 
+// NeedsPacks records that some of the point's objects are in packs.
+func (p *Point) NeedsPacks() { p.Version = packedVersion }
+
 // DataBytes returns the size of the point's data object.
 func (p *Point) DataBytes() (n int64) {
 	for _, f := range p.Files {
@@ -126,7 +131,7 @@ func (p *Point) CheckStale() error {
 
 // Write publishes a point whose other objects exist, and reads it back.
 func Write(ctx context.Context, store *objstore.Store, p *Point) error {
-	p.Version = version
+	p.Version = max(p.Version, version)
 	var data bytes.Buffer
 	w := gzip.NewWriter(&data)
 	if err := errors.Join(json.NewEncoder(w).Encode(p), w.Close()); err != nil {
@@ -180,11 +185,11 @@ func decompress(data []byte) ([]byte, error) {
 func parse(text []byte) (*Point, error) {
 	p := new(Point)
 	switch err := json.Unmarshal(text, p); {
-	case p.Version > version:
-		return nil, fmt.Errorf("a newer release wrote it in version %d, and this one reads up to %d", p.Version, version)
+	case p.Version > packedVersion:
+		return nil, fmt.Errorf("a newer release wrote it in version %d, and this one reads up to %d", p.Version, packedVersion)
 	case err != nil:
 		return nil, err
-	case p.Version != version:
+	case p.Version < version:
 		return nil, fmt.Errorf("it has version %d", p.Version)
 	}
 	for name, f := range p.Files {

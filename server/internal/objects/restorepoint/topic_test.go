@@ -13,10 +13,15 @@ import (
 	"github.com/chroniklog/chronik/server/internal/objects/storestatus"
 )
 
-// The file has the fields that release 0.5.0 has added.
+// The files have the fields that release 0.5.0 has added.
 func TestStoredPointIsReadWhole(t *testing.T) {
+	wantReadWhole(t, "testdata/point.json")
+	wantReadWhole(t, "testdata/point-3.json")
+}
+
+func wantReadWhole(t *testing.T, name string) {
 	var want bytes.Buffer
-	stored, err := os.ReadFile("testdata/point.json")
+	stored, err := os.ReadFile(name)
 	p, parseErr := parse(stored)
 	if err := errors.Join(err, parseErr, json.Compact(&want, stored)); err != nil {
 		t.Fatal(err)

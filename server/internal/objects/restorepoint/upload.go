@@ -52,6 +52,9 @@ type Uploaded struct {
 	// Lost names offsets of a tiered partition that neither the store nor the leader's disk has. Ref begins after them.
 	Lost    string      `json:"lost,omitempty"`
 	Retired *RetiredLog `json:"retired,omitempty"`
+	InPacks bool        `json:"in_packs,omitempty"` // some of the partition's objects are
+	// Packs is the only field of the response to a request for packs, and counts them.
+	Packs int `json:"packs,omitempty"`
 	// Repair is the only field of the response to a Repair.
 	Repair RepairResult `json:"repair,omitempty"`
 }

@@ -173,6 +173,8 @@ func (r *run) smallLimits(changes ...func(*node.Tuning)) servertest.Option {
 			rules.OutlivesTerm = mutations()[r.plan.mutation].outlivesTerm
 		},
 		StaleAfter:             500 * time.Millisecond,
+		SweepsPerMerge:         2,
+		MergeSkipsSource:       mutations()[r.plan.mutation].mergeSkipsSource,
 		SweepIgnoresChains:     mutations()[r.plan.mutation].sweepIgnoresChains,
 		SkipsDeletedRecords:    mutations()[r.plan.mutation].skipsDeletedRecords,
 		VerifySkipsObjects:     mutations()[r.plan.mutation].verifySkipsObjects,

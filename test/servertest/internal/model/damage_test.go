@@ -1,13 +1,18 @@
 package model
 
 import (
+	"bytes"
+	"compress/gzip"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/chroniklog/chronik/server"
@@ -28,7 +33,7 @@ func (r *run) verifyDamageIsFound() {
 	var before *server.RestorePoint
 	r.await("a restore point has all objects", func() (err error) { before, err = r.requestPoint(1); return err })
 	for _, key := range slices.Sorted(maps.Keys(objects)) {
-		if data := objects[key]; (strings.Contains(key, "/logs/") || strings.Contains(key, "/point")) && rng.IntN(len(objects)) < 6 {
+		if data := objects[key]; (strings.Contains(key, "/logs/") || strings.Contains(key, "/packs/") || strings.Contains(key, "/point")) && rng.IntN(len(objects)) < 6 {
 			data[rng.IntN(len(data))] ^= 1
 			r.bucket.Set(key, [][]byte{data, data, data[:len(data)/2], nil}[rng.IntN(4)])
 		}
@@ -83,7 +88,7 @@ func (r *run) verifyDamagedRestore() {
 	}
 	damaged := r.damageCopy(dir, m)
 	_, got, gaps := r.restoreWithGaps(dir, "damaged")
-	r.note("a restore of a damaged point reports %d gaps", len(gaps))
+	r.note("a restore of a damaged point reports %d gaps; the bucket has %d packs", len(gaps), len(packsIn(dir)))
 	for p, records := range want {
 		if extra := without(got[p], records); len(extra) > 0 {
 			r.violate("damaged restore: %v has the wrong records %v", p, extra)
@@ -138,7 +143,67 @@ func (r *run) damageCopy(dir string, m *backup.Manifest) map[partitionID]map[int
 			}
 		}
 	}
+	for _, name := range packsIn(dir) {
+		err := damagePack(name, rng, func(member packMember) {
+			for _, topic := range m.Cluster.Topics {
+				var p int32
+				_, err := fmt.Sscanf(string(member.Dir[:]), "logs/"+topic.ID+"/%d/", &p)
+				for offset := member.First; err == nil && p < topic.Partitions && offset < member.Next; offset++ {
+					damaged[partitionID{topic.Name, p}][offset] = true
+				}
+			}
+		})
+		if err != nil {
+			r.violate("damage a pack: %v", err)
+		}
+	}
 	return damaged
+}
+
+func packsIn(dir string) []string {
+	names, _ := filepath.Glob(dir + "/*/packs/v1_*")
+	return names
+}
+
+type packMember struct {
+	Dir   [49]byte
+	Next  int64
+	_     uint32
+	First int64
+	_     [24]byte
+	Size  uint32
+}
+
+// damagePack flips bits in some members and in the first index, or truncates or removes the pack.
+func damagePack(name string, rng *rand.Rand, damaged func(packMember)) error {
+	data, err := os.ReadFile(name)
+	if err != nil {
+		return err
+	}
+	fields := strings.Split(name, "_")
+	count, _ := strconv.Atoi(fields[len(fields)-3])
+	indexBytes, _ := strconv.Atoi(fields[len(fields)-2])
+	members := make([]packMember, count)
+	index, err := gzip.NewReader(bytes.NewReader(data))
+	if err == nil {
+		err = binary.Read(index, binary.BigEndian, members)
+	}
+	if err != nil {
+		return err
+	}
+	size, position := []int{0, rng.IntN(len(data)), len(data)}[min(rng.IntN(8), 2)], indexBytes
+	for _, m := range members {
+		if position += int(m.Size); position > size || rng.IntN(5) == 0 {
+			data[position-1-rng.IntN(int(m.Size))] ^= 1
+			damaged(m)
+		}
+	}
+	if size == 0 {
+		return os.Remove(name)
+	} else if size == len(data) {
+		data[rng.IntN(indexBytes)] ^= 1
+	}
+	return os.WriteFile(name, data[:size], 0o600)
 }
 
 // restoreWithGaps returns the committed records of the topics that the restored node does not change by itself.

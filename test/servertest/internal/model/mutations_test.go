@@ -20,7 +20,7 @@ type mutation struct {
 	omitsScheduleKey, outlivesTerm             bool
 	sweepIgnoresChains, restoreSkipsPartitions bool
 	skipsAddedPartitions, verifySkipsObjects   bool
-	skipsDeletedRecords                        bool
+	skipsDeletedRecords, mergeSkipsSource      bool
 	mirror                                     func(*node.Tuning)
 	mirrorPlan                                 *mirrorPlan // replaces the seed's, so that a short run shows the mutation
 	operations, faults, violation              string
@@ -40,6 +40,7 @@ func mutations() map[string]mutation {
 		"forgets-locked":         ofQueues(queue.Mutation{ForgetsLocked: true}, "job lost"),
 		"sweeps-needed-objects":  {sweepIgnoresChains: true, operations: "append,restore-point", violation: "is missing or truncated"},
 		"sweeps-tiered-objects":  {sweepIgnoresChains: true, operations: "restore-point,tiering", violation: "lost in the object store"},
+		"merges-too-little":      {mergeSkipsSource: true, operations: "append,restore-point", violation: "is missing or truncated"},
 		"verifies-no-objects":    {verifySkipsObjects: true, operations: "append,restore-point", violation: "unreported damage"},
 		"keeps-remote-records":   {broker: server.Mutation{KeepsRemoteRecords: true}, operations: "tiering,trim", violation: "trimmed, but readable"},
 		"attaches-too-little":    {broker: server.Mutation{AttachesTooLittle: true}, operations: "restore-point,tiering", violation: "attached point"},
