@@ -55,7 +55,6 @@ func startWithHistory(t testing.TB, s *s3test.Server) (n *Node, grow func(hundre
 	}
 }
 
-//test:long
 func TestRoutineCleanupListsOnlyWhatHasExpired(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
@@ -142,6 +141,8 @@ func resetToTime(t testing.TB, n *Node, fields string) {
 }
 
 // The store delays two listings, and holds the others until those of all partitions have arrived.
+//
+//test:race
 func TestTieredPartitionsAreSearchedTogether(t *testing.T) {
 	parallel(t)
 	const partitions = 6

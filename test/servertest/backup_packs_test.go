@@ -63,6 +63,7 @@ func inBucket(s *s3test.Server, text string) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(s.Objects())), func(data []byte) bool { return bytes.Contains(data, []byte(text)) })
 }
 
+//test:race
 func TestQuietPartitionsShareOnePack(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
@@ -148,7 +149,6 @@ func TestDamagedPackCostsOnlyItsDamagedMembers(t *testing.T) {
 	}
 }
 
-//test:long
 func TestMergesKeepRecordsAndRemoveDeletedOnes(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
@@ -190,6 +190,7 @@ func TestMergesKeepRecordsAndRemoveDeletedOnes(t *testing.T) {
 	}
 }
 
+//test:race
 func TestRestoreFollowsAMerge(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
@@ -226,7 +227,6 @@ func TestRestoreFollowsAMerge(t *testing.T) {
 	}
 }
 
-//test:long
 func TestPacksDoNotPileUp(t *testing.T) {
 	parallel(t)
 	s := s3test.Start(t)
