@@ -68,11 +68,16 @@ func TestRoutineCleanupListsOnlyWhatHasExpired(t *testing.T) {
 	if large := count(); large > small {
 		t.Errorf("%d requests instead of %d", large, small)
 	}
+	before := storageStatus(t, n).StoredBytes
 	if err := checked(t, n).Trim(t.Context(), "history", 50, 10); err != nil {
 		t.Fatal(err)
 	}
 	createPoint(t, n)
 	wait.Until(t, "the deletion", func() bool { return len(objectKeys(s, "/logs/")) == 3090 })
+	count()
+	if after := storageStatus(t, n).StoredBytes; before-after > 5<<10 {
+		t.Errorf("a cleanup that misses new objects has reduced the size from %d to %d", before, after)
+	}
 }
 
 func BenchmarkStoreCleanup(b *testing.B) {

@@ -2,6 +2,8 @@ package servertest
 
 import (
 	"bytes"
+	"compress/gzip"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -85,6 +87,11 @@ func TestQuietPartitionsShareOnePack(t *testing.T) {
 		n.Restart()
 	}
 	n.Kill()
+	var stored struct{ Version int }
+	text, err := gzip.NewReader(bytes.NewReader(s.Objects()[objectKeys(s, "/points/")[2]]))
+	if err != nil || json.NewDecoder(text).Decode(&stored) != nil || stored.Version != 3 {
+		t.Errorf("version %d, %v", stored.Version, err)
+	}
 	for _, copies := range []int64{1, 2} {
 		traffic := countTraffic(s)
 		restored := restorePoint(t, s.URL(""), backup.Options{At: points[1].Time, NoTempFile: copies == 2})

@@ -3,7 +3,7 @@
 // Every node uploads the partitions that it leads (package uploader). The controller also creates
 // restore points (scheduler.go), deletes what no point needs (sweep.go) and merges small objects (merge.go). It does all in one
 // goroutine, and has leaders list their objects again after any deletion. So a new point does not
-// refer to a deleted object. If a store executes a deletion late, the next sweep finds the gap.
+// refer to a deleted object. If a store executes a deletion late, a later sweep or the verification finds the gap.
 //
 // The controller also reads the backup back (verification.go). The nodes agree on the settings (settings.go), and prove
 // that they share the store and that no copy of the cluster uses it (claims.go).

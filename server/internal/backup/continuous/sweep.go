@@ -144,6 +144,9 @@ func (c *scheduler) continueSweep(ctx context.Context, st state) (err error) {
 	if err != nil {
 		return err
 	}
+	if !w.logs.all { // it has seen the deleted objects, but not the new ones
+		w.logs.objects, w.logs.bytes = c.swept.objects, c.swept.bytes
+	}
 	c.swept = new(w.logs.sweptLogs)
 	if err := c.expirePoints(ctx, w, max(w.logs.bytes, 0)+dataBytes); err != nil {
 		return err

@@ -47,7 +47,6 @@ func (c *scheduler) planLogs(ctx context.Context, w *sweep, view *logstore.View)
 	l := &logSweep{all: w.merge != nil || c.swept == nil || c.swept.objects <= smallStore}
 	l.origins = c.needs.origins(w.remote)
 	if !l.all {
-		l.objects, l.bytes = c.swept.objects, c.swept.bytes
 		l.dirs = slices.DeleteFunc(slices.Sorted(maps.Keys(c.swept.origins)), func(dir string) bool { return l.origins[dir] == c.swept.origins[dir] })
 		return l, nil
 	}

@@ -66,7 +66,7 @@ func TestDamagedIndexIsNeverWrong(t *testing.T) {
 
 func TestOtherNamesAreIgnored(t *testing.T) {
 	name, _ := sample()
-	for _, key := range []string{Root + "PROBE", name.String() + ".partial", name.String() + " (1)", name.String()[len(Root):], Root + "v2" + name.String()[len(Root)+2:]} {
+	for _, key := range []string{Root + "README", name.String() + ".partial", name.String() + " (1)", name.String()[len(Root):], Root + "v2" + name.String()[len(Root)+2:]} {
 		if _, ok := ParseName(key); ok {
 			t.Error(key)
 		}

@@ -92,3 +92,16 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func TestSpansAreJoinedWithinAMergedObject(t *testing.T) {
+	r := example()
+	merged := logobject.Key{Link: r.Spans[1].Link, First: r.Start}
+	last := logobject.Key{Link: r.Spans[2].Link, First: merged.Next, ParentSum: merged.Sum}
+	got := r.JoinSpans(logobject.NewListing([]logobject.Key{merged, last}).Inside(r.Ref()))
+	if len(got.Spans) != 2 || got.Spans[0].Link != merged.Link || got.Bytes() != r.Bytes() || !reflect.DeepEqual(r, example()) {
+		t.Error(got)
+	}
+	if got := r.JoinSpans(logobject.NewListing([]logobject.Key{last}).Inside(r.Ref())); !reflect.DeepEqual(got, r) {
+		t.Errorf("spans were joined within a gap: %v", got)
+	}
+}
