@@ -140,13 +140,13 @@ func verifyQueueState(src source, m *Manifest) error {
 	return nil
 }
 
-// checkParkedJobs is checkSupport for the delivery state. It reads that state again only for an older node.
-func (r *restoring) checkParkedJobs(ctx context.Context) error {
+// checkExtendedPages is checkSupport for the delivery state. It reads that state again only for an older node.
+func (r *restoring) checkExtendedPages(ctx context.Context) error {
 	id := r.m.queueStateID()
 	if id == "" {
 		return nil
 	}
-	unsupported := r.require(ctx, spaces.Need{Format: format.ParkedJobs, Contents: "queues with parked jobs"})
+	unsupported := r.require(ctx, spaces.Need{Format: format.ParkedJobs, Contents: "queues with parked jobs or tracebacks"})
 	if !errors.Is(unsupported, ErrNewer) {
 		return unsupported
 	}
@@ -155,7 +155,7 @@ func (r *restoring) checkParkedJobs(ctx context.Context) error {
 			continue
 		}
 		if err := eachBatch(r.src, l.file(), io.Discard, func(batch []byte, _ record.Header) error {
-			if staterecord.HasParkedJobs(batch) {
+			if staterecord.HasExtendedPages(batch) {
 				return unsupported
 			}
 			return nil

@@ -56,7 +56,7 @@ func Restore(ctx context.Context, c *client.Client, dir string, o Options) (*Man
 	}
 	r.meter = newMeter(&r.o, len(m.withoutInternal().Logs))
 	for _, step := range []func(context.Context) error{
-		r.fits, r.checkSupport, r.checkParkedJobs, r.decryptSecrets,
+		r.fits, r.checkSupport, r.checkExtendedPages, r.decryptSecrets,
 		r.checkSupport, // again, because secrets such as custom headers need a format too
 		r.begin, r.confirmSameStore, r.topics, r.logs, r.inSync, r.trims, r.groups, r.warn, r.reportAttached,
 	} {

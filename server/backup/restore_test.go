@@ -20,7 +20,10 @@ func TestRestoreRejectsANodeThatLacksAFormat(t *testing.T) {
 		2: {{Configs: map[string]string{"log.retention.ms": "-1"}}},
 		3: {entry("queues", "q", "{}"), entry("schemas", "state", "{}")},
 		4: {entry("mirrors", "m", "{}"), entry("schedules", "s", "{}"), entry("queues", "q", `{"settings":{"where":"true"}}`)},
-		5: {entry("queues", "q", `{"settings":{"push":{"content_type":"application/xml"}}}`)},
+		5: {
+			entry("queues", "q", `{"settings":{"timeout":1}}`), entry("queues", "q", `{"settings":{"max_age":1}}`),
+			entry("queues", "q", `{"settings":{"push":{"content_type":"application/xml"}}}`),
+		},
 	}
 	routeSince := map[string]int{"/v1/cluster/backup/known": 2, "/v1/queues": 3, "/v1/schedules": 4}
 	for release := range backupsSince {

@@ -29,6 +29,8 @@ type Job struct {
 	// These times are zero if they do not apply.
 	DueAt, LockedUntil, LastErrorAt time.Time
 	LastError                       string
+	// LastTraceback is omitted in lists of jobs.
+	LastTraceback string
 }
 
 // JobChange is what an operator does with one job.

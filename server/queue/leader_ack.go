@@ -52,7 +52,7 @@ func (l *Leader) acknowledge(ctx context.Context, id Partition, member string, a
 func (a *Ack) event() delivery.Ack {
 	return delivery.Ack{
 		First: a.First, Last: a.Last, Lease: uint64(a.Lease),
-		Action: delivery.Action(a.Action), Delay: a.Delay, Lock: a.Lock, Reason: a.Reason,
+		Action: delivery.Action(a.Action), Delay: a.Delay, Lock: a.Lock, Start: a.Start, Reason: a.Reason, Traceback: a.Traceback,
 	}
 }
 

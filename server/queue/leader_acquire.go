@@ -41,7 +41,7 @@ func (l *Leader) Acquire(ctx context.Context, id Partition, r AcquireRequest) ([
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", p, err)
 		}
-		deliveries[i] = Delivery{Record: rec, Count: a.Count, Lease: a.lease, Generation: p.origin.Generation, Redrives: a.Redrives}
+		deliveries[i] = Delivery{Record: rec, Count: a.Count, Lease: a.lease, Generation: p.origin.Generation, Redrives: a.Redrives, Alone: a.Alone}
 	}
 	return deliveries, nil
 }
@@ -143,6 +143,7 @@ func (p *ledPartition) startConfirming() (wait func(context.Context) error) {
 func (p *ledPartition) acquire(r AcquireRequest, allowed permits, cost func(located) int, take func(acquired)) (err error) {
 	req := delivery.Request{
 		Member: r.Member, MaxRecords: r.MaxRecords, Through: -1, Lock: r.Lock, Probe: r.Probe, ReturnOnExpiry: r.ReturnOnExpiry,
+		Isolate: r.Isolate,
 	}
 	x := examination{ready: 1, through: -1, budget: acquireBudget}
 	if r.Probe {
@@ -174,7 +175,7 @@ func (p *ledPartition) acquire(r AcquireRequest, allowed permits, cost func(loca
 		} else if !found {
 			p.state.Missing(it.Offset)
 			continue
-		} else if result != deliverRecord {
+		} else if result != deliverRecord || p.outdate(it, next) {
 			if result == awaitRecord {
 				p.state.Postpone(it.Offset, p.now+int64(readRetry))
 			}
@@ -191,7 +192,14 @@ func (p *ledPartition) acquire(r AcquireRequest, allowed permits, cost func(loca
 				break
 			}
 		}
-		take(acquired{next, it, Lease(p.state.Lock(&req, it.Offset))})
+		a := acquired{next, it, Lease(p.state.Lock(&req, it.Offset))}
+		if p.queue.Settings.MaxAge > 0 && next.batch != nil {
+			p.state.NoteAge(next.summary(it.Offset))
+		}
+		if p.l.o.Tracer != nil && p.queue.Settings.Push == nil { // a webhook has a span of its own
+			p.trace(&a)
+		}
+		take(a)
 		taken, previous, last = taken+1, next.batch, it.Offset
 		if r.WholeBatches && next.batch != nil {
 			req.Through = next.batch.header.LastOffset()

@@ -40,6 +40,7 @@ func (p *ledPartition) applyJobRequest(r *jobRequest, written int64) (response j
 	switch {
 	case r.One != nil:
 		response.Job, changes, err = p.changeJob(r.One.Offset, r.One.Change)
+		response.Traceback = p.state.Traceback(r.One.Offset)
 	case r.Purge != nil:
 		if response.Count, changes = p.state.Purge(max(p.end, p.state.Next()), r.Purge.IncludeDead), true; p.end < written {
 			response.BlockedAt = new(p.jobID(p.end))

@@ -29,6 +29,8 @@ const (
 	letterTimeout    = 5 * time.Second
 	deadHeaderPrefix = "chronik-dead-"
 	deadHeaders      = headertext.Group("chronik-dead")
+	// letterOverhead exceeds what an append adds to a record. A traceback must not make a letter too large for its topic.
+	letterOverhead = 1024
 )
 
 // letterAttempt is one attempt to write a dead letter.
@@ -105,6 +107,9 @@ func (p *ledPartition) letterOf(r record.Record, letter delivery.Letter) partiti
 	added := append(originHeaders(p.id.Queue, p.jobID(r.Offset)),
 		record.HeaderKV{Key: DeadDeliveriesHeader, Value: []byte(strconv.Itoa(letter.Count))},
 		record.HeaderKV{Key: DeadReasonHeader, Value: []byte(strings.ToValidUTF8(letter.Reason, "\uFFFD"))})
+	if letter.Traceback != "" {
+		added = append(added, record.HeaderKV{Key: DeadTracebackHeader, Value: []byte(letter.Traceback)})
+	}
 	if p.l.o.ASCIIHeaders && p.l.catalog.entries.Allows(format.TextHeaders) {
 		added = deadHeaders.Escape(added)
 	}
@@ -150,6 +155,9 @@ func (p *ledPartition) appendLetters(settings *Settings, group []letterAttempt) 
 		}
 		if a.append.Key == nil && limits.Compacted {
 			a.append.Key = fmt.Appendf(nil, "%s/%d/%d", p.topic, p.id.Index, a.Offset)
+		}
+		if a.Traceback != "" && a.append.Size()+letterOverhead > limits.MaxMessageBytes {
+			a.append.Headers = slices.DeleteFunc(a.append.Headers, func(h record.HeaderKV) bool { return h.Key == DeadTracebackHeader })
 		}
 		if check != nil {
 			a.err = check(a.append.Key, a.append.Value, a.append.Headers)

@@ -16,6 +16,8 @@ const (
 	minWaiting = 16
 	// A partition may take 1/reserveParts of what the others have left of the reserve.
 	reserveParts = 8
+	// maxTracebackBytes limits the tracebacks of a partition, because a write may have to repeat them all.
+	maxTracebackBytes = 128 << 10
 )
 
 // delayMemory divides a node's memory for delayed records among its queues and partitions. A quarter is for records
@@ -46,6 +48,8 @@ func (m *delayMemory) budget(own delivery.Usage, previous delivery.Budget) deliv
 		Waiting: limit,
 		Groups:  share(groups, m.groups.Load(), own.Groups),
 		KeyBits: int(min(max(keyBits/max(m.keys.Load(), 1), 1), delivery.MaxKeyBits)),
+		// Tracebacks take a further quarter.
+		TracebackBytes: int(min(max(m.bytes/4/partitions, 1), maxTracebackBytes)),
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 	"github.com/chroniklog/chronik/server/queue/internal/statelog"
 	"github.com/chroniklog/chronik/server/shard"
+	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
@@ -57,7 +58,8 @@ type ledPartition struct {
 	now     int64
 	open    bool // Acquire may have found a record at the last leave
 	budget  delivery.Budget
-	usage   delivery.Usage // as last reported to the node
+	usage   delivery.Usage                // as last reported to the node
+	traced  map[uint64]telemetry.Delivery // by lease
 
 	logStart    int64 // as last seen
 	end         int64 // of the readable log, as last seen
@@ -160,7 +162,7 @@ func (p *ledPartition) config(q *Queue) delivery.Config {
 	return delivery.Config{
 		Lock: s.Lock, MaxDeliveries: s.MaxDeliveries, MaxLocked: s.MaxLocked, MaxDelayed: MaxDelayed, MaxDead: MaxDead, MaxHeld: maxHeld,
 		Backoff: s.Backoff, OrderByKey: s.OrderByKey, DeadLetters: s.DeadLetterTopic != "", Mutation: p.l.o.Mutation,
-		Mirrored: topic.Configs[topicconfig.Mirror] != "",
+		Timeout: s.Timeout, MaxAge: s.MaxAge, Mirrored: topic.Configs[topicconfig.Mirror] != "",
 		Outcomes: p.l.catalog.entries.Allows(format.JobOutcomes), Filter: s.filterID(),
 	}
 }
@@ -233,9 +235,13 @@ func (p *ledPartition) leave() {
 	mayFindMore := p.state.Next() < p.end && !p.state.Stalled() && p.examineErr == nil && !p.scanning
 	p.open = p.mayDeliver() && (p.state.Ready() > 0 || canUnpark || mayFindMore)
 	opened := p.open && !wasOpen && !p.shared.gate.postpone(p.id)
+	ended := p.takeTraced()
 	p.mu.Unlock()
 	if opened {
 		p.l.watchers.notify(p.id)
+	}
+	for i := range ended {
+		ended[i].Export(p.l.o.Tracer)
 	}
 }
 
@@ -272,6 +278,7 @@ func (p *ledPartition) stop(cause error) {
 	p.upcoming.end(cause)
 	p.flushed, p.upcoming = nil, nil
 	p.endLetterWait()
+	p.abandonTraced()
 	p.shared.gate.forget(p.id)
 	p.l.mu.Lock()
 	delete(p.l.led, p.id)

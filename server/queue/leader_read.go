@@ -214,6 +214,7 @@ func (p *ledPartition) examineInBackground(ready int) {
 		p.recheckInherited(&x)
 	}
 	_ = p.examine(&x)
+	p.outdateBacklog(&x)
 	p.background = false
 }
 

@@ -93,12 +93,12 @@ func (p *ledPartition) preemptRetention(limits server.TopicLimits) {
 	}
 }
 
-// rejectBeyondRetention fails the releases whose delay would outlast their record. Renewals are exempt:
+// rejectBeyondRetention fails the acknowledgements whose delay would outlast their record. Renewals are exempt:
 // the worker already has the record, and usually finishes before the lock ends.
 func (p *ledPartition) rejectBeyondRetention(acks []Ack, results []error) error {
 	latest := int64(0)
 	for i := range acks {
-		if acks[i].Action != Release {
+		if acks[i].Delay <= 0 {
 			continue
 		}
 		if until, ok := p.state.Defers(acks[i].event()); ok {

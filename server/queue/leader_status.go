@@ -69,6 +69,7 @@ func (t *queueTotals) add(e delivery.Events) {
 	t.sum.LocksExpired += e.LocksExpired
 	t.sum.DeadLettered += e.DeadLettered
 	t.sum.Expired += e.Expired
+	t.sum.TooOld += e.TooOld
 }
 
 func (t *queueTotals) addSkipped(skipped, failed uint64) {

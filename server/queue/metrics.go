@@ -43,7 +43,7 @@ func NewCollector(s *Service) *Collector {
 		unavailable: desc("unavailable_partitions", "Partitions led by this node whose delivery state could not be loaded. "+
 			"The other gauges omit them.", "queue"),
 		events: desc("events_total", "Events of a queue's records on this node: "+
-			"delivered, accepted, released, rejected, lock_expired, dead_lettered, expired, skipped (by the filter) "+
+			"delivered, accepted, released, rejected, lock_expired, dead_lettered, expired, too_old (for max_age_ms), skipped (by the filter) "+
 			"or filter_failed (skipped because the filter could not be evaluated).", "queue", "event"),
 		omitted: desc("series_left_out", "Queues omitted because of the series limit."),
 	}
@@ -129,7 +129,7 @@ func (c *Collector) collectEvents(ch chan<- prometheus.Metric, queue string) {
 	for event, n := range map[string]uint64{
 		"delivered": t.Delivered, "accepted": t.Accepted, "released": t.Released, "rejected": t.Rejected,
 		"lock_expired": t.LocksExpired, "dead_lettered": t.DeadLettered, "expired": t.Expired,
-		"skipped": t.Skipped, "filter_failed": t.FilterFailed,
+		"skipped": t.Skipped, "filter_failed": t.FilterFailed, "too_old": t.TooOld,
 	} {
 		ch <- prometheus.MustNewConstMetric(c.events, prometheus.CounterValue, float64(n), queue, event)
 	}

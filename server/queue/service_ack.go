@@ -10,6 +10,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/peer"
+	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 )
 
 // maxAcks limits the acknowledgements of a message between nodes. Requests have far fewer.
@@ -86,6 +87,7 @@ func (s *Service) groupAcks(q *Queue, acks []ReceiptAck) (results []error, group
 			g = &ackGroup{partitionAcks: partitionAcks{topicID: r.topic, index: r.partition}, results: results}
 			byPartition[key], groups = g, append(groups, g)
 		}
+		ack.Traceback = delivery.StoredTraceback(ack.Traceback)
 		g.acks = append(g.acks, Ack{First: r.offset, Last: r.offset, Lease: r.lease, Generation: r.generation, Outcome: ack.Outcome})
 		g.positions = append(g.positions, i)
 	}

@@ -14,6 +14,7 @@ type demand struct {
 	lock           time.Duration
 	// recheck is set if the request will not wait for a watch to report a record.
 	recheck bool
+	isolate bool
 }
 
 // maxHold is how long a request may keep locked records while it waits for something else. Their
@@ -64,6 +65,9 @@ func (c *collection) add(parts ...lockedRecords) bool {
 			d := &part.deliveries[i]
 			bytes += record.RecordSize(d.Key, d.Value, d.Headers)
 			limit = min(limit, c.limitWith(d.Count))
+			if d.Alone { // another worker can run the next one meanwhile
+				limit = 1
+			}
 		}
 	}
 	if !c.empty() && records > limit {

@@ -81,6 +81,15 @@ func (j *Job) completeFrom(letter *record.Record) (reason string) {
 	return reason
 }
 
+func tracebackOf(letter *record.Record) string {
+	for _, h := range letter.Headers {
+		if h.Key == DeadTracebackHeader {
+			return deadHeaders.Text(letter.Headers, h.Value)
+		}
+	}
+	return ""
+}
+
 func (r *deadReader) letter(ctx context.Context, id JobID, state *delivery.Job) (letter record.Record, found bool, err error) {
 	topic := r.queue.Settings.DeadLetterTopic
 	if topic == "" || !state.Letter.Exists() {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
 )
 
 const (
@@ -78,7 +79,7 @@ func (s *Service) exchangeWith(ctx context.Context, node server.NodeID, x exchan
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	b, err := s.o.Peers.Send(ctx, node, x.encode())
+	b, err := s.o.Peers.Send(ctx, node, x.encode(s.entries.Allows(format.JobLimits)))
 	if err != nil {
 		return exchangeResponse{}, err
 	}

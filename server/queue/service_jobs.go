@@ -40,9 +40,10 @@ type deadJobsRequest struct {
 }
 
 type jobResponse struct {
-	Job   delivery.Job   `json:",omitzero"`
-	Dead  []delivery.Job `json:",omitempty"`
-	Count int64          `json:",omitempty"`
+	Job       delivery.Job   `json:",omitzero"`
+	Dead      []delivery.Job `json:",omitempty"`
+	Count     int64          `json:",omitempty"`
+	Traceback string         `json:",omitempty"` // of Job
 	// BlockedAt is where an open transaction has stopped a purge.
 	BlockedAt *JobID `json:",omitempty"`
 }
@@ -109,10 +110,12 @@ func (s *Service) ChangeJob(ctx context.Context, q *Queue, id JobID, change JobC
 		return Job{}, err
 	}
 	job := newJob(p, &response.Job)
-	if j := &response.Job; j.State == delivery.Dead && j.LastError == "" && j.Letter.Exists() {
+	job.LastTraceback = response.Traceback
+	if j := &response.Job; j.State == delivery.Dead && job.LastTraceback == "" && j.Letter.Exists() {
 		reader := newDeadReader(s.o.Cluster, q)
 		if letter, found, _ := reader.letter(ctx, job.JobID, j); found { // the state is known without it
 			job.completeFrom(&letter)
+			job.LastTraceback = tracebackOf(&letter)
 		}
 	}
 	return job, nil

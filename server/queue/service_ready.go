@@ -412,7 +412,7 @@ func (r *readySet) acquireFrom(ctx context.Context, w *watchedPartition, c *coll
 	}
 	want := c.remaining()
 	deliveries, err := r.s.leader.Acquire(ctx, w.Partition, AcquireRequest{
-		MaxRecords: want.records, MaxBytes: want.bytes, Lock: want.lock, HoldsRecords: !c.empty(),
+		MaxRecords: want.records, MaxBytes: want.bytes, Lock: want.lock, HoldsRecords: !c.empty(), Isolate: want.isolate,
 	})
 	if err != nil && errors.Is(context.Cause(ctx), context.Canceled) {
 		err = context.Canceled

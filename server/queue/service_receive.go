@@ -11,6 +11,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
 )
 
 // maxReceiveRecords limits ReceiveRequest.MaxRecords.
@@ -36,6 +37,7 @@ type ReceiveRequest struct {
 	MaxBytes   int           // the last record may exceed it
 	Wait       time.Duration // for the first record
 	Lock       time.Duration // 0: the queue's
+	Isolate    bool          // the worker handles Delivery.Alone
 }
 
 // Received is a locked record with the receipt that acknowledges it.
@@ -44,6 +46,7 @@ type Received struct {
 	Topic     string
 	Partition int32
 	Receipt   string
+	Timeout   time.Duration // the queue's
 }
 
 // Receive locks records of the topics of q, for which the caller has checked permissions. acks
@@ -57,7 +60,7 @@ func (s *Service) Receive(ctx context.Context, q *Queue, r ReceiveRequest) (reco
 	defer s.done(a)
 	want := demand{
 		records: min(max(r.MaxRecords, 1), maxReceiveRecords), bytes: min(cmp.Or(max(r.MaxBytes, 0), maxReceiveBytes), maxReceiveBytes),
-		lock: r.Lock, recheck: r.Wait < minTrustingWait,
+		lock: r.Lock, recheck: r.Wait < minTrustingWait, isolate: r.Isolate && s.entries.Allows(format.JobLimits),
 	}
 	c := &receiveCall{s: s, receivers: a.receivers, collection: newCollection(q, want), deadline: time.Now().Add(r.Wait)}
 	if len(r.Acks) > 0 {
@@ -406,11 +409,15 @@ func (c *receiveCall) received() []Received {
 	}
 	signer := c.s.signers.Get().(*receiptSigner)
 	defer c.s.signers.Put(signer)
+	timeout := c.queue.Settings.Timeout
+	if q, err := c.s.lookupID(c.queue.Name, c.queue.ID); err == nil { // it may have changed during the wait
+		timeout = q.Settings.Timeout
+	}
 	records := make([]Received, 0, c.records)
 	for _, part := range c.parts {
 		for _, d := range part.deliveries {
 			text := signer.encode(c.queue.ID, receipt{part.topicID, part.index, d.Generation, d.Offset, d.Lease})
-			records = append(records, Received{Delivery: d, Topic: part.topic, Partition: part.index, Receipt: text})
+			records = append(records, Received{Delivery: d, Topic: part.topic, Partition: part.index, Receipt: text, Timeout: timeout})
 		}
 	}
 	return records

@@ -15,9 +15,12 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// exchangeFormat is the first byte of an exchange. It has a binary format because it carries
-// every record. The other messages are JSON objects.
-const exchangeFormat = 1
+// The first byte of an exchange. It has a binary format because it carries every record. The other messages are JSON objects.
+const (
+	exchangeFormat = 1
+	// extendedFormat adds the fields of format.JobLimits.
+	extendedFormat = 2
+)
 
 // exchangeErrors returns the errors that an exchange can carry. Any other arrives as shard.ErrUnavailable.
 func exchangeErrors() wireerr.Table {
@@ -94,7 +97,7 @@ func (r *wireReader) error() error {
 	return wireerr.New(r.string(), cause)
 }
 
-func (x *exchange) encode() []byte {
+func (x *exchange) encode(extended bool) []byte {
 	w := wireWriter{append(make([]byte, 0, 256), exchangeFormat)}
 	w.string(x.queue.Name)
 	w.id(x.queue.ID)
@@ -103,6 +106,10 @@ func (x *exchange) encode() []byte {
 	w.count(x.want.bytes)
 	w.int(int64(x.want.lock))
 	w.bool(x.want.recheck)
+	if extended {
+		w.b[0] = extendedFormat
+		w.bool(x.want.isolate)
+	}
 	w.count(len(x.acks))
 	for _, g := range x.acks {
 		w.id(g.topicID)
@@ -117,6 +124,10 @@ func (x *exchange) encode() []byte {
 			w.int(int64(a.Delay))
 			w.int(int64(a.Lock))
 			w.string(a.Reason)
+			if extended {
+				w.string(a.Traceback)
+				w.bool(a.Start)
+			}
 		}
 	}
 	return w.b
@@ -124,13 +135,15 @@ func (x *exchange) encode() []byte {
 
 func decodeExchange(b []byte) (x exchange, err error) {
 	r := wireReader{binread.New(b)}
-	if r.Byte() != exchangeFormat {
+	first := r.Byte()
+	extended := first == extendedFormat
+	if first != exchangeFormat && !extended {
 		r.Fail("unknown format")
 	}
 	x.queue.Name = r.string()
 	r.Fill(x.queue.ID[:])
 	x.queue.Generation = r.uint32()
-	x.want = demand{int(r.UvarintMax(maxReceiveRecords)), int(r.UvarintMax(maxReceiveBytes)), r.duration(), r.Bool()}
+	x.want = demand{int(r.UvarintMax(maxReceiveRecords)), int(r.UvarintMax(maxReceiveBytes)), r.duration(), r.Bool(), extended && r.Bool()}
 	x.acks = make([]partitionAcks, r.count(18, maxAcks))
 	for i := range x.acks {
 		g := &x.acks[i]
@@ -140,7 +153,10 @@ func decodeExchange(b []byte) (x exchange, err error) {
 		for j := range g.acks {
 			a := &g.acks[j]
 			a.First, a.Lease, a.Generation = r.offset(), Lease(r.Uvarint()), r.uint32()
-			a.Last, a.Outcome = a.First, Outcome{Action(r.Byte()), r.duration(), r.duration(), r.string()}
+			a.Last, a.Outcome = a.First, Outcome{Action: Action(r.Byte()), Delay: r.duration(), Lock: r.duration(), Reason: r.string()}
+			if extended {
+				a.Traceback, a.Start = r.string(), r.Bool()
+			}
 			if a.Action < Accept || a.Action > Return {
 				r.Fail("unknown action")
 			}
@@ -177,6 +193,15 @@ func (x *exchangeResponse) encode() []byte {
 			w.delivery(&part.deliveries[i])
 		}
 	}
+	// The positions of the deliveries that run alone follow. Only an extended request can get any.
+	for i, part := range x.parts {
+		for j := range part.deliveries {
+			if part.deliveries[j].Alone {
+				w.count(i)
+				w.count(j)
+			}
+		}
+	}
 	return w.b
 }
 
@@ -202,6 +227,14 @@ func decodeExchangeResponse(b []byte) (x exchangeResponse, err error) {
 		part.deliveries = make([]Delivery, r.count(9, maxReceiveRecords))
 		for j := range part.deliveries {
 			r.delivery(&part.deliveries[j])
+		}
+	}
+	for r.Len() > 0 && !r.Failed() {
+		i, j := int(r.int32()), int(r.int32())
+		if i < len(x.parts) && j < len(x.parts[i].deliveries) {
+			x.parts[i].deliveries[j].Alone = true
+		} else {
+			r.Fail("unknown delivery")
 		}
 	}
 	return x, r.End(forward.ErrMalformed)

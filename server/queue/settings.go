@@ -6,8 +6,11 @@ import "time"
 type Settings struct {
 	Topics []string `json:"topics"`
 	// From is where the queue starts in a topic when that topic is added to Topics.
-	From          Start         `json:"from"`
-	Lock          time.Duration `json:"lock"`
+	From Start         `json:"from"`
+	Lock time.Duration `json:"lock"`
+	// Timeout limits a delivery to a worker, and MaxAge how long after it first became due a record is delivered. 0: no limit.
+	Timeout       time.Duration `json:"timeout,omitempty"`
+	MaxAge        time.Duration `json:"max_age,omitempty"`
 	MaxDeliveries int           `json:"max_deliveries"`
 	// MaxLocked limits the locked records of each partition.
 	MaxLocked int `json:"max_locked"`

@@ -26,6 +26,8 @@ const (
 	// MaxDelay limits each entry of Settings.Backoff, and the delay of a release.
 	MaxDelay = 7 * 24 * time.Hour
 
+	minMaxAge          = time.Second
+	maxMaxAge          = 366 * 24 * time.Hour
 	maxDeliveries      = 1000
 	maxLockedLimit     = 100_000
 	maxBackoffEntries  = 32
@@ -65,6 +67,8 @@ func (s *Settings) check(name string) error {
 		s.checkTopics(),
 		s.From.check(),
 		checkMillis("lock_ms", s.Lock, MinLock, MaxLock),
+		checkMillis("timeout_ms", cmp.Or(s.Timeout, MaxDelay), MinLock, MaxDelay),
+		checkMillis("max_age_ms", cmp.Or(s.MaxAge, maxMaxAge), minMaxAge, maxMaxAge),
 		checkRange("max_deliveries", s.MaxDeliveries, 1, maxDeliveries),
 		checkRange("max_locked", s.MaxLocked, 1, maxLockedLimit),
 		s.checkBackoff(),
@@ -162,6 +166,10 @@ func (r *RateLimit) check() error {
 // newestSetting names the setting in use that needs the latest format, or returns "".
 func (s *Settings) newestSetting() (name string, needs format.Feature) {
 	switch {
+	case s.Timeout != 0:
+		return "timeout_ms", format.JobLimits
+	case s.MaxAge != 0:
+		return "max_age_ms", format.JobLimits
 	case s.Push != nil && s.Push.ContentType != "":
 		return "push.content_type", format.WebhookContentType
 	case s.Where != "":

@@ -17,6 +17,7 @@ const (
 	DeadOffsetHeader     = "chronik-dead-offset"
 	DeadDeliveriesHeader = "chronik-dead-deliveries"
 	DeadReasonHeader     = "chronik-dead-reason"
+	DeadTracebackHeader  = "chronik-dead-traceback"
 )
 
 // Partition names one partition of one queue.
@@ -46,6 +47,8 @@ type AcquireRequest struct {
 	// HoldsRecords says that the caller has locked records in other partitions. The call then ends with
 	// its context, even while a replica is slow to confirm the leadership.
 	HoldsRecords bool
+	// Isolate says that the worker handles Delivery.Alone.
+	Isolate bool
 }
 
 // Delivery is a locked record. The record is read-only and stays valid.
@@ -57,6 +60,9 @@ type Delivery struct {
 	Generation uint32
 	// Redrives counts how often the record has returned from the dead letters.
 	Redrives int
+	// Alone means that the record may have crashed a worker. The delivery counts only from a Renew with Start, which the
+	// worker sends once it runs no other record.
+	Alone bool
 }
 
 // Run is a range of offsets, both included, that were locked with the same delivery count.
@@ -89,10 +95,12 @@ const UseBackoff time.Duration = -1
 
 // Outcome is an action with its arguments.
 type Outcome struct {
-	Action Action
-	Delay  time.Duration // of Release and Return, or UseBackoff
-	Lock   time.Duration // of Renew; 0: the queue's
-	Reason string        // of Reject, and of a Release that reaches the delivery limit
+	Action    Action
+	Delay     time.Duration // of Release and Return, or UseBackoff
+	Lock      time.Duration // of Renew; 0: the queue's
+	Reason    string        // of Reject, and of a Release that reaches the delivery limit
+	Traceback string        // of Release and Reject
+	Start     bool          // of Renew; see Delivery.Alone
 }
 
 // Ack acknowledges a range of offsets, both included.
@@ -169,4 +177,6 @@ type Totals struct {
 	Delivered, Accepted, Released, Rejected, LocksExpired, DeadLettered, Expired uint64
 	// Skipped did not match the filter. For FilterFailed of them, its evaluation failed.
 	Skipped, FilterFailed uint64
+	// TooOld have exceeded Settings.MaxAge.
+	TooOld uint64
 }

@@ -35,7 +35,7 @@ func (l *links) addBatches(batches []byte, maxDecompressed int) {
 		}
 		rest = more
 		h, err := record.ParseHeader(batch)
-		if err != nil || h.Control() || h.Codec() == record.CodecNone && !mentions(batch) {
+		if err != nil || h.Control() || h.Codec() == record.CodecNone && !MayHaveContext(batch) {
 			continue
 		}
 		if _, err := reader.Reset(batch, maxDecompressed); err != nil {
@@ -48,8 +48,8 @@ func (l *links) addBatches(batches []byte, maxDecompressed int) {
 	}
 }
 
-// mentions tells whether a batch may hold a trace context.
-func mentions(batch []byte) bool {
+// MayHaveContext reports whether encoded records may have a trace context.
+func MayHaveContext(batch []byte) bool {
 	return bytes.Contains(batch, []byte(TraceparentHeader)) || bytes.Contains(batch, []byte("Traceparent"))
 }
 

@@ -17,6 +17,8 @@ const (
 	attrRPCSystem     = attribute.Key("rpc.system")
 	attrRPCMethod     = attribute.Key("rpc.method")
 	attrDuplicate     = attribute.Key("chronik.duplicate")
+	attrOutcome       = attribute.Key("chronik.outcome")
+	attrDead          = attribute.Key("chronik.dead")
 	attrCycle         = attribute.Key("chronik.commit.cycle")
 	attrCycleBytes    = attribute.Key("chronik.commit.bytes")
 	attrCycleBatches  = attribute.Key("chronik.commit.batches")
@@ -58,6 +60,7 @@ const (
 
 	operationSend    = "send"
 	operationReceive = "receive"
+	operationDeliver = "deliver"
 
 	// eventCanceled tells why a span ends early that did not fail.
 	eventCanceled = "canceled"

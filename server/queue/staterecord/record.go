@@ -180,8 +180,8 @@ func (t Table) apply(key, value []byte) error {
 	return nil
 }
 
-// HasParkedJobs reports whether batches of Topic have a page that release 0.4.0 cannot load. It stops at a malformed batch.
-func HasParkedJobs(batches []byte) bool {
+// HasExtendedPages reports whether batches of Topic have a page that release 0.4.0 cannot load. It stops at a malformed batch.
+func HasExtendedPages(batches []byte) bool {
 	var reader record.Reader
 	for len(batches) > 0 {
 		batch, rest, err := record.Split(batches)
@@ -194,7 +194,7 @@ func HasParkedJobs(batches []byte) bool {
 		for rec := (record.Record{}); reader.Next(&rec); {
 			key := binread.New(rec.Key)
 			kind, _ := key.Byte(), ReadKey(&key)
-			if kind == kindPage && (delivery.Page{Number: key.Varint(), Data: rec.Value}).HasParked() {
+			if kind == kindPage && (delivery.Page{Number: key.Varint(), Data: rec.Value}).Extended() {
 				return true
 			}
 		}

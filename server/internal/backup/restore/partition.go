@@ -97,8 +97,8 @@ func (rs *Restorer) Append(ctx context.Context, topic string, p int32, batches [
 	if err := rs.checkRestoredBatches(ctx, batches); err != nil {
 		return 0, err
 	}
-	if topic == staterecord.Topic && !rs.meta.Allows(format.ParkedJobs) && staterecord.HasParkedJobs(batches) {
-		if err := rs.checkRestoreAllowed(ctx, format.ParkedJobs, "queues with parked jobs"); err != nil {
+	if topic == staterecord.Topic && !rs.meta.Allows(format.ParkedJobs) && staterecord.HasExtendedPages(batches) {
+		if err := rs.checkRestoreAllowed(ctx, format.ParkedJobs, "queues with parked jobs or tracebacks"); err != nil {
 			return 0, err
 		}
 	}

@@ -24,7 +24,7 @@ var definitions = map[string]struct {
 		"":                       "id created_at settings subscriptions generation",
 		"/subscriptions":         "topic_id generation earliest origins",
 		"/subscriptions/origins": "offset generation",
-		"/settings": `topics from lock max_deliveries max_locked backoff dead_letter_topic dead_letter_owner order_by_key paused
+		"/settings": `topics from lock timeout max_age max_deliveries max_locked backoff dead_letter_topic dead_letter_owner order_by_key paused
 			read_uncommitted where where_owner rate_limit push kafka_configs`,
 		"/settings/from":              "latest time age",
 		"/settings/rate_limit":        "deliveries period",

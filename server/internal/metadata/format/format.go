@@ -106,6 +106,9 @@ const (
 	PartialRestores Feature = 8
 	// PackedObjects are log objects in packs, and merged ones. An older node would report the originals as lost.
 	PackedObjects Feature = 8
+	// JobLimits are a queue's time limit and maximum age, which an older leader would ignore, and tracebacks and isolated
+	// deliveries, whose messages and pages it would reject.
+	JobLimits Feature = 8
 	// DeletedTopics come with the RetireTopic command.
 	DeletedTopics Feature = meta.RetireVersion
 )

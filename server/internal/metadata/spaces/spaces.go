@@ -95,6 +95,7 @@ var table = []Space{
 	{
 		Name: Queues, Format: format.Queues, Contents: "queues", Restore: Overwrite, // after queue.PrepareRestore
 		Additions: []Need{
+			{format.JobLimits, "queues with timeout_ms or max_age_ms", hasJobLimits},
 			{format.WebhookContentType, "queues with push.content_type", hasContentType},
 			{format.DeliveryControls, "queues with a filter, a rate limit or custom headers", hasDeliveryControls},
 		},

@@ -10,7 +10,9 @@ import (
 // queueSettings is the part of a queue's definition that the table reads.
 type queueSettings struct {
 	Where     string
-	RateLimit any `json:"rate_limit"`
+	Timeout   int64
+	MaxAge    int64 `json:"max_age"`
+	RateLimit any   `json:"rate_limit"`
 	Push      struct {
 		URL         string
 		Headers     any
@@ -29,6 +31,11 @@ func settingsOf[T any](value []byte) T {
 func hasDeliveryControls(_ string, value []byte) bool {
 	s := settingsOf[queueSettings](value)
 	return s.Where != "" || s.RateLimit != nil || s.Push.Headers != nil
+}
+
+func hasJobLimits(_ string, value []byte) bool {
+	s := settingsOf[queueSettings](value)
+	return s.Timeout != 0 || s.MaxAge != 0
 }
 
 func hasContentType(_ string, value []byte) bool {

@@ -28,6 +28,7 @@ const (
 	reasonReleased    = "released by the worker"
 	reasonRejected    = "rejected by the worker"
 	reasonLockExpired = "the lock expired"
+	reasonTimeout     = "the job exceeded the queue's timeout_ms"
 	reasonMemberLeft  = "the consumer left"
 )
 
@@ -36,12 +37,13 @@ const maxMemberCanceled = 10_000
 
 // Ack acknowledges the offsets from First to Last.
 type Ack struct {
-	First, Last int64
-	Lease       uint64
-	Action      Action
-	Delay       time.Duration // of Release and Return
-	Lock        time.Duration // of Renew
-	Reason      string
+	First, Last       int64
+	Lease             uint64
+	Action            Action
+	Delay             time.Duration // of Release and Return
+	Lock              time.Duration // of Renew
+	Start             bool          // of Renew: the worker starts a record that runs alone
+	Reason, Traceback string
 }
 
 // Acknowledge applies the acknowledgement of a worker that presents a lease, and reports whether
@@ -143,6 +145,7 @@ func (s *State) apply(e *entry, a *Ack) {
 	switch a.Action {
 	case Accept, Gap:
 		s.events.Accepted++
+		s.report(e, ResultAccepted, "")
 		if e.failures > 0 || e.redrives > 0 || e.offset < max(s.outcomes.plainFrom, s.outcomes.notedEnd) {
 			s.noteEnding(e.offset, Accepted, max(e.deliveries(), 1), e.redrives)
 		}
@@ -151,34 +154,49 @@ func (s *State) apply(e *entry, a *Ack) {
 			s.changed(e.offset)
 		}
 	case Renew:
-		s.setLock(e.offset, s.locks.get(e.offset), a.Lock)
+		l := s.locks.get(e.offset)
+		if a.Start && l.reserved {
+			l.reserved, l.limit = false, s.timeLimit()
+		}
+		s.setLock(e.offset, l, a.Lock)
 	case Release:
 		s.events.Released++
-		s.fail(e, s.now, a.Delay, cmp.Or(a.Reason, reasonReleased))
+		s.fail(e, s.now, a.Delay, ResultReleased, cause{cmp.Or(a.Reason, reasonReleased), a.Traceback})
 	case Return:
 		s.events.Released++
 		if a.Reason != "" {
-			s.noteError(e, s.now, a.Reason)
+			s.noteError(e, s.now, cause{reason: a.Reason})
 		}
 		if a.Delay == 0 {
-			s.schedule(e) // as before the lock: the record keeps its age
-		} else {
-			s.retry(e, s.now, a.Delay)
+			s.giveBack(e)
+			break
 		}
+		s.report(e, ResultPostponed, "")
+		if s.cfg.Mutation.CountsPostponements {
+			e.countFailure()
+		}
+		s.retry(e, s.now, a.Delay)
 	case Reject:
 		s.events.Rejected++
+		c := cause{cmp.Or(a.Reason, reasonRejected), a.Traceback}
+		s.report(e, ResultRejected, c.reason)
 		e.countFailure()
-		reason := cmp.Or(a.Reason, reasonRejected)
-		s.noteError(e, s.now, reason)
-		s.kill(e, reason)
+		s.noteError(e, s.now, c)
+		s.kill(e, c)
 	}
+}
+
+// giveBack leaves a record as it was before its lock, so it keeps its age.
+func (s *State) giveBack(e *entry) {
+	s.report(e, ResultReturned, "")
+	s.schedule(e)
 }
 
 // ReleaseMember releases the records that a Kafka member holds.
 func (s *State) ReleaseMember(member string) {
 	for _, offset := range s.lockedWhere(func(l lock) bool { return l.member == member }) {
 		s.events.Released++
-		s.fail(s.find(offset), s.now, UseBackoff, reasonMemberLeft)
+		s.fail(s.find(offset), s.now, UseBackoff, ResultReleased, cause{reason: reasonMemberLeft})
 	}
 }
 
@@ -186,10 +204,13 @@ func (s *State) expireLocks() {
 	s.nextExpiry = Never
 	for _, offset := range s.lockedWhere(func(l lock) bool { return l.deadline <= s.now }) {
 		s.events.LocksExpired++
-		if e, l := s.find(offset), s.locks.get(offset); l.returnOnExpiry {
-			s.schedule(e)
-		} else {
-			s.fail(e, l.deadline, UseBackoff, reasonLockExpired)
+		switch e, l := s.find(offset), s.locks.get(offset); {
+		case l.returnOnExpiry || l.reserved:
+			s.giveBack(e)
+		case l.deadline == l.limit:
+			s.fail(e, l.deadline, UseBackoff, ResultTimeout, cause{reason: reasonTimeout})
+		default:
+			s.fail(e, l.deadline, UseBackoff, ResultLockExpired, cause{reason: reasonLockExpired})
 		}
 	}
 	for _, l := range s.locks.all() {
@@ -209,11 +230,12 @@ func (s *State) lockedWhere(match func(lock) bool) (offsets []int64) {
 }
 
 // fail ends a delivery that failed at a time.
-func (s *State) fail(e *entry, at int64, delay time.Duration, reason string) {
-	s.noteError(e, at, reason)
+func (s *State) fail(e *entry, at int64, delay time.Duration, outcome string, c cause) {
+	s.report(e, outcome, c.reason)
+	s.noteError(e, at, c)
 	if !s.locks.get(e.offset).probe {
 		if e.countFailure(); int(e.failures) >= s.cfg.MaxDeliveries {
-			s.kill(e, reason)
+			s.kill(e, c)
 			return
 		}
 	}
@@ -229,6 +251,10 @@ func (e *entry) countFailure() {
 func (s *State) retry(e *entry, from int64, delay time.Duration) {
 	if delay < 0 {
 		delay = s.backoff(e)
+	}
+	if e.phase == locked && s.isTooOld(e, s.locks.get(e.offset).firstDue, after(from, delay)) {
+		s.outdate(e)
+		return
 	}
 	e.due = after(from, delay)
 	if !s.parkRetry(e) {

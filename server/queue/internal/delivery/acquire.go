@@ -14,8 +14,10 @@ type Request struct {
 	Lock    time.Duration // 0: Config.Lock
 	// Probe makes attempts that do not count as deliveries, and varies the record.
 	Probe bool
-	// ReturnOnExpiry makes locks whose expiry does not count as a delivery.
+	// ReturnOnExpiry makes locks whose expiry does not count as a delivery. Config.Timeout does not apply to them.
 	ReturnOnExpiry bool
+	// Isolate says that the worker can run a record alone.
+	Isolate bool
 
 	taken int
 	limit int // the lowest that a taken record allows; 0: none
@@ -32,6 +34,7 @@ type Item struct {
 	Count    int // of deliveries, including the one that is offered or has just ended
 	Redrives int
 	HasKey   bool
+	Alone    bool // see isSuspect
 	// Letter is where a redriven record was dead-lettered, or NoLetter.
 	Letter Location
 }
@@ -76,7 +79,9 @@ func (s *State) Candidate(r *Request) (Item, bool) {
 	if limit := s.deliveredWith(e, r); limit > 0 && r.taken >= limit {
 		return Item{}, false
 	}
-	return s.item(e, int(e.failures)+1), true
+	it := s.item(e, int(e.failures)+1)
+	it.Alone = s.runsAlone(e, r)
+	return it, true
 }
 
 // Lock locks the record that Candidate has just returned, and returns the lease.
@@ -92,14 +97,18 @@ func (s *State) Lock(r *Request, offset int64) uint64 {
 	s.setPhase(e, locked)
 	e.tried = true
 	s.lease = s.lease&^0xffffffff | uint64(uint32(s.lease)+1)
-	s.setLock(offset, lock{lease: s.lease, member: r.Member, probe: r.Probe, returnOnExpiry: r.ReturnOnExpiry}, r.Lock)
+	l := lock{lease: s.lease, limit: Never, member: r.Member, probe: r.Probe, returnOnExpiry: r.ReturnOnExpiry, reserved: s.runsAlone(e, r)}
+	if !l.returnOnExpiry && !l.reserved {
+		l.limit = s.timeLimit()
+	}
+	s.setLock(offset, l, r.Lock)
 	s.events.Delivered++
 	s.firstReady() // drops the record from the heap
 	return s.lease
 }
 
 func (s *State) setLock(offset int64, l lock, d time.Duration) {
-	l.deadline = after(s.now, cmp.Or(d, s.cfg.Lock))
+	l.deadline = min(after(s.now, cmp.Or(d, s.cfg.Lock)), l.limit)
 	s.locks.set(offset, l)
 	s.nextExpiry = min(s.nextExpiry, l.deadline)
 }
@@ -137,10 +146,27 @@ func (s *State) probeTarget() *entry {
 // any number. A record that crashes its worker must not take others to the delivery limit.
 func (s *State) deliveredWith(e *entry, r *Request) int {
 	switch count := int(e.failures) + 1; {
-	case count > 1 && count >= s.cfg.MaxDeliveries:
+	case count > 1 && count >= s.cfg.MaxDeliveries, s.isSuspect(e):
 		return 1
 	case count >= 3:
 		return max(min(r.MaxRecords, s.cfg.MaxLocked)>>(count-2), 1)
 	}
 	return 0
+}
+
+func (s *State) runsAlone(e *entry, r *Request) bool { return r.Isolate && s.isSuspect(e) }
+
+// isSuspect reports whether this can be the last delivery of a record that a worker has abandoned before. Another record
+// may have crashed that worker, and only a delivery without neighbors shows which.
+func (s *State) isSuspect(e *entry) bool {
+	return e.failures > 0 && s.mayBeLast(int(e.failures)+1) && s.notes.get(e.offset).wasAbandoned()
+}
+
+// mayBeLast exempts a second delivery if the maximum age has room for a third, so that one killed worker does not serialize its jobs.
+func (s *State) mayBeLast(delivery int) bool {
+	untilThird := 2 * s.cfg.Lock
+	if b := s.cfg.Backoff; len(b) > 0 {
+		untilThird += b[0] + b[min(1, len(b)-1)]
+	}
+	return delivery >= s.cfg.MaxDeliveries || s.cfg.MaxAge > 0 && (delivery > 2 || s.cfg.MaxAge < 2*untilThird)
 }

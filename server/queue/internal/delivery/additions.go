@@ -6,6 +6,8 @@ import (
 	"hash/crc32"
 	"math"
 	"slices"
+
+	"github.com/chroniklog/chronik/storage/binread"
 )
 
 // additionsOf returns the number of the page that adds outcomes to the header, or notes to a page of records.
@@ -52,6 +54,9 @@ func (s *State) encodeNotes(number int64) Page {
 	page := Page{Number: additionsOf(number)}
 	if notes := s.notes.pages[number]; len(notes) > 0 {
 		page.Data = appendNotes(s.beginAdditions(), notes)
+		if slices.ContainsFunc(notes, func(n note) bool { return n.traceback != "" || n.abandoned }) {
+			page.Data[0] = extendedVersion
+		}
 	}
 	return page
 }
@@ -68,6 +73,9 @@ func (s *State) loadAdditions(pages []Page, logEnd int64) error {
 	var total uint32
 	for _, page := range slices.Backward(pages) {
 		r, number := openPage(page.Data), additionsOf(page.Number)
+		if number != headerPage && page.Extended() {
+			r = binread.New(page.Data[1:])
+		}
 		switch series := uint32(r.UvarintMax(math.MaxUint32)); {
 		case number > pageOf(maxOffset):
 			r.Fail("unexpected page number")

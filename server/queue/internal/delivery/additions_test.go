@@ -30,7 +30,8 @@ func TestCorruptAdditions(t *testing.T) {
 		"short outcomes": {valid[:len(valid)-1], []byte{0}},
 		"long notes":     {valid, []byte{0, 0}},
 		"unknown ending": {valid, []byte{1, byte(Locked), 0, 0, 0, 0}},
-		"unknown flag":   {valid, []byte{1, 32, 0, 0, 0, 0}},
+		"unknown flag":   {valid, []byte{1, 128, 0, 0, 0, 0}},
+		"lone traceback": {valid, []byte{1, noteHasTraceback, 0, 0, 0, 0, 0, 1, 'a'}},
 		"noted twice":    {valid, []byte{2, 1, 5, 0, 0, 0, 1, 5, 0, 0, 0}},
 		"unknown reason": {valid, []byte{1, noteHasError, 0, 0, 0, 0, 0, 1}},
 	} {

@@ -19,6 +19,8 @@ type Budget struct {
 	Groups int
 	// KeyBits is the size of the key sets for each parked record.
 	KeyBits int
+	// TracebackBytes limits the tracebacks in notes. 0: none are added.
+	TracebackBytes int
 }
 
 // Usage is what counts toward a Budget.

@@ -29,7 +29,7 @@ func (l Location) Exists() bool { return l.Partition >= 0 }
 // Letter is a dead letter that has to be written.
 type Letter struct {
 	Item
-	Reason string
+	Reason, Traceback string
 }
 
 // deadRecord has what a redrive needs.
@@ -46,7 +46,8 @@ func (d deadRecord) letter() Location { return Location{d.letterPartition, d.let
 // pendingLetter belongs to a dying entry.
 type pendingLetter struct {
 	reason    string
-	attemptAt int64 // Never while it is in flight
+	traceback string // until an attempt fails, because far more letters can be held than are in flight
+	attemptAt int64  // Never while it is in flight
 	failed    bool
 }
 
@@ -108,13 +109,13 @@ func (d *deadRecords) anyBetween(first, last int64) bool {
 }
 
 // kill ends a record's deliveries. It is dead once its letter is written.
-func (s *State) kill(e *entry, reason string) {
+func (s *State) kill(e *entry, c cause) {
 	if !s.cfg.DeadLetters || s.cfg.Mutation.SkipsDeadLetters {
 		s.bury(e, NoLetter())
 		return
 	}
 	s.setPhase(e, dying)
-	s.dead.pending[e.offset] = pendingLetter{reason: reason, attemptAt: s.now}
+	s.dead.pending[e.offset] = pendingLetter{reason: c.reason, traceback: c.traceback, attemptAt: s.now}
 	s.dead.nextAttempt = min(s.dead.nextAttempt, s.now)
 }
 
@@ -154,7 +155,7 @@ func (s *State) TakeLetters() (letters []Letter) {
 		p := s.dead.pending[offset]
 		if p.attemptAt <= s.now {
 			e := s.find(offset)
-			letters = append(letters, Letter{s.item(e, int(e.failures)), p.reason})
+			letters = append(letters, Letter{s.item(e, int(e.failures)), p.reason, cmp.Or(p.traceback, s.Traceback(offset))})
 			p.attemptAt = Never
 			s.dead.pending[offset] = p
 		}
@@ -171,7 +172,7 @@ func (s *State) LetterDone(l Letter, at Location) {
 }
 
 // LetterFailed reports that a dead letter may not have been written. It is retried after a pause.
-func (s *State) LetterFailed(l Letter, cause string) {
+func (s *State) LetterFailed(l Letter, reason string) {
 	p, ok := s.dead.pending[l.Offset]
 	if !ok {
 		return
@@ -180,10 +181,11 @@ func (s *State) LetterFailed(l Letter, cause string) {
 		s.dead.held++
 		s.changed(l.Offset) // so that the next leader continues, instead of delivering the record
 	}
+	p.traceback = ""
 	p.failed, p.attemptAt = true, after(s.now, letterRetry*time.Duration(1+s.dead.held/lettersPerRetry))
 	s.dead.pending[l.Offset] = p
 	s.dead.nextAttempt = min(s.dead.nextAttempt, p.attemptAt)
-	s.NoteFailure(cause)
+	s.NoteFailure(reason)
 }
 
 // AwaitsLetter reports whether a record from first to last waits for the first attempt to write its

@@ -47,8 +47,8 @@ func (s *State) NoteAccepts() { s.outcomes.notedEnd = s.next }
 // Fail makes an available record dead without a delivery. It counts toward MaxLocked until its letter is written.
 func (s *State) Fail(offset int64, reason string) {
 	if e := s.find(offset); e != nil && e.available() {
-		s.noteError(e, s.now, reason)
-		s.kill(e, reason)
+		s.noteError(e, s.now, cause{reason: reason})
+		s.kill(e, cause{reason: reason})
 		s.changed(offset)
 	}
 }

@@ -91,6 +91,9 @@ func (s *State) Job(r Record) Job {
 		if j.State, j.Deliveries = n.ending, int(n.deliveries); n.deliveries == lostDeliveries {
 			j.Deliveries = UnknownDeliveries
 		}
+		if n.ending == Skipped && n.reason == reasonTooOld {
+			j.Detail = reasonTooOld
+		}
 	case r.Offset >= s.next:
 		if j.IfMatches = true; r.DeliverAt > s.now && !n.dueNow {
 			j.State, j.Until = Delayed, r.DeliverAt

@@ -6,9 +6,13 @@ import "iter"
 type lock struct {
 	lease          uint64
 	deadline       int64
+	limit          int64 // of deadline, from Config.Timeout
+	firstDue       int64 // see NoteAge
 	member         string
 	probe          bool
 	returnOnExpiry bool
+	reserved       bool // the worker has not started the record, which it runs alone
+	watched        bool // see Watch
 }
 
 // blockOffsets is the number of bits in lockBlock.used.
@@ -37,7 +41,9 @@ func (t *lockTable) block(offset int64) *lockBlock {
 }
 
 // get returns the lock of a locked record.
-func (t *lockTable) get(offset int64) lock { return t.block(offset).locks[offset%blockOffsets] }
+func (t *lockTable) get(offset int64) lock { return *t.at(offset) }
+
+func (t *lockTable) at(offset int64) *lock { return &t.block(offset).locks[offset%blockOffsets] }
 
 func (t *lockTable) set(offset int64, l lock) {
 	b := t.block(offset)

@@ -13,4 +13,8 @@ type Mutation struct {
 	ForgetsLocked bool
 	// EarlySuccessors delivers the next record of a key before the end of the previous one is stored.
 	EarlySuccessors bool
+	// IgnoresLimits applies neither Config.Timeout nor Config.MaxAge.
+	IgnoresLimits bool
+	// CountsPostponements makes a Return with a delay use up a delivery.
+	CountsPostponements bool
 }

@@ -19,12 +19,17 @@ type note struct {
 	offset    int64
 	changedAt int64 // Unix milliseconds; the oldest notes are evicted first
 	errorAt   int64 // Unix milliseconds
-	reason    string
+	cause
 	// deliveries and redrives are those at the ending.
 	deliveries, redrives uint16
 	ending               JobState // Accepted, Dead, Canceled or Skipped; Waiting if there is none
 	dueNow               bool     // the record's delay does not apply when it is examined
+	abandoned            bool     // a lock has expired before the last error, which does not show that
 }
+
+func (n note) wasAbandoned() bool { return n.abandoned || isExpiry(n.reason) }
+
+func isExpiry(reason string) bool { return reason == reasonLockExpired || reason == reasonTimeout }
 
 // noteTable holds the notes. Those from the frontier on are marks: they apply when their record is
 // examined, and are never evicted.
@@ -34,6 +39,7 @@ type noteTable struct {
 	added int // since the last eviction
 	// No mark is at or after marksEnd, and none with dueNow at or after dueEnd.
 	marksEnd, dueEnd int64
+	tracebacks       tracebackIndex
 }
 
 func searchNotes(list []note, offset int64) (int, bool) {
@@ -52,16 +58,19 @@ func (t *noteTable) get(offset int64) note {
 func (t *noteTable) set(n note) {
 	number := pageOf(n.offset)
 	if i, ok := searchNotes(t.pages[number], n.offset); ok {
+		t.tracebacks.remove(&t.pages[number][i])
 		t.pages[number][i] = n
 	} else {
 		t.pages[number] = slices.Insert(t.pages[number], i, n)
 		t.count, t.added = t.count+1, t.added+1
 	}
+	t.tracebacks.add(&n)
 }
 
 func (t *noteTable) remove(offset int64) {
 	number := pageOf(offset)
 	i, _ := searchNotes(t.pages[number], offset)
+	t.tracebacks.remove(&t.pages[number][i])
 	if t.pages[number] = slices.Delete(t.pages[number], i, i+1); len(t.pages[number]) == 0 {
 		delete(t.pages, number)
 	}
@@ -118,11 +127,18 @@ func (s *State) limitNotes() {
 }
 
 // noteError records why a delivery has failed.
-func (s *State) noteError(e *entry, at int64, reason string) {
-	s.NoteFailure(reason)
+func (s *State) noteError(e *entry, at int64, c cause) {
+	s.NoteFailure(c.reason)
 	n := s.notes.get(e.offset)
-	n.reason, n.errorAt = StoredReason(reason), at/int64(time.Millisecond)
+	abandoned := n.wasAbandoned() && e.failures > 0 && !isExpiry(c.reason)
+	n.cause, n.errorAt = cause{reason: StoredReason(c.reason)}, at/int64(time.Millisecond)
+	if s.budget.TracebackBytes > 0 { // both need a page of extendedVersion
+		n.traceback, n.abandoned = StoredTraceback(c.traceback), abandoned
+	}
 	s.setNote(n)
+	if n.traceback != "" {
+		s.limitTracebacks()
+	}
 }
 
 func (s *State) noteEnding(offset int64, ending JobState, deliveries, redrives uint16) {

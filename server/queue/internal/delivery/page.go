@@ -13,11 +13,11 @@ var ErrCorrupt = errors.New("the stored delivery state is corrupt or has a newer
 
 // The page format is described in server/queue/FORMAT.md.
 const (
-	pageVersion   = 1
-	parkedVersion = 2 // of a page with parked records
-	headerPage    = 0
-	pageOffsets   = 512
-	maxOffset     = 1 << 62
+	pageVersion     = 1
+	extendedVersion = 2 // of a page with parked records or tracebacks
+	headerPage      = 0
+	pageOffsets     = 512
+	maxOffset       = 1 << 62
 	// MaxStoredReason is where a reason is truncated, which keeps a page smaller than a write.
 	MaxStoredReason = 256
 )
@@ -136,7 +136,7 @@ func readRecord(r *binread.Reader, first int64) (flags byte, e entry, letter Loc
 func (s *State) decodePage(page Page) error {
 	r := binread.New(page.Data)
 	var listed [pageOffsets]bool
-	if version := r.Byte(); version == parkedVersion {
+	if version := r.Byte(); version == extendedVersion {
 		s.readGroups(&r, page.Number, &listed)
 	} else if version != pageVersion {
 		r.Fail("unknown version")
@@ -176,3 +176,6 @@ func (s *State) decodePage(page Page) error {
 	}
 	return r.End(ErrCorrupt)
 }
+
+// Extended reports whether a page has the version that release 0.4.0 cannot load.
+func (p Page) Extended() bool { return len(p.Data) > 0 && p.Data[0] == extendedVersion }

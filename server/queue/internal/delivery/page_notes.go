@@ -9,9 +9,11 @@ import (
 
 // The first byte of a stored note has its ending and these flags.
 const (
-	noteEndingMask = 7
-	noteDueNow     = 8
-	noteHasError   = 16
+	noteEndingMask   = 7
+	noteDueNow       = 8
+	noteHasError     = 16
+	noteHasTraceback = 32
+	noteAbandoned    = 64
 )
 
 func (o *outcomes) encode() (b []byte) {
@@ -40,7 +42,7 @@ func readOutcomes(r *binread.Reader) outcomes {
 
 func appendNotes(b []byte, notes []note) []byte {
 	b = binary.AppendUvarint(b, uint64(len(notes)))
-	reasons, changedAt := map[string]int{}, int64(0)
+	reasons, tracebacks, changedAt := map[string]int{}, map[string]int{}, int64(0)
 	for i := range notes {
 		n, at := &notes[i], len(b)
 		b = binary.AppendUvarint(append(b, byte(n.ending)), uint64(n.offset%pageOffsets))
@@ -48,44 +50,61 @@ func appendNotes(b []byte, notes []note) []byte {
 		if b, changedAt = binary.AppendVarint(b, n.changedAt-changedAt), n.changedAt; n.dueNow {
 			b[at] |= noteDueNow
 		}
+		if n.abandoned {
+			b[at] |= noteAbandoned
+		}
 		if n.reason == "" {
 			continue
 		}
 		b[at] |= noteHasError
-		index, known := reasons[n.reason]
-		if !known {
-			index = len(reasons)
-			reasons[n.reason] = index
-		}
-		if b = binary.AppendUvarint(binary.AppendVarint(b, n.changedAt-n.errorAt), uint64(index)); !known {
-			b = append(binary.AppendUvarint(b, uint64(len(n.reason))), n.reason...)
+		b = appendShared(binary.AppendVarint(b, n.changedAt-n.errorAt), reasons, n.reason)
+		if n.traceback != "" {
+			b[at] |= noteHasTraceback
+			b = appendShared(b, tracebacks, n.traceback)
 		}
 	}
 	return b
 }
 
+// appendShared appends the index of a text among the distinct ones so far, and the text itself if it is new.
+func appendShared(b []byte, seen map[string]int, text string) []byte {
+	if index, known := seen[text]; known {
+		return binary.AppendUvarint(b, uint64(index))
+	}
+	index := len(seen)
+	seen[text] = index
+	return append(binary.AppendUvarint(binary.AppendUvarint(b, uint64(index)), uint64(len(text))), text...)
+}
+
+func readShared(r *binread.Reader, seen *[]string, maxBytes uint64) string {
+	index := int(r.UvarintMax(uint64(len(*seen))))
+	if index == len(*seen) {
+		*seen = append(*seen, string(r.Take(int(r.UvarintMax(maxBytes)))))
+	}
+	return (*seen)[index]
+}
+
 // readNotes adds the notes of a page. It drops those from logEnd on, whose records the log has lost.
 func (s *State) readNotes(page Page, logEnd int64) error {
 	r, number := binread.New(page.Data), additionsOf(page.Number)
-	var reasons []string
+	var reasons, tracebacks []string
 	previous := note{offset: -1}
 	for range r.UvarintMax(pageOffsets) {
 		flags := r.Byte()
 		n := note{offset: firstOffset(number) + int64(r.UvarintMax(pageOffsets-1))}
-		n.ending, n.dueNow = JobState(flags&noteEndingMask), flags&noteDueNow != 0
+		n.ending, n.dueNow, n.abandoned = JobState(flags&noteEndingMask), flags&noteDueNow != 0, flags&noteAbandoned != 0
 		n.deliveries, n.redrives = uint16(r.UvarintMax(math.MaxUint16)), uint16(r.UvarintMax(math.MaxUint16))
 		if n.changedAt = previous.changedAt + r.Varint(); flags&noteHasError != 0 {
 			n.errorAt = n.changedAt - r.Varint()
-			index := int(r.UvarintMax(uint64(len(reasons))))
-			if index == len(reasons) {
-				reasons = append(reasons, string(r.Take(int(r.UvarintMax(MaxStoredReason)))))
-			}
-			n.reason = reasons[index]
+			n.reason = readShared(&r, &reasons, MaxStoredReason)
+		}
+		if flags&noteHasTraceback != 0 {
+			n.traceback = readShared(&r, &tracebacks, MaxTraceback)
 		}
 		switch {
 		case r.Failed():
 			return r.End(ErrCorrupt)
-		case flags >= 2*noteHasError || n.ending > Skipped:
+		case flags >= 2*noteAbandoned || flags&noteHasTraceback != 0 && n.reason == "" || n.ending > Skipped:
 			r.Fail("unknown flags")
 		case n.offset <= previous.offset:
 			r.Fail("offsets out of order")

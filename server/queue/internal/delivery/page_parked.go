@@ -8,11 +8,6 @@ import (
 	"github.com/chroniklog/chronik/storage/binread"
 )
 
-// HasParked reports whether a stored page has parked records.
-func (p Page) HasParked() bool {
-	return p.Number > headerPage && len(p.Data) > 0 && p.Data[0] == parkedVersion
-}
-
 // beginPage encodes the version of a page of records, and its parked records below the frontier.
 func (s *State) beginPage(number int64) []byte {
 	var groups []byte
@@ -27,7 +22,7 @@ func (s *State) beginPage(number int64) []byte {
 	if count == 0 {
 		return append(b, pageVersion)
 	}
-	return append(binary.AppendUvarint(append(b, parkedVersion), count), groups...)
+	return append(binary.AppendUvarint(append(b, extendedVersion), count), groups...)
 }
 
 // cut drops the records from an offset on, and returns the number of the others.

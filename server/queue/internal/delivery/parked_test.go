@@ -240,7 +240,7 @@ func parkedSample(t testing.TB) *parkingFixture {
 	return f
 }
 
-// The fixture is a stored format: change it only together with parkedVersion.
+// The fixture is a stored format: change it only together with extendedVersion.
 func TestParkedPageFormat(t *testing.T) {
 	f := parkedSample(t)
 	var got strings.Builder

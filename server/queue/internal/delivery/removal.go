@@ -23,21 +23,21 @@ func (s *State) Expiring(first, end, at int64) {
 		}
 		s.NoteFailure(reasonRetention)
 		if s.cfg.DeadLetters {
-			s.noteError(e, s.now, reasonRetention)
-			s.kill(e, reasonRetention)
+			s.noteError(e, s.now, cause{reason: reasonRetention})
+			s.kill(e, cause{reason: reasonRetention})
 		} else if e.failures > 0 || e.tried {
 			s.retry(e, s.now, 0)
 		}
 	}
 }
 
-// Defers reports whether an acknowledgement is a valid release that delays a record which only the log has.
+// Defers reports whether an acknowledgement is valid, and delays a record which only the log has.
 func (s *State) Defers(a Ack) (until int64, ok bool) {
 	e := s.find(a.First)
 	if e == nil || e.phase != locked || s.locks.get(e.offset).lease != a.Lease || s.restorable(e.offset) {
 		return 0, false
 	}
-	return after(s.now, a.Delay), a.Action == Release && a.Delay > 0 && int(e.failures)+1 < s.cfg.MaxDeliveries
+	return after(s.now, a.Delay), a.Delay > 0 && (a.Action == Return || a.Action == Release && int(e.failures)+1 < s.cfg.MaxDeliveries)
 }
 
 // NextUnfinished returns the offset of the first unfinished record at or after from that only the log has.

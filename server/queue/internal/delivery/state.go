@@ -16,6 +16,8 @@ const shrinkInterval = time.Second
 // Config holds the settings of a queue. They can change at any time.
 type Config struct {
 	Lock          time.Duration
+	Timeout       time.Duration // of a delivery; 0: none
+	MaxAge        time.Duration // see Outdate; 0: none
 	MaxDeliveries int
 	// MaxLocked limits the records that are locked or wait for their dead letter.
 	MaxLocked int
@@ -78,7 +80,7 @@ func (e *entry) available() bool  { return e.phase < locked }
 
 // Events count what has happened since the last call of TakeEvents.
 type Events struct {
-	Delivered, Accepted, Released, Rejected, LocksExpired, DeadLettered, Expired uint64
+	Delivered, Accepted, Released, Rejected, LocksExpired, DeadLettered, Expired, TooOld uint64
 }
 
 // Failure is the reason of a release, a rejection or a failed dead letter.
@@ -126,6 +128,7 @@ type State struct {
 	outcomes outcomes
 
 	events      Events
+	results     []Result
 	lastFailure Failure
 }
 
@@ -237,6 +240,7 @@ func (s *State) setPhase(e *entry, to phase) {
 			s.delayed.push(byDue{next.due, next.offset})
 		}
 	case locked:
+		s.report(e, ResultCanceled, "")
 		if s.locks.remove(e.offset); s.locks.empty() {
 			s.nextExpiry = Never
 		}
