@@ -6859,6 +6859,16 @@ components:
         schema:
           type: string
           description: For `write`, encode the values with this version of the topic's schema, or `latest`.
+        keep_headers:
+          type: array
+          maxItems: 16
+          items: {type: string}
+          description: For `write`, store these request headers in the record, with their names in lower case.
+        idempotency_header:
+          type: string
+          description: >-
+            For `write`, use this request header as the `Idempotency-Key`, and store it like those of `keep_headers`. A request
+            without it is rejected.
         expires_in_seconds:
           type: integer
           format: int64
@@ -7773,6 +7783,22 @@ components:
           minimum: 100
           maximum: 43200000
           description: How long a worker holds a record, in milliseconds. Defaults to 30,000.
+        timeout_ms:
+          type: [integer, 'null']
+          format: int64
+          minimum: 100
+          maximum: 604800000
+          description: >-
+            The time limit of each delivery to a worker, in milliseconds. One second after it, the lock ends despite renewals,
+            and the delivery has failed. Defaults to null, which is no limit.
+        max_age_ms:
+          type: [integer, 'null']
+          format: int64
+          minimum: 1000
+          maximum: 31622400000
+          description: >-
+            A job is not delivered later than this after it first became due, in milliseconds. It is skipped instead, or is dead
+            if a delivery has failed. Defaults to null, which is no limit.
         max_deliveries:
           type: [integer, 'null']
           format: int32
@@ -7934,6 +7960,8 @@ components:
           items: {type: string}
         from: {type: string}
         lock_ms: {type: integer, format: int64}
+        timeout_ms: {type: integer, format: int64, description: Absent if there is no limit.}
+        max_age_ms: {type: integer, format: int64, description: Absent if there is no limit.}
         max_deliveries: {type: integer, format: int32}
         max_locked: {type: integer, format: int32}
         backoff_ms:
@@ -8025,7 +8053,7 @@ components:
           items: {type: string}
           description: >-
             Required to create the queue. As with a write, a missing topic is created if automatic creation is allowed.
-            For an existing queue, omit the field or name exactly the queue's topics.
+            For an existing queue, the queue must read each of them, and also delivers the records of its other topics.
         limit:
           type: integer
           format: int32
@@ -8052,6 +8080,9 @@ components:
           minimum: 100
           maximum: 43200000
           description: How long to lock the records, in milliseconds. Defaults to the queue's `lock_ms`.
+        isolate:
+          type: boolean
+          description: Set to true if the worker handles records that have `alone`.
         value:
           type: string
           description: >-
@@ -8074,6 +8105,10 @@ components:
           type: array
           maxItems: 1000
           items: {$ref: '#/components/schemas/QueueRenew'}
+        postpone:
+          type: array
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueuePostpone'}
     QueuePage:
       type: object
       description: "`results` and `failed` are present if the request had acknowledgements."
@@ -8085,7 +8120,7 @@ components:
         results:
           type: array
           items: {$ref: '#/components/schemas/QueueAckResult'}
-          description: One result for each receipt, in the order `accept`, `release`, `reject`, `renew`.
+          description: One result for each receipt, in the order `accept`, `release`, `reject`, `renew`, `postpone`.
         failed: {type: integer, format: int32, description: The number of results that are not `ok`.}
         retry_after_ms:
           type: integer
@@ -8117,6 +8152,13 @@ components:
           items: {$ref: '#/components/schemas/Header'}
         delivery: {type: integer, format: int32, description: 'The number of deliveries, including this one.'}
         receipt: {type: string, description: Acknowledges this delivery on any node.}
+        timeout_ms: {type: integer, format: int64, description: "The queue's time limit for this delivery, if it has one."}
+        alone:
+          type: boolean
+          description: >-
+            Only with `isolate`: this can be the last delivery, and an earlier one may have crashed its worker. Finish your other
+            jobs, renew this one with `start`, and start no other job until it has ended. Before that renewal, the time limit
+            does not run, and an expired lock does not count as a delivery.
     QueueAck:
       type: object
       additionalProperties: false
@@ -8138,6 +8180,10 @@ components:
           type: array
           maxItems: 1000
           items: {$ref: '#/components/schemas/QueueRenew'}
+        postpone:
+          type: array
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueuePostpone'}
     QueueRelease:
       type: object
       description: A record to deliver again. After `max_deliveries` deliveries, it is dead instead.
@@ -8152,6 +8198,20 @@ components:
           maximum: 604800000
           description: The delay before the next delivery, in milliseconds. Defaults to the queue's backoff.
         reason: {type: string, description: As in `QueueReject`.}
+        traceback: {type: string, description: As in `QueueReject`.}
+    QueuePostpone:
+      type: object
+      description: A record to deliver again later. This delivery does not count toward `max_deliveries`.
+      additionalProperties: false
+      required: [receipt, delay_ms]
+      properties:
+        receipt: {type: string}
+        delay_ms:
+          type: integer
+          format: int64
+          minimum: 0
+          maximum: 604800000
+          description: The delay before the next delivery, in milliseconds.
     QueueReject:
       type: object
       description: A record that is dead, without further deliveries.
@@ -8162,6 +8222,9 @@ components:
         reason:
           type: string
           description: Why the record failed. It becomes a header of the dead letter. A long text is truncated.
+        traceback:
+          type: string
+          description: Where the handler failed. Beyond 4,096 bytes, its beginning and its end are kept.
     QueueRenew:
       type: object
       description: A record whose lock is extended. Its receipt stays valid.
@@ -8175,6 +8238,7 @@ components:
           minimum: 100
           maximum: 43200000
           description: How long to lock the record from now, in milliseconds. Defaults to the queue's `lock_ms`.
+        start: {type: boolean, description: Set to true before you run a record that has `alone`.}
     QueueAckResults:
       type: object
       required: [results, failed]
@@ -8182,7 +8246,7 @@ components:
         results:
           type: array
           items: {$ref: '#/components/schemas/QueueAckResult'}
-          description: One result for each receipt, in the order `accept`, `release`, `reject`, `renew`.
+          description: One result for each receipt, in the order `accept`, `release`, `reject`, `renew`, `postpone`.
         failed: {type: integer, format: int32, description: The number of results that are not `ok`.}
     QueueAckResult:
       type: object
@@ -8240,7 +8304,8 @@ components:
           type: string
           description: >-
             `waiting`, `delayed`, `locked`, `accepted`, `dead`, `canceled` (also by a purge), `skipped` (it precedes the
-            queue's start, or does not match `where`), or `done` if it has ended and the queue no longer knows how.
+            queue's start, does not match `where`, or exceeded `max_age_ms`), or `done` if it has ended and the queue no longer
+            knows how.
         detail: {type: string, description: 'Why the job is skipped, or what else it waits for, such as its key.'}
         deliveries:
           type: integer
@@ -8251,6 +8316,7 @@ components:
         locked_until: {type: string, format: date-time, description: When the lock of a locked job expires.}
         last_error: {type: string, description: 'The reason of the latest failed delivery, truncated to 256 bytes.'}
         last_error_at: {type: string, format: date-time}
+        last_traceback: {type: string, description: 'The traceback of that failure, if the worker sent one and it is still kept.'}
         record:
           $ref: '#/components/schemas/Record'
           description: Present in a list of dead letters, unless the record can no longer be read.

@@ -76,6 +76,8 @@ type Deps struct {
 	Version string
 	// TraceURL is reported to clients as the cluster's trace_url; empty: none.
 	TraceURL string
+	// TracePolling also traces the polling of the console and the client libraries.
+	TracePolling bool
 	// Console serves the paths that it has, beside the API. Nil: none.
 	Console Console
 	// Security authenticates and authorizes clients. Nil: every client may do everything.

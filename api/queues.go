@@ -55,7 +55,7 @@ func (s *Server) readableQueue(
 	ctx context.Context, who *auth.Identity, name string, topics []string, acks []queue.ReceiptAck,
 ) (*queue.Queue, error) {
 	q, err := s.queues.Get(ctx, name)
-	if err == nil && (len(topics) > 0 && !sameTopics(topics, q.Settings.Topics) || !s.queues.Recognizes(q, acks)) {
+	if err == nil && (!readsAll(q, topics) || !s.queues.Recognizes(q, acks)) {
 		ctx, cancel := context.WithTimeout(ctx, s.limits.AppendTimeout)
 		defer cancel()
 		q, err = s.queues.Latest(ctx, name)

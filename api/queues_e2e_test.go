@@ -19,8 +19,10 @@ import (
 type queuePage struct {
 	Records []struct {
 		wire
-		Delivery int
-		Receipt  string
+		Delivery  int
+		Receipt   string
+		Alone     bool
+		TimeoutMs int64 `json:"timeout_ms"`
 	}
 	Results []struct {
 		Receipt, Status string

@@ -26,23 +26,24 @@ type queueJobs interface {
 }
 
 type jobJSON struct {
-	Topic       string    `json:"topic"`
-	Partition   int32     `json:"partition"`
-	Offset      int64     `json:"offset"`
-	State       string    `json:"state"`
-	Detail      string    `json:"detail,omitempty"`
-	Deliveries  *int      `json:"deliveries,omitempty"`
-	Redrives    int       `json:"redrives,omitempty"`
-	DueAt       time.Time `json:"due_at,omitzero"`
-	LockedUntil time.Time `json:"locked_until,omitzero"`
-	LastError   string    `json:"last_error,omitempty"`
-	LastErrorAt time.Time `json:"last_error_at,omitzero"`
+	Topic         string    `json:"topic"`
+	Partition     int32     `json:"partition"`
+	Offset        int64     `json:"offset"`
+	State         string    `json:"state"`
+	Detail        string    `json:"detail,omitempty"`
+	Deliveries    *int      `json:"deliveries,omitempty"`
+	Redrives      int       `json:"redrives,omitempty"`
+	DueAt         time.Time `json:"due_at,omitzero"`
+	LockedUntil   time.Time `json:"locked_until,omitzero"`
+	LastError     string    `json:"last_error,omitempty"`
+	LastErrorAt   time.Time `json:"last_error_at,omitzero"`
+	LastTraceback string    `json:"last_traceback,omitempty"`
 }
 
 func newJobJSON(j *queue.Job) jobJSON {
 	out := jobJSON{
 		Topic: j.Topic, Partition: j.Partition, Offset: j.Offset, State: j.State, Detail: j.Detail, Redrives: j.Redrives,
-		DueAt: j.DueAt, LockedUntil: j.LockedUntil, LastError: j.LastError, LastErrorAt: j.LastErrorAt,
+		DueAt: j.DueAt, LockedUntil: j.LockedUntil, LastError: j.LastError, LastErrorAt: j.LastErrorAt, LastTraceback: j.LastTraceback,
 	}
 	if j.Deliveries >= 0 {
 		out.Deliveries = new(j.Deliveries)

@@ -29,6 +29,8 @@ type queueJSON struct {
 	Topics        []string `json:"topics"`
 	From          string   `json:"from"`
 	LockMs        int64    `json:"lock_ms"`
+	TimeoutMs     int64    `json:"timeout_ms,omitempty"`
+	MaxAgeMs      int64    `json:"max_age_ms,omitempty"`
 	MaxDeliveries int      `json:"max_deliveries"`
 	MaxLocked     int      `json:"max_locked"`
 	BackoffMs     []int64  `json:"backoff_ms"`
@@ -91,7 +93,7 @@ func (s *Server) queueJSON(who *auth.Identity, q *queue.Queue, status *queue.Sta
 		Name: q.Name, Topics: slices.DeleteFunc(append([]string{}, set.Topics...), hidden), From: startText(set.From),
 		LockMs: set.Lock.Milliseconds(), MaxDeliveries: set.MaxDeliveries, MaxLocked: set.MaxLocked, BackoffMs: millisOf(set.Backoff),
 		Ordering: orderingText(set.OrderByKey), Paused: set.Paused, CreatedAt: q.CreatedAt.UTC(), Partitions: []queuePartitionJSON{},
-		Where: set.Where,
+		Where: set.Where, TimeoutMs: set.Timeout.Milliseconds(), MaxAgeMs: set.MaxAge.Milliseconds(),
 	}
 	if limit := set.RateLimit; limit != nil {
 		out.RateLimit = &rateLimitJSON{new(limit.Deliveries), new(limit.Period.Milliseconds())}

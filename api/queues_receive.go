@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -79,11 +80,16 @@ func (s *Server) queueToReceiveFrom(
 			return settings, nil
 		})
 	}
-	if err == nil && len(topics) > 0 && !sameTopics(topics, q.Settings.Topics) {
+	if err == nil && !readsAll(q, topics) {
 		err = problem.InvalidField("topics", "the queue reads [%s]: omit the field, or change the queue's topics with PATCH /v1/queues/{queue}",
 			problem.Clip(strings.Join(q.Settings.Topics, ", ")))
 	}
 	return q, err
+}
+
+// readsAll reports whether a queue reads each of a worker's topics. It may have gained others since the worker was deployed.
+func readsAll(q *queue.Queue, topics []string) bool {
+	return !slices.ContainsFunc(topics, func(topic string) bool { return !slices.Contains(q.Settings.Topics, topic) })
 }
 
 // awaitsTopics reports whether a worker may choose a queue's topics. Kafka clients create queues

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"encoding/json"
 	"io"
 	"math"
@@ -29,6 +30,8 @@ type queueSettingsJSON struct {
 	Topics          []string          `json:"topics"`
 	From            *string           `json:"from"`
 	LockMs          *int64            `json:"lock_ms"`
+	TimeoutMs       *int64            `json:"timeout_ms"`
+	MaxAgeMs        *int64            `json:"max_age_ms"`
 	MaxDeliveries   *int              `json:"max_deliveries"`
 	MaxLocked       *int              `json:"max_locked"`
 	BackoffMs       []*int64          `json:"backoff_ms"`
@@ -176,6 +179,9 @@ func (c *settingsChange) apply(current *queue.Settings) (s queue.Settings, err e
 	if c.Where != nil && strings.TrimSpace(*c.Where) == "" {
 		return s, problem.InvalidField("where", `is empty: use a condition such as json.type == "paid", or null to deliver all records`)
 	}
+	if err := cmp.Or(rejectZeroLimit("timeout_ms", c.TimeoutMs), rejectZeroLimit("max_age_ms", c.MaxAgeMs)); err != nil {
+		return s, err
+	}
 	if c.nulls["dead_letter_topic"] {
 		defaults.DeadLetterTopic = ""
 	} else if current != nil && s.DeadLetterTopic != "" && c.hidden(s.DeadLetterTopic) {
@@ -183,6 +189,8 @@ func (c *settingsChange) apply(current *queue.Settings) (s queue.Settings, err e
 	}
 	merge(&s.From, from, c.resets("from"), defaults.From)
 	merge(&s.Lock, durationOf(c.LockMs), c.resets("lock_ms"), defaults.Lock)
+	merge(&s.Timeout, durationOf(c.TimeoutMs), c.resets("timeout_ms"), 0)
+	merge(&s.MaxAge, durationOf(c.MaxAgeMs), c.resets("max_age_ms"), 0)
 	merge(&s.MaxDeliveries, c.MaxDeliveries, c.resets("max_deliveries"), defaults.MaxDeliveries)
 	merge(&s.MaxLocked, c.MaxLocked, c.resets("max_locked"), defaults.MaxLocked)
 	merge(&s.Backoff, durationsOf(c.BackoffMs), c.resets("backoff_ms"), defaults.Backoff)
@@ -201,6 +209,14 @@ func (c *settingsChange) apply(current *queue.Settings) (s queue.Settings, err e
 	}
 	s.Push, err = c.applyPush(s.Push)
 	return s, err
+}
+
+// rejectZeroLimit rejects a limit that the catalog would take for none.
+func rejectZeroLimit(field string, ms *int64) error {
+	if ms != nil && *ms == 0 {
+		return problem.InvalidField(field, "is 0: use a number of milliseconds, or null for no limit")
+	}
+	return nil
 }
 
 func (c *settingsChange) applyRateLimit(current *queue.RateLimit) (*queue.RateLimit, error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/signedurl"
 	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
@@ -141,10 +142,15 @@ func (p *writeRequest) readRecord(s *Server, w http.ResponseWriter, r *http.Requ
 			return err
 		}
 	}
-	p.cost = quota.RecordBytes(p.key, p.body, p.headers)
 	if p.IdempotencyKey != "" {
 		p.hash = write.BodyHash(p.key, p.body, p.Encoding.AsSent(p.Delay.AsSent(p.headers)), p.hashedTime)
 	}
+	if p.who.Signed() { // after the hash, because a redelivered webhook can have another signature
+		if err := p.addKeptHeaders(s, r); err != nil {
+			return err
+		}
+	}
+	p.cost = quota.RecordBytes(p.key, p.body, p.headers)
 	if p.Encoding.Value != 0 {
 		return nil // the stored value does not have the body's type
 	}
@@ -158,6 +164,15 @@ func (p *writeRequest) readRecord(s *Server, w http.ResponseWriter, r *http.Requ
 		}
 	}
 	return nil
+}
+
+func (p *writeRequest) addKeptHeaders(s *Server, r *http.Request) error {
+	kept := signedurl.KeptHeaders(r)
+	if len(kept) == 0 {
+		return nil
+	}
+	p.headers = append(p.headers, kept...)
+	return s.limits.record().Check(p.key, p.headers)
 }
 
 // addDelay adds the header of the request's delay to the single record.

@@ -36,13 +36,15 @@ const (
 )
 
 type signedURLSpecJSON struct {
-	Topic            string  `json:"topic"`
-	Operation        string  `json:"operation"`
-	Partition        *int32  `json:"partition"`
-	Key              *string `json:"key"`
-	Where            *string `json:"where"`
-	Schema           *string `json:"schema"`
-	ExpiresInSeconds *int64  `json:"expires_in_seconds"`
+	Topic             string   `json:"topic"`
+	Operation         string   `json:"operation"`
+	Partition         *int32   `json:"partition"`
+	Key               *string  `json:"key"`
+	Where             *string  `json:"where"`
+	Schema            *string  `json:"schema"`
+	KeepHeaders       []string `json:"keep_headers"`
+	IdempotencyHeader *string  `json:"idempotency_header"`
+	ExpiresInSeconds  *int64   `json:"expires_in_seconds"`
 }
 
 type signedURLJSON struct {
@@ -62,6 +64,10 @@ func (s *Server) signURL(w http.ResponseWriter, r *http.Request) error {
 	if err := spec.check(s.limits.MaxKeyBytes); err != nil {
 		return err
 	}
+	scope := spec.scope(s.now())
+	if err := scope.KeepHeaders(spec.KeepHeaders, spec.IdempotencyHeader); err != nil {
+		return err
+	}
 	who, op := middleware.Identity(w), auth.Read
 	if spec.Operation == signWrite {
 		op = auth.Write
@@ -69,7 +75,7 @@ func (s *Server) signURL(w http.ResponseWriter, r *http.Request) error {
 	if err := s.authz.Require(who, op, authz.Topic(spec.Topic)); err != nil {
 		return err
 	}
-	path, expires, err := s.authz.Sign(r, who, spec.scope(s.now()))
+	path, expires, err := s.authz.Sign(r, who, scope)
 	if err != nil {
 		return err
 	}

@@ -247,3 +247,33 @@ func TestSignedURLSpecs(t *testing.T) {
 		t.Errorf("%s: %v", signed.URL, err)
 	}
 }
+
+func TestSignedURLKeepsAndDeduplicatesByHeaders(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	const write = `{"topic":"hooks","operation":"write"`
+	route := "POST " + signURL(t, n, write+`,"keep_headers":[" X-Signature","x-absent"],"idempotency_header":"X-Delivery"}`)
+	for i, id := range []string{"a", "a", "b"} {
+		a := bad(t, n, route, []byte("{}"), asJSON, header{"x-delivery", id}, header{"X-Signature", fmt.Sprint(i)}, header{"X-Other", "o"})
+		if got := a.fields("duplicate"); got != fmt.Sprint(i == 1) {
+			t.Errorf("request %d: %s", i, a.body)
+		}
+	}
+	var got string
+	for _, r := range get[struct{ Records []wire }](t, n, "/v1/topics/hooks/records?from=earliest").Records {
+		got += fmt.Sprintf("%s", r.record(t).Headers)
+	}
+	const want = "[{x-delivery a} {x-signature 0} {content-type application/json}][{x-delivery b} {x-signature 2} {content-type application/json}]"
+	if got != want {
+		t.Errorf("stored %s, want %s", got, want)
+	}
+	bad(t, n, route, []byte("{}")).problem(http.StatusBadRequest, "invalid_parameter")
+	bad(t, n, strings.Replace(route, "x-absent", "cookie", 1), []byte("{}")).want(http.StatusForbidden)
+	bad(t, n, "POST "+signURL(t, n, write+"}")+"&keep_headers=cookie", []byte("{}")).want(http.StatusForbidden)
+	for _, spec := range []string{
+		`{"topic":"hooks","keep_headers":["a"]}`, write + `,"keep_headers":["Cookie"]}`, write + `,"keep_headers":["a,b"]}`,
+		write + `,"keep_headers":["x-*"]}`, write + `,"keep_headers":["chronik-idempotency"]}`, write + `,"idempotency_header":""}`,
+	} {
+		bad(t, n, "POST /v1/signed-urls", []byte(spec), asJSON).problem(http.StatusBadRequest, "invalid_field")
+	}
+}

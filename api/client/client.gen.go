@@ -3107,7 +3107,10 @@ type Queue struct {
 	LockMs     int64 `json:"lock_ms"`
 
 	// Locked Records that a worker holds.
-	Locked        int64  `json:"locked"`
+	Locked int64 `json:"locked"`
+
+	// MaxAgeMs Absent if there is no limit.
+	MaxAgeMs      *int64 `json:"max_age_ms,omitempty"`
 	MaxDeliveries int32  `json:"max_deliveries"`
 	MaxLocked     int32  `json:"max_locked"`
 	Name          string `json:"name"`
@@ -3125,7 +3128,10 @@ type Queue struct {
 
 	// RateLimit Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread evenly over the period. Unused allowance accumulates up to a tenth of `deliveries`, or one. Null means no limit.
 	RateLimit *QueueRateLimit `json:"rate_limit,omitempty"`
-	Topics    []string        `json:"topics"`
+
+	// TimeoutMs Absent if there is no limit.
+	TimeoutMs *int64   `json:"timeout_ms,omitempty"`
+	Topics    []string `json:"topics"`
 
 	// Waiting Records that wait for a worker. For the part of the log that the queue has not examined yet, this counts offsets, which can include delayed records and transaction markers.
 	Waiting int64 `json:"waiting"`
@@ -3137,10 +3143,11 @@ type Queue struct {
 // QueueAck defines model for QueueAck.
 type QueueAck struct {
 	// Accept The receipts of records that are done.
-	Accept  *[]string       `json:"accept,omitempty"`
-	Reject  *[]QueueReject  `json:"reject,omitempty"`
-	Release *[]QueueRelease `json:"release,omitempty"`
-	Renew   *[]QueueRenew   `json:"renew,omitempty"`
+	Accept   *[]string        `json:"accept,omitempty"`
+	Postpone *[]QueuePostpone `json:"postpone,omitempty"`
+	Reject   *[]QueueReject   `json:"reject,omitempty"`
+	Release  *[]QueueRelease  `json:"release,omitempty"`
+	Renew    *[]QueueRenew    `json:"renew,omitempty"`
 }
 
 // QueueAckResult defines model for QueueAckResult.
@@ -3158,7 +3165,7 @@ type QueueAckResults struct {
 	// Failed The number of results that are not `ok`.
 	Failed int32 `json:"failed"`
 
-	// Results One result for each receipt, in the order `accept`, `release`, `reject`, `renew`.
+	// Results One result for each receipt, in the order `accept`, `release`, `reject`, `renew`, `postpone`.
 	Results []QueueAckResult `json:"results"`
 }
 
@@ -3193,6 +3200,9 @@ type QueueJob struct {
 	LastError   *string    `json:"last_error,omitempty"`
 	LastErrorAt *time.Time `json:"last_error_at,omitempty"`
 
+	// LastTraceback The traceback of that failure, if the worker sent one and it is still kept.
+	LastTraceback *string `json:"last_traceback,omitempty"`
+
 	// LockedUntil When the lock of a locked job expires.
 	LockedUntil *time.Time `json:"locked_until,omitempty"`
 	Offset      Offset     `json:"offset"`
@@ -3202,7 +3212,7 @@ type QueueJob struct {
 	// Redrives How often the job was redriven or resent. Absent if never.
 	Redrives *int32 `json:"redrives,omitempty"`
 
-	// State `waiting`, `delayed`, `locked`, `accepted`, `dead`, `canceled` (also by a purge), `skipped` (it precedes the queue's start, or does not match `where`), or `done` if it has ended and the queue no longer knows how.
+	// State `waiting`, `delayed`, `locked`, `accepted`, `dead`, `canceled` (also by a purge), `skipped` (it precedes the queue's start, does not match `where`, or exceeded `max_age_ms`), or `done` if it has ended and the queue no longer knows how.
 	State string `json:"state"`
 	Topic string `json:"topic"`
 }
@@ -3227,7 +3237,7 @@ type QueuePage struct {
 	Failed  *int32        `json:"failed,omitempty"`
 	Records []QueueRecord `json:"records"`
 
-	// Results One result for each receipt, in the order `accept`, `release`, `reject`, `renew`.
+	// Results One result for each receipt, in the order `accept`, `release`, `reject`, `renew`, `postpone`.
 	Results *[]QueueAckResult `json:"results,omitempty"`
 
 	// RetryAfterMs Present if no records were returned because the `consumer_byte_rate` quota is exceeded. The value is the remaining throttle time, in milliseconds.
@@ -3253,6 +3263,13 @@ type QueuePartition struct {
 	// Unavailable True if the partition's leader did not report its state.
 	Unavailable *bool  `json:"unavailable,omitempty"`
 	Waiting     *int64 `json:"waiting,omitempty"`
+}
+
+// QueuePostpone A record to deliver again later. This delivery does not count toward `max_deliveries`.
+type QueuePostpone struct {
+	// DelayMs The delay before the next delivery, in milliseconds.
+	DelayMs int64  `json:"delay_ms"`
+	Receipt string `json:"receipt"`
 }
 
 // QueuePurge defines model for QueuePurge.
@@ -3358,6 +3375,9 @@ type QueueReceive struct {
 	// Accept The receipts of records that are done.
 	Accept *[]string `json:"accept,omitempty"`
 
+	// Isolate Set to true if the worker handles records that have `alone`.
+	Isolate *bool `json:"isolate,omitempty"`
+
 	// Limit Maximum number of records to return. Defaults to 1.
 	Limit *int32 `json:"limit,omitempty"`
 
@@ -3365,12 +3385,13 @@ type QueueReceive struct {
 	LockMs *int64 `json:"lock_ms,omitempty"`
 
 	// MaxBytes Approximate maximum size of the records, in bytes. Defaults to 1 MiB. At least one record is returned if any is available.
-	MaxBytes *int64          `json:"max_bytes,omitempty"`
-	Reject   *[]QueueReject  `json:"reject,omitempty"`
-	Release  *[]QueueRelease `json:"release,omitempty"`
-	Renew    *[]QueueRenew   `json:"renew,omitempty"`
+	MaxBytes *int64           `json:"max_bytes,omitempty"`
+	Postpone *[]QueuePostpone `json:"postpone,omitempty"`
+	Reject   *[]QueueReject   `json:"reject,omitempty"`
+	Release  *[]QueueRelease  `json:"release,omitempty"`
+	Renew    *[]QueueRenew    `json:"renew,omitempty"`
 
-	// Topics Required to create the queue. As with a write, a missing topic is created if automatic creation is allowed. For an existing queue, omit the field or name exactly the queue's topics.
+	// Topics Required to create the queue. As with a write, a missing topic is created if automatic creation is allowed. For an existing queue, the queue must read each of them, and also delivers the records of its other topics.
 	Topics *[]string `json:"topics,omitempty"`
 
 	// Value Set to `json` to embed values that are valid JSON in a `json` field, or to `decoded` to also convert Avro, Protobuf and JSON Schema records to JSON.
@@ -3382,6 +3403,9 @@ type QueueReceive struct {
 
 // QueueRecord A record, as in `GroupRecord`, with its delivery count and receipt.
 type QueueRecord struct {
+	// Alone Only with `isolate`: this can be the last delivery, and an earlier one may have crashed its worker. Finish your other jobs, renew this one with `start`, and start no other job until it has ended. Before that renewal, the time limit does not run, and an expired lock does not count as a delivery.
+	Alone *bool `json:"alone,omitempty"`
+
 	// Delivery The number of deliveries, including this one.
 	Delivery int32     `json:"delivery"`
 	Encoding *Encoding `json:"encoding,omitempty"`
@@ -3410,7 +3434,10 @@ type QueueRecord struct {
 	SchemaError *string `json:"schema_error,omitempty"`
 
 	// SchemaId The ID of the schema that `json` was decoded with.
-	SchemaId  *int32  `json:"schema_id,omitempty"`
+	SchemaId *int32 `json:"schema_id,omitempty"`
+
+	// TimeoutMs The queue's time limit for this delivery, if it has one.
+	TimeoutMs *int64  `json:"timeout_ms,omitempty"`
 	Timestamp int64   `json:"timestamp"`
 	Topic     string  `json:"topic"`
 	Value     *string `json:"value,omitempty"`
@@ -3448,6 +3475,9 @@ type QueueReject struct {
 	// Reason Why the record failed. It becomes a header of the dead letter. A long text is truncated.
 	Reason  *string `json:"reason,omitempty"`
 	Receipt string  `json:"receipt"`
+
+	// Traceback Where the handler failed. Beyond 4,096 bytes, its beginning and its end are kept.
+	Traceback *string `json:"traceback,omitempty"`
 }
 
 // QueueRelease A record to deliver again. After `max_deliveries` deliveries, it is dead instead.
@@ -3458,6 +3488,9 @@ type QueueRelease struct {
 	// Reason As in `QueueReject`.
 	Reason  *string `json:"reason,omitempty"`
 	Receipt string  `json:"receipt"`
+
+	// Traceback As in `QueueReject`.
+	Traceback *string `json:"traceback,omitempty"`
 }
 
 // QueueRenew A record whose lock is extended. Its receipt stays valid.
@@ -3465,6 +3498,9 @@ type QueueRenew struct {
 	// LockMs How long to lock the record from now, in milliseconds. Defaults to the queue's `lock_ms`.
 	LockMs  *int64 `json:"lock_ms,omitempty"`
 	Receipt string `json:"receipt"`
+
+	// Start Set to true before you run a record that has `alone`.
+	Start *bool `json:"start,omitempty"`
 }
 
 // QueueSettings defines model for QueueSettings.
@@ -3508,6 +3544,9 @@ type QueueSettings struct {
 	// Locked Ignored.
 	Locked *int64 `json:"locked,omitempty"`
 
+	// MaxAgeMs A job is not delivered later than this after it first became due, in milliseconds. It is skipped instead, or is dead if a delivery has failed. Defaults to null, which is no limit.
+	MaxAgeMs *int64 `json:"max_age_ms,omitempty"`
+
 	// MaxDeliveries The number of failed deliveries after which a record is dead. Defaults to 5.
 	MaxDeliveries *int32 `json:"max_deliveries,omitempty"`
 
@@ -3534,6 +3573,9 @@ type QueueSettings struct {
 
 	// RateLimit Limits the deliveries of the whole cluster to workers and to the endpoint, including retries. They are spread evenly over the period. Unused allowance accumulates up to a tenth of `deliveries`, or one. Null means no limit.
 	RateLimit *QueueRateLimit `json:"rate_limit,omitempty"`
+
+	// TimeoutMs The time limit of each delivery to a worker, in milliseconds. One second after it, the lock ends despite renewals, and the delivery has failed. Defaults to null, which is no limit.
+	TimeoutMs *int64 `json:"timeout_ms,omitempty"`
 
 	// Topics The topics to read: at least one, unless the queue exists and has none. As with a write, a missing topic is created if automatic creation is allowed.
 	Topics *[]string `json:"topics,omitempty"`
@@ -4075,6 +4117,12 @@ type SignedURL struct {
 type SignedURLSpec struct {
 	// ExpiresInSeconds The URL's lifetime, in seconds. Defaults to an hour.
 	ExpiresInSeconds *int64 `json:"expires_in_seconds,omitempty"`
+
+	// IdempotencyHeader For `write`, use this request header as the `Idempotency-Key`, and store it like those of `keep_headers`. A request without it is rejected.
+	IdempotencyHeader *string `json:"idempotency_header,omitempty"`
+
+	// KeepHeaders For `write`, store these request headers in the record, with their names in lower case.
+	KeepHeaders *[]string `json:"keep_headers,omitempty"`
 
 	// Key Allow only the records with this key. A write gets this key.
 	Key *string `json:"key,omitempty"`

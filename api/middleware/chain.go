@@ -27,7 +27,9 @@ type Config struct {
 	Registry prometheus.Registerer
 	Buckets  []float64    // of the histogram of request times, seconds
 	Tracer   trace.Tracer // nil: tracing is off
-	Draining <-chan struct{}
+	// TracePolling also traces the polling of the console and the client libraries.
+	TracePolling bool
+	Draining     <-chan struct{}
 	// AllowedHosts are names that Host may hold beside addresses and
 	// localhost; "*" allows all. AllowedOrigins are scheme://host[:port].
 	AllowedHosts, AllowedOrigins []string

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -136,7 +137,7 @@ func (rt *Route) trace(resp *Response, r *http.Request) *http.Request {
 	if parent {
 		ctx = propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header))
 	}
-	if tracer := rt.chain.cfg.Tracer; tracer != nil {
+	if tracer := rt.chain.cfg.Tracer; tracer != nil && (parent || rt.chain.cfg.TracePolling || !rt.isPolling(r)) {
 		traced, span := tracer.Start(ctx, rt.name, serverSpan...)
 		if span.IsRecording() {
 			ctx, resp.span = traced, span
@@ -154,6 +155,17 @@ func (rt *Route) trace(resp *Response, r *http.Request) *http.Request {
 	resp.Header().Set("Server-Timing", `traceparent;desc="00-`+resp.traceID+"-"+
 		sc.SpanID().String()+"-"+sc.TraceFlags().String()+`"`)
 	return r.WithContext(ctx)
+}
+
+// isPolling reports whether a request is one that the console or a client library repeats in the background. Their traces would hide all others.
+func (rt *Route) isPolling(r *http.Request) bool {
+	switch r.Header.Get("X-Requested-With") {
+	case "console":
+		return r.Method == http.MethodGet || rt.spec.Pattern == "/v1/acls/check"
+	case "chronik-client":
+		return slices.Contains([]string{"/v1/queues/{queue}/receive", "/v1/queues/{queue}/ack", "/v1/groups/{group}/poll"}, rt.spec.Pattern)
+	}
+	return false
 }
 
 // serverSpan is made once; it is never written.

@@ -56,6 +56,34 @@ func TestSpanAttributes(t *testing.T) {
 	}
 }
 
+func TestPollingIsNotTraced(t *testing.T) {
+	tracing, err := telemetry.NewTracing(t.Context(), telemetry.TracingOptions{Node: 1, Exporter: tracetest.NewNoopExporter()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		method, path, sender string
+		flag, traced         bool
+	}{
+		{"GET", "/v1/topics", "console", false, false},
+		{"POST", "/v1/acls/check", "console", false, false},
+		{"POST", "/v1/topics", "console", false, true},
+		{"GET", "/v1/topics", "XMLHttpRequest", false, true},
+		{"GET", "/v1/topics", "console", true, true},
+		{"POST", "/v1/queues/{queue}/receive", "chronik-client", false, false},
+		{"POST", "/v1/queues/{queue}/receive", "", false, true},
+		{"GET", "/v1/topics", "chronik-client", false, true},
+	} {
+		rt := &Route{chain: &Chain{cfg: Config{Tracer: tracing.Tracer(), TracePolling: c.flag}}, spec: &Spec{Pattern: c.path}}
+		r, resp := httptest.NewRequest(c.method, "/", nil), Response{ResponseWriter: httptest.NewRecorder()}
+		r.Header.Set("X-Requested-With", c.sender)
+		rt.trace(&resp, r)
+		if traced := resp.span != nil; traced != c.traced {
+			t.Errorf("%+v: traced is %t", c, traced)
+		}
+	}
+}
+
 // BenchmarkTrace is what tracing adds to a request, by how much is sampled.
 func BenchmarkTrace(b *testing.B) {
 	for _, c := range []struct{ name, ratio string }{{"off", ""}, {"none", "0"}, {"one in 100", "0.01"}, {"all", "1"}} {

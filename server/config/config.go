@@ -165,7 +165,8 @@ type Security struct {
 
 	MirrorAllow []string `name:"mirror-allow" env:"CHRONIK_MIRROR_ALLOW" placeholder:"HOST:PORT" group:"Mirrors:" help:"Brokers and schema registries that mirrors may connect to: kafka1:9092, *.example.com:9093 or 10.0.0.0/8. It must include the addresses that the brokers advertise. Without it, mirroring is off. Use the same list on every node."`
 
-	TraceURL string `name:"trace-url" env:"CHRONIK_TRACE_URL" default:"http://127.0.0.1:16686/trace/{trace_id}" group:"Browsers and the console:" help:"URL template for the console's trace links, such as a Jaeger URL. {trace_id} is replaced by the trace ID. An empty value disables the links."`
+	TraceURL     string `name:"trace-url" env:"CHRONIK_TRACE_URL" default:"http://127.0.0.1:16686/trace/{trace_id}" group:"Browsers and the console:" help:"URL template for the console's trace links, such as a Jaeger URL. {trace_id} is replaced by the trace ID. An empty value disables the links."`
+	TracePolling bool   `name:"trace-polling" env:"CHRONIK_TRACE_POLLING" group:"Browsers and the console:" help:"Also trace the polling of the console, and the receives, polls and acknowledgements of the client libraries."`
 }
 
 // Default returns the configuration of a node that was told nothing. It reads

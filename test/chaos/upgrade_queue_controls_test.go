@@ -38,6 +38,7 @@ func TestUpgradeToDeliveryControls(t *testing.T) {
 	}
 	o.await(func() error { return put(`"where":null`) })
 	settings := []string{`"where":"true"`, `"rate_limit":{"deliveries":1}`, push + `,"headers":{"A":"a"}}`, push + `,"content_type":"auto"}`}
+	settings = append(settings, `"timeout_ms":1000`, `"max_age_ms":1000`)
 	for _, setting := range settings {
 		err := put(setting)
 		if p, ok := errors.AsType[*client.Problem](err); !ok || p.Code != "not_upgraded" {

@@ -86,6 +86,20 @@ func TestContextPassesThrough(t *testing.T) {
 	}
 }
 
+func TestTransactionKeepsItsTraceUnlessItWouldNotFit(t *testing.T) {
+	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "")
+	n := Start(t)
+	create(t, n, `{"name":"t","configs":{"max.message.bytes":"2000"}}`)
+	for _, more := range []int{0, 50} {
+		const record = `{"topic":"t","value":"v"}`
+		call(t, n, "POST /v1/transactions", `{"produce":[`+record+strings.Repeat(","+record, more)+`]}`, "Content-Type: application/json",
+			"traceparent: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01").want(t, http.StatusOK)
+	}
+	if records := read(t, n, "t", 0, "offset=0").Records; len(records) != 52 || len(records[0].Headers) != 1 || len(records[1].Headers) != 0 {
+		t.Errorf("stored %+v", records)
+	}
+}
+
 func TestMetricsAreServed(t *testing.T) {
 	n := Start(t)
 	create(t, n, `{"name":"t","partitions":3}`)

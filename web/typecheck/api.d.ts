@@ -89,6 +89,7 @@ declare namespace API {
   interface QueueRateLimit { deliveries: number; period_ms?: number }
   interface Queue extends QueueCounts {
     name: string; topics: string[]; from: string; lock_ms: number; max_deliveries: number; max_locked: number;
+    timeout_ms?: number; max_age_ms?: number;
     backoff_ms: number[]; dead_letter_topic?: string | null; dead_letter_owner?: string;
     ordering: string; paused: boolean; push?: QueuePush | null; where?: string; rate_limit?: QueueRateLimit | null;
     filter_error?: string; incomplete?: boolean; partitions?: QueuePartition[];
@@ -97,7 +98,7 @@ declare namespace API {
   interface JobID { topic: string; partition: number | string; offset: number | string }
   interface Job extends TopicPartition {
     offset: number; state: string; detail?: string; deliveries?: number; redrives?: number; due_at?: string;
-    locked_until?: string; last_error?: string; last_error_at?: string; record?: Record;
+    locked_until?: string; last_error?: string; last_error_at?: string; last_traceback?: string; record?: Record;
   }
   interface DeadLetters { jobs: Job[]; failed?: number; first_failure?: string; next_page_token?: string }
   interface Attempt extends Partial<JobID> {

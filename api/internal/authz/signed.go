@@ -3,6 +3,7 @@ package authz
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -76,6 +77,9 @@ func (z *Authorizer) SignedGuard(a Access) func(w http.ResponseWriter, r *http.R
 			return z.ended(who)
 		}
 		if err := claims.Restrict(r, query); err != nil {
+			if _, invalid := errors.AsType[*problem.Error](err); invalid {
+				return err
+			}
 			return forbidden(err.Error(), auth.ReasonSignedURL, 0, auth.Resource{})
 		}
 		// Decoded paths are ambiguous, so another route could match the path of a key with slashes.

@@ -36,11 +36,14 @@ type Receive struct {
 }
 
 var (
-	ackFields     = []string{"accept", "release", "reject", "renew"}
-	receiveFields = []string{"topics", "limit", "max_bytes", "wait_ms", "lock_ms", "value", "accept", "release", "reject", "renew"}
-	// outcomeFields are the fields of an element of release, reject and renew.
+	ackFields     = []string{"accept", "release", "reject", "renew", "postpone"}
+	receiveFields = []string{
+		"topics", "limit", "max_bytes", "wait_ms", "lock_ms", "value", "isolate", "accept", "release", "reject", "renew", "postpone",
+	}
+	// outcomeFields are the fields of an element of each list but accept.
 	outcomeFields = [...][]string{
-		queue.Release: {"receipt", "delay_ms", "reason"}, queue.Reject: {"receipt", "reason"}, queue.Renew: {"receipt", "lock_ms"},
+		queue.Release: {"receipt", "delay_ms", "reason", "traceback"}, queue.Reject: {"receipt", "reason", "traceback"},
+		queue.Renew: {"receipt", "lock_ms", "start"}, queue.Return: {"receipt", "delay_ms"},
 	}
 )
 
@@ -70,6 +73,8 @@ func ParseReceive(body []byte, limits ReceiveLimits) (r Receive, err error) {
 			r.Lock, err = p.millis(queue.MinLock, queue.MaxLock)
 		case "value":
 			r.Value, err = p.valueForm()
+		case "isolate":
+			r.Isolate, err = p.boolean()
 		default:
 			err = p.ackList(name)
 		}
@@ -138,7 +143,7 @@ func (p *queueParser) topics(limit int) (names []string, err error) {
 
 // ackList reads the value of one of ackFields.
 func (p *queueParser) ackList(name string) error {
-	action := [...]queue.Action{queue.Accept, queue.Release, queue.Reject, queue.Renew}[slices.Index(ackFields, name)]
+	action := [...]queue.Action{queue.Accept, queue.Release, queue.Reject, queue.Renew, queue.Return}[slices.Index(ackFields, name)]
 	return p.array(func(i int) error {
 		if len(p.acks) == MaxReceipts {
 			return problem.Errorf(problem.CodeInvalidField,
@@ -159,7 +164,7 @@ func (p *queueParser) ack(a *queue.ReceiptAck) (err error) {
 		return err
 	case p.peek() == '"':
 		return problem.Errorf(problem.CodeInvalidField, `expected an object, got a string: write {"receipt":"…"}`)
-	case a.Action == queue.Release:
+	case a.Action == queue.Release || a.Action == queue.Return:
 		a.Delay = queue.UseBackoff
 	}
 	err = p.fields(outcomeFields[a.Action], func(name string) (err error) {
@@ -172,18 +177,44 @@ func (p *queueParser) ack(a *queue.ReceiptAck) (err error) {
 			a.Lock, err = p.millis(queue.MinLock, queue.MaxLock)
 		case "reason":
 			var reason []byte
-			// Error texts have lone surrogates, such as half of a truncated emoji. They must not cost the outcome.
-			p.loneSurrogate = func(dst []byte, _ rune) []byte { return append(dst, "\uFFFD"...) }
-			reason, err = p.str()
-			p.loneSurrogate = nil
+			reason, err = p.errorText()
 			a.Reason = strings.ToValidUTF8(string(reason[:min(len(reason), maxReasonBytes)]), "")
+		case "traceback":
+			var traceback []byte
+			traceback, err = p.errorText()
+			a.Traceback = string(traceback)
+		case "start":
+			a.Start, err = p.boolean()
 		}
 		return err
 	})
-	if err == nil && a.Receipt == "" {
+	switch {
+	case err != nil:
+		return err
+	case a.Receipt == "":
 		return problem.InvalidField("receipt", "is required")
+	case a.Action == queue.Return && a.Delay == queue.UseBackoff:
+		return problem.InvalidField("delay_ms", "is required")
 	}
-	return err
+	return nil
+}
+
+// errorText reads a string that may have lone surrogates, such as half of a truncated emoji. They must not cost the outcome.
+func (p *queueParser) errorText() ([]byte, error) {
+	p.loneSurrogate = func(dst []byte, _ rune) []byte { return append(dst, "\uFFFD"...) }
+	text, err := p.str()
+	p.loneSurrogate = nil
+	return text, err
+}
+
+func (p *queueParser) boolean() (bool, error) {
+	switch first := p.peek(); {
+	case first == 't' && p.literal("true"):
+		return true, nil
+	case first == 'f' && p.literal("false"):
+		return false, nil
+	}
+	return false, problem.Errorf(problem.CodeInvalidField, "expected true or false, without quotes")
 }
 
 func (p *queueParser) receipt() (string, error) {
@@ -225,5 +256,11 @@ func (p *queueParser) valueForm() (ValueForm, error) {
 // AppendDelivery adds the fields of schema QueueRecord to the record that dst ends with.
 func AppendDelivery(dst []byte, r *queue.Received) []byte {
 	dst = strconv.AppendInt(append(dst[:len(dst)-1], `,"delivery":`...), int64(r.Count), 10)
+	if r.Timeout > 0 {
+		dst = strconv.AppendInt(append(dst, `,"timeout_ms":`...), r.Timeout.Milliseconds(), 10)
+	}
+	if r.Alone {
+		dst = append(dst, `,"alone":true`...)
+	}
 	return append(AppendText(append(dst, `,"receipt":`...), r.Receipt), '}')
 }

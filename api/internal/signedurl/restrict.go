@@ -18,7 +18,7 @@ import (
 )
 
 // Restrict checks that r stays within the URL's scope, and rewrites it as the ordinary request that the issuer would
-// send. query is r's parsed query. The error says what the URL does not allow.
+// send. query is r's parsed query. The error says what the URL does not allow, unless it is a *problem.Error.
 func (c *Claims) Restrict(r *http.Request, query url.Values) error {
 	if !c.unchanged(r.URL.Path, query) {
 		return errors.New("the signed URL was changed: keep its path and all of its parameters")
@@ -33,6 +33,9 @@ func (c *Claims) Restrict(r *http.Request, query url.Values) error {
 		if !slices.Contains(c.Fixed, name) && !slices.Contains(optional, name) {
 			return fmt.Errorf("the signed URL does not allow the parameter %s: omit it", problem.Quote(name))
 		}
+	}
+	if err := takeHeaders(r, query); err != nil {
+		return err
 	}
 	r.URL.RawQuery = query.Encode() // so that the handler parses exactly what was checked
 	return c.restrictHeaders(r.Header)

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
@@ -73,10 +75,22 @@ type Location struct {
 }
 
 // PlanTransaction validates records and builds their batches, but sends nothing. It calls
-// resolve once for each topic, and leaves records unchanged. ctx must last until Commit returns.
+// resolve for each topic, and leaves records unchanged. ctx must last until Commit returns.
 func (w *Writer) PlanTransaction(
 	ctx context.Context, records []recordjson.Record, encoding Encoding, schemas *Schemas,
 	resolve func(topic string) (server.Topic, server.TopicLimits, error),
+) (*Transaction, error) {
+	traced := trace.SpanContextFromContext(ctx).IsValid()
+	t, err := w.planTransaction(ctx, records, encoding, schemas, resolve, traced)
+	if err != nil && traced && problem.CodeOf(err) == problem.CodeRecordTooLarge { // the records may fit without their trace context
+		return w.planTransaction(ctx, records, encoding, schemas, resolve, false)
+	}
+	return t, err
+}
+
+func (w *Writer) planTransaction(
+	ctx context.Context, records []recordjson.Record, encoding Encoding, schemas *Schemas,
+	resolve func(topic string) (server.Topic, server.TopicLimits, error), traced bool,
 ) (*Transaction, error) {
 	t, topics, now := &Transaction{w: w, records: records}, map[string]*Batcher{}, w.Now().UnixMilli()
 	for i := range records {
@@ -91,7 +105,7 @@ func (w *Writer) PlanTransaction(
 				return nil, atIndex(problem.InField(err, field), i)
 			}
 			b = w.newBatcher(ctx, &Request{
-				Topic: topic, Limits: limits, Partition: server.AnyPartition, Now: w.Now, Encoding: encoding, Schemas: schemas,
+				Topic: topic, Limits: limits, Partition: server.AnyPartition, Now: w.Now, Encoding: encoding, Schemas: schemas, Traced: traced,
 			})
 			b.now, topics[rec.Topic] = now, b
 		}

@@ -117,6 +117,8 @@ function Settings(/** @type {{queue: API.Queue}} */ {queue}) {
     ['From', queue.from],
     ['Rate limit', queue.rate_limit ? rateText(queue.rate_limit) : 'none'],
     ['Lock', span(queue.lock_ms)],
+    ['Time limit', span(queue.timeout_ms) || 'none'],
+    ['Max age', span(queue.max_age_ms) || 'none'],
     ['Max deliveries', count(queue.max_deliveries)],
     ['Max locked', count(queue.max_locked)],
     ['Backoff', queue.backoff_ms.map(span).join(', ') || 'none'],

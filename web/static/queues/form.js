@@ -111,6 +111,10 @@ function DeliveryFields(/** @type {{inputs: Inputs, hiddenTopic?: boolean}} */
         ${text('deliveries', 'Max deliveries', {type: 'number', min: 1, placeholder: '5'})}
         ${text('backoff', 'Backoff', {placeholder: '1s, 10s, 1m, 10m', hint: 'The delays of retries, or none'})}
       </div>
+      <div class="fields">
+        ${text('timeLimit', 'Time limit', {placeholder: 'no limit', hint: 'How long a worker may run a job'})}
+        ${text('maxAge', 'Max age', {placeholder: 'no limit', hint: 'Older jobs are not delivered'})}
+      </div>
       ${checkbox('letters', 'Copy dead jobs to a topic')}
       ${form.letters && text('letterTopic', 'Dead-letter topic',
         {placeholder: hiddenTopic ? 'unchanged' : (form.name.trim() || 'NAME') + '.dead'})}

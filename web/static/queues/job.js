@@ -107,6 +107,8 @@ function State(/** @type {{queue: API.Queue, job: API.Job}} */ {queue, job}) {
   return html`
     <${Facts} title="Delivery" facts=${facts.filter(([, value]) => value)} />
     <p class="muted">${meaning}${held && ' The queue is paused.'}</p>
+    ${job.last_traceback && html`<h2>Traceback</h2>
+      <div class="details panel"><pre tabindex="0" data-traceback>${escapeBidi(job.last_traceback)}</pre></div>`}
     ${queue.push && job.last_error && html`<p class="muted small">Deliveries omits the failed attempts that do not count
       ${' '}toward the limit, such as those while the endpoint is down.</p>`}`;
 }

@@ -23,6 +23,7 @@ export const formOf = ({push, rate_limit: rate, backoff_ms: backoff, ...queue} =
   name: queue.name ?? '', topics: queue.topics?.join(', ') ?? '', where: queue.where ?? '', from: queue.from ?? '',
   lock: span(queue.lock_ms), deliveries: String(queue.max_deliveries ?? ''), locked: String(queue.max_locked ?? ''),
   backoff: backoff ? backoff.map(span).join(', ') || 'none' : '', ordering: queue.ordering ?? 'none',
+  timeLimit: span(queue.timeout_ms), maxAge: span(queue.max_age_ms),
   rate: String(rate?.deliveries ?? ''), period: span(rate?.period_ms),
   letters: queue.dead_letter_topic === null ? '' : 'on', letterTopic: queue.dead_letter_topic ?? '', paused: '',
   push: push ? 'on' : '', url: push?.url ?? '', concurrency: String(push?.concurrency ?? ''),
@@ -62,6 +63,8 @@ const queueParsers = {
   where: [['where'], ({where}) => where || null],
   from: [['from'], ({from}) => from || null],
   lock_ms: [['lock'], ({lock}) => parseSpan('Lock', lock)],
+  timeout_ms: [['timeLimit'], ({timeLimit}) => parseSpan('Time limit', timeLimit)],
+  max_age_ms: [['maxAge'], ({maxAge}) => parseSpan('Max age', maxAge)],
   max_deliveries: [['deliveries'], ({deliveries}) => parseNumber(deliveries)],
   max_locked: [['locked'], ({locked}) => parseNumber(locked)],
   backoff_ms: [['backoff'], ({backoff}) => (backoff === '' ? null : backoff.toLowerCase() === 'none' ? []

@@ -114,6 +114,7 @@ func idempotentAppends(w *worker) {
 		req := appendRequest(e, "", "Idempotency-Key: "+e.value)
 		if w.values%3 == 0 {
 			if path := w.sign("write", partitionID{e.topic, e.partition}); path != "" {
+				req = appendRequest(e, "", deliveryHeader+": "+e.value)
 				req.line = "POST " + path
 			}
 		}

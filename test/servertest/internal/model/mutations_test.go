@@ -37,6 +37,8 @@ func mutations() map[string]mutation {
 		"unstored-accepts":       ofQueues(queue.Mutation{UnstoredAccepts: true}, "delivered after its accept"),
 		"forgets-due-times":      ofQueues(queue.Mutation{ForgetsDueTimes: true}, "delivered early"),
 		"skips-dead-letters":     ofQueues(queue.Mutation{SkipsDeadLetters: true}, "job lost"),
+		"ignores-job-limits":     ofQueues(queue.Mutation{IgnoresLimits: true}, "limit ignored"),
+		"counts-postponements":   ofQueues(queue.Mutation{CountsPostponements: true}, "postponement counted"),
 		"forgets-locked":         ofQueues(queue.Mutation{ForgetsLocked: true}, "job lost"),
 		"sweeps-needed-objects":  {sweepIgnoresChains: true, operations: "append,restore-point", violation: "is missing or truncated"},
 		"sweeps-tiered-objects":  {sweepIgnoresChains: true, operations: "restore-point,tiering", violation: "lost in the object store"},

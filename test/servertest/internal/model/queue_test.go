@@ -27,6 +27,10 @@ func queueClients(w *worker) {
 		produceJobs(w)
 	case 1:
 		administerJobs(w)
+	case 4:
+		for w.next(80) {
+			w.workWithLimits()
+		}
 	default:
 		for w.next(40) {
 			_ = w.work(w.cluster.client, w.anyNode, true) // faults make requests fail
@@ -44,6 +48,7 @@ func (r *run) createQueue() {
 	r.await("the queue is created", func() error { return r.cluster.send(r.ctx, 1, "PUT "+queuePath, settings, jsonType).err() })
 	paused := toJSON(object{"topics": []string{jobs}, "dead_letter_topic": nil, "paused": true})
 	r.await("the paused queue is created", func() error { return r.cluster.send(r.ctx, 1, "PUT "+pausedPath, paused, jsonType).err() })
+	r.createTimedQueue()
 }
 
 // redeployPaused repeats the PUT of the paused queue without "paused", and checks that it still delivers nothing.
