@@ -31,10 +31,10 @@ func recreatedError(topic string) error {
 }
 
 // describeTopics returns the command's topics, and checks that it can read their partitions.
-func (c ConsumeCmd) describeTopics(ctx context.Context, api *client.Client, patience *patience) ([]client.Topic, error) {
+func (c ConsumeCmd) describeTopics(ctx context.Context, api *client.Client, patience *client.Retrier) ([]client.Topic, error) {
 	topics, total := make([]client.Topic, len(c.Topics)), 0
 	for i, name := range c.Topics {
-		err := patience.insist(ctx, func(context.Context) (err error) {
+		err := patience.Do(ctx, func(context.Context) (err error) {
 			topics[i], err = api.Topic(ctx, name)
 			return err
 		})

@@ -59,6 +59,7 @@ func TestProduceWithSchemaAndDecode(t *testing.T) {
 // Input that is long enough for a stream must also stop at the rejected line, without duplicates before it.
 func TestProduceStopsAtTheLineThatASchemaRejects(t *testing.T) {
 	withNode(t)
+	const manyRecords = 1000 // the writer considers a stream from here on
 	const lines, rejected = 2 * manyRecords, manyRecords + 7
 	tooLarge := `"` + strings.Repeat("x", 40_000) + `"`
 	for topic, tc := range map[string]struct{ create, produce, value string }{

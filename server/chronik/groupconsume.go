@@ -18,8 +18,6 @@ const (
 	// where there is nothing more.
 	groupWait = 20 * time.Second
 	idleWait  = 2 * time.Second
-	// leaveTime bounds the farewell to the group.
-	leaveTime = 5 * time.Second
 	// groupPage is the most records of a poll.
 	groupPage = 1000
 	// maxPrinted limits member.printed while every ack is fenced. Further records may be printed twice.
@@ -57,8 +55,8 @@ func (s start) ofGroup() string {
 
 // member is this process in a consumer group.
 type member struct {
-	r    *reader
-	poll client.Poll // the next one
+	*client.Member
+	r *reader
 	// printed has the records that were written but may not be acknowledged, and so may be delivered again.
 	printed map[printedRecord]bool
 }
@@ -74,19 +72,13 @@ type printedRecord struct {
 // written; what was not is served again, to this member or to another. In the
 // end it leaves, so that others go on at once.
 func (r *reader) group(ctx context.Context) error {
-	m := &member{r: r, printed: map[printedRecord]bool{}, poll: client.Poll{
-		Topics: r.cmd.Topics, Member: client.NewMember(), From: r.start.ofGroup(), WaitMs: idleWait.Milliseconds(),
-	}}
-	if r.cmd.Follow {
-		m.poll.WaitMs = groupWait.Milliseconds()
-	}
+	settings := client.Poll{Topics: r.cmd.Topics, From: r.start.ofGroup()}
 	if r.cmd.Decode {
-		m.poll.Value = client.ValueDecoded
+		settings.Value = client.ValueDecoded
 	}
+	m := &member{Member: client.JoinGroup(r.patience, r.cmd.Group, settings), r: r, printed: map[printedRecord]bool{}}
 	err := m.read(ctx)
-	leave, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTime)
-	defer cancel()
-	left := m.leave(leave)
+	left := m.Leave(ctx)
 	if err != nil && left != nil {
 		fmt.Fprintf(r.streams.Err, "chronik: %v\n", left)
 		return err
@@ -96,31 +88,34 @@ func (r *reader) group(ctx context.Context) error {
 
 // read polls until the limit, an interrupt or, without --follow, the end.
 func (m *member) read(ctx context.Context) error {
+	wait, commits := idleWait, false
+	if m.r.cmd.Follow {
+		wait = groupWait
+	}
 	for !m.r.sink.done() {
-		m.poll.Limit = groupPage
+		limit := int64(groupPage)
 		if n := m.r.sink.left(); n >= 0 {
-			m.poll.Limit = min(n, groupPage)
+			limit = min(n, groupPage)
 		}
-		var page client.GroupPage
-		err := m.r.patience.insist(ctx, func(context.Context) (err error) {
-			page, err = m.r.api.Poll(ctx, m.r.cmd.Group, m.poll)
-			return err
-		})
+		page, err := m.Poll(ctx, limit, wait)
 		if isCode(err, "fenced_generation") {
-			m.fenced()
+			if !m.r.cmd.Quiet {
+				fmt.Fprintln(m.r.streams.Err, "chronik: the group has rebalanced: the last records may be delivered again")
+			}
+			commits = false
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		if m.poll.Ack != "" {
+		if commits {
 			clear(m.printed)
 		}
-		m.poll.Ack = ""
 		if err := m.r.sink.page(m.unseen(page.Records)); err != nil {
 			return err
 		}
-		m.poll.Ack = page.Ack
+		m.Processed(len(page.Records))
+		commits = page.Ack != ""
 		if page.Ack == "" && page.Generation > 0 && page.RetryAfterMs == 0 && !m.r.cmd.Follow {
 			if done, err := m.caughtUp(ctx, page.Assignment); done || err != nil {
 				return err
@@ -136,7 +131,7 @@ func (m *member) read(ctx context.Context) error {
 // may not allow all of them in a row.
 func (m *member) caughtUp(ctx context.Context, assigned []client.TopicPartition) (bool, error) {
 	var offsets []client.GroupOffset
-	err := m.r.patience.insist(ctx, func(context.Context) (err error) {
+	err := m.r.patience.Do(ctx, func(context.Context) (err error) {
 		offsets, err = m.r.api.GroupOffsets(ctx, m.r.cmd.Group)
 		return err
 	})
@@ -152,10 +147,10 @@ func (m *member) caughtUp(ctx context.Context, assigned []client.TopicPartition)
 		if offset, ok := committed[p]; ok {
 			query.Set("offset", strconv.FormatInt(offset, 10))
 		} else {
-			query.Set("from", m.poll.From)
+			query.Set("from", m.r.start.ofGroup())
 		}
 		var atTail bool
-		err := m.r.patience.insist(ctx, func(context.Context) error {
+		err := m.r.patience.Do(ctx, func(context.Context) error {
 			atTail = true
 			return m.r.api.Lines(ctx, []string{p.Topic}, p.Partition, query, func(l *client.Line) error {
 				atTail = atTail && l.End != nil && l.End.Reason == "tail"
@@ -186,37 +181,6 @@ func (m *member) unseen(records []client.GroupRecord) []client.GroupRecord {
 		}
 		return seen
 	})
-}
-
-// fenced goes on after the group has given the partitions out anew.
-func (m *member) fenced() {
-	if !m.r.cmd.Quiet {
-		fmt.Fprintln(m.r.streams.Err, "chronik: the group has rebalanced: the last records may be delivered again")
-	}
-	m.poll.Ack = ""
-}
-
-// leave acknowledges what was written, and goes.
-func (m *member) leave(ctx context.Context) error {
-	if m.poll.Ack != "" {
-		m.poll.Limit, m.poll.WaitMs = 1, 0
-		err := m.r.patience.insist(ctx, func(context.Context) error {
-			_, err := m.r.api.Poll(ctx, m.r.cmd.Group, m.poll)
-			return err
-		})
-		if err != nil {
-			return fmt.Errorf("the last records were not acknowledged and will be delivered again: %w", err)
-		}
-	}
-	leave := func(context.Context) error { return m.r.api.LeaveGroup(ctx, m.r.cmd.Group, m.poll.Member) }
-	err := leave(ctx)
-	if overQuota(err) {
-		err = m.r.patience.insist(ctx, leave)
-	}
-	if client.IsStatus(err, 404) {
-		return nil
-	}
-	return err
 }
 
 // left is how many records the limit still allows, -1 if there is none.

@@ -24,64 +24,76 @@ const (
 	maxJobVariable = 30 << 10
 	// stopGrace is the time between SIGTERM and SIGKILL.
 	stopGrace = 5 * time.Second
+	// timeoutGrace replaces it at the time limit, because the command must be gone before its record is delivered again.
+	timeoutGrace = 300 * time.Millisecond
 )
-
-var errAborted = errors.New("the worker was stopped")
 
 // job is the process that "queue work" runs for one record.
 type job struct {
-	record   *client.QueueRecord
-	process  *exec.Cmd
-	startErr error
-	// stop ends the process and its children. wait then returns the cause.
-	stop context.CancelCauseFunc
+	worker  *worker
+	record  *client.QueueRecord
+	process *exec.Cmd
+	stderr  *stderrTail // nil if the command writes directly to the worker's stderr
 	// stoppedAt and cause are written by exec's call of Cancel, and read after Wait.
 	stoppedAt time.Time
 	cause     error
 }
 
-// startJob starts a command with the record's value on stdin. abort stops it.
-func startJob(abort context.Context, command []string, queue string, r *client.QueueRecord, streams Streams) *job {
-	ctx, stop := context.WithCancelCause(abort)
-	p := exec.CommandContext(ctx, command[0], command[1:]...)
-	j := &job{record: r, process: p, stop: stop}
+// start starts the command with the record's value on stdin. The end of ctx stops it and its children.
+func (w *worker) start(ctx context.Context, r *client.QueueRecord) (client.Task, error) {
+	p := exec.CommandContext(ctx, w.cmd.Command[0], w.cmd.Command[1:]...)
+	j := &job{worker: w, record: r, process: p}
 	if r.SchemaError != "" { // the command expects JSON
-		return j
+		return j, nil
 	}
 	decoded, err := r.Record()
 	if err != nil {
-		j.startErr = fmt.Errorf("%s: %w", j, err)
-		return j
+		return nil, err
 	}
-	p.Stdin, p.Stdout, p.Stderr = bytes.NewReader(decoded.Value), streams.Out, streams.Err
+	p.Stdin, p.Stdout, p.Stderr = bytes.NewReader(decoded.Value), w.streams.Out, w.streams.Err
 	// If the worker is killed while it writes to a pipe, the command takes a part of the value for all of it.
 	if f := unlinkedFile(decoded.Value); f != nil {
 		defer f.Close()
 		p.Stdin = f
 	}
-	p.Env = jobEnvironment(os.Environ(), queue, r, decoded.Key)
+	if w.cmd.Traceback {
+		from, to, err := os.Pipe()
+		if err != nil {
+			return nil, fmt.Errorf("cannot start the command: %w", err)
+		}
+		defer to.Close()
+		p.Stderr, j.stderr = to, &stderrTail{ended: make(chan struct{})}
+		w.copies.Go(func() { j.stderr.copy(w.copying, w.streams.Err, from) })
+	}
+	p.Env = jobEnvironment(os.Environ(), w.cmd.Name, r, decoded.Key)
 	p.SysProcAttr, p.WaitDelay = ownProcessGroup(), stopGrace
 	p.Cancel = func() error {
-		if j.stoppedAt, j.cause = time.Now(), context.Cause(ctx); errors.Is(j.cause, context.Canceled) && abort.Err() != nil {
-			j.cause = errAborted
+		j.stoppedAt, j.cause = time.Now(), context.Cause(ctx)
+		err := terminateGroup(p.Process)
+		if errors.Is(j.cause, client.ErrJobTimeout) {
+			killGroup(p.Process, j.stoppedAt.Add(timeoutGrace))
 		}
-		return terminateGroup(p.Process)
+		return err
 	}
+	w.running.Add(1)
 	if err := p.Start(); err != nil {
-		j.startErr = fmt.Errorf("cannot start the command: %w", err)
+		w.running.Add(-1)
+		return nil, fmt.Errorf("cannot start the command: %w", err)
 	}
-	return j
+	w.processes.Add(1)
+	return j, nil
 }
 
-// wait returns nil if the command exited with 0. A command that was stopped fails whatever its exit code, because it
+// Wait returns nil if the command exited with 0. A command that was stopped fails whatever its exit code, because it
 // may have exited before it was done.
-func (j *job) wait() error {
-	defer j.stop(nil)
-	if j.startErr != nil {
-		return j.startErr
-	}
+func (j *job) Wait() error {
 	if reason := j.record.SchemaError; reason != "" {
 		return fmt.Errorf("cannot decode the value: %.200s", printable(reason))
+	}
+	defer j.worker.processes.Done()
+	defer j.worker.running.Add(-1)
+	if j.stderr != nil {
+		defer j.stderr.await()
 	}
 	err := j.process.Wait()
 	if j.cause != nil {
@@ -94,8 +106,12 @@ func (j *job) wait() error {
 	return err
 }
 
-func (j *job) String() string {
-	return fmt.Sprintf("%s/%d offset %d", j.record.Topic, j.record.Partition, j.record.Offset)
+// Traceback returns the end of the command's stderr.
+func (j *job) Traceback() string {
+	if j.stderr == nil {
+		return ""
+	}
+	return j.stderr.String()
 }
 
 // jobEnvironment replaces the job variables of inherited with those of a record.

@@ -73,15 +73,15 @@ func (c MirrorPromoteCmd) Run(ctx context.Context, streams Streams, api *client.
 }
 
 // start may retry, because a repeated request returns the running promotion.
-func (c *MirrorPromoteCmd) start(ctx context.Context, patience *patience) (p client.MirrorPromotion, err error) {
+func (c *MirrorPromoteCmd) start(ctx context.Context, patience *client.Retrier) (p client.MirrorPromotion, err error) {
 	options := client.MirrorPromoteOptions{
 		Topics: c.Topics, Force: c.Force, DryRun: c.DryRun, QuietForMs: new(c.QuietFor.Milliseconds()), TimeoutMs: int64(c.Timeout),
 	}
 	var sourceErr error // the operator must decide whether to wait or to force
-	err = patience.insist(ctx, func(ctx context.Context) (err error) {
+	err = patience.Do(ctx, func(ctx context.Context) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, promotionSilence)
 		defer cancel()
-		if p, err = patience.api.PromoteMirror(ctx, c.Name, options); isCode(err, "source_unavailable") {
+		if p, err = patience.Client.PromoteMirror(ctx, c.Name, options); isCode(err, "source_unavailable") {
 			sourceErr, err = err, nil
 		}
 		return err
@@ -90,7 +90,8 @@ func (c *MirrorPromoteCmd) start(ctx context.Context, patience *patience) (p cli
 }
 
 // await polls until p has ended, and prints each blocker when it appears.
-func (c *MirrorPromoteCmd) await(ctx context.Context, streams Streams, patience *patience, p client.MirrorPromotion) (client.MirrorPromotion, error) {
+func (c *MirrorPromoteCmd) await(ctx context.Context, streams Streams, patience *client.Retrier, p client.MirrorPromotion) (client.MirrorPromotion, error) {
+	const firstPause, lastPause = 20 * time.Millisecond, time.Second
 	var shown []string
 	var staleSince time.Time
 	for pause := firstPause; p.State == mirrorspec.PromotionRunning; pause = min(2*pause, lastPause) {
@@ -103,10 +104,10 @@ func (c *MirrorPromoteCmd) await(ctx context.Context, streams Streams, patience 
 			return p, fmt.Errorf("interrupted, but the promotion continues; for its result, run: chronik mirror describe %s", c.Name)
 		}
 		var m client.Mirror
-		err := patience.insist(ctx, func(context.Context) (err error) {
+		err := patience.Do(ctx, func(context.Context) (err error) {
 			ctx, cancel := context.WithTimeout(ctx, promotionSilence)
 			defer cancel()
-			m, err = patience.api.Mirror(ctx, c.Name)
+			m, err = patience.Client.Mirror(ctx, c.Name)
 			return err
 		})
 		switch latest := m.Promotion; {

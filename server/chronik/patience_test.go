@@ -23,7 +23,7 @@ func waiting(t *testing.T, r Retry, try func(n int, since time.Duration) error) 
 		defer api.Close()
 		var out strings.Builder
 		began, n := time.Now(), 0
-		err = r.patience(api, &out, false).insist(t.Context(), func(context.Context) error {
+		err = r.patience(api, &out, false).Do(t.Context(), func(context.Context) error {
 			n++
 			return try(n, time.Since(began))
 		})
@@ -35,6 +35,7 @@ func waiting(t *testing.T, r Retry, try func(n int, since time.Duration) error) 
 func TestPatience(t *testing.T) {
 	gone := fmt.Errorf("%w at X", client.ErrNoNode)
 	busy := &client.Problem{Status: 503, Code: "no_leader", Title: "no leader", Retryable: true}
+	const firstPause, lastPause, tellAfter = 20 * time.Millisecond, time.Second, time.Second
 	minute := time.Minute
 	for name, tc := range map[string]struct {
 		retry     Retry
@@ -91,10 +92,10 @@ func TestInterruptDuringTheLastPause(t *testing.T) {
 		defer api.Close()
 		ctx, interrupt := context.WithCancel(t.Context())
 		defer time.AfterFunc(3*time.Second, interrupt).Stop()
-		err = Retry{For: new(time.Second)}.patience(api, new(strings.Builder), false).insist(ctx, func(context.Context) error {
+		err = Retry{For: new(time.Second)}.patience(api, new(strings.Builder), false).Do(ctx, func(context.Context) error {
 			return &client.Problem{Status: 429, Retryable: true, RetryAfter: 5 * time.Second}
 		})
-		if !errors.Is(err, context.Canceled) || errors.Is(err, errImpatient) {
+		if !errors.Is(err, context.Canceled) || errors.Is(err, client.ErrGaveUp) {
 			t.Errorf("got %v, want an interrupt", err)
 		}
 	})

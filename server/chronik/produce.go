@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -105,9 +104,8 @@ func (c ProduceCmd) Run(ctx context.Context, streams Streams) error {
 	}
 	p := &producer{
 		cmd: c, record: record, streams: streams, progress: newProgress(streams, "records", c.Quiet),
-		api: api, options: o, patience: c.patience(api, streams.Err, c.Quiet), parser: lineParser{cmd: c, warnings: streams.Err},
+		writer: client.NewWriter(c.patience(api, streams.Err, c.Quiet), c.Topic, o), parser: lineParser{cmd: c, warnings: streams.Err},
 	}
-	p.writer = newWriter(api, p.patience, c.Topic, o)
 	if len(c.File) > 0 {
 		err = p.files(ctx)
 	} else {
@@ -159,10 +157,7 @@ func parseHeaders(flags []string) (headers []client.Header, err error) {
 // producer is one run of ProduceCmd.
 type producer struct {
 	cmd      ProduceCmd
-	api      *client.Client
-	options  client.ProduceOptions
-	patience *patience
-	writer   *writer
+	writer   *client.Writer
 	record   client.OutRecord
 	streams  Streams
 	progress *progress
@@ -257,13 +252,13 @@ var errInterrupted = errors.New("interrupted")
 
 // flush writes the batch.
 func (p *producer) flush(ctx context.Context) error {
-	n, err := p.writer.write(ctx, p.batch)
+	n, err := p.writer.Write(ctx, p.batch)
 	for i := range p.batch[:n] {
 		p.bytes += int64(len(p.batch[i].Value))
 	}
 	p.written += int64(n)
 	p.progress.show(p.written, p.bytes)
-	if isRecordError(err) {
+	if client.IsRecordError(err) {
 		return fmt.Errorf("%s: %w%s", p.parser.position(p.numbers[n]), err, p.schemaHint(p.batch[n].Value, err))
 	}
 	p.batch, p.numbers = p.batch[:0], p.numbers[:0]
@@ -302,7 +297,7 @@ func (p *producer) files(ctx context.Context) error {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 		}
-		placed, err := p.file(ctx, r, contentType)
+		placed, err := p.writer.WriteBody(ctx, r, contentType)
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
@@ -316,26 +311,6 @@ func (p *producer) files(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// file appends one record, once.
-func (p *producer) file(ctx context.Context, r client.OutRecord, contentType string) (at client.Placed, err error) {
-	o := p.options
-	o.IdempotencyKey = rand.Text()
-	err = p.patience.insist(ctx, func(ctx context.Context) (err error) {
-		ctx, cancel := context.WithTimeout(ctx, patienceFor([]client.OutRecord{r}))
-		defer cancel()
-		at, err = p.api.Append(ctx, p.cmd.Topic, r, contentType, o)
-		return err
-	})
-	if isCode(err, "record_too_large") {
-		o.IdempotencyKey = "" // which takes some bytes; a single try needs none
-		at, err = p.api.Append(ctx, p.cmd.Topic, r, contentType, o)
-	}
-	if err == nil && r.Key == nil && p.cmd.Acks != "none" {
-		p.options.Partition = at.Partition // the next one comes after it
-	}
-	return at, err
 }
 
 // summary says what was done.

@@ -114,6 +114,8 @@ type QueueAlterCmd struct {
 	QueueFlags      `embed:""`
 	NoWhere         bool     `name:"no-where" xor:"where" help:"Deliver all records."`
 	NoRateLimit     bool     `name:"no-rate-limit" xor:"rate-limit" help:"Remove the rate limit."`
+	NoTimeout       bool     `name:"no-timeout" xor:"timeout" help:"Remove the time limit of deliveries."`
+	NoMaxAge        bool     `name:"no-max-age" xor:"max-age" help:"Deliver jobs of any age."`
 	NoHeaders       []string `name:"no-push-header" sep:"none" placeholder:"NAME" help:"Stop sending this header. Repeatable."`
 	NoAuthorization bool     `name:"no-push-authorization" xor:"authorization" help:"Stop sending an Authorization header."`
 	RotateSecret    bool     `name:"rotate-push-secret" xor:"secret" help:"Generate a new signing secret and print it."`
@@ -145,6 +147,7 @@ func (c QueueAlterCmd) Run(ctx context.Context, streams Streams) error {
 		return err
 	}
 	spec.Topics, spec.NoPush, spec.NoWhere, spec.NoRateLimit = c.Topics, c.NoPush, c.NoWhere, c.NoRateLimit
+	spec.NoTimeout, spec.NoMaxAge = c.NoTimeout, c.NoMaxAge
 	if c.Pause || c.Resume {
 		spec.Paused = new(c.Pause)
 	}

@@ -136,3 +136,22 @@ func TestJobEnvironment(t *testing.T) {
 		}
 	}
 }
+
+func sortedSet(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
+
+func TestQueueLimitFlags(t *testing.T) {
+	withNode(t)
+	must(t, "", strings.Fields("queue create q -t jobs --timeout 5m --max-age 1d")...)
+	got := strings.Join(strings.Fields(must(t, "", "queue", "describe", "q")), " ")
+	if !strings.Contains(got, "timeout 5m0s max age 24h0m0s") {
+		t.Errorf("describe: %s", got)
+	}
+	must(t, "", "queue", "alter", "q", "--no-timeout")
+	if q := describeQueue(t, "q"); q.TimeoutMs != 0 || q.MaxAgeMs != 86_400_000 {
+		t.Errorf("after --no-timeout: %+v", q)
+	}
+	must(t, "", "queue", "alter", "q", "--no-max-age", "--timeout", "1s")
+	if q := describeQueue(t, "q"); q.TimeoutMs != 1000 || q.MaxAgeMs != 0 {
+		t.Errorf("after --no-max-age: %+v", q)
+	}
+}

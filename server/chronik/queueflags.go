@@ -19,6 +19,8 @@ import (
 type QueueFlags struct {
 	From              nonEmpty     `name:"from" placeholder:"WHERE" help:"Where to start in a topic: earliest, latest, or a time (in your time zone unless it includes one)."`
 	Lock              milliseconds `name:"lock" placeholder:"DURATION" help:"How long a worker holds a record unless it renews the lock."`
+	Timeout           milliseconds `name:"timeout" xor:"timeout" placeholder:"DURATION" help:"Time limit of each delivery to a worker, after which it has failed."`
+	MaxAge            milliseconds `name:"max-age" xor:"max-age" placeholder:"DURATION" help:"Do not deliver a job later than this after it became due."`
 	MaxDeliveries     count        `name:"max-deliveries" placeholder:"N" help:"Number of deliveries after which a failing record is dead."`
 	MaxLocked         count        `name:"max-locked" placeholder:"N" help:"Limit of locked records in each partition."`
 	Backoff           backoff      `name:"backoff" placeholder:"DURATION,..." help:"Delays after the first, second and later failures, or none. The last one repeats."`
@@ -43,6 +45,7 @@ func (f *QueueFlags) spec(stdin io.Reader, removedHeaders []string) (client.Queu
 	spec := client.QueueSpec{
 		From: string(f.From), LockMs: int64(f.Lock), MaxDeliveries: int(f.MaxDeliveries), MaxLocked: int(f.MaxLocked), BackoffMs: f.Backoff,
 		DeadLetterTopic: string(f.DeadLetterTopic), NoDeadLetters: f.NoDeadLetters, Ordering: string(f.Ordering), Where: string(f.Where),
+		TimeoutMs: int64(f.Timeout), MaxAgeMs: int64(f.MaxAge),
 	}
 	if f.RateLimit.Deliveries > 0 {
 		spec.RateLimit = new(client.RateLimit(f.RateLimit))

@@ -67,9 +67,10 @@ type QueueJobCmd struct {
 // Help shows examples.
 func (QueueJobCmd) Help() string {
 	return `The state is waiting, delayed, locked, accepted, dead or canceled. A record is skipped if it
-precedes the queue's start or does not match its --where. It is done if it has ended and the
-queue no longer knows how. The deliveries omit webhook attempts that do not count toward the
-limit, such as those while the endpoint is down; "chronik queue attempts" lists them too.
+precedes the queue's start, does not match its --where or exceeds its --max-age. It is done if
+it has ended and the queue no longer knows how. The deliveries omit webhook attempts that do
+not count toward the limit, such as those while the endpoint is down; "chronik queue attempts"
+lists them too.
 
 Examples:
 
@@ -102,6 +103,13 @@ func writeJob(w io.Writer, j *client.Job) {
 	writeField(w, "locked until", localTime(j.LockedUntil))
 	writeField(w, "last error", printable(j.LastError))
 	writeField(w, "last error at", localTime(j.LastErrorAt))
+	label := "last traceback"
+	for line := range strings.Lines(j.LastTraceback) {
+		if text := strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    "); text != "" {
+			writeField(w, label, printable(text))
+			label = ""
+		}
+	}
 }
 
 // deliveries returns a job's number of deliveries, and nothing if it is unknown.

@@ -58,6 +58,12 @@ func writeQueue(w io.Writer, q *client.Queue) error {
 	field("topics", orDash(strings.Join(q.Topics, ",")))
 	field("from", q.From)
 	field("lock", milliseconds(q.LockMs).duration())
+	if q.TimeoutMs > 0 {
+		field("timeout", milliseconds(q.TimeoutMs).duration())
+	}
+	if q.MaxAgeMs > 0 {
+		field("max age", milliseconds(q.MaxAgeMs).duration())
+	}
 	field("max deliveries", q.MaxDeliveries)
 	field("max locked", q.MaxLocked)
 	field("backoff", cmp.Or(strings.Join(delays, ","), "none"))

@@ -20,6 +20,8 @@ type QueueWorkCmd struct {
 	Topics        []string     `name:"topic" short:"t" placeholder:"TOPIC" help:"Create the queue on this topic if the queue does not exist. Repeatable."`
 	Concurrency   count        `name:"concurrency" short:"c" default:"1" placeholder:"N" help:"Number of commands to run at the same time, up to 1000."`
 	Lock          milliseconds `name:"lock" placeholder:"DURATION" help:"How long a record stays locked after this worker fails. Default: the queue's setting."`
+	Timeout       milliseconds `name:"timeout" placeholder:"DURATION" help:"Time limit of each command. The lower of this and the queue's limit applies."`
+	Traceback     bool         `name:"traceback" help:"Store the end of a failed command's stderr with its job. Commands then write their stderr to a pipe."`
 	Decode        bool         `name:"decode" help:"Pass Avro, Protobuf and JSON Schema records to the command as JSON."`
 	ExitWhenEmpty bool         `name:"exit-when-empty" help:"Exit when the queue has no waiting, locked or delayed records."`
 	Quiet         bool         `name:"quiet" short:"q" help:"Print only errors to stderr."`
@@ -31,7 +33,8 @@ func (QueueWorkCmd) Help() string {
 	return `Runs the command once for each record, without a shell, with the record's value on stdin. The
 lock is renewed while the command runs. Exit code 0 accepts the record. Any other releases it,
 so that it is retried after the queue's backoff or, at the delivery limit, is dead. A record
-can be delivered more than once.
+can be delivered more than once. With --traceback, "chronik queue job" shows the last 4 KiB of a
+failed command's stderr.
 
 The command's environment has CHRONIK_JOB_QUEUE, CHRONIK_JOB_TOPIC, CHRONIK_JOB_PARTITION,
 CHRONIK_JOB_OFFSET, CHRONIK_JOB_TIMESTAMP, CHRONIK_JOB_DELIVERY, CHRONIK_JOB_HEADERS (JSON),
@@ -41,8 +44,11 @@ With --decode, a value or key that has a schema is passed as JSON, and CHRONIK_J
 the value's schema id. If a value cannot be decoded, the delivery fails without a command.
 
 If the lock is lost, the command and its child processes get SIGTERM, and SIGKILL 5s later.
+At the time limit, SIGKILL follows after 0.3s, so that the command never overlaps its retry.
+
 After Ctrl-C or SIGTERM, the worker waits for the running commands. A second signal stops
-them and releases their records. If the command cannot be started, the worker exits with 1.
+them and releases their records without counting the delivery. If the command cannot be
+started, the worker exits with 1.
 
 Examples:
 
@@ -69,6 +75,10 @@ func (c QueueWorkCmd) Run(ctx context.Context, streams Streams) error {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
+	// Copying a command's stderr to a closed pipe must not kill the worker before it has acknowledged its jobs.
+	brokenPipes := make(chan os.Signal, 1)
+	signal.Notify(brokenPipes, syscall.SIGPIPE)
+	defer signal.Stop(brokenPipes)
 	w := &worker{cmd: c, api: api, streams: streams, patience: c.patience(api, streams.Err, c.Quiet)}
 	var watcher sync.WaitGroup
 	watcher.Go(func() {

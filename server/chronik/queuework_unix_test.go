@@ -155,6 +155,33 @@ func TestQueueWork(t *testing.T) {
 		}
 	})
 
+	t.Run("stores the end of stderr", func(t *testing.T) {
+		must(t, "1\n", "produce", "k")
+		must(t, "", strings.Fields("queue create qk -t k -t added --max-deliveries 1")...)
+		w := startWorker(t, "qk -t k --exit-when-empty --traceback", `{ echo first; seq 5000; printf '\033[0m\n\tlast\n'; } >&2; exit 1`)
+		w.expectExit(t, exitOK, "first\n1\n")
+		got := must(t, "", "queue", "job", "qk", "k/0/0")
+		if !strings.HasSuffix(got, " last\n") || strings.Contains(got, "first") || strings.Contains(got, "\033") {
+			t.Errorf("queue job:\n%s", got)
+		}
+	})
+
+	t.Run("stops a command at the time limit", func(t *testing.T) {
+		must(t, "1\n", "produce", "l")
+		must(t, "", strings.Fields("queue create ql -t l --max-deliveries 1")...)
+		gate, open := newGate(t)
+		defer open()
+		w := startWorker(t, "ql --timeout 100ms --exit-when-empty --traceback", awaitGate, gate)
+		w.expectExit(t, exitOK, "delivery 1 failed: the handler exceeded its time limit of 100ms")
+	})
+
+	t.Run("does not wait for a child that keeps stderr open", func(t *testing.T) {
+		must(t, "1\n", "produce", "m")
+		gate, open := newGate(t)
+		defer open()
+		startWorker(t, "qm -t m --exit-when-empty --traceback", "("+awaitGate+") >/dev/null &", gate).expectExit(t, exitOK, "1 accepted")
+	})
+
 	t.Run("says that the queue is paused", func(t *testing.T) {
 		must(t, "", strings.Fields("queue create qj -t j --paused")...)
 		startWorker(t, "qj --exit-when-empty", "true").expectExit(t, exitOK, "is paused")

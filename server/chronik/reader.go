@@ -28,12 +28,12 @@ type reader struct {
 	sink    *sink
 	streams Streams
 
-	patience *patience
+	patience *client.Retrier
 }
 
 // partition reads one partition to its end, or for ever with --follow.
 func (r *reader) partition(ctx context.Context, p part) error {
-	err := r.patience.insist(ctx, func(context.Context) (err error) {
+	err := r.patience.Do(ctx, func(context.Context) (err error) {
 		p.begin, p.end, err = r.api.Offsets(ctx, p.topic, p.number)
 		return err
 	})
@@ -41,7 +41,7 @@ func (r *reader) partition(ctx context.Context, p part) error {
 		return err
 	}
 	at := func(t time.Time) (offset int64, err error) {
-		err = r.patience.insist(ctx, func(context.Context) (err error) {
+		err = r.patience.Do(ctx, func(context.Context) (err error) {
 			offset, err = r.api.OffsetForTime(ctx, p.topic, p.number, t)
 			return err
 		})
@@ -66,7 +66,7 @@ func (r *reader) partition(ctx context.Context, p part) error {
 	emptyAt := int64(-1)
 	for r.cmd.Follow || request.Offset < p.end {
 		var got client.Fetched
-		err := r.patience.insist(ctx, func(context.Context) (err error) {
+		err := r.patience.Do(ctx, func(context.Context) (err error) {
 			got, err = r.api.Fetch(ctx, request)
 			return err
 		})

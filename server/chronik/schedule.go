@@ -287,7 +287,7 @@ func (c ScheduleRunCmd) Run(ctx context.Context, streams Streams, api *client.Cl
 	key := cmp.Or(string(c.IdempotencyKey), rand.Text())
 	var run client.ScheduleRun
 	uncertain := false
-	err := c.patience(api, streams.Err, false).insist(ctx, func(ctx context.Context) (err error) {
+	err := c.patience(api, streams.Err, false).Do(ctx, func(ctx context.Context) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, runTimeout)
 		defer cancel()
 		run, err = api.RunSchedule(ctx, c.Name, key)

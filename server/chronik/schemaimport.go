@@ -74,7 +74,7 @@ func (c SchemaImportCmd) Run(ctx context.Context, streams Streams, api *client.C
 			return errInterrupted
 		}
 		// An interrupt does not cancel a request in flight, which could otherwise take effect after the cleanup.
-		return patience.insist(ctx, func(ctx context.Context) error { return withTryTime(ctx, send) })
+		return patience.Do(ctx, func(ctx context.Context) error { return withTryTime(ctx, send) })
 	}
 	if err := im.plan(ctx); err != nil {
 		return err

@@ -10,10 +10,17 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/internal/base/textinput"
 	"github.com/chroniklog/chronik/server/internal/mirror/schemacopy"
+)
+
+const (
+	// tryTime limits one request to a registry, and maxRetryAfter the pause that it can ask for.
+	tryTime       = 35 * time.Second
+	maxRetryAfter = 10 * time.Second
 )
 
 // sourceAttempts, with their pauses, take about ten seconds.
@@ -69,7 +76,7 @@ func (s SourceRegistry) read(ctx context.Context, streams Streams) (*schemacopy.
 }
 
 func readSource(ctx context.Context, api *client.Client) (*schemacopy.Snapshot, error) {
-	retry := &schemacopy.Retry{Attempts: sourceAttempts, Timeout: tryTime, MaxRetryAfter: maxAsked}
+	retry := &schemacopy.Retry{Attempts: sourceAttempts, Timeout: tryTime, MaxRetryAfter: maxRetryAfter}
 	reader := schemacopy.Reader{Registry: &client.Registry{Client: api, Retry: retry.Do}}
 	snapshot, err := reader.Read(ctx)
 	if err != nil {

@@ -60,7 +60,7 @@ func (r *reader) search(ctx context.Context, topicID string) error {
 	}
 	s := searcher{r: r, query: query, printed: map[client.TopicPartition]int64{}}
 	for !s.over {
-		err := r.patience.insist(ctx, func(context.Context) error {
+		err := r.patience.Do(ctx, func(context.Context) error {
 			query.Del("limit")
 			if r.cmd.Follow && (query.Has("tail") || query.Get("from") == "latest") {
 				// A busy stream reports no position before it ends, and a retry without one would start at a later end.

@@ -150,7 +150,7 @@ func (c ClusterSpreadCmd) await(ctx context.Context, api *client.Client, out io.
 	retries := c.patience(api, out, false)
 	for pause := spreadFirstPause; ; pause = min(2*pause, spreadLastPause) {
 		var status client.SpreadStatus
-		err := retries.insist(ctx, func(context.Context) (err error) {
+		err := retries.Do(ctx, func(context.Context) (err error) {
 			status, err = api.SpreadStatus(ctx)
 			return err
 		})

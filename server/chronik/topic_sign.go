@@ -20,6 +20,9 @@ type TopicSignCmd struct {
 	Where     *string `name:"where" placeholder:"EXPRESSION" help:"Allow only the records for which this CEL expression is true."`
 	Schema    string  `name:"schema" placeholder:"VERSION" help:"Encode written values with this version of the topic's schema, or latest."`
 	Expires   string  `name:"expires" default:"1h" help:"Lifetime of the URL, such as 15m or 365d."`
+
+	KeepHeaders       []string `name:"keep-header" placeholder:"NAME" help:"Store this request header in each written record. Repeatable."`
+	IdempotencyHeader nonEmpty `name:"idempotency-header" placeholder:"NAME" help:"Deduplicate writes by this request header, which each request must have."`
 }
 
 // Help shows examples.
@@ -31,7 +34,8 @@ use a password, changing it or logging out everywhere. See docs/guides/SIGNED-UR
 Examples:
 
     chronik topic sign orders --operation follow --key customer-4
-    chronik topic sign payments --operation write --expires 365d`
+    chronik topic sign payments --operation write --expires 365d
+    chronik topic sign github --operation write --keep-header X-GitHub-Event --idempotency-header X-GitHub-Delivery`
 }
 
 // Run prints the URL.
@@ -40,10 +44,14 @@ func (c TopicSignCmd) Run(ctx context.Context, streams Streams, api *client.Clie
 	if err != nil || lifetime < time.Second {
 		return usagef("--expires %q: use a duration such as 15m or 365d", c.Expires)
 	}
-	signed, err := api.SignURL(ctx, client.SignedURLSpec{
+	spec := client.SignedURLSpec{
 		Topic: c.Name, Operation: strings.ReplaceAll(c.Operation, "-", "_"), Partition: c.Partition, Key: c.Key, Where: c.Where,
-		Schema: c.Schema, Seconds: int64(lifetime / time.Second),
-	})
+		Schema: c.Schema, Seconds: int64(lifetime / time.Second), IdempotencyHeader: string(c.IdempotencyHeader),
+	}
+	if len(c.KeepHeaders) > 0 {
+		spec.KeepHeaders = &c.KeepHeaders
+	}
+	signed, err := api.SignURL(ctx, spec)
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ func TestTopicSign(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		r.Header = http.Header{"X-Event": {"push"}, "X-Delivery": {"d1"}}
 		resp, err := http.DefaultClient.Do(r)
 		if err != nil {
 			t.Fatal(err)
@@ -30,6 +31,13 @@ func TestTopicSign(t *testing.T) {
 	send(http.MethodPost, must(t, "", "topic", "sign", "carts", "--operation", "write", "--key", "c 4", "--expires", "365d"), "full")
 	if got := send(http.MethodGet, must(t, "", "topic", "sign", "carts", "--operation", "get-key", "--key", "c 4"), ""); got != "full" {
 		t.Errorf("the key has the value %q", got)
+	}
+	must(t, "", "topic", "create", "hooks")
+	hook := must(t, "", strings.Fields("topic sign hooks --operation write --keep-header X-Event --idempotency-header X-Delivery")...)
+	send(http.MethodPost, hook, "event")
+	send(http.MethodPost, hook, "event")
+	if got := must(t, "", "consume", "hooks", "-o", "json"); strings.Count(got, `"name":"x-event","value":"push"`) != 1 {
+		t.Errorf("after a redelivery, the topic has %s", got)
 	}
 	refused(t, "use a duration", "topic", "sign", "carts", "--expires", "never")
 	refused(t, "key", "topic", "sign", "carts", "--key", "") // an unset shell variable must not sign the whole topic

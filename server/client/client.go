@@ -1,5 +1,14 @@
 // Package client is the recommended Go client for Chronik's HTTP API. The chronik command uses it.
 //
+// Applications start with [Open], which returns an [App]. It retries, fails over, encodes values as JSON and creates
+// OpenTelemetry spans, and the zero values of its options are safe.
+//
+//   - Write with [TopicHandle.Write] or a [BatchProducer], and read with [TopicHandle.Read] or [TopicHandle.Follow].
+//   - Use the records of one key with [TopicHandle.Key].
+//   - Run jobs with [QueueHandle.Work], and consume as a group with [GroupHandle.Consume].
+//
+// # Single requests
+//
 // [New] creates a [Client] for one cluster, and [Connect] adds TLS and credentials. A Client is safe for concurrent use.
 //
 //   - Write with [Client.Append], [Client.AppendBatch] or [Client.Stream].
@@ -13,6 +22,7 @@
 //
 // An error response is returned as a [*Problem], which says whether a retry may succeed and whether anything was
 // applied. Only [Client.Ack] retries it. Other methods try the next address only when a node refuses the connection.
+// [App.Retry] and [Retrier] add retries to them.
 package client
 
 import (
@@ -126,11 +136,19 @@ func (c *Client) callWithHeader(ctx context.Context, method, path string, header
 		}
 		body = bytes.NewReader(text)
 	}
+	return c.exchange(ctx, method, path, header, body, out)
+}
+
+// exchange sends a body as it is, and decodes the JSON response into out.
+func (c *Client) exchange(ctx context.Context, method, path string, header http.Header, body io.Reader, out any) error {
 	req, err := c.request(ctx, method, path, nil, body)
 	if err != nil {
 		return err
 	}
 	req.Header = header
+	if ctx.Value(pollingKey{}) != nil {
+		req.Header.Set("X-Requested-With", "chronik-client")
+	}
 	req.Header.Set("Accept", "application/json")
 	resp, err := c.do(req)
 	if err != nil {

@@ -120,6 +120,9 @@ type Poll struct {
 	Limit  int64    `json:"limit,omitempty"` // 0: the server's
 	WaitMs int64    `json:"wait_ms"`
 	Value  string   `json:"value,omitempty"` // ValueDecoded, or empty for the stored bytes
+	// AckRecords limits Ack to this many records from the start of its page.
+	AckRecords *int  `json:"ack_records,omitempty"`
+	SessionMs  int64 `json:"session_ms,omitempty"` // 0: the server's
 }
 
 // ValueDecoded asks for records as JSON, decoded with their schemas.

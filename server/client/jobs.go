@@ -31,6 +31,8 @@ type Job struct {
 	LockedUntil time.Time `json:"locked_until,omitzero"`
 	LastError   string    `json:"last_error,omitempty"` // untrusted: escape it before you show it
 	LastErrorAt time.Time `json:"last_error_at,omitzero"`
+	// LastTraceback belongs to LastError, and is untrusted too.
+	LastTraceback string `json:"last_traceback,omitempty"`
 	// Record is set only by Client.DeadLetters, if the record can still be read.
 	Record *GroupRecord `json:"record,omitempty"`
 }

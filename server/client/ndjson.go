@@ -47,16 +47,21 @@ func appendRecord(dst []byte, r OutRecord) []byte {
 
 // appendBatch appends records as the JSON document {"records":[…]}.
 func appendBatch(dst []byte, records []OutRecord) []byte {
-	size := 32
-	for i := range records {
-		size += len(records[i].Key) + len(records[i].Value) + 64
-	}
-	dst = append(slices.Grow(dst, size), `{"records":[`...)
-	for i := range records {
+	return appendEntries(dst, "records", plainEntries(nil, records))
+}
+
+// appendEntries appends a JSON object whose only field has the records.
+func appendEntries(dst []byte, field string, records []entry) []byte {
+	dst = append(slices.Grow(dst, 32+payloadBytes(records)+64*len(records)), '{')
+	dst = append(appendString(dst, field), ":["...)
+	for i, r := range records {
 		if i > 0 {
 			dst = append(dst, ',')
 		}
-		dst = appendRecord(dst, records[i])
+		dst = appendRecord(dst, *r.OutRecord)
+		if r.message != nil {
+			dst = append(append(dst[:len(dst)-len("}\n")], r.message.fields...), '}')
+		}
 	}
 	return append(dst, "]}"...)
 }

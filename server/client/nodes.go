@@ -85,6 +85,15 @@ func (n *nodes) others() []*url.URL {
 	return slices.Concat(all[at:], all[:at])
 }
 
+// skip moves to the next given address, unless the client has already left the one that failed.
+func (n *nodes) skip(failed string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.now.String() == failed {
+		n.now = n.given[(slices.Index(n.given, n.now)+1)%len(n.given)]
+	}
+}
+
 // answered goes on at the node, which said this of its cluster.
 func (n *nodes) answered(at *url.URL, c Cluster) error {
 	n.mu.Lock()

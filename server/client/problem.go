@@ -115,3 +115,8 @@ func IsStatus(err error, status int) bool {
 	var p *Problem
 	return errors.As(err, &p) && p.Status == status
 }
+
+func isCode(err error, code string) bool {
+	var problem *Problem
+	return errors.As(err, &problem) && problem.Code == code
+}

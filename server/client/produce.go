@@ -29,7 +29,7 @@ var ErrStreamEnded = errors.New("the node closed the stream early")
 // ProduceOptions say where records go and when they count as written.
 type ProduceOptions struct {
 	// Partition is the partition of every record; negative lets the node
-	// choose, by key where there is one.
+	// choose, by key where there is one. The zero value is partition 0, unlike in a [Message].
 	Partition int32
 	Acks      string // "all", "leader" or "none"; empty is "all"
 	// IdempotencyKey makes a retry of Append or AppendBatch return the first attempt's result.
@@ -265,8 +265,11 @@ type Placed struct {
 func (c *Client) AppendBatch(
 	ctx context.Context, topic string, records []OutRecord, o ProduceOptions,
 ) (first Placed, err error) {
-	req, err := c.request(ctx, http.MethodPost, Path("topics", topic, "batches"), o.query(),
-		bytes.NewReader(appendBatch(nil, records)))
+	return c.postBatch(ctx, topic, appendBatch(nil, records), o)
+}
+
+func (c *Client) postBatch(ctx context.Context, topic string, body []byte, o ProduceOptions) (first Placed, err error) {
+	req, err := c.request(ctx, http.MethodPost, Path("topics", topic, "batches"), o.query(), bytes.NewReader(body))
 	if err != nil {
 		return first, err
 	}

@@ -14,6 +14,8 @@ type Queue struct {
 	Topics          []string   `json:"topics"`
 	From            string     `json:"from"`
 	LockMs          int64      `json:"lock_ms"`
+	TimeoutMs       int64      `json:"timeout_ms,omitempty"` // 0: no limit
+	MaxAgeMs        int64      `json:"max_age_ms,omitempty"` // 0: no limit
 	MaxDeliveries   int        `json:"max_deliveries"`
 	MaxLocked       int        `json:"max_locked"`
 	BackoffMs       []int64    `json:"backoff_ms"`
@@ -78,6 +80,8 @@ type QueueSpec struct {
 	Topics          []string   `json:"topics,omitempty"`
 	From            string     `json:"from,omitempty"` // earliest, latest or a time
 	LockMs          int64      `json:"lock_ms,omitempty"`
+	TimeoutMs       int64      `json:"timeout_ms,omitempty"` // the time limit of each delivery to a worker
+	MaxAgeMs        int64      `json:"max_age_ms,omitempty"` // a job is not delivered later than this after it became due
 	MaxDeliveries   int        `json:"max_deliveries,omitempty"`
 	MaxLocked       int        `json:"max_locked,omitempty"`
 	BackoffMs       []int64    `json:"backoff_ms,omitzero"` // empty but not nil: no backoff
@@ -92,6 +96,8 @@ type QueueSpec struct {
 	NoPush        bool `json:"-"` // overrides Push
 	NoWhere       bool `json:"-"` // overrides Where
 	NoRateLimit   bool `json:"-"` // overrides RateLimit
+	NoTimeout     bool `json:"-"` // overrides TimeoutMs
+	NoMaxAge      bool `json:"-"` // overrides MaxAgeMs
 }
 
 // PushSpec is the part of a QueueSpec that configures push delivery.
@@ -118,6 +124,7 @@ func (s QueueSpec) MarshalJSON() ([]byte, error) {
 	type fields QueueSpec
 	return marshalWithNulls(fields(s), map[string]bool{
 		"dead_letter_topic": s.NoDeadLetters, "push": s.NoPush, "where": s.NoWhere, "rate_limit": s.NoRateLimit,
+		"timeout_ms": s.NoTimeout, "max_age_ms": s.NoMaxAge,
 	})
 }
 

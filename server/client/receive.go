@@ -20,12 +20,13 @@ const (
 
 // Receive is a request for records of a queue.
 type Receive struct {
-	Topics []string `json:"topics,omitempty"` // creates the queue if it does not exist
-	Limit  int      `json:"limit,omitempty"`  // 0: one record
-	WaitMs int64    `json:"wait_ms"`
-	LockMs int64    `json:"lock_ms,omitempty"` // 0: the queue's
-	Value  string   `json:"value,omitempty"`   // ValueDecoded, or empty for the stored bytes
-	Acks            // applied first
+	Topics  []string `json:"topics,omitempty"` // creates the queue if it does not exist
+	Limit   int      `json:"limit,omitempty"`  // 0: one record
+	WaitMs  int64    `json:"wait_ms"`
+	LockMs  int64    `json:"lock_ms,omitempty"` // 0: the queue's
+	Value   string   `json:"value,omitempty"`   // ValueDecoded, or empty for the stored bytes
+	Isolate bool     `json:"isolate,omitempty"` // the caller handles QueueRecord.Alone
+	Acks             // applied first
 }
 
 // Received is the response to a Receive.
@@ -39,35 +40,48 @@ type Received struct {
 // QueueRecord is a locked record.
 type QueueRecord struct {
 	GroupRecord
-	Delivery int    `json:"delivery"` // 1 for the first
-	Receipt  string `json:"receipt"`
+	Delivery  int    `json:"delivery"` // 1 for the first
+	Receipt   string `json:"receipt"`
+	TimeoutMs int64  `json:"timeout_ms,omitempty"` // the queue's time limit, if it has one
+	// Alone marks a job that may have crashed a worker. Finish all other jobs, and send Renew.Start before you run it.
+	Alone bool `json:"alone,omitempty"`
 }
 
 // Acks acknowledge records by their receipts.
 type Acks struct {
-	Accept  []string  `json:"accept,omitempty"`
-	Release []Release `json:"release,omitempty"`
-	Reject  []Reject  `json:"reject,omitempty"`
-	Renew   []Renew   `json:"renew,omitempty"`
+	Accept   []string       `json:"accept,omitempty"`
+	Release  []Release      `json:"release,omitempty"`
+	Reject   []Reject       `json:"reject,omitempty"`
+	Renew    []Renew        `json:"renew,omitempty"`
+	Postpone []Postponement `json:"postpone,omitempty"`
+}
+
+// Postponement returns a record to its queue without counting the delivery.
+type Postponement struct {
+	Receipt string `json:"receipt"`
+	DelayMs int64  `json:"delay_ms"`
 }
 
 // Release returns a record to its queue. At the delivery limit, it becomes a dead letter.
 type Release struct {
-	Receipt string `json:"receipt"`
-	DelayMs *int64 `json:"delay_ms,omitempty"` // nil: the queue's backoff
-	Reason  string `json:"reason,omitempty"`
+	Receipt   string `json:"receipt"`
+	DelayMs   *int64 `json:"delay_ms,omitempty"` // nil: the queue's backoff
+	Reason    string `json:"reason,omitempty"`
+	Traceback string `json:"traceback,omitempty"`
 }
 
 // Reject makes a record a dead letter.
 type Reject struct {
-	Receipt string `json:"receipt"`
-	Reason  string `json:"reason,omitempty"`
+	Receipt   string `json:"receipt"`
+	Reason    string `json:"reason,omitempty"`
+	Traceback string `json:"traceback,omitempty"`
 }
 
 // Renew extends the lock of a record.
 type Renew struct {
 	Receipt string `json:"receipt"`
 	LockMs  int64  `json:"lock_ms,omitempty"` // 0: the queue's
+	Start   bool   `json:"start,omitempty"`   // see QueueRecord.Alone
 }
 
 // Values of AckResult.Status. With any other, AckResult.Error is set.
@@ -101,7 +115,8 @@ func (c *Client) Ack(ctx context.Context, queue string, acks Acks) ([]AckResult,
 		latest, err := c.ackOnce(ctx, queue, acks)
 		if err == nil {
 			results = mergeResults(results, latest)
-			if acks = acks.unavailable(latest); len(acks.Accept)+len(acks.Release)+len(acks.Reject)+len(acks.Renew) == 0 {
+			acks = acks.unavailable(latest)
+			if len(acks.Accept)+len(acks.Release)+len(acks.Reject)+len(acks.Renew)+len(acks.Postpone) == 0 {
 				break
 			}
 		}
@@ -147,10 +162,11 @@ func (a Acks) unavailable(results []AckResult) Acks {
 		}
 	}
 	return Acks{
-		Accept:  slices.DeleteFunc(slices.Clone(a.Accept), func(receipt string) bool { return !retry[receipt] }),
-		Release: slices.DeleteFunc(slices.Clone(a.Release), func(r Release) bool { return !retry[r.Receipt] }),
-		Reject:  slices.DeleteFunc(slices.Clone(a.Reject), func(r Reject) bool { return !retry[r.Receipt] }),
-		Renew:   slices.DeleteFunc(slices.Clone(a.Renew), func(r Renew) bool { return !retry[r.Receipt] }),
+		Accept:   slices.DeleteFunc(slices.Clone(a.Accept), func(receipt string) bool { return !retry[receipt] }),
+		Release:  slices.DeleteFunc(slices.Clone(a.Release), func(r Release) bool { return !retry[r.Receipt] }),
+		Reject:   slices.DeleteFunc(slices.Clone(a.Reject), func(r Reject) bool { return !retry[r.Receipt] }),
+		Renew:    slices.DeleteFunc(slices.Clone(a.Renew), func(r Renew) bool { return !retry[r.Receipt] }),
+		Postpone: slices.DeleteFunc(slices.Clone(a.Postpone), func(p Postponement) bool { return !retry[p.Receipt] }),
 	}
 }
 

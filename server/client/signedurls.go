@@ -16,6 +16,10 @@ type SignedURLSpec struct {
 	Where     *string `json:"where,omitempty"`
 	Schema    string  `json:"schema,omitempty"`             // encodes written values: latest or a version
 	Seconds   int64   `json:"expires_in_seconds,omitempty"` // default: an hour
+	// KeepHeaders are the request headers that a write stores in its record. The pointer keeps the struct comparable.
+	KeepHeaders *[]string `json:"keep_headers,omitempty"`
+	// IdempotencyHeader is the request header by which writes are deduplicated.
+	IdempotencyHeader string `json:"idempotency_header,omitempty"`
 }
 
 // SignedURL allows one kind of request without credentials.

@@ -2,6 +2,8 @@ package sdk
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -23,9 +25,10 @@ type world struct {
 	*testing.T
 	cluster *chaos.Cluster
 	drivers []driver
-	admin   goClient // connects directly to the nodes
-	servers string   // what the drivers connect to
-	ca      string   // a file, if the cluster is secured
+	admin   *client.Client // connects directly to the nodes
+	app     *client.App    // of admin
+	servers string         // what the drivers connect to
+	ca      string         // a file, if the cluster is secured
 }
 
 func newWorld(t *testing.T, bin string, drivers []driver, nodes int, secured bool) *world {
@@ -51,16 +54,20 @@ func newWorld(t *testing.T, bin string, drivers []driver, nodes int, secured boo
 	})
 	check(t, w.cluster.Start(w.step()))
 	w.servers = strings.Join(w.cluster.URLs(), ",")
-	var credentials client.Credentials
+	var access client.Options
 	if secured {
 		w.servers = strings.ReplaceAll(w.servers, "http://", "https://")
 		create := exec.CommandContext(w.step(), bin, append([]string{"user", "create", "admin", "--role", "admin", "--server", w.servers}, args...)...)
 		create.Env = append(os.Environ(), "HOME="+dir, "XDG_CONFIG_HOME=", "no_proxy=*")
-		credentials = client.Basic("admin", outputOf(t, create))
+		pem, err := os.ReadFile(w.ca)
+		check(t, err)
+		access = client.Options{Credentials: client.Basic("admin", outputOf(t, create)), TLS: &tls.Config{RootCAs: x509.NewCertPool()}}
+		access.TLS.RootCAs.AppendCertsFromPEM(pem)
 	}
-	w.admin, err = connect(w.servers, w.ca, credentials)
+	w.admin, err = client.Connect(w.servers, access)
 	check(t, err)
 	t.Cleanup(w.admin.Close)
+	w.app = client.NewApp(w.admin, client.AppOptions{})
 	return w
 }
 
@@ -94,8 +101,12 @@ func (w *world) start(d driver, role string, env ...string) *process {
 // must retries a request of the administrator until it succeeds.
 func (w *world) must(request func(context.Context) error) {
 	w.Helper()
-	ctx := w.step()
-	check(w, w.admin.retry(ctx, func() error { return request(ctx) }))
+	check(w, w.app.Retry(w.step(), request))
+}
+
+func (w *world) write(ctx context.Context, topic string, records []record) error {
+	_, err := w.app.Topic(topic).WriteBatch(ctx, batchOf(topic, records))
+	return err
 }
 
 func (w *world) createTopic(name string, partitions int32, configs map[string]string) {
@@ -119,7 +130,10 @@ func (w *world) createQueue(topic string) {
 // stored returns a topic's committed records.
 func (w *world) stored(topic string) (records []record) {
 	w.Helper()
-	check(w, w.admin.execute(w.step(), command{Op: "read", Topic: topic}, func(r record) { records = append(records, r) }))
+	for r, err := range w.app.Topic(topic).Read(w.step(), client.ReadOptions{}) {
+		check(w, err)
+		records = append(records, recordOf(r))
+	}
 	return records
 }
 

@@ -10,8 +10,8 @@
 //
 // # Drivers
 //
-// A driver is a program that uses one client's public API. Those in api/sdk/*/scenarios never retry.
-// The Go client leaves retries to its caller, so its driver has the loop that an application needs.
+// A driver is a program that uses one client's public API. It never retries. The Go driver is in this package, and the
+// others are in api/sdk/*/scenarios.
 //
 // A driver gets CHRONIK_SERVER, CHRONIK_TOKEN and CHRONIK_CA. It reads one JSON command per line,
 // with these values of "op":

@@ -174,7 +174,7 @@ func jobsThroughKills(w *world) {
 	advance := func(portions int) {
 		for range portions {
 			for i, d := range w.drivers {
-				check(w, w.admin.batch(w.step(), d.name, jobs[i].next(portion)))
+				check(w, w.write(w.step(), d.name, jobs[i].next(portion)))
 			}
 			for i, worker := range workers {
 				worker.awaitRecords(jobs[i].count() - portion + 1)
@@ -231,7 +231,7 @@ func rebalance(w *world, d driver) {
 		return g
 	}
 	stopWriting := feed(w.T, func() bool {
-		err := w.admin.batch(w.Context(), topic, records.next(8))
+		err := w.write(w.Context(), topic, records.next(8))
 		if err != nil && w.Context().Err() == nil {
 			w.Error(err)
 		}
@@ -277,7 +277,7 @@ type counter struct {
 // createCounter creates a compacted topic whose key "n" has a counter.
 func (w *world) createCounter(topic string, n int64) {
 	w.createTopic(topic, 1, map[string]string{"cleanup.policy": "compact"})
-	check(w, w.admin.write(w.step(), topic, []record{{Key: []byte("n"), Value: fmt.Appendf(nil, `{"n":%d}`, n)}}))
+	check(w, w.write(w.step(), topic, []record{{Key: []byte("n"), Value: fmt.Appendf(nil, `{"n":%d}`, n)}}))
 }
 
 func (w *world) checkCounter(topic string, want int64, after string) {

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/test/chaos"
 )
 
@@ -56,7 +57,7 @@ func testEndpoint(t *testing.T, bin string, d driver, source string) {
 	check(t, err)
 	defer cluster.Close()
 	check(t, cluster.Start(ctx))
-	admin, err := connect(cluster.URLs()[0], "", nil)
+	admin, err := client.New(cluster.URLs()[0])
 	check(t, err)
 	defer admin.Close()
 	url := "http://localhost:" + port + "/hook"

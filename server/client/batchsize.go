@@ -1,13 +1,10 @@
-package main
+package client
 
 import (
 	"cmp"
 	"errors"
 	"strings"
 	"sync"
-
-	"github.com/chroniklog/chronik/server/auth"
-	"github.com/chroniklog/chronik/server/client"
 )
 
 const (
@@ -49,6 +46,6 @@ func overQuota(err error) bool { return isCode(err, "quota_exceeded") }
 
 // overByteQuota excludes the request quota, under which smaller batches would only be slower.
 func overByteQuota(err error) bool {
-	var problem *client.Problem
-	return overQuota(err) && errors.As(err, &problem) && strings.Contains(problem.Detail, auth.ProducerByteRate)
+	var problem *Problem
+	return overQuota(err) && errors.As(err, &problem) && strings.Contains(problem.Detail, "producer_byte_rate")
 }

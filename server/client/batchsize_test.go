@@ -1,4 +1,4 @@
-package main
+package client
 
 import (
 	"context"
@@ -8,8 +8,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/chroniklog/chronik/server/client"
 )
 
 // Against a byte quota, batches shrink until the writer stays close to the rate at all times.
@@ -54,13 +52,13 @@ func TestQuotaIsWaitedFor(t *testing.T) {
 		}
 	}))
 	defer node.Close()
-	api, err := client.New(node.URL)
+	api, err := New(node.URL)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer api.Close()
-	p := Retry{}.patience(api, io.Discard, true)
-	err = p.insist(t.Context(), func(ctx context.Context) error {
+	p := &Retrier{Client: api, For: time.Hour, Discover: true}
+	err = p.Do(t.Context(), func(ctx context.Context) error {
 		p.learned = time.Time{} // the list of nodes is due
 		err := api.Call(ctx, http.MethodPost, "/v1/topics/t/records", nil, nil)
 		if wait := asked(err); err != nil && wait != 5*time.Millisecond {

@@ -1,4 +1,4 @@
-package main
+package client
 
 import (
 	"context"
@@ -14,7 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -49,18 +48,21 @@ const (
 // errTooLong refuses a record before it is sent.
 var errTooLong = errors.New("the record is too large")
 
-// writer appends the records of one run to a topic: each once and, within a
+// Writer appends records to a topic: each once and, within a
 // partition, in their order, whatever becomes of the nodes. A partition knows a
 // repeat by the producer's sequence numbers.
 //
 // Many records go as a stream, which is fast and may break anywhere. What it did
 // not answer goes in batches, one at a time and the same one again until it is
 // answered.
-type writer struct {
-	api      *client.Client
-	patience *patience
-	topic    string
-	options  client.ProduceOptions
+//
+// A Writer is not safe for concurrent use. [BatchProducer] is, and also collects the records.
+type Writer struct {
+	api         *Client
+	retrier     *Retrier
+	topic       string
+	options     ProduceOptions
+	attemptTime time.Duration // of a request, without the time for its bytes
 
 	begun      bool
 	producer   string // its name; empty as long as Idempotency-Keys do
@@ -74,6 +76,7 @@ type writer struct {
 	batches    int   // that went there
 	sequences  map[int32]*sequence
 	size       batchSize
+	entries    []entry // reused by Write
 }
 
 // sequence is where the writer stands in one partition.
@@ -84,17 +87,46 @@ type sequence struct {
 
 // forgotten is when a partition may not know the producer, not yet or no more.
 // Then it takes any sequence number for the first one.
-func (s *sequence) forgotten() bool { return time.Since(s.used) > mostPatience/2 }
+func (s *sequence) forgotten() bool { return time.Since(s.used) > DeduplicationTime/2 }
 
 func (s *sequence) advance(count int) { s.next, s.used = advance(s.next, count), time.Now() }
 
-func newWriter(api *client.Client, p *patience, topic string, o client.ProduceOptions) *writer {
-	return &writer{api: api, patience: p, topic: topic, options: o, sticky: -1, sequences: map[int32]*sequence{}}
+// NewWriter returns a writer for a topic. Set o.Partition to -1 to choose partitions by key.
+func NewWriter(r *Retrier, topic string, o ProduceOptions) *Writer {
+	o.IdempotencyKey, o.Producer = "", nil // The writer sets them for each request.
+	return &Writer{api: r.Client, retrier: r, topic: topic, options: o, attemptTime: tryTime, sticky: -1, sequences: map[int32]*sequence{}}
 }
 
-// write appends records and returns how many of them, from the first on, are
-// written; all without an error.
-func (w *writer) write(ctx context.Context, records []client.OutRecord) (written int, err error) {
+// Write appends records and returns how many of them, from the first on, are written. Without an error, that is all.
+func (w *Writer) Write(ctx context.Context, records []OutRecord) (written int, err error) {
+	w.entries = plainEntries(w.entries[:0], records)
+	return w.write(ctx, w.entries)
+}
+
+// WriteBody appends one record with [Client.Append], once. Such records without a key stay in one partition.
+func (w *Writer) WriteBody(ctx context.Context, r OutRecord, contentType string) (at Placed, err error) {
+	o := w.options
+	o.IdempotencyKey = rand.Text()
+	if r.Key == nil && o.Partition < 0 {
+		o.Partition = w.sticky
+	}
+	err = w.retrier.Do(ctx, func(ctx context.Context) (err error) {
+		ctx, cancel := context.WithTimeout(ctx, w.attemptTimeFor([]entry{{OutRecord: &r}}))
+		defer cancel()
+		at, err = w.api.Append(ctx, w.topic, r, contentType, o)
+		return err
+	})
+	if isCode(err, "record_too_large") {
+		o.IdempotencyKey = "" // which takes some bytes; a single try needs none
+		at, err = w.api.Append(ctx, w.topic, r, contentType, o)
+	}
+	if err == nil && r.Key == nil && o.Acks != "none" {
+		w.sticky = at.Partition // the next one comes after it
+	}
+	return at, err
+}
+
+func (w *Writer) write(ctx context.Context, records []entry) (written int, err error) {
 	if len(records) == 0 {
 		return 0, nil
 	}
@@ -128,19 +160,19 @@ func (w *writer) write(ctx context.Context, records []client.OutRecord) (written
 }
 
 // encodes reports whether the node encodes the records, so that their stored bytes are not known here.
-func (w *writer) encodes() bool { return w.options.Schema != 0 || w.options.KeySchema != 0 }
+func (w *Writer) encodes() bool { return w.options.Schema != 0 || w.options.KeySchema != 0 }
 
 // nodePartitions reports whether only the node can choose the partitions, by the encoded keys.
 // Sequence numbers need a partition, so such batches use Idempotency-Keys.
-func (w *writer) nodePartitions() bool { return w.options.KeySchema != 0 && w.options.Partition < 0 }
+func (w *Writer) nodePartitions() bool { return w.options.KeySchema != 0 && w.options.Partition < 0 }
 
 // few tells whether records may go under an Idempotency-Key, which takes some
 // bytes of each.
-func (w *writer) few(records []client.OutRecord) bool {
+func (w *Writer) few(records []entry) bool {
 	const key = 200
 	total := 0
 	for i := range records {
-		size := recordSize(&records[i])
+		size := recordSize(records[i].OutRecord)
 		if total += size; size+key > w.most || total > fewBytes {
 			return false
 		}
@@ -149,9 +181,9 @@ func (w *writer) few(records []client.OutRecord) bool {
 }
 
 // describe asks how many partitions the topic has, and what they take.
-func (w *writer) describe(ctx context.Context) error {
-	var t client.Topic
-	err := w.patience.insist(ctx, func(ctx context.Context) (err error) {
+func (w *Writer) describe(ctx context.Context) error {
+	var t Topic
+	err := w.retrier.Do(ctx, func(ctx context.Context) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, askTime)
 		defer cancel()
 		t, err = w.api.Topic(ctx, w.topic)
@@ -188,16 +220,16 @@ func (w *writer) describe(ctx context.Context) error {
 
 // create writes a record to a topic that does not exist, if the node creates
 // it: only then is it known where keys go.
-func (w *writer) create(ctx context.Context, r client.OutRecord) error {
+func (w *Writer) create(ctx context.Context, r entry) error {
 	o := w.options
 	if o.Partition < 0 && r.Key == nil {
 		o.Partition = 0
 	}
 	o.IdempotencyKey = rand.Text()
-	at, err := w.send(ctx, []client.OutRecord{r}, o)
+	at, err := w.send(ctx, []entry{r}, o)
 	if isCode(err, "record_too_large") {
 		o.IdempotencyKey = "" // which takes some bytes; a single try needs none
-		at, err = w.api.AppendBatch(ctx, w.topic, []client.OutRecord{r}, o)
+		at, err = w.api.writeEntries(ctx, w.topic, []entry{r}, o)
 	}
 	if err != nil {
 		return ofRecord(err)
@@ -210,12 +242,12 @@ func (w *writer) create(ctx context.Context, r client.OutRecord) error {
 
 // fitting are the records before the first one that is too large, and what is
 // wrong with that.
-func (w *writer) fitting(ctx context.Context, records []client.OutRecord) ([]client.OutRecord, error) {
+func (w *Writer) fitting(ctx context.Context, records []entry) ([]entry, error) {
 	if w.encodes() {
 		return records, nil
 	}
 	for i := range records {
-		size := recordSize(&records[i])
+		size := recordSize(records[i].OutRecord)
 		if size > w.most { // or was, when the topic was last asked for
 			if err := w.describe(ctx); err != nil {
 				return records[:i], err
@@ -230,7 +262,7 @@ func (w *writer) fitting(ctx context.Context, records []client.OutRecord) ([]cli
 }
 
 // recordSize is what the record takes in a batch of its own.
-func recordSize(r *client.OutRecord) int {
+func recordSize(r *OutRecord) int {
 	size := record.HeaderLen + record.RecordSize(r.Key, r.Value, nil)
 	for _, h := range r.Headers {
 		size += record.RecordSize([]byte(h.Name), h.Value, nil) - record.RecordSize(nil, nil, nil) + 2
@@ -239,7 +271,7 @@ func recordSize(r *client.OutRecord) int {
 }
 
 // spread sends records to their partitions, at the same time.
-func (w *writer) spread(ctx context.Context, records []client.OutRecord) (int, error) {
+func (w *Writer) spread(ctx context.Context, records []entry) (int, error) {
 	groups := w.group(records)
 	var sending sync.WaitGroup
 	for _, g := range groups {
@@ -250,6 +282,12 @@ func (w *writer) spread(ctx context.Context, records []client.OutRecord) (int, e
 	var failure error
 	for _, g := range groups {
 		total += g.written
+		if g.err != nil {
+			blame(g.records[g.written:], g.err)
+		}
+		if g.err != nil && !IsRecordError(g.err) {
+			w.restart(g.sequence)
+		}
 		if g.err != nil && g.index(g.written) < first {
 			first, failure = g.index(g.written), g.err
 		}
@@ -260,30 +298,41 @@ func (w *writer) spread(ctx context.Context, records []client.OutRecord) (int, e
 	return first, failure
 }
 
-// group is the records of a batch that go to one partition.
-type group struct {
+// restart follows a batch that may have used its sequence numbers. Other records with them would be dropped as duplicates.
+func (w *Writer) restart(s *sequence) {
+	w.described = time.Time{} // The topic may have changed.
+	if s.epoch == math.MaxInt16 {
+		w.producer = ""
+		clear(w.sequences)
+		return
+	}
+	*s = sequence{epoch: s.epoch + 1}
+}
+
+// partitionGroup is the records of a batch that go to one partition.
+type partitionGroup struct {
 	partition int32
 	sequence  *sequence
-	records   []client.OutRecord
+	records   []entry
 	indexes   []int // of the records in the batch; nil: the group is the batch
 	written   int
 	err       error
 }
 
-func (g *group) index(i int) int {
+func (g *partitionGroup) index(i int) int {
 	if g.indexes == nil {
 		return i
 	}
 	return g.indexes[i]
 }
 
-func (w *writer) group(records []client.OutRecord) []*group {
+func (w *Writer) group(records []entry) []*partitionGroup {
 	if w.options.Partition >= 0 || w.partitions == 1 {
-		return []*group{w.newGroup(max(w.options.Partition, 0), records)}
+		return []*partitionGroup{w.newGroup(max(w.options.Partition, 0), records)}
 	}
 	sticky := w.stick()
-	var groups []*group
-	byPartition := make(map[int32]*group)
+	var groups []*partitionGroup
+	byPartition := make(map[int32]*partitionGroup)
 	for i := range records {
 		p := sticky
 		if key := records[i].Key; key != nil && w.nodePartitions() {
@@ -301,18 +350,18 @@ func (w *writer) group(records []client.OutRecord) []*group {
 	return groups
 }
 
-func (w *writer) newGroup(p int32, records []client.OutRecord) *group {
+func (w *Writer) newGroup(p int32, records []entry) *partitionGroup {
 	s := w.sequences[p]
 	if s == nil {
 		s = new(sequence)
 		w.sequences[p] = s
 	}
-	return &group{partition: p, sequence: s, records: records}
+	return &partitionGroup{partition: p, sequence: s, records: records}
 }
 
 // stick is the partition of records without a key: for short runs of one
 // machine the same, so that they stay in order.
-func (w *writer) stick() int32 {
+func (w *Writer) stick() int32 {
 	if w.sticky < 0 {
 		host, err := os.Hostname()
 		if err != nil {
@@ -328,14 +377,14 @@ func (w *writer) stick() int32 {
 }
 
 // deliver writes the records of one partition.
-func (w *writer) deliver(ctx context.Context, p int32, s *sequence, records []client.OutRecord) (written int, err error) {
+func (w *Writer) deliver(ctx context.Context, p int32, s *sequence, records []entry) (written int, err error) {
 	if w.producer != "" && s.forgotten() {
 		// Of several appends a later one could be taken for the first.
 		if written, err = w.batch(ctx, p, s, records[:1]); err != nil {
 			return written, err
 		}
 	}
-	if len(records) >= manyRecords && w.harmless(records) {
+	if len(records) >= manyRecords && records[0].message == nil && w.harmless(records) {
 		n, err := w.stream(ctx, p, s, records[written:])
 		written += n
 		if err != nil {
@@ -354,19 +403,19 @@ func (w *writer) deliver(ctx context.Context, p int32, s *sequence, records []cl
 
 // harmless tells whether no node will refuse one of the records: a stream would
 // go on after it.
-func (w *writer) harmless(records []client.OutRecord) bool {
+func (w *Writer) harmless(records []entry) bool {
 	const surely = 1 << 10 // bytes of a key that every node takes
 	return !w.compacted && !w.validated && !w.encodes() &&
-		!slices.ContainsFunc(records, func(r client.OutRecord) bool { return len(r.Key) > surely })
+		!slices.ContainsFunc(records, func(r entry) bool { return len(r.Key) > surely })
 }
 
 // stream sends records in one request that is answered while it is sent, and
 // returns how many, from the first on, are written for certain. Fewer than all are
 // no error: there is a node for the rest.
-func (w *writer) stream(ctx context.Context, p int32, s *sequence, records []client.OutRecord) (int, error) {
+func (w *Writer) stream(ctx context.Context, p int32, s *sequence, records []entry) (int, error) {
 	o, at := w.options, w.api.Server()
-	o.Partition, o.Producer = p, &client.Producer{Name: w.producer, Epoch: s.epoch, Seq: s.next}
-	sending, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	o.Partition, o.Producer = p, &Producer{Name: w.producer, Epoch: s.epoch, Seq: s.next}
+	sending, cancel := context.WithCancel(w.retrier.attemptContext(ctx))
 	defer cancel()
 	stream, err := w.api.Stream(sending, w.topic, o)
 	if err != nil {
@@ -375,7 +424,7 @@ func (w *writer) stream(ctx context.Context, p int32, s *sequence, records []cli
 	var watching sync.WaitGroup
 	watching.Go(func() { cancelSilent(sending, cancel, stream) })
 	for i := range records {
-		if stream.Append(records[i]) != nil {
+		if stream.Append(*records[i].OutRecord) != nil {
 			break
 		}
 	}
@@ -387,11 +436,11 @@ func (w *writer) stream(ctx context.Context, p int32, s *sequence, records []cli
 	if written == len(records) || overQuota(err) {
 		return written, nil
 	}
-	return written, w.patience.insist(ctx, func(ctx context.Context) error { return foreign(w.api.Turn(ctx, at)) })
+	return written, w.retrier.Do(ctx, func(ctx context.Context) error { return w.retrier.turn(ctx, at) })
 }
 
 // cancelSilent cancels a stream that is answered no more, as by a node that hangs.
-func cancelSilent(ctx context.Context, cancel func(), stream *client.Stream) {
+func cancelSilent(ctx context.Context, cancel func(), stream *Stream) {
 	look := time.NewTicker(silence)
 	defer look.Stop()
 	for before := int64(-1); ; {
@@ -410,7 +459,7 @@ func cancelSilent(ctx context.Context, cancel func(), stream *client.Stream) {
 }
 
 // firstBatch are the records that go in one batch.
-func firstBatch(records []client.OutRecord, limit int) []client.OutRecord {
+func firstBatch(records []entry, limit int) []entry {
 	size := 0
 	for i := range records {
 		size += len(records[i].Key) + len(records[i].Value)
@@ -421,12 +470,12 @@ func firstBatch(records []client.OutRecord, limit int) []client.OutRecord {
 	return records
 }
 
-// patienceFor is how long one request with the records may take.
-func patienceFor(records []client.OutRecord) time.Duration {
-	return tryTime + time.Duration(payloadBytes(records)/tryRate)*time.Second
+// attemptTimeFor is how long one request with the records may take.
+func (w *Writer) attemptTimeFor(records []entry) time.Duration {
+	return w.attemptTime + time.Duration(payloadBytes(records)/tryRate)*time.Second
 }
 
-func payloadBytes(records []client.OutRecord) (size int) {
+func payloadBytes(records []entry) (size int) {
 	for i := range records {
 		size += len(records[i].Key) + len(records[i].Value)
 	}
@@ -435,17 +484,18 @@ func payloadBytes(records []client.OutRecord) (size int) {
 
 // batch writes records in one request, again until it is answered. Where a node
 // refuses it for one of them, halves tell which.
-func (w *writer) batch(ctx context.Context, p int32, s *sequence, records []client.OutRecord) (int, error) {
+func (w *Writer) batch(ctx context.Context, p int32, s *sequence, records []entry) (int, error) {
 	o := w.options
 	o.Partition = p
 	if w.producer == "" {
 		o.IdempotencyKey = rand.Text()
 	} else {
-		o.Producer = &client.Producer{Name: w.producer, Epoch: s.epoch, Seq: s.next}
+		o.Producer = &Producer{Name: w.producer, Epoch: s.epoch, Seq: s.next}
 	}
 	_, err := w.send(ctx, records, o)
 	if isCode(err, "duplicate_sequence") && (len(records) == 1 || w.hasLast(ctx, records, o)) {
 		err = nil
+		markDuplicates(records, p)
 	}
 	gap := isCode(err, "sequence_gap")
 	switch {
@@ -459,7 +509,10 @@ func (w *writer) batch(ctx context.Context, p int32, s *sequence, records []clie
 		// acks=leader. A new epoch counts anew.
 		s.epoch, s.next = s.epoch+1, 0
 		return w.batch(ctx, p, s, records)
-	case len(records) > 1 && (gap || isCode(err, "duplicate_sequence") || isRecordError(ofRecord(err))):
+	case o.Producer == nil && slices.ContainsFunc(records, entry.stored):
+		// Halves would get new idempotency keys, and store these records again.
+		return slices.IndexFunc(records, func(r entry) bool { return !r.stored() }), ofRecord(err)
+	case len(records) > 1 && (gap || isCode(err, "duplicate_sequence") || IsRecordError(ofRecord(err))):
 		half := len(records) / 2
 		n, err := w.batch(ctx, p, s, records[:half])
 		if err != nil {
@@ -474,7 +527,7 @@ func (w *writer) batch(ctx context.Context, p int32, s *sequence, records []clie
 // hasLast finds out whether a batch, of which the node remembers that it had its
 // numbers but not where they went, is there to its last record: that is taken
 // only behind all the others.
-func (w *writer) hasLast(ctx context.Context, records []client.OutRecord, o client.ProduceOptions) bool {
+func (w *Writer) hasLast(ctx context.Context, records []entry, o ProduceOptions) bool {
 	last := *o.Producer
 	last.Seq = advance(last.Seq, len(records)-1)
 	o.Producer = &last
@@ -486,14 +539,14 @@ func (w *writer) hasLast(ctx context.Context, records []client.OutRecord, o clie
 func advance(seq int32, count int) int32 { return int32((int64(seq) + int64(count)) & math.MaxInt32) }
 
 // send makes one request, as often as it takes.
-func (w *writer) send(
-	ctx context.Context, records []client.OutRecord, o client.ProduceOptions,
-) (at client.Placed, err error) {
-	most, throttled := patienceFor(records), false
-	err = w.patience.insist(ctx, func(ctx context.Context) (err error) {
+func (w *Writer) send(
+	ctx context.Context, records []entry, o ProduceOptions,
+) (at Placed, err error) {
+	most, throttled := w.attemptTimeFor(records), false
+	err = w.retrier.Do(ctx, func(ctx context.Context) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, most)
 		defer cancel()
-		at, err = w.api.AppendBatch(ctx, w.topic, records, o)
+		at, err = w.api.writeEntries(ctx, w.topic, records, o)
 		throttled = throttled || overByteQuota(err)
 		return err
 	})
@@ -506,14 +559,15 @@ type recordError struct{ error }
 
 func (e *recordError) Unwrap() error { return e.error }
 
-func isRecordError(err error) bool {
+// IsRecordError reports whether [Writer.Write] failed because of the first record that it did not write.
+func IsRecordError(err error) bool {
 	var e *recordError
 	return errors.As(err, &e)
 }
 
 // ofRecord marks what a node has against a record, and not against the request.
 func ofRecord(err error) error {
-	var problem *client.Problem
+	var problem *Problem
 	if !errors.As(err, &problem) {
 		return err
 	}
@@ -522,6 +576,10 @@ func ofRecord(err error) error {
 		detail := strings.TrimPrefix(problem.Detail, "records[0]")
 		problem.Detail = strings.TrimLeft(detail, ".: ") // a record's place in a request says nothing here
 		return &recordError{err}
+	case "bad_request":
+		if strings.HasPrefix(problem.Detail, "records[") { // for example, a timestamp outside the topic's range
+			return &recordError{err}
+		}
 	case "":
 		if problem.Status == http.StatusRequestEntityTooLarge {
 			problem.Detail = "a proxy rejects the request as too large; raise its limit (client_max_body_size in nginx)"
@@ -529,9 +587,4 @@ func ofRecord(err error) error {
 		}
 	}
 	return err
-}
-
-func isCode(err error, code string) bool {
-	var problem *client.Problem
-	return errors.As(err, &problem) && problem.Code == code
 }

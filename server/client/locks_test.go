@@ -1,4 +1,4 @@
-package main
+package client
 
 import (
 	"context"
@@ -9,8 +9,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/chroniklog/chronik/server/client"
 )
 
 // ackResponder responds to acknowledgments with the status that it returns, and fails if that is empty.
@@ -35,19 +33,19 @@ func (h *hangsOnce) RoundTrip(r *http.Request) (*http.Response, error) {
 		<-r.Context().Done()
 		return nil, r.Context().Err()
 	}
-	return ackResponder(func() string { return client.AckOK }).RoundTrip(r)
+	return ackResponder(func() string { return AckOK }).RoundTrip(r)
 }
 
 func TestWorkerKeepsItsLockIfARenewalHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		api, err := client.New("")
+		api, err := New("")
 		if err != nil {
 			t.Fatal(err)
 		}
 		api = api.Through(&hangsOnce{})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		w := &worker{api: api, lock: 15 * time.Second, patience: Retry{For: new(time.Hour)}.patience(api, io.Discard, true)}
+		w := &locks{duration: 15 * time.Second, retrier: &Retrier{Client: api, For: time.Hour}}
 		if err := w.renew(ctx, "receipt"); ctx.Err() == nil {
 			t.Error(err)
 		}
@@ -60,13 +58,13 @@ func TestWorkerRenewsUntilTheLockIsLost(t *testing.T) {
 		then   string
 		lostAt time.Duration
 	}{
-		"the next renewal is rejected": {client.AckExpired, 110 * time.Second},
+		"the next renewal is rejected": {AckExpired, 110 * time.Second},
 		"the cluster is unreachable":   {"", 100*time.Second + lock},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				start, renewals := time.Now(), 0
-				api, err := client.New("")
+				api, err := New("")
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -75,9 +73,9 @@ func TestWorkerRenewsUntilTheLockIsLost(t *testing.T) {
 						return tc.then
 					}
 					renewals++
-					return client.AckOK
+					return AckOK
 				}))
-				w := &worker{api: api, lock: lock, patience: Retry{}.patience(api, io.Discard, true)}
+				w := &locks{duration: lock, retrier: &Retrier{Client: api, For: time.Hour}}
 				err = w.renew(t.Context(), "receipt")
 				if time.Since(start) != tc.lostAt || renewals != 10 || errors.Is(err, errLockExpired) != (tc.then != "") {
 					t.Errorf("lost after %v and %d renewals: %v", time.Since(start), renewals, err)

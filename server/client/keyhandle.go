@@ -1,0 +1,147 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"math/rand/v2"
+	"net/http"
+	"time"
+	"unicode/utf8"
+
+	"github.com/chroniklog/chronik/server/internal/base/retry"
+)
+
+// ErrNoValue means that a key was never set, or was deleted.
+var ErrNoValue = errors.New("the key has no value")
+
+// KeyHandle is the records of one key. Get, Put, Delete and Update need a compacted topic.
+type KeyHandle struct {
+	topic *TopicHandle
+	key   string
+	err   error
+}
+
+// Key returns a handle, without a request. If key is empty, all its calls fail with [ErrArgument], so that a missing
+// user id never selects the whole topic.
+func (t *TopicHandle) Key(key string) *KeyHandle {
+	k := &KeyHandle{topic: t, key: key}
+	if key == "" {
+		k.err = fmt.Errorf("%w: the key is empty", ErrArgument)
+	}
+	return k
+}
+
+func (k *KeyHandle) path() string { return Path("topics", k.topic.name, "keys", k.key) }
+
+func (k *KeyHandle) check(m *Message) error {
+	if k.err == nil && (m.Key != "" && m.Key != k.key || m.Partition != nil) {
+		return fmt.Errorf("%w: a message for key %q cannot have another Key or a Partition", ErrArgument, k.key)
+	}
+	return k.err
+}
+
+// Write is [TopicHandle.Write] with this key.
+func (k *KeyHandle) Write(ctx context.Context, m Message) (Placed, error) {
+	if err := k.check(&m); err != nil {
+		return Placed{}, err
+	}
+	m.Key = k.key
+	return k.topic.Write(ctx, m)
+}
+
+// Read is [TopicHandle.Read] for this key.
+func (k *KeyHandle) Read(ctx context.Context, o ReadOptions) iter.Seq2[*Record, error] {
+	return k.topic.records(ctx, k, o, false)
+}
+
+// Follow is [TopicHandle.Follow] for this key.
+func (k *KeyHandle) Follow(ctx context.Context, o ReadOptions) iter.Seq2[*Record, error] {
+	return k.topic.records(ctx, k, o, true)
+}
+
+// Sign returns a URL that allows one operation on this key without credentials.
+func (k *KeyHandle) Sign(ctx context.Context, o SignOptions) (SignedURL, error) {
+	if k.err != nil {
+		return SignedURL{}, k.err
+	}
+	if !utf8.ValidString(k.key) || k.topic.options.KeySchema != 0 { // The URL would be for another key.
+		return SignedURL{}, fmt.Errorf("%w: the key of a signed URL must be UTF-8 without a schema", ErrArgument)
+	}
+	return k.topic.sign(ctx, &k.key, o)
+}
+
+// Get returns the key's latest record, or [ErrNoValue].
+func (k *KeyHandle) Get(ctx context.Context) (*Record, error) {
+	if k.err != nil {
+		return nil, k.err
+	}
+	t := k.topic
+	g, err := retried(ctx, t.app, func(ctx context.Context) (GroupRecord, error) {
+		return callFor[GroupRecord](ctx, t.app.client, http.MethodGet, k.path()+"?"+t.readQuery(true).Encode(), nil)
+	})
+	if isCode(err, "unknown_key") {
+		return nil, ErrNoValue
+	}
+	if isCode(err, "unknown_topic") {
+		return nil, fmt.Errorf("%w: %w", ErrNoValue, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return newRecord(&g, t.name)
+}
+
+// Put sets the key's value. A missing topic is created as a compacted one.
+func (k *KeyHandle) Put(ctx context.Context, m Message) (Placed, error) { return k.put(ctx, m, nil) }
+
+func (k *KeyHandle) put(ctx context.Context, m Message, condition http.Header) (Placed, error) {
+	if err := k.check(&m); err != nil {
+		return Placed{}, err
+	}
+	if isNull(m.Value) {
+		return Placed{}, fmt.Errorf("%w: the value is nil: use Delete to remove a key", ErrArgument)
+	}
+	m.Key = "" // The path has it.
+	return k.topic.writeBody(ctx, http.MethodPut, k.path(), condition, m)
+}
+
+// Delete removes the key's value, if it has one.
+func (k *KeyHandle) Delete(ctx context.Context) error {
+	header, err := idempotent("")
+	if err != nil || k.err != nil {
+		return errors.Join(err, k.err)
+	}
+	query := ProduceOptions{Partition: -1, KeySchema: k.topic.options.KeySchema}.query()
+	err = k.topic.app.write(ctx, k.topic.name, header, http.MethodDelete, k.path()+"?"+query.Encode(), nil, nil)
+	if isCode(err, "unknown_key") {
+		return nil
+	}
+	return err
+}
+
+// Update replaces the key's value with the result of change, exactly once. change gets nil if the key has no value. It
+// is called again whenever another writer was faster, for up to RetryFor.
+func (k *KeyHandle) Update(ctx context.Context, change func(old *Record) (any, error)) (Placed, error) {
+	deadline := time.Now().Add(k.topic.app.options.RetryFor)
+	for pause := firstPause; ; pause = min(2*pause, lastPause) {
+		old, err := k.Get(ctx)
+		if err != nil && !errors.Is(err, ErrNoValue) {
+			return Placed{}, err
+		}
+		condition := http.Header{"If-None-Match": {"*"}}
+		if old != nil {
+			condition = http.Header{"If-Match": {fmt.Sprintf(`"%d"`, old.Offset)}}
+		}
+		value, err := change(old)
+		if err != nil {
+			return Placed{}, err
+		}
+		// A node recognizes a retry before it checks the condition, so a conflict means that nothing was stored.
+		at, err := k.put(ctx, Message{Value: value}, condition)
+		if !IsStatus(err, http.StatusPreconditionFailed) || time.Now().After(deadline) || !retry.Sleep(ctx, rand.N(pause)) {
+			return at, err
+		}
+	}
+}

@@ -1,0 +1,178 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/chroniklog/chronik/server/internal/base/retry"
+)
+
+const (
+	// renewalsPerLock leaves time for retries before a lock expires.
+	renewalsPerLock = 3
+	// minAckRetry outlasts a leader election, because an acknowledgment that fails wastes a finished job.
+	minAckRetry = 6 * time.Second
+	// oldNodeTime is how long a worker omits the fields that a node of 0.4.0 has rejected.
+	oldNodeTime = time.Minute
+)
+
+var (
+	errLockExpired = errors.New("it expired, or the partition has a new leader")
+	errOldNode     = errors.New("a node of an earlier release cannot postpone jobs, so this delivery counts as failed")
+)
+
+// locks takes, renews and ends the locks of one worker. Each acknowledgment has its own request.
+type locks struct {
+	retrier     *Retrier
+	queue       string
+	duration    time.Duration
+	attemptTime time.Duration // of a receive, after its wait
+	oldSeen     atomic.Pointer[time.Time]
+}
+
+// compatibly calls send, and again with old set if a node does not know a field.
+func (l *locks) compatibly(send func(old bool) error) error {
+	if seen := l.oldSeen.Load(); seen == nil || time.Since(*seen) >= oldNodeTime {
+		if err := send(false); !isOldNode(err) {
+			return err
+		}
+		l.oldSeen.Store(new(time.Now()))
+	}
+	return send(true)
+}
+
+func isOldNode(err error) bool { return isCode(err, "unknown_field") }
+
+func (l *locks) receive(ctx context.Context, request Receive) ([]QueueRecord, error) {
+	inFlight, cancel := withGrace(ctx, receiveGrace)
+	defer cancel()
+	var got Received
+	err := l.retrier.Do(ctx, func(context.Context) error {
+		// A node may wait for a leader, and the records of an abandoned response stay locked, so the limit is generous.
+		inFlight, cancel := context.WithTimeout(inFlight, time.Duration(request.WaitMs)*time.Millisecond+max(l.attemptTime, ackTimeout))
+		defer cancel()
+		err := l.compatibly(func(old bool) (err error) {
+			request.Isolate = !old
+			got, err = l.retrier.Client.Receive(inFlight, l.queue, request)
+			return err
+		})
+		if ctx.Err() != nil {
+			return nil // An interruption is no outage to report.
+		}
+		return err
+	})
+	return got.Records, err
+}
+
+// hold renews a lock until stop is called, and calls lost if that fails.
+func (l *locks) hold(ctx context.Context, receipt string, lost func(error)) (stop func()) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	var renewer sync.WaitGroup
+	renewer.Go(func() {
+		if err := l.renew(ctx, receipt); ctx.Err() == nil {
+			lost(fmt.Errorf("%w: %w", ErrLockLost, err))
+		}
+	})
+	return func() {
+		cancel()
+		renewer.Wait()
+	}
+}
+
+// renew extends a lock until ctx ends or the lock is lost. A lock that could not be renewed in time counts as lost,
+// because another worker may hold the record by then.
+func (l *locks) renew(ctx context.Context, receipt string) error {
+	acks := Acks{Renew: []Renew{{Receipt: receipt, LockMs: l.duration.Milliseconds()}}}
+	for renewed := time.Now(); ; {
+		if !retry.Sleep(ctx, l.duration/renewalsPerLock) {
+			return ctx.Err()
+		}
+		locked, cancel := context.WithDeadline(ctx, renewed.Add(l.duration))
+		err := l.ack(locked, acks)
+		cancel()
+		if err != nil {
+			return err
+		}
+		renewed = time.Now()
+	}
+}
+
+// settle sends a job's outcome. It changes the result if the job had to be released instead.
+func (l *locks) settle(ctx context.Context, receipt string, r *JobResult) error {
+	send := func(old bool) error {
+		if old && r.Outcome == JobPostponed {
+			r.Outcome = JobReleased
+			if !errors.Is(r.Err, ErrAborted) {
+				r.Err = fmt.Errorf("%w: %w", r.Err, errOldNode)
+			}
+		}
+		return l.ack(ctx, r.acks(receipt, old))
+	}
+	err := l.compatibly(send)
+	if p, ok := errors.AsType[*Problem](err); ok && p.Code != "" && !p.Retryable && r.delayMs != nil {
+		r.Outcome, r.delayMs, r.Err = JobReleased, nil, fmt.Errorf("%w, but the delay was rejected: %w", r.Err, err)
+		err = l.compatibly(send)
+	}
+	return err
+}
+
+func (r *JobResult) acks(receipt string, old bool) Acks {
+	reason, traceback := shorten(fmt.Sprint(r.Err)), r.traceback // Sprint survives an Error method that panics.
+	if old {
+		traceback = ""
+	}
+	switch r.Outcome {
+	case JobAccepted:
+		return Acks{Accept: []string{receipt}}
+	case JobPostponed:
+		return Acks{Postpone: []Postponement{{Receipt: receipt, DelayMs: *r.delayMs}}}
+	case JobRejected:
+		return Acks{Reject: []Reject{{Receipt: receipt, Reason: reason, Traceback: traceback}}}
+	}
+	return Acks{Release: []Release{{Receipt: receipt, DelayMs: r.delayMs, Reason: reason, Traceback: traceback}}}
+}
+
+// ackAtNewNode sends an acknowledgment that has no form for old nodes. In a rolling upgrade, another node may know it.
+func (l *locks) ackAtNewNode(ctx context.Context, acks Acks) (err error) {
+	for range ackAttempts {
+		at := l.retrier.Client.Server()
+		err = l.ack(ctx, acks)
+		if !isOldNode(err) || l.retrier.turn(ctx, at) != nil {
+			break
+		}
+	}
+	return err
+}
+
+// ack sends one acknowledgment, and retries while the cluster is unavailable.
+func (l *locks) ack(ctx context.Context, acks Acks) error {
+	var expired bool
+	err := l.retrier.doFor(ctx, max(l.retrier.For, minAckRetry), func(context.Context) error {
+		attempt := ctx
+		if len(acks.Renew) > 0 { // A node that hangs must leave time to try another.
+			var cancel context.CancelFunc
+			attempt, cancel = context.WithTimeout(ctx, max(l.duration/(2*renewalsPerLock), time.Second))
+			defer cancel()
+		}
+		results, err := l.retrier.Client.ackOnce(attempt, l.queue, acks)
+		switch {
+		case err != nil:
+			return err
+		case len(results) != 1:
+			return fmt.Errorf("the response has %d results for one receipt", len(results))
+		}
+		expired = results[0].Status == AckExpired
+		if !expired && results[0].Error != nil {
+			return results[0].Error
+		}
+		return nil
+	})
+	if expired {
+		return errLockExpired
+	}
+	return err
+}

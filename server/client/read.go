@@ -1,0 +1,153 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+)
+
+const (
+	pageRecords = 1000
+	// followWait is the long poll of a follower.
+	followWait = 20 * time.Second
+	// scanWait is how long a node holds the page of a search while nothing matches.
+	scanWait = 30 * time.Second
+)
+
+// ReadOptions select records.
+type ReadOptions struct {
+	// From is earliest, latest, or a time such as 2026-01-31T12:00:00Z or -1h. The default is earliest for Read, and
+	// latest for Follow.
+	From      string
+	Cursor    string // of a Record; overrides From
+	Partition *int32 // nil: all
+	Where     string // a search expression; records on which it fails are skipped and reported to OnError
+}
+
+// Read iterates over the records up to the end of the topic. An error is the last element.
+func (t *TopicHandle) Read(ctx context.Context, o ReadOptions) iter.Seq2[*Record, error] {
+	return t.records(ctx, nil, o, false)
+}
+
+// Follow iterates over records as they are written, and reconnects without a gap or a duplicate. It ends after a
+// permanent error, or without an error when ctx ends.
+func (t *TopicHandle) Follow(ctx context.Context, o ReadOptions) iter.Seq2[*Record, error] {
+	return t.records(ctx, nil, o, true)
+}
+
+func (t *TopicHandle) records(ctx context.Context, key *KeyHandle, o ReadOptions, follow bool) iter.Seq2[*Record, error] {
+	return func(yield func(*Record, error) bool) {
+		r := reading{topic: t, path: Path("topics", t.name, "records"), query: t.readQuery(key != nil), follow: follow}
+		if o.Partition != nil {
+			r.path = partitionPath(t.name, *o.Partition, "records")
+		}
+		if key != nil {
+			if key.err != nil {
+				yield(nil, key.err)
+				return
+			}
+			r.query.Set("key", key.key)
+		}
+		if follow {
+			r.query.Set("from", "latest")
+		}
+		// A page has only the cursor after it, so the first one must not have a record before its last.
+		for name, value := range map[string]string{"from": o.From, "cursor": o.Cursor, "where": o.Where, "limit": "1"} {
+			if value != "" {
+				r.query.Set(name, value)
+			}
+		}
+		if err := r.run(ctx, yield); err != nil && (!follow || ctx.Err() == nil) {
+			yield(nil, err)
+		}
+	}
+}
+
+func (t *TopicHandle) readQuery(byKey bool) url.Values {
+	query := url.Values{"format": {"json"}}
+	if t.options.Decode {
+		query.Set("value", ValueDecoded)
+	}
+	if byKey && t.options.KeySchema != 0 {
+		query.Set("key_schema", versionName(t.options.KeySchema))
+	}
+	return query
+}
+
+// reading is one iteration. It reads whole pages, so a retry never repeats a record.
+type reading struct {
+	topic  *TopicHandle
+	path   string
+	query  url.Values
+	follow bool
+}
+
+type recordPage struct {
+	Records []GroupRecord
+	Cursor  string
+	More    bool
+	Search  Searched
+}
+
+func (r *reading) run(ctx context.Context, yield func(*Record, error) bool) error {
+	name := r.topic.name
+	for {
+		page, err := r.page(ctx)
+		if err != nil {
+			return err
+		}
+		if s := page.Search; s.Failed > 0 {
+			r.topic.app.options.OnError(fmt.Errorf("%d records of topic %s could not be evaluated and were skipped: %s", s.Failed, name, s.FirstFailure))
+		}
+		for i := range page.Records {
+			record, err := newRecord(&page.Records[i], name)
+			if err != nil {
+				return err
+			}
+			record.Cursor = r.query.Get("cursor")
+			if i == len(page.Records)-1 {
+				record.Cursor = cmp.Or(page.Cursor, record.Cursor)
+			}
+			if !yield(record, nil) {
+				return nil
+			}
+		}
+		switch {
+		case !r.follow && !page.More:
+			return nil
+		case page.Cursor == "":
+			return fmt.Errorf("topic %s has too many partitions to follow at once: set Partition", name)
+		case r.follow: // Only a request with a cursor may wait, because its retry would otherwise start at a later end.
+			r.query.Set("wait", followWait.String())
+		}
+		r.query.Set("cursor", page.Cursor)
+		r.query.Set("limit", strconv.Itoa(pageRecords))
+	}
+}
+
+func (r *reading) page(ctx context.Context) (page recordPage, err error) {
+	a := r.topic.app
+	var wait time.Duration
+	if r.query.Has("where") || r.query.Has("key") {
+		wait = scanWait
+	}
+	fetch := func(ctx context.Context) (err error) {
+		page, err = callFor[recordPage](ctx, a.client, http.MethodGet, r.path+"?"+r.query.Encode(), nil)
+		return err
+	}
+	if !r.follow {
+		err = a.retryLong(ctx, wait, fetch)
+		return page, err
+	}
+	err = a.background.Do(ctx, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, max(wait, followWait)+a.attemptTime())
+		defer cancel()
+		return fetch(ctx)
+	})
+	return page, err
+}
