@@ -18,6 +18,8 @@ from timing import Clock, extend_limits, replace
 import chronik
 from chronik._retry import Retry
 
+pytest_plugins = ["chronik.pytest_plugin"]
+
 TEST_TIMEOUT = 200
 
 
@@ -63,14 +65,14 @@ def pytest_pyfunc_call(pyfuncitem):
 
 
 @pytest.fixture(scope="session")
-def node(tmp_path_factory):
-    with Node(tmp_path_factory.mktemp("node"), "--push-allow", "127.0.0.1") as node:
+def node():
+    with Node("--push-allow", "127.0.0.1") as node:
         yield node
 
 
 @pytest.fixture(scope="session")
-def secured(tmp_path_factory):
-    with Node(tmp_path_factory.mktemp("secured"), "--secret-file", "chronik.secret") as node:
+def secured():
+    with Node("--secret-file", "chronik.secret") as node:
         node.password = uuid.uuid4().hex
         node.create_admin("alice", node.password)
         yield node

@@ -6,40 +6,20 @@ import os
 import socket
 import subprocess
 import threading
-import time
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
+from chronik import testing
+
 BINARY = os.environ.get("CHRONIK_BIN") or Path(__file__).resolve().parents[4] / "bin" / "chronik"
 
 
-class Node:
-    def __init__(self, directory, *flags):
-        self.directory = directory
-        self.ca = directory / "ca.crt"
-        self._flags = flags
-
-    def __enter__(self):
-        log = self.directory / "log"
-        listeners = [word for flag in ("--http", "--kafka", "--peer") for word in (flag, "127.0.0.1:0")]
-        with log.open("w") as output:
-            command = [BINARY, "serve", "--data-dir", "data", "--log-format", "json", *listeners, *self._flags]
-            self._process = subprocess.Popen(command, cwd=self.directory, stdout=output, stderr=output)
-        deadline = time.monotonic() + 120
-        while time.monotonic() < deadline and self._process.poll() is None:
-            for line in log.read_text().splitlines(keepends=True):
-                if '"msg":"ready"' in line and line.endswith("\n"):
-                    self.url = json.loads(line)["http"]
-                    return self
-            time.sleep(0.02)
-        self.__exit__()
-        raise RuntimeError("the node did not start: " + log.read_text())
-
-    def __exit__(self, *_):
-        self._process.kill()
-        self._process.wait()
+class Node(testing.Node):
+    def __init__(self, *flags):
+        super().__init__(*flags, binary=BINARY, timeout=120)
+        self.ca = self.directory / "ca.crt"
 
     def create_admin(self, user, password):
         flags = ["--role", "admin", "--password-stdin", "--secret-file", "chronik.secret", "--server", self.url.removeprefix("http://")]

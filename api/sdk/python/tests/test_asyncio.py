@@ -1,10 +1,14 @@
 """What only AsyncClient does."""
 
 import asyncio
+import gc
+import threading
+import weakref
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from chronik import InvalidRequestError, Message
+from chronik import AsyncClient, ChronikError, InvalidRequestError, Message
 from chronik._async import runtime
 
 
@@ -27,7 +31,8 @@ async def test_follow_continues_after_a_canceled_wait(topic):
         assert (await anext(records)).text() == "next"
 
 
-async def test_canceled_worker_releases_its_jobs(client, topic):
+@pytest.mark.parametrize("timeout", [None, 600])
+async def test_canceled_worker_gives_back_its_jobs(client, topic, timeout):
     await topic.write_batch([Message(0), Message(1)])
     queue, started = client.queue(topic.name), asyncio.Queue()
 
@@ -35,12 +40,12 @@ async def test_canceled_worker_releases_its_jobs(client, topic):
         started.put_nowait(job)
         await asyncio.Event().wait()
 
-    task = asyncio.create_task(queue.work(handle, topics=topic.name, concurrency=2, lock=600))
+    task = asyncio.create_task(queue.work(handle, topics=topic.name, concurrency=2, lock=600, timeout=timeout))
     await started.get()
     await started.get()
     await cancel(task)
     assert client_tasks() == []
-    assert sorted(job.json() for job in await queue.receive(limit=2, wait=60)) == [0, 1]
+    assert sorted((job.json(), job.delivery) for job in await queue.receive(limit=2, wait=60)) == [(0, 1), (1, 1)]
 
 
 async def test_canceled_consumer_commits_what_is_done_and_leaves(client, topic):
@@ -79,11 +84,12 @@ async def await_canceled():
     await subtask
 
 
-async def test_cancellation_inside_a_handler_is_its_failure(client, topic):
+@pytest.mark.parametrize("timeout", [None, 600])
+async def test_cancellation_inside_a_handler_is_its_failure(client, topic, timeout):
     await topic.write(0)
     queue, stop, errors = client.queue(topic.name), asyncio.Event(), []
     await queue.ensure(topic.name, backoff_ms=[])
-    await queue.work(lambda job: await_canceled() if job.delivery == 1 else stop.set(), stop=stop, on_error=errors.append)
+    await queue.work(lambda job: await_canceled() if job.delivery == 1 else stop.set(), timeout=timeout, stop=stop, on_error=errors.append)
     assert [type(error.__cause__) for error in errors] == [asyncio.CancelledError]
     with pytest.raises(RuntimeError, match="CancelledError"):
         await client.group(topic.name + "g").consume(topic.name, lambda _: await_canceled())
@@ -122,3 +128,64 @@ async def test_every_waiting_flush_reports_a_failure(topic):
     results = await asyncio.gather(producer.flush(), producer.flush(), return_exceptions=True)
     assert [type(result) for result in results] == [InvalidRequestError] * 2
     await producer.close()
+
+
+@pytest.mark.parametrize("threads", [1, 4])
+def test_client_works_in_any_event_loop_and_keeps_nothing_of_it(node, name, threads, patch):
+    patch("connections", "MAX_SHORT_REQUESTS", 1)
+    client, sockets, loops = AsyncClient(node.url, retry_for=0), [], weakref.WeakSet()
+    asyncio.run(client.topic(name).create())
+
+    async def write():
+        results = await asyncio.gather(client.topic(name).write(0), client.topic(name).write(1))
+        sockets.extend(stream.get_extra_info("socket") for stream in (await client._transport.connections.pool())._sockets)
+        loops.add(asyncio.get_running_loop())
+        return results
+
+    with ThreadPoolExecutor(threads) as pool:
+        offsets = [result.offset for results in pool.map(lambda _: asyncio.run(write()), range(8)) for result in results]
+    assert (sorted(offsets), [socket.fileno() for socket in sockets]) == (list(range(16)), [-1] * 8)
+    asyncio.run(client.close())
+    gc.collect()
+    assert not loops
+
+
+def test_producer_reports_what_the_end_of_a_loop_loses_and_continues(node, name):
+    errors = []
+    producer = AsyncClient(node.url).topic(name).producer(linger=600, max_batch_records=2, on_error=errors.append)
+
+    async def send():
+        await producer.send(1)
+        return await (await producer.send(2))
+
+    asyncio.run(producer.send("lost"))
+    assert ([error.code for error in errors], asyncio.run(send()).offset) == (["closed"], 1)
+
+
+async def test_producer_rejects_a_second_running_loop(topic):
+    async with topic.producer() as producer:
+        await producer.send(1)
+        with pytest.raises(RuntimeError, match="another event loop"):
+            await asyncio.to_thread(asyncio.run, producer.send(2))
+
+
+async def test_hung_threads_of_the_executor_end_the_worker(client, topic, patch):
+    patch("handler", "_EXECUTOR_WAIT", 0)
+    await topic.write(1)
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(1))
+    hung = threading.Event()
+    try:
+        with pytest.raises(ChronikError, match="handlers_stuck"):
+            await client.queue(topic.name).work(lambda _: asyncio.to_thread(hung.wait), topics=topic.name, timeout=0.1)
+    finally:
+        hung.set()
+
+
+def test_loops_that_are_never_closed_keep_few_values():
+    values, loops = runtime.PerLoop(object, lambda _: asyncio.sleep(0), lambda _: True), [asyncio.new_event_loop() for _ in range(40)]
+    for loop in loops:
+        loop.run_until_complete(values.get())
+    kept = len(values.all())
+    for loop in loops:
+        loop.close()
+    assert kept == runtime._MAX_IDLE_LOOPS + 1

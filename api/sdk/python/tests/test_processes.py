@@ -92,12 +92,12 @@ def test_signal_stops_gracefully(client, topic, number):
     assert (state["waiting"], state["locked"], client.group(topic.name + "g").lag()["lag"]) == (0, 0, 0)
 
 
-def test_second_signal_interrupts_and_releases(client, topic):
+def test_second_signal_interrupts_without_using_a_delivery(client, topic):
     topic.write("x")
     queue = client.queue(topic.name)
     with pytest.raises(KeyboardInterrupt):
         queue.work(lambda _: [signal.raise_signal(signal.SIGINT) for _ in range(2)], topics=topic.name, lock=600)
-    assert [job.delivery for job in queue.receive(wait=60)] == [2]
+    assert [job.delivery for job in queue.receive(wait=60)] == [1]
 
 
 def test_async_handler_is_rejected(client, topic):
@@ -187,3 +187,39 @@ def test_dropped_batches_leave_the_group(node, client, topic):
     assert group.describe()["members"] == []
     next(group.batches(topic.name, session=600))
     assert group.describe()["members"] == []
+
+
+def test_jobs_with_a_time_limit_share_a_thread_that_ends_with_the_worker(client, topic):
+    topic.write_batch([chronik.Message(0), chronik.Message(1)])
+    stop, threads = threading.Event(), set()
+
+    def handle(job):
+        threads.add(threading.current_thread())
+        if job.json():
+            stop.set()
+
+    client.queue(topic.name).work(handle, topics=topic.name, timeout=600, stop=stop)
+    assert [thread.is_alive() for thread in threads] == [False]
+
+
+def test_hung_handler_does_not_keep_the_process(node, topic):
+    topic.write("x")
+    program = """
+        import sys, time
+        stop = lambda _: signal.raise_signal(signal.SIGTERM)
+        client.queue(topic.name).work(lambda _: time.sleep(600), topics=topic.name, timeout=0.01, on_error=stop)
+        assert "opentelemetry" not in sys.modules
+    """
+    assert run(node, topic.name, program) == ""
+
+
+def test_throwaway_node_ends_with_a_killed_process(node, name):
+    program = """
+        import servers
+        throwaway = servers.Node()
+        print(throwaway.directory, end="", flush=True)
+        signal.raise_signal(signal.SIGKILL)
+    """
+    directory = Path(run(node, name, program, -signal.SIGKILL))
+    assert directory.name.startswith("chronik-")
+    Wait.until(lambda: not directory.exists())

@@ -154,12 +154,14 @@ def test_times():
 
 def test_ack_request_fits_the_servers_limits():
     assert len(ack_request("", [Ack("accept", "r")] * 1500)[1]) == 1000
-    assert len(ack_request("", [Ack("reject", "r", "\0" * 5000)] * 1000)[0].body) < 1 << 20
+    for traceback in (None, "\0" * 5000):
+        assert len(ack_request("", [Ack("reject", "r", "\0" * 5000, traceback=traceback)] * 1000)[0].body) < 1 << 20
 
 
 def test_errors_survive_pickling():
     conflict = chronik.ConflictError("detail", code="conflict", status=409, outcome="unknown")
-    for error in (conflict, chronik.ClosedError("closed"), chronik.BatchError("some", results=[conflict]), chronik.Release("why", 1)):
+    of_jobs = chronik.Release("why", 1), chronik.Postpone(1), chronik.JobTimeoutError("slow", traceback="here")
+    for error in (conflict, chronik.ClosedError("closed"), chronik.BatchError("some", results=[conflict]), *of_jobs):
         restored = pickle.loads(pickle.dumps(error))
         assert (type(restored), str(restored), repr(vars(restored))) == (type(error), str(error), repr(vars(error)))
 

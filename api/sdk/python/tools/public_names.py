@@ -5,6 +5,7 @@ import inspect
 from collections.abc import Callable, Iterator
 
 import chronik
+import chronik.testing
 
 PROTOCOLS = frozenset(
     f"__{name}__" for name in ("init", "enter", "exit", "aenter", "aexit", "iter", "aiter", "next", "anext", "await", "len", "getitem")
@@ -46,7 +47,7 @@ def describe(path: str, value: object) -> Iterator[str]:
 
 def public_names() -> set[str]:
     exports = {name: getattr(chronik, name) for name in chronik.__all__}
-    for module in (chronik.errors, chronik.types):
+    for module in (chronik.errors, chronik.testing, chronik.types):
         imports = [node for node in ast.walk(ast.parse(inspect.getsource(module))) if isinstance(node, ast.alias)]
         own = vars(module).keys() - {node.asname or node.name for node in imports}
         prefix = module.__name__.removeprefix("chronik.")

@@ -6,6 +6,7 @@ from ._async.feed import AsyncFeed, AsyncRecords
 from ._async.group import AsyncGroup
 from ._async.job import AsyncJob
 from ._async.jobs import AsyncDeadLetters, AsyncJobHandle
+from ._async.key import AsyncKeyHandle
 from ._async.keys import AsyncKeys
 from ._async.member import AsyncGroupBatch
 from ._async.producer import AsyncDelivery, AsyncProducer
@@ -14,6 +15,7 @@ from ._async.schedule import AsyncSchedule
 from ._async.schemas import AsyncSchemas
 from ._async.topic import AsyncTopic
 from ._async.transactions import AsyncTransactions
+from ._encoding import JSONEncoder
 from ._jobs import DeadLetter, JobID
 from ._messages import Message
 from ._reads import ReadOptions, SearchOptions
@@ -23,6 +25,7 @@ from ._sync.feed import Feed, Records
 from ._sync.group import Group
 from ._sync.job import Job
 from ._sync.jobs import DeadLetters, JobHandle
+from ._sync.key import KeyHandle
 from ._sync.keys import Keys
 from ._sync.member import GroupBatch
 from ._sync.producer import Delivery, Producer
@@ -39,9 +42,11 @@ from .errors import (
     ClosedError,
     ConflictError,
     InvalidRequestError,
+    JobTimeoutError,
     NetworkError,
     NotFoundError,
     PermissionDeniedError,
+    Postpone,
     PreconditionFailedError,
     RateLimitError,
     Reject,
@@ -60,6 +65,7 @@ __all__ = [
     "AsyncGroupBatch",
     "AsyncJob",
     "AsyncJobHandle",
+    "AsyncKeyHandle",
     "AsyncKeys",
     "AsyncProducer",
     "AsyncQueue",
@@ -81,15 +87,19 @@ __all__ = [
     "Group",
     "GroupBatch",
     "InvalidRequestError",
+    "JSONEncoder",
     "Job",
     "JobHandle",
     "JobID",
+    "JobTimeoutError",
+    "KeyHandle",
     "Keys",
     "Message",
     "NetworkError",
     "NotFoundError",
     "Page",
     "PermissionDeniedError",
+    "Postpone",
     "PreconditionFailedError",
     "Producer",
     "Queue",

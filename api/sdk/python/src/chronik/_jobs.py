@@ -54,13 +54,14 @@ class DeadLetter:
     last_error: str | None
     last_error_at: str | None
     record: Record | None
+    last_traceback: str | None = None
 
 
 def dead_letter(wire: dict[str, Any]) -> DeadLetter:
     """Convert a job of the server's list."""
     record = Record(*record_fields(wire["record"], wire["topic"])) if "record" in wire else None
     failure = wire.get("deliveries"), wire.get("redrives", 0), wire.get("last_error"), wire.get("last_error_at")
-    return DeadLetter(wire["topic"], wire["partition"], wire["offset"], *failure, record)
+    return DeadLetter(wire["topic"], wire["partition"], wire["offset"], *failure, record, wire.get("last_traceback"))
 
 
 def expression(where: object) -> str:

@@ -9,6 +9,7 @@ from dataclasses import KW_ONLY, dataclass
 from json.encoder import encode_basestring
 from typing import TypeAlias
 
+from ._encoding import TextEncoder
 from ._times import Duration, Time, millis, time_text, unix_millis
 
 Key: TypeAlias = str | bytes
@@ -23,7 +24,7 @@ class Message:
     """A record to write.
 
     Attributes:
-        value: bytes are stored as they are, a str as UTF-8, None as a tombstone, and anything else as JSON.
+        value: bytes are stored as they are, a str as UTF-8, None as a tombstone, and anything else as JSON. See JSONEncoder.
         key: Selects the partition, so records with one key stay in order.
         headers: A mapping, or pairs if a name repeats.
         partition: Overrides the partition that the key selects.
@@ -54,13 +55,13 @@ def is_document(value: object) -> bool:
     return value is not None and not isinstance(value, (str, *_BINARY))
 
 
-def encode_value(value: object) -> tuple[bytes, str | None]:
+def encode_value(value: object, encode: TextEncoder) -> tuple[bytes, str | None]:
     """Return the stored bytes of a value that is not a tombstone, and their content type."""
     if isinstance(value, _BINARY):
         return bytes(value), None
     if isinstance(value, str):
         return value.encode(), "text/plain; charset=utf-8"
-    return dump_json(value), "application/json"
+    return encode(value).encode(), "application/json"
 
 
 def to_bytes(name: str, data: object) -> bytes:
@@ -82,12 +83,6 @@ def header_pairs(headers: Headers | None) -> list[tuple[str, bytes | None]]:
     return pairs
 
 
-def with_traceparent(headers: Headers | None, traceparent: str) -> Headers:
-    """Add a trace context to a record's headers, unless they have one."""
-    pairs = header_pairs(headers)
-    return pairs if any(name.lower() == "traceparent" for name, _ in pairs) else [*pairs, ("traceparent", traceparent)]
-
-
 def log_headers(key: Key | None, headers: Headers | None) -> list[tuple[str, str]]:
     """Return the HTTP headers that carry the key and the headers of a single record."""
     lines = [] if key is None else [("Log-Key", _sequence(to_bytes("key", key)))]
@@ -102,13 +97,14 @@ def placement(message: Message) -> dict[str, int | str]:
     if message.partition is not None:
         fields["partition"] = whole_number("partition", message.partition)
     if message.timestamp is not None:
-        fields["timestamp"] = unix_millis("timestamp", message.timestamp)
+        # The server scales an int itself, and recognizes a repeated write by the number as it was sent.
+        fields["timestamp"] = message.timestamp if type(message.timestamp) is int else unix_millis("timestamp", message.timestamp)
     if message.delay is not None:
         if message.deliver_at is not None:
             raise ValueError("pass either delay or deliver_at")
         fields["delay"] = f"{millis('delay', message.delay)}ms"
     if message.deliver_at is not None:
-        fields["deliver_at"] = time_text("deliver_at", message.deliver_at)
+        fields["deliver_at"] = time_text("deliver_at", message.deliver_at, round_up=True)  # a job must never be early
     return fields
 
 
@@ -121,7 +117,7 @@ def whole_number(name: str, value: object, minimum: int = 0) -> int:
     return value
 
 
-def encode_message(message: Message, topic: str | None = None) -> bytes:
+def encode_message(message: Message, encode: TextEncoder, topic: str | None = None) -> bytes:
     """Return a record of a JSON batch. A document is sent as text, so the server stores the same bytes as for a single write."""
     value, key = message.value, message.key
     if isinstance(value, str):
@@ -129,7 +125,7 @@ def encode_message(message: Message, topic: str | None = None) -> bytes:
     elif isinstance(value, _BINARY):
         line = f'{{"value":"{_base64(bytes(value))}","encoding":"base64"'
     else:
-        line = '{"value":null' if value is None else '{"value":' + encode_basestring(_dumps(value))
+        line = '{"value":null' if value is None else '{"value":' + encode_basestring(encode(value))
     if isinstance(key, str):
         line += ',"key":' + encode_basestring(key)
     elif key is not None:

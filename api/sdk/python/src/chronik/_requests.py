@@ -11,6 +11,9 @@ from urllib.parse import quote
 from ._config import header_value
 from ._messages import dump_json, to_bytes
 
+OMITTED: Any = object()
+"""The default of an argument that narrows a request. It is not None, which a variable can be by mistake."""
+
 
 @dataclass(slots=True)
 class Request:
@@ -24,6 +27,7 @@ class Request:
         patience: With several servers, the seconds after which a node that has not begun to respond is left. Each timeout doubles it.
         decoded: The response has records that were requested with decode=True.
         raw: The response may be something other than JSON.
+        trace: Its trace headers, if the client has chosen them. If they are empty, it stays out of the caller's trace.
     """
 
     method: str
@@ -40,6 +44,7 @@ class Request:
     patience: float | None = None
     decoded: bool = False
     raw: bool = False
+    trace: Mapping[str, str] | None = None
 
     @property
     def is_read(self) -> bool:
@@ -84,9 +89,9 @@ def fields(**values: Any) -> bytes:
     return dump_json({name.removesuffix("_"): value for name, value in values.items() if value is not None})
 
 
-def names(topics: str | Sequence[str]) -> list[str]:
-    """Return one topic or several as a list."""
-    return [topics] if isinstance(topics, str) else list(topics)
+def names(given: str | Sequence[str]) -> list[str]:
+    """Return one name or several as a list."""
+    return [given] if isinstance(given, str) else list(given)
 
 
 def idempotency_header(key: str | None) -> tuple[str, str]:

@@ -6,7 +6,9 @@ import logging
 import math
 import random
 import time
-from collections.abc import Callable
+import traceback
+from collections.abc import Callable, Iterable
+from types import FrameType
 from typing import TypeAlias
 
 from .errors import ChronikError
@@ -23,6 +25,13 @@ class Interrupted(Exception):
 
 class HandlerTypeError(TypeError):
     """A handler cannot be run by this kind of client, so a worker must stop instead of releasing the job."""
+
+
+class Overrun(Exception):
+    """A handler still runs at its time limit, in these frames, from the outermost. This never reaches the application."""
+
+    def __init__(self, frames: Iterable[tuple[FrameType, int]]) -> None:
+        self.traceback = "Traceback (most recent call last):\n" + "".join(traceback.StackSummary.extract(frames).format())
 
 
 class Retry:

@@ -11,8 +11,11 @@ from typing import TypeAlias
 Duration: TypeAlias = float | timedelta
 """Seconds, or a timedelta."""
 
-Time: TypeAlias = datetime | int | str
-"""A datetime, Unix milliseconds, or text such as "2026-12-17T10:00Z" or "-1h"."""
+Time: TypeAlias = datetime | float | str
+"""A datetime, a Unix time, or text such as "2026-12-17T10:00Z" or "-1h".
+
+As on the server, a number of 10 digits is seconds, one of 16 digits is microseconds, and any other is milliseconds.
+"""
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 _MILLISECOND = timedelta(milliseconds=1)
@@ -40,14 +43,16 @@ def millis(name: str, value: Duration | None) -> int | None:
     return round(result * 1000)
 
 
-def unix_millis(name: str, value: Time) -> int:
+def unix_millis(name: str, value: Time, *, round_up: bool = False) -> int:
     """Return a time in Unix milliseconds. Without a zone, a datetime is local and text is UTC, as on the server."""
     if isinstance(value, datetime):
         return ((value if value.tzinfo else value.astimezone()) - _EPOCH) // _MILLISECOND
-    if isinstance(value, int) and not isinstance(value, bool):
-        return value
+    if isinstance(value, str) and re.fullmatch(r"[0-9]{10,19}(\.[0-9]+)?", value):
+        value = float(value) if "." in value else int(value)
+    if isinstance(value, (int, float)) and not isinstance(value, bool):
+        return _number_millis(name, value, round_up)
     if not isinstance(value, str):
-        raise TypeError(f"{name} must be a datetime, an int of Unix milliseconds or a str, not {type(value).__name__}")
+        raise TypeError(f"{name} must be a datetime, a Unix time or a str, not {type(value).__name__}")
     if _is_relative(value):
         return int(time.time() * 1000 - sum(float(count) * _UNITS[unit] for count, unit in re.findall(_TERM, value)))
     try:
@@ -57,15 +62,28 @@ def unix_millis(name: str, value: Time) -> int:
     return unix_millis(name, parsed if parsed.tzinfo else parsed.replace(tzinfo=timezone.utc))
 
 
-def time_text(name: str, value: Time) -> str:
+def time_text(name: str, value: Time, *, round_up: bool = False) -> str:
     """Return a time as the server parses it. A relative time is fixed, so that all pages and retries agree."""
     if isinstance(value, str) and not _is_relative(value):
         return value
     try:
-        moment = _EPOCH + unix_millis(name, value) * _MILLISECOND
+        moment = _EPOCH + unix_millis(name, value, round_up=round_up) * _MILLISECOND
     except OverflowError:
-        raise ValueError(f"{name} is out of range: a number must be Unix milliseconds") from None
+        raise ValueError(f"{name} is out of range: a number must be Unix seconds, milliseconds or microseconds") from None
     return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def _number_millis(name: str, number: float, round_up: bool) -> int:
+    """Choose the unit by the rules of server/when."""
+    if 1e9 <= number < 1e10:
+        micros = round(number * 1_000_000)
+    elif isinstance(number, int):
+        micros = number if 1e15 <= number < 1e16 else number * 1000
+    elif 1e12 <= number < 1e13:
+        return math.ceil(number) if round_up else math.floor(number)
+    else:
+        raise ValueError(f"{name} must be a Unix time in seconds or milliseconds, such as time.time(), not {number}")
+    return (micros + (999 if round_up else 0)) // 1000
 
 
 def _is_relative(text: str) -> bool:

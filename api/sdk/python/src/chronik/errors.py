@@ -14,6 +14,8 @@ if TYPE_CHECKING:
 
 Outcome = Literal["not_applied", "unknown"]
 
+_MAX_POSTPONE_MS = 7 * 86_400_000
+
 
 class ChronikError(Exception):
     """A request has failed.
@@ -119,6 +121,25 @@ class ClosedError(ChronikError):
 
     def __init__(self, detail: str, *, outcome: Outcome = "not_applied") -> None:
         super().__init__(detail, code="closed", outcome=outcome)
+
+
+class JobTimeoutError(ChronikError):
+    """A handler has exceeded its time limit. A worker passes this to on_error. `traceback` shows where the handler was."""
+
+    def __init__(self, detail: str, *, traceback: str = "") -> None:
+        super().__init__(detail, code="job_timeout")
+        self.traceback = traceback
+
+
+class Postpone(Exception):
+    """Raise this in a queue's handler to have the job delivered again after `delay`, of up to 7 days. This delivery does not count."""
+
+    def __init__(self, delay: Duration) -> None:
+        super().__init__(delay)
+        delay_ms = millis("delay", delay)
+        if delay_ms is None or delay_ms > _MAX_POSTPONE_MS:
+            raise ValueError(f"delay must be from 0 seconds to 7 days, not {delay}")
+        self.delay_ms = delay_ms
 
 
 class Reject(Exception):

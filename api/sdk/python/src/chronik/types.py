@@ -385,6 +385,8 @@ QueueSettings = TypedDict(
         "topics": NotRequired[list[str]],
         "from": NotRequired[str | None],
         "lock_ms": NotRequired[int | None],
+        "timeout_ms": NotRequired[int | None],
+        "max_age_ms": NotRequired[int | None],
         "max_deliveries": NotRequired[int | None],
         "max_locked": NotRequired[int | None],
         "backoff_ms": NotRequired[list[BackoffM] | None],
@@ -841,6 +843,8 @@ Queue = TypedDict(
         "topics": list[str],
         "from": str,
         "lock_ms": int,
+        "timeout_ms": NotRequired[int],
+        "max_age_ms": NotRequired[int],
         "max_deliveries": int,
         "max_locked": int,
         "backoff_ms": list[int],
@@ -876,7 +880,7 @@ class QueueJob(TypedDict):
     offset: Offset
     state: str
     """
-    `waiting`, `delayed`, `locked`, `accepted`, `dead`, `canceled` (also by a purge), `skipped` (it precedes the queue's start, or does not match `where`), or `done` if it has ended and the queue no longer knows how.
+    `waiting`, `delayed`, `locked`, `accepted`, `dead`, `canceled` (also by a purge), `skipped` (it precedes the queue's start, does not match `where`, or exceeded `max_age_ms`), or `done` if it has ended and the queue no longer knows how.
     """
     detail: NotRequired[str]
     """
@@ -903,6 +907,10 @@ class QueueJob(TypedDict):
     The reason of the latest failed delivery, truncated to 256 bytes.
     """
     last_error_at: NotRequired[str]
+    last_traceback: NotRequired[str]
+    """
+    The traceback of that failure, if the worker sent one and it is still kept.
+    """
     record: NotRequired[Record]
     """
     Present in a list of dead letters, unless the record can no longer be read.

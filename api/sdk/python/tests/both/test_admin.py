@@ -68,7 +68,7 @@ async def test_signed_url(connect, secured, name):
     url = secured.url.replace("http://", "https://")
     topic = connect(url, user="alice", password=secured.password, ca=secured.ca).topic(name)
     await topic.write_batch([Message("mine", "a"), Message("other", "b")])
-    signed = await topic.sign(key="a", expires_in=60)
+    signed = await topic.key("a").sign(expires_in=60)
     assert signed["url"] == url + signed["path"]
     page = await connect(url, ca=secured.ca).request("GET", signed["path"])
     assert [record["value"] for record in page["records"]] == ["mine"]

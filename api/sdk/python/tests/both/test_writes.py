@@ -197,15 +197,28 @@ async def test_backpressure_and_failure_of_the_records_behind(connect, proxy, to
     assert [record.text() async for record in topic.read()] == ["later"]
 
 
-async def test_no_record_follows_a_failure_that_nobody_has_seen(connect, proxy, topic):
-    proxy.on("/batches", Reply(502))
+async def test_producer_with_on_error_reports_each_lost_batch_and_continues(connect, proxy, topic):
+    proxy.on("/batches", proxy.hang)
     errors = []
-    producer = connect(proxy.url, retry_for=0).topic(topic.name).producer(on_error=errors.append)
+    producer = connect(proxy.url, retry_for=0).topic(topic.name).producer(on_error=errors.append, max_batch_records=1)
     await producer.send(0)
+    await producer.send(1)
+    proxy.closing.set()
     await AsyncWait.until(lambda: errors)
+    assert (await (await producer.send(2)).result()).offset == 0
+    assert [error.outcome for error in errors] == ["unknown", "not_applied"]
+    with pytest.raises(chronik.NetworkError):
+        await producer.close()
+
+
+async def test_no_record_follows_a_failure_that_nobody_has_seen(connect, proxy, topic, caplog):
+    proxy.on("/batches", Reply(502))
+    producer = connect(proxy.url, retry_for=0).topic(topic.name).producer()
+    await producer.send(0)
+    await AsyncWait.until(lambda: "1 of 1 records" in caplog.text)
     with pytest.raises(chronik.UnavailableError, match="call flush") as caught:
         await producer.send(1)
-    assert (errors[0].outcome, caught.value.outcome) == ("unknown", "not_applied")
+    assert caught.value.outcome == "not_applied"
     with pytest.raises(chronik.UnavailableError):
         await producer.flush()
     await producer.send(2)

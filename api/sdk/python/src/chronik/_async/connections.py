@@ -6,6 +6,7 @@ import os
 import socket
 import weakref
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import httpx
@@ -20,12 +21,63 @@ _LIMITS = httpx.Limits(max_connections=1000, max_keepalive_connections=100)
 MAX_SHORT_REQUESTS = 64
 
 
-class AsyncConnections:
-    """The connections to the nodes, and what must end before they do.
+class AsyncPool:
+    """The connections of one event loop, or of all threads.
 
     A pool of httpx scans all its connections for each request, and concurrent requests compete for the same idle one. So a
-    short request passes the gate and takes a lane, which is a pool of its own. The other requests share the lane None.
+    short request passes the gate and takes a lane, which is an httpx pool of its own. The other requests share the lane None.
     """
+
+    def __init__(self, settings: Connection, custom: httpx.AsyncBaseTransport | None) -> None:
+        self.gate = runtime.Gate(MAX_SHORT_REQUESTS)
+        self.free_lanes = list(range(MAX_SHORT_REQUESTS))  # a stack, so that few connections are in use
+        self.exchanges: set[object] = set()
+        self._settings = settings
+        self._custom = custom
+        self._http: dict[tuple[str, int | None], httpx.AsyncClient] = {}
+        self._sockets: weakref.WeakSet[Any] = weakref.WeakSet()
+        self._retired = False
+        self._interrupted = False
+
+    def http(self, server: str, lane: int | None) -> httpx.AsyncClient:
+        key = server, None if self._custom else lane
+        return self._http.get(key) or self._http.setdefault(
+            key, httpx.AsyncClient(transport=self._custom or _transport(self._settings, server), trust_env=False)
+        )
+
+    async def trace(self, event: str, info: dict[str, Any]) -> None:
+        """Learn of new sockets from httpx."""
+        if event.endswith((".connect_tcp.complete", ".start_tls.complete")):
+            self._sockets.add(info["return_value"])
+            if self._interrupted:
+                shut_down(info["return_value"])
+
+    def interrupt(self) -> None:
+        """End all requests in flight. Any thread may call this."""
+        self._interrupted = True
+        for stream in list(self._sockets):
+            shut_down(stream)
+
+    async def retire(self) -> None:
+        """Keep no idle connections from now on. While an event loop ends, a consumer may still be leaving its group."""
+        self._retired = True
+        if not self.exchanges:
+            await self.close()
+
+    async def release(self, exchange: object) -> None:
+        self.exchanges.discard(exchange)
+        if self._retired and not self.exchanges:
+            await self.close()
+
+    async def close(self) -> None:
+        clients, self._http = list(self._http.values()), {}
+        if self._custom is None:  # other event loops share a custom transport
+            for http in clients:
+                await http.aclose()
+
+
+class AsyncConnections:
+    """The connections to the nodes, and what must end before they do."""
 
     def __init__(self, settings: Connection, custom: httpx.AsyncBaseTransport | None) -> None:
         self.settings = settings
@@ -37,52 +89,38 @@ class AsyncConnections:
         """The producers and group members that have something to send before the client closes."""
         self._custom = custom
         self._open()
+        if custom is None:
+            for server in settings.servers:  # an unusable proxy is reported at once
+                _transport(settings, server)
 
     def _open(self) -> None:
-        self._http: dict[tuple[str, int | None], httpx.AsyncClient] = {}
-        self.gate = runtime.Gate(MAX_SHORT_REQUESTS)
-        self.free_lanes = list(range(MAX_SHORT_REQUESTS))  # a stack, so that few connections are in use
-        self._sockets: weakref.WeakSet[Any] = weakref.WeakSet()
+        self._pools = runtime.PerLoop(partial(AsyncPool, self.settings, self._custom), AsyncPool.retire, lambda pool: not pool.exchanges)
         self._pid = os.getpid()
-        for server in self.settings.servers:  # an unusable proxy is reported at once
-            self.http(server, None)
 
-    def http(self, server: str, lane: int | None) -> httpx.AsyncClient:
-        key = server, None if self._custom else lane
-        if key not in self._http:
-            self._http[key] = httpx.AsyncClient(transport=self._pool(server), trust_env=False)
-        return self._http[key]
-
-    def _pool(self, server: str) -> httpx.AsyncBaseTransport:
-        try:
-            return self._custom or httpx.AsyncHTTPTransport(
-                verify=self.settings.verify, limits=_LIMITS, proxy=self.settings.proxies[server]
-            )
-        except ImportError:
-            raise ValueError(f"the proxy for {server} uses SOCKS: install httpx[socks], or add the server to no_proxy") from None
-
-    def check_process(self) -> None:
-        """Start anew after a fork. Sharing connections with the parent process would mix up the responses."""
-        if self._pid != os.getpid():
+    async def pool(self) -> AsyncPool:
+        """Return the connections that the caller can use."""
+        if self._pid != os.getpid():  # sharing connections with the parent process would mix up the responses
             self._open()
-
-    async def trace(self, event: str, info: dict[str, Any]) -> None:
-        """Learn of new sockets from httpx."""
-        if event.endswith((".connect_tcp.complete", ".start_tls.complete")):
-            self._sockets.add(info["return_value"])
-            if self.closed:
-                shut_down(info["return_value"])
+        return await self._pools.get()
 
     async def close(self) -> None:
         """End all requests in flight."""
-        self.closed = True
+        was_closed, self.closed = self.closed, True
         if self._pid != os.getpid():  # the connections belong to the parent process
             return
-        for stream in list(self._sockets):
-            shut_down(stream)
+        for pool in self._pools.all():
+            pool.interrupt()
         self.reaper.close()
-        for http in list(self._http.values()):
-            await http.aclose()
+        await (await self._pools.get()).close()
+        if self._custom is not None and not was_closed:
+            await self._custom.aclose()
+
+
+def _transport(settings: Connection, server: str) -> httpx.AsyncBaseTransport:
+    try:
+        return httpx.AsyncHTTPTransport(verify=settings.verify, limits=_LIMITS, proxy=settings.proxies[server])
+    except ImportError:
+        raise ValueError(f"the proxy for {server} uses SOCKS: install httpx[socks], or add the server to no_proxy") from None
 
 
 def shut_down(stream: Any) -> None:

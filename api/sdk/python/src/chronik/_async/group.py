@@ -16,6 +16,7 @@ from .member import AsyncGroupBatch, AsyncMember
 if TYPE_CHECKING:
     from .. import types
     from .._records import Record
+    from .._tracing import Tracing
     from .transport import AsyncTransport, OnError
 
 # A rebalance waits for each member's next poll, so a long session must not delay it.
@@ -47,7 +48,7 @@ class AsyncGroup:
         return cast("types.GroupOffsets", await self._transport.call(Request("GET", self._path + "/offsets")))
 
     async def reset(self, topic: str, to: Time, *, partitions: Sequence[int] | None = None, dry_run: bool = False) -> types.OffsetsReset:
-        """Move the offsets of a group without members to "earliest", "latest", a datetime, a time as text, or an offset (an int)."""
+        """Move the offsets of a group without members to "earliest", "latest", an offset (an int), or a time in any other form."""
         self._transport.connections.reaper.reap()
         target, offset = ("offset", to) if isinstance(to, int) else (time_text("to", to), None)
         chosen = None if partitions is None else list(partitions)
@@ -96,8 +97,9 @@ class AsyncGroup:
         with runtime.stop_requests(stop) as stopped:
             member = AsyncMember(self._transport, self._path, settings, on_error)
             try:
-                member.keep_alive()
-                await _consume(member, handler, stopped)
+                with self._transport.tracing.detached():
+                    member.keep_alive()
+                await _consume(member, handler, stopped, self._transport.tracing, self.name)
             except Interrupted:
                 pass
             finally:
@@ -129,13 +131,21 @@ class AsyncGroup:
             async with AsyncMember(self._transport, self._path, settings, on_error) as member:
                 while not stopped():
                     if batch := await member.poll(stopped):
-                        yield batch
+                        # The span is not made current, because it would stay so after a break.
+                        operation = self._transport.tracing.process_batch(batch.records, self.name)
+                        try:
+                            yield batch
+                            if operation is not None:
+                                operation.set_outcome("accepted")
+                        finally:
+                            if operation is not None:
+                                operation.end()
                         member.processed(len(batch.records))
 
         return AsyncFeed(self._transport, generate)
 
 
-async def _consume(member: AsyncMember, handler: Callable[[Record], object], stopped: Stopped) -> None:
+async def _consume(member: AsyncMember, handler: Callable[[Record], object], stopped: Stopped, tracing: Tracing, group: str) -> None:
     while not stopped():
         batch = await member.poll(stopped)
         if batch is None:
@@ -145,7 +155,13 @@ async def _consume(member: AsyncMember, handler: Callable[[Record], object], sto
         for count, record in enumerate(batch.records, 1):
             if stopped() or member.left or member.stale:
                 break
-            await runtime.resolve(handler(record))
+            operation = tracing.process(record, group)
+            if operation is None:
+                await runtime.resolve(handler(record))
+            else:
+                with operation:
+                    await runtime.resolve(handler(record))
+                    operation.set_outcome("accepted")
             member.processed(count)
             if time.monotonic() > poll_again:
                 break

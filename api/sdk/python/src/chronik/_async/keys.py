@@ -70,13 +70,14 @@ class AsyncKeys:
             raise TypeError("value is None: use delete() to remove a key")
         if if_absent and if_offset is not None:
             raise ValueError("pass either if_offset or if_absent")
-        body, default_type = encode_value(value)
+        body, default_type = encode_value(value, self._transport.encode)
         lines = [idempotency_header(idempotency_key), *log_headers(None, headers), *_if_match(if_offset)]
         if if_absent:
             lines.append(("If-None-Match", "*"))
         query = {"acks": acks, "schema": schema, "key_schema": key_schema, **placement(Message(value, delay=delay, deliver_at=deliver_at))}
         request = Request("PUT", self._path_of(key), query, body, content_type or default_type, lines, traceparent)
-        return write_result(await self._transport.call(request), self._topic)
+        with self._transport.sending(request, self._topic):
+            return write_result(await self._transport.call(request), self._topic)
 
     async def delete(self, key: Key, *, if_offset: int | None = None, key_schema: SchemaVersion | None = None) -> None:
         """Remove the key's value, if it has one. With `if_offset`, raise PreconditionFailedError unless its latest record is there.
@@ -86,6 +87,10 @@ class AsyncKeys:
         """
         conditional = if_offset is not None
         request = Request("DELETE", self._path_of(key), {"key_schema": key_schema}, headers=_if_match(if_offset), idempotent=conditional)
+        with self._transport.sending(request, self._topic):
+            await self._delete(request, key, key_schema, conditional=conditional)
+
+    async def _delete(self, request: Request, key: Key, key_schema: SchemaVersion | None, *, conditional: bool) -> None:
         try:
             await self._transport.call(request)
         except ChronikError as error:

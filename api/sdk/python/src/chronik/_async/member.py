@@ -180,7 +180,7 @@ class AsyncMember(runtime.Closable):
             if self._ack and self._processed:
                 await self._try(self._request(self._ack, self._processed, 1, 0), _LAST_COMMIT_TIME)
             if not self._settings["instance"] and self in self._transport.connections.unfinished:
-                await self._try(Request("DELETE", f"{self._path}/members/{self._id}"), _LEAVE_TIME)
+                await self._try(Request("DELETE", f"{self._path}/members/{self._id}", trace={}), _LEAVE_TIME)
         finally:
             self._transport.connections.unfinished.pop(self, None)
             with self._state:
@@ -201,4 +201,6 @@ class AsyncMember(runtime.Closable):
         # A node that hangs must be replaced before the session ends.
         timeout, decoded = self.session / 2, self._settings["value"] is not None
         path = self._path + "/poll"
-        return Request("POST", path, body=body, idempotent=True, harmless=ack is None, wait=wait, timeout=timeout, decoded=decoded)
+        return Request(
+            "POST", path, body=body, idempotent=True, harmless=ack is None, wait=wait, timeout=timeout, decoded=decoded, trace={}
+        )

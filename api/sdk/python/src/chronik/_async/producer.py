@@ -9,13 +9,15 @@ import time
 from collections import deque
 from collections.abc import Mapping
 from functools import partial
+from typing import TYPE_CHECKING
 
-from .._messages import Headers, Key, Message, encode_message, whole_number, with_traceparent
+from .._messages import Headers, Key, Message, encode_message, header_pairs, whole_number
 from .._records import WriteResult
 from .._requests import Request
 from .._responses import write_result
 from .._retry import logger
 from .._times import Duration, Time, seconds
+from .._tracing import Origin, shared_trace, trace_headers
 from .._writes import (
     DEFAULT_MAX_MESSAGE_BYTES,
     MAX_ORDERED_RECORDS,
@@ -30,6 +32,9 @@ from . import runtime
 from .batch import write_batch
 from .transport import TICK, AsyncTransport, OnError
 
+if TYPE_CHECKING:
+    from .._spans import Operation, Spans
+
 _MAX_FAILED_BATCHES = 1000
 _LIMIT_MAX_AGE = 60.0
 _LIMIT_TIMEOUT = 2.0
@@ -39,17 +44,29 @@ _INTERRUPT_PATIENCE = 5.0
 class _Batch:
     """Records that are sent together. Their deliveries share it."""
 
-    __slots__ = ("done", "due", "gap", "lines", "pid", "results", "size", "unseen")
+    __slots__ = ("done", "due", "gap", "lines", "operation", "origins", "pid", "results", "size", "unseen")
 
     def __init__(self, due: float, pid: int) -> None:
         self.due = due
         self.pid = pid
         self.lines: list[bytes] = []
+        self.origins: dict[int, Origin] = {}  # by index, for the records that belong to a trace
+        self.operation: Operation | None = None
         self.size = 0
         self.results: list[Result] = []
         self.unseen: dict[int, ChronikError] = {}
         self.gap: ChronikError | None = None
         self.done = False
+
+    def end_spans(self) -> None:
+        if self.operation is not None:
+            self.operation.end(next(iter(self.unseen.values()), None))
+        for index, origin in self.origins.items():
+            if origin.operation is not None:
+                if self.operation is not None:
+                    origin.operation.link(self.operation)
+                origin.operation.end(self.unseen.get(index))
+        self.operation, self.origins = None, {}
 
 
 class AsyncDelivery(runtime.Pending[WriteResult]):
@@ -71,8 +88,8 @@ class AsyncProducer(runtime.Closable):
     """Writes records in batches, one request at a time, so that the records of a key are stored once and in order.
 
     Create it with Topic.producer. An invalid record fails alone. If a request is denied, or still fails after the client's
-    retry_for, the records that wait behind it fail too, so that they do not overtake it. For the same reason, send() then
-    raises until flush() or result() has reported the failure.
+    retry_for, the records that wait behind it fail too, so that they do not overtake it. With an on_error, the producer reports
+    that and continues. Without one, send() raises until flush() or result() has reported the failure.
     """
 
     def __init__(
@@ -90,6 +107,7 @@ class AsyncProducer(runtime.Closable):
     ) -> None:
         self._transport = transport.copy()
         self._connections = transport.connections
+        self._tracing = transport.tracing
         self._on_error = on_error
         self._topic = topic
         self._path = topic_path
@@ -132,43 +150,82 @@ class AsyncProducer(runtime.Closable):
         """Add a record to the buffer, and wait only if that is full. See Message for the arguments."""
         if traceparent is None and callable(self._transport.traceparent):  # the batch is sent outside the caller's span
             traceparent = self._transport.traceparent()
-        if traceparent:
-            headers = with_traceparent(headers, traceparent)
-        line = encode_message(
-            Message(value, key, headers=headers, partition=partition, timestamp=timestamp, delay=delay, deliver_at=deliver_at)
-        )
-        size = len(line) + 1
-        if self._pid != os.getpid():
-            self._reset()
-        with self._state:
-            gap = self._gap
-            if self._buffered >= self._max_buffer:
-                self._seal()
-                await self._state.wait_for(lambda: self._buffered < self._max_buffer or self._closed or self._gap is not gap)
-            if self._closed or self._connections.closing:
-                raise ClosedError("the producer or its client is closed: create a new one")
-            if self._gap is not None and (self._gap_unseen or self._gap is not gap):
-                raise _not_sent(self._gap, "; call flush() before you send again") from self._gap.__cause__
-            batch = self._filling
-            if batch is None or batch.size + size > self._max_bytes:
-                batch = self._begin_batch()
-            index = len(batch.lines)
-            batch.size += size
-            self._buffered += size
-            batch.lines.append(line)
-            if index + 1 >= self._max_records:
-                self._seal()
-            no_thread = index == 0 and not self._sending and not self._start_sender()
+        spans, origin = self._tracing.spans(), None
+        if traceparent or spans:
+            headers, origin = self._trace_record(headers, traceparent, spans)
+        message = Message(value, key)
+        # Keyword arguments would take longer.
+        message.headers, message.partition, message.timestamp = headers, partition, timestamp
+        message.delay, message.deliver_at = delay, deliver_at
+        try:
+            line = encode_message(message, self._transport.encode)
+            size = len(line) + 1
+            if self._pid != os.getpid():
+                self._reset()
+            self._state.claim(self._sending)
+            with self._state:
+                gap = self._gap
+                if self._buffered >= self._max_buffer:
+                    self._seal()
+                    await self._state.wait_for(lambda: self._buffered < self._max_buffer or self._closed or self._gap is not gap)
+                if self._closed or self._connections.closing:
+                    raise ClosedError("the producer or its client is closed: create a new one")
+                if self._gap is not None and (self._gap_unseen or self._gap is not gap):
+                    advice = "; call flush() before you send again, or give the producer an on_error" if self._gap_unseen else ""
+                    raise _not_sent(self._gap, advice) from self._gap.__cause__
+                batch = self._filling
+                if batch is None or batch.size + size > self._max_bytes:
+                    batch = self._begin_batch()
+                index = len(batch.lines)
+                batch.size += size
+                self._buffered += size
+                batch.lines.append(line)
+                if origin is not None:
+                    batch.origins[index] = origin
+                if index + 1 >= self._max_records:
+                    self._seal()
+                no_thread = index == 0 and not self._sending and not self._start_sender()
+        except BaseException as error:
+            if origin is not None and origin.operation is not None:
+                origin.operation.end(error)
+            raise
         if no_thread:
             await self._send_batches()
         elif index == 0:  # yielding before the record has its place would let a later send overtake it
             await runtime.checkpoint()
         return AsyncDelivery(self, batch, index)
 
+    def _trace_record(self, headers: Headers | None, traceparent: str | None, spans: Spans | None) -> tuple[Headers | None, Origin | None]:
+        """Add the caller's trace context to a record's headers, unless they have one."""
+        pairs = header_pairs(headers)
+        own = trace_headers(pairs)
+        if "traceparent" in own:
+            return pairs, Origin(own)
+        if traceparent:
+            origin = Origin({"traceparent": traceparent})
+        elif spans is not None and not self._transport.fixed_traceparent():
+            origin = Origin(*spans.create(self._topic))
+        else:
+            origin = Origin({})
+        return [*pairs, *origin.headers.items()] or None, origin if origin.headers else None
+
+    def _trace_batch(self, batch: _Batch) -> Mapping[str, str]:
+        """Return the trace headers of a batch's requests, which the server copies to each record that has none."""
+        if self._transport.fixed_traceparent():
+            return {}
+        origins, spans = list(batch.origins.values()), self._tracing.spans()
+        parent = shared_trace(origins, len(batch.lines))
+        if spans is None:
+            return parent
+        batch.operation = spans.send_batch(self._topic, len(batch.lines), parent, (origin.headers for origin in origins))
+        return batch.operation.headers()
+
     async def flush(self) -> None:
         """Wait for all records that were sent before. Raise the first failure that no result() or earlier flush() has raised."""
         if self._pid != os.getpid():
             self._reset()
+        if self._sending:
+            self._state.claim(True)
         with self._state:
             awaited = list(self._batches)  # a concurrent flush may clear their failures from _failed first
             self._seal()
@@ -233,7 +290,8 @@ class AsyncProducer(runtime.Closable):
 
     def _start_sender(self) -> bool:
         """Start the sender, which lives only while there are records. If that is impossible, the caller must take its place."""
-        self._sender = runtime.start_sender("chronik-producer", self._send_batches)
+        with self._tracing.detached():
+            self._sender = runtime.start_sender("chronik-producer", self._send_batches)
         self._sending = True
         self._connections.unfinished[self] = None
         return self._sender is not None
@@ -254,21 +312,24 @@ class AsyncProducer(runtime.Closable):
             while batch := await self._next_batch():
                 error = await self._write(batch)
                 with self._state:
-                    if error is not None:
-                        self._fail_all(error)
-                    else:
-                        self._finish(self._batches.popleft())
-                    failure = next(iter(batch.unseen.values()), None)
-                if failure is not None and self._on_error is not None:
-                    try:
-                        await runtime.resolve(self._on_error(copy.copy(failure)))
-                    except Exception:
-                        logger.exception("on_error of the producer for %s failed", self._path)
-        except BaseException:
+                    failures = self._finish(self._batches.popleft()) if error is None else self._fail_all(error)
+                await self._report(failures)
+        except BaseException as cause:
             with self._state:
-                self._fail_all(ClosedError("the producer was canceled: close it before the event loop ends", outcome="unknown"))
+                failures = self._fail_all(ClosedError("the producer was canceled: close it before the event loop ends", outcome="unknown"))
                 self._sending = False
+            if not isinstance(cause, GeneratorExit):
+                await self._report(failures)
             raise
+
+    async def _report(self, failures: list[ChronikError]) -> None:
+        if self._on_error is None:
+            return
+        for failure in failures:
+            try:
+                await runtime.resolve(self._on_error(copy.copy(failure)))
+            except Exception:
+                logger.exception("on_error of the producer for %s failed", self._path)
 
     async def _next_batch(self) -> _Batch | None:
         with self._state:
@@ -287,11 +348,14 @@ class AsyncProducer(runtime.Closable):
         """Give each record its result. Return the error after which no further records may be sent."""
         try:
             await self._refresh_limit()
+            trace = self._trace_batch(batch)
             runs = deque(ordered_runs(batch.lines, self._max_message_bytes) if batch.lines else ())
             while runs:
                 run = runs.popleft()
+                request = batch_request(self._path, run, self._query)
+                request.trace = trace
                 try:
-                    results = await write_batch(self._transport, batch_request(self._path, run, self._query), len(run))
+                    results = await write_batch(self._transport, request, len(run))
                 except ChronikError as error:
                     if not blames_a_record(error):
                         batch.results += [error] * len(run)
@@ -315,25 +379,32 @@ class AsyncProducer(runtime.Closable):
         if time.monotonic() < self._limit_expires:
             return
         try:
-            topic = await self._transport.attempt(Request("GET", self._path, timeout=_LIMIT_TIMEOUT))
+            topic = await self._transport.attempt(Request("GET", self._path, timeout=_LIMIT_TIMEOUT, trace={}))
             self._max_message_bytes = max_message_bytes(topic)
         except ChronikError as error:
             if error.retryable:
                 return
         self._limit_expires = time.monotonic() + _LIMIT_MAX_AGE
 
-    def _fail_all(self, error: ChronikError) -> None:
+    def _fail_all(self, error: ChronikError) -> list[ChronikError]:
+        """Fail all buffered records, and return the errors for on_error."""
         self._filling = None
-        self._gap, self._gap_unseen = error, True
+        # The sender calls on_error before it writes again, so no record follows a loss that is not reported.
+        self._gap, self._gap_unseen = error, self._on_error is None
         # These two failures can leave the records in flight without a result.
         unsent = error if error.code in ("producer_failed", "closed") else _not_sent(error)
+        failures = []
         while self._batches:
             batch = self._batches.popleft()
             batch.gap = error
             batch.results += [unsent] * (len(batch.lines) - len(batch.results))
-            self._finish(batch)
+            failures += self._finish(batch)
+        if failures and error not in failures:  # an invalid record came first in its batch
+            failures.insert(1, error)
+        return failures
 
-    def _finish(self, batch: _Batch) -> None:
+    def _finish(self, batch: _Batch) -> list[ChronikError]:
+        """Publish the results of a batch, and return its first error, if it has one."""
         batch.unseen = {index: result for index, result in enumerate(batch.results) if isinstance(result, ChronikError)}
         if batch.unseen:
             first = next(iter(batch.unseen.values()))
@@ -343,10 +414,12 @@ class AsyncProducer(runtime.Closable):
                 self._failed[batch] = None
             else:
                 self._overflow = self._overflow or first
+        batch.end_spans()
         self._buffered -= batch.size
         batch.lines = []
         batch.done = True
         self._state.notify_all()
+        return list(batch.unseen.values())[:1]
 
 
 def _not_sent(cause: ChronikError, advice: str = "") -> ChronikError:

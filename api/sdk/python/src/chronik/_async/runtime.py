@@ -5,12 +5,18 @@ from __future__ import annotations
 import asyncio
 import inspect
 import sys
+import threading
+import weakref
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Iterator
 from contextlib import contextmanager
+from functools import partial
 from itertools import islice
+from types import FrameType
 from typing import TYPE_CHECKING, Any, Generic, TypeAlias, TypeVar
+
+from .._retry import Overrun
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -25,6 +31,10 @@ Returns: TypeAlias = T | Awaitable[T]
 Work: TypeAlias = Callable[[], Coroutine[Any, Any, T]]
 
 _CANCELED = "the function raised CancelledError, although its caller was not canceled"
+
+_MAX_IDLE_LOOPS = 16
+
+INTERRUPTIONS = (KeyboardInterrupt, asyncio.CancelledError)
 
 sleep = asyncio.sleep
 
@@ -81,6 +91,11 @@ async def resolve_in_task(result: Awaitable[T]) -> T:
         raise RuntimeError(_CANCELED) from error
 
 
+def probe_executor() -> Callable[[], bool]:
+    """Return a function that reports whether the loop's executor has had a free thread. Canceling a task does not free its thread."""
+    return asyncio.get_running_loop().run_in_executor(None, lambda: None).done
+
+
 def start_sender(name: str, work: Work[None]) -> Task[None] | None:
     """Start a task. Only threads can be unavailable."""
     return Task(name, work)
@@ -97,6 +112,19 @@ class Monitor:
 
     def __init__(self) -> None:
         self._waiters: dict[object, asyncio.Future[None]] = {}
+        self._loop: Callable[[], asyncio.AbstractEventLoop | None] = lambda: None
+        self._claiming = threading.Lock()
+
+    def claim(self, busy: bool) -> None:
+        """Raise an error if another event loop still uses the state, because the two could not wake each other's tasks."""
+        loop = asyncio.get_running_loop()
+        if self._loop() is loop:
+            return
+        with self._claiming:
+            previous = self._loop()
+            if previous is not None and (busy or previous.is_running()):
+                raise RuntimeError("the producer is in use in another event loop: create one for each loop, or use that of Client")
+            self._loop = weakref.ref(loop)
 
     def __enter__(self) -> None:
         pass
@@ -173,6 +201,50 @@ class Gate:
         self._free += 1
 
 
+class PerLoop(Generic[T]):
+    """Has one value for each event loop, because a loop's sockets and futures do not work in another one."""
+
+    def __init__(self, create: Callable[[], T], at_end: Callable[[T], Awaitable[None]], is_idle: Callable[[T], bool]) -> None:
+        self._is_idle = is_idle
+        self._create = create
+        self._at_end = at_end
+        self._values: dict[asyncio.AbstractEventLoop, tuple[T, AsyncGenerator[None, None]]] = {}
+
+    async def get(self) -> T:
+        loop = asyncio.get_running_loop()
+        if entry := self._values.get(loop):
+            return entry[0]
+        for other in self._values.copy():
+            if other.is_closed():
+                self._values.pop(other, None)
+        # A value refers to its loop, so a loop that the application drops without closing it would stay forever.
+        idle = [other for other, (kept, _) in self._values.copy().items() if not other.is_running() and self._is_idle(kept)]
+        for other in idle[:-_MAX_IDLE_LOOPS]:
+            self._values.pop(other, None)
+        value = self._create()
+        watcher = _until_shutdown(partial(self._at_end, value))
+        self._values[loop] = value, watcher
+        # The garbage collector closes the sockets of a dropped value itself, so it must not also resume the generator.
+        hooks = sys.get_asyncgen_hooks()
+        sys.set_asyncgen_hooks(finalizer=lambda _: None)
+        try:
+            await anext(watcher)
+        finally:
+            sys.set_asyncgen_hooks(*hooks)
+        return value
+
+    def all(self) -> list[T]:
+        return [value for value, _ in self._values.copy().values()]
+
+
+async def _until_shutdown(at_end: Callable[[], Awaitable[None]]) -> AsyncGenerator[None, None]:
+    """A loop has no callback for its end, but it closes its generators then. Unlike a task, this keeps nobody waiting."""
+    try:
+        yield
+    finally:
+        await at_end()
+
+
 class Reaper:
     """Does nothing, because the event loop closes a dropped generator in a task of its own."""
 
@@ -198,6 +270,9 @@ class Task(Generic[T]):
         done, _ = await asyncio.wait([self._task], timeout=timeout)
         return bool(done)
 
+    def done(self) -> bool:
+        return self._task.done()
+
     def result(self) -> T:
         """Return or raise what the finished function did."""
         return self._task.result()
@@ -207,6 +282,59 @@ class Task(Generic[T]):
         # The HTTP library can swallow a cancellation that coincides with one of its own.
         while self._task.cancel() and not await self.join(1):
             pass
+
+
+class Runner:
+    """Calls one function at a time, in a task that can be left behind."""
+
+    async def call(self, function: Callable[[], object], limit: float) -> object:
+        """Return or raise what the function does, or raise Overrun after `limit` seconds. After that, call detach()."""
+        result: object = None
+        exits: list[BaseException] = []
+
+        async def work() -> None:
+            nonlocal result
+            try:
+                result = function()
+                if inspect.isawaitable(result):
+                    result = await result
+            except (SystemExit, KeyboardInterrupt) as error:  # from a task, these would stop the loop before any job is acknowledged
+                if loop.time() >= deadline:
+                    raise
+                exits.append(error)
+
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + limit
+        task = self._current = Task("chronik-job", work)
+        try:
+            finished = await task.join(limit)
+        except asyncio.CancelledError:
+            await self.detach().join(max(deadline - loop.time(), 0))
+            raise
+        if not finished:
+            raise Overrun(_awaiting_frames(task._task.get_coro()))
+        try:
+            task.result()
+        except asyncio.CancelledError as error:
+            raise RuntimeError(_CANCELED) from error
+        if exits:
+            raise exits.pop()
+        return result
+
+    def detach(self) -> Task[None]:
+        """Cancel the current call, and return its task without waiting for it."""
+        self._current._task.cancel()
+        return self._current
+
+    def close(self) -> None:
+        """Do nothing, because no task waits between calls."""
+
+
+def _awaiting_frames(coroutine: Any) -> Iterator[tuple[FrameType, int]]:
+    """Follow the chain of awaits, of which Task.get_stack returns only the first."""
+    while frame := getattr(coroutine, "cr_frame", None):
+        yield frame, frame.f_lineno
+        coroutine = coroutine.cr_await
 
 
 class Pending(ABC, Generic[T]):

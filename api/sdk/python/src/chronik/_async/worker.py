@@ -6,43 +6,57 @@ import math
 import time
 from collections import deque
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from .._acks import MAX_RECEIPTS, Ack, ack_errors, ack_for, ack_request
-from .._retry import HandlerTypeError, Interrupted, Retry, Stopped
-from ..errors import ChronikError, RateLimitError, Reject, Release
+from .._acks import (
+    MAX_RECEIPTS,
+    Ack,
+    ack_errors,
+    ack_request,
+    after_rejected_postponements,
+    from_old_node,
+    give_back,
+    give_back_unstarted,
+    postpone_unsupported,
+)
+from .._retry import Interrupted, Retry, Stopped
+from ..errors import ChronikError, RateLimitError
 from . import runtime
 from .job import AsyncJob
-from .transport import TICK, AsyncTransport, OnError, report
+from .transport import TICK, AsyncTransport, report
 
 if TYPE_CHECKING:
     from .._requests import Request
+    from .handler import AsyncHandler
 
 _ABORT_TIME = 2.0
 _MIN_ACK_TIMEOUT = 5.0
 _MIN_RENEW_TIMEOUT = 1.0
+_OLD_NODE_TIME = 60.0
+"""For how many seconds requests omit the fields that a node has rejected."""
+_FIRST_ALONE_WAIT = 60.0
+_MAX_ALONE_WAIT = 3600.0
 
 
 class AsyncWorker:
     """One call of Queue.work.
 
     Receiving, acknowledging and renewing each have a task, so that none waits behind another's request. The caller is
-    one of the runners, so a worker without concurrency runs its handler in the caller's thread or task.
+    one of the runners, so a worker without concurrency or a time limit runs its handler in the caller's thread or task.
     """
 
     def __init__(
         self,
         transport: AsyncTransport,
         queue_path: str,
-        receive: Callable[[int], Request],
-        handler: Callable[[AsyncJob], object],
+        receive: Callable[[int, bool], Request],
+        handler: AsyncHandler,
         *,
         concurrency: int,
         lock_ms: int,
         stopped: Stopped,
-        on_error: OnError | None,
     ) -> None:
         self._transport = transport
         self._path = queue_path
@@ -51,13 +65,16 @@ class AsyncWorker:
         self._concurrency = concurrency
         self._lock_ms = lock_ms
         self._stop_requested = stopped
-        self._on_error = on_error
+        self._on_error = transport.on_error
         self._state = runtime.Monitor()
         # Idle runners wait apart from the other tasks, so that a job wakes only one. This may be entered inside _state.
         self._arrivals = runtime.Monitor()
         self._ready: deque[AsyncJob] = deque()
         self._receiving = True
-        self._held: dict[str, AsyncJob] = {}  # ready or running, by receipt
+        self._held: dict[str, AsyncJob] = {}  # ready, running or waiting to run alone, by receipt
+        self._alone: dict[str, AsyncJob] = {}  # those that wait to run alone
+        self._alone_wait = _FIRST_ALONE_WAIT
+        self._old_node_until = -math.inf
         self._acks: deque[Ack] = deque()  # the first ones may be in flight
         self._ack_deadline = math.inf  # set when no handler runs any longer
         self._throttled: set[str] = set()  # the tasks that wait for a quota, which receives must leave to them
@@ -75,6 +92,7 @@ class AsyncWorker:
             for task in others[1:]:
                 await task.join()
             await self._drain(acker, self._transport.retry_for)
+            await self._handler.wait_for_cleanup()
         except BaseException as error:
             self._fail(error)
             for task in others:
@@ -100,13 +118,18 @@ class AsyncWorker:
         await acker.join(wait)
 
     def _stop_runners(self) -> None:
-        """Start no further jobs, and release those that wait."""
+        """Start no further jobs, and give back those that wait."""
         with self._state, self._arrivals:
             self._receiving = False
             self._arrivals.notify_all()
             while self._ready:
                 job = self._ready.popleft()
-                self._finish(job, Ack("release", job.receipt, "the worker stopped", 0))
+                self._finish(job, give_back(job.receipt))
+            self._give_back_alone(0)
+
+    def _give_back_alone(self, delay_ms: int) -> None:
+        for job in list(self._alone.values()):
+            self._finish(job, give_back_unstarted(job.receipt, delay_ms))
 
     def _start(self, name: str, work: runtime.Work[None]) -> runtime.Task[None]:
         return runtime.Task(f"chronik-{name}", partial(self._guard, work))
@@ -139,49 +162,121 @@ class AsyncWorker:
             with suppress(Interrupted):
                 while not self._stopping():
                     self._transport.check_open()
+                    self._handler.check_abandoned()
                     with self._state:
                         await self._state.wait_for(self._free_slots, TICK)
                         free = self._free_slots()
                     if not free:
                         continue
-                    page = await self._transport.poll(self._receive_request(free), self._stopping, self._on_error, self._is_throttled)
-                    jobs = [AsyncJob(self._transport, self._path, wire, self._lock_ms) for wire in page["records"]]
-                    with self._state, self._arrivals:
+                    jobs = await self._poll(free)
+                    with self._state:
                         self._held.update((job.receipt, job) for job in jobs)
-                        self._ready.extend(jobs)
-                        self._arrivals.notify(len(jobs))
+                        self._alone.update((job.receipt, job) for job in jobs if job._alone)
+                        self._dispatch([job for job in jobs if not job._alone])
+                    if self._alone:
+                        await self._run_alone()
         finally:
-            with self._arrivals:
+            with self._state, self._arrivals:
+                self._give_back_alone(0)
                 self._receiving = False
                 self._arrivals.notify_all()
 
-    async def _run_jobs(self) -> None:
-        while True:
-            with self._arrivals:
-                await self._arrivals.wait_for(lambda: self._ready or not self._receiving)
-                # A job that was received has a slot, and runs even after a stop: a release would use up a delivery.
-                if self._failure is not None or not self._ready:
-                    return
-                job = self._ready.popleft()
-            ack = Ack("release", job.receipt, "the worker stopped", 0)
+    async def _poll(self, limit: int) -> list[AsyncJob]:
+        isolate = time.monotonic() >= self._old_node_until
+        try:
+            page = await self._transport.poll(self._receive_request(limit, isolate), self._stopping, self._on_error, self._is_throttled)
+        except ChronikError as error:
+            if not isolate or not self._note_old_node(error):
+                raise
+            return []
+        return [AsyncJob(self._transport, self._path, wire, self._lock_ms) for wire in page["records"]]
+
+    def _note_old_node(self, error: ChronikError) -> bool:
+        """Report whether a node has rejected newer fields, and if so, omit them for a while."""
+        if from_old_node(error):
+            self._old_node_until = time.monotonic() + _OLD_NODE_TIME
+        return from_old_node(error)
+
+    def _dispatch(self, jobs: list[AsyncJob]) -> None:
+        with self._arrivals:
+            self._ready.extend(jobs)
+            self._arrivals.notify(len(jobs))
+
+    async def _run_alone(self) -> None:
+        """Run the jobs that may crash the process, one at a time. The receiver does this, so no other jobs arrive meanwhile."""
+        wait = self._alone_wait
+        if not await self._wait_until_idle(wait):
+            self._alone_wait = min(2 * wait, _MAX_ALONE_WAIT)
+            with self._state:
+                self._give_back_alone(round(4 * wait * 1000))
+            detail = f"a job that must run alone was postponed by {4 * wait:g}s, because the other jobs did not finish within {wait:g}s"
+            await report(self._on_error, ChronikError(detail, code="isolation_postponed"))
+            return
+        self._alone_wait = _FIRST_ALONE_WAIT
+        for job in list(self._alone.values()):
+            error = await self._announce_start(job)
+            with self._state:
+                if error is not None:
+                    job._settled = job._settled or error.code == "lock_expired"
+                    self._finish(job, give_back_unstarted(job.receipt))
+                elif self._alone.pop(job.receipt, None):  # a worker that fails may have given it back
+                    self._dispatch([job])
+            await self._wait_until_idle(math.inf)
+
+    async def _wait_until_idle(self, limit: float) -> bool:
+        """Wait until no job runs and all are acknowledged. Raise Interrupted after a stop."""
+        deadline = time.monotonic() + limit
+        while not self._stopping():
+            self._transport.check_open()
+            with self._state:
+                if await self._state.wait_for(lambda: len(self._held) == len(self._alone) and not self._acks, TICK):
+                    return True
+            if time.monotonic() >= deadline:
+                return False
+        raise Interrupted
+
+    async def _announce_start(self, job: AsyncJob) -> ChronikError | None:
+        """Tell the server that a crash from now on is this job's fault. Return the error for which the job must not run."""
+        start = Ack("renew", job.receipt, None, job._lock_ms, start=True)
+        retry = Retry(longest=1.0)
+        while not self._stopping():
+            now = time.monotonic()
             try:
-                await runtime.resolve(self._handler(job))
-                ack = job._ack_after_return()
-            except (Reject, Release) as verdict:
-                ack = ack_for(job.receipt, verdict)
-            except BaseException as error:
-                ack = ack_for(job.receipt, error)
-                if not isinstance(error, Exception) or isinstance(error, HandlerTypeError):
-                    ack = Ack("release", job.receipt, ack.reason, 0)
-                    self._fail(error)
+                error = (await self._attempt("start", *ack_request(self._path, [start], _MIN_ACK_TIMEOUT))).get(job.receipt)
+            except ChronikError as rejection:
+                if not from_old_node(rejection):
                     raise
-                await report(self._on_error, error)
+                return rejection
             finally:
-                with self._state:
-                    self._finish(job, ack)
+                self._throttled.discard("start")
+            if error is None:
+                job._locked_at = now
+            if error is None or not error.retryable:
+                return error
+            await self._transport.pause(retry.pause_after(error), self._stopping)
+        raise Interrupted
+
+    async def _run_jobs(self) -> None:
+        with closing(runtime.Runner()) as runner:
+            while True:
+                with self._arrivals:
+                    await self._arrivals.wait_for(lambda: self._ready or not self._receiving)
+                    # A job that was received has a slot, and runs even after a stop.
+                    if self._failure is not None or not self._ready:
+                        return
+                    job = self._ready.popleft()
+                try:
+                    await self._handler.handle(job, runner)
+                except BaseException as error:
+                    self._fail(error)  # before the slot is free, so that no further job is received
+                    raise
+                finally:
+                    with self._state:
+                        self._finish(job, job._verdict or give_back(job.receipt))
 
     def _finish(self, job: AsyncJob, ack: Ack) -> None:
         self._held.pop(job.receipt, None)
+        self._alone.pop(job.receipt, None)
         if not job._settled:
             job._settled = True
             self._acks.append(ack)
@@ -195,14 +290,23 @@ class AsyncWorker:
                 await self._state.wait_for(lambda: self._acks or self._ack_deadline < math.inf)
                 if not self._acks or self._ended:
                     return
-                request, sent = ack_request(self._path, self._acks, timeout)
-            errors = await self._attempt("ack", request, sent)
-            again = [ack for ack in sent if ack.receipt in errors and errors[ack.receipt].retryable]
+                old = time.monotonic() < self._old_node_until
+                request, sent = ack_request(self._path, map(Ack.for_old_node, self._acks) if old else self._acks, timeout)
+            try:
+                errors = await self._attempt("ack", request, sent)
+            except ChronikError as rejection:
+                if old or not self._note_old_node(rejection):
+                    raise
+                continue
             with self._state:
-                for _ in sent:
-                    self._acks.popleft()
+                wanted = [self._acks.popleft() for _ in sent]
+                again = [ack for ack in wanted if ack.receipt in errors and errors[ack.receipt].retryable]
                 self._acks.extend(again)
+                if errors:
+                    self._acks.extend(after_rejected_postponements(wanted, errors))
                 self._state.notify_all()
+            if old and any(ack.action == "postpone" and ack.fallback is None and ack.receipt not in errors for ack in wanted):
+                await report(self._on_error, postpone_unsupported())
             if not again:
                 retry.reset()
                 continue

@@ -9,9 +9,11 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
 from .._config import CA, connection, header_value
+from .._encoding import Encoder, text_encoder
 from .._messages import Message, dump_json, encode_message, encode_value
 from .._requests import Request
 from .._times import Duration, seconds
+from .._tracing import Tracing
 from ..errors import ChronikError
 from . import runtime
 from .connections import Connections
@@ -32,7 +34,7 @@ if TYPE_CHECKING:
 
 
 class Client(runtime.Closable):
-    """A connection to a Chronik cluster. Create one, and share it between threads (Client) or tasks (AsyncClient).
+    """A connection to a Chronik cluster. Create one, and share it between threads, tasks and event loops.
 
     Args:
         servers: The HTTP addresses of one or more nodes, as a list or separated by commas. If this is omitted, the
@@ -44,10 +46,13 @@ class Client(runtime.Closable):
             The default is the CAs of the system and of certifi.
         timeout: The limit for one attempt, in addition to a long poll's wait. For a stream, it is the longest silence,
             so keep it above the 15 seconds between heartbeats.
-        retry_for: For how long one call retries temporary errors. 0 turns retries off.
-        traceparent: The W3C trace context of each request, or a function that returns it.
+        retry_for: For how long one call retries temporary errors. 0 turns retries off. In a web request, use
+            `timeout=2, retry_for=5`, because the defaults outlast the timeouts of web servers.
+        traceparent: The W3C trace context of each request, or a function that returns it. It overrides OpenTelemetry's.
+        tracing: If the application has set up OpenTelemetry, trace writes and handlers. False turns that off.
         headers: Additional HTTP headers for each request.
         on_error: The default for streams, producers, consumers and workers. Without one, their errors are logged.
+        encoder: Returns the JSON, as str or bytes, of each value that is not bytes, a str or None. See JSONEncoder.
         transport: Replaces the transport of httpx, for example in a test.
 
     As in the CLI, HTTPS_PROXY, HTTP_PROXY and NO_PROXY apply, except to loopback addresses and to credentials without TLS.
@@ -66,6 +71,8 @@ class Client(runtime.Closable):
         traceparent: Traceparent | None = None,
         headers: Mapping[str, str] | None = None,
         on_error: OnError | None = None,
+        tracing: bool = True,
+        encoder: Encoder | None = None,
         transport: httpx.BaseTransport | None = None,
     ) -> None:
         if callable(token):
@@ -80,6 +87,8 @@ class Client(runtime.Closable):
             traceparent=traceparent,
             headers=headers or {},
             on_error=on_error,
+            encode=text_encoder(encoder),
+            tracing=Tracing(enabled=tracing),
         )
         self.schemas = Schemas(self._transport)
         self.transactions = Transactions(self._transport)
@@ -157,17 +166,19 @@ class Client(runtime.Closable):
         envelope: dict[str, object] = {"id": str(uuid.uuid4()) if id is None else id}
         if commit is not None:
             envelope["commit"] = {"ack": commit._hand_over()}
-        lines = []
+        lines, topics = [], set()
         for message in messages:
             if not isinstance(message, Message):
                 raise TypeError(f"messages must be Message objects, not {type(message).__name__}: write Message(value, topic=...)")
             if not message.topic:
                 raise ValueError("each message of a transaction needs a topic")
-            lines.append(encode_message(message, message.topic))
+            topics.add(message.topic)
+            lines.append(encode_message(message, self._transport.encode, message.topic))
         body = dump_json(envelope)[:-1] + b',"produce":[' + b",".join(lines) + b"]}"
         query = {"schema": schema, "key_schema": key_schema}
         request = Request("POST", "/v1/transactions", query, body, traceparent=traceparent, idempotent=True)
-        return cast("types.TransactionResult", self._transport.call(request))
+        with self._transport.sending(request, topics.pop() if len(topics) == 1 else None, len(lines)):
+            return cast("types.TransactionResult", self._transport.call(request))
 
     def request(
         self,
@@ -187,7 +198,7 @@ class Client(runtime.Closable):
         """
         if not path.startswith("/"):
             raise ValueError('path must begin with a slash, as in "/v1/cluster"')
-        content, content_type = (None, None) if body is None else encode_value(body)
+        content, content_type = (None, None) if body is None else encode_value(body, self._transport.encode)
         lines = [(name, header_value(name, value)) for name, value in (headers or {}).items()]
         if idempotent is None and any(name.lower() == "idempotency-key" for name, _ in lines):
             idempotent = True

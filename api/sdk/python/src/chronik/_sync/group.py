@@ -17,6 +17,7 @@ from .member import GroupBatch, Member
 if TYPE_CHECKING:
     from .. import types
     from .._records import Record
+    from .._tracing import Tracing
     from .transport import OnError, Transport
 
 # A rebalance waits for each member's next poll, so a long session must not delay it.
@@ -48,7 +49,7 @@ class Group:
         return cast("types.GroupOffsets", self._transport.call(Request("GET", self._path + "/offsets")))
 
     def reset(self, topic: str, to: Time, *, partitions: Sequence[int] | None = None, dry_run: bool = False) -> types.OffsetsReset:
-        """Move the offsets of a group without members to "earliest", "latest", a datetime, a time as text, or an offset (an int)."""
+        """Move the offsets of a group without members to "earliest", "latest", an offset (an int), or a time in any other form."""
         self._transport.connections.reaper.reap()
         target, offset = ("offset", to) if isinstance(to, int) else (time_text("to", to), None)
         chosen = None if partitions is None else list(partitions)
@@ -97,8 +98,9 @@ class Group:
         with runtime.stop_requests(stop) as stopped:
             member = Member(self._transport, self._path, settings, on_error)
             try:
-                member.keep_alive()
-                _consume(member, handler, stopped)
+                with self._transport.tracing.detached():
+                    member.keep_alive()
+                _consume(member, handler, stopped, self._transport.tracing, self.name)
             except Interrupted:
                 pass
             finally:
@@ -130,13 +132,21 @@ class Group:
             with Member(self._transport, self._path, settings, on_error) as member:
                 while not stopped():
                     if batch := member.poll(stopped):
-                        yield batch
+                        # The span is not made current, because it would stay so after a break.
+                        operation = self._transport.tracing.process_batch(batch.records, self.name)
+                        try:
+                            yield batch
+                            if operation is not None:
+                                operation.set_outcome("accepted")
+                        finally:
+                            if operation is not None:
+                                operation.end()
                         member.processed(len(batch.records))
 
         return Feed(self._transport, generate)
 
 
-def _consume(member: Member, handler: Callable[[Record], object], stopped: Stopped) -> None:
+def _consume(member: Member, handler: Callable[[Record], object], stopped: Stopped, tracing: Tracing, group: str) -> None:
     while not stopped():
         batch = member.poll(stopped)
         if batch is None:
@@ -146,7 +156,13 @@ def _consume(member: Member, handler: Callable[[Record], object], stopped: Stopp
         for count, record in enumerate(batch.records, 1):
             if stopped() or member.left or member.stale:
                 break
-            runtime.resolve(handler(record))
+            operation = tracing.process(record, group)
+            if operation is None:
+                runtime.resolve(handler(record))
+            else:
+                with operation:
+                    runtime.resolve(handler(record))
+                    operation.set_outcome("accepted")
             member.processed(count)
             if time.monotonic() > poll_again:
                 break

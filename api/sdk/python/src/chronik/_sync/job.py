@@ -5,16 +5,14 @@ from __future__ import annotations
 
 import math
 import time
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from .._acks import Ack, ack_errors, ack_request
+from .._acks import Ack, ack_errors, ack_request, from_old_node, lock_expired, postpone_unsupported
 from .._records import Record, record_fields
 from .._retry import Retry
 from .._times import Duration, millis
-
-if TYPE_CHECKING:
-    from ..errors import ChronikError
-    from .transport import Transport
+from ..errors import ChronikError, Postpone
+from .transport import Transport, report
 
 
 class Job(Record):
@@ -31,6 +29,10 @@ class Job(Record):
         self.receipt: str = wire["receipt"]
         self._transport = transport
         self._queue_path = queue_path
+        self._timeout: float = wire.get("timeout_ms", math.inf) / 1000
+        self._alone: bool = wire.get("alone", False)
+        self._verdict: Ack | None = None
+        self._abandoned = False
         self._settled = False
         self._lost = False
         self._watched = False
@@ -39,7 +41,7 @@ class Job(Record):
 
     @property
     def lock_lost(self) -> bool:
-        """Whether the job was canceled, or another worker may have received it. A long handler should check this, and give up.
+        """Whether the job was canceled, has exceeded its time limit, or may be with another worker. A long handler should then give up.
 
         If a handler has read this and returns after the lock was lost, the job is released instead of accepted.
         For a job of Queue.receive without `lock`, the lock's end is unknown, so only a failed renew() sets this.
@@ -52,6 +54,14 @@ class Job(Record):
         if not self._settled and time.monotonic() > self._locked_at + self._lock_seconds:
             self._lost = True
         return self._lost
+
+    def _decide(self, ack: Ack) -> None:
+        """Set the job's outcome, unless the handler has sent one itself."""
+        self._verdict = self._verdict or ack
+
+    def _abandon(self) -> None:
+        """Tell a handler that may still run to give up, and ignore what it does with the job from now on."""
+        self._abandoned = self._lost = True
 
     def _ack_after_return(self) -> Ack:
         """Return the acknowledgement for a handler that has returned. The server would apply a late accept."""
@@ -71,6 +81,17 @@ class Job(Record):
         """Have the job delivered again after `delay`, or after the queue's backoff."""
         self._send(Ack("release", self.receipt, reason, millis("delay", delay)))
 
+    def postpone(self, delay: Duration) -> None:
+        """Have the job delivered again after `delay`, of up to 7 days. This delivery does not count toward max_deliveries."""
+        ack = Ack("postpone", self.receipt, None, Postpone(delay).delay_ms)
+        try:
+            self._send(ack)
+        except ChronikError as error:
+            if not from_old_node(error):
+                raise
+            self._send(ack.for_old_node())
+            report(self._transport.on_error, postpone_unsupported())
+
     def reject(self, reason: str | None = None) -> None:
         """Make the job a dead letter."""
         self._send(Ack("reject", self.receipt, reason))
@@ -82,16 +103,20 @@ class Job(Record):
         self._lock_ms, self._locked_at = lock_ms, sent
 
     def _send(self, ack: Ack) -> None:
+        if self._abandoned:  # the server would apply a late accept
+            raise lock_expired()
         request, _ = ack_request(self._queue_path, [ack])
         retry = Retry(self._transport.retry_for)
         while error := ack_errors(self._transport.call(request, retry)).get(self.receipt):
-            if retry.unknown and error.code == "lock_expired" and ack.action in ("release", "reject"):
-                if ack.action == "release":  # the job comes back whether or not the first attempt was applied
+            if retry.unknown and error.code == "lock_expired" and ack.action in ("release", "postpone", "reject"):
+                if ack.action != "reject":  # the job comes back whether or not the first attempt was applied
                     break
                 self._settled = True
             self._note(error)
             self._transport.pause(retry.pause_after(error))
-        self._settled = self._settled or ack.action != "renew"
+        if ack.action != "renew":
+            self._settled = True
+            self._decide(ack)
 
     def _note(self, error: ChronikError) -> None:
         self._lost = self._lost or (error.code == "lock_expired" and not self._settled)

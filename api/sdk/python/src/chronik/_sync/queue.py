@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Literal, cast, overload
@@ -10,11 +11,12 @@ from typing import TYPE_CHECKING, Any, Literal, cast, overload
 from .._jobs import JobID, expression, job_id
 from .._messages import dump_json, whole_number
 from .._reads import SCAN_WAIT
-from .._requests import Request, fields, names, segment, value_form
+from .._requests import OMITTED, Request, fields, names, segment, value_form
 from .._retry import Interrupted, Stopped
 from .._times import Duration, millis, seconds, time_text
 from ..errors import ChronikError, NotFoundError, PermissionDeniedError
 from . import runtime
+from .handler import Handler
 from .job import Job
 from .jobs import DeadLetters, JobHandle
 from .transport import POLL_WAIT, OnError, Transport
@@ -25,13 +27,13 @@ if TYPE_CHECKING:
 
 _DEFAULT_LOCK_MS = 30_000
 _MAX_PUSH_TIMEOUT = 300.0
-_OMITTED: Any = object()  # not None, which a variable can be by mistake
 
 
 class Queue:
     """A work queue, which need not exist yet. Get it with Client.queue.
 
-    Settings have the names and units of types.QueueSettings, such as `lock_ms`. Write `from_` for "from".
+    Settings have the names and units of types.QueueSettings, such as `lock_ms`, `timeout_ms` and `max_age_ms`.
+    Write `from_` for "from".
     """
 
     def __init__(self, transport: Transport, name: str) -> None:
@@ -47,7 +49,7 @@ class Queue:
         return self._configure("PUT", {**settings, "topics": topics}, [("If-None-Match", "*")])
 
     def ensure(self, topics: str | Sequence[str], **settings: Any) -> types.Queue:
-        """Create the queue, or replace its settings. The state of its jobs is kept."""
+        """Create the queue, or replace its settings. The state of its jobs is kept, except in topics that the call omits."""
         return self._configure("PUT", {**settings, "topics": topics})
 
     def alter(self, **settings: Any) -> types.Queue:
@@ -89,22 +91,22 @@ class Queue:
         request = Request("GET", self._path + "/dead-letters", query, wait=SCAN_WAIT if where else 0, decoded=decode)
         return DeadLetters(self._transport.pages(request))
 
-    def redrive(self, *, jobs: Iterable[JobID] = _OMITTED, where: str = _OMITTED) -> types.QueueRedriven:
+    def redrive(self, *, jobs: Iterable[JobID] = OMITTED, where: str = OMITTED) -> types.QueueRedriven:
         """Deliver dead jobs again: up to 1,000 `jobs`, those that dead_letters(where=where) finds, or without arguments all.
 
         An empty `jobs` selects nothing. None and an empty `where` are errors. If `where` could not be evaluated for
         some jobs, they stay dead, and the result has `failed` and `first_failure`.
         """
         body: types.QueueRedrive = {}
-        if jobs is not _OMITTED:
-            if where is not _OMITTED:
+        if jobs is not OMITTED:
+            if where is not OMITTED:
                 raise ValueError("pass either jobs or where")
             if jobs is None or isinstance(jobs, str):
                 raise TypeError(f"jobs must be a list, not {jobs!r}: omit it to select all dead jobs")
             body["jobs"] = [job_id(job) for job in jobs]
             if not body["jobs"]:
                 return {"redriven": 0}
-        elif where is not _OMITTED:
+        elif where is not OMITTED:
             body["where"] = expression(where)
         total: types.QueueRedriven = {"redriven": 0}
         while True:
@@ -165,6 +167,7 @@ class Queue:
         concurrency: int = 1,
         topics: str | Sequence[str] | None = None,
         lock: Duration | None = None,
+        timeout: Duration | None = None,
         decode: bool = False,
         on_error: OnError | None = None,
         stop: runtime.Event | None = None,
@@ -172,13 +175,18 @@ class Queue:
         """Call `handler` for each job, and renew the job's lock meanwhile. Delivery is at least once.
 
         If the handler returns, the job is accepted. If it raises Reject, the job is a dead letter. After Release or any
-        other exception, it is delivered again. A permanent error, such as a revoked token, stops the worker and is raised.
+        other exception, it is delivered again. After Postpone it is too, but the delivery does not count.
+        A permanent error, such as a revoked token, stops the worker and is raised.
         If the handler has read `job.lock_lost` and returns after the lock was lost, the job is released, because it may be unfinished.
+        A job that may have crashed a worker has its last delivery alone, so that it cannot take other jobs with it.
 
         Args:
             concurrency: How many jobs run at once, each in its own thread or task.
-            topics: Creates the queue if it is missing.
+            topics: Creates the queue if it is missing. If the queue has further topics, their jobs arrive too: see `job.topic`.
             lock: After how long the jobs of a crashed worker are delivered again. The default is the queue's lock_ms at the start.
+            timeout: The time limit of a job, unless the queue's timeout_ms is lower. At the limit, the job is released, its
+                slot is free, `job.lock_lost` is true, and a task is canceled. A thread runs on, and its result is ignored.
+                A job with a limit never runs in the caller's thread. If more than 100 handlers run on, the worker fails.
             decode: Convert values that have a schema to JSON.
             on_error: Gets the handler's exceptions and temporary errors. The default is the client's.
             stop: When it is set, finish the jobs that were received, acknowledge them and return. In the main thread, Client
@@ -187,20 +195,22 @@ class Queue:
         runtime.check_callback("handler", handler)
         on_error = self._transport.listener(on_error)
         whole_number("concurrency", concurrency, 1)
-        with runtime.stop_requests(stop) as stopped, suppress(Interrupted), self._explaining_absence():
+        time_limit = math.inf if timeout is None else seconds("timeout", timeout, positive=True)
+        transport = self._transport.copy()
+        transport.on_error = on_error
+        with transport.tracing.detached(), runtime.stop_requests(stop) as stopped, suppress(Interrupted), self._explaining_absence():
             # Each receive names the lock, so that a later change of the queue cannot make the renewals late.
             lock_ms = millis("lock", lock)
             if lock_ms is None:
                 lock_ms = self._default_lock_ms(stopped, on_error)
             worker = Worker(
-                self._transport,
+                transport,
                 self._path,
-                lambda limit: self._receive_request(topics, limit, POLL_WAIT, lock_ms, decode),
-                handler,
+                lambda limit, isolate: self._receive_request(topics, limit, POLL_WAIT, lock_ms, decode, isolate),
+                Handler(handler, self.name, time_limit, transport.tracing, on_error),
                 concurrency=concurrency,
                 lock_ms=lock_ms,
                 stopped=stopped,
-                on_error=on_error,
             )
             worker.run()
 
@@ -217,11 +227,15 @@ class Queue:
 
     def _default_lock_ms(self, stopped: Stopped, on_error: OnError | None) -> int:
         try:
-            return int((self._transport.call_until(Request("GET", self._path), stopped, on_error))["lock_ms"])
+            return int((self._transport.call_until(Request("GET", self._path, trace={}), stopped, on_error))["lock_ms"])
         except (NotFoundError, PermissionDeniedError):  # the first receive creates the queue, or reports the error
             return _DEFAULT_LOCK_MS
 
-    def _receive_request(self, topics: str | Sequence[str] | None, limit: int, wait: float, lock_ms: int | None, decode: bool) -> Request:
+    def _receive_request(
+        self, topics: str | Sequence[str] | None, limit: int, wait: float, lock_ms: int | None, decode: bool, isolate: bool = False
+    ) -> Request:
         chosen = None if topics is None else names(topics)
-        body = fields(topics=chosen, limit=limit, wait_ms=millis("wait", wait), lock_ms=lock_ms, value=value_form(decode))
-        return Request("POST", self._path + "/receive", body=body, wait=wait, decoded=decode)
+        body = fields(
+            topics=chosen, limit=limit, wait_ms=millis("wait", wait), lock_ms=lock_ms, value=value_form(decode), isolate=isolate or None
+        )
+        return Request("POST", self._path + "/receive", body=body, wait=wait, decoded=decode, trace={})

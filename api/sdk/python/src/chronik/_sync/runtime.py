@@ -7,17 +7,20 @@ import contextvars
 import inspect
 import os
 import signal
+import sys
 import threading
 import time
+import traceback
 import weakref
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Generator, Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager, suppress
-from queue import SimpleQueue
+from functools import partial
+from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING, Annotated, Any, Generic, TypeAlias, TypeVar
 
-from .._retry import HandlerTypeError, logger
+from .._retry import HandlerTypeError, Overrun, logger
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -29,9 +32,10 @@ T = TypeVar("T")
 Event: TypeAlias = threading.Event
 Returns: TypeAlias = Annotated[T, "the result of a function that the application provides"]
 Work: TypeAlias = Callable[[], T]
-Monitor = threading.Condition
 
 _STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
+
+INTERRUPTIONS = (KeyboardInterrupt,)
 
 sleep = time.sleep
 
@@ -60,6 +64,11 @@ def resolve(result: T) -> T:
             result.close()
         raise HandlerTypeError("the function returned an awaitable, which Client cannot run: use AsyncClient")
     return result
+
+
+def probe_executor() -> Callable[[], bool]:
+    """Report a free thread, because only an event loop has an executor."""
+    return lambda: True
 
 
 def start_sender(name: str, work: Work[None]) -> Task[None] | None:
@@ -128,6 +137,13 @@ def stop_requests(stop: Event | None) -> Iterator[Stopped]:
             signal.signal(number, handler)
 
 
+class Monitor(threading.Condition):
+    """Guards shared state, and waits for changes to it."""
+
+    def claim(self, busy: bool) -> None:
+        """Do nothing, because any thread may use the state."""
+
+
 class Gate:
     """Admits a limited number of threads."""
 
@@ -139,6 +155,19 @@ class Gate:
 
     def leave(self) -> None:
         self._places.release()
+
+
+class PerLoop(Generic[T]):
+    """Has one value, because threads can share sockets."""
+
+    def __init__(self, create: Callable[[], T], at_end: Callable[[T], None], is_idle: Callable[[T], bool]) -> None:
+        self._value = create()
+
+    def get(self) -> T:
+        return self._value
+
+    def all(self) -> list[T]:
+        return [self._value]
 
 
 class Reaper:
@@ -231,12 +260,64 @@ class Task(Generic[T]):
         self._thread.join(timeout)
         return not self._thread.is_alive()
 
+    def done(self) -> bool:
+        return not self._thread.is_alive()
+
     def result(self) -> T:
         """Return or raise what the finished function did."""
         return self._outcome.result()
 
     def abandon(self) -> None:
         """Do nothing: a thread cannot be canceled. Its request ends with the timeout, or when the client is closed."""
+
+
+class Runner:
+    """Calls one function at a time, in a thread that can be left behind.
+
+    The calls share the thread, so that they can reuse its resources, such as a database connection.
+    """
+
+    def __init__(self) -> None:
+        self._idle = False  # whether a thread waits for the next call
+
+    def call(self, function: Callable[[], object], limit: float) -> object:
+        """Return or raise what the function does, or raise Overrun after `limit` seconds. After that, call detach()."""
+        if not self._idle:
+            self._calls: SimpleQueue[Work[object] | None] = SimpleQueue()
+            self._outcomes: SimpleQueue[tuple[object, BaseException | None]] = SimpleQueue()
+            self._current = Task("chronik-job", partial(_serve, self._calls, self._outcomes))
+        try:
+            self._idle = False
+            self._calls.put(partial(contextvars.copy_context().run, function))
+            result, error = self._outcomes.get(timeout=min(limit, threading.TIMEOUT_MAX))
+        except Empty:
+            frame = sys._current_frames().get(self._current._thread.ident or 0)
+            raise Overrun(reversed(list(traceback.walk_stack(frame))) if frame else ()) from None
+        except BaseException:
+            self.detach()
+            raise
+        self._idle = True
+        if error is not None:
+            raise error
+        return result
+
+    def detach(self) -> Task[None]:
+        """Return the thread, which ends after its current call. Raising an exception in it could leave its locks held."""
+        self._idle = False
+        self._calls.put(None)
+        return self._current
+
+    def close(self) -> None:
+        if self._idle:
+            self.detach().join()
+
+
+def _serve(calls: SimpleQueue[Work[object] | None], outcomes: SimpleQueue[tuple[object, BaseException | None]]) -> None:
+    while call := calls.get():
+        try:
+            outcomes.put((resolve(call()), None))
+        except BaseException as error:
+            outcomes.put((None, error))
 
 
 class Pending(ABC, Generic[T]):

@@ -13,6 +13,7 @@ from .._requests import Request, idempotency_header, segment
 
 if TYPE_CHECKING:
     from .. import types
+    from .._encoding import TextEncoder
     from .transport import Transport
 
 
@@ -53,7 +54,7 @@ class Schedule:
 
     def _configure(self, method: str, settings: dict[str, Any], headers: Sequence[tuple[str, str]] = ()) -> types.Schedule:
         if "record" in settings:
-            settings["record"] = _encode_record(settings["record"])
+            settings["record"] = _encode_record(settings["record"], self._transport.encode)
         request = Request(method, self._path, body=dump_json(settings), headers=headers, idempotent=True)
         return cast("types.Schedule", self._transport.call(request))
 
@@ -75,13 +76,15 @@ class Schedule:
         self._transport.delete(Request("DELETE", self._path))
 
 
-def _encode_record(record: object) -> object:
+def _encode_record(record: object, encode: TextEncoder) -> object:
     if isinstance(record, Mapping):
-        return dict(record)
+        return {
+            name: json.loads(encode(item)) if name in ("json", "value") and is_document(item) else item for name, item in record.items()
+        }
     if not isinstance(record, Message):
         raise TypeError(f"record must be a Message, not {type(record).__name__}: write Message(value, key)")
     headers = header_pairs(record.headers)
     # The endpoint of a webhook needs the content type to parse the body.
     if is_document(record.value) and not any(name.lower() == "content-type" for name, _ in headers):
         headers.append(("content-type", b"application/json"))
-    return json.loads(encode_message(replace(record, headers=headers), record.topic))
+    return json.loads(encode_message(replace(record, headers=headers), encode, record.topic))

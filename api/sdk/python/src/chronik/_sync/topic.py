@@ -4,19 +4,21 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Mapping
+import warnings
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Literal, cast
 
 from .._messages import Headers, Key, Message, encode_message, encode_value, header_pairs, log_headers, placement, whole_number
 from .._reads import MAX_PAGE, ReadOptions, SearchOptions, plan_read
 from .._records import Page, Record, WriteResult, record_fields
-from .._requests import Request, fields, idempotency_header, segment, value_form
+from .._requests import OMITTED, Request, fields, idempotency_header, names, segment, value_form
 from .._responses import write_result
 from .._times import Duration, Time, seconds
 from .._writes import Acks, SchemaVersion, batch_request, public_result
 from ..errors import BatchError, ChronikError
 from .batch import write_batch
 from .feed import Feed, Records, followed, paged
+from .key import KeyHandle, Operation
 from .keys import Keys
 from .producer import Producer
 
@@ -38,6 +40,10 @@ class Topic:
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self.name!r})"
+
+    def key(self, key: Key) -> KeyHandle:
+        """Return the records of one key, without a request. A key that is None or empty is an error, and never means all keys."""
+        return KeyHandle(self, key)
 
     def create(
         self, *, partitions: int | None = None, replication_factor: int | None = None, configs: Mapping[str, str | int | bool] | None = None
@@ -113,13 +119,20 @@ class Topic:
         if value is None:  # the body of a single write cannot be null
             if content_type is not None:
                 message.headers = [*header_pairs(headers), ("content-type", content_type)]
-            request = batch_request(self._path, [encode_message(message)], {**query, "partition": partition}, idempotency_key, traceparent)
-            result = public_result((write_batch(self._transport, request, 1))[0], self.name)
-            if isinstance(result, ChronikError):
-                raise result
+            request = batch_request(
+                self._path,
+                [encode_message(message, self._transport.encode)],
+                {**query, "partition": partition},
+                idempotency_key,
+                traceparent,
+            )
+            with self._transport.sending(request, self.name):
+                result = public_result((write_batch(self._transport, request, 1))[0], self.name)
+                if isinstance(result, ChronikError):
+                    raise result
             return result
         message.partition = partition
-        body, default_type = encode_value(value)
+        body, default_type = encode_value(value, self._transport.encode)
         lines = [idempotency_header(idempotency_key), *log_headers(key, headers)]
         request = Request(
             "POST",
@@ -131,7 +144,8 @@ class Topic:
             traceparent,
             idempotent=True,
         )
-        return write_result(self._transport.call(request), self.name)
+        with self._transport.sending(request, self.name):
+            return write_result(self._transport.call(request), self.name)
 
     def write_batch(
         self,
@@ -156,14 +170,15 @@ class Topic:
                 raise TypeError(f"messages must be Message objects, not {type(message).__name__}: write Message(value, key)")
             if message.topic not in (None, self.name):
                 raise ValueError(f"a message names the topic {message.topic!r}: use Client.transaction to write to several topics")
-            lines.append(encode_message(message))
+            lines.append(encode_message(message, self._transport.encode))
         if not lines:
             return []
         query = {"partition": partition, "expect_offset": expect_offset, "acks": acks, "schema": schema, "key_schema": key_schema}
         request = batch_request(self._path, lines, query, idempotency_key, traceparent)
-        results = [public_result(result, self.name) for result in write_batch(self._transport, request, len(lines))]
-        if errors := [result for result in results if isinstance(result, ChronikError)]:
-            raise BatchError(f"{len(errors)} of {len(results)} records failed, the first with {errors[0]}", results=results)
+        with self._transport.sending(request, self.name, len(lines)):
+            results = [public_result(result, self.name) for result in write_batch(self._transport, request, len(lines))]
+            if errors := [result for result in results if isinstance(result, ChronikError)]:
+                raise BatchError(f"{len(errors)} of {len(results)} records failed, the first with {errors[0]}", results=results)
         return cast("list[WriteResult]", results)
 
     def producer(
@@ -233,20 +248,35 @@ class Topic:
 
     def sign(
         self,
-        operation: Literal["read", "follow", "get_key", "write"] = "read",
+        operation: Operation = "read",
         *,
         partition: int | None = None,
-        key: str | None = None,
+        key: str | None = OMITTED,
         where: str | None = None,
         expires_in: Duration | None = None,
         schema: SchemaVersion | None = None,
+        keep_headers: str | Sequence[str] | None = None,
+        idempotency_header: str | None = None,
     ) -> types.SignedURL:
-        """Return a URL that allows one operation without credentials, by default for an hour. It begins with this client's address."""
+        """Return a URL that allows one operation without credentials, by default for an hour. It begins with this client's address.
+
+        For the records of one user, call `topic.key(user_id).sign()`, which fails if the key is missing.
+
+        Args:
+            keep_headers: For "write", store these request headers in the record, with their names in lower case.
+            idempotency_header: For "write", require and keep this request header, and store only one record for each of its values.
+        """
+        if key is None:
+            warnings.warn("sign(key=None) allows the records of every key: use topic.key(key).sign(), or omit key", stacklevel=2)
+        elif key is not OMITTED and not isinstance(key, str):
+            raise TypeError(f"key must be a str, not {type(key).__name__}")
         body = fields(
             topic=self.name,
             operation=operation,
             partition=partition,
-            key=key,
+            key=None if key is OMITTED else key,
+            keep_headers=None if keep_headers is None else names(keep_headers),
+            idempotency_header=idempotency_header,
             where=where,
             schema=None if schema is None else str(schema),
             expires_in_seconds=None if expires_in is None else math.ceil(seconds("expires_in", expires_in)),

@@ -8,7 +8,7 @@ import math
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, TypeAlias
 
@@ -22,7 +22,9 @@ from ..errors import ChronikError, ClosedError, NotFoundError, RequestTimeoutErr
 from . import runtime
 
 if TYPE_CHECKING:
-    from .connections import Connections
+    from .._encoding import TextEncoder
+    from .._tracing import Tracing
+    from .connections import Connections, Pool
 
 OnError: TypeAlias = Callable[[Exception], object]
 Token: TypeAlias = str | Callable[[], runtime.Returns[str]]
@@ -49,16 +51,20 @@ class Transport:
         traceparent: Traceparent | None,
         headers: Mapping[str, str],
         on_error: OnError | None,
+        encode: TextEncoder,
+        tracing: Tracing,
     ) -> None:
         self.connections = connections
         self.timeout = timeout
         self.retry_for = retry_for
         self.traceparent = traceparent
+        self.encode = encode
+        self.tracing = tracing
         self.abandoned = False
         """Ends the retries of this copy only."""
         self._token = token
         self._headers = {"user-agent": "chronik-python", **{name.lower(): header_value(name, value) for name, value in headers.items()}}
-        self._on_error = on_error
+        self.on_error = on_error
 
     def copy(self) -> Transport:
         """Return a transport with options of its own and the same connections."""
@@ -67,7 +73,7 @@ class Transport:
     def listener(self, on_error: OnError | None) -> OnError | None:
         """Return a call's on_error, or else the client's."""
         if on_error is None:
-            return self._on_error
+            return self.on_error
         runtime.check_callback("on_error", on_error)
         return on_error
 
@@ -78,6 +84,23 @@ class Transport:
     def check_open(self) -> None:
         if self.closed:
             raise ClosedError("the producer was interrupted" if self.abandoned else "the client is closed: create a new one")
+
+    def fixed_traceparent(self) -> str | None:
+        """Return the trace context that the application has set for all requests."""
+        return (None if callable(self.traceparent) else self.traceparent) or self._headers.get("traceparent")
+
+    def sending(self, request: Request, topic: str | None, count: int | None = None) -> AbstractContextManager[None]:
+        """Give a write its span, unless the application has chosen its trace context. `count` is the size of a batch."""
+        spans = self.tracing.spans()
+        if spans is None:
+            return nullcontext()
+        chosen = request.traceparent or (self.traceparent() if callable(self.traceparent) else None) or self.fixed_traceparent()
+        if chosen:
+            request.trace = {"traceparent": chosen}
+            return nullcontext()
+        operation = spans.send(topic, count)
+        request.trace = operation.headers()
+        return operation
 
     def call(self, request: Request, retry: Retry | None = None) -> Any:
         """Return the response's document, after as many attempts as are safe and fit into retry_for."""
@@ -164,8 +187,8 @@ class Transport:
         """Send a request once."""
         if request.wait or request.timeout or request.patience:  # long polls, renewals and heartbeats never queue
             return self._exchange(request, None)
-        self.connections.check_process()
-        gate, lanes = self.connections.gate, self.connections.free_lanes
+        pool = self.connections.pool()
+        gate, lanes = pool.gate, pool.free_lanes
         if not gate.enter(self.timeout):
             detail = "the request was not sent, because earlier ones did not finish in time: send fewer at once, or use a producer"
             raise RequestTimeoutError(detail, code="timeout", retryable=True)
@@ -181,19 +204,22 @@ class Transport:
         with Exchange(self, request, lane) as response:
             return parse(request, response, read_body(response, deadline))
 
-    def send(self, server: str, request: Request, lane: int | None) -> httpx.Response:
+    def send(self, pool: Pool, server: str, request: Request, lane: int | None) -> httpx.Response:
         """Return a response whose body is not read yet. Use it through Exchange."""
         self.check_open()
-        self.connections.check_process()
-        http = self.connections.http(server, lane)
+        http = pool.http(server, lane)
         outgoing = self._build(http, server, request)
+        if request.trace == {}:  # so that the node does not trace the polling either
+            outgoing.headers.setdefault("x-requested-with", "chronik-client")
+        outgoing.extensions["trace"] = pool.trace
         # httpx looks up the read timeout once for the headers, and again for the body.
         timeouts = outgoing.extensions["timeout"]
         for_body = timeouts["read"]
         if request.patience and len(self.connections.routes.servers) > 1:
             timeouts.update({phase: min(request.patience, timeouts[phase] or math.inf) for phase in ("connect", "read")})
         try:
-            response = http.send(outgoing, stream=True)
+            with nullcontext() if request.trace is None else self.tracing.uninstrumented():
+                response = http.send(outgoing, stream=True)
         except Exception as cause:
             if request.patience and isinstance(cause, httpx.TimeoutException):  # all nodes may be slow
                 request.patience = min(2 * request.patience, self.timeout)
@@ -227,9 +253,13 @@ class Transport:
             headers["authorization"] = bearer(runtime.resolve(self._token()))
         elif self.connections.settings.authorization:
             headers["authorization"] = self.connections.settings.authorization
-        traceparent = request.traceparent or (self.traceparent() if callable(self.traceparent) else self.traceparent)
-        if traceparent:
-            headers["traceparent"] = header_value("traceparent", traceparent)
+        if request.trace is None and callable(self.traceparent):
+            traceparent = request.traceparent or self.traceparent()
+        else:
+            traceparent = request.traceparent or self.fixed_traceparent()
+        for name, value in (request.trace or {"traceparent": traceparent or ""}).items():
+            if value:
+                headers[name] = header_value(name, value)
         if request.body is not None and request.content_type:
             headers["content-type"] = header_value("content_type", request.content_type)
         for name, _ in request.headers:
@@ -238,14 +268,7 @@ class Transport:
         limit = self._timeout_of(request)
         timeout = httpx.Timeout(None if math.isinf(limit) else limit, connect=min(limit, _CONNECT_TIMEOUT))
         try:
-            return http.build_request(
-                request.method,
-                server + request.target(),
-                content=request.body,
-                headers=lines,
-                timeout=timeout,
-                extensions={"trace": self.connections.trace},
-            )
+            return http.build_request(request.method, server + request.target(), content=request.body, headers=lines, timeout=timeout)
         except httpx.InvalidURL as error:
             raise ValueError(f"the request's path or query is not valid: {error}") from None
 
@@ -263,14 +286,23 @@ class Exchange:
         self._request = request
 
     def __enter__(self) -> httpx.Response:
-        self._response = self._transport.send(self._server, self._request, self._lane)
+        self._pool = self._transport.connections.pool()
+        self._pool.exchanges.add(self)
+        try:
+            self._response = self._transport.send(self._pool, self._server, self._request, self._lane)
+        except BaseException:
+            self._pool.release(self)
+            raise
         return self._response
 
     def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
         if sys.is_finalizing():  # an iterator was still open at exit, and closing its response can crash Python 3.13.0
             return
-        with suppress(httpx.RequestError, OSError):
-            self._response.close()
+        try:
+            with suppress(httpx.RequestError, OSError):
+                self._response.close()
+        finally:
+            self._pool.release(self)
         if error is not None:
             self._transport.failed(self._server, self._request, error)
 

@@ -1,0 +1,114 @@
+"""The records of one key."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Literal, Protocol, TypedDict
+
+from .._messages import Headers, Key, to_bytes
+from .._reads import MAX_PAGE, ReadOptions
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from typing_extensions import Unpack
+
+    from .. import types
+    from .._records import Record, WriteResult
+    from .._times import Duration, Time
+    from .._writes import Acks, SchemaVersion
+    from .feed import AsyncRecords
+    from .keys import AsyncKeys
+    from .transport import OnError
+
+Operation = Literal["read", "follow", "get_key", "write"]
+
+
+class _RecordOptions(TypedDict, total=False):
+    headers: Headers | None
+    delay: Duration | None
+    deliver_at: Time | None
+    content_type: str | None
+    idempotency_key: str | None
+    acks: Acks | None
+    schema: SchemaVersion | None
+    key_schema: SchemaVersion | None
+    traceparent: str | None
+
+
+class _WriteOptions(_RecordOptions, total=False):
+    partition: int | None
+    timestamp: Time | None
+    expect_offset: int | None
+
+
+class _SignOptions(TypedDict, total=False):
+    partition: int | None
+    where: str | None
+    expires_in: Duration | None
+    schema: SchemaVersion | None
+    keep_headers: str | Sequence[str] | None
+    idempotency_header: str | None
+
+
+class _Topic(Protocol):
+    """What a handle needs of Topic, which imports this module."""
+
+    name: str
+    keys: AsyncKeys
+
+    async def write(self, value: object, key: Key, **options: Unpack[_WriteOptions]) -> WriteResult: ...
+    def read(self, start: Time, *, page_size: int, **options: Unpack[ReadOptions]) -> AsyncRecords: ...
+    def follow(self, start: Time, *, on_error: OnError | None, **options: Unpack[ReadOptions]) -> AsyncRecords: ...
+    async def sign(self, operation: Operation, *, key: str, **options: Unpack[_SignOptions]) -> types.SignedURL: ...
+
+
+class AsyncKeyHandle:
+    """One key of a topic. Get it with Topic.key. No option of its methods can select another key."""
+
+    def __init__(self, topic: _Topic, key: Key) -> None:
+        self._key = to_bytes("key", key)
+        if not self._key:
+            raise ValueError("key must not be empty")
+        self._topic = topic
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({self._topic.name!r}, {self._key!r})"
+
+    async def write(self, value: object, **options: Unpack[_WriteOptions]) -> WriteResult:
+        """Store a record with this key. See Topic.write."""
+        return await self._topic.write(value, self._key, **options)
+
+    def read(self, start: Time = "earliest", *, page_size: int = MAX_PAGE, **options: Unpack[ReadOptions]) -> AsyncRecords:
+        """Iterate over the key's records. See Topic.read."""
+        return self._topic.read(start, page_size=page_size, **self._with_key(options))
+
+    def follow(self, start: Time = "latest", *, on_error: OnError | None = None, **options: Unpack[ReadOptions]) -> AsyncRecords:
+        """Iterate over the key's records as they are written. See Topic.follow."""
+        return self._topic.follow(start, on_error=on_error, **self._with_key(options))
+
+    async def sign(self, operation: Operation = "read", **options: Unpack[_SignOptions]) -> types.SignedURL:
+        """Return a URL that allows one operation on this key only. See Topic.sign."""
+        try:
+            key = self._key.decode()
+        except UnicodeDecodeError:
+            raise ValueError("the key of a signed URL must be UTF-8 text") from None
+        return await self._topic.sign(operation, key=key, **options)
+
+    async def get(self, *, decode: bool = False, key_schema: SchemaVersion | None = None) -> Record | None:
+        """Return the key's latest record in a compacted topic. See Keys.get."""
+        return await self._topic.keys.get(self._key, decode=decode, key_schema=key_schema)
+
+    async def put(
+        self, value: object, *, if_offset: int | None = None, if_absent: bool = False, **options: Unpack[_RecordOptions]
+    ) -> WriteResult:
+        """Set the key's value in a compacted topic. See Keys.put."""
+        return await self._topic.keys.put(self._key, value, if_offset=if_offset, if_absent=if_absent, **options)
+
+    async def delete(self, *, if_offset: int | None = None, key_schema: SchemaVersion | None = None) -> None:
+        """Remove the key's value in a compacted topic. See Keys.delete."""
+        await self._topic.keys.delete(self._key, if_offset=if_offset, key_schema=key_schema)
+
+    def _with_key(self, options: ReadOptions) -> ReadOptions:
+        if "key" in options:
+            raise TypeError("key is not an option here, because Topic.key has chosen it")
+        return {**options, "key": self._key}

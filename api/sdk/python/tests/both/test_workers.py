@@ -1,0 +1,207 @@
+"""Time limits, postponing, tracebacks and crash isolation."""
+
+import json
+from contextlib import suppress
+
+import pytest
+from servers import Reply, problem, reply
+from waiting import AsyncWait
+
+import chronik
+from chronik._async import runtime
+
+
+@pytest.fixture(autouse=True)
+def short_waits(patch):
+    patch("queue", "POLL_WAIT", 0.05)
+    patch("handler", "_CLEANUP_TIME", 0)
+
+
+class Script:
+    """Delivers jobs whose receipts are their values, and notes the acknowledgements. A job that begins with "alone" must run so."""
+
+    def __init__(self, proxy, *pages, **fields):
+        self.events, self.results, self.unknown = [], {}, ()
+        self._pages = list(pages)
+        self._fields = {"topic": "t", "partition": 0, "offset": 0, "timestamp": 0, "key": None, "headers": [], "delivery": 1, **fields}
+        proxy.on("/queues/", *[self._respond] * 5000)
+
+    def _respond(self, exchange):
+        if any(f'"{field}":'.encode() in exchange.body for field in self.unknown):
+            return reply(400, problem(400, "unknown_field"))
+        if exchange.path.endswith("/receive"):
+            names = self._pages.pop(0) if self._pages else []
+            return reply(200, {"records": [{**self._fields, "value": n, "receipt": n, "alone": n.startswith("alone")} for n in names]})
+        results = []
+        for action, items in json.loads(exchange.body).items():
+            for item in [{"receipt": receipt} for receipt in items] if action == "accept" else items:
+                event = f"{action} {item['receipt']} {item.get('delay_ms', item.get('lock_ms', ''))}".strip()
+                self.events.append(f"start {item['receipt']}" if item.get("start") else event)
+                results.append({"receipt": item["receipt"], **self.results.get(self.events[-1], {"status": "ok"})})
+        return reply(200, {"results": results})
+
+
+@pytest.fixture
+def errors():
+    return []
+
+
+@pytest.fixture
+def work(connect, proxy, errors):
+    return lambda handler, **options: connect(proxy.url).queue("q").work(handler, lock=6000, on_error=errors.append, **options)
+
+
+async def ignore_cancellation(until):
+    with suppress(*runtime.INTERRUPTIONS):
+        await until.wait()
+    await until.wait()
+
+
+@pytest.mark.parametrize(("timeout", "timeout_ms"), [(0.2, 600_000), (600, 200), (None, 200)])
+async def test_hung_handler_loses_its_slot_and_its_say(proxy, work, errors, timeout, timeout_ms):
+    script, stop, wake, late = Script(proxy, ["a"], ["b"], timeout_ms=timeout_ms), runtime.Event(), runtime.Event(), []
+
+    async def handle(job):
+        if job.text() == "b":
+            stop.set()
+        await ignore_cancellation(wake)
+        with pytest.raises(chronik.ConflictError):
+            await job.accept()
+        late.append(job.lock_lost)
+
+    await work(handle, timeout=timeout, stop=stop)
+    wake.set()
+    await AsyncWait.until(lambda: late == [True, True])
+    assert (script.events, [error.code for error in errors]) == (["release a", "release b"], ["job_timeout"] * 2)
+    sent = json.loads(proxy.requests("/ack")[0].body)["release"][0]
+    assert sent["reason"] == "the handler exceeded its time limit of 0.2s"
+    assert "in ignore_cancellation" in sent["traceback"]
+
+
+async def test_too_many_hung_handlers_end_the_worker(proxy, work, patch):
+    patch("handler", "_MAX_ABANDONED", 1)
+    script, wake = Script(proxy, ["a"], ["b"]), runtime.Event()
+    with pytest.raises(chronik.ChronikError, match="2 handlers still run"):
+        await work(lambda _: ignore_cancellation(wake), timeout=0.01)
+    wake.set()
+    assert script.events == ["release a", "release b"]
+
+
+async def test_postponing_uses_no_delivery_and_a_failure_keeps_its_traceback(client, topic, errors):
+    queue, stop, deliveries = client.queue(topic.name), runtime.Event(), []
+    await queue.ensure(topic.name, max_deliveries=1, timeout_ms=600_000, max_age_ms=600_000)
+    written = await topic.write("x")
+
+    async def handle(job):
+        deliveries.append(job.delivery)
+        if len(deliveries) == 1:
+            raise chronik.Postpone(0.01)
+        if len(deliveries) == 2:
+            return await job.postpone(0)
+        stop.set()
+        raise ValueError("é" * 5000 + "the end")
+
+    await queue.work(handle, stop=stop, on_error=errors.append)
+    assert (deliveries, [type(error) for error in errors]) == ([1, 1, 1], [ValueError])
+    where = (await queue.job(written).describe())["last_traceback"]
+    assert "in handle" in where and "the end" in where and len(where.encode()) <= 4096
+
+
+async def test_rejected_postponement_is_a_visible_failure(client, topic, errors):
+    await topic.create(configs={"retention.ms": 3_600_000})
+    queue, stop, written = client.queue(topic.name), runtime.Event(), await topic.write("x")
+
+    def handle(_):
+        stop.set()
+        raise chronik.Postpone(86_400)
+
+    await queue.work(handle, topics=topic.name, stop=stop, on_error=errors.append)
+    assert len(errors) == 1
+    assert "could not be postponed" in (await queue.job(written).describe())["last_error"]
+    for delay in (None, -1, 8 * 86_400):
+        with pytest.raises(ValueError, match="delay"):
+            chronik.Postpone(delay)
+
+
+async def test_suspects_run_one_at_a_time_after_all_acknowledgements(proxy, work):
+    proxy.on("/ack", Reply(503))
+    script, stop = Script(proxy, ["alone1", "a", "alone2", "alone3"], ["b"]), runtime.Event()
+    script.results["start alone2"] = {"status": "expired"}
+
+    def handle(job):
+        script.events.append("run " + job.text())
+        if job.text() == "b":
+            stop.set()
+
+    await work(handle, concurrency=8, stop=stop)
+    assert ", ".join(script.events) == (
+        "run a, accept a, start alone1, run alone1, accept alone1, start alone2, start alone3, run alone3, accept alone3, run b, accept b"
+    )
+
+
+async def test_suspect_does_not_wait_forever(proxy, work, errors, patch):
+    patch("worker", "_FIRST_ALONE_WAIT", 0.01)
+    script, stop = Script(proxy, ["slow", "alone1"], ["alone2"]), runtime.Event()
+
+    async def handle(_):
+        await AsyncWait.until(lambda: len(script.events) == 2)
+        stop.set()
+
+    await work(handle, concurrency=2, stop=stop)
+    assert script.events == ["postpone alone1 40", "postpone alone2 80", "accept slow"]
+    assert [error.code for error in errors] == ["isolation_postponed"] * 2
+
+
+async def test_waiting_suspect_is_renewed_and_given_back_on_stop(proxy, connect, clock, patch):
+    patch("worker", "_FIRST_ALONE_WAIT", 600)
+    script, stop = Script(proxy, ["slow", "alone"]), runtime.Event()
+
+    async def handle(_):
+        clock.now += 0.5
+        await AsyncWait.until(lambda: len(script.events) == 2)
+        stop.set()
+        await AsyncWait.until(lambda: len(script.events) == 3)
+
+    await connect(proxy.url).queue("q").work(handle, concurrency=2, lock=1, stop=stop)
+    assert script.events == ["renew slow 1000", "renew alone 1000", "postpone alone 0", "accept slow"]
+
+
+async def test_suspect_that_an_old_node_cannot_start_neither_runs_nor_dies(proxy, work):
+    script, stop = Script(proxy, ["alone"], ["a"]), runtime.Event()
+    script.unknown = "start", "postpone"
+    await work(lambda _: stop.set(), stop=stop)
+    assert script.events == ["renew alone 100", "accept a"]
+
+
+@pytest.mark.parametrize("unknown", [("traceback", "postpone"), ("traceback", "postpone", "isolate")])
+async def test_old_node_gets_no_new_fields_for_a_minute(proxy, work, errors, clock, unknown):
+    script, stop = Script(proxy, ["fail"], ["raise"], ["call"], ["upgraded"]), runtime.Event()
+    script.unknown = unknown
+
+    async def handle(job):
+        if job.text() == "fail":
+            raise chronik.Release
+        if job.text() == "call":
+            return await job.postpone(2)
+        if job.text() == "upgraded":
+            await AsyncWait.until(lambda: len(script.events) == 3)
+            script.unknown = ()
+            clock.now += 61
+            stop.set()
+        raise chronik.Postpone(1)
+
+    await work(handle, stop=stop)
+    assert sorted(script.events) == ["postpone upgraded 1000", "release call 2000", "release fail", "release raise 1000"]
+    assert [error.code for error in errors] == ["postpone_unsupported"] * 2
+
+
+@pytest.mark.parametrize("timeout", [None, 600])
+async def test_returned_postponement_counts(proxy, work, timeout):
+    script, stop = Script(proxy, ["a"]), runtime.Event()
+
+    async def handle(job):
+        stop.set()
+        return chronik.Postpone(60)
+
+    await work(handle, stop=stop, timeout=timeout)
+    assert script.events == ["postpone a 60000"]
