@@ -6,7 +6,7 @@ import tseslint from "typescript-eslint";
 export default defineConfig(
   { ignores: ["dist"] },
   js.configs.recommended,
-  { files: ["**/*.{js,mjs}", "test/*.ts"], extends: [tseslint.configs.recommended], languageOptions: { globals: globals.node } },
+  { files: ["**/*.{js,mjs}", "{test,example}/*.ts"], extends: [tseslint.configs.recommended], languageOptions: { globals: globals.node } },
   {
     files: ["src/**/*.ts"],
     extends: [tseslint.configs.recommendedTypeChecked],

@@ -21,9 +21,9 @@ try {
     writeFileSync(join(app, `${name}.ts`), source.replaceAll("http://localhost:8080", node.url));
   }
   // This also checks the package's declarations, with a user's default libraries.
-  copyFileSync(new URL("../test/types.ts", import.meta.url), join(app, "types.ts"));
+  for (const name of ["types.ts", "types.cts"]) copyFileSync(new URL("../test/types.ts", import.meta.url), join(app, name));
   const tsc = fileURLToPath(import.meta.resolve("typescript/bin/tsc"));
-  await run(tsc, "--strict", "--exactOptionalPropertyTypes", "--target", "es2022", "--module", "nodenext", "--skipDefaultLibCheck", "types.ts",
+  await run(tsc, "--strict", "--exactOptionalPropertyTypes", "--target", "es2022", "--module", "nodenext", "--skipDefaultLibCheck", "types.ts", "types.cts",
     ...found.map(({ name }) => `${name}.ts`));
   for (const { path, name } of found) console.log(`The example of ${path} printed:\n${(await run(`${name}.js`)).stdout}`);
 } finally {

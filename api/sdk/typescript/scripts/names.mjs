@@ -1,8 +1,8 @@
 // Prints the public names of the compiled package, one per line: exports, their members and options, and the fields of wire types.
 import ts from "typescript";
 
-const entry = "dist/index.d.ts";
-const program = ts.createProgram([entry], { module: ts.ModuleKind.NodeNext, strict: true, types: [] });
+const entries = ["dist/index.d.ts", "dist/testing.d.ts"];
+const program = ts.createProgram(entries, { module: ts.ModuleKind.NodeNext, strict: true, types: [] });
 const checker = program.getTypeChecker();
 /** @type {Set<string>} */
 const names = new Set();
@@ -31,10 +31,13 @@ function addMembers(path, type, depth) {
   }
 }
 
-const source = program.getSourceFile(entry);
-const index = source && checker.getSymbolAtLocation(source);
-if (!index) throw new Error(`${entry} is missing; compile the package first`);
-for (const exported of checker.getExportsOfModule(index)) {
+const exports = entries.flatMap((entry) => {
+  const source = program.getSourceFile(entry);
+  const index = source && checker.getSymbolAtLocation(source);
+  if (!index) throw new Error(`${entry} is missing; compile the package first`);
+  return checker.getExportsOfModule(index);
+});
+for (const exported of exports) {
   const symbol = exported.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported;
   names.add(exported.name);
   addMembers(exported.name, checker.getDeclaredTypeOfSymbol(symbol), exported.name === "Wire" ? 2 : 1);

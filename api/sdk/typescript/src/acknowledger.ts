@@ -1,14 +1,16 @@
-import { type ChronikError, ConflictError, problemError, RateLimitError, withOutcome } from "./errors.js";
+import { ChronikError, ConflictError, InvalidRequestError, problemError, RateLimitError, withOutcome } from "./errors.js";
 import { invalidResponse, Retries, type RetryOptions, type Transport } from "./transport.js";
 import type { Wire } from "./wire.js";
 
 /** What happens to a job. */
 export interface Acknowledgement {
-  kind: "accept" | "release" | "reject" | "renew";
+  kind: "accept" | "release" | "reject" | "renew" | "postpone";
   receipt: string;
   reason?: string;
   delay_ms?: number;
   lock_ms?: number;
+  traceback?: string;
+  start?: boolean;
 }
 
 interface Pending {
@@ -18,7 +20,7 @@ interface Pending {
 }
 
 // The order of the results in a response.
-const kinds = ["accept", "release", "reject", "renew"] as const;
+const kinds = ["accept", "release", "reject", "renew", "postpone"] as const;
 // The server accepts 1,000 receipts in 1 MiB. The second limit is in characters, which have up to three bytes.
 const maxReceipts = 1000;
 const maxCharacters = 256 << 10;
@@ -66,8 +68,7 @@ export class Acknowledger {
   #take(): Pending[] {
     let room = maxCharacters;
     const over = this.#waiting.findIndex(({ ack }, i) => i >= maxReceipts || (room -= JSON.stringify(ack).length) < 0);
-    const batch = this.#waiting.splice(0, over < 0 ? maxReceipts : Math.max(over, 1));
-    return kinds.flatMap((kind) => batch.filter(({ ack }) => ack.kind === kind));
+    return this.#waiting.splice(0, over < 0 ? maxReceipts : Math.max(over, 1));
   }
 
   async #deliver(): Promise<void> {
@@ -81,11 +82,11 @@ export class Acknowledger {
     try {
       for (const retries = new Retries(this.#transport, this.#options); open.length > 0; ) {
         try {
-          const results = await this.#request(open);
+          const errors = await this.#apply(open.map(({ ack }) => ack));
           setThrottled(false);
           let temporary: ChronikError | undefined;
           open = open.filter((pending, i) => {
-            const error = errorOf(results[i] as Wire["QueueAckResult"]);
+            const error = errors[i];
             if (error?.retryable) temporary = temporary?.outcome === "unknown" ? temporary : error;
             else if (error) pending.reject(retries.unknown ? withOutcome(error, "unknown") : error);
             else pending.resolve();
@@ -108,13 +109,40 @@ export class Acknowledger {
     setThrottled(false);
   }
 
-  async #request(batch: Pending[]): Promise<Wire["QueueAckResult"][]> {
-    const json: Partial<Record<Acknowledgement["kind"], unknown[]>> = {};
-    for (const { ack: { kind, ...fields } } of batch) (json[kind] ??= []).push(kind === "accept" ? fields.receipt : fields);
-    const call = { method: "POST", path: this.#path, json };
-    const { body, server } = await this.#transport.attempt<Wire["QueueAckResults"]>(call, this.#options);
-    if (body.results?.length !== batch.length) throw invalidResponse(call, server);
-    return body.results;
+  /** Returns the error of each acknowledgement, if it has one. */
+  #apply(acks: Acknowledgement[]): Promise<(ChronikError | undefined)[]> {
+    if (!acks.some(({ kind, traceback }) => kind === "postpone" || traceback)) return this.#request(acks);
+    return this.#transport.fallback.send(() => this.#request(acks), async () => {
+      const errors = await this.#request(acks.map((ack) => (ack.kind === "postpone" ? { ...ack, kind: "release", reason: "postponed" } : { ...ack, traceback: undefined })));
+      const detail = "a node is too old to postpone a job, so it was released with the delay, which counts as a delivery; upgrade all nodes";
+      const report = this.#options.onRetry ?? this.#transport.reporter();
+      if (acks.some(({ kind }, i) => kind === "postpone" && !errors[i])) report(new ChronikError({ code: "postpone_unsupported", detail }));
+      return errors;
+    });
+  }
+
+  async #request(acks: Acknowledgement[]): Promise<(ChronikError | undefined)[]> {
+    const errors = new Map<Acknowledgement, ChronikError>();
+    for (let open = kinds.flatMap((kind) => acks.filter((ack) => ack.kind === kind)); open.length > 0; ) {
+      const json: Partial<Record<Acknowledgement["kind"], unknown[]>> = {};
+      for (const ack of open) (json[ack.kind] ??= []).push(ack.kind === "accept" ? ack.receipt : { ...ack, kind: undefined });
+      const call = { method: "POST", path: this.#path, json, background: true };
+      try {
+        const { body, server } = await this.#transport.attempt<Wire["QueueAckResults"]>(call, this.#options);
+        if (body.results?.length !== open.length) throw invalidResponse(call, server);
+        body.results.map(errorOf).forEach((error, i) => error && errors.set(open[i] as Acknowledgement, error));
+        break;
+      } catch (error) {
+        // One job's invalid delay must not fail the others in its request.
+        if (!(error instanceof InvalidRequestError) || error.code === "unknown_field") throw error;
+        const [, kind, index] = /^(\w+)\[(\d+)\]/.exec(error.problem?.field ?? "") ?? [];
+        const invalid = open.filter((ack) => ack.kind === kind)[Number(index)];
+        if (!invalid) throw error;
+        errors.set(invalid, error);
+        open = open.filter((ack) => ack !== invalid);
+      }
+    }
+    return acks.map((ack) => errors.get(ack));
   }
 }
 

@@ -16,10 +16,16 @@ interface NodeBuffer {
 // Only a fast path: every function also works without it.
 const nodeBuffer = (globalThis as { Buffer?: NodeBuffer }).Buffer;
 
-const encoder = new TextEncoder();
+/** Creates a value at its first use, so that the package also loads where the class is missing, as in jsdom. */
+function lazy<T>(create: () => T): () => T {
+  let value: T | undefined;
+  return () => (value ??= create());
+}
+
+const encoder = lazy(() => new TextEncoder());
 // A byte order mark is data, and TextDecoder removes it by default.
-const strictDecoder = new TextDecoder("utf-8", { ignoreBOM: true, fatal: true });
-const lenientDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
+const strictDecoder = lazy(() => new TextDecoder("utf-8", { ignoreBOM: true, fatal: true }));
+const lenientDecoder = lazy(() => new TextDecoder("utf-8", { ignoreBOM: true }));
 const loneSurrogate = /\p{Surrogate}/u;
 
 export function isBinary(value: unknown): value is Binary {
@@ -46,7 +52,7 @@ export function view(data: Binary, what: string): Uint8Array {
 }
 
 export function utf8(text: string): Bytes {
-  return nodeBuffer ? plain(nodeBuffer.from(text)) : encoder.encode(text);
+  return nodeBuffer ? plain(nodeBuffer.from(text)) : encoder().encode(text);
 }
 
 /** A Buffer is allocated twice as fast, from a pool. The view gives it the same methods in every runtime. */
@@ -62,7 +68,7 @@ export function utf8Length(text: string): number {
 /** Decodes UTF-8, and throws a TypeError for other bytes. */
 export function strictText(bytes: Uint8Array, what: string): string {
   try {
-    return strictDecoder.decode(bytes);
+    return strictDecoder().decode(bytes);
   } catch (cause) {
     throw new TypeError(`the ${what} is not UTF-8; use its bytes`, { cause });
   }
@@ -70,7 +76,7 @@ export function strictText(bytes: Uint8Array, what: string): string {
 
 /** Decodes UTF-8, and replaces other bytes with U+FFFD. */
 export function lenientText(bytes: Uint8Array): string {
-  return lenientDecoder.decode(bytes);
+  return lenientDecoder().decode(bytes);
 }
 
 export function toBase64(bytes: Uint8Array): string {

@@ -1,6 +1,7 @@
 import { isBinary, toBytes } from "./bytes.js";
 import type { Member } from "./consumer.js";
 import { Group } from "./group.js";
+import * as known from "./known.js";
 import type { Message } from "./message.js";
 import type { CallOptions, ClientOptions } from "./options.js";
 import type { Producer } from "./producer.js";
@@ -47,6 +48,7 @@ export class Client {
       throw new TypeError("servers must be an address or an array of addresses; pass options as the second argument");
     }
     this.#transport = new Transport(servers, options);
+    this.#transport.warnings.check("Client", options, ["token", "user", "password", "ca", "headers", "fetch", "onError", "tracing", ...known.defaults]);
     this.schemas = new Schemas(this.#transport);
     this.transactions = new Transactions(this.#transport);
   }
@@ -68,24 +70,29 @@ export class Client {
   }
 
   topics(options: ListOptions = {}): AsyncGenerator<Wire["Topic"], void, undefined> {
+    this.#transport.warnings.check("client.topics", options, known.list);
     return this.#transport.list("/v1/topics", "topics", { prefix: options.prefix }, options);
   }
 
   groups(options: ListOptions = {}): AsyncGenerator<Wire["GroupSummary"], void, undefined> {
+    this.#transport.warnings.check("client.groups", options, known.list);
     return this.#transport.list("/v1/groups", "groups", { prefix: options.prefix }, options);
   }
 
   queues(options: ListOptions = {}): AsyncGenerator<Wire["Queue"], void, undefined> {
+    this.#transport.warnings.check("client.queues", options, known.list);
     return this.#transport.list("/v1/queues", "queues", { prefix: options.prefix }, options);
   }
 
   /** Iterates over the schedules, or those that write to `topic`. */
   schedules(options: ListOptions & { topic?: string | undefined } = {}): AsyncGenerator<Wire["Schedule"], void, undefined> {
+    this.#transport.warnings.check("client.schedules", options, ["topic", ...known.list]);
     return this.#transport.list("/v1/schedules", "schedules", { prefix: options.prefix, topic: options.topic }, options);
   }
 
   /** Writes records to several topics, and commits a group's offsets, all or nothing. */
   transaction(messages: Iterable<Message & { topic: string }>, options: TransactionOptions = {}): Promise<Wire["TransactionResult"]> {
+    this.#transport.warnings.check("client.transaction", options, ["id", "commit", ...known.schema, ...known.call]);
     return transact(this.#transport, messages, options);
   }
 
@@ -94,6 +101,7 @@ export class Client {
    * of any other body, or undefined if there is none. `T` is not checked.
    */
   async request<T = unknown>(method: string, path: string, options: RequestOptions = {}): Promise<T> {
+    this.#transport.warnings.check("client.request", options, ["query", "body", "headers", "idempotent", ...known.call]);
     const { query, body, headers = {} } = options;
     method = method.toUpperCase();
     // Without the slash, the path could change the host that gets the credentials.
@@ -120,6 +128,7 @@ export class Client {
    * fail with a {@link ClosedError}, so stop those first. `signal` gives up on the flush.
    */
   async close(options: Pick<CallOptions, "signal"> = {}): Promise<void> {
+    this.#transport.warnings.check("client.close", options, known.signal);
     const failures: unknown[] = [];
     const closing = new Set<Producer | Member>();
     // More can be created meanwhile. Producers go first, so that a handler's output is stored before its input is committed.
@@ -127,7 +136,7 @@ export class Client {
       const open = [this.#producers, this.#members].map((all) => [...all].filter((item) => !closing.has(item))).find(({ length }) => length > 0);
       if (!open) break;
       open.forEach((item) => closing.add(item));
-      await Promise.all(open.map((item) => item.close(options).catch((error: unknown) => failures.push(error))));
+      await Promise.all(open.map((item) => item.close({ signal: options.signal }).catch((error: unknown) => failures.push(error))));
     }
     this.#producers.clear();
     this.#transport.close();

@@ -1,10 +1,13 @@
 import { uuid } from "./bytes.js";
 import { ClosedError, hasCode, RequestTimeoutError } from "./errors.js";
+import * as known from "./known.js";
 import type { CallOptions, ErrorListener } from "./options.js";
+import { type OpenTelemetry, within } from "./otel.js";
 import { type DecodeOptions, valueForm } from "./read.js";
 import { ChronikRecord } from "./record.js";
 import type { Scope } from "./scope.js";
 import { formatTime, type Time, wholeMs } from "./time.js";
+import { endProcess, markFailed, startBatchProcess, startProcess } from "./tracing.js";
 import { Retries, type RetryOptions, type Transport } from "./transport.js";
 import { segment } from "./url.js";
 import type { Wire } from "./wire.js";
@@ -169,7 +172,7 @@ export class Member {
     for (const deadline = performance.now() + leaveMs; ; ) {
       const last = this.#unanswered.size === 0 || performance.now() >= deadline;
       if (last) this.#polling.abort();
-      await this.#transport.delete(path, options).catch((error: unknown) => {
+      await this.#transport.send({ method: "DELETE", path, background: true }, options).catch((error: unknown) => {
         if (!hasCode(error, "unknown_member", "unknown_group")) throw error;
       });
       if (last) return;
@@ -185,7 +188,7 @@ export class Member {
   /** The signal ends the retries, but not the attempt in flight. */
   async #poll(fields: Partial<Wire["GroupPoll"]>, own: RetryOptions, limitMs: number): Promise<Wire["GroupPage"]> {
     const options = { ...this.#options, ...own };
-    const call = { method: "POST", path: `${this.#path}/poll`, json: { ...this.#request, ...fields }, waitMs: fields.wait_ms };
+    const call = { method: "POST", path: `${this.#path}/poll`, json: { ...this.#request, ...fields }, waitMs: fields.wait_ms, background: true };
     const timeoutMs = this.#transport.timeoutWithin(Math.max(Math.ceil(limitMs), 1), options);
     for (const retries = new Retries(this.#transport, options); ; ) {
       if (this.#polling.signal.aborted) throw new ClosedError("group member");
@@ -226,12 +229,25 @@ export class GroupBatch {
   }
 }
 
-export async function* batches(member: Member): AsyncGenerator<GroupBatch, void, undefined> {
+export async function* batches(transport: Transport, group: string, member: Member): AsyncGenerator<GroupBatch, void, undefined> {
   try {
     for (let page; (page = await member.next()); ) {
       const { records, ack } = page;
-      const batch = new GroupBatch(records, ack, (callOptions) => member.commit({ ack }, callOptions));
-      yield batch;
+      let accepted = false;
+      const batch = new GroupBatch(records, ack, async (options) => {
+        transport.warnings.check("batch.commit", options, known.call);
+        await member.commit({ ack }, options);
+        accepted = true;
+      });
+      const api = transport.openTelemetry;
+      const span = api && startBatchProcess(api, group, records);
+      try {
+        yield batch;
+        accepted ||= batch.commitsOnNext;
+      } finally {
+        // A generator cannot tell an exception from a break, and does not see a transaction's result.
+        endProcess(span, accepted ? "accepted" : undefined);
+      }
       if (batch.commitsOnNext) member.processed = { ack };
     }
   } finally {
@@ -239,7 +255,7 @@ export async function* batches(member: Member): AsyncGenerator<GroupBatch, void,
   }
 }
 
-export async function consume(member: Member, handler: (record: ChronikRecord) => unknown): Promise<void> {
+export async function consume(transport: Transport, group: string, member: Member, handler: (record: ChronikRecord) => unknown): Promise<void> {
   try {
     for (let page; (page = await member.next()); ) {
       if (member.stopped) continue;
@@ -247,9 +263,10 @@ export async function consume(member: Member, handler: (record: ChronikRecord) =
       // The rest of a slow page is left to the next poll, so that the member takes part in rebalances.
       let pollAt = performance.now() + member.heartbeatMs;
       const stopHeartbeats = member.keepAlive(() => (pollAt = -Infinity));
+      const api = transport.openTelemetry;
       try {
         for (const [i, record] of records.entries()) {
-          await handler(record);
+          await (api ? handleInSpan(api, group, record, handler) : handler(record));
           member.processed = { ack, ack_records: i + 1 };
           if (member.stopped || performance.now() > pollAt) break;
         }
@@ -260,4 +277,16 @@ export async function consume(member: Member, handler: (record: ChronikRecord) =
   } finally {
     await member.leave();
   }
+}
+
+async function handleInSpan(api: OpenTelemetry, group: string, record: ChronikRecord, handler: (record: ChronikRecord) => unknown): Promise<void> {
+  const span = startProcess(api, group, record);
+  try {
+    await within(api, span, () => handler(record));
+  } catch (error) {
+    markFailed(span, error);
+    endProcess(span, "released");
+    throw error;
+  }
+  endProcess(span, "accepted");
 }

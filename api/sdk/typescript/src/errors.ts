@@ -8,6 +8,7 @@ export type Outcome = Wire["Problem"]["outcome"];
 export type ErrorCode =
   | Wire["ErrorCode"]
   | "network_error" | "timeout" | "invalid_response" | "batch_failed" | "invalid_webhook" | "closed" | "producer_failed" | "callback_failed"
+  | "job_timeout" | "handlers_abandoned" | "job_not_started" | "postpone_unsupported"
   | (string & {});
 
 /** The fields of a {@link ChronikError}. */
@@ -41,6 +42,8 @@ export class ChronikError extends Error {
   readonly problem: ErrorFields["problem"];
   /** How long the server has asked the client to wait. */
   readonly retryAfterMs: number | undefined;
+  /** How many records of a batch a producer has given up. It is absent in the report of a retry. */
+  declare failedRecords?: number;
 
   constructor(fields: ErrorFields) {
     super(`${fields.code}: ${fields.detail}`, fields.cause === undefined ? undefined : { cause: fields.cause });

@@ -1,4 +1,5 @@
 import { batches, consume, type ConsumeOptions, type GroupBatch, Member } from "./consumer.js";
+import * as known from "./known.js";
 import type { CallOptions } from "./options.js";
 import type { ChronikRecord } from "./record.js";
 import { toMillis } from "./time.js";
@@ -30,14 +31,17 @@ export class Group {
   }
 
   describe(options?: CallOptions): Promise<Wire["Group"]> {
+    this.#transport.warnings.check("group.describe", options, known.call);
     return this.#transport.json({ method: "GET", path: this.#path }, options);
   }
 
   lag(options?: CallOptions): Promise<Wire["GroupLag"]> {
+    this.#transport.warnings.check("group.lag", options, known.call);
     return this.#transport.json({ method: "GET", path: `${this.#path}/lag` }, options);
   }
 
   offsets(options?: CallOptions): Promise<Wire["GroupOffsets"]> {
+    this.#transport.warnings.check("group.offsets", options, known.call);
     return this.#transport.json({ method: "GET", path: `${this.#path}/offsets` }, options);
   }
 
@@ -47,6 +51,7 @@ export class Group {
    * @param to `"earliest"`, `"latest"`, an offset, or a time as a `Date` or a string such as `"-2h"`.
    */
   async reset(topic: string, to: string | number | Date, options: ResetOptions = {}): Promise<Wire["OffsetsReset"]> {
+    this.#transport.warnings.check("group.reset", options, ["partitions", "dryRun", ...known.call]);
     let target: object = { to };
     if (typeof to === "number" || typeof to === "bigint") target = { to: "offset", offset: to };
     else if (to !== "earliest" && to !== "latest") target = { to: "timestamp", timestamp: toMillis(to) };
@@ -56,6 +61,7 @@ export class Group {
 
   /** Deletes the group and its offsets. It must have no members. */
   delete(options?: CallOptions): Promise<void> {
+    this.#transport.warnings.check("group.delete", options, known.call);
     return this.#transport.delete(this.#path, options);
   }
 
@@ -71,14 +77,18 @@ export class Group {
    * and rejects with that error. Temporary errors are retried without limit.
    */
   async consume(topics: string | readonly string[], handler: (record: ChronikRecord) => unknown, options: ConsumeOptions = {}): Promise<void> {
-    return consume(new Member(this.#transport, this.#members, this.#path, topics, options), handler);
+    this.#transport.warnings.check("group.consume", options, known.consume);
+    return consume(this.#transport, this.name, new Member(this.#transport, this.#members, this.#path, topics, options), handler);
   }
 
   /**
    * Joins the group and returns the records of each poll. Asking for the next batch commits the previous one, and
    * leaving the loop does not. Process each batch within `sessionMs`.
+   *
+   * Each batch has a span, but a loop cannot make it the current one. Use {@link consume} to continue the records' traces.
    */
   async *batches(topics: string | readonly string[], options: ConsumeOptions = {}): AsyncGenerator<GroupBatch, void, undefined> {
-    yield* batches(new Member(this.#transport, this.#members, this.#path, topics, options));
+    this.#transport.warnings.check("group.batches", options, known.consume);
+    yield* batches(this.#transport, this.name, new Member(this.#transport, this.#members, this.#path, topics, options));
   }
 }

@@ -8,11 +8,13 @@ export {
   AuthenticationError, BatchError, ChronikError, ClosedError, ConflictError, type ErrorCode, InvalidRequestError, NetworkError, NotFoundError,
   type Outcome, PermissionDeniedError, PreconditionFailedError, RateLimitError, RequestTimeoutError, UnavailableError, WebhookVerificationError,
 } from "./errors.js";
+export { followSigned, type FollowSignedOptions, type SignedURLSource } from "./follower.js";
 export type { Group, ResetOptions } from "./group.js";
 export type { Page, RecordIterator } from "./iterator.js";
-export { type Job, Reject, Release } from "./job.js";
+export { type FailureOptions, type Job, Postpone, Reject, Release } from "./job.js";
 export type { AttemptOptions, DeadLetter, DeadLetterOptions, DeadLetters, JobHandle, JobID } from "./jobs.js";
 export type { Int64 } from "./json.js";
+export type { Key } from "./key.js";
 export type { DeleteKeyOptions, GetOptions, Keys, ListKeysOptions, PutOptions, UpdateOptions } from "./keys.js";
 export type { Message, MessageOptions, RecordHeaders } from "./message.js";
 export type { CallOptions, ClientOptions, ErrorListener } from "./options.js";
@@ -23,8 +25,9 @@ export type { ChronikRecord, WriteResult } from "./record.js";
 export type { Fetch } from "./runtime.js";
 export type { RunOptions, Schedule, ScheduleSettings } from "./schedule.js";
 export type { Compatibility, RegisterOptions, Schemas } from "./schemas.js";
+export type { SignOptions } from "./sign.js";
 export type { Time } from "./time.js";
-export type { SignOptions, Topic, TopicOptions } from "./topic.js";
+export type { Topic, TopicOptions } from "./topic.js";
 export type { OwnerOptions, TransactionOptions, Transactions } from "./transactions.js";
 export type { Query } from "./url.js";
 export { type RequestHeaders, verifyWebhook, type Webhook } from "./webhook.js";

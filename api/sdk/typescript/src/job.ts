@@ -1,10 +1,34 @@
 import type { Acknowledgement } from "./acknowledger.js";
 import { lenientText, utf8 } from "./bytes.js";
-import { hasCode } from "./errors.js";
+import { type ChronikError, hasCode } from "./errors.js";
+import * as known from "./known.js";
 import type { CallOptions } from "./options.js";
 import { ChronikRecord } from "./record.js";
-import { wholeMs } from "./time.js";
+import { atLeast, wholeMs } from "./time.js";
+import { shorten } from "./traceback.js";
+import type { ProcessOutcome } from "./tracing.js";
+import { Warnings } from "./warnings.js";
 import type { Wire } from "./wire.js";
+
+// A program can load both builds of the package, whose classes differ, so a worker recognizes them by this mark.
+const verdictKey = Symbol.for("chronik.verdict");
+
+interface Verdicts {
+  reject: Reject;
+  release: Release;
+  postpone: Postpone;
+}
+
+function mark(prototype: object, kind: keyof Verdicts): void {
+  Object.defineProperty(prototype, verdictKey, { value: kind });
+}
+
+export function isVerdict<Kind extends keyof Verdicts>(value: unknown, kind: Kind): value is Verdicts[Kind] {
+  return (value as { [verdictKey]?: unknown } | undefined)?.[verdictKey] === kind;
+}
+
+// A Release has no client that could remember what it has printed.
+const warnings = new Warnings();
 
 /** Throw this from a worker's handler to move the job to the dead letters, without further deliveries. */
 export class Reject extends Error {
@@ -18,15 +42,49 @@ export class Release extends Error {
 
   constructor(reason?: string, options: { delayMs?: number | undefined } = {}) {
     super(reason);
+    if (typeof reason === "number" || reason?.constructor === Object) warnings.warn('Release takes the reason first, as in new Release("busy", { delayMs: 5000 })');
+    warnings.check("Release", options, ["delayMs"]);
     this.delayMs = wholeMs(options.delayMs, "delayMs");
     if (this.delayMs === Infinity) throw new RangeError("delayMs must be finite; throw Reject to end the deliveries");
   }
 }
 
+/** Throw this from a worker's handler to have the job delivered again after `delayMs`, without using up a delivery. */
+export class Postpone extends Error {
+  override name = "Postpone";
+  readonly delayMs: number;
+
+  constructor(delayMs: number) {
+    super("the job is postponed");
+    this.delayMs = postponement(delayMs);
+  }
+}
+
+mark(Reject.prototype, "reject");
+mark(Release.prototype, "release");
+mark(Postpone.prototype, "postpone");
+
+function postponement(delayMs: number): number {
+  if (delayMs > maxPostponeMs) throw new RangeError(`delayMs must be at most ${maxPostponeMs} (7 days), got ${delayMs}`);
+  // The time until a moment that has just passed is negative.
+  return Math.ceil(atLeast(0, delayMs < 0 ? 0 : delayMs, "delayMs"));
+}
+
+/** Describes a failed delivery. */
+export interface FailureOptions extends CallOptions {
+  reason?: string | undefined;
+  /** Where the handler failed, such as an error's `stack`. Beyond 4,096 bytes, its middle is removed. */
+  traceback?: string | undefined;
+}
+
+const outcomes = { accept: "accepted", release: "released", reject: "rejected", postpone: "postponed" } as const;
+
+type Verdict = Omit<Acknowledgement, "receipt"> & { kind: keyof typeof outcomes };
 type Send = (ack: Acknowledgement, options: CallOptions | undefined) => Promise<void>;
 
 // The server keeps no more of a reason.
 const maxReasonLength = 1024;
+const maxPostponeMs = 604_800_000;
 
 function clip(reason: string | undefined): string | undefined {
   // Encoding replaces lone surrogates, such as one that the cut leaves.
@@ -38,61 +96,112 @@ export class Job extends ChronikRecord {
   /** The number of deliveries, including this one. */
   readonly delivery: number;
   readonly receipt: string;
-  /** @internal The accept, release or reject that is in progress or done. */
-  settlement: Promise<void> | undefined;
-  /** @internal Whether the handler has asked for the signal, and so may have stopped early. */
-  watched = false;
-  /** @internal */
-  readonly lock = new AbortController();
+  readonly #lock = new AbortController();
   readonly #send: Send;
   readonly #lockMs: number | undefined;
+  readonly #warnings: Warnings;
+  #settlement: Promise<void> | undefined;
+  #watched = false;
+  #verdict: Verdict | undefined;
+  #timeout: ChronikError | undefined;
 
   /** @internal */
-  constructor(wire: Wire["QueueRecord"], lockMs: number | undefined, send: Send) {
+  constructor(wire: Wire["QueueRecord"], lockMs: number | undefined, warnings: Warnings, send: Send) {
     super(wire.topic, wire);
     this.delivery = wire.delivery;
     this.receipt = wire.receipt;
+    this.#warnings = warnings;
     this.#send = send;
     this.#lockMs = lockMs;
-    // Logging a job should not show these.
-    for (const name of ["settlement", "watched", "lock"]) Object.defineProperty(this, name, { enumerable: false });
   }
 
   /**
-   * Aborted when the lock is lost: the job was canceled, or another worker may get it. If a handler has used the signal
-   * and returns after that, the job is not accepted. Only `work` watches the time: after `receive`, it takes a failed
-   * `renew` or settlement to abort the signal.
+   * Aborted at the job's time limit, and when the lock is lost: the job was canceled, or another worker may get it. If a
+   * handler has used the signal and returns after that, the job is not accepted. Only `work` watches the time: after
+   * `receive`, it takes a failed `renew` or settlement to abort the signal.
    */
   get signal(): AbortSignal {
-    this.watched = true;
-    return this.lock.signal;
+    this.#watched = true;
+    return this.#lock.signal;
   }
 
   /** Marks the job as done. */
   accept(options?: CallOptions): Promise<void> {
-    return this.#settle({ kind: "accept", receipt: this.receipt }, options);
+    this.#warnings.check("job.accept", options, known.call);
+    return this.#settle({ kind: "accept" }, options);
   }
 
   /** Has the job delivered again, after `delayMs` or the queue's backoff. After `max_deliveries`, it is dead instead. */
-  async release(options: CallOptions & { delayMs?: number | undefined; reason?: string | undefined } = {}): Promise<void> {
+  async release(options: FailureOptions & { delayMs?: number | undefined } = {}): Promise<void> {
+    this.#warnings.check("job.release", options, ["delayMs", ...known.failure]);
     const delay_ms = wholeMs(options.delayMs, "delayMs");
-    return this.#settle({ kind: "release", receipt: this.receipt, delay_ms, reason: clip(options.reason) }, options);
+    if (delay_ms === Infinity) throw new RangeError("delayMs must be finite; use reject to end the deliveries");
+    return this.#settle({ kind: "release", delay_ms, reason: options.reason, traceback: options.traceback }, options);
+  }
+
+  /** Has the job delivered again after `delayMs`, up to 7 days. This delivery does not count toward `max_deliveries`. */
+  async postpone(delayMs: number, options?: CallOptions): Promise<void> {
+    this.#warnings.check("job.postpone", options, known.call);
+    return this.#settle({ kind: "postpone", delay_ms: postponement(delayMs) }, options);
   }
 
   /** Moves the job to the dead letters. */
-  async reject(options: CallOptions & { reason?: string | undefined } = {}): Promise<void> {
-    return this.#settle({ kind: "reject", receipt: this.receipt, reason: clip(options.reason) }, options);
+  async reject(options: FailureOptions = {}): Promise<void> {
+    this.#warnings.check("job.reject", options, known.failure);
+    return this.#settle({ kind: "reject", reason: options.reason, traceback: options.traceback }, options);
   }
 
   /** Makes the lock last `lockMs` from now. Default: as long as when the job was received. `work` does this itself. */
   async renew(options: CallOptions & { lockMs?: number | undefined } = {}): Promise<void> {
+    this.#warnings.check("job.renew", options, ["lockMs", ...known.call]);
     const lock_ms = wholeMs(options.lockMs, "lockMs") ?? this.#lockMs;
     // A worker retries without limit, so the loss of the lock must end the wait.
-    return this.#acknowledge({ kind: "renew", receipt: this.receipt, lock_ms }, { ...options, signal: options.signal ?? this.lock.signal });
+    return this.#acknowledge({ kind: "renew", receipt: this.receipt, lock_ms }, { ...options, signal: options.signal ?? this.#lock.signal });
   }
 
-  #settle(ack: Acknowledgement, options: CallOptions | undefined): Promise<void> {
-    return (this.settlement = this.#acknowledge(ack, options));
+  /** @internal */
+  get lock(): AbortController {
+    return this.#lock;
+  }
+
+  /** @internal Whether the handler has asked for the signal, and so may have stopped early. */
+  get watched(): boolean {
+    return this.#watched;
+  }
+
+  /** @internal The accept, release, reject or postponement that is in progress or done. */
+  get settlement(): Promise<void> | undefined {
+    return this.#settlement;
+  }
+
+  /** @internal What the settlement asks for. */
+  get verdict(): Verdict | undefined {
+    return this.#verdict;
+  }
+
+  /** @internal */
+  get outcome(): ProcessOutcome | undefined {
+    return this.#timeout ? "timeout" : this.#verdict && outcomes[this.#verdict.kind];
+  }
+
+  /** @internal Begins the settlement, unless the handler has: its own stands. The caller awaits `settlement`. */
+  conclude(verdict: Verdict): void {
+    if (!this.#settlement) void this.#settle(verdict, undefined);
+  }
+
+  /** @internal Releases the job and cancels its handler, which can then no longer settle it. */
+  timeOut(error: ChronikError): void {
+    this.conclude({ kind: "release", reason: error.detail });
+    this.#timeout = error;
+    this.#lock.abort(error);
+  }
+
+  #settle(verdict: Verdict, options: CallOptions | undefined): Promise<void> {
+    if (this.#timeout) return Promise.reject(this.#timeout);
+    const { kind, delay_ms, reason, traceback } = verdict;
+    this.#settlement = this.#acknowledge({ kind, receipt: this.receipt, delay_ms, reason: clip(reason), traceback: shorten(traceback) }, options);
+    this.#verdict = verdict;
+    return this.#settlement;
   }
 
   async #acknowledge(ack: Acknowledgement, options: CallOptions | undefined): Promise<void> {
@@ -100,7 +209,7 @@ export class Job extends ChronikRecord {
       await this.#send(ack, options);
     } catch (error) {
       // A renewal also finds the lock gone if the job was settled meanwhile.
-      if (hasCode(error, "lock_expired") && (ack.kind !== "renew" || !this.settlement)) this.lock.abort(error);
+      if (hasCode(error, "lock_expired") && (ack.kind !== "renew" || !this.#settlement)) this.#lock.abort(error);
       throw error;
     }
   }

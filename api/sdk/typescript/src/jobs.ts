@@ -1,9 +1,11 @@
 // Inspects and changes a queue's jobs without receiving them.
-import { type CallOptions, checkOptions } from "./options.js";
+import * as known from "./known.js";
+import type { CallOptions } from "./options.js";
 import { type DecodeOptions, scanMs, valueForm } from "./read.js";
 import { ChronikRecord } from "./record.js";
 import type { Transport } from "./transport.js";
 import { segment } from "./url.js";
+import { requireKnown } from "./warnings.js";
 import type { Wire } from "./wire.js";
 
 /** Anything with a topic, a partition and an offset, such as the result of a write, a record or a dead letter. */
@@ -59,7 +61,7 @@ export function expression(where: unknown): string {
 }
 
 export function deadLetters(transport: Transport, queuePath: string, options: DeadLetterOptions): DeadLetters {
-  checkOptions("deadLetters", options, "where", "pageSize", "decode");
+  requireKnown("deadLetters", options, ["where", "pageSize", "decode", ...known.call]);
   const where = options.where === undefined ? undefined : expression(options.where);
   const call = { method: "GET", path: `${queuePath}/dead-letters`, query: { where, value: valueForm(options), limit: options.pageSize }, waitMs: where ? scanMs : 0 };
   async function* generate(): AsyncGenerator<DeadLetter, void, undefined> {
@@ -92,27 +94,31 @@ export class JobHandle {
 
   /** Returns the job's state, its deliveries and its last error. */
   describe(options?: CallOptions): Promise<Wire["QueueJob"]> {
+    this.#transport.warnings.check("job.describe", options, known.call);
     return this.#transport.json({ method: "GET", path: this.#path }, options);
   }
 
   /** Ends a waiting, delayed, locked or dead job. A worker that holds it loses its lock. */
   cancel(options?: CallOptions): Promise<Wire["QueueJob"]> {
+    this.#transport.warnings.check("job.cancel", options, known.call);
     return this.#transport.json({ method: "POST", path: `${this.#path}/cancel` }, options);
   }
 
   /** Ends the job's delay or backoff. */
   deliverNow(options?: CallOptions): Promise<Wire["QueueJob"]> {
+    this.#transport.warnings.check("job.deliverNow", options, known.call);
     return this.#transport.json({ method: "POST", path: `${this.#path}/deliver-now` }, options);
   }
 
   /** Delivers a finished or dead job again. A lost response is not retried. */
   resend(options?: CallOptions): Promise<Wire["QueueJob"]> {
+    this.#transport.warnings.check("job.resend", options, known.call);
     return this.#transport.json({ method: "POST", path: `${this.#path}/resend`, idempotent: false }, options);
   }
 
   /** Like {@link Queue.attempts}, for this record. */
   attempts(options: AttemptOptions = {}): AsyncGenerator<Wire["WebhookAttempt"], void, undefined> {
-    checkOptions("attempts", options, "result");
+    requireKnown("attempts", options, ["result", ...known.call]);
     return this.#transport.list(`${this.#path}/attempts`, "attempts", { result: options.result }, options);
   }
 }

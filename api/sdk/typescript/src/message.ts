@@ -14,7 +14,7 @@ export interface MessageOptions {
   key?: string | Binary | null | undefined;
   headers?: RecordHeaders | undefined;
   partition?: number | undefined;
-  /** Default: the node's clock. The server reads a number with 10 digits as seconds, and one with 16 as microseconds. */
+  /** Default: the node's clock. */
   timestamp?: Time | undefined;
   /** How long queues wait before they deliver the record. */
   delayMs?: number | undefined;
@@ -47,13 +47,14 @@ export function headerPairs(headers: RecordHeaders = []): (readonly [string, Hea
 
 /** Returns the parameters that delay a record, which have the same names in a query and in a batch. */
 export function delayFields({ delayMs, deliverAt }: MessageOptions): { delay?: string; deliver_at?: string } {
-  return { delay: delayMs === undefined ? undefined : `${wholeMs(delayMs, "delayMs")}ms`, deliver_at: formatTime(deliverAt) };
+  // Both are rounded up, so that the record is never early.
+  return { delay: delayMs === undefined ? undefined : `${wholeMs(delayMs, "delayMs")}ms`, deliver_at: formatTime(deliverAt, Math.ceil) };
 }
 
 /** Formats a record's timestamp as a number. */
 export function formatTimestamp(time: Time): string {
   const digits = BigInt(toMillis(time)).toString();
-  if (typeof time !== "number" && typeof time !== "bigint" && /^(\d{10}|\d{16})$/.test(digits)) {
+  if (/^(\d{10}|\d{16})$/.test(digits)) {
     throw new RangeError(`the server would not read the timestamp ${digits} as milliseconds; use another time`);
   }
   return digits;
@@ -66,8 +67,8 @@ function field(name: string, encodingName: string, data: string | Binary | null,
 }
 
 /** Returns the JSON of a record in a batch or a transaction. It is built as text because this is the producer's hot path. */
-export function encodeMessage(value: unknown, options: MessageOptions, topic?: string): string {
-  const { key, headers, partition, timestamp } = options;
+export function encodeMessage(value: unknown, options: MessageOptions, topic?: string, headers = options.headers): string {
+  const { key, partition, timestamp } = options;
   // A JSON value is sent as text, because the server would store a nested document in its own formatting.
   let json = `{${field("value", "encoding", encodeValue(value), "the value")}`;
   if (key !== undefined && key !== null) json += `,${field("key", "key_encoding", key, "the key")}`;

@@ -15,18 +15,8 @@ export interface CallOptions {
   timeoutMs?: number | undefined;
   /** How long a call starts new attempts. 0 turns retries off. Default: 60,000. */
   retryForMs?: number | undefined;
-  /** The W3C trace context, or a function that returns the current one. Written records keep it. */
+  /** The W3C trace context, or a function that returns the current one. Written records keep it. Default: that of OpenTelemetry. */
   traceparent?: string | (() => string | undefined) | undefined;
-}
-
-/** Rejects anything but an object with the options of every call and those in `own`. A misspelled option would be ignored. */
-export function checkOptions<T extends CallOptions>(method: string, options: T, ...own: (keyof T & string)[]): void {
-  const known: string[] = [...own, "signal", "timeoutMs", "retryForMs", "traceparent"];
-  const isObject = Object.prototype.toString.call(options) === "[object Object]";
-  const unknown = isObject ? Object.keys(options).find((name) => !known.includes(name)) : undefined;
-  if (!isObject || unknown !== undefined) {
-    throw new TypeError(`${method} ${isObject ? `has no option ${unknown}` : "takes an object"}; its options are ${known.join(", ")}`);
-  }
 }
 
 /** Options of a {@link Client}. */
@@ -43,6 +33,8 @@ export interface ClientOptions extends Omit<CallOptions, "signal"> {
   fetch?: Fetch | undefined;
   /** The default for streams, consumers, workers and producers. Default: `console.warn`. */
   onError?: ErrorListener | undefined;
+  /** Whether writes and handlers are traced if the application has set up OpenTelemetry. Default: true. */
+  tracing?: boolean | undefined;
 }
 
 /** Returns the value of the `Authorization` header. */

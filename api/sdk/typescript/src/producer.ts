@@ -1,10 +1,13 @@
 import { utf8Length, uuid } from "./bytes.js";
 import { ChronikError, ClosedError, withOutcome, wrapped } from "./errors.js";
-import { encodeMessage, headerPairs, type MessageOptions } from "./message.js";
+import * as known from "./known.js";
+import { encodeMessage, type MessageOptions } from "./message.js";
 import type { CallOptions, ErrorListener } from "./options.js";
+import { detached, formatContext, type OpenTelemetry, type TraceHeaders } from "./otel.js";
 import type { WriteResult } from "./record.js";
 import { onAbort } from "./scope.js";
 import { atLeast } from "./time.js";
+import { endWrite, markFailed, type RecordTrace, startBatchSend, traceCreate } from "./tracing.js";
 import type { Transport } from "./transport.js";
 import { topicPath } from "./url.js";
 import type { Wire } from "./wire.js";
@@ -20,7 +23,10 @@ export interface ProducerOptions extends SchemaOptions, Pick<BatchOptions, "acks
   maxBatchBytes?: number | undefined;
   /** The size of the unacknowledged records at which `send` waits. Default: 4 MiB. */
   maxBufferBytes?: number | undefined;
-  /** Receives the errors that are retried, and one failure of each batch whose `result()` nobody has asked for. */
+  /**
+   * Receives the errors that are retried, and one failure of each batch whose `result()` nobody has asked for. With this
+   * listener or the client's, the producer continues after a failed batch without a `flush`.
+   */
   onError?: ErrorListener | undefined;
 }
 
@@ -53,12 +59,17 @@ const limitTimeoutMs = 2000;
 const minRequestBytes = 16 << 10;
 const maxFailedBatches = 16;
 
+type SendOptions = MessageOptions & Pick<CallOptions, "signal" | "traceparent">;
+const noOptions: Readonly<SendOptions> = {};
+
 type Result = WriteResult | ChronikError;
 
 class Batch {
   lines: string[] = [];
   bytes = 0;
   results: Result[] = [];
+  /** It has holes for the records without a trace. */
+  traces: RecordTrace[] = [];
   /** The records whose result the application has asked for. */
   readonly seen = new Set<number>();
   readonly openedAt = performance.now();
@@ -99,7 +110,8 @@ interface Waiter {
  * are stored once and in the order of the `send` calls, also through failovers.
  *
  * A record that the server rejects fails alone. If a batch fails for another reason, such as an outage of more than
- * `retryForMs`, no record overtakes it: those behind it fail too, and `send` rejects until you have called `flush`.
+ * `retryForMs`, no record overtakes it: those behind it fail too. With `onError`, the producer reports that and
+ * continues. Without it, `send` rejects until you have called `flush`.
  */
 export class Producer {
   readonly #transport: Transport;
@@ -107,6 +119,7 @@ export class Producer {
   readonly #options: ProducerOptions;
   readonly #traceparent: CallOptions["traceparent"];
   readonly #report: ErrorListener;
+  readonly #recovers: boolean;
   readonly #onClosed: () => void;
   readonly #lingerMs: number;
   readonly #maxRecords: number;
@@ -138,6 +151,7 @@ export class Producer {
     this.#options = { ...options, traceparent: "" };
     this.#traceparent = options.traceparent;
     this.#report = transport.reporter(options.onError);
+    this.#recovers = Boolean(options.onError) || transport.hasListener;
     this.#onClosed = onClosed;
     this.#lingerMs = atLeast(0, options.lingerMs ?? 5, "lingerMs");
     this.#maxRecords = Math.min(atLeast(1, options.maxBatchRecords ?? Infinity, "maxBatchRecords"), maxOrderedRecords);
@@ -149,22 +163,24 @@ export class Producer {
    * Adds a record to the buffer, and waits only if that is full. The record is not stored yet: use `flush`, `close` or
    * the delivery's `result`. If `signal` ends the wait, the record is not sent.
    */
-  async send(value: unknown, options: MessageOptions & Pick<CallOptions, "signal" | "traceparent"> = {}): Promise<Delivery> {
+  async send(value: unknown, options: SendOptions = noOptions): Promise<Delivery> {
+    if (options !== noOptions) this.#transport.warnings.check("producer.send", options, known.send);
     if (this.#closed) throw new ClosedError("producer");
     if (this.#gaveUp) throw this.#gaveUp;
     options.signal?.throwIfAborted();
-    const trace = this.#transport.traceparent(options.traceparent ?? this.#traceparent);
-    const line = encodeMessage(value, trace ? withTrace(options, trace) : options);
-    const bytes = utf8Length(line) + 1;
-    if (this.#waiters.size === 0 && this.#hasRoom(bytes)) return this.#add(line, bytes);
-    return this.#waitForRoom(bytes, () => this.#add(line, bytes), options.signal);
+    const traceparent = this.#transport.traceparent(options.traceparent ?? this.#traceparent);
+    const api = this.#transport.openTelemetry;
+    if (!api && !traceparent) return this.#buffer(encodeMessage(value, options), options.signal);
+    return this.#sendTraced(value, options, api, traceparent);
   }
 
   /**
    * Waits for all records that were sent before. It rejects with the first failure since the last flush, except those of
    * deliveries whose `result` was called. All flushes that wait for a failing record reject. `signal` ends only the wait.
    */
-  async flush({ signal }: Pick<CallOptions, "signal"> = {}): Promise<void> {
+  async flush(options: Pick<CallOptions, "signal"> = {}): Promise<void> {
+    this.#transport.warnings.check("producer.flush", options, known.signal);
+    const { signal } = options;
     const own: { failed?: Batch } = {};
     if (this.#waiters.size > 0 || this.#last) {
       const scope = this.#transport.scopes.open(signal);
@@ -185,9 +201,10 @@ export class Producer {
 
   /** Refuses further records, and flushes. */
   async close(options: Pick<CallOptions, "signal"> = {}): Promise<void> {
+    this.#transport.warnings.check("producer.close", options, known.signal);
     this.#closed = true;
     try {
-      await this.flush(options);
+      await this.flush({ signal: options.signal });
     } finally {
       // After an aborted wait, the client's close still has to flush.
       if (!this.#last) this.#onClosed();
@@ -196,6 +213,25 @@ export class Producer {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  /** This is separate because an `await` in `send` would slow down every record. */
+  async #sendTraced(value: unknown, options: SendOptions, api: OpenTelemetry | undefined, traceparent: string | undefined): Promise<Delivery> {
+    const [headers, trace] = traceCreate(api, this.#topic, options, traceparent);
+    try {
+      return await this.#buffer(encodeMessage(value, options, undefined, headers), options.signal, trace);
+    } catch (error) {
+      markFailed(trace?.span, error);
+      trace?.span?.end();
+      throw error;
+    }
+  }
+
+  #buffer(line: string, signal: AbortSignal | undefined, trace?: RecordTrace): Delivery | Promise<Delivery> {
+    const bytes = utf8Length(line) + 1;
+    if (this.#waiters.size === 0 && this.#hasRoom(bytes)) return this.#add(line, bytes, trace);
+    // A closure would cost an allocation even when there is room.
+    return this.#waitForRoom(bytes, this.#add.bind(this, line, bytes, trace), signal);
   }
 
   #hasRoom(bytes: number): boolean {
@@ -233,12 +269,13 @@ export class Producer {
     }
   }
 
-  #add(line: string, bytes: number): Delivery {
+  #add(line: string, bytes: number, trace: RecordTrace | undefined): Delivery {
     let batch = this.#queue.at(-1);
     if (!batch || batch.lines.length >= this.#maxRecords || batch.bytes + bytes > this.#maxBatchBytes) {
       this.#queue.push((this.#last = batch = new Batch()));
     }
     const count = batch.lines.push(line);
+    if (trace) batch.traces[count - 1] = trace;
     batch.bytes += bytes;
     this.#bufferedBytes += bytes;
     if (count === 1 || count >= this.#maxRecords) this.#schedule();
@@ -250,11 +287,13 @@ export class Producer {
     clearTimeout(this.#timer);
     const batch = this.#queue[0];
     if (!batch || this.#sending) return;
+    // The batch does not belong to the request that happens to start it.
+    const send = (): void => void detached(() => this.#sendFirst());
     const full = this.#queue.length > 1 || batch.lines.length >= this.#maxRecords || this.#waiters.size > 0;
     if (full || this.#flushes.size > 0 || this.#closed) {
-      void this.#sendFirst();
+      send();
     } else {
-      this.#timer = setTimeout(() => void this.#sendFirst(), Math.min(batch.openedAt + this.#lingerMs - performance.now(), 2 ** 31 - 1));
+      this.#timer = setTimeout(send, Math.min(batch.openedAt + this.#lingerMs - performance.now(), 2 ** 31 - 1));
     }
   }
 
@@ -262,28 +301,42 @@ export class Producer {
     this.#sending = true;
     await Promise.resolve(); // lets the waiters that are being admitted join the batch
     const batch = this.#queue.shift() as Batch;
-    const failure = await this.#store(batch);
-    const gaveUp = failure && (this.#gaveUp = notSent(failure));
-    if (gaveUp) batch.results = batch.lines.map((_, i) => batch.results[i] ?? gaveUp);
-    this.#finish(batch);
+    const api = this.#transport.openTelemetry;
+    const span = api && startBatchSend(api, this.#topic, batch.lines.length, batch.traces);
+    const failure = await this.#store(batch, span && formatContext(span.spanContext()));
+    if (span) endWrite(span, batch.results.find((result) => result instanceof ChronikError));
+    for (const ended of failure ? this.#giveUp(batch, failure) : [batch]) this.#finish(ended);
     this.#admitWaiters();
-    if (gaveUp) {
-      // Storing later records would leave a gap, and trying each batch for as long would hold up close for hours.
-      for (const behind of this.#queue.splice(0)) {
-        behind.results = behind.lines.map(() => gaveUp);
-        this.#finish(behind);
-      }
-    }
     this.#sending = false;
     this.#schedule();
   }
 
+  /**
+   * Fails the rest of a batch and all records behind it, and returns their batches. Storing them would leave a gap, and
+   * trying each batch for as long would hold up close for hours.
+   */
+  #giveUp(first: Batch, failure: ChronikError): Batch[] {
+    this.#gaveUp = notSent(failure, this.#recovers);
+    this.#admitWaiters();
+    const batches = [first, ...this.#queue.splice(0)];
+    for (const batch of batches) {
+      const error = notSent(failure, this.#recovers); // each has its own count of records
+      batch.results = batch.lines.map((_, i) => batch.results[i] ?? error);
+    }
+    // This precedes the reports, so that the listener can already send.
+    if (this.#recovers) this.#gaveUp = undefined;
+    return batches;
+  }
+
   #finish(batch: Batch): void {
     this.#bufferedBytes -= batch.bytes;
+    batch.traces.forEach(({ span }, i) => endWrite(span, batch.results[i]));
+    batch.traces = [];
     batch.lines = [];
     if (batch === this.#last) this.#last = undefined;
     const failure = batch.unseenFailure();
     if (failure) {
+      failure.failedRecords = batch.results.filter((result) => result instanceof ChronikError).length;
       this.#report(failure);
       for (const flush of this.#flushes) if (!flush.failed?.unseenFailure()) flush.failed = batch;
       this.#failed = this.#failed.filter((earlier) => earlier.unseenFailure());
@@ -294,14 +347,14 @@ export class Producer {
   }
 
   /** Adds results to a batch, until it has all or the producer must give up. Then it returns the reason. */
-  async #store({ lines, bytes, results }: Batch): Promise<ChronikError | undefined> {
+  async #store({ lines, bytes, results }: Batch, trace: TraceHeaders | undefined): Promise<ChronikError | undefined> {
     // A rejected request halves the next one and an accepted one doubles it, so invalid records cost linear work.
     for (let count = lines.length; results.length < lines.length; ) {
       let run = lines.slice(results.length, results.length + count);
       let part: Result[];
       try {
         if (run.length > 1) run = fitting(run, bytes, Math.min(await this.#topicLimit(), this.#proxyBytes));
-        part = await this.#write(run);
+        part = await this.#write(run, trace);
         count = run.length * 2;
       } catch (cause) {
         // After an attempt that may have been applied, the transport has wrapped the exception already.
@@ -329,7 +382,7 @@ export class Producer {
     // A refresh must not hold up the write, and keeps the last value if it fails.
     const patience = known === undefined ? { onRetry: this.#report } : { retryForMs: 0, timeoutMs: this.#transport.timeoutWithin(limitTimeoutMs, this.#options) };
     try {
-      const topic = await this.#transport.json<Wire["Topic"]>({ method: "GET", path: topicPath(this.#topic) }, { ...this.#options, ...patience });
+      const topic = await this.#transport.json<Wire["Topic"]>({ method: "GET", path: topicPath(this.#topic), background: true }, { ...this.#options, ...patience });
       // A caller that may write but not see the configs gets write_rules instead.
       const config = topic.effective_configs?.find(({ name }) => name === "max.message.bytes");
       this.#topicBytes = Number(config?.value ?? topic.write_rules?.max_message_bytes ?? defaultMaxMessageBytes);
@@ -341,8 +394,8 @@ export class Producer {
   }
 
   /** Returns the results of all lines or the first, or throws the error of the whole request. */
-  async #write(lines: string[]): Promise<Result[]> {
-    const options = { ...this.#options, idempotencyKey: uuid(), onRetry: this.#report };
+  async #write(lines: string[], trace: TraceHeaders | undefined): Promise<Result[]> {
+    const options = { ...this.#options, ...trace, idempotencyKey: uuid(), onRetry: this.#report };
     const rejected = new Map<number, ChronikError>();
     for (;;) {
       try {
@@ -362,12 +415,6 @@ export class Producer {
       }
     }
   }
-}
-
-function withTrace(options: MessageOptions, trace: string): MessageOptions {
-  const headers = headerPairs(options.headers);
-  if (!headers.some(([name]) => name.toLowerCase() === "traceparent")) headers.push(["traceparent", trace]);
-  return { ...options, headers };
 }
 
 function sizeOf(lines: readonly string[]): number {
@@ -395,7 +442,7 @@ function blamesRecord(error: ChronikError): boolean {
 }
 
 /** Returns the error of the records behind a failure. */
-function notSent(cause: ChronikError): ChronikError {
-  const detail = `the record was not sent, because an earlier one failed; call flush before you send more. The failure was: ${cause.detail}`;
+function notSent(cause: ChronikError, recovers: boolean): ChronikError {
+  const detail = `the record was not sent, because an earlier one failed${recovers ? "" : "; call flush before you send more, or set onError"}. The failure was: ${cause.detail}`;
   return new (cause instanceof ClosedError ? ChronikError : (cause.constructor as typeof ChronikError))({ ...cause, detail, outcome: "not_applied", cause });
 }

@@ -2,11 +2,13 @@ import { Acknowledger } from "./acknowledger.js";
 import { ChronikError, withOutcome } from "./errors.js";
 import { Job } from "./job.js";
 import { type AttemptOptions, type DeadLetterOptions, type DeadLetters, deadLetters, expression, JobHandle, type JobID, jobId } from "./jobs.js";
-import { type CallOptions, checkOptions } from "./options.js";
+import * as known from "./known.js";
+import type { CallOptions } from "./options.js";
 import { scanMs } from "./read.js";
 import { wholeMs } from "./time.js";
 import type { Transport } from "./transport.js";
 import { segment } from "./url.js";
+import { requireKnown } from "./warnings.js";
 import type { Wire } from "./wire.js";
 import { explainMissingQueue, type JobOptions, receiveCall, Worker, type WorkOptions } from "./worker.js";
 
@@ -30,7 +32,7 @@ const maxPushTimeoutMs = 300_000;
 
 function selection(options: RedriveOptions): Wire["QueueRedrive"] {
   // A misspelled option, or a job or a list in place of the options, would select all jobs.
-  checkOptions("redrive", options, "jobs", "where");
+  requireKnown("redrive", options, ["jobs", "where", ...known.call]);
   if (!("jobs" in options)) return "where" in options ? { where: expression(options.where) } : {};
   if ("where" in options) throw new TypeError("pass either jobs or where");
   if (typeof options.jobs !== "object" || !options.jobs?.[Symbol.iterator]) throw new TypeError("jobs must be an array; omit it to select all dead jobs");
@@ -52,22 +54,26 @@ export class Queue {
 
   /** Creates the queue, or throws `queue_exists`. If that has the outcome `unknown`, this call may have created it. */
   create(topics: string | readonly string[], settings: Wire["QueueSettings"] = {}, options?: CallOptions): Promise<Wire["Queue"]> {
+    this.#transport.warnings.check("queue.create", options, known.call);
     const json = { ...settings, topics: [topics].flat() };
     return this.#transport.json({ method: "PUT", path: this.#path, headers: { "if-none-match": "*" }, json }, options);
   }
 
-  /** Creates the queue, or replaces its settings. The state of its jobs is kept. */
+  /** Creates the queue, or replaces its settings. The state of its jobs is kept, except in topics that the call omits. */
   ensure(topics: string | readonly string[], settings: Wire["QueueSettings"] = {}, options?: CallOptions): Promise<Wire["Queue"]> {
+    this.#transport.warnings.check("queue.ensure", options, known.call);
     const json = { ...settings, topics: [topics].flat() };
     return this.#transport.json({ method: "PUT", path: this.#path, json, idempotent: !settings.push?.rotate_secret }, options);
   }
 
   describe(options?: CallOptions): Promise<Wire["Queue"]> {
+    this.#transport.warnings.check("queue.describe", options, known.call);
     return this.#transport.json({ method: "GET", path: this.#path }, options);
   }
 
   /** Changes the named settings. Null resets one to its default. */
   alter(settings: Wire["QueueSettings"], options?: CallOptions): Promise<Wire["Queue"]> {
+    this.#transport.warnings.check("queue.alter", options, known.call);
     // A second rotation would discard the secret that the endpoint still uses.
     return this.#transport.json({ method: "PATCH", path: this.#path, json: settings, idempotent: !settings.push?.rotate_secret }, options);
   }
@@ -109,44 +115,50 @@ export class Queue {
 
   /** Cancels all unfinished jobs. A lost response is not retried, because that would also cancel newer jobs. */
   async purge(options: CallOptions & { includeDead?: boolean | undefined } = {}): Promise<Wire["QueuePurged"]> {
-    checkOptions("purge", options, "includeDead");
+    requireKnown("purge", options, ["includeDead", ...known.call]);
     return this.#transport.json({ method: "POST", path: `${this.#path}/purge`, json: { include_dead: options.includeDead }, idempotent: false }, options);
   }
 
   /** Iterates over the recent webhook requests, newest first. Their `response` is untrusted, so escape it before you show it. */
   attempts(options: AttemptOptions = {}): AsyncGenerator<Wire["WebhookAttempt"], void, undefined> {
-    checkOptions("attempts", options, "result");
+    requireKnown("attempts", options, ["result", ...known.call]);
     return this.#transport.list(`${this.#path}/attempts`, "attempts", { result: options.result }, options);
   }
 
   /** Sends one test webhook, and returns the attempt, also if it has failed. A lost response is not retried. */
   test(options?: CallOptions): Promise<Wire["WebhookAttempt"]> {
+    this.#transport.warnings.check("queue.test", options, known.call);
     return this.#transport.json({ method: "POST", path: `${this.#path}/test`, idempotent: false, waitMs: maxPushTimeoutMs }, options);
   }
 
   /** Deletes the queue. Its topics remain. */
   delete(options?: CallOptions): Promise<void> {
+    this.#transport.warnings.check("queue.delete", options, known.call);
     return this.#transport.delete(this.#path, options);
   }
 
   /** Locks and returns jobs. A lost response is not retried, because its jobs stay locked. */
   async receive(options: ReceiveOptions = {}): Promise<Job[]> {
+    this.#transport.warnings.check("queue.receive", options, ["limit", "waitMs", ...known.jobs]);
     const call = receiveCall(this.#path, options, options.limit, wholeMs(options.waitMs, "waitMs"));
     const { records } = await this.#transport.json<Wire["QueuePage"]>({ ...call, idempotent: false }, options).catch(explainMissingQueue);
     const lockMs = wholeMs(options.lockMs, "lockMs");
-    return records.map((record) => new Job(record, lockMs, (ack, own = {}) => new Acknowledger(this.#transport, this.#path, own).send(ack)));
+    return records.map((record) => new Job(record, lockMs, this.#transport.warnings, (ack, own = {}) => new Acknowledger(this.#transport, this.#path, own).send(ack)));
   }
 
   /**
    * Calls `handler` for each job, and renews the job's lock meanwhile. Delivery is at least once.
    *
-   * If the handler returns, the job is accepted. If it throws, the job is released, except for a {@link Reject}. A job
-   * that the handler has settled itself is left alone.
+   * If the handler returns, the job is accepted. If it throws, the job is released, except for a {@link Reject} or a
+   * {@link Postpone}. A job that the handler has settled itself is left alone.
+   *
+   * If a job may have crashed a worker, its last delivery runs alone, so that it takes no other job to the dead letters.
    *
    * It resolves after `signal` has stopped it. Temporary errors are retried without limit. A permanent one, such as a
    * revoked token, rejects after the running jobs have finished.
    */
   async work(handler: (job: Job) => unknown, options: WorkOptions = {}): Promise<void> {
-    if (!options.signal?.aborted) await new Worker(this.#transport, this.#path, handler, options).run();
+    this.#transport.warnings.check("queue.work", options, ["concurrency", "jobTimeoutMs", "onError", ...known.jobs]);
+    if (!options.signal?.aborted) await new Worker(this.#transport, this.name, this.#path, handler, options).run();
   }
 }

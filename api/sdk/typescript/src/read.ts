@@ -63,6 +63,8 @@ export interface Source {
   topic: string;
   path: string;
   query: Query;
+  /** Replaces the client's servers. */
+  server?: string;
 }
 
 const maxPageSize = 1000;
@@ -119,51 +121,83 @@ export function iterate(
   }, options);
 }
 
-/** Returns the events of a live stream as pages, and reconnects after the last complete event. */
-export async function* followPages(transport: Transport, { topic, path, query }: Source, options: FollowOptions): AsyncGenerator<Page, void, undefined> {
-  const retries = new Retries(transport, { ...options, retryForMs: Infinity, onRetry: transport.reporter(options.onError) });
-  let { cursor } = options;
-  let left = Math.ceil(options.limit ?? Infinity);
-  const pageOf = (records: readonly (Wire["Record"] | RecordSpan)[], position: string): Page => {
-    left -= records.length;
-    return { records: records.map((record) => new ChronikRecord(topic, record)), cursor: (cursor = position), more: true };
-  };
-  for (let timeouts = 0; ; ) {
+/** A live read, which keeps its position from one connection to the next. */
+export class Stream {
+  readonly retries: Retries;
+  readonly #transport: Transport;
+  readonly #options: FollowOptions;
+  #cursor: string | undefined;
+  #left: number;
+  #timeouts = 0;
+
+  constructor(transport: Transport, options: FollowOptions) {
+    this.retries = new Retries(transport, { ...options, retryForMs: Infinity, onRetry: transport.reporter(options.onError) });
+    this.#transport = transport;
+    this.#options = options;
+    this.#cursor = options.cursor;
+    this.#left = Math.ceil(options.limit ?? Infinity);
+  }
+
+  get cursor(): string | undefined {
+    return this.#cursor;
+  }
+
+  /** Yields the events of one connection as pages, and returns whether the read is complete. */
+  async *connect({ topic, path, query, server }: Source): AsyncGenerator<Page, boolean, undefined> {
     // A silent node is left early if there is another. If all are that slow, the limit doubles.
-    const { length } = transport.servers;
-    const firstTimeoutMs = length > 1 ? firstResponseMs * 2 ** Math.floor(timeouts / length) : undefined;
+    const { length } = this.#transport.servers;
+    const firstTimeoutMs = length > 1 ? firstResponseMs * 2 ** Math.floor(this.#timeouts / length) : undefined;
+    const get = { method: "GET", server, path, firstTimeoutMs };
     let exchange: Exchange | undefined;
     try {
-      if (cursor === undefined && query["from"] === "latest") {
+      if (this.#cursor === undefined && query["from"] === "latest") {
         // Fixes the position first, so that a stream that breaks before its first event skips nothing.
-        const first = { method: "GET", path, query: { ...query, limit: Math.min(left, maxPageSize) }, firstTimeoutMs };
-        const { body } = await transport.attempt<Wire["TopicPage"]>(first, options);
-        yield pageOf(body.records, body.cursor);
+        const first = { ...get, query: { ...query, limit: Math.min(this.#left, maxPageSize) } };
+        const { body } = await this.#transport.attempt<Wire["TopicPage"]>(first, this.#options);
+        yield this.#advance(topic, body.records, body.cursor);
       }
       // With Last-Event-ID instead of cursor, the server would skip deleted records without an error.
       // The limit makes the last record end its event, so that the cursor passes it.
-      const limit = Number.isSafeInteger(left) ? left : undefined;
-      const call = { method: "GET", path, query: { ...query, cursor: cursor || undefined, limit, format: "sse" }, firstTimeoutMs };
-      exchange = await transport.open(call, options);
-      if (exchange.response.status === 204) return;
+      const limit = Number.isSafeInteger(this.#left) ? this.#left : undefined;
+      const call = { ...get, query: { ...query, cursor: this.#cursor || undefined, limit, format: "sse" } };
+      exchange = await this.#transport.open(call, this.#options);
+      if (exchange.response.status === 204) return true;
       for await (const { type, id, body } of events(call, exchange)) {
         if (id !== undefined) {
           // A stream that fails right after its first heartbeat has made no progress.
-          if (id !== cursor) retries.reset();
-          timeouts = 0;
-          yield pageOf(body.records ?? [], id);
+          if (id !== this.#cursor) this.retries.reset();
+          this.#timeouts = 0;
+          yield this.#advance(topic, body.records ?? [], id);
         }
         if (type !== "end") continue;
-        if (body.reason === "end" || body.reason === "limit") return;
+        if (body.reason === "end" || body.reason === "limit") return true;
         if (body.reason === "slow_reader") break;
         throw exchange.failure(new Error(`the stream ended with the reason ${body.reason}`));
       }
+      return false;
     } catch (error) {
-      exchange?.scope.abort();
-      if (hasCode(error, "timeout")) timeouts++;
-      await retries.after(error);
+      if (hasCode(error, "timeout")) this.#timeouts++;
+      throw error;
     } finally {
       exchange?.scope.abort();
+    }
+  }
+
+  #advance(topic: string, records: readonly (Wire["Record"] | RecordSpan)[], cursor: string): Page {
+    this.#left -= records.length;
+    this.#cursor = cursor;
+    return { records: records.map((record) => new ChronikRecord(topic, record)), cursor, more: true };
+  }
+}
+
+/** Returns the events of a live stream as pages, and reconnects after the last complete event. */
+export async function* followPages(transport: Transport, source: Source, options: FollowOptions): AsyncGenerator<Page, void, undefined> {
+  const stream = new Stream(transport, options);
+  for (let complete = false; !complete; ) {
+    try {
+      complete = yield* stream.connect(source);
+    } catch (error) {
+      await stream.retries.after(error);
     }
   }
 }

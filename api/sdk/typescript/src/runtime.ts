@@ -21,7 +21,7 @@ export function environment(name: string): string | undefined {
 }
 
 /** Loads a module of Node.js. The name is a variable, so that bundlers for other targets do not try to resolve it. */
-async function builtin<T>(name: string): Promise<T> {
+export async function builtin<T>(name: string): Promise<T> {
   return (host.process?.getBuiltinModule?.(name) ?? (await import(/* webpackIgnore: true */ /* @vite-ignore */ name))) as T;
 }
 

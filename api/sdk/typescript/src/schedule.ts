@@ -1,8 +1,10 @@
 import { isBinary, uuid } from "./bytes.js";
+import * as known from "./known.js";
 import { encodeMessage, headerPairs, type Message } from "./message.js";
-import { type CallOptions, checkOptions } from "./options.js";
+import type { CallOptions } from "./options.js";
 import type { Transport } from "./transport.js";
 import { segment } from "./url.js";
+import { requireKnown, type Warnings } from "./warnings.js";
 import type { Wire } from "./wire.js";
 
 type ScheduledMessage = Pick<Message, "value" | "key" | "headers" | "partition">;
@@ -27,12 +29,13 @@ function isEncoded(record: ScheduledMessage | Wire["ScheduleRecord"]): record is
   return namedHeaders || ["json", "encoding", "key_encoding"].some((field) => field in record);
 }
 
-function encodeSettings({ record, ...settings }: ScheduleSettings): object {
+function encodeSettings({ record, ...settings }: ScheduleSettings, warnings: Warnings): object {
   if (record === undefined) return settings;
   if (typeof record !== "object" || record === null || !("value" in record || "json" in record)) {
     throw new TypeError("record must be a message, as in { value: { id: 17 } }");
   }
   if (isEncoded(record)) return { ...settings, record };
+  warnings.check("a schedule's record", record, ["value", "key", "headers", "partition"]);
   const { value } = record;
   const headers = headerPairs(record.headers);
   // The endpoint of a webhook needs the content type to parse the body.
@@ -57,22 +60,26 @@ export class Schedule {
 
   /** Creates the schedule, or throws `schedule_exists`. If that has the outcome `unknown`, this call may have created it. */
   async create(settings: CompleteSettings, options?: CallOptions): Promise<Wire["Schedule"]> {
-    return this.#transport.json({ method: "PUT", path: this.#path, headers: { "if-none-match": "*" }, json: encodeSettings(settings) }, options);
+    this.#transport.warnings.check("schedule.create", options, known.call);
+    return this.#transport.json({ method: "PUT", path: this.#path, headers: { "if-none-match": "*" }, json: encodeSettings(settings, this.#transport.warnings) }, options);
   }
 
   /** Creates the schedule, or replaces its settings. Its runs are kept, and so is a pause unless you set `paused`. */
   async ensure(settings: CompleteSettings, options?: CallOptions): Promise<Wire["Schedule"]> {
-    return this.#transport.json({ method: "PUT", path: this.#path, json: encodeSettings(settings) }, options);
+    this.#transport.warnings.check("schedule.ensure", options, known.call);
+    return this.#transport.json({ method: "PUT", path: this.#path, json: encodeSettings(settings, this.#transport.warnings) }, options);
   }
 
   /** Returns the schedule's settings, its next runs and its last runs. */
   describe(options?: CallOptions): Promise<Wire["Schedule"]> {
+    this.#transport.warnings.check("schedule.describe", options, known.call);
     return this.#transport.json({ method: "GET", path: this.#path }, options);
   }
 
   /** Changes the named settings. Null resets one to its default. */
   async alter(settings: ScheduleSettings, options?: CallOptions): Promise<Wire["Schedule"]> {
-    return this.#transport.json({ method: "PATCH", path: this.#path, json: encodeSettings(settings) }, options);
+    this.#transport.warnings.check("schedule.alter", options, known.call);
+    return this.#transport.json({ method: "PATCH", path: this.#path, json: encodeSettings(settings, this.#transport.warnings) }, options);
   }
 
   /** Stops writing. Due times during the pause are never written. */
@@ -87,12 +94,13 @@ export class Schedule {
 
   /** Writes the record now, once, even if the schedule is paused. */
   async run(options: RunOptions = {}): Promise<Wire["ScheduleRun"]> {
-    checkOptions("run", options, "idempotencyKey");
+    requireKnown("run", options, ["idempotencyKey", ...known.call]);
     return this.#transport.json({ method: "POST", path: `${this.#path}/run`, headers: { "idempotency-key": options.idempotencyKey ?? uuid() } }, options);
   }
 
   /** Deletes the schedule. The records that it has written remain. */
   delete(options?: CallOptions): Promise<void> {
+    this.#transport.warnings.check("schedule.delete", options, known.call);
     return this.#transport.delete(this.#path, options);
   }
 }

@@ -1,7 +1,7 @@
 import { ClosedError } from "./errors.js";
 
 // setTimeout fires immediately for a longer delay.
-const maxDelayMs = 2 ** 31 - 1;
+export const maxDelayMs = 2 ** 31 - 1;
 
 /** The lifetime of an operation. It is aborted with its caller's signal, with the client, or by its timer. */
 export class Scope {

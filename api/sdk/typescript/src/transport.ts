@@ -1,11 +1,14 @@
 import type { Bytes } from "./bytes.js";
 import { AuthenticationError, ChronikError, hasCode, networkError, NotFoundError, RequestTimeoutError, responseError, withOutcome, wrapped } from "./errors.js";
+import { Fallback } from "./fallback.js";
 import { parseJson, parseResponse, stringifyJson } from "./json.js";
 import { type Authorize, type CallOptions, type ClientOptions, credentials, type ErrorListener, httpHeaders } from "./options.js";
+import { type OpenTelemetry, registered, suppressed } from "./otel.js";
 import { type Connections, environment, requirePrivateCaSupport, trusting } from "./runtime.js";
 import { type Scope, Scopes } from "./scope.js";
 import { atLeast } from "./time.js";
 import { parseServers, type Query, withQuery } from "./url.js";
+import { Warnings } from "./warnings.js";
 
 /** One HTTP request. */
 export interface Call {
@@ -22,6 +25,10 @@ export interface Call {
   waitMs?: number;
   /** A shorter time limit, until the exchange's timer is started again. */
   firstTimeoutMs?: number;
+  /** Whether the request belongs to no trace, like a poll or an acknowledgement. */
+  background?: boolean;
+  /** Replaces the client's servers. */
+  server?: string;
 }
 
 /** Options of a call, and the listener for the errors that are retried. */
@@ -102,6 +109,11 @@ export class Transport {
   readonly timeoutMs: number;
   readonly retryForMs: number;
   readonly scopes = new Scopes();
+  readonly warnings = new Warnings();
+  readonly fallback = new Fallback();
+  /** Whether the application has set the client's `onError`. */
+  readonly hasListener: boolean;
+  readonly #tracing: boolean;
   readonly #authorize: Authorize | undefined;
   readonly #headers: Record<string, string>;
   readonly #traceparent: CallOptions["traceparent"];
@@ -131,6 +143,8 @@ export class Transport {
     this.timeoutMs = atLeast(1, options.timeoutMs ?? 30_000, "timeoutMs");
     this.retryForMs = atLeast(0, options.retryForMs ?? 60_000, "retryForMs");
     this.#traceparent = options.traceparent;
+    this.#tracing = options.tracing ?? true;
+    this.hasListener = Boolean(options.onError);
     this.#onError = options.onError ?? ((error) => console.warn("chronik:", error instanceof ChronikError ? error.message : error));
   }
 
@@ -138,6 +152,11 @@ export class Transport {
   reporter(listener: ErrorListener = this.#onError): ErrorListener {
     const failed = (error: unknown): void => console.error("chronik: onError failed:", error);
     return (error) => void new Promise((resolve) => resolve(listener(error))).catch(failed);
+  }
+
+  /** It is looked up for each use, because an application can set it up after it has created the client. */
+  get openTelemetry(): OpenTelemetry | undefined {
+    return this.#tracing ? registered() : undefined;
   }
 
   /** Returns the current trace context of a call. */
@@ -218,16 +237,19 @@ export class Transport {
   }
 
   /** Sends a request once, and returns a response with a 2xx status. Its timer is still running. */
-  async open(call: Call, options: CallOptions): Promise<Exchange> {
+  async open(call: Call, options: CallOptions & { tracestate?: string }): Promise<Exchange> {
     const index = this.#current;
-    const server = this.servers[index] as string;
+    const server = (call.server ?? this.servers[index]) as string;
     const url = server + withQuery(call.path, call.query);
     const body = call.json === undefined ? call.body : stringifyJson(call.json);
     const timeoutMs = atLeast(1, options.timeoutMs ?? this.timeoutMs, "timeoutMs") + (call.waitMs ?? 0);
+    const traceparent = suppressed(call.background ? this.openTelemetry : undefined, () => this.traceparent(options.traceparent));
     const headers = httpHeaders({
+      ...(call.background && { "x-requested-with": "chronik-client" }), // so that the node does not trace the polling
       ...this.#headers,
       "content-type": call.json === undefined ? undefined : "application/json",
-      traceparent: this.traceparent(options.traceparent),
+      traceparent,
+      ...(options.tracestate && { tracestate: options.tracestate }),
       ...call.headers,
     });
     const scope = this.scopes.open(options.signal);
@@ -256,7 +278,8 @@ export class Transport {
       const { fetch } = (this.#connections ??= await (this.#connecting ??= this.#connect().finally(() => (this.#connecting = undefined))));
       try {
         // Following a redirect could send the credentials to another origin, or turn a write into a GET.
-        const response = await fetch(url, { method: call.method, headers, body, signal: scope.signal, redirect: "manual" });
+        const init = { method: call.method, headers, body, signal: scope.signal, redirect: "manual" } as const;
+        const response = await suppressed(call.background || traceparent ? this.openTelemetry : undefined, () => fetch(url, init));
         if (!response.ok) throw responseError(response, await response.text());
         accepted = true;
         return { response, server, scope, startTimer, failure };

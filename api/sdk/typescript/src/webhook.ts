@@ -3,6 +3,7 @@ import { WebhookVerificationError } from "./errors.js";
 import { type Int64, parseJson } from "./json.js";
 import { ChronikRecord } from "./record.js";
 import { atLeast } from "./time.js";
+import { Warnings } from "./warnings.js";
 import type { Wire } from "./wire.js";
 
 /** The headers of a request: a `Headers` object, or an object such as Node.js has. */
@@ -69,6 +70,7 @@ function decodeBase64(text: string): Bytes | undefined {
 export async function verifyWebhook(
   secret: string | readonly string[], body: string | Binary, headers: RequestHeaders, options: { toleranceMs?: number | undefined } = {},
 ): Promise<Webhook> {
+  new Warnings().check("verifyWebhook", options, ["toleranceMs"]);
   const toleranceMs = atLeast(0, options.toleranceMs ?? 300_000, "toleranceMs");
   const keys = [secret].flat().map((text) => (typeof text === "string" ? decodeBase64(text.trim().replace(/^whsec_/, "")) : undefined));
   if (keys.length === 0 || keys.some((key) => !key?.length)) throw new TypeError("the secret must be the queue's push.secret, which begins with whsec_");

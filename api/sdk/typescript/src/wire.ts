@@ -521,6 +521,16 @@ export interface components {
             from: string;
             /** Format: int64 */
             lock_ms: number;
+            /**
+             * Format: int64
+             * @description Absent if there is no limit.
+             */
+            timeout_ms?: number;
+            /**
+             * Format: int64
+             * @description Absent if there is no limit.
+             */
+            max_age_ms?: number;
             /** Format: int32 */
             max_deliveries: number;
             /** Format: int32 */
@@ -583,7 +593,7 @@ export interface components {
             error?: components["schemas"]["Problem"];
         };
         QueueAckResults: {
-            /** @description One result for each receipt, in the order `accept`, `release`, `reject`, `renew`. */
+            /** @description One result for each receipt, in the order `accept`, `release`, `reject`, `renew`, `postpone`. */
             results: components["schemas"]["QueueAckResult"][];
             /**
              * Format: int32
@@ -611,7 +621,7 @@ export interface components {
             /** Format: int32 */
             partition: number;
             offset: components["schemas"]["Offset"];
-            /** @description `waiting`, `delayed`, `locked`, `accepted`, `dead`, `canceled` (also by a purge), `skipped` (it precedes the queue's start, or does not match `where`), or `done` if it has ended and the queue no longer knows how. */
+            /** @description `waiting`, `delayed`, `locked`, `accepted`, `dead`, `canceled` (also by a purge), `skipped` (it precedes the queue's start, does not match `where`, or exceeded `max_age_ms`), or `done` if it has ended and the queue no longer knows how. */
             state: string;
             /** @description Why the job is skipped, or what else it waits for, such as its key. */
             detail?: string;
@@ -639,6 +649,8 @@ export interface components {
             last_error?: string;
             /** Format: date-time */
             last_error_at?: string;
+            /** @description The traceback of that failure, if the worker sent one and it is still kept. */
+            last_traceback?: string;
             /** @description Present in a list of dead letters, unless the record can no longer be read. */
             record?: components["schemas"]["Record"];
         };
@@ -652,7 +664,7 @@ export interface components {
         /** @description `results` and `failed` are present if the request had acknowledgements. */
         QueuePage: {
             records: components["schemas"]["QueueRecord"][];
-            /** @description One result for each receipt, in the order `accept`, `release`, `reject`, `renew`. */
+            /** @description One result for each receipt, in the order `accept`, `release`, `reject`, `renew`, `postpone`. */
             results?: components["schemas"]["QueueAckResult"][];
             /**
              * Format: int32
@@ -818,6 +830,13 @@ export interface components {
             delivery: number;
             /** @description Acknowledges this delivery on any node. */
             receipt: string;
+            /**
+             * Format: int64
+             * @description The queue's time limit for this delivery, if it has one.
+             */
+            timeout_ms?: number;
+            /** @description Only with `isolate`: this can be the last delivery, and an earlier one may have crashed its worker. Finish your other jobs, renew this one with `start`, and start no other job until it has ended. Before that renewal, the time limit does not run, and an expired lock does not count as a delivery. */
+            alone?: boolean;
         };
         /** @description Selects dead records with either `jobs` or `where`. With neither, all are selected. */
         QueueRedrive: {
@@ -854,6 +873,16 @@ export interface components {
              * @description How long a worker holds a record, in milliseconds. Defaults to 30,000.
              */
             lock_ms?: number | null;
+            /**
+             * Format: int64
+             * @description The time limit of each delivery to a worker, in milliseconds. One second after it, the lock ends despite renewals, and the delivery has failed. Defaults to null, which is no limit.
+             */
+            timeout_ms?: number | null;
+            /**
+             * Format: int64
+             * @description A job is not delivered later than this after it first became due, in milliseconds. It is skipped instead, or is dead if a delivery has failed. Defaults to null, which is no limit.
+             */
+            max_age_ms?: number | null;
             /**
              * Format: int32
              * @description The number of failed deliveries after which a record is dead. Defaults to 5.
@@ -1154,6 +1183,10 @@ export interface components {
             where?: string;
             /** @description For `write`, encode the values with this version of the topic's schema, or `latest`. */
             schema?: string;
+            /** @description For `write`, store these request headers in the record, with their names in lower case. */
+            keep_headers?: string[];
+            /** @description For `write`, use this request header as the `Idempotency-Key`, and store it like those of `keep_headers`. A request without it is rejected. */
+            idempotency_header?: string;
             /**
              * Format: int64
              * @description The URL's lifetime, in seconds. Defaults to an hour.

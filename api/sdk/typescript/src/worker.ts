@@ -1,17 +1,18 @@
 import { type Acknowledgement, Acknowledger, lockExpired } from "./acknowledger.js";
 import { minEmptyPollMs } from "./consumer.js";
-import { AuthenticationError, hasCode, NotFoundError, PermissionDeniedError } from "./errors.js";
-import { Job, Reject, Release } from "./job.js";
+import { AuthenticationError, ChronikError, hasCode, NotFoundError, PermissionDeniedError } from "./errors.js";
+import { Job } from "./job.js";
 import type { CallOptions, ErrorListener } from "./options.js";
 import { type DecodeOptions, valueForm } from "./read.js";
+import { Runner } from "./runner.js";
 import { onAbort, type Scope } from "./scope.js";
 import { atLeast, wholeMs } from "./time.js";
-import { type Call, Retries, type RetryOptions, type Transport } from "./transport.js";
+import { type Call, type Reply, Retries, type RetryOptions, type Transport } from "./transport.js";
 import type { Wire } from "./wire.js";
 
 /** Options of receiving jobs. */
 export interface JobOptions extends DecodeOptions {
-  /** Creates the queue with these topics if it is missing. Otherwise they must be the queue's topics. */
+  /** Creates the queue with these topics if it is missing. Otherwise the queue must read them, and also delivers the jobs of its other topics. */
   topics?: string | readonly string[] | undefined;
   /** How long a job is locked. Default: the queue's `lock_ms`. */
   lockMs?: number | undefined;
@@ -21,16 +22,21 @@ export interface JobOptions extends DecodeOptions {
 export interface WorkOptions extends JobOptions {
   /** The number of jobs that run at once. Default: 1. */
   concurrency?: number | undefined;
+  /**
+   * The time limit of the handler, unless the queue's `timeout_ms` is lower. At the limit, `job.signal` is aborted, the
+   * job is released and its slot is free. If more than 100 handlers continue despite that, the worker fails. Default: none.
+   */
+  jobTimeoutMs?: number | undefined;
   /** Stops gracefully: the worker receives nothing more, finishes the jobs that it has, and tries for 10 seconds to acknowledge them. */
   signal?: AbortSignal | undefined;
   /** Receives the errors of the handler, and those after which the worker continues. */
   onError?: ErrorListener | undefined;
 }
 
-export function receiveCall(queuePath: string, options: JobOptions, limit: number | undefined, waitMs: number | undefined): Call {
+export function receiveCall(queuePath: string, options: JobOptions, limit: number | undefined, waitMs: number | undefined, isolate?: true): Call {
   const topics = options.topics === undefined ? undefined : [options.topics].flat();
-  const json = { topics, limit, wait_ms: waitMs, lock_ms: wholeMs(options.lockMs, "lockMs"), value: valueForm(options) };
-  return { method: "POST", path: `${queuePath}/receive`, json, waitMs };
+  const json = { topics, limit, wait_ms: waitMs, lock_ms: wholeMs(options.lockMs, "lockMs"), value: valueForm(options), isolate };
+  return { method: "POST", path: `${queuePath}/receive`, json, waitMs, background: true };
 }
 
 /** Throws the error of a receive. The server's advice for a missing queue is about the request's body. */
@@ -47,12 +53,26 @@ const maxReceive = 1000;
 const maxUnconfirmed = 1000;
 // A younger receive may have locked jobs, so a stop lets it finish and runs them. An older one is only waiting.
 const receiveGraceMs = 500;
+// How long a job that must run alone waits for the others. The worker receives nothing meanwhile.
+const firstPatienceMs = 60_000;
+const maxPatienceMs = 3_600_000;
+// During an upgrade, the next request to the same address may reach a newer node.
+const maxStartAttempts = 5;
+const minLockMs = 100;
+
+/** A job whose lock the worker renews. */
+interface Held {
+  job: Job;
+  limitMs: number;
+  stopRenewing: () => void;
+}
 
 /** One run of {@link Queue.work}. */
 export class Worker {
   readonly #transport: Transport;
   readonly #path: string;
-  readonly #handler: (job: Job) => unknown;
+  readonly #runner: Runner;
+  readonly #jobTimeoutMs: number;
   readonly #options: WorkOptions;
   readonly #concurrency: number;
   readonly #report: ErrorListener;
@@ -63,17 +83,19 @@ export class Worker {
   readonly #settlements: Acknowledger;
   readonly #running = new Set<Job>();
   #unconfirmed = 0;
+  #patienceMs = firstPatienceMs;
   #failure: { error: unknown } | undefined;
   #wake: (() => void) | undefined;
 
-  constructor(transport: Transport, queuePath: string, handler: (job: Job) => unknown, options: WorkOptions) {
+  constructor(transport: Transport, queue: string, queuePath: string, handler: (job: Job) => unknown, options: WorkOptions) {
     if (typeof handler !== "function") throw new TypeError("the handler must be a function");
     this.#concurrency = Math.floor(atLeast(1, options.concurrency ?? 1, "concurrency"));
     this.#transport = transport;
     this.#path = queuePath;
-    this.#handler = handler;
+    this.#jobTimeoutMs = atLeast(1, options.jobTimeoutMs ?? Infinity, "jobTimeoutMs");
     this.#options = options;
     this.#report = transport.reporter(options.onError);
+    this.#runner = new Runner(transport, { queue, handler, report: this.#report, fail: (error) => this.#fail(error) });
     this.#receiving = transport.scopes.open(options.signal);
     this.#acknowledging = transport.scopes.open();
     this.#settlements = new Acknowledger(transport, queuePath, this.#untilAborted(this.#acknowledging), () => this.#wake?.());
@@ -93,11 +115,16 @@ export class Worker {
         await this.#until(() => stop.aborted || mayReceive());
         stop.throwIfAborted();
         try {
-          // Also after a stop: a release would use up a delivery of a job that never ran.
+          const alone: Held[] = [];
+          // Also after a stop: with an old node, giving a job back would use up a delivery.
           for (const record of await this.#receive(lockMs)) {
-            void this.#process(new Job(record, lockMs, (ack, options) => this.#send(ack.kind === "renew" ? renewals : this.#settlements, ack, options)), lockMs);
+            const job = new Job(record, lockMs, this.#transport.warnings, (ack, options) => this.#send(ack.kind === "renew" ? renewals : this.#settlements, ack, options));
+            const held = { job, limitMs: Math.min(this.#jobTimeoutMs, record.timeout_ms ?? Infinity), stopRenewing: this.#keepLocked(job, lockMs) };
+            if (record.alone) alone.push(held);
+            else void this.#process(held);
           }
           retries.reset();
+          if (alone.length > 0) await this.#processAlone(alone, lockMs, timeoutMs);
         } catch (error) {
           // A lost response is retried too: its jobs are delivered again when their locks expire.
           await retries.after(error).catch(explainMissingQueue);
@@ -109,9 +136,14 @@ export class Worker {
     // A handler that has settled its job may be waiting for the acknowledgement, which only the time limit ends.
     await this.#until(() => [...this.#running].every((job) => job.settlement !== undefined));
     this.#acknowledging.abortAfter(this.#transport.stopMs(this.#options), () => new Error("the worker stopped before it could acknowledge a job, which will be delivered again"));
-    await this.#until(() => this.#running.size === 0 && this.#unconfirmed === 0);
+    await this.#until(() => this.#idle);
+    this.#runner.close();
     this.#acknowledging.abort();
     if (this.#failure) throw this.#failure.error;
+  }
+
+  get #idle(): boolean {
+    return this.#running.size === 0 && this.#unconfirmed === 0;
   }
 
   #untilAborted({ signal }: Scope): RetryOptions {
@@ -130,7 +162,7 @@ export class Worker {
   /** Each receive names the result, so the renewals stay in time even if the queue's setting changes. */
   async #queueLockMs(): Promise<number> {
     try {
-      return (await this.#transport.json<Wire["Queue"]>({ method: "GET", path: this.#path }, this.#untilAborted(this.#receiving))).lock_ms;
+      return (await this.#transport.json<Wire["Queue"]>({ method: "GET", path: this.#path, background: true }, this.#untilAborted(this.#receiving))).lock_ms;
     } catch (error) {
       if (hasCode(error, "unknown_queue", "forbidden")) return defaultLockMs; // the receive decides
       throw error;
@@ -145,8 +177,10 @@ export class Worker {
     const scope = this.#transport.scopes.open();
     const unlisten = onAbort(stop, () => scope.abortAfter(Math.max(began + receiveGraceMs - performance.now(), 0), () => stop.reason));
     try {
-      const call = receiveCall(this.#path, { ...this.#options, lockMs }, Math.min(this.#concurrency - this.#running.size, maxReceive), receiveWaitMs);
-      const { records } = (await this.#transport.attempt<Wire["QueuePage"]>(call, { ...this.#options, signal: scope.signal })).body;
+      const limit = Math.min(this.#concurrency - this.#running.size, maxReceive);
+      const options = { ...this.#options, lockMs, signal: scope.signal };
+      const receive = (isolate?: true): Promise<Reply<Wire["QueuePage"]>> => this.#transport.attempt(receiveCall(this.#path, options, limit, receiveWaitMs, isolate), options);
+      const { records } = (await this.#transport.fallback.send(() => receive(true), receive)).body;
       if (records.length === 0 && performance.now() - began < minEmptyPollMs) await this.#transport.scopes.sleep(minEmptyPollMs, stop);
       return records;
     } finally {
@@ -163,30 +197,82 @@ export class Worker {
     await (scope ? scope.race(sent).finally(() => scope.end()) : sent);
   }
 
-  async #process(job: Job, lockMs: number): Promise<void> {
+  async #process({ job, limitMs, stopRenewing }: Held): Promise<void> {
     this.#running.add(job);
-    const stopRenewing = this.#keepLocked(job, lockMs);
-    let settle: () => Promise<void>;
-    try {
-      await this.#handler(job);
-      // A handler that watches the signal may have returned without doing its work.
-      settle = job.watched && job.lock.signal.aborted ? () => job.release({ delayMs: 0, reason: "the lock was lost" }) : () => job.accept();
-    } catch (error) {
-      if (!(error instanceof Reject || error instanceof Release)) this.#report(error);
-      const reason = describe(error);
-      const delayMs = error instanceof Release ? error.delayMs : undefined;
-      settle = error instanceof Reject ? () => job.reject({ reason }) : () => job.release({ reason, delayMs });
-    }
+    await this.#runner.run(job, limitMs);
     stopRenewing();
-    // The handler's own settlement stands. If it has failed, the job comes back when its lock expires.
-    void this.#confirm(() => job.settlement ?? settle());
+    void this.#confirm(this.#runner.confirm(job));
     this.#running.delete(job);
     this.#wake?.();
   }
 
-  async #confirm(acknowledge: () => Promise<void>): Promise<void> {
+  /** Runs jobs that may crash the process, each while no other job is running or unacknowledged. */
+  async #processAlone(jobs: Held[], lockMs: number, timeoutMs: number): Promise<void> {
+    const stop = this.#receiving.signal;
+    const delayMs = await this.#awaitOthers(jobs);
+    for (const held of jobs) {
+      const { job, stopRenewing } = held;
+      if (delayMs === 0 && (await this.#start(job, lockMs, timeoutMs))) {
+        this.#patienceMs = firstPatienceMs;
+        void this.#process(held);
+        await this.#until(() => stop.aborted || this.#idle);
+        continue;
+      }
+      stopRenewing();
+      if (job.lock.signal.aborted) continue;
+      // If a node cannot start the job, it cannot postpone it either. Unlike a release, the end of the lock costs no delivery.
+      void this.#confirm(delayMs > 0 || stop.aborted ? job.postpone(delayMs) : job.renew({ lockMs: minLockMs }));
+    }
+  }
+
+  /** Waits until the worker is idle or stops, and returns 0. If that takes too long, it returns by how much to postpone `jobs`. */
+  async #awaitOthers(jobs: Held[]): Promise<number> {
+    const patienceMs = this.#patienceMs;
+    const done = (): boolean => this.#idle || this.#receiving.signal.aborted || jobs.every(({ job }) => job.lock.signal.aborted);
+    let late = false;
+    const timer = setTimeout(() => {
+      late = true;
+      this.#wake?.();
+    }, patienceMs);
+    await this.#until(() => late || done());
+    clearTimeout(timer);
+    if (done()) return 0;
+    this.#patienceMs = Math.min(patienceMs * 2, maxPatienceMs);
+    const delayMs = patienceMs * 4;
+    for (const { job } of jobs) this.#report(notStarted(job, `other jobs still run after ${patienceMs / 1000}s; it is postponed by ${delayMs / 1000}s`));
+    return delayMs;
+  }
+
+  /** Tells the server that a job is about to run alone, so that a crash counts against it. Returns whether it may run. */
+  async #start(job: Job, lockMs: number, timeoutMs: number): Promise<boolean> {
+    if (this.#receiving.signal.aborted || job.lock.signal.aborted) return false;
+    const scope = this.#transport.scopes.open(this.#receiving.signal);
+    const unlisten = onAbort(job.lock.signal, () => scope.abort());
+    // It shares no request, because an old node would reject the other renewals with it.
+    const starts = new Acknowledger(this.#transport, this.#path, { ...this.#untilAborted(scope), timeoutMs });
+    try {
+      for (let attempt = 0; attempt < maxStartAttempts; attempt++) {
+        try {
+          await starts.send({ kind: "renew", receipt: job.receipt, lock_ms: lockMs, start: true });
+          return true;
+        } catch (error) {
+          if (!hasCode(error, "unknown_field")) throw error;
+        }
+      }
+      this.#report(notStarted(job, "the node is too old for that; it will be delivered again"));
+    } catch (error) {
+      if (!scope.signal.aborted) this.#handle(error);
+      if (hasCode(error, "lock_expired")) job.lock.abort(error);
+    } finally {
+      unlisten();
+      scope.end();
+    }
+    return false;
+  }
+
+  async #confirm(acknowledged: Promise<void>): Promise<void> {
     this.#unconfirmed++;
-    await acknowledge().catch((error: unknown) => this.#handle(error));
+    await acknowledged.catch((error: unknown) => this.#handle(error));
     this.#unconfirmed--;
     this.#wake?.();
   }
@@ -206,6 +292,7 @@ export class Worker {
       stopped = true;
       job.lock.abort(error);
       this.#handle(error);
+      this.#wake?.();
     };
     const renew = (): void => {
       if (!held()) return;
@@ -224,10 +311,6 @@ export class Worker {
   }
 }
 
-function describe(error: unknown): string {
-  try {
-    return error instanceof Reject || error instanceof Release ? error.message : String(error);
-  } catch {
-    return "the handler failed"; // it threw an object without toString
-  }
+function notStarted({ topic, partition, offset }: Job, why: string): ChronikError {
+  return new ChronikError({ code: "job_not_started", detail: `the job ${topic}/${partition}/${offset} may have crashed a worker and must run alone, but ${why}` });
 }

@@ -99,7 +99,7 @@ test("the byte functions give the same results without Buffer", async (t) => {
 });
 
 test("times become absolute", () => {
-  assert.equal(formatTime(1_000_000_000), "1970-01-12T13:46:40.000Z");
+  assert.equal(formatTime(1_000_000_000), "2001-09-09T01:46:40.000Z");
   assert.equal(formatTime("earliest"), "earliest");
   const before = Date.now();
   const now = Date.parse(formatTime("-1h30m5ms")) + 5_400_005;

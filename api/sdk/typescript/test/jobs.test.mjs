@@ -98,7 +98,7 @@ describe("jobs", { concurrency: true }, () => {
 
   test("misspelled and misplaced options are rejected", async () => {
     const { queue, requests } = scripted();
-    await assert.rejects(queue.purge({ include_dead: true }), /purge has no option include_dead; its options are includeDead/);
+    await assert.rejects(queue.purge({ include_dead: true }), /purge has no option include_dead; use includeDead/);
     await assert.rejects(queue.purge(true), /purge takes an object/);
     await assert.rejects(client.schedule("s").run({ idempotency_key: "k" }), /run has no option idempotency_key/);
     assert.throws(() => queue.deadLetters("json.n == 1"), /deadLetters takes an object; its options are where/);

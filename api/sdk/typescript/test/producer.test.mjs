@@ -99,13 +99,14 @@ test("a failure that nobody has seen is reported, and thrown once", async () => 
   assert.throws(() => topic.producer(), ClosedError);
 });
 
-test("when a batch gives up, no record overtakes it until flush", async () => {
+test("when a batch gives up, no record overtakes it until flush", async (t) => {
+  t.mock.method(console, "warn", ignore);
   for (const [code, outcome, fail] of [
     ["outcome_unknown", "unknown", () => problem(504, "outcome_unknown", { outcome: "unknown" })],
     ["forbidden", "not_applied", () => problem(403, "forbidden")],
   ]) {
     let failures = 1;
-    const topic = topicWith(async (url, init) => (isBatch(url) && failures-- > 0 ? fail() : fetch(url, init)), { retryForMs: 0 });
+    const topic = topicWith(async (url, init) => (isBatch(url) && failures-- > 0 ? fail() : fetch(url, init)), { retryForMs: 0, onError: undefined });
     // Some of the records wait for room.
     const producer = topic.producer({ maxBatchRecords: 1, maxBufferBytes: 100 });
     const deliveries = await Promise.all(range(40).map((n) => producer.send(n)));
@@ -117,6 +118,33 @@ test("when a batch gives up, no record overtakes it until flush", async () => {
     await producer.close();
     assert.deepEqual(await values(topic.read()), [41]);
   }
+});
+
+test("with onError, a producer reports a loss and continues without a flush", async () => {
+  for (const own of [true, false]) {
+    let down = true;
+    const sent = gate();
+    const onError = () => {
+      if (down) sent.open(producer.send("from the listener"));
+      down = false;
+    };
+    const topic = topicWith(async (url, init) => (down ? problem(503, "no_leader") : fetch(url, init)), { retryForMs: 0, onError: own ? undefined : onError });
+    await new Client(node.url).topic(topic.name).write("before");
+    const producer = topic.producer({ maxBatchRecords: 1, maxBufferBytes: 100, onError: own ? onError : undefined });
+    await Promise.all([...range(40).map((n) => producer.send(n)), sent]);
+    await (await producer.send("later")).result();
+    assert.deepEqual((await topic.read().toArray()).map((record) => record.text()), ["before", "from the listener", "later"]);
+    await assert.rejects(producer.close(), { code: "no_leader" });
+  }
+});
+
+test("the reports of a loss count its records", async () => {
+  const counts = [];
+  const topic = topicWith(async () => problem(503, "no_leader"), { retryForMs: 0, onError: (error) => counts.push(error.failedRecords) });
+  const producer = topic.producer({ maxBatchRecords: 2 });
+  await Promise.all(range(5).map((n) => producer.send(n)));
+  await assert.rejects(producer.close());
+  assert.deepEqual(counts.filter(Boolean), [2, 2, 1]);
 });
 
 test("a token function that throws ends the batches behind too, and its error has the outcome", async () => {

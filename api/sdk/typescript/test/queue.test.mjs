@@ -4,7 +4,7 @@ import { createServer } from "node:http";
 import { buffer } from "node:stream/consumers";
 import { after, describe, test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
-import { Client, Reject, Release, verifyWebhook } from "../dist/index.js";
+import { Client, Postpone, Reject, Release, verifyWebhook } from "../dist/index.js";
 import { collect, gate, hang, ignore, lossy, numbered, problemBody, range, unique, until } from "./kit.mjs";
 import { startNode } from "./node.mjs";
 
@@ -54,6 +54,51 @@ describe("queues", { concurrency: true }, () => {
     assert.deepEqual(letters.map((letter) => letter.header("chronik-dead-reason").slice(0, 13)).sort(), ["Error: broken", "hopeless"]);
     await until(async () => (await counts()).dead === 2);
     assert.deepEqual([await counts(), await queue.redrive()], [{ delayed: 2, dead: 2 }, { redriven: 2 }]);
+  });
+
+  test("postponing uses no delivery, and a failure keeps its traceback", async () => {
+    const { topic, queue, errors, stop, seen } = await setUp(1, { max_deliveries: 1 });
+    await queue.work(function sendMail(job) {
+      seen.push(job.delivery);
+      if (seen.length === 1) throw new Postpone(1);
+      if (seen.length === 2) return new Postpone(0);
+      if (seen.length === 3) return job.postpone(1);
+      stop.abort();
+      throw new Error("😀".repeat(5000), { cause: new RangeError("the cause") });
+    }, { signal: stop.signal });
+    const { last_traceback } = await queue.job(topic.name, 0, 0).describe();
+    assert.deepEqual([seen, errors.length], [[1, 1, 1, 1], 1]);
+    assert.match(last_traceback, /^Error: (😀)+\n\.\.\.\n.*Caused by: RangeError: the cause\n +at sendMail/s);
+  });
+
+  test("an invalid delay is reported, and does not fail the other acknowledgements", async () => {
+    const { topic, queue, errors, stop } = await setUp(3);
+    await topic.alter({ "retention.ms": 3_600_000 });
+    await queue.work((job) => {
+      stop.abort();
+      if (job.offset === 0) throw new Release("later", { delayMs: 1e12 });
+      if (job.offset === 1) throw new Postpone(86_400_000);
+    }, { concurrency: 3, signal: stop.signal });
+    assert.deepEqual(errors.map(({ name }) => name), ["InvalidRequestError", "InvalidRequestError"]);
+    assert.match((await queue.job(topic.name, 0, 1).describe()).last_error, /could not be postponed/);
+    assert.equal((await queue.job(topic.name, 0, 2).describe()).state, "accepted");
+  });
+
+  test("the queue's time limit ends a handler that hangs", async () => {
+    const { queue, errors, stop } = await setUp(1, { timeout_ms: 100, max_age_ms: 600_000 });
+    await queue.work((job) => (job.delivery === 1 ? gate() : stop.abort()), { signal: stop.signal });
+    assert.equal(errors[0].detail, "the handler exceeded its time limit of 0.1s");
+  });
+
+  test("after a crash, the last deliveries run one at a time", async () => {
+    const { queue, counts, errors, stop, seen } = await setUp(3, { max_deliveries: 2 });
+    await queue.receive({ limit: 3, lockMs: 100, waitMs: 20_000 });
+    await queue.work(async () => {
+      seen.push("start");
+      await turn();
+      if (seen.push("end") === 6) stop.abort();
+    }, { concurrency: 3, signal: stop.signal });
+    assert.deepEqual([seen, errors, await counts()], [range(3).flatMap(() => ["start", "end"]), [], {}]);
   });
 
   test("a lock that cannot be renewed aborts the job's signal, and the job is not accepted", async () => {

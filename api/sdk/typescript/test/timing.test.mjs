@@ -1,29 +1,12 @@
 // What members, workers and producers do over time, against scripted nodes and on a virtual clock.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Client } from "../dist/index.js";
 import { elapse, simulated } from "./clock.mjs";
-import { gate, hang, problem, range } from "./kit.mjs";
+import { gate, problem, range } from "./kit.mjs";
+import { record, scripted } from "./scripted.mjs";
 
-const record = (offset) => ({ topic: "t", partition: 0, offset, timestamp: 1, key: null, value: String(offset), encoding: "utf8", headers: [] });
 const page = (count) => Response.json({ member: "m", records: range(count).map(record), ack: count > 0 ? "a" : undefined });
 const removed = () => new Response(null, { status: 204 });
-
-/** Returns a client of the nodes a and b, whose requests `respond` gets with their time, body and last path segment. */
-function scripted(respond) {
-  const [requests, errors] = [[], []];
-  const client = new Client("a.invalid,b.invalid", {
-    onError: (error) => errors.push(error.code),
-    async fetch(url, init) {
-      const { host, pathname } = new URL(url);
-      const body = init.body && JSON.parse(Buffer.from(init.body));
-      const request = { at: performance.now(), node: host[0], route: init.method === "POST" ? pathname.split("/").pop() : init.method, ...body };
-      requests.push(request);
-      return Promise.race([respond(request, requests.length), hang(url, init)]);
-    },
-  });
-  return { client, requests, errors, stop: new AbortController() };
-}
 
 const never = () => gate();
 

@@ -22,13 +22,13 @@ test("all ways to write store the same bytes", async () => {
     [bytesOf(Array.isArray(value) ? stringifyJson(value) : value), bytesOf(key), headers.map(([name, data]) => [name, bytesOf(data)])]);
   const ways = {
     async write(topic) {
-      for (const message of messages) await topic.write(message.value, message);
+      for (const { value, ...options } of messages) await topic.write(value, options);
     },
     batch: (topic) => topic.writeBatch(messages),
     transaction: (topic) => client.transaction(messages.map((message) => ({ ...message, topic: topic.name }))),
     async producer(topic) {
       const producer = topic.producer();
-      for (const message of messages) await producer.send(message.value, message);
+      for (const { value, ...options } of messages) await producer.send(value, options);
       await producer.close();
     },
   };

@@ -1,5 +1,6 @@
 // Uses of the installed package that must compile, with the DOM library and exactOptionalPropertyTypes.
-import { type ChronikRecord, Client } from "chronik";
+import { type ChronikRecord, Client, followSigned } from "chronik";
+import { startNode } from "chronik/testing";
 
 export function bytesAreAccepted({ key, value, headers }: ChronikRecord): unknown[] {
   return [new Response(value), key && new Blob([key]), headers.map(([, data]) => data && crypto.subtle.digest("SHA-256", data))];
@@ -19,4 +20,9 @@ export function optionsMayBeUndefined(text?: string, count?: number, signal?: Ab
     client.queue("q").work((job) => job.release({ delayMs: count }), { concurrency: count }),
     client.transactions.list({ owner: text, prefix: text }),
   ];
+}
+
+export async function signedURLsAreAccepted(): Promise<unknown> {
+  await using node = await startNode();
+  return followSigned((signal) => new Client(node.url).topic("t").key("k").sign({ signal }));
 }

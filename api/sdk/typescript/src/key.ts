@@ -1,0 +1,72 @@
+import { type Binary, type Bytes, isBinary, strictText, toBytes, wellFormed } from "./bytes.js";
+import type { RecordIterator } from "./iterator.js";
+import type { DeleteKeyOptions, GetOptions, Keys, PutOptions } from "./keys.js";
+import type { FollowOptions, ReadOptions } from "./read.js";
+import type { ChronikRecord, WriteResult } from "./record.js";
+import type { SignOptions } from "./sign.js";
+import { isObject } from "./warnings.js";
+import type { Wire } from "./wire.js";
+import type { WriteOptions } from "./write.js";
+
+interface KeyedTopic {
+  keys: Keys;
+  write(value: unknown, options: WriteOptions): Promise<WriteResult>;
+  read(options: ReadOptions): RecordIterator;
+  follow(options: FollowOptions): RecordIterator;
+  sign(options: SignOptions): Promise<Wire["SignedURL"]>;
+}
+
+function withoutKey<T extends object>(options: T): T {
+  if (!isObject(options)) throw new TypeError("the options must be an object");
+  if ("key" in options) throw new TypeError("topic.key sets the key; omit the option key");
+  return options;
+}
+
+/** The records of one key. Its methods are those of the topic and of `topic.keys`, and cannot reach another key. */
+export class Key {
+  readonly #topic: KeyedTopic;
+  readonly #key: string | Bytes;
+
+  /** @internal */
+  constructor(topic: KeyedTopic, key: string | Binary) {
+    if (typeof key !== "string" && !isBinary(key)) throw new TypeError(`the key must be a string or a Uint8Array, got ${key === null ? "null" : typeof key}`);
+    this.#topic = topic;
+    this.#key = typeof key === "string" ? wellFormed(key, "the key") : toBytes(key, "the key");
+    if (this.#key.length === 0) throw new TypeError("the key must not be empty");
+  }
+
+  /** Appends a record with this key. */
+  async write(value: unknown, options: Omit<WriteOptions, "key"> = {}): Promise<WriteResult> {
+    return this.#topic.write(value, { ...withoutKey(options), key: this.#key });
+  }
+
+  /** Returns the key's records up to the end of the topic. */
+  read(options: Omit<ReadOptions, "key"> = {}): RecordIterator {
+    return this.#topic.read({ ...withoutKey(options), key: this.#key });
+  }
+
+  /** Returns the key's records as they are written. */
+  follow(options: Omit<FollowOptions, "key"> = {}): RecordIterator {
+    return this.#topic.follow({ ...withoutKey(options), key: this.#key });
+  }
+
+  /** Returns an expiring URL that allows one operation on only this key, which must be UTF-8. */
+  async sign(options: Omit<SignOptions, "key"> = {}): Promise<Wire["SignedURL"]> {
+    return this.#topic.sign({ ...withoutKey(options), key: typeof this.#key === "string" ? this.#key : strictText(this.#key, "key") });
+  }
+
+  /** See {@link Keys.get}. */
+  async get(options: GetOptions = {}): Promise<ChronikRecord | null> {
+    return this.#topic.keys.get(this.#key, withoutKey(options));
+  }
+
+  /** See {@link Keys.put}. */
+  async put(value: unknown, options: PutOptions = {}): Promise<WriteResult> {
+    return this.#topic.keys.put(this.#key, value, withoutKey(options));
+  }
+
+  /** See {@link Keys.delete}. */
+  async delete(options: DeleteKeyOptions = {}): Promise<void> {
+    return this.#topic.keys.delete(this.#key, withoutKey(options));
+  }
+}
