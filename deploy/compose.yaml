@@ -73,7 +73,7 @@ services:
   chronik-1:
     <<: *node
     hostname: chronik-1
-    environment: {<<: *environment, CHRONIK_NODE_ID: 1}
+    environment: {<<: *environment, CHRONIK_NODE_ID: 1, OTEL_SERVICE_NAME: chronik-1}
     command: [serve, --peer-advertise, "chronik-1:7070",
               --http, "INTERNAL://0.0.0.0:8080,EXTERNAL://0.0.0.0:8081",
               --http-advertise, "INTERNAL://chronik-1:8080,EXTERNAL://localhost:8081",
@@ -84,7 +84,7 @@ services:
   chronik-2:
     <<: *node
     hostname: chronik-2
-    environment: {<<: *environment, CHRONIK_NODE_ID: 2}
+    environment: {<<: *environment, CHRONIK_NODE_ID: 2, OTEL_SERVICE_NAME: chronik-2}
     command: [serve, --peer-advertise, "chronik-2:7070",
               --http, "INTERNAL://0.0.0.0:8080,EXTERNAL://0.0.0.0:8081",
               --http-advertise, "INTERNAL://chronik-2:8080,EXTERNAL://localhost:8082",
@@ -95,7 +95,7 @@ services:
   chronik-3:
     <<: *node
     hostname: chronik-3
-    environment: {<<: *environment, CHRONIK_NODE_ID: 3}
+    environment: {<<: *environment, CHRONIK_NODE_ID: 3, OTEL_SERVICE_NAME: chronik-3}
     command: [serve, --peer-advertise, "chronik-3:7070",
               --http, "INTERNAL://0.0.0.0:8080,EXTERNAL://0.0.0.0:8081",
               --http-advertise, "INTERNAL://chronik-3:8080,EXTERNAL://localhost:8083",

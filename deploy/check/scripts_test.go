@@ -83,22 +83,34 @@ func TestToolPrefersInstalledThenPackaged(t *testing.T) {
 	}
 }
 
-func TestInstalledJaegerIsUsedWithItsOwnUI(t *testing.T) {
-	const jaeger = `printf %s "$0 pages=$JAEGER_PAGES" >~/started`
+func TestJaegerPrefersInstalledThenImage(t *testing.T) {
+	const (
+		jaeger = `printf %s "$0 pages=$JAEGER_PAGES" >~/started`
+		docker = `[ "$1" != run ] || printf %s "$0 $*" >~/started`
+	)
 	version := regexp.MustCompile(`(?m)^version=(\S+)`).FindSubmatch(readFile(t, "../jaeger"))[1]
 	cached := "/.cache/chronik/jaeger-" + string(version) + "/jaeger"
-	for installed, want := range map[bool]string{true: "/bin/jaeger pages=", false: cached + " pages=deploy/jaeger-pages"} {
-		fakes := map[string]string{"curl": "test -s ~/started"}
-		if installed {
-			fakes["jaeger"] = jaeger
-		}
-		home := newHome(t, fakes)
+	standIn := cached + " pages=deploy/jaeger-pages"
+	container := "/bin/docker run --rm --publish 127.0.0.1:16686:16686 --publish 127.0.0.1:4318:4318 " + composeServices(t)["jaeger"].Image
+	for name, c := range map[string]struct {
+		fakes map[string]string
+		want  string
+	}{
+		"installed":         {map[string]string{"jaeger": jaeger, "docker": docker}, "/bin/jaeger pages="},
+		"Docker runs":       {map[string]string{"docker": docker}, container},
+		"Docker is stopped": {map[string]string{"docker": "exit 1"}, standIn},
+		"the pull fails":    {map[string]string{"docker": `[ "$1" = info ]`}, standIn},
+		"neither":           {map[string]string{}, standIn},
+	} {
+		c.fakes["curl"] = "test -s ~/started"
+		home := newHome(t, c.fakes)
 		writeFile(t, home+cached, []byte("#!/bin/sh\n"+jaeger), 0o700)
-		if _, err := runScript(t, home, "jaeger", "up"); err != nil {
-			t.Fatal(err)
+		out, err := runScript(t, home, "jaeger", "up")
+		if err != nil {
+			t.Fatal(name, err)
 		}
-		if got := string(readFile(t, home+"/started")); got != home+want {
-			t.Errorf("started %q, want %q", got, home+want)
+		if got := string(readFile(t, home+"/started")); got != home+c.want || strings.Contains(out, "stand-in") != (c.want == standIn) {
+			t.Errorf("%s: started %q, want %q; it printed:\n%s", name, got, home+c.want, out)
 		}
 	}
 }
