@@ -84,7 +84,7 @@ test-long: ## test what "make test" leaves out: most cluster scenarios, the comm
 	$(TEST) $(WAITING) -skip $(QUICK) $(filter-out $(MODEL),$(LONG_ONLY)); status=$$?; wait $$! && exit $$status
 	CHRONIK_TEST_LONG=1 $(TEST) $(MODEL)
 
-MODULES := . test/bench test/released/apicheck deploy/check kafka/compat/drivers/go
+MODULES := . test/bench test/released/apicheck deploy/check kafka/compat/drivers/go docs/examples/go
 
 lint: ## run gofmt, vet and staticcheck ("make test" checks the other source rules)
 	@out=$$(gofmt -l .); test -z "$$out" || { echo "gofmt -w: $$out"; exit 1; }
@@ -273,20 +273,21 @@ clients: build ## test generated Go, Java, Python and TypeScript clients against
 
 ##@ Tracing
 
-demo: build ## start one node and Jaeger, and write one traced record (builds Jaeger once if it is not installed)
+demo: build ## start one node and Jaeger, and write one traced record
 	@./deploy/demo
 
 trace-demo: build jaeger ## write one record to three nodes and print its trace and Jaeger URL
 	@go run ./test/tracedemo -chronik bin/chronik
 
-jaeger: ## start Jaeger in the background (builds it once if it is not installed)
+jaeger: ## start Jaeger in the background: the installed one, the image, or a build with a stand-in UI
 	@./deploy/jaeger up
 
 jaeger-stop: ## stop Jaeger
 	@./deploy/jaeger down
 
-jaeger-test: build ## check a record's span tree through Jaeger's query API
-	jaeger=$$(./deploy/jaeger build) && CHRONIK_JAEGER=$$jaeger $(TEST) -count=1 -v -run '^TestTraceInJaeger$$' ./test/tracedemo
+jaeger-test: build ## run docs/examples, and check traces in Jaeger's API and UI (needs python3, npm, Chromium, micromamba)
+	jaeger=$$(./deploy/jaeger build) && ui=$$(./deploy/tool jaeger-query) && \
+	CHRONIK_JAEGER=$$jaeger CHRONIK_JAEGER_UI=$$ui $(TEST) -count=1 -timeout 20m -v ./test/tracedemo
 
 browser-jaeger: build ## test the link from a record in the console to its trace in Jaeger
 	jaeger=$$(./deploy/jaeger build) && CHRONIK_JAEGER=$$jaeger CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1} \

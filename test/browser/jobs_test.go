@@ -114,7 +114,7 @@ func (s *operator) killJobs() {
 		s.decode(s.call("POST", "/v1/queues/workers/receive", `{"topics":["jobs"],"limit":100,"wait_ms":20000}`), &page)
 		var rejects []string
 		for _, r := range page.Records {
-			rejects = append(rejects, fmt.Sprintf(`{"receipt":%q,"reason":%q}`, r.Receipt, hostileHTML))
+			rejects = append(rejects, fmt.Sprintf(`{"receipt":%q,"reason":%q,"traceback":%[2]q}`, r.Receipt, hostileHTML))
 		}
 		s.call("POST", "/v1/queues/workers/ack", `{"reject":[`+strings.Join(rejects, ",")+`]}`)
 		rejected += len(rejects)
@@ -224,7 +224,7 @@ func (s *operator) changeJobs() {
 		s.awaitAll("[data-state]", step[2])
 	}
 	s.show("queues/workers/jobs/jobs/0/1")
-	s.awaitAll("[data-state]", "dead")
+	s.awaitAll("[data-state], [data-traceback]", "dead", hostileHTML)
 	s.awaitText(hostileHTML, "original-name")
 	if text := s.text(); strings.Contains(text, "Replay") || strings.Contains(text, "Webhook attempts") {
 		s.t.Errorf("a worker's job offers a replay or attempts: %s", text)

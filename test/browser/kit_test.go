@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -21,12 +20,14 @@ import (
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 
+	"github.com/chroniklog/chronik/test/internal/chromium"
+
 	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/test/servertest"
 )
 
 // browserEnv turns the tests in a browser on: 1, or the path of a Chromium.
-const browserEnv = "CHRONIK_BROWSER"
+const browserEnv = chromium.Env
 
 // patience bounds every wait for a page to become as it should be.
 const patience = 30 * time.Second
@@ -34,20 +35,10 @@ const patience = 30 * time.Second
 // browser is the executable, found under the names that it usually has.
 func browser(t *testing.T) string {
 	t.Helper()
-	wanted := os.Getenv(browserEnv)
-	if wanted == "" {
+	if os.Getenv(browserEnv) == "" {
 		t.Skip(browserEnv + " is not set: see make browser")
 	}
-	if strings.Contains(wanted, "/") {
-		return wanted
-	}
-	for _, name := range []string{"chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"} {
-		if found, err := exec.LookPath(name); err == nil {
-			return found
-		}
-	}
-	t.Fatal("no Chromium: apt-get install chromium-headless-shell (or set " + browserEnv + " to the path of one)")
-	return ""
+	return chromium.Path(t)
 }
 
 // tab is a page in the browser. What the page itself complains of (exceptions,
@@ -66,16 +57,7 @@ type tab struct {
 // openTab starts a browser on the console at base.
 func openTab(t *testing.T, base string) *tab {
 	t.Helper()
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(browser(t)),
-		chromedp.WindowSize(1280, 900), chromedp.IgnoreCertErrors, // nodes have a CA of their own
-		chromedp.Flag("enable-features", "NetworkServiceInProcess2")) // requests cost less without a second process
-	if os.Geteuid() == 0 {
-		options = append(options, chromedp.NoSandbox) // Chromium has none for root
-	}
-	allocator, stop := chromedp.NewExecAllocator(t.Context(), options...)
-	t.Cleanup(stop)
-	ctx, done := chromedp.NewContext(allocator)
-	t.Cleanup(done)
+	ctx := chromium.Open(t, browser(t))
 	p := &tab{t: t, ctx: ctx, base: base}
 	if err := chromedp.Listen(ctx, p.complaint); err != nil {
 		t.Fatal(err)

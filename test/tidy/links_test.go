@@ -98,9 +98,13 @@ func brokenLinks(t *testing.T, tree fs.FS) []string {
 		}
 	}
 	for page := range anchors {
-		indexed := slices.ContainsFunc(links, func(l link) bool { return l.from == "README.md" && l.file == page })
+		index := "README.md"
+		if path.Dir(path.Dir(page)) == "docs/examples" {
+			index = "docs/examples/README.md"
+		}
+		indexed := slices.ContainsFunc(links, func(l link) bool { return l.from == index && l.file == page })
 		if strings.HasPrefix(page, "docs/") && !indexed && !slices.Contains(movedPages(), page) {
-			problems = append(problems, page+": README.md has no link to this page")
+			problems = append(problems, page+": "+index+" has no link to this page")
 		}
 	}
 	slices.Sort(problems)

@@ -29,6 +29,7 @@ const (
 type demo struct {
 	binary       string
 	jaeger, otlp string
+	sampled      float64 // the share of the requests without a trace context
 
 	hook  string // the address of the webhook endpoint
 	dir   string
@@ -180,8 +181,8 @@ func (d *demo) start(ctx context.Context) error {
 		cmd := exec.Command(d.binary, "serve", "--node-id", fmt.Sprint(i+1), "--http", addrs[i],
 			"--peer", addrs[members+i], "--kafka", "127.0.0.1:0", "--peers", strings.Join(peers, ","),
 			"--data-dir", filepath.Join(d.dir, fmt.Sprint(i+1)), "--push-allow", d.hook)
-		cmd.Env = append(os.Environ(), "OTEL_EXPORTER_OTLP_ENDPOINT="+d.otlp,
-			"OTEL_TRACES_SAMPLER=parentbased_traceidratio", "OTEL_TRACES_SAMPLER_ARG=0", "OTEL_BSP_SCHEDULE_DELAY=100")
+		cmd.Env = append(os.Environ(), "OTEL_EXPORTER_OTLP_ENDPOINT="+d.otlp, fmt.Sprint("OTEL_SERVICE_NAME=chronik-", i+1),
+			"OTEL_TRACES_SAMPLER=parentbased_traceidratio", fmt.Sprint("OTEL_TRACES_SAMPLER_ARG=", d.sampled), "OTEL_BSP_SCHEDULE_DELAY=100")
 		log, err := os.Create(d.log(i + 1))
 		if err != nil {
 			return err

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"net/http"
@@ -13,64 +14,73 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/test/loopback"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // jaegerBinary is what "make jaeger-test" has built.
 const jaegerBinary = "CHRONIK_JAEGER"
 
-// startJaeger runs a Jaeger on free ports until the test ends.
-func startJaeger(t *testing.T, d *demo) {
+func freeAddresses(t *testing.T, n int) []string {
 	t.Helper()
-	addrs, err := loopback.New().Addresses(3)
+	addrs, err := loopback.Usual().Addresses(n)
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.jaeger, d.otlp = "http://"+addrs[0], "http://"+addrs[1]
-	log, err := os.Create(filepath.Join(t.TempDir(), "jaeger.log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command(os.Getenv(jaegerBinary), "--config", "../../deploy/jaeger.yaml")
-	cmd.Env = append(os.Environ(), "JAEGER_HTTP="+addrs[0], "JAEGER_OTLP="+addrs[1], "JAEGER_GRPC="+addrs[2],
-		"JAEGER_PAGES=../../deploy/jaeger-pages")
-	cmd.Stdout, cmd.Stderr = log, log
+	return addrs
+}
+
+// startProcess runs a program until the test ends, and shows its output if the test has failed.
+func startProcess(t *testing.T, env []string, name string, args ...string) {
+	t.Helper()
+	var output bytes.Buffer
+	cmd := exec.Command(name, args...)
+	cmd.Env, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = append(os.Environ(), env...), &output, &output, time.Second
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	ended := make(chan struct{})
-	go func() { _ = cmd.Wait(); close(ended) }()
 	t.Cleanup(func() {
-		http.DefaultClient.CloseIdleConnections() // it would wait for them
+		http.DefaultClient.CloseIdleConnections() // a server would wait for them
 		_ = cmd.Process.Signal(syscall.SIGTERM)
-		select {
-		case <-ended:
-		case <-time.After(stopWait):
-			t.Error("Jaeger does not end")
-			_ = cmd.Process.Kill()
-			<-ended
+		late := time.AfterFunc(stopWait, func() { _ = cmd.Process.Kill() })
+		_ = cmd.Wait() // it has ended by a signal
+		if !late.Stop() {
+			t.Errorf("%s does not stop on SIGTERM", cmd)
 		}
-		_ = log.Close()
+		if t.Failed() {
+			t.Logf("%s:\n%s", cmd, &output)
+		}
 	})
-	for end := time.Now().Add(readyWait); ; time.Sleep(jaegerPause) {
-		resp, err := http.Get(d.jaeger + "/api/services")
-		if err == nil {
-			resp.Body.Close()
-			return
-		}
-		if time.Now().After(end) {
-			said, _ := os.ReadFile(log.Name())
-			t.Fatalf("Jaeger does not answer: %v\n%s", err, said)
-		}
+}
+
+func awaitServer(t *testing.T, url string) {
+	t.Helper()
+	wait.UntilState(t, url+" responds", func() (bool, any) {
+		resp, err := http.Get(url)
+		return err == nil && resp.Body.Close() == nil, err
+	})
+}
+
+// startJaeger returns a demo whose Jaeger runs on free ports until the test ends.
+func startJaeger(t *testing.T) *demo {
+	t.Helper()
+	if os.Getenv(jaegerBinary) == "" {
+		t.Skip(`"make jaeger-test" builds a Jaeger and runs this`)
 	}
+	binary, err := filepath.Abs("../../bin/chronik") // make has built it
+	if err != nil {
+		t.Fatal(err)
+	}
+	addrs := freeAddresses(t, 3)
+	env := []string{"JAEGER_HTTP=" + addrs[0], "JAEGER_OTLP=" + addrs[1], "JAEGER_GRPC=" + addrs[2], "JAEGER_PAGES=../../deploy/jaeger-pages"}
+	startProcess(t, env, os.Getenv(jaegerBinary), "--config", "../../deploy/jaeger.yaml")
+	d := &demo{binary: binary, jaeger: "http://" + addrs[0], otlp: "http://" + addrs[1]}
+	awaitServer(t, d.jaeger+"/api/services")
+	return d
 }
 
 // The trace of one produce through three nodes, as a real Jaeger answers it.
 func TestTraceInJaeger(t *testing.T) {
-	if os.Getenv(jaegerBinary) == "" {
-		t.Skip(`"make jaeger-test" builds a Jaeger and runs this`)
-	}
-	d := &demo{binary: "../../bin/chronik"} // make has built it
-	startJaeger(t, d)
+	d := startJaeger(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	r, err := d.run(ctx)

@@ -1,0 +1,48 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/http"
+	"os"
+	"time"
+
+	"github.com/chroniklog/chronik/server/client"
+)
+
+func worker(ctx context.Context) error {
+	app, err := client.Open(client.AppOptions{})
+	if err != nil {
+		return err
+	}
+	defer app.Close()
+	digest := client.Message{Value: Mail{Email: "team@example.com", Subject: "Daily digest"}}
+	if _, err := app.EnsureSchedule(ctx, "digest", client.ScheduleSpec{Cron: "0 8 * * *", Topic: "mails"}, digest); err != nil {
+		return err
+	}
+	return app.Queue("mailers").Work(ctx, client.WorkOptions{Topics: []string{"mails"}, Concurrency: 8, Timeout: 30 * time.Second}, send)
+}
+
+// send delivers one mail. If it fails, the queue retries it.
+func send(ctx context.Context, job *client.Delivery) error {
+	url := os.Getenv("MAIL_URL")
+	if url == "" {
+		fmt.Printf("%s\n", job.Value)
+		return nil
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(job.Value))
+	if err != nil {
+		return err
+	}
+	request.Header.Set("Content-Type", "application/json")
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode/100 != 2 {
+		return fmt.Errorf("the mail service responded with %s", response.Status)
+	}
+	return nil
+}

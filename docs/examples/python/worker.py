@@ -1,0 +1,25 @@
+"""The worker process: it sends the mails of signups and of a daily schedule."""
+
+import os
+from threading import Event
+
+import httpx
+from chronik import Client, Job, Message
+
+
+def send_mail(job: Job) -> None:
+    if url := os.environ.get("MAIL_URL"):
+        httpx.post(url, json=job.json()).raise_for_status()
+    else:
+        print(job.text(), flush=True)
+
+
+def main(stop: Event | None = None) -> None:
+    with Client() as client:
+        digest = Message({"email": "team@example.com", "subject": "Daily digest"})
+        client.schedule("digest").ensure(cron="0 8 * * *", topic="mails", record=digest)
+        client.queue("mailers").work(send_mail, topics=["mails"], concurrency=8, timeout=30, stop=stop)
+
+
+if __name__ == "__main__":
+    main()
