@@ -43,14 +43,15 @@ const tag = (tags, key) => tags?.find((t) => t.key === key)?.value;
 function who(trace, span) {
   const process = trace.processes[span.processID];
   const instance = tag(process.tags, 'service.instance.id');
-  return instance == null ? process.serviceName : `${process.serviceName} ${instance}`;
+  const named = instance == null || process.serviceName.endsWith(`-${instance}`);
+  return named ? process.serviceName : `${process.serviceName} ${instance}`;
 }
 
 // colour of a process: the same for the same name, apart for most others.
 function colour(name) {
   let hash = 0;
   for (const c of name) hash = (hash * 31 + c.codePointAt(0)) >>> 0;
-  return `hsl(${(hash * 137) % 360} 55% 36%)`;
+  return `hsl(${(hash * 137) % 360} 55% 28%)`;
 }
 
 // tree puts every span below its parent, children by time. A span whose parent
