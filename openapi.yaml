@@ -653,6 +653,8 @@ paths:
         - {$ref: '#/components/parameters/ValueSchema'}
         - {$ref: '#/components/parameters/KeySchema'}
         - {$ref: '#/components/parameters/SchemaMessage'}
+        - {$ref: '#/components/parameters/ExpectKeyOffset'}
+        - {$ref: '#/components/parameters/Ttl'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
         '200': {$ref: '#/components/responses/RecordRepeated'}
@@ -838,6 +840,8 @@ paths:
           in: query
           description: For `text/csv`, one of `comma`, `semicolon`, `tab` and `pipe`. By default it is detected in the header.
           schema: {type: string}
+        - {$ref: '#/components/parameters/ExpectKeyOffset'}
+        - {$ref: '#/components/parameters/Ttl'}
       requestBody:
         required: true
         content:
@@ -1019,6 +1023,8 @@ paths:
         - {$ref: '#/components/parameters/ValueSchema'}
         - {$ref: '#/components/parameters/KeySchema'}
         - {$ref: '#/components/parameters/SchemaMessage'}
+        - {$ref: '#/components/parameters/ExpectKeyOffset'}
+        - {$ref: '#/components/parameters/Ttl'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
         '200': {$ref: '#/components/responses/RecordRepeated'}
@@ -1748,6 +1754,7 @@ paths:
         - {$ref: '#/components/parameters/ValueSchema'}
         - {$ref: '#/components/parameters/KeySchema'}
         - {$ref: '#/components/parameters/SchemaMessage'}
+        - {$ref: '#/components/parameters/Ttl'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
         '200':
@@ -5404,6 +5411,24 @@ components:
       description: >-
         Write only if the first record gets this offset. Otherwise returns 412 `offset_conflict`. Requires a partition.
       schema: {$ref: '#/components/schemas/Offset'}
+    ExpectKeyOffset:
+      name: expect_key_offset
+      in: query
+      description: >-
+        Write only if the key's last record has this offset, or with `-1`, only if the key has no record. Otherwise
+        returns 412 `key_precondition` with `current_offset`. A key has no record once it has expired, or retention has
+        deleted its records. All records of a batch must have the same key and fit into one `max.message.bytes`; they
+        are stored together or not at all. If partitions were added, the write goes to the partition that has the key's
+        records. With `partition`, only the records of that partition count.
+      schema: {type: integer, format: int64, minimum: -1}
+    Ttl:
+      name: ttl
+      in: query
+      description: >-
+        On a compacted topic, how long the written value lasts: a duration such as `30s`, `10m` or `1d12h`, or a number
+        of seconds. It sets the record header `chronik-expires-at`. From that time on the key has no value, and the
+        leader writes a tombstone. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
+      schema: {type: string}
     FenceQuery:
       name: fence
       in: query
@@ -9613,6 +9638,7 @@ components:
       outcome: not_applied
       description: >-
         `expect_offset`, `fence`, `Producer-Seq` and Kafka record batches apply to one partition. Add `partition`.
+        So does `expect_key_offset` for a key that has records in several partitions.
     transactional_batch:
       title: Transactional and control batches are not accepted here
       status: 400
@@ -9967,7 +9993,9 @@ components:
       status: 412
       retryable: false
       outcome: not_applied
-      description: '`If-Match` or `If-None-Match` did not hold. Read the key again and retry with its current `ETag`.'
+      description: >-
+        `If-Match`, `If-None-Match` or `expect_key_offset` did not hold. Read the key again, and retry with its current
+        `ETag` or with `current_offset`.
     topic_id_mismatch:
       title: The topic was deleted and re-created
       status: 412

@@ -4862,6 +4862,9 @@ type Delay = string
 // DeliverAt defines model for DeliverAt.
 type DeliverAt = string
 
+// ExpectKeyOffset defines model for ExpectKeyOffset.
+type ExpectKeyOffset = int64
+
 // ExpectOffset defines model for ExpectOffset.
 type ExpectOffset = Offset
 
@@ -5053,6 +5056,9 @@ type TopicId = openapi_types.UUID
 
 // TopicName defines model for TopicName.
 type TopicName = string
+
+// Ttl defines model for Ttl.
+type Ttl = string
 
 // Until defines model for Until.
 type Until = string
@@ -5362,6 +5368,12 @@ type ProduceBatchParams struct {
 	// Delimiter For `text/csv`, one of `comma`, `semicolon`, `tab` and `pipe`. By default it is detected in the header.
 	Delimiter *string `form:"delimiter,omitempty" json:"delimiter,omitempty"`
 
+	// ExpectKeyOffset Write only if the key's last record has this offset, or with `-1`, only if the key has no record. Otherwise returns 412 `key_precondition` with `current_offset`. A key has no record once it has expired, or retention has deleted its records. All records of a batch must have the same key and fit into one `max.message.bytes`; they are stored together or not at all. If partitions were added, the write goes to the partition that has the key's records. With `partition`, only the records of that partition count.
+	ExpectKeyOffset *ExpectKeyOffset `form:"expect_key_offset,omitempty" json:"expect_key_offset,omitempty"`
+
+	// Ttl On a compacted topic, how long the written value lasts: a duration such as `30s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-expires-at`. From that time on the key has no value, and the leader writes a tombstone. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
+	Ttl *Ttl `form:"ttl,omitempty" json:"ttl,omitempty"`
+
 	// LogKey The record key, as text or, for arbitrary bytes, as base64 between colons (`:AAEC:`). Cannot be combined with `key`.
 	LogKey *LogKey `json:"Log-Key,omitempty"`
 
@@ -5571,6 +5583,9 @@ type PutKeyParams struct {
 
 	// SchemaMessage The Protobuf message that `schema` encodes values as. Defaults to the schema's first message.
 	SchemaMessage *SchemaMessage `form:"schema_message,omitempty" json:"schema_message,omitempty"`
+
+	// Ttl On a compacted topic, how long the written value lasts: a duration such as `30s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-expires-at`. From that time on the key has no value, and the leader writes a tombstone. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
+	Ttl *Ttl `form:"ttl,omitempty" json:"ttl,omitempty"`
 
 	// IfMatch Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412 `key_precondition`. A weak ETag never matches.
 	IfMatch *IfMatch `json:"If-Match,omitempty"`
@@ -5812,6 +5827,12 @@ type ProduceToPartitionParams struct {
 
 	// SchemaMessage The Protobuf message that `schema` encodes values as. Defaults to the schema's first message.
 	SchemaMessage *SchemaMessage `form:"schema_message,omitempty" json:"schema_message,omitempty"`
+
+	// ExpectKeyOffset Write only if the key's last record has this offset, or with `-1`, only if the key has no record. Otherwise returns 412 `key_precondition` with `current_offset`. A key has no record once it has expired, or retention has deleted its records. All records of a batch must have the same key and fit into one `max.message.bytes`; they are stored together or not at all. If partitions were added, the write goes to the partition that has the key's records. With `partition`, only the records of that partition count.
+	ExpectKeyOffset *ExpectKeyOffset `form:"expect_key_offset,omitempty" json:"expect_key_offset,omitempty"`
+
+	// Ttl On a compacted topic, how long the written value lasts: a duration such as `30s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-expires-at`. From that time on the key has no value, and the leader writes a tombstone. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
+	Ttl *Ttl `form:"ttl,omitempty" json:"ttl,omitempty"`
 
 	// LogKey The record key, as text or, for arbitrary bytes, as base64 between colons (`:AAEC:`). Cannot be combined with `key`.
 	LogKey *LogKey `json:"Log-Key,omitempty"`
@@ -6085,6 +6106,12 @@ type ProduceRecordParams struct {
 
 	// SchemaMessage The Protobuf message that `schema` encodes values as. Defaults to the schema's first message.
 	SchemaMessage *SchemaMessage `form:"schema_message,omitempty" json:"schema_message,omitempty"`
+
+	// ExpectKeyOffset Write only if the key's last record has this offset, or with `-1`, only if the key has no record. Otherwise returns 412 `key_precondition` with `current_offset`. A key has no record once it has expired, or retention has deleted its records. All records of a batch must have the same key and fit into one `max.message.bytes`; they are stored together or not at all. If partitions were added, the write goes to the partition that has the key's records. With `partition`, only the records of that partition count.
+	ExpectKeyOffset *ExpectKeyOffset `form:"expect_key_offset,omitempty" json:"expect_key_offset,omitempty"`
+
+	// Ttl On a compacted topic, how long the written value lasts: a duration such as `30s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-expires-at`. From that time on the key has no value, and the leader writes a tombstone. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
+	Ttl *Ttl `form:"ttl,omitempty" json:"ttl,omitempty"`
 
 	// LogKey The record key, as text or, for arbitrary bytes, as base64 between colons (`:AAEC:`). Cannot be combined with `key`.
 	LogKey *LogKey `json:"Log-Key,omitempty"`
@@ -11979,6 +12006,30 @@ func NewProduceBatchRequestWithBody(server string, topic TopicName, params *Prod
 
 		}
 
+		if params.ExpectKeyOffset != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "expect_key_offset", *params.ExpectKeyOffset, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: "int64"}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Ttl != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "ttl", *params.Ttl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if encoded := queryValues.Encode(); encoded != "" {
 			rawQueryFragments = append(rawQueryFragments, encoded)
 		}
@@ -12787,6 +12838,18 @@ func NewPutKeyRequestWithBody(server string, topic TopicName, key string, params
 		if params.SchemaMessage != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "schema_message", *params.SchemaMessage, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Ttl != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "ttl", *params.Ttl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -13975,6 +14038,30 @@ func NewProduceToPartitionRequestWithBody(server string, topic TopicName, partit
 		if params.SchemaMessage != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "schema_message", *params.SchemaMessage, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.ExpectKeyOffset != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "expect_key_offset", *params.ExpectKeyOffset, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: "int64"}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Ttl != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "ttl", *params.Ttl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -15177,6 +15264,30 @@ func NewProduceRecordRequestWithBody(server string, topic TopicName, params *Pro
 		if params.SchemaMessage != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "schema_message", *params.SchemaMessage, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.ExpectKeyOffset != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "expect_key_offset", *params.ExpectKeyOffset, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: "int64"}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Ttl != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "ttl", *params.Ttl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
