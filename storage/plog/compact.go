@@ -35,6 +35,8 @@ func (s *Store) compactAll(ctx context.Context, now int64) error {
 		if err := l.sealByAge(now); err != nil {
 			return s.failOnWriteError(err)
 		}
+		l.compacting.Store(true)
+		defer l.compacting.Store(false)
 		for {
 			c := l.planCompaction(now)
 			if c == nil {

@@ -25,6 +25,7 @@ type Log struct {
 	// purgeLimit is the offset from which compaction must keep tombstones and transaction markers; see LimitPurge.
 	purgeLimit  atomic.Int64
 	purgePauses atomic.Int32 // see PausePurge
+	compacting  atomic.Bool
 
 	// io serializes changes to the log's files: by the background writer, direct writes,
 	// truncation, retention and compaction. It is taken before mu.

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"bytes"
 	"encoding/binary"
 	"math"
 )
@@ -126,6 +127,18 @@ func appendBytes(p, b []byte) []byte {
 // Len is the size in bytes that the batch has so far, uncompressed, its header
 // included.
 func (b *Builder) Len() int { return len(b.buf) }
+
+// HasKey reports whether one of the records so far has the key.
+func (b *Builder) HasKey(key []byte) bool {
+	var f fields
+	for rest := b.buf[HeaderLen:]; len(rest) > 0; {
+		rest = rest[f.parse(rest):]
+		if f.key != nil && bytes.Equal(f.key, key) {
+			return true
+		}
+	}
+	return false
+}
 
 // Count is the number of records so far.
 func (b *Builder) Count() int { return int(b.h.Count) }

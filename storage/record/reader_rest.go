@@ -14,3 +14,8 @@ func (r *Reader) Decode(h *Header, encoded []byte, rec *Record) error {
 	r.rest = nil
 	return r.err
 }
+
+// ResetToRecord is like Reset for one encoded record of the batch that h describes.
+func (r *Reader) ResetToRecord(h Header, encoded []byte) {
+	r.h, r.rest, r.left, r.last, r.err = h, encoded, 1, -1, nil
+}

@@ -95,24 +95,34 @@ func encodePage(base int64, number int, entries []Entry) []byte {
 	return b
 }
 
-// decodePage reads what encodePage made; entries ascend. ErrIndex.
-func decodePage(b []byte, base int64, number int) ([]Entry, error) {
+// checkPage verifies what encodePage made, and returns the number of its entries. ErrIndex.
+func checkPage(b []byte, base int64, number int) (int, error) {
 	if len(b) != PageBytes || crc32.Checksum(b[4:], castagnoli) != binary.LittleEndian.Uint32(b) ||
 		binary.LittleEndian.Uint32(b[4:]) != pageMagic || binary.LittleEndian.Uint16(b[8:]) != pageVersion ||
 		binary.LittleEndian.Uint32(b[12:]) != uint32(number) || int64(binary.LittleEndian.Uint64(b[16:])) != base {
-		return nil, fmt.Errorf("%w: page %d", ErrIndex, number)
+		return 0, fmt.Errorf("%w: page %d", ErrIndex, number)
 	}
 	n := int(binary.LittleEndian.Uint16(b[10:]))
 	if n == 0 || n > pageEntries {
-		return nil, fmt.Errorf("%w: page %d has %d entries", ErrIndex, number, n)
+		return 0, fmt.Errorf("%w: page %d has %d entries", ErrIndex, number, n)
+	}
+	return n, nil
+}
+
+func entryAt(page []byte, i int) Entry {
+	at := page[pageHeader+i*entryBytes:]
+	return Entry{Offset: binary.LittleEndian.Uint32(at), Pos: binary.LittleEndian.Uint32(at[4:]), MaxTs: int64(binary.LittleEndian.Uint64(at[8:]))}
+}
+
+// decodePage reads what encodePage made; entries ascend. ErrIndex.
+func decodePage(b []byte, base int64, number int) ([]Entry, error) {
+	n, err := checkPage(b, base, number)
+	if err != nil {
+		return nil, err
 	}
 	entries := make([]Entry, n)
 	for i := range entries {
-		at := b[pageHeader+i*entryBytes:]
-		entries[i] = Entry{
-			Offset: binary.LittleEndian.Uint32(at), Pos: binary.LittleEndian.Uint32(at[4:]),
-			MaxTs: int64(binary.LittleEndian.Uint64(at[8:])),
-		}
+		entries[i] = entryAt(b, i)
 		if i > 0 && (entries[i].Pos <= entries[i-1].Pos || entries[i].Offset <= entries[i-1].Offset ||
 			entries[i].MaxTs < entries[i-1].MaxTs) {
 			return nil, fmt.Errorf("%w: page %d is not in order", ErrIndex, number)
@@ -132,7 +142,8 @@ func (x *Index) page(f io.ReaderAt, base int64, number int) ([]Entry, error) {
 
 // last finds the last entry for which before is true, which must be so for the
 // entries up to some place and not after it. ok is false if there is none.
-func (x *Index) last(open func() (*Handle, error), base int64, before func(Entry) bool) (e Entry, ok bool, err error) {
+// guess is the page to read first.
+func (x *Index) last(open func() (*Handle, error), base int64, guess int, before func(Entry) bool) (e Entry, ok bool, err error) {
 	if i := sort.Search(len(x.Rest), func(i int) bool { return !before(x.Rest[i]) }); i > 0 {
 		return x.Rest[i-1], true, nil
 	}
@@ -144,23 +155,25 @@ func (x *Index) last(open func() (*Handle, error), base int64, before func(Entry
 		return Entry{}, false, fmt.Errorf("%w: %w", ErrIndex, err)
 	}
 	defer f.Release()
-	var best []Entry
-	lo, hi := 0, x.Pages // the first page that starts beyond is in [lo,hi]
-	for lo < hi {
-		mid := (lo + hi) / 2
-		entries, err := x.page(f, base, mid)
+	room, _ := scratches.Get().(*scratch)
+	defer scratches.Put(room)
+	page := room[:PageBytes]
+	for lo, hi, mid := 0, x.Pages, min(guess, x.Pages-1); lo < hi; mid = (lo + hi) / 2 { // the first page that starts beyond is in [lo,hi]
+		if n, err := f.ReadAt(page, int64(mid)*PageBytes); n < len(page) {
+			return Entry{}, false, fmt.Errorf("%w: page %d: %v", ErrIndex, mid, err)
+		}
+		n, err := checkPage(page, base, mid)
 		if err != nil {
 			return Entry{}, false, err
 		}
-		if before(entries[0]) {
-			lo, best = mid+1, entries
-		} else {
+		switch i := sort.Search(n, func(i int) bool { return !before(entryAt(page, i)) }); i {
+		case 0:
 			hi = mid
+		case n:
+			lo, e, ok = mid+1, entryAt(page, i-1), true
+		default:
+			return entryAt(page, i-1), true, nil
 		}
 	}
-	if best == nil {
-		return Entry{}, false, nil
-	}
-	i := sort.Search(len(best), func(i int) bool { return !before(best[i]) })
-	return best[i-1], true, nil
+	return e, ok, nil
 }

@@ -2,6 +2,7 @@ package segment
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -9,17 +10,19 @@ import (
 // Seek returns a mark at or before the batch that holds offset. ErrIndex.
 func (s *Segment) Seek(files *Files, offset int64) (Mark, error) {
 	rel := offset - s.Base
-	return s.seek(files, func(e Entry) bool { return int64(e.Offset) <= rel })
+	entries := int64(s.Index.Pages*pageEntries + len(s.Index.Rest))
+	guess := min(max(rel, 0), math.MaxUint32) * entries / max(s.End.Next-s.Base, 1) / pageEntries // right if records have similar sizes
+	return s.seek(files, int(guess), func(e Entry) bool { return int64(e.Offset) <= rel })
 }
 
 // SeekTime returns a mark at or before the first batch whose highest timestamp
 // is at least ts. ErrIndex.
 func (s *Segment) SeekTime(files *Files, ts int64) (Mark, error) {
-	return s.seek(files, func(e Entry) bool { return e.MaxTs < ts })
+	return s.seek(files, s.Index.Pages/2, func(e Entry) bool { return e.MaxTs < ts })
 }
 
-func (s *Segment) seek(files *Files, before func(Entry) bool) (Mark, error) {
-	e, ok, err := s.Index.last(func() (*Handle, error) { return files.Get(s.Index.Name) }, s.Base, before)
+func (s *Segment) seek(files *Files, guess int, before func(Entry) bool) (Mark, error) {
+	e, ok, err := s.Index.last(func() (*Handle, error) { return files.Get(s.Index.Name) }, s.Base, guess, before)
 	if err != nil || !ok {
 		return Start(s.Base), err
 	}
