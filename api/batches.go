@@ -23,15 +23,18 @@ import (
 )
 
 var (
-	batchParams = []string{"partition", "acks", "expect_offset", "fence", "delay", "deliver_at", "schema", "key_schema", "schema_message"}
+	batchParams = []string{
+		"partition", "acks", "expect_offset", "fence", "delay", "deliver_at",
+		"schema", "key_schema", "schema_message", write.ExpectKeyParam, recordjson.TTLName,
+	}
 	// textParams are those of a text body, whose lines share a key and headers.
 	textParams = []string{
 		"key", "partition", "acks", "expect_offset", "fence", request.HeaderParam, "delay", "deliver_at",
-		"schema", "key_schema", "schema_message",
+		"schema", "key_schema", "schema_message", write.ExpectKeyParam, recordjson.TTLName,
 	}
 	valueParams = []string{
 		formatParam, keyFieldParam, "key", "partition", "acks", "expect_offset", "fence", request.HeaderParam, "delay", "deliver_at",
-		"schema", "key_schema", "schema_message",
+		"schema", "key_schema", "schema_message", write.ExpectKeyParam, recordjson.TTLName,
 	}
 )
 
@@ -191,7 +194,15 @@ func (s *Server) appendJSONBatch(u *upload.Upload, p *writeRequest, name string)
 	if err := p.resolve(ctx, s, name); err != nil {
 		return err
 	}
-	if s.openSchemas(u.W, u.R, &p.Request) {
+	schemas := s.openSchemas(u.W, u.R, &p.Request)
+	if p.ExpectsKey() {
+		batch := p.NewKeyBatch()
+		if err := batch.AddAll(records); err != nil {
+			return err
+		}
+		return s.appendValidated(u, p, func() []write.Result { return s.writer.AppendKeyBatch(ctx, batch) })
+	}
+	if schemas {
 		lines, err := s.writer.PrepareRecords(ctx, &p.Request, records)
 		if err != nil {
 			return err
@@ -211,6 +222,10 @@ func (s *Server) appendRawBatches(u *upload.Upload, p *writeRequest, name string
 		return partitionRequired("partition", "record batches are written to one partition")
 	case p.Producer != nil || p.IdempotencyKey != "":
 		return problem.Errorf(problem.CodeInvalidProducer, "a record batch carries its own producer id; omit this header")
+	case p.ExpectsKey():
+		return problem.InvalidParameter(write.ExpectKeyParam, "does not apply to record batches; send the records as JSON")
+	case p.TTL != 0:
+		return problem.InvalidParameter(recordjson.TTLName, "does not apply to record batches; send the records as JSON")
 	case p.Delay.IsSet():
 		return p.Delay.Errorf("record batches are stored as they are; set the header %s in their records instead", queue.DeliverAtHeader)
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-var keyPutParams = []string{"acks", request.HeaderParam, "delay", "deliver_at", "schema", "key_schema", "schema_message"}
+var keyPutParams = []string{"acks", request.HeaderParam, "delay", "deliver_at", "schema", "key_schema", "schema_message", recordjson.TTLName}
 
 // keyReadTries limits how often a read starts again because another request has changed the key.
 const keyReadTries = 5

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
@@ -17,12 +18,12 @@ import (
 var (
 	recordParams = []string{
 		"key", "partition", "timestamp", "acks", "expect_offset", "fence", request.HeaderParam, "delay", "deliver_at",
-		"schema", "key_schema", "schema_message",
+		"schema", "key_schema", "schema_message", write.ExpectKeyParam, recordjson.TTLName,
 	}
 	// partitionRecordParams are those of a path that names the partition.
 	partitionRecordParams = []string{
 		"key", "timestamp", "acks", "expect_offset", "fence", request.HeaderParam, "delay", "deliver_at",
-		"schema", "key_schema", "schema_message",
+		"schema", "key_schema", "schema_message", write.ExpectKeyParam, recordjson.TTLName,
 	}
 )
 
@@ -66,7 +67,36 @@ func (s *Server) produceRecord(w http.ResponseWriter, r *http.Request, params []
 			return err
 		}
 	}
+	if p.ExpectsKey() {
+		return s.appendToKey(w, r, p, name)
+	}
 	return s.appendRecord(w, r, p, name)
+}
+
+// appendToKey is appendRecord with a condition on the key's last record.
+func (s *Server) appendToKey(w http.ResponseWriter, r *http.Request, p *writeRequest, topic string) error {
+	if p.key == nil {
+		return problem.InvalidParameter(write.ExpectKeyParam, "requires a key; add key=… to the query")
+	}
+	if responded, err := s.resolveForRecord(w, r, p, topic); responded || err != nil {
+		return err
+	}
+	if p.UsesSchemas() && !p.validated {
+		if err := s.applySchemas(w, r, p, topic); err != nil {
+			return err
+		}
+	}
+	if !p.ExpectsKey() { // applySchemas has found an earlier attempt
+		return s.appendRecord(w, r, p, topic)
+	}
+	single := p.single(topic)
+	single.Partition = p.Partition
+	appended, err := s.writer.AppendToKey(r.Context(), &single)
+	s.setLeader(w, r, topic, single.Partition)
+	if err == nil {
+		p.respond(w, topic, single.Partition, &appended)
+	}
+	return err
 }
 
 // routeRecordToLeader is routeToLeader for a single record. It finds the partition before the body is
@@ -89,7 +119,8 @@ func (s *Server) routeRecordToLeader(w http.ResponseWriter, r *http.Request, p *
 			return false, err
 		}
 	}
-	if p.IdempotencyKey == "" { // otherwise the append chooses again: an earlier attempt without an owner is found by its body
+	// The append chooses again if it must find the key's records, or by its body an earlier attempt without an owner.
+	if p.IdempotencyKey == "" && !p.ExpectsKey() {
 		p.Partition = number
 	}
 	return s.routeToLeader(w, r, p.Topic.Name, number)
@@ -143,19 +174,23 @@ func (s *Server) appendRecord(w http.ResponseWriter, r *http.Request, p *writeRe
 	} else {
 		s.setLeader(w, r, topic, at.Partition) // it may have changed
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		p.respond(w, topic, at.Partition, &appended)
 	}
+	return err
+}
+
+// respond sends the result of a single record.
+func (p *writeRequest) respond(w http.ResponseWriter, topic string, number int32, appended *partition.Appended) {
 	status, where := http.StatusAccepted, ""
 	if p.Acks != partition.AcksNone {
-		status, where = http.StatusCreated, location(topic, at.Partition, appended.Offset)
+		status, where = http.StatusCreated, location(topic, number, appended.Offset)
 		if appended.Duplicate {
 			status = http.StatusOK
 		}
 	}
-	p.out = append(write.AppendJSON(p.out, p.Acks, at.Partition, &appended), '\n')
+	p.out = append(write.AppendJSON(p.out, p.Acks, number, appended), '\n')
 	response.WriteSmall(w, status, where, p.out)
-	return nil
 }
 
 // location is the path of a record.

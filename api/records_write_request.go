@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -93,14 +94,14 @@ func (p *writeRequest) resolve(ctx context.Context, s *Server, name string) erro
 	if p.Partition >= p.Topic.Partitions {
 		return problem.UnknownPartition(p.Topic.Name, p.Partition, p.Topic.Partitions)
 	}
-	return nil
+	return s.writer.AllowTTL(ctx, &p.Request)
 }
 
 // create creates the topic. It is called after the first records are validated, so that a
 // rejected write leaves no topic behind.
 func (p *writeRequest) create(r *http.Request, s *Server) error {
 	if err := p.Cond.CheckFirst(); err != nil {
-		return err
+		return write.ExplainKeyCondition(err, p.Cond.Key)
 	}
 	if err := s.authz.RequireCreate(p.who, p.Topic.Name); err != nil {
 		return err
@@ -142,8 +143,14 @@ func (p *writeRequest) readRecord(s *Server, w http.ResponseWriter, r *http.Requ
 			return err
 		}
 	}
+	if p.TTL != 0 {
+		if err := p.resolve(r.Context(), s, topic); err != nil {
+			return err
+		}
+		p.headers = p.TTL.Stored(p.headers, p.Now())
+	}
 	if p.IdempotencyKey != "" {
-		p.hash = write.BodyHash(p.key, p.body, p.Encoding.AsSent(p.Delay.AsSent(p.headers)), p.hashedTime)
+		p.hash = write.BodyHash(p.key, p.body, p.Encoding.AsSent(p.TTL.AsSent(p.Delay.AsSent(p.headers))), p.hashedTime)
 	}
 	if p.who.Signed() { // after the hash, because a redelivered webhook can have another signature
 		if err := p.addKeptHeaders(s, r); err != nil {
@@ -231,6 +238,10 @@ func (p *writeRequest) Set(name, v string) (err error) {
 		p.Acks, err = parseAcks(v)
 	case "expect_offset":
 		p.Cond.ExpectOffset, err = request.ParseOffset(name, v)
+	case write.ExpectKeyParam:
+		p.Cond.Key, err = parseKeyCondition(v)
+	case recordjson.TTLName:
+		p.TTL, err = recordjson.ParseTTL(v)
 	case "fence":
 		if len(v) > partition.MaxFenceToken {
 			return problem.InvalidParameter(name, "a fence token must not exceed %d bytes", partition.MaxFenceToken)
@@ -269,6 +280,14 @@ func timeForHash(text string, parsed int64, now time.Time) int64 {
 	default:
 		return at.UnixMilli()
 	}
+}
+
+func parseKeyCondition(v string) (partition.KeyCondition, error) {
+	offset, err := strconv.ParseInt(strings.TrimSpace(v), 10, 64)
+	if err != nil || offset < partition.NoOffset || offset > server.MaxOffset {
+		err = problem.InvalidParameter(write.ExpectKeyParam, "expected the offset of the key's last record, or -1 for none, got %s", problem.Quote(v))
+	}
+	return partition.KeyCondition{Check: partition.KeyLastAt, Offset: offset}, err
 }
 
 func parseAcks(v string) (partition.Acks, error) {

@@ -135,6 +135,7 @@ var sentinels = [...]mapping{
 	{partition.ErrUnconfirmed, codeNotEnoughReplicas},
 	{partition.ErrInTransaction, codeInvalidTxnState},
 	{partition.ErrKeyInTransaction, codeConcurrentTransactions},
+	{partition.ErrLayoutChanged, codeConcurrentTransactions},
 	{partition.ErrInvalidAppend, codeInvalidRecord},
 	{partition.ErrNotCompacted, codeInvalidRequest},
 	{partition.ErrOffsetConflict, codeInvalidRequest},

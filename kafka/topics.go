@@ -242,14 +242,14 @@ func (k *Listener) addPartitions(ctx context.Context, call *call, want *kmsg.Cre
 	case want.Count < t.Partitions:
 		return fmt.Errorf("%w: the topic has %d partitions, and the count cannot be reduced to %d",
 			server.ErrInvalidPartitions, t.Partitions, want.Count)
-	case validateOnly && k.broker.TopicLimits(t).Compacted:
-		return fmt.Errorf("%w: the topic is compacted", server.ErrInvalidPartitions)
-	case validateOnly:
-		return nil
+	}
+	growth := server.Growth{Total: want.Count, Assignment: assignment, ForceUnlessAddressed: true}
+	if validateOnly {
+		return k.broker.TopicLimits(t).CheckGrowth(t.Name, growth)
 	}
 	added := want.Count - t.Partitions
 	err = call.mutate(growStrict, added, func() (int32, error) {
-		_, err := k.broker.AddPartitions(ctx, want.Topic, server.Growth{Total: want.Count, Assignment: assignment})
+		_, err := k.broker.AddPartitions(ctx, want.Topic, growth)
 		return added, err
 	})
 	if assignment != nil && errors.Is(err, server.ErrInvalidReplication) {

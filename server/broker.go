@@ -9,6 +9,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"golang.org/x/sync/singleflight"
+
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/backup/restore"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
@@ -50,7 +52,8 @@ type Broker struct {
 	counters    counters
 	admission   admissionQueue
 	orphans     orphanChecks
-	sharedBytes atomic.Int64 // in the shared reads of all watches
+	keyUses     singleflight.Group // see storeKeyUse
+	sharedBytes atomic.Int64       // in the shared reads of all watches
 
 	ctx      context.Context // canceled by Close
 	cancel   context.CancelFunc

@@ -64,7 +64,7 @@ func (l *Local) Read(ctx context.Context, id plog.ID, r forward.Read) ([]byte, p
 	end := l.startSpan(ctx, telemetry.ServedRead, e, p)
 	res, err := l.b.read(ctx, e, p, ReadRequest{
 		Topic: e.Topic.Name, Partition: p.Number, Offset: r.Offset, MaxBytes: r.MaxBytes,
-		Isolation: r.Isolation, Wait: r.Wait,
+		Isolation: r.Isolation, Wait: r.Wait, ByKey: r.ByKey, Key: r.Key,
 	})
 	if worthSpan(res.Batches, err) {
 		end(err)

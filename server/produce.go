@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"go.opentelemetry.io/otel/trace"
 
@@ -95,6 +96,11 @@ func (b *Broker) appendTo(ctx context.Context, e *hosted.TopicEntry, part *hoste
 	if err := e.CheckWritable(part.Number); err != nil {
 		return nil, err
 	}
+	if r.Cond.Key.Check != partition.KeyAny {
+		if err := b.allowKeyCondition(ctx, e); err != nil {
+			return nil, err
+		}
+	}
 	return b.send(ctx, e, part, r)
 }
 
@@ -141,7 +147,7 @@ func (b *Broker) beginRecord(ctx context.Context, e *hosted.TopicEntry, part *ho
 	rep, pending, err := b.stageRecord(ctx, e, part, &r)
 	if r.Producer != nil {
 		if cause := rejectionOf(pending, err); cause != nil {
-			b.noteRejected(log, e.Topic.Name, *r.Producer, 1, cause)
+			b.noteRejected(log, e.Topic.Name, *r.Producer, r.Count(), cause)
 		} else if r.Rejected != nil && !r.Producer.Follows(r.Rejected) {
 			b.admission.rejected.forget(log, e.Topic.Name, r.Producer.ID)
 		}
@@ -161,27 +167,35 @@ func (b *Broker) stageRecord(ctx context.Context, e *hosted.TopicEntry, part *ho
 	if err != nil {
 		return nil, nil, err
 	}
-	span := b.appends.Start(ctx, topic, p, 1)
+	span := b.appends.Start(ctx, topic, p, r.Count())
 	if span != nil {
 		ctx = span.Context()
 		r.Trace = span.Trace()
 	}
 	r.TextHeader = r.IdempotencyKey != "" && b.meta.Allows(format.TextHeaders)
-	own := r.Headers
+	own, next := r.Headers, r.Next
 	// Store the trace context only if this node or the client records the trace.
 	if sc := trace.SpanContextFromContext(ctx); sc.IsSampled() || sc.IsRemote() {
 		r.Headers = telemetry.InjectHeaders(ctx, r.Headers)
+		r.Next = slices.Clone(next)
+		for i := range r.Next {
+			r.Next[i].Headers = telemetry.InjectHeaders(ctx, next[i].Headers)
+		}
 	}
-	pending, err := rep.BeginRecord(*r)
-	if len(r.Headers) > len(own) && errors.Is(err, record.ErrTooLarge) {
-		r.Headers = own // the record fits, its context does not
-		pending, err = rep.BeginRecord(*r)
+	pending, err := rep.BeginRecordContext(ctx, *r)
+	if (len(r.Headers) > len(own) || next != nil) && errors.Is(err, record.ErrTooLarge) {
+		r.Headers, r.Next = own, next // the record fits, its context does not
+		pending, err = rep.BeginRecordContext(ctx, *r)
 	}
 	if err != nil {
 		return rep, nil, b.appendFailed(span, e, p, err)
 	}
-	b.counters.records.Inc()
-	b.counters.recordBytes.Add(float64(len(r.Key) + len(r.Value)))
+	size := len(r.Key) + len(r.Value)
+	for i := range next {
+		size += len(r.Key) + len(next[i].Value)
+	}
+	b.counters.records.Add(float64(r.Count()))
+	b.counters.recordBytes.Add(float64(size))
 	follow(span, pending)
 	return rep, pending, nil
 }

@@ -8,7 +8,9 @@ import (
 
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
+	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
@@ -28,6 +30,10 @@ func (b *Broker) Read(ctx context.Context, req ReadRequest) (ReadResult, error) 
 		return ReadResult{}, err
 	}
 	req.MaxBytes, req.Stream, req.NonBlocking = min(max(req.MaxBytes, 1), domain.MaxReadBytes), false, false
+	req.ByKey = req.ByKey && e.ReadsByIndex()
+	if req.ByKey {
+		b.noteKeyUse(ctx, e, topicmeta.KeysRead)
+	}
 	var res ReadResult
 	err = b.retryOnFailover(ctx, func() error {
 		leader, err := b.remoteLeader(part)
@@ -60,6 +66,7 @@ func WithLoan(ctx context.Context, l *Loan) context.Context { return replica.Wit
 // repeats the read without waiting, so that the offsets still come from the leader.
 func (b *Broker) readRemote(ctx context.Context, leader *forward.Client, e *hosted.TopicEntry, req ReadRequest) (ReadResult, error) {
 	there := forward.Read{Offset: req.Offset, MaxBytes: req.MaxBytes, Isolation: req.Isolation, Wait: req.Wait}
+	there.ByKey, there.Key = req.ByKey && b.meta.Allows(format.KeyStreams), req.Key
 	ctx, end := telemetry.StartForward(ctx, b.o.Tracer, e.Topic.Name, req.Partition)
 	call := func(ctx context.Context) ([]byte, partition.Offsets, error) {
 		return leader.Read(ctx, domain.LogID(e.Topic.ID, req.Partition), there)
@@ -134,7 +141,7 @@ func (b *Broker) readOnce(ctx context.Context, e *hosted.TopicEntry, rep *replic
 			return ReadResult{TopicID: e.Topic.ID, Stream: s, Offsets: offsets}, nil
 		}
 	}
-	batches, offsets, err := rep.ReadContext(b.downloadContext(ctx, &req), req.Offset, req.MaxBytes, req.Isolation)
+	batches, offsets, err := readReplica(b.downloadContext(ctx, &req), rep, &req)
 	if isDownloading(&req, err) {
 		return ReadResult{TopicID: e.Topic.ID, Offsets: offsets, Downloading: true}, nil
 	}
@@ -143,6 +150,13 @@ func (b *Broker) readOnce(ctx context.Context, e *hosted.TopicEntry, rep *replic
 	}
 	b.o.Metrics.Read.Add(float64(len(batches)))
 	return ReadResult{TopicID: e.Topic.ID, Batches: batches, Offsets: offsets}, nil
+}
+
+func readReplica(ctx context.Context, rep *replica.Replica, req *ReadRequest) ([]byte, partition.Offsets, error) {
+	if req.ByKey {
+		return rep.ReadKey(ctx, []byte(req.Key), req.Offset, req.MaxBytes, req.Isolation)
+	}
+	return rep.ReadContext(ctx, req.Offset, req.MaxBytes, req.Isolation)
 }
 
 // downloadContext limits a replica's wait for the object store.
@@ -227,6 +241,7 @@ func (b *Broker) OffsetForTime(ctx context.Context, topic string, p int32, ts in
 // at; live is false when that was a tombstone. ErrUnknownKey if it never was.
 func (b *Broker) KeyOffset(ctx context.Context, topic string, p int32, key []byte,
 ) (offset int64, live bool, err error) {
+	b.noteValueUse(ctx, topic, topicmeta.KeysAddressed)
 	at, err := callLeaderWithRetry(ctx, b, topic, p, "key in", &forward.KeyOffset, key)
 	return at.Offset, at.Live, err
 }
@@ -239,6 +254,7 @@ const maxKeyLookupBytes = 1 << 20
 func (b *Broker) KeyOffsets(ctx context.Context, topic string, p int32, from int64, keys [][]byte) (
 	[]partition.KeyState, error,
 ) {
+	b.noteValueUse(ctx, topic, topicmeta.KeysLookedUp)
 	found := make([]partition.KeyState, 0, len(keys))
 	for len(found) < len(keys) {
 		part, size := keys[len(found):], 0

@@ -98,6 +98,7 @@ func caughtUp(rep *replica.Replica, known *partition.Offsets) (partition.Offsets
 func (b *Broker) readFollower(ctx context.Context, e *hosted.TopicEntry, rep *replica.Replica, req ReadRequest) (ReadResult, error) {
 	res, err := rep.ReadAsFollowerContext(b.downloadContext(ctx, &req), replica.FollowerRead{
 		From: req.Offset, MaxBytes: req.MaxBytes, Isolation: req.Isolation, Stream: req.Stream, ListAborted: req.ListAborted,
+		ByKey: req.ByKey, Key: req.Key,
 	})
 	if isDownloading(&req, err) {
 		return ReadResult{TopicID: e.Topic.ID, Offsets: res.Offsets, Downloading: true}, nil

@@ -67,6 +67,7 @@ func (c ServeCmd) Run(ctx context.Context, streams Streams, strange []stranger) 
 		"compaction", cfg.CompactionBytes.String())
 	o := node.Options{Version: buildVersion(), Logger: logger, Fatal: func(error) { os.Exit(exitFailed) }}
 	o.Tuning.QueueMemoryBytes = config.QueueMemory(memory)
+	o.Tuning.KeyIndexBytes = config.KeyIndexMemory(memory)
 	if c.SecretFile != "" { // without it SIGHUP ends the node, as ever
 		reload := make(chan os.Signal, 1)
 		signal.Notify(reload, syscall.SIGHUP)

@@ -52,3 +52,6 @@ func (c Config) Fit(memory int64) Config {
 	fit(&c.ClientStateBytes, clientShare, leastSize, mostClientState)
 	return c
 }
+
+// KeyIndexMemory returns the memory for key indexes in a process that may use memory bytes.
+func KeyIndexMemory(memory int64) int64 { return min(memory/16, 4<<30) }

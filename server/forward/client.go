@@ -30,6 +30,10 @@ type Answered func(a *partition.Appended, err error) error
 // before it returns.
 func (c *Client) Record(ctx context.Context, id plog.ID, r *partition.RecordAppend, done Answered) *replica.Pending {
 	e := call(ctx, id)
+	if r.Cond.Key.Check != partition.KeyAny {
+		e.keyAppend(*r)
+		return c.append(ctx, appendToKey.number, e, 0, done)
+	}
 	m := e.link(r.Link, methodRecord)
 	e.record(r)
 	return c.append(ctx, m, e, 0, done)
@@ -97,7 +101,11 @@ func (c *Client) failed(err, lost error) error {
 
 // Read asks for batches, which belong to the caller.
 func (c *Client) Read(ctx context.Context, id plog.ID, r Read) ([]byte, partition.Offsets, error) {
-	f, err := readMethod.There(ctx, c, id, r)
+	m := &readMethod
+	if r.ByKey {
+		m = &readKey
+	}
+	f, err := m.There(ctx, c, id, r)
 	return f.Batches, f.Offsets, err
 }
 

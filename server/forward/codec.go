@@ -108,14 +108,18 @@ func (e *encoder) appended(a *partition.Appended) {
 	e.i64(a.LogStart)
 }
 
+func (e *encoder) headers(list []record.HeaderKV) {
+	e.i64(int64(len(list)))
+	for i := range list {
+		e.str(list[i].Key)
+		e.bytes(list[i].Value)
+	}
+}
+
 func (e *encoder) record(r *partition.RecordAppend) {
 	e.bytes(r.Key)
 	e.bytes(r.Value)
-	e.i64(int64(len(r.Headers)))
-	for i := range r.Headers {
-		e.str(r.Headers[i].Key)
-		e.bytes(r.Headers[i].Value)
-	}
+	e.headers(r.Headers)
 	e.i64(r.Timestamp)
 	e.i64(int64(r.Acks))
 	e.conditions(&r.Cond)
@@ -192,15 +196,19 @@ func (d *decoder) appended() partition.Appended {
 	}
 }
 
+func (d *decoder) headers() (list []record.HeaderKV) {
+	if n := d.VarintIn(0, int64(min(maxHeaders, d.Len()))); n > 0 {
+		list = make([]record.HeaderKV, n)
+	}
+	for i := range list {
+		list[i] = record.HeaderKV{Key: d.str(), Value: d.bytes()}
+	}
+	return list
+}
+
 // record aliases the message.
 func (d *decoder) record() (r partition.RecordAppend) {
-	r.Key, r.Value = d.bytes(), d.bytes()
-	if n := d.VarintIn(0, int64(min(maxHeaders, d.Len()))); n > 0 {
-		r.Headers = make([]record.HeaderKV, n)
-	}
-	for i := range r.Headers {
-		r.Headers[i] = record.HeaderKV{Key: d.str(), Value: d.bytes()}
-	}
+	r.Key, r.Value, r.Headers = d.bytes(), d.bytes(), d.headers()
 	r.Timestamp, r.Acks, r.Cond = d.Varint(), partition.Acks(d.Varint()), d.conditions()
 	if d.Bool() {
 		r.Producer = &partition.ProducerSeq{ID: d.Varint(), Epoch: int16(d.Varint()), Seq: int32(d.Varint())}

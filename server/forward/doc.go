@@ -40,6 +40,8 @@ type Read struct {
 	MaxBytes  int
 	Isolation partition.Isolation
 	Wait      time.Duration
+	ByKey     bool // the result may omit the records whose key is not Key
+	Key       string
 }
 
 // Groups coordinates consumer groups; requests and answers are its own to

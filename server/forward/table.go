@@ -103,12 +103,8 @@ type (
 )
 
 var (
-	readMethod = Method[Read, Found]{3, ErrUnreachable, readField, foundField,
-		func(ctx context.Context, h *Handler, id plog.ID, r Read) (f Found, err error) {
-			f.Batches, f.Offsets, err = h.Local.Read(ctx, id, r)
-			return f, err
-		}, false}
-	Offsets = Method[struct{}, partition.Offsets]{4, ErrUnreachable, nothing, offsetsField,
+	readMethod = Method[Read, Found]{3, ErrUnreachable, readField, foundField, serveRead, false}
+	Offsets    = Method[struct{}, partition.Offsets]{4, ErrUnreachable, nothing, offsetsField,
 		func(ctx context.Context, h *Handler, id plog.ID, _ struct{}) (partition.Offsets, error) {
 			return h.Local.Offsets(ctx, id)
 		}, false}
@@ -192,12 +188,17 @@ var (
 		}, false}
 )
 
+func serveRead(ctx context.Context, h *Handler, id plog.ID, r Read) (f Found, err error) {
+	f.Batches, f.Offsets, err = h.Local.Read(ctx, id, r)
+	return f, err
+}
+
 // table has the methods that goroutines of their own carry out. Appends are staged
 // in the order in which they come, see Handler.
 var table = []row{
 	&readMethod, &Offsets, &OffsetForTime, &Trim, &SetFence, &KeyOffset, &await, &visible, &confirm, &groups,
 	&Confirmed, &Remembers, &yield, &trimmed, &KeyOffsets, &describeLogs, &moving, &load, &Point, &beginRestore, &restore,
-	&DescribeUpload, &UploadLines, &RemembersFor, &logStats, &listOffsets, &listTimes,
+	&DescribeUpload, &UploadLines, &RemembersFor, &logStats, &listOffsets, &listTimes, &readKey, &appendToKey,
 }
 
 type row interface {

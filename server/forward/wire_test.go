@@ -133,6 +133,12 @@ func checkWire(t *testing.T, g Groups) {
 		func() { _, _ = c.ContinuousBackup(ctx, []byte("upload")) },
 		func() { _, _ = c.Mirrors(ctx, []byte("report")) },
 		func() { _, _ = c.WebhookHistory(ctx, []byte("list")) },
+		func() { _, _, _ = c.Read(ctx, someID, Read{Offset: 3, MaxBytes: 9, ByKey: true, Key: "k"}) },
+		func() {
+			a := partition.RecordAppend{Key: []byte("k"), Cond: partition.NoConditions, Next: []partition.NextRecord{{Value: []byte("v")}}}
+			a.Cond.Key = partition.KeyCondition{Check: partition.KeyLastAt, Offset: 4, Layout: partition.Layout{Partitions: 2, Partitioner: "crc32"}}
+			_, _ = c.Record(ctx, someID, &a, func(_ *partition.Appended, err error) error { return err }).Wait(ctx)
+		},
 	}
 	for _, call := range calls {
 		call()

@@ -127,6 +127,8 @@ type Tuning struct {
 	QueueMutation queue.Mutation
 	// QueueMemoryBytes is MemoryBytes of queue.Options.
 	QueueMemoryBytes int64
+	// KeyIndexBytes is the memory of all key indexes.
+	KeyIndexBytes int64
 	// StaleAfter is how long a restore point waits for an unavailable partition.
 	StaleAfter time.Duration
 	// SweepsPerMerge is how often the cleanup of the object store merges objects. Zero selects the default.
@@ -296,7 +298,7 @@ func (n *Node) open(ctx context.Context) error {
 		Listeners: server.Listeners{
 			HTTP: byName(n.web.entrances), Kafka: byName(n.kafka.entrances), TLS: n.tlsMode(), Bound: n.boundListeners(),
 		},
-		Now: n.o.Now, Logger: n.log, Metrics: n.metrics, Tracer: n.tracing.Tracer(), Idempotency: n.dedup,
+		Now: n.o.Now, Logger: n.log, Metrics: n.metrics, Tracer: n.tracing.Tracer(), Idempotency: n.dedup, Keys: n.newKeyIndexes(),
 		AutoCreate: n.cfg.AutoCreateTopics, Partitions: n.cfg.DefaultPartitions,
 		Replication: n.cfg.DefaultReplicationFactor, MinInsync: n.cfg.MinInsyncReplicas,
 		MaxPartitions: n.cfg.MaxPartitions, MaxBatchRecords: n.cfg.MaxBatchRecords, MaxProducerBytes: int64(n.cfg.ClientStateBytes),

@@ -24,7 +24,7 @@ type Verdict struct {
 	// the duplicate or the error before the high watermark reaches this offset. Zero means no delay.
 	Cites int64
 	// NeedKey is set if the append has a condition on a key that is not in memory. The caller must
-	// look the key up in the log and repeat the check with the result.
+	// look the key up in the log, and pass the result to CheckLastRecord.
 	NeedKey bool
 	// NeedCoordinator is set if the transaction coordinator must confirm that the batch's
 	// transaction is open. The caller then repeats the check.
@@ -47,7 +47,7 @@ func (s *State) CheckRecord(now int64, a *RecordAppend, known *KnownKey) Verdict
 		return reject(err, 0)
 	}
 	if a.Producer != nil {
-		if v := s.checkSequence(now, a.Producer, 1, a.Rejected); v.Final() {
+		if v := s.checkSequence(now, a.Producer, a.Count(), a.Rejected); v.Final() {
 			return v
 		}
 		if p := s.producers.byID[a.Producer.ID]; p != nil && p.txnFirst != NoOffset {
@@ -67,6 +67,9 @@ func (s *State) CheckRecord(now int64, a *RecordAppend, known *KnownKey) Verdict
 	}
 	if v := s.checkConditions(&a.Cond); v.Final() {
 		return v
+	}
+	if a.Cond.Key.Check != KeyAny {
+		return Verdict{NeedKey: true}
 	}
 	return s.checkKey(&a.Cond, a.Key, known)
 }
@@ -121,10 +124,10 @@ func (s *State) validRecord(a *RecordAppend) error {
 	if !s.cfg.Compact && (a.Cond.IfKeyOffset >= 0 || a.Cond.IfKeyAbsent) {
 		return ErrNotCompacted
 	}
-	if err := validSequence(a.Producer); err != nil {
+	if err := cmp.Or(validSequence(a.Producer), a.validKeyCondition()); err != nil {
 		return err
 	}
-	if size := a.Size(); size > s.cfg.MaxMessageBytes {
+	if size := a.Size(); size > s.cfg.MaxMessageBytes && a.Cond.Key.Check != KeyExpiredAt {
 		return fmt.Errorf("%w: the record is %d bytes, max.message.bytes is %d",
 			record.ErrTooLarge, size, s.cfg.MaxMessageBytes)
 	}
@@ -135,6 +138,9 @@ func (s *State) validRecord(a *RecordAppend) error {
 // sizes added below are upper bounds. Their slack covers the 16 bytes of a.Owner, so those are not added.
 func (a *RecordAppend) Size() int {
 	size := record.HeaderLen + record.RecordSize(a.Key, a.Value, a.Headers)
+	for i := range a.Next {
+		size += record.RecordSize(a.Key, a.Next[i].Value, a.Next[i].Headers)
+	}
 	if a.IdempotencyKey != "" {
 		size += idempotencyHeaderSize(a.IdempotencyKey)
 	}
@@ -159,7 +165,7 @@ func (s *State) validBatch(a *BatchAppend) error {
 	case len(a.Batch)-a.Uncounted() > s.cfg.MaxMessageBytes:
 		return fmt.Errorf("%w: the batch is %d bytes, max.message.bytes is %d",
 			record.ErrTooLarge, len(a.Batch), s.cfg.MaxMessageBytes)
-	case a.Cond.IfKeyOffset >= 0 || a.Cond.IfKeyAbsent:
+	case a.Cond.onKey():
 		return fmt.Errorf("%w: key conditions apply to single records", ErrInvalidAppend)
 	}
 	if h.ProducerID < 0 || h.Transactional() && h.BaseSequence == record.NoSequence {
@@ -207,6 +213,9 @@ func (s *State) checkConditions(c *Conditions) Verdict {
 
 // CheckFirst checks c for an append to a partition that does not exist yet, by treating that partition as empty.
 func (c *Conditions) CheckFirst() error {
+	if c.Key.Check != KeyAny && c.Key.Offset != NoOffset {
+		return &KeyPreconditionError{Current: NoOffset}
+	}
 	var empty State
 	v := empty.checkConditions(c)
 	return v.Err
@@ -217,9 +226,9 @@ func (c *Conditions) CheckFirst() error {
 // is the record's stored timestamp.
 func (s *State) StageRecord(now int64, a *RecordAppend, timestamp int64) (offset int64) {
 	offset = s.end
-	s.end++
+	s.end += int64(a.Count())
 	if a.Producer != nil {
-		s.producers.append(now, a.Producer, span{base: offset, count: 1, timestamp: timestamp})
+		s.producers.append(now, a.Producer, span{base: offset, count: a.Count(), timestamp: timestamp})
 	}
 	if a.IdempotencyKey != "" {
 		s.idem.put(idemEntry{

@@ -23,6 +23,8 @@ type Config struct {
 	Compact bool
 	// Mirrored is set while only a mirror may append.
 	Mirrored bool
+	// Layout maps the topic's keys to its partitions.
+	Layout Layout
 }
 
 // DefaultConfig returns the configuration of a topic without overrides.
@@ -49,9 +51,8 @@ type Limits struct {
 	// 180 bytes, plus its Idempotency-Key, plus 5 bytes per record. The oldest manifest is evicted first. The
 	// default, 24 MiB, keeps a snapshot of the partition's state small enough to send to a follower.
 	UploadBytes int
-	// Keys is the maximum number of a compacted topic's keys in the in-memory index; other keys are looked
-	// up in the log. While a client lists the topic's keys, a temporary cache holds up to 2 × Keys more.
-	// Default 200,000 (about 12 MiB).
+	// Keys limits the index of ActivateKeys, and that of a replica without index files. A node uses neither.
+	// Default 200,000.
 	Keys int
 	// FollowerLag is how long a follower may lag behind the log's end before
 	// the leader proposes to remove it from the ISR. Default 10 s.

@@ -42,6 +42,8 @@ var (
 	ErrInTransaction = errors.New("the producer has an open transaction on this partition")
 	// ErrKeyInTransaction: the append has a condition on a key that an open transaction has written. Retryable.
 	ErrKeyInTransaction = errors.New("an open transaction has written the key")
+	// ErrLayoutChanged: the sender of a KeyCondition and the leader map keys to different partitions. Retryable.
+	ErrLayoutChanged = errors.New("the topic's partitions are being changed")
 	// ErrInvalidAppend: an argument is invalid or out of range; the error text names it.
 	ErrInvalidAppend = errors.New("invalid append")
 	// ErrNotCompacted: a key condition or key lookup was used on a topic that is not compacted.

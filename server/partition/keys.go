@@ -6,6 +6,9 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
+// The index in this file, keytxn.go and keywindow.go is kept only for programs that call ActivateKeys. A node looks
+// keys up on disk, and passes the results to CheckLastRecord.
+
 // KeyHash is the first 16 bytes of a record key's SHA-256. The hash is cryptographic to prevent crafted collisions.
 type KeyHash [16]byte
 

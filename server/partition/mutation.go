@@ -19,6 +19,12 @@ type Mutation struct {
 	AnyTransaction bool
 	// Undecided lets read_committed consumers see records of transactions that may still abort.
 	Undecided bool
+	// KeyHashOnly takes keys with the same hash for equal.
+	KeyHashOnly bool
+	// NoRecentKeys lets a condition on a key ignore the records that its lookup has not seen.
+	NoRecentKeys bool
+	// ExpireAnyValue writes the tombstone of an expired value even if the key has a newer one.
+	ExpireAnyValue bool
 }
 
 // Mutate disables the safeguards that m selects. It is for tests only.

@@ -36,6 +36,8 @@ type Conditions struct {
 	IfKeyOffset int64
 	// IfKeyAbsent requires that the key has no live value (If-None-Match: *).
 	IfKeyAbsent bool
+	// Key replaces IfKeyOffset and IfKeyAbsent if it is set.
+	Key KeyCondition
 }
 
 // NoConditions are the Conditions of an unconditional append.
@@ -74,6 +76,8 @@ type RecordAppend struct {
 	Trace          *TraceContext // nil if the append is not sampled for tracing
 	// TextHeader selects the text form of the IdempotencyHeader. The leader sets it; it is not forwarded between nodes.
 	TextHeader bool
+	// Next are further records, which are stored in one batch with the first. They require Cond.Key.
+	Next []NextRecord
 }
 
 // BatchAppend is a request to append a record batch (v2) that a client built. The partition takes

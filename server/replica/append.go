@@ -10,30 +10,30 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// errNeedKey means that a key must be looked up in the log, without the lock. Callers never see it.
-var errNeedKey = errors.New("key is not in memory")
-
 // BeginRecord stages one record, copying its bytes. If it returns an error (from package partition, or
 // from package record for a malformed record), nothing was appended. It blocks only if the append is
 // conditional on a key that must be looked up in the log, or if idempotency entries must be read or spilled.
 func (r *Replica) BeginRecord(a partition.RecordAppend) (*Pending, error) {
+	return r.BeginRecordContext(r.ctx, a)
+}
+
+// BeginRecordContext is BeginRecord with a context for the lookup of a key.
+func (r *Replica) BeginRecordContext(ctx context.Context, a partition.RecordAppend) (*Pending, error) {
 	p, err := r.tryRecord(&a, nil)
 	if !errors.Is(err, errNeedKey) {
 		return p, err
 	}
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
 	for range keyAttempts {
-		known, err := r.findKey(r.ctx, a.Key)
-		if err != nil {
-			return nil, err
-		}
-		if p, err = r.tryRecord(&a, known); !errors.Is(err, errNeedKey) {
+		if p, err := r.tryConditional(ctx, &a); !errors.Is(err, errNeedKey) {
 			return p, err
 		}
 	}
 	return nil, &partition.ThrottledError{RetryAfter: time.Second}
 }
 
-func (r *Replica) tryRecord(a *partition.RecordAppend, known *partition.KnownKey) (*Pending, error) {
+func (r *Replica) tryRecord(a *partition.RecordAppend, lookup *keyLookup) (*Pending, error) {
 	keyed := a.IdempotencyKey != ""
 	var noRoom, err error // a duplicate needs no room
 	if keyed {
@@ -51,8 +51,11 @@ func (r *Replica) tryRecord(a *partition.RecordAppend, known *partition.KnownKey
 	}
 	r.endYieldIfDue(now)
 	r.st.Recall(spilled)
-	v := r.st.CheckRecord(now.earliest, a, known)
+	v := r.st.CheckRecord(now.earliest, a, nil)
 	r.st.Recall(nil)
+	if v.NeedKey && lookup != nil {
+		v = r.checkKey(now, a, lookup)
+	}
 	if v.Final() {
 		p, err := r.pendingForVerdict(&v, a.Acks)
 		r.mu.Unlock()
@@ -77,22 +80,14 @@ func (r *Replica) tryRecord(a *partition.RecordAppend, known *partition.KnownKey
 
 // stageRecord adds a validated record to the open batch, which collects records for the next sync. The caller holds mu.
 func (r *Replica) stageRecord(now moment, a *partition.RecordAppend, size int) *Pending {
-	k, alone := &r.pack, a.Producer != nil || a.ImitatesIdempotency()
+	k, alone := &r.pack, a.Producer != nil || a.ImitatesIdempotency() || len(a.Next) > 0
 	if k.b != nil && (alone || k.b.Count() >= r.opts.PackRecords || !r.fits(a, size)) {
 		r.seal()
 	}
 	if k.b == nil {
 		r.openBatch(now)
 	}
-	ts := a.Timestamp
-	switch {
-	case k.logAppendTime:
-		ts = k.opened.wall
-	case ts == -1:
-		ts = now.wall
-	case ts == partition.WithoutTimestamp:
-		ts = record.NoTimestamp
-	}
+	ts := k.timestamp(now, a.Timestamp)
 	headers := a.Headers
 	if a.IdempotencyKey != "" {
 		k.hasIdempotencyKey = true
@@ -106,9 +101,12 @@ func (r *Replica) stageRecord(now moment, a *partition.RecordAppend, size int) *
 	}
 	k.b.Append(ts, a.Key, a.Value, headers)
 	clear(k.headers)
+	for _, n := range a.Next {
+		k.b.Append(k.timestamp(now, n.Timestamp), a.Key, n.Value, n.Headers)
+	}
 	offset := r.st.StageRecord(now.latest, a, ts)
 	r.noteTrace(offset, a.Trace)
-	p := r.pending(k.gate, a.Acks, partition.Appended{Offset: offset, LastOffset: offset, Timestamp: ts})
+	p := r.pending(k.gate, a.Acks, partition.Appended{Offset: offset, LastOffset: r.st.End() - 1, Timestamp: ts})
 	if alone {
 		r.seal()
 	}
@@ -130,11 +128,8 @@ func (r *Replica) BeginBatch(a partition.BatchAppend) (*Pending, error) {
 		noRoom = r.makeRoom()
 	}
 	now := r.moment(a.Header.ProducerID >= 0 || a.Upload != nil)
-	keys, err := r.lockWithKeys(a.Batch)
-	if err != nil {
-		return nil, err
-	}
-	p, first, err := r.tryBatch(now, &a, keys, noRoom)
+	r.mu.Lock()
+	p, first, err := r.tryBatch(now, &a, noRoom)
 	r.mu.Unlock()
 	if first {
 		r.log.MarkDirty()
@@ -145,33 +140,10 @@ func (r *Replica) BeginBatch(a partition.BatchAppend) (*Pending, error) {
 	return p, err
 }
 
-// lockWithKeys locks mu unless it fails. It first hashes the batch's keys, if the key index needs them.
-func (r *Replica) lockWithKeys(batch []byte) (keys []partition.BatchKey, err error) {
-	if !r.keys.active.Load() {
-		if r.mu.Lock(); !r.st.IndexesKeys() {
-			return nil, nil
-		}
-		r.mu.Unlock() // the key index was activated after the first check
-	}
-	if keys, err = r.hashKeys(batch); err == nil {
-		r.mu.Lock()
-	}
-	return keys, err
-}
-
-// recallWithKeys is recall after lockWithKeys. It fills in keys if the key index was activated while mu was released.
-func (r *Replica) recallWithKeys(now moment, q partition.Query, batch []byte, keys *[]partition.BatchKey) (*partition.Recalled, error) {
-	spilled, err := r.recall(now.earliest, q)
-	if err == nil && *keys == nil && r.st.IndexesKeys() {
-		*keys, err = r.hashKeys(batch)
-	}
-	return spilled, err
-}
-
 // tryBatch returns noRoom, the result of makeRoom, unless the batch is a duplicate.
-func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, keys []partition.BatchKey, noRoom error) (*Pending, bool, error) {
+func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, noRoom error) (*Pending, bool, error) {
 	if a.Upload != nil {
-		spilled, err := r.recallWithKeys(now, partition.BatchQuery(a.Upload), a.Batch, &keys)
+		spilled, err := r.recall(now.earliest, partition.BatchQuery(a.Upload))
 		if err != nil {
 			return nil, false, err
 		}
@@ -197,8 +169,8 @@ func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, keys []partitio
 		return nil, false, err
 	}
 	if v.Answer.Lines != nil {
-		var err error
-		if keys, err = r.keepNew(a, v.Answer.Lines); err != nil {
+		// Decoding under mu is acceptable, because only a retry that partly overlaps stored records needs it.
+		if err := a.KeepNew(v.Answer.Lines, r.opts.MaxDecompressed); err != nil {
 			return nil, false, err
 		}
 	}
@@ -213,7 +185,7 @@ func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, keys []partitio
 		appendTime, stored = now.wall, now.wall
 		record.StampAppendTime(a.Batch, now.wall)
 	}
-	base := r.st.StageBatch(now.latest, &a.Header, stored, keys)
+	base := r.st.StageBatch(now.latest, &a.Header, stored, nil)
 	if a.Upload != nil {
 		r.st.StageUpload(now.latest, a.Upload, base, appendTime)
 		setAttribute(a.Batch, partition.MarkUpload)

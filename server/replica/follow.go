@@ -236,6 +236,7 @@ func (r *Replica) finishRepair(cut func(context.Context) error) error {
 	err := cut(r.ctx)
 	var d derived
 	if err == nil {
+		r.verifyKeyIndex()
 		d, err = r.derive(r.ctx)
 	}
 	r.mu.Lock()

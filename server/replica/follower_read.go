@@ -19,6 +19,9 @@ type FollowerRead struct {
 	Stream bool
 	// ListAborted makes a ReadCommitted read list the aborted transactions instead of filtering out their batches.
 	ListAborted bool
+	// ByKey makes it a read of Key, as by Replica.ReadKey.
+	ByKey bool
+	Key   string
 }
 
 // FollowerBatches is the result of a FollowerRead. Offsets are the follower's own.
@@ -76,6 +79,10 @@ func (r *Replica) followerReadable(from int64, iso partition.Isolation) (limit i
 }
 
 func (r *Replica) readBelow(ctx context.Context, limit int64, q FollowerRead) (res FollowerBatches, err error) {
+	if q.ByKey {
+		res.Batches, err = r.readKey(ctx, []byte(q.Key), q.From, limit, q.MaxBytes, q.Isolation)
+		return res, err
+	}
 	if q.Stream {
 		if res.Stream = r.log.Stream(q.From, limit, q.MaxBytes, q.Isolation == partition.ReadCommitted); res.Stream != nil {
 			return res, nil

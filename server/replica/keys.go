@@ -1,288 +1,121 @@
 package replica
 
 import (
-	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-const (
-	// keyAttempts limits the retries of a key lookup. A retry is needed if the key index evicts keys during a log scan.
-	keyAttempts = 8
-	// scanBytes is how much of the log is read at once.
-	scanBytes = 1 << 20
-)
+// keyAttempts limits how often a key lookup starts again because the log has changed.
+const keyAttempts = 8
 
-// keyBuild tracks the construction of the key index. The index is built on first use, so a topic without
-// key lookups pays nothing for it.
-type keyBuild struct {
-	active   atomic.Bool   // mirrors State.IndexesKeys, for reading without the lock
-	from     int64         // the index tracks appends from this offset on; a log scan adds the earlier keys
-	building chan struct{} // non-nil while that scan runs, and closed when it ends
-	ready    bool
-	windows  keyWindows
-}
+// errNeedKey means that a key must be looked up, or looked up again, without the lock. Callers never see it.
+var errNeedKey = errors.New("the key's last record is not known")
 
-// drop invalidates the key index, for example when leadership is lost. A running scan then discards its result.
-func (k *keyBuild) drop() {
-	k.active.Store(false)
-	k.ready, k.building = false, nil
-	k.windows.forget()
-}
-
-// Key finds the last committed write of a key in a compacted topic. offset is NoOffset if there is none,
-// and live is false for a tombstone. The first call scans the whole log, as does a call for a key that
-// does not fit in the index (Limits.Keys).
+// Key finds the last committed write of a key in a compacted topic. offset is NoOffset if there is none, and live
+// is false for a tombstone or an expired value. It waits for the part of the key index that it needs.
+//
+// A transactional write counts once the high watermark has passed its commit marker. The last stable offset is not
+// used, so an open transaction does not affect the keys that it did not write.
 func (r *Replica) Key(ctx context.Context, key []byte) (offset int64, live bool, err error) {
-	var known *partition.KnownKey
-	found, err := r.lookUp(ctx, []partition.KeyHash{partition.HashKey(key)},
-		func(partition.KeyHash) *partition.KnownKey { return known },
-		func([]partition.KeyHash) (err error) {
-			known, err = r.searchKey(ctx, key, false)
-			return err
-		})
+	found, err := r.KeysFrom(ctx, 0, [][]byte{key})
 	if err != nil {
 		return 0, false, err
 	}
 	return found[0].Offset, found[0].Live, nil
 }
 
-// lookUp finds the last committed write of each key. It consults the key index, and calls known for the results of
-// earlier log scans. If keys are still missing, it calls find to scan the log for them, and then tries again.
-func (r *Replica) lookUp(
-	ctx context.Context, keys []partition.KeyHash, known func(partition.KeyHash) *partition.KnownKey,
-	find func(missing []partition.KeyHash) error,
-) ([]partition.KeyState, error) {
-	// Keep results between attempts, because finding one key may evict another.
-	found, done := make([]partition.KeyState, len(keys)), make([]bool, len(keys))
+// KeysFrom is like Key for many keys. A key without a committed write at or after from gets an offset below from.
+func (r *Replica) KeysFrom(ctx context.Context, from int64, keys [][]byte) ([]partition.KeyState, error) {
 	for range keyAttempts {
-		if err := r.awaitKeyIndex(ctx); err != nil {
-			return nil, err
+		found, err := r.committedRecords(ctx, from, keys)
+		if errors.Is(err, errNeedKey) {
+			continue
 		}
-		var missing []partition.KeyHash
-		r.mu.Lock()
-		indexed, err := r.st.IndexesKeys(), r.st.TailKnown()
-		if indexed {
-			r.st.SetLogStart(r.log.StartOffset())
+		states, now := make([]partition.KeyState, len(found)), r.opts.Now().UnixMilli()
+		for i, last := range found {
+			states[i] = partition.KeyState{Offset: last.Offset, Live: last.Live && last.Expiry > now}
 		}
-		for i, h := range keys {
-			if err == nil && indexed && !done[i] {
-				found[i], done[i] = r.st.LookupSettled(h, known(h))
-			}
-			if !done[i] {
-				missing = append(missing, h)
-			}
-		}
-		r.mu.Unlock()
-		if err != nil {
-			return nil, err
-		}
-		if len(missing) == 0 {
-			return found, nil
-		}
-		if err := find(missing); err != nil {
-			return nil, err
-		}
+		return states, err
 	}
 	return nil, &partition.ThrottledError{RetryAfter: time.Second}
 }
 
-// awaitKeyIndex waits until the key index is built and safe to read. The index treats all records below
-// keys.from as committed, so the high watermark must first reach that offset.
-func (r *Replica) awaitKeyIndex(ctx context.Context) error {
-	if err := r.buildKeys(ctx); err != nil {
-		return err
-	}
+func (r *Replica) committedRecords(ctx context.Context, from int64, keys [][]byte) ([]partition.LastRecord, error) {
+	rewrites := r.log.Rewrites()
 	r.mu.Lock()
-	if r.keys.from <= r.st.HighWatermark() {
-		r.mu.Unlock()
-		return nil
+	offs, err := r.offsets(), r.down
+	if err == nil && !r.st.Config().Compact {
+		err = partition.ErrNotCompacted
 	}
-	p := &Pending{gate: r.gateAt(r.keys.from), atCommit: true, err: partition.ErrNotLeader}
-	p.done = p.gate.committedCh()
+	err = cmp.Or(err, r.st.TailKnown())
 	r.mu.Unlock()
-	select {
-	case <-p.done:
-		if p.failure() != nil {
-			return partition.ErrNotLeader
-		}
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("%w: %v", partition.ErrOffsetNotAvailable, context.Cause(ctx))
-	}
-}
-
-// buildKeys builds the key index, or waits for a build that is already running.
-func (r *Replica) buildKeys(ctx context.Context) error {
-	for {
-		r.mu.Lock()
-		if r.keys.ready && (!r.st.IndexesKeys() || r.st.KeysNeedScan()) {
-			r.keys.drop()
-			r.keys.active.Store(r.st.IndexesKeys())
-		}
-		if err := r.checkIndexable(); err != nil || r.keys.ready {
-			r.mu.Unlock()
-			return err
-		}
-		if building := r.keys.building; building != nil {
-			r.mu.Unlock()
-			select {
-			case <-building:
-				continue
-			case <-ctx.Done():
-				return fmt.Errorf("%w: %v", partition.ErrOffsetNotAvailable, context.Cause(ctx))
-			}
-		}
-		done := make(chan struct{})
-		r.keys.building = done
-		r.seal() // the scan can see only sealed batches
-		from := r.st.ActivateKeys()
-		r.keys.from = from
-		r.keys.active.Store(true)
-		scan := r.st.NewKeyScan()
-		r.mu.Unlock()
-
-		err := r.scanKeys(ctx, 0, from, scan)
-		r.mu.Lock()
-		current := r.keys.building == done
-		if current {
-			r.keys.building = nil
-			if err == nil {
-				r.st.MergeKeys(from, scan)
-				r.keys.ready = true
-			}
-		}
-		r.mu.Unlock()
-		close(done)
-		if err != nil {
-			return r.wrap("index keys", err)
-		}
-		if current { // scan only once: large transactions could otherwise force rescans forever
-			return nil
-		}
-	}
-}
-
-func (r *Replica) checkIndexable() error {
-	switch {
-	case r.down != nil:
-		return r.down
-	case !r.st.Config().Compact:
-		return partition.ErrNotCompacted
-	}
-	return r.st.TailKnown()
-}
-
-// keyAdder receives the keys that scanKeys reads from each batch. It ignores records at or above the offset limit.
-type keyAdder interface {
-	AddBatch(h *record.Header, limit int64, keys []partition.BatchKey)
-}
-
-// scanKeys reads the keys at offsets [from, limit) into a keyAdder. If from is inside a batch, it reads all of it.
-func (r *Replica) scanKeys(ctx context.Context, from, limit int64, to keyAdder) error {
-	var (
-		reader record.Reader
-		keys   []partition.BatchKey
-	)
-	return r.scan(ctx, from, limit, func(batch []byte, h *record.Header) (err error) {
-		keys, err = partition.HashKeys(keys[:0], &reader, batch, r.opts.MaxDecompressed)
-		to.AddBatch(h, limit, keys)
-		return err
-	})
-}
-
-// findKey scans the log for the key of a conditional append that the index cannot decide.
-func (r *Replica) findKey(ctx context.Context, key []byte) (*partition.KnownKey, error) {
-	return r.searchKey(ctx, key, true)
-}
-
-// searchKey scans the log for one key that the index does not hold; see partition.KeySearch.
-func (r *Replica) searchKey(ctx context.Context, key []byte, condition bool) (*partition.KnownKey, error) {
-	if err := r.buildKeys(ctx); err != nil {
+	if err != nil {
 		return nil, err
 	}
-	r.mu.Lock()
-	if !r.st.IndexesKeys() { // the key index was dropped after buildKeys; the caller tries again
-		r.mu.Unlock()
-		return nil, nil
+	visible := visibility{r: r, stable: offs.LastStable, scanned: offs.HighWatermark}
+	found, err := r.keyIndex().Last(ctx, keys, from, offs.HighWatermark, func(h *record.Header) bool { return visible.hides(ctx, h) })
+	if err := r.checkLookup(ctx, offs, rewrites, cmp.Or(err, visible.err)); err != nil {
+		return nil, err
 	}
-	search := r.st.NewKeySearch(partition.HashKey(key), condition)
-	from, below := search.Range()
-	if below > r.log.EndOffset() {
-		r.seal()
-	}
-	r.mu.Unlock()
-	var (
-		reader record.Reader
-		rec    record.Record
-	)
-	err := r.scan(ctx, from, below, func(batch []byte, h *record.Header) error {
-		if _, err := reader.Reset(batch, r.opts.MaxDecompressed); err != nil {
-			return err
-		}
-		for !h.Control() && reader.Next(&rec) && rec.Offset < below {
-			if rec.Key != nil && bytes.Equal(rec.Key, key) {
-				search.Add(h, partition.KeyState{Offset: rec.Offset, Live: rec.Value != nil})
-			}
-		}
-		return reader.Err()
-	})
-	if err != nil {
-		return nil, r.wrap("look up a key", err)
-	}
-	return search.Known(), nil
+	return found, nil
 }
 
-// scan calls fn for each batch that overlaps the offsets [from, limit), even above the high watermark. It omits
-// the records of aborted transactions, but not those of open ones.
-func (r *Replica) scan(ctx context.Context, from, limit int64, fn func(batch []byte, h *record.Header) error) error {
-	end := r.log.EndOffset()
-	for from = max(from, r.log.StartOffset()); from < limit; {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		batches, err := r.log.ReadCommitted(from, end, scanBytes)
-		if err != nil {
-			if start := r.log.StartOffset(); start > from { // the log was trimmed past from during the scan
-				from = start
-				continue
-			}
-			return err
-		}
-		if len(batches) == 0 {
-			return nil
-		}
-		for len(batches) > 0 {
-			var batch []byte
-			if batch, batches, err = record.Split(batches); err != nil {
-				return err
-			}
-			h, err := record.ParseHeader(batch)
-			if err != nil {
-				return err
-			}
-			from = h.NextOffset()
-			if h.BaseOffset >= limit {
-				return nil
-			}
-			if err := fn(batch, &h); err != nil {
-				return err
-			}
-		}
+// checkLookup returns the error of a lookup that began with the given offsets and number of rewrites.
+func (r *Replica) checkLookup(ctx context.Context, before partition.Offsets, rewrites uint64, err error) error {
+	switch now := r.Offsets(); {
+	case err != nil && ctx.Err() != nil:
+		return fmt.Errorf("%w: the key index is being built: %v", partition.ErrOffsetNotAvailable, context.Cause(ctx))
+	case r.log.Rewrites() != rewrites, now.LeaderEpoch != before.LeaderEpoch, now.LogStart != before.LogStart:
+		return errNeedKey
+	case err != nil:
+		return r.wrapLocal("look up a key in", err)
 	}
 	return nil
 }
 
-func (r *Replica) hashKeys(batch []byte) ([]partition.BatchKey, error) {
-	var reader record.Reader
-	keys, err := partition.HashKeys(nil, &reader, batch, r.opts.MaxDecompressed)
-	if err != nil {
-		return nil, r.wrap("append", err)
+// visibility finds the transactions whose markers a high watermark had not passed.
+type visibility struct {
+	r       *Replica
+	stable  int64           // the last stable offset at that time
+	scanned int64           // the markers between the high watermark and this offset are in first
+	first   map[int64]int64 // each producer's first offset in those transactions
+	err     error
+}
+
+func (v *visibility) hides(ctx context.Context, h *record.Header) bool {
+	if h.NextOffset() <= v.stable {
+		return false
 	}
-	return keys, nil
+	v.r.mu.Lock()
+	open, markerEnd := v.r.st.TransactionAt(h.ProducerID, h.BaseOffset)
+	v.r.mu.Unlock()
+	if open {
+		return true
+	}
+	if markerEnd > v.scanned && v.err == nil {
+		v.err = v.r.log.Scan(ctx, v.scanned, v.note)
+	}
+	first, ended := v.first[h.ProducerID]
+	return ended && first <= h.BaseOffset
+}
+
+func (v *visibility) note(batch []byte, h record.Header) error {
+	v.scanned = h.NextOffset()
+	if _, known := v.first[h.ProducerID]; known || !h.Control() {
+		return nil
+	}
+	m, ok, err := record.ParseMarker(batch)
+	if ok {
+		if v.first == nil {
+			v.first = map[int64]int64{}
+		}
+		v.first[h.ProducerID] = m.First
+	}
+	return err
 }

@@ -85,14 +85,6 @@ func TestKeysMatchTheModel(t *testing.T) {
 			default:
 				b.write(rt, key, staged)
 			}
-			// The first lookup builds the key index and blocks until all earlier records are committed. So commit
-			// after every step until the index exists.
-			if !b.r.keys.active.Load() {
-				b.log.cycle()
-				for k, v := range staged {
-					settled[k] = v
-				}
-			}
 		}
 		_ = b.r.Close(canceled())
 	})
@@ -176,9 +168,6 @@ func TestColdKeyIsFoundInTheLog(t *testing.T) {
 		t.Fatalf("hot key: %d %v %v", at, live, err)
 	}
 	reads := b.log.reads
-	if at, live, err := b.r.Key(ctx, []byte("k18")); err != nil || at != 18 || !live || b.log.reads != reads {
-		t.Fatalf("hot key: %d %v %v, %d reads", at, live, err, b.log.reads-reads)
-	}
 	if at, live, err := b.r.Key(ctx, []byte("k2")); err != nil || at != 2 || !live || b.log.reads == reads {
 		t.Fatalf("cold key: %d %v %v, %d reads", at, live, err, b.log.reads-reads)
 	}
@@ -296,23 +285,21 @@ func TestIndexGoesWithThePolicy(t *testing.T) {
 	}
 }
 
-// The key index is built by a log scan that includes uncommitted records, so a lookup must wait until the
-// high watermark has passed them.
-func TestFirstLookUpWaitsForTheWatermark(t *testing.T) {
+// A condition sees the staged records of its key, and a read only the committed ones.
+func TestStagedRecordsCountOnlyForConditions(t *testing.T) {
 	b := lead(t, compacted(0))
 	v := "v"
 	b.put(kv("k", &v))
 	b.begin(kv("k", &v)) // not committed until the b.log.cycle call below
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	if _, err := b.r.findKey(context.Background(), []byte("k")); err != nil { // builds the index
-		t.Fatal(err)
-	}
-	if at, _, err := b.r.Key(ctx, []byte("k")); !errors.Is(err, partition.ErrOffsetNotAvailable) {
-		t.Errorf("key: offset %d, %v", at, err)
+	a := kv("k", &v)
+	a.Cond.Key = partition.KeyCondition{Check: partition.KeyLastAt, Offset: 0}
+	rejected := b.begin(a)
+	if at, _, err := b.r.Key(t.Context(), []byte("k")); err != nil || at != 0 || ready(rejected) {
+		t.Errorf("key: offset %d, %v; rejected early: %v", at, err, ready(rejected))
 	}
 	b.log.cycle()
-	if at, _, err := b.r.Key(ctx, []byte("k")); err != nil || at != 1 {
+	b.fails(rejected, partition.ErrKeyPrecondition)
+	if at, _, err := b.r.Key(t.Context(), []byte("k")); err != nil || at != 1 {
 		t.Errorf("key: offset %d, %v", at, err)
 	}
 }

@@ -41,7 +41,6 @@ func (r *Replica) Apply(l partition.Leadership) {
 	var woken wakeups
 	if led && !leads {
 		woken = r.failWaiters(errDeposed)
-		r.keys.drop()
 	}
 	if changed {
 		r.forgetCopies()

@@ -1,5 +1,7 @@
 package replica
 
+import "github.com/chroniklog/chronik/server/internal/keyindex"
+
 // fullLog is everything that a Replica needs from its log. Unlike the exported Log interface, which must
 // stay compatible, it may gain methods. Add a method here instead of testing for it with a type assertion.
 type fullLog interface {
@@ -12,6 +14,7 @@ type fullLog interface {
 	remover
 	emptier
 	backlogWriter
+	keyindex.LocalLog
 }
 
 // fullStore is everything that a Replica needs from the store. Unlike the exported Store, it may gain methods.

@@ -18,12 +18,12 @@ func (r *Replica) BeginMirror(epoch int32, batch []byte) (*Pending, error) {
 			return nil, err
 		}
 	}
-	now := r.moment(partition.Marked(&h))
-	keys, err := r.lockWithKeys(batch)
-	if err != nil {
+	if err := r.noteCopied(batch); err != nil {
 		return nil, err
 	}
-	p, first, err := r.tryMirror(now, epoch, batch, &h, keys)
+	now := r.moment(partition.Marked(&h))
+	r.mu.Lock()
+	p, first, err := r.tryMirror(now, epoch, batch, &h)
 	r.mu.Unlock()
 	if first {
 		r.log.MarkDirty()
@@ -34,9 +34,9 @@ func (r *Replica) BeginMirror(epoch int32, batch []byte) (*Pending, error) {
 	return p, err
 }
 
-func (r *Replica) tryMirror(now moment, epoch int32, batch []byte, h *record.Header, keys []partition.BatchKey) (*Pending, bool, error) {
+func (r *Replica) tryMirror(now moment, epoch int32, batch []byte, h *record.Header) (*Pending, bool, error) {
 	if partition.Marked(h) {
-		if _, err := r.recallWithKeys(now, partition.Query{}, batch, &keys); err != nil {
+		if _, err := r.recall(now.earliest, partition.Query{}); err != nil {
 			return nil, false, err
 		}
 	}
@@ -51,7 +51,7 @@ func (r *Replica) tryMirror(now moment, epoch int32, batch []byte, h *record.Hea
 		return nil, false, err
 	}
 	record.Place(batch, h.BaseOffset, epoch)
-	if err := r.st.StageMirror(now.latest, batch, h, keys, r.opts.MaxDecompressed); err != nil {
+	if err := r.st.StageMirror(now.latest, batch, h, nil, r.opts.MaxDecompressed); err != nil {
 		return nil, false, err
 	}
 	g := &gate{}

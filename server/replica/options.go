@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/keyindex"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
@@ -74,6 +75,10 @@ type Options struct {
 	Budget *Budget
 	// Remote reads the records that are only in tiered storage. Without it, such reads fail.
 	Remote RemoteReader
+	// Keys holds the key indexes of a node's replicas. Without it, only the newest records are indexed.
+	Keys *keyindex.Set
+	// OnExpiring, unless nil, must succeed before a mirror or a restore stores a record with an expiry time.
+	OnExpiring func() error
 	// Mutation disables safety checks, to verify that tests detect their absence.
 	Mutation partition.Mutation
 
@@ -105,6 +110,9 @@ func (o *Options) setDefaults() {
 	}
 	if o.Remote == nil {
 		o.Remote = noStore{}
+	}
+	if o.Keys == nil {
+		o.Keys = keyindex.NewSet(keyindex.Options{Tuning: keyindex.Tuning{RunRecords: max(o.Limits.Keys, 0)}})
 	}
 	if o.Go == nil {
 		o.Go = func(fn func()) { go fn() }

@@ -57,6 +57,19 @@ func (p *pack) size() int {
 	return p.b.Len()
 }
 
+// timestamp returns the timestamp to store for that of a RecordAppend.
+func (p *pack) timestamp(now moment, ts int64) int64 {
+	switch {
+	case p.logAppendTime:
+		return p.opened.wall
+	case ts == -1:
+		return now.wall
+	case ts == partition.WithoutTimestamp:
+		return record.NoTimestamp
+	}
+	return ts
+}
+
 // openBatch starts a batch at the end of the log.
 func (r *Replica) openBatch(now moment) {
 	cfg := r.st.Config()
@@ -100,6 +113,7 @@ func (r *Replica) append(batch []byte, g *gate) {
 	r.staged += g.bytes
 	r.snap.bytesSince += g.bytes
 	r.log.Append(batch, h)
+	r.recent.add(batch, h)
 	r.unannounced = true
 	r.gates.push(g)
 	r.account()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/keyindex"
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
@@ -48,6 +49,7 @@ type adaptedLog struct {
 	remover
 	emptier
 	backlogWriter
+	keyindex.LocalLog
 }
 
 func adaptLog(log Log) fullLog {
@@ -56,7 +58,7 @@ func adaptLog(log Log) fullLog {
 	return &adaptedLog{ // unkeyed, so that a new field without a value does not compile
 		log, methodsOr[streamer](log, f), methodsOr[abortLister](log, f), methodsOr[timeFinder](log, f),
 		p, methodsOr[localPurger](p, purgedLocally(p.PurgedOffset)), methodsOr[remover](log, f), methodsOr[emptier](log, f),
-		methodsOr[backlogWriter](log, f),
+		methodsOr[backlogWriter](log, f), methodsOr[keyindex.LocalLog](log, f),
 	}
 }
 
@@ -80,6 +82,15 @@ func (fallbackLog) ExpectBacklog(int64)                         {}
 func (fallbackLog) LiveSyncTime() time.Duration                 { return 0 }
 func (fallbackLog) Expiries(int64) []plog.Expiry                { return nil }
 func (fallbackLog) Rewrites() uint64                            { return 0 }
+
+func (fallbackLog) ReadPart([]byte, int64, int, bool) []byte { return nil }
+func (fallbackLog) CompactionStamp(int64, int64) uint64      { return 0 }
+func (fallbackLog) SizeBetween(int64, int64) int64           { return 0 }
+
+// Revision takes each new leader epoch for a truncation, because only another epoch can reuse an offset.
+func (f fallbackLog) Revision() plog.Revision {
+	return plog.Revision{Truncations: uint64(f.LastEpoch())}
+}
 
 func (f fallbackLog) Empty(ctx context.Context) error { return f.Reset(ctx, f.EndOffset()) }
 

@@ -29,7 +29,7 @@ type RemoteRead struct {
 	ID                      plog.ID
 	Range                   remotelog.Range
 	From, Limit, LocalStart int64
-	MaxBytes                int
+	MaxBytes                int // 0 reads one batch, and downloads nothing in advance
 	Committed               bool
 	// Downloaded, unless nil, is called when a download ends that the read did not wait for.
 	Downloaded func()

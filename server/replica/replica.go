@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/keyindex"
 	"github.com/chroniklog/chronik/server/internal/objects/remotelog"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -26,6 +27,10 @@ type Replica struct {
 	recentBytes   atomic.Int64 // the memory of st that opts.Budget counts; it changes under mu
 	producerBytes int64        // the same for its producer states; mu guards it
 
+	keysMu   sync.Mutex                     // serializes changes of keys; it is locked before mu
+	keys     atomic.Pointer[keyindex.Index] // nil until its first use
+	expiring atomic.Bool                    // opts.OnExpiring has succeeded
+
 	mu          sync.Mutex // guards the fields below; never held during I/O
 	st          *partition.State
 	window      *window
@@ -39,7 +44,7 @@ type Replica struct {
 	rate        rate
 	yieldUntil  int64 // when the pause of appends that Yield began ends, in monotonic milliseconds (elapsedMs)
 	snap        snapshots
-	keys        keyBuild
+	recent      recentBatches
 	remote      remotelog.Range       // see remote.go
 	copies      map[int32]partialCopy // followers that are catching up, by node; see resync.go
 	// inheritedPurge is log.PurgedOffset at the start of this leader epoch. Tombstones below it may be gone.
@@ -107,6 +112,7 @@ func open(ctx context.Context, store fullStore, log fullLog, opts Options) (*Rep
 // other replicas then fail. If ctx is done first, Close stops waiting and returns ctx's error.
 func (r *Replica) Close(ctx context.Context) error {
 	defer r.closeWindow()
+	defer r.closeKeyIndex()
 	r.mu.Lock()
 	if r.down != nil {
 		r.mu.Unlock()
@@ -116,7 +122,6 @@ func (r *Replica) Close(ctx context.Context) error {
 	}
 	r.down = partition.ErrClosed
 	r.snap.stopTimer()
-	r.keys.windows.forget()
 	r.seal()
 	var synced <-chan struct{} = closedChan
 	if end := r.log.EndOffset(); end > r.st.FlushedEnd() {
@@ -153,9 +158,6 @@ func (r *Replica) SetConfig(cfg partition.Config) {
 	r.mu.Lock()
 	if r.pack.count() > 0 {
 		r.seal() // the open batch was started under the old configuration
-	}
-	if !cfg.Compact {
-		r.keys.drop()
 	}
 	advanced := r.st.SetConfig(cfg)
 	r.proposeIfBlocked()

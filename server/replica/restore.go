@@ -98,6 +98,9 @@ func (r *Replica) BeginRestore(ctx context.Context, epoch int32, start int64, st
 // skips batches that the log already has, and returns a partition.OffsetConflictError if they start beyond
 // its end.
 func (r *Replica) Restore(ctx context.Context, epoch int32, batches []byte) (end int64, err error) {
+	if err := r.noteCopied(batches); err != nil {
+		return 0, err
+	}
 	if end, err = r.restoreEnd(epoch); err != nil {
 		return 0, err
 	}

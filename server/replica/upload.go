@@ -6,15 +6,6 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// keepNew filters a bulk upload's batch down to the records that the partition does not have yet, and returns their
-// keys. Decoding the batch under mu is acceptable, because only a retry that partly overlaps stored records needs it.
-func (r *Replica) keepNew(a *partition.BatchAppend, lines *partition.LineResults) ([]partition.BatchKey, error) {
-	if err := a.KeepNew(lines, r.opts.MaxDecompressed); err != nil || !r.st.IndexesKeys() {
-		return nil, err
-	}
-	return r.hashKeys(a.Batch)
-}
-
 // LookUpUpload returns what the partition's deduplication index holds for the bulk upload with this key.
 func (r *Replica) LookUpUpload(key partition.ScopedKey) (partition.UploadInfo, error) {
 	return lookUpWindow(r, partition.UploadQuery(key), func(now int64) partition.UploadInfo { return r.st.DescribeUpload(now, key) })

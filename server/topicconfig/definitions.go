@@ -40,6 +40,9 @@ const Partitioner = "chronik.partitioner"
 // Mirror is the name of the config that names the mirror of a read-only topic. Clients cannot change it.
 const Mirror = "chronik.mirror"
 
+// KeyIndex is the name of the config that says when a topic has a key index.
+const KeyIndex = "chronik.key.index"
+
 // definition is a row of the table. The zero min and max of an int mean "any
 // value that fits".
 type definition struct {
@@ -62,6 +65,11 @@ type definition struct {
 
 // definitions is the table of topic configs, sorted by name. It is never modified.
 var definitions = []definition{
+	{
+		name: KeyIndex, kind: KindEnum, value: "auto", words: []string{"auto", "true", "false"}, since: 8,
+		doc: "When the topic gets a key index: auto on the first read, lookup or condition of a key, and true at once. " +
+			"With false, reads by key scan the log, unless lookups, conditions or expiry times need the index.",
+	},
 	{
 		name: Mirror, kind: KindSubject, since: 7, // an older node would accept writes
 		doc: "The mirror that copies the topic, which is read-only until it is promoted; only the mirror sets this config.",
@@ -272,6 +280,8 @@ type Values struct {
 	Tiering Tiering
 	// Mirror is chronik.mirror.
 	Mirror string
+	// KeyIndex is chronik.key.index.
+	KeyIndex string
 }
 
 // Parse returns the effective values of a topic with the given stored configs
@@ -300,6 +310,7 @@ func Parse(configs map[string]string, replicas int32) (Values, error) {
 		Validation:        p.validation(),
 		Tiering:           p.tiering(),
 		Mirror:            p.text(Mirror),
+		KeyIndex:          p.text(KeyIndex),
 	}
 	for _, policy := range splitList(p.text("cleanup.policy")) {
 		v.Delete = v.Delete || policy == "delete"

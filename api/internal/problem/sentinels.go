@@ -148,6 +148,7 @@ var sentinels = [...]mapping{
 
 	{server.ErrUnknownSchedule, CodeUnknownSchedule},
 	{server.ErrTooManySchedules, CodeTooManySchedules},
+	{server.ErrKeysNotUpgraded, CodeNotUpgraded},
 	{server.ErrSchedulesNotUpgraded, CodeNotUpgraded},
 	{server.ErrScheduleOwnerDenied, CodeForbidden},
 
@@ -180,6 +181,7 @@ var sentinels = [...]mapping{
 	{partition.ErrClosed, CodeShuttingDown},
 	{partition.ErrTransactional, CodeTransactional},
 	{partition.ErrInvalidAppend, CodeBadRequest},
+	{partition.ErrLayoutChanged, CodeConflict},
 	{partition.ErrNotCompacted, CodeNotCompacted},
 	{partition.ErrOffsetConflict, CodeOffsetConflict},
 	{partition.ErrFenced, CodeFenced},

@@ -17,6 +17,7 @@ type ExtendedBroker struct {
 	offsets     offsetsLister    // if nil, offsets take one call per partition, not one per leader
 	recordTimes recordTimeFinder // if nil, a lookup by time may find a control or aborted record
 	remoteTimes timeLister       // if nil, lookups by time take calls per partition, not one per leader
+	layouts     keyPlacer        // if nil, only a key's current partition is searched first
 }
 
 type watcher interface {
@@ -36,6 +37,10 @@ type keysFinder interface {
 	KeyOffsets(ctx context.Context, topic string, p int32, from int64, keys [][]byte) ([]partition.KeyState, error)
 }
 
+type keyPlacer interface {
+	KeyPartitions(topic string, key []byte) ([]int32, partition.Layout, error)
+}
+
 type offsetsLister interface {
 	ListOffsets(ctx context.Context, list []server.PartitionOffsets, confirm bool)
 }
@@ -49,7 +54,7 @@ type timeLister interface {
 }
 
 // This compiles only if *server.Broker has the methods of every field.
-func _(b *server.Broker) ExtendedBroker { return ExtendedBroker{b, b, b, b, b, b, b, b} }
+func _(b *server.Broker) ExtendedBroker { return ExtendedBroker{b, b, b, b, b, b, b, b, b} }
 
 // Extend looks up the optional methods of b.
 func Extend(b Broker) ExtendedBroker {
@@ -61,5 +66,6 @@ func Extend(b Broker) ExtendedBroker {
 	e.offsets, _ = b.(offsetsLister)
 	e.recordTimes, _ = b.(recordTimeFinder)
 	e.remoteTimes, _ = b.(timeLister)
+	e.layouts, _ = b.(keyPlacer)
 	return e
 }

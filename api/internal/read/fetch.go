@@ -28,12 +28,13 @@ const (
 func (r *Reader) fetch(ctx context.Context, ps *partitionState, maxBytes int) ([]byte, error) {
 	const tries = 3 // another trim or leader change can overtake each move
 	wanted := ps.next
+	key, byKey := r.indexedKey()
 	for try := 0; ; try++ {
 		began := time.Now()
 		res, err := r.readWithinBudget(ctx, server.ReadRequest{
 			Topic: ps.topic.Name, Partition: ps.partition, Offset: ps.next,
 			MaxBytes: maxBytes, Isolation: r.opts.Isolation, AtLeast: ps.minWatermark,
-			Nearest: r.nearest(), Known: r.knownOffsets(ps),
+			Nearest: r.nearest(), Known: r.knownOffsets(ps), ByKey: byKey, Key: key,
 		})
 		if err != nil {
 			if try < tries && (r.opts.Clamp || ps.autoReset || r.opts.Reconnect) && ps.reset(err, r.opts.Clamp) {

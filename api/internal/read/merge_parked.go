@@ -52,7 +52,8 @@ type parkedPartition struct {
 // parkable reports whether the read is a merge that can use a parkedMerge.
 func (r *Reader) parkable() bool {
 	merges := r.opts.Order == NewestFirst || r.opts.Order == OldestFirst && r.opts.Scope != OnePartition
-	return merges && !r.opts.Keys && !slices.ContainsFunc(r.topics, func(ts *topicState) bool { return ts.limits.EverCompacted() })
+	_, byKey := r.indexedKey() // its batches are of no use to another search
+	return merges && !byKey && !r.opts.Keys && !slices.ContainsFunc(r.topics, func(ts *topicState) bool { return ts.limits.EverCompacted() })
 }
 
 // parkingKey describes the position that a cursor and the offsets next have.

@@ -14,6 +14,8 @@ const (
 	// firstWindow and maxWindow are the first and the largest size of a window, in offsets.
 	firstWindow = 64
 	maxWindow   = 1 << 20
+	// The key index passes over any number of offsets at once, so a nearly empty window grows faster and further.
+	keyWindowGrowth, maxKeyWindow = 8, 1 << 32
 	// maxHeldBatches limits the headers that one window fetches. It is more than fit into FetchBytes.
 	maxHeldBatches = 8192
 )
@@ -48,7 +50,11 @@ func (it *reverseIterator) nextWindow(ctx context.Context) error {
 	it.step = max(ps.next-it.windowBegin, 1)
 	// Without a timePosition, ranks depend on the windows, so those must not depend on free memory.
 	if size < it.windowBytes/2 && (it.m.r.timePos == nil || size <= it.m.share()/4) {
-		it.step = min(2*it.step, maxWindow)
+		if _, byKey := it.m.r.indexedKey(); byKey && size < it.windowBytes/(2*keyWindowGrowth) {
+			it.step = min(keyWindowGrowth*it.step, maxKeyWindow)
+		} else {
+			it.step = max(min(2*it.step, maxWindow), it.step)
+		}
 	}
 	err := it.rankWindow(ctx)
 	it.hasWindow = err == nil
@@ -127,7 +133,8 @@ func (it *reverseIterator) fetchRange(ctx context.Context, from, to int64, visit
 	ps := it.ps
 	for begin = from; from < to; {
 		size := it.windowBytes
-		if it.bytesPerOffset > 0 { // a fetch has no end offset, so only its size keeps it from reading past the range
+		// A fetch has no end offset, so only its size keeps it from reading past the range.
+		if _, byKey := it.m.r.indexedKey(); it.bytesPerOffset > 0 && !byKey {
 			size = 1 + int(min(it.bytesPerOffset*float64(to-from)*9/8, float64(size)))
 		}
 		probe := partitionState{topicState: ps.topicState, partition: ps.partition, next: from, end: to, autoReset: true}

@@ -148,9 +148,9 @@ func (r *Reader) Next(ctx context.Context, to Sink) (index, n int, err error) {
 }
 
 func (r *Reader) round(ctx context.Context, maxBytes int, to Sink) (index, n int, err error) {
-	if !r.search.resume(ctx) {
+	if ok, err := r.admitKeyRead(ctx); !ok || !r.search.resume(ctx) {
 		r.progressed = true
-		return 0, 0, nil
+		return 0, 0, err
 	}
 	if r.merge != nil {
 		n, err = r.metered(ctx, func() (n int, err error) {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/metrics"
-	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -82,6 +81,8 @@ type searchState struct {
 	hasSlot bool
 	hasCore bool
 
+	undecided bool // it is a read of one key, which may yet become a scan
+
 	decodeStart time.Time // when the round had decoded its first record
 	overtime    bool      // the round has exceeded maxDecodeTime
 
@@ -100,15 +101,16 @@ func (r *Reader) Start(ctx context.Context) error {
 		if r.opts.Scope == OnePartition || r.merge != nil || !r.opts.Query.HasKey {
 			continue
 		}
-		p, err := r.engine.Broker.ChoosePartition(ctx, ts.topic, r.opts.Query.Key, "")
-		if err != nil {
+		if err := r.searchKeyPartitionsFirst(ctx, ts); err != nil {
 			return err
 		}
-		index := slices.IndexFunc(r.parts, func(ps partitionState) bool { return ps.topicState == ts && ps.partition == p })
-		r.search.first = append(r.search.first, index)
 	}
 	if _, err := r.Refresh(ctx); err != nil || r.Remaining() <= smallSearch {
 		return err
+	}
+	if _, byKey := r.indexedKey(); byKey && r.engine.Broker.layouts != nil {
+		r.search.undecided = true
+		return nil
 	}
 	return r.search.begin(ctx)
 }

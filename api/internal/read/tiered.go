@@ -29,7 +29,7 @@ func (ps *partitionState) tiered() bool { return ps.topic.Configs[topicconfig.Re
 
 // noteFetch preloads only after slow fetches from two partitions, because one may fill the page.
 func (r *Reader) noteFetch(ctx context.Context, fetched *partitionState, res *server.ReadResult, took time.Duration) {
-	if took < slowFetch || len(r.parts) < 2 || !fetched.tiered() || endOf(res.Batches) >= res.Offsets.LastStable { // the newest records are local
+	if _, byKey := r.indexedKey(); byKey || took < slowFetch || len(r.parts) < 2 || !fetched.tiered() || endOf(res.Batches) >= res.Offsets.LastStable { // the newest records are local
 		return
 	}
 	previous := r.slowPart

@@ -32,6 +32,7 @@ type Record struct {
 	SourcePartition int32
 	Topic           string // the destination; only in transactions
 	Delay           Delay
+	TTL             TTL      // of the request
 	KeyJSON         []byte   // the field key_json; also in Key, unless the record has both
 	Sent            *Content // what identifies the record in a retry, if schemas may have changed it
 	Marks           int      // byte order marks that were removed from the start of Value
@@ -49,7 +50,7 @@ func (r *Record) AsSent() (key, value []byte, headers []record.HeaderKV) {
 	if s := r.Sent; s != nil {
 		return s.Key, s.Value, s.Headers
 	}
-	return r.Key, r.SentValue(), r.Delay.AsSent(r.Headers)
+	return r.Key, r.SentValue(), r.TTL.AsSent(r.Delay.AsSent(r.Headers))
 }
 
 // SentValue returns Value with its Marks. Digests must cover them, because 0.3.0 stored them.

@@ -164,7 +164,9 @@ func (u *Upload) Stream(o StreamOptions) error {
 // readBody begins the appends of all lines, and returns the error that ends the stream early.
 func (st *stream) readBody() error {
 	read := st.readLines
-	if st.validatesFirst() {
+	if st.Request.ExpectsKey() {
+		read = st.readKeyBatch
+	} else if st.validatesFirst() {
 		read = st.readValidated
 	}
 	if st.Events != nil && st.Events.CSV {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
 )
 
@@ -39,9 +38,7 @@ func (w *Writer) PutKey(ctx context.Context, s *Single, match *IfMatch) (existed
 		if condition != nil {
 			s.Cond.IfKeyOffset = condition.expected(offset) // an offset stays valid if the leader changes
 		}
-		s.Account.Charge(auth.ProducerByteRate, s.Cost)
-		pending, err := w.Broker.BeginRecord(ctx, s.Topic, s.Partition, s.RecordAppend)
-		a, _, err = w.Wait(ctx, s, pending, err)
+		a, err = w.send(ctx, s)
 		if changed, ok := errors.AsType[*partition.KeyPreconditionError](err); ok && condition != nil {
 			if condition.matches(changed.Current) {
 				continue // the concurrent write matches too
@@ -73,9 +70,7 @@ func (w *Writer) DeleteKey(ctx context.Context, s *Single, match *IfMatch) (a pa
 		if s.IdempotencyKey == "" || !errors.Is(err, server.ErrUnknownKey) {
 			return a, err
 		}
-		s.Account.Charge(auth.ProducerByteRate, s.Cost)
-		pending, err := w.Broker.BeginRecord(ctx, s.Topic, s.Partition, absent.RecordAppend)
-		a, _, err = w.Wait(ctx, &absent, pending, err)
+		a, err = w.send(ctx, &absent)
 		_, written := errors.AsType[*partition.KeyPreconditionError](err)
 		if !written && !errors.Is(err, partition.ErrIdempotencyMismatch) {
 			return a, cmp.Or(err, server.ErrUnknownKey)

@@ -91,7 +91,7 @@ func (r *Request) ApplySchemas(rec *recordjson.Record) (err error) {
 	}
 	if r.IdempotencyKey != "" {
 		delay := cmp.Or(rec.Delay, r.Delay)
-		rec.Sent = &recordjson.Content{Key: rec.Key, Value: rec.SentValue(), Headers: r.Encoding.AsSent(delay.AsSent(rec.Headers))}
+		rec.Sent = &recordjson.Content{Key: rec.Key, Value: rec.SentValue(), Headers: r.Encoding.AsSent(r.TTL.AsSent(delay.AsSent(rec.Headers)))}
 	}
 	if r.Encoding.Key != 0 && rec.Key != nil {
 		if rec.Key, err = r.EncodeKey(rec.Key); err != nil {

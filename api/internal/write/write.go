@@ -5,7 +5,7 @@
 // the Writer:
 //
 //   - One record goes straight to the broker, and Wait takes its result (single.go). PutKey
-//     adds the conditions of If-Match (key.go).
+//     adds the conditions of If-Match (key.go), and AppendToKey that of expect_key_offset (conditional.go).
 //   - Many records go through a Batcher, which builds record batches per partition
 //     (batcher.go). Under an Idempotency-Key, each batch gets a manifest (keyedupload.go).
 //   - Record batches that the client has built are validated and sent as they are (raw.go).
@@ -49,6 +49,7 @@ type ExtendedBroker struct {
 	Broker
 	owners  ownerAware    // if nil, partitions are chosen without the user, and stored records are not compared
 	uploads uploadPlanner // if nil, uploads are not deduplicated by manifests
+	keys    keyStreams    // if nil, conditions on a key's last record and expiry times are rejected
 }
 
 type ownerAware interface {
@@ -56,18 +57,24 @@ type ownerAware interface {
 	ChoosePartitionFor(ctx context.Context, t server.Topic, key []byte, k partition.Attempt) (int32, error)
 }
 
+type keyStreams interface {
+	KeyPartitions(topic string, key []byte) ([]int32, partition.Layout, error)
+	AllowExpiry(ctx context.Context, id server.TopicID) error
+}
+
 type uploadPlanner interface {
 	PlanUpload(ctx context.Context, req server.UploadRequest) (*server.UploadPlan, error)
 }
 
 // This compiles only if *server.Broker has the methods of every field.
-func _(b *server.Broker) ExtendedBroker { return ExtendedBroker{b, b, b} }
+func _(b *server.Broker) ExtendedBroker { return ExtendedBroker{b, b, b, b} }
 
 // Extend looks up the optional methods of b.
 func Extend(b Broker) ExtendedBroker {
 	e := ExtendedBroker{Broker: b}
 	e.owners, _ = b.(ownerAware)
 	e.uploads, _ = b.(uploadPlanner)
+	e.keys, _ = b.(keyStreams)
 	return e
 }
 
@@ -89,6 +96,7 @@ type Request struct {
 	Cond      partition.Conditions
 	Producer  *partition.ProducerSeq
 	Delay     recordjson.Delay // of the records that have none
+	TTL       recordjson.TTL
 	Now       func() time.Time
 
 	Encoding Encoding
@@ -114,7 +122,7 @@ func (r *Request) scoped(idempotencyKey string) partition.ScopedKey {
 	return partition.ScopedKey{Owner: r.Owner, Key: idempotencyKey}
 }
 
-// Check validates a record against the topic, and adds the header of its delay. idempotencyKey,
+// Check validates a record against the topic, and adds the headers of its delay and TTL. idempotencyKey,
 // which may be empty, counts toward its size.
 func (r *Request) Check(rec *recordjson.Record, idempotencyKey string) error {
 	switch {
@@ -133,6 +141,9 @@ func (r *Request) Check(rec *recordjson.Record, idempotencyKey string) error {
 		if err := r.ApplyDelay(rec); err != nil {
 			return err
 		}
+	}
+	if r.TTL != 0 && rec.Value != nil {
+		rec.TTL, rec.Headers = r.TTL, r.TTL.Stored(rec.Headers, r.Now())
 	}
 	a := partition.RecordAppend{Key: rec.Key, Value: rec.Value, Headers: rec.Headers, IdempotencyKey: idempotencyKey}
 	if size, limit := a.Size(), r.Limits.MaxMessageBytes; limit > 0 && size > limit {

@@ -6,6 +6,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/chroniklog/chronik/server/internal/keyindex"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/telemetry"
@@ -45,6 +46,8 @@ type Options struct {
 	MaxBatchRecords, MaxDecompressed int
 	// Idempotency is the memory for the replicas' idempotency state. The broker runs it. nil means no limit.
 	Idempotency *replica.Budget
+	// Keys holds the replicas' key indexes. The broker runs it. If it is nil, only the newest records are indexed.
+	Keys *keyindex.Set
 	// MaxProducerBytes limits the memory of HTTP producers' names. 0 means no limit.
 	MaxProducerBytes int64
 
@@ -81,6 +84,8 @@ type Tuning struct {
 	// SnapshotBytes and SnapshotInterval are those of replica.Options.
 	SnapshotBytes    int64
 	SnapshotInterval time.Duration
+	// KeyIndex applies to every key index.
+	KeyIndex keyindex.Tuning
 	// LogCheckGrace is how long a restarted leader waits for offline replicas that it does not require.
 	LogCheckGrace time.Duration
 	// AssumeCleanShutdown suspects no log after a crash, as if the metadata were as old as a stale disk.

@@ -4,6 +4,7 @@
 package domain
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
@@ -34,6 +35,8 @@ type Growth struct {
 	Total int32 // the new partition count
 	// Force allows growing a compacted topic, although keys then map to partitions without their latest values.
 	Force bool
+	// ForceUnlessAddressed is Force for a topic whose values have never been requested by key.
+	ForceUnlessAddressed bool
 	// Assignment lists the replicas of each new partition, as many as the others have. If nil, the broker chooses.
 	Assignment [][]NodeID
 }
@@ -116,6 +119,9 @@ type ReadRequest struct {
 	// Known are the offsets that an earlier call for the same client request has returned.
 	// If it is nil, a Nearest read first gets them from the leader.
 	Known *partition.Offsets
+	// ByKey lets Broker.Read omit the records whose key is not Key. Empty batches may then span their offsets.
+	ByKey bool
+	Key   string
 }
 
 // ReadResult is the result of a read. Batches is read-only and stays valid.
@@ -179,6 +185,8 @@ type TopicLimits struct {
 	Compacted bool
 	// WasCompacted is set once cleanup.policy has changed to or from compact.
 	WasCompacted bool
+	// Addressed is set if the values of a compacted topic have been requested by key.
+	Addressed bool
 	// Deletes is set if retention may delete old records, whether or not the topic is compacted.
 	Deletes bool
 	// CheckTimes validates the timestamps of a client's records against the broker's clock. Nil accepts all.
@@ -209,3 +217,12 @@ func LogID(topic TopicID, p int32) plog.ID { return plog.ID{Topic: topic, Partit
 
 // MaxReadBytes limits the batches of one read.
 const MaxReadBytes = 64 << 20
+
+// CheckGrowth rejects added partitions that would hide the values of a compacted topic.
+func (l TopicLimits) CheckGrowth(topic string, g Growth) error {
+	if !l.Compacted || g.Force || g.ForceUnlessAddressed && !l.Addressed {
+		return nil
+	}
+	return fmt.Errorf("%w: the topic is compacted, and adding partitions would map keys away from the values that /keys returns; "+
+		"use force to add them anyway: chronik topic alter %s --partitions %d --force", ErrInvalidPartitions, topic, g.Total)
+}

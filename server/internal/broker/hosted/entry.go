@@ -60,6 +60,7 @@ type TopicEntry struct {
 	InitialCount int32             // how many partitions the topic was created with
 	Former       topicmeta.Layouts // how keys were mapped to partitions before
 	LayoutSince  time.Time         // when this process learned the current mapping
+	KeyUses      topicmeta.KeyUses
 	Sticky       *stickyCounter
 	Times        *timeCaches
 

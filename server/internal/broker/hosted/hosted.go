@@ -13,6 +13,7 @@
 package hosted
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/broker/nodes"
 	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/keyindex"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
@@ -41,6 +43,7 @@ type Replicas struct {
 	remote     replica.RemoteReader // nil without an object store
 	cache      *Cache
 
+	keys       *keyindex.Set
 	builders   *replica.Builders
 	replicates *telemetry.Replicates
 	pace       *replication.Pace // shared by all replication to the targets of reassignments
@@ -54,6 +57,7 @@ type Replicas struct {
 	checks    partitionQueue // of logs that predate this process
 	removals  removalQueue
 	retired   sync.Map // the ids of deleted topics whose replicas are closed, and whose logs are kept
+	keyed     sync.Map // the ids of the topics that keyLoop must look at
 	redirects redirects
 	scans     scanCache
 	tiered    tieredSet
@@ -72,6 +76,7 @@ func New(ctx context.Context, o *domain.Options, log *metalog.Log, ns *nodes.Set
 	return &Replicas{
 		o: o, meta: log, nodes: ns, topicMeta: m, leadership: local, cache: newCache(), ctx: ctx,
 		builders: new(replica.Builders), replicates: telemetry.NewReplicates(o.Tracer), pace: replication.NewPace(o.Now),
+		keys:    cmp.Or(o.Keys, keyindex.NewSet(keyindex.Options{})),
 		pending: newPendingChanges(), removals: removalQueue{wake: make(chan struct{}, 1)},
 		roles: newPartitionQueue(), isr: newPartitionQueue(), checks: newPartitionQueue(),
 		tiered: tieredSet{parts: map[*PartitionEntry]domain.TopicID{}, wake: make(chan struct{}, 1)},
@@ -87,6 +92,7 @@ func (h *Replicas) UseStore(store *plog.Store) { h.store = store }
 // Start fills the cache, matches the logs on disk with it, and starts the background work. The
 // metadata must have caught up, and include this process's registration.
 func (h *Replicas) Start(ctx context.Context) error {
+	h.keys.RemoveOthers(h.store.IDs())
 	h.reconcileAll()
 	if err := h.reconcileLogs(ctx); err != nil {
 		return err
@@ -103,6 +109,8 @@ func (h *Replicas) Start(ctx context.Context) error {
 	if b := h.o.Idempotency; b != nil {
 		h.wg.Go(func() { b.Run(h.ctx) })
 	}
+	h.wg.Go(func() { h.keys.Run(h.ctx) })
+	h.wg.Go(h.keyLoop)
 	h.wg.Go(h.removalLoop)
 	h.wg.Go(h.recallLoop)
 	h.wg.Go(h.publishLoop)

@@ -61,7 +61,8 @@ func (h *Replicas) openReplica(e *TopicEntry, p *PartitionEntry) (*replica.Repli
 		Now: h.o.Now, Logger: h.o.Logger, Config: h.partitionConfig(e, state), Builders: h.builders,
 		OnProposal: func(*partition.Proposal) { h.isr.add(e, p) },
 		Evictions:  func() partition.Evictions { return h.evictionsOf(p) },
-		Mutation:   h.o.Mutation.Partition, Remote: h.remote, Budget: h.o.Idempotency,
+		Mutation:   h.o.Mutation.Partition, Remote: h.remote, Budget: h.o.Idempotency, Keys: h.keys,
+		OnExpiring: func() error { return h.noteExpiring(id.Topic) },
 
 		Limits: h.o.Tuning.Partition, SnapshotBytes: h.o.Tuning.SnapshotBytes, SnapshotInterval: h.o.Tuning.SnapshotInterval,
 	})
@@ -162,7 +163,7 @@ func (h *Replicas) reconcileLogs(ctx context.Context) error {
 			g.Go(func() error {
 				h.o.Logger.Info("removing the log of a deleted topic", "topic_id", fmt.Sprintf("%x", id.Topic),
 					"partition", id.Partition)
-				return h.store.Delete(ctx, id)
+				return h.deleteLog(ctx, id)
 			})
 			continue
 		}

@@ -56,6 +56,11 @@ func (h *Replicas) Applied(index uint64, events []meta.Event) {
 			}
 		case meta.EntryChanged:
 			t.waiting = t.waiting || e.Space == spaces.Waiting
+			if e.Space == spaces.KeyUses && !e.Deleted {
+				if id, ok := topicmeta.KeyUseTopic(e.Key); ok {
+					t.topics[id] = struct{}{}
+				}
+			}
 			if e.Space != spaces.Origins || e.Deleted {
 				continue
 			}
@@ -163,6 +168,9 @@ func (h *Replicas) reconcile(c metadataChanges) {
 	h.updatePartitions(c.partitions)
 	for _, e := range set {
 		h.topicMeta.ReviewOrigins(e.Topic)
+		if e.indexesKeys() || !e.ReadsByIndex() {
+			h.keyed.Store(e.Topic.ID, e)
+		}
 		wake.Signal(h.tiered.wake)
 	}
 	h.meta.Advance(c.index)
@@ -295,7 +303,8 @@ func (h *Replicas) updateTopic(t *meta.Topic, fresh map[*PartitionEntry]*TopicEn
 		if h.loadRemote(e, p); old.Values.Tiering.Enabled != e.Values.Tiering.Enabled {
 			p.tiered().generation.Add(1)
 		}
-		if old.restoredAt != e.restoredAt || old.Values.Mirror != e.Values.Mirror { // before an election lets retention or appends begin
+		// These must apply before an election lets retention or appends begin.
+		if old.restoredAt != e.restoredAt || old.Values.Mirror != e.Values.Mirror || old.Layout() != e.Layout() {
 			h.reconfigure(e, p)
 		}
 		h.updatePartition(e, p, s)

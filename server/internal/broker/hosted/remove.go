@@ -82,7 +82,7 @@ func (h *Replicas) removeTopicLogs(e *TopicEntry) error {
 				log.SetConfig(plog.Config{}) // stops retention and compaction
 				return nil
 			}
-			return h.store.Delete(ctx, id)
+			return h.deleteLog(ctx, id)
 		})
 	}
 	return g.Wait()
@@ -124,7 +124,7 @@ func (h *Replicas) removeReplica(e *TopicEntry, p *PartitionEntry) error {
 		return nil
 	}
 	h.o.Logger.Info("removing a replica that is assigned elsewhere", "topic", e.Topic.Name, "partition", p.Number)
-	return h.store.Delete(h.ctx, id)
+	return h.deleteLog(h.ctx, id)
 }
 
 // assignedAgain reports whether the latest committed metadata assigns a partition to this node

@@ -38,7 +38,7 @@ func (h *Replicas) removeReleased() error {
 	g.SetLimit(closeParallel)
 	for _, id := range h.store.IDs() {
 		if released[id.Topic] {
-			g.Go(func() error { return h.store.Delete(h.ctx, id) })
+			g.Go(func() error { return h.deleteLog(h.ctx, id) })
 		}
 	}
 	if err := g.Wait(); err != nil {

@@ -296,6 +296,7 @@ func (h *Replicas) replaceCorrupt(e *TopicEntry, p *PartitionEntry) (done bool, 
 			"topic", e.Topic.Name, "partition", p.Number)
 		return false, nil
 	}
+	h.keys.Remove(id)
 	incarnation := s.Incarnation
 	if log, ok := h.store.Log(id); ok {
 		incarnation = max(incarnation, log.Incarnation()+1)

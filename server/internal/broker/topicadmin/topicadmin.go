@@ -194,6 +194,7 @@ func (a *Admin) DeleteTopic(ctx context.Context, name string) error {
 	}
 	a.topicMeta.DeleteLayouts(ctx, e.Topic, e.Former)
 	a.topicMeta.UnmarkCompacted(ctx, e.Topic)
+	a.topicMeta.DeleteKeyUses(ctx, e.Topic)
 	a.topicMeta.ForgetOrigins(ctx, e.Topic.ID, name)
 	return nil
 }
@@ -270,7 +271,7 @@ func (a *Admin) proposeForAllNodes(ctx context.Context, op string, cmd meta.Comm
 }
 
 // AddPartitions raises a topic's partition count. For a compacted topic this maps keys away
-// from their latest values, so it requires g.Force.
+// from their latest values, so it must pass CheckGrowth.
 func (a *Admin) AddPartitions(ctx context.Context, name string, g domain.Growth) (domain.Topic, error) {
 	if e, err := a.cache.Topic(name); err == nil && g.Total > e.Topic.Partitions {
 		a.catchUp(ctx) // first, because a wait after reading the count would cause more conflicts
@@ -289,9 +290,10 @@ func (a *Admin) AddPartitions(ctx context.Context, name string, g domain.Growth)
 	if g.Total == e.Topic.Partitions {
 		return e.Topic, nil
 	}
-	if e.Values.Compact && !g.Force {
-		return domain.Topic{}, fmt.Errorf("%s: %w: the topic is compacted, and adding partitions would map keys away from their current "+
-			"values; use force to add them anyway", op, domain.ErrInvalidPartitions)
+	limits := e.Limits
+	limits.Addressed = limits.Compacted && g.ForceUnlessAddressed && a.topicMeta.Addressed(ctx, e.Topic.ID) // the cache may be older
+	if err := limits.CheckGrowth(name, g); err != nil {
+		return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
 	}
 	if err := a.disk.CheckDiskSpace(); err != nil {
 		return domain.Topic{}, fmt.Errorf("%s: %w", op, err)

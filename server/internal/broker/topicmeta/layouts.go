@@ -44,6 +44,18 @@ func KeyPartitions(dst []int32, key []byte, former Layouts, hash record.Partitio
 	return append(dst, current)
 }
 
+// Complete returns l, or if StoreLayout may have dropped items, all layouts that are possible below n partitions.
+func (l Layouts) Complete(n int32) Layouts {
+	if len(l.Counts)+len(l.Partitioners) < maxLayouts-1 {
+		return l
+	}
+	all := Layouts{Partitioners: []record.Partitioner{"murmur2", "crc32", "fnv1a"}}
+	for count := l.Counts[0]; count < n; count++ {
+		all.Counts = append(all.Counts, count)
+	}
+	return all
+}
+
 // FormerLayouts reads what StoreLayout has stored. The partition count that a topic was
 // created with is always known.
 func (m *Store) FormerLayouts(t *meta.Topic) (former Layouts) {

@@ -109,6 +109,9 @@ const (
 	// JobLimits are a queue's time limit and maximum age, which an older leader would ignore, and tracebacks and isolated
 	// deliveries, whose messages and pages it would reject.
 	JobLimits Feature = 8
+	// KeyStreams are expiry times, which an older leader would ignore, the metadata entries about the use of a topic's
+	// keys, and forwarded reads and conditional appends of one key.
+	KeyStreams Feature = 8
 	// DeletedTopics come with the RetireTopic command.
 	DeletedTopics Feature = meta.RetireVersion
 )

@@ -32,6 +32,8 @@ const (
 	// Compacted has an entry for each topic id whose cleanup.policy has changed to or from
 	// compact. Replicas that had compacted to different points stay different after such a change.
 	Compacted = "compacted"
+	// KeyUses has an entry for each topic id and topicmeta.KeyUses value. A restore finds expiry times in the records.
+	KeyUses = "key-uses"
 	// Layouts has an entry for each topic id with the topic's former partition counts, separated by commas,
 	// the latest last. The names of its former partitioners are in the same list; older releases skip them.
 	Layouts = "partitions"
@@ -138,6 +140,7 @@ var table = []Space{
 	{Name: Restore},
 	{Name: Listeners},
 	{Name: Compacted},
+	{Name: KeyUses, Format: format.KeyStreams},
 }
 
 // All returns every declared space.

@@ -253,7 +253,7 @@ func (r *Reader) Read(ctx context.Context, q replica.RemoteRead) (batches []byte
 			err = r.damagedObject(o, q.From, f.Next, "the object that lists their aborted transactions is missing")
 		}
 		if err == nil {
-			batches, err = r.readObject(ctx, &q, o, f, q.From, true)
+			batches, err = r.readObject(ctx, &q, o, f, q.From, q.MaxBytes > 0)
 		}
 		return err
 	})

@@ -1,0 +1,207 @@
+package write
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/partition"
+)
+
+// ExpectKeyParam is the query parameter with a condition on the key's last record.
+const ExpectKeyParam = "expect_key_offset"
+
+// A conditional append waits this long for its node and the leaders to agree on the topic's partitions.
+const layoutTries, layoutPause = 40, 25 * time.Millisecond
+
+// ExpectsKey reports whether the request has ExpectKeyParam.
+func (r *Request) ExpectsKey() bool { return r.Cond.Key.Check != partition.KeyAny }
+
+// AppendToKey writes a record with a partition.KeyCondition. If s.Partition is AnyPartition, it chooses one.
+func (w *Writer) AppendToKey(ctx context.Context, s *Single) (a partition.Appended, err error) {
+	switch {
+	case w.Broker.keys == nil:
+		return a, server.ErrKeysNotUpgraded
+	case s.Partition != server.AnyPartition:
+		a, err = w.send(ctx, s)
+	default:
+		a, err = w.appendWhereKeyIs(ctx, s)
+		for try := 1; errors.Is(err, partition.ErrLayoutChanged) && try < layoutTries; try++ {
+			pause(ctx, layoutPause)
+			a, err = w.appendWhereKeyIs(ctx, s)
+		}
+	}
+	return a, ExplainKeyCondition(err, s.Cond.Key)
+}
+
+func (w *Writer) send(ctx context.Context, s *Single) (partition.Appended, error) {
+	s.Account.Charge(auth.ProducerByteRate, s.Cost)
+	pending, err := w.Broker.BeginRecord(ctx, s.Topic, s.Partition, s.RecordAppend)
+	a, _, err := w.Wait(ctx, s, pending, err)
+	return a, err
+}
+
+// appendWhereKeyIs keeps a key's records in one partition after the topic has got more. It probes the key's former
+// partitions with a condition that cannot hold, which also finds an earlier attempt. A leader that has responded to a
+// probe knows the layout, so it rejects the append of a node that does not.
+func (w *Writer) appendWhereKeyIs(ctx context.Context, s *Single) (a partition.Appended, err error) {
+	candidates, layout, err := w.Broker.keys.KeyPartitions(s.Topic, s.Key)
+	if err != nil {
+		return a, err
+	}
+	s.Cond.Key.Layout = layout
+	var holders []int32
+	var held error
+	for i, number := range candidates {
+		s.Partition = number
+		if i == len(candidates)-1 && holders == nil {
+			return w.send(ctx, s)
+		}
+		probe := *s
+		probe.Cond.Key.Offset = server.MaxOffset
+		a, err = w.send(ctx, &probe)
+		last, ok := failedKeyCondition(err)
+		if !ok {
+			return a, err
+		}
+		if last != partition.NoOffset {
+			holders, held = append(holders, number), err
+		}
+	}
+	s.Partition = holders[0]
+	switch {
+	case len(holders) > 1:
+		return a, &problem.Error{
+			Code: problem.CodePartitionRequired, Members: problem.Members{Parameter: ExpectKeyParam},
+			Detail: fmt.Sprintf("the key has records in the partitions %v, because it was written without a condition after the topic's "+
+				"partitions had changed; add partition=%d to the query, and expect the key's last offset there", holders, holders[len(holders)-1]),
+		}
+	case s.Cond.Key.Offset == partition.NoOffset: // only the current partition may start a key
+		return a, held
+	}
+	return w.send(ctx, s)
+}
+
+// failedKeyCondition returns the key's last offset if err is a rejection, and no attempt may have succeeded.
+func failedKeyCondition(err error) (last int64, ok bool) {
+	failed, ok := errors.AsType[*partition.KeyPreconditionError](err)
+	if !ok || errors.Is(err, partition.ErrOutcomeUnknown) {
+		return 0, false
+	}
+	return failed.Current, true
+}
+
+// ExplainKeyCondition describes the failure of c. It returns other errors unchanged.
+func ExplainKeyCondition(err error, c partition.KeyCondition) error {
+	last, ok := failedKeyCondition(err)
+	if !ok {
+		return err
+	}
+	detail := fmt.Sprintf("%s is %d, but the key's last record has offset %d", ExpectKeyParam, c.Offset, last)
+	if last == partition.NoOffset {
+		detail = fmt.Sprintf("%s is %d, but the key has no record; use -1 for a new key", ExpectKeyParam, c.Offset)
+	}
+	return &problem.Error{Code: problem.CodeKeyPrecondition, Detail: detail, Cause: err, Members: problem.Members{CurrentOffset: &last}}
+}
+
+// KeyBatch collects the records of a request with ExpectKeyParam, which are stored together or not at all.
+type KeyBatch struct {
+	req     *Request
+	single  Single
+	size    int
+	records []Result
+}
+
+// NewKeyBatch returns an empty batch.
+func (r *Request) NewKeyBatch() *KeyBatch { return &KeyBatch{req: r} }
+
+// Add applies the schemas to a record, and checks it. line is its Result.Line. The batch retains the record's bytes.
+func (b *KeyBatch) Add(rec *recordjson.Record, line int64) error {
+	r, s := b.req, &b.single
+	if r.UsesSchemas() {
+		if err := r.ApplySchemas(rec); err != nil {
+			return err
+		}
+	}
+	if err := r.Check(rec, r.IdempotencyKey); err != nil {
+		return err
+	}
+	number := max(rec.Partition, r.Partition)
+	switch first := len(b.records) == 0; {
+	case rec.Key == nil:
+		return problem.InvalidField("key", "is required with %s", ExpectKeyParam)
+	case first:
+		*s = Single{Topic: r.Topic.Name, Partition: number, Account: r.Account, RecordAppend: partition.RecordAppend{
+			Key: rec.Key, Value: rec.Value, Headers: rec.Headers, Timestamp: SingleTimestamp(rec),
+			Acks: r.Acks, Cond: r.Cond, Producer: r.Producer, IdempotencyKey: r.IdempotencyKey, Owner: r.Owner,
+		}}
+		b.size = s.Size()
+	case !bytes.Equal(rec.Key, s.Key):
+		return problem.InvalidField("key", "differs from that of the first record; with %s, all records must have the same key", ExpectKeyParam)
+	case number != s.Partition:
+		return problem.InvalidField("partition", "differs from that of the first record; with %s, all records go to one partition", ExpectKeyParam)
+	default:
+		s.Next = append(s.Next, partition.NextRecord{Value: rec.Value, Headers: rec.Headers, Timestamp: SingleTimestamp(rec)})
+		b.size += sizeOf(rec)
+	}
+	if lim := &r.Limits; lim.MaxMessageBytes > 0 && b.size > lim.MaxMessageBytes || lim.MaxBatchRecords > 0 && len(b.records) == lim.MaxBatchRecords {
+		return r.KeyBatchTooLarge()
+	}
+	if r.IdempotencyKey != "" { // stored hashes depend on this form
+		key, value, headers := rec.AsSent()
+		own := BodyHash(key, value, headers, rec.Timestamp)
+		sum := sha256.Sum256(append(own[:], s.BodyHash[:]...))
+		s.BodyHash = [16]byte(sum[:])
+	}
+	s.Cost += costOf(rec)
+	b.records = append(b.records, Result{Line: line, delta: int32(len(b.records)), timestamp: rec.Millis(), ownTime: rec.HasTimestamp()})
+	return nil
+}
+
+// AddAll is Add for the records of a JSON body.
+func (b *KeyBatch) AddAll(records []recordjson.Record) error {
+	for i := range records {
+		if err := b.Add(&records[i], 0); err != nil {
+			return inRecord(err, i)
+		}
+	}
+	return nil
+}
+
+// KeyBatchTooLarge is the error of a KeyBatch that does not fit into one record batch.
+func (r *Request) KeyBatchTooLarge() error {
+	return problem.Errorf(problem.CodeRecordTooLarge,
+		"with %s, the records are stored as one batch, which is limited to %d bytes (max.message.bytes) and %d records",
+		ExpectKeyParam, r.Limits.MaxMessageBytes, r.Limits.MaxBatchRecords)
+}
+
+// AppendKeyBatch writes a batch that is not empty, and returns the final results. They have the same error.
+func (w *Writer) AppendKeyBatch(ctx context.Context, b *KeyBatch) []Result {
+	appendTime, now := b.req.Limits.LogAppendTime, w.Now().UnixMilli()
+	ownTime := b.records[0].ownTime && !appendTime // the leader reports only the first record's time
+	for i := range b.single.Next {
+		if n := &b.single.Next[i]; ownTime && n.Timestamp == -1 {
+			n.Timestamp = now
+		}
+	}
+	a, err := w.AppendToKey(ctx, &b.single)
+	op := &appendOp{partition: b.single.Partition, appended: a, err: err, complete: true}
+	if ownTime {
+		a.Timestamp = now
+	}
+	for i := range b.records {
+		res := &b.records[i]
+		res.op = op
+		if appendTime || !res.ownTime {
+			res.timestamp = a.Timestamp
+		}
+	}
+	return b.records
+}

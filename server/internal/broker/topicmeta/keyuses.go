@@ -1,0 +1,74 @@
+package topicmeta
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"strings"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
+)
+
+// KeyUses is a set of the ways in which a topic's keys have been used. The values are stored.
+type KeyUses uint8
+
+const (
+	// KeysRead is a read of one key's records.
+	KeysRead KeyUses = 1 << iota
+	// KeysLookedUp is a condition on a key, or a listing of the keys.
+	KeysLookedUp
+	// KeysAddressed is a request for a key's value, which looks only in the key's current partition.
+	KeysAddressed
+	// KeysExpire is a record with an expiry time.
+	KeysExpire
+)
+
+func keyUseEntry(id domain.TopicID, use KeyUses) string { return fmt.Sprintf("%x/%d", id[:], use) }
+
+// KeyUseTopic returns the topic of an entry in spaces.KeyUses.
+func KeyUseTopic(key string) (id domain.TopicID, ok bool) {
+	text, _, _ := strings.Cut(key, "/")
+	b, err := hex.DecodeString(text)
+	copy(id[:], b)
+	return id, err == nil && len(b) == len(id)
+}
+
+// KeyUses returns what StoreKeyUse has stored.
+func (m *Store) KeyUses(id domain.TopicID) (uses KeyUses) {
+	for use := KeysRead; use <= KeysExpire; use <<= 1 {
+		if _, found := m.meta.Entry(spaces.KeyUses, keyUseEntry(id, use)); found {
+			uses |= use
+		}
+	}
+	return uses
+}
+
+// Addressed reports whether a topic may have KeysAddressed. That is unknown until all nodes store it.
+func (m *Store) Addressed(ctx context.Context, id domain.TopicID) bool {
+	return m.KeyUses(id)&KeysAddressed != 0 || !m.meta.AwaitAllowed(ctx, format.KeyStreams)
+}
+
+// StoreKeyUse stores one use. It does nothing until all nodes support that.
+func (m *Store) StoreKeyUse(ctx context.Context, id domain.TopicID, use KeyUses) error {
+	if !m.meta.Allows(format.KeyStreams) || m.KeyUses(id)&use != 0 {
+		return nil
+	}
+	_, err := m.meta.Commit(ctx, &meta.SetEntry{Space: spaces.KeyUses, Key: keyUseEntry(id, use), Value: []byte{1}})
+	if err != nil { // the outcome is that of the request's records
+		return fmt.Errorf("%w: the first use of the topic's keys requires a controller: %v", domain.ErrUnavailable, err)
+	}
+	return nil
+}
+
+// DeleteKeyUses removes the entries of a deleted topic. A failure only leaves a few bytes behind.
+func (m *Store) DeleteKeyUses(ctx context.Context, t domain.Topic) {
+	for uses := m.KeyUses(t.ID); uses != 0; uses &= uses - 1 {
+		if _, err := m.meta.Propose(ctx, &meta.SetEntry{Space: spaces.KeyUses, Key: keyUseEntry(t.ID, uses&-uses), Delete: true}); err != nil {
+			m.o.Logger.Warn("key uses of a deleted topic are left in the metadata", "topic", t.Name, "error", err)
+			return
+		}
+	}
+}

@@ -1,0 +1,171 @@
+// Package keyexpiry writes the tombstones of expired keys.
+//
+// An expiry time is a header of its record, so the log is the only stored state. A leader reads the log once, and
+// remembers only the earliest pending time of each block of records. It reads a block again when that time has come.
+package keyexpiry
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+const (
+	blockBytes = 128 << 10
+	// stepBlocks limits both the new and the known blocks that one step reads.
+	stepBlocks = 64
+	// retryMs is the pause of a block whose tombstone was not accepted.
+	retryMs = 1000
+	// spareBlocks is how many blocks a Sweeper may hold beyond those that the size of the log explains.
+	spareBlocks = 64
+)
+
+// Leader is the leader of a partition; *replica.Replica implements it.
+type Leader interface {
+	Offsets() partition.Offsets
+	ReadContext(ctx context.Context, from int64, maxBytes int, iso partition.Isolation) ([]byte, partition.Offsets, error)
+	SkipPermanent(offset int64) int64
+	// Expire stages a tombstone if the key's last record still has the offset.
+	Expire(ctx context.Context, key []byte, offset, expiry int64) error
+}
+
+// Sweeper belongs to one leader epoch, in which a staged tombstone is never lost. It is not safe for concurrent use.
+// Its times are Unix milliseconds.
+type Sweeper struct {
+	leader Leader
+	next   int64 // the first offset that it has not read
+	blocks []block
+	due    int64 // the earliest of the blocks
+}
+
+type block struct {
+	from, to int64
+	bytes    int
+	pending  int64 // the earliest expiry time that may still need a tombstone
+	due      int64 // when to read the block again
+}
+
+// New returns a Sweeper that begins at the start of the log.
+func New(l Leader) *Sweeper { return &Sweeper{leader: l, due: partition.Never} }
+
+// Due reports whether Step has work.
+func (s *Sweeper) Due(now int64) bool {
+	return s.due <= now || s.next < s.leader.Offsets().HighWatermark
+}
+
+// Step does a limited amount of work, and reports whether it has left any. A later step retries what has failed.
+func (s *Sweeper) Step(ctx context.Context, now, logBytes int64) (more bool, err error) {
+	if int64(len(s.blocks)) > 4*logBytes/blockBytes+spareBlocks { // compaction has emptied most blocks
+		s.next, s.blocks = 0, nil
+	}
+	for i, left := 0, stepBlocks; i < len(s.blocks) && left > 0 && s.due <= now && err == nil; i++ {
+		if b := &s.blocks[i]; b.due <= now {
+			err = s.sweepAgain(ctx, b, now)
+			left--
+		}
+	}
+	offsets := s.leader.Offsets()
+	for left := stepBlocks; left > 0 && err == nil; left-- {
+		s.next = s.leader.SkipPermanent(max(s.next, offsets.LogStart))
+		if s.next >= offsets.HighWatermark {
+			break
+		}
+		var b block
+		b, err = s.sweep(ctx, block{from: s.next, to: offsets.HighWatermark}, now)
+		s.add(b)
+	}
+	s.blocks, s.due = slices.DeleteFunc(s.blocks, func(b block) bool { return b.due == partition.Never }), partition.Never
+	for _, b := range s.blocks {
+		s.due = min(s.due, b.due)
+	}
+	return err == nil && (s.due <= now || s.next < offsets.HighWatermark), err
+}
+
+func (s *Sweeper) add(b block) {
+	s.next = b.to
+	if n := len(s.blocks); n > 0 && s.blocks[n-1].to == b.from && s.blocks[n-1].bytes+b.bytes <= blockBytes {
+		s.blocks[n-1].extend(b)
+	} else {
+		s.blocks = append(s.blocks, b)
+	}
+}
+
+func emptyBlock(at int64) block {
+	return block{from: at, to: at, pending: partition.Never, due: partition.Never}
+}
+
+func (b *block) extend(next block) {
+	b.to, b.bytes, b.pending, b.due = next.to, b.bytes+next.bytes, min(b.pending, next.pending), min(b.due, next.due)
+}
+
+func (s *Sweeper) sweepAgain(ctx context.Context, b *block, now int64) error {
+	swept := emptyBlock(max(b.from, s.leader.Offsets().LogStart))
+	for swept.to < b.to {
+		part, err := s.sweep(ctx, block{from: swept.to, to: b.to, pending: b.pending}, now)
+		if err != nil {
+			b.due = now + retryMs
+			return err
+		}
+		swept.extend(part)
+	}
+	*b = swept
+	return nil
+}
+
+// expired is a record that may need a tombstone.
+type expired struct {
+	key            string
+	offset, expiry int64
+}
+
+// sweep expires the keys in the first part of a block, and returns that part. It is empty after an error.
+func (s *Sweeper) sweep(ctx context.Context, in block, now int64) (block, error) {
+	b, records, err := s.read(ctx, in, now)
+	for i := 0; i < len(records) && err == nil; i++ {
+		r := records[i]
+		err = s.leader.Expire(ctx, []byte(r.key), r.offset, r.expiry)
+		if errors.Is(err, partition.ErrKeyInTransaction) { // the newer value may yet be aborted
+			b.pending, b.due, err = min(b.pending, r.expiry), min(b.due, now+retryMs), nil
+		}
+	}
+	if err != nil {
+		return emptyBlock(in.from), err
+	}
+	return b, nil
+}
+
+// read returns the first part of a block, and its expired records except those that it shows to be replaced.
+func (s *Sweeper) read(ctx context.Context, in block, now int64) (b block, records []expired, err error) {
+	batches, _, err := s.leader.ReadContext(ctx, in.from, blockBytes, partition.ReadUncommitted)
+	if err == nil && len(batches) == 0 {
+		err = partition.ErrOffsetNotAvailable
+	}
+	b = emptyBlock(in.from)
+	replacedBy := map[string]int64{}
+	var reader record.Reader
+	for err == nil && len(batches) > 0 && b.to < in.to {
+		var h record.Header
+		h, err = reader.Reset(batches, 0)
+		if err != nil {
+			break
+		}
+		for rec := (record.Record{}); !h.Control() && reader.Next(&rec) && rec.Offset < in.to; {
+			if _, ok := replacedBy[string(rec.Key)]; ok && rec.Key != nil && !h.Transactional() {
+				replacedBy[string(rec.Key)] = rec.Offset
+			}
+			switch expiry := partition.ExpiryOf(rec.Headers); {
+			case rec.Key == nil || rec.Value == nil || rec.Offset < in.from || expiry < in.pending:
+			case expiry > now:
+				b.pending, b.due = min(b.pending, expiry), min(b.due, expiry)
+			default:
+				key := string(rec.Key)
+				records, replacedBy[key] = append(records, expired{key, rec.Offset, expiry}), max(replacedBy[key], 0)
+			}
+		}
+		b.to, b.bytes, batches, err = min(h.NextOffset(), in.to), b.bytes+h.Size(), batches[h.Size():], reader.Err()
+	}
+	return b, slices.DeleteFunc(records, func(r expired) bool { return replacedBy[r.key] > r.offset }), err
+}

@@ -1,0 +1,120 @@
+package keyindex
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// Last returns each key's last record in the offsets [from, to) that is not aborted. It skips the transactional
+// batches that hidden reports, unless that is nil. A compaction during the call may make it miss a record.
+func (x *Index) Last(ctx context.Context, keys [][]byte, from, to int64, hidden func(*record.Header) bool) ([]partition.LastRecord, error) {
+	s := lastSearch{lookup: x.newLookup(true), keys: keys, hidden: hidden, found: make([]partition.LastRecord, len(keys)), missing: len(keys)}
+	for i := range s.found {
+		s.found[i].Offset = partition.NoOffset
+	}
+	var err error
+	for rest := (span{max(from, s.bounds.Start), to}); err == nil && rest.len() > 0 && s.missing > 0; {
+		part := s.runAt(rest.to - 1)
+		switch err = s.searchRun(ctx, part, part.within(rest)); {
+		case errors.Is(err, errDropped), errors.Is(err, errGap) && s.fill(ctx, part):
+			err = nil
+			continue
+		case errors.Is(err, errGap):
+			err = s.scanBackward(ctx, part.within(rest))
+		}
+		rest.to = part.from
+	}
+	return s.found, s.end(err)
+}
+
+// lastSearch is one call of Last.
+type lastSearch struct {
+	*lookup
+	keys    [][]byte
+	hidden  func(*record.Header) bool
+	found   []partition.LastRecord
+	missing int
+}
+
+func (s *lastSearch) skips(h *record.Header) bool {
+	return h.Count == 0 || h.Control() || h.Transactional() && s.hidden != nil && s.hidden(h)
+}
+
+// candidate is the newest hit of a key that is not ruled out.
+type candidate struct {
+	key int
+	hit
+}
+
+func (s *lastSearch) searchRun(ctx context.Context, r run, in span) error {
+	open := make([]candidate, 0, 1)
+	for i := range s.found {
+		if s.found[i].Offset == partition.NoOffset {
+			open = append(open, candidate{i, hit{offset: in.to}})
+		}
+	}
+	for len(open) > 0 {
+		next := open[:0]
+		for _, c := range open {
+			if _, err := s.find(ctx, r, s.x.set.hash(s.keys[c.key]), span{in.from, c.offset}, true); err != nil {
+				return err
+			}
+			if n := len(s.hits); n > 0 {
+				next = append(next, candidate{c.key, s.hits[n-1]})
+			}
+		}
+		slices.SortFunc(next, func(a, b candidate) int { return cmp.Compare(a.offset, b.offset) })
+		open = next[:0]
+		for _, c := range next {
+			switch found, err := s.fetch(ctx, c.hit, 0); {
+			case err != nil:
+				return err
+			case s.skips(&s.header):
+				c.offset = min(c.offset, s.header.BaseOffset)
+			case found && s.hasKey(s.keys[c.key]):
+				s.set(c.key, &s.header, &s.record)
+				continue
+			}
+			if c.offset > in.from {
+				open = append(open, c)
+			}
+		}
+	}
+	return nil
+}
+
+func (s *lastSearch) set(key int, h *record.Header, rec *record.Record) {
+	if s.found[key].Offset == partition.NoOffset {
+		s.missing--
+	}
+	s.found[key] = partition.LastRecordOf(h, rec)
+}
+
+// scanBackward reads a gap in growing steps from its end, so that a recent record is found quickly.
+func (s *lastSearch) scanBackward(ctx context.Context, gap span) (err error) {
+	indexes := make(map[string][]int, len(s.keys))
+	for i, key := range s.keys {
+		indexes[string(key)] = append(indexes[string(key)], i)
+	}
+	var rec record.Record
+	for size := int64(1 << 10); err == nil && gap.len() > 0 && s.missing > 0; size = min(2*size, gap.len()) {
+		step := gap.within(span{gap.to - size, gap.to})
+		err = s.x.scan(ctx, step, true, func(_ []byte, h *record.Header, r *record.Reader) bool {
+			for skip := s.skips(h); !skip && r.Next(&rec); {
+				for _, i := range indexes[string(rec.Key)] {
+					if rec.Key != nil && step.has(rec.Offset) && rec.Offset > s.found[i].Offset {
+						s.set(i, h, &rec)
+					}
+				}
+			}
+			return true
+		})
+		gap.to = step.from
+	}
+	return err
+}

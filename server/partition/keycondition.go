@@ -1,0 +1,130 @@
+package partition
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+const (
+	// ExpiresAtHeader is the record header with the time at which a key of a compacted topic loses the record's
+	// value, in decimal Unix milliseconds. The tombstone that follows has it too.
+	ExpiresAtHeader = "chronik-expires-at"
+	// Never is the expiry time of a record without a valid ExpiresAtHeader.
+	Never int64 = math.MaxInt64
+)
+
+// ExpiryOf returns the expiry time of a record with these headers.
+func ExpiryOf(headers []record.HeaderKV) int64 {
+	for i := len(headers) - 1; i >= 0; i-- {
+		if headers[i].Key != ExpiresAtHeader {
+			continue
+		}
+		if at, err := strconv.ParseUint(string(headers[i].Value), 10, 63); err == nil {
+			return int64(at)
+		}
+	}
+	return Never
+}
+
+// KeyCheck is the kind of a KeyCondition.
+type KeyCheck uint8
+
+const (
+	// KeyAny is no condition.
+	KeyAny KeyCheck = iota
+	// KeyLastAt requires that the key's last record has the offset, or with NoOffset that there is none.
+	KeyLastAt
+	// KeyExpiredAt requires that the key's last record has the offset, although it has expired.
+	KeyExpiredAt
+)
+
+// KeyCondition is a condition on the last record of an append's key, on any topic.
+type KeyCondition struct {
+	Check  KeyCheck
+	Offset int64
+	// Layout, unless zero, must be the topic's. The sender has chosen the partition by it.
+	Layout Layout
+}
+
+func (c *Conditions) onKey() bool {
+	return c.IfKeyOffset >= 0 || c.IfKeyAbsent || c.Key.Check != KeyAny
+}
+
+// LastRecord describes the last record of a key. Its Offset is NoOffset if there is none.
+type LastRecord struct {
+	KeyState
+	Expiry        int64
+	Transactional bool
+	Producer      int64
+}
+
+// LastRecordOf describes a record of the batch h.
+func LastRecordOf(h *record.Header, r *record.Record) LastRecord {
+	return LastRecord{KeyState{r.Offset, r.Value != nil}, ExpiryOf(r.Headers), h.Transactional(), h.ProducerID}
+}
+
+// TransactionAt reports whether a producer's transactional record belongs to its open transaction. If not,
+// markerEnd is after the record's marker, or 0 if the marker is old.
+func (s *State) TransactionAt(producer, offset int64) (open bool, markerEnd int64) {
+	p := s.producers.byID[producer]
+	if p == nil {
+		return false, 0
+	}
+	return p.txnFirst != NoOffset && p.txnFirst <= offset, p.markerEnd
+}
+
+// CheckLastRecord completes a CheckRecord whose verdict is NeedKey. last is the key's last record that is not
+// aborted, including staged ones. now is the wall clock.
+func (s *State) CheckLastRecord(now int64, c *Conditions, last LastRecord) Verdict {
+	if l := c.Key.Layout; l != (Layout{}) && l != s.cfg.Layout {
+		return reject(ErrLayoutChanged, 0)
+	}
+	if open, _ := s.TransactionAt(last.Producer, last.Offset); open && last.Transactional {
+		return reject(ErrKeyInTransaction, last.Offset+1)
+	}
+	current := last.Offset
+	if s.cfg.Compact && last.Expiry <= now || c.Key.Check == KeyAny && !last.Live {
+		current = NoOffset
+	}
+	var holds bool
+	switch c.Key.Check {
+	case KeyAny:
+		holds = (!c.IfKeyAbsent || current == NoOffset) && (c.IfKeyOffset < 0 || c.IfKeyOffset == current)
+	case KeyLastAt: // a reader of the key's history sees the tombstone of an expiry as its last record
+		holds = c.Key.Offset == current || c.Key.Offset == last.Offset && !last.Live
+	case KeyExpiredAt:
+		holds = s.cfg.Compact && (c.Key.Offset == last.Offset || s.mutation.ExpireAnyValue)
+	}
+	switch {
+	case holds:
+		return Verdict{}
+	case current == NoOffset || s.Undecided(s.end): // the result may depend on a marker
+		return reject(&KeyPreconditionError{Current: current}, s.end)
+	}
+	return reject(&KeyPreconditionError{Current: current}, current+1)
+}
+
+// NextRecord is a further record of a RecordAppend, with the same key.
+type NextRecord struct {
+	Value     []byte
+	Headers   []record.HeaderKV
+	Timestamp int64 // like RecordAppend.Timestamp
+}
+
+// Count is the number of records in the append.
+func (a *RecordAppend) Count() int32 { return int32(1 + len(a.Next)) }
+
+func (a *RecordAppend) validKeyCondition() error {
+	if a.Cond.Key.Check != KeyAny && a.Key == nil {
+		return fmt.Errorf("%w: a condition on a key requires a key", ErrInvalidAppend)
+	}
+	for _, n := range a.Next {
+		if next := (RecordAppend{Headers: n.Headers}); a.IdempotencyKey != "" && next.ImitatesIdempotency() {
+			return fmt.Errorf("%w: the header %s is reserved", ErrInvalidAppend, IdempotencyHeader)
+		}
+	}
+	return nil
+}
