@@ -288,6 +288,14 @@ groups:
           summary: 'The lag of group {{ $labels.group }} has been growing for 30 minutes, by {{ $value | humanize }} records per second.'
           runbook: 'docs/OPERATIONS.md#chronikgroupfallsbehind'
           runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikgroupfallsbehind'
+      - alert: ChronikKeyIndexBehind
+        expr: >-
+          chronik_key_index_backlog_records > 1e6
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has records that are missing from its key indexes, so requests by key are slow.'
+          runbook: 'docs/OPERATIONS.md#chronikkeyindexbehind'
       - alert: ChronikGroupLagUnknown
         expr: >-
           sum by (job, instance) (chronik_group_lag_unknown_partitions) > 0

@@ -493,6 +493,15 @@ tests:
       - {expr: 'count by (job) (ALERTS{alertname="ChronikMetadataStalled",alertstate="firing"})', eval_time: 1m15s, exp_samples: []}
       - {expr: 'count by (job) (ALERTS{alertname="ChronikMetadataStalled",alertstate="firing"})', eval_time: 1m30s, exp_samples: [{labels: '{job="over"}', value: 1}]}
 
+  - name: the edge of ChronikKeyIndexBehind
+    interval: 1m
+    input_series:
+      - {series: 'chronik_key_index_backlog_records{job="at",instance="a"}', values: '1000000x70'}
+      - {series: 'chronik_key_index_backlog_records{job="over",instance="a"}', values: '0 1000001x69'}
+    promql_expr_test:
+      - {expr: 'count by (job) (ALERTS{alertname="ChronikKeyIndexBehind",alertstate="firing"})', eval_time: 60m, exp_samples: []}
+      - {expr: 'count by (job) (ALERTS{alertname="ChronikKeyIndexBehind",alertstate="firing"})', eval_time: 61m, exp_samples: [{labels: '{job="over"}', value: 1}]}
+
   - name: the edge of ChronikGroupLagUnknown
     interval: 1m
     input_series:
