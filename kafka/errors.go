@@ -69,6 +69,7 @@ var sentinels = [...]mapping{
 	{queue.ErrNameInUse, codeUnknownGroup}, // the same code as for any group of the wrong type
 	{queue.ErrTooManyQueues, codeGroupFull},
 	{queue.ErrNotUpgraded, codeUnsupportedVersion},
+	{server.ErrKeysNotUpgraded, codeUnsupportedVersion},
 	{queue.ErrNotSubscribed, codeUnknownTopic},
 	{queue.ErrInvalidReceipt, codeInvalidRequest},  // occurs only in the HTTP API
 	{queue.ErrBeyondRetention, codeInvalidRequest}, // occurs only in the HTTP API

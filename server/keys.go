@@ -19,14 +19,21 @@ const keyUseTimeout, keyUseWait = 5 * time.Second, 250 * time.Millisecond
 // ErrKeysNotUpgraded means that some node supports neither conditions on a key's last record nor expiry times.
 var ErrKeysNotUpgraded = errors.New("expect_key_offset and ttl require that all nodes are upgraded")
 
-// KeyPartitions returns the partitions that a topic has mapped a key to, the oldest first. The last is that of
-// the current layout. A partition.KeyCondition needs them, because adding partitions moves no records.
-func (b *Broker) KeyPartitions(topic string, key []byte) ([]int32, partition.Layout, error) {
+// KeyPlacement says where a key's records may be. Adding partitions moves no records.
+type KeyPlacement struct {
+	Partitions []int32          // that the topic has mapped the key to, the oldest first
+	Layout     partition.Layout // the current one, which gives the last of them
+	Copied     bool             // another cluster has placed records, so they may be in any partition
+}
+
+// PlaceKey returns the placement of a key.
+func (b *Broker) PlaceKey(topic string, key []byte) (KeyPlacement, error) {
 	e, err := b.cache.Topic(topic)
 	if err != nil {
-		return nil, partition.Layout{}, err
+		return KeyPlacement{}, err
 	}
-	return topicmeta.KeyPartitions(nil, key, e.Former.Complete(e.Topic.Partitions), e.Partitioner(), e.Topic.Partitions), e.Layout(), nil
+	l := e.Layout()
+	return KeyPlacement{topicmeta.KeyPartitions(nil, key, e.Former.Complete(l.Partitions), l.Partitioner, l.Partitions), l, e.Former.Unknown}, nil
 }
 
 // AllowExpiry must succeed before a record with partition.ExpiresAtHeader is written, so that every later

@@ -86,9 +86,14 @@ func (l indexedLog) Bounds() keyindex.Bounds {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	o := r.localOffsets()
-	return keyindex.Bounds{
+	b := keyindex.Bounds{
 		Start: r.logStart(o.LogStart), LocalStart: o.LogStart, Durable: min(o.HighWatermark, r.log.FlushedOffset()), End: r.log.EndOffset(),
 	}
+	b.Retained = b.Start
+	if !r.remote.Empty() {
+		b.Retained = min(b.Start, r.remote.Start)
+	}
+	return b
 }
 
 func (l indexedLog) Batches(ctx context.Context, from int64, maxBytes int, committed bool) ([]byte, error) {
@@ -101,8 +106,11 @@ func (l indexedLog) Batches(ctx context.Context, from int64, maxBytes int, commi
 }
 
 func (l indexedLog) EpochAt(offset int64) int32 {
-	if remote, localStart := l.r.Remote(); offset < localStart && offset >= remote.Start {
-		return remote.EpochAt(offset)
+	r := l.r
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if offset < r.log.StartOffset() && offset >= r.remote.Start && offset < r.remote.End() {
+		return r.remote.EpochAt(offset)
 	}
-	return l.r.log.EpochAt(offset)
+	return r.log.EpochAt(offset)
 }

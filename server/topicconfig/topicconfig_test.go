@@ -40,7 +40,7 @@ func TestParseDefaults(t *testing.T) {
 		Delete: true, Retention: 7 * 24 * time.Hour, RetentionBytes: -1, SegmentBytes: 256 << 20,
 		SegmentAge: 7 * 24 * time.Hour, MaxMessageBytes: 1<<20 + 12, TimestampBefore: maxDuration,
 		TimestampAfter: time.Hour, Compression: "producer", GzipLevel: -1, LZ4Level: 9, ZstdLevel: 3, MinInsyncReplicas: 2,
-		DeleteRetention: 24 * time.Hour, MinCleanableRatio: 0.5, MaxCompactionLag: maxDuration, Partitioner: "murmur2",
+		DeleteRetention: 24 * time.Hour, MinCleanableRatio: 0.5, MaxCompactionLag: maxDuration, Partitioner: "murmur2", KeyIndex: "auto",
 		Tiering: Tiering{LocalRetention: -2 * time.Millisecond, LocalRetentionBytes: -2},
 	}
 	if v != want {
@@ -222,7 +222,7 @@ func TestKafkasConfigsAreKnown(t *testing.T) {
 		min.compaction.lag.ms min.insync.replicas preallocate remote.storage.enable retention.bytes retention.ms segment.bytes
 		segment.ms unclean.leader.election.enable local.retention.bytes local.retention.ms remote.log.copy.disable
 		remote.log.delete.on.disable`)
-	effective = append(effective, Partitioner, ValueSchema, Mirror)                           // Chronik's own
+	effective = append(effective, Partitioner, ValueSchema, Mirror, KeyIndex)                 // Chronik's own
 	effective = append(effective, KeyValidation, KeyStrategy, ValueValidation, ValueStrategy) // Confluent's
 	idle := strings.Fields(`file.delete.delay.ms follower.replication.throttled.replicas index.interval.bytes
 		leader.replication.throttled.replicas segment.index.bytes segment.jitter.ms`)

@@ -4,19 +4,18 @@ import (
 	"context"
 
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/server/partition"
 )
 
 // keyStreams has the optional methods for the records of one key.
 type keyStreams interface {
-	KeyPartitions(topic string, key []byte) ([]int32, partition.Layout, error)
+	PlaceKey(topic string, key []byte) (server.KeyPlacement, error)
 	AllowExpiry(ctx context.Context, id server.TopicID) error
 }
 
-// KeyPartitions is part of choosing partitions.
-func (j watchingBroker) KeyPartitions(topic string, key []byte) ([]int32, partition.Layout, error) {
+// PlaceKey is part of choosing partitions.
+func (j watchingBroker) PlaceKey(topic string, key []byte) (server.KeyPlacement, error) {
 	j.touch(context.Background(), "Broker.ChoosePartition", topic)
-	return j.Broker.(keyStreams).KeyPartitions(topic, key)
+	return j.Broker.(keyStreams).PlaceKey(topic, key)
 }
 
 // AllowExpiry takes the id that a checked call has returned.

@@ -91,6 +91,11 @@ func TestConditionalAppends(t *testing.T) {
 	if got := keyHistory(t, n, "orders", "k"); got != "abcdefghi" {
 		t.Errorf("history: %s", got)
 	}
+
+	create(t, n, `{"name":"placed","partitions":7}`)
+	other := (moved.Partition + 1) % 7
+	call(t, n, fmt.Sprint("POST /v1/topics/placed/records?key=k&partition=", other), "a").want(t, 201)
+	wantText(t, call(t, n, "POST /v1/topics/placed/records?key=k&expect_key_offset=0", "b"), 201, fmt.Sprintf(`"partition":%d,"offset":1`, other))
 }
 
 func TestKeysExpireAfterARestart(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 // levels are the folders of server/internal, lowest first. A folder imports only itself and lower levels.
 var levels = [][]string{
 	{"base"},
+	{"keyindex"},
 	{"domain"},
 	{"metadata", "objects", "egress"},
 	{"broker"},

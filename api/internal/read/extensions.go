@@ -38,7 +38,7 @@ type keysFinder interface {
 }
 
 type keyPlacer interface {
-	KeyPartitions(topic string, key []byte) ([]int32, partition.Layout, error)
+	PlaceKey(topic string, key []byte) (server.KeyPlacement, error)
 }
 
 type offsetsLister interface {

@@ -70,7 +70,13 @@ type SearchStats struct {
 }
 
 // SearchStats must be called only if Options.Searches is true.
-func (r *Reader) SearchStats() SearchStats { return r.search.SearchStats }
+func (r *Reader) SearchStats() SearchStats {
+	stats := r.search.SearchStats
+	if r.opts.Query.HasKey { // clients compute their progress from Records, so it includes what the key index has ruled out
+		stats.Records = max(stats.Records, r.search.offsets)
+	}
+	return stats
+}
 
 // searchState is nil for a read that is not a search. run, resume, release, roundIsOver and countBytes allow that.
 type searchState struct {
@@ -81,7 +87,8 @@ type searchState struct {
 	hasSlot bool
 	hasCore bool
 
-	undecided bool // it is a read of one key, which may yet become a scan
+	undecided bool  // it is a read of one key, which may yet become a scan
+	offsets   int64 // that it has moved past
 
 	decodeStart time.Time // when the round had decoded its first record
 	overtime    bool      // the round has exceeded maxDecodeTime
@@ -313,6 +320,7 @@ func (s *searchState) countBytes(h *record.Header, from, to int64) {
 	if s == nil {
 		return
 	}
+	s.offsets += max(to-from, 0)
 	size, count := int64(h.Size()), h.NextOffset()-h.BaseOffset
 	upTo := func(offset int64) int64 {
 		return size * (max(min(offset, h.NextOffset()), h.BaseOffset) - h.BaseOffset) / count

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"slices"
+
+	"github.com/chroniklog/chronik/server"
 )
 
-// indexedKey returns the key whose records are the only ones that fetches need. A position that is a time depends
+// indexedKey returns the key whose records are the only ones that fetches need. A cursor without offsets depends
 // on all records, and streams that follow a partition share their fetches.
 func (r *Reader) indexedKey() (key string, ok bool) {
-	if !r.opts.Query.HasKey || r.timePos != nil || r.follow != nil {
+	if !r.opts.Query.HasKey || r.timePos != nil && (r.wide == nil || !r.wide.exact) || r.follow != nil {
 		return "", false
 	}
 	return string(r.opts.Query.Key), true
@@ -17,13 +19,13 @@ func (r *Reader) indexedKey() (key string, ok bool) {
 
 // searchKeyPartitionsFirst lets a key's history begin in the partitions that it had before the topic got more.
 func (r *Reader) searchKeyPartitionsFirst(ctx context.Context, ts *topicState) (err error) {
-	list := make([]int32, 1)
+	placed := server.KeyPlacement{Partitions: []int32{0}}
 	if b := r.engine.Broker; b.layouts != nil {
-		list, _, err = b.layouts.KeyPartitions(ts.topic.Name, r.opts.Query.Key)
+		placed, err = b.layouts.PlaceKey(ts.topic.Name, r.opts.Query.Key)
 	} else {
-		list[0], err = b.ChoosePartition(ctx, ts.topic, r.opts.Query.Key, "")
+		placed.Partitions[0], err = b.ChoosePartition(ctx, ts.topic, r.opts.Query.Key, "")
 	}
-	for _, p := range list {
+	for _, p := range placed.Partitions {
 		if i := slices.IndexFunc(r.parts, func(ps partitionState) bool { return ps.topicState == ts && ps.partition == p }); i >= 0 {
 			r.search.first = append(r.search.first, i)
 		}

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -48,15 +49,32 @@ func (w *Writer) send(ctx context.Context, s *Single) (partition.Appended, error
 	return a, err
 }
 
-// appendWhereKeyIs keeps a key's records in one partition after the topic has got more. It probes the key's former
-// partitions with a condition that cannot hold, which also finds an earlier attempt. A leader that has responded to a
-// probe knows the layout, so it rejects the append of a node that does not.
+// appendWhereKeyIs keeps a key's records in one partition after the topic has got more.
 func (w *Writer) appendWhereKeyIs(ctx context.Context, s *Single) (a partition.Appended, err error) {
-	candidates, layout, err := w.Broker.keys.KeyPartitions(s.Topic, s.Key)
+	placed, err := w.Broker.keys.PlaceKey(s.Topic, s.Key)
 	if err != nil {
 		return a, err
 	}
-	s.Cond.Key.Layout = layout
+	s.Cond.Key.Layout = placed.Layout
+	if starts := s.Cond.Key.Offset == partition.NoOffset; !starts || !placed.Copied {
+		a, err = w.appendAmong(ctx, s, placed.Partitions)
+		if last, ok := failedKeyCondition(err); !ok || last != partition.NoOffset || len(placed.Partitions) == int(placed.Layout.Partitions) {
+			return a, err
+		}
+	}
+	var others []int32 // another partitioner may have placed the key
+	for number := range placed.Layout.Partitions {
+		if !slices.Contains(placed.Partitions, number) {
+			others = append(others, number)
+		}
+	}
+	return w.appendAmong(ctx, s, append(others, placed.Partitions...))
+}
+
+// appendAmong appends to the candidate that has the key, or else to the last. It probes them with a condition that
+// cannot hold, which also finds an earlier attempt. A leader that has responded to a probe knows the layout, so it
+// rejects the append of a node that does not.
+func (w *Writer) appendAmong(ctx context.Context, s *Single, candidates []int32) (a partition.Appended, err error) {
 	var holders []int32
 	var held error
 	for i, number := range candidates {
@@ -80,8 +98,8 @@ func (w *Writer) appendWhereKeyIs(ctx context.Context, s *Single) (a partition.A
 	case len(holders) > 1:
 		return a, &problem.Error{
 			Code: problem.CodePartitionRequired, Members: problem.Members{Parameter: ExpectKeyParam},
-			Detail: fmt.Sprintf("the key has records in the partitions %v, because it was written without a condition after the topic's "+
-				"partitions had changed; add partition=%d to the query, and expect the key's last offset there", holders, holders[len(holders)-1]),
+			Detail: fmt.Sprintf("the key has records in the partitions %v, so it has no single last offset; "+
+				"add partition=%d to the query, and expect the key's last offset there", holders, holders[len(holders)-1]),
 		}
 	case s.Cond.Key.Offset == partition.NoOffset: // only the current partition may start a key
 		return a, held

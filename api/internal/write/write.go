@@ -58,7 +58,7 @@ type ownerAware interface {
 }
 
 type keyStreams interface {
-	KeyPartitions(topic string, key []byte) ([]int32, partition.Layout, error)
+	PlaceKey(topic string, key []byte) (server.KeyPlacement, error)
 	AllowExpiry(ctx context.Context, id server.TopicID) error
 }
 

@@ -38,6 +38,8 @@ type LocalLog interface {
 
 // Bounds are offsets of a log.
 type Bounds struct {
+	// Retained is Start, or lower while this node has yet to learn that tiered storage has the records in between.
+	Retained   int64
 	Start      int64
 	LocalStart int64 // the records below it are only in tiered storage
 	Durable    int64 // the records below it are synced and committed

@@ -52,7 +52,7 @@ func (f *fixture) must(err error) {
 func (f *fixture) open() { f.x = NewSet(f.o).Open(plog.ID{}, f) }
 
 func (f *fixture) Bounds() Bounds {
-	return Bounds{f.StartOffset(), max(f.StartOffset(), f.localStart), f.EndOffset(), f.EndOffset()}
+	return Bounds{f.StartOffset(), f.StartOffset(), max(f.StartOffset(), f.localStart), f.EndOffset(), f.EndOffset()}
 }
 
 func (f *fixture) Batches(_ context.Context, from int64, maxBytes int, hideAborted bool) ([]byte, error) {

@@ -123,7 +123,7 @@ func (x *Index) load(truncations uint64) {
 // matches reports whether the log has the records that a file was built from.
 func (x *Index) matches(f *file) bool {
 	b := x.log.Bounds()
-	if f.To > b.End || f.To <= b.Start {
+	if f.To > b.End || f.To <= b.Retained {
 		return false
 	}
 	o, err := x.originOf(span{f.From, f.To})

@@ -42,7 +42,7 @@ func (x *Index) planMerge(start int64) (best []run) {
 
 // mergeOnce reports whether it has merged any runs.
 func (x *Index) mergeOnce(ctx context.Context) bool {
-	revision, start := x.log.Revision(), x.log.Bounds().Start
+	revision, start := x.log.Revision(), x.log.Bounds().Retained
 	runs := x.planMerge(start)
 	if runs == nil || x.merges.paused() {
 		return false

@@ -164,7 +164,7 @@ func (s *Set) release() {
 		if runs := x.list().runs; len(runs) > 0 && runs[0].to <= b.LocalStart && s.Bytes() > min(2*s.o.Room(), s.maxBytes()/4*3) {
 			evict = runs[0].file
 		}
-		x.drop(func(r run) bool { return r.to <= b.Start || r.file == evict })
+		x.drop(func(r run) bool { return r.to <= b.Retained || r.file == evict })
 		var backlog int64
 		for _, r := range append(x.due(b, false), x.due(b, true)...) {
 			if r.file == nil {

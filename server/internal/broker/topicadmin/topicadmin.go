@@ -226,6 +226,11 @@ func (a *Admin) AlterConfigs(ctx context.Context, name string, configs map[strin
 			return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
 		}
 	}
+	if values.Mirror != e.Values.Mirror && e.Topic.Partitions > 1 {
+		if err := a.topicMeta.StoreLayout(ctx, e.Topic.ID, topicmeta.UnknownLayout); err != nil {
+			return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
+		}
+	}
 	if values.Compact != e.Values.Compact {
 		if err := a.topicMeta.MarkCompacted(ctx, e.Topic.ID); err != nil {
 			return domain.Topic{}, fmt.Errorf("%s: %w", op, err)

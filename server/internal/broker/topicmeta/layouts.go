@@ -17,10 +17,14 @@ import (
 // maxLayouts limits a topic's list in spaces.Layouts. The oldest items are dropped.
 const maxLayouts = 16
 
+// UnknownLayout is the word for StoreLayout if another cluster has placed records. Older releases skip it.
+const UnknownLayout = "0"
+
 // Layouts are the partition counts and partitioners that a topic had before its present ones.
 type Layouts struct {
 	Counts       []int32
 	Partitioners []record.Partitioner
+	Unknown      bool // see UnknownLayout
 }
 
 // KeyPartitions appends to dst the distinct partitions that a record key mapped to under the
@@ -67,6 +71,8 @@ func (m *Store) FormerLayouts(t *meta.Topic) (former Layouts) {
 	e, _ := m.meta.Entry(spaces.Layouts, hex.EncodeToString(t.ID[:]))
 	for word := range strings.SplitSeq(string(e.Value), ",") {
 		switch count, err := strconv.ParseInt(word, 10, 32); {
+		case word == UnknownLayout:
+			former.Unknown = true
 		case err != nil && word != "":
 			former.Partitioners = append(former.Partitioners, record.Partitioner(word))
 		case grown && t.Born < int32(count) && int32(count) < n:
@@ -94,7 +100,7 @@ func (m *Store) StoreLayout(ctx context.Context, id domain.TopicID, word string)
 
 // DeleteLayouts removes the former layouts of a deleted topic. A failure only leaves a few bytes behind.
 func (m *Store) DeleteLayouts(ctx context.Context, t domain.Topic, former Layouts) {
-	if len(former.Counts)+len(former.Partitioners) == 0 {
+	if len(former.Counts)+len(former.Partitioners) == 0 && !former.Unknown {
 		return
 	}
 	if err := m.SetLayouts(ctx, t.ID, nil); err != nil {
