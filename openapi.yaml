@@ -5419,7 +5419,7 @@ components:
         returns 412 `key_precondition` with `current_offset`. A key has no record once it has expired, or retention has
         deleted its records. All records of a batch must have the same key and fit into one `max.message.bytes`; they
         are stored together or not at all. If partitions were added, the write goes to the partition that has the key's
-        records. With `partition`, only the records of that partition count.
+        records. With `partition`, the offset refers to that partition.
       schema: {type: integer, format: int64, minimum: -1}
     Ttl:
       name: ttl

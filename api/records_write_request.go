@@ -143,11 +143,10 @@ func (p *writeRequest) readRecord(s *Server, w http.ResponseWriter, r *http.Requ
 			return err
 		}
 	}
-	if p.TTL != 0 {
+	if p.TTL != 0 { // only some topics allow it
 		if err := p.resolve(r.Context(), s, topic); err != nil {
 			return err
 		}
-		p.headers = p.TTL.Stored(p.headers, p.Now())
 	}
 	if p.IdempotencyKey != "" {
 		p.hash = write.BodyHash(p.key, p.body, p.Encoding.AsSent(p.TTL.AsSent(p.Delay.AsSent(p.headers))), p.hashedTime)
@@ -197,7 +196,7 @@ func (p *writeRequest) addDelay(ctx context.Context, s *Server, topic string) er
 func (p *writeRequest) single(topic string) write.Single {
 	timestamp := write.SingleTimestamp(&recordjson.Record{Timestamp: p.timestamp, Exact: p.exact})
 	return write.Single{Topic: topic, Account: p.Account, Cost: p.cost, RecordAppend: partition.RecordAppend{
-		Key: p.key, Value: p.body, Headers: p.headers, Timestamp: timestamp, Acks: p.Acks, Cond: p.Cond,
+		Key: p.key, Value: p.body, Headers: p.TTL.Stored(p.headers, p.key, p.body, p.Now), Timestamp: timestamp, Acks: p.Acks, Cond: p.Cond,
 		Producer: p.Producer, IdempotencyKey: p.IdempotencyKey, BodyHash: p.hash, Owner: p.Owner,
 	}}
 }

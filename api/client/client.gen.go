@@ -5368,7 +5368,7 @@ type ProduceBatchParams struct {
 	// Delimiter For `text/csv`, one of `comma`, `semicolon`, `tab` and `pipe`. By default it is detected in the header.
 	Delimiter *string `form:"delimiter,omitempty" json:"delimiter,omitempty"`
 
-	// ExpectKeyOffset Write only if the key's last record has this offset, or with `-1`, only if the key has no record. Otherwise returns 412 `key_precondition` with `current_offset`. A key has no record once it has expired, or retention has deleted its records. All records of a batch must have the same key and fit into one `max.message.bytes`; they are stored together or not at all. If partitions were added, the write goes to the partition that has the key's records. With `partition`, only the records of that partition count.
+	// ExpectKeyOffset Write only if the key's last record has this offset, or with `-1`, only if the key has no record. Otherwise returns 412 `key_precondition` with `current_offset`. A key has no record once it has expired, or retention has deleted its records. All records of a batch must have the same key and fit into one `max.message.bytes`; they are stored together or not at all. If partitions were added, the write goes to the partition that has the key's records. With `partition`, the offset refers to that partition.
 	ExpectKeyOffset *ExpectKeyOffset `form:"expect_key_offset,omitempty" json:"expect_key_offset,omitempty"`
 
 	// Ttl On a compacted topic, how long the written value lasts: a duration such as `30s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-expires-at`. From that time on the key has no value, and the leader writes a tombstone. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
@@ -5828,7 +5828,7 @@ type ProduceToPartitionParams struct {
 	// SchemaMessage The Protobuf message that `schema` encodes values as. Defaults to the schema's first message.
 	SchemaMessage *SchemaMessage `form:"schema_message,omitempty" json:"schema_message,omitempty"`
 
-	// ExpectKeyOffset Write only if the key's last record has this offset, or with `-1`, only if the key has no record. Otherwise returns 412 `key_precondition` with `current_offset`. A key has no record once it has expired, or retention has deleted its records. All records of a batch must have the same key and fit into one `max.message.bytes`; they are stored together or not at all. If partitions were added, the write goes to the partition that has the key's records. With `partition`, only the records of that partition count.
+	// ExpectKeyOffset Write only if the key's last record has this offset, or with `-1`, only if the key has no record. Otherwise returns 412 `key_precondition` with `current_offset`. A key has no record once it has expired, or retention has deleted its records. All records of a batch must have the same key and fit into one `max.message.bytes`; they are stored together or not at all. If partitions were added, the write goes to the partition that has the key's records. With `partition`, the offset refers to that partition.
 	ExpectKeyOffset *ExpectKeyOffset `form:"expect_key_offset,omitempty" json:"expect_key_offset,omitempty"`
 
 	// Ttl On a compacted topic, how long the written value lasts: a duration such as `30s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-expires-at`. From that time on the key has no value, and the leader writes a tombstone. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.
@@ -6107,7 +6107,7 @@ type ProduceRecordParams struct {
 	// SchemaMessage The Protobuf message that `schema` encodes values as. Defaults to the schema's first message.
 	SchemaMessage *SchemaMessage `form:"schema_message,omitempty" json:"schema_message,omitempty"`
 
-	// ExpectKeyOffset Write only if the key's last record has this offset, or with `-1`, only if the key has no record. Otherwise returns 412 `key_precondition` with `current_offset`. A key has no record once it has expired, or retention has deleted its records. All records of a batch must have the same key and fit into one `max.message.bytes`; they are stored together or not at all. If partitions were added, the write goes to the partition that has the key's records. With `partition`, only the records of that partition count.
+	// ExpectKeyOffset Write only if the key's last record has this offset, or with `-1`, only if the key has no record. Otherwise returns 412 `key_precondition` with `current_offset`. A key has no record once it has expired, or retention has deleted its records. All records of a batch must have the same key and fit into one `max.message.bytes`; they are stored together or not at all. If partitions were added, the write goes to the partition that has the key's records. With `partition`, the offset refers to that partition.
 	ExpectKeyOffset *ExpectKeyOffset `form:"expect_key_offset,omitempty" json:"expect_key_offset,omitempty"`
 
 	// Ttl On a compacted topic, how long the written value lasts: a duration such as `30s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-expires-at`. From that time on the key has no value, and the leader writes a tombstone. A later write of the key replaces the expiry time, or removes it if it has no `ttl`.

@@ -35,6 +35,7 @@ var (
 
 func (e *encoder) keyAppend(r partition.RecordAppend) {
 	c := &r.Cond.Key
+	e.i64(int64(c.Check))
 	e.i64(c.Offset)
 	e.i64(int64(c.Layout.Partitions))
 	e.str(string(c.Layout.Partitioner))
@@ -49,7 +50,7 @@ func (e *encoder) keyAppend(r partition.RecordAppend) {
 
 // keyAppend aliases the message.
 func (d *decoder) keyAppend() partition.RecordAppend {
-	c := partition.KeyCondition{Check: partition.KeyLastAt, Offset: d.Varint()}
+	c := partition.KeyCondition{Check: partition.KeyCheck(d.VarintIn(int64(partition.KeyLastAt), int64(partition.KeyProbe))), Offset: d.Varint()}
 	c.Layout.Partitions, c.Layout.Partitioner = int32(d.Varint()), record.Partitioner(d.str())
 	var next []partition.NextRecord
 	for n := d.count(); n > 0 && !d.Failed(); n-- {

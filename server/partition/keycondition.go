@@ -2,32 +2,9 @@ package partition
 
 import (
 	"fmt"
-	"math"
-	"strconv"
 
 	"github.com/chroniklog/chronik/storage/record"
 )
-
-const (
-	// ExpiresAtHeader is the record header with the time at which a key of a compacted topic loses the record's
-	// value, in decimal Unix milliseconds. The tombstone that follows has it too.
-	ExpiresAtHeader = "chronik-expires-at"
-	// Never is the expiry time of a record without a valid ExpiresAtHeader.
-	Never int64 = math.MaxInt64
-)
-
-// ExpiryOf returns the expiry time of a record with these headers.
-func ExpiryOf(headers []record.HeaderKV) int64 {
-	for i := len(headers) - 1; i >= 0; i-- {
-		if headers[i].Key != ExpiresAtHeader {
-			continue
-		}
-		if at, err := strconv.ParseUint(string(headers[i].Value), 10, 63); err == nil {
-			return int64(at)
-		}
-	}
-	return Never
-}
 
 // KeyCheck is the kind of a KeyCondition.
 type KeyCheck uint8
@@ -37,6 +14,10 @@ const (
 	KeyAny KeyCheck = iota
 	// KeyLastAt requires that the key's last record has the offset, or with NoOffset that there is none.
 	KeyLastAt
+	// KeyContinues is KeyLastAt for a partition that must not start the key. It fails with ErrLayoutChanged instead.
+	KeyContinues
+	// KeyProbe never holds. Its error has the offset of the key's last record, even if that has expired.
+	KeyProbe
 	// KeyExpiredAt requires that the key's last record has the offset, although it has expired.
 	KeyExpiredAt
 )
@@ -63,7 +44,7 @@ type LastRecord struct {
 
 // LastRecordOf describes a record of the batch h.
 func LastRecordOf(h *record.Header, r *record.Record) LastRecord {
-	return LastRecord{KeyState{r.Offset, r.Value != nil}, ExpiryOf(r.Headers), h.Transactional(), h.ProducerID}
+	return LastRecord{KeyState{r.Offset, r.Value != nil}, ExpiryOf(r), h.Transactional(), h.ProducerID}
 }
 
 // TransactionAt reports whether a producer's transactional record belongs to its open transaction. If not,
@@ -79,7 +60,7 @@ func (s *State) TransactionAt(producer, offset int64) (open bool, markerEnd int6
 // CheckLastRecord completes a CheckRecord whose verdict is NeedKey. last is the key's last record that is not
 // aborted, including staged ones. now is the wall clock.
 func (s *State) CheckLastRecord(now int64, c *Conditions, last LastRecord) Verdict {
-	if l := c.Key.Layout; l != (Layout{}) && l != s.cfg.Layout {
+	if l := c.Key.Layout; l != (Layout{}) && l != s.cfg.Layout || c.Key.Check == KeyContinues && last.Offset == NoOffset {
 		return reject(ErrLayoutChanged, 0)
 	}
 	if open, _ := s.TransactionAt(last.Producer, last.Offset); open && last.Transactional {
@@ -93,7 +74,9 @@ func (s *State) CheckLastRecord(now int64, c *Conditions, last LastRecord) Verdi
 	switch c.Key.Check {
 	case KeyAny:
 		holds = (!c.IfKeyAbsent || current == NoOffset) && (c.IfKeyOffset < 0 || c.IfKeyOffset == current)
-	case KeyLastAt: // a reader of the key's history sees the tombstone of an expiry as its last record
+	case KeyProbe:
+		current = last.Offset
+	case KeyLastAt, KeyContinues: // a reader of the key's history sees the tombstone of an expiry as its last record
 		holds = c.Key.Offset == current || c.Key.Offset == last.Offset && !last.Live
 	case KeyExpiredAt:
 		holds = s.cfg.Compact && (c.Key.Offset == last.Offset || s.mutation.ExpireAnyValue)

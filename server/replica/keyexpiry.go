@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"strconv"
 
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
@@ -16,7 +15,7 @@ func (r *Replica) SkipPermanent(offset int64) int64 { return r.keyIndex().SkipPe
 // Expire stages the tombstone of an expired record, unless the key has a later one. It does not wait for the commit.
 func (r *Replica) Expire(ctx context.Context, key []byte, offset, expiry int64) error {
 	a := partition.RecordAppend{
-		Key: key, Headers: []record.HeaderKV{{Key: partition.ExpiresAtHeader, Value: strconv.AppendInt(nil, expiry, 10)}},
+		Key: key, Headers: partition.WithExpiry(nil, key, nil, expiry),
 		Timestamp: -1, Acks: partition.AcksAll, Cond: partition.NoConditions,
 	}
 	a.Cond.Key = partition.KeyCondition{Check: partition.KeyExpiredAt, Offset: offset}

@@ -70,7 +70,7 @@ func (r *Replica) committedRecords(ctx context.Context, from int64, keys [][]byt
 func (r *Replica) checkLookup(ctx context.Context, before partition.Offsets, rewrites uint64, err error) error {
 	switch now := r.Offsets(); {
 	case err != nil && ctx.Err() != nil:
-		return fmt.Errorf("%w: the key index is being built: %v", partition.ErrOffsetNotAvailable, context.Cause(ctx))
+		return fmt.Errorf("%w: the key index is incomplete (chronik_key_index_backlog_records): %v", partition.ErrOffsetNotAvailable, context.Cause(ctx))
 	case r.log.Rewrites() != rewrites, now.LeaderEpoch != before.LeaderEpoch, now.LogStart != before.LogStart:
 		return errNeedKey
 	case err != nil:

@@ -87,6 +87,7 @@ func TestConditionalAppends(t *testing.T) {
 	for _, outdated := range []string{"-1", "0", "6"} {
 		wantText(t, call(t, n, one+outdated, "x"), 400, fmt.Sprint("partition=", moved.Partition))
 	}
+	wantText(t, call(t, n, one+"6&partition=0", "x"), 400, "partition_required")
 	call(t, n, fmt.Sprint(one, "0&partition=", moved.Partition), "i").want(t, 201)
 	if got := keyHistory(t, n, "orders", "k"); got != "abcdefghi" {
 		t.Errorf("history: %s", got)
@@ -118,7 +119,9 @@ func TestKeysExpireAfterARestart(t *testing.T) {
 	wait.Until(t, "the tombstone", func() bool { return keyHistory(t, n, "locks", "lost") == "a-" })
 	wantText(t, call(t, n, "GET"+keys+"renewed", ""), 200, "b")
 	wantText(t, call(t, n, "GET"+keys+"taken", ""), 200, "b")
-	call(t, n, "POST /v1/topics/locks/records?key=lost&expect_key_offset=-1", "b").want(t, 201)
+	// In a new partition, the next holder could get the offset that the former one expects.
+	call(t, n, "POST /v1/topics/locks/partitions", `{"count":50,"force":true}`, "Content-Type: application/json").want(t, 200)
+	wantText(t, call(t, n, "POST /v1/topics/locks/records?key=lost&expect_key_offset=-1", "b"), 201, `"partition":0,`)
 }
 
 func TestKafkaGrowsACompactedTopicUnlessItsKeysAreAddressed(t *testing.T) {

@@ -101,7 +101,7 @@ func (d Delay) Errorf(format string, args ...any) error {
 
 // WithDue returns a copy of headers with a time of delivery, which replaces any other.
 func WithDue(headers []record.HeaderKV, due int64) []record.HeaderKV {
-	return withHeader(headers, queue.DeliverAtHeader, strconv.AppendInt(nil, due, 10))
+	return withDeliverAt(headers, strconv.AppendInt(nil, due, 10))
 }
 
 // AsSent returns the headers that identify a record in a retry. They have the delay as it was sent,
@@ -111,15 +111,15 @@ func (d Delay) AsSent(headers []record.HeaderKV) []record.HeaderKV {
 	case !d.set:
 		return headers
 	case d.relative:
-		return withHeader(headers, queue.DeliverAtHeader, strconv.AppendInt([]byte("now+"), d.millis, 10))
+		return withDeliverAt(headers, strconv.AppendInt([]byte("now+"), d.millis, 10))
 	}
 	return WithDue(headers, d.millis)
 }
 
-func withHeader(headers []record.HeaderKV, name string, value []byte) []record.HeaderKV {
+func withDeliverAt(headers []record.HeaderKV, value []byte) []record.HeaderKV {
 	out := append(make([]record.HeaderKV, 0, len(headers)+1), headers...)
-	out = slices.DeleteFunc(out, func(h record.HeaderKV) bool { return h.Key == name })
-	return append(out, record.HeaderKV{Key: name, Value: value})
+	out = slices.DeleteFunc(out, func(h record.HeaderKV) bool { return h.Key == queue.DeliverAtHeader })
+	return append(out, record.HeaderKV{Key: queue.DeliverAtHeader, Value: value})
 }
 
 // delay reads the field delay or deliver_at: a string, a number, or null for none.

@@ -1,7 +1,6 @@
 package recordjson
 
 import (
-	"strconv"
 	"strings"
 	"time"
 
@@ -29,9 +28,12 @@ func ParseTTL(text string) (TTL, error) {
 	}
 }
 
-// Stored returns a copy of headers with the expiry time of a record that is written now. It is never early.
-func (t TTL) Stored(headers []record.HeaderKV, now time.Time) []record.HeaderKV {
-	return withHeader(headers, partition.ExpiresAtHeader, strconv.AppendInt(nil, now.Add(time.Millisecond-1).UnixMilli()+int64(t), 10))
+// Stored returns the headers of a record that is written now. Its expiry time is never early.
+func (t TTL) Stored(headers []record.HeaderKV, key, value []byte, now func() time.Time) []record.HeaderKV {
+	if t == 0 {
+		return headers
+	}
+	return partition.WithExpiry(headers, key, value, now().Add(time.Millisecond-1).UnixMilli()+int64(t))
 }
 
 // AsSent is like Delay.AsSent.
@@ -39,5 +41,5 @@ func (t TTL) AsSent(headers []record.HeaderKV) []record.HeaderKV {
 	if t == 0 {
 		return headers
 	}
-	return withHeader(headers, partition.ExpiresAtHeader, strconv.AppendInt([]byte("now+"), int64(t), 10))
+	return partition.WithExpiry(headers, nil, nil, int64(t))
 }

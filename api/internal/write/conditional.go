@@ -27,19 +27,16 @@ func (r *Request) ExpectsKey() bool { return r.Cond.Key.Check != partition.KeyAn
 
 // AppendToKey writes a record with a partition.KeyCondition. If s.Partition is AnyPartition, it chooses one.
 func (w *Writer) AppendToKey(ctx context.Context, s *Single) (a partition.Appended, err error) {
-	switch {
-	case w.Broker.keys == nil:
+	if w.Broker.keys == nil {
 		return a, server.ErrKeysNotUpgraded
-	case s.Partition != server.AnyPartition:
-		a, err = w.send(ctx, s)
-	default:
-		a, err = w.appendWhereKeyIs(ctx, s)
-		for try := 1; errors.Is(err, partition.ErrLayoutChanged) && try < layoutTries; try++ {
-			pause(ctx, layoutPause)
-			a, err = w.appendWhereKeyIs(ctx, s)
-		}
 	}
-	return a, ExplainKeyCondition(err, s.Cond.Key)
+	for try, named := 1, s.Partition; ; try++ {
+		a, err = w.appendWhereKeyIs(ctx, s, named)
+		if !errors.Is(err, partition.ErrLayoutChanged) || errors.Is(err, partition.ErrOutcomeUnknown) || try == layoutTries {
+			return a, ExplainKeyCondition(err, s.Cond.Key)
+		}
+		pause(ctx, layoutPause)
+	}
 }
 
 func (w *Writer) send(ctx context.Context, s *Single) (partition.Appended, error) {
@@ -50,14 +47,20 @@ func (w *Writer) send(ctx context.Context, s *Single) (partition.Appended, error
 }
 
 // appendWhereKeyIs keeps a key's records in one partition after the topic has got more.
-func (w *Writer) appendWhereKeyIs(ctx context.Context, s *Single) (a partition.Appended, err error) {
+func (w *Writer) appendWhereKeyIs(ctx context.Context, s *Single, named int32) (a partition.Appended, err error) {
 	placed, err := w.Broker.keys.PlaceKey(s.Topic, s.Key)
 	if err != nil {
 		return a, err
 	}
 	s.Cond.Key.Layout = placed.Layout
+	if named != server.AnyPartition {
+		if i := slices.Index(placed.Partitions, named); i >= 0 { // the key may have moved on
+			return w.appendAmong(ctx, s, append(placed.Partitions[i+1:], named), true)
+		}
+		return w.appendAmong(ctx, s, []int32{named}, true)
+	}
 	if starts := s.Cond.Key.Offset == partition.NoOffset; !starts || !placed.Copied {
-		a, err = w.appendAmong(ctx, s, placed.Partitions)
+		a, err = w.appendAmong(ctx, s, placed.Partitions, false)
 		if last, ok := failedKeyCondition(err); !ok || last != partition.NoOffset || len(placed.Partitions) == int(placed.Layout.Partitions) {
 			return a, err
 		}
@@ -68,43 +71,42 @@ func (w *Writer) appendWhereKeyIs(ctx context.Context, s *Single) (a partition.A
 			others = append(others, number)
 		}
 	}
-	return w.appendAmong(ctx, s, append(others, placed.Partitions...))
+	return w.appendAmong(ctx, s, append(others, placed.Partitions...), false)
 }
 
-// appendAmong appends to the candidate that has the key, or else to the last. It probes them with a condition that
-// cannot hold, which also finds an earlier attempt. A leader that has responded to a probe knows the layout, so it
-// rejects the append of a node that does not.
-func (w *Writer) appendAmong(ctx context.Context, s *Single, candidates []int32) (a partition.Appended, err error) {
+// appendAmong appends to the candidate that has the key, or else to the last. With onlyLast, no other may have it.
+// The probes also find an earlier attempt. A leader that has responded to one knows the layout, so it rejects the
+// append of a node that does not.
+func (w *Writer) appendAmong(ctx context.Context, s *Single, candidates []int32, onlyLast bool) (a partition.Appended, err error) {
 	var holders []int32
-	var held error
 	for i, number := range candidates {
 		s.Partition = number
 		if i == len(candidates)-1 && holders == nil {
 			return w.send(ctx, s)
 		}
 		probe := *s
-		probe.Cond.Key.Offset = server.MaxOffset
+		probe.Cond.Key.Check, probe.Cost = partition.KeyProbe, 0
+		probe.Value, probe.Headers, probe.Next = nil, nil, make([]partition.NextRecord, len(s.Next))
 		a, err = w.send(ctx, &probe)
 		last, ok := failedKeyCondition(err)
 		if !ok {
 			return a, err
 		}
-		if last != partition.NoOffset {
-			holders, held = append(holders, number), err
+		if last != partition.NoOffset && (!onlyLast || i < len(candidates)-1) {
+			holders = append(holders, number)
 		}
 	}
-	s.Partition = holders[0]
-	switch {
-	case len(holders) > 1:
+	s.Partition = holders[len(holders)-1]
+	if len(holders) > 1 || onlyLast {
 		return a, &problem.Error{
 			Code: problem.CodePartitionRequired, Members: problem.Members{Parameter: ExpectKeyParam},
-			Detail: fmt.Sprintf("the key has records in the partitions %v, so it has no single last offset; "+
-				"add partition=%d to the query, and expect the key's last offset there", holders, holders[len(holders)-1]),
+			Detail: fmt.Sprintf("the key was written to another partition, whose offsets cannot be compared with its earlier ones; "+
+				"read it again, and send partition=%d with its last offset there", s.Partition),
 		}
-	case s.Cond.Key.Offset == partition.NoOffset: // only the current partition may start a key
-		return a, held
 	}
-	return w.send(ctx, s)
+	continued := *s
+	continued.Cond.Key.Check = partition.KeyContinues
+	return w.send(ctx, &continued)
 }
 
 // failedKeyCondition returns the key's last offset if err is a rejection, and no attempt may have succeeded.

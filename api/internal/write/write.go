@@ -143,7 +143,7 @@ func (r *Request) Check(rec *recordjson.Record, idempotencyKey string) error {
 		}
 	}
 	if r.TTL != 0 && rec.Value != nil {
-		rec.TTL, rec.Headers = r.TTL, r.TTL.Stored(rec.Headers, r.Now())
+		rec.TTL, rec.Headers = r.TTL, r.TTL.Stored(rec.Headers, rec.Key, rec.Value, r.Now)
 	}
 	a := partition.RecordAppend{Key: rec.Key, Value: rec.Value, Headers: rec.Headers, IdempotencyKey: idempotencyKey}
 	if size, limit := a.Size(), r.Limits.MaxMessageBytes; limit > 0 && size > limit {

@@ -85,7 +85,7 @@ func (x *Index) collect(ctx context.Context, c *collection, to int64, maxEntries
 				e.position = positionOf(len(batch)-len(rest), headerSum, rest[:len(rest)-len(r.Rest())])
 			}
 			c.entries = append(c.entries, e)
-			c.expiring = c.expiring || partition.ExpiryOf(rec.Headers) != partition.Never
+			c.expiring = c.expiring || partition.ExpiryOf(&rec) != partition.Never
 		}
 		c.to, maxBytes = min(h.NextOffset(), to), maxBytes-len(batch)
 		return maxBytes > 0

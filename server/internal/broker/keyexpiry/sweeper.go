@@ -156,7 +156,7 @@ func (s *Sweeper) read(ctx context.Context, in block, now int64) (b block, recor
 			if _, ok := replacedBy[string(rec.Key)]; ok && rec.Key != nil && !h.Transactional() {
 				replacedBy[string(rec.Key)] = rec.Offset
 			}
-			switch expiry := partition.ExpiryOf(rec.Headers); {
+			switch expiry := partition.ExpiryOf(&rec); {
 			case rec.Key == nil || rec.Value == nil || rec.Offset < in.from || expiry < in.pending:
 			case expiry > now:
 				b.pending, b.due = min(b.pending, expiry), min(b.due, expiry)

@@ -36,14 +36,14 @@ func KeyPartitions(dst []int32, key []byte, former Layouts, hash record.Partitio
 			dst = append(dst, p)
 		}
 	}
-	for _, count := range former.Counts {
-		add(hash, count)
-	}
 	for _, old := range former.Partitioners {
 		for _, count := range former.Counts {
 			add(old, count)
 		}
 		add(old, n)
+	}
+	for _, count := range former.Counts {
+		add(hash, count)
 	}
 	return append(dst, current)
 }
