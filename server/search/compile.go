@@ -22,6 +22,7 @@ type Expression struct {
 	tree     ast.Expr
 	required []requirement
 	fast     predicate // nil if only the program can evaluate the expression
+	terms    func() []Term
 
 	readsValue bool
 }
@@ -97,5 +98,6 @@ func compile(where string) (*Expression, error) {
 	checked := parsed.NativeRep().Expr()
 	return &Expression{
 		program: program, tree: tree, required: requirements(checked), fast: compileFast(checked), readsValue: readsValue(checked),
+		terms: sync.OnceValue(func() []Term { return termsOf(checked) }),
 	}, nil
 }

@@ -35,4 +35,6 @@
 // Filter tries three stages, the cheapest first. The prefilter (prefilter.go) looks for
 // required substrings in raw bytes. The fast path (fastpath.go) evaluates comparisons of
 // fields with literals. cel-go evaluates everything else, and defines the result.
+//
+// Term and Probe (term.go) find the queries that a record may match without trying each one.
 package search
