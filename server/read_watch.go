@@ -31,13 +31,17 @@ func (b *Broker) Watch(topic string, p int32, changed func()) (cancel func(), er
 	if err != nil {
 		return nil, err
 	}
+	return b.watch(e, part, changed), nil
+}
+
+func (b *Broker) watch(e *hosted.TopicEntry, part *hosted.PartitionEntry, changed func()) (cancel func()) {
 	return part.WatchState().Listen(changed, func() {
 		// Subscribe before returning: the caller reads next, and must be notified of what it misses.
 		changes := make(chan struct{}, 1)
 		target := b.currentTarget(e, part)
 		unsubscribe := b.subscribeTo(target, e, part, changes)
 		b.wg.Go(func() { b.runWatch(e, part, target, unsubscribe, changes) })
-	}), nil
+	})
 }
 
 // currentTarget selects this node's replica if its high watermark follows the leader's.

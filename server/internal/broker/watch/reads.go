@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/chroniklog/chronik/server/internal/base/wake"
+	"github.com/chroniklog/chronik/server/internal/broker/dispatch"
 	"github.com/chroniklog/chronik/server/internal/domain"
 )
 
@@ -21,6 +22,8 @@ const (
 // sharedReads are the recent reads of a watched partition, oldest first.
 type sharedReads struct {
 	readers atomic.Int32 // the watch's listeners
+	// dispatchers count as one listener each, but their subscribers read too.
+	dispatchers dispatch.Set
 
 	mu      sync.Mutex // not the watch's: readers start while it still notifies others
 	list    []*sharedRead
@@ -94,7 +97,7 @@ func (r *sharedRead) wait(ctx context.Context) bool {
 // A read is valid until the next change. After that only its batches are, and only once a newer
 // read has shown that they were not trimmed or truncated. Readers that lag behind use those.
 func (s *sharedReads) join(req domain.ReadRequest, total *atomic.Int64) (*sharedRead, readOrigin) {
-	if s.readers.Load() < 2 {
+	if s.readers.Load() < 2 && s.dispatchers.Subscribers() < 2 {
 		return nil, OwnRead
 	}
 	s.mu.Lock()

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/chroniklog/chronik/server/internal/broker/confirm"
+	"github.com/chroniklog/chronik/server/internal/broker/dispatch"
 )
 
 // isolatedChecks is the state of a partition's checks on an isolated node.
@@ -45,6 +46,9 @@ func (w *Watch) Listen(changed, start func()) (cancel func()) {
 		w.used = true
 	}
 }
+
+// Dispatchers are the listeners that pass a change only to the readers whose filters it may concern.
+func (w *Watch) Dispatchers() *dispatch.Set { return &w.Reads.dispatchers }
 
 // Notify reports a change to the listeners.
 func (w *Watch) Notify() {
