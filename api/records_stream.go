@@ -142,6 +142,9 @@ func (st *stream) run(err error) {
 			st.fail(err)
 			return
 		case st.Err != nil || st.r.Context().Err() != nil:
+			if st.Err == nil {
+				st.Deadline() // for the end of the body
+			}
 			st.abortIfStrict() // the client has disconnected, or has only closed its sending side
 			return
 		case st.reader.Full():
@@ -162,6 +165,7 @@ func (st *stream) run(err error) {
 			st.end(recordjson.EndSlowReader)
 			return
 		case st.s.reads.Draining():
+			st.reader.PassUnmatched()
 			st.end(recordjson.EndShutdown)
 			return
 		case delay > 0:
@@ -245,12 +249,16 @@ func (st *stream) idle() error {
 		st.Drain()
 		st.Release() // the flush may block, and thousands of streams flush at the same time
 		st.Flush()
+		if st.search && st.Err == nil {
+			st.ClearDeadline() // it is a timer, and those of thousands of idle streams slow down the scheduler
+		}
 		return nil
 	}
 	interval := st.s.limits.Heartbeat
 	st.Release() // thousands of idle streams must not hold a buffer each
 	waited, err := st.reader.Idle(st.r.Context(), interval/topicChecks)
 	if waited && err == nil && st.s.now().Sub(st.lastMessage) >= interval-interval/topicChecks {
+		st.reader.PassUnmatched()
 		st.heartbeat()
 	}
 	return err

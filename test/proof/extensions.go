@@ -218,6 +218,7 @@ func (j *httpBroker) StopSpread(ctx context.Context) (server.SpreadStatus, error
 type watcher interface {
 	Watch(topic string, p int32, changed func()) (cancel func(), err error)
 	ReadWatched(context.Context, server.ReadRequest) (res server.ReadResult, outdated bool, err error)
+	WatchMatches(server.MatchRequest) *server.MatchWatch
 	TopicsVersion() uint64
 	CutOff() bool
 	CheckLeader(ctx context.Context, topic string, p int32) error
@@ -240,6 +241,11 @@ func (j *httpBroker) withWatcher() api.Broker {
 func (j watchingBroker) Watch(topic string, p int32, changed func()) (cancel func(), err error) {
 	j.touch(context.Background(), "Broker.Subscribe", topic)
 	return j.watcher.Watch(topic, p, changed)
+}
+
+func (j watchingBroker) WatchMatches(req server.MatchRequest) *server.MatchWatch {
+	j.touch(context.Background(), "Broker.Subscribe", req.Topic)
+	return j.watcher.WatchMatches(req)
 }
 
 func (j watchingBroker) ReadWatched(ctx context.Context, req server.ReadRequest) (res server.ReadResult, outdated bool, err error) {

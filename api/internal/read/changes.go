@@ -71,6 +71,7 @@ func (c *changeSet) takeNext(from int) (index int) {
 type subscription struct {
 	changeSet
 	cancels []func()
+	matches []matchWatch  // by index in Reader.parts; may be shorter
 	signals chan struct{} // for a Broker that is not a watcher
 }
 
@@ -85,7 +86,7 @@ func (r *Reader) subscribe() error {
 	}
 	for i := len(s.marked); i < len(r.parts); i++ {
 		s.add()
-		cancel, err := s.watch(&r.engine.Broker, &r.parts[i], i)
+		cancel, err := r.watch(i)
 		if err != nil {
 			return err
 		}
@@ -94,12 +95,19 @@ func (r *Reader) subscribe() error {
 	return nil
 }
 
-func (s *subscription) watch(b *ExtendedBroker, ps *partitionState, index int) (cancel func(), err error) {
+func (r *Reader) watch(index int) (cancel func(), err error) {
+	s, b, ps := r.changes, &r.engine.Broker, &r.parts[index]
+	changed := func() {
+		s.mark(index)
+		s.signal()
+	}
+	if w := r.watchMatches(ps, changed); w != nil {
+		s.matches = append(s.matches, make([]matchWatch, len(r.parts)-len(s.matches))...)
+		s.matches[index].MatchWatch = w
+		return w.Close, nil
+	}
 	if b.watcher != nil {
-		return b.watcher.Watch(ps.topic.Name, ps.partition, func() {
-			s.mark(index)
-			s.signal()
-		})
+		return b.watcher.Watch(ps.topic.Name, ps.partition, changed)
 	}
 	if s.signals == nil {
 		s.relaySignals()
@@ -135,7 +143,7 @@ func (s *subscription) close() {
 	for _, cancel := range s.cancels {
 		cancel()
 	}
-	s.cancels = nil
+	s.cancels, s.matches = nil, nil
 }
 
 // caughtUp reports whether a wait has found nothing to read in a partition, and the partition has

@@ -79,6 +79,7 @@ type Engine struct {
 	// SchemaSync is shared by the decoders of all reads.
 	SchemaSync schema.SyncBackoff
 
+	alarms   alarms
 	shared   sharedBatches
 	rests    restCache
 	lookups  lookupCache

@@ -11,6 +11,7 @@ import (
 type ExtendedBroker struct {
 	Broker
 	watcher     watcher          // if nil, each signal counts as a change of all partitions
+	matches     matchWatcher     // if nil, every record wakes a waiting search
 	leaders     leaderChecker    // if nil, a wait continues at a node that is cut off
 	cursors     cursorVersions   // if nil, every node is assumed to accept cursors of version 2
 	keys        keysFinder       // if nil, keys are looked up one at a time
@@ -24,6 +25,10 @@ type watcher interface {
 	Watch(topic string, p int32, changed func()) (cancel func(), err error)
 	ReadWatched(context.Context, server.ReadRequest) (res server.ReadResult, outdated bool, err error)
 	TopicsVersion() uint64
+}
+
+type matchWatcher interface {
+	WatchMatches(server.MatchRequest) *server.MatchWatch
 }
 
 type leaderChecker interface {
@@ -54,12 +59,13 @@ type timeLister interface {
 }
 
 // This compiles only if *server.Broker has the methods of every field.
-func _(b *server.Broker) ExtendedBroker { return ExtendedBroker{b, b, b, b, b, b, b, b, b} }
+func _(b *server.Broker) ExtendedBroker { return ExtendedBroker{b, b, b, b, b, b, b, b, b, b} }
 
 // Extend looks up the optional methods of b.
 func Extend(b Broker) ExtendedBroker {
 	e := ExtendedBroker{Broker: b}
 	e.watcher, _ = b.(watcher)
+	e.matches, _ = b.(matchWatcher)
 	e.leaders, _ = b.(leaderChecker)
 	e.cursors, _ = b.(cursorVersions)
 	e.keys, _ = b.(keysFinder)

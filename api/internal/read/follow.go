@@ -2,7 +2,6 @@ package read
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	"github.com/chroniklog/chronik/server"
@@ -15,9 +14,9 @@ const recheckPartitions = 8
 // following is the state of a live stream that has reached the end of every partition once.
 // From then on it reads only the partitions that change.
 type following struct {
-	timer     *time.Timer
-	due       atomic.Bool // timer has fired
-	rechecked int         // the index of the next partition to recheck
+	due       <-chan time.Time // closed at the end of the interval
+	rechecked int              // the index of the next partition to recheck
+	passedAt  time.Time        // see passInterval
 
 	reading  int  // the index of the only partition whose position may differ from offsets
 	outdated bool // its offsets may predate the mark that the round has removed
@@ -33,18 +32,25 @@ func (r *Reader) Idle(ctx context.Context, interval time.Duration) (waited bool,
 	if f == nil {
 		return false, r.startFollowing(interval)
 	}
+	if r.Done() { // the round has passed the last records without reading them
+		return false, nil
+	}
 	r.search.release()
 	r.Release()
-	_, _ = r.sleep(ctx, nil, nil) // fails only for a group
-	if f.due.Swap(false) {
-		f.timer.Reset(interval)
+	_, _ = r.sleep(ctx, f.due, nil) // fails only for a group
+	select {
+	case <-f.due:
+		f.due = r.engine.alarms.within(interval)
 		for range min(recheckPartitions, len(r.parts)) {
-			r.changes.mark(f.rechecked)
+			if !r.changes.parked(f.rechecked) {
+				r.changes.mark(f.rechecked)
+			}
 			f.rechecked = (f.rechecked + 1) % len(r.parts)
 		}
 		if err := r.authorizeAll(); err != nil { // credentials expire without a signal
 			return true, err
 		}
+	default:
 	}
 	return true, r.checkTopics()
 }
@@ -53,13 +59,7 @@ func (r *Reader) startFollowing(interval time.Duration) error {
 	if err := r.subscribe(); err != nil {
 		return err
 	}
-	f, changes := new(following), r.changes
-	f.timer = time.AfterFunc(interval, func() {
-		f.due.Store(true)
-		changes.signal()
-	})
-	changes.cancels = append(changes.cancels, func() { f.timer.Stop() })
-	r.follow = f
+	r.follow = &following{due: r.engine.alarms.within(interval)}
 	return nil
 }
 
@@ -103,11 +103,19 @@ func (r *Reader) nextChanged(ctx context.Context, to Sink) (index, n int, err er
 		}
 		ps := &r.parts[index]
 		f.reading, f.outdated, r.turn = index, true, (index+1)%len(r.parts)
+		if r.changes.matches != nil && time.Since(f.passedAt) >= passInterval {
+			f.passedAt = time.Now()
+			r.PassUnmatched()
+		}
+		r.pass(index)
 		n, err = r.readPartition(ctx, ps, FetchBytes, to)
+		if err == nil {
+			r.pass(index)
+		}
 		if f.offsets.update(r, index); n == 0 && err == nil && !r.progressed {
 			continue // readPartition has read until it found nothing
 		}
-		if f.outdated || ps.next < r.visibleEnd(ps) {
+		if !r.changes.parked(index) && (f.outdated || ps.next < r.visibleEnd(ps)) {
 			r.changes.mark(index)
 		}
 		return index, n, err

@@ -56,15 +56,22 @@ func (r *Reader) AwaitNewTail(ctx context.Context, timeout time.Duration) (reada
 
 // Await waits for records. It returns false at the timeout, when ctx is done, and at shutdown.
 func (r *Reader) Await(ctx context.Context, timeout time.Duration) (readable bool, err error) {
-	return r.await(ctx, timeout, nil, r.refreshChanged)
+	readable, err = r.await(ctx, timeout, nil, r.refreshChanged)
+	if !readable && err == nil {
+		r.PassUnmatched()
+	}
+	return readable, err
 }
 
 // refreshChanged is Refresh for only the partitions that have changed.
 func (r *Reader) refreshChanged(ctx context.Context) (readable bool, err error) {
-	if err := r.refreshWhere(ctx, r.takeChanged(), nil); err != nil {
+	changed := r.takeChanged()
+	r.PassUnmatched() // under the leader epoch in which those records were examined
+	if err := r.refreshWhere(ctx, changed, nil); err != nil {
 		return false, err
 	}
-	return r.hasUnread(), nil
+	r.PassUnmatched()
+	return r.hasUnread() || r.changes.matches != nil && r.Done(), nil
 }
 
 func (r *Reader) await(
@@ -78,12 +85,18 @@ func (r *Reader) await(
 	if err := r.subscribe(); err != nil {
 		return false, err
 	}
-	if r.timer == nil {
-		r.timer = time.NewTimer(timeout)
+	var expired <-chan time.Time
+	if r.changes.matches != nil { // such a wait usually lasts, and there may be thousands
+		expired = r.engine.alarms.after(timeout)
 	} else {
-		r.timer.Reset(timeout)
+		if r.timer == nil {
+			r.timer = time.NewTimer(timeout)
+		} else {
+			r.timer.Reset(timeout)
+		}
+		defer r.timer.Stop()
+		expired = r.timer.C
 	}
-	defer r.timer.Stop()
 	for {
 		if ok, err := readable(ctx); ok || err != nil {
 			return ok, err
@@ -94,7 +107,7 @@ func (r *Reader) await(
 		if err := r.checkLeaders(ctx); err != nil {
 			return false, err
 		}
-		if woken, err := r.sleep(ctx, r.timer.C, rebalanced); !woken {
+		if woken, err := r.sleep(ctx, expired, rebalanced); !woken {
 			return false, err
 		}
 	}
