@@ -34,6 +34,8 @@ type Leader struct {
 	wg     sync.WaitGroup
 
 	cachedBytes atomic.Int64  // of all batchCaches
+	dispatched  atomic.Int64  // partitions with a MatchWatch
+	unloaded    atomic.Bool   // loadAll may have work
 	wakeAt      atomic.Int64  // no partition's wakeAt is earlier
 	letterSlots chan struct{} // limits the partitions that write dead letters at the same time
 	scanSlots   chan struct{} // limits those that filter in the background

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"github.com/chroniklog/chronik/server/internal/broker/dispatch"
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 )
 
@@ -37,6 +38,20 @@ func (h *filterHealth) note(v evaluation, now int64) {
 func (h *filterHealth) noteSkipped(v evaluation, exhaustive bool, now int64) {
 	if exhaustive || v.cause != nil || h.streak < recentRecords {
 		h.note(v, now)
+	}
+}
+
+// notePassed has the effect of note for each record that the dispatcher has evaluated.
+func (h *filterHealth) notePassed(p *dispatch.Progress, now int64) {
+	if p.Records > p.Failed+p.AfterStreak {
+		h.note(evaluation{result: skipRecord}, now)
+	}
+	if p.Streak > 0 {
+		h.note(evaluation{skipRecord, p.FailedAt, p.Cause}, now)
+		h.streak += int(p.Streak) - 1
+	}
+	if p.AfterStreak > 0 {
+		h.note(evaluation{result: skipRecord}, now)
 	}
 }
 

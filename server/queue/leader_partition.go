@@ -49,6 +49,7 @@ type ledPartition struct {
 	loaded chan struct{} // closed when loading has ended, also by an error
 
 	wakeAt    atomic.Int64              // when the state machine has work, in Unix nanoseconds
+	rests     atomic.Int64              // the sweeps that may omit the partition
 	confirmed atomic.Pointer[time.Time] // when the last successful check of the leadership began
 
 	mu      sync.Mutex
@@ -73,6 +74,11 @@ type ledPartition struct {
 	filter   *recordFilter // nil: all records match
 	scan     scanState
 	scanning bool // runScan is running
+
+	matches    *server.MatchWatch // nil: the partition examines every record
+	idle       bool               // matches reports the next record that needs to be examined
+	unwatchLog func()             // see watchLog
+	retention  time.Duration      // of the topic, at the last sweep
 
 	session  *statelog.Session
 	writing  bool
@@ -153,6 +159,7 @@ func (p *ledPartition) loadState() error {
 	p.session, p.state, p.queue = session, state, q
 	p.noteOffsets(offsets)
 	p.adoptFilter()
+	p.watchMatches()
 	return nil
 }
 
@@ -202,11 +209,15 @@ func (p *ledPartition) enterLocked() error {
 		if q.Settings.Where != was.Where {
 			p.adoptFilter()
 		}
+		if s := &q.Settings; s.Where != was.Where || s.Paused != was.Paused || s.ReadUncommitted != was.ReadUncommitted {
+			p.watchMatches()
+		}
 		if was.RateLimit != nil {
 			p.shared.gate.open() // the limit may have been raised
 		}
 		p.l.watchers.notify(p.id)
 	}
+	p.rests.Store(0)
 	p.now = p.l.o.Now().UnixNano()
 	p.renewBudget()
 	p.state.Advance(p.now)
@@ -270,6 +281,8 @@ func (p *ledPartition) stop(cause error) {
 		return
 	}
 	p.stopped = cause
+	p.unwatchMatches()
+	_ = p.watchLog() // only starting a watch can fail
 	wasLoaded := p.state != nil
 	p.reportUsage(delivery.Usage{})
 	p.l.memory.partitions.Add(-1)
@@ -282,6 +295,7 @@ func (p *ledPartition) stop(cause error) {
 	p.shared.gate.forget(p.id)
 	p.l.mu.Lock()
 	delete(p.l.led, p.id)
+	p.l.unloaded.Store(true)
 	p.l.mu.Unlock()
 	p.mu.Unlock()
 	// After a failed load, watchers would start the next one without a pause.

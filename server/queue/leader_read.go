@@ -72,11 +72,19 @@ func (p *ledPartition) refresh() error {
 }
 
 func (p *ledPartition) noteOffsets(offsets partition.Offsets) {
-	p.state.Trim(offsets.LogStart)
 	p.logStart = offsets.LogStart
 	if p.end = offsets.LastStable; p.queue.Settings.ReadUncommitted {
 		p.end = offsets.HighWatermark
 	}
+	p.passUnmatched() // first, or those that retention has deleted would count as expired
+	p.state.Trim(offsets.LogStart)
+}
+
+func (p *ledPartition) isolation() partition.Isolation {
+	if p.queue.Settings.ReadUncommitted {
+		return partition.ReadUncommitted
+	}
+	return partition.ReadCommitted
 }
 
 func (p *ledPartition) source() logName { return logName{p.topic, p.id.Index} }
@@ -113,10 +121,7 @@ func (p *ledPartition) read(req server.ReadRequest) (server.ReadResult, error) {
 		req.Isolation = partition.ReadUncommitted
 		return p.l.o.Cluster.Read(ctx, req)
 	}
-	if req.Isolation = partition.ReadCommitted; p.queue.Settings.ReadUncommitted {
-		req.Isolation = partition.ReadUncommitted
-	}
-	req.NonBlocking = true
+	req.Isolation, req.NonBlocking = p.isolation(), true
 	res, err := p.l.logs.Read(p.ctx, req)
 	if res.Downloading && p.background {
 		return res, errDownloading
@@ -175,6 +180,9 @@ func (p *ledPartition) examineNew(x *examination) error {
 		c, err := p.chunkAt(p.source(), p.state.Next(), examineReadBytes)
 		if err == nil && p.filter != nil && !suspended {
 			more, err = p.filterChunk(c, x)
+			if err == nil {
+				p.passUnmatched()
+			}
 		} else if err == nil {
 			more, err = p.examineChunk(c, x)
 		}

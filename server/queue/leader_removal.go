@@ -37,6 +37,7 @@ func (p *ledPartition) followRemovals() {
 		return
 	}
 	limits := p.l.o.Cluster.TopicLimits(topic)
+	p.retention = limits.Retention
 	if limits.Compacted || limits.WasCompacted {
 		p.dropCompacted()
 	}

@@ -18,8 +18,6 @@ const (
 	assistSlice     = 2 * time.Millisecond
 	// maxClockStride limits the records between two readings of the clock.
 	maxClockStride = 64
-	// progressInterval is how often the progress over skipped records is stored, if nothing else is.
-	progressInterval = 2 * time.Second
 )
 
 // scanState is the progress of a partition's filter. A change of the filter replaces it.
@@ -29,6 +27,7 @@ type scanState struct {
 	// Those below rechecked have been evaluated again.
 	inherited, rechecked int64
 	storedAt             time.Time
+	storedNext           int64  // the position at that time
 	skipped, failed      uint64 // since the last leave
 	health               filterHealth
 	// Why the filter waits at the first record that is not examined, and at one that it evaluates again or previews.
@@ -278,8 +277,8 @@ func (p *ledPartition) followFilter() {
 	if p.filter == nil {
 		return
 	}
-	if time.Since(p.scan.storedAt) >= progressInterval {
-		p.scan.storedAt = time.Now()
+	if p.progressDue() {
+		p.scan.storedAt, p.scan.storedNext = time.Now(), p.state.Next()
 		p.state.StoreExamined()
 		p.currentRound()
 	}

@@ -18,6 +18,10 @@ const (
 	// sweepInterval is how soon a partition without requests notices a change of its leader or log.
 	sweepInterval  = time.Second
 	forgetInterval = time.Minute
+	// fullSweeps is how often, in sweeps, all partitions are visited although nothing has changed.
+	fullSweeps = 10
+	// idlePerSweep is about how many idle partitions a sweep tends, unless fullSweeps requires more.
+	idlePerSweep = 100
 	// maxBackgroundLoads limits the states that a node loads at once without a request for them.
 	maxBackgroundLoads = 16
 )
@@ -84,27 +88,33 @@ func (l *Leader) runSweeps() {
 			})
 		}
 	}
-	for changed := l.catalog.Changed(); ; {
+	changed, metadata := l.catalog.Changed(), l.o.Cluster.MetadataChanged()
+	for sweep := 0; ; sweep++ {
 		select {
 		case <-tick.C:
 			start(&tending, l.tendAll)
 			start(&recovering, l.recoverOwners)
+			if sweep%fullSweeps != 0 && !wake.Closed(metadata) && !l.unloaded.Load() {
+				continue
+			}
 		case <-changed:
 		case <-l.ctx.Done():
 			return
 		}
-		changed = l.catalog.Changed()
+		changed, metadata = l.catalog.Changed(), l.o.Cluster.MetadataChanged()
 		for _, p := range l.all() {
 			if !p.stopIfSuperseded() && p.isLoaded() && p.enter() == nil { // applies new settings
 				p.leave()
 			}
 		}
+		l.unloaded.Store(true) // in case an earlier loadAll is still running
 		start(&loading, l.loadAll)
 	}
 }
 
 // loadAll loads the partitions that no request has used yet. The next sweep retries a failure.
 func (l *Leader) loadAll() {
+	l.unloaded.Store(false)
 	var g errgroup.Group
 	g.SetLimit(maxBackgroundLoads)
 	for _, q := range l.catalog.List() {
@@ -114,6 +124,8 @@ func (l *Leader) loadAll() {
 					p, err := l.partition(l.ctx, id)
 					if err == nil {
 						<-p.loaded
+					} else {
+						l.unloaded.Store(true)
 					}
 					return err
 				})
@@ -126,7 +138,7 @@ func (l *Leader) loadAll() {
 // tendAll follows the logs of the loaded partitions, and frees what they no longer need.
 func (l *Leader) tendAll() {
 	for _, p := range l.all() {
-		if p.isLoaded() {
+		if p.rests.Add(-1) < 0 && p.isLoaded() {
 			p.tend()
 		}
 	}
@@ -142,12 +154,20 @@ func (p *ledPartition) tend() {
 	if p.enter() != nil {
 		return
 	}
+	p.rests.Store(min(p.l.dispatched.Load()/idlePerSweep, fullSweeps-1)) // first, so that a new record cancels it
 	p.cache.sweep()
-	if p.refresh() == nil {
+	_ = p.watchLog() // the partition stops if its topic is gone
+	if seen := p.end; p.refresh() == nil {
+		if p.idle { // the dispatcher is about to examine the rest
+			p.end = min(p.end, max(seen, p.state.Next()))
+		}
 		// Pass transaction markers before retention deletes them, or they would count as expired.
 		p.examineInBackground(1)
 		p.followRemovals()
 		p.state.Maintain(p.newRereader(true))
+	}
+	if !p.mayRest() {
+		p.rests.Store(0)
 	}
 	forget := p.now >= p.forgetNext
 	if forget {

@@ -31,6 +31,12 @@ func (w *watchers) remove(id Partition, changed *func()) {
 	}
 }
 
+func (w *watchers) has(id Partition) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.byPartition[id]) > 0
+}
+
 func (w *watchers) notify(ids ...Partition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -45,22 +51,36 @@ func (w *watchers) notify(ids ...Partition) {
 // no longer applies, the queue changed, or the leader did. Call it before the Acquire that finds
 // nothing. changed must not block or call the Leader, and calls of it may overlap.
 func (l *Leader) Watch(ctx context.Context, id Partition, changed func()) (cancel func(), err error) {
+	l.watchers.add(id, &changed) // first, so that a state that is loaded from now on watches the log
 	p, err := l.partition(ctx, id)
-	if err != nil {
-		return nil, err
+	if err == nil {
+		p.mu.Lock()
+		err = p.watchLog()
+		p.mu.Unlock()
 	}
-	gate := &p.shared.gate
-	unwatchLog, err := l.o.Cluster.Watch(p.topic, id.Index, func() {
-		if !gate.postpone(id) {
-			changed()
-		}
-	})
 	if err != nil {
-		return nil, err
-	}
-	l.watchers.add(id, &changed)
-	return func() {
-		unwatchLog()
 		l.watchers.remove(id, &changed)
-	}, nil
+		return nil, err
+	}
+	return func() { l.watchers.remove(id, &changed) }, nil
+}
+
+// watchLog starts or ends the watch of all changes of the log, depending on whether a watcher needs it.
+func (p *ledPartition) watchLog() (err error) {
+	paused := p.queue != nil && p.queue.Settings.Paused
+	switch needed := p.stopped == nil && p.matches == nil && !paused && p.l.watchers.has(p.id); {
+	case needed && p.unwatchLog == nil:
+		p.unwatchLog, err = p.l.o.Cluster.Watch(p.topic, p.id.Index, p.logChanged)
+	case !needed && p.unwatchLog != nil:
+		p.unwatchLog()
+		p.unwatchLog = nil
+	}
+	return err
+}
+
+func (p *ledPartition) logChanged() {
+	p.rests.Store(0)
+	if p.l.watchers.has(p.id) && !p.shared.gate.postpone(p.id) {
+		p.l.watchers.notify(p.id)
+	}
 }

@@ -55,6 +55,7 @@ type dispatcher struct {
 
 	wake     chan struct{}
 	stale    atomic.Bool   // the queue, its partitions or its owner may have changed
+	settled  atomic.Bool   // only a change of the queue, topics or permissions calls for a refresh
 	started  chan *request // nil ends a sender
 	finished chan *request
 	status   atomic.Pointer[queue.PushStatus]
@@ -122,6 +123,7 @@ func (d *dispatcher) run(running, requests context.Context) {
 			d.stopIdleSenders()
 		}
 		d.publishStatus()
+		d.settled.Store(d.owner != nil && d.owner.Token == "" && !d.gone && d.status.Load().Error == "")
 
 		var poll <-chan time.Time
 		if len(d.acks) > 0 {

@@ -23,7 +23,7 @@ import (
 const (
 	// pollInterval is how soon changes of leaders and permissions, and a jump of the clock, are noticed.
 	pollInterval = 100 * time.Millisecond
-	// refreshPolls is the number of polls after which dispatchers refresh anyway, as tokens expire silently.
+	// refreshPolls is the number of polls after which unsettled dispatchers refresh anyway, as tokens expire silently.
 	refreshPolls = 10
 	// shutdownGrace is how long Close lets requests finish, so that few records are delivered twice.
 	shutdownGrace = 2 * time.Second
@@ -204,10 +204,13 @@ func (s *Service) poll(running context.Context, changed <-chan struct{}) {
 		case <-ticker.C:
 		}
 		if versions := [2]uint64{s.topics.TopicsVersion(), s.o.Security.Version()}; versions != seen || polls%refreshPolls == 0 {
+			all := versions != seen
 			seen = versions
 			s.mu.Lock()
 			for _, d := range s.dispatchers {
-				d.notify()
+				if all || !d.settled.Load() {
+					d.notify()
+				}
 			}
 			pushing = len(s.dispatchers) > 0
 			s.mu.Unlock()

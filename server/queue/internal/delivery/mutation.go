@@ -17,4 +17,6 @@ type Mutation struct {
 	IgnoresLimits bool
 	// CountsPostponements makes a Return with a delay use up a delivery.
 	CountsPostponements bool
+	// PassesMatches makes an idle filtered queue also skip the record that has woken it.
+	PassesMatches bool
 }
