@@ -53,7 +53,6 @@ type loop struct {
 	now       time.Time   // time of the last poll
 	lastSweep time.Time   // time of the last check for idle connections
 	events    [maxEvents]unix.EpollEvent
-	timer     *time.Timer
 	blockMs   int // how long epoll_wait may block a thread, in milliseconds
 
 	// serving is the connection being served now. suspect is the one that the watchdog (rescue) saw at its last check.
@@ -97,8 +96,7 @@ const (
 )
 
 func newLoop(l *Listener) *loop {
-	x := &loop{l: l, conns: make(map[int32]*loopConn), epollFD: -1, between: new(loopConn), timer: time.NewTimer(time.Hour)}
-	x.timer.Stop()
+	x := &loop{l: l, conns: make(map[int32]*loopConn), epollFD: -1, between: new(loopConn)}
 	if runtime.GOMAXPROCS(0) > 1 {
 		x.blockMs = 1
 	}
@@ -281,12 +279,13 @@ func (x *loop) rescue() {
 func (x *loop) await() {
 	x.polled = false
 	if first := x.waiting[0].done; !wake.Closed(first) {
-		x.timer.Reset(awaitSlice)
+		// Resetting a timer would make the runtime scan all others, of which each waiting request has some.
+		timer := time.NewTimer(awaitSlice)
 		select {
 		case <-first:
-		case <-x.timer.C:
+		case <-timer.C:
 		}
-		x.timer.Stop()
+		timer.Stop()
 		runtime.Gosched() // yield, so that the goroutine that completed this request can complete the others too
 	}
 	canceled := x.l.Context.Err() != nil
