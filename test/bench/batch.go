@@ -20,15 +20,21 @@ func recordBatch(n int, value []byte) []byte {
 	return recordBatchOf(values)
 }
 
-func recordBatchOf(values [][]byte) []byte {
+func recordBatchOf(values [][]byte) []byte { return keyedBatch(nil, values) }
+
+// keyedBatch has records without keys if keys is nil.
+func keyedBatch(keys, values [][]byte) []byte {
 	n := len(values)
-	var records []byte
+	var records, r []byte
 	for i, value := range values {
-		var r []byte
-		r = append(r, 0)                     // attributes
+		r = append(r[:0], 0)                 // attributes
 		r = binary.AppendVarint(r, 0)        // timestamp delta
 		r = binary.AppendVarint(r, int64(i)) // offset delta
-		r = binary.AppendVarint(r, -1)       // no key
+		if keys == nil {
+			r = binary.AppendVarint(r, -1)
+		} else {
+			r = append(binary.AppendVarint(r, int64(len(keys[i]))), keys[i]...)
+		}
 		r = binary.AppendVarint(r, int64(len(value)))
 		r = append(r, value...)
 		r = binary.AppendVarint(r, 0) // no headers

@@ -265,7 +265,7 @@ func (b *bench) startBinary(ctx context.Context, binary, name string, flags ...s
 	return p, p.readyHTTP(ctx, "/readyz")
 }
 
-func (b *bench) startNats(ctx context.Context, name, interval string) (*process, error) {
+func (b *bench) startNats(ctx context.Context, name, interval string, environment ...string) (*process, error) {
 	address, err := freeAddress()
 	if err != nil {
 		return nil, err
@@ -275,7 +275,7 @@ func (b *bench) startNats(ctx context.Context, name, interval string) (*process,
 	if err := os.WriteFile(b.file(name+".conf"), []byte(config), 0o600); err != nil {
 		return nil, err
 	}
-	p, err := b.start("nats-"+name, address, b.nats, "-c", b.file(name+".conf"))
+	p, err := b.start("nats-"+name, address, "/usr/bin/env", append(environment, b.nats, "-c", b.file(name+".conf"))...)
 	if err != nil {
 		return nil, err
 	}

@@ -187,3 +187,31 @@ func TestMirrorConnections(t *testing.T) {
 		t.Errorf("%d fetch, %d periodic and %d unused connections; want 1, 2 and 2", fetch, periodic, unused)
 	}
 }
+
+func TestVerifiedLoadSeesEveryResponse(t *testing.T) {
+	p := loadPlan{Address: serve(t, 20*time.Millisecond), Connections: 4, Path: "/", Duration: time.Hour, StopAfter: 10}
+	open, request := map[int64]bool{}, requestMaker(p, nil)
+	p.Verify = func(i int64, _ []byte) bool {
+		delete(open, i)
+		return i != 2
+	}
+	r, err := applyLoad(p, func(dst []byte, i int64) []byte {
+		open[i] = true
+		return request(dst, i)
+	})
+	if err != nil || r.Errors != 1 || r.Requests != 12 || len(open) > 0 {
+		t.Errorf("%+v, %v; not verified: %v", r, err, open)
+	}
+}
+
+func TestHasValues(t *testing.T) {
+	a, b, other := string(appendValue(nil, 7, 0)), string(appendValue(nil, 7, 1)), string(appendValue(nil, 70, 1))
+	for body, want := range map[string]bool{a + "," + b: true, a: false, b + a: false, a + other: false, a + b + other: false} {
+		chunks := fmt.Sprintf("Transfer-Encoding: chunked\r\n\r\n2\r\n%s\r\n%x\r\n%s\r\n0\r\n\r\n", body[:2], len(body)-2, body[2:])
+		for _, rest := range []string{"\r\n" + body, chunks} {
+			if got := hasValues([]byte("HTTP/1.1 200 OK\r\n"+rest), 7, 2); got != want {
+				t.Errorf("%q: %v", rest, got)
+			}
+		}
+	}
+}

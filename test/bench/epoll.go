@@ -19,6 +19,7 @@ import (
 type client struct {
 	fd   int
 	busy bool
+	sent int64 // number of its last request
 	due  time.Time
 	in   []byte // what arrived of the answer
 }
@@ -115,6 +116,7 @@ func (g *generator) close() {
 // blocking write does not wait for long.
 func (g *generator) send(c *client, due time.Time) error {
 	g.out = g.make(g.out[:0], g.next)
+	c.sent = g.next
 	g.next++
 	c.busy, c.due, c.in = true, due, c.in[:0]
 	for rest := g.out; len(rest) > 0; {
@@ -146,6 +148,16 @@ func (g *generator) closedLoop() error {
 	for !g.finished(time.Now()) {
 		if err := g.turn(100*time.Millisecond, again); err != nil {
 			return err
+		}
+	}
+	for _, c := range g.clients {
+		for c.busy && g.plan.Verify != nil {
+			if time.Since(c.due) > time.Minute {
+				return errors.New("no response within a minute")
+			}
+			if err := g.turn(100*time.Millisecond, again); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -220,10 +232,14 @@ func (g *generator) turn(patience time.Duration, done func(*client, time.Time) e
 
 func (g *generator) count(c *client, now time.Time) {
 	c.busy = false
-	if c.due.Before(g.measure) || now.After(g.end) {
+	good, late := g.answers.good(c.in), now.After(g.end)
+	if g.plan.Verify != nil {
+		good, late = g.plan.Verify(c.sent, c.in), false
+	}
+	if c.due.Before(g.measure) || late {
 		return
 	}
-	if !g.answers.good(c.in) {
+	if !good {
 		g.result.Errors++
 		if g.result.First == "" {
 			g.result.First = string(c.in)

@@ -29,6 +29,9 @@ type loadPlan struct {
 
 	// StopAfter ends the load early after this many responses, unless it is 0.
 	StopAfter int64
+	// Verify, if set, decides whether the response to request i is correct. A closed loop then
+	// also waits for its last responses, so that each request is verified and counted.
+	Verify func(i int64, response []byte) bool
 }
 
 func (p loadPlan) args() []string {

@@ -1,8 +1,8 @@
 // Command bench measures a node against what the machine could do at best and
 // against NATS JetStream, and prints one Markdown table of ratios.
 //
-//	make bench                         about twenty minutes
-//	BENCH_SHORT=1 make bench           about three
+//	make bench                         about 25 minutes
+//	BENCH_SHORT=1 make bench           about four
 //	make bench-cluster                 three nodes: about ten minutes
 //	BENCH_SHORT=1 make bench-cluster   under two
 //	make bench-tracing                 what tracing costs: five minutes
@@ -79,6 +79,7 @@ func run(ctx context.Context, args []string) error {
 	tracing := flags.Bool("tracing", false, "measure what tracing costs")
 	before := flags.String("before", "", "the binary of another release: compare what records cost both")
 	queues := flags.Bool("queues", false, "measure only filter and schedules; with -before, also jobs and push on both binaries")
+	keys := flags.Bool("keys", false, "measure only the keys workloads; with -before, also writes without an index on both binaries")
 	accounts := flags.Bool("accounts", false, "measure what users, rights and TLS cost")
 	if err := flags.Parse(args); err != nil {
 		return err
@@ -89,6 +90,9 @@ func run(ctx context.Context, args []string) error {
 	}
 	b.only, b.keep = *only, *keep
 	defer b.close()
+	if *keys {
+		return b.runKeys(ctx, *nats, *before)
+	}
 	if *queues {
 		return b.runQueues(ctx, *before)
 	}

@@ -18,6 +18,9 @@ type workload struct {
 
 // once runs what is measured a single time, after the rounds. The restart workload kills the servers.
 func (b *bench) once(ctx context.Context, s servers) error {
+	if err := b.keys(ctx, ""); err != nil {
+		return err
+	}
 	return b.runWanted(ctx, s, []workload{
 		{"get", b.gets},
 		{"sse", b.eventStreams},

@@ -25,7 +25,7 @@ type sseReaders struct {
 	first  []byte // what the first reader has received during the last await
 }
 
-// openReaders returns when the server has responded to all n requests.
+// openReaders returns when the server has responded to all n requests. "{}" in the path stands for the number of the reader.
 func openReaders(address, path string, n int) (_ *sseReaders, err error) {
 	to, err := net.ResolveTCPAddr("tcp4", address)
 	if err != nil {
@@ -35,12 +35,12 @@ func openReaders(address, path string, n int) (_ *sseReaders, err error) {
 	if s.poll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
 		return nil, err
 	}
-	request := fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: %s\r\n\r\n", path, address)
+	request := requestMaker(loadPlan{Address: address, Path: path, Modulo: n}, nil)
 	const burst = 100 // below any listen backlog
 	for len(s.fds) < n && err == nil {
 		from := len(s.fds)
 		for i := from; i < min(from+burst, n) && err == nil; i++ {
-			err = s.connect(&unix.SockaddrInet4{Port: to.Port, Addr: [4]byte(to.IP.To4())}, request)
+			err = s.connect(&unix.SockaddrInet4{Port: to.Port, Addr: [4]byte(to.IP.To4())}, request(nil, int64(i)))
 		}
 		for i := from; i < len(s.fds) && err == nil; i++ {
 			err = s.checkStatus(s.fds[i])

@@ -74,6 +74,9 @@ func goals() []goal {
 	return slices.Concat(
 		general,
 		getGoals(),
+		keyReadGoals(),
+		keyIdleGoals(),
+		keyWriteGoals(),
 		sseGoals(),
 		pollGoals(),
 		ackGoals(),
