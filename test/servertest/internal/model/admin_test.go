@@ -31,6 +31,9 @@ func addPartitions(w *worker) {
 		if w.cluster.send(w.active, w.anyNode(), "POST /v1/topics/"+events+"/partitions", toJSON(object{"count": count}), jsonType).ok() {
 			w.eventPartitions.Store(count)
 		}
+		if w.uses("expect-offset") {
+			w.cluster.send(w.active, w.anyNode(), "POST /v1/topics/"+orders+"/partitions", toJSON(object{"count": count}), jsonType)
+		}
 		w.placement.Unlock()
 	}
 }
@@ -46,6 +49,12 @@ func (w *worker) anyPartitions() []partitionID {
 	}
 	if w.uses("schedule") && w.chance(0.15) {
 		topic = ticks
+	}
+	if w.uses("expect-offset") && w.chance(0.2) {
+		topic = orders
+	}
+	if w.uses("keys") && w.chance(0.15) {
+		topic = leases
 	}
 	return []partitionID{{topic, 0}, {topic, 1}}
 }

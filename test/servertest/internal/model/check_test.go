@@ -154,7 +154,7 @@ func (c *checker) checkLog(p partitionID, records []storedRecord) {
 		first, repeated := c.offsets[record.Value]
 		c.offsets[record.Value] = record.Offset
 		switch {
-		case e.partitionID != p || e.key != record.Key:
+		case e.partitionID != p && e.partitionID != partitionID{p.topic, anyPartition} || e.key != record.Key:
 			c.violate([]*write{w}, "misplaced: %s has key %q", what, record.Key)
 		case w.mayRepeat:
 		case repeated:
@@ -166,10 +166,10 @@ func (c *checker) checkLog(p partitionID, records []storedRecord) {
 }
 
 // checkComplete checks that the records of an applied write are there, unless they were
-// trimmed or have expired. Keys and group offsets are checked by checkTable.
+// trimmed or have expired. Rows and group offsets are checked by checkTable.
 func (c *checker) checkComplete(w *write) {
 	for _, e := range w.effects {
-		if _, present := c.offsets[e.value]; present || e.key != "" {
+		if _, present := c.offsets[e.value]; present || e.key != "" && e.topic != orders {
 			continue
 		}
 		bounds, lowest := c.state.ranges[e.partitionID], e.offset

@@ -158,7 +158,7 @@ func (r *run) nodeOptions(name string) servertest.Option {
 
 // smallLimits makes a run of a few seconds exceed the nodes' limits and timers.
 func (r *run) smallLimits(changes ...func(*node.Tuning)) servertest.Option {
-	limits := partition.Limits{Keys: r.plan.indexedKeys, FollowerLag: 700 * time.Millisecond}
+	limits := partition.Limits{FollowerLag: 700 * time.Millisecond}
 	if r.plan.fewIdempotencyKeys {
 		limits.IdempotencyKeys = fewIdempotencyKeys
 	}
@@ -189,6 +189,8 @@ func (r *run) smallLimits(changes ...func(*node.Tuning)) servertest.Option {
 		// Logs read the wall clock once per monotonic second. This makes that ten times a second.
 		Monotonic: func() time.Duration { return r.clock.now().Sub(began) + 9*time.Since(realBegan) },
 	}
+	index := &tuning.Broker.KeyIndex
+	index.RunRecords, index.HashBits, index.Interval = r.plan.indexRecords, r.plan.hashBits, 50*time.Millisecond
 	tuning.ScheduleMutation.OmitsKey = mutations()[r.plan.mutation].omitsScheduleKey
 	tuning.GroupsSkipAddedPartitions = mutations()[r.plan.mutation].skipsAddedPartitions
 	for _, change := range changes {
@@ -220,6 +222,12 @@ func (r *run) optionalTopics() (specs []server.TopicSpec) {
 	add("growth", growing, 1)
 	add("rate-limit", limitedJobs, limitedPartitions)
 	add("schedule", ticks, tickPartitions)
+	add("expect-offset", orders, initialEventPartitions)
+	if r.uses("keys") {
+		specs = append(specs, server.TopicSpec{Name: leases, Partitions: tablePartitions, Configs: map[string]string{
+			"cleanup.policy": "compact", "min.cleanable.dirty.ratio": r.plan.dirtyRatio, "delete.retention.ms": "31536000000",
+		}})
+	}
 	return specs
 }
 

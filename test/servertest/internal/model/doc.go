@@ -15,6 +15,9 @@
 //	                    queue_test.go, admin_test.go, resize_test.go, backup_test.go, points_test.go,
 //	                    topicrestore_test.go, tiering_test.go, signed_test.go, control_test.go,
 //	                    slowupload_test.go, ratelimit_test.go, growth_test.go and schedules_test.go
+//	orders_test.go      competing conditional appends to keys, and their model
+//	leases_test.go      keys that expire, and their model
+//	keyreads_test.go    compares key reads and key streams with scans, and damages index files
 //	faults_test.go      the table of faults; those of the network are in cuts_test.go,
 //	                    those of disks in disks_test.go, and that of the controller in controller_test.go
 //	standby_test.go     a second cluster that mirrors the first, its faults and its writers;

@@ -33,7 +33,7 @@ func (p partitionID) String() string { return fmt.Sprintf("%s/%d", p.topic, p.pa
 // offset is modeled as a table row: the topic is groupOffsets, and the key is the group.
 type effect struct {
 	partitionID
-	key    string // set in tables only. A key is written by one worker, one write at a time
+	key    string // outside orders, a key is written by one worker, one write at a time
 	value  string // unique within the run; empty in a tombstone
 	offset int64  // if it is known where the record must be
 	floor  int64  // the record is not below this offset

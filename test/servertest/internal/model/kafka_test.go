@@ -64,14 +64,18 @@ func kafkaProduces(w *worker) {
 
 // kafkaTransactions keeps some transactions open for long enough to span a fault.
 func kafkaTransactions(w *worker) {
-	w.withProducer(60, w.kafkaTransaction, kgo.TransactionalID(w.name), kgo.TransactionTimeout(transactionTimeout))
+	w.withTransactions(60, func(cl *kgo.Client) error { return w.kafkaTransaction(cl, w.transactionRecords()) })
 }
 
-func (w *worker) kafkaTransaction(cl *kgo.Client) error {
+func (w *worker) withTransactions(pauseMillis int, step func(*kgo.Client) error) {
+	w.withProducer(pauseMillis, step, kgo.TransactionalID(w.name), kgo.TransactionTimeout(transactionTimeout))
+}
+
+func (w *worker) kafkaTransaction(cl *kgo.Client, records []effect) error {
 	if err := cl.BeginTransaction(); err != nil {
 		return err
 	}
-	records, withOffset := w.transactionRecords(), w.chance(0.6)
+	withOffset := w.chance(0.6)
 	open, commit := millis(w.rng, 0, pick(w.rng, 30, 300, 600, 2000)), w.chance(0.55)
 	effects := append([]effect(nil), records...)
 	if withOffset {

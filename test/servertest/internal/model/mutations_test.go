@@ -10,6 +10,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/node"
+	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/queue"
 )
 
@@ -33,6 +34,9 @@ func mutations() map[string]mutation {
 	ofMirrors := func(change func(*node.Tuning), p mirrorPlan, operations, violation string) mutation {
 		return mutation{mirror: change, mirrorPlan: &p, operations: operations, faults: "none", violation: violation}
 	}
+	ofKeys := func(m partition.Mutation, operations, violation string) mutation {
+		return mutation{broker: server.Mutation{Partition: m}, operations: operations, faults: "crash", violation: violation}
+	}
 	return map[string]mutation{
 		"unstored-accepts":       ofQueues(queue.Mutation{UnstoredAccepts: true}, "delivered after its accept"),
 		"forgets-due-times":      ofQueues(queue.Mutation{ForgetsDueTimes: true}, "delivered early"),
@@ -55,6 +59,10 @@ func mutations() map[string]mutation {
 		"repeats-due-times": {omitsScheduleKey: true, operations: "schedule", faults: "crash-all", violation: "applied twice"},
 
 		"skips-added-partitions": {skipsAddedPartitions: true, operations: "growth", faults: "crash", violation: "incomplete reader"},
+
+		"trusts-key-hashes":   ofKeys(partition.Mutation{KeyHashOnly: true}, "expect-offset", "wrong key condition"),
+		"ignores-recent-keys": ofKeys(partition.Mutation{NoRecentKeys: true}, "expect-offset", "wrong key condition"),
+		"expires-any-value":   ofKeys(partition.Mutation{ExpireAnyValue: true}, "keys", "wrong lease state"),
 
 		"mirrors-aborted": ofMirrors(func(t *node.Tuning) { t.MirrorMutation.KeepsAborted = true },
 			mirrorPlan{steps: []string{"cut-source"}}, "kafka-transaction,mirror", "standby: rejected or aborted, but applied"),

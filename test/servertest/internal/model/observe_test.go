@@ -115,7 +115,7 @@ func (c *client) readState(node int32, ranges map[partitionID]offsetRange, write
 	s.views = map[string]map[string]string{"the log": folded, "the key listing": listed, "GET of a key": single}
 	var err error
 	for p := range ranges {
-		if !slices.Contains([]string{events, expiring, table, feed, resized}, p.topic) {
+		if !slices.Contains([]string{events, expiring, table, feed, resized, orders}, p.topic) {
 			continue
 		}
 		if s.logs[p], err = c.readPages(node, p.path()+"/records?from=earliest"); err != nil {
@@ -156,13 +156,16 @@ func (r storedRecord) unpadded() storedRecord {
 }
 
 func readPagesAs[Sent, Kept any](c *client, node int32, path string, convert func(Sent) Kept) (records []Kept, err error) {
+	if !strings.Contains(path, "&limit=") {
+		path += "&limit=200"
+	}
 	for cursor := ""; ; {
 		var page struct {
 			Records []Sent
 			Cursor  string
 			More    bool
 		}
-		if err := c.get(node, path+"&limit=200"+cursor, &page); err != nil {
+		if err := c.get(node, path+cursor, &page); err != nil {
 			return nil, err
 		}
 		for _, record := range page.Records {

@@ -39,14 +39,18 @@ type plan struct {
 	// soleCompactor is the only node that compacts and applies retention; 0: all do. It
 	// copies records that are gone on it but not on its leader, and the other way round.
 	soleCompactor int32
-	// indexedKeys is how many keys of a partition its leader keeps in memory.
-	indexedKeys int
+	// indexRecords is how many new records the key index writes to a file.
+	indexRecords int
+	// hashBits shortens the hashes of keys, so that they collide; 0: the default.
+	hashBits int
 	// fewIdempotencyKeys makes partitions forget Idempotency-Keys during the run.
 	fewIdempotencyKeys bool
 	// idempotencyBytes is a node's memory for those keys; 0: the default, which none reaches.
 	idempotencyBytes int64
 	// directBytes is the size from which appends bypass the journal; 0: the default, which none reaches.
 	directBytes int64
+	// indexDamage is the probability that key index files are damaged after a key read.
+	indexDamage float64
 	mirror      mirrorPlan
 }
 
@@ -77,12 +81,14 @@ func newPlan(s selection) (plan, error) {
 	p.appendTimeout = pick(rng, 300*time.Millisecond, time.Second, 8*time.Second)
 	p.dirtyRatio = pick(rng, eagerCompaction, eagerCompaction, "0.5", "0.95")
 	p.fewIdempotencyKeys = rng.IntN(3) == 0
-	p.indexedKeys = pick(rng, 8, 32, 256)
+	p.indexRecords = pick(rng, 2, 8, 32)
 	if rng.IntN(3) == 0 {
 		p.soleCompactor = 1 + rng.Int32N(3)
 	}
 	p.directBytes = pick[int64](p.random("direct writes"), 0, 1<<10, 6<<10)
 	p.idempotencyBytes = pick[int64](p.random("spills"), 0, 512, 4<<10)
+	p.hashBits = pick(p.random("hash bits"), 0, 2, 5)
+	p.indexDamage = pick(p.random("index damage"), 0, 0.1, 0.5)
 	p.mirror = newMirrorPlan(p)
 	return p, nil
 }
@@ -119,9 +125,10 @@ func (p plan) random(purpose string) *rand.Rand {
 }
 
 func (p plan) String() string {
-	limits := fmt.Sprintf("append timeout %v, dirty ratio %s, sole compactor %d, %d indexed keys, few idempotency keys %v, direct bytes %d",
-		p.appendTimeout, p.dirtyRatio, p.soleCompactor, p.indexedKeys, p.fewIdempotencyKeys, p.directBytes)
+	limits := fmt.Sprintf("append timeout %v, dirty ratio %s, sole compactor %d, few idempotency keys %v, direct bytes %d",
+		p.appendTimeout, p.dirtyRatio, p.soleCompactor, p.fewIdempotencyKeys, p.directBytes)
 	limits += fmt.Sprintf(", idempotency bytes %d", p.idempotencyBytes)
+	limits += fmt.Sprintf("\nkey index: %d records per file, %d hash bits, damage %v", p.indexRecords, p.hashBits, p.indexDamage)
 	if slices.Contains(split(p.operations), "mirror") {
 		limits += fmt.Sprintf("\nmirror: %+v", p.mirror)
 	}

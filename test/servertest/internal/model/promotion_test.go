@@ -34,6 +34,7 @@ func (r *run) verifyMirror() {
 	r.wait(0)
 	r.note("verify the promoted standby")
 	s.verifyPromoted()
+	s.verifyKeys()
 	s.Kill(s.Nodes...)
 	s.disconnect()
 	s.transport.CloseIdleConnections()
@@ -64,6 +65,7 @@ func (s *standby) planPromotion() {
 			r.await("the source accepts a last record", func() error { return w.attempt(wr, req).err() })
 		}
 	}
+	w.awaitLease() // It expires after the promotion.
 	commit := w.begin(w.groupOffset())
 	r.await("the source accepts a last offset", func() error { return w.attempt(commit, w.commitRequest()).err() })
 	r.clock.jump(session) // the members of the group expire
@@ -182,7 +184,7 @@ func (s *standby) verifyPromoted() {
 	ends := map[partitionID]int64{}
 	for _, at := range s.promotion.Partitions {
 		p := partitionID{at.Topic, at.Partition}
-		if p.topic != rewritten {
+		if p.topic != rewritten && p.topic != leases {
 			ends[p] = at.LocalEnd
 		}
 		if p.topic == events || p.topic == resized {
@@ -218,6 +220,18 @@ func (s *standby) verifyPromoted() {
 	r.note("the standby was promoted at %v; its clients had %s", ends, s.local.summary())
 }
 
+// verifyKeys requires the promoted standby to index the keys that it has copied, and to expire them.
+func (s *standby) verifyKeys() {
+	const where = "the promoted standby"
+	copied := func(w *write) bool { return w.outcome == acknowledged && !s.plan.forced }
+	s.r.verifyLeases(where, s.client, copied)
+	if s.r.uses("keys") {
+		s.r.clock.jump(longLease)
+		s.r.verifyLeases(where, s.client, copied)
+	}
+	s.r.verifyKeyReads(where, s.client, table, leases)
+}
+
 // checkReport compares the report of the promotion with the source. checkWriters checks its local ends.
 func (s *standby) checkReport(source *logs) {
 	unreported := maps.Clone(source.ranges)
@@ -225,7 +239,7 @@ func (s *standby) checkReport(source *logs) {
 		p := partitionID{at.Topic, at.Partition}
 		delete(unreported, p)
 		switch end := source.ranges[p].End; {
-		case p.topic == rewritten:
+		case p.topic == rewritten, p.topic == leases:
 		case !s.plan.forced && (at.LocalEnd != end || at.SourceEnd != end):
 			s.r.violate("lost by a planned promotion: %v ends at %d, but the report has %+v", p, end, at)
 		case at.LocalEnd < 0 || at.LocalEnd > end || at.SourceEnd > end || at.Missing != max(at.SourceEnd-at.LocalEnd, 0):

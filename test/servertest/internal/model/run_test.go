@@ -47,6 +47,10 @@ type run struct {
 	growth    growthModel
 	rate      rateModel
 	schedules scheduleModel
+	orders    orderModel
+	leases    leaseModel
+
+	comparedReads, damagedIndexes atomic.Int32 // for the timeline
 
 	eventPartitions atomic.Int32 // known to exist
 	// replicaCounts has the number of replicas of each partition of resized. It is negative
@@ -75,6 +79,7 @@ func newRun(t *testing.T, p plan) *run {
 	for i := range r.replicaCounts {
 		r.replicaCounts[i].Store(3)
 	}
+	r.orders.conditions, r.leases.expiries = map[int]keyCondition{}, map[string]period{}
 	r.history = newHistory(&r.clock, p.fewIdempotencyKeys)
 	r.eventPartitions.Store(initialEventPartitions)
 	r.ctx, r.cancel = context.WithCancel(t.Context())
@@ -135,6 +140,7 @@ func (r *run) execute() {
 	r.stop()
 	r.workers.Wait()
 	r.note("operations have stopped: %s", r.history.summary())
+	r.note("%d key reads were compared with scans, and %d index files damaged", r.comparedReads.Load(), r.damagedIndexes.Load())
 	r.verifyRateLimit()
 	r.verifyGrowth()
 

@@ -142,8 +142,12 @@ func (s *standby) operate() {
 		s.idle(1000, 2000)
 	}
 	s.configure(0)
+	topics := len(mirroredTopics())
+	if s.r.uses("keys") {
+		topics++ // leases
+	}
 	s.awaitStatus("the standby has all topics", func(m *apiclient.Mirror) error {
-		if m.TopicCount < len(mirroredTopics()) || slices.ContainsFunc(m.Topics, func(t apiclient.MirrorTopic) bool { return len(t.Partitions) == 0 }) {
+		if m.TopicCount < topics || slices.ContainsFunc(m.Topics, func(t apiclient.MirrorTopic) bool { return len(t.Partitions) == 0 }) {
 			return fmt.Errorf("%+v", m)
 		}
 		return nil
@@ -171,7 +175,7 @@ func (s *standby) change(request string, body object) {
 
 func (s *standby) configure(throttle int) {
 	s.change("PUT "+mirrorPath, object{
-		"source": s.r.cluster.kafkaAddrs, "topics": append(mirroredTopics(), rewritten), "replication_factor": 3, "throttle": throttle,
+		"source": s.r.cluster.kafkaAddrs, "topics": append(mirroredTopics(), rewritten, leases), "replication_factor": 3, "throttle": throttle,
 	})
 }
 

@@ -46,7 +46,7 @@ func (c *client) complete() error {
 		return err
 	}
 	for p, s := range states {
-		if p.topic == events && p.partition >= initialEventPartitions && len(s.Replicas) < 3 {
+		if (p.topic == events || p.topic == orders) && p.partition >= initialEventPartitions && len(s.Replicas) < 3 {
 			if err := c.assign(p, preferring(s.Replicas[0]), 0); err != nil {
 				return err
 			}
@@ -86,6 +86,10 @@ func (r *run) verifyAvailability() {
 		})
 		written[tableRecord(key, "").partitionID] = true
 	}
+	if r.uses("expect-offset") {
+		r.await("a conditional append succeeds", func() error { return w.appendIf(keyStream{w.newValue(), anyPartition}, noOffset).err() })
+	}
+	w.awaitLease()
 }
 
 // expireTransactions lets the transactions time out that clients have abandoned. One jump may
@@ -114,15 +118,21 @@ func (r *run) verifyReplicas() {
 		r.await(fmt.Sprintf("node %d leads all partitions", leader), func() error { return r.cluster.lead(leader) })
 		r.expireTransactions()
 		s := r.observe(r.cluster.client, leader)
-		r.report(where, newChecker(r.history, s, func(w *write) bool { return w.outcome == acknowledged }).run())
+		check := newChecker(r.history, s, func(w *write) bool { return w.outcome == acknowledged })
+		r.report(where, check.run())
+		r.report(where, r.orders.checkAppends(check))
+		r.report(where, r.orders.checkResponses(check))
 		r.report(where, r.readers.check(s))
 		r.report(where, r.tiering.check(s))
 		if previous != nil {
 			r.report(where, compare(previous, s))
 		}
 		r.wait(0)
+		r.verifyLeases(where, r.cluster.client, check.required)
+		r.verifyKeyReads(where, r.cluster.client, table, leases, orders)
 		previous = s
 	}
+	r.verifyTrimmedOrders(previous)
 }
 
 // lead moves leadership to a node, and returns an error until it has all of it.
