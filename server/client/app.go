@@ -170,6 +170,9 @@ func (a *App) EnsureSchedule(ctx context.Context, name string, spec ScheduleSpec
 
 // Transact writes all messages or none. Each must name its Topic.
 func (a *App) Transact(ctx context.Context, b Batch) ([]RecordPlace, error) {
+	if b.TTL != 0 {
+		return nil, fmt.Errorf("%w: a transaction cannot have a TTL", ErrArgument)
+	}
 	header, err := idempotent(b.IdempotencyKey)
 	if err != nil || len(b.Messages) == 0 {
 		return nil, err

@@ -38,6 +38,9 @@ func (a *App) entry(topic string, m Message) (entry, error) {
 	if m.IdempotencyKey != "" {
 		return entry{}, fmt.Errorf("%w: Message.IdempotencyKey applies only to single writes; a Batch has its own", ErrArgument)
 	}
+	if m.TTL != 0 {
+		return entry{}, fmt.Errorf("%w: Message.TTL applies only to single writes; for several, use WriteBatch with Batch.TTL", ErrArgument)
+	}
 	r, err := a.encode(topic, &m)
 	if m.ContentType != "" {
 		r.Headers = append(slices.DeleteFunc(r.Headers, named("content-type")), Header{"content-type", []byte(m.ContentType)})

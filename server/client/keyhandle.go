@@ -7,16 +7,42 @@ import (
 	"iter"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"time"
 	"unicode/utf8"
 
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 )
 
-// ErrNoValue means that a key was never set, or was deleted.
+// ErrNoValue means that a key was never set, was deleted, or has expired.
 var ErrNoValue = errors.New("the key has no value")
 
-// KeyHandle is the records of one key. Get, Put, Delete and Update need a compacted topic.
+// NoOffset is the last offset of a key that has no record.
+const NoOffset int64 = -1
+
+// KeyConflict reports whether a write failed because of its condition on a key, and returns the key's last offset.
+func KeyConflict(err error) (lastOffset int64, ok bool) {
+	p, ok := errors.AsType[*Problem](err)
+	if !ok || p.Code != "key_precondition" {
+		return NoOffset, false
+	}
+	if p.CurrentOffset == nil {
+		return NoOffset, true
+	}
+	return *p.CurrentOffset, true
+}
+
+func checkConditional(lastOffset int64, records int) error {
+	if lastOffset < NoOffset {
+		return fmt.Errorf("%w: the expected offset is %d: use a record's offset, or NoOffset", ErrArgument, lastOffset)
+	}
+	if records == 0 {
+		return fmt.Errorf("%w: a conditional write needs at least one record", ErrArgument)
+	}
+	return nil
+}
+
+// KeyHandle is the records of one key. Get, Put, PutIf, Delete and Update need a compacted topic.
 type KeyHandle struct {
 	topic *TopicHandle
 	key   string
@@ -49,6 +75,63 @@ func (k *KeyHandle) Write(ctx context.Context, m Message) (Placed, error) {
 	}
 	m.Key = k.key
 	return k.topic.Write(ctx, m)
+}
+
+// WriteIf stores a record, once, if the key's last record has this offset, or with [NoOffset] if it has none.
+// Otherwise the error is a [KeyConflict]. The result has the offset for the next call.
+//
+// Set m.Partition only for a key that has records in several partitions.
+func (k *KeyHandle) WriteIf(ctx context.Context, lastOffset int64, m Message) (Placed, error) {
+	keyed, o, err := k.conditional(lastOffset, []Message{m})
+	if err != nil {
+		return Placed{}, err
+	}
+	return k.topic.write(ctx, keyed[0], o)
+}
+
+// WriteBatchIf is WriteIf for messages that are stored together or not at all, so they must fit into the topic's
+// max.message.bytes. It returns the position of the last one.
+func (k *KeyHandle) WriteBatchIf(ctx context.Context, lastOffset int64, b Batch) (Placed, error) {
+	keyed, o, err := k.conditional(lastOffset, b.Messages)
+	if err != nil {
+		return Placed{}, err
+	}
+	b.Messages = keyed
+	results, err := k.topic.writeBatch(ctx, b, o)
+	if err != nil {
+		return Placed{}, err
+	}
+	return results[len(results)-1].Placed, nil
+}
+
+// conditional returns copies of the messages that have the key, and the options of their request.
+func (k *KeyHandle) conditional(lastOffset int64, messages []Message) ([]Message, ProduceOptions, error) {
+	keyed, o := slices.Clone(messages), k.topic.produceOptions()
+	o.expectKeyOffset = &lastOffset
+	for i, m := range messages {
+		if err := k.check(&Message{Key: m.Key}); err != nil {
+			return nil, o, err
+		}
+		keyed[i].Key = k.key
+		if m.Partition != nil {
+			o.Partition = *m.Partition
+		}
+	}
+	return keyed, o, checkConditional(lastOffset, len(messages))
+}
+
+// LastOffset returns the offset of the key's last record, or [NoOffset]. If a write depends on records that you have
+// read, use the offset of the last of those instead.
+func (k *KeyHandle) LastOffset(ctx context.Context) (int64, error) {
+	for r, err := range k.Read(ctx, ReadOptions{order: "newest"}) {
+		if err == nil {
+			return r.Offset, nil
+		}
+		if !isCode(err, "unknown_topic") {
+			return NoOffset, err
+		}
+	}
+	return NoOffset, nil
 }
 
 // Read is [TopicHandle.Read] for this key.
@@ -96,6 +179,18 @@ func (k *KeyHandle) Get(ctx context.Context) (*Record, error) {
 // Put sets the key's value. A missing topic is created as a compacted one.
 func (k *KeyHandle) Put(ctx context.Context, m Message) (Placed, error) { return k.put(ctx, m, nil) }
 
+// PutIf is Put if the key's value has this offset, or with [NoOffset] if it has no value. Otherwise the error is a
+// [KeyConflict]. To delete on a condition, pass a nil Value to [KeyHandle.WriteIf].
+func (k *KeyHandle) PutIf(ctx context.Context, offset int64, m Message) (Placed, error) {
+	if err := checkConditional(offset, 1); err != nil {
+		return Placed{}, err
+	}
+	if offset == NoOffset {
+		return k.put(ctx, m, http.Header{"If-None-Match": {"*"}})
+	}
+	return k.put(ctx, m, http.Header{"If-Match": {fmt.Sprintf(`"%d"`, offset)}})
+}
+
 func (k *KeyHandle) put(ctx context.Context, m Message, condition http.Header) (Placed, error) {
 	if err := k.check(&m); err != nil {
 		return Placed{}, err
@@ -104,7 +199,7 @@ func (k *KeyHandle) put(ctx context.Context, m Message, condition http.Header) (
 		return Placed{}, fmt.Errorf("%w: the value is nil: use Delete to remove a key", ErrArgument)
 	}
 	m.Key = "" // The path has it.
-	return k.topic.writeBody(ctx, http.MethodPut, k.path(), condition, m)
+	return k.topic.writeBody(ctx, http.MethodPut, k.path(), condition, m, k.topic.produceOptions())
 }
 
 // Delete removes the key's value, if it has one.
@@ -122,7 +217,7 @@ func (k *KeyHandle) Delete(ctx context.Context) error {
 }
 
 // Update replaces the key's value with the result of change, exactly once. change gets nil if the key has no value. It
-// is called again whenever another writer was faster, for up to RetryFor.
+// is called again whenever another writer was faster, for up to RetryFor. To set a TTL or headers, return a [Message].
 func (k *KeyHandle) Update(ctx context.Context, change func(old *Record) (any, error)) (Placed, error) {
 	deadline := time.Now().Add(k.topic.app.options.RetryFor)
 	for pause := firstPause; ; pause = min(2*pause, lastPause) {
@@ -130,16 +225,20 @@ func (k *KeyHandle) Update(ctx context.Context, change func(old *Record) (any, e
 		if err != nil && !errors.Is(err, ErrNoValue) {
 			return Placed{}, err
 		}
-		condition := http.Header{"If-None-Match": {"*"}}
+		offset := NoOffset
 		if old != nil {
-			condition = http.Header{"If-Match": {fmt.Sprintf(`"%d"`, old.Offset)}}
+			offset = old.Offset
 		}
 		value, err := change(old)
 		if err != nil {
 			return Placed{}, err
 		}
+		m, ok := value.(Message)
+		if !ok {
+			m.Value = value
+		}
 		// A node recognizes a retry before it checks the condition, so a conflict means that nothing was stored.
-		at, err := k.put(ctx, Message{Value: value}, condition)
+		at, err := k.PutIf(ctx, offset, m)
 		if !IsStatus(err, http.StatusPreconditionFailed) || time.Now().After(deadline) || !retry.Sleep(ctx, rand.N(pause)) {
 			return at, err
 		}

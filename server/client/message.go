@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -26,6 +27,8 @@ type Message struct {
 	// Delay keeps queues from delivering the record for this long, and DeliverAt until that time. Set at most one.
 	Delay     time.Duration
 	DeliverAt time.Time
+	// TTL makes the value of a single write expire, in a compacted topic. With 0, it is permanent.
+	TTL time.Duration
 	// IdempotencyKey is random by default. Set it to make repeating a single write safe, even after a restart.
 	IdempotencyKey string
 	// Topic is required in a transaction.
@@ -37,6 +40,15 @@ type Batch struct {
 	Messages []Message
 	// IdempotencyKey is random by default. Set it to make repeating the call safe, even after a restart.
 	IdempotencyKey string
+	// TTL makes all values expire, in a compacted topic. A transaction does not accept it.
+	TTL time.Duration
+}
+
+func checkTTL(ttl time.Duration) error {
+	if ttl < 0 || lacksUnit(ttl) {
+		return fmt.Errorf("%w: TTL is %v, but must be at least 1ms, as in 30*time.Second", ErrArgument, ttl)
+	}
+	return nil
 }
 
 func (m *Message) contentType() string {
@@ -129,6 +141,21 @@ func (r *Record) JSON(v any) error {
 
 // Header returns the value of the first header with this name in any case, or "".
 func (r *Record) Header(name string) string { return headerValue(r.Headers, name) }
+
+// ExpiresAt returns when the value expires, or the zero time if it was written without a TTL.
+func (r *Record) ExpiresAt() time.Time {
+	for _, h := range slices.Backward(r.Headers) {
+		if h.Name != "chronik-expires-at" {
+			continue
+		}
+		ms, err := strconv.ParseUint(string(h.Value), 10, 63)
+		if err != nil {
+			break
+		}
+		return time.UnixMilli(int64(ms))
+	}
+	return time.Time{}
+}
 
 func (r *Record) position() string {
 	return fmt.Sprintf("%s/%d offset %d", r.Topic, r.Partition, r.Offset)

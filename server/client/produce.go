@@ -45,6 +45,11 @@ type ProduceOptions struct {
 	Schema, KeySchema int32
 	// SchemaMessage names the Protobuf message of the values. The default is the first.
 	SchemaMessage string
+	// TTL makes the values expire this long after the write. It needs a compacted topic.
+	TTL time.Duration
+
+	// expectKeyOffset is not public, because a Writer or a stream would split the records that it must keep together.
+	expectKeyOffset *int64
 }
 
 // name puts what makes a repeat safe into a request's headers.
@@ -88,6 +93,12 @@ func (o ProduceOptions) query() url.Values {
 	}
 	if o.SchemaMessage != "" {
 		query.Set("schema_message", o.SchemaMessage)
+	}
+	if o.TTL != 0 {
+		query.Set("ttl", fmt.Sprintf("%dms", o.TTL.Milliseconds()))
+	}
+	if o.expectKeyOffset != nil {
+		query.Set("expect_key_offset", strconv.FormatInt(*o.expectKeyOffset, 10))
 	}
 	return query
 }

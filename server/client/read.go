@@ -27,6 +27,8 @@ type ReadOptions struct {
 	Cursor    string // of a Record; overrides From
 	Partition *int32 // nil: all
 	Where     string // a search expression; records on which it fails are skipped and reported to OnError
+
+	order string
 }
 
 // Read iterates over the records up to the end of the topic. An error is the last element.
@@ -57,7 +59,7 @@ func (t *TopicHandle) records(ctx context.Context, key *KeyHandle, o ReadOptions
 			r.query.Set("from", "latest")
 		}
 		// A page has only the cursor after it, so the first one must not have a record before its last.
-		for name, value := range map[string]string{"from": o.From, "cursor": o.Cursor, "where": o.Where, "limit": "1"} {
+		for name, value := range map[string]string{"from": o.From, "cursor": o.Cursor, "where": o.Where, "order": o.order, "limit": "1"} {
 			if value != "" {
 				r.query.Set(name, value)
 			}

@@ -48,13 +48,17 @@ func (t *TopicHandle) Ensure(ctx context.Context, spec TopicSpec) (Topic, error)
 
 // Write stores one record, once, however often the request is retried.
 func (t *TopicHandle) Write(ctx context.Context, m Message) (Placed, error) {
+	return t.write(ctx, m, t.produceOptions())
+}
+
+func (t *TopicHandle) write(ctx context.Context, m Message, o ProduceOptions) (Placed, error) {
 	if !isNull(m.Value) {
-		return t.writeBody(ctx, http.MethodPost, Path("topics", t.name, "records"), nil, m)
+		return t.writeBody(ctx, http.MethodPost, Path("topics", t.name, "records"), nil, m, o)
 	}
 	// The body of a single write cannot be null.
-	b := Batch{Messages: []Message{m}, IdempotencyKey: m.IdempotencyKey}
-	b.Messages[0].IdempotencyKey = ""
-	results, err := t.WriteBatch(ctx, b)
+	b := Batch{Messages: []Message{m}, IdempotencyKey: m.IdempotencyKey, TTL: m.TTL}
+	b.Messages[0].IdempotencyKey, b.Messages[0].TTL = "", 0
+	results, err := t.writeBatch(ctx, b, o)
 	if len(results) == 0 {
 		return Placed{}, err
 	}
@@ -67,7 +71,12 @@ func isNull(value any) bool {
 }
 
 // writeBody sends a request whose body is the value.
-func (t *TopicHandle) writeBody(ctx context.Context, method, path string, condition http.Header, m Message) (at Placed, err error) {
+func (t *TopicHandle) writeBody(
+	ctx context.Context, method, path string, condition http.Header, m Message, o ProduceOptions,
+) (at Placed, err error) {
+	if err := checkTTL(m.TTL); err != nil {
+		return at, err
+	}
 	r, err := t.app.encode(t.name, &m)
 	if err != nil {
 		return at, err
@@ -88,7 +97,7 @@ func (t *TopicHandle) writeBody(ctx context.Context, method, path string, condit
 		}
 		header.Add("Log-Header", line)
 	}
-	o := t.produceOptions()
+	o.TTL = m.TTL
 	o.Delay, o.DeliverAt = max(m.Delay, 0).Truncate(time.Millisecond), m.DeliverAt
 	if m.Partition != nil {
 		o.Partition = *m.Partition
@@ -112,6 +121,13 @@ type WriteResult struct {
 // WriteBatch stores up to 10,000 messages with one request, each once. A batch is not atomic: after an error, the
 // results say which messages are stored. There are no results if nothing was sent.
 func (t *TopicHandle) WriteBatch(ctx context.Context, b Batch) ([]WriteResult, error) {
+	return t.writeBatch(ctx, b, t.produceOptions())
+}
+
+func (t *TopicHandle) writeBatch(ctx context.Context, b Batch, o ProduceOptions) ([]WriteResult, error) {
+	if err := checkTTL(b.TTL); err != nil {
+		return nil, err
+	}
 	header, err := idempotent(b.IdempotencyKey)
 	if err != nil || len(b.Messages) == 0 {
 		return nil, err
@@ -123,8 +139,7 @@ func (t *TopicHandle) WriteBatch(ctx context.Context, b Batch) ([]WriteResult, e
 			return nil, fmt.Errorf("message %d: %w", i, err)
 		}
 	}
-	o := t.produceOptions()
-	o.IdempotencyKey = header.Get("Idempotency-Key")
+	o.IdempotencyKey, o.TTL = header.Get("Idempotency-Key"), b.TTL
 	ctx, span := t.app.tracer.startSend(ctx, t.name)
 	err = t.app.Retry(ctx, func(ctx context.Context) error {
 		_, err := t.app.client.writeEntries(ctx, t.name, entries, o)

@@ -126,6 +126,23 @@ func (w *Writer) WriteBody(ctx context.Context, r OutRecord, contentType string)
 	return at, err
 }
 
+// WriteIf appends records of one key, once, as [KeyHandle.WriteBatchIf] does, and returns the position of the last.
+func (w *Writer) WriteIf(ctx context.Context, lastOffset int64, records []OutRecord) (Placed, error) {
+	if err := checkConditional(lastOffset, len(records)); err != nil {
+		return Placed{}, err
+	}
+	entries := plainEntries(nil, records)
+	for i := range entries {
+		entries[i].message = new(messageState)
+	}
+	o := w.options
+	o.IdempotencyKey, o.expectKeyOffset = rand.Text(), &lastOffset
+	_, err := w.send(ctx, entries, o)
+	last := entries[len(entries)-1]
+	last.fail(err)
+	return last.message.placed, last.message.err
+}
+
 func (w *Writer) write(ctx context.Context, records []entry) (written int, err error) {
 	if len(records) == 0 {
 		return 0, nil
