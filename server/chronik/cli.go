@@ -16,9 +16,10 @@ import (
 
 // Exit codes. They are part of the interface.
 const (
-	exitOK     = 0
-	exitFailed = 1
-	exitUsage  = 2
+	exitOK       = 0
+	exitFailed   = 1
+	exitUsage    = 2
+	exitConflict = 3
 )
 
 // CLI is the grammar of the command line.
@@ -273,6 +274,9 @@ func complain(streams Streams, err error) int {
 	fmt.Fprintf(streams.Err, "chronik: %s\n", escapeControls(err.Error()))
 	if _, ok := errors.AsType[usageError](err); ok {
 		return exitUsage
+	}
+	if errors.Is(err, errKeyConflict) {
+		return exitConflict
 	}
 	return exitFailed
 }

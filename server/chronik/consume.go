@@ -71,6 +71,7 @@ Examples:
     chronik consume orders --where 'json.customer.id == "c17"' --since 2h
     chronik consume orders --decode
     chronik consume orders --key u1 --output json
+    chronik consume orders --key u1 --follow
     chronik consume orders --group billing --follow
     chronik consume images --partition 0 --from 7 -n 1 --exact > a.png`
 }

@@ -36,6 +36,8 @@ type ProduceCmd struct {
 	Partition    partitionID       `name:"partition" short:"p" default:"-1" placeholder:"N" help:"Write every record to this partition. Default: chosen automatically."`
 	Acks         string            `name:"acks" enum:"all,leader,none" default:"all" help:"Acknowledgment to wait for: all, leader or none."`
 	Delay        milliseconds      `name:"delay" placeholder:"DURATION" help:"Keep queues from delivering each record for this long. Other readers see it immediately."`
+	TTL          milliseconds      `name:"ttl" placeholder:"DURATION" help:"Make each value expire after this long. Requires a key and a compacted topic."`
+	Expect       *keyOffset        `name:"expect-key-offset" placeholder:"N" help:"Write all records or none, and only if the key's last record has this offset. Use -1 for a key without records."`
 	File         []string          `name:"file" short:"f" sep:"none" placeholder:"FILE" help:"Write this whole file as one record instead of reading lines. Use - for stdin. Repeatable."`
 	Schema       schemaVersion     `name:"schema" placeholder:"latest|N" help:"Encode each value, which must be JSON, with this version of the topic's subject."`
 	KeySchema    schemaVersion     `name:"key-schema" placeholder:"latest|N" help:"Encode each key, which must be JSON, with this version of the subject TOPIC-key."`
@@ -68,6 +70,11 @@ full batch, up to 1 MiB, and halves when a byte quota throttles the command.
 After a failure, the error gives the number of acknowledged records. Those records are
 stored. Later records may or may not have been written.
 
+With --expect-key-offset, the whole input is one atomic batch of one key, which must fit into
+the topic's max.message.bytes. The command prints the offset of its last record, which the next
+write expects. If the key is at another offset, nothing is written and the exit code is 3; with
+--output json, stdout then has current_offset.
+
 Examples:
 
     echo hello | chronik produce greetings
@@ -78,7 +85,9 @@ Examples:
     chronik produce customers --input csv --key-field id < customers.csv
     chronik produce images --file a.png -k a.png
     echo '{"id":7,"total":9.5}' | chronik produce orders --schema latest
-    echo 'send reminder' | chronik produce jobs --delay 10m`
+    echo 'send reminder' | chronik produce jobs --delay 10m
+    echo created | chronik produce orders --key order-17 --expect-key-offset -1
+    echo online | chronik produce presence --key u1 --ttl 30s`
 }
 
 // Run appends files or lines.
@@ -99,12 +108,15 @@ func (c ProduceCmd) Run(ctx context.Context, streams Streams) error {
 		return err
 	}
 	o := client.ProduceOptions{
-		Partition: int32(c.Partition), Acks: c.Acks, Delay: c.Delay.duration(),
+		Partition: int32(c.Partition), Acks: c.Acks, Delay: c.Delay.duration(), TTL: c.TTL.duration(),
 		Schema: int32(c.Schema), KeySchema: int32(c.KeySchema), SchemaMessage: c.Message,
 	}
 	p := &producer{
 		cmd: c, record: record, streams: streams, progress: newProgress(streams, "records", c.Quiet),
 		writer: client.NewWriter(c.patience(api, streams.Err, c.Quiet), c.Topic, o), parser: lineParser{cmd: c, warnings: streams.Err},
+	}
+	if c.Expect != nil {
+		return p.writeIf(ctx, int64(*c.Expect))
 	}
 	if len(c.File) > 0 {
 		err = p.files(ctx)
@@ -131,8 +143,18 @@ func (c ProduceCmd) template() (client.OutRecord, error) {
 	if c.Message != "" && c.Schema == 0 {
 		return r, usagef("--schema-message requires --schema")
 	}
-	if c.KeySchema != 0 && c.Key == "" && c.KeySeparator == "" && c.KeyField == "" {
-		return r, usagef("--key-schema requires --key, --key-separator or --key-field")
+	const needsKey = "%s requires --key, --key-separator or --key-field"
+	switch {
+	case c.Key != "" || c.KeySeparator != "" || c.KeyField != "":
+	case c.KeySchema != 0:
+		return r, usagef(needsKey, "--key-schema")
+	case c.Expect != nil:
+		return r, usagef(needsKey, "--expect-key-offset")
+	case c.TTL != 0:
+		return r, usagef(needsKey, "--ttl")
+	}
+	if c.Expect != nil && c.Acks == "none" {
+		return r, usagef("--expect-key-offset cannot be used with --acks none, which reports no conflict")
 	}
 	if c.Key != "" {
 		r.Key = []byte(c.Key)
@@ -280,22 +302,9 @@ func (p *producer) schemaHint(value []byte, err error) string {
 // files appends each file as one record.
 func (p *producer) files(ctx context.Context) error {
 	for _, name := range p.cmd.File {
-		r := p.record
-		var err error
-		if name == "-" {
-			r.Value, err = io.ReadAll(io.LimitReader(p.streams.In, maxLineBytes))
-		} else {
-			r.Value, err = os.ReadFile(name)
-		}
+		r, contentType, err := p.readFile(name)
 		if err != nil {
 			return err
-		}
-		contentType := mime.TypeByExtension(filepath.Ext(name))
-		if p.cmd.Schema != 0 {
-			contentType = "application/json"
-			if r.Value, err = textinput.UTF8(r.Value); err != nil {
-				return fmt.Errorf("%s: %w", name, err)
-			}
 		}
 		placed, err := p.writer.WriteBody(ctx, r, contentType)
 		if err != nil {
@@ -311,6 +320,24 @@ func (p *producer) files(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// readFile returns the record for a value of --file.
+func (p *producer) readFile(name string) (r client.OutRecord, contentType string, err error) {
+	r = p.record
+	if name == "-" {
+		r.Value, err = io.ReadAll(io.LimitReader(p.streams.In, maxLineBytes))
+	} else {
+		r.Value, err = os.ReadFile(name)
+	}
+	if err != nil || p.cmd.Schema == 0 {
+		return r, mime.TypeByExtension(filepath.Ext(name)), err
+	}
+	r.Value, err = textinput.UTF8(r.Value)
+	if err != nil {
+		return r, "", fmt.Errorf("%s: %w", name, err)
+	}
+	return r, "application/json", nil
 }
 
 // summary says what was done.
