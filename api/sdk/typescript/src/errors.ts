@@ -85,9 +85,11 @@ export class ConflictError extends ChronikError {
   override name = "ConflictError";
 }
 
-/** Status 412: a condition such as `ifOffset` or `expectOffset` did not hold. */
+/** Status 412: a condition such as `ifOffset` or `expectKeyOffset` did not hold. */
 export class PreconditionFailedError extends ChronikError {
   override name = "PreconditionFailedError";
+  /** The offset that the condition was compared with. For `expectKeyOffset`, -1 means that the key has no record. */
+  readonly currentOffset: number | undefined = this.problem?.current_offset;
 }
 
 /** Status 429. */

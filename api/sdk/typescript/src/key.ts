@@ -1,16 +1,20 @@
 import { type Binary, type Bytes, isBinary, strictText, toBytes, wellFormed } from "./bytes.js";
+import { hasCode } from "./errors.js";
 import type { RecordIterator } from "./iterator.js";
 import type { DeleteKeyOptions, GetOptions, Keys, PutOptions } from "./keys.js";
+import type { Message } from "./message.js";
+import type { CallOptions } from "./options.js";
 import type { FollowOptions, ReadOptions } from "./read.js";
 import type { ChronikRecord, WriteResult } from "./record.js";
 import type { SignOptions } from "./sign.js";
 import { isObject } from "./warnings.js";
 import type { Wire } from "./wire.js";
-import type { WriteOptions } from "./write.js";
+import type { BatchOptions, WriteOptions } from "./write.js";
 
 interface KeyedTopic {
   keys: Keys;
   write(value: unknown, options: WriteOptions): Promise<WriteResult>;
+  writeBatch(messages: Iterable<Message>, options: BatchOptions): Promise<WriteResult[]>;
   read(options: ReadOptions): RecordIterator;
   follow(options: FollowOptions): RecordIterator;
   sign(options: SignOptions): Promise<Wire["SignedURL"]>;
@@ -20,6 +24,13 @@ function withoutKey<T extends object>(options: T): T {
   if (!isObject(options)) throw new TypeError("the options must be an object");
   if ("key" in options) throw new TypeError("topic.key sets the key; omit the option key");
   return options;
+}
+
+function* withKey(messages: Iterable<Omit<Message, "key">>, key: string | Bytes): Generator<Message> {
+  for (const message of messages) {
+    if (!isObject(message)) throw new TypeError("a message must be an object, such as { value }");
+    yield { ...withoutKey(message), key };
+  }
 }
 
 /** The records of one key. Its methods are those of the topic and of `topic.keys`, and cannot reach another key. */
@@ -38,6 +49,24 @@ export class Key {
   /** Appends a record with this key. */
   async write(value: unknown, options: Omit<WriteOptions, "key"> = {}): Promise<WriteResult> {
     return this.#topic.write(value, { ...withoutKey(options), key: this.#key });
+  }
+
+  /** Appends records with this key, atomically if you pass `expectKeyOffset`. */
+  async writeBatch(messages: Iterable<Omit<Message, "key">>, options: BatchOptions = {}): Promise<WriteResult[]> {
+    return this.#topic.writeBatch(withKey(messages, this.#key), withoutKey(options));
+  }
+
+  /**
+   * Returns the offset of the key's last record, or -1, for `expectKeyOffset`. If the write depends on records that you
+   * have read, use the offset of the last of those instead.
+   */
+  async lastOffset(options: CallOptions = {}): Promise<number> {
+    try {
+      for await (const record of this.read({ ...options, order: "newest", limit: 1 })) return record.offset;
+    } catch (error) {
+      if (!hasCode(error, "unknown_topic")) throw error;
+    }
+    return -1;
   }
 
   /** Returns the key's records up to the end of the topic. */

@@ -85,6 +85,12 @@ export class ChronikRecord {
     return this.header("traceparent");
   }
 
+  /** When the value expires, in Unix milliseconds, or null if it was written without a TTL. */
+  get expiresAt(): number | null {
+    const text = this.header("chronik-expires-at") ?? "";
+    return /^\d{1,19}$/.test(text) ? Number(text) : null;
+  }
+
   /** With `decode`, the id of the value's schema. */
   get schemaId(): number | null {
     return this.#wire.schema_id ?? null;

@@ -111,12 +111,12 @@ export class Topic {
    *
    * @param value Bytes are stored as they are, a string as UTF-8, null as a tombstone, and anything else as JSON.
    */
-  write(value: unknown, options: WriteOptions = {}): Promise<WriteResult> {
+  async write(value: unknown, options: WriteOptions = {}): Promise<WriteResult> {
     this.#transport.warnings.check("topic.write", options, known.write);
     return traceSend(this.#transport, this.name, options, (traced) => writeRecord(this.#transport, this.name, value, traced));
   }
 
-  /** Writes records in one request, which is not atomic. Throws a {@link BatchError} if only some are stored. */
+  /** Writes records in one request, which is atomic only with `expectKeyOffset`. Throws a {@link BatchError} if only some are stored. */
   async writeBatch(messages: Iterable<Message>, options: BatchOptions = {}): Promise<WriteResult[]> {
     this.#transport.warnings.check("topic.writeBatch", options, known.batch);
     const lines = Array.from(messages, (message) => {
@@ -124,6 +124,7 @@ export class Topic {
       if ((message.topic ?? this.name) !== this.name) throw new TypeError(`a message is for the topic ${message.topic}; omit topic, or use a transaction`);
       return encodeMessage(message.value, message);
     });
+    if (lines.length === 0 && "expectKeyOffset" in options) throw new TypeError("expectKeyOffset requires at least one message");
     if (lines.length === 0) return [];
     return traceSend(this.#transport, this.name, options, async (traced) => {
       const results = await writeLines(this.#transport, this.name, lines, traced);

@@ -17,6 +17,7 @@ const synonyms: Readonly<Record<string, readonly string[]>> = {
   expiresInMs: ["ttl", "expire"],
   jobTimeoutMs: ["timeout", "timelimit"],
   lockMs: ["lockduration", "visibilitytimeout"],
+  ttlMs: ["expire", "expiresin"],
   user: ["username"],
 };
 
@@ -65,6 +66,8 @@ export class Warnings {
     for (const name in options) {
       // A record that was read is a valid message, although it also has an offset.
       if (known.includes(name as string as Name) || options instanceof ChronikRecord) continue;
+      // Ignoring a misspelled or misplaced condition would make the write unconditional.
+      if (/^expect(ed)?keyoffset$/.test(stem(name))) throw new TypeError(unknownOption(method, name, known));
       const id = `${method} ${name}`;
       if (!this.#printed.has(id)) this.warn(unknownOption(method, name, known), id);
     }

@@ -3,6 +3,7 @@ import { ChronikError, problemError, withOutcome } from "./errors.js";
 import { delayFields, encodeMessage, encodeValue, formatTimestamp, headerPairs, type MessageOptions } from "./message.js";
 import type { CallOptions } from "./options.js";
 import type { WriteResult } from "./record.js";
+import { atLeast } from "./time.js";
 import { type Call, invalidResponse, Retries, type RetryOptions, type Transport } from "./transport.js";
 import { type Query, topicPath } from "./url.js";
 import type { Wire } from "./wire.js";
@@ -25,6 +26,14 @@ export interface BatchOptions extends SchemaOptions, CallOptions {
   partition?: number | undefined;
   /** Writes only if the first record gets this offset. Requires `partition`. */
   expectOffset?: number | undefined;
+  /**
+   * Writes only if the key's last record has this offset, or with -1, if it has none. Otherwise the call throws a
+   * `PreconditionFailedError`. A batch is then atomic: its records must have one key, and fit into the topic's
+   * `max.message.bytes` together. An explicit `undefined` is an error.
+   */
+  expectKeyOffset?: number;
+  /** The values expire this much later. Requires a compacted topic. Default: they are permanent. */
+  ttlMs?: number | undefined;
 }
 
 /** Options of a write of one record. */
@@ -37,8 +46,14 @@ export function writeResult(topic: string, { partition = -1, offset = -1, timest
   return { topic, partition, offset, timestamp, duplicate };
 }
 
-function batchQuery({ acks, partition, expectOffset, schema, keySchema }: BatchOptions): Query {
-  return { acks, partition, expect_offset: expectOffset, schema, key_schema: keySchema };
+function batchQuery(options: BatchOptions): Query {
+  const { acks, partition, expectOffset, expectKeyOffset, ttlMs, schema, keySchema } = options;
+  if (Object.hasOwn(options, "expectKeyOffset") && !(Number.isSafeInteger(expectKeyOffset) && Number(expectKeyOffset) >= -1)) {
+    const given = typeof expectKeyOffset === "string" ? "a string" : expectKeyOffset;
+    throw new TypeError(`expectKeyOffset must be the offset of the key's last record, or -1 if it has none, got ${given}`);
+  }
+  const ttl = ttlMs === undefined ? undefined : `${Math.ceil(atLeast(1, ttlMs, "ttlMs"))}ms`;
+  return { acks, partition, expect_offset: expectOffset, expect_key_offset: expectKeyOffset, ttl, schema, key_schema: keySchema };
 }
 
 function colons(data: string | Binary, what: string): string {

@@ -245,3 +245,44 @@ test("a program exits by itself, without closing anything", async () => {
   `, { CHRONIK_SERVER: node.url });
   assert.equal(output, "255\ndone\n");
 });
+
+test("conditional writes survive lost responses", async () => {
+  const topic = new Client(node.url, { fetch: lossy((_, { method }) => method === "POST") }).topic(unique());
+  const order = topic.key("é");
+  const first = await order.write(1, { expectKeyOffset: await order.lastOffset() });
+  const [, last] = await order.writeBatch([{ value: 2 }, { value: 3 }], { expectKeyOffset: first.offset });
+  assert.deepEqual([first.duplicate, last.duplicate, last.offset], [true, true, 2]);
+  for (const [method, value] of [["write", 4], ["write", null], ["writeBatch", numbered(2)]]) {
+    await assert.rejects(order[method](value, { expectKeyOffset: 0 }), { name: "PreconditionFailedError", currentOffset: 2 });
+  }
+  await assert.rejects(order.writeBatch(Array(2).fill({ value: "x".repeat(600_000) }), { expectKeyOffset: 2 }), { status: 413 });
+  assert.deepEqual(await values(order.read()), [1, 2, 3]);
+  assert.deepEqual([await order.lastOffset(), await topic.key("other").lastOffset()], [2, -1]);
+});
+
+test("ttlMs sets the expiry time", async () => {
+  const topic = client.topic(unique());
+  const [key, ttlMs, before] = [topic.key("k"), 3_600_000, Date.now()];
+  await key.put(1, { ttlMs });
+  await key.write(2, { ttlMs });
+  await key.writeBatch(numbered(1), { ttlMs });
+  await topic.keys.update("k", () => 4, { ttlMs });
+  for (const { expiresAt } of [await key.get(), ...(await collect(key.read()))]) {
+    assert.ok(before <= expiresAt - ttlMs && expiresAt - ttlMs <= Date.now() + 1, String(expiresAt));
+  }
+  await key.put(5);
+  assert.equal((await key.get()).expiresAt, null);
+});
+
+test("a wrong condition or TTL stores nothing", async () => {
+  const key = client.topic(unique()).key("k");
+  for (const [name, wrongs] of Object.entries({ expectKeyOffset: [undefined, null, NaN, -2, "1"], expect_key_offset: [-1], ttlMs: [0, null, "30s"] })) {
+    for (const wrong of wrongs) {
+      for (const method of ["write", "writeBatch", "put"]) await assert.rejects(key[method](numbered(1), { [name]: wrong }), new RegExp(name));
+    }
+  }
+  for (const messages of [[], [1], [{ value: 1, key: "other" }], [{ value: 1, expectKeyOffset: 7 }]]) {
+    await assert.rejects(key.writeBatch(messages, { expectKeyOffset: -1 }), TypeError);
+  }
+  assert.equal(await key.lastOffset(), -1);
+});

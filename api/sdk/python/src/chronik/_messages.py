@@ -108,6 +108,12 @@ def placement(message: Message) -> dict[str, int | str]:
     return fields
 
 
+def require_message(message: object) -> None:
+    """Reject a bare value in a batch."""
+    if not isinstance(message, Message):
+        raise TypeError(f"messages must be Message objects, not {type(message).__name__}: write Message(value, key)")
+
+
 def whole_number(name: str, value: object, minimum: int = 0) -> int:
     """Return an argument that must be an int of at least `minimum`."""
     if isinstance(value, bool) or not isinstance(value, int):

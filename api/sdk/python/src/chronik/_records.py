@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from binascii import a2b_base64
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
@@ -56,6 +57,12 @@ class Payload:
     def traceparent(self) -> str | None:
         """The W3C trace context of the write."""
         return self.header("traceparent")
+
+    @property
+    def expires_at(self) -> int | None:
+        """When the value expires, in Unix milliseconds, or None if it was written without a ttl."""
+        text = self.header("chronik-expires-at") or ""
+        return int(text) if re.fullmatch("[0-9]{1,19}", text) else None
 
 
 @dataclass(slots=True)

@@ -6,9 +6,11 @@ import copy
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Literal, TypeAlias
 
+from ._messages import whole_number
 from ._records import WriteResult
-from ._requests import Request, idempotency_header
+from ._requests import OMITTED, Request, idempotency_header
 from ._responses import problem_error, unexpected, write_result
+from ._times import Duration, millis
 from .errors import ChronikError
 
 Acks: TypeAlias = Literal["all", "leader", "none"]
@@ -33,6 +35,21 @@ def batch_request(
     body = b'{"records":[' + b",".join(lines) + b"]}"
     headers = [idempotency_header(idempotency_key)]
     return Request("POST", topic_path + "/batches", query, body, headers=headers, traceparent=traceparent, idempotent=True)
+
+
+def key_query(ttl: Duration | None, expect_key_offset: int | None = OMITTED) -> dict[str, object]:
+    """Return the parameters for the expiry time and the condition of a key."""
+    query: dict[str, object] = {}
+    if ttl is not None:
+        ttl_ms = millis("ttl", ttl)
+        if not ttl_ms:
+            raise ValueError(f"ttl must be at least 0.001 seconds, not {ttl}")
+        query["ttl"] = f"{ttl_ms}ms"
+    if expect_key_offset is None:
+        raise TypeError("expect_key_offset is None: pass -1 for a key without records, or omit it to write unconditionally")
+    if expect_key_offset is not OMITTED:
+        query["expect_key_offset"] = whole_number("expect_key_offset", expect_key_offset, -1)
+    return query
 
 
 def max_message_bytes(topic: dict[str, Any]) -> int:

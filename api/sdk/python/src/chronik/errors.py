@@ -80,7 +80,12 @@ class ConflictError(ChronikError):
 
 
 class PreconditionFailedError(ChronikError):
-    """A condition such as if_offset or expect_offset does not hold (412)."""
+    """A condition such as if_offset or expect_key_offset does not hold (412)."""
+
+    @property
+    def current_offset(self) -> int | None:
+        """The offset that the condition was compared with. For expect_key_offset, -1 means that the key has no record."""
+        return self.problem.get("current_offset")
 
 
 class RateLimitError(ChronikError):

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Literal, Protocol, TypedDict
 
-from .._messages import Headers, Key, to_bytes
+from .._messages import Headers, Key, Message, require_message, to_bytes
 from .._reads import MAX_PAGE, ReadOptions
+from ..errors import NotFoundError
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterable, Sequence
 
     from typing_extensions import Unpack
 
@@ -23,11 +25,8 @@ if TYPE_CHECKING:
 Operation = Literal["read", "follow", "get_key", "write"]
 
 
-class _RecordOptions(TypedDict, total=False):
-    headers: Headers | None
-    delay: Duration | None
-    deliver_at: Time | None
-    content_type: str | None
+class _RequestOptions(TypedDict, total=False):
+    ttl: Duration | None
     idempotency_key: str | None
     acks: Acks | None
     schema: SchemaVersion | None
@@ -35,10 +34,21 @@ class _RecordOptions(TypedDict, total=False):
     traceparent: str | None
 
 
-class _WriteOptions(_RecordOptions, total=False):
+class _RecordOptions(_RequestOptions, total=False):
+    headers: Headers | None
+    delay: Duration | None
+    deliver_at: Time | None
+    content_type: str | None
+
+
+class _BatchOptions(_RequestOptions, total=False):
     partition: int | None
-    timestamp: Time | None
     expect_offset: int | None
+    expect_key_offset: int
+
+
+class _WriteOptions(_RecordOptions, _BatchOptions, total=False):
+    timestamp: Time | None
 
 
 class _SignOptions(TypedDict, total=False):
@@ -57,6 +67,7 @@ class _Topic(Protocol):
     keys: AsyncKeys
 
     async def write(self, value: object, key: Key, **options: Unpack[_WriteOptions]) -> WriteResult: ...
+    async def write_batch(self, messages: Iterable[Message], **options: Unpack[_BatchOptions]) -> list[WriteResult]: ...
     def read(self, start: Time, *, page_size: int, **options: Unpack[ReadOptions]) -> AsyncRecords: ...
     def follow(self, start: Time, *, on_error: OnError | None, **options: Unpack[ReadOptions]) -> AsyncRecords: ...
     async def sign(self, operation: Operation, *, key: str, **options: Unpack[_SignOptions]) -> types.SignedURL: ...
@@ -77,6 +88,22 @@ class AsyncKeyHandle:
     async def write(self, value: object, **options: Unpack[_WriteOptions]) -> WriteResult:
         """Store a record with this key. See Topic.write."""
         return await self._topic.write(value, self._key, **options)
+
+    async def write_batch(self, messages: Iterable[Message], **options: Unpack[_BatchOptions]) -> list[WriteResult]:
+        """Store records with this key, atomically if you pass `expect_key_offset`. See Topic.write_batch."""
+        return await self._topic.write_batch(map(self._keyed, messages), **options)
+
+    async def last_offset(self) -> int:
+        """Return the offset of the key's last record, or -1, for `expect_key_offset`.
+
+        If the write depends on records that you have read, use the offset of the last of those instead.
+        """
+        try:
+            return max([record.offset async for record in self.read(order="newest", limit=1)], default=-1)
+        except NotFoundError as error:
+            if error.code != "unknown_topic":
+                raise
+            return -1
 
     def read(self, start: Time = "earliest", *, page_size: int = MAX_PAGE, **options: Unpack[ReadOptions]) -> AsyncRecords:
         """Iterate over the key's records. See Topic.read."""
@@ -107,6 +134,12 @@ class AsyncKeyHandle:
     async def delete(self, *, if_offset: int | None = None, key_schema: SchemaVersion | None = None) -> None:
         """Remove the key's value in a compacted topic. See Keys.delete."""
         await self._topic.keys.delete(self._key, if_offset=if_offset, key_schema=key_schema)
+
+    def _keyed(self, message: Message) -> Message:
+        require_message(message)
+        if message.key is not None and to_bytes("key", message.key) != self._key:
+            raise ValueError(f"a message has the key {message.key!r}: omit it, because Topic.key has chosen the key")
+        return replace(message, key=self._key)
 
     def _with_key(self, options: ReadOptions) -> ReadOptions:
         if "key" in options:

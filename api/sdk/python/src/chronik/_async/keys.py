@@ -12,6 +12,7 @@ from .._records import Record, WriteResult, record_fields
 from .._requests import Request, idempotency_header, segment, value_form
 from .._responses import write_result
 from .._retry import Retry
+from .._writes import key_query
 from ..errors import ChronikError, NotFoundError, PreconditionFailedError
 from . import runtime
 from .feed import AsyncRecords, paged
@@ -51,6 +52,7 @@ class AsyncKeys:
         *,
         if_offset: int | None = None,
         if_absent: bool = False,
+        ttl: Duration | None = None,
         headers: Headers | None = None,
         delay: Duration | None = None,
         deliver_at: Time | None = None,
@@ -75,7 +77,7 @@ class AsyncKeys:
         if if_absent:
             lines.append(("If-None-Match", "*"))
         query = {"acks": acks, "schema": schema, "key_schema": key_schema, **placement(Message(value, delay=delay, deliver_at=deliver_at))}
-        request = Request("PUT", self._path_of(key), query, body, content_type or default_type, lines, traceparent)
+        request = Request("PUT", self._path_of(key), {**query, **key_query(ttl)}, body, content_type or default_type, lines, traceparent)
         with self._transport.sending(request, self._topic):
             return write_result(await self._transport.call(request), self._topic)
 
@@ -125,6 +127,7 @@ class AsyncKeys:
         fn: Callable[[Record | None], object],
         *,
         decode: bool = False,
+        ttl: Duration | None = None,
         headers: Headers | None = None,
         content_type: str | None = None,
         schema: SchemaVersion | None = None,
@@ -133,6 +136,7 @@ class AsyncKeys:
         """Replace the key's value by `fn(record)`, exactly once. If `fn` returns None, delete the key and return None.
 
         `fn` gets None if the key has no value. It is called again whenever another writer was faster, for up to retry_for.
+        Without `ttl`, the new value is permanent.
         """
         runtime.check_callback("fn", fn)
         retry = Retry(self._transport.retry_for, first=0.005, longest=0.2)
@@ -152,6 +156,7 @@ class AsyncKeys:
                         value,
                         if_offset=offset,
                         if_absent=offset is None,
+                        ttl=ttl,
                         headers=headers,
                         content_type=content_type,
                         schema=schema,

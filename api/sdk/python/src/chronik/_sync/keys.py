@@ -13,6 +13,7 @@ from .._records import Record, WriteResult, record_fields
 from .._requests import Request, idempotency_header, segment, value_form
 from .._responses import write_result
 from .._retry import Retry
+from .._writes import key_query
 from ..errors import ChronikError, NotFoundError, PreconditionFailedError
 from . import runtime
 from .feed import Records, paged
@@ -52,6 +53,7 @@ class Keys:
         *,
         if_offset: int | None = None,
         if_absent: bool = False,
+        ttl: Duration | None = None,
         headers: Headers | None = None,
         delay: Duration | None = None,
         deliver_at: Time | None = None,
@@ -76,7 +78,7 @@ class Keys:
         if if_absent:
             lines.append(("If-None-Match", "*"))
         query = {"acks": acks, "schema": schema, "key_schema": key_schema, **placement(Message(value, delay=delay, deliver_at=deliver_at))}
-        request = Request("PUT", self._path_of(key), query, body, content_type or default_type, lines, traceparent)
+        request = Request("PUT", self._path_of(key), {**query, **key_query(ttl)}, body, content_type or default_type, lines, traceparent)
         with self._transport.sending(request, self._topic):
             return write_result(self._transport.call(request), self._topic)
 
@@ -126,6 +128,7 @@ class Keys:
         fn: Callable[[Record | None], object],
         *,
         decode: bool = False,
+        ttl: Duration | None = None,
         headers: Headers | None = None,
         content_type: str | None = None,
         schema: SchemaVersion | None = None,
@@ -134,6 +137,7 @@ class Keys:
         """Replace the key's value by `fn(record)`, exactly once. If `fn` returns None, delete the key and return None.
 
         `fn` gets None if the key has no value. It is called again whenever another writer was faster, for up to retry_for.
+        Without `ttl`, the new value is permanent.
         """
         runtime.check_callback("fn", fn)
         retry = Retry(self._transport.retry_for, first=0.005, longest=0.2)
@@ -153,6 +157,7 @@ class Keys:
                         value,
                         if_offset=offset,
                         if_absent=offset is None,
+                        ttl=ttl,
                         headers=headers,
                         content_type=content_type,
                         schema=schema,

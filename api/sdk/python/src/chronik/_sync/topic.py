@@ -8,13 +8,24 @@ import warnings
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Literal, cast
 
-from .._messages import Headers, Key, Message, encode_message, encode_value, header_pairs, log_headers, placement, whole_number
+from .._messages import (
+    Headers,
+    Key,
+    Message,
+    encode_message,
+    encode_value,
+    header_pairs,
+    log_headers,
+    placement,
+    require_message,
+    whole_number,
+)
 from .._reads import MAX_PAGE, ReadOptions, SearchOptions, plan_read
 from .._records import Page, Record, WriteResult, record_fields
 from .._requests import OMITTED, Request, fields, idempotency_header, names, segment, value_form
 from .._responses import write_result
 from .._times import Duration, Time, seconds
-from .._writes import Acks, SchemaVersion, batch_request, public_result
+from .._writes import Acks, SchemaVersion, batch_request, key_query, public_result
 from ..errors import BatchError, ChronikError
 from .batch import write_batch
 from .feed import Feed, Records, followed, paged
@@ -98,6 +109,8 @@ class Topic:
         content_type: str | None = None,
         idempotency_key: str | None = None,
         expect_offset: int | None = None,
+        expect_key_offset: int = OMITTED,
+        ttl: Duration | None = None,
         acks: Acks | None = None,
         schema: SchemaVersion | None = None,
         key_schema: SchemaVersion | None = None,
@@ -109,12 +122,16 @@ class Topic:
             content_type: Stored in the header "content-type". Text and JSON have theirs by default.
             idempotency_key: Random by default. Pass your own to make repeating this call safe too.
             expect_offset: Raise PreconditionFailedError unless the record gets this offset. Requires `partition`.
+            expect_key_offset: Raise PreconditionFailedError unless the key's last record has this offset, or with -1,
+                unless it has none. None is an error. The result has the offset for the next write.
+            ttl: The value expires this much later. Requires a compacted topic.
             acks: When the node responds. The default is "all".
             schema: The version of the topic's schema that encodes the value, which must be JSON.
             key_schema: The same for the key, which must be JSON text.
             traceparent: Overrides that of the client.
         """
-        query = {"expect_offset": expect_offset, "acks": acks, "schema": schema, "key_schema": key_schema}
+        key_options = key_query(ttl, expect_key_offset)
+        query = {"expect_offset": expect_offset, "acks": acks, "schema": schema, "key_schema": key_schema, **key_options}
         message = Message(value, key, headers=headers, timestamp=timestamp, delay=delay, deliver_at=deliver_at)
         if value is None:  # the body of a single write cannot be null
             if content_type is not None:
@@ -154,6 +171,8 @@ class Topic:
         partition: int | None = None,
         idempotency_key: str | None = None,
         expect_offset: int | None = None,
+        expect_key_offset: int = OMITTED,
+        ttl: Duration | None = None,
         acks: Acks | None = None,
         schema: SchemaVersion | None = None,
         key_schema: SchemaVersion | None = None,
@@ -163,18 +182,22 @@ class Topic:
 
         A batch is not atomic: BatchError means that only some records are stored. If a partition gets more than 3,000
         records or the topic's max.message.bytes, a retry can change their order. A producer has no such limit.
+
+        With `expect_key_offset`, it is atomic. Its records must then have one key, and fit into max.message.bytes together.
         """
+        key_options = key_query(ttl, expect_key_offset)
         lines = []
         for message in messages:
-            if not isinstance(message, Message):
-                raise TypeError(f"messages must be Message objects, not {type(message).__name__}: write Message(value, key)")
+            require_message(message)
             if message.topic not in (None, self.name):
                 raise ValueError(f"a message names the topic {message.topic!r}: use Client.transaction to write to several topics")
             lines.append(encode_message(message, self._transport.encode))
         if not lines:
+            if expect_key_offset is not OMITTED:
+                raise ValueError("expect_key_offset requires at least one message")
             return []
         query = {"partition": partition, "expect_offset": expect_offset, "acks": acks, "schema": schema, "key_schema": key_schema}
-        request = batch_request(self._path, lines, query, idempotency_key, traceparent)
+        request = batch_request(self._path, lines, {**query, **key_options}, idempotency_key, traceparent)
         with self._transport.sending(request, self.name, len(lines)):
             results = [public_result(result, self.name) for result in write_batch(self._transport, request, len(lines))]
             if errors := [result for result in results if isinstance(result, ChronikError)]:
