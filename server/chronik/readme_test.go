@@ -65,7 +65,7 @@ func oneNodePages() map[string]int {
 		"README.md": 4, "docs/guides/WRITING.md": 22, "docs/guides/READING.md": 21, "docs/guides/GROUPS.md": 16,
 		"docs/guides/TOPICS.md": 19, "docs/guides/TRANSACTIONS.md": 6, "docs/guides/QUEUES.md": 23, "docs/guides/SCHEMAS.md": 7,
 		"docs/guides/VALIDATION.md": 6, "docs/guides/SIGNED-URLS.md": 6, "docs/guides/JOBS.md": 16, "docs/guides/SCHEDULES.md": 8,
-		"docs/guides/WORKERS.md": 10,
+		"docs/guides/WORKERS.md": 10, "docs/guides/KEYS.md": 18,
 	}
 }
 
