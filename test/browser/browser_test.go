@@ -44,6 +44,8 @@ func TestBrowser(t *testing.T) {
 		{"field searches", (*site).fieldSearches},
 		{"field search form", (*site).fieldSearchForm},
 		{"of a key", (*site).ofKey},
+		{"key history", (*site).keyHistory},
+		{"chat of the guide", (*site).guideChat},
 		{"yesterday", (*site).yesterday},
 		{"trace", (*site).trace},
 		{"replay", (*site).replay},

@@ -11,6 +11,7 @@ import {html} from '../ui/html.js';
 import {href} from '../ui/route.js';
 import {Content, Preview} from './content.js';
 import {DownloadButton} from './download.js';
+import {ExpiryFact, historyHref} from './keys.js';
 import {Produce} from './produce.js';
 import {useStored} from './stored.js';
 
@@ -30,7 +31,7 @@ function Details({topic, record, columnTo, expected, noReplay}) {
   const decoded = record.schema_id && record.json;
   const value = record.schema_id || record.key_schema_id ? 'decoded' : undefined;
   const vars = {topic, partition, offset};
-  const link = href(['topics', topic], {partition, offset, open: offset});
+  const link = href(['topics', topic], {partition, offset, open: offset}), history = historyHref(topic, record);
   const actions = html`
     ${record.value !== null && html`
       <${CopyButton} text=${decoded ?? record.value}>${decoded ? 'Copy JSON' : 'Copy value'}<//>`}
@@ -55,8 +56,7 @@ function Details({topic, record, columnTo, expected, noReplay}) {
     ${record.headers.length > 0 && html`<h2>Headers</h2><${Headers} headers=${record.headers} />`}
     ${record.key !== null && html`<h2>Key</h2>
       <${Content} text=${record.key} encoding=${record.key_encoding} decoded=${record.key_json} what="Key">${
-        record.key && record.key_encoding !== 'base64' && html`
-          <a class="button" href=${href(['topics', topic], {key: record.key})}>Find this key</a>`}<//>`}
+        history && html`<a class="button" href=${history}>Find this key</a>`}<//>`}
     <${SchemaError} error=${record.key_schema_error} expected=${expected.key}
       text=${record.key} encoding=${record.key_encoding} />
     <${Facts} topic=${topic} record=${record} here=${link} />`;
@@ -92,6 +92,7 @@ function Facts({topic, record, here: link}) {
       <div><dt>Offset</dt><dd><a href=${link} title="Read from this record">${count(offset)}</a></dd></div>
       <div><dt>Timestamp</dt>
         <dd>${time(record.timestamp)} <span class="muted">(${iso(record.timestamp)})</span></dd></div>
+      <${ExpiryFact} record=${record} />
       <div><dt>Size</dt><dd data-size=${sizeOf(record)}>${bytes(sizeOf(record))}</dd></div>
       <${SchemaFact} name="Value schema" id=${record.schema_id} subject=${topic + '-value'} />
       <${SchemaFact} name="Key schema" id=${record.key_schema_id} subject=${topic + '-key'} />

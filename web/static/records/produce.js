@@ -5,11 +5,12 @@ import {post} from '../api/client.js';
 import {kafkaAddress, useCluster} from '../cluster/context.js';
 import {Field, Modal, Notice} from '../ui/components.js';
 import {curl, CurlButton, kcatWriteCommands} from '../ui/curl.js';
-import {count} from '../ui/format.js';
+import {count, time} from '../ui/format.js';
 import {html} from '../ui/html.js';
 import {useAction, useLoad} from '../ui/load.js';
 import {href} from '../ui/route.js';
 import {deadInQueue, originalTopic, withoutErrorHeaders} from './deadletterheaders.js';
+import {expiryOf} from './keys.js';
 import {RedriveNotice} from './redrivenotice.js';
 import {useEncoding} from './schemas.js';
 
@@ -65,7 +66,7 @@ export const readOnlyHint = 'Cannot be edited as text; copied unchanged';
 // In the form, changed lists the fields that the user has edited.
 function initialForm(target, record) {
   const form = {
-    target, partition: '', key: '', value: '', headers: '', none: false, changed: [],
+    target, partition: '', key: '', value: '', headers: '', expected: '', ttl: '', none: false, changed: [],
     idempotencyKey: newIdempotencyKey(),
   };
   if (!record) return form;
@@ -114,7 +115,9 @@ export function Produce({topic, record: stored, close}) {
   const text = (field) => (event) => set(field, event.target.value);
   const record = recordOf(form, original);
   const renewKey = () => setForm({...form, idempotencyKey: newIdempotencyKey()});
-  const {inputs, query, loading} = useEncoding(original ? undefined : topic, record, renewKey);
+  const {inputs, query: schemas, loading} = useEncoding(original ? undefined : topic, record, renewKey);
+  const expected = form.expected.trim() || undefined, ttl = form.ttl.trim() || undefined;
+  const query = {...schemas, expect_key_offset: expected, ttl}, expiry = expiryOf(record);
   const vars = {topic: form.target.trim()}, body = {records: [record]};
   const submit = async (event) => {
     event.preventDefault();
@@ -128,7 +131,8 @@ export function Produce({topic, record: stored, close}) {
   const address = kafkaAddress(useCluster());
   const commands = [
     ['Write this record', curl('POST', '/v1/topics/{topic}/batches', {vars, query, body})],
-    ...(original || query.schema || query.key_schema ? [] : kcatWriteCommands(address, vars.topic, record)),
+    ...(original || query.schema || query.key_schema || expected || ttl
+      ? [] : kcatWriteCommands(address, vars.topic, record)),
   ];
   return html`
     <${Modal} title=${original ? 'Replay record' : 'Write a record to ' + topic.name} close=${close}>
@@ -157,6 +161,16 @@ export function Produce({topic, record: stored, close}) {
           <textarea name="headers" rows="2" spellcheck=${false} value=${form.headers} disabled=${readOnly.headers}
             onInput=${text('headers')}></textarea>
         <//>
+        ${(record.key !== undefined || expected || ttl) && html`<div class="fields">
+          <${Field} label="Expected key offset" hint="Optional: that of the key's last record, or -1 for none">
+            <input name="expected" autocomplete="off" value=${form.expected} onInput=${text('expected')} />
+          <//>
+          <${Field} label="TTL" hint="Optional, in a compacted topic: for example 30s">
+            <input name="ttl" autocomplete="off" value=${form.ttl} onInput=${text('ttl')} />
+          <//>
+        </div>`}
+        ${expiry !== undefined && !ttl && !form.none && html`
+          <p class="notice warn">This record keeps the expiry time ${time(expiry)}. Set a TTL to replace it.</p>`}
         <${RedriveNotice} queues=${dead?.queue ? [dead.queue] : []} />
         <${Notice} problem=${error} />
         ${written && html`<${Written} topic=${written.topic} at=${written} close=${close} />`}

@@ -9,6 +9,7 @@ import {rowClicks} from '../ui/rowclick.js';
 import {columnsOf, fieldOf, toggleColumn} from './columns.js';
 import {keyOf, Preview, valueOf} from './content.js';
 import {RecordDetails} from './details.js';
+import {ExpiryBadge, historyHref} from './keys.js';
 import {positionOf} from './position.js';
 import {useExpectedSchemas} from './schemas.js';
 import {ShownRecords} from './search/sample.js';
@@ -69,6 +70,8 @@ function Row(/** @type {SharedProps & RowProps} */
   {topic, record, many, columns, columnTo, highlight, expected, day, open, toggle}) {
   const width = 4 + columns.length, {partition, offset} = record;
   const position = many ? `${record.partition} / ${record.offset}` : String(record.offset);
+  const key = html`<${Preview} ...${keyOf(record)} none="–" highlight=${highlight} />`;
+  const history = historyHref(topic, record, columns.join());
   return html`
     <tbody data-record=${record.partition + '/' + record.offset}>
       ${day && html`<tr class="day"><th colspan=${width} scope="rowgroup">${day}</th></tr>`}
@@ -80,10 +83,10 @@ function Row(/** @type {SharedProps & RowProps} */
         </th>
         <td class="when"><time title=${iso(record.timestamp)}>${dateAndTime(record)[1]}</time></td>
         <td class="key">${expected.key && errorBadge(record.key_schema_error)}
-          <${Preview} ...${keyOf(record)} none="–" highlight=${highlight} /></td>
+          ${history ? html`<a href=${history} title="Show the history of this key">${key}</a>` : key}</td>
         ${columns.map((path) => html`<td class="field">${
           fieldOf(record, path) ?? html`<span class="muted">–</span>`}</td>`)}
-        <td class="value">${expected.value && errorBadge(record.schema_error)}
+        <td class="value">${expected.value && errorBadge(record.schema_error)}<${ExpiryBadge} record=${record} />
           <${Preview} ...${valueOf(record)} none="tombstone" highlight=${highlight} /></td>
       </tr>
       ${open && html`<tr class="details"><td colspan=${width}>

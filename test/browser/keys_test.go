@@ -1,0 +1,70 @@
+package browser
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+
+	"github.com/chromedp/chromedp"
+)
+
+// keyHistory opens a key's records, and adds one with a condition and a TTL.
+func (s *site) keyHistory() {
+	s.call("POST", "/v1/topics", `{"name":"leases","partitions":1,"configs":{"cleanup.policy":"compact"}}`)
+	defer s.call("DELETE", "/v1/topics/leases", "")
+	s.call("POST", "/v1/topics/leases/batches", `{"records":[{"key":"a&é","value":"1"},{"key":"b","value":"2"},{"key":"a&é","value":"3"}]}`)
+	s.show("topics/leases")
+	s.press("a&é")
+	s.awaitRows("0/2", "0/0", 2)
+	s.press("Write a record")
+	s.fill("key", "a&é")
+	s.fill("ttl", "1h")
+	s.fill("expected", "0")
+	s.expect("status of 412")
+	s.press("Write")
+	s.awaitText("key_precondition")
+	s.shot("key-conflict")
+	s.fill("expected", "2")
+	s.press("Write")
+	s.press("3")
+	s.awaitText("TTL", "Expiry time")
+	s.shot("key-expiry")
+	s.press("Replay")
+	s.awaitText("keeps the expiry time")
+	s.press("Close")
+	s.show("topics")
+}
+
+// guideChat runs the page of the guide to keys, and reloads it in the middle of an answer.
+func (s *site) guideChat() {
+	guide, err := os.ReadFile("../../docs/guides/KEYS.md")
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	_, source, _ := strings.Cut(string(guide), "```html\n")
+	source, _, _ = strings.Cut(source, "```")
+	write := func(key, value string) { s.call("POST", "/v1/topics/answers/records?key="+key, value) }
+	s.topic("answers", 2)
+	defer s.call("DELETE", "/v1/topics/answers", "")
+	var signed struct{ URL string }
+	body := s.call("POST", "/v1/signed-urls", `{"topic":"answers","key":"a","operation":"follow"}`)
+	if err := json.Unmarshal([]byte(body), &signed); err != nil {
+		s.t.Fatal(err)
+	}
+	page := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, "<!doctype html>"+strings.Replace(source, "SIGNED_URL", signed.URL, 1))
+	}))
+	defer page.Close()
+	write("a", `{"text":"one"}`)
+	for range 2 {
+		s.do(chromedp.Navigate(page.URL))
+		s.await(`document.body.innerText === "one"`)
+	}
+	write("b", `{"text":" other"}`)
+	write("a", `{"text":" two","done":true}`)
+	s.await(`document.body.innerText === "one two" && stream.readyState === EventSource.CLOSED`)
+	s.show("topics")
+}
