@@ -87,6 +87,7 @@ Examples:
     echo '{"id":7,"total":9.5}' | chronik produce orders --schema latest
     echo 'send reminder' | chronik produce jobs --delay 10m
     echo created | chronik produce orders --key order-17 --expect-key-offset -1
+    chronik topic create presence --config cleanup.policy=compact
     echo online | chronik produce presence --key u1 --ttl 30s`
 }
 
@@ -154,7 +155,7 @@ func (c ProduceCmd) template() (client.OutRecord, error) {
 		return r, usagef(needsKey, "--ttl")
 	}
 	if c.Expect != nil && c.Acks == "none" {
-		return r, usagef("--expect-key-offset cannot be used with --acks none, which reports no conflict")
+		return r, usagef("--expect-key-offset cannot be used with --acks none, which returns no offset")
 	}
 	if c.Key != "" {
 		r.Key = []byte(c.Key)

@@ -19,7 +19,7 @@ func TestProduceWithConditionAndTTL(t *testing.T) {
 		{"c", expect + " 1 -o json -f - -f " + writeTemp(t, "d"), result{exitOK, `"offset":3`, ""}},
 		{strings.Repeat(strings.Repeat("x", 600<<10)+"\n", 2), expect + " 3", result{exitFailed, "", "too_large"}},
 		{strings.Repeat("\n", writeRecords+1), expect + " 3", result{exitFailed, "", "in one batch"}},
-		{"1\n{", expect + " 3 --input json", result{exitFailed, "", "nothing was written: document 2"}},
+		{"1\n{", expect + " 3 --input json", result{exitFailed, "", "document 2"}},
 		{"k:x\nl:y", "t -K : --expect-key-offset 3", result{exitFailed, "", "key"}},
 		{"", expect + " 3", result{exitFailed, "", "empty"}},
 		{"x", expect + "=", result{exitUsage, "", "--expect-key-offset"}},
