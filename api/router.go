@@ -246,3 +246,22 @@ func RefusePlaintext(w http.ResponseWriter, r *http.Request) {
 	}
 	writeError(w, r, problem.Errorf(problem.CodeTLSRequired, "%s", detail))
 }
+
+// ReadsKeyPage reports whether r asks for a JSON page of one key's records, without waiting for any. Like
+// SingleRecord, it needs neither a flush nor the detection of a disconnect.
+func ReadsKeyPage(r *http.Request) bool {
+	path, isTopic := strings.CutPrefix(r.URL.Path, "/v1/topics/")
+	if _, rest, _ := strings.Cut(path, "/"); r.Method != http.MethodGet || !isTopic || rest != "records" || r.URL.RawPath != "" {
+		return false
+	}
+	hasKey := false
+	for param := range strings.SplitSeq(r.URL.RawQuery, "&") {
+		name, _, _ := strings.Cut(param, "=")
+		if name != "key" && name != "limit" && name != "order" && name != "cursor" && param != "format=json" {
+			return false
+		}
+		hasKey = hasKey || name == "key"
+	}
+	accept := strings.Join(r.Header["Accept"], ",")
+	return hasKey && (accept == "" || accept == "*/*" || accept == "application/json")
+}

@@ -151,7 +151,7 @@ func (h *head) parse(text string, mine func(*http.Request) bool) bool {
 		}
 		rest = after
 	}
-	if r.Host == "" {
+	if r.Host == "" || !mine(&r) {
 		return false
 	}
 	h.request, h.text, h.from, h.to = r, append(h.text, text...), from, to

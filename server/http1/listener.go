@@ -20,8 +20,9 @@ type Options struct {
 	// connection, or retain any part of a request. Its response is buffered until it returns, unless
 	// it is large. Only POST requests run on an event loop, so others may block freely.
 	Handler http.Handler
-	Mine    func(*http.Request) bool // selects the requests for the fast path; sees only the method and URL
-	Context context.Context          // the parent of all request contexts
+	// Mine selects the requests for the fast path. It must accept a request both without and with its headers.
+	Mine    func(*http.Request) bool
+	Context context.Context // the parent of all request contexts
 	// ConnContext works like http.Server.ConnContext.
 	ConnContext func(context.Context, net.Conn) context.Context
 	// Staging is held while an event loop runs the handlers of all ready connections. The log store waits for

@@ -23,8 +23,6 @@ func (r *Replica) BeginRecordContext(ctx context.Context, a partition.RecordAppe
 	if !errors.Is(err, errNeedKey) {
 		return p, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
 	for range keyAttempts {
 		if p, err := r.tryConditional(ctx, &a); !errors.Is(err, errNeedKey) {
 			return p, err

@@ -7,6 +7,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/keyindex"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -62,8 +63,8 @@ func (r *Replica) tryConditional(ctx context.Context, a *partition.RecordAppend)
 	if err != nil {
 		return nil, err
 	}
-	found, err := r.keyIndex().Last(ctx, [][]byte{a.Key}, 0, end, nil)
-	if err := r.checkLookup(ctx, offs, rewrites, err); err != nil {
+	found, err := r.keyIndex().Last(ctx, keyindex.LastQuery{Keys: [][]byte{a.Key}, To: end, GapTimeout: lookupTimeout})
+	if err := r.checkLookup(offs, rewrites, err); err != nil {
 		return nil, err
 	}
 	return r.tryRecord(a, &keyLookup{found[0], end, offs.LeaderEpoch})
@@ -88,7 +89,7 @@ func (r *Replica) checkKey(now moment, a *partition.RecordAppend, l *keyLookup) 
 
 // updateLookup applies the records that were staged since a lookup began, and reports whether it could.
 func (r *Replica) updateLookup(key []byte, l *keyLookup) bool {
-	if r.pack.b != nil && r.pack.b.HasKey(key) {
+	if r.pack.b != nil && r.pack.b.MayHaveKey(key) {
 		r.seal()
 	}
 	list := r.recent.list

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/keyindex"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -59,18 +59,20 @@ func (r *Replica) committedRecords(ctx context.Context, from int64, keys [][]byt
 		return nil, err
 	}
 	visible := visibility{r: r, stable: offs.LastStable, scanned: offs.HighWatermark}
-	found, err := r.keyIndex().Last(ctx, keys, from, offs.HighWatermark, func(h *record.Header) bool { return visible.hides(ctx, h) })
-	if err := r.checkLookup(ctx, offs, rewrites, cmp.Or(err, visible.err)); err != nil {
+	found, err := r.keyIndex().Last(ctx, keyindex.LastQuery{
+		Keys: keys, From: from, To: offs.HighWatermark, Hidden: func(h *record.Header) bool { return visible.hides(ctx, h) },
+	})
+	if err := r.checkLookup(offs, rewrites, cmp.Or(err, visible.err)); err != nil {
 		return nil, err
 	}
 	return found, nil
 }
 
 // checkLookup returns the error of a lookup that began with the given offsets and number of rewrites.
-func (r *Replica) checkLookup(ctx context.Context, before partition.Offsets, rewrites uint64, err error) error {
+func (r *Replica) checkLookup(before partition.Offsets, rewrites uint64, err error) error {
 	switch now := r.Offsets(); {
-	case err != nil && ctx.Err() != nil:
-		return fmt.Errorf("%w: the key index is incomplete (chronik_key_index_backlog_records): %v", partition.ErrOffsetNotAvailable, context.Cause(ctx))
+	case errors.Is(err, partition.ErrOffsetNotAvailable):
+		return err
 	case r.log.Rewrites() != rewrites, now.LeaderEpoch != before.LeaderEpoch, now.LogStart != before.LogStart:
 		return errNeedKey
 	case err != nil:

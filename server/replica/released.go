@@ -87,6 +87,10 @@ func (fallbackLog) ReadPart([]byte, int64, int, bool) []byte { return nil }
 func (fallbackLog) CompactionStamp(int64, int64) uint64      { return 0 }
 func (fallbackLog) SizeBetween(int64, int64) int64           { return 0 }
 
+func (f fallbackLog) ReadInto(_ []byte, from, limit int64, maxBytes int) ([]byte, error) {
+	return f.Read(from, limit, maxBytes)
+}
+
 // Revision takes each new leader epoch for a truncation, because only another epoch can reuse an offset.
 func (f fallbackLog) Revision() plog.Revision {
 	return plog.Revision{Truncations: uint64(f.LastEpoch())}

@@ -26,6 +26,11 @@ var slicePool = sync.Pool{New: func() any { return new([][]byte) }}
 // The result may be shared and must not be modified. Read can return ErrTrimmed, ErrBeyondEnd,
 // ErrCorrupt or ErrDeleted.
 func (l *Log) Read(from, limit int64, maxBytes int) ([]byte, error) {
+	return l.ReadInto(nil, from, limit, maxBytes)
+}
+
+// ReadInto is Read with a buffer that the result may be a part of. It should have segment.IndexBytes beyond maxBytes.
+func (l *Log) ReadInto(buf []byte, from, limit int64, maxBytes int) ([]byte, error) {
 	list := slicePool.Get().(*[][]byte)
 	defer slicePool.Put(list)
 	at, to := from, limit // at is the read position; compaction has removed all offsets in [from, at)
@@ -59,7 +64,7 @@ func (l *Log) Read(from, limit int64, maxBytes int) ([]byte, error) {
 		if !ok {
 			panic(fmt.Sprintf("plog: log %s: offset %d is neither in memory nor in a segment", l.id, at))
 		}
-		b, next, err := l.readSegment(&view, at, to, maxBytes)
+		b, next, err := l.readSegment(buf, &view, at, to, maxBytes)
 		if l.viewInvalid(&view, gen) {
 			continue
 		}
@@ -90,17 +95,17 @@ func (l *Log) checkRange(from int64) error {
 }
 
 // readSegment reads from view, a copy of a segment's metadata. It rebuilds an invalid index and updates view.
-func (l *Log) readSegment(view *segment.Segment, from, limit int64, maxBytes int,
+func (l *Log) readSegment(buf []byte, view *segment.Segment, from, limit int64, maxBytes int,
 ) (b []byte, next int64, err error) {
 	if err := l.prepareIndex(view, false); err != nil {
 		return nil, from, err
 	}
-	b, next, err = view.ReadNext(l.s.segFiles, from, limit, maxBytes)
+	b, next, err = view.ReadInto(buf, l.s.segFiles, from, limit, maxBytes)
 	if errors.Is(err, segment.ErrIndex) {
 		if err := l.prepareIndex(view, true); err != nil {
 			return nil, from, err
 		}
-		b, next, err = view.ReadNext(l.s.segFiles, from, limit, maxBytes)
+		b, next, err = view.ReadInto(buf, l.s.segFiles, from, limit, maxBytes)
 	}
 	return b, next, err
 }

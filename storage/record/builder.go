@@ -1,9 +1,10 @@
 package record
 
 import (
-	"bytes"
 	"encoding/binary"
+	"hash/crc32"
 	"math"
+	"slices"
 )
 
 // Builder makes batches, record by record. Keep it for many batches: Reset
@@ -16,6 +17,9 @@ type Builder struct {
 	h         Header
 	buf       []byte // room for the header, then the encoded records
 	lastDelta int32  // of the last record, -1 before the first
+	// keySums are the checksums of the keys in the first summed bytes of records.
+	keySums []uint32
+	summed  int
 }
 
 // NewBuilder makes a Builder of batches that are compressed with codec, which
@@ -36,7 +40,7 @@ func (b *Builder) Reset(baseOffset int64, epoch int32) {
 		b.buf = make([]byte, HeaderLen, 1024)
 	}
 	b.buf = b.buf[:HeaderLen]
-	b.lastDelta = -1
+	b.lastDelta, b.keySums, b.summed = -1, b.keySums[:0], 0
 	b.h = Header{
 		BaseOffset: baseOffset, LeaderEpoch: epoch, Magic: magic,
 		Attributes: int16(b.codec.Plain()), LastOffsetDelta: -1,
@@ -128,16 +132,13 @@ func appendBytes(p, b []byte) []byte {
 // included.
 func (b *Builder) Len() int { return len(b.buf) }
 
-// HasKey reports whether one of the records so far has the key.
-func (b *Builder) HasKey(key []byte) bool {
-	var f fields
-	for rest := b.buf[HeaderLen:]; len(rest) > 0; {
-		rest = rest[f.parse(rest):]
-		if f.key != nil && bytes.Equal(f.key, key) {
-			return true
-		}
+// MayHaveKey is true if one of the records so far has the key, and rarely otherwise.
+func (b *Builder) MayHaveKey(key []byte) bool {
+	for f := (fields{}); HeaderLen+b.summed < len(b.buf); {
+		b.summed += f.parse(b.buf[HeaderLen+b.summed:])
+		b.keySums = append(b.keySums, crc32.ChecksumIEEE(f.key))
 	}
-	return false
+	return slices.Contains(b.keySums, crc32.ChecksumIEEE(key))
 }
 
 // Count is the number of records so far.

@@ -19,6 +19,8 @@ type Files struct {
 	lazy bool        // what is dirty is closed as it is
 	fail func(error) // of a sync that failed outside any call
 
+	pages [cachedPages]atomic.Pointer[cachedPage]
+
 	mu   sync.Mutex
 	open map[string]*Handle
 	idle list.List // of *Handle without users, least recently used first

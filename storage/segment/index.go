@@ -102,12 +102,14 @@ func checkPage(b []byte, base int64, number int) (int, error) {
 		binary.LittleEndian.Uint32(b[12:]) != uint32(number) || int64(binary.LittleEndian.Uint64(b[16:])) != base {
 		return 0, fmt.Errorf("%w: page %d", ErrIndex, number)
 	}
-	n := int(binary.LittleEndian.Uint16(b[10:]))
+	n := entriesIn(b)
 	if n == 0 || n > pageEntries {
 		return 0, fmt.Errorf("%w: page %d has %d entries", ErrIndex, number, n)
 	}
 	return n, nil
 }
+
+func entriesIn(page []byte) int { return int(binary.LittleEndian.Uint16(page[10:])) }
 
 func entryAt(page []byte, i int) Entry {
 	at := page[pageHeader+i*entryBytes:]
@@ -140,39 +142,48 @@ func (x *Index) page(f io.ReaderAt, base int64, number int) ([]Entry, error) {
 	return decodePage(b, base, number)
 }
 
+// readPage fills b with a verified page.
+func (s *Segment) readPage(files *Files, number int, b *[PageBytes]byte) error {
+	f, err := files.Get(s.Index.Name)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrIndex, err)
+	}
+	defer f.Release()
+	if n, err := f.ReadAt(b[:], int64(number)*PageBytes); n < len(b) {
+		return fmt.Errorf("%w: page %d: %v", ErrIndex, number, err)
+	}
+	_, err = checkPage(b[:], s.Base, number)
+	return err
+}
+
+// lastEntry is Index.last with the pages of the file.
+func (s *Segment) lastEntry(files *Files, guess int, before func(Entry) bool) (e Entry, ok bool, err error) {
+	room, _ := scratches.Get().(*scratch)
+	defer scratches.Put(room)
+	page := (*[PageBytes]byte)(room[:])
+	return s.Index.last(func(number int) (*[PageBytes]byte, error) { return page, s.readPage(files, number, page) }, guess, before)
+}
+
 // last finds the last entry for which before is true, which must be so for the
 // entries up to some place and not after it. ok is false if there is none.
 // guess is the page to read first.
-func (x *Index) last(open func() (*Handle, error), base int64, guess int, before func(Entry) bool) (e Entry, ok bool, err error) {
+func (x *Index) last(read func(number int) (*[PageBytes]byte, error), guess int, before func(Entry) bool) (e Entry, ok bool, err error) {
 	if i := sort.Search(len(x.Rest), func(i int) bool { return !before(x.Rest[i]) }); i > 0 {
 		return x.Rest[i-1], true, nil
 	}
-	if x.Pages == 0 {
-		return Entry{}, false, nil
-	}
-	f, err := open()
-	if err != nil {
-		return Entry{}, false, fmt.Errorf("%w: %w", ErrIndex, err)
-	}
-	defer f.Release()
-	room, _ := scratches.Get().(*scratch)
-	defer scratches.Put(room)
-	page := room[:PageBytes]
 	for lo, hi, mid := 0, x.Pages, min(guess, x.Pages-1); lo < hi; mid = (lo + hi) / 2 { // the first page that starts beyond is in [lo,hi]
-		if n, err := f.ReadAt(page, int64(mid)*PageBytes); n < len(page) {
-			return Entry{}, false, fmt.Errorf("%w: page %d: %v", ErrIndex, mid, err)
-		}
-		n, err := checkPage(page, base, mid)
+		page, err := read(mid)
 		if err != nil {
 			return Entry{}, false, err
 		}
-		switch i := sort.Search(n, func(i int) bool { return !before(entryAt(page, i)) }); i {
+		n := entriesIn(page[:])
+		switch i := sort.Search(n, func(i int) bool { return !before(entryAt(page[:], i)) }); i {
 		case 0:
 			hi = mid
 		case n:
-			lo, e, ok = mid+1, entryAt(page, i-1), true
+			lo, e, ok = mid+1, entryAt(page[:], i-1), true
 		default:
-			return entryAt(page, i-1), true, nil
+			return entryAt(page[:], i-1), true, nil
 		}
 	}
 	return e, ok, nil

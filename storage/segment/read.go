@@ -10,9 +10,13 @@ import (
 // Seek returns a mark at or before the batch that holds offset. ErrIndex.
 func (s *Segment) Seek(files *Files, offset int64) (Mark, error) {
 	rel := offset - s.Base
+	return s.seek(files, s.likelyPage(rel), func(e Entry) bool { return int64(e.Offset) <= rel })
+}
+
+// likelyPage is the page of the index for an offset from the base, if all records have similar sizes.
+func (s *Segment) likelyPage(rel int64) int {
 	entries := int64(s.Index.Pages*pageEntries + len(s.Index.Rest))
-	guess := min(max(rel, 0), math.MaxUint32) * entries / max(s.End.Next-s.Base, 1) / pageEntries // right if records have similar sizes
-	return s.seek(files, int(guess), func(e Entry) bool { return int64(e.Offset) <= rel })
+	return int(min(max(rel, 0), math.MaxUint32) * entries / max(s.End.Next-s.Base, 1) / pageEntries)
 }
 
 // SeekTime returns a mark at or before the first batch whose highest timestamp
@@ -22,7 +26,7 @@ func (s *Segment) SeekTime(files *Files, ts int64) (Mark, error) {
 }
 
 func (s *Segment) seek(files *Files, guess int, before func(Entry) bool) (Mark, error) {
-	e, ok, err := s.Index.last(func() (*Handle, error) { return files.Get(s.Index.Name) }, s.Base, guess, before)
+	e, ok, err := s.lastEntry(files, guess, before)
 	if err != nil || !ok {
 		return Start(s.Base), err
 	}
@@ -42,6 +46,11 @@ func (s *Segment) Read(files *Files, from, limit int64, maxBytes int) ([]byte, e
 // from from up to next are left out. Every batch's CRC is checked before its
 // header is believed: it costs a few percent of the copy. ErrCorrupt, ErrIndex.
 func (s *Segment) ReadNext(files *Files, from, limit int64, maxBytes int) (b []byte, next int64, err error) {
+	return s.ReadInto(nil, files, from, limit, maxBytes)
+}
+
+// ReadInto is ReadNext with a result that is a part of buf, if that is large enough.
+func (s *Segment) ReadInto(buf []byte, files *Files, from, limit int64, maxBytes int) (b []byte, next int64, err error) {
 	m, err := s.Seek(files, from)
 	if err != nil {
 		return nil, from, err
@@ -55,7 +64,10 @@ func (s *Segment) ReadNext(files *Files, from, limit int64, maxBytes int) (b []b
 	if m.Next < from { // the batches before from are read too
 		size = min(size+IndexBytes, s.End.Pos-m.Pos)
 	}
-	buf := make([]byte, size)
+	if int64(len(buf)) < size {
+		buf = make([]byte, size)
+	}
+	buf = buf[:size]
 	if err := readFull(f, buf, m.Pos); err != nil {
 		return nil, from, err
 	}

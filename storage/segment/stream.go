@@ -49,7 +49,7 @@ func (s *Segment) Stream(files *Files, from, limit int64, maxBytes int) *Stream 
 	if err == nil {
 		var e Entry
 		var ok bool
-		e, ok, err = s.Index.last(func() (*Handle, error) { return files.Get(s.Index.Name) }, s.Base, s.Index.Pages/2,
+		e, ok, err = s.lastEntry(files, s.Index.Pages/2,
 			func(e Entry) bool { return int64(e.Pos) <= most && int64(e.Offset) <= limit-s.Base })
 		if ok && int64(e.Pos) > start.Pos {
 			end = Mark{Pos: int64(e.Pos), Next: s.Base + int64(e.Offset)}

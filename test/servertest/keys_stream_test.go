@@ -2,6 +2,7 @@ package servertest
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -151,4 +152,23 @@ func TestKafkaGrowsACompactedTopicUnlessItsKeysAreAddressed(t *testing.T) {
 		return err == nil && n.Broker.TopicLimits(topic).Addressed
 	})
 	grow(3, true)
+}
+
+// A page of a key takes the fast path, which cannot flush the stream that the same URL gives an EventSource.
+func TestEventStreamOfAKeyOnANewConnection(t *testing.T) {
+	parallel(t)
+	n := Start(t)
+	call(t, n, "POST /v1/topics/chats/records?key=k", "a").want(t, 201)
+	transport := &http.Transport{ResponseHeaderTimeout: time.Minute}
+	defer transport.CloseIdleConnections()
+	req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, n.URL+"/v1/topics/chats/records?key=k", nil)
+	req.Header.Set("Accept", "text/event-stream")
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if got := resp.Header.Get("Content-Type"); !strings.HasPrefix(got, "text/event-stream") {
+		t.Errorf("%s with %s", resp.Status, got)
+	}
 }

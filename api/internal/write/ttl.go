@@ -16,7 +16,7 @@ func (w *Writer) AllowTTL(ctx context.Context, r *Request) error {
 	case !r.Limits.Compacted:
 		return &problem.Error{
 			Code: problem.CodeNotCompacted, Members: problem.Members{Parameter: recordjson.TTLName},
-			Detail: "ttl requires a compacted topic; use one with cleanup.policy=compact, or let retention.ms delete the records of " + r.Topic.Name,
+			Detail: "ttl requires a compacted topic; create one with cleanup.policy=compact, or let retention.ms delete the records",
 		}
 	case r.Limits.Deletes && r.Limits.Retention >= 0 && int64(r.TTL) > retention:
 		return problem.InvalidParameter(recordjson.TTLName,

@@ -31,6 +31,7 @@ type Log interface {
 // LocalLog has the methods of *plog.Log that an Index uses.
 type LocalLog interface {
 	ReadPart(dst []byte, offset int64, at int, hideAborted bool) []byte
+	ReadInto(buf []byte, from, limit int64, maxBytes int) ([]byte, error)
 	Revision() plog.Revision
 	CompactionStamp(from, to int64) uint64
 	SizeBetween(from, to int64) int64

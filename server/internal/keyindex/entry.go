@@ -3,9 +3,11 @@ package keyindex
 import (
 	"context"
 	"hash/crc32"
+	"math"
 
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/storage/segment"
 )
 
 const (
@@ -15,7 +17,7 @@ const (
 	positionBits = 24
 	positionMask = 1<<positionBits - 1
 	// scanBytes is how much of the log is read at once.
-	scanBytes = 256 << 10
+	scanBytes = 512 << 10
 )
 
 // entry describes one record.
@@ -92,11 +94,25 @@ func (x *Index) collect(ctx context.Context, c *collection, to int64, maxEntries
 	})
 }
 
+type scanBuffer [scanBytes + segment.IndexBytes]byte
+
 // scan visits the batches of a span until visit returns false. The first and the last may exceed the span.
 func (x *Index) scan(ctx context.Context, s span, hideAborted bool, visit func([]byte, *record.Header, *record.Reader) bool) error {
 	var r record.Reader
+	buf, ok := x.set.buffers.Get().(*scanBuffer)
+	if !ok {
+		buf = new(scanBuffer)
+	}
+	defer x.set.buffers.Put(buf)
 	for s.from < s.to {
-		batches, err := x.read(ctx, s.from, scanBytes, hideAborted)
+		var batches []byte
+		var err error
+		if !hideAborted && ctx.Err() == nil {
+			batches, err = x.log.ReadInto(buf[:], s.from, math.MaxInt64, scanBytes)
+		}
+		if len(batches) == 0 { // they may be in tiered storage
+			batches, err = x.read(ctx, s.from, scanBytes, hideAborted)
+		}
 		if err != nil {
 			return err
 		}

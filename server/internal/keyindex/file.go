@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"sort"
 
 	"github.com/chroniklog/chronik/storage/segment"
 )
@@ -118,13 +117,9 @@ func (f *file) find(l *lookup, hash uint32, s span, newest bool) (more bool, err
 		} else {
 			first++
 		}
-		page, n := l.page[:], f.entriesIn(number)
-		if err := f.readPages(l.x.set.files, number, page); err != nil {
+		l.hits, err = l.x.set.searchPage(l.hits, f, number, low, high)
+		if err != nil {
 			return false, err
-		}
-		for i := sort.Search(n, func(i int) bool { return entryAt(page, i).order >= low }); i < n && entryAt(page, i).order <= high; i++ {
-			e := entryAt(page, i)
-			l.hits = append(l.hits, hit{f.From + e.delta(), e.position})
 		}
 	}
 	return first <= last, nil

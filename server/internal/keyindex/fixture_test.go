@@ -143,7 +143,7 @@ func (f *fixture) check(maxBytes int, keys ...string) {
 		want = slices.Insert(want, 0, stored{offset: partition.NoOffset})
 		names, last = append(names, []byte(key)), append(last, want[len(want)-1].offset)
 	}
-	found, err := f.x.Last(f.t.Context(), names, 0, f.EndOffset(), nil)
+	found, err := f.x.Last(f.t.Context(), LastQuery{Keys: names, To: f.EndOffset()})
 	f.must(err)
 	for i := range keys {
 		if found[i].Offset != last[i] {

@@ -4,23 +4,40 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"time"
 
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// Last returns each key's last record in the offsets [from, to) that is not aborted. It skips the transactional
-// batches that hidden reports, unless that is nil. A compaction during the call may make it miss a record.
-func (x *Index) Last(ctx context.Context, keys [][]byte, from, to int64, hidden func(*record.Header) bool) ([]partition.LastRecord, error) {
-	s := lastSearch{lookup: x.newLookup(true), keys: keys, hidden: hidden, found: make([]partition.LastRecord, len(keys)), missing: len(keys)}
+// LastQuery selects each key's last record between two offsets that is not aborted.
+type LastQuery struct {
+	Keys     [][]byte
+	From, To int64
+	// Hidden, unless nil, reports further transactional batches to skip.
+	Hidden func(*record.Header) bool
+	// GapTimeout, unless 0, limits the time for the records that are not indexed.
+	GapTimeout time.Duration
+}
+
+// Last returns a result for each key. A compaction during the call may make it miss a record.
+func (x *Index) Last(ctx context.Context, q LastQuery) ([]partition.LastRecord, error) {
+	s := lastSearch{lookup: x.newLookup(true), keys: q.Keys, hidden: q.Hidden, found: make([]partition.LastRecord, len(q.Keys)), missing: len(q.Keys)}
 	for i := range s.found {
 		s.found[i].Offset = partition.NoOffset
 	}
 	var err error
-	for rest := (span{max(from, s.bounds.Start), to}); err == nil && rest.len() > 0 && s.missing > 0; {
+	for rest := (span{max(q.From, s.bounds.Start), q.To}); err == nil && rest.len() > 0 && s.missing > 0; {
 		part := s.runAt(rest.to - 1)
-		switch err = s.searchRun(ctx, part, part.within(rest)); {
+		err = s.searchRun(ctx, part, part.within(rest))
+		if errors.Is(err, errGap) && q.GapTimeout > 0 { // a timer costs more than most lookups
+			limited, cancel := context.WithTimeout(ctx, q.GapTimeout)
+			defer cancel()
+			ctx, q.GapTimeout = limited, 0
+		}
+		switch {
 		case errors.Is(err, errDropped), errors.Is(err, errGap) && s.fill(ctx, part):
 			err = nil
 			continue
@@ -28,6 +45,9 @@ func (x *Index) Last(ctx context.Context, keys [][]byte, from, to int64, hidden 
 			err = s.scanBackward(ctx, part.within(rest))
 		}
 		rest.to = part.from
+	}
+	if err != nil && ctx.Err() != nil {
+		err = fmt.Errorf("%w: the key lookup has not finished, perhaps because the key index is being built: %v", partition.ErrOffsetNotAvailable, context.Cause(ctx))
 	}
 	return s.found, s.end(err)
 }

@@ -23,7 +23,6 @@ type lookup struct {
 	drops       int // of unreadable files
 
 	hits []hit
-	page [pageBytes]byte
 	fetcher
 }
 

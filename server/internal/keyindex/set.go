@@ -36,7 +36,7 @@ type Tuning struct {
 type Options struct {
 	FS  vfs.FS // if nil, there are no files, and lookups scan what a tail cannot hold
 	Dir string
-	// Memory is shared equally by builds, tails, and the lists of the files' pages. The default is 48 MiB.
+	// Memory is shared equally by builds, tails, cached pages, and the lists of the files' pages. The default is 48 MiB.
 	Memory    int64
 	OpenFiles int
 	// Room returns the free bytes of the disk above its reserve. It is required with FS.
@@ -53,6 +53,8 @@ type Set struct {
 	files   *segment.Files
 	indexes sync.Map // *Index by directory
 	lookups sync.Pool
+	buffers sync.Pool // of *scanBuffer
+	cache   func() []cacheSlot
 
 	localSlots, remoteSlots chan struct{}
 	bytes, tails            atomic.Int64
@@ -63,10 +65,12 @@ type Set struct {
 func NewSet(o Options) *Set {
 	o.Memory, o.Logger = cmp.Or(o.Memory, 48<<20), cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.RunRecords, o.Interval, o.HashBits = cmp.Or(o.RunRecords, 1<<16), cmp.Or(o.Interval, time.Second), cmp.Or(o.HashBits, 32)
-	return &Set{
+	s := &Set{
 		o: o, files: segment.NewFiles(o.FS, max(o.OpenFiles, 1), true, func(error) {}),
 		localSlots: make(chan struct{}, localBuilds), remoteSlots: make(chan struct{}, remoteBuilds),
 	}
+	s.cache = sync.OnceValue(func() []cacheSlot { return make([]cacheSlot, min(s.share(), maxCacheBytes)/pageBytes+1) })
+	return s
 }
 
 // Open returns the index of a log, without any I/O. A log may have only one open Index.
@@ -185,19 +189,22 @@ func (s *Set) hasRoom(size int64, remote, replaces bool) bool {
 	return size < room && (replaces || total < s.maxBytes())
 }
 
+// share is the memory for each use; see Options.Memory.
+func (s *Set) share() int64 { return s.o.Memory / 4 }
+
 // maxBytes limits the files, because each page takes 8 bytes of memory.
-func (s *Set) maxBytes() int64 { return s.o.Memory / 3 / 8 * pageBytes }
+func (s *Set) maxBytes() int64 { return s.share() / 8 * pageBytes }
 
 // buildEntries limits a build, which holds each entry twice while it sorts them.
 func (s *Set) buildEntries() int64 {
 	const sortBytes = 32
-	return min(s.o.Memory/3/(localBuilds+remoteBuilds)/sortBytes, 8*int64(s.o.RunRecords))
+	return min(s.share()/(localBuilds+remoteBuilds)/sortBytes, 8*int64(s.o.RunRecords))
 }
 
 // runRecords is how many new records are worth a file if they are in a tail.
 func (s *Set) runRecords() int64 {
 	const least = 64
-	return min(max(s.o.Memory/3/tailRuns/tailEntryBytes/max(s.tails.Load(), 1), least), int64(s.o.RunRecords))
+	return min(max(s.share()/tailRuns/tailEntryBytes/max(s.tails.Load(), 1), least), int64(s.o.RunRecords))
 }
 
 func (s *Set) hash(key []byte) uint32 { return uint32(xxhash.Sum64(key) >> (64 - s.o.HashBits)) }
