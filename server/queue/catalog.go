@@ -17,6 +17,8 @@ import (
 
 // Catalog holds the definitions of all queues.
 type Catalog struct {
+	filterEnds func(context.Context, *Queue) // precedes a change or a pause of a filter; may be nil
+
 	o       Options
 	entries *server.QueueEntries
 	guarded chan struct{} // admits one guarded change at a time, because they invalidate each other

@@ -38,6 +38,9 @@ func (c *Catalog) Configure(ctx context.Context, name string, change func(curren
 		if err != nil {
 			return nil, err
 		}
+		if old != nil && old.Settings.Where != "" && !old.Settings.Paused && (s.Where != old.Settings.Where || s.Paused) && c.filterEnds != nil {
+			c.filterEnds(ctx, old)
+		}
 		return c.withSettings(ctx, name, old, s)
 	})
 }

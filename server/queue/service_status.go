@@ -3,6 +3,7 @@ package queue
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/chroniklog/chronik/server"
 )
@@ -97,4 +98,12 @@ func (s *Service) localStatus(ctx context.Context, refs []queueRef) []Status {
 		*results[i] = status
 	})
 	return list
+}
+
+// skipUnmatched makes a queue's reachable leaders skip the records that its filter has ruled out. An idle
+// partition does that late, so the next filter would get them.
+func (s *Service) skipUnmatched(ctx context.Context, q *Queue) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	s.Status(ctx, q)
 }

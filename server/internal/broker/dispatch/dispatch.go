@@ -34,6 +34,8 @@ const (
 	busyReads  = 8
 	busyWindow = 20 * time.Millisecond
 	busyPause  = 2 * time.Millisecond
+	// After maxBatchTime, subscribers evaluate the rest of a batch themselves, so costly filters do not block the others.
+	maxBatchTime = 250 * time.Millisecond
 	// schemaHeader is schema.ValueHeader, whose package depends on this one.
 	schemaHeader = "__value_schema_id"
 )
@@ -262,13 +264,13 @@ func (d *dispatcher) examineBatch(batch []byte, maxDecompressed int) error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for !h.Control() && reader.Next(rec) {
+	for began := time.Now(); !h.Control() && reader.Next(rec); {
 		if rec.Offset < d.next {
 			continue
 		}
 		partition.HideIdempotency(&h, rec)
 		d.moveTo(rec.Offset)
-		if d.readsValue && mayHaveSchema(rec) && !d.decode(rec) {
+		if time.Since(began) > maxBatchTime || d.readsValue && mayHaveSchema(rec) && !d.decode(rec) {
 			d.examineOpaque()
 			continue
 		}

@@ -40,7 +40,7 @@ type index struct {
 // field has the subscribers that are indexed by the key, or by one header or JSON field.
 type field struct {
 	term    search.Term
-	byValue map[string][]*Subscription
+	byValue map[string]subscribers
 	shapes  map[string]*shape
 }
 
@@ -86,12 +86,15 @@ func (x *index) add(s *Subscription, terms []search.Term) bool {
 		return false
 	}
 	if s.field == nil {
-		s.field = &field{term: *best, byValue: map[string][]*Subscription{}, shapes: map[string]*shape{}}
+		s.field = &field{term: *best, byValue: map[string]subscribers{}, shapes: map[string]*shape{}}
 		x.fields = append(x.fields, s.field)
 	}
 	s.values, s.shape, s.clearFrom = best.Values, s.field.shapeFor(best.Shape, s.where), x.next
 	for _, value := range s.values {
-		s.field.byValue[value] = append(s.field.byValue[value], s)
+		if s.field.byValue[value] == nil {
+			s.field.byValue[value] = subscribers{}
+		}
+		s.field.byValue[value][s] = struct{}{}
 	}
 	s.shape.members[s], x.active[s] = struct{}{}, struct{}{}
 	if s.where != nil {
@@ -113,7 +116,7 @@ func (f *field) shapeFor(name string, where *search.Expression) *shape {
 func (x *index) remove(s *Subscription) {
 	f := s.field
 	for _, value := range s.values {
-		f.byValue[value] = slices.DeleteFunc(f.byValue[value], func(other *Subscription) bool { return other == s })
+		delete(f.byValue[value], s)
 		if len(f.byValue[value]) == 0 {
 			delete(f.byValue, value)
 		}
@@ -140,7 +143,7 @@ func (x *index) examine(record *search.Probe) {
 			continue
 		}
 		list := f.byValue[string(value)]
-		for _, s := range list {
+		for s := range list {
 			if len(list) <= maxEvaluated {
 				if rejected, failure := record.Rejects(s.where); rejected && failure == nil {
 					continue
