@@ -51,6 +51,9 @@ func (b *bench) subjectHistories(ctx context.Context) error {
 	if _, _, err := ways[0].measure(b.length); err != nil { // This fills the cache.
 		return err
 	}
+	if err := b.cacheFiles(chronik.server); err != nil {
+		return err
+	}
 	if err := b.inTurns(ctx, append(ways, chronik)...); err != nil {
 		return err
 	}

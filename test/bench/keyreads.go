@@ -32,6 +32,9 @@ func (b *bench) keyHistories(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := b.cacheFiles(small.server, large.server); err != nil {
+		return err
+	}
 	return b.inTurns(ctx, small, large)
 }
 
@@ -89,6 +92,9 @@ func (b *bench) keyGets(ctx context.Context) error {
 	large, err := start("large", keys)
 	if err == nil && b.wanted("keys/get") {
 		_, err = start("small", 100_000)
+	}
+	if err == nil {
+		err = b.cacheFiles(large)
 	}
 	if err == nil {
 		err = b.inTurns(ctx, contenders...)

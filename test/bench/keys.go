@@ -2,8 +2,13 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"os"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -115,6 +120,26 @@ func (b *bench) startKeySet(ctx context.Context, name string, s keySet, flags ..
 	err = settle(ctx, node)
 	b.say("  %d records stored and indexed in %.0f s", s.keys*s.versions, time.Since(began).Seconds())
 	return node, err
+}
+
+// cacheFiles reads the nodes' files, so that a large data set is in memory like a small one, and like that of NATS.
+func (b *bench) cacheFiles(nodes ...*process) (err error) {
+	for _, node := range nodes {
+		err = errors.Join(err, filepath.WalkDir(b.file("data-"+node.name), func(name string, _ fs.DirEntry, err error) error {
+			if err != nil || !slices.Contains([]string{".seg", ".idx", ".keys"}, filepath.Ext(name)) {
+				return err
+			}
+			f, err := os.Open(name)
+			if errors.Is(err, fs.ErrNotExist) { // It was merged or compacted.
+				return nil
+			} else if err != nil {
+				return err
+			}
+			_, err = io.Copy(io.Discard, f)
+			return errors.Join(err, f.Close())
+		}))
+	}
+	return err
 }
 
 func createKeyTopic(ctx context.Context, node *process, configs string) error {

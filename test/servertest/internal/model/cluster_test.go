@@ -190,7 +190,7 @@ func (r *run) smallLimits(changes ...func(*node.Tuning)) servertest.Option {
 		Monotonic: func() time.Duration { return r.clock.now().Sub(began) + 9*time.Since(realBegan) },
 	}
 	index := &tuning.Broker.KeyIndex
-	index.RunRecords, index.HashBits, index.Interval = r.plan.indexRecords, r.plan.hashBits, 50*time.Millisecond
+	index.RunRecords, index.HashBits, index.Interval = r.plan.indexRecords, r.plan.hashBits, time.Duration(r.paced(50))*time.Millisecond
 	tuning.ScheduleMutation.OmitsKey = mutations()[r.plan.mutation].omitsScheduleKey
 	tuning.GroupsSkipAddedPartitions = mutations()[r.plan.mutation].skipsAddedPartitions
 	for _, change := range changes {

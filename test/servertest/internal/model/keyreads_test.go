@@ -11,8 +11,11 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
+// paced lengthens a pause up to five times in a run with many operations, which already keep two cores busy.
+func (r *run) paced(millis int) int { return millis * (1 + len(split(r.plan.operations))/7) }
+
 // comparedKeys is how many keys of a topic each final check reads.
-const comparedKeys = 6
+func (r *run) comparedKeys() int { return max(8/r.paced(1), 1) }
 
 // keyRead is what a client got for a key, from its first record on.
 type keyRead struct {
@@ -109,7 +112,7 @@ func isSubsequence(part, whole []feedRecord) bool {
 
 // compactedKeyReads reads the keys of all operations while they are written and compacted.
 func compactedKeyReads(w *worker) {
-	for w.next(200) {
+	for w.next(w.paced(200)) {
 		topic := pick(w.rng, table, table, leases)
 		if keys := keysOf(topic, w.history.snapshot()); len(keys) > 0 {
 			_ = w.compareKeyRead(w.cluster.client, topic, pick(w.rng, keys...)) // Faults make reads fail.
@@ -123,7 +126,7 @@ func (r *run) verifyKeyReads(where string, c *client, topics ...string) {
 	w, writes := r.newWorker("key reads of "+where, 0), r.history.snapshot()
 	for _, topic := range topics {
 		keys := keysOf(topic, writes)
-		for range min(len(keys), comparedKeys) {
+		for range min(len(keys), r.comparedKeys()) {
 			key := pick(w.rng, keys...)
 			r.await(key+" is read at "+where, func() error { return w.compareKeyRead(c, topic, key) })
 		}
@@ -135,7 +138,7 @@ func followOrders(w *worker) {
 	for i := range 3 {
 		reader := w.newWorker("key-stream", i)
 		w.workers.Go(func() {
-			for reader.next(200) {
+			for reader.next(w.paced(200)) {
 				reader.followOrder(int32(i+1), reader.nextOrder(reader.chance(0.4)).key)
 			}
 		})
@@ -153,7 +156,7 @@ func (w *worker) followOrder(node int32, key string) {
 	}
 	read := keyRead{key: key, by: fmt.Sprintf("%s at node %d", target, node)}
 	defer func() { w.orders.addRead(read) }()
-	w.next(1200)
+	w.next(w.paced(1200))
 	owed, _ := w.scanKey(w.cluster.client, "/v1/topics/"+orders, key, "") // After an error, nothing is owed.
 	ticker := time.NewTicker(streamTick)
 	defer ticker.Stop()

@@ -58,13 +58,13 @@ func keyClients(w *worker) {
 	case 1:
 		compactedKeyReads(w)
 	case 2: // The lease often expires while the transaction that replaces it is open.
-		w.withTransactions(600, func(cl *kgo.Client) error {
+		w.withTransactions(w.paced(600), func(cl *kgo.Client) error {
 			key := "lease-" + w.newValue()
 			w.writeLease(key, millis(w.rng, 20, 200), "")
 			return w.kafkaTransaction(cl, []effect{leaseRecord(key, w.newValue())})
 		})
 	default:
-		for w.next(30) {
+		for w.next(w.paced(30)) {
 			pick(w.rng, w.getLease, w.getLease, w.acquireLease, w.renewLease, w.replaceLease)(w.nextKey())
 		}
 	}
@@ -100,7 +100,7 @@ func (w *worker) writeLease(key string, ttl time.Duration, query string, header 
 	}
 	if ttl > 0 {
 		expiry := period{at.from + ttl.Milliseconds(), at.to + ttl.Milliseconds() + 1} // The server rounds up, so that no lease is too short.
-		if res.status == 0 { // The request may not have arrived yet.
+		if res.status == 0 {                                                           // The request may not have arrived yet.
 			expiry.to = never - 1
 		}
 		w.leases.mu.Lock()

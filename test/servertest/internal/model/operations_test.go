@@ -134,9 +134,12 @@ func (w *worker) nextKey() string {
 	return fmt.Sprintf("%s-k%d", w.name, n)
 }
 
+func partitionOf(key string, count int) int32 {
+	return int32(kgo.StickyKeyPartitioner(nil).ForTopic(table).Partition(&kgo.Record{Key: []byte(key)}, count))
+}
+
 func tableRecord(key, value string) effect {
-	p := kgo.StickyKeyPartitioner(nil).ForTopic(table).Partition(&kgo.Record{Key: []byte(key)}, tablePartitions)
-	return effect{partitionID: partitionID{table, int32(p)}, key: key, value: value, offset: noOffset}
+	return effect{partitionID: partitionID{table, partitionOf(key, tablePartitions)}, key: key, value: value, offset: noOffset}
 }
 
 // groupOffset is a new offset for the worker's group.

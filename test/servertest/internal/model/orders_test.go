@@ -16,6 +16,7 @@ const (
 	orders = "orders"
 	// anyPartition lets the server choose. The key's records must then stay in one partition.
 	anyPartition = -1
+	keyMoved     = "partition_required"
 )
 
 // keyStream is the sequence of records that a condition refers to.
@@ -30,6 +31,7 @@ type keyCondition struct {
 	expected int64
 	floor    int64  // the stream's highest acknowledged offset before the request
 	current  *int64 // of a 412
+	moved    bool   // the response says that the key has moved to another partition
 }
 
 // orderModel has the responses that the final log must agree with.
@@ -49,13 +51,13 @@ func conditionClients(w *worker) {
 	case 1:
 		competingAppends(w)
 	case 2:
-		w.withTransactions(600, func(cl *kgo.Client) error {
+		w.withTransactions(w.paced(600), func(cl *kgo.Client) error {
 			return w.kafkaTransaction(cl, []effect{w.orderRecord(w.nextOrder(true)), w.orderRecord(w.nextOrder(true))})
 		})
 	case 3:
 		followOrders(w)
 	default:
-		for w.next(200) {
+		for w.next(w.paced(200)) {
 			key := w.nextOrder(w.chance(0.5)).key
 			_ = w.compareKeyRead(w.cluster.client, orders, key) // Faults make reads fail.
 			if read, err := w.readKey(w.cluster.client, "/v1/topics/"+orders, key, ""); err == nil {
@@ -104,7 +106,7 @@ func competingAppends(w *worker) {
 			}
 		})
 	}
-	for w.next(80) {
+	for w.next(w.paced(80)) {
 		w.orders.appends.Add(1)
 		s := w.nextOrder(w.chance(0.3))
 		for range writers {
@@ -164,7 +166,7 @@ func (w *worker) appendIf(s keyStream, expected int64) *response {
 			res = w.attempt(wr, req)
 		}
 	}
-	c.current = w.currentOffset(res)
+	c.current, c.moved = w.currentOffset(res), res.problem.Code == keyMoved
 	w.orders.mu.Lock()
 	defer w.orders.mu.Unlock()
 	w.orders.conditions[wr.id] = c
@@ -176,7 +178,7 @@ func (r *run) currentOffset(res *response) *int64 {
 	var problem struct {
 		Current *int64 `json:"current_offset"`
 	}
-	if res.status == http.StatusBadRequest ||
+	if res.status == http.StatusBadRequest && res.problem.Code != keyMoved ||
 		res.status == http.StatusPreconditionFailed && (json.Unmarshal(res.body, &problem) != nil || problem.Current == nil) {
 		r.violate("wrong key condition: %s gets %s", res.request, res.body)
 	}
@@ -237,6 +239,9 @@ func (m *orderModel) checkAppends(check *checker) (found []violation) {
 func (m *orderModel) checkResponses(check *checker) (found []violation) {
 	streams := orderStreams(check.state)
 	for id, c := range m.conditions {
+		if c.moved && !hasMoved(check.state, c.keyStream) {
+			found = append(found, violation{"wrong key condition: the key has not moved", []*write{check.writes[id]}})
+		}
 		if c.current == nil {
 			continue
 		}
@@ -261,6 +266,21 @@ func (m *orderModel) checkResponses(check *checker) (found []violation) {
 	return found
 }
 
+// hasMoved reports whether added partitions have mapped a key from the stream's partition to another, which has records of it.
+func hasMoved(s *state, stream keyStream) bool {
+	wasHere := false
+	for count := initialEventPartitions; count <= maxEventPartitions; count++ {
+		p := partitionID{orders, partitionOf(stream.key, count)}
+		_, grown := s.ranges[partitionID{orders, int32(count - 1)}]
+		if p.partition == stream.partition {
+			wasHere = true
+		} else if wasHere && grown && slices.ContainsFunc(s.logs[p], func(r storedRecord) bool { return r.Key == stream.key }) {
+			return true
+		}
+	}
+	return false
+}
+
 func lastValue(w *write, s keyStream) (value string) {
 	for _, e := range w.effects {
 		if (keyStream{e.key, e.partition}) == s {
@@ -280,7 +300,7 @@ func (r *run) verifyTrimmedOrders(s *state) {
 	r.await(p.String()+" is trimmed", func() error {
 		return r.cluster.send(r.ctx, 1, fmt.Sprintf("DELETE %s/records?before=%d", p.path(), start), "").err()
 	})
-	for range min(len(s.logs[p]), comparedKeys) {
+	for range min(len(s.logs[p]), r.comparedKeys()) {
 		stream := keyStream{pick(w.rng, s.logs[p]...).Key, p.partition}
 		want := streams[stream][len(streams[stream])-1].Offset
 		if want < start {
@@ -290,6 +310,7 @@ func (r *run) verifyTrimmedOrders(s *state) {
 			req := conditionalRequest([]effect{w.orderRecord(stream)}, 1<<40)
 			res := r.cluster.send(r.ctx, w.anyNode(), req.line, req.body)
 			switch current := r.currentOffset(res); {
+			case res.problem.Code == keyMoved && hasMoved(s, stream):
 			case current == nil:
 				return fmt.Errorf("%s: %v, want 412", res.request, res)
 			case *current != want && *current < s.ranges[p].End: // A write with an unknown outcome may arrive late.
