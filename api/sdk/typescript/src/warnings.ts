@@ -66,8 +66,9 @@ export class Warnings {
     for (const name in options) {
       // A record that was read is a valid message, although it also has an offset.
       if (known.includes(name as string as Name) || options instanceof ChronikRecord) continue;
-      // Ignoring a misspelled or misplaced condition would make the write unconditional.
-      if (/^expect(ed)?keyoffset$/.test(stem(name))) throw new TypeError(unknownOption(method, name, known));
+      // Ignoring a misspelled or misplaced condition or TTL would make the write unconditional or permanent.
+      const isTtl = /^ttl(ms)?$/.test(stem(name)) && known.includes("ttlMs" as Name);
+      if (isTtl || /^expect(ed)?keyoffset$/.test(stem(name))) throw new TypeError(unknownOption(method, name, known));
       const id = `${method} ${name}`;
       if (!this.#printed.has(id)) this.warn(unknownOption(method, name, known), id);
     }

@@ -276,7 +276,7 @@ test("ttlMs sets the expiry time", async () => {
 
 test("a wrong condition or TTL stores nothing", async () => {
   const key = client.topic(unique()).key("k");
-  for (const [name, wrongs] of Object.entries({ expectKeyOffset: [undefined, null, NaN, -2, "1"], expect_key_offset: [-1], ttlMs: [0, null, "30s"] })) {
+  for (const [name, wrongs] of Object.entries({ expectKeyOffset: [undefined, null, NaN, -2, "1"], expect_key_offset: [-1], ttl: [30], ttlMs: [0, null, "30s"] })) {
     for (const wrong of wrongs) {
       for (const method of ["write", "writeBatch", "put"]) await assert.rejects(key[method](numbered(1), { [name]: wrong }), new RegExp(name));
     }
