@@ -304,7 +304,7 @@ func TestHeadIsKept(t *testing.T) {
 			t.Errorf("%d: %d bytes of %d, %v %v", length, len(body), size, v, h.request.Header)
 		}
 	}
-	if asked != 1 {
-		t.Errorf("parsed %d times", asked)
+	if asked != 2 { // once without the headers, and once with them
+		t.Errorf("parsed %d times", asked/2)
 	}
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chroniklog/chronik/api"
+	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -42,7 +44,8 @@ func TestConditionalAppends(t *testing.T) {
 		json, ndjson, text = "Content-Type: application/json", "Content-Type: application/x-ndjson", "Content-Type: text/plain"
 		pair               = `{"records":[{"key":"k","value":"b"},{"key":"k","value":"c"}]}`
 	)
-	c := StartCluster(t, 3, Unchecked()) // some requests are malformed
+	// Some requests are malformed. A page must end by itself, and not at its time limit.
+	c := StartCluster(t, 3, Unchecked(), WithAPILimits(func(l *api.Limits) { l.ScanTime = time.Hour }))
 	create(t, c.Nodes[0], `{"name":"orders","partitions":1,"configs":{"max.message.bytes":"2000"}}`)
 	for i, tc := range []struct {
 		request, body, headers string
@@ -98,6 +101,12 @@ func TestConditionalAppends(t *testing.T) {
 	other := (moved.Partition + 1) % 7
 	call(t, n, fmt.Sprint("POST /v1/topics/placed/records?key=k&partition=", other), "a").want(t, 201)
 	wantText(t, call(t, n, "POST /v1/topics/placed/records?key=k&expect_key_offset=0", "b"), 201, fmt.Sprintf(`"partition":%d,"offset":1`, other))
+	for _, key := range []string{"a", "b", "c", "d"} {
+		path, librdkafka := "POST /v1/topics/placed/records?key="+key, record.Partitioner("crc32").Partition([]byte(key), 7)
+		call(t, n, fmt.Sprint(path, "&partition=", librdkafka), "a").want(t, 201)
+		call(t, n, path+"&expect_key_offset=-1", "x").want(t, 412)
+	}
+	wantText(t, call(t, n, "GET /v1/topics/placed/records?key=absent", ""), 200, `"more":false`)
 }
 
 func TestKeysExpireAfterARestart(t *testing.T) {

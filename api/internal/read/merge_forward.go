@@ -96,7 +96,10 @@ func (it *forwardIterator) find(ctx context.Context) (findResult, error) {
 	if !found || err != nil {
 		return atEnd, err
 	}
-	if it.unranked {
+	if _, byKey := it.m.r.indexedKey(); byKey && it.m.r.timePos != nil && !it.records.empty() && it.records.offset() > it.ps.next {
+		it.highest, err = it.m.r.highestBefore(ctx, it.ps, it.records.offset(), it.highest) // the index has skipped other keys' records
+	}
+	if it.unranked && err == nil {
 		it.highest, err = it.m.r.highestBefore(ctx, it.ps, it.ps.next, it.highest)
 		it.unranked = false
 	}

@@ -79,7 +79,7 @@ func (r *Reader) withinTurn(ps *partitionState, batches []byte) []byte {
 
 // atTail reports whether the known offsets make a fetch unnecessary for this page.
 func (r *Reader) atTail(ps *partitionState) bool {
-	return r.paged && (r.resumable || r.opts.Query.HasKey) && ps.refreshed() && ps.next == r.visibleEnd(ps) && ps.next >= ps.offsets.LogStart &&
+	return r.paged && r.resumable && ps.refreshed() && ps.next == r.visibleEnd(ps) && ps.next >= ps.offsets.LogStart &&
 		ps.offsets.HighWatermark >= ps.minWatermark && !r.mayLag(ps)
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/record"
 )
 
 // ExpectKeyParam is the query parameter with a condition on the key's last record.
@@ -59,7 +60,13 @@ func (w *Writer) appendWhereKeyIs(ctx context.Context, s *Single, named int32) (
 		}
 		return w.appendAmong(ctx, s, []int32{named}, true)
 	}
-	if starts := s.Cond.Key.Offset == partition.NoOffset; !starts || !placed.Copied {
+	starts := s.Cond.Key.Offset == partition.NoOffset
+	for _, other := range []record.Partitioner{"murmur2", "crc32", "fnv1a"} { // the defaults of Kafka clients
+		if number := other.Partition(s.Key, placed.Layout.Partitions); starts && !slices.Contains(placed.Partitions, number) {
+			placed.Partitions = slices.Insert(placed.Partitions, 0, number)
+		}
+	}
+	if !starts || !placed.Copied {
 		a, err = w.appendAmong(ctx, s, placed.Partitions, false)
 		if last, ok := failedKeyCondition(err); !ok || last != partition.NoOffset || len(placed.Partitions) == int(placed.Layout.Partitions) {
 			return a, err

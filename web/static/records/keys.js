@@ -19,6 +19,7 @@ export function ExpiryBadge(/** @type {{record: API.Record}} */ {record}) {
   return at !== undefined && html`<span class="badge" title=${'Expiry time: ' + time(at)}>${label}</span>${' '}`;
 }
 
+// The expiry time in the details of a record, if it has one.
 export function ExpiryFact(/** @type {{record: API.Record}} */ {record}) {
   const at = expiryOf(record);
   return at !== undefined && html`
