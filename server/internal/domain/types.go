@@ -35,7 +35,7 @@ type Growth struct {
 	Total int32 // the new partition count
 	// Force allows growing a compacted topic, although keys then map to partitions without their latest values.
 	Force bool
-	// ForceUnlessAddressed is Force for a topic whose values have never been requested by key.
+	// ForceUnlessAddressed is Force for a topic that is not TopicLimits.Addressed.
 	ForceUnlessAddressed bool
 	// Assignment lists the replicas of each new partition, as many as the others have. If nil, the broker chooses.
 	Assignment [][]NodeID
@@ -185,7 +185,7 @@ type TopicLimits struct {
 	Compacted bool
 	// WasCompacted is set once cleanup.policy has changed to or from compact.
 	WasCompacted bool
-	// Addressed is set if the values of a compacted topic have been requested by key.
+	// Addressed is set if the values of a compacted topic may have been requested by key, or may expire.
 	Addressed bool
 	// Deletes is set if retention may delete old records, whether or not the topic is compacted.
 	Deletes bool

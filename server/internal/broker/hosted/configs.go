@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
-	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/topicconfig"
@@ -24,9 +23,8 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 	// A changed default or concurrent requests can combine these. Removing a tombstone would revive remote records.
 	values.Compact = values.Compact && !values.Tiering.Enabled
 	codec, _ := fixedCodec(&values)
-	uses := h.topicMeta.KeyUses(t.ID)
 	return &TopicEntry{
-		KeyUses: uses, Times: new(timeCaches), restoredAt: h.restoredAt(t),
+		KeyUses: h.topicMeta.KeyUses(t.ID), Times: new(timeCaches), restoredAt: h.restoredAt(t),
 		Topic: domain.Topic{
 			ID: t.ID, Name: t.Name, Partitions: int32(len(t.Partitions)), ReplicationFactor: int16(rf),
 			Configs: t.Configs, Internal: t.Internal, CreatedAt: time.UnixMilli(t.CreatedMs).UTC(),
@@ -37,7 +35,7 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 			MaxBatchRecords: h.o.MaxBatchRecords, Compacted: values.Compact, Deletes: values.Delete, LogAppendTime: values.LogAppendTime,
 			Compression: codec, Partitioner: record.Partitioner(values.Partitioner), Retention: values.Retention,
 			WasCompacted: h.topicMeta.WasCompacted(t.ID), CheckTimes: func(t record.Times) error { return h.CheckTimes(&values, t) },
-			Validation: values.Validation, Addressed: uses&topicmeta.KeysAddressed != 0,
+			Validation: values.Validation, Addressed: values.Compact && h.topicMeta.Addressed(t.ID),
 		},
 		Partitions: make([]*PartitionEntry, len(t.Partitions)), InitialCount: t.Born, Former: h.topicMeta.FormerLayouts(t),
 	}

@@ -158,6 +158,9 @@ func (a *Admin) createTopic(ctx context.Context, spec domain.TopicSpec, internal
 	if err := a.nodes.AwaitAllNodes(ctx, res.Index); err != nil {
 		return domain.Topic{}, err
 	}
+	if e := a.cache.TopicByID(cmd.ID); e != nil && e.Values.Compact && !internal && !a.mirror {
+		a.topicMeta.TrackKeyUses(ctx, cmd.ID)
+	}
 	return a.cache.DescribeTopicByID(cmd.ID)
 }
 
@@ -243,6 +246,9 @@ func (a *Admin) AlterConfigs(ctx context.Context, name string, configs map[strin
 	if err := propose(ctx, op, cmd); err != nil {
 		return domain.Topic{}, err
 	}
+	if values.Compact && !e.Limits.EverCompacted() && !a.mirror {
+		a.topicMeta.TrackKeyUses(ctx, cmd.ID)
+	}
 	if e.Values.Tiering.Enabled && !values.Tiering.Enabled {
 		a.awaitUntiered(ctx, e)
 	}
@@ -296,7 +302,7 @@ func (a *Admin) AddPartitions(ctx context.Context, name string, g domain.Growth)
 		return e.Topic, nil
 	}
 	limits := e.Limits
-	limits.Addressed = limits.Compacted && g.ForceUnlessAddressed && a.topicMeta.Addressed(ctx, e.Topic.ID) // the cache may be older
+	limits.Addressed = a.topicMeta.Addressed(e.Topic.ID) // the cache may be older
 	if err := limits.CheckGrowth(name, g); err != nil {
 		return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
 	}

@@ -24,6 +24,8 @@ const (
 	KeysAddressed
 	// KeysExpire is a record with an expiry time.
 	KeysExpire
+	// keysTracked means that no use is missing, as it may be after an upgrade, a restore or a promotion.
+	keysTracked
 )
 
 func keyUseEntry(id domain.TopicID, use KeyUses) string { return fmt.Sprintf("%x/%d", id[:], use) }
@@ -37,8 +39,10 @@ func KeyUseTopic(key string) (id domain.TopicID, ok bool) {
 }
 
 // KeyUses returns what StoreKeyUse has stored.
-func (m *Store) KeyUses(id domain.TopicID) (uses KeyUses) {
-	for use := KeysRead; use <= KeysExpire; use <<= 1 {
+func (m *Store) KeyUses(id domain.TopicID) KeyUses { return m.storedKeyUses(id) &^ keysTracked }
+
+func (m *Store) storedKeyUses(id domain.TopicID) (uses KeyUses) {
+	for use := KeysRead; use <= keysTracked; use <<= 1 {
 		if _, found := m.meta.Entry(spaces.KeyUses, keyUseEntry(id, use)); found {
 			uses |= use
 		}
@@ -46,9 +50,16 @@ func (m *Store) KeyUses(id domain.TopicID) (uses KeyUses) {
 	return uses
 }
 
-// Addressed reports whether a topic may have KeysAddressed. That is unknown until all nodes store it.
-func (m *Store) Addressed(ctx context.Context, id domain.TopicID) bool {
-	return m.KeyUses(id)&KeysAddressed != 0 || !m.meta.AwaitAllowed(ctx, format.KeyStreams)
+// Addressed reports whether a topic may have values that must stay in their key's partition.
+func (m *Store) Addressed(id domain.TopicID) bool {
+	return m.storedKeyUses(id)&(KeysAddressed|KeysExpire|keysTracked) != keysTracked
+}
+
+// TrackKeyUses notes that a topic is compacted for the first time. After a failure, it counts as Addressed.
+func (m *Store) TrackKeyUses(ctx context.Context, id domain.TopicID) {
+	if m.meta.AwaitAllowed(ctx, format.KeyStreams) {
+		_ = m.StoreKeyUse(ctx, id, keysTracked)
+	}
 }
 
 // StoreKeyUse stores one use. It does nothing until all nodes support that.
@@ -58,14 +69,14 @@ func (m *Store) StoreKeyUse(ctx context.Context, id domain.TopicID, use KeyUses)
 	}
 	_, err := m.meta.Commit(ctx, &meta.SetEntry{Space: spaces.KeyUses, Key: keyUseEntry(id, use), Value: []byte{1}})
 	if err != nil { // the outcome is that of the request's records
-		return fmt.Errorf("%w: the first use of the topic's keys requires a controller: %v", domain.ErrUnavailable, err)
+		return fmt.Errorf("%w: the first use of the topic's keys requires a controller", domain.ErrUnavailable)
 	}
 	return nil
 }
 
 // DeleteKeyUses removes the entries of a deleted topic. A failure only leaves a few bytes behind.
 func (m *Store) DeleteKeyUses(ctx context.Context, t domain.Topic) {
-	for uses := m.KeyUses(t.ID); uses != 0; uses &= uses - 1 {
+	for uses := m.storedKeyUses(t.ID); uses != 0; uses &= uses - 1 {
 		if _, err := m.meta.Propose(ctx, &meta.SetEntry{Space: spaces.KeyUses, Key: keyUseEntry(t.ID, uses&-uses), Delete: true}); err != nil {
 			m.o.Logger.Warn("key uses of a deleted topic are left in the metadata", "topic", t.Name, "error", err)
 			return
