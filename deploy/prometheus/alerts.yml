@@ -296,6 +296,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has records that are missing from its key indexes, so requests by key are slow.'
           runbook: 'docs/OPERATIONS.md#chronikkeyindexbehind'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikkeyindexbehind'
       - alert: ChronikGroupLagUnknown
         expr: >-
           sum by (job, instance) (chronik_group_lag_unknown_partitions) > 0
