@@ -92,11 +92,12 @@ func (it *forwardIterator) peek() *heldRecords {
 }
 
 func (it *forwardIterator) find(ctx context.Context) (findResult, error) {
+	from := it.ps.next
 	found, err := it.seek(ctx)
 	if !found || err != nil {
 		return atEnd, err
 	}
-	if _, byKey := it.m.r.indexedKey(); byKey && it.m.r.timePos != nil && !it.records.empty() && it.records.offset() > it.ps.next {
+	if _, byKey := it.m.r.indexedKey(); byKey && it.m.r.timePos != nil && !it.records.empty() && it.records.offset() > from {
 		it.highest, err = it.m.r.highestBefore(ctx, it.ps, it.records.offset(), it.highest) // the index has skipped other keys' records
 	}
 	if it.unranked && err == nil {

@@ -223,6 +223,6 @@ func (l TopicLimits) CheckGrowth(topic string, g Growth) error {
 	if !l.Compacted || g.Force || g.ForceUnlessAddressed && !l.Addressed {
 		return nil
 	}
-	return fmt.Errorf("%w: the topic is compacted, and adding partitions would map keys away from the values that /keys returns; "+
+	return fmt.Errorf("%w: the topic is compacted, and adding partitions would map keys away from values that /keys or ttl may be using; "+
 		"use force to add them anyway: chronik topic alter %s --partitions %d --force", ErrInvalidPartitions, topic, g.Total)
 }

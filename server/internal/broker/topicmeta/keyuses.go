@@ -69,6 +69,7 @@ func (m *Store) StoreKeyUse(ctx context.Context, id domain.TopicID, use KeyUses)
 	}
 	_, err := m.meta.Commit(ctx, &meta.SetEntry{Space: spaces.KeyUses, Key: keyUseEntry(id, use), Value: []byte{1}})
 	if err != nil { // the outcome is that of the request's records
+		m.o.Logger.Warn("the use of a topic's keys was not stored", "topic_id", hex.EncodeToString(id[:]), "error", err)
 		return fmt.Errorf("%w: the first use of the topic's keys requires a controller", domain.ErrUnavailable)
 	}
 	return nil
