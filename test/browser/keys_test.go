@@ -17,7 +17,7 @@ func (s *site) keyHistory() {
 	defer s.call("DELETE", "/v1/topics/leases", "")
 	s.call("POST", "/v1/topics/leases/batches", `{"records":[{"key":"a&é","value":"1"},{"key":"b","value":"2"},{"key":"a&é","value":"3"}]}`)
 	s.show("topics/leases")
-	s.press("a&é")
+	s.do(chromedp.Click(chromedp.CSS(`[data-record="0/2"] .key a`), chromedp.NodeVisible)) // press would escape the ampersand
 	s.awaitRows("0/2", "0/0", 2)
 	s.press("Write a record")
 	s.fill("key", "a&é")
