@@ -137,7 +137,7 @@ func adminAPIs() []api {
 			note:        "Supports topics, share groups and nodes. Changing a config that is set by a flag requires a restart."},
 		{key: 37, name: "CreatePartitions", min: 0, max: 3, handle: plain((*Listener).createPartitions),
 			permissions: permissions{auth.Topic: auth.Alter},
-			note:        "Rejected for a compacted topic that is used through `/keys`; `chronik topic alter --force` allows it."},
+			note:        "Rejected for a compacted topic that may be used with `/keys` or `ttl`; `chronik topic alter --force` allows it."},
 		{key: 44, name: "IncrementalAlterConfigs", min: 0, max: 1, handle: plain((*Listener).incrementalAlterConfigs),
 			permissions: permissions{auth.Topic: auth.AlterConfigs, auth.Group: auth.AlterConfigs, auth.Cluster: auth.AlterConfigs},
 			note:        "Supports topics, share groups and nodes. Changing a config that is set by a flag requires a restart."},

@@ -25,7 +25,7 @@ type index struct {
 	following bool  // if false, nobody is parked
 	next      int64 // the offset to examine
 	offsets   partition.Offsets
-	hits      uint64 // changes with each record that somebody may want
+	hits      uint64 // changes with each record that may match a subscriber
 
 	clearFrom int64     // nobody may pass the offsets below it
 	holes     offsetSet // offsets without a visible record
@@ -175,7 +175,7 @@ func (x *index) examineWithoutField(record *search.Probe, sh *shape) {
 	}
 }
 
-// examineOpaque handles a record at x.next that anybody may want.
+// examineOpaque handles a record at x.next that may match any subscriber.
 func (x *index) examineOpaque() {
 	for s := range x.parked {
 		x.activate(s)
