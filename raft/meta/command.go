@@ -47,6 +47,8 @@ const (
 	kindSetRemoteRanges
 	kindBatch
 	kindRetireTopic
+	kindRaiseEpochs
+	kindCopyProducers
 	kindEnd
 )
 
@@ -82,6 +84,8 @@ var commands = [kindEnd]struct {
 	kindSetRemoteRanges:     {remoteVersion, func() Command { return new(SetRemoteRanges) }},
 	kindBatch:               {BatchVersion, func() Command { return new(Batch) }},
 	kindRetireTopic:         {RetireVersion, func() Command { return new(RetireTopic) }},
+	kindRaiseEpochs:         {StandbyVersion, func() Command { return new(RaiseEpochs) }},
+	kindCopyProducers:       {StandbyVersion, func() Command { return new(CopyProducers) }},
 }
 
 // Encode returns the log entry for a command, in the request's version:

@@ -57,6 +57,8 @@ func everyCommand() []Command {
 		&EndTopicRestore{ID: id, Description: []byte{1}, CheckedAt: 2, Partitions: []RestoredPartition{{3, nodes, 4}}},
 		&SetRemoteRanges{Changes: []RemoteChange{{id, 1, 2, 3, []byte{4}}, {id, 2, 0, 0, nil}}},
 		&RetireTopic{ID: id, Description: []byte{1}},
+		&RaiseEpochs{ID: id, Epoch: 3},
+		&CopyProducers{RestoreProducers{Next: 2, Names: []Producer{{Name: "a", ID: 1, ExpiresMs: 3}}}},
 		&Batch{},
 	}
 }
@@ -147,6 +149,10 @@ func genCommand(t *rapid.T) Command {
 		return &CreateTopic{ID: id, Name: name, Assignments: lists.Draw(t, "lists"), RFExplicit: rapid.Bool().Draw(t, "rf")}
 	case kindDeleteTopic:
 		return &DeleteTopic{ID: id}
+	case kindRaiseEpochs:
+		return &RaiseEpochs{ID: id, Epoch: small("epoch")}
+	case kindCopyProducers:
+		return &CopyProducers{RestoreProducers{Next: 100, Names: []Producer{{Name: "a", ID: int64(small("id")), ExpiresMs: int64(small("expires")) << 40}}}}
 	case kindRetireTopic:
 		return &RetireTopic{ID: id, Description: []byte{1}}
 	case kindCreatePartitions:

@@ -36,6 +36,9 @@ const BatchVersion = 8
 // RetireVersion is the first version with RetireTopic.
 const RetireVersion = 8
 
+// StandbyVersion is the first version with RaiseEpochs and CopyProducers.
+const StandbyVersion = 8
+
 // The space and key of the entry that stores the cluster's agreed command version.
 const (
 	// VersionSpace is internal to the cluster and must not be included in backups.
