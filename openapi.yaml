@@ -3109,6 +3109,24 @@ paths:
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
+  /v1/cluster/fence:
+    delete:
+      operationId: unfenceCluster
+      tags: [mirrors]
+      summary: Accept writes again after a standby has taken over
+      description: >-
+        A standby's planned promotion leaves its source read-only. Undo that only if the standby is lost or no longer used,
+        because both clusters then accept writes, send webhooks and run schedules. Requires the `admin` role.
+      responses:
+        '204': {description: The cluster has no fence.}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
   /v1/mirrors/{mirror}/pause:
     parameters:
       - {$ref: '#/components/parameters/MirrorName'}
@@ -8524,6 +8542,11 @@ components:
           items: {type: string}
           description: Names or patterns of the consumer groups whose offsets are copied. Defaults to all. An empty list selects none.
         schemas: {type: string, description: The URL of a schema registry whose schemas are imported with their IDs.}
+        standby:
+          type: boolean
+          description: >-
+            Copy a whole Chronik cluster, with its topic IDs, accounts, schemas, queues and schedules. This cluster must be empty
+            unless `adopt` is set, and responds to changes with 503 `read_only` until the promotion. Set `topics` to `["*"]`.
         acls: {type: boolean, description: Copy the ACLs of the mirrored topics and groups.}
         replication_factor: {type: integer, format: int32, description: The number of local replicas. Defaults to the node's default.}
         configs:
@@ -8570,6 +8593,10 @@ components:
           type: array
           items: {$ref: '#/components/schemas/MirrorSync'}
         promotion: {$ref: '#/components/schemas/MirrorPromotion'}
+        set_aside:
+          type: array
+          items: {type: string}
+          description: What a standby has done with local data that its source lacks, newest first.
         topics:
           type: array
           items: {$ref: '#/components/schemas/MirrorTopic'}
@@ -8579,7 +8606,7 @@ components:
       description: The synchronization of one kind of metadata.
       required: [kind, count]
       properties:
-        kind: {type: string, description: '`topics`, `groups`, `schemas` or `acls`.'}
+        kind: {type: string, description: '`topics`, `groups`, `schemas` or `acls`. A standby has `metadata`, `state` and `groups`.'}
         synced_at: {type: string, format: date-time, description: The time of the last success. Absent before the first.}
         count: {type: integer, format: int32, description: 'The number of topics, groups, schema versions or ACLs.'}
         error: {type: string, description: Why the last attempt failed.}
@@ -8757,6 +8784,7 @@ components:
             When the responding node lost contact with the last controller. The information about other nodes and
             partitions dates from that time and may be stale. Absent while there is a controller.
         version: {type: string, description: The version of the responding node.}
+        read_only: {type: string, description: Why the cluster rejects changes with 503 `read_only`. Absent if it accepts them.}
         max_format_version:
           type: integer
           description: The newest version of stored formats that this node supports. Absent before 0.5.0.
@@ -9302,6 +9330,7 @@ components:
         - promotion_blocked
         - mirror_exists
         - source_unavailable
+        - read_only
         - invalid_schema
         - schema_not_found
         - corrupt_batch
@@ -10295,6 +10324,12 @@ components:
       retryable: false
       outcome: not_applied
       description: The request had `If-None-Match`. To replace the mirror's settings, omit that header.
+    read_only:
+      title: The cluster is a standby, or its standby has taken over
+      status: 503
+      retryable: true
+      outcome: not_applied
+      description: Retry at the other cluster. During a planned promotion, both reject changes for a few seconds.
     source_unavailable:
       title: The mirror's source is unavailable
       status: 503

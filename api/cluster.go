@@ -158,6 +158,9 @@ func (s *Server) DescribeCluster(
 		},
 		Limits: s.limits.json(),
 	}
+	if info.ReadOnly != "" {
+		out.ReadOnly = &info.ReadOnly
+	}
 	s.addRacks(&out)
 	return out, nil
 }

@@ -122,12 +122,32 @@ func (s *Server) putMirror(w http.ResponseWriter, r *http.Request, name string) 
 	return response.WriteJSONStatus(w, code, location, mirrorJSON(status))
 }
 
+// unfencer is not part of Mirrors, which is released and cannot grow.
+type unfencer interface {
+	Unfence(ctx context.Context) error
+}
+
+// unfenceCluster implements DELETE /v1/cluster/fence.
+func (s *Server) unfenceCluster(w http.ResponseWriter, r *http.Request) (err error) {
+	if mirrors, ok := s.mirrors.(unfencer); ok { // otherwise no standby can have set a fence
+		err = mirrors.Unfence(r.Context())
+	}
+	s.authz.RecordChange(r.Context(), middleware.Identity(w), "remove the fence of a standby", err)
+	if err == nil {
+		w.WriteHeader(http.StatusNoContent)
+	}
+	return err
+}
+
 // auditedMirror describes stored settings. Of the credentials, it names only those that were sent.
 func auditedMirror(s, sent *server.MirrorSettings) string {
 	text := fmt.Sprintf("source=%q topics=%q exclude_topics=%q groups=%q schemas=%q acls=%t adopt=%t "+
 		"replication_factor=%d configs=%q throttle=%d source_tls=%t allow_plaintext=%t",
 		s.Source, s.Topics, s.ExcludeTopics, s.Groups, s.Schemas, s.ACLs, s.Adopt,
 		s.ReplicationFactor, s.Configs, s.Throttle, s.SourceTLS, s.AllowPlaintext)
+	if s.Standby {
+		text += " standby=true"
+	}
 	for _, c := range [][2]string{
 		{"source_password", sent.SourcePassword}, {"source_ca", sent.SourceCA}, {"source_key", sent.SourceKey},
 		{"schemas_password", sent.SchemasPassword}, {"schemas_ca", sent.SchemasCA}, {"schemas_key", sent.SchemasKey},

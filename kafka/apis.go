@@ -165,7 +165,7 @@ func adminAPIs() []api {
 			permissions: permissions{auth.Cluster: auth.Describe},
 			note:        "Describes partition 0 of `__cluster_metadata`. Offsets are indexes in the metadata log."},
 		{key: 60, name: "DescribeCluster", min: 0, max: 2, handle: plain((*Listener).describeCluster),
-			policy: anyLogin},
+			policy: anyLogin, note: "A tagged field carries the requests of a standby, which need the `admin` role."},
 		{key: 75, name: "DescribeTopicPartitions", min: 0, max: 0, handle: plain((*Listener).describeTopicPartitions),
 			permissions: permissions{auth.Topic: auth.Describe}},
 	}

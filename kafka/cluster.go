@@ -33,7 +33,22 @@ func (k *Listener) describeCluster(ctx context.Context, call *call, req *kmsg.De
 		b.NodeID, b.Host, b.Port, b.Rack, b.IsFenced = e.id, e.host, e.port, e.rack, e.fenced
 		resp.Brokers = append(resp.Brokers, b)
 	}
+	req.UnknownTags.Each(func(tag uint32, request []byte) {
+		if tag != server.StandbyTag || k.standbys == nil {
+			return
+		}
+		var who *auth.Identity
+		if k.security != nil {
+			who = call.identityOrAnonymous()
+		}
+		resp.UnknownTags.Set(tag, k.standbys.ServeStandby(ctx, who, request))
+	})
 	return resp
+}
+
+// Standbys authorizes and executes the requests in server.StandbyTag. who is nil without Options.Security.
+type Standbys interface {
+	ServeStandby(ctx context.Context, who *auth.Identity, request []byte) (response []byte)
 }
 
 // maxDescribedPartitions limits the number of partitions in one DescribeTopicPartitions response.

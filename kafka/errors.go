@@ -130,6 +130,7 @@ var sentinels = [...]mapping{
 	{partition.ErrOffsetBeyondEnd, codeOffsetOutOfRange},
 	{partition.ErrThrottled, codeRequestTimedOut},
 	{partition.ErrDiskFull, codeStorageError},
+	{partition.ErrReadOnly, codeNotEnoughReplicas}, // producers must retry, because a fence can end
 	{partition.ErrMirrored, codePolicyViolation},
 	{partition.ErrClosed, codeNotLeader},
 	{partition.ErrTransactional, codeInvalidRecord},

@@ -36,6 +36,8 @@ type Options struct {
 	Admissions Admissions
 	// Schemas validates records. If nil, topics that require validation reject them.
 	Schemas *schema.Registry
+	// Standbys serves the clusters that copy this one. If nil, their requests are ignored.
+	Standbys Standbys
 	// Queues serves share groups. If nil, their APIs are not supported.
 	Queues   *Queues
 	Logger   *slog.Logger          // if nil, logs are discarded
@@ -121,6 +123,7 @@ var ErrClosed = errors.New("kafka listener is closed")
 
 // Listener serves Kafka clients.
 type Listener struct {
+	standbys     Standbys
 	broker       Broker
 	logs         Logs
 	followers    Followers // nil if only leaders serve fetches
@@ -168,7 +171,8 @@ func New(o Options) *Listener {
 		broker: o.Broker, logs: o.Logs, groups: o.Groups, transactions: o.Transactions, log: o.Logger, limits: lim,
 		tracer: o.Tracer, settings: o.Settings, changing: o.ClusterSettings, apis: table(o.Groups != nil, o.Security != nil),
 		security: o.Security, admissions: o.Admissions, followers: o.Followers, queues: o.Queues, schemas: o.Schemas,
-		metrics: newMetrics(o.Registry), memory: newMemoryPools(lim.InFlightBytes),
+		standbys: o.Standbys,
+		metrics:  newMetrics(o.Registry), memory: newMemoryPools(lim.InFlightBytes),
 		sessions: newSessions(lim.FetchSessions), conns: map[*conn]struct{}{}, ext: extensionsOf(&o),
 	}
 	k.keys = k.advertised()

@@ -40,6 +40,9 @@ func (b *Broker) ResolveSpec(ctx context.Context, spec TopicSpec, autoCreate boo
 	if !autoCreate || !b.o.AutoCreate || b.topics.Reserves(name) {
 		return Topic{}, err
 	}
+	if err := b.meta.ReadOnly().Err(); err != nil {
+		return Topic{}, err
+	}
 	if mirror := b.awaitedByMirror(name); mirror != "" {
 		return Topic{}, fmt.Errorf("%w; it is not created automatically, because mirror %s copies topics with that name", err, mirror)
 	}

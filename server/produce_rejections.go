@@ -180,6 +180,7 @@ func clientRetries(cause error) bool {
 	}
 	return LeaderMoved(cause) || matches(
 		partition.ErrNotEnoughReplicas, partition.ErrThrottled, partition.ErrDiskFull, partition.ErrClosed, partition.ErrUnconfirmed,
+		partition.ErrReadOnly,
 		ErrShuttingDown, ErrUnavailable, ErrUnknownTopic, ErrUnknownPartition, record.ErrCRC, plog.ErrCorrupt,
 		context.Canceled, context.DeadlineExceeded,
 	)

@@ -9,6 +9,7 @@ import (
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/telemetry"
@@ -32,6 +33,9 @@ func (l *Local) Trim(ctx context.Context, id plog.ID, before int64) (logStart in
 	}
 	if err := l.b.checkNotInternal(e.Topic.Name, "trim"); err != nil { // an older node forwards it unchecked
 		return 0, err
+	}
+	if e.Limits.ReadOnly != nil && !readonly.IsExempt(ctx) {
+		return 0, e.Limits.ReadOnly
 	}
 	end := l.startSpan(ctx, telemetry.ServedTrim, e, p)
 	rep, err := l.b.replicas.Open(e, p)

@@ -210,3 +210,6 @@ var (
 	ErrSchedulesNotUpgraded = schedulespec.ErrNotUpgraded // some node does not support schedules
 	ErrScheduleOwnerDenied  = schedulespec.ErrOwnerDenied // the owner may not write to the topic
 )
+
+// StandbyTag is the tagged field of Kafka's DescribeCluster in which a standby and its source exchange messages.
+const StandbyTag = 0x4348

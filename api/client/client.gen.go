@@ -123,6 +123,7 @@ const (
 	PushNotConfigured           ErrorCode = "push_not_configured"
 	QueueExists                 ErrorCode = "queue_exists"
 	QuotaExceeded               ErrorCode = "quota_exceeded"
+	ReadOnly                    ErrorCode = "read_only"
 	RecordAborted               ErrorCode = "record_aborted"
 	RecordTooLarge              ErrorCode = "record_too_large"
 	RequestTimeout              ErrorCode = "request_timeout"
@@ -340,6 +341,8 @@ func (e ErrorCode) Valid() bool {
 	case QueueExists:
 		return true
 	case QuotaExceeded:
+		return true
+	case ReadOnly:
 		return true
 	case RecordAborted:
 		return true
@@ -1792,9 +1795,12 @@ type Cluster struct {
 	QuorumNeedsOneRack *bool `json:"quorum_needs_one_rack,omitempty"`
 
 	// Racks The racks, sorted by name. Absent if no node has a rack.
-	Racks  *[]Rack `json:"racks,omitempty"`
-	Raft   Raft    `json:"raft"`
-	Topics *int32  `json:"topics,omitempty"`
+	Racks *[]Rack `json:"racks,omitempty"`
+	Raft  Raft    `json:"raft"`
+
+	// ReadOnly Why the cluster rejects changes with 503 `read_only`. Absent if it accepts them.
+	ReadOnly *string `json:"read_only,omitempty"`
+	Topics   *int32  `json:"topics,omitempty"`
 
 	// TraceUrl The URL template of the trace viewer (`--trace-url`), with `{trace_id}` as a placeholder. Absent if none is configured.
 	TraceUrl                  *string `json:"trace_url,omitempty"`
@@ -2371,9 +2377,12 @@ type Mirror struct {
 	Name       string  `json:"name"`
 
 	// Promotion The progress or the report of a promotion. A mirror shows its latest one.
-	Promotion       *MirrorPromotion `json:"promotion,omitempty"`
-	Settings        MirrorSettings   `json:"settings"`
-	SourceClusterId *string          `json:"source_cluster_id,omitempty"`
+	Promotion *MirrorPromotion `json:"promotion,omitempty"`
+
+	// SetAside What a standby has done with local data that its source lacks, newest first.
+	SetAside        *[]string      `json:"set_aside,omitempty"`
+	Settings        MirrorSettings `json:"settings"`
+	SourceClusterId *string        `json:"source_cluster_id,omitempty"`
 
 	// State `mirroring`, `paused`, `promoting` or `promoted`.
 	State             string       `json:"state"`
@@ -2581,6 +2590,9 @@ type MirrorSettings struct {
 	// SourceUser The user name for the brokers.
 	SourceUser *string `json:"source_user,omitempty"`
 
+	// Standby Copy a whole Chronik cluster, with its topic IDs, accounts, schemas, queues and schedules. This cluster must be empty unless `adopt` is set, and responds to changes with 503 `read_only` until the promotion. Set `topics` to `["*"]`.
+	Standby *bool `json:"standby,omitempty"`
+
 	// Throttle A limit in bytes per second, at least 1024. 0 means no limit.
 	Throttle *int64 `json:"throttle,omitempty"`
 
@@ -2596,7 +2608,7 @@ type MirrorSync struct {
 	// Error Why the last attempt failed.
 	Error *string `json:"error,omitempty"`
 
-	// Kind `topics`, `groups`, `schemas` or `acls`.
+	// Kind `topics`, `groups`, `schemas` or `acls`. A standby has `metadata`, `state` and `groups`.
 	Kind string `json:"kind"`
 
 	// Skipped What was not copied, each with its reason.

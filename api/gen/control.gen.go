@@ -105,6 +105,7 @@ const (
 	PushNotConfigured           ErrorCode = "push_not_configured"
 	QueueExists                 ErrorCode = "queue_exists"
 	QuotaExceeded               ErrorCode = "quota_exceeded"
+	ReadOnly                    ErrorCode = "read_only"
 	RecordAborted               ErrorCode = "record_aborted"
 	RecordTooLarge              ErrorCode = "record_too_large"
 	RequestTimeout              ErrorCode = "request_timeout"
@@ -322,6 +323,8 @@ func (e ErrorCode) Valid() bool {
 	case QueueExists:
 		return true
 	case QuotaExceeded:
+		return true
+	case ReadOnly:
 		return true
 	case RecordAborted:
 		return true
@@ -623,9 +626,12 @@ type Cluster struct {
 	QuorumNeedsOneRack *bool `json:"quorum_needs_one_rack,omitempty"`
 
 	// Racks The racks, sorted by name. Absent if no node has a rack.
-	Racks  *[]Rack `json:"racks,omitempty"`
-	Raft   Raft    `json:"raft"`
-	Topics *int32  `json:"topics,omitempty"`
+	Racks *[]Rack `json:"racks,omitempty"`
+	Raft  Raft    `json:"raft"`
+
+	// ReadOnly Why the cluster rejects changes with 503 `read_only`. Absent if it accepts them.
+	ReadOnly *string `json:"read_only,omitempty"`
+	Topics   *int32  `json:"topics,omitempty"`
 
 	// TraceUrl The URL template of the trace viewer (`--trace-url`), with `{trace_id}` as a placeholder. Absent if none is configured.
 	TraceUrl                  *string `json:"trace_url,omitempty"`

@@ -205,6 +205,9 @@ const FirstSessionEpoch = 1
 // that user logs out, and a session with a lower epoch counts as revoked. A logout does not affect clients
 // that authenticate directly with a JWT or a certificate; those have epoch 0.
 func (a *Accounts) SessionEpoch(principal string) uint64 {
+	if l := a.logouts[principal]; l != nil && l.Epoch != 0 {
+		return FirstSessionEpoch + l.Epoch
+	}
 	return FirstSessionEpoch + a.Version(LogoutSpace, principal)
 }
 

@@ -52,10 +52,12 @@ type Token struct {
 }
 
 // Logout is a metadata entry that revokes all sessions that an OIDC user created before it was written.
-// Entry versions, not clocks, determine which sessions came before; see Accounts.SessionEpoch.
+// Epochs, not clocks, determine which sessions came before; see Accounts.SessionEpoch.
 type Logout struct {
 	// KeepUntilMs is when the entry may be deleted (Unix milliseconds). The revoked sessions have expired by then.
 	KeepUntilMs int64 `json:"keep_until_ms"`
+	// Epoch, if set, replaces the entry's version, which is another in a standby or after a restore. It grows with each logout.
+	Epoch uint64 `json:"epoch,omitempty"`
 }
 
 // Policy holds the cluster-wide security settings.

@@ -18,6 +18,7 @@ type ClusterCmd struct {
 	Remove   ClusterRemoveCmd   `cmd:"" help:"Remove a stopped node that has no replicas."`
 	Transfer ClusterTransferCmd `cmd:"" help:"Transfer the controller role to another node."`
 	Recover  ClusterRecoverCmd  `cmd:"" help:"Elect leaders for all offline partitions, which may lose records."`
+	Unfence  ClusterUnfenceCmd  `cmd:"" help:"Accept writes again after a standby has taken over."`
 	Backup   ClusterBackupCmd   `cmd:"" help:"Back up topics, records and group offsets to a directory or an object store, or verify a backup."`
 	Restore  ClusterRestoreCmd  `cmd:"" help:"Restore a backup into an empty cluster."`
 }
@@ -53,6 +54,9 @@ func (c ClusterStatusCmd) Run(ctx context.Context, streams Streams, api *client.
 	}
 	fmt.Fprintf(streams.Out, "cluster            %s\nasked node         %d\ncontroller         %s\n",
 		s.ClusterID, s.NodeID, controller)
+	if s.ReadOnly != "" {
+		fmt.Fprintf(streams.Out, "read-only          %s\n", s.ReadOnly)
+	}
 	fmt.Fprintf(streams.Out, "raft               term %d, last index %d, commit %d, applied %d\n",
 		s.Raft.Term, s.Raft.LastIndex, s.Raft.Commit, s.Raft.Applied)
 	fmt.Fprintf(streams.Out, "voters             %s\nlearners           %s\n", list(s.Raft.Voters), list(s.Raft.Learners))

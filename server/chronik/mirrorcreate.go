@@ -21,7 +21,8 @@ type MirrorCreateCmd struct {
 	Remote            `embed:""`
 	Name              string        `arg:"" name:"mirror" help:"Name of the mirror."`
 	Source            patterns      `name:"source" required:"" placeholder:"HOST:PORT,..." help:"Kafka bootstrap addresses of the source. The nodes must allow its brokers with --mirror-allow."`
-	Topics            patterns      `name:"topic" short:"t" required:"" placeholder:"PATTERN,..." help:"Topics to copy, in which * matches anything."`
+	Topics            patterns      `name:"topic" short:"t" placeholder:"PATTERN,..." help:"Topics to copy, in which * matches anything. Required without --standby."`
+	Standby           bool          `name:"standby" help:"Copy a whole Chronik cluster into this empty one, with its users, queues and schedules."`
 	ExcludeTopics     patterns      `name:"exclude-topic" placeholder:"PATTERN,..." help:"Topics to omit."`
 	Groups            patterns      `name:"group" placeholder:"PATTERN,..." help:"Consumer groups whose offsets are copied, or '' for none. Default: all."`
 	Schemas           string        `name:"schemas" placeholder:"URL" help:"Import the schemas of this registry with their ids."`
@@ -51,6 +52,7 @@ address, the TLS settings and the login are unchanged.
 Examples:
 
     chronik mirror create old --source kafka1:9092 --topic 'orders*' --schemas http://registry:8081
+    chronik mirror create dr --source primary1:9092 --standby
     chronik mirror create eu --source eu1:9093 -t '*' --source-tls --source-user mirror --source-password-file pw.txt
     chronik mirror create old --source kafka1:9092 --topic 'orders*' --throttle 20MiB --replace`
 }
@@ -59,6 +61,9 @@ Examples:
 func (c MirrorCreateCmd) Run(ctx context.Context, streams Streams) error {
 	if err := mirrorspec.CheckName(c.Name); err != nil {
 		return usageError{err}
+	}
+	if c.Topics == nil && !c.Standby {
+		return usagef("missing flags: --topic=PATTERN,... or --standby")
 	}
 	s, err := c.settings(streams)
 	if err != nil {
@@ -92,7 +97,7 @@ func (c MirrorCreateCmd) Run(ctx context.Context, streams Streams) error {
 	if err != nil {
 		return err
 	}
-	if m.TopicCount == 0 && !c.JSON() {
+	if m.TopicCount == 0 && !c.Standby && !c.JSON() {
 		fmt.Fprintln(streams.Err, "warning: no topic of the source matches yet; patterns are names in which only * is special")
 	}
 	return MirrorSelection{Name: c.Name}.report(streams, c.JSON(), &m, result+"; to see its progress, run: chronik mirror describe "+c.Name)
@@ -106,7 +111,7 @@ func (c *MirrorCreateCmd) settings(streams Streams) (client.MirrorSettings, erro
 	schemas, schemasErr := c.SchemasLogin.read("--schemas-", streams)
 	return client.MirrorSettings{
 		Source: c.Source, Topics: c.Topics, ExcludeTopics: c.ExcludeTopics, Groups: c.Groups, Schemas: c.Schemas, ACLs: c.ACLs,
-		ReplicationFactor: int16(c.ReplicationFactor), Configs: c.Config, Throttle: int64(c.Throttle), Adopt: c.Adopt,
+		ReplicationFactor: int16(c.ReplicationFactor), Configs: c.Config, Throttle: int64(c.Throttle), Adopt: c.Adopt, Standby: c.Standby,
 		AllowPlaintext: c.AllowPlaintext, SourceTLS: c.SourceTLS, SourceMechanism: c.SourceMechanism,
 
 		SourceUser: source.User, SourcePassword: source.Password, SourceCA: source.CA, SourceCert: source.Cert, SourceKey: source.Key,

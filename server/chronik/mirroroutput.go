@@ -71,7 +71,13 @@ func writeMirror(out io.Writer, m *client.Mirror) error {
 	w.field("lag", fmt.Sprintf("%d offset(s), %v", m.LagRecords, lagTime(m.LagSeconds)))
 	w.field("stopped partitions", strconv.Itoa(m.StoppedPartitions))
 	w.field("source cluster", m.SourceClusterID)
+	if m.Settings.Standby {
+		w.field("standby", "yes")
+	}
 	w.settings(&m.Settings)
+	for _, note := range m.SetAside {
+		w.field("set aside", note)
+	}
 
 	var synced, skipped, topics, notes [][]any
 	for _, s := range m.Sync {

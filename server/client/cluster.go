@@ -12,6 +12,8 @@ type Cluster struct {
 	ClusterID  string `json:"cluster_id"`
 	NodeID     int32  `json:"node_id"`
 	Controller int32  `json:"controller"` // 0: none is known
+	// ReadOnly is why the cluster rejects writes, or empty.
+	ReadOnly string `json:"read_only,omitempty"`
 	// AsOf is when the node lost the last controller: what it says of other nodes
 	// and of partitions was true then. Nil while there is one.
 	AsOf  *time.Time `json:"as_of,omitempty"`

@@ -132,3 +132,8 @@ func (c *Client) VerifyMirror(ctx context.Context, name string, topics []string,
 	}
 	return none, cmp.Or(lines.Err(), io.ErrUnexpectedEOF)
 }
+
+// Unfence makes the cluster writable after a standby's planned promotion.
+func (c *Client) Unfence(ctx context.Context) error {
+	return c.Call(ctx, http.MethodDelete, Path("cluster", "fence"), nil, nil)
+}

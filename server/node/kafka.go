@@ -54,7 +54,7 @@ func (n *Node) serveKafka() {
 		Logger: n.log.With("part", "kafka"), Registry: n.registry,
 		Tracer:   n.tracing.Tracer(),
 		Limits:   kafka.Limits{InFlightBytes: int64(n.cfg.MaxInFlightBytes)},
-		Settings: n.kafkaSettings(), ClusterSettings: n.kafkaReplicationSettings, Security: judge,
+		Settings: n.kafkaSettings(), ClusterSettings: n.kafkaReplicationSettings, Security: judge, Standbys: n.mirrors,
 	})
 	s.done = make(chan error, len(s.entrances))
 	for _, e := range s.entrances {

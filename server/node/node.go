@@ -147,6 +147,8 @@ type Tuning struct {
 	GroupsSkipAddedPartitions bool
 	// MirrorInterval is the time between a mirror's synchronizations of metadata.
 	MirrorInterval time.Duration
+	// FenceLease is how long the fence of a lost standby lasts.
+	FenceLease time.Duration
 	// MirrorMutation disables safeguards of mirrors, to check that tests then fail.
 	MirrorMutation mirror.Mutation
 	// DialMirror connects to an allowed address of a mirror's source; nil: TCP.

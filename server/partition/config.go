@@ -23,6 +23,8 @@ type Config struct {
 	Compact bool
 	// Mirrored is set while only a mirror may append.
 	Mirrored bool
+	// ReadOnly rejects the appends of clients with ErrReadOnly.
+	ReadOnly bool
 	// Layout maps the topic's keys to its partitions.
 	Layout Layout
 }

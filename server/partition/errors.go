@@ -27,6 +27,8 @@ var (
 	ErrThrottled = errors.New("the partition has too many pending writes")
 	// ErrDiskFull: the disk is nearly full. Appends are rejected before space actually runs out.
 	ErrDiskFull = errors.New("disk is full")
+	// ErrReadOnly: the cluster is a standby, or its standby takes over.
+	ErrReadOnly = errors.New("the cluster is read-only")
 	// ErrMirrored: only the topic's mirror may change it.
 	ErrMirrored = errors.New("the topic is a read-only mirror")
 	// ErrClosed: this replica is closed. The request can be retried on another node.

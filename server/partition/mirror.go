@@ -7,6 +7,9 @@ import (
 )
 
 func (s *State) checkNotMirrored() error {
+	if s.cfg.ReadOnly {
+		return ErrReadOnly
+	}
 	if s.cfg.Mirrored {
 		return ErrMirrored
 	}
@@ -41,3 +44,6 @@ func (s *State) StageMirror(now int64, batch []byte, h *record.Header, keys []Ba
 	s.stageKeys(h.BaseOffset, h, keys)
 	return nil
 }
+
+// Mirrored reports whether only a mirror may append.
+func (s *State) Mirrored() bool { return s.cfg.Mirrored }

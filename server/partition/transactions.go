@@ -111,7 +111,7 @@ func (s *State) CheckMarker(m *record.Marker) Verdict {
 	}
 	p := s.producers.byID[m.ProducerID]
 	switch {
-	case s.cfg.Mirrored && (p == nil || p.txnFirst == NoOffset): // the marker would take an offset of the source
+	case (s.cfg.Mirrored || s.cfg.ReadOnly) && (p == nil || p.txnFirst == NoOffset): // the marker would take an offset of the source
 		return Verdict{Duplicate: true}
 	case p == nil:
 	case m.Number.Compare(p.markerNumber) <= 0 && !s.mutation.AnyMarker:

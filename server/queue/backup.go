@@ -56,9 +56,9 @@ func editPush(entries []server.Entry, keepUnreadable bool, edit func(*Push)) []s
 }
 
 // FinishRestore restarts partitions at the end of their log if their origin is beyond it. A backup
-// may have a definition that is newer than its records, and new records would be skipped.
+// may have a definition that is newer than its records, and new records would be skipped. So may a standby.
 func (c *Catalog) FinishRestore(ctx context.Context) error {
-	if !c.entries.Restoring() {
+	if !c.entries.Restoring() && c.availability().readOnly == nil {
 		return nil
 	}
 	if err := c.Sync(ctx); err != nil {

@@ -29,9 +29,10 @@ type Catalog struct {
 	changed chan struct{}
 	stale   atomic.Bool
 
-	mu     sync.RWMutex
-	byName map[string]definition
-	sorted []*Queue // nil after a change
+	mu        sync.RWMutex
+	byName    map[string]definition
+	available availability
+	sorted    []*Queue // nil after a change
 }
 
 // definition is a decoded entry. The zero value stands for a queue that does not exist.
@@ -77,6 +78,8 @@ func (c *Catalog) refresh() {
 	c.stale.Store(false)
 	c.notesMu.Unlock()
 	if _, all := names[""]; all {
+		c.available.draining, c.available.readOnly = c.entries.ReadOnly()
+		c.available.secret = c.o.Cluster.Secret()
 		for name := range c.byName {
 			names[name] = struct{}{}
 		}

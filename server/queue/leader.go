@@ -96,6 +96,9 @@ type leadership struct {
 
 // leadershipOf checks that this node leads a partition of a queue.
 func (l *Leader) leadershipOf(id Partition) (*Queue, leadership, error) {
+	if err := l.catalog.availability().readOnly; err != nil {
+		return nil, leadership{}, err
+	}
 	q, ok := l.catalog.Lookup(id.Queue)
 	if !ok {
 		return nil, leadership{}, fmt.Errorf("%w: %q", ErrUnknownQueue, id.Queue)
@@ -197,6 +200,9 @@ func (l *Leader) where(match func(*ledPartition) bool) (list []*ledPartition) {
 
 // Partitions returns the partitions of a queue that this node leads.
 func (l *Leader) Partitions(q *Queue) (list []Partition) {
+	if l.catalog.availability().readOnly != nil {
+		return nil
+	}
 	for _, name := range q.Settings.Topics {
 		topic, err := l.o.Cluster.Topic(name)
 		if err != nil {

@@ -52,15 +52,16 @@ type ledPartition struct {
 	rests     atomic.Int64              // the sweeps that may omit the partition
 	confirmed atomic.Pointer[time.Time] // when the last successful check of the leadership began
 
-	mu      sync.Mutex
-	stopped error // not nil: the state must not be used
-	state   *delivery.State
-	queue   *Queue
-	now     int64
-	open    bool // Acquire may have found a record at the last leave
-	budget  delivery.Budget
-	usage   delivery.Usage                // as last reported to the node
-	traced  map[uint64]telemetry.Delivery // by lease
+	mu       sync.Mutex
+	stopped  error // not nil: the state must not be used
+	state    *delivery.State
+	queue    *Queue
+	now      int64
+	open     bool // Acquire may have found a record at the last leave
+	draining bool // for a planned promotion
+	budget   delivery.Budget
+	usage    delivery.Usage                // as last reported to the node
+	traced   map[uint64]telemetry.Delivery // by lease
 
 	logStart    int64 // as last seen
 	end         int64 // of the readable log, as last seen
@@ -217,6 +218,7 @@ func (p *ledPartition) enterLocked() error {
 		}
 		p.l.watchers.notify(p.id)
 	}
+	p.draining = p.l.catalog.availability().draining
 	p.rests.Store(0)
 	p.now = p.l.o.Now().UnixNano()
 	p.renewBudget()
@@ -261,7 +263,9 @@ func (p *ledPartition) mustWrite() bool {
 	return p.state.Dirty() && (p.filter == nil || p.upcoming != nil || !p.state.OnlySkipped())
 }
 
-func (p *ledPartition) mayDeliver() bool { return !p.queue.Settings.Paused && p.state.HasRoom() }
+func (p *ledPartition) mayDeliver() bool {
+	return !p.queue.Settings.Paused && !p.draining && p.state.HasRoom()
+}
 
 func (p *ledPartition) stopIfSuperseded() bool {
 	_, current, err := p.l.leadershipOf(p.id)

@@ -22,6 +22,9 @@ func (c *Catalog) obsolete(ctx context.Context, keys []statelog.Key) ([]statelog
 	if err := c.Sync(ctx); err != nil {
 		return nil, err
 	}
+	if c.availability().readOnly != nil { // only its mirror changes the state of a standby
+		return nil, nil
+	}
 	if c.Unreadable() { // any of the keys may be that queue's
 		return nil, nil
 	}

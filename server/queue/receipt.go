@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"bytes"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
@@ -36,6 +37,7 @@ type receipt struct {
 
 // receiptSigner encodes and verifies receipts. It keeps its buffers, so it serves one goroutine at a time.
 type receiptSigner struct {
+	secret    []byte
 	mac       hash.Hash
 	raw, text []byte
 	queue     ID
@@ -46,7 +48,16 @@ type receiptSigner struct {
 func newReceiptSigner(secret []byte) *receiptSigner {
 	derive := hmac.New(sha256.New, secret)
 	derive.Write([]byte("chronik queue receipt"))
-	return &receiptSigner{mac: hmac.New(sha256.New, derive.Sum(nil))}
+	return &receiptSigner{secret: secret, mac: hmac.New(sha256.New, derive.Sum(nil))}
+}
+
+// takeSigner returns a signer for s.signers. The secret changes when the cluster becomes a standby.
+func (s *Service) takeSigner() *receiptSigner {
+	secret := s.availability().secret
+	if signer, ok := s.signers.Get().(*receiptSigner); ok && bytes.Equal(signer.secret, secret) {
+		return signer
+	}
+	return newReceiptSigner(secret)
 }
 
 func (s *receiptSigner) sign(queue ID, payload []byte) []byte {
@@ -94,7 +105,7 @@ func (s *receiptSigner) decode(queue ID, text string) (r receipt, err error) {
 // not, the node may be behind the one that issued them, so the caller uses Latest before Ack or
 // Receive. Of consecutive receipts of one topic, it verifies only the first.
 func (s *Service) Recognizes(q *Queue, acks []ReceiptAck) bool {
-	signer := s.signers.Get().(*receiptSigner)
+	signer := s.takeSigner()
 	defer s.signers.Put(signer)
 	verified := ""
 	for i := range acks {

@@ -35,7 +35,6 @@ func New(o Options) *Service {
 	s := &Service{Catalog: newCatalog(o), active: map[ID]*activeQueue{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.router, s.filterEnds = s.newRouter(), s.skipUnmatched
-	s.signers.New = func() any { return newReceiptSigner(o.Cluster.Secret()) }
 	s.states = statelog.New(statelog.Options{
 		Cluster: o.Cluster, Logs: o.Cluster.LedLogs(), Node: o.Node, Now: o.Now, Logger: o.Logger, Peers: o.StatePeers, Obsolete: s.obsolete,
 	})

@@ -68,7 +68,7 @@ func forEachNode[T any](byNode map[server.NodeID]T, f func(server.NodeID, T)) {
 
 // groupAcks verifies the receipts. results has the errors of those that are in no group.
 func (s *Service) groupAcks(q *Queue, acks []ReceiptAck) (results []error, groups []*ackGroup) {
-	signer := s.signers.Get().(*receiptSigner)
+	signer := s.takeSigner()
 	defer s.signers.Put(signer)
 	results = make([]error, len(acks))
 	byPartition := map[Partition]*ackGroup{}

@@ -56,6 +56,9 @@ type Received struct {
 // A partition that is unavailable causes an error only if no other has records. A request with
 // acknowledgements leaves that error to the next one, so that their results are not delayed.
 func (s *Service) Receive(ctx context.Context, q *Queue, r ReceiveRequest) (records []Received, acks []error, err error) {
+	if err := s.availability().readOnly; err != nil {
+		return nil, slices.Repeat([]error{err}, len(r.Acks)), err
+	}
 	a := s.use(q.Name, q.ID)
 	defer s.done(a)
 	want := demand{
@@ -407,7 +410,7 @@ func (c *receiveCall) received() []Received {
 	if c.empty() {
 		return nil
 	}
-	signer := c.s.signers.Get().(*receiptSigner)
+	signer := c.s.takeSigner()
 	defer c.s.signers.Put(signer)
 	timeout := c.queue.Settings.Timeout
 	if q, err := c.s.lookupID(c.queue.Name, c.queue.ID); err == nil { // it may have changed during the wait

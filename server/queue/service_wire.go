@@ -28,7 +28,7 @@ func exchangeErrors() wireerr.Table {
 		1: ErrLockExpired, 2: ErrUnknownQueue, 3: ErrNotSubscribed, 4: server.ErrOutcomeUnknown, 5: server.ErrUnknownTopic,
 		6: server.ErrNotLeader, 7: server.ErrNoLeader, 8: server.ErrShuttingDown, 9: server.ErrDiskFull, 10: server.ErrUnavailable,
 		11: partition.ErrNotEnoughReplicas, 12: plog.ErrCorrupt, 13: shard.ErrLoading, 14: ErrBeyondRetention,
-		15: server.ErrObjectStoreUnavailable, 16: ErrUnknownJob, 17: ErrJobState,
+		15: server.ErrObjectStoreUnavailable, 16: ErrUnknownJob, 17: ErrJobState, 18: partition.ErrReadOnly,
 	}
 }
 

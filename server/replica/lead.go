@@ -32,7 +32,8 @@ func (r *Replica) Apply(l partition.Leadership) {
 	// A range that this or a later epoch has stored is not older than the election.
 	resumes := l.Leader == r.opts.Node && l.LeaderEpoch >= r.st.LeaderEpoch() && l.LeaderEpoch > r.remote.LeaderEpoch && r.down == nil &&
 		(!led || l.LeaderEpoch > r.st.LeaderEpoch()) && r.lacksRemote()
-	if resumes {
+	cuts := l.Leader == r.opts.Node && r.cut != nil && l.LeaderEpoch == r.cut.Epoch && l.LeaderEpoch > r.st.LeaderEpoch() && r.down == nil && r.st.Mirrored() && !resumes
+	if resumes || cuts {
 		l.Leader = 0
 	}
 	changed := r.st.Apply(l)
@@ -53,6 +54,9 @@ func (r *Replica) Apply(l partition.Leadership) {
 	}
 	if resumes {
 		woken = append(woken, r.resumeAtRemoteEnd(elected)...)
+	}
+	if cuts {
+		woken = append(woken, r.cutBeforeLeading(elected)...)
 	}
 	if leads {
 		r.repeatTrim(r.remote.Start, l.LeaderEpoch)

@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"context"
+
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -59,4 +61,31 @@ func (r *Replica) tryMirror(now moment, epoch int32, batch []byte, h *record.Hea
 	p := r.pending(g, partition.AcksAll, partition.Appended{Offset: h.BaseOffset, LastOffset: h.LastOffset()})
 	r.unannounced = false // BeginMirror notifies replication of this batch, so Seal need not
 	return p, r.setDirty(), nil
+}
+
+// CutAtEpoch makes a mirrored replica drop its records from an offset on, if it becomes the leader of a later epoch.
+// Its followers then diverge, as after an unclean election. A restart forgets the request.
+func (r *Replica) CutAtEpoch(epoch int32, from int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.cut = &partition.EpochEnd{Epoch: epoch, End: from}
+}
+
+// cutBeforeLeading applies l after the truncation. The caller holds mu.
+func (r *Replica) cutBeforeLeading(l partition.Leadership) wakeups {
+	to := r.cut.End
+	r.deferred, r.cut = &l, nil
+	woken := r.beginRepair()
+	r.opts.Go(func() {
+		err := r.finishRepair(func(ctx context.Context) error {
+			if to <= r.log.StartOffset() {
+				return r.log.Reset(ctx, 0)
+			}
+			return r.truncate(ctx, min(to, r.log.EndOffset()))
+		})
+		if err != nil && r.ctx.Err() == nil {
+			r.opts.Logger.Error("the log was not truncated", "topic", r.opts.Topic, "partition", r.opts.ID.Partition, "error", err)
+		}
+	})
+	return woken
 }

@@ -58,6 +58,7 @@ type Replica struct {
 	reported  leaderOffsets         // the offsets that the leader last reported, for follower reads
 	repairing bool                  // a follower's log is being truncated or reset
 	deferred  *partition.Leadership // metadata that arrived while repairing was set, to be applied afterward
+	cut       *partition.EpochEnd   // see CutAtEpoch
 
 	subs     listeners // notified of changes that consumers can see
 	watchers listeners // also notified of appends, for replication

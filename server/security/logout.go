@@ -77,7 +77,12 @@ func (s *Service) storeLogout(ctx context.Context, az *changeAuth, principal str
 			"which is the limit; rotating the secret file revokes all sessions", auth.ErrInvalid, left)
 	}
 	logout := auth.Logout{KeepUntilMs: s.o.Now().Add(logoutRetention).UnixMilli()}
-	return s.set(ctx, az, &meta.SetEntry{Space: auth.LogoutSpace, Key: principal, Value: auth.Encode(logout)})
+	s.o.Metadata.View(func(img *meta.Image) {
+		if format.Standbys.Allowed(img.Version()) { // the time keeps it above the epoch of a pruned logout
+			logout.Epoch = max(az.SessionEpoch(principal), uint64(logout.KeepUntilMs))
+		}
+	})
+	return s.put(ctx, az, auth.LogoutSpace, principal, logout, version)
 }
 
 // pruneLogouts deletes up to prunedPerLogout expired logouts and returns how many entries remain.

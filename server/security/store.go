@@ -13,6 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/internal/base/outcome"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 )
 
 // put stores entity under key if the metadata entry still has the given version. Version 0 means "does not exist".
@@ -29,6 +30,11 @@ func (s *Service) remove(ctx context.Context, az *changeAuth, space, key string)
 // applied it. The write is audited unless it changes nothing.
 func (s *Service) set(ctx context.Context, az *changeAuth, cmd *meta.SetEntry) error {
 	if err := s.awaitFormat(ctx); err != nil {
+		return err
+	}
+	var err error
+	s.o.Metadata.View(func(img *meta.Image) { err = readonly.Check(ctx, img, cmd) })
+	if err != nil {
 		return err
 	}
 	cmd.While = az.preconditions

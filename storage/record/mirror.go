@@ -23,9 +23,16 @@ func (h Header) CompactionGaps() bool {
 // Detach makes a stored batch of another cluster a plain one, in place: it clears the producer, the transactional
 // flag, the delete horizon, and the unknown attribute bits except keep. It sets MarkSourceGaps if offsets are
 // missing. b must be exactly one valid batch, and h its header.
-func Detach(b []byte, h Header, keep int16) {
+func Detach(b []byte, h Header, keep int16) { detach(b, h, keep, false) }
+
+// DetachKeepingProducer is Detach for a cluster that continues the other's producer ids. Transactional producers must start again.
+func DetachKeepingProducer(b []byte, h Header, keep int16) { detach(b, h, keep, !h.Transactional()) }
+
+func detach(b []byte, h Header, keep int16, keepProducer bool) {
 	detached := h
-	detached.ProducerID, detached.ProducerEpoch, detached.BaseSequence = NoProducerID, -1, NoSequence
+	if !keepProducer {
+		detached.ProducerID, detached.ProducerEpoch, detached.BaseSequence = NoProducerID, -1, NoSequence
+	}
 	detached.Attributes &= codecMask | bitLogAppendTime | bitControl | keep
 	if h.Count <= h.LastOffsetDelta {
 		detached.Attributes |= MarkSourceGaps

@@ -134,6 +134,7 @@ const (
 	CodeInvalidMirror     = "invalid_mirror"
 	CodeUnknownMirror     = "unknown_mirror"
 	CodeMirroredTopic     = "mirrored_topic"
+	CodeReadOnly          = "read_only"
 	CodeMirrorActive      = "mirror_active"
 	CodePromotionBlocked  = "promotion_blocked"
 	CodeMirrorExists      = "mirror_exists"
@@ -294,6 +295,7 @@ var Table = [...]Row{
 	temporary(503, CodeCoordinatorLoading, "The coordinator is loading its state", time.Second),
 	temporary(503, CodeGroupRebalancing, "The group is rebalancing", time.Second),
 	temporary(503, CodeObjectStoreUnavailable, "The object store is unavailable", 5*time.Second),
+	temporary(503, CodeReadOnly, "The cluster is a standby, or its standby has taken over", time.Second),
 	temporary(503, CodeSourceUnavailable, "The mirror's source is unavailable", 5*time.Second),
 	temporary(503, CodeShuttingDown, "The node is shutting down", time.Second),
 	temporary(503, CodeNotReady, "The node is not ready", time.Second),

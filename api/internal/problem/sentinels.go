@@ -95,6 +95,7 @@ var sentinels = [...]mapping{
 
 	{server.ErrInvalidMirror, CodeInvalidMirror},
 	{server.ErrUnknownMirror, CodeUnknownMirror},
+	{partition.ErrReadOnly, CodeReadOnly},
 	{partition.ErrMirrored, CodeMirroredTopic},
 	{server.ErrMirrorActive, CodeMirrorActive},
 	{server.ErrPromotionBlocked, CodePromotionBlocked},

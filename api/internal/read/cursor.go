@@ -52,9 +52,12 @@ import (
 //
 // Earlier releases reject it, so it is written only if there are any, and only after all
 // nodes are upgraded.
+//
+// After the promotion of a standby, the byte 3 and the id of the latest takeover (uvarint) precede the version.
 const (
 	cursorVersion  = 1
 	cursorExtended = 2
+	cursorTakeover = 3
 
 	kindTopic     = 0
 	kindPartition = 1
@@ -70,8 +73,8 @@ const (
 	// MaxTopics is the most topics in one read.
 	MaxTopics = 100
 
-	// maxCursor limits the text: 2 + 2 + 256×8 + 2 + 1 + 100×(16+2) + 256×8 + 8 + 4 bytes, as base64.
-	maxCursor = 7887
+	// maxCursor limits the text: 9 + 2 + 2 + 256×8 + 2 + 1 + 100×(16+2) + 256×8 + 8 + 4 bytes, as base64.
+	maxCursor = 7899
 	minCursor = 2 + 16 + 1 + 1 + 1 + 4
 )
 
@@ -114,9 +117,14 @@ func (r *Reader) extraNumbers() []uint64 {
 
 // appendCursor encodes a cursor. last is the optional number before the checksum; NoLimit omits it.
 func (r *Reader) appendCursor(dst []byte, last int64, extra []uint64) []byte {
-	b := append(dst, cursorVersion) // the text will replace the bytes, so that no other buffer is needed
-	if len(extra) > 0 {
-		b = binary.AppendUvarint(append(dst, cursorExtended), uint64(len(extra)))
+	b := dst // the text will replace the bytes, so that no other buffer is needed
+	if r.takeover != 0 {
+		b = binary.AppendUvarint(append(b, cursorTakeover), uint64(r.takeover))
+	}
+	if len(extra) == 0 {
+		b = append(b, cursorVersion)
+	} else {
+		b = binary.AppendUvarint(append(b, cursorExtended), uint64(len(extra)))
 		for _, n := range extra {
 			b = binary.AppendUvarint(b, n)
 		}
@@ -227,6 +235,7 @@ type cursor struct {
 	timePos     *timePosition
 	recordsLeft int64 // or NoLimit
 	changesFrom int64
+	takeover    int64
 	extra       []uint64 // of version 2
 }
 
@@ -249,6 +258,12 @@ func parseCursor(text string) (*cursor, error) {
 		return bad("is corrupt")
 	}
 	c, version, d := &cursor{scope: WholeTopic, recordsLeft: NoLimit}, body[0], cursorDecoder{binread.New(body[1:])}
+	if version == cursorTakeover {
+		c.takeover, version = int64(d.uvarint(1<<56-1)), d.Byte()
+		if c.takeover == 0 {
+			return bad("is malformed")
+		}
+	}
 	if version == cursorExtended {
 		c.extra = make([]uint64, d.count(d.Len()))
 		for i := range c.extra {

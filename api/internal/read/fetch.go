@@ -1,6 +1,7 @@
 package read
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -46,7 +47,7 @@ func (r *Reader) fetch(ctx context.Context, ps *partitionState, maxBytes int) ([
 		if res.TopicID != ps.topic.ID {
 			return nil, &Error{Err: ErrTopicRecreated, Topic: ps.topic.Name}
 		}
-		if err := r.authorizeRead(ps.topic.Name); err != nil {
+		if err := cmp.Or(r.authorizeRead(ps.topic.Name), r.followTakeovers(ps.topicState)); err != nil {
 			return nil, err
 		}
 		gap := ps.next > wanted && (!ps.autoReset || ps.reportGap)

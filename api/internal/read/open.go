@@ -49,6 +49,9 @@ func (e *Engine) newReader(opts Options) *Reader {
 
 func (r *Reader) addTopic(t server.Topic) *topicState {
 	ts := &topicState{topic: t, limits: r.engine.Broker.TopicLimits(t)}
+	if len(r.topics) == 0 {
+		r.takeover = ts.limits.Takeovers.Latest()
+	}
 	r.topics = append(r.topics, ts)
 	return ts
 }
@@ -75,6 +78,9 @@ func (r *Reader) seek(ctx context.Context) (err error) {
 			return err
 		}
 		if err := at.check(r); err != nil {
+			return err
+		}
+		if err := at.resumeAfterTakeovers(r); err != nil {
 			return err
 		}
 		if r.opts.Scope != OnePartition {

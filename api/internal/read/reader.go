@@ -21,13 +21,14 @@ type Sink interface {
 
 // Reader is one read in progress. It is not safe for concurrent use.
 type Reader struct {
-	engine *Engine
-	opts   Options
-	topics []*topicState
-	parts  []partitionState
-	turn   int  // index in parts of the partition to read next
-	paged  bool // a round skips exhausted partitions
-	closed bool // the read has an end time, so new partitions do not join
+	takeover int64 // see takeover.go
+	engine   *Engine
+	opts     Options
+	topics   []*topicState
+	parts    []partitionState
+	turn     int  // index in parts of the partition to read next
+	paged    bool // a round skips exhausted partitions
+	closed   bool // the read has an end time, so new partitions do not join
 
 	topicsVersion uint64 // of the broker, at the last checkTopics
 

@@ -1,6 +1,7 @@
 package write
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -99,7 +100,7 @@ func (w *Writer) planTransaction(
 		if b == nil {
 			topic, limits, err := resolve(rec.Topic)
 			if err == nil {
-				err = topic.CheckNotMirrored() // now, so that the other topics get no aborted records
+				err = cmp.Or(limits.ReadOnly, topic.CheckNotMirrored()) // now, so that the other topics get no aborted records
 			}
 			if err != nil {
 				return nil, atIndex(problem.InField(err, field), i)

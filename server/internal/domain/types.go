@@ -158,6 +158,7 @@ type NodeInfo struct {
 // ClusterInfo is the cluster as this node knows it.
 type ClusterInfo struct {
 	ClusterID  string
+	ReadOnly   string // why the cluster rejects writes, or empty
 	NodeID     NodeID
 	Controller NodeID // 0: none known
 	// AsOf is zero while there is a controller. Otherwise it is when contact was lost, and the rest may be stale.
@@ -201,6 +202,10 @@ type TopicLimits struct {
 	Retention time.Duration
 	// Validation is what the caller must check before it appends records; see ErrNeedsValidation.
 	Validation topicconfig.Validation
+	// ReadOnly is why the whole cluster rejects writes, or nil.
+	ReadOnly error
+	// Takeovers tell which offsets may have had other records in another cluster.
+	Takeovers Takeovers
 }
 
 // EverCompacted reports whether compaction may have removed records, so that replicas can differ.

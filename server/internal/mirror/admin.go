@@ -83,6 +83,9 @@ func (s *Service) Put(ctx context.Context, name string, requested mirrorspec.Set
 		if settings.Adopt && !m.Settings.Adopt {
 			maps.DeleteFunc(m.Topics, func(_ string, t catalog.Topic) bool { return t.Stop.Reason == mirrorspec.TopicExists })
 		}
+		if settings.Standby {
+			s.beginStandby(m, created, clusterID, settings.Adopt)
+		}
 		m.Settings, m.SourceClusterID = settings, clusterID
 		m.Revision++
 		return nil
@@ -119,6 +122,9 @@ func (s *Service) prepare(c *catalog.Catalog, name string, requested mirrorspec.
 		old = &m.Settings
 	}
 	settings, err := requested.Prepare(old)
+	if err == nil {
+		err = s.checkRole(c, name, &settings)
+	}
 	if err != nil {
 		return settings, err
 	}
@@ -165,6 +171,9 @@ func (s *Service) checkSource(ctx context.Context, settings *mirrorspec.Settings
 	}
 	if err := s.checkAllowed(ctx, m.Brokers); err != nil {
 		return "", mirrorspec.Invalidf("the source advertises a broker that cannot be used: %v", err)
+	}
+	if settings.Standby {
+		return m.ClusterID, s.checkStandbySource(ctx, client, settings)
 	}
 	if settings.Schemas == "" {
 		return m.ClusterID, nil
@@ -238,6 +247,9 @@ func (s *Service) Delete(ctx context.Context, name string) error {
 		} else if err := s.meta.AwaitApplied(ctx); err != nil {
 			return err
 		}
+		if m := c.Mirrors[name]; m.Settings.Standby && !m.Standby.Writable {
+			return errorf(mirrorspec.ErrActive, "%s is a standby; promote it, which leaves its source as it is if you use force", name)
+		}
 		var active []string
 		for _, e := range s.replicas.Cache().All() {
 			if e.Values.Mirror == name {
@@ -289,7 +301,7 @@ func (s *Service) control(ctx context.Context, name string, patterns []string, c
 		}
 		m = c.Edit(name)
 		topics, err := selectTopics(m, patterns)
-		if err != nil {
+		if err := cmp.Or(checkWhole(m, patterns), err); err != nil {
 			return err
 		}
 		open := slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return m.Topics[topic].Promoted })
@@ -344,7 +356,10 @@ func (s *Service) Resume(ctx context.Context, name string, patterns []string, sk
 			m.Topics[topic] = t
 			for number := range t.Partitions {
 				name := source.Partition{Topic: topic, Number: number}
-				if p := m.Partitions[name]; p.Stop.Reason != "" {
+				if p := m.Partitions[name]; p.Stop.Reason == mirrorspec.Diverged && m.Settings.Standby {
+					p.RewindAt = cmp.Or(p.RewindAt, s.now())
+					m.Partitions[name] = p
+				} else if p.Stop.Reason != "" {
 					p.Recheck = p.Recheck || p.Stop.Reason == mirrorspec.Diverged
 					p.SkipGap, p.Stop = skipGap, catalog.Stop{}
 					m.Partitions[name] = p

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/schemasync"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
@@ -36,6 +37,7 @@ type runner struct {
 	client   *source.Client // nil if the settings are unusable
 	unusable error
 	importer *schemasync.Importer
+	standby  *standby // nil for a plain mirror
 }
 
 // supervise keeps a runner for each mirror during one term of this node as the controller.
@@ -93,6 +95,9 @@ func (s *Service) startRunner(ctx context.Context, m *catalog.Mirror, term uint6
 	s.mu.Lock()
 	r := &runner{Service: s, name: m.Name, id: m.ID, revision: m.Revision, term: term, state: s.syncs[m.ID]}
 	s.mu.Unlock()
+	if m.Settings.Standby {
+		ctx, r.standby = readonly.Exempt(ctx), r.newStandby(m)
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	r.stop = func() { cancel(); wg.Wait() }

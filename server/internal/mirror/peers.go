@@ -26,12 +26,16 @@ type request struct {
 	Version uint64         `json:"version"`
 	Report  uuid.UUID      `json:"report,omitzero"` // the id of a mirror
 	Verify  *verifyRequest `json:"verify,omitempty"`
+	Log     *logRequest    `json:"log,omitempty"`
+	Settle  bool           `json:"settle,omitempty"`
 }
 
 type response struct {
 	Partitions []partitionReport        `json:"partitions,omitempty"`
 	Sync       *syncReport              `json:"sync,omitempty"`     // from the controller
 	Verified   *mirrorspec.Verification `json:"verified,omitempty"` // nil while it runs
+	End        int64                    `json:"end,omitempty"`      // of the log of a logRequest
+	Busy       []string                 `json:"busy,omitempty"`     // see queue.Service.Settle
 }
 
 func (s *Service) call(ctx context.Context, node server.NodeID, req request) (res response, err error) {
@@ -60,7 +64,15 @@ func (s *Service) serve(ctx context.Context, req request) (res response, err err
 		res.Verified, err = s.serveVerify(ctx, *req.Verify)
 		return res, err
 	}
+	if req.Log != nil {
+		res.End, err = s.serveLog(ctx, req.Log)
+		return res, err
+	}
 	s.assign() // so that the caller knows that a paused or frozen partition no longer grows
+	if req.Settle {
+		res.Busy, err = s.o.Queues.Settle(ctx)
+		return res, err
+	}
 	return response{Partitions: s.reportPartitions(req.Report), Sync: s.reportSync(req.Report)}, nil
 }
 

@@ -32,7 +32,7 @@ func (s *Service) Promote(ctx context.Context, name string, req mirrorspec.Promo
 		return mirrorspec.Promotion{}, err
 	}
 	topics, err := unpromoted(m, req.Topics)
-	if err != nil {
+	if err := cmp.Or(checkWhole(m, req.Topics), err); err != nil {
 		return mirrorspec.Promotion{}, err
 	} else if req.DryRun {
 		return s.dryRun(ctx, c, m, topics, req)
@@ -74,7 +74,7 @@ func (s *Service) begin(m *catalog.Mirror, req mirrorspec.PromoteRequest) error 
 		return errorf(mirrorspec.ErrPromotionBlocked, "a promotion of other topics is running; wait for it, or cancel it with a pause")
 	case len(topics) == 0 && !all && running.State == mirrorspec.PromotionComplete:
 		return nil
-	case len(m.Topics) == 0 && !req.Force:
+	case len(m.Topics) == 0 && !req.Force && !m.Settings.Standby:
 		return errorf(mirrorspec.ErrPromotionBlocked, noTopics)
 	}
 	if obstacles := s.obstacles(m, topics); len(obstacles) > 0 && !req.Force {
@@ -102,6 +102,8 @@ func (s *Service) fail(p *catalog.Promotion, blockers []string) {
 func (s *Service) obstacles(m *catalog.Mirror, topics []string) (list []string) {
 	if m.Paused {
 		return []string{"the mirror is paused: resume it"}
+	} else if m.Standby.Halted != "" {
+		return []string{m.Standby.Halted}
 	}
 	for _, name := range topics {
 		t := m.Topics[name]
@@ -134,6 +136,7 @@ type observation struct {
 	reports                reports
 	// busy says why the source is not quiet, and behind why the copy is incomplete.
 	busy, behind []string
+	standby      []string // see standbyWarnings
 }
 
 // observe reads the source first, so equal ends mean that the copy has all that the source had.
@@ -246,7 +249,16 @@ func syncFailures(m *catalog.Mirror, topics []string, report *syncReport) (list 
 func (s *Service) dryRun(ctx context.Context, c *catalog.Catalog, m *catalog.Mirror, topics []string, req mirrorspec.PromoteRequest) (mirrorspec.Promotion, error) {
 	p := mirrorspec.Promotion{State: mirrorspec.PromotionDryRun, Force: req.Force, Topics: append([]string{}, topics...), StartedAt: s.now()}
 	var o observation
-	if !req.Force && len(m.Topics) == 0 {
+	if m.Settings.Standby {
+		var active []string
+		if !req.Force && !m.Promoted {
+			var err error
+			if p.Blockers, active, err = s.previewSwitch(ctx, m, topics); err != nil {
+				return p, err
+			}
+		}
+		p.Blockers, o.standby = shortened(p.Blockers), s.standbyWarnings(ctx, active)
+	} else if !req.Force && len(m.Topics) == 0 {
 		p.Blockers = []string{noTopics}
 	} else if !req.Force && len(topics) > 0 {
 		if p.Blockers = shortened(s.obstacles(m, topics)); len(p.Blockers) == 0 {

@@ -88,6 +88,8 @@ func (r *runner) attempt(ctx context.Context, m *catalog.Mirror) error {
 	}
 	if err := r.freeze(ctx, false); err != nil {
 		return err
+	} else if r.standby != nil {
+		return r.standby.switchOver(ctx, remaining)
 	}
 	limited, cancel := context.WithTimeout(ctx, remaining)
 	defer cancel()
@@ -221,12 +223,19 @@ func (r *runner) force(ctx context.Context, m *catalog.Mirror) error {
 	if unsettled() {
 		retry.Loop(ctx, settleTimeout, func(ctx context.Context) bool { return retry.Sleep(ctx, 50*time.Millisecond) }, unsettled)
 	}
-	return r.commit(ctx, m, topics, &observation{reports: all})
+	o := observation{reports: all}
+	if r.standby != nil {
+		o.standby = r.standbyWarnings(ctx, nil)
+	}
+	return r.commit(ctx, m, topics, &o)
 }
 
 // commit stores that the topics are promoted. From then on, the promotion cannot fail.
 func (r *runner) commit(ctx context.Context, seen *catalog.Mirror, topics []string, o *observation) error {
 	highest := int64(0)
+	if r.standby != nil {
+		r.meta.View(func(img *meta.Image) { highest = img.NextProducer() })
+	}
 	for _, name := range topics {
 		for t, number := seen.Topics[name], int32(0); number < t.Partitions; number++ {
 			progress, _ := r.catalog.Progress(catalog.ProgressKey{Link: t.Link, Partition: number})
@@ -257,6 +266,9 @@ func (r *runner) commit(ctx context.Context, seen *catalog.Mirror, topics []stri
 				m.Topics[name] = t
 			}
 		}
+		if r.standby != nil {
+			r.planTakeover(m)
+		}
 		p.Committed, p.Blockers = true, nil
 		if rest, _ := unpromoted(m, nil); len(rest) == 0 {
 			m.Promoted, m.Paused, m.Restored, m.LastSync = true, false, false, catalog.LastSync{}
@@ -272,6 +284,11 @@ func (s *Service) reserveProducerIDs(ctx context.Context, highest int64) error {
 
 // complete opens the registry before the topics, because producers register their schemas first.
 func (r *runner) complete(ctx context.Context, m *catalog.Mirror) error {
+	if r.standby != nil {
+		if err := r.standby.takeOver(ctx, m); err != nil {
+			return err
+		}
+	}
 	if m.Promoted && m.Settings.Schemas != "" && r.catalog.Load().Importer() == "" {
 		skip := int32(0)
 		if m.Promotion.Force {

@@ -30,6 +30,7 @@ func (s *Service) assess(p *mirrorspec.Promotion, m *catalog.Mirror, topics []st
 			warnings = append(warnings, lastCopied("ACLs", sync.last().ACLs)+"; later changes are missing")
 		}
 	}
+	warnings = slices.Concat(warnings, assessStandby(m, p.Force, sync), o.standby)
 	if skipped := sync.Kinds[mirrorspec.SyncGroups].Skipped; len(skipped) > 0 {
 		warnings = append(warnings, "the offsets of some groups were not copied: "+listed(skipped))
 	}
@@ -47,7 +48,7 @@ func (s *Service) assess(p *mirrorspec.Promotion, m *catalog.Mirror, topics []st
 		} else if t.Paused {
 			warnings = append(warnings, name+" was paused, so its group offsets and ACLs are older")
 		}
-		if local != nil && m.Settings.Schemas == "" && validatesSchemas(local.Topic.Configs) {
+		if local != nil && m.Settings.Schemas == "" && !m.Settings.Standby && validatesSchemas(local.Topic.Configs) {
 			validated = append(validated, name)
 		}
 		for number := int32(0); local != nil && number < t.Partitions; number++ {

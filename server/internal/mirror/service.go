@@ -6,6 +6,7 @@
 //
 // A replica accepts either the mirror's appends or the clients', depending on the topic config chronik.mirror. That
 // config is removed only after the catalog says that the topic is promoted, which no later change undoes.
+// A standby (standby.go) needs no config, because its whole cluster is read-only.
 package mirror
 
 import (
@@ -26,9 +27,11 @@ import (
 	"github.com/chroniklog/chronik/server/internal/mirror/aclsync"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/copier"
+	"github.com/chroniklog/chronik/server/internal/mirror/feed"
 	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
 	"github.com/chroniklog/chronik/server/internal/route"
+	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/security"
 )
@@ -45,6 +48,8 @@ type Mutation struct {
 	copier.Mutation
 	// PromotesEarly lets a planned promotion ignore the lag.
 	PromotesEarly bool
+	// StateAhead lets a standby store state before its records, and NoState makes it store none.
+	StateAhead, NoState bool
 }
 
 // Options are required unless noted.
@@ -59,14 +64,19 @@ type Options struct {
 	Registry prometheus.Registerer
 	Now      func() time.Time
 
+	Queues      *queue.Service
+	DeleteGroup func(ctx context.Context, id string) error
+	CheckPush   func(ctx context.Context, url string) error // applies --push-allow
+
 	Allow          []string        // --mirror-allow
 	Listeners      func() []string // see egress.Options
 	HasObjectStore bool
 
 	// The rest is for tests, and may be zero.
-	Network  egress.Network
-	Interval time.Duration
-	Mutation Mutation
+	Network    egress.Network
+	Interval   time.Duration
+	FenceLease time.Duration
+	Mutation   Mutation
 }
 
 // Service runs on every node. It is safe for concurrent use.
@@ -76,6 +86,7 @@ type Service struct {
 	replicas *hosted.Replicas
 	topics   *topicadmin.Admin
 	catalog  *catalog.Store
+	feed     *feed.Server
 	dialer   *egress.Dialer
 	acls     *aclsync.Syncer
 	copied   *prometheus.CounterVec
@@ -95,6 +106,7 @@ type Service struct {
 // New returns a Service whose requests wait for Start. It must precede the start of the broker.
 func New(o Options) (_ *Service, err error) {
 	o.Interval = cmp.Or(o.Interval, defaultInterval)
+	o.FenceLease = cmp.Or(o.FenceLease, defaultFenceLease)
 	s := &Service{o: o, started: make(chan struct{}), syncs: map[uuid.UUID]*syncState{}}
 	s.dialer, err = egress.New(egress.Options{
 		Allow: o.Allow, Flag: "--mirror-allow", Feature: "mirroring", Denied: errNotAllowed, Listeners: o.Listeners, Network: o.Network,
@@ -106,6 +118,9 @@ func New(o Options) (_ *Service, err error) {
 	s.catalog, s.acls, s.topics = catalog.NewStore(s.meta), aclsync.New(s.meta, o.Security), o.Broker.MirrorAdmin(s.awaits)
 	s.verifications = verifications{
 		requested: make(chan struct{}, parallelVerifications), copying: make(chan struct{}, parallelVerifications), jobs: map[verifyRequest]*verifyJob{},
+	}
+	s.feed = &feed.Server{
+		Broker: o.Broker, Meta: s.meta, Cache: s.replicas.Cache(), Catalog: s.catalog, Security: o.Security, Logger: o.Logger, Settle: s.settle,
 	}
 	s.copied = newCopiedBytes()
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -119,6 +134,9 @@ func (s *Service) Start() {
 	s.wg.Go(s.keepAssigned)
 	s.wg.Go(func() { s.meta.RunAsController(s.ctx, s.supervise, nil) })
 	s.wg.Go(s.keepSourceEnds)
+	s.wg.Go(func() {
+		s.meta.RunAsController(s.ctx, func(ctx context.Context, _ uint64) error { return s.feed.ExpireFences(ctx, s.o.FenceLease) }, nil)
+	})
 }
 
 // Close stops copying and synchronizing.

@@ -43,7 +43,7 @@ func (s *Service) status(ctx context.Context, c *catalog.Catalog, m *catalog.Mir
 	all := s.gather(ctx, c, m)
 	status := mirrorspec.Status{
 		Name: m.Name, State: m.State(), Settings: m.Settings.Redacted(), CreatedAt: m.CreatedAt, SourceClusterID: m.SourceClusterID,
-		Sync: cmp.Or(all.sync, new(newSyncState(m).report())).of(m), Promotion: promotionOf(m),
+		Sync: cmp.Or(all.sync, new(newSyncState(m).report())).of(m), Promotion: promotionOf(m), SetAside: m.Standby.SetAside,
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.Topics)) {
 		if t := m.Topics[name]; t.Linked() && !t.Promoted && s.localTopic(t) == nil {
@@ -61,6 +61,8 @@ func (s *Service) status(ctx context.Context, c *catalog.Catalog, m *catalog.Mir
 	case m.Promoted:
 	case m.Settings.CheckCredentials() != nil:
 		status.Error = restoredWithoutSecrets
+	case m.Standby.Halted != "":
+		status.Error = m.Standby.Halted
 	case m.Restored:
 		status.Error = "the mirror is paused because it was restored from a backup; check its source, then resume it"
 	case !m.Paused:
@@ -68,6 +70,9 @@ func (s *Service) status(ctx context.Context, c *catalog.Catalog, m *catalog.Mir
 			if status.Error == "" && sync.Error != "" {
 				status.Error = sync.Kind + ": " + sync.Error
 			}
+		}
+		if m.Standby.Adopting {
+			status.Error = cmp.Or(status.Error, errAdopting.Error())
 		}
 	}
 	return status
@@ -92,7 +97,7 @@ func (s *Service) topicStatus(m *catalog.Mirror, name string, all reports) mirro
 		r := s.position(all, t, id)
 		p.Position, p.LagRecords, p.LagSeconds, p.NeedsVerify = r.Position, r.Lag(), r.LagSeconds, state.UnverifiedTo > 0
 		if stop := cmp.Or(t.Stop, state.Stop); stop.Reason != "" {
-			p.State, p.Reason, p.Detail = mirrorspec.Stopped, stop.Reason, stop.Detail
+			p.State, p.Reason, p.Detail = mirrorspec.Stopped, stop.Reason, m.Explain(stop)
 			if topic.Reason == "" {
 				topic.State, topic.Reason, topic.Detail = p.State, p.Reason, p.Detail
 			}

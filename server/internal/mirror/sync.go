@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -36,7 +37,8 @@ const (
 
 // syncState is the controller's memory of a mirror's synchronizations.
 type syncState struct {
-	since time.Time // when this node became its controller
+	since time.Time   // when this node became its controller
+	copy  *sourceCopy // of a standby; it belongs to the runner
 
 	mu       sync.Mutex
 	kinds    map[string]mirrorspec.SyncStatus
@@ -48,7 +50,8 @@ type syncState struct {
 func newSyncState(m *catalog.Mirror) *syncState {
 	return &syncState{clamped: m.LastSync.Clamped, kinds: map[string]mirrorspec.SyncStatus{
 		mirrorspec.SyncGroups: {SyncedAt: m.LastSync.Groups}, mirrorspec.SyncSchemas: {SyncedAt: m.LastSync.Schemas},
-		mirrorspec.SyncACLs: {SyncedAt: m.LastSync.ACLs},
+		mirrorspec.SyncACLs:     {SyncedAt: m.LastSync.ACLs},
+		mirrorspec.SyncMetadata: {SyncedAt: m.LastSync.Metadata}, mirrorspec.SyncState: {SyncedAt: m.LastSync.State},
 	}}
 }
 
@@ -90,11 +93,14 @@ func (r *syncReport) of(m *catalog.Mirror) (list []mirrorspec.SyncStatus) {
 func (r *syncReport) last() catalog.LastSync {
 	return catalog.LastSync{
 		Groups: r.Kinds[mirrorspec.SyncGroups].SyncedAt, Schemas: r.Kinds[mirrorspec.SyncSchemas].SyncedAt, ACLs: r.Kinds[mirrorspec.SyncACLs].SyncedAt,
-		Clamped: r.Clamped,
+		Metadata: r.Kinds[mirrorspec.SyncMetadata].SyncedAt, State: r.Kinds[mirrorspec.SyncState].SyncedAt, Clamped: r.Clamped,
 	}
 }
 
 func kindsOf(s *mirrorspec.Settings) []string {
+	if s.Standby {
+		return []string{mirrorspec.SyncMetadata, mirrorspec.SyncState, mirrorspec.SyncGroups}
+	}
 	kinds := []string{mirrorspec.SyncTopics}
 	if len(s.Groups) > 0 {
 		kinds = append(kinds, mirrorspec.SyncGroups)
@@ -127,6 +133,7 @@ func shortened(list []string) (short []string) {
 
 // synced is the result of one synchronization.
 type synced struct {
+	at      time.Time // when the source was read, if that was earlier
 	count   int
 	skipped []string
 	idle    bool // every topic is paused or stopped, so that nothing is newer than before
@@ -154,6 +161,13 @@ func (r *runner) startSyncs(ctx context.Context, m *catalog.Mirror) (stop func()
 			}
 		})
 	}
+	if r.standby != nil {
+		close(topicsKnown)
+		wg.Go(func() { r.standby.follow(ctx) })
+	}
+	if r.standby != nil && !m.Paused && !m.Promoted {
+		wg.Go(func() { retry.Every(ctx, 6*r.o.Interval, func() { _ = r.deleteGroups(ctx) }) }) // the copy of the offsets reports the same errors
+	}
 	repeat(mirrorspec.SyncTopics, r.o.Interval, func(ctx context.Context) (synced, error) { return r.syncTopics(ctx, nil) })
 	repeat(mirrorspec.SyncGroups, r.o.Interval/2, func(ctx context.Context) (synced, error) { return r.syncGroups(ctx, nil) })
 	repeat(mirrorspec.SyncSchemas, r.o.Interval, func(ctx context.Context) (synced, error) { return r.syncSchemas(ctx, false) })
@@ -163,7 +177,11 @@ func (r *runner) startSyncs(ctx context.Context, m *catalog.Mirror) (stop func()
 
 // sync runs one synchronization and records its result.
 func (r *runner) sync(ctx context.Context, kind string, once func(context.Context) (synced, error)) error {
-	limited, cancel := context.WithTimeout(ctx, syncTimeout)
+	timeout := syncTimeout
+	if r.standby != nil { // a comparison or a wait for records would have to start over
+		timeout = maxPromotionTimeout
+	}
+	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	began, result, err := r.now(), synced{}, r.unusable
 	if err == nil {
@@ -178,12 +196,12 @@ func (r *runner) sync(ctx context.Context, kind string, once func(context.Contex
 	if status.Error = ""; err != nil {
 		status.Error = fmt.Sprintf("%.600v", err)
 	} else if !result.idle {
-		status.SyncedAt = began
+		status.SyncedAt = cmp.Or(result.at, began)
 	}
 	if err == nil && !result.idle || result.count > 0 {
 		status.Count, status.Skipped = result.count, shortened(result.skipped)
 	}
-	if r.state.kinds[kind] = status; kind == mirrorspec.SyncTopics {
+	if r.state.kinds[kind] = status; kind == mirrorspec.SyncTopics || kind == mirrorspec.SyncMetadata {
 		r.state.revision = r.revision
 	}
 	r.state.mu.Unlock()
@@ -200,7 +218,7 @@ func (r *runner) sync(ctx context.Context, kind string, once func(context.Contex
 // followed lists the topics whose group offsets and ACLs follow the source.
 func (r *runner) followed(m *catalog.Mirror) (topics []string) {
 	for name, t := range m.Topics {
-		if t.Linked() && !t.Promoted && !t.Paused && t.Stop.Reason == "" && r.localTopic(t) != nil {
+		if t.Linked() && !t.Promoted && !t.Paused && t.Stop.Reason == "" && m.Standby.Halted == "" && r.localTopic(t) != nil {
 			topics = append(topics, name)
 		}
 	}
@@ -251,6 +269,11 @@ func (r *runner) syncGroups(ctx context.Context, final []string) (synced, error)
 
 // localLogs returns an error if it omits a partition, because its offsets are unknown or may mean other records.
 func (r *runner) localLogs(ctx context.Context, topics []string) (logs map[offsetsync.Partition]offsetsync.Log, omitted error) {
+	if r.standby != nil {
+		if err := r.awaitSourceRecords(ctx); err != nil {
+			return nil, err
+		}
+	}
 	m, err := r.confirm(ctx)
 	if err != nil {
 		return nil, err

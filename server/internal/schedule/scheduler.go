@@ -26,14 +26,16 @@ const (
 	maxBackoff = 15 * time.Second
 )
 
-// schedulerFailed ignores the error with which a restore stops the scheduler.
+// schedulerFailed ignores the error with which a restore or a fence stops the scheduler.
 func (s *Service) schedulerFailed(err error) {
 	if s.mayRun() {
 		s.warnings.Do(func() { s.o.Logger.Warn("running schedules failed; retrying", "error", err) })
 	}
 }
 
-func (s *Service) mayRun() bool { return !s.meta.RestoreInProgress() }
+func (s *Service) mayRun() bool {
+	return !s.meta.RestoreInProgress() && s.meta.ReadOnly().Reason() == ""
+}
 
 // scheduler decides when to start attempts. Only its loop uses its fields, except for inbox and restored.
 type scheduler struct {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
+	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/queue/push/internal/breaker"
 )
@@ -172,9 +173,9 @@ func (d *dispatcher) refresh(ctx context.Context) bool {
 	if d.owner != nil && !q.Settings.Paused && !d.gone {
 		led = d.leader.Partitions(q)
 	}
-	d.partitions.set(led, func(p queue.Partition) (string, bool) {
+	d.partitions.set(led, func(p queue.Partition) (string, domain.Takeovers, bool) {
 		t, err := d.s.topics.TopicByID(p.TopicID)
-		return t.Name, err == nil
+		return t.Name, d.leader.Takeovers(t), err == nil
 	})
 	return true
 }

@@ -6,13 +6,15 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/queue"
 )
 
 // partition is a partition that a dispatcher reads.
 type partition struct {
 	queue.Partition
-	topic string
+	topic     string
+	takeovers domain.Takeovers
 
 	// The dispatcher's goroutine owns these.
 	unwatch  func() // nil until it is watched
@@ -35,18 +37,19 @@ type partitions struct {
 }
 
 // set replaces the partitions.
-func (ps *partitions) set(led []queue.Partition, topicOf func(queue.Partition) (string, bool)) {
+func (ps *partitions) set(led []queue.Partition, topicOf func(queue.Partition) (string, domain.Takeovers, bool)) {
 	next := make(map[queue.Partition]*partition, len(led))
 	for _, id := range led {
-		if p := ps.all[id]; p != nil {
+		topic, takeovers, ok := topicOf(id)
+		if p := ps.all[id]; p != nil && p.takeovers.Latest() == takeovers.Latest() {
 			next[id] = p
-		} else if topic, ok := topicOf(id); ok {
-			next[id] = &partition{Partition: id, topic: topic}
+		} else if ok {
+			next[id] = &partition{Partition: id, topic: topic, takeovers: takeovers}
 			ps.markReady(next[id])
 		}
 	}
 	for id, p := range ps.all {
-		if next[id] == nil {
+		if next[id] != p {
 			p.removed = true
 			p.stopWatching()
 		}

@@ -36,10 +36,13 @@ type message struct {
 // id returns the webhook-id, which is the same for every attempt on every node. The timestamp
 // distinguishes the records that get the same offset before and after a restore.
 func (m *message) id() string {
-	b := make([]byte, 0, 72)
+	b := make([]byte, 0, 80)
 	b = append(append(b, m.queue.ID[:]...), m.partition.TopicID[:]...)
 	for _, n := range [...]int64{int64(m.partition.Index), m.Offset, m.Timestamp, int64(m.Generation), int64(m.Redrives)} {
 		b = binary.BigEndian.AppendUint64(b, uint64(n))
+	}
+	if takeover := m.partition.takeovers.Before(m.partition.Index, m.Offset); takeover != 0 { // a producer can choose the timestamp
+		b = binary.BigEndian.AppendUint64(b, uint64(takeover))
 	}
 	sum := sha256.Sum256(b)
 	return "msg_" + hex.EncodeToString(sum[:16])

@@ -14,6 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/broker/nodes"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/telemetry"
 )
 
@@ -54,7 +55,7 @@ func (a *Admin) Cluster() domain.ClusterInfo {
 		RaftVoters: status.Voters, RaftLearners: status.Learners,
 	}
 	a.meta.View(func(img *meta.Image) {
-		info.ClusterID = img.ClusterID()
+		info.ClusterID, info.ReadOnly = img.ClusterID(), readonly.Of(img).Reason()
 		info.OfflinePartitions, info.UnderReplicatedPartitions = img.Health()
 		for _, n := range img.Brokers() {
 			has := img.Tally(n.ID)

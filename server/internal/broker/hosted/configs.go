@@ -1,6 +1,7 @@
 package hosted
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"time"
@@ -23,6 +24,11 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 	// A changed default or concurrent requests can combine these. Removing a tombstone would revive remote records.
 	values.Compact = values.Compact && !values.Tiering.Enabled
 	codec, _ := fixedCodec(&values)
+	var readOnly error
+	if !t.Internal { // a standby's mirror has every topic, so that one change makes them all writable
+		state := h.meta.ReadOnly()
+		readOnly, values.Mirror = state.Err(), cmp.Or(state.Standby.Mirror, values.Mirror)
+	}
 	return &TopicEntry{
 		KeyUses: h.topicMeta.KeyUses(t.ID), Times: new(timeCaches), restoredAt: h.restoredAt(t),
 		Topic: domain.Topic{
@@ -36,6 +42,7 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 			Compression: codec, Partitioner: record.Partitioner(values.Partitioner), Retention: values.Retention,
 			WasCompacted: h.topicMeta.WasCompacted(t.ID), CheckTimes: func(t record.Times) error { return h.CheckTimes(&values, t) },
 			Validation: values.Validation, Addressed: values.Compact && h.topicMeta.Addressed(t.ID),
+			ReadOnly: readOnly, Takeovers: h.topicMeta.Takeovers(t.ID),
 		},
 		Partitions: make([]*PartitionEntry, len(t.Partitions)), InitialCount: t.Born, Former: h.topicMeta.FormerLayouts(t),
 	}
@@ -93,7 +100,7 @@ func (h *Replicas) partitionConfig(e *TopicEntry, s *meta.Partition) partition.C
 	codec, _ := fixedCodec(v)
 	return partition.Config{
 		MaxMessageBytes: v.MaxMessageBytes, LogAppendTime: v.LogAppendTime, Compression: codec,
-		MinISR: h.MinISR(e, s), Compact: v.Compact, Mirrored: v.Mirror != "", Layout: e.Layout(),
+		MinISR: h.MinISR(e, s), Compact: v.Compact, Mirrored: v.Mirror != "", ReadOnly: e.Limits.ReadOnly != nil, Layout: e.Layout(),
 	}
 }
 
@@ -181,10 +188,10 @@ func (e *TopicEntry) CheckWritable(p int32) error {
 	return e.CheckNotMirrored()
 }
 
-// CheckNotMirrored rejects a client's change to a mirrored topic.
+// CheckNotMirrored rejects a client's change to a mirrored topic, or in a read-only cluster.
 func (e *TopicEntry) CheckNotMirrored() error {
-	if e.Values.Mirror == "" {
-		return nil
+	if e.Values.Mirror == "" || e.Limits.ReadOnly != nil {
+		return e.Limits.ReadOnly
 	}
 	return e.Topic.CheckNotMirrored()
 }

@@ -37,7 +37,7 @@ func (e *TopicEntry) indexesKeys() bool {
 
 // expiresKeys includes every topic in which a request can see a key expire, because any producer can set the header.
 func (e *TopicEntry) expiresKeys() bool {
-	return e.indexesKeys() && e.Values.Compact && e.Values.Mirror == "" && !e.Topic.Internal
+	return e.indexesKeys() && e.Values.Compact && e.Values.Mirror == "" && e.Limits.ReadOnly == nil && !e.Topic.Internal
 }
 
 // sweep deletes the expired keys of a partition during one leader epoch.

@@ -9,6 +9,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
@@ -25,6 +26,7 @@ type metadataChanges struct {
 	all        bool // the image was replaced: reload every topic
 	first      bool // the node is starting
 	nodes      bool // node configs changed, which may be defaults for topics
+	role       bool // the cluster may have become read-only or writable, or has other takeovers
 	waiting    bool // the entries in spaces.Waiting changed
 	topics     map[domain.TopicID]struct{}
 	partitions []meta.PartitionChanged
@@ -56,6 +58,7 @@ func (h *Replicas) Applied(index uint64, events []meta.Event) {
 			}
 		case meta.EntryChanged:
 			t.waiting = t.waiting || e.Space == spaces.Waiting
+			t.role = t.role || changesRole(e.Space, e.Key)
 			if e.Space == spaces.KeyUses && !e.Deleted {
 				if id, ok := topicmeta.KeyUseTopic(e.Key); ok {
 					t.topics[id] = struct{}{}
@@ -72,6 +75,7 @@ func (h *Replicas) Applied(index uint64, events []meta.Event) {
 				wake.Signal(h.removals.wake)
 			}
 			for _, change := range e.Changes {
+				t.role = t.role || changesRole(e.Space, change.Key)
 				if e.Space == meta.RemoteSpace {
 					t.remote = append(t.remote, change.Key)
 				}
@@ -91,6 +95,10 @@ func (h *Replicas) Applied(index uint64, events []meta.Event) {
 	t.index = max(t.index, index)
 	t.mu.Unlock()
 	wake.Signal(t.wake)
+}
+
+func changesRole(space, key string) bool {
+	return space == spaces.Fence || space == spaces.Takeovers || space == spaces.Restore || space == spaces.Mirrors && key == readonly.StandbyKey
 }
 
 func (t *pendingChanges) take() metadataChanges {
@@ -122,7 +130,7 @@ func (h *Replicas) reconcileAll() {
 func (h *Replicas) reconcile(c metadataChanges) {
 	h.store.PersistArrivalTimes(h.meta.Allows(format.ArrivalTimes))
 	h.store.PersistPurgedOffsets(h.meta.Allows(format.PurgedOffsets))
-	if (c.all || c.nodes) && h.nodes.ReadNodeConfigs() || c.all {
+	if (c.all || c.nodes) && h.nodes.ReadNodeConfigs() || c.all || c.role {
 		h.addAllTopics(&c)
 	}
 	if c.all || c.waiting {
@@ -304,7 +312,8 @@ func (h *Replicas) updateTopic(t *meta.Topic, fresh map[*PartitionEntry]*TopicEn
 			p.tiered().generation.Add(1)
 		}
 		// These must apply before an election lets retention or appends begin.
-		if old.restoredAt != e.restoredAt || old.Values.Mirror != e.Values.Mirror || old.Layout() != e.Layout() {
+		if old.restoredAt != e.restoredAt || old.Values.Mirror != e.Values.Mirror || old.Layout() != e.Layout() ||
+			(old.Limits.ReadOnly == nil) != (e.Limits.ReadOnly == nil) {
 			h.reconfigure(e, p)
 		}
 		h.updatePartition(e, p, s)

@@ -66,10 +66,15 @@ func (a *Admin) ForMirrors() *Admin {
 // CreateTopic creates a topic, and waits until it is visible on every live node and all its
 // partitions have a leader. With spec.ValidateOnly, it only validates.
 func (a *Admin) CreateTopic(ctx context.Context, spec domain.TopicSpec) (domain.Topic, error) {
+	return a.CreateTopicWithID(ctx, newTopicID(), spec)
+}
+
+// CreateTopicWithID is CreateTopic for a standby, whose topics have the ids of their sources.
+func (a *Admin) CreateTopicWithID(ctx context.Context, id domain.TopicID, spec domain.TopicSpec) (domain.Topic, error) {
 	if err := a.CheckNewName(ctx, spec.Name); err != nil {
 		return domain.Topic{}, err
 	}
-	t, err := a.createTopic(ctx, spec, false)
+	t, err := a.createTopic(ctx, id, spec, false)
 	if err != nil {
 		return domain.Topic{}, fmt.Errorf("create topic %q: %w", spec.Name, err)
 	}
@@ -114,7 +119,7 @@ func (a *Admin) awaitExisting(ctx context.Context, name string) (domain.Topic, e
 	return a.cache.DescribeTopic(name)
 }
 
-func (a *Admin) createTopic(ctx context.Context, spec domain.TopicSpec, internal bool) (domain.Topic, error) {
+func (a *Admin) createTopic(ctx context.Context, id domain.TopicID, spec domain.TopicSpec, internal bool) (domain.Topic, error) {
 	if a.existing(ctx, spec.Name) != nil {
 		return domain.Topic{}, domain.ErrTopicExists
 	}
@@ -130,7 +135,7 @@ func (a *Admin) createTopic(ctx context.Context, spec domain.TopicSpec, internal
 		return domain.Topic{}, err
 	}
 	cmd := &meta.CreateTopic{
-		ID: newTopicID(), Name: spec.Name, Configs: maps.Clone(spec.Configs), Assignments: assignment,
+		ID: id, Name: spec.Name, Configs: maps.Clone(spec.Configs), Assignments: assignment,
 		RFExplicit: spec.ReplicationFactor > 0 || len(spec.Assignment) > 0, Internal: internal,
 	}
 	if spec.ValidateOnly {
@@ -229,7 +234,8 @@ func (a *Admin) AlterConfigs(ctx context.Context, name string, configs map[strin
 			return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
 		}
 	}
-	if values.Mirror != e.Values.Mirror && e.Topic.Partitions > 1 {
+	mirrorChanges := values.Mirror != e.Topic.Configs[topicconfig.Mirror]
+	if mirrorChanges && e.Topic.Partitions > 1 {
 		if err := a.topicMeta.StoreLayout(ctx, e.Topic.ID, topicmeta.UnknownLayout); err != nil {
 			return domain.Topic{}, fmt.Errorf("%s: %w", op, err)
 		}
@@ -240,7 +246,7 @@ func (a *Admin) AlterConfigs(ctx context.Context, name string, configs map[strin
 		}
 	}
 	propose := a.meta.ProposeAndAwait
-	if values.Validation.Enabled() || e.Values.Validation.Enabled() || values.Mirror != e.Values.Mirror {
+	if values.Validation.Enabled() || e.Values.Validation.Enabled() || mirrorChanges {
 		propose = a.proposeForAllNodes // the node that receives a record checks it
 	}
 	if err := propose(ctx, op, cmd); err != nil {
@@ -358,7 +364,7 @@ func (a *Admin) EnsureInternalTopic(ctx context.Context, spec domain.TopicSpec) 
 	if !a.Reserves(spec.Name) {
 		return domain.Topic{}, fmt.Errorf("%w: %q is not the name of an internal topic", domain.ErrInvalidTopic, spec.Name)
 	}
-	t, err := a.createTopic(ctx, spec, true)
+	t, err := a.createTopic(ctx, newTopicID(), spec, true)
 	if !errors.Is(err, domain.ErrTopicExists) {
 		return t, err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
@@ -26,6 +27,9 @@ type Set struct {
 func New(log *metalog.Log, ns Nodes) *Set {
 	s := &Set{Schedules: Schedules{log}, Queues: Queues{meta: log, nodes: ns}, Schemas: Schemas{meta: log, nodes: ns}}
 	log.Watch(spaces.Queues, s.Queues.notify)
+	for _, space := range append(readonly.Spaces(), spaces.SourceSecret) {
+		log.Watch(space, func(string) { s.Queues.notify("") })
+	}
 	return s
 }
 

@@ -68,6 +68,12 @@ func (q *Queues) TopicName(id domain.TopicID) (name string, ok bool) {
 // Restoring reports whether this node knows of a restore in progress.
 func (q *Queues) Restoring() (yes bool) { return q.meta.RestoreInProgress() }
 
+// ReadOnly returns why the cluster rejects changes, or nil. draining means that its queues must stop delivering.
+func (q *Queues) ReadOnly() (draining bool, reason error) {
+	s := q.meta.ReadOnly()
+	return s.Fence.Stage != 0, s.Err()
+}
+
 // Sync waits until this node has every change that was committed before the call.
 func (q *Queues) Sync(ctx context.Context) error { return q.meta.AwaitCommitted(ctx) }
 

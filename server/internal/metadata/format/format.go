@@ -114,6 +114,8 @@ const (
 	KeyStreams Feature = 8
 	// DeletedTopics come with the RetireTopic command.
 	DeletedTopics Feature = meta.RetireVersion
+	// Standbys are the entries of standbys, fences and takeovers, cursors of version 3, and logouts with an epoch.
+	Standbys Feature = meta.StandbyVersion
 )
 
 // Allowed reports whether f may be stored under the agreed version.

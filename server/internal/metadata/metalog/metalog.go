@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
 // Log wraps the metadata log of a node. Only Applied, Advance, Changed and Watch work before Open.
@@ -80,7 +81,12 @@ func (l *Log) Counts() (topics, partitions int) {
 // Secret returns the key that signs the values that nodes give to clients and accept back. The
 // caller must not modify it.
 func (l *Log) Secret() (secret []byte) {
-	l.View(func(img *meta.Image) { secret = img.ClusterInfo().Secret })
+	l.View(func(img *meta.Image) {
+		secret = img.ClusterInfo().Secret
+		if e, copied := img.Entry(spaces.SourceSecret, spaces.SourceSecret); copied {
+			secret = e.Value
+		}
+	})
 	return secret
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/base/outcome"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
@@ -30,6 +31,11 @@ func (l *Log) Propose(ctx context.Context, cmd meta.Command) (meta.Result, error
 	}
 	if bookkeeping {
 		ctx = outcome.Ignore(ctx)
+	}
+	var err error
+	l.View(func(img *meta.Image) { err = readonly.Check(ctx, img, cmd) })
+	if err != nil {
+		return meta.Result{}, err
 	}
 	res, err := outcome.Propose(ctx, l.Metadata, cmd)
 	return res, Translate(err)

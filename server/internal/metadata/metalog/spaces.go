@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 )
 
@@ -81,4 +82,10 @@ func (l *Log) PartitionAbsent(ctx context.Context, topic string, p int32) bool {
 func (l *Log) RestoreState(id meta.ID) (state meta.RestoreState) {
 	l.View(func(img *meta.Image) { state, _ = img.TopicRestore(id) })
 	return state
+}
+
+// ReadOnly returns whether the cluster accepts changes, as far as this node knows.
+func (l *Log) ReadOnly() (s readonly.State) {
+	l.View(func(img *meta.Image) { s = readonly.Of(img) })
+	return s
 }

@@ -26,6 +26,9 @@ const (
 	Waiting        = "waiting"         // by node, a JSON list of the partitions that it leads while it waits for other replicas' logs
 	Barrier        = "barrier"         // no entries; deleting one is a metadata write that changes nothing
 	Restore        = "restore"         // the entry RestoreKey
+	Fence          = "fence"           // what a standby's planned promotion stores at its source; see package readonly
+	Takeovers      = "takeovers"       // the ends of the partitions at each promotion of a standby; see package topicmeta
+	SourceSecret   = "source-secret"   // one entry of the same name, with the source's meta.ClusterInfo.Secret
 	// Listeners has an entry for each node with listener names, TLS or push. They are not
 	// part of the registration, which older releases must be able to decode.
 	Listeners = "listeners"
@@ -63,6 +66,15 @@ const (
 	FillEmptyRegistry             // the cluster must have no schemas, because their ids would collide
 )
 
+// Copy says when a standby copies a space that is backed up.
+type Copy int
+
+const (
+	AtOnce       Copy = iota // with each change
+	AfterRecords             // the entries say that records exist, so those come first
+	NotCopied                // the standby has its own
+)
+
 // Space is a row of the table.
 type Space struct {
 	Name string
@@ -72,6 +84,7 @@ type Space struct {
 	Contents  string
 	Additions []Need // the later formats that only some entries need
 	Restore   Rule
+	Standby   Copy
 	Secrets   *Secrets
 	defines   func(key string) bool // nil if every entry is a definition
 }
@@ -91,7 +104,7 @@ var table = []Space{
 	{Name: auth.LogoutSpace, Format: format.ProviderLogouts, Restore: KeepAccounts},
 	{Name: Layouts, Restore: Overwrite},
 	{
-		Name: Origins, Restore: ConvertOrigins,
+		Name: Origins, Restore: ConvertOrigins, Standby: NotCopied,
 		Additions: []Need{{format.KafkaConfigs, "topic configs that older releases interpret differently", isCurrentOrigin}},
 	},
 	{
@@ -107,15 +120,17 @@ var table = []Space{
 		},
 	},
 	{
-		Name: Mirrors, Format: format.Mirrors, Contents: "mirrors", Restore: PauseMirrors, defines: isMirrorName,
+		Name: Mirrors, Format: format.Mirrors, Contents: "mirrors", Restore: PauseMirrors, Standby: NotCopied, defines: isMirrorName,
+		Additions: []Need{{format.Standbys, "a standby", isStandby}},
 		Secrets: &Secrets{
 			Noun: "mirror", Kind: "mirror credentials", Destination: mirrorDestination, Path: []string{"settings"},
 			Fields: []string{"source_password", "source_key", "schemas_password", "schemas_key"},
 		},
 	},
-	{Name: MirrorProgress, Format: format.Mirrors, Contents: "mirrors", Restore: PauseMirrors},
+	{Name: MirrorProgress, Format: format.Mirrors, Contents: "mirrors", Restore: PauseMirrors, Standby: NotCopied},
+	{Name: Takeovers, Format: format.Standbys, Contents: "promotions of standbys", Restore: Overwrite},
 	{Name: Schedules, Format: format.Schedules, Contents: "schedules", Restore: ContinueSchedules},
-	{Name: ScheduleState, Format: format.Schedules, Restore: ContinueSchedules},
+	{Name: ScheduleState, Format: format.Schedules, Restore: ContinueSchedules, Standby: AfterRecords},
 	{
 		Name: Schemas, Format: format.Schemas, Contents: "schemas", Restore: FillEmptyRegistry, defines: isSchemaID,
 		Additions: []Need{{format.SchemaSpellings, "Protobuf schemas that are numbered by their text", isNumberedSchema}},
@@ -135,6 +150,8 @@ var table = []Space{
 	{Name: Requests, Format: format.RequestResults},
 	{Name: ObjectStore, Format: format.ContinuousBackup},
 	{Name: Spread, Format: format.Racks},
+	{Name: Fence, Format: format.Standbys},
+	{Name: SourceSecret, Format: format.Standbys},
 	{Name: Waiting},
 	{Name: Barrier},
 	{Name: Restore},
@@ -156,6 +173,9 @@ func Of(name string) Space {
 
 // BackedUp reports whether backups include the space.
 func (s Space) BackedUp() bool { return s.Restore != NotBackedUp }
+
+// Copied reports whether a standby has its source's entries of the space.
+func (s Space) Copied() bool { return s.BackedUp() && s.Standby != NotCopied }
 
 // IsDefinition distinguishes the entries that define something, such as a mirror, from other entries of their space.
 func IsDefinition(space, key string) bool {

@@ -70,3 +70,5 @@ func isNumberedSchema(key string, value []byte) bool {
 }
 
 func isCurrentOrigin(_ string, value []byte) bool { return format.IsBackedUp(value) }
+
+func isStandby(_ string, value []byte) bool { return settingsOf[struct{ Standby bool }](value).Standby }

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
 
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 )
@@ -48,14 +50,43 @@ type Definition struct {
 	Promoted        bool                `json:"promoted,omitempty"` // all its topics are, and it copies no new ones
 	Promotion       Promotion           `json:"promotion,omitzero"`
 	LastSync        LastSync            `json:"last_sync,omitzero"`
+	Standby         Standby             `json:"standby,omitzero"`
+}
+
+// Standby is the state of a mirror whose settings have Standby.
+type Standby struct {
+	AccountsOf string `json:"accounts_of,omitempty"` // see readonly.Standby
+	// Adopting is set until the local topics are prefixes of the source's. SetAside says what that has removed.
+	Adopting  bool      `json:"adopting,omitempty"`
+	AdoptedAt time.Time `json:"adopted_at,omitzero"`
+	SetAside  []string  `json:"set_aside,omitempty"`
+	// SourceIndex is an index that the source's metadata log has reached. Halted is why the source must not be followed.
+	SourceIndex uint64 `json:"source_index,omitempty"`
+	Halted      string `json:"halted,omitempty"`
+	// Takeover and Epoch are the id and the first leader epoch of a committed promotion. Writable is its last step.
+	Takeover int64 `json:"takeover,omitempty"`
+	Epoch    int32 `json:"epoch,omitempty"`
+	Writable bool  `json:"writable,omitempty"`
+}
+
+// standby returns the entry that makes the cluster read-only, which is zero if there must be none.
+func (c *Catalog) standby() readonly.Standby {
+	for name, m := range c.Mirrors {
+		if m.Settings.Standby && !m.Standby.Writable {
+			return readonly.Standby{Mirror: name, AccountsOf: m.Standby.AccountsOf}
+		}
+	}
+	return readonly.Standby{}
 }
 
 // LastSync is what a forced promotion reports. It is stored when the source fails, because the controller may change before then.
 type LastSync struct {
-	Groups  time.Time `json:"groups,omitzero"`
-	Schemas time.Time `json:"schemas,omitzero"`
-	ACLs    time.Time `json:"acls,omitzero"`
-	Clamped []string  `json:"clamped,omitempty"`
+	Groups   time.Time `json:"groups,omitzero"`
+	Schemas  time.Time `json:"schemas,omitzero"`
+	ACLs     time.Time `json:"acls,omitzero"`
+	Metadata time.Time `json:"metadata,omitzero"`
+	State    time.Time `json:"state,omitzero"`
+	Clamped  []string  `json:"clamped,omitempty"`
 }
 
 // Promotion is the latest promotion. Its topics and partitions are in their own entries.
@@ -105,7 +136,11 @@ type Traits struct {
 	DeleteRetention time.Duration `json:"delete_retention,omitempty"`
 	// Repartition marks a topic of Kafka Streams, which has no retention and deletes the records that it has processed.
 	Repartition bool `json:"repartition,omitempty"`
+	Standby     bool `json:"standby,omitempty"`
 }
+
+// FollowsTrims reports whether the copy deletes the records that the source has deleted.
+func (t Traits) FollowsTrims() bool { return t.Repartition || t.Standby }
 
 // Stop is why a topic or partition is not copied. It is zero if it is.
 type Stop struct {
@@ -115,7 +150,17 @@ type Stop struct {
 
 // Diverged returns the Stop of a copy that differs from its source.
 func Diverged(format string, args ...any) Stop {
-	return Stop{mirrorspec.Diverged, fmt.Sprintf(format, args...) + "; save the local records that you need, then delete the local topic to copy it again"}
+	return Stop{mirrorspec.Diverged, fmt.Sprintf(format, args...) + divergedRemedy}
+}
+
+const divergedRemedy = "; save the local records that you need, then delete the local topic to copy it again"
+
+// Explain returns the detail of a stop, with the remedy for this kind of mirror.
+func (m *Mirror) Explain(stop Stop) string {
+	if cause, ok := strings.CutSuffix(stop.Detail, divergedRemedy); ok && m.Settings.Standby {
+		return cause + "; to set the local records from there on aside and continue, run chronik mirror resume " + m.Name
+	}
+	return stop.Detail
 }
 
 // Partition is the state of a partition that has stopped, has lost records or is promoted.
@@ -125,6 +170,8 @@ type Partition struct {
 	// SkipGap allows skipping one gap. Recheck asks to compare the whole log with the source before it continues.
 	SkipGap bool `json:"skip_gap,omitempty"`
 	Recheck bool `json:"recheck,omitempty"`
+	// RewindAt is when an operator asked a standby to set the diverged records aside.
+	RewindAt time.Time `json:"rewind_at,omitzero"`
 	// UnverifiedTo is the offset below which a gap may hide a tombstone, or 0.
 	UnverifiedTo int64                `json:"unverified_to,omitempty"`
 	Promoted     *mirrorspec.Position `json:"promoted,omitempty"`
@@ -183,7 +230,7 @@ func (m *Mirror) Promotes(t Topic) bool {
 
 // Copies reports whether the leaders of a topic's partitions should fetch them, unless a partition has stopped.
 func (m *Mirror) Copies(t Topic) bool {
-	return t.Linked() && !m.Paused && !t.Paused && !t.Promoted && t.Stop.Reason == "" && !(m.Promotion.Frozen && m.Promotes(t))
+	return t.Linked() && !m.Paused && m.Standby.Halted == "" && !t.Paused && !t.Promoted && t.Stop.Reason == "" && !(m.Promotion.Frozen && m.Promotes(t))
 }
 
 // StateOf returns the state of a topic, apart from its partitions' stops.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 )
@@ -101,6 +102,8 @@ func Readable(space, key string, value []byte) bool {
 		into = new(Progress)
 	case key == stateKey:
 		into = new(State)
+	case key == readonly.StandbyKey:
+		into = new(readonly.Standby)
 	case slashes == 0:
 		into = new(Definition)
 	case slashes == 1:
@@ -176,6 +179,11 @@ func diff(old, next *Catalog) (changes []meta.EntryChange) {
 		}
 		changes = diffMap(changes, was.Partitions, is.Partitions, func(p source.Partition) string { return name + "/" + p.String() })
 		changes = diffMap(changes, was.Topics, is.Topics, func(topic string) string { return name + "/" + topic })
+	}
+	if is := next.standby(); is.Mirror == "" && is != old.standby() {
+		definitions = append(definitions, meta.EntryChange{Key: readonly.StandbyKey})
+	} else if is != old.standby() {
+		definitions = append(definitions, entry(readonly.StandbyKey, is))
 	}
 	return append(changes, definitions...)
 }

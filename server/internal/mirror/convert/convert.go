@@ -32,6 +32,8 @@ type Input struct {
 	MaxBatch int   // in bytes
 	// Chronik keeps the fence records and idempotency marks, which mean nothing in another broker's log.
 	Chronik bool
+	// Producers keeps the sequences of idempotent producers, so that a standby recognizes their retries.
+	Producers bool
 }
 
 // Epoch says that the offsets from Start on are from a leader epoch of the source. -1 is unknown.
@@ -142,7 +144,11 @@ func (c *converter) batch(batch []byte) error {
 			marks = partition.MarkUpload
 		}
 		h, _ = record.ParseHeader(batch) // it may have been cut
-		record.Detach(batch, h, marks)
+		if c.in.Producers {
+			record.DetachKeepingProducer(batch, h, marks)
+		} else {
+			record.Detach(batch, h, marks)
+		}
 		c.fill(h.BaseOffset)
 		c.out.Batches, c.covered = append(c.out.Batches, batch), c.out.Next
 	}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
@@ -292,6 +293,6 @@ func (c *Copier) trimOnce(p *part) (done bool) {
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, source.RequestTimeout)
 	defer cancel()
-	_, err := c.o.Trim(ctx, p.Replica.ID(), to)
+	_, err := c.o.Trim(readonly.Exempt(ctx), p.Replica.ID(), to)
 	return err == nil
 }

@@ -201,7 +201,7 @@ func (x *preparation) bridge(p *part, state catalog.Partition, start int64) erro
 		if state.SkipGap { // the permission must not apply to a later gap
 			x.changes[p] = func(state *catalog.Partition) { state.SkipGap, state.Recheck = false, false }
 		}
-	case !state.SkipGap && !p.Repartition:
+	case !state.SkipGap && !p.FollowsTrims():
 		return stopError{mirrorspec.Gap, fmt.Sprintf("the source has deleted offsets %d to %d before they were copied; "+
 			"to continue without them, run chronik mirror resume %s --skip-gap", lost.From, lost.To-1, x.o.Mirror)}
 	default:
@@ -269,7 +269,7 @@ func (c *Copier) compare(p *part, from int64, needs evidence) {
 			c.stop(map[*part]catalog.Stop{p: catalog.Diverged("%s", v.Detail)})
 		case needs == wholeRange && v.From > from:
 			c.stop(map[*part]catalog.Stop{p: catalog.Diverged("the source has truncated its log at offset %d", from)})
-		case needs == someRecords && v.From >= v.To && p.Replica.Offsets().LogStart < p.next && !p.Repartition:
+		case needs == someRecords && v.From >= v.To && p.Replica.Offsets().LogStart < p.next && !p.FollowsTrims():
 			c.stop(map[*part]catalog.Stop{p: catalog.Diverged("the source has deleted its records below offset %d, so the local ones cannot be compared", p.next)})
 		default:
 			p.verifiedIn, p.staleSince = new(p.leader.Epoch), time.Time{}

@@ -219,6 +219,7 @@ func (s *session) convert(resp *kmsg.FetchResponse) (results []result, received 
 			}
 			in := convert.Input{
 				Batches: fetched.RecordBatches, Aborted: fetched.AbortedTransactions, From: p.next, Epoch: p.epoch, MaxBatch: s.o.MaxBatch, Chronik: p.Chronik,
+				Producers: p.Standby,
 			}
 			switch err := kerr.ErrorForCode(fetched.ErrorCode); {
 			case err == nil && p.tail != nil:
@@ -297,7 +298,7 @@ func (s *session) store(now time.Time, results []result) {
 			p.next, s.changed[p.Partition] = r.Next, p
 			s.o.Copied(float64(size))
 		}
-		if p.Repartition {
+		if p.FollowsTrims() {
 			s.trimTo(p, min(r.start, p.next))
 		}
 		if r.end >= 0 {

@@ -45,6 +45,7 @@ type Settings struct {
 	Configs           map[string]string `json:"configs,omitempty"`
 	Throttle          int64             `json:"throttle,omitempty"`
 	Adopt             bool              `json:"adopt,omitempty"`
+	Standby           bool              `json:"standby,omitempty"`
 	AllowPlaintext    bool              `json:"allow_plaintext,omitempty"`
 
 	SourceTLS       bool   `json:"source_tls,omitempty"`
@@ -102,6 +103,9 @@ func notInName(r rune) bool {
 // A secret that s omits is kept only if it would be sent to the same place, with the same protection.
 func (s Settings) Prepare(old *Settings) (Settings, error) {
 	s.normalize()
+	if err := s.normalizeStandby(); err != nil {
+		return s, err
+	}
 	if old != nil {
 		if slices.Equal(s.Source, old.Source) && s.SourceTLS == old.SourceTLS && s.SourceMechanism == old.SourceMechanism {
 			s.SourcePassword, s.SourceKey = s.SourceCredentials().inherit(old.SourceCredentials())
@@ -147,6 +151,20 @@ func (s *Settings) normalize() {
 		s.SourceMechanism = cmp.Or(s.SourceMechanism, ScramSHA512)
 	}
 	s.SourceTLS = s.SourceTLS || s.SourceCA != "" || s.SourceCert != ""
+}
+
+// normalizeStandby drops the settings that a standby implies, and rejects those that would make it differ from its source.
+func (s *Settings) normalizeStandby() error {
+	if !s.Standby {
+		return nil
+	}
+	all := []string{"*"}
+	if len(s.Topics) > 0 && !slices.Equal(s.Topics, all) || !slices.Equal(s.Groups, all) || len(s.ExcludeTopics)+len(s.Configs) > 0 {
+		return Invalidf("a standby copies the whole cluster as it is: omit topics, exclude_topics, groups and configs")
+	}
+	s.Topics, s.ACLs = all, false
+	s.Schemas, s.SchemasUser, s.SchemasPassword, s.SchemasCA, s.SchemasCert, s.SchemasKey = "", "", "", "", "", ""
+	return nil
 }
 
 func splitList(list []string) []string { return textinput.Words(strings.Join(list, ",")) }

@@ -51,6 +51,9 @@ const (
 	SyncGroups  = "groups"
 	SyncSchemas = "schemas"
 	SyncACLs    = "acls"
+	// A standby has these and SyncGroups.
+	SyncMetadata = "metadata" // topics, accounts, schemas and all definitions
+	SyncState    = "state"    // of queues, schedules and transactions
 )
 
 // Status describes a mirror. In a list it has no Topics, and its Promotion has no Partitions.
@@ -67,6 +70,7 @@ type Status struct {
 	LagSeconds        float64       `json:"lag_seconds"`
 	Sync              []SyncStatus  `json:"sync"`
 	Promotion         *Promotion    `json:"promotion,omitempty"` // the latest one
+	SetAside          []string      `json:"set_aside,omitempty"` // what a standby has done with data that its source lacks
 	Topics            []TopicStatus `json:"topics,omitempty"`
 }
 

@@ -46,3 +46,6 @@ func (s *State) Status() Status {
 	st.LetterFailing = s.dead.held > 0
 	return st
 }
+
+// HasLocks reports whether a worker has a record.
+func (s *State) HasLocks() bool { return s.count[locked] > 0 }

@@ -123,6 +123,12 @@ func decode(cfg Config, session Session, pages []Page) (*State, error) {
 
 // Truncate returns the pages of a state whose log has lost the records from end on.
 func Truncate(pages map[int64][]byte, end int64) (map[int64][]byte, error) {
+	h, _ := decodeHeader(pages[headerPage]) // Rebase reports a corrupt header
+	return Rebase(pages, end, h.epoch)
+}
+
+// Rebase is Truncate for a copy of the log, whose records have leader epochs up to epoch.
+func Rebase(pages map[int64][]byte, end int64, epoch int32) (map[int64][]byte, error) {
 	if len(pages) == 0 {
 		return pages, nil
 	}
@@ -130,8 +136,7 @@ func Truncate(pages map[int64][]byte, end int64) (map[int64][]byte, error) {
 	for _, number := range slices.Sorted(maps.Keys(pages)) {
 		list = append(list, Page{number, pages[number]})
 	}
-	h, _ := decodeHeader(pages[headerPage]) // decode reports a corrupt header
-	s, err := decode(Config{Outcomes: true}, Session{Epoch: h.epoch, LogEnd: end}, list)
+	s, err := decode(Config{Outcomes: true}, Session{Epoch: epoch, LogEnd: end}, list)
 	if err != nil {
 		return nil, err
 	}

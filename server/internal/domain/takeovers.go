@@ -1,0 +1,57 @@
+package domain
+
+import "slices"
+
+// Takeovers are the promotions of standbys that a topic's cluster has passed through, oldest first. From the end that
+// a partition had at one of them, the former source may have had other records at the same offsets.
+type Takeovers struct {
+	Forgotten int64 // the id of the last one that is no longer listed, or 0
+	List      []Takeover
+}
+
+// Takeover is one promotion. Ends is nil if the standby did not have the topic.
+type Takeover struct {
+	ID   int64
+	Ends []int64 // by partition
+}
+
+// End returns the offset below which a partition has the former source's records.
+func (t Takeover) End(p int32) int64 {
+	if int(p) < len(t.Ends) {
+		return t.Ends[p]
+	}
+	return 0
+}
+
+// Latest returns the id of the last takeover, or 0.
+func (h Takeovers) Latest() int64 {
+	if len(h.List) == 0 {
+		return 0
+	}
+	return h.List[len(h.List)-1].ID
+}
+
+// Has reports whether id was once the result of Latest, and all later takeovers are listed.
+func (h Takeovers) Has(id int64) bool {
+	return id == h.Forgotten || slices.ContainsFunc(h.List, func(t Takeover) bool { return t.ID == id })
+}
+
+// Resume returns where a reader continues that had reached offset next while since was the latest takeover.
+func (h Takeovers) Resume(since int64, p int32, next int64) int64 {
+	for _, t := range h.List {
+		if t.ID > since && t.Ends != nil {
+			next = min(next, t.End(p))
+		}
+	}
+	return next
+}
+
+// Before returns the id of the topic's last takeover before a record was written, or 0.
+func (h Takeovers) Before(p int32, offset int64) int64 {
+	for _, t := range slices.Backward(h.List) {
+		if t.Ends != nil && t.End(p) <= offset {
+			return t.ID
+		}
+	}
+	return 0
+}

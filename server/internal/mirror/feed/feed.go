@@ -1,0 +1,92 @@
+// Package feed gives a standby what the Kafka protocol does not carry: its source's metadata, the changes of
+// internal logs, and the fence of a planned promotion. Messages are JSON in a tagged field of DescribeCluster, so
+// they need no other port or login, and other brokers ignore them.
+package feed
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/google/uuid"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
+)
+
+// ErrUnsupported means that the broker has ignored the request.
+var ErrUnsupported = errors.New("the source is not Chronik 0.5.0 or later")
+
+// Request is executed in the order of its fields, so the ends cover every record that the other parts refer to.
+type Request struct {
+	// Uses asks only for Response.Uses, which needs no administrator.
+	Uses bool `json:"uses,omitempty"`
+	// Cluster, if set, is the id that the source must have.
+	Cluster string        `json:"cluster,omitempty"`
+	Fence   *FenceRequest `json:"fence,omitempty"`
+	// Logs asks for the changes of all Logs. It has the positions of those that were read before.
+	Logs     *[]Position `json:"logs,omitempty"`
+	Metadata *Cursor     `json:"metadata,omitempty"`
+	Ends     bool        `json:"ends,omitempty"`
+}
+
+// Response has the parts that were requested.
+type Response struct {
+	Error  string `json:"error,omitempty"`
+	Denied bool   `json:"denied,omitempty"`
+	// Uses describes, by topic, the queues and schedules that use it.
+	Uses map[string][]string `json:"uses,omitempty"`
+
+	Cluster  Cluster   `json:"cluster,omitzero"`
+	Busy     []string  `json:"busy,omitempty"` // the queues that have locked jobs
+	Logs     []Changes `json:"logs,omitempty"`
+	Metadata *Metadata `json:"metadata,omitempty"` // nil if nothing has changed
+	Ends     Ends      `json:"ends,omitempty"`
+	// Epochs are the leader epochs, and Unsettled the partitions whose ends may still move. Only a read-only source sets them.
+	Epochs    map[uuid.UUID][]int32 `json:"epochs,omitempty"`
+	Unsettled []string              `json:"unsettled,omitempty"`
+}
+
+// Ends are high watermarks by topic and partition. An unknown one is -1.
+type Ends map[uuid.UUID][]int64
+
+// Cluster describes the source.
+type Cluster struct {
+	ID          string         `json:"id"`
+	Index       uint64         `json:"index"` // of its metadata log
+	Format      byte           `json:"format"`
+	Standby     bool           `json:"standby,omitempty"`
+	Fence       readonly.Fence `json:"fence,omitzero"`
+	Users       bool           `json:"users,omitempty"`
+	Enforced    bool           `json:"enforced,omitempty"`
+	Fingerprint []byte         `json:"fingerprint,omitempty"` // of its secret file
+	// Mirrors are those that are not promoted, and true unless they are paused.
+	Mirrors map[string]bool `json:"mirrors,omitempty"`
+}
+
+// Call sends a request to a broker of the source.
+func Call(ctx context.Context, broker kmsg.Requestor, req Request) (res Response, err error) {
+	payload, _ := json.Marshal(req) // none of the types can fail
+	carrier := kmsg.NewPtrDescribeClusterRequest()
+	carrier.UnknownTags.Set(server.StandbyTag, payload)
+	reply, err := carrier.RequestWith(ctx, broker)
+	if err == nil {
+		err = kerr.ErrorForCode(reply.ErrorCode)
+	}
+	if err != nil {
+		return res, fmt.Errorf("read the source's state: %w", err)
+	}
+	err = ErrUnsupported
+	reply.UnknownTags.Each(func(tag uint32, value []byte) {
+		if tag == server.StandbyTag {
+			err = json.Unmarshal(value, &res)
+		}
+	})
+	if err == nil && res.Error != "" {
+		err = fmt.Errorf("the source responds: %.500s", res.Error)
+	}
+	return res, err
+}

@@ -1,0 +1,197 @@
+package feed
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/internal/broker/hosted"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
+	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/security"
+)
+
+// serveTimeout is below the time for which a mirror waits for a response.
+const serveTimeout = 10 * time.Second
+
+// Server responds to standbys, on any node.
+type Server struct {
+	Broker   *server.Broker
+	Meta     *metalog.Log
+	Cache    *hosted.Cache
+	Catalog  *catalog.Store
+	Security *security.Service
+	Logger   *slog.Logger
+	// Settle makes the live nodes apply the metadata up to an index, and returns the queues that have locked jobs.
+	Settle func(ctx context.Context, index uint64) (busy []string, err error)
+}
+
+// Serve executes an encoded Request. who is nil on a node without a secret file.
+func (s *Server) Serve(ctx context.Context, who *auth.Identity, payload []byte) []byte {
+	ctx, cancel := context.WithTimeout(ctx, serveTimeout)
+	defer cancel()
+	var req Request
+	var res Response
+	err := json.Unmarshal(payload, &req)
+	switch {
+	case err != nil:
+	case req.Uses:
+		res.Uses = s.uses(who)
+	case who != nil && !who.Admin():
+		res = Response{Denied: true, Error: "a standby must authenticate as a user with the admin role, and not with an API token"}
+	default:
+		err = s.serve(ctx, who, &req, &res)
+	}
+	if err != nil {
+		res = Response{Error: err.Error()}
+	}
+	payload, _ = json.Marshal(res) // none of the types can fail
+	return payload
+}
+
+func (s *Server) serve(ctx context.Context, who *auth.Identity, req *Request, res *Response) (err error) {
+	if err := s.check(ctx, req); err != nil {
+		return err
+	}
+	if req.Fence != nil {
+		if res.Busy, err = s.fence(ctx, who, *req.Fence); err != nil {
+			return err
+		}
+	}
+	if req.Logs != nil {
+		res.Logs = s.logs(ctx, *req.Logs)
+	}
+	if err := cmp.Or(s.Meta.AwaitCommitted(ctx), s.Meta.AwaitApplied(ctx)); err != nil {
+		return err
+	} else if s.Meta.RestoreInProgress() {
+		return errors.New("a backup is being restored into it")
+	}
+	res.Cluster = s.describe()
+	if req.Metadata != nil && req.Metadata.Index != res.Cluster.Index {
+		res.Metadata = s.metadata(req.Metadata, res.Cluster.Index)
+	}
+	if req.Metadata != nil && req.Metadata.Index == 0 {
+		s.audit(who, "copy all metadata to a standby")
+	}
+	if req.Ends {
+		return s.ends(ctx, res)
+	}
+	return nil
+}
+
+func (s *Server) check(ctx context.Context, req *Request) error {
+	var id string
+	s.Meta.View(func(img *meta.Image) { id = img.ClusterID() })
+	if req.Cluster != "" && req.Cluster != id {
+		return fmt.Errorf("its cluster id is %q, but the standby copies %.100q", id, req.Cluster)
+	}
+	return s.Meta.RequireFormat(ctx, format.Standbys, errors.New("it cannot have a standby yet"))
+}
+
+func (s *Server) audit(who *auth.Identity, detail string) {
+	if who != nil {
+		s.Security.RecordChange(who, detail, false)
+	}
+}
+
+func (s *Server) describe() Cluster {
+	accounts := s.Security.Accounts()
+	c := Cluster{Index: s.Meta.Status().Applied, Users: accounts.Populated(), Enforced: accounts.Policy.Enforced, Mirrors: map[string]bool{}}
+	s.Meta.View(func(img *meta.Image) {
+		state := readonly.Of(img)
+		c.ID, c.Format, c.Standby, c.Fence = img.ClusterID(), img.Version(), state.Standby.Mirror != "", state.Fence
+	})
+	if prints := s.Security.SecretFingerprints(); len(prints) > 0 {
+		c.Fingerprint = prints[0]
+	}
+	for name, m := range s.Catalog.Load().Mirrors {
+		if !m.Promoted {
+			c.Mirrors[name] = !m.Paused
+		}
+	}
+	return c
+}
+
+// Offsets lists the partitions of topics in order, with the offsets that their leaders report.
+func Offsets(ctx context.Context, b *server.Broker, topics []*hosted.TopicEntry) (byTopic [][]server.PartitionOffsets) {
+	var list []server.PartitionOffsets
+	for _, e := range topics {
+		for p := range e.Topic.Partitions {
+			list = append(list, server.PartitionOffsets{Topic: e.Topic.Name, Partition: p})
+		}
+	}
+	b.ListOffsets(ctx, list, false)
+	for _, e := range topics {
+		byTopic, list = append(byTopic, list[:e.Topic.Partitions]), list[e.Topic.Partitions:]
+	}
+	return byTopic
+}
+
+// Topics returns those that a backup of a cluster has.
+func Topics(log *metalog.Log, cache *hosted.Cache) []*hosted.TopicEntry {
+	return slices.DeleteFunc(slices.Clone(cache.All()), func(e *hosted.TopicEntry) bool {
+		return e.Topic.Internal || log.RestoreState(e.Topic.ID).Incomplete()
+	})
+}
+
+func (s *Server) ends(ctx context.Context, res *Response) error {
+	if err := s.Meta.AwaitApplied(ctx); err != nil {
+		return err
+	}
+	topics := Topics(s.Meta, s.Cache)
+	res.Ends, res.Epochs = Ends{}, map[uuid.UUID][]int32{}
+	for i, partitions := range Offsets(ctx, s.Broker, topics) {
+		id := uuid.UUID(topics[i].Topic.ID)
+		for _, p := range partitions {
+			if !p.Known {
+				p.Offsets.HighWatermark = -1
+			}
+			res.Ends[id] = append(res.Ends[id], p.Offsets.HighWatermark)
+			if res.Cluster.Fence.Stage < readonly.Fenced {
+				continue
+			}
+			res.Epochs[id] = append(res.Epochs[id], p.Offsets.LeaderEpoch)
+			if p.Offsets.LastStable < p.Offsets.LogEnd {
+				res.Unsettled = append(res.Unsettled, fmt.Sprintf("%s/%d", p.Topic, p.Partition))
+			}
+		}
+	}
+	return nil
+}
+
+// uses names queues and schedules only to an administrator.
+func (s *Server) uses(who *auth.Identity) map[string][]string {
+	uses := map[string][]string{}
+	for _, kind := range []struct{ space, noun string }{{spaces.Queues, "queue"}, {spaces.Schedules, "schedule"}} {
+		for _, e := range s.Meta.Entries(kind.space) {
+			var d struct {
+				Topic    string
+				Settings struct{ Topics []string }
+			}
+			_ = json.Unmarshal(e.Value, &d) // an unreadable one does not run
+			for _, topic := range append(d.Settings.Topics, d.Topic) {
+				switch {
+				case topic == "":
+				case who == nil || who.Admin():
+					uses[topic] = append(uses[topic], kind.noun+" "+e.Key)
+				case s.Security.AllowedQuietly(who, auth.Read, auth.Resource{Type: auth.Topic, Name: topic}):
+					uses[topic] = slices.Compact(append(uses[topic], kind.noun+"s"))
+				}
+			}
+		}
+	}
+	return uses
+}

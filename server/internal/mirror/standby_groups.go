@@ -1,0 +1,75 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/coordinator"
+	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/mirror/feed"
+	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
+)
+
+// sourceAlwaysWins is a start of mirroring in the far future, so that no commit at a standby stops the copying of its group.
+const sourceAlwaysWins = 1 << 47
+
+// deleteGroups deletes the copied groups that have no offsets at the source.
+func (r *runner) deleteGroups(ctx context.Context) error {
+	m, err := r.mirror()
+	if err != nil {
+		return err
+	}
+	topics := r.followed(m)
+	commits, err := offsetsync.Commits(ctx, r.client.Client, m.Settings.MatchesGroup, topics)
+	if err != nil {
+		return err
+	}
+	deleted, err := offsetsync.Deleted(ctx, r.o.Groups, topics, commits)
+	if err != nil || len(deleted) == 0 {
+		return err
+	}
+	if _, err := r.ask(ctx, feed.Request{}); err != nil { // the offsets may have been another cluster's
+		return err
+	}
+	if m, err := r.confirm(ctx); err != nil || m.Promoted {
+		return err
+	}
+	return forEach(len(deleted), func(i int) error {
+		if err := r.o.DeleteGroup(ctx, deleted[i]); !errors.Is(err, group.ErrNotEmpty) && !errors.Is(err, group.ErrUnknownGroup) {
+			return err
+		}
+		return nil
+	})
+}
+
+// rewindGroups limits the local offsets to the records that stay, and marks them as copies.
+func (s *standby) rewindGroups(ctx context.Context, forks map[server.TopicID][]int64) error {
+	groups, err := s.o.Groups.List(ctx)
+	if err != nil {
+		return err
+	}
+	return forEach(len(groups), func(i int) error {
+		d, err := s.o.Groups.Describe(ctx, groups[i].Group)
+		if err != nil {
+			return err
+		}
+		g, since, lowered := coordinator.MirroredGroup{Group: groups[i].Group}, map[string]int64{}, false
+		for _, o := range d.Offsets {
+			if e, _ := s.replicas.Cache().Topic(o.Topic); e != nil && forks[e.Topic.ID] != nil && o.Offset >= 0 {
+				end := domain.Takeover{Ends: forks[e.Topic.ID]}.End(o.Partition)
+				lowered, o.Offset = lowered || o.Offset > end, min(o.Offset, end)
+				g.Offsets, since[o.Topic] = append(g.Offsets, o), sourceAlwaysWins
+			}
+		}
+		if len(g.Offsets) == 0 {
+			return nil
+		}
+		if r := s.o.Groups.Mirror(ctx, since, []coordinator.MirroredGroup{g})[0]; r.Failed != "" || r.Skipped != "" && lowered {
+			return fmt.Errorf("group %.100q has read records that will be set aside: %s", g.Group, r.Failed+r.Skipped)
+		}
+		return nil
+	})
+}

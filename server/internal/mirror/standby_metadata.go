@@ -1,0 +1,147 @@
+package mirror
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/internal/metadata/metalog"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
+	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+)
+
+// producersPerCommand keeps a command of long names within a transaction of the metadata store.
+const producersPerCommand = 400
+
+// copyMetadata stores what has changed. Entries come first, so that no topic is readable before its ACLs apply.
+func (s *standby) copyMetadata(ctx context.Context, m *catalog.Mirror) (result synced, err error) {
+	if s.cluster.Users {
+		if err := s.o.Security.FollowPolicy(ctx, s.cluster.Enforced); err != nil {
+			return result, err
+		}
+	}
+	if fence := s.meta.ReadOnly().Fence; fence.Stage != 0 { // from the time when this cluster was the source
+		if err := s.feed.Unfence(ctx, fence.Version); err != nil {
+			return result, err
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.staleSpaces)) {
+		if spaces.Of(name).Standby == spaces.AtOnce {
+			if err := s.copySpace(ctx, name, s.spaces[name]); err != nil {
+				return result, err
+			}
+			delete(s.staleSpaces, name)
+		}
+	}
+	err = cmp.Or(s.copySpace(ctx, spaces.SourceSecret, map[string][]byte{spaces.SourceSecret: s.secret}), s.copyConfigs(ctx), s.copyProducers(ctx))
+	if err == nil && s.staleTopics {
+		err = s.copyTopics(ctx, m)
+		s.staleTopics = err != nil
+	}
+	result.count = len(s.sourceTopics)
+	for _, entries := range s.spaces {
+		result.count += len(entries)
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.cluster.Mirrors)) {
+		result.skipped = append(result.skipped, fmt.Sprintf("the source's mirror %s: its topics become writable here; continue it with a new mirror and --adopt", name))
+	}
+	return result, cmp.Or(err, s.rewindDiverged(ctx, m), s.checkSecretFile(&s.cluster))
+}
+
+// copySpace makes a space equal to the source's, except for the accounts that the standby had before.
+func (s *standby) copySpace(ctx context.Context, space string, there map[string][]byte) error {
+	state, here := s.meta.ReadOnly(), map[string]meta.Entry{}
+	var changes, deletions []meta.EntryChange
+	for _, e := range s.meta.Entries(space) {
+		here[e.Key] = e
+		if _, exists := there[e.Key]; !exists && !state.Owns(e) && (space != spaces.Schemas || e.Key != spaces.SchemaStateKey) {
+			deletions = append(deletions, meta.EntryChange{Key: e.Key})
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(there)) {
+		switch e, exists := here[key]; {
+		case exists && !state.Owns(e) && bytes.Equal(e.Value, there[key]):
+		case len(there[key]) > 0:
+			changes = append(changes, meta.EntryChange{Key: key, Value: there[key]})
+		default: // SetEntries would delete it
+			if _, err := s.meta.Commit(ctx, &meta.SetEntry{Space: space, Key: key}); err != nil {
+				return err
+			}
+		}
+	}
+	if space == auth.UserSpace {
+		if err := s.deleteTokensOf(ctx, deletions); err != nil {
+			return err
+		}
+	}
+	if err := s.meta.SetEntries(ctx, space, append(changes, deletions...)); err != nil {
+		return fmt.Errorf("store the source's %s: %w", space, err)
+	}
+	return nil
+}
+
+// deleteTokensOf covers the standby's own tokens, which a new user of the same name would otherwise revive.
+func (s *standby) deleteTokensOf(ctx context.Context, users []meta.EntryChange) error {
+	var changes []meta.EntryChange
+	for _, t := range s.o.Security.Accounts().Tokens() {
+		if slices.ContainsFunc(users, func(user meta.EntryChange) bool { return user.Key == t.Owner }) {
+			changes = append(changes, meta.EntryChange{Key: t.ID})
+		}
+	}
+	return s.meta.SetEntries(ctx, auth.TokenSpace, changes)
+}
+
+func (s *standby) copyConfigs(ctx context.Context) error {
+	var changes map[string]*string
+	s.meta.View(func(img *meta.Image) { changes = configChanges(img.ClusterConfigs(), s.configs) })
+	if len(changes) == 0 {
+		return nil
+	}
+	return s.meta.ProposeAndAwait(ctx, "store the source's configs", metalog.AlterConfig(server.TopicID{}, changes))
+}
+
+func configChanges(here, there map[string]string) map[string]*string {
+	changes := map[string]*string{}
+	for name := range here {
+		changes[name] = nil
+	}
+	for name, value := range there {
+		changes[name] = &value
+	}
+	maps.DeleteFunc(changes, func(name string, value *string) bool {
+		old, set := here[name]
+		return !readonly.CopiesConfig(name) || set && value != nil && *value == old
+	})
+	return changes
+}
+
+func (s *standby) copyProducers(ctx context.Context) error {
+	var names []meta.Producer
+	var next int64
+	now := s.now().UnixMilli()
+	s.meta.View(func(img *meta.Image) {
+		next = img.NextProducer()
+		for _, p := range s.producers {
+			if here, _ := img.Producer(p.Name, now); here != p && p.ExpiresMs > now {
+				names = append(names, p)
+			}
+		}
+	})
+	for ; len(names) > 0 || next < s.cursor.NextProducer; next = s.cursor.NextProducer {
+		n := min(len(names), producersPerCommand)
+		cmd := &meta.CopyProducers{RestoreProducers: meta.RestoreProducers{Next: s.cursor.NextProducer, Names: names[:n]}}
+		if err := s.meta.ProposeAndAwait(ctx, "store the source's producer names", cmd); err != nil {
+			return err
+		}
+		names = names[n:]
+	}
+	clear(s.producers)
+	return nil
+}

@@ -1,0 +1,188 @@
+package mirror
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/broker/hosted"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
+	"github.com/chroniklog/chronik/server/internal/mirror/convert"
+	"github.com/chroniklog/chronik/server/internal/mirror/feed"
+	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/replica"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// The operations of a logRequest.
+const (
+	opAppend = "append" // appends Batch to an internal log that ends at Offset
+	opSave   = "save"   // continues a log with the records of the topic From, which begin at Offset
+	opCut    = "cut"    // truncates the log at Offset when Epoch begins
+	opEnd    = "end"    // only returns the end of this node's replica
+)
+
+// logRequest is what the controller of a standby asks of a replica.
+type logRequest struct {
+	source.Partition
+	Op     string `json:"op"`
+	Offset int64  `json:"offset,omitempty"`
+	Batch  []byte `json:"batch,omitempty"`
+	From   string `json:"from,omitempty"`
+	Epoch  int32  `json:"epoch,omitempty"`
+}
+
+func (s *Service) callLeader(ctx context.Context, req logRequest) (end int64, err error) {
+	_, p, err := s.replicas.Cache().Partition(req.Topic, req.Number)
+	if err != nil || p.State().Leader == 0 {
+		return 0, fmt.Errorf("%s: %w", req.Partition, cmp.Or(err, server.ErrNoLeader))
+	}
+	return s.callReplica(ctx, p.State().Leader, req)
+}
+
+func (s *Service) callReplica(ctx context.Context, node server.NodeID, req logRequest) (end int64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
+	defer cancel()
+	res, err := s.call(ctx, node, request{Version: s.meta.Status().Applied, Log: &req})
+	return res.End, err
+}
+
+func (s *Service) serveLog(ctx context.Context, req *logRequest) (end int64, err error) {
+	e, p, err := s.replicas.Cache().Partition(req.Topic, req.Number)
+	if err != nil {
+		return 0, err
+	} else if s.meta.ReadOnly().Standby.Mirror == "" {
+		return 0, errors.New("the cluster is not a standby")
+	}
+	log, err := s.replicas.Open(e, p)
+	if err != nil {
+		return 0, err
+	}
+	switch req.Op {
+	case opAppend:
+		err = s.appendState(ctx, req)
+	case opSave:
+		err = s.saveRecords(ctx, log, req)
+	case opCut:
+		log.CutAtEpoch(req.Epoch, req.Offset)
+	}
+	return log.Offsets().LogEnd, err
+}
+
+func (s *Service) appendState(ctx context.Context, req *logRequest) (err error) {
+	a := partition.BatchAppend{Batch: req.Batch, Acks: partition.AcksAll, Cond: partition.NoConditions}
+	a.Cond.ExpectOffset = req.Offset
+	if a.Header, err = record.ParseHeader(req.Batch); err != nil {
+		return err
+	}
+	pending, err := s.o.Broker.LedLogs().BeginBatch(ctx, req.Topic, req.Number, a)
+	if err == nil {
+		_, err = pending.Wait(ctx)
+	}
+	return err
+}
+
+// saveRecords copies the next part of a tail at its own offsets, and waits until the whole log is committed.
+func (s *Service) saveRecords(ctx context.Context, to *replica.Replica, req *logRequest) error {
+	o := to.Offsets()
+	from := max(o.LogEnd, req.Offset)
+	batches, err := convert.Holes(o.LogEnd, from)
+	if err != nil {
+		return err
+	}
+	res, err := s.o.Broker.Read(ctx, server.ReadRequest{Topic: req.From, Partition: req.Number, Offset: from, MaxBytes: 1 << 20, Isolation: partition.ReadCommitted})
+	if err != nil {
+		return err
+	}
+	out, err := convert.Convert(convert.Input{Batches: bytes.Clone(res.Batches), From: from, MaxBatch: s.replicas.MaxBatchBytes(), Chronik: true})
+	if err != nil {
+		return err
+	}
+	for _, batch := range append(batches, out.Batches...) {
+		if _, err := to.BeginMirror(o.LeaderEpoch, batch); err != nil {
+			return err
+		}
+	}
+	if _, err := to.Point(ctx); err != nil || o.LogEnd > 0 {
+		return err
+	}
+	_, err = s.o.Broker.Local().Trim(readonly.Exempt(ctx), to.ID(), req.Offset)
+	return err
+}
+
+// settle makes the live nodes apply the metadata up to an index, and returns the queues that have locked jobs.
+func (s *Service) settle(ctx context.Context, index uint64) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	nodes := slices.DeleteFunc(s.meta.Registered(), s.meta.Fenced)
+	busy := make([][]string, len(nodes))
+	err := forEach(len(nodes), func(i int) error {
+		res, err := s.call(ctx, nodes[i], request{Version: index, Settle: true})
+		busy[i] = res.Busy
+		return err
+	})
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(busy...)))), err
+}
+
+// awaitNodes waits until the live nodes know what this one does.
+func (s *Service) awaitNodes(ctx context.Context) error {
+	_, err := s.settle(ctx, s.meta.Status().Applied)
+	return err
+}
+
+// raiseEpochs begins a leader epoch in a topic's partitions.
+func (s *Service) raiseEpochs(ctx context.Context, id server.TopicID, epoch int32) error {
+	for {
+		res, err := s.meta.Propose(ctx, &meta.RaiseEpochs{ID: id, Epoch: epoch})
+		if err != nil {
+			return err
+		} else if !res.More {
+			return s.meta.AwaitIndex(ctx, res.Index)
+		}
+	}
+}
+
+func highestEpoch(topics ...*hosted.TopicEntry) (epoch int32) {
+	for _, e := range topics {
+		for _, p := range e.Partitions {
+			epoch = max(epoch, p.State().LeaderEpoch)
+		}
+	}
+	return epoch
+}
+
+// await repeats a check for up to settleTimeout, and returns its last error.
+func await(ctx context.Context, check func() error) error {
+	err := check()
+	if err != nil {
+		retry.Loop(ctx, settleTimeout, func(ctx context.Context) bool { return retry.Sleep(ctx, 10*time.Millisecond) }, func() bool {
+			err = check()
+			return err != nil
+		})
+	}
+	return err
+}
+
+// settledOffsets waits until the local logs are committed in an epoch or a later one, and have no open transaction.
+func (s *Service) settledOffsets(ctx context.Context, topics []*hosted.TopicEntry, epoch int32) (byTopic [][]server.PartitionOffsets, err error) {
+	err = await(ctx, func() error {
+		byTopic = feed.Offsets(ctx, s.o.Broker, topics)
+		for _, p := range slices.Concat(byTopic...) {
+			if o := p.Offsets; !p.Known || o.LeaderEpoch < epoch || o.HighWatermark < o.LogEnd {
+				return fmt.Errorf("%s/%d needs a leader and its in-sync replicas; start their nodes, or run chronik cluster recover", p.Topic, p.Partition)
+			} else if o.LastStable < o.LogEnd {
+				return fmt.Errorf("%s/%d has an open transaction; wait for its timeout, or abort it", p.Topic, p.Partition)
+			}
+		}
+		return nil
+	})
+	return byTopic, err
+}

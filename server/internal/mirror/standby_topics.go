@@ -1,0 +1,157 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/google/uuid"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/broker/hosted"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
+	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/mirror/feed"
+	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/topicconfig"
+)
+
+// copyTopics deletes, creates, grows and configures the local topics, and links them for the copiers.
+func (s *standby) copyTopics(ctx context.Context, m *catalog.Mirror) error {
+	names := slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(slices.Collect(maps.Keys(s.sourceTopics)), maps.Keys(m.Topics)))))
+	if len(s.sourceTopics) > maxTopics {
+		return fmt.Errorf("the source has %d topics, and the limit is %d", len(s.sourceTopics), maxTopics)
+	}
+	x := topicSync{runner: s.runner, m: m}
+	var failures []string
+	for round := range slices.Chunk(names, topicsPerRound) {
+		results, errs := make([]catalog.Topic, len(round)), make([]error, len(round))
+		_ = forEach(len(round), func(i int) error { results[i], errs[i] = s.copyTopic(ctx, m, round[i]); return nil })
+		if err := x.store(ctx, round, results); err != nil {
+			return err
+		}
+		for i, err := range errs {
+			if err != nil {
+				failures = append(failures, fmt.Sprintf("%s: %v", round[i], err))
+			}
+		}
+	}
+	if len(failures) > 0 {
+		return errors.New(listed(failures))
+	}
+	return s.update(ctx, func(m *catalog.Mirror) error { m.Standby.SourceIndex = s.cursor.Index; return nil })
+}
+
+// forEach calls f concurrently for the numbers below n, and returns the first error.
+func forEach(n int, f func(i int) error) error {
+	var g errgroup.Group
+	g.SetLimit(2 * parallelTopics)
+	for i := range n {
+		g.Go(func() error { return f(i) })
+	}
+	return g.Wait()
+}
+
+// copyTopic returns the topic's new entry, which is zero if the source has deleted it.
+func (s *standby) copyTopic(ctx context.Context, m *catalog.Mirror, name string) (t catalog.Topic, err error) {
+	t = m.Topics[name]
+	there, exists := s.sourceTopics[name]
+	if t.LocalID != there.ID {
+		if t.Linked() && s.localTopic(t) != nil {
+			s.o.Logger.Info("a standby deletes a topic that its source has deleted", "mirror", s.name, "topic", name)
+			if err := s.topics.DeleteTopic(ctx, name); err != nil {
+				return t, err
+			}
+		}
+		t = catalog.Topic{}
+	}
+	if !exists {
+		return catalog.Topic{}, nil
+	}
+	spec, skipped := s.specOf(name, there, &m.Settings)
+	t.Source, t.Partitions, t.SkippedConfigs = source.Identity{ClusterID: m.SourceClusterID, TopicID: there.ID}, there.Partitions, skipped
+	t.Stop = s.ensureTopic(ctx, there, spec)
+	local := s.replicas.Cache().TopicByID(server.TopicID(there.ID))
+	if t.Stop.Reason != "" || local == nil {
+		return t, errors.New(t.Stop.Detail)
+	}
+	if !t.Linked() {
+		t.Link, t.LocalID, t.Since, t.Initial = linkOf(m, there.ID), there.ID, time.UnixMilli(sourceAlwaysWins).UTC(), there.Partitions
+	}
+	err = s.alterTopic(ctx, local, spec.Configs, there.Partitions)
+	values := &cmp.Or(s.localTopic(t), local).Values
+	t.Traits = catalog.Traits{Chronik: true, Standby: true, Compacted: t.Compacted || there.WasCompacted || values.Compact}
+	if t.Compacted {
+		t.DeleteRetention = values.DeleteRetention
+	}
+	return t, err
+}
+
+// linkOf is known before the link is stored, so that an adoption can record its progress.
+func linkOf(m *catalog.Mirror, topic uuid.UUID) uuid.UUID {
+	return uuid.NewSHA1(m.ID, binary.AppendVarint(topic[:], m.Standby.AdoptedAt.UnixMilli()))
+}
+
+// specOf omits the configs that need more nodes than this cluster has, or an object store.
+func (s *standby) specOf(name string, there feed.Topic, settings *mirrorspec.Settings) (spec server.TopicSpec, skipped []string) {
+	spec = server.TopicSpec{
+		Name: name, Partitions: cmp.Or(there.Born, there.Partitions), Configs: map[string]string{},
+		ReplicationFactor: cmp.Or(settings.ReplicationFactor, min(there.Replication, int16(len(s.meta.MemberIDs())))),
+	}
+	replicas, _ := s.o.Broker.ReplicationDefaults()
+	replicas = cmp.Or(int(spec.ReplicationFactor), replicas)
+	if local, err := s.replicas.Cache().Topic(name); err == nil {
+		replicas = int(local.Topic.ReplicationFactor)
+	}
+	for _, config := range slices.Sorted(maps.Keys(there.Configs)) {
+		value := there.Configs[config]
+		switch number, _ := strconv.Atoi(value); {
+		case config == topicconfig.Mirror || !readonly.CopiesConfig(config):
+		case tiering(config) && !s.o.HasObjectStore, config == "min.insync.replicas" && number > replicas:
+			skipped = append(skipped, config+"="+value)
+		default:
+			spec.Configs[config] = value
+		}
+	}
+	return spec, skipped
+}
+
+// ensureTopic returns why the cluster cannot have a topic with the source's id.
+func (s *standby) ensureTopic(ctx context.Context, there feed.Topic, spec server.TopicSpec) catalog.Stop {
+	id := server.TopicID(there.ID)
+	switch local, _ := s.replicas.Cache().Topic(spec.Name); {
+	case local == nil && s.meta.Retired(id):
+		return createFailed(errors.New("the backup still needs the logs of a deleted topic with the same id"))
+	case local == nil:
+		if _, err := s.topics.CreateTopicWithID(ctx, id, spec); err != nil {
+			return createFailed(err)
+		}
+	case local.Topic.ID != id:
+		return catalog.Stop{Reason: mirrorspec.TopicExists, Detail: "a local topic has this name; save its records and delete it"}
+	case local.Topic.Partitions > there.Partitions:
+		return catalog.Stop{Reason: mirrorspec.Diverged, Detail: fmt.Sprintf("the local topic has %d partitions; add the missing ones at the source", local.Topic.Partitions)}
+	}
+	return catalog.Stop{}
+}
+
+func (s *standby) alterTopic(ctx context.Context, local *hosted.TopicEntry, configs map[string]string, partitions int32) (err error) {
+	changes := configChanges(local.Topic.Configs, configs)
+	if local.Values.Tiering.Enabled && configs[topicconfig.RemoteStorage] != "true" { // disabling it would delete records
+		maps.DeleteFunc(changes, func(name string, _ *string) bool { return tiering(name) })
+	}
+	if len(changes) > 0 {
+		_, err = s.topics.AlterConfigs(ctx, local.Topic.Name, changes)
+	}
+	if err == nil && local.Topic.Partitions < partitions {
+		_, err = s.topics.AddPartitions(ctx, local.Topic.Name, server.Growth{Total: partitions, Force: true})
+	}
+	return err
+}
