@@ -339,7 +339,7 @@ func (c *conn) reserveResponse(out *output) error {
 	return nil
 }
 
-// send writes a response. It fails if the client does not read the response within transferTime.
+// send writes a response. It fails if the client has not read it within transferTime, and has stopped making progress.
 func (c *conn) send(out *output, probed bool) error {
 	size := out.finish()
 	if probed {
@@ -349,50 +349,79 @@ func (c *conn) send(out *output, probed bool) error {
 	}
 	c.out.begin()
 	defer c.out.end()
-	end := time.Now().Add(c.transferTime(size))
+	end := sendDeadline{at: time.Now().Add(c.transferTime(size)), extension: c.k.limits.Transfer}
 	if tlsConn, ok := c.nc.(*tls.Conn); ok {
-		return c.writeTLS(tlsConn, out, end)
+		return c.writeTLS(tlsConn, out, &end)
 	}
 	if out.hasStreams {
-		return out.pieces(min(streamPieceSize, size), func(piece []byte) error { return c.writePlain(&net.Buffers{piece}, end) })
+		return out.pieces(min(streamPieceSize, size), func(piece []byte) error { return c.writePlain(&net.Buffers{piece}, &end) })
 	}
-	return c.writePlain(out.buffers(), end)
+	return c.writePlain(out.buffers(), &end)
+}
+
+// sendProgress is how much a client must read to extend a sendDeadline.
+const sendProgress = 64 << 10
+
+// sendDeadline moves while the client keeps reading, because a batch cannot be split to fit a slow link.
+// closeSlowConns still ends such a transfer when memory is scarce.
+type sendDeadline struct {
+	at        time.Time
+	extension time.Duration
+	sent      int64 // since the last progress
+}
+
+func (d *sendDeadline) advance(n int64) (moved bool) {
+	d.sent += n
+	if d.sent < sendProgress {
+		return false
+	}
+	d.sent = 0
+	at := time.Now().Add(d.extension)
+	if !at.After(d.at) {
+		return false
+	}
+	d.at = at
+	return true
 }
 
 // writePlain writes parts of a response to a plaintext connection. It fails if it has not finished by the time end.
-func (c *conn) writePlain(parts *net.Buffers, end time.Time) error {
+func (c *conn) writePlain(parts *net.Buffers, end *sendDeadline) error {
 	for {
 		now := time.Now()
 		step := now.Add(transferGrace) // write in short steps, so that closeSlowConns sees the progress
-		if step.After(end) {
-			step = end
+		if step.After(end.at) {
+			step = end.at
 		}
 		if err := c.nc.SetWriteDeadline(step); err != nil {
 			return err
 		}
 		n, err := writeParts(c.nc, parts)
 		c.out.moved.Add(n)
+		end.advance(n)
 		c.k.metrics.sent.Add(float64(n))
 		switch {
 		case !isTimeout(err):
 			return err
-		case step.Equal(end):
+		case step.Equal(end.at):
 			c.k.metrics.closed.WithLabelValues("slow_reader").Inc()
 			return err
 		}
 	}
 }
 
-// writeTLS writes a response to a TLS connection. Unlike writePlain, it sets one deadline for the whole response,
+// writeTLS writes a response to a TLS connection. Unlike writePlain, it does not write in short steps,
 // because a TLS connection is unusable after a write has timed out. It records its progress after each piece.
-func (c *conn) writeTLS(tlsConn *tls.Conn, out *output, end time.Time) error {
-	if err := tlsConn.SetWriteDeadline(end); err != nil {
+func (c *conn) writeTLS(tlsConn *tls.Conn, out *output, end *sendDeadline) error {
+	if err := tlsConn.SetWriteDeadline(end.at); err != nil {
 		return err
 	}
 	err := out.pieces(tlsPieceSize, func(piece []byte) error {
 		n, err := tlsConn.Write(piece)
 		c.out.moved.Add(int64(n))
 		c.k.metrics.sent.Add(float64(n))
+		if err == nil && end.advance(int64(n)) {
+			return tlsConn.SetWriteDeadline(end.at)
+		}
 		return err
 	})
 	if isTimeout(err) {

@@ -137,6 +137,20 @@ func TestSlowReaderIsCutOff(t *testing.T) {
 	})
 }
 
+func TestSlowLinkCarriesALargeBatch(t *testing.T) {
+	t.Parallel()
+	simulate(t, nil, kafka.Limits{Transfer: 2 * time.Second}, func(t *testing.T, b *broker) {
+		r := b.raw(t)
+		r.send(fetchFrom("t", 0, 0))
+		for range fakeBatchBytes >> 16 {
+			time.Sleep(time.Second)
+			if _, err := io.CopyN(io.Discard, r.nc, 1<<16); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}
+
 // Clients that do not read their responses are disconnected long before Limits.Transfer if
 // another client needs the memory that those responses hold.
 func TestSlowReadersYieldTheirMemory(t *testing.T) {

@@ -85,7 +85,7 @@ type Limits struct {
 	// busy if its requests are less than Rest apart. Others release both immediately. Default 1 s.
 	Rest time.Duration
 	// Transfer is the time allowed for receiving a request or sending a response, plus one second
-	// for each MiB. Default 30 s.
+	// for each MiB. A response may take longer while the client reads 64 KiB in each such period. Default 30 s.
 	Transfer time.Duration
 	// FetchSessions is the maximum number of fetch sessions. Default 1000.
 	FetchSessions int
