@@ -8553,13 +8553,30 @@ components:
           type: object
           additionalProperties: {type: string}
           description: Topic configs that override those of the source.
-        throttle: {type: integer, format: int64, description: 'A limit in bytes per second, at least 1024. 0 means no limit.'}
+        throttle: {type: integer, format: int64, description: 'A limit in bytes per second for copying and verifying, at least 1024. 0 means no limit.'}
         adopt: {type: boolean, description: 'Continue existing local topics that match the source, as in a failback.'}
         allow_plaintext: {type: boolean, description: Allow logins without TLS.}
         source_tls: {type: boolean, description: Connect to the brokers with TLS. `source_ca` and `source_cert` imply it.}
-        source_mechanism: {type: string, description: '`PLAIN`, `SCRAM-SHA-256` or `SCRAM-SHA-512`, which is the default with a user.'}
-        source_user: {type: string, description: The user name for the brokers.}
-        source_password: {type: string, writeOnly: true, description: The password of `source_user`. It is never returned.}
+        source_mechanism:
+          type: string
+          description: >-
+            `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512`, `OAUTHBEARER` or `AWS_MSK_IAM`. Defaults to `OAUTHBEARER` with
+            `source_token_url`, and otherwise to `SCRAM-SHA-512` with a user.
+        source_user: {type: string, description: 'The user name for the brokers, the OAuth client ID, or the AWS access key ID.'}
+        source_password:
+          type: string
+          writeOnly: true
+          description: The password or secret of `source_user`, or a fixed token for `OAUTHBEARER`. It is never returned.
+        source_token_url:
+          type: string
+          description: The OAuth endpoint that issues tokens for the client credentials. The nodes must allow it with `--mirror-allow`.
+        source_token_scope: {type: string, description: 'The scopes to request from `source_token_url`, separated by spaces.'}
+        source_token_ca: {type: string, description: The CA certificates of `source_token_url` as PEM. Defaults to the system's CAs.}
+        source_extensions:
+          type: object
+          additionalProperties: {type: string}
+          description: SASL extensions for `OAUTHBEARER`. They are returned, so they must not be secret.
+        source_session_token: {type: string, writeOnly: true, description: The session token of temporary AWS credentials. It is never returned.}
         source_ca: {type: string, description: The CA certificates of the brokers as PEM. Defaults to the system's CAs.}
         source_cert: {type: string, description: A client certificate for the brokers as PEM.}
         source_key: {type: string, writeOnly: true, description: The private key of `source_cert` as PEM. It is never returned.}

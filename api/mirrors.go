@@ -148,8 +148,12 @@ func auditedMirror(s, sent *server.MirrorSettings) string {
 	if s.Standby {
 		text += " standby=true"
 	}
+	if s.SourceTokenURL != "" {
+		text += fmt.Sprintf(" source_token_url=%q", s.SourceTokenURL)
+	}
 	for _, c := range [][2]string{
 		{"source_password", sent.SourcePassword}, {"source_ca", sent.SourceCA}, {"source_key", sent.SourceKey},
+		{"source_session_token", sent.SourceSessionToken}, {"source_token_ca", sent.SourceTokenCA},
 		{"schemas_password", sent.SchemasPassword}, {"schemas_ca", sent.SchemasCA}, {"schemas_key", sent.SchemasKey},
 	} {
 		if c[1] != "" {

@@ -30,7 +30,7 @@ func (f *fakeMirrors) record(args ...any) (server.MirrorStatus, error) {
 	f.call = strings.TrimSpace(fmt.Sprintln(args...))
 	return server.MirrorStatus{Name: "m", State: "mirroring", Promotion: &server.MirrorPromotion{}, Settings: server.MirrorSettings{
 		Source: []string{"k:9092"}, Topics: []string{"t"},
-		SourcePassword: "hunter2", SourceKey: "hunter2", SchemasPassword: "hunter2", SchemasKey: "hunter2",
+		SourcePassword: "hunter2", SourceKey: "hunter2", SourceSessionToken: "hunter2", SchemasPassword: "hunter2", SchemasKey: "hunter2",
 	}}, f.err
 }
 

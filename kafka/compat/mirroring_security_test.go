@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/base64"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -68,13 +69,14 @@ func startKafkaSource(t *testing.T, lib string) *kafkaSource {
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,UNLISTED:PLAINTEXT,SSL:SSL,SASL_SSL:SASL_SSL,SASL_PLAINTEXT:SASL_PLAINTEXT",
 		"ssl.keystore.type=PEM", "ssl.keystore.location=" + keystore, "ssl.truststore.type=PEM", "ssl.truststore.location=" + writeCA(t, k.ca),
 		"listener.name.ssl.ssl.client.auth=required", "ssl.principal.mapping.rules=RULE:^CN=(.*)$/$1/",
-		"sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
+		"sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS",
 		"log.cleaner.backoff.ms=200", "log.cleaner.dedupe.buffer.size=2000000", "num.network.threads=1",
 	}
 	for _, name := range []string{"sasl_ssl", "sasl_plaintext"} {
 		jaas := "listener.name." + name + ".%s.sasl.jaas.config=org.apache.kafka.common.security.%s required %s;"
 		properties = append(properties, fmt.Sprintf(jaas, "plain", "plain.PlainLoginModule", `user_mirror="`+sourcePassword+`"`),
+			fmt.Sprintf(jaas, "oauthbearer", "oauthbearer.OAuthBearerLoginModule", `unsecuredLoginStringClaim_sub="kafka"`),
 			fmt.Sprintf(jaas, "scram-sha-256", "scram.ScramLoginModule", ""), fmt.Sprintf(jaas, "scram-sha-512", "scram.ScramLoginModule", ""))
 	}
 	k.format(properties...)
@@ -170,6 +172,11 @@ func testSourceSecurity(t *testing.T, source *kafkaSource, bin string) {
 	sasl := func(user, mechanism, passwordFile string) []string {
 		return []string{"--source", source.saslTLS, "--source-ca", ca, "--source-user", user, "--source-mechanism", mechanism, "--source-password-file", passwordFile}
 	}
+	bearer := func(lifetime time.Duration) []string { // By default, Kafka accepts unsigned tokens.
+		encode := base64.RawURLEncoding.EncodeToString
+		claims := fmt.Appendf(nil, `{"sub":"mirror","exp":%d}`, time.Now().Add(lifetime).Unix())
+		return sasl("", "OAUTHBEARER", writeFile(t, []byte(encode([]byte(`{"alg":"none"}`))+"."+encode(claims)+".")))
+	}
 	certificate := func(file string) []string {
 		return []string{"--source", source.mutualTLS, "--source-ca", ca, "--source-cert", file, "--source-key", file}
 	}
@@ -178,7 +185,7 @@ func testSourceSecurity(t *testing.T, source *kafkaSource, bin string) {
 
 	for name, flags := range map[string][]string{
 		"plain": sasl("mirror", "PLAIN", password), "scram-256": sasl("mirror", "SCRAM-SHA-256", password),
-		"scram-512": sasl("mirror", "SCRAM-SHA-512", password), "certificate": certificate(identity),
+		"scram-512": sasl("mirror", "SCRAM-SHA-512", password), "certificate": certificate(identity), "bearer": bearer(time.Hour),
 		"without-tls": append(slices.Clip(withoutTLS), "--allow-plaintext"), "minimal": sasl("no-cluster-describe", "SCRAM-SHA-512", password),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -202,6 +209,7 @@ func testSourceSecurity(t *testing.T, source *kafkaSource, bin string) {
 		{"wrong PLAIN password", sasl("mirror", "PLAIN", wrong), "check the user, the password and the mechanism"},
 		{"wrong SCRAM-SHA-256 password", sasl("mirror", "SCRAM-SHA-256", wrong), "check the user, the password and the mechanism"},
 		{"wrong SCRAM-SHA-512 password", sasl("mirror", "SCRAM-SHA-512", wrong), "check the user, the password and the mechanism"},
+		{"expired token", bearer(-time.Hour), "rejected the token"},
 		{"no user", []string{"--source", source.saslTLS, "--source-ca", ca}, "whether it needs TLS, a certificate or a login"},
 		{"no TLS", []string{"--source", source.saslTLS}, "TLS"},
 		{"no certificate", []string{"--source", source.mutualTLS, "--source-ca", ca}, "certificate"},

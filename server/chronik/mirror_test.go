@@ -173,10 +173,14 @@ func TestMirrorCreateSendsTheContentsOfFiles(t *testing.T) {
 	password := writeTemp(t, "\xff\xfep\x00 \x00w\x00\r\x00\n\x00")
 	create := []string{"mirror", "create", "m", "--source", "a:1, b:2", "-t", "x", "-t", "y*"}
 	must(t, "typed\r\n", append(create, "--group", `g\,1,h`, "-c", "retention.ms=1s", "--throttle", "1MiB", "--source-user", "u",
+		"--source-token-url", "https://a.test", "--source-token-scope", "s", "--source-token-ca", both,
+		"--source-extension", "a=1", "--source-extension", "b=2", "--source-session-token-file", password,
 		"--source-password-file", password, "--source-cert", both, "--source-key", both, "--schemas-ca", both, "--schemas-password-file", "-")...)
 	want := client.MirrorSettings{
 		Source: []string{"a:1", "b:2"}, Topics: []string{"x", "y*"}, Groups: []string{"g,1", "h"}, Configs: map[string]string{"retention.ms": "1000"},
 		Throttle: 1 << 20, SourceUser: "u", SourcePassword: "p w", SourceCert: cert, SourceKey: key, SchemasCA: cert, SchemasPassword: "typed",
+		SourceTokenURL: "https://a.test", SourceTokenScope: "s", SourceTokenCA: cert,
+		SourceExtensions: map[string]string{"a": "1", "b": "2"}, SourceSessionToken: "p w",
 	}
 	if got := *sent.Load(); !reflect.DeepEqual(got, want) {
 		t.Errorf("sent %+v\nwant %+v", got, want)

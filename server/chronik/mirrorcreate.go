@@ -29,14 +29,15 @@ type MirrorCreateCmd struct {
 	ACLs              bool          `name:"acls" help:"Copy the ACLs of the mirrored topics and groups."`
 	ReplicationFactor replicas      `name:"replication-factor" short:"R" placeholder:"N" help:"Number of local replicas."`
 	Config            topicSettings `name:"config" short:"c" placeholder:"NAME=VALUE" help:"Override a topic config of the source, such as retention.ms=7d. Repeatable."`
-	Throttle          config.Bytes  `name:"throttle" placeholder:"BYTES" help:"Limit the bytes per second that are copied, such as 20MiB. 0 means no limit."`
+	Throttle          config.Bytes  `name:"throttle" placeholder:"BYTES" help:"Limit the bytes per second that are copied or verified, such as 20MiB. 0 means no limit."`
 	Adopt             bool          `name:"adopt" help:"Continue existing local topics that match the source, as in a failback."`
 	Replace           bool          `name:"replace" xor:"exists" help:"If the mirror exists, replace its settings."`
 	IfNotExists       bool          `name:"if-not-exists" xor:"exists" help:"Succeed if the mirror already exists, and leave it unchanged."`
 	AllowPlaintext    bool          `name:"allow-plaintext" help:"Allow credentials to be sent without TLS."`
 	SourceTLS         bool          `name:"source-tls" help:"Connect to the brokers with TLS. --source-ca and --source-cert imply it."`
-	SourceMechanism   string        `name:"source-mechanism" placeholder:"NAME" help:"SASL mechanism: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512. Default: SCRAM-SHA-512."`
+	SourceMechanism   string        `name:"source-mechanism" placeholder:"NAME" help:"SASL mechanism: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM. Default: SCRAM-SHA-512."`
 	SourceLogin       MirrorLogin   `embed:"" prefix:"source-" set:"peer=the brokers"`
+	SourceTokens      MirrorTokens  `embed:"" prefix:"source-"`
 	SchemasLogin      MirrorLogin   `embed:"" prefix:"schemas-" set:"peer=the registry"`
 }
 
@@ -48,6 +49,9 @@ and the cluster stores them.
 
 With --replace, omitted flags get their defaults. An omitted password or key is kept if the
 address, the TLS settings and the login are unchanged.
+
+With OAUTHBEARER, the password file has a fixed token. With --source-token-url, the user and the
+password are a client id and its secret. With AWS_MSK_IAM, they are an access key id and its secret.
 
 Examples:
 
@@ -74,7 +78,7 @@ func (c MirrorCreateCmd) Run(ctx context.Context, streams Streams) error {
 		return err
 	}
 	defer api.Close()
-	if s.SourcePassword+s.SourceKey+s.SchemasPassword+s.SchemasKey != "" && !c.AllowPlaintext {
+	if s.SourcePassword+s.SourceKey+s.SourceSessionToken+s.SchemasPassword+s.SchemasKey != "" && !c.AllowPlaintext {
 		for _, at := range append(textinput.List(c.Server), api.Server()) {
 			if plain := strings.HasPrefix(at, "http://") || strings.HasPrefix(api.Server(), "http://"); plain && !local(at) {
 				return usagef("the credentials would be sent to the node without TLS: use https:// in --server, " +
@@ -109,6 +113,8 @@ func (c *MirrorCreateCmd) settings(streams Streams) (client.MirrorSettings, erro
 	}
 	source, sourceErr := c.SourceLogin.read("--source-", streams)
 	schemas, schemasErr := c.SchemasLogin.read("--schemas-", streams)
+	tokens := &c.SourceTokens
+	tokenCA, sessionToken, tokensErr := tokens.read(streams)
 	return client.MirrorSettings{
 		Source: c.Source, Topics: c.Topics, ExcludeTopics: c.ExcludeTopics, Groups: c.Groups, Schemas: c.Schemas, ACLs: c.ACLs,
 		ReplicationFactor: int16(c.ReplicationFactor), Configs: c.Config, Throttle: int64(c.Throttle), Adopt: c.Adopt, Standby: c.Standby,
@@ -116,7 +122,27 @@ func (c *MirrorCreateCmd) settings(streams Streams) (client.MirrorSettings, erro
 
 		SourceUser: source.User, SourcePassword: source.Password, SourceCA: source.CA, SourceCert: source.Cert, SourceKey: source.Key,
 		SchemasUser: schemas.User, SchemasPassword: schemas.Password, SchemasCA: schemas.CA, SchemasCert: schemas.Cert, SchemasKey: schemas.Key,
-	}, cmp.Or(sourceErr, schemasErr)
+
+		SourceTokenURL: tokens.URL, SourceTokenScope: tokens.Scope, SourceTokenCA: tokenCA, SourceExtensions: tokens.Extensions, SourceSessionToken: sessionToken,
+	}, cmp.Or(sourceErr, schemasErr, tokensErr)
+}
+
+// MirrorTokens has the flags of OAUTHBEARER and AWS_MSK_IAM.
+type MirrorTokens struct {
+	URL         string            `name:"token-url" placeholder:"URL" help:"OAuth endpoint that issues tokens for the brokers. Implies OAUTHBEARER. The nodes must allow it with --mirror-allow."`
+	Scope       string            `name:"token-scope" placeholder:"SCOPES" help:"Scopes to request from the token endpoint, separated by spaces."`
+	CA          string            `name:"token-ca" placeholder:"FILE" help:"CA certificates for verifying the token endpoint. Default: the system CAs of the nodes."`
+	Extensions  map[string]string `name:"extension" mapsep:"," placeholder:"NAME=VALUE" help:"SASL extension for OAUTHBEARER. Repeatable."`
+	SessionFile string            `name:"session-token-file" placeholder:"FILE" help:"File containing the session token of temporary credentials for AWS_MSK_IAM."`
+}
+
+// read returns the contents of the files.
+func (t *MirrorTokens) read(streams Streams) (ca, sessionToken string, err error) {
+	ca, err = readBlocks(streams.Err, "--source-token-ca", t.CA, "CERTIFICATE")
+	if err == nil && t.SessionFile != "" {
+		sessionToken, err = readSecret("--source-session-token-file", t.SessionFile)
+	}
+	return ca, sessionToken, err
 }
 
 // MirrorLogin has the credential flags of the source or of its registry.

@@ -149,7 +149,7 @@ func TestMirrorFollowsTopicsPartitionsAndConfigs(t *testing.T) {
 		return c["retention.ms"] == "86400000" && c["retention.bytes"] == "1000000000" && c["segment.ms"]+c["min.insync.replicas"] == "", c
 	})
 	m := awaitMirror(t, target, "two topics", func(m client.Mirror) bool { return m.TopicCount == 2 })
-	if got := mirroredTopic(m, "orders").SkippedConfigs; !slices.Equal(got, []string{"min.insync.replicas=1"}) {
+	if got := mirroredTopic(m, "orders").SkippedConfigs; !slices.Equal(got, []string{"min.insync.replicas=1", "retention.bytes=-1"}) {
 		t.Errorf("skipped configs: %q", got)
 	}
 	call(t, target, "DELETE /v1/topics/old", "").want(t, http.StatusNoContent)

@@ -8,12 +8,14 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/copier"
 	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
+	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
 // copierIdleTimeout closes the connections that have found and checked partitions, and leaves one per broker for fetching.
@@ -23,6 +25,7 @@ const copierIdleTimeout = 2 * time.Second
 type localCopies struct {
 	mu      sync.Mutex
 	mirrors map[uuid.UUID]*localMirror
+	memory  *semaphore.Weighted // see copier.Options
 }
 
 type localMirror struct {
@@ -31,6 +34,9 @@ type localMirror struct {
 	copier   *copier.Copier // nil while nothing is copied
 	err      error          // why there is none
 	led      map[catalog.ProgressKey]ledPartition
+	connect  func(...kgo.Opt) (*source.Client, error)
+	// A verification obeys both throttles, so that it shares the rate with the copy, and has a limit without one.
+	copying, verifying source.Throttle
 }
 
 type ledPartition struct {
@@ -81,8 +87,12 @@ func (s *Service) assign() (complete bool) {
 func (s *Service) assignMirror(m *catalog.Mirror, l *localMirror) (complete bool) {
 	old, assigned, all := l.led, map[copier.Assignment]*copier.Stats{}, 0
 	l.led, complete = map[catalog.ProgressKey]ledPartition{}, true
+	linked, linkedHere := 0, 0
 	for name, t := range m.Topics {
 		e := s.localTopic(t)
+		if e != nil {
+			linked, linkedHere = linked+len(e.Partitions), linkedHere+len(e.Led)
+		}
 		if e == nil || t.Promoted || e.Values.Mirror != m.Name {
 			continue
 		}
@@ -109,29 +119,51 @@ func (s *Service) assignMirror(m *catalog.Mirror, l *localMirror) (complete bool
 			}
 		}
 	}
-	if len(assigned) == 0 || !reflect.DeepEqual(l.settings, m.Settings) {
+	changed := l.connect == nil || !reflect.DeepEqual(l.settings, m.Settings)
+	if len(assigned) == 0 || changed {
 		l.closeCopier()
 	}
-	if len(assigned) > 0 && l.copier == nil {
-		l.settings = m.Settings
-		l.copier, l.err = s.startCopier(m)
+	if changed {
+		l.settings, l.connect = m.Settings, s.connector(&m.Settings)
 	}
-	if l.copier != nil { // each node gets the share of the throttle that it has of the partitions
-		share := float64(m.Settings.Throttle) * float64(len(assigned)) / float64(all)
-		l.copier.Assign(assigned, max(int64(share), min(m.Settings.Throttle, 1)))
+	l.verifying.SetRate(throttleShare(m.Settings.Throttle, linkedHere, linked))
+	if len(assigned) > 0 && l.copier == nil {
+		l.copier, l.err = s.startCopier(m, l)
+	}
+	if l.copier != nil {
+		l.copier.Assign(assigned, throttleShare(m.Settings.Throttle, len(assigned), all))
 	}
 	return complete
 }
 
-func (s *Service) startCopier(m *catalog.Mirror) (*copier.Copier, error) {
-	client, err := source.Connect(&m.Settings, s.dialer.Dial, kgo.ConnIdleTimeout(copierIdleTimeout))
+// throttleShare gives a node the share of a throttle that it has of the partitions. It counts at least one, which it may be about to lead.
+func throttleShare(throttle int64, led, all int) int64 {
+	return max(int64(float64(throttle)*float64(max(led, 1))/float64(max(all, 1))), min(throttle, 1))
+}
+
+// connector lets the copier and all verifications share a login, so that they do not each request a token.
+func (s *Service) connector(settings *mirrorspec.Settings) func(...kgo.Opt) (*source.Client, error) {
+	c, err := source.NewConnector(settings, s.dialer.Dial)
+	if err != nil {
+		return func(...kgo.Opt) (*source.Client, error) { return nil, err }
+	}
+	return c.Connect
+}
+
+func (s *Service) startCopier(m *catalog.Mirror, l *localMirror) (*copier.Copier, error) {
+	client, err := l.connect(kgo.ConnIdleTimeout(copierIdleTimeout))
 	if err != nil {
 		return nil, err
 	}
 	return copier.Start(copier.Options{
 		Mirror: m.Name, Client: client, Catalog: s.catalog, Logger: s.o.Logger.With("mirror", m.Name),
-		MaxBatch: min(source.MaxBatch, s.replicas.MaxBatchBytes()), Trim: s.o.Broker.Local().Trim, Verify: s.verifier(m.Settings, s.verifications.copying),
-		Copied: s.copied.WithLabelValues(m.Name).Add, Mutation: s.o.Mutation.Mutation,
+		MaxBatch: min(source.MaxBatch, s.replicas.MaxBatchBytes()), Trim: s.o.Broker.Local().Trim, Verify: l.verifier(s.verifications.copying),
+		Copied: s.copied.WithLabelValues(m.Name).Add, Mutation: s.o.Mutation.Mutation, Throttle: &l.copying, Memory: s.local.memory,
+		ValuesOf: func(topic string, configs map[string]source.Config) (there, here topicconfig.Values) {
+			there, _ = topicconfig.Parse(planConfigs(topic, configs, nil, false).values, 1) // Each value was checked.
+			here, _ = topicconfig.Parse(planConfigs(topic, configs, m.Settings.Configs, false).values, 1)
+			return there, here
+		},
 		TraitsOf: func(topic string, configs map[string]source.Config) catalog.Traits {
 			return planConfigs(topic, configs, nil, false).traits
 		},

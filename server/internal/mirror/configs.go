@@ -4,7 +4,6 @@ import (
 	"maps"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
@@ -15,7 +14,7 @@ import (
 // alwaysCopied decide which records are kept or accepted, so a default of this cluster must not replace them.
 func alwaysCopied(name string) bool {
 	return strings.HasPrefix(name, "retention.") || strings.HasPrefix(name, "message.timestamp.") || strings.HasSuffix(name, "compaction.lag.ms") ||
-		name == "cleanup.policy" || name == "delete.retention.ms" || name == "max.message.bytes"
+		name == "cleanup.policy" || name == deleteRetention || name == maxMessageBytes
 }
 
 // neverCopied describe the source cluster, or consent to a deletion there.
@@ -44,12 +43,13 @@ func planConfigs(topic string, from map[string]source.Config, overrides map[stri
 		defaults[e.Name] = e.Default
 	}
 	plan := plannedConfigs{values: map[string]string{}}
+	from, loosest := translateLimits(from), loosestLimits()
 	for _, name := range slices.Sorted(maps.Keys(from)) {
 		c := from[name]
-		if n, err := strconv.ParseInt(c.Value, 10, 64); err == nil && name == "max.message.bytes" && n > topicconfig.MaxMessageBytes {
-			plan.skipped, c.Value = append(plan.skipped, name+"="+c.Value), strconv.Itoa(topicconfig.MaxMessageBytes)
+		override, overridden := overrides[name]
+		if overridden && loosest[name] != "" && tighter(override, c.Value) {
+			plan.skipped = append(plan.skipped, name+"="+c.Value)
 		}
-		_, overridden := overrides[name]
 		switch usable := topicconfig.CheckOne(name, c.Value) == nil && !neverCopied(name) && (hasStore || !tiering(name)); {
 		case usable && (c.Set || alwaysCopied(name) || c.Value != defaults[name]):
 			plan.values[name] = c.Value
@@ -60,16 +60,16 @@ func planConfigs(topic string, from map[string]source.Config, overrides map[stri
 	if plan.values["cleanup.policy"] == "" { // Kafka's empty policy deletes nothing
 		plan.values["cleanup.policy"], plan.values["retention.ms"], plan.values["retention.bytes"] = "delete", "-1", "-1"
 	}
-	for _, name := range []string{"retention.ms", "retention.bytes"} {
-		if plan.values[name] == "" {
-			plan.values[name] = "-1"
-		}
-	}
 	v, _ := topicconfig.Parse(plan.values, 1) // each value was checked
 	_, plan.traits.Chronik = from[topicconfig.Partitioner]
 	plan.traits.Repartition = repartitionName.MatchString(topic) && !v.Compact
 	if plan.traits.Compacted = v.Compact; v.Compact {
 		plan.traits.DeleteRetention = v.DeleteRetention
+	}
+	for name, value := range loosest { // This follows the traits, which must not assume that the source keeps its tombstones.
+		if plan.values[name] == "" {
+			plan.values[name] = value
+		}
 	}
 	maps.Copy(plan.values, overrides)
 	if v, _ = topicconfig.Parse(plan.values, 1); v.Compact && v.Tiering.Enabled { // an override for all topics must not exclude this one

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"sync"
 	"time"
 
@@ -202,7 +203,11 @@ func (s *Service) verifyLed(ctx context.Context, req verifyRequest) (v mirrorspe
 	} else if t.Promoted { // clients have written the rest
 		target.Range.To = min(target.Range.To, at.LocalEnd)
 	}
-	v = s.verifier(m.Settings, s.verifications.requested)(ctx, target)
+	compare, err := s.requestedVerifier(m)
+	if err != nil {
+		return v, err
+	}
+	v = compare(ctx, target)
 	if v.Result == mirrorspec.Failed && (replica.Offsets().LeaderEpoch != here.LeaderEpoch || s.ctx.Err() != nil) {
 		return v, errors.New("the partition's leader has changed")
 	}
@@ -238,8 +243,21 @@ func (s *Service) recordVerification(ctx context.Context, mirror string, link uu
 	})
 }
 
+type verifyFunc = func(context.Context, verify.Target) mirrorspec.Verification
+
+func (s *Service) requestedVerifier(m *catalog.Mirror) (verifyFunc, error) {
+	s.local.mu.Lock()
+	defer s.local.mu.Unlock()
+	l := s.local.mirrors[m.ID]
+	if l == nil || !reflect.DeepEqual(l.settings, m.Settings) {
+		return nil, errors.New("the partition's leader has not applied the mirror's settings yet")
+	}
+	return l.verifier(s.verifications.requested), nil
+}
+
 // verifier returns a function that compares a partition. It has its own connections, because a copier's wait for records.
-func (s *Service) verifier(settings mirrorspec.Settings, slots chan struct{}) func(context.Context, verify.Target) mirrorspec.Verification {
+func (l *localMirror) verifier(slots chan struct{}) verifyFunc {
+	connect, throttles := l.connect, []*source.Throttle{&l.copying, &l.verifying}
 	return func(ctx context.Context, t verify.Target) mirrorspec.Verification {
 		req := verifyRequest{Topic: t.Topic, Partition: t.Number}
 		select {
@@ -248,11 +266,12 @@ func (s *Service) verifier(settings mirrorspec.Settings, slots chan struct{}) fu
 		case <-ctx.Done():
 			return req.failed(context.Cause(ctx).Error())
 		}
-		client, err := source.Connect(&settings, s.dialer.Dial)
+		client, err := connect()
 		if err != nil {
 			return req.failed(err.Error())
 		}
 		defer client.Close()
+		t.Throttles = throttles
 		v := verify.Partition(ctx, client, t)
 		if v.Result != mirrorspec.Different || t.Compacted {
 			return v

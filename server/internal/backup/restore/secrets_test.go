@@ -36,7 +36,8 @@ var definitions = map[string]struct {
 	spaces.Mirrors: {reflect.TypeFor[catalog.Definition](), map[string]string{
 		"": "id revision settings created_at source_cluster_id paused restored promoted promotion last_sync",
 		"/settings": `source topics exclude_topics groups schemas acls replication_factor configs throttle adopt allow_plaintext
-			source_tls source_mechanism source_user source_ca source_cert schemas_user schemas_ca schemas_cert`,
+			source_tls source_mechanism source_user source_ca source_cert schemas_user schemas_ca schemas_cert
+			source_token_url source_token_scope source_token_ca source_extensions`,
 		"/last_sync": "groups schemas acls clamped",
 		"/promotion": `id state force topics started_at ended_at blockers warnings clamped_groups schemas_synced_at partitions
 			all quiet_for deadline frozen committed earlier`,
@@ -92,6 +93,7 @@ func TestEveryStoredFieldIsSecretOrPublic(t *testing.T) {
 func TestDestinationsAreStable(t *testing.T) {
 	for _, c := range []struct{ space, settings, want string }{
 		{spaces.Queues, `{"where":1,"push":{"url":"https://a.test"}}`, "n\x00https://a.test"},
+		{spaces.Mirrors, `{"source_token_url":"a","source_token_ca":"b"}`, `["mirrors","n",null,false,"","","","","a","b"]`},
 		{spaces.Mirrors, `{}`, `["mirrors","n",null,false,"","","",""]`},
 		{
 			spaces.Mirrors, `{"source":["a"],"source_tls":true,"source_mechanism":"b","source_ca":"c","schemas":"d","schemas_ca":"e"}`,

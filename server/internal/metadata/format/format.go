@@ -73,6 +73,9 @@ const (
 	// Mirrors are their metadata entries, and what they write to logs and groups, which includes version 5
 	// checkpoints. An older node would accept clients' writes to a mirrored topic.
 	Mirrors Feature = 7
+	// MirrorLogins are OAUTHBEARER and AWS_MSK_IAM at a source. An older node would connect without a login, and
+	// put a session token in backups unencrypted.
+	MirrorLogins Feature = 8
 	// JobOutcomes are the additions to the delivery state, which an older node would store under the wrong key.
 	JobOutcomes Feature = 7
 	// DeliveryControls are a queue's filter, rate limit and custom headers. An older node would deliver

@@ -121,10 +121,13 @@ var table = []Space{
 	},
 	{
 		Name: Mirrors, Format: format.Mirrors, Contents: "mirrors", Restore: PauseMirrors, Standby: NotCopied, defines: isMirrorName,
-		Additions: []Need{{format.Standbys, "a standby", isStandby}},
+		Additions: []Need{
+			{format.Standbys, "a standby", isStandby},
+			{format.MirrorLogins, "mirrors that log in with OAUTHBEARER or AWS_MSK_IAM", hasTokenLogin},
+		},
 		Secrets: &Secrets{
 			Noun: "mirror", Kind: "mirror credentials", Destination: mirrorDestination, Path: []string{"settings"},
-			Fields: []string{"source_password", "source_key", "schemas_password", "schemas_key"},
+			Fields: []string{"source_password", "source_key", "source_session_token", "schemas_password", "schemas_key"},
 		},
 	},
 	{Name: MirrorProgress, Format: format.Mirrors, Contents: "mirrors", Restore: PauseMirrors, Standby: NotCopied},

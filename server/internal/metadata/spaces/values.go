@@ -55,9 +55,22 @@ func mirrorDestination(name string, value []byte) []byte {
 		CA        string `json:"source_ca"`
 		Schemas   string
 		SchemasCA string `json:"schemas_ca"`
+		TokenURL  string `json:"source_token_url"`
+		TokenCA   string `json:"source_token_ca"`
 	}](value)
-	data, _ := json.Marshal([]any{Mirrors, name, s.Source, s.TLS, s.Mechanism, s.CA, s.Schemas, s.SchemasCA})
+	destination := []any{Mirrors, name, s.Source, s.TLS, s.Mechanism, s.CA, s.Schemas, s.SchemasCA}
+	if s.TokenURL != "" { // Other mirrors keep the destination that their backups were encrypted for.
+		destination = append(destination, s.TokenURL, s.TokenCA)
+	}
+	data, _ := json.Marshal(destination)
 	return data
+}
+
+func hasTokenLogin(_ string, value []byte) bool {
+	s := settingsOf[struct {
+		Mechanism string `json:"source_mechanism"`
+	}](value)
+	return s.Mechanism == "OAUTHBEARER" || s.Mechanism == "AWS_MSK_IAM"
 }
 
 func isMirrorName(key string) bool { return !strings.Contains(key, "/") }

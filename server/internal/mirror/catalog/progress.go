@@ -26,8 +26,9 @@ func (k ProgressKey) String() string { return k.Link.String() + "/" + strconv.It
 // Progress is what the next leader of a partition needs besides the log. Its existence means that the log was empty
 // or was verified. Leaders write it without a condition: an outdated one causes at most a needless comparison.
 type Progress struct {
-	Start  int64           `json:"start"`  // of the source's log, when the copy began
-	Epochs []convert.Epoch `json:"epochs"` // the latest ones; each is stored before its first batch
+	Start  int64           `json:"start"`         // of the source's log, when the copy began
+	End    int64           `json:"end,omitempty"` // likewise; without it, all records count as newer than the copy
+	Epochs []convert.Epoch `json:"epochs"`        // the latest ones; each is stored before its first batch
 	// Leader is the epoch of the last leader that has sent batches. An older leader's high watermark may be below them.
 	Leader   int32 `json:"leader,omitempty"`
 	Producer int64 `json:"producer,omitempty"`

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
@@ -23,6 +24,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/internal/mirror/verify"
+	"github.com/chroniklog/chronik/server/topicconfig"
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
@@ -52,18 +54,23 @@ type Options struct {
 	Copied   func(bytes float64)
 	// TraitsOf derives a topic's traits from its configs at the source.
 	TraitsOf func(topic string, configs map[string]source.Config) catalog.Traits
+	// ValuesOf derives a topic's effective configs on both sides from those at the source.
+	ValuesOf func(topic string, configs map[string]source.Config) (there, here topicconfig.Values)
+	// Throttle is shared with the mirror's verifications. Assign sets its rate.
+	Throttle *source.Throttle
+	// Memory has the bytes by which all fetches of the node together may exceed source.NearFetch.
+	Memory   *semaphore.Weighted
 	Mutation Mutation
 }
 
 // Copier is safe for concurrent use.
 type Copier struct {
-	o        Options
-	ctx      context.Context
-	cancel   context.CancelFunc
-	wg       sync.WaitGroup
-	throttle throttle
-	route    chan struct{} // wakes the router
-	trim     chan struct{}
+	o      Options
+	ctx    context.Context
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+	route  chan struct{} // wakes the router
+	trim   chan struct{}
 
 	mu      sync.Mutex
 	parts   map[Assignment]*part
@@ -93,7 +100,7 @@ func (c *Copier) Close() {
 
 // Assign sets the partitions to copy, and their total rate in bytes per second. Nothing is appended to any other after it returns.
 func (c *Copier) Assign(assigned map[Assignment]*Stats, rate int64) {
-	c.throttle.rate.Store(rate)
+	c.o.Throttle.SetRate(rate)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for a, p := range c.parts {

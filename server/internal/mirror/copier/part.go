@@ -40,6 +40,7 @@ type part struct {
 	appending sync.Mutex
 
 	backoff    time.Duration
+	fetchErr   error // stays visible until a fetch succeeds
 	tail       *tail // nil once the source has confirmed it
 	connected  bool  // to the source, without a failure there since it confirmed the tail
 	leader     source.Leader
@@ -147,6 +148,12 @@ func (s *Stats) observe(at time.Time, sourceEnd, next int64) (caughtUpAt time.Ti
 	return s.caughtUpAt
 }
 
+func (s *Stats) lastCaughtUp() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.caughtUpAt
+}
+
 // fail records an error, or clears it.
 func (s *Stats) fail(err error) {
 	s.mu.Lock()
@@ -192,26 +199,4 @@ func (s *Stats) Lag() (_ time.Duration, failure string) {
 		return age, s.err
 	}
 	return 0, s.err
-}
-
-// throttle spaces the fetches of all sessions.
-type throttle struct {
-	rate atomic.Int64 // in bytes per second; 0: no limit
-	mu   sync.Mutex
-	next time.Time
-}
-
-// charge returns how long to wait after receiving some bytes.
-func (t *throttle) charge(bytes int) time.Duration {
-	rate := t.rate.Load()
-	if rate == 0 || bytes == 0 {
-		return 0
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if earliest := time.Now().Add(-100 * time.Millisecond); t.next.Before(earliest) { // the time of a fetch counts toward the wait
-		t.next = earliest
-	}
-	t.next = t.next.Add(time.Duration(float64(bytes) / float64(rate) * float64(time.Second)))
-	return time.Until(t.next)
 }

@@ -24,6 +24,8 @@ var errUncommitted = errors.New("waiting for the local replicas")
 type preparation struct {
 	*Copier
 	states   map[source.Partition]catalog.Partition
+	topics   map[string]catalog.Topic
+	deleted  map[*part]*deletion
 	ready    []*part
 	stops    map[*part]catalog.Stop
 	changes  map[*part]func(*catalog.Partition)
@@ -38,7 +40,7 @@ func (c *Copier) prepare(broker int32, parts []*part) []*part {
 		progress: map[catalog.ProgressKey]catalog.Progress{}, holeTo: map[*part]int64{},
 	}
 	if m := c.o.Catalog.Load().Mirrors[c.o.Mirror]; m != nil {
-		x.states = m.Partitions
+		x.states, x.topics = m.Partitions, m.Topics
 	}
 	leaders, queries := map[source.Partition]source.Leader{}, map[source.Partition]source.EpochQuery{}
 	parts = slices.DeleteFunc(parts, func(p *part) bool {
@@ -55,6 +57,7 @@ func (c *Copier) prepare(broker int32, parts []*part) []*part {
 	parts = c.loadTails(parts)
 	now := time.Now()
 	offsets, epochEnds := c.o.Client.Offsets(c.ctx, leaders), c.o.Client.EpochEnds(c.ctx, broker, queries)
+	x.deleted = x.examineDeletions(broker, parts, offsets)
 	for _, p := range parts {
 		there := offsets[p.Partition]
 		epochEnd, asked := epochEnds[p.Partition]
@@ -143,9 +146,12 @@ func (x *preparation) decide(p *part, now time.Time, there source.Offsets, epoch
 	case unknown && p.next == 0 && p.Added:
 		x.setProgress(p, catalog.Progress{CaughtUpAt: now}, convert.Epoch{Epoch: -1})
 	case unknown && p.next == 0:
-		x.setProgress(p, catalog.Progress{Start: there.Start, CaughtUpAt: now}, convert.Epoch{Epoch: -1})
+		x.setProgress(p, catalog.Progress{Start: there.Start, End: there.End, CaughtUpAt: now}, convert.Epoch{Epoch: -1})
 	case verified: // the leader's epoch stands in for that of the last record
 		p.progress.Leader = max(p.leader.Epoch, 0)
+		if unknown {
+			p.progress.End = there.End
+		}
 		x.setProgress(p, p.progress, convert.Epoch{Epoch: p.leader.Epoch, Start: max(p.next-1, 0)})
 		if state.Recheck {
 			x.changes[p] = func(state *catalog.Partition) { state.Recheck = false }
@@ -192,18 +198,22 @@ func (x *preparation) setProgress(p *part, progress catalog.Progress, e convert.
 	p.progress, p.epoch, x.progress[p.key()] = progress, e.Epoch, progress
 }
 
-// bridge plans the hole up to the source's log start, unless that hides records that nobody has agreed to lose.
+// bridge plans the hole up to the source's log start, unless that hides records that would have been kept here and that nobody has agreed to lose.
 func (x *preparation) bridge(p *part, state catalog.Partition, start int64) error {
 	lost := mirrorspec.Range{From: max(p.next, p.progress.Start), To: start}
 	recorded := len(state.Lost) > 0 && state.Lost[len(state.Lost)-1].From <= lost.From && state.Lost[len(state.Lost)-1].To >= lost.To
+	d := x.deleted[p]
+	agreed := state.SkipGap || p.FollowsTrims()
 	switch {
 	case lost.From >= lost.To || recorded || x.o.Mutation.SkipsGaps:
 		if state.SkipGap { // the permission must not apply to a later gap
 			x.changes[p] = func(state *catalog.Partition) { state.SkipGap, state.Recheck = false, false }
 		}
-	case !state.SkipGap && !p.FollowsTrims():
-		return stopError{mirrorspec.Gap, fmt.Sprintf("the source has deleted offsets %d to %d before they were copied; "+
-			"to continue without them, run chronik mirror resume %s --skip-gap", lost.From, lost.To-1, x.o.Mirror)}
+	case !agreed && d.err != nil:
+		return d.err
+	case !agreed && d.unexpected() != "":
+		return stopError{mirrorspec.Gap, fmt.Sprintf("the source has deleted offsets %d to %d before they were copied, and %s; "+
+			"to continue without them, run chronik mirror resume %s --skip-gap", lost.From, lost.To-1, d.unexpected(), x.o.Mirror)}
 	default:
 		x.o.Logger.Warn("a mirror skips records that its source has deleted", "topic", p.Topic, "partition", p.Number, "from", lost.From, "to", lost.To)
 		x.changes[p] = func(state *catalog.Partition) {
@@ -239,7 +249,7 @@ func (x *preparation) finish() []*part {
 		} else {
 			x.trimTo(p, p.progress.Start)
 			p.setTail(p.tail)
-			p.stats.fail(nil)
+			p.stats.fail(p.fetchErr)
 		}
 		return err != nil
 	})

@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	fetchWait     = 500 * time.Millisecond
-	maxFetchBytes = 4 << 20
-	minFetchBytes = 16 << 10
+	fetchWait = 500 * time.Millisecond
+	// congestionTime is how long fetches stay small after the local disk or a follower could not keep up.
+	congestionTime = time.Minute
 	// maxUncommitted is how far a session may be ahead of its followers. commitWait is how long it then waits for one partition.
 	maxUncommitted = 24 << 20
 	commitWait     = time.Second
@@ -48,6 +48,10 @@ type session struct {
 	changed   map[source.Partition]*part     // since the last request
 	forgotten map[source.Partition]uuid.UUID // likewise
 	swept     time.Time
+	byName    bool // a topic has no id
+
+	window      source.Window
+	congestedAt time.Time
 
 	uncommitted      []appended
 	uncommittedBytes int
@@ -80,7 +84,14 @@ func (s *session) run() {
 			s.epoch = 0
 			clear(s.names)
 			wake.Wait(s.ctx, s.wakeUp)
-		} else if err := s.fetch(); err != nil {
+			continue
+		}
+		wait, err := s.fetch()
+		if wait > 0 {
+			retry.Sleep(s.ctx, wait)
+		}
+		if err != nil {
+			s.window = source.Window{}
 			for _, p := range s.active {
 				s.drop(p, err)
 			}
@@ -105,6 +116,13 @@ func (s *session) admit() {
 		}
 		s.active[p.Partition], s.changed[p.Partition], s.names[p.topicID] = p, p, p.Topic
 	}
+	byName := false
+	for _, p := range s.active {
+		byName = byName || p.topicID == uuid.Nil
+	}
+	if byName != s.byName { // A broker's session cannot mix names and ids.
+		s.byName, s.epoch = byName, 0
+	}
 }
 
 func (s *session) isForgotten(p *part) bool {
@@ -119,16 +137,29 @@ func (s *session) remove(p *part) {
 }
 
 func (s *session) drop(p *part, err error) {
+	if errors.Is(err, errAppend) || errors.Is(err, errUncommitted) {
+		s.congestedAt = time.Now()
+	}
+	p.fetchErr = err
 	s.remove(p)
 	s.release(p, err)
 }
 
-func (s *session) request() *kmsg.FetchRequest {
-	maxBytes := int32(maxFetchBytes)
-	if rate := s.throttle.rate.Load(); rate > 0 {
-		maxBytes = int32(min(max(rate/4, minFetchBytes), maxFetchBytes))
+// reserve returns the size of the next fetch, and what it has taken of the node's memory. It never waits for another source.
+func (s *session) reserve() (size int, reserved int64) {
+	size = s.o.Throttle.Limit(s.window.Size())
+	if time.Since(s.congestedAt) > congestionTime {
+		for extra := size - source.NearFetch; extra >= source.NearFetch/4; extra /= 2 {
+			if s.o.Memory.TryAcquire(int64(extra)) {
+				return source.NearFetch + extra, int64(extra)
+			}
+		}
 	}
-	req := source.NewFetch(maxBytes)
+	return min(size, source.NearFetch), 0
+}
+
+func (s *session) request(size int) *kmsg.FetchRequest {
+	req := source.NewFetch(int32(size))
 	req.MaxWaitMillis, req.SessionID, req.SessionEpoch = int32(fetchWait.Milliseconds()), s.id, s.epoch
 	listed := s.changed
 	if s.epoch == 0 {
@@ -139,7 +170,7 @@ func (s *session) request() *kmsg.FetchRequest {
 		t := kmsg.FetchRequestTopic{Topic: topic, TopicID: listed[partitions[0]].topicID}
 		for _, name := range partitions {
 			p := listed[name]
-			offset, limit := p.next, int32(maxFetchBytes)
+			offset, limit := p.next, int32(source.MaxFetch)
 			if p.tail != nil {
 				offset, limit = p.tail.from, p.tail.fetchBytes(p.next)
 			}
@@ -155,18 +186,25 @@ func (s *session) request() *kmsg.FetchRequest {
 	return req
 }
 
-func (s *session) fetch() error {
-	req := s.request()
-	resp, err := s.o.Client.Fetch(s.ctx, s.broker, req)
+// fetch copies one response, and returns how long to wait before the next.
+func (s *session) fetch() (wait time.Duration, _ error) {
+	size, reserved := s.reserve()
+	defer s.o.Memory.Release(reserved)
+	send := s.o.Client.Fetch
+	if s.byName {
+		send = s.o.Client.FetchByName
+	}
+	req, began := s.request(size), time.Now()
+	resp, err := send(s.ctx, s.broker, req)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	switch {
 	case err != nil:
 		if s.id, s.epoch = 0, 0; req.SessionID != 0 && (errors.Is(err, kerr.FetchSessionIDNotFound) || errors.Is(err, kerr.InvalidFetchSessionEpoch)) {
-			return nil
+			return 0, nil
 		}
-		return err
+		return 0, err
 	case resp.SessionID == 0:
 		s.id, s.epoch = 0, 0
 	default:
@@ -174,6 +212,7 @@ func (s *session) fetch() error {
 	}
 	now := time.Now()
 	results, received := s.convert(resp)
+	s.window.Observe(received, now.Sub(began))
 	if received == 0 && resp.ThrottleMillis == 0 {
 		s.settleEmptyTails()
 	}
@@ -182,14 +221,11 @@ func (s *session) fetch() error {
 	if now.Sub(s.swept) >= fetchWait/2 {
 		s.sweep(now)
 	}
-	wait := s.throttle.charge(received)
+	wait = s.o.Throttle.Charge(received)
 	if received > 0 && len(s.changed) == 0 { // the broker sends the start of a batch that it cannot complete
 		wait = max(wait, minBackoff)
 	}
-	if wait > 0 {
-		retry.Sleep(s.ctx, wait)
-	}
-	return nil
+	return wait, nil
 }
 
 // result is what a response has for a partition.
@@ -309,7 +345,7 @@ func (s *session) store(now time.Time, results []result) {
 			stops[p] = catalog.Stop{Reason: mirrorspec.BadBatch, Detail: fmt.Sprintf("%.300s; repair it or delete it at the source, "+
 				"then run chronik mirror resume %s", r.bad, s.o.Mirror)}
 		} else {
-			p.backoff = 0
+			p.backoff, p.fetchErr = 0, nil
 			p.stats.fail(nil)
 		}
 	}
@@ -368,6 +404,10 @@ func (s *session) sweep(now time.Time) {
 		if p.ended() {
 			s.remove(p)
 			continue
+		}
+		if p.fetchErr != nil && p.tail == nil && s.changed[p.Partition] == nil { // The last fetch was from the end of the log.
+			p.fetchErr = nil
+			p.stats.fail(nil)
 		}
 		end, _ := p.stats.SourceEnd()
 		caughtUpAt := p.stats.observe(now, end, p.next)

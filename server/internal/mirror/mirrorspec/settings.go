@@ -19,6 +19,8 @@ const (
 	Plain       = "PLAIN"
 	ScramSHA256 = "SCRAM-SHA-256"
 	ScramSHA512 = "SCRAM-SHA-512"
+	OAuthBearer = "OAUTHBEARER"
+	AWSIAM      = "AWS_MSK_IAM"
 )
 
 const (
@@ -31,6 +33,9 @@ const (
 	maxSources  = 32
 	maxPatterns = 1000
 	maxText     = 1024
+	maxSecret   = 8 * maxText
+
+	keptSecrets = " (a stored one is kept only if the address, the TLS settings and the login are unchanged)"
 )
 
 // Settings define a mirror. They are stored in the metadata.
@@ -56,6 +61,12 @@ type Settings struct {
 	SourceCert      string `json:"source_cert,omitempty"`
 	SourceKey       string `json:"source_key,omitempty"`
 
+	SourceTokenURL     string            `json:"source_token_url,omitempty"`
+	SourceTokenScope   string            `json:"source_token_scope,omitempty"`
+	SourceTokenCA      string            `json:"source_token_ca,omitempty"`
+	SourceExtensions   map[string]string `json:"source_extensions,omitempty"`
+	SourceSessionToken string            `json:"source_session_token,omitempty"`
+
 	SchemasUser     string `json:"schemas_user,omitempty"`
 	SchemasPassword string `json:"schemas_password,omitempty"`
 	SchemasCA       string `json:"schemas_ca,omitempty"`
@@ -76,9 +87,9 @@ func (s *Settings) SchemasCredentials() Credentials {
 	return Credentials{s.SchemasUser, s.SchemasPassword, s.SchemasCA, s.SchemasCert, s.SchemasKey}
 }
 
-// Redacted returns the settings without passwords and private keys.
+// Redacted returns the settings without passwords, tokens and private keys.
 func (s Settings) Redacted() Settings {
-	s.SourcePassword, s.SourceKey, s.SchemasPassword, s.SchemasKey = "", "", "", ""
+	s.SourcePassword, s.SourceKey, s.SourceSessionToken, s.SchemasPassword, s.SchemasKey = "", "", "", "", ""
 	return s
 }
 
@@ -108,13 +119,13 @@ func (s Settings) Prepare(old *Settings) (Settings, error) {
 	}
 	if old != nil {
 		if slices.Equal(s.Source, old.Source) && s.SourceTLS == old.SourceTLS && s.SourceMechanism == old.SourceMechanism {
-			s.SourcePassword, s.SourceKey = s.SourceCredentials().inherit(old.SourceCredentials())
+			s.inheritLogin(old)
 		}
 		if s.Schemas == old.Schemas {
 			s.SchemasPassword, s.SchemasKey = s.SchemasCredentials().inherit(old.SchemasCredentials())
 		}
 	}
-	return s, cmp.Or(s.checkSource(), s.checkSelection(), s.checkSchemas(), s.checkConfigs(), s.CheckCredentials())
+	return s, cmp.Or(s.checkSource(), s.checkLogin(), s.checkSelection(), s.checkSchemas(), s.checkConfigs(), s.CheckCredentials())
 }
 
 func (c Credentials) inherit(old Credentials) (password, key string) {
@@ -147,7 +158,13 @@ func (s *Settings) normalize() {
 	s.Schemas = strings.TrimRight(textinput.Trim(s.Schemas), "/")
 	s.SourceUser, s.SchemasUser = textinput.Trim(s.SourceUser), textinput.Trim(s.SchemasUser)
 	s.SourceMechanism = strings.ReplaceAll(strings.ToUpper(textinput.Trim(s.SourceMechanism)), "_", "-")
-	if s.SourceUser != "" {
+	s.SourceTokenURL, s.SourceTokenScope = textinput.Trim(s.SourceTokenURL), textinput.Trim(s.SourceTokenScope)
+	switch {
+	case s.SourceMechanism == "AWS-MSK-IAM":
+		s.SourceMechanism = AWSIAM
+	case s.SourceTokenURL != "":
+		s.SourceMechanism = cmp.Or(s.SourceMechanism, OAuthBearer)
+	case s.SourceUser != "":
 		s.SourceMechanism = cmp.Or(s.SourceMechanism, ScramSHA512)
 	}
 	s.SourceTLS = s.SourceTLS || s.SourceCA != "" || s.SourceCert != ""
@@ -184,14 +201,7 @@ func (s *Settings) checkSource() error {
 			return Invalidf("source %.200q must have the form HOST:PORT, such as kafka1:9092", address)
 		}
 	}
-	switch {
-	case !slices.Contains([]string{"", Plain, ScramSHA256, ScramSHA512}, s.SourceMechanism):
-		return Invalidf("source_mechanism %.40q is not supported: use %s, %s or %s", s.SourceMechanism, Plain, ScramSHA256, ScramSHA512)
-	case s.SourceMechanism != "" && s.SourceUser == "":
-		return Invalidf("source_mechanism needs source_user")
-	case s.SourceUser != "" && !s.SourceTLS && !s.AllowPlaintext:
-		return Invalidf("the login would be sent without TLS: set source_tls, or allow_plaintext on a trusted network")
-	case s.Throttle != 0 && s.Throttle < MinThrottle:
+	if s.Throttle != 0 && s.Throttle < MinThrottle {
 		return Invalidf("throttle must be at least %d bytes per second, or 0 for no limit", MinThrottle)
 	}
 	return nil
@@ -248,20 +258,19 @@ func (s *Settings) checkConfigs() error {
 
 // CheckCredentials rejects incomplete credentials. A mirror has such if it was restored without its secrets.
 func (s *Settings) CheckCredentials() error {
-	return cmp.Or(s.SourceCredentials().check("source"), s.SchemasCredentials().check("schemas"))
+	return cmp.Or(s.checkSourceCredentials(), s.SchemasCredentials().check("schemas"))
 }
 
 func (c Credentials) check(prefix string) error {
-	const kept = " (a stored one is kept only if the address, the TLS settings and the login are unchanged)"
 	switch {
-	case len(c.User) > maxText || len(c.Password) > 8*maxText:
-		return Invalidf("%[1]s_user can have at most %[2]d bytes, and %[1]s_password %[3]d", prefix, maxText, 8*maxText)
+	case len(c.User) > maxText || len(c.Password) > maxSecret:
+		return Invalidf("%[1]s_user can have at most %[2]d bytes, and %[1]s_password %[3]d", prefix, maxText, maxSecret)
 	case c.User != "" && c.Password == "":
-		return Invalidf("%[1]s_user needs %[1]s_password%[2]s", prefix, kept)
+		return Invalidf("%[1]s_user needs %[1]s_password%[2]s", prefix, keptSecrets)
 	case c.User == "" && c.Password != "":
 		return Invalidf("%[1]s_password needs %[1]s_user", prefix)
 	case c.Cert != "" && c.Key == "":
-		return Invalidf("%[1]s_cert needs %[1]s_key%[2]s", prefix, kept)
+		return Invalidf("%[1]s_cert needs %[1]s_key%[2]s", prefix, keptSecrets)
 	case c.Cert == "" && c.Key != "":
 		return Invalidf("%[1]s_key needs %[1]s_cert", prefix)
 	case strings.Contains(c.CA+c.Cert, "PRIVATE KEY"): // these fields are returned

@@ -9,11 +9,11 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/sasl/plain"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
+	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/chroniklog/chronik/server/internal/base/textinput"
 	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
@@ -25,18 +25,39 @@ const (
 	// maxResponse is higher, so that an oversized batch stops only its partition.
 	maxResponse = 256 << 20
 	dialTimeout = 5 * time.Second
-	// RequestTimeout limits one request to the source, with its retries.
+	// RequestTimeout is how long a request to the source may make no progress.
 	RequestTimeout = 15 * time.Second
+	clientID       = "chronik-mirror"
 )
 
 // Dial opens a connection to HOST:PORT, if the operator allows it.
 type Dial func(ctx context.Context, address string) (net.Conn, error)
 
 // Client is a client of the source's brokers. It connects on first use.
-type Client struct{ *kgo.Client }
+type Client struct {
+	*kgo.Client
+	received atomic.Int64 // bytes, on all connections
+}
 
 // Connect returns a client, or an ErrInvalid if the credentials are unusable.
 func Connect(s *mirrorspec.Settings, dial Dial, extra ...kgo.Opt) (*Client, error) {
+	c, err := NewConnector(s, dial)
+	if err != nil {
+		return nil, err
+	}
+	return c.Connect(extra...)
+}
+
+// Connector makes clients that share their OAuth tokens. It is safe for concurrent use.
+type Connector struct {
+	seeds []string
+	dial  Dial
+	tls   *tls.Config    // nil for plaintext
+	login sasl.Mechanism // nil for none
+}
+
+// NewConnector returns an ErrInvalid if the credentials are unusable.
+func NewConnector(s *mirrorspec.Settings, dial Dial) (*Connector, error) {
 	if err := s.CheckCredentials(); err != nil {
 		return nil, err
 	}
@@ -47,27 +68,39 @@ func Connect(s *mirrorspec.Settings, dial Dial, extra ...kgo.Opt) (*Client, erro
 	if !s.SourceTLS {
 		config = nil
 	}
+	login, err := loginOf(s, dial)
+	if err != nil {
+		return nil, err
+	}
+	return &Connector{seeds: s.Source, dial: dial, tls: config, login: login}, nil
+}
+
+// Connect returns a client with its own connections.
+func (c *Connector) Connect(extra ...kgo.Opt) (_ *Client, err error) {
+	client := &Client{}
+	dial := func(ctx context.Context, address string) (net.Conn, error) {
+		conn, err := c.dial(ctx, address)
+		if err != nil {
+			return nil, err
+		}
+		return newProgressConn(conn, &client.received), nil
+	}
 	opts := []kgo.Opt{
-		kgo.SeedBrokers(s.Source...), kgo.ClientID("chronik-mirror"), kgo.DisableClientMetrics(), kgo.BrokerMaxReadBytes(maxResponse),
-		kgo.RequestRetries(max(3, 2*len(s.Source))), kgo.MetadataMinAge(100 * time.Millisecond), kgo.RequestTimeoutOverhead(RequestTimeout),
-		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
+		kgo.SeedBrokers(c.seeds...), kgo.ClientID(clientID), kgo.DisableClientMetrics(), kgo.BrokerMaxReadBytes(maxResponse),
+		kgo.RequestRetries(max(3, 2*len(c.seeds))), kgo.MetadataMinAge(100 * time.Millisecond), kgo.RequestTimeoutOverhead(RequestTimeout),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }), kgo.RetryTimeout(RequestTimeout),
 		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
-			return dialBroker(ctx, dial, address, config)
+			return dialBroker(ctx, dial, address, c.tls)
 		}),
 	}
-	switch login := (scram.Auth{User: s.SourceUser, Pass: s.SourcePassword}); s.SourceMechanism {
-	case mirrorspec.Plain:
-		opts = append(opts, kgo.SASL(plain.Auth{User: s.SourceUser, Pass: s.SourcePassword}.AsMechanism()))
-	case mirrorspec.ScramSHA256:
-		opts = append(opts, kgo.SASL(login.AsSha256Mechanism()))
-	case mirrorspec.ScramSHA512:
-		opts = append(opts, kgo.SASL(login.AsSha512Mechanism()))
+	if c.login != nil {
+		opts = append(opts, kgo.SASL(c.login))
 	}
-	client, err := kgo.NewClient(append(opts, extra...)...)
+	client.Client, err = kgo.NewClient(append(opts, extra...)...)
 	if err != nil {
 		return nil, mirrorspec.Invalidf("source: %v", err)
 	}
-	return &Client{client}, nil
+	return client, nil
 }
 
 func dialBroker(ctx context.Context, dial Dial, address string, config *tls.Config) (net.Conn, error) {
@@ -86,12 +119,17 @@ func dialBroker(ctx context.Context, dial Dial, address string, config *tls.Conf
 	return secured, nil
 }
 
-// RegistryClient returns an HTTP client that uses no proxy and follows no redirect, which could take the password elsewhere.
+// RegistryClient returns a client for the source's schema registry.
 func RegistryClient(s *mirrorspec.Settings, dial Dial) (*http.Client, error) {
 	config, err := tlsConfig("schemas", s.SchemasCredentials())
 	if err != nil {
 		return nil, err
 	}
+	return httpClient(config, dial), nil
+}
+
+// httpClient uses no proxy and follows no redirect, which could take the password elsewhere.
+func httpClient(config *tls.Config, dial Dial) *http.Client {
 	return &http.Client{
 		Timeout:       time.Minute,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -101,7 +139,7 @@ func RegistryClient(s *mirrorspec.Settings, dial Dial) (*http.Client, error) {
 				return dialBroker(ctx, dial, address, nil)
 			},
 		},
-	}, nil
+	}
 }
 
 func tlsConfig(prefix string, c mirrorspec.Credentials) (*tls.Config, error) {

@@ -25,7 +25,7 @@ type Metadata struct {
 
 // Topic is a topic of the source.
 type Topic struct {
-	ID       uuid.UUID // zero before Kafka 2.8
+	ID       uuid.UUID // zero before Kafka 2.8, and with an older inter.broker.protocol.version
 	Internal bool
 	Err      error
 	Leaders  []Leader // by partition
@@ -44,7 +44,7 @@ func (p Partition) String() string { return p.Topic + "/" + strconv.Itoa(int(p.N
 
 // Describe returns the named topics, or all if topics is nil. It never creates one.
 func (c *Client) Describe(ctx context.Context, topics []string) (Metadata, error) {
-	return describe(ctx, c, topics)
+	return c.describe(ctx, c, topics)
 }
 
 // DescribeAtEach returns each broker's view of the named topics. One that is cut off or lags has an old view.
@@ -53,14 +53,12 @@ func (c *Client) DescribeAtEach(ctx context.Context, brokers []int32, topics []s
 	var g errgroup.Group
 	g.SetLimit(16)
 	for i, id := range brokers {
-		g.Go(func() (err error) { views[i], err = describe(ctx, c.Broker(int(id)), topics); return err })
+		g.Go(func() (err error) { views[i], err = c.describe(ctx, c.Broker(int(id)), topics); return err })
 	}
 	return views, g.Wait()
 }
 
-func describe(ctx context.Context, from kmsg.Requestor, topics []string) (Metadata, error) {
-	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
-	defer cancel()
+func (c *Client) describe(ctx context.Context, from kmsg.Requestor, topics []string) (Metadata, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	if topics != nil {
 		req.Topics = []kmsg.MetadataRequestTopic{}
@@ -68,10 +66,11 @@ func describe(ctx context.Context, from kmsg.Requestor, topics []string) (Metada
 	for _, name := range topics {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
-	resp, err := req.RequestWith(ctx, from)
+	answer, err := c.requestUntilSilent(ctx, from, req)
 	if err != nil {
 		return Metadata{}, fmt.Errorf("read the source's metadata: %w", err)
 	}
+	resp := answer.(*kmsg.MetadataResponse)
 	m := Metadata{Topics: map[string]Topic{}}
 	if resp.ClusterID != nil {
 		m.ClusterID = fmt.Sprintf("%.200s", *resp.ClusterID)
@@ -150,16 +149,14 @@ func (c *Client) Configs(ctx context.Context, topics []string) (configs map[stri
 		for _, name := range chunk {
 			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name})
 		}
-		limited, cancel := context.WithTimeout(ctx, RequestTimeout)
-		resp, err := req.RequestWith(limited, c)
-		cancel()
+		resp, err := c.requestUntilSilent(ctx, c, req)
 		for _, name := range chunk {
 			failed[name] = cmp.Or(err, errOmitted)
 		}
 		if err != nil {
 			continue
 		}
-		for _, r := range resp.Resources {
+		for _, r := range resp.(*kmsg.DescribeConfigsResponse).Resources {
 			if failed[r.ResourceName] = kerr.ErrorForCode(r.ErrorCode); r.ErrorCode != 0 {
 				continue
 			}

@@ -3,7 +3,10 @@ package source
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"os"
+	"slices"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -128,6 +131,36 @@ func (c *Client) EpochEnds(ctx context.Context, broker int32, queries map[Partit
 	return result
 }
 
+// Sizes returns the bytes of partitions on a broker's disks. It omits those that it cannot read, as without Describe on the cluster.
+func (c *Client) Sizes(ctx context.Context, broker int32, topics map[string][]Partition) map[Partition]int64 {
+	if len(topics) == 0 {
+		return nil
+	}
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	for topic, partitions := range topics {
+		t := kmsg.DescribeLogDirsRequestTopic{Topic: topic}
+		for _, p := range partitions {
+			t.Partitions = append(t.Partitions, p.Number)
+		}
+		req.Topics = append(req.Topics, t)
+	}
+	resp, err := c.request(ctx, broker, req)
+	if err != nil {
+		return nil
+	}
+	sizes := map[Partition]int64{}
+	for _, dir := range resp.(*kmsg.DescribeLogDirsResponse).Dirs {
+		for _, t := range dir.Topics {
+			for _, p := range t.Partitions {
+				if !p.IsFuture {
+					sizes[Partition{t.Topic, p.Partition}] = p.Size
+				}
+			}
+		}
+	}
+	return sizes
+}
+
 // NewFetch returns a read_committed request without partitions and without a session.
 func NewFetch(maxBytes int32) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
@@ -144,6 +177,23 @@ func NewFetchPartition(number, epoch int32, offset int64, maxBytes int32) kmsg.F
 
 // Fetch sends one request, without retries. The caller checks the response's error codes.
 func (c *Client) Fetch(ctx context.Context, broker int32, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
+	if slices.ContainsFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool { return t.TopicID == [16]byte{} }) {
+		return c.FetchByName(ctx, broker, req)
+	}
+	return c.fetch(ctx, broker, req)
+}
+
+// FetchByName is Fetch for a session that has a topic without an id, which its later requests need not list.
+func (c *Client) FetchByName(ctx context.Context, broker int32, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
+	return c.fetch(ctx, broker, namedFetch{req})
+}
+
+type namedFetch struct{ *kmsg.FetchRequest }
+
+// MaxVersion returns the last version that has topic names.
+func (namedFetch) MaxVersion() int16 { return 12 }
+
+func (c *Client) fetch(ctx context.Context, broker int32, req kmsg.Request) (*kmsg.FetchResponse, error) {
 	resp, err := c.request(ctx, broker, req)
 	if err != nil {
 		return nil, err
@@ -154,6 +204,9 @@ func (c *Client) Fetch(ctx context.Context, broker int32, req *kmsg.FetchRequest
 // request relies on the client's own timeout, which allows for a fetch's wait.
 func (c *Client) request(ctx context.Context, broker int32, req kmsg.Request) (kmsg.Response, error) {
 	resp, err := c.Broker(int(broker)).Request(ctx, req)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return nil, fmt.Errorf("broker %d of the source does not respond: %w", broker, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("broker %d of the source: %w", broker, err)
 	}

@@ -91,6 +91,7 @@ type sourceReader struct {
 	topicID [16]byte
 	leader  *source.Leader // nil: unknown
 	offset  int64
+	window  source.Window
 	records []*kgo.Record
 	rec     record.Record
 }
@@ -102,7 +103,7 @@ func (r *sourceReader) retrying(ctx context.Context, attempt func() error) (err 
 			err = attempt()
 		}
 		if err != nil {
-			r.leader = nil
+			r.leader, r.window = nil, source.Window{}
 		}
 		return err != nil && !errors.Is(err, errTrimmed) && !errors.Is(err, source.ErrReplaced) && !errors.Is(err, kerr.UnknownTopicOrPartition) &&
 			!errors.Is(err, kerr.TopicAuthorizationFailed)
@@ -163,11 +164,16 @@ func (r *sourceReader) next(ctx context.Context, end int64) (*record.Record, err
 }
 
 func (r *sourceReader) fetch(ctx context.Context) error {
-	req := source.NewFetch(readBytes)
+	size := min(r.window.Size(), readBytes)
+	for _, t := range r.target.Throttles {
+		size = t.Limit(size)
+	}
+	req := source.NewFetch(int32(size))
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.target.Topic, TopicID: r.topicID, Partitions: []kmsg.FetchRequestTopicPartition{
-		source.NewFetchPartition(r.target.Number, r.leader.Epoch, r.offset, readBytes),
+		source.NewFetchPartition(r.target.Number, r.leader.Epoch, r.offset, int32(size)),
 	}}}
 	req.MaxWaitMillis = 500
+	began := time.Now()
 	resp, err := r.client.Fetch(ctx, r.leader.Broker, req)
 	if err != nil {
 		return err
@@ -175,6 +181,14 @@ func (r *sourceReader) fetch(ctx context.Context) error {
 		return errors.Join(errors.New("the source's response omits the partition"), kerr.ErrorForCode(resp.ErrorCode))
 	}
 	p := &resp.Topics[0].Partitions[0]
+	r.window.Observe(len(p.RecordBatches), time.Since(began))
+	var wait time.Duration
+	for _, t := range r.target.Throttles {
+		wait = max(wait, t.Charge(len(p.RecordBatches)))
+	}
+	if wait > 0 && !retry.Sleep(ctx, wait) {
+		return context.Cause(ctx)
+	}
 	fetched, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: r.offset, IsolationLevel: kgo.ReadCommitted()},
 		p, decompressor{kgo.DefaultDecompressor()}, nil)
 	switch {

@@ -41,6 +41,8 @@ type Target struct {
 	MinEpoch int32
 	// MaxKeys limits the keys in memory, above which the partition is read several times. Zero selects the default.
 	MaxKeys int
+	// Throttles all limit the reading of the source.
+	Throttles []*source.Throttle
 }
 
 // difference ends a comparison.
