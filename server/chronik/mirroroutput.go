@@ -125,6 +125,7 @@ func writeMirror(out io.Writer, m *client.Mirror) error {
 func (w mirrorPage) settings(s *client.MirrorSettings) {
 	w.field("source", strings.Join(s.Source, ","))
 	w.field("source user", strings.TrimSpace(s.SourceUser+" "+s.SourceMechanism))
+	w.field("token URL", s.SourceTokenURL)
 	w.field("topics", strings.Join(s.Topics, ","))
 	w.field("excluded topics", strings.Join(s.ExcludeTopics, ","))
 	w.field("groups", cmp.Or(strings.Join(s.Groups, ","), "none"))

@@ -20,6 +20,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
@@ -58,6 +59,9 @@ func (s *Service) Put(ctx context.Context, name string, requested mirrorspec.Set
 		return mirrorspec.Status{}, false, err
 	}
 	settings, err := s.prepare(s.catalog.Load(), name, requested, createOnly)
+	if err == nil && settings.HasTokenLogin() {
+		err = s.meta.RequireFormat(ctx, format.MirrorLogins, errorf(server.ErrNodeState, "mirrors cannot use %s yet", settings.SourceMechanism))
+	}
 	if err != nil {
 		return mirrorspec.Status{}, false, err
 	}
@@ -151,8 +155,10 @@ func (s *Service) checkSource(ctx context.Context, settings *mirrorspec.Settings
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	addresses := settings.Source
-	if u, err := url.Parse(settings.Schemas); err == nil && settings.Schemas != "" {
-		addresses = append(slices.Clip(addresses), net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])))
+	for _, endpoint := range []string{settings.Schemas, settings.SourceTokenURL} {
+		if u, err := url.Parse(endpoint); err == nil && endpoint != "" {
+			addresses = append(slices.Clip(addresses), net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])))
+		}
 	}
 	if err := s.checkAllowed(ctx, addresses); err != nil {
 		return "", mirrorspec.Invalidf("%v", err)

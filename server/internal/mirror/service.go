@@ -18,6 +18,7 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
@@ -71,6 +72,7 @@ type Options struct {
 	Allow          []string        // --mirror-allow
 	Listeners      func() []string // see egress.Options
 	HasObjectStore bool
+	FetchMemory    int64 // in bytes, for large fetches from distant sources
 
 	// The rest is for tests, and may be zero.
 	Network    egress.Network
@@ -122,6 +124,7 @@ func New(o Options) (_ *Service, err error) {
 	s.feed = &feed.Server{
 		Broker: o.Broker, Meta: s.meta, Cache: s.replicas.Cache(), Catalog: s.catalog, Security: o.Security, Logger: o.Logger, Settle: s.settle,
 	}
+	s.local.memory = semaphore.NewWeighted(o.FetchMemory)
 	s.copied = newCopiedBytes()
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s, nil

@@ -205,6 +205,7 @@ func (x *topicSync) syncTopic(ctx context.Context, name string) (catalog.Topic, 
 		x.link(&t, local, local.Topic.Partitions)
 	}
 	plan := planConfigs(name, x.configs[name], x.m.Settings.Configs, x.o.HasObjectStore)
+	plan.noteBatchLimit(x.configs[name], x.replicas.MaxBatchBytes())
 	if t.Compacted && !plan.traits.Compacted {
 		plan.traits.Compacted, plan.traits.DeleteRetention = true, t.DeleteRetention
 	}
