@@ -8602,6 +8602,10 @@ components:
         created_at: {type: string, format: date-time}
         source_cluster_id: {type: string}
         error: {type: string, description: 'A failure that is being retried, or why the mirror is paused.'}
+        warnings:
+          type: array
+          items: {type: string}
+          description: What will differ from the source, such as patterns that match nothing and narrowed ACLs.
         topic_count: {type: integer, format: int32}
         stopped_partitions: {type: integer, format: int32}
         lag_records: {type: integer, format: int64, description: The offsets between the local and the source's high watermark.}

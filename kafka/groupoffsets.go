@@ -147,6 +147,15 @@ func failedTopics(want *kmsg.OffsetFetchRequestGroup, code int16) (list []kmsg.O
 	return list
 }
 
+// fetchedTopic authorizes a topic of an OffsetFetch, and returns its name.
+func (k *Listener) fetchedTopic(call *call, t *kmsg.OffsetFetchRequestGroupTopic) (name string, code int16) {
+	if call.version < offsetTopicIDs { // the topic is not looked up, so the offsets of a deleted one can be returned
+		return t.Topic, codeOf(call.authorize(auth.Topic, t.Topic))
+	}
+	topic, code := k.offsetTopic(call, "", t.TopicID)
+	return topic.Name, code
+}
+
 // fetchGroup returns a group's offsets for the requested partitions, or all of them if the list is null.
 func (k *Listener) fetchGroup(ctx context.Context, call *call, want *kmsg.OffsetFetchRequestGroup, stable bool,
 ) kmsg.OffsetFetchResponseGroup {
@@ -159,6 +168,13 @@ func (k *Listener) fetchGroup(ctx context.Context, call *call, want *kmsg.Offset
 	var all map[group.TopicPartition]group.Commit
 	var undecided map[group.TopicPartition]bool // read before the offsets, to not miss a concurrent commit
 	err := call.authorize(auth.Group, want.Group)
+	names, codes := make([]string, len(want.Topics)), make([]int16, len(want.Topics))
+	for i := 0; err == nil && i < len(want.Topics); i++ {
+		names[i], codes[i] = k.fetchedTopic(call, &want.Topics[i])
+		if codes[i] == codeNone {
+			who.Reads = append(who.Reads, names[i])
+		}
+	}
 	if err == nil && stable {
 		undecided, err = k.groups.Undecided(ctx, want.Group)
 	}
@@ -181,13 +197,8 @@ func (k *Listener) fetchGroup(ctx context.Context, call *call, want *kmsg.Offset
 	for i := range want.Topics {
 		t := kmsg.NewOffsetFetchResponseGroupTopic()
 		t.Topic, t.TopicID = want.Topics[i].Topic, want.Topics[i].TopicID
-		// A request by name does not look up the topic, so it can return offsets of a deleted topic.
-		name, code, found := t.Topic, codeNone, all
-		if call.version >= offsetTopicIDs {
-			var topic server.Topic
-			topic, code = k.offsetTopic(call, "", t.TopicID)
-			name = topic.Name
-		} else if code = codeOf(call.authorize(auth.Topic, name)); code != codeNone {
+		name, code, found := names[i], codes[i], all
+		if code != codeNone {
 			found = nil
 		}
 		for _, index := range want.Topics[i].Partitions {

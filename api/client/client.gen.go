@@ -2392,6 +2392,9 @@ type Mirror struct {
 
 	// Topics Absent in a list.
 	Topics *[]MirrorTopic `json:"topics,omitempty"`
+
+	// Warnings What will differ from the source, such as patterns that match nothing and narrowed ACLs.
+	Warnings *[]string `json:"warnings,omitempty"`
 }
 
 // MirrorList defines model for MirrorList.
@@ -2575,25 +2578,40 @@ type MirrorSettings struct {
 	// SourceCert A client certificate for the brokers as PEM.
 	SourceCert *string `json:"source_cert,omitempty"`
 
+	// SourceExtensions SASL extensions for `OAUTHBEARER`. They are returned, so they must not be secret.
+	SourceExtensions *map[string]string `json:"source_extensions,omitempty"`
+
 	// SourceKey The private key of `source_cert` as PEM. It is never returned.
 	SourceKey *string `json:"source_key,omitempty"`
 
-	// SourceMechanism `PLAIN`, `SCRAM-SHA-256` or `SCRAM-SHA-512`, which is the default with a user.
+	// SourceMechanism `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512`, `OAUTHBEARER` or `AWS_MSK_IAM`. Defaults to `OAUTHBEARER` with `source_token_url`, and otherwise to `SCRAM-SHA-512` with a user.
 	SourceMechanism *string `json:"source_mechanism,omitempty"`
 
-	// SourcePassword The password of `source_user`. It is never returned.
+	// SourcePassword The password or secret of `source_user`, or a fixed token for `OAUTHBEARER`. It is never returned.
 	SourcePassword *string `json:"source_password,omitempty"`
+
+	// SourceSessionToken The session token of temporary AWS credentials. It is never returned.
+	SourceSessionToken *string `json:"source_session_token,omitempty"`
 
 	// SourceTls Connect to the brokers with TLS. `source_ca` and `source_cert` imply it.
 	SourceTls *bool `json:"source_tls,omitempty"`
 
-	// SourceUser The user name for the brokers.
+	// SourceTokenCa The CA certificates of `source_token_url` as PEM. Defaults to the system's CAs.
+	SourceTokenCa *string `json:"source_token_ca,omitempty"`
+
+	// SourceTokenScope The scopes to request from `source_token_url`, separated by spaces.
+	SourceTokenScope *string `json:"source_token_scope,omitempty"`
+
+	// SourceTokenUrl The OAuth endpoint that issues tokens for the client credentials. The nodes must allow it with `--mirror-allow`.
+	SourceTokenUrl *string `json:"source_token_url,omitempty"`
+
+	// SourceUser The user name for the brokers, the OAuth client ID, or the AWS access key ID.
 	SourceUser *string `json:"source_user,omitempty"`
 
 	// Standby Copy a whole Chronik cluster, with its topic IDs, accounts, schemas, queues and schedules. This cluster must be empty unless `adopt` is set, and responds to changes with 503 `read_only` until the promotion. Set `topics` to `["*"]`.
 	Standby *bool `json:"standby,omitempty"`
 
-	// Throttle A limit in bytes per second, at least 1024. 0 means no limit.
+	// Throttle A limit in bytes per second for copying and verifying, at least 1024. 0 means no limit.
 	Throttle *int64 `json:"throttle,omitempty"`
 
 	// Topics Names of the topics to copy, in which `*` matches anything. Internal topics are never copied.

@@ -101,6 +101,11 @@ func (c MirrorCreateCmd) Run(ctx context.Context, streams Streams) error {
 	if err != nil {
 		return err
 	}
+	if !c.JSON() {
+		for _, warning := range m.Warnings {
+			fmt.Fprintln(streams.Err, "warning:", printable(warning))
+		}
+	}
 	if m.TopicCount == 0 && !c.Standby && !c.JSON() {
 		fmt.Fprintln(streams.Err, "warning: no topic of the source matches yet; patterns are names in which only * is special")
 	}

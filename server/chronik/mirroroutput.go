@@ -68,6 +68,7 @@ func writeMirror(out io.Writer, m *client.Mirror) error {
 	w.field("mirror", m.Name)
 	w.field("state", m.State)
 	w.field("error", m.Error)
+	w.field("warning", m.Warnings...)
 	w.field("lag", fmt.Sprintf("%d offset(s), %v", m.LagRecords, lagTime(m.LagSeconds)))
 	w.field("stopped partitions", strconv.Itoa(m.StoppedPartitions))
 	w.field("source cluster", m.SourceClusterID)

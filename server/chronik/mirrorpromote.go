@@ -21,7 +21,7 @@ type MirrorPromoteCmd struct {
 	Remote          `embed:""`
 	MirrorSelection `embed:""`
 	Force           bool          `name:"force" help:"Do not wait for the source. Records that are not copied yet will be missing."`
-	DryRun          bool          `name:"dry-run" help:"Only show what blocks the promotion, or with --force, what would be missing."`
+	DryRun          bool          `name:"dry-run" help:"Only show what blocks the promotion, and what would differ or be missing."`
 	QuietFor        time.Duration `name:"quiet-for" default:"10s" help:"How long the source must have had no writes."`
 	Timeout         milliseconds  `name:"timeout" default:"5m" help:"How long to wait for the source. After that, mirroring continues."`
 	Retry           `embed:""`
@@ -29,10 +29,10 @@ type MirrorPromoteCmd struct {
 
 // Help shows examples.
 func (MirrorPromoteCmd) Help() string {
-	return `The promotion waits until the source is quiet and everything is copied, so it loses nothing. Start
-it, then stop the source's producers and consumers, and revoke their Write permission there. With
---acls, an earlier revocation would be copied. If the source is lost, use --force, which reports
-what may be missing.
+	return `First stop the source's producers and consumers, and then revoke Write there. The promotion waits
+until the source is quiet and everything is copied, but a producer that only pauses would be left
+behind. With --acls, producers keep Write here if it was revoked after their topic's last record,
+within the last 24 hours. If the source is lost, use --force, which reports what may be missing.
 
 The cluster continues if you interrupt the command, and running it again shows the progress. To
 cancel a planned promotion, run "chronik mirror pause".

@@ -79,8 +79,13 @@ func (c *Coordinator) Attend(ctx context.Context, a Attendance) (Seat, error) {
 func (s *shard) awaitSeat(ctx context.Context, a *Attendance) (Seat, error) {
 	wait := time.NewTimer(a.Wait)
 	defer wait.Stop()
+	release, err := s.resume(ctx, a.Group, s.startingTopics(a))
+	if err != nil {
+		return Seat{}, err
+	}
 	for first := true; ; first = false {
 		seat, changed, err := s.attend(a.Group, &a.Attend)
+		release()
 		if !first && errors.Is(err, group.ErrUnknownMember) { // it has left during the wait; an older node expects no error
 			return Seat{}, nil
 		}
@@ -127,13 +132,16 @@ func (s *shard) acknowledge(ctx context.Context, a *Attendance) error {
 		}
 	}
 	s.mu.Unlock()
-	err := s.c.Commit(ctx, Committer{Group: a.Group, MemberID: member, Generation: a.Generation}, offsets)
+	defer s.unlockAcks(a.Group, member)
+	return s.c.Commit(ctx, Committer{Group: a.Group, MemberID: member, Generation: a.Generation}, offsets)
+}
+
+func (s *shard) unlockAcks(id, member string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	key := acker{a.Group, member}
+	key := acker{id, member}
 	close(s.acking[key])
 	delete(s.acking, key)
-	return err
 }
 
 // acker is a member whose ack is being committed.

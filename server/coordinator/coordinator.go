@@ -71,6 +71,10 @@ type Options struct {
 	// IsRestoring reports whether a restore may still bring back offsets in a topic.
 	// For the zero id, it reports whether the cluster is being restored. Optional.
 	IsRestoring func(server.TopicID) bool
+	// MirroredSince returns those of the topics on which a mirror copies a group's offsets, as in Front.Mirror.
+	// SourceOffsets reads these offsets now. Both are optional, but only together.
+	MirroredSince func(group string, topics []string) map[string]int64
+	SourceOffsets func(ctx context.Context, group string, topics []string) (SourceOffsets, error)
 }
 
 func (o *Options) setDefaults() {

@@ -36,6 +36,8 @@ const (
 type MirroredGroup struct {
 	Group   string
 	Offsets []Committed
+
+	resuming bool // a consumer is about to start from the offsets, so the group may have members
 }
 
 // MirrorResult is the outcome for one group. If it is zero, the group has the offsets.
@@ -140,7 +142,11 @@ func (c *Coordinator) mirror(ctx context.Context, first string, q *mirrorRequest
 			if p, err := c.router.Topic.Partition(g.Group); err != nil || p != s.Partition {
 				return fmt.Errorf("%w: group %q is not in partition %d", forward.ErrMalformed, g.Group, s.Partition)
 			}
-			var err error
+			unlock, err := s.lockMirroring(ctx, g.Group)
+			if err != nil {
+				return err
+			}
+			defer unlock()
 			if results[i].Skipped, err = s.mirror(ctx, q.Since, g); errors.Is(err, ErrNotCoordinator) {
 				return err // the request is retried at the new coordinator
 			} else if err != nil {
@@ -161,7 +167,7 @@ func (s *shard) mirror(ctx context.Context, since map[string]int64, g MirroredGr
 		s.mu.Lock()
 		e, err := s.entry(g.Group, true)
 		if err == nil {
-			skipped = s.usedHere(e, since)
+			skipped = s.usedHere(e, since, g.resuming)
 		}
 		if err != nil || skipped != "" {
 			s.mu.Unlock()
@@ -178,12 +184,12 @@ func (s *shard) mirror(ctx context.Context, since map[string]int64, g MirroredGr
 }
 
 // usedHere returns why a mirror must leave the group alone, or "". Called with mu held.
-func (s *shard) usedHere(e *entry, since map[string]int64) string {
-	if e.g.Size() > 0 {
+func (s *shard) usedHere(e *entry, since map[string]int64, resuming bool) string {
+	if e.g.Size() > 0 && !resuming {
 		return skipMembers
 	}
 	for tp, k := range e.offsets {
-		if from, mirrored := since[tp.Topic]; mirrored && !k.Mirrored && k.At >= from && !s.orphaned(&k) && !isStartMarker(&k.Commit) {
+		if from, mirrored := since[tp.Topic]; mirrored && s.isOwnCommit(&k, from) {
 			return skipCommitted
 		}
 	}
@@ -202,6 +208,11 @@ func (s *shard) usedHere(e *entry, since map[string]int64) string {
 		}
 	}
 	return ""
+}
+
+// isOwnCommit reports whether a client has committed an offset in this cluster since a time. Called with mu held.
+func (s *shard) isOwnCommit(k *group.Kept, since int64) bool {
+	return !k.Mirrored && k.At >= since && !s.orphaned(k) && !isStartMarker(&k.Commit)
 }
 
 // committing reports whether a commit on one of the topics is in flight.

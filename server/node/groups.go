@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"math"
 
 	"github.com/chroniklog/chronik/server"
@@ -23,6 +24,10 @@ func (n *Node) newCoordinator() *coordinator.Coordinator {
 		Group: group.Config{InitialDelay: delay, MinSession: n.cfg.GroupMinSessionTimeout, MaxSession: n.cfg.GroupMaxSessionTimeout},
 		IsRestoring: func(id server.TopicID) bool {
 			return metadata.RestoreInProgress() || metadata.RestoreState(id).Incomplete()
+		},
+		MirroredSince: func(id string, topics []string) map[string]int64 { return n.mirrors.MirroredSince(id, topics) },
+		SourceOffsets: func(ctx context.Context, id string, topics []string) (coordinator.SourceOffsets, error) {
+			return n.mirrors.SourceOffsets(ctx, id, topics)
 		},
 		IsQueue: func(name string) bool {
 			_, exists := n.queues.Lookup(name)

@@ -167,7 +167,11 @@ func (rs *readableSchemas) mayBeNamedBy(value []byte) bool {
 
 func (rs *readableSchemas) assigned(ref *schemaRef) (found bool) {
 	if ref.id > 0 {
-		return ref.id <= rs.highestID()
+		if highest := rs.highestID(); ref.id > highest || highest < catalog.LocalIDGap {
+			return ref.id <= highest
+		}
+		// Most lower ids were skipped, and values such as binary timestamps begin like them.
+		return !IsNotFound(rs.registry.View(func(c *Catalog) error { _, err := c.Schema(ref.id); return err }))
 	}
 	err := rs.registry.View(func(c *Catalog) error { found = len(c.IDsOfGUID(ref.guid)) > 0; return nil })
 	return found || err != nil

@@ -21,6 +21,19 @@ func (r *Registry) StartMirroring(ctx context.Context, lastID int32) error {
 	return r.changeCatalog(ctx, func(c *Catalog) ([]catalog.Change, error) { return catalog.StartMirroring(c, lastID), nil })
 }
 
+// OpenSubjects lets clients change the selected subjects of a mirrored registry, and create new ones. Their schemas get
+// ids far above the source's. The caller checks that every node supports that. selected must not call the registry.
+func (r *Registry) OpenSubjects(ctx context.Context, selected func(subject string) bool) (err error) {
+	for more := true; more && err == nil; {
+		err = r.changeCatalog(ctx, func(c *Catalog) ([]catalog.Change, error) {
+			changes := catalog.OpenSubjects(c, selected)
+			more = len(changes) > 0
+			return changes, nil
+		})
+	}
+	return err
+}
+
 // EndMirroring sets the global mode to ReadWrite, and skips as many ids, in one change. A repeated call changes nothing,
 // except that it skips ids again if one was assigned meanwhile.
 func (r *Registry) EndMirroring(ctx context.Context, skip int32) error {
@@ -34,11 +47,11 @@ func (r *Registry) RegisterMirrored(ctx context.Context, q Request) (Registered,
 }
 
 // wrongImporterError is no *Error for the mirror, which would take that for a rejection of one schema.
-func wrongImporterError(q Request) error {
+func wrongImporterError(c *Catalog, q Request) error {
 	if q.fromMirror {
 		return errors.New("the registry has left import mode")
 	}
-	return catalog.MirroredError()
+	return catalog.MirroredError(c)
 }
 
 // ReplaceConfig sets the whole config of a subject or Global. It writes nothing if that is unchanged.

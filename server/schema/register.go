@@ -132,7 +132,7 @@ func (r *Registry) planVersion(ctx context.Context, q Request, c *candidate, com
 	var changes []catalog.Change
 	err = r.View(func(c *Catalog) (err error) {
 		if q.ID != 0 && c.Mirrored() != q.fromMirror {
-			return wrongImporterError(q)
+			return wrongImporterError(c, q)
 		}
 		result.Version, result.Schema, changes, err = catalog.Register(c, q.Subject, s, q.Version)
 		return err

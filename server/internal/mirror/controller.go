@@ -36,7 +36,6 @@ type runner struct {
 
 	client   *source.Client // nil if the settings are unusable
 	unusable error
-	importer *schemasync.Importer
 	standby  *standby // nil for a plain mirror
 }
 
@@ -108,7 +107,7 @@ func (s *Service) startRunner(ctx context.Context, m *catalog.Mirror, term uint6
 		registry, err := s.registry(&m.Settings)
 		if r.unusable = cmp.Or(r.unusable, err); err == nil {
 			defer registry.Client.CloseIdleConnections()
-			r.importer = schemasync.New(s.o.Schemas, registry)
+			r.state.importer = schemasync.Continue(r.state.importer, s.o.Schemas, registry)
 		}
 		r.run(ctx)
 	})

@@ -36,6 +36,7 @@ type response struct {
 	Verified   *mirrorspec.Verification `json:"verified,omitempty"` // nil while it runs
 	End        int64                    `json:"end,omitempty"`      // of the log of a logRequest
 	Busy       []string                 `json:"busy,omitempty"`     // see queue.Service.Settle
+	Warnings   []string                 `json:"warnings,omitempty"`
 }
 
 func (s *Service) call(ctx context.Context, node server.NodeID, req request) (res response, err error) {
@@ -73,13 +74,14 @@ func (s *Service) serve(ctx context.Context, req request) (res response, err err
 		res.Busy, err = s.o.Queues.Settle(ctx)
 		return res, err
 	}
-	return response{Partitions: s.reportPartitions(req.Report), Sync: s.reportSync(req.Report)}, nil
+	return response{Partitions: s.reportPartitions(req.Report), Sync: s.reportSync(req.Report), Warnings: s.reportLateGroups(req.Report)}, nil
 }
 
 // reports is what the live nodes know about a mirror.
 type reports struct {
 	partitions map[source.Partition]partitionReport
 	sync       *syncReport // nil if the controller has not responded
+	warnings   []string
 }
 
 func (s *Service) gather(ctx context.Context, c *catalog.Catalog, m *catalog.Mirror) reports {
@@ -97,6 +99,7 @@ func (s *Service) gather(ctx context.Context, c *catalog.Catalog, m *catalog.Mir
 			mu.Lock()
 			defer mu.Unlock()
 			all.sync = cmp.Or(all.sync, res.Sync)
+			all.warnings = append(all.warnings, res.Warnings...)
 			for _, r := range res.Partitions {
 				if name := (source.Partition{Topic: r.Topic, Number: r.Partition}); r.LocalEnd >= all.partitions[name].LocalEnd { // a deposed leader is behind
 					all.partitions[name] = r

@@ -134,9 +134,12 @@ type observation struct {
 	// trimmed are the partitions whose oldest records only the source has. deletedGroups have offsets only here.
 	trimmed, deletedGroups []string
 	reports                reports
+	// retained are the ranges of records that the source has deleted and the copy has not.
+	retained []string
+	// warnings are about the source's producers.
+	warnings []string
 	// busy says why the source is not quiet, and behind why the copy is incomplete.
 	busy, behind []string
-	standby      []string // see standbyWarnings
 }
 
 // observe reads the source first, so equal ends mean that the copy has all that the source had.
@@ -176,6 +179,8 @@ func (s *Service) observe(ctx context.Context, client *source.Client, m *catalog
 		there, here := offsets[p], s.position(o.reports, m.Topics[p.Topic], p)
 		if there.Err == nil && here.Start > there.Start {
 			o.trimmed = append(o.trimmed, p.String())
+		} else if to := min(there.Start, here.LocalEnd); there.Err == nil && here.Start < to {
+			o.retained = append(o.retained, fmt.Sprintf("%s before offset %d", p, to))
 		}
 		switch o.ends[p] = there.End; {
 		case there.Err != nil:
@@ -257,7 +262,7 @@ func (s *Service) dryRun(ctx context.Context, c *catalog.Catalog, m *catalog.Mir
 				return p, err
 			}
 		}
-		p.Blockers, o.standby = shortened(p.Blockers), s.standbyWarnings(ctx, active)
+		p.Blockers, o.warnings = shortened(p.Blockers), s.standbyWarnings(ctx, active)
 	} else if !req.Force && len(m.Topics) == 0 {
 		p.Blockers = []string{noTopics}
 	} else if !req.Force && len(topics) > 0 {
@@ -278,6 +283,10 @@ func (s *Service) dryRun(ctx context.Context, c *catalog.Catalog, m *catalog.Mir
 				return p, err
 			}
 		}
+	}
+	o.warnings = s.revocationWarnings(ctx, m, topics, &p)
+	if !req.Force {
+		o.warnings = append(o.warnings, s.slowProducers(ctx, m, topics, req.QuietFor)...)
 	}
 	o.reports = s.gather(ctx, c, m)
 	p.Partitions = s.assess(&p, m, topics, &o)

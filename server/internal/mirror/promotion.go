@@ -187,7 +187,9 @@ func (r *runner) finish(ctx context.Context, quiet *observation) error {
 	if err != nil {
 		return err
 	}
+	warnings := slices.Concat(r.revocationWarnings(ctx, m, topics, &m.Promotion.Promotion), r.slowProducers(ctx, m, topics, m.Promotion.QuietFor))
 	o := r.observe(ctx, r.client, m, topics)
+	o.warnings = warnings
 	if blockers := slices.Concat(o.activity(quiet), o.busy, o.behind); len(blockers) > 0 {
 		return errors.New(listed(blockers))
 	} else if !maps.Equal(o.ends, quiet.ends) {
@@ -223,9 +225,9 @@ func (r *runner) force(ctx context.Context, m *catalog.Mirror) error {
 	if unsettled() {
 		retry.Loop(ctx, settleTimeout, func(ctx context.Context) bool { return retry.Sleep(ctx, 50*time.Millisecond) }, unsettled)
 	}
-	o := observation{reports: all}
+	o := observation{reports: all, warnings: r.revocationWarnings(ctx, m, topics, &m.Promotion.Promotion)}
 	if r.standby != nil {
-		o.standby = r.standbyWarnings(ctx, nil)
+		o.warnings = r.standbyWarnings(ctx, nil)
 	}
 	return r.commit(ctx, m, topics, &o)
 }
@@ -299,6 +301,9 @@ func (r *runner) complete(ctx context.Context, m *catalog.Mirror) error {
 		}
 	}
 	if err := r.meta.AwaitApplied(ctx); err != nil {
+		return err
+	}
+	if err := r.openSubjects(ctx); err != nil {
 		return err
 	}
 	var g errgroup.Group

@@ -13,6 +13,8 @@ import (
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
+const retainedRecords = "records that the source has deleted are still readable here; trim them if they were erased on purpose"
+
 // assess fills in what a promotion may lose, and returns the positions of its partitions.
 func (s *Service) assess(p *mirrorspec.Promotion, m *catalog.Mirror, topics []string, o *observation) (positions []mirrorspec.PromotedPartition) {
 	var warnings, validated []string
@@ -30,23 +32,22 @@ func (s *Service) assess(p *mirrorspec.Promotion, m *catalog.Mirror, topics []st
 			warnings = append(warnings, lastCopied("ACLs", sync.last().ACLs)+"; later changes are missing")
 		}
 	}
-	warnings = slices.Concat(warnings, assessStandby(m, p.Force, sync), o.standby)
-	if skipped := sync.Kinds[mirrorspec.SyncGroups].Skipped; len(skipped) > 0 {
-		warnings = append(warnings, "the offsets of some groups were not copied: "+listed(skipped))
-	}
-	if len(o.deletedGroups) > 0 {
-		warnings = append(warnings, "groups keep offsets here that the source has deleted or expired; delete them if they should start over: "+listed(o.deletedGroups))
-	}
-	if len(o.trimmed) > 0 {
-		warnings = append(warnings, "retention or a trim has deleted old records here that the source still has: "+listed(o.trimmed))
-	}
+	warnings = slices.Concat(warnings, assessStandby(m, p.Force, sync), o.warnings, o.reports.warningsAbout(m), s.configWarnings(m, topics),
+		warningsOf("the offsets of some groups were not copied", sync.Kinds[mirrorspec.SyncGroups].Skipped),
+		warningsOf("schemas were not copied as they are", sync.Kinds[mirrorspec.SyncSchemas].Skipped),
+		warningsOf("groups keep offsets here that the source has deleted or expired; delete them if they should start over", o.deletedGroups),
+		warningsOf("retention or a trim has deleted old records here that the source still has", o.trimmed),
+		warningsOf(retainedRecords, o.retained))
 	for _, name := range topics {
 		t := m.Topics[name]
 		local := s.localTopic(t)
 		if t.Stop.Reason != "" || local == nil {
-			warnings = append(warnings, fmt.Sprintf("%s was not being copied (%s)", name, cmp.Or(t.Stop.Reason, "it was deleted here")))
+			warnings = append(warnings, fmt.Sprintf("topics were not being copied: %s (%s)", name, cmp.Or(t.Stop.Reason, "it was deleted here")))
 		} else if t.Paused {
-			warnings = append(warnings, name+" was paused, so its group offsets and ACLs are older")
+			warnings = append(warnings, "topics were paused, so their group offsets and ACLs are older: "+name)
+		}
+		if t.TrimmedAtSource && len(o.ends) == 0 {
+			warnings = append(warnings, retainedRecords+": "+name)
 		}
 		if local != nil && m.Settings.Schemas == "" && !m.Settings.Standby && validatesSchemas(local.Topic.Configs) {
 			validated = append(validated, name)
@@ -58,14 +59,22 @@ func (s *Service) assess(p *mirrorspec.Promotion, m *catalog.Mirror, topics []st
 			warnings = append(warnings, partitionWarnings(id, m.Partitions[id])...)
 		}
 	}
-	if len(validated) > 0 {
-		warnings = append(warnings, "the mirror has not copied the schemas against which these topics validate writes: "+listed(validated))
+	warnings = append(warnings, warningsOf("the mirror has not copied the schemas against which these topics validate writes", validated)...)
+	room := storedWarningBytes
+	if p.State == mirrorspec.PromotionDryRun {
+		room = shownWarningBytes
 	}
-	for _, skipped := range sync.Kinds[mirrorspec.SyncACLs].Skipped { // last, because there may be many
-		warnings = append(warnings, "ACL not copied: "+skipped)
-	}
-	p.Warnings = shortened(warnings)
+	p.Warnings = fitted(warnings, room)
 	return positions
+}
+
+// warningsAbout returns the warnings of the nodes and of the synchronizations.
+func (all *reports) warningsAbout(m *catalog.Mirror) (warnings []string) {
+	sync := cmp.Or(all.sync, new(newSyncState(m).report()))
+	for _, kind := range kindsOf(&m.Settings) {
+		warnings = append(warnings, sync.Warnings[kind]...)
+	}
+	return append(warnings, all.warnings...)
 }
 
 func validatesSchemas(configs map[string]string) bool {
@@ -81,12 +90,12 @@ func lastCopied(what string, at time.Time) string {
 
 func partitionWarnings(id source.Partition, state catalog.Partition) (warnings []string) {
 	for _, lost := range state.Lost {
-		warnings = append(warnings, fmt.Sprintf("%s lacks offsets %d to %d, which the source had deleted", id, lost.From, lost.To-1))
+		warnings = append(warnings, fmt.Sprintf("the source had deleted records before they were copied: %s lacks offsets %d to %d", id, lost.From, lost.To-1))
 	}
 	if state.Stop.Reason != "" {
-		warnings = append(warnings, fmt.Sprintf("%s had stopped (%s)", id, state.Stop.Reason))
+		warnings = append(warnings, fmt.Sprintf("partitions had stopped: %s (%s)", id, state.Stop.Reason))
 	} else if state.UnverifiedTo > 0 {
-		warnings = append(warnings, fmt.Sprintf("%s may have keys that the source has deleted", id))
+		warnings = append(warnings, fmt.Sprintf("partitions may have keys that the source has deleted: %s", id))
 	}
 	return warnings
 }
@@ -123,8 +132,16 @@ func carriedWarnings(p *catalog.Promotion) []string {
 	if len(p.ClampedGroups) > 0 {
 		own = append(own, "groups had read beyond the copy: "+listed(p.ClampedGroups))
 	}
+	own = fitted(own, maxListBytes*3/4) // the rest is for the prefixes
 	for i, warning := range own {
 		own[i] = fmt.Sprintf("promotion %d: %s", p.ID, warning)
 	}
-	return shortened(slices.Concat(own, p.Earlier))
+	all, size := slices.Concat(own, p.Earlier), 0
+	for i, warning := range all {
+		size += jsonBytes(warning)
+		if size > maxListBytes {
+			return append(all[:i], "older warnings are omitted")
+		}
+	}
+	return all
 }

@@ -103,6 +103,8 @@ type Service struct {
 
 	mu    sync.Mutex
 	syncs map[uuid.UUID]*syncState // by mirror id; empty unless this node is the controller
+
+	resumers map[uuid.UUID]*resumer // by mirror id; guarded by mu
 }
 
 // New returns a Service whose requests wait for Start. It must precede the start of the broker.
@@ -125,6 +127,7 @@ func New(o Options) (_ *Service, err error) {
 		Broker: o.Broker, Meta: s.meta, Cache: s.replicas.Cache(), Catalog: s.catalog, Security: o.Security, Logger: o.Logger, Settle: s.settle,
 	}
 	s.local.memory = semaphore.NewWeighted(o.FetchMemory)
+	s.resumers = map[uuid.UUID]*resumer{}
 	s.copied = newCopiedBytes()
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s, nil

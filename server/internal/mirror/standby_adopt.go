@@ -125,9 +125,12 @@ func (l brokerLog) ReadContext(ctx context.Context, from int64, maxBytes int, is
 
 // firstDifference returns the end of the local log if there is none.
 func (s *standby) firstDifference(ctx context.Context, m *catalog.Mirror, e *hosted.TopicEntry, p server.PartitionOffsets) (int64, error) {
-	v := s.verifier(m.Settings, s.verifications.copying)(ctx, verify.Target{
+	throttle := new(source.Throttle)
+	throttle.SetRate(m.Settings.Throttle)
+	v := verify.Partition(ctx, s.client, verify.Target{
 		Partition: source.Partition{Topic: p.Topic, Number: p.Partition}, Source: source.Identity{ClusterID: m.SourceClusterID, TopicID: uuid.UUID(e.Topic.ID)},
 		Log: brokerLog{s.o.Broker, p}, Range: mirrorspec.Range{To: p.Offsets.LogEnd}, Compacted: e.Limits.EverCompacted(),
+		Throttles: []*source.Throttle{throttle},
 	})
 	switch v.Result {
 	case mirrorspec.Different:

@@ -4,17 +4,24 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"time"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
 	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
 )
 
-// sourceAlwaysWins is a start of mirroring in the far future, so that no commit at a standby stops the copying of its group.
-const sourceAlwaysWins = 1 << 47
+// switchedLately reports whether consumers may still move here from a source that a planned promotion has fenced.
+func (s *Service) switchedLately(m *catalog.Mirror) bool {
+	const moveWindow = time.Hour
+	return m.Standby.Takeover != 0 && !m.Promotion.Force && s.now().Sub(time.UnixMilli(m.Standby.Takeover)) < moveWindow &&
+		(!m.Standby.Writable || s.meta.ReadOnly().Reason() == "")
+}
 
 // deleteGroups deletes the copied groups that have no offsets at the source.
 func (r *runner) deleteGroups(ctx context.Context) error {
@@ -61,7 +68,7 @@ func (s *standby) rewindGroups(ctx context.Context, forks map[server.TopicID][]i
 			if e, _ := s.replicas.Cache().Topic(o.Topic); e != nil && forks[e.Topic.ID] != nil && o.Offset >= 0 {
 				end := domain.Takeover{Ends: forks[e.Topic.ID]}.End(o.Partition)
 				lowered, o.Offset = lowered || o.Offset > end, min(o.Offset, end)
-				g.Offsets, since[o.Topic] = append(g.Offsets, o), sourceAlwaysWins
+				g.Offsets, since[o.Topic] = append(g.Offsets, o), math.MaxInt64
 			}
 		}
 		if len(g.Offsets) == 0 {

@@ -149,7 +149,7 @@ func (s *standby) fenceSource(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	o.standby = s.standbyWarnings(ctx, active)
+	o.warnings = s.standbyWarnings(ctx, active)
 	return s.commit(ctx, m, promoting(m), &o)
 }
 

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
@@ -84,7 +83,7 @@ func (s *standby) copyTopic(ctx context.Context, m *catalog.Mirror, name string)
 		return t, errors.New(t.Stop.Detail)
 	}
 	if !t.Linked() {
-		t.Link, t.LocalID, t.Since, t.Initial = linkOf(m, there.ID), there.ID, time.UnixMilli(sourceAlwaysWins).UTC(), there.Partitions
+		t.Link, t.LocalID, t.Since, t.Initial = linkOf(m, there.ID), there.ID, s.now(), there.Partitions
 	}
 	err = s.alterTopic(ctx, local, spec.Configs, there.Partitions)
 	values := &cmp.Or(s.localTopic(t), local).Values

@@ -57,6 +57,9 @@ func (s *Service) status(ctx context.Context, c *catalog.Catalog, m *catalog.Mir
 		status.StoppedPartitions += n
 	}
 	status.TopicCount = len(status.Topics)
+	if !m.Promoted {
+		status.Warnings = fitted(all.warningsAbout(m), maxListBytes)
+	}
 	switch {
 	case m.Promoted:
 	case m.Settings.CheckCredentials() != nil:

@@ -16,10 +16,10 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
-	"github.com/chroniklog/chronik/server/internal/mirror/aclsync"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
+	"github.com/chroniklog/chronik/server/internal/mirror/schemasync"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 )
 
@@ -33,22 +33,27 @@ const (
 	maxText   = 300
 	// maxListBytes lets the five lists of a definition fit beside its settings.
 	maxListBytes = 4 << 10
+	// storedSyncBytes limits the stored warnings of one kind of synchronization.
+	storedSyncBytes = 800
 )
 
 // syncState is the controller's memory of a mirror's synchronizations.
 type syncState struct {
-	since time.Time   // when this node became its controller
-	copy  *sourceCopy // of a standby; it belongs to the runner
+	since time.Time // when this node became its controller
+	// importer outlasts the runners, which use it one after another, so that a request does not discard its cache.
+	importer *schemasync.Importer
+	copy     *sourceCopy // of a standby; likewise
 
 	mu       sync.Mutex
 	kinds    map[string]mirrorspec.SyncStatus
 	clamped  []string
-	outdated map[string]string // see offsetsync.Result
-	revision int64             // whose topics were last synchronized
+	outdated map[string]string   // see offsetsync.Result
+	warnings map[string][]string // by kind; replaced, not modified
+	revision int64               // whose topics and groups were last synchronized
 }
 
 func newSyncState(m *catalog.Mirror) *syncState {
-	return &syncState{clamped: m.LastSync.Clamped, kinds: map[string]mirrorspec.SyncStatus{
+	return &syncState{clamped: m.LastSync.Clamped, warnings: m.LastSync.Warnings, kinds: map[string]mirrorspec.SyncStatus{
 		mirrorspec.SyncGroups: {SyncedAt: m.LastSync.Groups}, mirrorspec.SyncSchemas: {SyncedAt: m.LastSync.Schemas},
 		mirrorspec.SyncACLs:     {SyncedAt: m.LastSync.ACLs},
 		mirrorspec.SyncMetadata: {SyncedAt: m.LastSync.Metadata}, mirrorspec.SyncState: {SyncedAt: m.LastSync.State},
@@ -61,13 +66,14 @@ type syncReport struct {
 	Kinds    map[string]mirrorspec.SyncStatus `json:"kinds"`
 	Clamped  []string                         `json:"clamped,omitempty"`
 	Outdated map[string]string                `json:"outdated,omitempty"`
+	Warnings map[string][]string              `json:"warnings,omitempty"`
 	Revision int64                            `json:"revision"`
 }
 
 func (s *syncState) report() syncReport {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return syncReport{Since: s.since, Kinds: maps.Clone(s.kinds), Clamped: s.clamped, Outdated: s.outdated, Revision: s.revision}
+	return syncReport{Since: s.since, Kinds: maps.Clone(s.kinds), Clamped: s.clamped, Outdated: s.outdated, Warnings: s.warnings, Revision: s.revision}
 }
 
 // reportSync returns nil unless this node is the controller.
@@ -91,9 +97,16 @@ func (r *syncReport) of(m *catalog.Mirror) (list []mirrorspec.SyncStatus) {
 }
 
 func (r *syncReport) last() catalog.LastSync {
+	warnings := map[string][]string{}
+	for kind, list := range r.Warnings {
+		if len(list) > 0 {
+			warnings[kind] = fitted(list, storedSyncBytes)
+		}
+	}
 	return catalog.LastSync{
 		Groups: r.Kinds[mirrorspec.SyncGroups].SyncedAt, Schemas: r.Kinds[mirrorspec.SyncSchemas].SyncedAt, ACLs: r.Kinds[mirrorspec.SyncACLs].SyncedAt,
-		Metadata: r.Kinds[mirrorspec.SyncMetadata].SyncedAt, State: r.Kinds[mirrorspec.SyncState].SyncedAt, Clamped: r.Clamped,
+		Metadata: r.Kinds[mirrorspec.SyncMetadata].SyncedAt, State: r.Kinds[mirrorspec.SyncState].SyncedAt,
+		Clamped: r.Clamped, Warnings: warnings,
 	}
 }
 
@@ -133,10 +146,11 @@ func shortened(list []string) (short []string) {
 
 // synced is the result of one synchronization.
 type synced struct {
-	at      time.Time // when the source was read, if that was earlier
-	count   int
-	skipped []string
-	idle    bool // every topic is paused or stopped, so that nothing is newer than before
+	at       time.Time // when the source was read, if that was earlier
+	count    int
+	skipped  []string
+	warnings []string
+	idle     bool // every topic is paused or stopped, so that nothing is newer than before
 }
 
 // startSyncs repeats each kind of synchronization on its own, so that a slow one delays no other.
@@ -145,7 +159,7 @@ func (r *runner) startSyncs(ctx context.Context, m *catalog.Mirror) (stop func()
 	var wg sync.WaitGroup
 	topicsKnown := make(chan struct{})
 	repeat := func(kind string, interval time.Duration, once func(context.Context) (synced, error)) {
-		if m.Paused || !slices.Contains(kindsOf(&m.Settings), kind) || m.Promoted && kind != mirrorspec.SyncTopics {
+		if m.Paused || !slices.Contains(kindsOf(&m.Settings), kind) || m.Promoted && kind != mirrorspec.SyncTopics && kind != mirrorspec.SyncSchemas {
 			return
 		}
 		wg.Go(func() {
@@ -198,15 +212,23 @@ func (r *runner) sync(ctx context.Context, kind string, once func(context.Contex
 	} else if !result.idle {
 		status.SyncedAt = cmp.Or(result.at, began)
 	}
+	warnedBefore := r.state.warnings
 	if err == nil && !result.idle || result.count > 0 {
+		r.state.warnings = map[string][]string{}
+		maps.Copy(r.state.warnings, warnedBefore)
+		r.state.warnings[kind] = fitted(result.warnings, shownWarningBytes/2)
 		status.Count, status.Skipped = result.count, shortened(result.skipped)
 	}
-	if r.state.kinds[kind] = status; kind == mirrorspec.SyncTopics || kind == mirrorspec.SyncMetadata {
+	warnsAnew := !slices.Equal(warnedBefore[kind], r.state.warnings[kind])
+	r.state.kinds[kind] = status
+	if kind == r.awaitedKind() {
 		r.state.revision = r.revision
 	}
 	r.state.mu.Unlock()
 	if err != nil && !failedBefore {
 		r.o.Logger.Warn("a mirror cannot synchronize; it keeps retrying", "mirror", r.name, "kind", kind, "error", status.Error)
+	}
+	if err != nil && !failedBefore || warnsAnew {
 		_ = r.update(limited, func(m *catalog.Mirror) error { // without it, a forced promotion reports older times
 			m.LastSync = new(r.state.report()).last()
 			return nil
@@ -215,10 +237,25 @@ func (r *runner) sync(ctx context.Context, kind string, once func(context.Contex
 	return err
 }
 
+// awaitedKind is the synchronization after which the status has the topics, and the warnings about all patterns.
+func (r *runner) awaitedKind() string {
+	if r.standby != nil {
+		return mirrorspec.SyncMetadata
+	}
+	if m, err := r.mirror(); err == nil && slices.ContainsFunc(m.Settings.Groups, func(pattern string) bool { return pattern != "*" }) {
+		return mirrorspec.SyncGroups
+	}
+	return mirrorspec.SyncTopics
+}
+
+func (s *Service) follows(t catalog.Topic) bool {
+	return t.Linked() && !t.Promoted && !t.Paused && t.Stop.Reason == "" && s.localTopic(t) != nil
+}
+
 // followed lists the topics whose group offsets and ACLs follow the source.
 func (r *runner) followed(m *catalog.Mirror) (topics []string) {
 	for name, t := range m.Topics {
-		if t.Linked() && !t.Promoted && !t.Paused && t.Stop.Reason == "" && m.Standby.Halted == "" && r.localTopic(t) != nil {
+		if r.follows(t) && m.Standby.Halted == "" {
 			topics = append(topics, name)
 		}
 	}
@@ -264,7 +301,7 @@ func (r *runner) syncGroups(ctx context.Context, final []string) (synced, error)
 			err = errors.New(why)
 		}
 	}
-	return synced{count: result.Copied, skipped: result.Skipped}, err
+	return synced{count: result.Copied, skipped: result.Skipped, warnings: unmatched("group", m.Settings.Groups, result.Matched)}, err
 }
 
 // localLogs returns an error if it omits a partition, because its offsets are unknown or may mean other records.
@@ -278,7 +315,13 @@ func (r *runner) localLogs(ctx context.Context, topics []string) (logs map[offse
 	if err != nil {
 		return nil, err
 	}
-	there, err := r.client.Describe(ctx, topics) // after the offsets were read, so they are those of these topics
+	return r.logsOf(ctx, r.client, m, topics)
+}
+
+// logsOf is localLogs on any node.
+func (s *Service) logsOf(ctx context.Context, client *source.Client, m *catalog.Mirror, topics []string,
+) (logs map[offsetsync.Partition]offsetsync.Log, omitted error) {
+	there, err := client.Describe(ctx, topics) // after the offsets were read, so they are those of these topics
 	if err != nil {
 		return nil, err
 	}
@@ -288,21 +331,24 @@ func (r *runner) localLogs(ctx context.Context, topics []string) (logs map[offse
 			omitted = err
 			continue
 		}
-		for t, number := m.Topics[name], int32(0); number < t.Partitions && !t.Promoted; number++ {
+		for t, number := m.Topics[name], int32(0); number < t.Partitions && (!t.Promoted || s.switchedLately(m)); number++ {
 			state := m.Partitions[source.Partition{Topic: name, Number: number}]
-			if _, begun := r.catalog.Progress(catalog.ProgressKey{Link: t.Link, Partition: number}); begun && !state.Recheck && state.Stop.Reason != mirrorspec.Diverged {
+			if _, begun := s.catalog.Progress(catalog.ProgressKey{Link: t.Link, Partition: number}); begun && !state.Recheck && state.Stop.Reason != mirrorspec.Diverged {
 				list = append(list, server.PartitionOffsets{Topic: name, Partition: number})
 			} else {
 				omitted = fmt.Errorf("%s/%d is not being copied yet", name, number)
 			}
 		}
 	}
-	r.o.Broker.ListOffsets(ctx, list, false)
+	s.o.Broker.ListOffsets(ctx, list, false)
 	logs = map[offsetsync.Partition]offsetsync.Log{}
 	for _, p := range list {
 		if !p.Known {
 			omitted = fmt.Errorf("%s/%d has no local leader", p.Topic, p.Partition)
 			continue
+		}
+		if at := m.Partitions[source.Partition{Topic: p.Topic, Number: p.Partition}].Promoted; at != nil {
+			p.Offsets.HighWatermark = at.LocalEnd
 		}
 		logs[offsetsync.Partition{Topic: p.Topic, Partition: p.Partition}] = offsetsync.Log{
 			Start: p.Offsets.LogStart, End: p.Offsets.HighWatermark, Since: m.Topics[p.Topic].Since,
@@ -322,8 +368,11 @@ func (r *runner) checkSourceID(ctx context.Context, m *catalog.Mirror) error {
 
 func (r *runner) syncSchemas(ctx context.Context, final bool) (synced, error) {
 	m, err := r.confirm(ctx)
+	if err == nil && !m.Promotion.Running() {
+		err = r.state.importer.SyncDeferred(ctx)
+	}
 	if err != nil || m.Promoted {
-		return synced{}, err
+		return synced{idle: true}, err
 	} else if err := r.checkSourceID(ctx, m); err != nil {
 		return synced{}, err
 	}
@@ -335,12 +384,24 @@ func (r *runner) syncSchemas(ctx context.Context, final bool) (synced, error) {
 	if err != nil {
 		return synced{}, err
 	}
-	once := r.importer.Sync
-	if final {
-		once = r.importer.SyncAll
+	var result schemasync.Result
+	switch importer := r.state.importer; {
+	case final:
+		result, err = importer.SyncAll(ctx, r.finalSubjects(m))
+	case m.Promotion.Running(): // the final copy finds the other changes
+		result, err = importer.SyncNew(ctx)
+	default:
+		result, err = importer.Sync(ctx)
 	}
-	result, err := once(ctx)
-	return synced{count: result.Versions, skipped: result.Skipped}, err
+	if err == nil { // the subject may be new, or an older release has promoted its topic
+		err = r.openSubjects(ctx)
+	}
+	var warnings []string
+	if result.Deferred > 0 {
+		warnings = []string{fmt.Sprintf("the configs of %d subjects are read once more after the promotion, so keep the mirror and the source's registry "+
+			"for a few minutes", result.Deferred)}
+	}
+	return synced{count: result.Versions, skipped: result.Skipped, warnings: warnings}, err
 }
 
 func (r *runner) syncACLs(ctx context.Context) (synced, error) {
@@ -352,14 +413,7 @@ func (r *runner) syncACLs(ctx context.Context) (synced, error) {
 		return synced{}, err
 	}
 	topics := r.followed(m)
-	result, err := r.acls.Sync(ctx, aclsync.Request{
-		Mirror: r.name, Source: r.client.Client, Topics: topics, MatchGroup: m.Settings.MatchesGroup, GroupPatterns: m.Settings.Groups,
-		Promoting: func(topic string) bool {
-			t, p := m.Topics[topic], &m.Promotion
-			failed := p.State == mirrorspec.PromotionFailed && (p.All || t.Promotion == p.ID) && r.now().Sub(p.EndedAt) < retryWindow
-			return t.HasACLs && (m.Promotes(t) || failed)
-		},
-	})
+	result, err := r.acls.Sync(ctx, r.aclRequest(ctx, m, topics))
 	if err == nil && slices.ContainsFunc(topics, func(name string) bool { return !m.Topics[name].HasACLs }) {
 		err = r.update(ctx, func(latest *catalog.Mirror) error {
 			for _, name := range topics {
@@ -371,5 +425,5 @@ func (r *runner) syncACLs(ctx context.Context) (synced, error) {
 			return nil
 		})
 	}
-	return synced{count: result.Count, skipped: result.Skipped, idle: len(topics) == 0 && len(m.Topics) > 0}, err
+	return synced{count: result.Count, skipped: result.Skipped, warnings: aclWarnings(&result), idle: len(topics) == 0 && len(m.Topics) > 0}, err
 }

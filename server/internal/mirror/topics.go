@@ -67,10 +67,14 @@ func (r *runner) syncTopics(ctx context.Context, only []string) (synced, error) 
 			}
 		}
 	}
-	if err = x.watchPromoted(ctx, only); len(failures) > 0 {
+	err = x.watchPromoted(ctx, only)
+	if err == nil && !x.m.Promotion.Running() { // a planned promotion compares the starts itself
+		err = x.watchTrims(ctx)
+	}
+	if len(failures) > 0 {
 		err = errors.New(listed(failures))
 	}
-	return synced{count: len(names)}, err
+	return synced{count: len(names), warnings: append(x.settingsWarnings(), x.leftBehind(ctx)...)}, err
 }
 
 // load reads the source, and returns the topics that the mirror copies or should copy.

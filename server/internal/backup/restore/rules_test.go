@@ -61,7 +61,9 @@ func TestFormatsThatARestoreNeeds(t *testing.T) {
 		{"queues", "q", `{"settings":{"push":{"headers":{},"content_type":"auto"}}}`, []int{6, 8, 7}},
 		{"mirrors", "/state", "{}", []int{7}},
 		{"mirror-progress", "k", "{}", []int{7}},
+		{"mirror-acls", "k", "{}", []int{7}},
 		{"schemas", "state", "\x02", []int{6}},
+		{"schemas", "state", `{"local_after":1}`, []int{6, 8}},
 		{"schemas", "id/1", "\x02", []int{6, 7}},
 	} {
 		var got []int

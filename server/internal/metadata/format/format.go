@@ -107,6 +107,9 @@ const (
 	// PartialRestores are restore points with known gaps, and topic restores that accept gaps or that a client uploads. An
 	// older controller would fail them.
 	PartialRestores Feature = 8
+	// PartialPromotions are subjects that clients own in a mirrored registry, and copied ACLs on topic prefixes and
+	// wildcards. An older controller would delete the clients' versions, and never revoke those ACLs.
+	PartialPromotions Feature = 8
 	// PackedObjects are log objects in packs, and merged ones. An older node would report the originals as lost.
 	PackedObjects Feature = 8
 	// JobLimits are a queue's time limit and maximum age, which an older leader would ignore, and tracebacks and isolated

@@ -18,6 +18,7 @@ const (
 	Schemas        = "schemas"         // the schema registry; see server/schema/FORMAT.md
 	Mirrors        = "mirrors"         // definitions, and the state of their topics; see server/internal/mirror/FORMAT.md
 	MirrorProgress = "mirror-progress" // what partition leaders know about a mirror's source
+	MirrorACLs     = "mirror-acls"     // when the ACLs on writing have changed at a mirror's source; see package aclsync
 	Schedules      = "schedules"       // definitions; see server/internal/schedule/FORMAT.md
 	ScheduleState  = "schedule-state"  // the state of their runs
 	Requests       = "requests"        // recent administrative requests with an Idempotency-Key; see package requestlog
@@ -99,7 +100,10 @@ type Need struct {
 var table = []Space{
 	{Name: auth.UserSpace, Format: format.Accounts, Restore: KeepAccounts},
 	{Name: auth.TokenSpace, Format: format.Accounts, Restore: KeepAccounts},
-	{Name: auth.ACLSpace, Format: format.Accounts, Restore: KeepAccounts},
+	{
+		Name: auth.ACLSpace, Format: format.Accounts, Restore: KeepAccounts,
+		Additions: []Need{{format.PartialPromotions, "mirrored ACLs on topic prefixes or wildcards", isWideMirroredACL}},
+	},
 	{Name: auth.QuotaSpace, Format: format.Accounts, Restore: KeepAccounts},
 	{Name: auth.LogoutSpace, Format: format.ProviderLogouts, Restore: KeepAccounts},
 	{Name: Layouts, Restore: Overwrite},
@@ -131,12 +135,16 @@ var table = []Space{
 		},
 	},
 	{Name: MirrorProgress, Format: format.Mirrors, Contents: "mirrors", Restore: PauseMirrors, Standby: NotCopied},
+	{Name: MirrorACLs, Format: format.Mirrors, Contents: "mirrors", Restore: Overwrite, Standby: NotCopied},
 	{Name: Takeovers, Format: format.Standbys, Contents: "promotions of standbys", Restore: Overwrite},
 	{Name: Schedules, Format: format.Schedules, Contents: "schedules", Restore: ContinueSchedules},
 	{Name: ScheduleState, Format: format.Schedules, Restore: ContinueSchedules, Standby: AfterRecords},
 	{
 		Name: Schemas, Format: format.Schemas, Contents: "schemas", Restore: FillEmptyRegistry, defines: isSchemaID,
-		Additions: []Need{{format.SchemaSpellings, "Protobuf schemas that are numbered by their text", isNumberedSchema}},
+		Additions: []Need{
+			{format.PartialPromotions, "schemas of a partly promoted mirror", hasLocalSubjects},
+			{format.SchemaSpellings, "Protobuf schemas that are numbered by their text", isNumberedSchema},
+		},
 	},
 
 	{Name: auth.PolicySpace, Format: format.Accounts},

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -56,17 +57,26 @@ type Request struct {
 	Source *kgo.Client
 	// Topics are being mirrored now. The ACLs of other topics are left alone. Without topics, so are those of groups.
 	Topics []string
+	// Frozen are the mirror's promoted, paused and stopped topics, and Foreign the cluster's other ones.
+	Frozen, Foreign []string
+	// An ACL within TopicPatterns is copied as it is written, unless that changes a frozen or foreign topic.
+	TopicPatterns, ExcludedTopics []string
 	// MatchGroup reports whether a name matches GroupPatterns, in which * stands for any text.
 	MatchGroup    func(string) bool
 	GroupPatterns []string
-	// Promoting may be nil. It selects the topics that keep their Write permissions, which operators revoke at the source.
-	Promoting func(topic string) bool
+	// CopiedBefore reports whether an earlier copy has included a topic.
+	CopiedBefore func(topic string) bool
+	// IsFence reports whether a revocation of Write only keeps a topic's producers from the source, and must not apply here.
+	IsFence func(topic string, revokedAt time.Time) (bool, error)
+	Now     func() time.Time
 }
 
 // Result describes the source's ACLs on the mirrored topics and groups.
 type Result struct {
 	Count   int      // the local ACLs that stand for them
 	Skipped []string // "ACL: reason", sorted
+	// Narrowed ACLs apply to fewer names here. Omitted ones are on resources that are not mirrored. Both are sorted.
+	Narrowed, Omitted []string
 }
 
 // Sync makes the mirror's ACLs equal to the source's. It changes nothing if it cannot read the source completely.
@@ -82,25 +92,32 @@ func (s *Syncer) Sync(ctx context.Context, r Request) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	for _, topics := range []*[]string{&r.Topics, &r.Frozen, &r.Foreign} {
+		*topics = slices.Sorted(slices.Values(*topics))
+	}
+	events, err := s.record(ctx, &r, source)
+	if err != nil {
+		return Result{}, fmt.Errorf("record the source's ACLs: %w", err)
+	}
+	undos, err := undone(&r, events)
+	if err != nil {
+		return Result{}, err
+	}
 	var res Result
 	err = s.update(ctx, r.Mirror, func(stored map[string]entry) ([]change, error) {
-		p, err := newPlan(&r, source, groups, stored)
+		p, err := newPlan(&r, source, groups, stored, undos)
 		if err != nil {
 			return nil, err
 		}
-		changes := p.changes()
-		if r.Promoting != nil {
-			changes = p.keepWriters(changes, r.Promoting)
-		}
 		res = p.result()
-		return changes, nil
+		return p.changes(), nil
 	})
 	return res, err
 }
 
 // Forget turns a deleted mirror's ACLs into ordinary ones, which no other mirror removes either.
 func (s *Syncer) Forget(ctx context.Context, mirror string) error {
-	return s.update(ctx, mirror, func(stored map[string]entry) (changes []change, _ error) {
+	err := s.update(ctx, mirror, func(stored map[string]entry) (changes []change, _ error) {
 		for _, e := range stored {
 			if e.ownedBy(mirror) {
 				e.Mirrors = nil
@@ -109,6 +126,7 @@ func (s *Syncer) Forget(ctx context.Context, mirror string) error {
 		}
 		return changes, nil
 	})
+	return errors.Join(err, s.forgetHistory(ctx, mirror))
 }
 
 // entry is a value of auth.ACLSpace. Package auth ignores Mirrors.

@@ -134,9 +134,9 @@ func TestPromotionKeepsOnlyWritePermissions(t *testing.T) {
 	must(t, err)
 	copied := []string{"deny User:eve All topic:orders", "allow User:* Read topic:orders", "deny User:bob Write topic:other"}
 	add(t, source, append(copied, "deny User:bob Write topic:orders", "allow User:* All topic:orders")...)
-	r.Promoting = func(topic string) bool { return topic == "orders" }
+	r.IsFence = func(topic string, _ time.Time) (bool, error) { return topic == "orders", nil }
 	res, err := syncerOf(local).Sync(t.Context(), r)
-	if err != nil || len(res.Skipped) != 3 {
+	if err != nil || len(res.Skipped) != 1 || len(syncerOf(local).Revocations("m")) != 4 {
 		t.Errorf("%+v, %v", res, err)
 	}
 	wantACLs(t, local, append(copied, kept)...)

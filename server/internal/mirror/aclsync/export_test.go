@@ -18,7 +18,7 @@ func (s *Syncer) CopyDuring(ctx context.Context, a auth.ACL, meanwhile func()) e
 	r := request("m", []string{a.Name})
 	return s.update(ctx, r.Mirror, func(stored map[string]entry) ([]change, error) {
 		meanwhile()
-		p, err := newPlan(&r, []auth.ACL{a}, nil, stored)
+		p, err := newPlan(&r, []auth.ACL{a}, nil, stored, nil)
 		if err != nil {
 			return nil, err
 		}

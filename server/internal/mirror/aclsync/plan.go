@@ -13,8 +13,9 @@ import (
 
 const (
 	wildcard = "*"
+	everyone = "User:" + wildcard
 	// maxACLs limits the local ACLs of one mirror, because every node indexes all ACLs again after each change.
-	maxACLs = 10_000
+	maxACLs = 20_000
 	// maxText limits the name and the principal of a copied ACL, in bytes.
 	maxText = 4096
 )
@@ -22,56 +23,121 @@ const (
 var errTooMany = fmt.Errorf("the source's ACLs expand to more than %d ACLs on the mirrored topics and groups: "+
 	"create prefixed ACLs here yourself, and mirror without ACLs", maxACLs)
 
-// plan holds the local ACLs that a mirror needs. Both ALLOW and DENY are narrowed to what is mirrored. For topics
-// that always gives literal names, so one topic's ACLs can stay when it is promoted while the others' change.
+// plan holds the local ACLs that a mirror needs. Both ALLOW and DENY are narrowed to what is mirrored.
 type plan struct {
-	mirror  string
-	topics  map[string]bool
-	stored  map[string]entry
-	wanted  map[auth.ACL]bool
-	skipped map[string]bool
+	r               *Request
+	mirror          string
+	scope, excluded []auth.Pattern // the mirror's topic patterns
+	stored          map[string]entry
+	wide            map[auth.ACL][]auth.Pattern // the copied topic prefixes and wildcards, by ACL without its pattern
+	wanted          map[auth.ACL]bool
+	placed          map[auth.ACL][]auth.Pattern // by the source's ACL
+	lostDenies      []auth.ACL
+	skipped         map[string]bool
 }
 
-func newPlan(r *Request, source []auth.ACL, groups []auth.Pattern, stored map[string]entry) (*plan, error) {
-	p := &plan{mirror: r.Mirror, topics: map[string]bool{}, stored: stored, wanted: map[auth.ACL]bool{}, skipped: map[string]bool{}}
-	scope := slices.Clone(groups)
-	for _, name := range r.Topics {
-		p.topics[name] = true
-		scope = append(scope, literal(auth.Topic, name))
+// newPlan needs the request's lists of topics sorted.
+func newPlan(r *Request, source []auth.ACL, groups []auth.Pattern, stored map[string]entry, undos map[auth.ACL]undo) (*plan, error) {
+	p := &plan{
+		r: r, mirror: r.Mirror, scope: topicPatterns(r.TopicPatterns), excluded: topicPatterns(r.ExcludedTopics), stored: stored,
+		wide: map[auth.ACL][]auth.Pattern{}, wanted: map[auth.ACL]bool{}, placed: map[auth.ACL][]auth.Pattern{}, skipped: map[string]bool{},
 	}
-	denyScope := slices.Concat(scope, p.keepGroupACLs(source))
-	var lostDenies []auth.ACL
-	for _, a := range source {
-		var narrowed []auth.Pattern
-		switch {
-		case isName(a.Pattern) && (a.Type == auth.Topic && p.topics[a.Name] || a.Type == auth.Group && r.MatchGroup(a.Name)):
-			narrowed = []auth.Pattern{a.Pattern}
-		case isName(a.Pattern) && a.Type == auth.Topic:
-		case a.Deny:
-			narrowed = intersections(a.Pattern, denyScope)
-		default:
-			narrowed = intersections(a.Pattern, scope)
+	for _, e := range stored {
+		if rule := on(e.ACL, auth.Pattern{}); e.Type == auth.Topic && !isName(e.Pattern) && e.ownedBy(p.mirror) {
+			p.wide[rule] = append(p.wide[rule], e.Pattern)
 		}
-		for _, pattern := range narrowed {
-			local := a
-			local.Pattern = pattern
-			if reason := unsupported(local); reason == "" {
-				p.wanted[local] = true
-			} else if p.skip(a, reason); a.Deny {
-				lostDenies = append(lostDenies, local)
+	}
+	keptGroups := p.keepGroupACLs(source)
+	source, except := p.undo(source, undos)
+	var allowed []auth.Pattern
+	for _, deny := range []bool{false, true} { // a DENY must reach as far as every ALLOW
+		if deny {
+			groups, allowed = slices.Concat(groups, keptGroups), p.allowedBeyondTopics()
+		}
+		for _, a := range source {
+			switch {
+			case a.Deny != deny:
+			case a.Type == auth.Topic:
+				p.want(a, p.placeOnTopics(a, except[a], allowed))
+			case a.Type == auth.Group && isName(a.Pattern) && r.MatchGroup(a.Name):
+				p.want(a, []auth.Pattern{a.Pattern})
+			default:
+				p.want(a, intersections(a.Pattern, groups))
+			}
+			if len(p.wanted)+len(p.lostDenies) > maxACLs {
+				return nil, errTooMany
 			}
 		}
-		if len(p.wanted)+len(lostDenies) > maxACLs {
-			return nil, errTooMany
-		}
 	}
-	for a := range p.wanted {
-		if !a.Deny && slices.ContainsFunc(lostDenies, func(deny auth.ACL) bool { return restricts(deny, a) }) {
-			delete(p.wanted, a)
-			p.skip(a, "a DENY that may restrict it cannot be copied")
-		}
+	p.withholdAllows()
+	p.keepFrozen()
+	if len(p.wanted) > maxACLs {
+		return nil, errTooMany
 	}
 	return p, nil
+}
+
+// undo adds the deleted ACLs that still apply to the source's. It also returns the topics to which an ACL does not apply.
+func (p *plan) undo(source []auth.ACL, undos map[auth.ACL]undo) (_ []auth.ACL, except map[auth.ACL][]string) {
+	source, except = slices.Clip(source), map[auth.ACL][]string{}
+	for a, u := range undos {
+		except[a] = u.topics
+		if u.Deleted {
+			source, except[a] = append(source, a), without(u.Among(p.r.Topics), u.topics)
+		}
+		if u.grants() {
+			p.skipped[fmt.Sprintf("%.600s: it depends on a revocation of Write that does not apply here", u.Event)] = true
+		}
+	}
+	return source, except
+}
+
+func (p *plan) want(a auth.ACL, patterns []auth.Pattern) {
+	p.placed[a] = patterns
+	for _, pattern := range patterns {
+		local := on(a, pattern)
+		reason := unsupported(local)
+		if reason == "" {
+			p.wanted[local] = true
+			continue
+		}
+		p.skip(a, reason)
+		if a.Deny {
+			p.lostDenies = append(p.lostDenies, local)
+		}
+	}
+}
+
+// allowedBeyondTopics returns the patterns with which the wanted ACLs allow more than the followed topics, widest first.
+func (p *plan) allowedBeyondTopics() (allowed []auth.Pattern) {
+	for a := range p.wanted {
+		if a.Type == auth.Topic && !a.Deny && (!isName(a.Pattern) || len(matching(a.Pattern, p.r.Topics)) == 0) {
+			allowed = append(allowed, a.Pattern)
+		}
+	}
+	slices.SortFunc(allowed, func(a, b auth.Pattern) int {
+		return cmp.Or(cmp.Compare(prefixOf(a), prefixOf(b)), cmp.Compare(b.Kind, a.Kind))
+	})
+	return slices.Compact(allowed)
+}
+
+// withholdAllows drops what a DENY that cannot be copied may restrict. The other followed topics keep their ALLOW.
+func (p *plan) withholdAllows() {
+	restricted := func(a auth.ACL) bool {
+		return !a.Deny && slices.ContainsFunc(p.lostDenies, func(deny auth.ACL) bool { return restricts(deny, a) })
+	}
+	for _, a := range slices.Collect(maps.Keys(p.wanted)) {
+		if !restricted(a) || len(p.wanted) > maxACLs {
+			continue
+		}
+		delete(p.wanted, a)
+		p.skip(a, "a DENY that may restrict it cannot be copied")
+		for _, topic := range matching(a.Pattern, p.r.Topics) {
+			if named := on(a, literal(auth.Topic, topic)); !restricted(named) {
+				p.wanted[named] = true
+			}
+		}
+	}
 }
 
 // keepGroupACLs keeps the mirror's group ACLs that the source still has, even if their groups are no longer listed
@@ -103,8 +169,26 @@ func (p *plan) skip(a auth.ACL, reason string) {
 	p.skipped[fmt.Sprintf("%.600s: %s", a, reason)] = true
 }
 
+// result names an omitted ACL if it concerns a user of the mirrored topics and groups, and no operator has created it.
 func (p *plan) result() Result {
-	return Result{Count: len(p.wanted), Skipped: slices.Sorted(maps.Keys(p.skipped))}
+	res := Result{Count: len(p.wanted), Skipped: slices.Sorted(maps.Keys(p.skipped))}
+	users := map[string]bool{}
+	for a := range p.wanted {
+		users[a.Principal] = true
+	}
+	allUsers := users[everyone] || p.selects(literal(auth.Topic, wildcard))
+	for a, patterns := range p.placed {
+		switch e, exists := p.stored[a.Key()]; {
+		case slices.Contains(patterns, a.Pattern) || exists && !e.ownedBy(p.mirror):
+		case len(patterns) > 0:
+			res.Narrowed = append(res.Narrowed, fmt.Sprintf("%.600s", a))
+		case a.Type != auth.Topic && !p.wanted[a] && (allUsers || users[a.Principal] || a.Principal == everyone):
+			res.Omitted = append(res.Omitted, fmt.Sprintf("%.600s", a))
+		}
+	}
+	slices.Sort(res.Narrowed)
+	slices.Sort(res.Omitted)
+	return res
 }
 
 // changes returns the writes in a safe order: while any ALLOW changes, both the old and the new DENY ACLs exist.
@@ -117,7 +201,7 @@ func (p *plan) changes() (changes []change) {
 		}
 	}
 	for _, e := range p.stored {
-		if e.ownedBy(p.mirror) && !p.wanted[e.ACL] && (e.Type == auth.Group || p.topics[e.Name]) {
+		if e.ownedBy(p.mirror) && !p.wanted[e.ACL] && p.follows(e.Pattern) {
 			e.Mirrors = slices.DeleteFunc(slices.Clone(e.Mirrors), func(name string) bool { return name == p.mirror })
 			changes = append(changes, change{entry: e, remove: len(e.Mirrors) == 0})
 		}
@@ -137,25 +221,8 @@ func (p *plan) changes() (changes []change) {
 	return changes
 }
 
-// keepWriters drops the changes that revoke Write on a topic that is being promoted. It then also drops those that
-// permit writes to that topic, because the revocation may have restricted them.
-func (p *plan) keepWriters(changes []change, promoting func(topic string) bool) []change {
-	restricts := func(c change) bool { return p.wanted[c.ACL] == c.Deny }
-	held := map[string]bool{}
-	for _, c := range changes {
-		if c.Type == auth.Topic && c.Operation == auth.Write && restricts(c) && promoting(c.Name) {
-			held[c.Name] = true
-		}
-	}
-	return slices.DeleteFunc(changes, func(c change) bool {
-		drop := c.Type == auth.Topic && held[c.Name] && (c.Operation == auth.Write || c.Operation == auth.All && !restricts(c))
-		if drop && p.wanted[c.ACL] {
-			p.skip(c.ACL, "the source has added it during the promotion")
-		} else if drop {
-			p.skip(c.ACL, "the source has deleted it during the promotion, and it is kept here")
-		}
-		return drop
-	})
+func storable(a auth.ACL) bool {
+	return !slices.ContainsFunc([]string{a.Name, a.Principal, a.Host}, func(text string) bool { return len(text) > maxText || !utf8.ValidString(text) })
 }
 
 // unsupported returns why an ACL would not mean the same here, or "".
@@ -163,10 +230,8 @@ func unsupported(a auth.ACL) string {
 	if !strings.HasPrefix(a.Principal, "User:") {
 		return "only User: principals are copied, because a group or role may have other members here"
 	}
-	for _, text := range []string{a.Name, a.Principal, a.Host} {
-		if len(text) > maxText || !utf8.ValidString(text) {
-			return fmt.Sprintf("its name, principal and host must be UTF-8 of at most %d bytes", maxText)
-		}
+	if !storable(a) {
+		return fmt.Sprintf("its name, principal and host must be UTF-8 of at most %d bytes", maxText)
 	}
 	if err := a.Check(); err != nil {
 		return err.Error()
@@ -179,7 +244,6 @@ func restricts(deny, allow auth.ACL) bool {
 	if !covers(deny.Pattern, allow.Pattern) && !covers(allow.Pattern, deny.Pattern) {
 		return false
 	}
-	const everyone = "User:" + wildcard
 	otherUser := strings.HasPrefix(deny.Principal, "User:") && deny.Principal != allow.Principal &&
 		deny.Principal != everyone && allow.Principal != everyone
 	implied := deny.Operation == auth.Describe || deny.Operation == auth.DescribeConfigs && allow.Operation == auth.AlterConfigs

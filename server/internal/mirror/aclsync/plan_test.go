@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
@@ -34,7 +35,10 @@ func must(t *testing.T, err error) {
 }
 
 func request(mirror string, topics []string, groups ...string) Request {
-	return Request{Mirror: mirror, Topics: topics, GroupPatterns: groups, MatchGroup: func(id string) bool { return mirrorspec.Match(groups, id) }}
+	return Request{
+		Mirror: mirror, Topics: topics, GroupPatterns: groups, MatchGroup: func(id string) bool { return mirrorspec.Match(groups, id) },
+		Now: time.Now, CopiedBefore: func(string) bool { return true }, IsFence: func(string, time.Time) (bool, error) { return false, nil },
+	}
 }
 
 func TestPlan(t *testing.T) {
@@ -42,7 +46,36 @@ func TestPlan(t *testing.T) {
 		source, owned []string
 		changes       []string // in order
 		skipped       int
+		// With these, the mirror has the pattern *.
+		frozen, foreign []string
 	}{
+		"patterns replace the names of an older release": {
+			foreign: []string{},
+			owned:   []string{"allow User:a Read topic:orders"},
+			source:  []string{"allow User:a Read topic:*", "allow User:b Read topic:new", "deny User:a Read topic:x*"},
+			changes: []string{"+deny User:a Read topic:x*", "+allow User:a Read topic:*", "+allow User:b Read topic:new", "-allow User:a Read topic:orders"},
+		},
+		"a local topic is left out, and a DENY reaches as far as an ALLOW": {
+			foreign: []string{"local"},
+			source:  []string{"allow User:* Read topic:ord*", "deny User:a Read topic:*", "allow User:a Read topic:local"},
+			changes: []string{"+deny User:a Read topic:ord*", "+allow User:* Read topic:ord*"},
+		},
+		"a promoted topic keeps a wildcard, and gets no new one": {
+			frozen:  []string{"moved"},
+			owned:   []string{"allow User:a Read topic:*"},
+			source:  []string{"allow User:a Read topic:*", "allow User:b Read topic:*"},
+			changes: []string{"+allow User:b Read topic:orders", "+allow User:b Read topic:orders-eu"},
+		},
+		"a promoted topic keeps what the source deletes": {
+			frozen:  []string{"moved"},
+			owned:   []string{"allow User:a Read topic:*", "allow User:b Read topic:mov*"},
+			changes: []string{"+allow User:a Read topic:moved", "-allow User:a Read topic:*"},
+		},
+		"a promoted prefix keeps its DENY": {
+			frozen:  []string{"moved"},
+			owned:   []string{"deny User:a Read topic:*", "allow User:* Read topic:mov*"},
+			changes: []string{"+deny User:a Read topic:mov*", "+deny User:a Read topic:moved", "-deny User:a Read topic:*"},
+		},
 		"topics are narrowed to names": {
 			source:  []string{"allow User:a Read topic:*", "deny User:b Read topic:orders-e*", "allow User:a Write topic:other"},
 			changes: []string{"+deny User:b Read topic:orders-eu", "+allow User:a Read topic:orders", "+allow User:a Read topic:orders-eu"},
@@ -82,6 +115,9 @@ func TestPlan(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := request("m", []string{"orders", "orders-eu"}, "app-*", "one")
+			if tc.frozen != nil || tc.foreign != nil {
+				r.TopicPatterns, r.Frozen, r.Foreign = []string{"*"}, tc.frozen, tc.foreign
+			}
 			groups, err := groupScope(t.Context(), &r)
 			must(t, err)
 			var source []auth.ACL
@@ -92,7 +128,7 @@ func TestPlan(t *testing.T) {
 			for _, text := range tc.owned {
 				stored[acl(t, text).Key()] = entry{ACL: acl(t, text), Mirrors: []string{"m"}, version: 1}
 			}
-			p, err := newPlan(&r, source, groups, stored)
+			p, err := newPlan(&r, source, groups, stored, nil)
 			must(t, err)
 			var got, want []string
 			for _, c := range p.changes() {
@@ -105,5 +141,35 @@ func TestPlan(t *testing.T) {
 				t.Errorf("got %q\nwant %q\nskipped %q", got, want, res.Skipped)
 			}
 		})
+	}
+}
+
+func TestWildcardsFitManyTopics(t *testing.T) {
+	r := request("m", nil)
+	for n := range 250 {
+		r.Topics = append(r.Topics, fmt.Sprintf("t%03d", n))
+	}
+	var source []auth.ACL
+	for n := range 42 {
+		source = append(source, acl(t, fmt.Sprintf("allow User:u%d Read topic:*", n)))
+	}
+	for _, c := range []struct {
+		pattern        string
+		foreign        []string
+		each, narrowed int
+	}{{"*", nil, 1, 0}, {"t*", nil, 1, 42}, {"*", []string{"t000.dead"}, 21, 42}, {"*t*", nil, 250, 42}} {
+		r.TopicPatterns, r.Foreign = []string{c.pattern}, c.foreign
+		p, err := newPlan(&r, source, nil, nil, nil)
+		must(t, err)
+		covered := 0
+		for a := range p.wanted {
+			covered += len(matching(a.Pattern, r.Topics))
+			if len(matching(a.Pattern, r.Foreign)) > 0 {
+				t.Errorf("%s opens a local topic", a)
+			}
+		}
+		if res := p.result(); res.Count != 42*c.each || len(res.Narrowed) != c.narrowed || covered != 42*250 {
+			t.Errorf("%+v: %d ACLs cover %d topics, and %d are narrowed", c, res.Count, covered, len(res.Narrowed))
+		}
 	}
 }

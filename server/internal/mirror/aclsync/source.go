@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -13,7 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// readACLs returns the source's ACLs on topics and groups. They need not be valid here. One request
+// readACLs returns the source's ACLs. They need not be valid here. One request
 // reads them all, so that an ALLOW is never seen without its DENY.
 func readACLs(ctx context.Context, source *kgo.Client) ([]auth.ACL, error) {
 	req := kmsg.NewPtrDescribeACLsRequest()
@@ -34,10 +33,7 @@ func readACLs(ctx context.Context, source *kgo.Client) ([]auth.ACL, error) {
 	var acls []auth.ACL
 	for _, r := range resp.Resources {
 		p := auth.Pattern{Type: auth.ResourceType(r.ResourceType), Name: r.ResourceName, Kind: auth.PatternType(r.ResourcePatternType)}
-		if p.Type != auth.Topic && p.Type != auth.Group {
-			continue
-		}
-		if p.Kind != auth.Literal && p.Kind != auth.Prefixed {
+		if (p.Type == auth.Topic || p.Type == auth.Group) && p.Kind != auth.Literal && p.Kind != auth.Prefixed {
 			return nil, fmt.Errorf("read the source's ACLs: %s %.300q has the unknown pattern type %d", p.Type, p.Name, p.Kind)
 		}
 		for _, a := range r.ACLs {
@@ -55,15 +51,10 @@ func readACLs(ctx context.Context, source *kgo.Client) ([]auth.ACL, error) {
 func groupScope(ctx context.Context, r *Request) (scope []auth.Pattern, err error) {
 	list := false
 	for _, pattern := range r.GroupPatterns {
-		switch prefix := strings.TrimRight(pattern, wildcard); {
-		case strings.Contains(prefix, wildcard):
+		if p, ok := patternOf(auth.Group, pattern); ok {
+			scope = append(scope, p)
+		} else {
 			list = true
-		case prefix == pattern:
-			scope = append(scope, literal(auth.Group, pattern))
-		case prefix == "":
-			scope = append(scope, literal(auth.Group, wildcard))
-		default:
-			scope = append(scope, auth.Pattern{Type: auth.Group, Name: prefix, Kind: auth.Prefixed})
 		}
 	}
 	if !list {

@@ -87,6 +87,8 @@ type LastSync struct {
 	Metadata time.Time `json:"metadata,omitzero"`
 	State    time.Time `json:"state,omitzero"`
 	Clamped  []string  `json:"clamped,omitempty"`
+	// Warnings are stored whenever they change. The key is the kind of synchronization.
+	Warnings map[string][]string `json:"warnings,omitempty"`
 }
 
 // Promotion is the latest promotion. Its topics and partitions are in their own entries.
@@ -118,6 +120,8 @@ type Topic struct {
 	Traits
 	SkippedConfigs []string `json:"skipped_configs,omitempty"`
 	HasACLs        bool     `json:"has_acls,omitempty"` // they have been copied at least once
+	// TrimmedAtSource means that the copy has records below the source's log start.
+	TrimmedAtSource bool `json:"trimmed_at_source,omitempty"`
 
 	Paused    bool  `json:"paused,omitempty"`
 	Stop      Stop  `json:"stop,omitzero"`

@@ -63,7 +63,8 @@ type Status struct {
 	Settings          Settings      `json:"settings"` // without secrets
 	CreatedAt         time.Time     `json:"created_at"`
 	SourceClusterID   string        `json:"source_cluster_id,omitempty"`
-	Error             string        `json:"error,omitempty"` // a failure that is being retried, or why the mirror is paused
+	Error             string        `json:"error,omitempty"`    // a failure that is being retried, or why the mirror is paused
+	Warnings          []string      `json:"warnings,omitempty"` // what will differ from the source
 	TopicCount        int           `json:"topic_count"`
 	StoppedPartitions int           `json:"stopped_partitions"`
 	LagRecords        int64         `json:"lag_records"`

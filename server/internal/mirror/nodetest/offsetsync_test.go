@@ -96,6 +96,10 @@ func wantSync(t *testing.T, r offsetsync.Request, want offsetsync.Result) {
 	for i, s := range got.Skipped {
 		got.Skipped[i], _, _ = strings.Cut(s, ": ")
 	}
+	if len(got.Matched) < got.Copied+len(got.Skipped) {
+		t.Errorf("only %q have matched", got.Matched)
+	}
+	got.Matched = nil
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}

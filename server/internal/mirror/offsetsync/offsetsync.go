@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chroniklog/chronik/server/coordinator"
@@ -53,6 +54,7 @@ type Request struct {
 
 // Result describes the groups that have offsets on the topics at the source.
 type Result struct {
+	Matched []string // all matching groups, even those without such offsets
 	Copied  int      // groups that now have the source's offsets, whether or not they changed
 	Skipped []string // "GROUP: reason", sorted
 	Clamped []string // copied groups with an offset beyond the local end, sorted
@@ -73,7 +75,8 @@ func Sync(ctx context.Context, r Request) (Result, error) {
 	listed, listErr := listGroups(listing, r.Source, r.Match)
 	fetching, cancel := partOf(ctx, 2)
 	defer cancel()
-	offsets, failed := fetchOffsets(fetching, r.Source, slices.Sorted(maps.Keys(listed)), topics, r.Stable)
+	res.Matched = slices.Sorted(maps.Keys(listed))
+	offsets, failed := fetchOffsets(fetching, r.Source, res.Matched, topics, r.Stable)
 	if len(offsets) == 0 {
 		return res, errors.Join(listErr, failed.err())
 	}
@@ -88,13 +91,7 @@ func Sync(ctx context.Context, r Request) (Result, error) {
 	clamped := map[string]bool{}
 	for _, id := range slices.Sorted(maps.Keys(offsets)) {
 		g := coordinator.MirroredGroup{Group: id}
-		for _, o := range offsets[id] {
-			if l, ok := logs[Partition(o.TopicPartition)]; ok {
-				clamped[id] = clamped[id] || o.Offset > l.End
-				o.Offset = min(max(o.Offset, l.Start), l.End)
-				g.Offsets = append(g.Offsets, o)
-			}
-		}
+		g.Offsets, clamped[id] = Clamp(offsets[id], logs)
 		if len(g.Offsets) > 0 {
 			groups = append(groups, g)
 		}
@@ -123,6 +120,27 @@ func Sync(ctx context.Context, r Request) (Result, error) {
 	}
 	slices.Sort(res.Skipped)
 	return res, errors.Join(listErr, failed.err())
+}
+
+// Latest returns one group's offsets on the topics at the source. It fails while a transaction may change them.
+func Latest(ctx context.Context, source *kgo.Client, id string, topics []string) ([]coordinator.Committed, error) {
+	offsets, failed := fetchOffsets(ctx, source, []string{id}, setOf(topics), true)
+	if errors.Is(failed[id], kerr.GroupAuthorizationFailed) { // Sync does not see such a group either
+		return nil, nil
+	}
+	return offsets[id], failed[id]
+}
+
+// Clamp limits offsets to the local logs, and omits those without one. It reports whether any was beyond its log's end.
+func Clamp(offsets []coordinator.Committed, logs map[Partition]Log) (local []coordinator.Committed, beyond bool) {
+	for _, o := range offsets {
+		if l, ok := logs[Partition(o.TopicPartition)]; ok {
+			beyond = beyond || o.Offset > l.End
+			o.Offset = min(max(o.Offset, l.Start), l.End)
+			local = append(local, o)
+		}
+	}
+	return local, beyond
 }
 
 // outdated returns the topics on which a local group has neither the source's offsets nor commits of its own.

@@ -60,7 +60,7 @@ func (r Reader) List(ctx context.Context) (s *Snapshot, plain []string, err erro
 	}
 	slices.Sort(contexts)
 	s.Contexts = slices.DeleteFunc(slices.Compact(contexts), func(name string) bool { return strings.Trim(name, ":") == "." })
-	if s.Global, err = r.settings(ctx, ""); err != nil {
+	if s.Global, err = r.Settings(ctx, ""); err != nil {
 		return nil, nil, fmt.Errorf("read the global settings: %w", err)
 	}
 	return s, plain, nil
@@ -69,7 +69,7 @@ func (r Reader) List(ctx context.Context) (s *Snapshot, plain []string, err erro
 // Subject reads one subject. Known has its versions from an earlier call, whose schemas are not fetched again.
 func (r Reader) Subject(ctx context.Context, name string, known []client.SchemaVersion) (s Subject, err error) {
 	if s.Versions, err = r.versions(ctx, name, known); err == nil {
-		s.Settings, err = r.settings(ctx, name)
+		s.Settings, err = r.Settings(ctx, name)
 	}
 	if err != nil {
 		return s, fmt.Errorf("read subject %s: %w", Printable(name), err)
@@ -127,7 +127,8 @@ func (r Reader) stillValid(ctx context.Context, name string, listed []int32, kno
 	return valid, nil
 }
 
-func (r Reader) settings(ctx context.Context, subject string) (s Settings, err error) {
+// Settings reads those of a subject, or the global ones for "".
+func (r Reader) Settings(ctx context.Context, subject string) (s Settings, err error) {
 	s.Name = subject
 	if s.Config, err = r.Registry.Config(ctx, subject, false); err != nil && !IsAbsent(err) {
 		return s, err

@@ -35,6 +35,11 @@ func (i *Importer) apply(ctx context.Context, source *schemacopy.Snapshot) (*out
 	if err != nil {
 		return nil, err
 	}
+	var moved []string
+	err = i.local.View(func(c *schema.Catalog) error { moved = withoutLocalSubjects(c, source); return nil })
+	if err != nil {
+		return nil, err
+	}
 	plan, err := schemacopy.NewPlan(source, stored, func(_, v *client.SchemaVersion) (bool, error) {
 		if err := ctx.Err(); err != nil {
 			return false, err
@@ -44,7 +49,7 @@ func (i *Importer) apply(ctx context.Context, source *schemacopy.Snapshot) (*out
 	if err != nil {
 		return nil, err
 	}
-	o := &outcome{versions: plan.Existing, conflicts: plan.Conflicts}
+	o := &outcome{versions: plan.Existing, conflicts: plan.Conflicts, skipped: moved}
 	if len(o.conflicts) > 0 {
 		return o, nil
 	}
@@ -55,7 +60,7 @@ func (i *Importer) apply(ctx context.Context, source *schemacopy.Snapshot) (*out
 	// is absent altogether is left alone: it may be this cluster's own, or hidden by the source's ACLs.
 	gone := slices.DeleteFunc(stored, func(v *client.SchemaVersion) bool {
 		_, mirrored := i.source.subjects[v.Subject]
-		return v.Deleted || !mirrored || i.source.has(v.Subject, v.Version)
+		return v.Deleted || !mirrored || i.source.has(v.Subject, v.Version) || v.Subject == schemacopy.UnlistedSubject || i.isLocal(v.Subject)
 	})
 	for _, v := range slices.Backward(slices.Concat(plan.ToDelete, gone)) { // referrers first
 		_, err := i.local.DeleteVersion(ctx, v.Subject, v.Version, false)

@@ -48,8 +48,8 @@ func newCache(conn *connection) *cache {
 	return &cache{conn: conn, subjects: map[string]schemacopy.Subject{}, stale: map[string]bool{}, unreadable: map[string]bool{}}
 }
 
-// refresh brings the cache up to date.
-func (c *cache) refresh(ctx context.Context) error {
+// refresh brings the cache up to date. With sweep, it also reads the subjects whose turn it is.
+func (c *cache) refresh(ctx context.Context, sweep bool) error {
 	c.conn.received.Store(0)
 	// Ids come first, so that the subjects of each one that is found are in the list.
 	if err := c.findNewIDs(ctx); err != nil {
@@ -59,7 +59,7 @@ func (c *cache) refresh(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if c.ids.started {
+	if c.ids.started && sweep {
 		c.sweep(names)
 	}
 	done := map[string]bool{}

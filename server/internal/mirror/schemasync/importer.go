@@ -2,6 +2,7 @@
 //
 // From the first round until Release, the local registry is in IMPORT mode and takes new versions only from the
 // Importer, so no local client can take an id that the source will assign. Nothing is permanently deleted or overwritten.
+// The exception are the subjects that schema.Registry.OpenSubjects gives to local clients, whose ids are far higher.
 package schemasync
 
 import (
@@ -35,6 +36,8 @@ type Result struct {
 	Versions int
 	// Skipped describes what could not be copied, and why. A long list ends with the number of the remaining items.
 	Skipped []string
+	// Deferred is how many configs remain for SyncDeferred.
+	Deferred int
 }
 
 // Importer copies one source into the local registry. It is not safe for concurrent use.
@@ -42,6 +45,8 @@ type Importer struct {
 	local  *schema.Registry
 	source *cache
 	err    error // of an invalid Source
+
+	deferred map[string]schema.Config // the local configs after SyncAll, by subject
 
 	equal equalities
 	// last is the outcome of the last plan, which holds while both revisions do.
@@ -53,28 +58,63 @@ type Importer struct {
 // New returns an importer. It sends no request.
 func New(local *schema.Registry, s Source) *Importer {
 	conn, err := connect(s, attempts)
-	return &Importer{local: local, source: newCache(conn), err: err}
+	return &Importer{local: local, source: newCache(conn), err: err, deferred: map[string]schema.Config{}}
+}
+
+// Continue is New, but keeps what an earlier importer, which may be nil, has read from the same registry as the same user.
+func Continue(earlier *Importer, local *schema.Registry, s Source) *Importer {
+	next := New(local, s)
+	if earlier == nil || earlier.err != nil || next.err != nil {
+		return next
+	} else if was := earlier.source.conn.source; was.URL != s.URL || was.User != s.User {
+		return next
+	}
+	earlier.source.conn = next.source.conn
+	return earlier
 }
 
 // Sync copies what has changed. New ids and subjects arrive at once, and other changes when their subject has its turn.
 // If ctx ends, the next call continues the work.
 func (i *Importer) Sync(ctx context.Context) (Result, error) {
-	err := i.round(ctx)
+	err := i.round(ctx, true)
 	return i.result(), err
 }
 
-// SyncAll reads the whole source again, and fails unless each of its ids resolves here to the same schema.
-func (i *Importer) SyncAll(ctx context.Context) (Result, error) {
-	i.source, i.equal, i.last = newCache(i.source.conn), nil, nil
+// SyncNew is Sync for only the new ids and subjects, which takes a few requests.
+func (i *Importer) SyncNew(ctx context.Context) (Result, error) {
+	err := i.round(ctx, false)
+	return i.result(), err
+}
+
+// SyncAll copies every change of a version, and with SyncDeferred the configs of the final subjects, which no round will follow.
+// It fails unless each of the source's ids resolves here to the same schema.
+func (i *Importer) SyncAll(ctx context.Context, final func(subject string) bool) (Result, error) {
+	if i.err != nil {
+		return i.result(), i.err
+	}
+	subjects := slices.DeleteFunc(slices.Sorted(maps.Keys(i.source.subjects)), func(name string) bool { return !final(name) || i.isLocal(name) })
+	now := min(len(subjects), finalConfigs)
+	err := i.source.readConfigs(ctx, subjects[:now])
+	if err == nil {
+		err = i.source.forgetChanged(ctx)
+	}
+	if errors.Is(err, errNoListing) {
+		i.source, i.equal, i.last, now = newCache(i.source.conn), nil, nil, len(subjects)
+	} else if err != nil {
+		return i.result(), explain(err)
+	}
 	// The second round finds the ids that the source assigned during the first, and compares what that has stored.
 	for range 2 {
-		if err := i.round(ctx); err != nil {
+		if err := i.round(ctx, false); err != nil {
 			return i.result(), err
 		}
 	}
 	if lost := slices.Concat(i.unread(), i.last.lost); len(lost) > 0 {
 		return i.result(), fmt.Errorf("%w: %s; records with these ids cannot be decoded here: force the promotion to accept that",
 			ErrIncomplete, strings.Join(truncated(lost, maxNamed), "; "))
+	}
+	for _, name := range subjects[now:] {
+		i.deferred[name] = i.localConfig(name)
 	}
 	return i.result(), nil
 }
@@ -87,14 +127,14 @@ func Release(ctx context.Context, local *schema.Registry, skipIDs int32) error {
 	return nil
 }
 
-func (i *Importer) round(ctx context.Context) error {
+func (i *Importer) round(ctx context.Context, sweep bool) error {
 	if err := i.local.StartMirroring(ctx, 0); err != nil {
 		return fmt.Errorf("put the schema registry in IMPORT mode: %w", err)
 	}
 	if i.err != nil {
 		return i.err
 	}
-	if err := i.source.refresh(ctx); err != nil {
+	if err := i.source.refresh(ctx, sweep); err != nil {
 		return explain(err)
 	}
 	// This comes first, so that it also covers the ids that are rejected, deleted or stopped by a conflict.
@@ -120,7 +160,7 @@ func (i *Importer) result() Result {
 	if i.last == nil {
 		return Result{}
 	}
-	return Result{Versions: i.last.versions, Skipped: truncated(slices.Concat(i.unread(), i.last.lost, i.last.skipped), maxSkipped)}
+	return Result{Versions: i.last.versions, Deferred: len(i.deferred), Skipped: truncated(slices.Concat(i.unread(), i.last.lost, i.last.skipped), maxSkipped)}
 }
 
 // unread describes the parts of the source whose ids are unknown.

@@ -146,7 +146,7 @@ func TestMirrorAndFailBackBetweenNodes(t *testing.T) {
 	wantSame()
 	revision := b.Revision()
 	mustSync(t, importer)
-	if result, err := importer.SyncAll(ctx); err != nil || result.Versions != 4 || b.Revision() != revision {
+	if result, err := importer.SyncAll(ctx, everySubject); err != nil || result.Versions != 4 || b.Revision() != revision {
 		t.Fatalf("%+v, %v, %d writes", result, err, b.Revision()-revision)
 	}
 
@@ -159,7 +159,7 @@ func TestMirrorAndFailBackBetweenNodes(t *testing.T) {
 	if id := register(t, b, request("new", `"string"`)); id != 10_005 {
 		t.Fatalf("the first id after a forced promotion is %d", id)
 	}
-	_, err = schemasync.New(a, sourceOf(second)).SyncAll(ctx)
+	_, err = schemasync.New(a, sourceOf(second)).SyncAll(ctx, everySubject)
 	check(t, err)
 	wantSame()
 	check(t, schemasync.Release(ctx, a, 0))
@@ -253,7 +253,7 @@ func TestConflictsOverwriteNothing(t *testing.T) {
 			_, err := importer.Sync(ctx)
 			wantError(t, err, conflict, "--permanent")
 		}
-		if _, err := importer.SyncAll(ctx); !errors.Is(err, schemasync.ErrConflict) {
+		if _, err := importer.SyncAll(ctx, everySubject); !errors.Is(err, schemasync.ErrConflict) {
 			t.Fatal(err)
 		}
 		wantVersions(t, local, "a/1=1 "+subject+"/1=2")
@@ -307,7 +307,7 @@ func TestWhatCannotBeStoredKeepsItsID(t *testing.T) {
 		if r := mustSync(t, importer); r.Versions != 1 || len(r.Skipped) != 1 || !strings.Contains(r.Skipped[0], want) {
 			t.Errorf("got %+v, want %s", r, want)
 		}
-		if _, err := importer.SyncAll(t.Context()); !errors.Is(err, schemasync.ErrIncomplete) || store.writes != writes {
+		if _, err := importer.SyncAll(t.Context(), everySubject); !errors.Is(err, schemasync.ErrIncomplete) || store.writes != writes {
 			t.Errorf("%s: %v after %d writes", want, err, store.writes-writes)
 		}
 		check(t, schemasync.Release(t.Context(), local, 0))
@@ -365,7 +365,7 @@ func TestChangesArriveFromEveryProduct(t *testing.T) {
 			}
 
 			m.subjects["s199"][0].Schema = client.Schema{Text: `"long"`} // which only a full read can see
-			_, err := importer.SyncAll(t.Context())
+			_, err := importer.SyncAll(t.Context(), everySubject)
 			wantError(t, err, "s199 version 1 has id 199, which is another schema")
 		})
 	}

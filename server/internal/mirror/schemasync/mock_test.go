@@ -62,11 +62,11 @@ func (s *memoryStore) restored(t *testing.T) *schema.Registry {
 }
 
 // product says which optional routes a mock has.
-type product struct{ contexts, maxID, usesOfID bool }
+type product struct{ contexts, maxID, usesOfID, listing bool }
 
-var confluent = product{contexts: true, maxID: true, usesOfID: true}
+var confluent = product{contexts: true, maxID: true, usesOfID: true, listing: true}
 
-// mock is another product's registry. It ignores paging, and has no modes.
+// mock is another product's registry. It pages only the list of all versions, and has no modes.
 type mock struct {
 	product
 	mu       sync.Mutex
@@ -146,6 +146,19 @@ func (m *mock) source() schemasync.Source {
 		level, ok := m.levels[r.PathValue("s")]
 		return map[string]string{"compatibilityLevel": level}, ok
 	}
+	route("/schemas", func(r *http.Request) (any, bool) {
+		var all []client.SchemaVersion
+		for _, name := range slices.Sorted(maps.Keys(m.subjects)) {
+			for _, v := range m.subjects[name] {
+				if !v.Deleted || r.URL.Query().Get("deleted") == "true" {
+					v.Subject, v.Deleted = name, false
+					all = append(all, v)
+				}
+			}
+		}
+		offset, _ := strconv.Atoi(r.URL.Query().Get("offset"))
+		return all[min(offset, len(all)):min(offset+200, len(all))], m.listing
+	})
 	route("/config", config)
 	route("/config/{s}", config)
 	route("/schemas/ids/{n}", func(r *http.Request) (any, bool) {

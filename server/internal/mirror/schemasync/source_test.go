@@ -77,7 +77,7 @@ func FuzzSource(f *testing.F) {
 		})
 		local, store := newLocal()
 		s := schemasync.Source{URL: "http://127.0.0.1", Client: &http.Client{Transport: handlerTransport{source}}}
-		_, err := schemasync.New(local, s).SyncAll(t.Context())
+		_, err := schemasync.New(local, s).SyncAll(t.Context(), everySubject)
 		if got := versions(t, store.restored(t)); err == nil && len(got) != 1 {
 			t.Errorf("the import succeeded with %v", got)
 		}

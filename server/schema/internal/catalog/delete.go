@@ -58,7 +58,7 @@ func (c *Catalog) deleteVersions(name string, selected map[int32]bool, permanent
 		}
 		return false
 	}
-	changes, rest := []Change{c.state.change()}, subject{Settings: settings}
+	changes, rest := []Change{c.state.change()}, subject{Settings: settings, Local: c.localMark(name)}
 	for _, v := range c.subjects[name].Versions {
 		switch {
 		case !selected[v.Number]:

@@ -48,11 +48,15 @@ type state struct {
 	LastID int32 `json:"last_id"`
 	Settings
 	Mirrored bool `json:"mirrored,omitempty"` // implies the mode Import
+	// LocalAfter is set while clients share the registry with a mirror. Their ids are higher.
+	LocalAfter int32 `json:"local_after,omitempty"`
 }
 
 type subject struct {
 	Versions []Version `json:"versions,omitempty"` // ascending
 	Settings
+	// Local equals the state's LocalAfter if the subject belongs to clients. It thus means nothing to a later mirror.
+	Local int32 `json:"local,omitempty"`
 }
 
 func (s state) change() Change {
@@ -62,7 +66,7 @@ func (s state) change() Change {
 
 func (s subject) change(name string) Change {
 	change := Change{Key: subjectPrefix + name}
-	if len(s.Versions) > 0 || s.Mode != "" || !s.Config.IsZero() {
+	if len(s.Versions) > 0 || s.Mode != "" || !s.Config.IsZero() || s.Local != 0 {
 		change.Value, _ = json.Marshal(s) // as for state
 	}
 	return change

@@ -75,10 +75,11 @@ func (c *Catalog) register(name string, s Schema, number int32, keepLatest bool)
 	}
 	importing := s.ID != 0
 	switch mode := c.Settings(name).Mode; {
+	case importing && c.state.Mirrored && !c.Local(name): // a new subject belongs to whoever comes first
 	case importing && mode != Import:
 		return Version{}, nil, nil, NotPermitted.Errorf("Subject '%s' is not in import mode. Omit the id, or set the mode to IMPORT.", name)
-	case !importing && c.state.Mirrored:
-		return Version{}, nil, nil, MirroredError()
+	case !importing && c.state.Mirrored && !c.open(name):
+		return Version{}, nil, nil, MirroredError(c)
 	case !importing && mode == Import:
 		return Version{}, nil, nil, NotPermitted.Errorf("Subject '%s' is in import mode. Send an id, or set the mode to READWRITE.", name)
 	}
@@ -98,6 +99,9 @@ func (c *Catalog) register(name string, s Schema, number int32, keepLatest bool)
 	}
 	if err != nil {
 		return Version{}, nil, nil, err
+	}
+	if !importing {
+		subject.Local = c.state.LocalAfter
 	}
 	changes := []Change{c.state.reserving(v.ID).change(), subject.change(name)}
 	if c.schemas[v.ID] == nil {

@@ -81,7 +81,9 @@ func (c *Catalog) OwnSettings(subject string) Settings {
 // Settings returns what applies to a subject, or to Global, including inherited values and defaults.
 func (c *Catalog) Settings(subject string) Settings {
 	own, global := c.OwnSettings(subject), c.state.Settings
-	if global.Mode == ReadOnlyOverride || c.state.Mirrored {
+	if c.open(subject) {
+		global.Mode = ReadWrite
+	} else if global.Mode == ReadOnlyOverride || c.state.Mirrored {
 		own.Mode = global.Mode
 	}
 	return Settings{Config: own.Config.over(global.Config).over(Config{Level: Backward}), Mode: cmp.Or(own.Mode, global.Mode, ReadWrite)}
@@ -125,6 +127,11 @@ func SetMode(c *Catalog, subject string, mode Mode, force bool) ([]Change, error
 	if mode == Import && !force && c.Settings(subject).Mode != Import && c.hasVersions(subject) {
 		return nil, NotPermitted.Errorf("Cannot import, because schemas are already registered. Add force=true to import beside them.")
 	}
+	if subject != Global && c.state.LocalAfter != 0 && mode == ReadWrite { // this takes the subject from the mirror
+		s := c.subjects[subject]
+		s.Mode, s.Local = mode, c.state.LocalAfter
+		return c.withinLimits([]Change{c.state.change(), s.change(subject)})
+	}
 	return c.withinLimits(c.setSettings(subject, Settings{Config: c.OwnSettings(subject).Config, Mode: mode}))
 }
 
@@ -142,9 +149,13 @@ func DeleteMode(c *Catalog, subject string) (Mode, []Change, error) {
 
 func (c *Catalog) setSettings(name string, settings Settings) []Change {
 	if name == Global {
-		return []Change{state{LastID: c.state.LastID, Settings: settings, Mirrored: c.state.Mirrored && settings.Mode == Import}.change()}
+		next := state{LastID: c.state.LastID, Settings: settings}
+		if settings.Mode == Import {
+			next.Mirrored, next.LocalAfter = c.state.Mirrored, c.state.LocalAfter
+		}
+		return []Change{next.change()}
 	}
-	return []Change{c.state.change(), subject{Versions: c.subjects[name].Versions, Settings: settings}.change(name)}
+	return []Change{c.state.change(), subject{Versions: c.subjects[name].Versions, Settings: settings, Local: c.localMark(name)}.change(name)}
 }
 
 func (c *Catalog) hasVersions(subject string) bool {

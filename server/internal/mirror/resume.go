@@ -1,0 +1,244 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chroniklog/chronik/server/coordinator"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
+	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
+	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
+	"github.com/chroniklog/chronik/server/internal/mirror/source"
+)
+
+const (
+	// resumeWait limits how long one request of a consumer waits for the source, or for records.
+	resumeWait  = 4 * time.Second
+	resumePause = 100 * time.Millisecond
+	// lagIntervals is for how many intervals a consumer must retry while the copy lacks records that it has processed.
+	lagIntervals = 6
+	// maxLateGroups limits the groups that a node remembers for each mirror. Further ones do not wait for records.
+	maxLateGroups = 1000
+)
+
+var errBeyondCopy = errors.New("its last commit at the source is beyond the copied records")
+
+// resumer reads the last commits of the groups that move from a mirror's source to this node's coordinator.
+type resumer struct {
+	mu          sync.Mutex
+	closed      bool
+	client      *source.Client
+	revision    int64     // of the client's settings
+	silentUntil time.Time // the source is not asked before then
+	late        map[string]lateGroup
+}
+
+// lateGroup is a group whose last commit could not be copied.
+type lateGroup struct {
+	waitsUntil time.Time // for records
+	warning    string
+}
+
+// MirroredSince implements coordinator.Options.MirroredSince.
+func (s *Service) MirroredSince(group string, topics []string) map[string]int64 {
+	since := map[string]int64{}
+	for _, m := range s.catalog.Load().Mirrors {
+		for _, name := range s.resumable(m, group, topics) {
+			since[name] = m.Topics[name].Since.UnixMilli()
+		}
+	}
+	return since
+}
+
+// resumable returns the topics on which a group follows a mirror's source.
+func (s *Service) resumable(m *catalog.Mirror, group string, topics []string) []string {
+	if m.Paused || m.Standby.Halted != "" || !m.Settings.MatchesGroup(group) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(topics), func(name string) bool {
+		t := m.Topics[name]
+		switched := s.switchedLately(m) && s.localTopic(t) != nil
+		return !switched && (!s.follows(t) || m.Promotion.Force && m.Promotes(t))
+	})
+}
+
+// SourceOffsets implements coordinator.Options.SourceOffsets.
+func (s *Service) SourceOffsets(ctx context.Context, group string, topics []string) (latest coordinator.SourceOffsets, _ error) {
+	for _, m := range s.catalog.Load().Mirrors {
+		if own := s.resumable(m, group, topics); len(own) > 0 {
+			offsets, err := s.lastCommits(m, group, own)
+			if err != nil {
+				return latest, fmt.Errorf("%w: group %.100q waits for mirror %s: %v", coordinator.ErrLoading, group, m.Name, err)
+			}
+			latest.Offsets = append(latest.Offsets, offsets...)
+		}
+	}
+	latest.Since = s.MirroredSince(group, topics) // a topic may have been promoted meanwhile
+	latest.Offsets = slices.DeleteFunc(latest.Offsets, func(o coordinator.Committed) bool {
+		_, mirrored := latest.Since[o.Topic]
+		return !mirrored
+	})
+	return latest, context.Cause(ctx)
+}
+
+// lastCommits fails if the consumer should retry. Once it has waited long enough, the result is what is known.
+// It outlasts a canceled request, or a client with a short timeout would never have waited long enough.
+func (s *Service) lastCommits(m *catalog.Mirror, group string, topics []string) (offsets []coordinator.Committed, _ error) {
+	r, began := s.resumerOf(m), time.Now()
+	r.mu.Lock()
+	late, silent := r.late[group], began.Before(r.silentUntil)
+	r.mu.Unlock()
+	waitsUntil := cmp.Or(late.waitsUntil, began.Add(lagIntervals*s.o.Interval))
+	err := mirrorspec.ErrSourceUnavailable
+	if !silent {
+		offsets, err = s.awaitCommits(s.ctx, r, m, group, topics, began.Before(waitsUntil))
+	}
+	if s.ctx.Err() != nil {
+		return nil, context.Cause(s.ctx)
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err == nil {
+		delete(r.late, group)
+		return offsets, nil
+	}
+	remembered, behind := late.warning != "" || len(r.late) < maxLateGroups, errors.Is(err, errBeyondCopy)
+	waits := behind && remembered && time.Now().Before(waitsUntil)
+	next := lateGroup{warning: "groups may repeat records, because they started before their last commits could be copied"}
+	if waits {
+		next.warning = "groups had to wait for the records up to their last commits"
+	}
+	if behind {
+		next.waitsUntil = waitsUntil
+	} else if !silent && !errors.Is(err, kerr.UnstableOffsetCommit) {
+		r.silentUntil = time.Now().Add(s.o.Interval)
+	}
+	if next.warning != late.warning {
+		s.o.Logger.Warn("a mirror cannot give a group its last commit at the source", "mirror", m.Name, "group", group, "waits", waits, "error", err)
+	}
+	if remembered {
+		r.late[group] = next
+	}
+	if waits {
+		return nil, err
+	}
+	return offsets, nil
+}
+
+// awaitCommits returns a group's offsets at the source. With errBeyondCopy, they are clamped to the local logs.
+func (s *Service) awaitCommits(ctx context.Context, r *resumer, m *catalog.Mirror, group string, topics []string, awaitRecords bool,
+) (offsets []coordinator.Committed, err error) {
+	ctx, cancel := context.WithTimeout(ctx, resumeWait)
+	defer cancel()
+	var commits []coordinator.Committed // read once, because a group that is active at the source stays ahead
+	attempt := func() error {
+		client, err := r.connect(m, s.dialer.Dial)
+		if err == nil && commits == nil {
+			commits, err = offsetsync.Latest(ctx, client.Client, group, topics)
+		}
+		if err != nil || len(commits) == 0 {
+			return err
+		}
+		logs, err := s.logsOf(ctx, client, m, topics)
+		if logs == nil {
+			return err
+		}
+		var clamped bool
+		offsets, clamped = offsetsync.Clamp(commits, logs)
+		if clamped || len(offsets) < len(commits) {
+			return errBeyondCopy
+		}
+		return nil
+	}
+	for {
+		failure := attempt()
+		if failure == nil || err == nil || ctx.Err() == nil { // the timeout says less than the failure before it
+			err = failure
+		}
+		if err == nil || errors.Is(err, errBeyondCopy) && !awaitRecords || !retry.Sleep(ctx, resumePause) {
+			return offsets, err
+		}
+	}
+}
+
+// resumerOf returns a resumer that lasts until its mirror is promoted or deleted.
+func (s *Service) resumerOf(m *catalog.Mirror) *resumer {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r := s.resumers[m.ID]; r != nil {
+		return r
+	}
+	r := &resumer{late: map[string]lateGroup{}}
+	if s.ctx.Err() != nil {
+		r.close()
+		return r
+	}
+	s.resumers[m.ID] = r
+	s.wg.Go(func() {
+		for retry.Sleep(s.ctx, s.o.Interval) {
+			if now := s.catalog.Load().Mirrors[m.Name]; now == nil || now.ID != m.ID || now.Promoted && !s.switchedLately(now) {
+				break
+			}
+		}
+		r.close()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.resumers, m.ID)
+	})
+	return r
+}
+
+func (r *resumer) connect(m *catalog.Mirror, dial source.Dial) (*source.Client, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.closed {
+		return nil, errSuperseded
+	}
+	if r.client == nil || m.Revision > r.revision {
+		client, err := source.Connect(&m.Settings, dial)
+		if err != nil {
+			return nil, err
+		}
+		if r.client != nil {
+			r.client.Close()
+		}
+		r.client, r.revision = client, m.Revision
+	}
+	return r.client, nil
+}
+
+func (r *resumer) close() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.closed = true
+	if r.client != nil {
+		r.client.Close()
+	}
+}
+
+// reportLateGroups returns the warnings of this node's resumer.
+func (s *Service) reportLateGroups(mirror uuid.UUID) (warnings []string) {
+	s.mu.Lock()
+	r := s.resumers[mirror]
+	s.mu.Unlock()
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, group := range slices.Sorted(maps.Keys(r.late)) {
+		warnings = append(warnings, r.late[group].warning+": "+group)
+	}
+	return fitted(warnings, maxListBytes)
+}

@@ -1,0 +1,77 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/schema"
+	"github.com/chroniklog/chronik/server/topicconfig"
+)
+
+// movedSubjects returns a test for the subjects of the topics that are promoted or in promoting, or nil if there are
+// no such topics. It looks at every mirror, because one imports the schemas for all.
+func (s *Service) movedSubjects(c *catalog.Catalog, promoting []string) func(subject string) bool {
+	topics, validating := map[string]bool{}, map[string]bool{} // true if it has moved
+	some := false
+	for _, m := range c.Mirrors {
+		for name, t := range m.Topics {
+			local := s.localTopic(t)
+			if local == nil {
+				continue
+			}
+			_, moves := slices.BinarySearch(promoting, name)
+			moved := moves || t.Promoted && (local.Values.Mirror == "" || local.Values.Mirror == m.Name)
+			topics[name], some = moved, some || moved && sharesSource(c, m)
+			if subject := local.Topic.Configs[topicconfig.ValueSchema]; subject != "" {
+				others, shared := validating[subject]
+				validating[subject] = moved && (others || !shared)
+			}
+		}
+	}
+	if !some {
+		return nil
+	}
+	return func(subject string) bool {
+		moved, named := topics[schema.TopicOf(subject)]
+		if at := strings.LastIndexByte(subject, '-'); !named && at > 0 { // TOPIC-RECORD, and a record's name has no hyphen
+			moved, named = topics[subject[:at]]
+		}
+		if all, validates := validating[subject]; validates {
+			return all && (moved || !named)
+		}
+		return moved
+	}
+}
+
+// sharesSource reports whether a mirror copies the cluster whose schemas are imported.
+func sharesSource(c *catalog.Catalog, m *catalog.Mirror) bool {
+	importer := c.Mirrors[c.Importer()]
+	return importer != nil && importer.SourceClusterID == m.SourceClusterID
+}
+
+// openSubjects lets clients change the schemas of promoted topics while the import continues for the others.
+func (s *Service) openSubjects(ctx context.Context) error {
+	moved := s.movedSubjects(s.catalog.Load(), nil)
+	if moved == nil || !s.meta.Allows(format.PartialPromotions) {
+		return nil
+	}
+	err := s.o.Schemas.OpenSubjects(ctx, moved)
+	if err != nil {
+		return fmt.Errorf("open the subjects of the promoted topics: %w", err)
+	}
+	return nil
+}
+
+// finalSubjects selects the subjects that stop following the source with the running promotion.
+func (s *Service) finalSubjects(m *catalog.Mirror) func(subject string) bool {
+	topics := promoting(m)
+	rest, _ := unpromoted(m, nil)
+	if moved := s.movedSubjects(s.catalog.Load(), topics); moved != nil && len(rest) > len(topics) {
+		return moved
+	}
+	return func(string) bool { return true }
+}

@@ -1,0 +1,180 @@
+package servertest
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/node"
+	"github.com/chroniklog/chronik/server/security"
+	"github.com/chroniklog/chronik/test/wait"
+)
+
+// startingOffset asks for an offset on t/0 once, as a consumer that assigns its partitions does.
+func startingOffset(t *testing.T, n *Node, group string) (int64, error) {
+	t.Helper()
+	req := kmsg.NewPtrOffsetFetchRequest()
+	req.Group, req.Topics = group, []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{0}}}
+	resp, err := req.RequestWith(t.Context(), kafkaClient(t, []*Node{n}, kgo.RequestRetries(0)))
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err != nil {
+		return -1, err
+	}
+	return resp.Topics[0].Partitions[0].Offset, nil
+}
+
+func TestMovedGroupsContinueAtTheirLastCommits(t *testing.T) {
+	parallel(t)
+	source, target := Start(t, withMirrors(t)), Start(t, withMirrors(t), WithTuning(node.Tuning{MirrorInterval: time.Hour}))
+	createSourceTopic(t, source, "t", 1, nil)
+	produceValues(t, source, "t", "a", "b", "c", "d")
+	createMirror(t, target, mirrorSettings([]*Node{source}, "t"))
+	awaitCopied(t, source, target, "t")
+	for _, group := range []string{"classic", "consumer", "http", "assigned", "own"} {
+		commitOffset(t, source, group, "t", 2)
+	}
+	for group, opts := range map[string][]kgo.Opt{"classic": nil, "consumer": {kgo.ServerSideBalancer(), kgo.Balancers(kgo.StickyBalancer())}} {
+		member := kafkaClient(t, []*Node{target}, append(opts, kgo.ConsumerGroup(group), kgo.ConsumeTopics("t"))...)
+		if records := member.PollFetches(t.Context()).Records(); len(records) == 0 || records[0].Offset != 2 {
+			t.Errorf("group %s has got %d records", group, len(records))
+		}
+	}
+	page := call(t, target, "POST /v1/groups/http/poll", `{"topics":["t"],"limit":1,"wait_ms":30000}`, jsonType).want(t, http.StatusOK)
+	wantListed(t, []string{string(page.body)}, `"offset":2`)
+	commitOffset(t, target, "own", "t", 1)
+	for group, want := range map[string]int64{"assigned": 2, "own": 1, "new": -1} {
+		if at, err := startingOffset(t, target, group); err != nil || at != want {
+			t.Errorf("group %s starts at %d: %v", group, at, err)
+		}
+	}
+
+	commitOffset(t, source, "assigned", "t", 5)
+	if at, err := startingOffset(t, target, "assigned"); !errors.Is(err, kerr.CoordinatorLoadInProgress) {
+		t.Errorf("beyond the copy, the group starts at %d: %v", at, err)
+	}
+	produceValues(t, source, "t", "e")
+	awaitCopied(t, source, target, "t")
+	if at, err := startingOffset(t, target, "assigned"); err != nil || at != 5 {
+		t.Errorf("the group starts at %d: %v", at, err)
+	}
+	source.Kill()
+	if at, err := startingOffset(t, target, "assigned"); err != nil || at != 5 {
+		t.Errorf("without the source, the group starts at %d: %v", at, err)
+	}
+	wantListed(t, dryRunPromotion(t, target, true).Warnings, "before their last commits could be copied: assigned")
+}
+
+func TestEveryPromotionNamesWhatDiffers(t *testing.T) {
+	parallel(t)
+	source, target := startMirrorPair(t)
+	createSourceTopic(t, source, "t", 1, map[string]string{"retention.ms": "-1"})
+	createSourceTopic(t, source, "steady", 1, nil)
+	produceValues(t, source, "steady", "a", "b")
+	for _, age := range []time.Duration{2 * time.Hour, time.Hour, 0, 0} {
+		call(t, source, fmt.Sprint("POST /v1/topics/t/records?timestamp=", time.Now().Add(-age).UnixMilli()), "x").want(t, http.StatusCreated)
+	}
+	settings := mirrorSettings([]*Node{source}, "t", "steady", "typo")
+	settings.ExcludeTopics, settings.Groups, settings.Configs = []string{"a.*"}, []string{".*"}, map[string]string{"retention.ms": "86400000"}
+	createMirror(t, target, settings)
+	awaitCopied(t, source, target, "t")
+	trimSource(t, source, "t", 1)
+	wait.Until(t, "what a forced promotion needs is stored", func() bool {
+		return strings.Contains(storedMirrors(target), "trimmed_at_source") && strings.Contains(storedMirrors(target), "group patterns")
+	})
+	differences := []string{`source: "typo"`, `try "a*"`, `try "*"`, "retention.ms=86400000 instead of -1 on t", "on purpose: t"}
+	p, err := checked(t, target).PromoteMirror(t.Context(), "m", client.MirrorPromoteOptions{DryRun: true})
+	if err != nil || strings.Contains(fmt.Sprint(p.Warnings), "steady had") {
+		t.Fatalf("%+v, %v", p, err)
+	}
+	wantListed(t, p.Warnings, append(differences, "t/0 before offset 1", "t had 1h0m")...)
+	source.Kill()
+	target.Restart()
+	beginPromotion(t, target, client.MirrorPromoteOptions{Force: true})
+	wantListed(t, awaitPromotion(t, target, "complete").Warnings, differences...)
+}
+
+func TestPromotedTeamChangesItsSchemas(t *testing.T) {
+	parallel(t)
+	source, target := startMirrorPair(t)
+	register := func(n *Node, subject, kind string) answer {
+		return call(t, n, "POST /registry/subjects/"+subject+"/versions", `{"schema":"\"`+kind+`\""}`, jsonType)
+	}
+	for _, topic := range []string{"t", "t-eu"} {
+		createSourceTopic(t, source, topic, 1, nil)
+	}
+	const held = http.StatusUnprocessableEntity
+	subjects := map[string]int{"t-value": http.StatusOK, "t-shop.Order": http.StatusOK, "t-eu-value": held, "t-eu": held, "shop.Order": held}
+	for subject := range subjects {
+		register(source, subject, "int").want(t, http.StatusOK)
+	}
+	settings := mirrorSettings([]*Node{source}, "*")
+	settings.Schemas = source.URL + "/registry"
+	createMirror(t, target, settings)
+	awaitCopied(t, source, target, "t")
+	beginPromotion(t, target, client.MirrorPromoteOptions{Topics: []string{"t"}})
+	awaitPromotion(t, target, "complete")
+	for subject, status := range subjects {
+		register(target, subject, "long").want(t, status)
+	}
+	register(source, "t-eu-value", "double").want(t, http.StatusOK)
+	beginPromotion(t, target, client.MirrorPromoteOptions{})
+	awaitPromotion(t, target, "complete")
+	for subject, id := range map[string]string{"t-value": `"id":100000002,`, "t-eu-value": `"id":2,`} {
+		wantListed(t, []string{string(call(t, target, "GET /registry/subjects/"+subject+"/versions/latest", "").body)}, id)
+	}
+}
+
+func TestPlannedPromotionUndoesOnlyTheFenceOfTheSource(t *testing.T) {
+	parallel(t)
+	source, target := Start(t, withMirrors(t), WithSecret(t), WithEnforced()), Start(t, withMirrors(t), WithSecret(t))
+	root, there := &auth.Identity{Principal: auth.RootPrincipal}, source.Node().Security()
+	write := func(user string, resource auth.ResourceType, deny bool) auth.ACL {
+		return auth.ACL{Pattern: auth.Pattern{Type: resource, Name: "t", Kind: auth.Prefixed}, Principal: "User:" + user, Host: "*", Operation: auth.Write, Deny: deny}
+	}
+	shop, former, fence := write("shop", auth.Topic, false), write("former", auth.Topic, false), write("*", auth.Topic, true)
+	set := func(acls ...auth.ACL) {
+		t.Helper()
+		_, err := there.DeleteACLs(t.Context(), root, func(a auth.ACL) bool { return a.Type == auth.Topic && !slices.Contains(acls, a) })
+		for _, a := range acls {
+			err = errors.Join(err, there.AddACL(t.Context(), root, a))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		wait.Until(t, "the copy of the ACLs", func() bool {
+			got := target.Node().Security().Accounts().ACLs()
+			return len(got) == len(acls) && slices.Contains(got, acls[0]) && strings.Contains(storedMirrors(target), "has_acls")
+		})
+	}
+	password, err := there.CreateUser(t.Context(), root, security.UserSpec{Name: "mirror", Roles: []string{auth.AdminRole}})
+	if err := errors.Join(err, there.AddACL(t.Context(), root, write("shop", auth.TransactionalID, false))); err != nil {
+		t.Fatal(err)
+	}
+	createSourceTopic(t, source, "t", 1, nil)
+	settings := mirrorSettings([]*Node{source}, "*")
+	settings.SourceUser, settings.SourcePassword, settings.AllowPlaintext, settings.ACLs = "mirror", password, true, true
+	createMirror(t, target, settings)
+	set(shop, former)
+	set(shop)
+	call(t, source, "POST /v1/topics/t/records", "x", "Authorization: "+source.Administrator()).want(t, http.StatusCreated)
+	set(fence)
+	target.Restart()
+	beginPromotion(t, target, client.MirrorPromoteOptions{})
+	wantListed(t, awaitPromotion(t, target, "complete").Warnings, "do not apply here: added "+fence.String(), "deleted "+shop.String(),
+		"may write here: deleted "+former.String(), write("shop", auth.TransactionalID, false).String())
+	if got := target.Node().Security().Accounts().ACLs(); !slices.Equal(got, []auth.ACL{shop}) {
+		t.Errorf("the ACLs are %q", got)
+	}
+}
