@@ -54,6 +54,9 @@ import (
 type Deps struct {
 	Broker Broker
 	Groups Groups
+	// ReadOnly reports whether the cluster is a standby or is fenced. Connections and live streams are then short,
+	// so that clients follow an address that moves to the other cluster. Optional.
+	ReadOnly func() bool
 	// Transactions are those of the cluster. Nil: there are none.
 	Transactions Transactions
 	Logger       *slog.Logger
@@ -124,6 +127,7 @@ type Check struct {
 
 // Server holds what the handlers share. Its only state is a cache of header values and the slots of searches.
 type Server struct {
+	readOnly     func() bool // may be nil
 	broker       Broker
 	writer       write.Writer
 	replayer     *replay.Replayer
@@ -183,7 +187,8 @@ func newServer(d Deps) *Server {
 		return d.Groups.Secret()
 	}
 	return &Server{
-		broker: d.Broker, groups: d.Groups, transactions: d.Transactions, logger: d.Logger, now: now, limits: limits, tracer: d.Tracer,
+		readOnly: d.ReadOnly,
+		broker:   d.Broker, groups: d.Groups, transactions: d.Transactions, logger: d.Logger, now: now, limits: limits, tracer: d.Tracer,
 		writer:   write.Writer{Broker: write.Extend(d.Broker), Timeout: limits.AppendTimeout, Now: now, StoresAfterFailure: d.StoresAfterFailure},
 		replayer: &replay.Replayer{Log: d.Requests, Timeout: limits.AppendTimeout, Now: now, Fail: writeError},
 		reads: &read.Engine{

@@ -52,6 +52,8 @@ const (
 const (
 	// topicChecks is how often, per heartbeat, a live stream checks its topics for changes that have no signal.
 	topicChecks = 4
+	// readOnlyStreamTime is how long a live stream lasts at least; see Deps.ReadOnly.
+	readOnlyStreamTime = 3 * time.Second
 	// progressInterval is how often a search sends a heartbeat, and matchDelay how long it may buffer a match.
 	progressInterval = time.Second
 	matchDelay       = 100 * time.Millisecond
@@ -133,6 +135,7 @@ func (st *stream) next() (n int, err error) {
 
 // run continues the stream after its first round, which has returned err.
 func (st *stream) run(err error) {
+	began := time.Now()
 	if st.Reserved() {
 		st.Drain()
 	}
@@ -164,7 +167,7 @@ func (st *stream) run(err error) {
 		case st.p.Live && st.LongestWrite > st.s.limits.Heartbeat:
 			st.end(recordjson.EndSlowReader)
 			return
-		case st.s.reads.Draining():
+		case st.s.reads.Draining(), st.p.Live && st.s.readOnly != nil && st.s.readOnly() && time.Since(began) > readOnlyStreamTime:
 			st.reader.PassUnmatched()
 			st.end(recordjson.EndShutdown)
 			return

@@ -133,7 +133,7 @@ func (s *Server) anyHost(r *http.Request) bool {
 func (s *Server) newChain(d Deps, draining <-chan struct{}) *middleware.Chain {
 	chain, err := middleware.NewChain(middleware.Config{
 		Logger: s.logger, Now: s.now, Registry: d.Registry, Buckets: telemetry.Buckets(), Tracer: s.tracer, TracePolling: d.TracePolling,
-		Draining: draining, AllowedHosts: d.AllowedHosts, AllowedOrigins: d.AllowedOrigins,
+		Draining: draining, ReadOnly: d.ReadOnly, AllowedHosts: d.AllowedHosts, AllowedOrigins: d.AllowedOrigins,
 		MaxInFlightBytes: s.limits.MaxInFlightBytes, MaxRatio: s.limits.MaxRatio,
 		BodyTimeout: s.limits.BodyTimeout, Fail: writeError, AnyHost: s.anyHost, AnyOrigin: signedurl.Present, Audit: s.authz.RecordDenial,
 	})

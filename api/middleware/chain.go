@@ -30,6 +30,7 @@ type Config struct {
 	// TracePolling also traces the polling of the console and the client libraries.
 	TracePolling bool
 	Draining     <-chan struct{}
+	ReadOnly     func() bool // closes each connection after its response; optional
 	// AllowedHosts are names that Host may hold beside addresses and
 	// localhost; "*" allows all. AllowedOrigins are scheme://host[:port].
 	AllowedHosts, AllowedOrigins []string
@@ -106,6 +107,9 @@ func (o *outer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case <-c.cfg.Draining:
 		w.Header().Set("Connection", "close")
 	default:
+		if c.cfg.ReadOnly != nil && c.cfg.ReadOnly() {
+			w.Header().Set("Connection", "close")
+		}
 	}
 	answered, err := o.check(resp, r)
 	if err != nil {

@@ -10,11 +10,27 @@ import (
 type RaiseEpochs struct {
 	ID    ID
 	Epoch int32
+	// Emptied are the partitions that lose their remote range with the new epoch, so that no leader can store it again.
+	Emptied []int32
 }
 
-func (*RaiseEpochs) kind() kind          { return kindRaiseEpochs }
-func (c *RaiseEpochs) encode(e *encoder) { e.id(c.ID); e.i32(c.Epoch) }
-func (c *RaiseEpochs) decode(d *decoder) { c.ID, c.Epoch = d.id(), d.i32() }
+func (*RaiseEpochs) kind() kind { return kindRaiseEpochs }
+
+func (c *RaiseEpochs) encode(e *encoder) {
+	e.id(c.ID)
+	e.i32(c.Epoch)
+	e.u64(uint64(len(c.Emptied)))
+	for _, p := range c.Emptied {
+		e.i32(p)
+	}
+}
+
+func (c *RaiseEpochs) decode(d *decoder) {
+	c.ID, c.Epoch = d.id(), d.i32()
+	for range d.Count(1) {
+		c.Emptied = append(c.Emptied, d.i32())
+	}
+}
 
 func (c *RaiseEpochs) apply(s *step) (r Result) {
 	t := s.topics[c.ID]
@@ -22,6 +38,15 @@ func (c *RaiseEpochs) apply(s *step) (r Result) {
 		return reject(ErrUnknownTopic, "id %x", c.ID)
 	} else if c.Epoch > maxRestoredEpoch {
 		return reject(ErrInvalidCommand, "epoch %d", c.Epoch)
+	}
+	ranges := SetEntries{Space: RemoteSpace}
+	for _, p := range c.Emptied {
+		if key := RemoteKey(c.ID, p); s.entries[RemoteSpace][key].Version != 0 && int(p) < len(t.Partitions) && t.Partitions[p].LeaderEpoch < c.Epoch {
+			ranges.Changes = append(ranges.Changes, EntryChange{Key: key})
+		}
+	}
+	if len(ranges.Changes) > 0 {
+		ranges.apply(s)
 	}
 	s.sweepTopic(t, &r, func(_ *Topic, p Partition) (Partition, bool) {
 		lower := p.LeaderEpoch < c.Epoch

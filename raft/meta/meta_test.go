@@ -57,7 +57,7 @@ func everyCommand() []Command {
 		&EndTopicRestore{ID: id, Description: []byte{1}, CheckedAt: 2, Partitions: []RestoredPartition{{3, nodes, 4}}},
 		&SetRemoteRanges{Changes: []RemoteChange{{id, 1, 2, 3, []byte{4}}, {id, 2, 0, 0, nil}}},
 		&RetireTopic{ID: id, Description: []byte{1}},
-		&RaiseEpochs{ID: id, Epoch: 3},
+		&RaiseEpochs{ID: id, Epoch: 3, Emptied: []int32{1}},
 		&CopyProducers{RestoreProducers{Next: 2, Names: []Producer{{Name: "a", ID: 1, ExpiresMs: 3}}}},
 		&Batch{},
 	}

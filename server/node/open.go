@@ -146,7 +146,7 @@ func (n *Node) serve() {
 	if n.secured != nil {
 		judge = n.Security()
 	}
-	metadata, _, _ := n.broker.Internals()
+	metadata, replicas, _ := n.broker.Internals()
 	deps := api.Deps{
 		Broker: n.broker, Groups: n.groupFront(), Transactions: n.front, Logger: n.log, Registry: n.registry, Gatherer: n.registry,
 		Security: judge, Tracer: n.tracing.Tracer(), Now: n.o.Now, AllowedHosts: n.allowedHosts(),
@@ -154,7 +154,7 @@ func (n *Node) serve() {
 		Version: n.o.Version, SplitOps: n.ops != nil, TraceURL: n.cfg.TraceURL, TracePolling: n.cfg.TracePolling, Console: console(),
 		Queues: n.queues, PushPolicy: n.push.policy, Schemas: n.schemas, CheckStore: n.checkObjectStore, BackupKeys: n.backupKeys,
 		ContinuousBackup: n.objects.backup, Mirrors: n.mirrors, Schedules: n.schedules, Webhooks: n.push.service.Load(),
-		Requests: requestlog.New(metadata, n.o.Now, n.log, n.o.Tuning.AdminRequests),
+		Requests: requestlog.New(metadata, n.o.Now, n.log, n.o.Tuning.AdminRequests), ReadOnly: replicas.ReadOnly,
 		Limits: api.Limits{
 			MaxRecordBytes: int64(n.cfg.MaxRecordBytes), MaxBatchBytes: int64(n.cfg.MaxBatchBytes),
 			MaxBatchRecords: n.cfg.MaxBatchRecords, MaxInFlightBytes: int64(n.cfg.MaxInFlightBytes),

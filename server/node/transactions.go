@@ -8,6 +8,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
 )
@@ -22,6 +23,7 @@ func (n *Node) openTransactions() {
 		Logger: n.log.With("part", "transactions"), Ready: n.knowsTransactions(), Ended: n.groups.Ended,
 		Rules: txn.Rules{MaxTimeout: n.cfg.TransactionMaxTimeout}, Epoch: n.broker.Epoch, Gone: n.gone, Absent: metadata.PartitionAbsent,
 		MaxBytes: int64(n.cfg.ClientStateBytes), MaxRequests: n.o.Tuning.TransactionRequests,
+		Closed: func() bool { return metadata.ReadOnly().Fence.Stage >= readonly.Closing },
 		Owners: n.broker.StoresOwners, AwaitedNodes: func(ctx context.Context) string { return raft.AwaitedNodes(ctx, n.raft) },
 	})
 	n.front = transactions.NewFront(n.txns, n.broker)

@@ -72,7 +72,7 @@ func (p *ledPartition) acknowledgeLeases(acks []Ack, results []error) error {
 	// A late accept may be for a record that only the previous leader has examined.
 	x := examination{through: -1, budget: math.MaxInt}
 	for i, a := range acks {
-		end, err := p.epochEnd(p.state.LeaseEpoch(uint64(a.Lease)))
+		end, err := p.leaseEnd(p.state.LeaseEpoch(uint64(a.Lease)))
 		switch {
 		case err != nil:
 			return p.unavailable("read", err)

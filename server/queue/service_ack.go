@@ -9,6 +9,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 )
@@ -173,7 +174,7 @@ func (s *Service) tryAcks(ctx context.Context, q *Queue, node server.NodeID, gro
 			}
 		case errors.Is(result.err, ErrNotSubscribed):
 			g.fail(topicRemoved())
-		case errors.Is(result.err, ErrUnknownQueue):
+		case errors.Is(result.err, ErrUnknownQueue), errors.Is(result.err, partition.ErrReadOnly) && !g.maybeApplied:
 			g.fail(result.err)
 		case g.maybeApplied:
 			g.fail(fmt.Errorf("%w: send the acknowledgement again: %v", server.ErrOutcomeUnknown, result.err))

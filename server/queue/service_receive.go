@@ -56,9 +56,6 @@ type Received struct {
 // A partition that is unavailable causes an error only if no other has records. A request with
 // acknowledgements leaves that error to the next one, so that their results are not delayed.
 func (s *Service) Receive(ctx context.Context, q *Queue, r ReceiveRequest) (records []Received, acks []error, err error) {
-	if err := s.availability().readOnly; err != nil {
-		return nil, slices.Repeat([]error{err}, len(r.Acks)), err
-	}
 	a := s.use(q.Name, q.ID)
 	defer s.done(a)
 	want := demand{
@@ -237,7 +234,7 @@ func (c *receiveCall) stopped(ctx context.Context) bool {
 // has not checked permissions for.
 func (c *receiveCall) checkQueue() (generation uint32, extended bool, err error) {
 	q, err := c.s.lookupID(c.queue.Name, c.queue.ID)
-	if err != nil {
+	if err := cmp.Or(err, c.s.availability().readOnly); err != nil {
 		return 0, false, err
 	}
 	if q.Generation != c.queue.Generation {

@@ -66,7 +66,7 @@ func (r *receivers) refresh() {
 	}
 	r.metadata = r.s.o.Cluster.MetadataChanged()
 	q, err := r.s.lookupID(r.name, r.id)
-	if err != nil || q.Generation != r.generation {
+	if err != nil || q.Generation != r.generation || r.s.availability().readOnly != nil {
 		for r.wakeOne() { // each checks whether it may continue
 		}
 	}

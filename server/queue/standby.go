@@ -50,3 +50,17 @@ func (s *Service) Settle(ctx context.Context) (busy []string, err error) {
 func (l *Leader) Takeovers(t server.Topic) domain.Takeovers {
 	return l.o.Cluster.TopicLimits(t).Takeovers
 }
+
+// leaseEnd returns the offset below which the log has the records that the leader of an epoch had. An epoch from
+// before a takeover may be another cluster's.
+func (p *ledPartition) leaseEnd(epoch int32) (int64, error) {
+	if epoch < p.epoch {
+		history := p.l.Takeovers(server.Topic{ID: p.id.TopicID})
+		for _, t := range history.List {
+			if t.Ends != nil && epoch < t.Epoch {
+				return history.Resume(t.ID, p.id.Index, t.End(p.id.Index)), nil
+			}
+		}
+	}
+	return p.epochEnd(epoch)
+}

@@ -40,6 +40,11 @@ func (r *Registry) EndMirroring(ctx context.Context, skip int32) error {
 	return r.changeCatalog(ctx, func(c *Catalog) ([]catalog.Change, error) { return catalog.EndMirroring(c, skip), nil })
 }
 
+// ReserveIDs makes the registry assign no id up to lastID.
+func (r *Registry) ReserveIDs(ctx context.Context, lastID int32) error {
+	return r.changeCatalog(ctx, func(c *Catalog) ([]catalog.Change, error) { return catalog.ReserveIDs(c, lastID), nil })
+}
+
 // RegisterMirrored is Register for a version with an id from a mirror's source. It fails after EndMirroring.
 func (r *Registry) RegisterMirrored(ctx context.Context, q Request) (Registered, error) {
 	q.fromMirror = true

@@ -11,7 +11,6 @@ import (
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
-	"github.com/chroniklog/chronik/server/internal/base/outcome"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 )
@@ -32,11 +31,6 @@ func (s *Service) set(ctx context.Context, az *changeAuth, cmd *meta.SetEntry) e
 	if err := s.awaitFormat(ctx); err != nil {
 		return err
 	}
-	var err error
-	s.o.Metadata.View(func(img *meta.Image) { err = readonly.Check(ctx, img, cmd) })
-	if err != nil {
-		return err
-	}
 	cmd.While = az.preconditions
 	before := s.entry(cmd.Space, cmd.Key)
 	if !cmd.Check && !cmd.Delete && before.Version != 0 && bytes.Equal(before.Value, cmd.Value) {
@@ -44,7 +38,7 @@ func (s *Service) set(ctx context.Context, az *changeAuth, cmd *meta.SetEntry) e
 	}
 	noop := cmd.Check && cmd.IfVersion == before.Version &&
 		(cmd.Delete && before.Version == 0 || !cmd.Delete && bytes.Equal(before.Value, cmd.Value))
-	res, err := outcome.Propose(ctx, s.o.Metadata, cmd)
+	res, err := readonly.Propose(ctx, s.o.Metadata, cmd)
 	if !noop {
 		s.auditChange(az, err)
 	}

@@ -76,6 +76,8 @@ type Options struct {
 	Ready func() bool
 	// AwaitedNodes names the nodes because of which Ready is false; nil: they are not known.
 	AwaitedNodes func(context.Context) string
+	// Closed reports whether Kafka clients must wait with new transactions, because a standby takes over; nil: never.
+	Closed func() bool
 	// Owners reports whether every node can read the owners of requests; nil: they can.
 	Owners func() bool
 	// Absent reports whether a partition does not exist or is being restored, so that it needs no marker. It must

@@ -188,3 +188,17 @@ func (c *Coordinator) knows(ctx context.Context, shards []int32, open []txn.Open
 	}
 	return yes, nil
 }
+
+// OpenKafkaTransactions returns the ids of those that this node coordinates.
+func (c *Coordinator) OpenKafkaTransactions() (ids []string) {
+	for _, s := range c.shards.Loaded() {
+		s.mu.Lock()
+		for e := range s.active {
+			if e.t.State == txn.Ongoing && !strings.HasPrefix(e.t.ID, ownPrefix) {
+				ids = append(ids, e.t.ID)
+			}
+		}
+		s.mu.Unlock()
+	}
+	return ids
+}

@@ -101,6 +101,9 @@ func (w *turn) judge(e *entry, spare int64, ev txn.Event) txn.Outcome {
 	if o.Next == nil {
 		return o
 	}
+	if _, http := ev.(txn.Begin); !http && o.Next.State == txn.Ongoing && e.t.State != txn.Ongoing && s.c.o.Closed != nil && s.c.o.Closed() {
+		return txn.Outcome{Err: txn.ErrConcurrent}
+	}
 	before := e.t
 	e.t = o.Next
 	w.undo = append(w.undo, func() { e.t = before })

@@ -11,8 +11,9 @@ type Takeovers struct {
 
 // Takeover is one promotion. Ends is nil if the standby did not have the topic.
 type Takeover struct {
-	ID   int64
-	Ends []int64 // by partition
+	ID    int64
+	Epoch int32   // the first leader epoch after it
+	Ends  []int64 // by partition
 }
 
 // End returns the offset below which a partition has the former source's records.

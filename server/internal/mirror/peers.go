@@ -12,6 +12,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
@@ -35,7 +36,7 @@ type response struct {
 	Sync       *syncReport              `json:"sync,omitempty"`     // from the controller
 	Verified   *mirrorspec.Verification `json:"verified,omitempty"` // nil while it runs
 	End        int64                    `json:"end,omitempty"`      // of the log of a logRequest
-	Busy       []string                 `json:"busy,omitempty"`     // see queue.Service.Settle
+	Busy       []string                 `json:"busy,omitempty"`     // queues with locked jobs, and open Kafka transactions
 	Warnings   []string                 `json:"warnings,omitempty"`
 }
 
@@ -72,6 +73,9 @@ func (s *Service) serve(ctx context.Context, req request) (res response, err err
 	s.assign() // so that the caller knows that a paused or frozen partition no longer grows
 	if req.Settle {
 		res.Busy, err = s.o.Queues.Settle(ctx)
+		if s.meta.ReadOnly().Fence.Stage == readonly.Closing {
+			res.Busy = append(res.Busy, s.o.OpenTransactions()...)
+		}
 		return res, err
 	}
 	return response{Partitions: s.reportPartitions(req.Report), Sync: s.reportSync(req.Report), Warnings: s.reportLateGroups(req.Report)}, nil

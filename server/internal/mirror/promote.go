@@ -284,8 +284,8 @@ func (s *Service) dryRun(ctx context.Context, c *catalog.Catalog, m *catalog.Mir
 			}
 		}
 	}
-	o.warnings = s.revocationWarnings(ctx, m, topics, &p)
-	if !req.Force {
+	o.warnings = append(o.warnings, s.revocationWarnings(ctx, m, topics, &p)...)
+	if !req.Force && !m.Settings.Standby {
 		o.warnings = append(o.warnings, s.slowProducers(ctx, m, topics, req.QuietFor)...)
 	}
 	o.reports = s.gather(ctx, c, m)

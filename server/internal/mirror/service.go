@@ -65,9 +65,10 @@ type Options struct {
 	Registry prometheus.Registerer
 	Now      func() time.Time
 
-	Queues      *queue.Service
-	DeleteGroup func(ctx context.Context, id string) error
-	CheckPush   func(ctx context.Context, url string) error // applies --push-allow
+	Queues           *queue.Service
+	DeleteGroup      func(ctx context.Context, id string) error
+	OpenTransactions func() []string
+	CheckPush        func(ctx context.Context, url string) error // applies --push-allow
 
 	Allow          []string        // --mirror-allow
 	Listeners      func() []string // see egress.Options

@@ -82,6 +82,7 @@ func (r *runner) newStandby(m *catalog.Mirror) *standby {
 	if r.state.copy == nil || m.Standby.Adopting {
 		r.state.copy = newSourceCopy()
 	}
+	r.state.copy.cursor.Mark = max(r.state.copy.cursor.Mark, m.Standby.SourceMark)
 	r.state.copy.waiting, r.state.copy.staleTopics = nil, true
 	return &standby{r, r.state.copy}
 }
@@ -101,7 +102,7 @@ func (s *standby) follow(ctx context.Context) {
 			retry.Sleep(ctx, s.o.Interval)
 		case !m.Paused && m.Standby.Halted == "":
 			_, _ = s.round(ctx, nil) // the status shows the error
-			if s.cluster.Fence.Mirror == s.id {
+			if s.cluster.Fence.IsOf(s.fenceAt(0).Fence) {
 				_ = s.releaseSource(ctx) // the next round repeats it
 			}
 		case m.Restored || m.Promotion.State != mirrorspec.PromotionFailed || s.releaseSource(ctx) == nil:
@@ -138,7 +139,10 @@ func (r *runner) ask(ctx context.Context, req feed.Request) (feed.Response, erro
 func (s *standby) round(ctx context.Context, fence *feed.FenceRequest) (res feed.Response, err error) {
 	var next *checkpoint
 	err = s.sync(ctx, mirrorspec.SyncMetadata, func(ctx context.Context) (_ synced, err error) {
-		req := feed.Request{Fence: fence, Metadata: &s.cursor}
+		if err := s.undoPartialCommit(ctx); err != nil {
+			return synced{}, err
+		}
+		req := feed.Request{Fence: fence, Metadata: &s.cursor, Ends: true}
 		if s.waiting == nil {
 			next = s.beginCheckpoint(ctx, &req)
 		}
@@ -147,20 +151,23 @@ func (s *standby) round(ctx context.Context, fence *feed.FenceRequest) (res feed
 		}
 		m, err := s.accept(ctx, &res)
 		if err == nil && m.Standby.Adopting {
-			return synced{}, s.adopt(ctx, m)
+			return synced{idle: true}, s.adopt(ctx, m)
 		} else if err != nil {
 			return synced{}, err
+		}
+		if s.waiting != nil && res.Ends.Below(s.waiting.ends) {
+			s.waiting = nil
 		}
 		s.waiting = cmp.Or(s.waiting, s.fill(next, &res))
 		return s.copyMetadata(ctx, m)
 	})
 	if s.waiting == nil {
-		return res, cmp.Or(err, errAdopting)
+		return res, cmp.Or(err, errRewound)
 	}
 	return res, cmp.Or(err, s.copyState(ctx))
 }
 
-var errAdopting = errors.New("the local topics are being adopted")
+var errRewound = errors.New("a log has become shorter, so the state is read again")
 
 // accept takes the metadata of a response, unless following it would destroy the copy.
 func (s *standby) accept(ctx context.Context, res *feed.Response) (*catalog.Mirror, error) {
@@ -171,7 +178,7 @@ func (s *standby) accept(ctx context.Context, res *feed.Response) (*catalog.Mirr
 		return nil, errSuperseded
 	}
 	s.cluster = res.Cluster
-	if res.Cluster.Index < max(s.cursor.Index, m.Standby.SourceIndex) {
+	if res.Cluster.Index < s.cursor.Index || res.Cluster.Mark < s.cursor.Mark {
 		const why = "the source's metadata is older than this copy, as after a restore of its disks; " +
 			"promote this standby by force, or follow the source with chronik mirror create --standby --replace --adopt"
 		return nil, cmp.Or(s.update(ctx, func(m *catalog.Mirror) error { m.Standby.Halted = why; return nil }), errors.New(why))

@@ -133,7 +133,7 @@ func (s *Service) checkFollowable(there *feed.Cluster) error {
 
 func (s *Service) checkSecretFile(there *feed.Cluster) error {
 	same := func(fingerprint []byte) bool { return bytes.Equal(fingerprint, there.Fingerprint) }
-	if there.Users && !slices.ContainsFunc(s.o.Security.SecretFingerprints(), same) {
+	if there.Fingerprint != nil && !slices.ContainsFunc(s.o.Security.SecretFingerprints(), same) {
 		return errors.New("the source is secured, so its signed URLs and sessions need the same secret file here; start these nodes with the source's --secret-file")
 	}
 	return nil

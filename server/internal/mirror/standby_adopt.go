@@ -21,6 +21,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/internal/mirror/verify"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/transactions"
 )
 
 // adopt turns the local topics into prefixes of the source's, before anything is copied. A partition's fork is the
@@ -40,12 +41,11 @@ func (s *standby) adopt(ctx context.Context, m *catalog.Mirror) error {
 	var replaced []*hosted.TopicEntry
 	var kept []string
 	for i, e := range topics {
-		takeovers := s.separatingTakeovers(e)
-		known := slices.ContainsFunc(takeovers, func(t domain.Takeover) bool { return t.Ends != nil })
-		if _, named := s.sourceTopics[e.Topic.Name]; !named && !known {
+		if _, named := s.sourceTopics[e.Topic.Name]; !named && !s.sourceHad(e) {
 			kept = append(kept, e.Topic.Name)
 			continue
 		}
+		takeovers := s.separatingTakeovers(e)
 		if forks[e.Topic.ID], err = s.findForks(ctx, m, e, offsets[i], takeovers); err != nil {
 			return err
 		}
@@ -54,36 +54,54 @@ func (s *standby) adopt(ctx context.Context, m *catalog.Mirror) error {
 			caughtUpAt = time.UnixMilli(takeovers[0].ID)
 		}
 	}
-	if err := cmp.Or(s.rewindGroups(ctx, forks), s.rebaseQueues(ctx, forks, 0)); err != nil {
+	err = cmp.Or(s.rewindState(ctx, forks), s.saveSchemas(ctx, m.Standby.AdoptedAt))
+	if err == nil {
+		err = forEach(len(replaced), func(i int) error { return s.adoptTopic(ctx, m, replaced[i], forks[replaced[i].Topic.ID], caughtUpAt) })
+	}
+	if err == nil && len(kept) > 0 {
+		err = s.note(ctx, "the source lacks these topics, which stay until you delete them: "+listed(kept))
+	}
+	if dropped := s.definitionsBeyond(s.spaces); err == nil && len(dropped) > 0 {
+		err = s.note(ctx, "deleted, because the source lacks them: "+listed(dropped))
+	}
+	if err != nil {
 		return err
 	}
-	if err := forEach(len(replaced), func(i int) error { return s.adoptTopic(ctx, m, replaced[i], forks[replaced[i].Topic.ID], caughtUpAt) }); err != nil {
+	return s.update(ctx, func(m *catalog.Mirror) error { m.Standby.Adopting = false; return nil })
+}
+
+// rewindState forgets what refers to records from the forks on. The next checkpoint copies all state again.
+func (s *standby) rewindState(ctx context.Context, forks map[server.TopicID][]int64) error {
+	clear(s.positions)
+	s.waiting = nil
+	if err := cmp.Or(s.rewindGroups(ctx, forks, false), s.rebaseQueues(ctx, forks, 0)); err != nil {
 		return err
 	}
-	return s.update(ctx, func(m *catalog.Mirror) error {
-		if len(kept) > 0 {
-			s.note(m, "the source lacks these topics, which stay until you delete them: "+listed(kept))
+	logs := slices.Concat(feed.Offsets(ctx, s.o.Broker, feed.Logs(s.replicas.Cache()))...)
+	return forEach(len(logs), func(i int) (err error) {
+		if p := logs[i]; p.Topic == transactions.Topic { // an id does not say where its records are
+			none := feed.Changes{Position: feed.Position{Topic: p.Topic, Partition: p.Partition}, All: true}
+			_, err = s.storeChanges(ctx, source.Partition{Topic: p.Topic, Number: p.Partition}, &none, p.Offsets.LogEnd)
 		}
-		if dropped := s.definitionsBeyond(s.spaces); len(dropped) > 0 {
-			s.note(m, "deleted, because the source lacks them: "+listed(dropped))
-		}
-		m.Standby.Adopting = false
-		return nil
+		return err
 	})
 }
 
-// note tells the operator what was done to local data. The status keeps the latest notes, and the log has all.
-func (s *standby) note(m *catalog.Mirror, text string) {
-	if text = fmt.Sprintf("%.*s", maxText, text); !slices.Contains(m.Standby.SetAside, text) {
-		s.o.Logger.Warn("a standby has local data that its source lacks", "mirror", s.name, "detail", text)
-		m.Standby.SetAside = shortened(append([]string{text}, m.Standby.SetAside...))
-	}
+func (s *standby) sourceTakeovers(e *hosted.TopicEntry) domain.Takeovers {
+	return topicmeta.TakeoverSpace(func(key string) []byte { return s.spaces[spaces.Takeovers][key] }).Of(e.Topic.ID)
+}
+
+func hasEnds(t domain.Takeover) bool { return t.Ends != nil }
+
+// sourceHad reports whether the source has a topic, or has taken it over from this cluster and then deleted it.
+func (s *standby) sourceHad(e *hosted.TopicEntry) bool {
+	return s.sourceTopics[e.Topic.Name].ID == uuid.UUID(e.Topic.ID) ||
+		slices.ContainsFunc(s.sourceTakeovers(e).List, func(t domain.Takeover) bool { return hasEnds(t) && !e.Limits.Takeovers.Has(t.ID) })
 }
 
 // separatingTakeovers returns the promotions that only one of the two clusters has passed through, oldest first.
 func (s *standby) separatingTakeovers(e *hosted.TopicEntry) []domain.Takeover {
-	here := e.Limits.Takeovers
-	there := topicmeta.TakeoverSpace(func(key string) []byte { return s.spaces[spaces.Takeovers][key] }).Of(e.Topic.ID)
+	here, there := e.Limits.Takeovers, s.sourceTakeovers(e)
 	if max(here.Forgotten, there.Forgotten) > min(here.Latest(), there.Latest()) {
 		return nil
 	}
@@ -97,9 +115,12 @@ func (s *standby) separatingTakeovers(e *hosted.TopicEntry) []domain.Takeover {
 // findForks compares records only if no promotion has recorded the forks.
 func (s *standby) findForks(ctx context.Context, m *catalog.Mirror, e *hosted.TopicEntry, offsets []server.PartitionOffsets, takeovers []domain.Takeover) (forks []int64, err error) {
 	forks = make([]int64, len(offsets))
+	if !s.sourceHad(e) {
+		return forks, nil
+	}
 	there := s.sourceTopics[e.Topic.Name]
 	for i, p := range offsets {
-		if slices.ContainsFunc(takeovers, func(t domain.Takeover) bool { return t.Ends != nil }) {
+		if slices.ContainsFunc(takeovers, hasEnds) {
 			forks[i] = domain.Takeovers{List: takeovers}.Resume(0, p.Partition, p.Offsets.LogEnd)
 		} else if there.ID == uuid.UUID(e.Topic.ID) && p.Partition < there.Partitions {
 			if forks[i], err = s.firstDifference(ctx, m, e, p); err != nil {
@@ -134,6 +155,9 @@ func (s *standby) firstDifference(ctx context.Context, m *catalog.Mirror, e *hos
 	})
 	switch v.Result {
 	case mirrorspec.Different:
+		if v.Compacted { // the source may have removed earlier records that differed
+			return 0, nil
+		}
 		return *v.Offset, nil
 	case mirrorspec.Equal:
 		return p.Offsets.LogEnd, nil
@@ -152,7 +176,25 @@ func (s *standby) adoptTopic(ctx context.Context, m *catalog.Mirror, e *hosted.T
 	} else if s.sourceTopics[e.Topic.Name].ID != uuid.UUID(e.Topic.ID) {
 		return s.topics.DeleteTopic(ctx, e.Topic.Name)
 	}
+	if err := s.emptyTrimmed(ctx, e, cuts); err != nil {
+		return err
+	}
 	return s.rewind(ctx, e, cuts, linkOf(m, uuid.UUID(e.Topic.ID)), caughtUpAt)
+}
+
+// emptyTrimmed lowers the cuts to 0 where this cluster has deleted records that the source keeps.
+func (s *standby) emptyTrimmed(ctx context.Context, e *hosted.TopicEntry, cuts map[int32]int64) error {
+	offsets, err := s.settledOffsets(ctx, []*hosted.TopicEntry{e}, 0)
+	if err != nil || !slices.ContainsFunc(offsets[0], func(p server.PartitionOffsets) bool { return p.Offsets.LogStart > 0 }) {
+		return err
+	}
+	res, err := s.ask(ctx, feed.Request{Retained: e.Topic.Name})
+	for p, first := range res.Retained[:min(len(res.Retained), len(offsets[0]))] {
+		if first < offsets[0][p].Offsets.LogStart {
+			cuts[int32(p)] = 0
+		}
+	}
+	return err
 }
 
 // rewindDiverged continues the diverged partitions that an operator has resumed.
@@ -168,6 +210,11 @@ func (s *standby) rewindDiverged(ctx context.Context, m *catalog.Mirror) error {
 		var err error
 		if p.Offsets, err = s.o.Broker.Offsets(ctx, name.Topic, name.Number); err == nil {
 			fork, err = s.firstDifference(ctx, m, e, p)
+		}
+		if err == nil {
+			forks := slices.Repeat([]int64{server.MaxOffset}, len(e.Partitions))
+			forks[name.Number] = fork
+			err = s.rewindState(ctx, map[server.TopicID][]int64{e.Topic.ID: forks})
 		}
 		if err == nil {
 			cuts, err = s.setAside(ctx, e, map[int32]int64{name.Number: fork}, state.RewindAt)

@@ -52,8 +52,9 @@ func (r *runner) deleteGroups(ctx context.Context) error {
 	})
 }
 
-// rewindGroups limits the local offsets to the records that stay, and marks them as copies.
-func (s *standby) rewindGroups(ctx context.Context, forks map[server.TopicID][]int64) error {
+// rewindGroups limits the local offsets to the records that stay, and marks them as copies. With
+// onlyAhead, it leaves the groups alone whose offsets are within those records.
+func (s *standby) rewindGroups(ctx context.Context, forks map[server.TopicID][]int64, onlyAhead bool) error {
 	groups, err := s.o.Groups.List(ctx)
 	if err != nil {
 		return err
@@ -71,11 +72,11 @@ func (s *standby) rewindGroups(ctx context.Context, forks map[server.TopicID][]i
 				g.Offsets, since[o.Topic] = append(g.Offsets, o), math.MaxInt64
 			}
 		}
-		if len(g.Offsets) == 0 {
+		if len(g.Offsets) == 0 || onlyAhead && !lowered {
 			return nil
 		}
 		if r := s.o.Groups.Mirror(ctx, since, []coordinator.MirroredGroup{g})[0]; r.Failed != "" || r.Skipped != "" && lowered {
-			return fmt.Errorf("group %.100q has read records that will be set aside: %s", g.Group, r.Failed+r.Skipped)
+			return fmt.Errorf("group %.100q has read beyond the records that stay; stop its consumers: %s", g.Group, r.Failed+r.Skipped)
 		}
 		return nil
 	})

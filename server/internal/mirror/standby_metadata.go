@@ -27,11 +27,6 @@ func (s *standby) copyMetadata(ctx context.Context, m *catalog.Mirror) (result s
 			return result, err
 		}
 	}
-	if fence := s.meta.ReadOnly().Fence; fence.Stage != 0 { // from the time when this cluster was the source
-		if err := s.feed.Unfence(ctx, fence.Version); err != nil {
-			return result, err
-		}
-	}
 	for _, name := range slices.Sorted(maps.Keys(s.staleSpaces)) {
 		if spaces.Of(name).Standby == spaces.AtOnce {
 			if err := s.copySpace(ctx, name, s.spaces[name]); err != nil {
@@ -44,6 +39,9 @@ func (s *standby) copyMetadata(ctx context.Context, m *catalog.Mirror) (result s
 	if err == nil && s.staleTopics {
 		err = s.copyTopics(ctx, m)
 		s.staleTopics = err != nil
+	}
+	if err == nil && m.Standby.SourceMark != s.cursor.Mark {
+		err = s.update(ctx, func(m *catalog.Mirror) error { m.Standby.SourceMark = s.cursor.Mark; return nil })
 	}
 	result.count = len(s.sourceTopics)
 	for _, entries := range s.spaces {
@@ -77,7 +75,7 @@ func (s *standby) copySpace(ctx context.Context, space string, there map[string]
 		}
 	}
 	if space == auth.UserSpace {
-		if err := s.deleteTokensOf(ctx, deletions); err != nil {
+		if err := s.deleteOwnTokens(ctx, state, here, there); err != nil {
 			return err
 		}
 	}
@@ -87,11 +85,16 @@ func (s *standby) copySpace(ctx context.Context, space string, there map[string]
 	return nil
 }
 
-// deleteTokensOf covers the standby's own tokens, which a new user of the same name would otherwise revive.
-func (s *standby) deleteTokensOf(ctx context.Context, users []meta.EntryChange) error {
+// deleteOwnTokens precedes a copy of the users. It keeps the standby's own tokens from gaining the
+// permissions of the source's user of the same name, and from outlasting that user.
+func (s *standby) deleteOwnTokens(ctx context.Context, state readonly.State, here map[string]meta.Entry, there map[string][]byte) error {
 	var changes []meta.EntryChange
-	for _, t := range s.o.Security.Accounts().Tokens() {
-		if slices.ContainsFunc(users, func(user meta.EntryChange) bool { return user.Key == t.Owner }) {
+	accounts := s.o.Security.Accounts()
+	admins := accounts.Admins()
+	for _, t := range accounts.Tokens() {
+		_, copied := s.spaces[auth.TokenSpace][t.ID]
+		_, shared := there[t.Owner]
+		if !copied && (shared && !slices.Contains(admins, t.Owner) || !shared && !state.Owns(here[t.Owner])) {
 			changes = append(changes, meta.EntryChange{Key: t.ID})
 		}
 	}

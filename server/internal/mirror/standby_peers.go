@@ -26,6 +26,7 @@ import (
 const (
 	opAppend = "append" // appends Batch to an internal log that ends at Offset
 	opSave   = "save"   // continues a log with the records of the topic From, which begin at Offset
+	opFill   = "fill"   // appends Batch to a set-aside log, unless that is beyond Offset
 	opCut    = "cut"    // truncates the log at Offset when Epoch begins
 	opEnd    = "end"    // only returns the end of this node's replica
 )
@@ -69,6 +70,8 @@ func (s *Service) serveLog(ctx context.Context, req *logRequest) (end int64, err
 	switch req.Op {
 	case opAppend:
 		err = s.appendState(ctx, req)
+	case opFill:
+		err = fillLog(ctx, log, req)
 	case opSave:
 		err = s.saveRecords(ctx, log, req)
 	case opCut:
@@ -86,6 +89,16 @@ func (s *Service) appendState(ctx context.Context, req *logRequest) (err error) 
 	pending, err := s.o.Broker.LedLogs().BeginBatch(ctx, req.Topic, req.Number, a)
 	if err == nil {
 		_, err = pending.Wait(ctx)
+	}
+	return err
+}
+
+func fillLog(ctx context.Context, log *replica.Replica, req *logRequest) (err error) {
+	if o := log.Offsets(); o.LogEnd <= req.Offset {
+		_, err = log.BeginMirror(o.LeaderEpoch, req.Batch)
+	}
+	if err == nil {
+		_, err = log.Point(ctx)
 	}
 	return err
 }
@@ -118,7 +131,7 @@ func (s *Service) saveRecords(ctx context.Context, to *replica.Replica, req *log
 	return err
 }
 
-// settle makes the live nodes apply the metadata up to an index, and returns the queues that have locked jobs.
+// settle makes the live nodes apply the metadata up to an index, and returns what a planned promotion must wait for.
 func (s *Service) settle(ctx context.Context, index uint64) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
@@ -139,9 +152,9 @@ func (s *Service) awaitNodes(ctx context.Context) error {
 }
 
 // raiseEpochs begins a leader epoch in a topic's partitions.
-func (s *Service) raiseEpochs(ctx context.Context, id server.TopicID, epoch int32) error {
+func (s *Service) raiseEpochs(ctx context.Context, id server.TopicID, epoch int32, emptied ...int32) error {
 	for {
-		res, err := s.meta.Propose(ctx, &meta.RaiseEpochs{ID: id, Epoch: epoch})
+		res, err := s.meta.Propose(ctx, &meta.RaiseEpochs{ID: id, Epoch: epoch, Emptied: emptied})
 		if err != nil {
 			return err
 		} else if !res.More {

@@ -7,32 +7,22 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/google/uuid"
 
-	"github.com/chroniklog/chronik/raft/meta"
-	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
-	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
+	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
-	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
 	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
-	"github.com/chroniklog/chronik/server/internal/mirror/schemasync"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
-	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
 )
 
-const (
-	// defaultFenceLease is how long a source stays read-only if its standby is lost during a promotion.
-	defaultFenceLease = 20 * time.Second
-	// skippedEpochs keeps the local leader epochs above those that the source may have reached unseen. Receipts have one.
-	skippedEpochs = 256
-)
+// defaultFenceLease is how long a source stays read-only if its standby is lost during a promotion.
+const defaultFenceLease = 20 * time.Second
 
 // switchOver runs a planned promotion. The source stops its deliveries, and then its writes. That happens only
 // once: after a failure, the promotion ends and the source continues.
@@ -78,11 +68,15 @@ func (s *standby) drainSource(ctx context.Context) (obstacles []string, _ error)
 		}
 		current := s.waiting == nil
 		res, err := s.round(ctx, fence)
-		if obstacles := sourceObstacles(&s.cluster, s.id); len(obstacles) > 0 {
+		if obstacles := s.sourceObstacles(&s.cluster, s.id); len(obstacles) > 0 {
 			return obstacles, nil
 		}
 		if err == nil && current && fence == nil {
-			err = s.copyGroups(ctx) // so that a failure stops nothing, and the connections are open
+			// These would stop writes for nothing if they failed later.
+			_, err = s.settledOffsets(ctx, slices.DeleteFunc(feed.Topics(s.meta, s.replicas.Cache()), func(e *hosted.TopicEntry) bool {
+				return m.Topics[e.Topic.Name].LocalID == uuid.UUID(e.Topic.ID)
+			}), 0)
+			err = cmp.Or(err, s.checkStateLogs(), s.copyGroups(ctx))
 		}
 		switch {
 		case err != nil:
@@ -100,8 +94,8 @@ func (s *standby) drainSource(ctx context.Context) (obstacles []string, _ error)
 	return nil, ctx.Err()
 }
 
-func sourceObstacles(there *feed.Cluster, mirror uuid.UUID) (list []string) {
-	if there.Fence.Stage != 0 && there.Fence.Mirror != mirror {
+func (s *Service) sourceObstacles(there *feed.Cluster, mirror uuid.UUID) (list []string) {
+	if there.Fence.Stage != 0 && !there.Fence.IsOf(readonly.Fence{Mirror: mirror, Cluster: s.o.Broker.Cluster().ClusterID}) {
 		list = append(list, "another standby, "+there.Fence.Cluster+", has fenced the source; if that is not in use, run chronik cluster unfence at the source")
 	}
 	for _, name := range slices.Sorted(maps.Keys(there.Mirrors)) {
@@ -131,15 +125,78 @@ func (s *standby) fenceSource(ctx context.Context) error {
 		err = s.deleteGroups(ctx)
 	}
 	if err == nil {
+		err = s.closeTransactions(ctx)
+	}
+	if err == nil {
 		_, err = s.catchUp(ctx, readonly.Fenced)
 	}
 	if err == nil {
 		err = s.copyGroups(ctx)
 	}
-	var o observation
-	if err == nil {
-		o.reports, err = s.catchUp(ctx, readonly.Sealed)
+	if err != nil {
+		return err
 	}
+	if err := s.sealSource(ctx, active); err != nil {
+		return fmt.Errorf("the source may stay read-only until this cluster reaches it, or you run chronik cluster unfence there: %w", err)
+	}
+	return nil
+}
+
+// checkStateLogs fails if takeOver could not store the state of queues.
+func (s *standby) checkStateLogs() error {
+	for _, e := range feed.Logs(s.replicas.Cache()) {
+		for _, p := range e.Partitions {
+			if state := p.State(); state.Leader == 0 || len(state.ISR) < s.replicas.MinISR(e, state) {
+				return fmt.Errorf("%s/%d has too few in-sync replicas", e.Topic.Name, p.Number)
+			}
+		}
+	}
+	return nil
+}
+
+// closeTransactions waits for the source's open Kafka transactions, while its other writes continue.
+func (s *standby) closeTransactions(ctx context.Context) error {
+	for deadline := time.Now().Add(s.o.FenceLease / 4); ; retry.Sleep(ctx, 10*time.Millisecond) {
+		res, err := s.ask(ctx, feed.Request{Fence: s.fenceAt(readonly.Closing)})
+		if err != nil {
+			return err
+		}
+		s.cluster.Fence = res.Cluster.Fence
+		if len(res.Busy) == 0 {
+			return nil
+		} else if time.Now().After(deadline) {
+			return errors.New("the source has Kafka transactions that stay open; stop their producers: " + listed(res.Busy))
+		}
+	}
+}
+
+// undoPartialCommit continues the copying after a commit that was too large to be atomic, and was interrupted.
+func (s *standby) undoPartialCommit(ctx context.Context) error {
+	m, err := s.mirror()
+	if err != nil || !slices.ContainsFunc(slices.Collect(maps.Values(m.Partitions)), func(p catalog.Partition) bool { return p.Promoted != nil }) &&
+		!slices.ContainsFunc(slices.Collect(maps.Values(m.Topics)), func(t catalog.Topic) bool { return t.Promoted }) {
+		return err
+	}
+	return s.update(ctx, func(m *catalog.Mirror) error {
+		if m.Promoted {
+			return errSuperseded
+		}
+		for name, p := range m.Partitions {
+			p.Promoted = nil
+			m.Partitions[name] = p
+		}
+		for name, t := range m.Topics {
+			t.Promoted = false
+			m.Topics[name] = t
+		}
+		return nil
+	})
+}
+
+func (s *standby) sealSource(ctx context.Context, active []string) (err error) {
+	var o observation
+	var m *catalog.Mirror
+	o.reports, err = s.catchUp(ctx, readonly.Sealed)
 	if err == nil {
 		err = s.freeze(ctx, true)
 	}
@@ -201,145 +258,14 @@ func (s *standby) compareEnds(ctx context.Context, res *feed.Response, stage rea
 // releaseSource removes the fence of a promotion that has failed.
 func (s *standby) releaseSource(ctx context.Context) error {
 	res, err := s.ask(ctx, feed.Request{})
-	if err != nil || res.Cluster.Fence.Mirror != s.id {
+	if err != nil || !res.Cluster.Fence.IsOf(s.fenceAt(0).Fence) {
 		return err
 	}
 	// The fence was read first, so it is not that of a later promotion.
-	if m, err := s.confirm(ctx); err != nil || m.Promoted || m.Promotion.Running() || res.Cluster.Fence.Cluster != s.o.Broker.Cluster().ClusterID {
+	if m, err := s.confirm(ctx); err != nil || m.Promoted || m.Promotion.Running() {
 		return err
 	}
 	res.Cluster.Fence.Stage = 0
 	_, err = s.ask(ctx, feed.Request{Fence: &feed.FenceRequest{Fence: res.Cluster.Fence}})
 	return err
-}
-
-// planTakeover chooses the id and the first leader epoch of a promotion that is being committed.
-func (s *Service) planTakeover(m *catalog.Mirror) {
-	epoch := highestEpoch(s.replicas.Cache().All()...)
-	s.meta.View(func(img *meta.Image) {
-		history := topicmeta.TakeoversIn(img)
-		m.Standby.Takeover, epoch = max(s.now().UnixMilli(), history.Of(server.TopicID{}).Latest()+1), max(epoch, history.Epoch())
-	})
-	for _, t := range m.Topics {
-		for number := range t.Partitions {
-			progress, _ := s.catalog.Progress(catalog.ProgressKey{Link: t.Link, Partition: number})
-			epoch = max(epoch, progress.Leader)
-		}
-	}
-	m.Standby.Epoch = epoch + skippedEpochs
-}
-
-// takeOver prepares the copied state for this cluster's logs, and makes the cluster writable. It is safe to repeat.
-func (s *standby) takeOver(ctx context.Context, m *catalog.Mirror) error {
-	if m.Standby.Writable {
-		return nil
-	}
-	ends, err := s.closeLogs(ctx, m.Standby.Epoch)
-	if err != nil {
-		return err
-	}
-	var history []meta.EntryChange
-	s.meta.View(func(img *meta.Image) { history = topicmeta.AddTakeover(img, m.Standby.Takeover, m.Standby.Epoch, ends) })
-	skip := int32(0)
-	if m.Promotion.Force {
-		skip = skippedSchemaIDs
-	}
-	steps := []func() error{
-		func() error { return s.meta.SetEntries(ctx, spaces.Takeovers, history) },
-		func() error { return s.rebaseQueues(ctx, ends, m.Standby.Epoch-1) },
-		func() error { return s.o.Queues.FinishRestore(ctx) },
-		func() error { return schemasync.Release(ctx, s.o.Schemas, skip) },
-		func() error { // the logs may have runs that the state of their schedules lacks
-			return s.meta.SetEntries(ctx, spaces.ScheduleState, []meta.EntryChange{{Key: timetable.RestoredKey, Value: strconv.AppendInt(nil, s.now().UnixMilli(), 10)}})
-		},
-	}
-	if err := forEach(len(steps), func(i int) error { return steps[i]() }); err != nil {
-		return err
-	}
-	for _, e := range feed.Logs(s.replicas.Cache()) { // their leaders load them again
-		if err := s.raiseEpochs(ctx, e.Topic.ID, highestEpoch(e)+1); err != nil {
-			return err
-		}
-	}
-	if err := s.awaitNodes(ctx); err != nil {
-		return err
-	}
-	return s.update(ctx, func(m *catalog.Mirror) error { m.Standby.Writable = true; return nil })
-}
-
-// closeLogs returns the final ends of the copies. No copier can append in the new epoch.
-func (s *standby) closeLogs(ctx context.Context, epoch int32) (map[server.TopicID][]int64, error) {
-	topics := feed.Topics(s.meta, s.replicas.Cache())
-	if err := forEach(len(topics), func(i int) error { return s.raiseEpochs(ctx, topics[i].Topic.ID, epoch) }); err != nil {
-		return nil, err
-	}
-	offsets, err := s.settledOffsets(ctx, topics, epoch)
-	ends := map[server.TopicID][]int64{}
-	for i, partitions := range offsets {
-		for _, p := range partitions {
-			ends[topics[i].Topic.ID] = append(ends[topics[i].Topic.ID], p.Offsets.LogEnd)
-		}
-	}
-	return ends, err
-}
-
-// standbyWarnings names what will work differently here. active are the groups with members at the source.
-func (s *Service) standbyWarnings(ctx context.Context, active []string) (warnings []string) {
-	ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond) // a name that resolves later counts as allowed
-	defer cancel()
-	var denied []string
-	for _, q := range s.o.Queues.List() {
-		if q.Settings.Push != nil && s.o.CheckPush(ctx, q.Settings.Push.URL) != nil {
-			denied = append(denied, q.Name)
-		}
-	}
-	if len(denied) > 0 {
-		warnings = append(warnings, "this cluster's --push-allow rejects the endpoints of these queues: "+listed(denied))
-	}
-	if len(active) > 0 {
-		warnings = append(warnings, "groups have members at the source, and repeat here what those have not committed when they move: "+listed(active))
-	}
-	return warnings
-}
-
-// previewSwitch returns what would block a planned promotion now. It changes nothing at the source.
-func (s *Service) previewSwitch(ctx context.Context, m *catalog.Mirror, topics []string) (blockers, active []string, err error) {
-	if blockers = s.obstacles(m, topics); len(blockers) > 0 {
-		return blockers, nil, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	defer cancel()
-	client, err := source.Connect(&m.Settings, s.dialer.Dial)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer client.Close()
-	res, err := feed.Call(ctx, client, feed.Request{Cluster: m.SourceClusterID})
-	if err == nil {
-		active, err = offsetsync.Active(ctx, client.Client, m.Settings.MatchesGroup, topics)
-	}
-	if err != nil {
-		return nil, nil, unavailable(&m.Settings, err)
-	}
-	return append(sourceObstacles(&res.Cluster, m.ID), syncFailures(m, topics, s.gather(ctx, s.catalog.Load(), m).sync)...), active, nil
-}
-
-// assessStandby returns the warnings that only a standby's promotion has.
-func assessStandby(m *catalog.Mirror, force bool, report *syncReport) (warnings []string) {
-	if !m.Settings.Standby {
-		return nil
-	}
-	if m.Standby.Adopting {
-		warnings = append(warnings, "the adoption had not finished, so nothing was copied, and partitions that were to be copied again may be empty")
-	}
-	if force {
-		warnings = append(warnings,
-			lastCopied("finished jobs, scheduled runs and transaction ids", report.last().State)+"; later jobs run again",
-			lastCopied("topics, accounts, schemas and definitions", report.last().Metadata)+"; later changes and revocations are missing",
-			"the source is not fenced: if it runs, it also sends webhooks and runs schedules until it becomes a standby")
-	}
-	if failure := report.Kinds[mirrorspec.SyncMetadata].Error; failure != "" {
-		warnings = append(warnings, "the last copy of the metadata has failed: "+failure)
-	}
-	return append(warnings, report.Kinds[mirrorspec.SyncMetadata].Skipped...)
 }

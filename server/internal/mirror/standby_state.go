@@ -59,7 +59,7 @@ func (s *standby) beginCheckpoint(ctx context.Context, req *feed.Request) *check
 			delete(s.positions, name)
 		}
 	}
-	req.Logs, req.Ends = new(slices.AppendSeq([]feed.Position{}, maps.Values(s.positions))), true
+	req.Logs = new(slices.AppendSeq([]feed.Position{}, maps.Values(s.positions)))
 	return c
 }
 
@@ -173,6 +173,9 @@ func (r *runner) awaitSourceRecords(ctx context.Context) error {
 		}
 		var now feed.Response
 		now, err = r.ask(ctx, feed.Request{Ends: true})
+		if now.Ends.Below(res.Ends) {
+			return errRewound
+		}
 		maps.DeleteFunc(res.Ends, func(id uuid.UUID, _ []int64) bool { return now.Ends[id] == nil })
 	}
 	return err
@@ -289,7 +292,7 @@ func (w *stateWriter) flush(ctx context.Context, size int) error {
 	return err
 }
 
-// rebaseQueues limits the delivery state to the records below ends, whose leader epochs are at most epoch.
+// rebaseQueues limits the delivery state of some topics to the records below ends, whose leader epochs are at most epoch.
 func (s *standby) rebaseQueues(ctx context.Context, ends map[server.TopicID][]int64, epoch int32) error {
 	e, _ := s.replicas.Cache().Topic(staterecord.Topic)
 	if e == nil {
@@ -309,6 +312,9 @@ func (s *standby) rebaseQueues(ctx context.Context, ends map[server.TopicID][]in
 			return fmt.Errorf("read %s: %w", w.name, err)
 		}
 		for key, state := range states {
+			if ends[key.Topic] == nil {
+				continue
+			}
 			if err := state.Rebase(w.Builder, w.now, key, domain.Takeover{Ends: ends[key.Topic]}.End(key.Partition), epoch); err != nil {
 				// One queue, which reports the same error, must not block a failover.
 				s.o.Logger.Error("the copied state of a queue is unreadable", "topic_id", uuid.UUID(key.Topic), "partition", key.Partition, "error", err)

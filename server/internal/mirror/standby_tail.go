@@ -1,25 +1,28 @@
 package mirror
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
+	"path"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/google/uuid"
 
-	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
-	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/convert"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/partition"
-	"github.com/chroniklog/chronik/server/topicconfig"
+	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -62,10 +65,7 @@ func (s *standby) setAside(ctx context.Context, e *hosted.TopicEntry, forks map[
 	if !saved {
 		return cuts, nil
 	}
-	return cuts, s.update(ctx, func(m *catalog.Mirror) error {
-		s.note(m, "the records that the source lacks are in topic "+name)
-		return nil
-	})
+	return cuts, s.note(ctx, "the records that the source lacks are in topic "+name)
 }
 
 // planCut moves the cut below the fork until it leaves no transaction open. The source has the records in between.
@@ -92,11 +92,63 @@ func (s *standby) planCut(ctx context.Context, e *hosted.TopicEntry, p int32, fo
 	return cut, hasRecords, err
 }
 
-func (s *standby) saveTail(ctx context.Context, e *hosted.TopicEntry, to source.Partition, from, end int64) error {
+func (s *standby) ensureAside(ctx context.Context, name string, partitions int32) error {
 	_, _, err := s.topics.EnsureTopic(ctx, server.TopicSpec{
-		Name: to.Topic, Partitions: e.Topic.Partitions,
-		Configs: map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1", topicconfig.Partitioner: e.Values.Partitioner},
+		Name: name, Partitions: partitions, Configs: map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"},
 	})
+	return err
+}
+
+// saveSchemas keeps the schemas that the source lacks, by id, because records that are set aside may need them.
+func (s *standby) saveSchemas(ctx context.Context, at time.Time) error {
+	req := logRequest{Partition: source.Partition{Topic: asideName("__schemas", at)}, Op: opFill}
+	for _, e := range s.meta.Entries(spaces.Schemas) {
+		if !spaces.IsDefinition(e.Space, e.Key) || bytes.Equal(e.Value, s.spaces[e.Space][e.Key]) {
+			continue
+		}
+		id, _ := strconv.ParseInt(path.Base(e.Key), 10, 32)
+		var stored *schema.Schema
+		if err := s.o.Schemas.View(func(c *schema.Catalog) (err error) { stored, err = c.Schema(int32(id)); return err }); err != nil {
+			return err
+		}
+		d, err := s.o.Schemas.Definition(stored)
+		if err := cmp.Or(err, s.ensureAside(ctx, req.Topic, 1)); err != nil {
+			return err
+		}
+		value, _ := json.Marshal(map[string]any{"schemaType": d.Type, "schema": d.Text, "references": d.References}) // these cannot fail
+		b := record.NewBuilder(record.CodecNone)
+		b.Reset(req.Offset, 0)
+		b.Append(at.UnixMilli(), strconv.AppendInt(nil, id, 10), value, nil)
+		req.Batch = b.Build(nil)
+		if _, err := s.callLeader(ctx, req); err != nil {
+			return err
+		}
+		req.Offset++
+	}
+	if req.Offset == 0 {
+		return nil
+	}
+	return s.note(ctx, "the schemas that the source lacks are in topic "+req.Topic)
+}
+
+// note tells the operator what was done to local data. The status keeps the latest notes, and the log has all.
+func (s *standby) note(ctx context.Context, text string) error {
+	text = fmt.Sprintf("%.*s", maxText, text)
+	return s.update(ctx, func(m *catalog.Mirror) error {
+		if !slices.Contains(m.Standby.SetAside, text) {
+			s.o.Logger.Warn("a standby has local data that its source lacks", "mirror", s.name, "detail", text)
+			all := append([]string{text}, m.Standby.SetAside...)
+			m.Standby.SetAside = shortened(all)
+			if !slices.Equal(all, m.Standby.SetAside) {
+				m.Standby.SetAside[len(m.Standby.SetAside)-1] = "for the others, run chronik topic list uncopied."
+			}
+		}
+		return nil
+	})
+}
+
+func (s *standby) saveTail(ctx context.Context, e *hosted.TopicEntry, to source.Partition, from, end int64) error {
+	err := s.ensureAside(ctx, to.Topic, e.Topic.Partitions)
 	for next := int64(-1); err == nil && next < end; {
 		last := next
 		next, err = s.callLeader(ctx, logRequest{Partition: to, Op: opSave, From: e.Topic.Name, Offset: from})
@@ -112,26 +164,27 @@ func (s *standby) rewind(ctx context.Context, e *hosted.TopicEntry, cuts map[int
 	if _, err := s.confirm(ctx); err != nil {
 		return err
 	}
+	var emptied []int32
 	epoch, truncates := highestEpoch(e)+1, false
 	progress := map[catalog.ProgressKey]catalog.Progress{}
 	for p, cut := range cuts {
 		progress[catalog.ProgressKey{Link: link, Partition: p}] = catalog.Progress{CaughtUpAt: caughtUpAt, Epochs: []convert.Epoch{{Epoch: -1}}}
 		if cut == 0 {
 			progress[catalog.ProgressKey{Link: link, Partition: p}] = catalog.Progress{}
+			emptied = append(emptied, p)
 		}
 		req := logRequest{Partition: source.Partition{Topic: e.Topic.Name, Number: p}, Op: opEnd}
 		end, err := s.callLeader(ctx, req)
 		if err == nil && end > cut {
 			req.Op, req.Epoch, req.Offset, truncates = opCut, epoch, cut, true
 			_, err = s.callLeader(ctx, req)
-			err = cmp.Or(err, s.dropRemote(ctx, e, p, cut))
 		}
 		if err != nil {
 			return err
 		}
 	}
 	if truncates {
-		if err := s.raiseEpochs(ctx, e.Topic.ID, epoch); err != nil {
+		if err := s.raiseEpochs(ctx, e.Topic.ID, epoch, emptied...); err != nil {
 			return err
 		}
 	}
@@ -143,23 +196,12 @@ func (s *standby) rewind(ctx context.Context, e *hosted.TopicEntry, cuts map[int
 	return s.catalog.SaveProgress(ctx, progress)
 }
 
-// dropRemote deletes the tiered records of a log that is copied again.
-func (s *standby) dropRemote(ctx context.Context, e *hosted.TopicEntry, p int32, cut int64) error {
-	change := meta.RemoteChange{TopicID: e.Topic.ID, Partition: p, LeaderEpoch: e.Partitions[p].State().LeaderEpoch}
-	s.meta.View(func(img *meta.Image) { _, change.IfVersion = hosted.RemoteRangeIn(img, domain.LogID(e.Topic.ID, p)) })
-	if cut > 0 || change.IfVersion == 0 {
-		return nil
-	}
-	return s.meta.ProposeAndAwait(ctx, "delete a remote range", &meta.SetRemoteRanges{Changes: []meta.RemoteChange{change}})
-}
-
-// checkCut fails while an election could bring the tail back.
+// checkCut fails while a replica may have the tail. Even one outside the ISR would take the lead with a longer log.
 func (s *standby) checkCut(ctx context.Context, e *hosted.TopicEntry, p int32, cut int64) error {
 	req := logRequest{Partition: source.Partition{Topic: e.Topic.Name, Number: p}, Op: opEnd}
-	state := e.Partitions[p].State()
-	for _, node := range slices.Concat(state.ISR, state.Eligible) {
+	for _, node := range e.Partitions[p].State().Replicas {
 		if end, err := s.callReplica(ctx, node, req); err != nil {
-			return fmt.Errorf("truncate %s: %w", req.Partition, err)
+			return fmt.Errorf("every replica of %s must be running, or be moved to another node: %w", req.Partition, err)
 		} else if end > cut {
 			return fmt.Errorf("node %d has not yet truncated %s at offset %d", node, req.Partition, cut)
 		}

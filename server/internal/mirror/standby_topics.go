@@ -29,6 +29,9 @@ func (s *standby) copyTopics(ctx context.Context, m *catalog.Mirror) error {
 	if len(s.sourceTopics) > maxTopics {
 		return fmt.Errorf("the source has %d topics, and the limit is %d", len(s.sourceTopics), maxTopics)
 	}
+	if err := s.meta.DeleteOrphanedRanges(ctx); err != nil { // an adoption can bring a deleted id back
+		return err
+	}
 	x := topicSync{runner: s.runner, m: m}
 	var failures []string
 	for round := range slices.Chunk(names, topicsPerRound) {
@@ -46,7 +49,7 @@ func (s *standby) copyTopics(ctx context.Context, m *catalog.Mirror) error {
 	if len(failures) > 0 {
 		return errors.New(listed(failures))
 	}
-	return s.update(ctx, func(m *catalog.Mirror) error { m.Standby.SourceIndex = s.cursor.Index; return nil })
+	return nil
 }
 
 // forEach calls f concurrently for the numbers below n, and returns the first error.

@@ -75,7 +75,7 @@ func (s *Service) status(ctx context.Context, c *catalog.Catalog, m *catalog.Mir
 			}
 		}
 		if m.Standby.Adopting {
-			status.Error = cmp.Or(status.Error, errAdopting.Error())
+			status.Error = cmp.Or(status.Error, "the local topics are being adopted")
 		}
 	}
 	return status

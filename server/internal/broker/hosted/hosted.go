@@ -42,6 +42,7 @@ type Replicas struct {
 	store      *plog.Store
 	remote     replica.RemoteReader // nil without an object store
 	cache      *Cache
+	readOnly   atomic.Bool
 
 	keys       *keyindex.Set
 	builders   *replica.Builders
@@ -85,6 +86,9 @@ func New(ctx context.Context, o *domain.Options, log *metalog.Log, ns *nodes.Set
 
 // Cache returns the node's cache of topics.
 func (h *Replicas) Cache() *Cache { return h.cache }
+
+// ReadOnly reports whether the cluster rejects changes. It takes no lock.
+func (h *Replicas) ReadOnly() bool { return h.readOnly.Load() }
 
 // UseStore sets the store of the logs. It must precede Start and the node's registration.
 func (h *Replicas) UseStore(store *plog.Store) { h.store = store }

@@ -131,6 +131,7 @@ func (h *Replicas) reconcile(c metadataChanges) {
 	h.store.PersistArrivalTimes(h.meta.Allows(format.ArrivalTimes))
 	h.store.PersistPurgedOffsets(h.meta.Allows(format.PurgedOffsets))
 	if (c.all || c.nodes) && h.nodes.ReadNodeConfigs() || c.all || c.role {
+		h.readOnly.Store(h.meta.ReadOnly().Reason() != "")
 		h.addAllTopics(&c)
 	}
 	if c.all || c.waiting {

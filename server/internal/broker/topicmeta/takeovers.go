@@ -15,11 +15,8 @@ import (
 // MaxTakeovers limits the promotions that a cluster remembers.
 const MaxTakeovers = 32
 
-// These keys of spaces.Takeovers sort after the ends, so they are written last.
-const (
-	takeoverEpochKey = "epoch"
-	takeoverListKey  = "list"
-)
+// takeoverListKey sorts after the other keys, so a copy writes it last.
+const takeoverListKey = "list"
 
 // TakeoverSpace returns the value of a key in one cluster's spaces.Takeovers, or nil.
 type TakeoverSpace func(key string) []byte
@@ -43,7 +40,8 @@ func (s TakeoverSpace) Of(topic domain.TopicID) (h domain.Takeovers) {
 	ids := s.ids()
 	h.Forgotten = ids[0]
 	for _, id := range ids[1:] {
-		h.List = append(h.List, domain.Takeover{ID: id, Ends: decodeNumbers(s(endsKey(id, topic)))})
+		epoch, _ := binary.Uvarint(s(strconv.FormatInt(id, 10)))
+		h.List = append(h.List, domain.Takeover{ID: id, Epoch: int32(epoch), Ends: decodeNumbers(s(endsKey(id, topic)))})
 	}
 	return h
 }
@@ -56,9 +54,6 @@ func (s TakeoverSpace) ids() []int64 {
 	return []int64{0}
 }
 
-// Epoch returns the leader epoch with which the last takeover began, or 0.
-func (s TakeoverSpace) Epoch() int32 { return int32(append(decodeNumbers(s(takeoverEpochKey)), 0)[0]) }
-
 // AddTakeover returns the changes that record a promotion, unless it is recorded. They also remove the ends of deleted topics.
 func AddTakeover(img *meta.Image, id int64, epoch int32, ends map[domain.TopicID][]int64) (changes []meta.EntryChange) {
 	ids := TakeoversIn(img).ids()
@@ -70,11 +65,11 @@ func AddTakeover(img *meta.Image, id int64, epoch int32, ends map[domain.TopicID
 		changes = append(changes, meta.EntryChange{Key: endsKey(id, topic), Value: encodeNumbers(offsets...)})
 	}
 	changes = append(changes,
-		meta.EntryChange{Key: takeoverEpochKey, Value: encodeNumbers(int64(epoch))}, meta.EntryChange{Key: takeoverListKey, Value: encodeNumbers(ids...)})
+		meta.EntryChange{Key: strconv.FormatInt(id, 10), Value: encodeNumbers(int64(epoch))}, meta.EntryChange{Key: takeoverListKey, Value: encodeNumbers(ids...)})
 	for e := range img.EachEntry(spaces.Takeovers) {
 		number, rest, _ := strings.Cut(e.Key, "/")
-		old, _ := strconv.ParseInt(number, 10, 64)
-		if topic, ok := OriginTopic(rest); ok && (ends[topic] == nil || !slices.Contains(ids[1:], old)) {
+		old, err := strconv.ParseInt(number, 10, 64)
+		if topic, ok := OriginTopic(rest); err == nil && (ok && ends[topic] == nil || !slices.Contains(ids[1:], old)) {
 			changes = append(changes, meta.EntryChange{Key: e.Key})
 		}
 	}

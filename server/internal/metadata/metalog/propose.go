@@ -32,12 +32,7 @@ func (l *Log) Propose(ctx context.Context, cmd meta.Command) (meta.Result, error
 	if bookkeeping {
 		ctx = outcome.Ignore(ctx)
 	}
-	var err error
-	l.View(func(img *meta.Image) { err = readonly.Check(ctx, img, cmd) })
-	if err != nil {
-		return meta.Result{}, err
-	}
-	res, err := outcome.Propose(ctx, l.Metadata, cmd)
+	res, err := readonly.Propose(ctx, l.Metadata, cmd)
 	return res, Translate(err)
 }
 

@@ -12,7 +12,9 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/base/outcome"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/topicconfig"
@@ -37,6 +39,7 @@ type Stage int
 // A fence passes through these stages in order. It expires unless it is Sealed.
 const (
 	Draining Stage = iota + 1 // queues deliver nothing, and all else works
+	Closing                   // no Kafka transaction begins, because one that the fence interrupts could not end
 	Fenced                    // the cluster is read-only
 	Sealed                    // the standby may be writable
 )
@@ -47,7 +50,12 @@ type Fence struct {
 	Cluster string    `json:"cluster"` // of the standby
 	Mirror  uuid.UUID `json:"mirror"`
 	Version uint64    `json:"version,omitempty"` // of the entry, which does not store it
+	// Follows is the version that this one has replaced, by which a repeated request is recognized.
+	Follows uint64 `json:"follows,omitempty"`
 }
+
+// IsOf reports whether both are from the same standby. A restore of its backup has the same mirror.
+func (f Fence) IsOf(other Fence) bool { return f.Mirror == other.Mirror && f.Cluster == other.Cluster }
 
 // State is zero in a cluster that accepts changes and delivers jobs.
 type State struct {
@@ -119,12 +127,31 @@ func Exempt(ctx context.Context) context.Context { return context.WithValue(ctx,
 // IsExempt reports whether ctx is from Exempt.
 func IsExempt(ctx context.Context) bool { return ctx.Value(exemptKey{}) != nil }
 
-// Check rejects a command of a read-only cluster if it changes what a standby copies.
-func Check(ctx context.Context, img *meta.Image, cmd meta.Command) error {
-	if s := Of(img); s != (State{}) && !IsExempt(ctx) && s.changesCopy(img, cmd) {
-		return s.Err()
+// Log is the metadata log.
+type Log interface {
+	outcome.Proposer
+	View(func(*meta.Image))
+}
+
+// Propose is outcome.Propose, but a read-only cluster rejects the commands that change what a standby copies.
+func Propose(ctx context.Context, log Log, cmd meta.Command) (meta.Result, error) {
+	var s State
+	var copied bool
+	log.View(func(img *meta.Image) {
+		s = Of(img)
+		copied = !IsExempt(ctx) && s.changesCopy(img, cmd)
+	})
+	if copied && s.Reason() != "" {
+		return meta.Result{}, s.Err()
 	}
-	return nil
+	res, err := outcome.Propose(ctx, log, cmd)
+	if copied && err == nil { // every node knows of a seal before the standby's last copy
+		log.View(func(img *meta.Image) { s = Of(img) })
+		if s.Fence.Stage == Sealed && s.Fence.Version < res.Index {
+			err = fmt.Errorf("%w: %v", raft.ErrOutcomeUnknown, s.Err())
+		}
+	}
+	return res, err
 }
 
 func (s State) changesCopy(img *meta.Image, cmd meta.Command) bool {

@@ -30,6 +30,7 @@ const (
 	Fence          = "fence"           // what a standby's planned promotion stores at its source; see package readonly
 	Takeovers      = "takeovers"       // the ends of the partitions at each promotion of a standby; see package topicmeta
 	SourceSecret   = "source-secret"   // one entry of the same name, with the source's meta.ClusterInfo.Secret
+	StandbyMark    = "standby-mark"    // one empty entry of the same name; see feed.Cursor
 	// Listeners has an entry for each node with listener names, TLS or push. They are not
 	// part of the registration, which older releases must be able to decode.
 	Listeners = "listeners"
@@ -163,6 +164,7 @@ var table = []Space{
 	{Name: Spread, Format: format.Racks},
 	{Name: Fence, Format: format.Standbys},
 	{Name: SourceSecret, Format: format.Standbys},
+	{Name: StandbyMark, Format: format.Standbys},
 	{Name: Waiting},
 	{Name: Barrier},
 	{Name: Restore},

@@ -60,13 +60,15 @@ type Standby struct {
 	Adopting  bool      `json:"adopting,omitempty"`
 	AdoptedAt time.Time `json:"adopted_at,omitzero"`
 	SetAside  []string  `json:"set_aside,omitempty"`
-	// SourceIndex is an index that the source's metadata log has reached. Halted is why the source must not be followed.
-	SourceIndex uint64 `json:"source_index,omitempty"`
-	Halted      string `json:"halted,omitempty"`
+	// SourceMark is that of the last feed.Cursor whose topics are all linked. Halted is why the source must not be followed.
+	SourceMark uint64 `json:"source_mark,omitempty"`
+	Halted     string `json:"halted,omitempty"`
 	// Takeover and Epoch are the id and the first leader epoch of a committed promotion. Writable is its last step.
 	Takeover int64 `json:"takeover,omitempty"`
 	Epoch    int32 `json:"epoch,omitempty"`
 	Writable bool  `json:"writable,omitempty"`
+	// LastSchemaID is the highest id that the source may have assigned by then.
+	LastSchemaID int32 `json:"last_schema_id,omitempty"`
 }
 
 // standby returns the entry that makes the cluster read-only, which is zero if there must be none.

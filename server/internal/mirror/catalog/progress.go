@@ -114,7 +114,7 @@ func (s *Store) SweepProgress(ctx context.Context) error {
 	})
 	links := map[string]bool{}
 	for _, m := range s.Load().Mirrors { // afterward, because a link is stored before its progress
-		if m.Settings.Standby && !m.Promoted && m.Standby.SourceIndex == 0 { // except by an adoption
+		if m.Settings.Standby && !m.Promoted && m.Standby.SourceMark == 0 { // except by an adoption
 			return nil
 		}
 		for _, t := range m.Topics {

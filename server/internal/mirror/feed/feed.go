@@ -31,6 +31,8 @@ type Request struct {
 	Logs     *[]Position `json:"logs,omitempty"`
 	Metadata *Cursor     `json:"metadata,omitempty"`
 	Ends     bool        `json:"ends,omitempty"`
+	// Retained names the topic for Response.Retained.
+	Retained string `json:"retained,omitempty"`
 }
 
 // Response has the parts that were requested.
@@ -41,22 +43,37 @@ type Response struct {
 	Uses map[string][]string `json:"uses,omitempty"`
 
 	Cluster  Cluster   `json:"cluster,omitzero"`
-	Busy     []string  `json:"busy,omitempty"` // the queues that have locked jobs
+	Busy     []string  `json:"busy,omitempty"` // what the fence waits for
 	Logs     []Changes `json:"logs,omitempty"`
 	Metadata *Metadata `json:"metadata,omitempty"` // nil if nothing has changed
 	Ends     Ends      `json:"ends,omitempty"`
 	// Epochs are the leader epochs, and Unsettled the partitions whose ends may still move. Only a read-only source sets them.
 	Epochs    map[uuid.UUID][]int32 `json:"epochs,omitempty"`
 	Unsettled []string              `json:"unsettled,omitempty"`
+	// Retained has, by partition, the first offset that has not expired.
+	Retained []int64 `json:"retained,omitempty"`
 }
 
 // Ends are high watermarks by topic and partition. An unknown one is -1.
 type Ends map[uuid.UUID][]int64
 
+// Below reports whether a partition has lost records since earlier ends, which its copy may then never reach.
+func (e Ends) Below(earlier Ends) bool {
+	for id, ends := range earlier {
+		for p, end := range e[id][:min(len(e[id]), len(ends))] {
+			if end >= 0 && end < ends[p] {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // Cluster describes the source.
 type Cluster struct {
 	ID          string         `json:"id"`
 	Index       uint64         `json:"index"` // of its metadata log
+	Mark        uint64         `json:"mark"`  // see Cursor
 	Format      byte           `json:"format"`
 	Standby     bool           `json:"standby,omitempty"`
 	Fence       readonly.Fence `json:"fence,omitzero"`

@@ -27,14 +27,15 @@ func (s *Server) fence(ctx context.Context, who *auth.Identity, req FenceRequest
 	}
 	state := s.Meta.ReadOnly()
 	old := state.Fence
+	repeated := old.Stage == req.Stage && old.Follows == req.Version
 	switch {
 	case req.Stage < 0 || req.Stage > readonly.Sealed || len(req.Cluster) > 64:
 		return nil, errors.New("the fence is malformed")
 	case state.Standby.Mirror != "":
 		return nil, errors.New("it is itself a standby")
-	case old.Stage != 0 && old.Mirror != req.Mirror:
+	case old.Stage != 0 && !old.IsOf(req.Fence):
 		return nil, fmt.Errorf("another standby, %s, has fenced it; if that is not in use, run chronik cluster unfence at the source", old.Cluster)
-	case req.Stage != readonly.Draining && (old.Version != req.Version || old.Stage == 0):
+	case req.Stage != readonly.Draining && (old.Version != req.Version && !repeated || old.Stage == 0):
 		return nil, errors.New("its fence has expired or was removed")
 	case req.Stage == 0:
 		s.audit(who, "remove the fence of standby "+old.Cluster)
@@ -43,7 +44,7 @@ func (s *Server) fence(ctx context.Context, who *auth.Identity, req FenceRequest
 	index := old.Version
 	// Each seal gets a new version, so that the removal after an earlier, failed promotion cannot follow it.
 	if req.Stage > old.Stage || req.Stage == readonly.Sealed || req.Renew && old.Stage == readonly.Draining {
-		req.Version = 0
+		req.Version, req.Follows = 0, req.Version
 		value, _ := json.Marshal(req.Fence) // the type cannot fail
 		index, err = s.Meta.Commit(ctx, &meta.SetEntry{Space: spaces.Fence, Key: readonly.FenceKey, Value: value, Check: true, IfVersion: old.Version})
 		if err != nil {
@@ -51,7 +52,9 @@ func (s *Server) fence(ctx context.Context, who *auth.Identity, req FenceRequest
 		}
 	}
 	if req.Stage > old.Stage {
-		effect := [...]string{readonly.Draining: "stop deliveries", readonly.Fenced: "stop writes", readonly.Sealed: "stay read-only"}[req.Stage]
+		effect := [...]string{
+			readonly.Draining: "stop deliveries", readonly.Closing: "stop Kafka transactions", readonly.Fenced: "stop writes", readonly.Sealed: "stay read-only",
+		}[req.Stage]
 		s.Logger.Warn("a standby fences this cluster for a planned promotion", "standby", req.Cluster, "effect", effect)
 		s.audit(who, effect+" for the promotion of standby "+req.Cluster)
 	}

@@ -1,6 +1,7 @@
 package feed
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
@@ -20,7 +21,10 @@ const renewalSlack = 5 * 60_000
 
 // Cursor says what a standby has of the metadata. The zero value asks for all of it.
 type Cursor struct {
-	Index  uint64            `json:"index"`
+	Index uint64 `json:"index"`
+	// Mark is the version of an entry that the source rewrites when it sends changes. A restore of its disks lowers that
+	// for good, whereas Index soon passes its old value.
+	Mark   uint64            `json:"mark"`
 	Topics uint64            `json:"topics"` // a hash
 	Keys   map[string]uint64 `json:"keys"`   // a hash for each space
 	// Producers is a hash, NextProducer the first id that was free, and Expires the latest expiry time of a name.
@@ -71,6 +75,15 @@ func (s Space) Apply(old map[string][]byte) map[string][]byte {
 func hash(b []byte) uint64 {
 	sum := sha256.Sum256(b)
 	return binary.BigEndian.Uint64(sum[:])
+}
+
+// mark follows a response with changes. It must not hide that the mark has fallen.
+func (s *Server) mark(ctx context.Context, since *Cursor, res *Response) {
+	if m := res.Metadata; since.Mark <= res.Cluster.Mark && (m.Topics != nil || len(m.Spaces) > 0) {
+		index, _ := s.Meta.Commit(ctx, &meta.SetEntry{Space: spaces.StandbyMark, Key: spaces.StandbyMark}) // a full disk must not stop the copy
+		res.Cluster.Mark = max(res.Cluster.Mark, index)
+	}
+	res.Metadata.Next.Mark = res.Cluster.Mark
 }
 
 // metadata may return changes after index too, which the next response repeats.

@@ -35,7 +35,7 @@ type Server struct {
 	Catalog  *catalog.Store
 	Security *security.Service
 	Logger   *slog.Logger
-	// Settle makes the live nodes apply the metadata up to an index, and returns the queues that have locked jobs.
+	// Settle makes the live nodes apply the metadata up to an index, and returns what a planned promotion must wait for.
 	Settle func(ctx context.Context, index uint64) (busy []string, err error)
 }
 
@@ -82,14 +82,40 @@ func (s *Server) serve(ctx context.Context, who *auth.Identity, req *Request, re
 	res.Cluster = s.describe()
 	if req.Metadata != nil && req.Metadata.Index != res.Cluster.Index {
 		res.Metadata = s.metadata(req.Metadata, res.Cluster.Index)
+		s.mark(ctx, req.Metadata, res)
 	}
 	if req.Metadata != nil && req.Metadata.Index == 0 {
 		s.audit(who, "copy all metadata to a standby")
 	}
 	if req.Ends {
-		return s.ends(ctx, res)
+		err = s.ends(ctx, res)
 	}
-	return nil
+	if err == nil && req.Retained != "" {
+		res.Retained, err = s.retained(ctx, req.Retained)
+	}
+	return err
+}
+
+// retained ignores retention.bytes, so a copy that this has trimmed earlier is needlessly repeated.
+func (s *Server) retained(ctx context.Context, topic string) (first []int64, _ error) {
+	e, err := s.Cache.Topic(topic)
+	if err != nil {
+		return nil, err
+	}
+	since := int64(0)
+	if e.Values.Delete && e.Values.Retention >= 0 {
+		since = max(time.Now().Add(-e.Values.Retention).UnixMilli(), 0)
+	}
+	for p := range e.Topic.Partitions {
+		offset, _, found, err := s.Broker.RecordForTime(ctx, topic, p, server.TimeQuery{Timestamp: since})
+		if err != nil {
+			return nil, err
+		} else if !found {
+			offset = server.MaxOffset
+		}
+		first = append(first, offset)
+	}
+	return first, nil
 }
 
 func (s *Server) check(ctx context.Context, req *Request) error {
@@ -111,6 +137,8 @@ func (s *Server) describe() Cluster {
 	accounts := s.Security.Accounts()
 	c := Cluster{Index: s.Meta.Status().Applied, Users: accounts.Populated(), Enforced: accounts.Policy.Enforced, Mirrors: map[string]bool{}}
 	s.Meta.View(func(img *meta.Image) {
+		mark, _ := img.Entry(spaces.StandbyMark, spaces.StandbyMark)
+		c.Mark = mark.Version
 		state := readonly.Of(img)
 		c.ID, c.Format, c.Standby, c.Fence = img.ClusterID(), img.Version(), state.Standby.Mirror != "", state.Fence
 	})

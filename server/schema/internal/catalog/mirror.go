@@ -64,6 +64,14 @@ func OpenSubjects(c *Catalog, selected func(subject string) bool) []Change {
 	return changes
 }
 
+// ReserveIDs plans to assign no id up to lastID.
+func ReserveIDs(c *Catalog, lastID int32) []Change {
+	if c.state.LastID >= lastID {
+		return nil
+	}
+	return []Change{c.state.reserving(lastID).change()}
+}
+
 // EndMirroring plans to leave Import mode, and to never assign the next skip ids.
 func EndMirroring(c *Catalog, skip int32) []Change {
 	next, highest := c.state, c.state.LastID
