@@ -22,7 +22,7 @@ type MirrorPromoteCmd struct {
 	MirrorSelection `embed:""`
 	Force           bool          `name:"force" help:"Do not wait for the source. Records that are not copied yet will be missing."`
 	DryRun          bool          `name:"dry-run" help:"Only show what blocks the promotion, and what would differ or be missing."`
-	QuietFor        time.Duration `name:"quiet-for" default:"10s" help:"How long the source must have had no writes."`
+	QuietFor        time.Duration `name:"quiet-for" default:"10s" help:"How long the source must have had no writes. A standby ignores it."`
 	Timeout         milliseconds  `name:"timeout" default:"5m" help:"How long to wait for the source. After that, mirroring continues."`
 	Retry           `embed:""`
 }
@@ -32,7 +32,10 @@ func (MirrorPromoteCmd) Help() string {
 	return `First stop the source's producers and consumers, and then revoke Write there. The promotion waits
 until the source is quiet and everything is copied, but a producer that only pauses would be left
 behind. With --acls, producers keep Write here if it was revoked after their topic's last record,
-within the last 24 hours. If the source is lost, use --force, which reports what may be missing.
+within the last hour. If the source is lost, use --force, which reports what may be missing.
+
+A standby needs none of that: it waits for the source's running jobs, and then makes the source
+read-only.
 
 The cluster continues if you interrupt the command, and running it again shows the progress. To
 cancel a planned promotion, run "chronik mirror pause".

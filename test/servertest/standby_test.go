@@ -120,7 +120,7 @@ func wantReadOnly(t *testing.T, n *Node) {
 		"PATCH /v1/queues/work": `{"paused":true}`, "DELETE /v1/queues/work": "", "POST /v1/queues/work/redrive": "", "PUT /v1/schedules/new": everyMinute,
 	} {
 		t.Run(route, func(t *testing.T) {
-			wantProblem(t, call(t, n, route, body, jsonType), http.StatusServiceUnavailable, `"read_only"`, `"not_applied"`)
+			wantProblem(t, call(t, n, route, body, jsonType, wrong), http.StatusServiceUnavailable, `"read_only"`, `"not_applied"`)
 		})
 	}
 	if c, err := checked(t, n).Cluster(t.Context()); err != nil || c.ReadOnly == "" {
@@ -135,9 +135,9 @@ func TestStandbySwitchRepeatsNothing(t *testing.T) {
 	produceValues(t, source, "t", "dead", "done", "running")
 	produce(t, source, "t?delay=1h", "later")
 	jobs := wantJobValues(t, source, "dead", "done", "running")
-	storedAck(t, source, `{"accept":[%q],"reject":[%q]}`, jobs["done"].Receipt, jobs["dead"].Receipt)
+	storedAck(t, source, `{"accept":[%q],"reject":[{"receipt":%q}]}`, jobs["done"].Receipt, jobs["dead"].Receipt)
 	sequence := []string{"Producer-Id: p", "Producer-Epoch: 0", "Producer-Seq: 0"}
-	produce(t, source, "retried", "sequence", sequence...)
+	produce(t, source, "retried?partition=0", "sequence", sequence...)
 	produce(t, source, "retried", "key", "Idempotency-Key: k")
 	commitWithID(t, source, "retried", "id")
 	var signed struct{ Path string }
@@ -161,7 +161,7 @@ func TestStandbySwitchRepeatsNothing(t *testing.T) {
 	wantJobs(t, n, map[string]string{"t/0/1": "done 1", "t/0/3": "delayed 0"})
 	call(t, n, "POST /v1/queues/work/redrive", "").want(t, http.StatusOK)
 	wantJobValues(t, n, "dead")
-	produce(t, n, "retried", "sequence", sequence...)
+	produce(t, n, "retried?partition=0", "sequence", sequence...)
 	produce(t, n, "retried", "key", "Idempotency-Key: k")
 	commitWithID(t, n, "retried", "id")
 	wantValues(t, n, "retried", "sequence", "key", "id")
@@ -236,7 +236,7 @@ func TestStandbyFollowsDeletions(t *testing.T) {
 	produceValues(t, source, "t", "erased", "kept")
 	produce(t, source, "again", "old")
 	produce(t, source, "gone", "old")
-	call(t, source, "POST /v1/groups/g/reset", `{"topic":"t","to":"latest"}`, jsonType).want(t, http.StatusOK)
+	call(t, source, "PUT /v1/groups/g/offsets", `{"topic":"t","to":"latest"}`, jsonType).want(t, http.StatusOK)
 	awaitStandby(t, n)
 	for _, path := range []string{"topics/again", "topics/gone", "topics/t/partitions/0/records?before=1", "queues/work", "groups/g"} {
 		if a := call(t, source, "DELETE /v1/"+path, ""); a.StatusCode >= http.StatusMultipleChoices {

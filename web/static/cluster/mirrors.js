@@ -13,6 +13,15 @@ export function MirrorNotices() {
   return mirrors.map((mirror) => html`<${StoppedNotice} key=${mirror.name} mirror=${mirror} linked />`);
 }
 
+// ReadOnlyNotice shows why a standby or a fenced cluster rejects changes.
+export function ReadOnlyNotice(/** @type {{reason?: string}} */ {reason}) {
+  return reason && html`
+    <div class="notice warn" role="status" data-read-only>
+      <strong>The cluster is read-only</strong>
+      <p>It rejects changes, because <bdi>${reason}</bdi>.</p>
+    </div>`;
+}
+
 // StoppedNotice shows nothing unless partitions are stopped. linked adds a link to the mirror's screen.
 export function StoppedNotice(/** @type {{mirror: API.Mirror, linked?: boolean}} */ {mirror, linked}) {
   const {name, stopped_partitions: stopped} = mirror;

@@ -27,7 +27,8 @@ export function Commands(/** @type {{mirror: API.Mirror, topic?: API.MirrorTopic
     [active, 'Promote: end the copy and allow writes', 'promote'],
     [!active && !topic, 'Delete the mirror and keep its topics', 'delete'],
   ];
-  const shown = all.filter(([applies]) => applies), scope = topic ? ['--topic=' + topic.name] : [];
+  const shown = all.filter(([applies, , verb]) => applies && (!topic || !mirror.settings.standby || verb === 'verify'));
+  const scope = topic ? ['--topic=' + topic.name] : [];
   return shown.length > 0 && html`
     <h2>Commands</h2>
     <p class="muted small">They require the admin role if the cluster has authentication.</p>

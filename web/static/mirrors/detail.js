@@ -40,6 +40,8 @@ export function Mirror(/** @type {{name: string, topic?: string, query: UI.Query
         <${StoppedNotice} mirror=${mirror} />
         <${SourceWrittenNotice} mirror=${mirror} />
         <${Tiles} mirror=${mirror} />
+        <${Texts} title="Will differ after a promotion" texts=${mirror.warnings} />
+        <${Texts} title="Set aside" texts=${mirror.set_aside} />
         ${mirror.promotion && html`<${Promotion} mirror=${name} promotion=${mirror.promotion} />`}
         <${Topics} mirror=${mirror} query=${query} />
         <${Synchronization} sync=${mirror.sync} />
@@ -62,7 +64,10 @@ function Tiles(/** @type {{mirror: API.Mirror}} */ {mirror}) {
 }
 
 /** @type {Record<string, string>} */
-const kindNames = {topics: 'Topics', groups: 'Group offsets', schemas: 'Schemas', acls: 'ACLs'};
+const kindNames = {
+  topics: 'Topics', groups: 'Group offsets', schemas: 'Schemas', acls: 'ACLs',
+  metadata: 'Topics, accounts and definitions', state: 'Jobs, runs and transactions',
+};
 
 function Synchronization(/** @type {{sync: API.MirrorSync[]}} */ {sync}) {
   const nameOf = (/** @type {string} */ kind) => kindNames[kind] ?? kind;
@@ -91,6 +96,7 @@ function Settings(/** @type {{mirror: API.Mirror}} */ {mirror}) {
   const s = mirror.settings;
   return html`<${Facts} title="Settings" facts=${[
     ['Status', html`<${Status} of=${mirror} />`],
+    ['Standby', s.standby ? 'yes' : 'no'],
     ['Source', listText(s.source)],
     ['Source cluster ID', html`<bdi>${mirror.source_cluster_id ?? '–'}</bdi>`],
     ['TLS', s.source_tls ? 'on' : 'off'],
@@ -98,8 +104,8 @@ function Settings(/** @type {{mirror: API.Mirror}} */ {mirror}) {
     ['Topics', listText(s.topics)],
     ['Excluded topics', listText(s.exclude_topics ?? [])],
     ['Groups', listText(s.groups ?? ['*'])],
-    ['Schema registry', s.schemas ?? 'none'],
-    ['ACLs', s.acls ? 'copied' : 'not copied'],
+    ['Schema registry', s.standby ? 'copied' : s.schemas ?? 'none'],
+    ['ACLs', s.acls || s.standby ? 'copied' : 'not copied'],
     ['Replication factor', s.replication_factor ?? 'default'],
     ['Config overrides', listText(Object.entries(s.configs ?? {}).map((entry) => entry.join('=')))],
     ['Throttle', s.throttle ? bytes(s.throttle) + '/s' : 'none'],

@@ -1,0 +1,161 @@
+package servertest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/schema"
+)
+
+func TestStandbySwitchLetsKafkaTransactionsEnd(t *testing.T) {
+	source, n := startStandby(t)
+	cl := openKafkaTransaction(t, source, "t", "first")
+	ctx, stop := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	want, open := []string{}, []string{"first"}
+	wg.Go(func() {
+		for cl.EndTransaction(t.Context(), kgo.TryCommit) == nil {
+			want, open = append(want, open...), nil
+			err := cl.BeginTransaction()
+			for range 5 {
+				open = append(open, fmt.Sprint(len(want)+len(open)))
+				err = errors.Join(err, cl.ProduceSync(ctx, &kgo.Record{Topic: "t", Value: []byte(open[len(open)-1])}).FirstErr())
+			}
+			if err != nil {
+				return
+			}
+		}
+	})
+	promoteStandby(t, n, false)
+	stop()
+	cl.Close()
+	wg.Wait()
+	if got := readGapped(t, n, "t", "from=earliest"); len(got) != len(want) {
+		t.Errorf("%d of %d committed records were copied", len(got), len(want))
+	}
+}
+
+func TestClientsLeaveAFencedSource(t *testing.T) {
+	source, n := startStandby(t)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		wantProblem(t, call(t, source, "POST /v1/queues/work/receive", `{"wait_ms":25000}`, jsonType), http.StatusServiceUnavailable, "read_only")
+	})
+	wg.Go(func() {
+		wantProblem(t, call(t, source, "GET /v1/topics/t/records", "", "Accept: text/event-stream"), http.StatusOK, "shutdown")
+	})
+	promoteStandby(t, n, false)
+	wg.Wait()
+	if !call(t, source, "GET /v1/topics/t", "").Close || call(t, n, "GET /v1/topics/t", "").Close {
+		t.Error("only the fenced cluster must close its connections")
+	}
+}
+
+// snapshotDisks returns a function that restarts a node with the data that it has now.
+func snapshotDisks(t *testing.T, n *Node) (restore func()) {
+	t.Helper()
+	dir := TempDir(t)
+	n.stop()
+	if err := os.CopyFS(dir, os.DirFS(n.o.cfg.DataDir)); err != nil {
+		t.Fatal(err)
+	}
+	n.start()
+	return func() {
+		n.stop()
+		if err := errors.Join(os.RemoveAll(n.o.cfg.DataDir), os.CopyFS(n.o.cfg.DataDir, os.DirFS(dir))); err != nil {
+			t.Fatal(err)
+		}
+		n.start()
+	}
+}
+
+func TestStandbyKeepsWhatARestoredSourceHasLost(t *testing.T) {
+	source, n := startStandby(t)
+	produceValues(t, source, "t", "kept")
+	restore := snapshotDisks(t, source)
+	produceValues(t, source, "t", "lost")
+	produce(t, source, "recent", "only here")
+	pauseStandby(t, n)
+	n.Restart()
+	restore()
+	for i := range 30 { // its metadata log passes the index that the standby knew
+		createSourceTopic(t, source, fmt.Sprint("other", i), 1, nil)
+	}
+	produceValues(t, source, "t", "new")
+	call(t, n, "POST /v1/mirrors/m/resume", "").want(t, http.StatusOK)
+	awaitMirror(t, n, "the halt", func(m client.Mirror) bool { return strings.HasPrefix(m.Error, "the source's metadata is older") })
+
+	putMirror(t, n, standbySettings(true, source)).want(t, http.StatusOK)
+	if got := setAside(t, n, awaitStandby(t, n), "t"); got != "lost" {
+		t.Errorf("%q is set aside", got)
+	}
+	wantValues(t, n, "t", "kept", "new")
+	wantValues(t, n, "recent", "only here")
+}
+
+func TestStandbyResumesADivergedPartition(t *testing.T) {
+	source, n := startStandby(t)
+	produceValues(t, source, "t", "kept")
+	acceptJobs(t, source, wantJobValues(t, source, "kept"))
+	awaitStandby(t, n)
+	restore := snapshotDisks(t, source)
+	produceValues(t, source, "t", "lost")
+	acceptJobs(t, source, wantJobValues(t, source, "lost"))
+	pauseStandby(t, n)
+	restore()
+	for i := range 30 {
+		createSourceTopic(t, source, fmt.Sprint("other", i), 1, nil)
+	}
+	produceValues(t, source, "t", "new")
+	call(t, n, "POST /v1/mirrors/m/resume", "").want(t, http.StatusOK)
+	awaitStop(t, n, "t", "diverged")
+	call(t, n, "POST /v1/mirrors/m/resume", "").want(t, http.StatusOK)
+	if got := setAside(t, n, awaitStandby(t, n), "t"); got != "lost" {
+		t.Errorf("%q is set aside", got)
+	}
+	promoteStandby(t, n, true)
+	wantJobValues(t, n, "new")
+}
+
+func TestStandbyAfterADrill(t *testing.T) {
+	source, n := startStandby(t)
+	produceValues(t, source, "t", "a", "b")
+	copied := addVersion(t, source, "s", schema.Avro, `"int"`)
+	awaitStandby(t, n)
+	promoteStandby(t, n, true)
+	if own := addVersion(t, n, "drill", schema.Avro, `"long"`); own.ID <= copied.ID+10_000 {
+		t.Errorf("the id %d may be one of the source's", own.ID)
+	}
+	acceptJobs(t, n, wantJobValues(t, n, "a", "b"))
+	call(t, n, "DELETE /v1/topics/t/partitions/0/records?before=1", "")
+	call(t, n, "DELETE /v1/mirrors/m", "").want(t, http.StatusNoContent)
+
+	createMirror(t, n, standbySettings(true, source))
+	if got := setAside(t, n, awaitStandby(t, n), "__schemas"); !strings.Contains(got, "long") || strings.Contains(got, "int") {
+		t.Errorf("%q is set aside", got)
+	}
+	promoteStandby(t, n, false)
+	wantJobValues(t, n, "a", "b")
+}
+
+func TestPlainMirrorNamesWhatOnlyAStandbyCopies(t *testing.T) {
+	parallel(t)
+	source, n := Start(t, NoSync()), Start(t, withMirrors(t), NoSync())
+	createWorkQueue(t, source)
+	putSchedule(t, source, "nightly", everyMinute)
+	createMirror(t, n, mirrorSettings([]*Node{source}, "t"))
+	awaitStandby(t, n, "topics")
+	source.Kill()
+	if got := fmt.Sprint(promoteStandby(t, n, true).Warnings); !strings.Contains(got, "queue work on t; schedule nightly on t") {
+		t.Error(got)
+	}
+}
