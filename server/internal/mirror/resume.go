@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,12 +10,10 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
-	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 )
@@ -25,13 +22,16 @@ const (
 	// resumeWait limits how long one request of a consumer waits for the source, or for records.
 	resumeWait  = 4 * time.Second
 	resumePause = 100 * time.Millisecond
-	// lagIntervals is for how many intervals a consumer must retry while the copy lacks records that it has processed.
-	lagIntervals = 6
-	// maxLateGroups limits the groups that a node remembers for each mirror. Further ones do not wait for records.
+	// lagIntervals is for how many intervals a consumer must retry. Java's consumer fails after 60 seconds.
+	lagIntervals = 3
+	// maxLateGroups limits the groups that a node remembers for each mirror. While that many wait, further ones do not.
 	maxLateGroups = 1000
 )
 
-var errBeyondCopy = errors.New("its last commit at the source is beyond the copied records")
+var (
+	errBeyondCopy = errors.New("its last commit at the source is beyond the copied records")
+	errSilent     = errors.New("the source does not respond")
+)
 
 // resumer reads the last commits of the groups that move from a mirror's source to this node's coordinator.
 type resumer struct {
@@ -45,8 +45,36 @@ type resumer struct {
 
 // lateGroup is a group whose last commit could not be copied.
 type lateGroup struct {
-	waitsUntil time.Time // for records
-	warning    string
+	waitsUntil time.Time
+	// A request after expires begins a new wait, because the earlier ones may have come from a monitoring tool.
+	expires  time.Time
+	released bool // This wait has ended without the last commit.
+	repeats  bool // Any wait has.
+}
+
+// at returns the state for a request that begins now.
+func (g lateGroup) at(now time.Time, interval time.Duration) lateGroup {
+	if now.Before(g.expires) {
+		return g
+	}
+	return lateGroup{waitsUntil: now.Add(lagIntervals * interval), repeats: g.repeats}
+}
+
+// failed returns the state after a request that has not got the last commit. A release lasts for one interval,
+// in which the group's members can join and read their offsets.
+func (g lateGroup) failed(now time.Time, interval time.Duration) lateGroup {
+	if !g.released {
+		g.expires, g.released = now.Add(max(interval, resumeWait)), !now.Before(g.waitsUntil)
+	}
+	g.repeats = g.repeats || g.released
+	return g
+}
+
+func (g lateGroup) warning() string {
+	if g.repeats {
+		return "groups may repeat records, because they started before their last commits could be copied"
+	}
+	return "groups had to wait for their last commits, or for the records up to them"
 }
 
 // MirroredSince implements coordinator.Options.MirroredSince.
@@ -96,12 +124,11 @@ func (s *Service) SourceOffsets(ctx context.Context, group string, topics []stri
 func (s *Service) lastCommits(m *catalog.Mirror, group string, topics []string) (offsets []coordinator.Committed, _ error) {
 	r, began := s.resumerOf(m), time.Now()
 	r.mu.Lock()
-	late, silent := r.late[group], began.Before(r.silentUntil)
+	late, silent := r.late[group].at(began, s.o.Interval), began.Before(r.silentUntil)
 	r.mu.Unlock()
-	waitsUntil := cmp.Or(late.waitsUntil, began.Add(lagIntervals*s.o.Interval))
-	err := mirrorspec.ErrSourceUnavailable
+	err := errSilent
 	if !silent {
-		offsets, err = s.awaitCommits(s.ctx, r, m, group, topics, began.Before(waitsUntil))
+		offsets, err = s.awaitCommits(s.ctx, r, m, group, topics, began.Before(late.waitsUntil))
 	}
 	if s.ctx.Err() != nil {
 		return nil, context.Cause(s.ctx)
@@ -110,40 +137,66 @@ func (s *Service) lastCommits(m *catalog.Mirror, group string, topics []string) 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err == nil {
-		delete(r.late, group)
+		r.endWait(group)
 		return offsets, nil
 	}
-	remembered, behind := late.warning != "" || len(r.late) < maxLateGroups, errors.Is(err, errBeyondCopy)
-	waits := behind && remembered && time.Now().Before(waitsUntil)
-	next := lateGroup{warning: "groups may repeat records, because they started before their last commits could be copied"}
-	if waits {
-		next.warning = "groups had to wait for the records up to their last commits"
+	now := time.Now()
+	before, known := r.late[group]
+	remembered := known || r.makeRoom(now)
+	late = before.at(began, s.o.Interval).failed(now, s.o.Interval)
+	if errors.Is(err, errSilent) || !remembered {
+		late = lateGroup{released: true, repeats: true}
 	}
-	if behind {
-		next.waitsUntil = waitsUntil
-	} else if !silent && !errors.Is(err, kerr.UnstableOffsetCommit) {
-		r.silentUntil = time.Now().Add(s.o.Interval)
+	if errors.Is(err, errSilent) && !silent {
+		r.silentUntil = now.Add(s.o.Interval)
 	}
-	if next.warning != late.warning {
-		s.o.Logger.Warn("a mirror cannot give a group its last commit at the source", "mirror", m.Name, "group", group, "waits", waits, "error", err)
+	if !known || late.released != before.released {
+		s.o.Logger.Warn("a mirror cannot give a group its last commit at the source", "mirror", m.Name, "group", group, "waits", !late.released, "error", err)
 	}
 	if remembered {
-		r.late[group] = next
+		r.late[group] = late
 	}
-	if waits {
+	if !late.released {
 		return nil, err
 	}
 	return offsets, nil
 }
 
+// endWait keeps only the warning that a group may repeat records. The caller holds mu.
+func (r *resumer) endWait(group string) {
+	if r.late[group].repeats {
+		r.late[group] = lateGroup{repeats: true}
+	} else {
+		delete(r.late, group)
+	}
+}
+
+// makeRoom reports whether another group fits, and may forget one that no longer waits. The caller holds mu.
+func (r *resumer) makeRoom(now time.Time) bool {
+	for group, late := range r.late {
+		if len(r.late) >= maxLateGroups && now.After(late.expires) {
+			delete(r.late, group)
+		}
+	}
+	return len(r.late) < maxLateGroups
+}
+
 // awaitCommits returns a group's offsets at the source. With errBeyondCopy, they are clamped to the local logs.
-func (s *Service) awaitCommits(ctx context.Context, r *resumer, m *catalog.Mirror, group string, topics []string, awaitRecords bool,
+func (s *Service) awaitCommits(ctx context.Context, r *resumer, m *catalog.Mirror, group string, topics []string, waits bool,
 ) (offsets []coordinator.Committed, err error) {
 	ctx, cancel := context.WithTimeout(ctx, resumeWait)
 	defer cancel()
 	var commits []coordinator.Committed // read once, because a group that is active at the source stays ahead
+	var reached bool
+	stopped := func(c coordinator.Committed) bool {
+		return m.Partitions[source.Partition{Topic: c.Topic, Number: c.Partition}].Stop.Reason != ""
+	}
 	attempt := func() error {
 		client, err := r.connect(m, s.dialer.Dial)
+		if err == nil && !reached { // Any broker can respond, so the failure of one coordinator affects no other group.
+			_, err = client.Describe(ctx, []string{})
+			reached = err == nil
+		}
 		if err == nil && commits == nil {
 			commits, err = offsetsync.Latest(ctx, client.Client, group, topics)
 		}
@@ -154,9 +207,9 @@ func (s *Service) awaitCommits(ctx context.Context, r *resumer, m *catalog.Mirro
 		if logs == nil {
 			return err
 		}
-		var clamped bool
-		offsets, clamped = offsetsync.Clamp(commits, logs)
-		if clamped || len(offsets) < len(commits) {
+		offsets, _ = offsetsync.Clamp(commits, logs)
+		awaited := slices.DeleteFunc(slices.Clone(commits), stopped)
+		if copied, clamped := offsetsync.Clamp(awaited, logs); clamped || len(copied) < len(awaited) {
 			return errBeyondCopy
 		}
 		return nil
@@ -166,10 +219,14 @@ func (s *Service) awaitCommits(ctx context.Context, r *resumer, m *catalog.Mirro
 		if failure == nil || err == nil || ctx.Err() == nil { // the timeout says less than the failure before it
 			err = failure
 		}
-		if err == nil || errors.Is(err, errBeyondCopy) && !awaitRecords || !retry.Sleep(ctx, resumePause) {
-			return offsets, err
+		if err == nil || reached && !waits || !retry.Sleep(ctx, resumePause) {
+			break
 		}
 	}
+	if !reached {
+		return nil, fmt.Errorf("%w: %w", errSilent, err)
+	}
+	return offsets, err
 }
 
 // resumerOf returns a resumer that lasts until its mirror is promoted or deleted.
@@ -238,7 +295,7 @@ func (s *Service) reportLateGroups(mirror uuid.UUID) (warnings []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, group := range slices.Sorted(maps.Keys(r.late)) {
-		warnings = append(warnings, r.late[group].warning+": "+group)
+		warnings = append(warnings, r.late[group].warning()+": "+group)
 	}
 	return fitted(warnings, maxListBytes)
 }
