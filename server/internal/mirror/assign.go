@@ -109,7 +109,7 @@ func (s *Service) assignMirror(m *catalog.Mirror, l *localMirror) (complete bool
 			p := ledPartition{stats: old[key].stats, Assignment: copier.Assignment{
 				Partition: source.Partition{Topic: name, Number: number}, Link: t.Link, Source: t.Source, Traits: t.Traits,
 				WasCompacted: e.Limits.Compacted || e.Limits.WasCompacted, Added: t.Initial > 0 && number >= t.Initial,
-				Replica: replica, Epoch: e.Partitions[number].State().LeaderEpoch,
+				Replica: replica, Epoch: e.Partitions[number].State().LeaderEpoch, Retention: e.Values.Retention,
 			}}
 			if p.stats == nil {
 				p.stats = copier.NewStats(s.catalog.SourceEnd(key), replica.Offsets().LogEnd)

@@ -18,8 +18,8 @@ func newCopiedBytes() *prometheus.CounterVec {
 
 // collector reports the lag of the partitions that this node leads. Only the controller reports the rest, so sums are right.
 type collector struct {
-	s                                                   *Service
-	lagRecords, lagSeconds, stopped, syncAge, rewritten *prometheus.Desc
+	s                                                            *Service
+	lagRecords, lagSeconds, stopped, skipped, syncAge, rewritten *prometheus.Desc
 }
 
 func newCollector(s *Service) *collector {
@@ -31,13 +31,14 @@ func newCollector(s *Service) *collector {
 		lagRecords: desc("lag_records", "Offsets below the source's high watermark that are not copied, in the partitions that this node leads.", "topic"),
 		lagSeconds: desc("lag_seconds", "Time since the slowest partition that this node leads had all records of the source.", "topic"),
 		stopped:    desc("stopped_partitions", "Partitions that the mirror cannot continue. Only the controller reports it.", "reason"),
+		skipped:    desc("skipped_offsets", "Offsets in the ranges that the source deleted before they were copied. Only the controller reports it."),
 		syncAge:    desc("sync_age_seconds", "Time since topics, groups, schemas or ACLs were last copied. Only the controller reports it.", "kind"),
 		rewritten:  desc("source_written_topics", "Promoted topics whose source has records that were not copied. Only the controller reports it."),
 	}
 }
 
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{c.lagRecords, c.lagSeconds, c.stopped, c.syncAge, c.rewritten} {
+	for _, d := range []*prometheus.Desc{c.lagRecords, c.lagSeconds, c.stopped, c.skipped, c.syncAge, c.rewritten} {
 		ch <- d
 	}
 }
@@ -72,6 +73,13 @@ func (c *collector) collectOnController(m *catalog.Mirror, report *syncReport, g
 		}
 	}
 	gauge(c.rewritten, float64(written))
+	var skipped int64
+	for _, p := range m.Partitions {
+		for _, lost := range p.Lost {
+			skipped += lost.To - lost.From
+		}
+	}
+	gauge(c.skipped, float64(skipped))
 	for _, sync := range report.of(m) {
 		if since := cmp.Or(sync.SyncedAt, report.Since); !m.Paused && !m.Promoted {
 			gauge(c.syncAge, max(c.s.now().Sub(since), 0).Round(time.Millisecond).Seconds(), sync.Kind)

@@ -34,6 +34,8 @@ type Progress struct {
 	Producer int64 `json:"producer,omitempty"`
 	// CaughtUpAt is a time before which no uncopied tombstone can have begun to expire.
 	CaughtUpAt time.Time `json:"caught_up_at"`
+	// CompleteAt is a time at which the log had all of the source's records. Unlike CaughtUpAt, it is zero during the first copy.
+	CompleteAt time.Time `json:"complete_at,omitzero"`
 }
 
 // SourceEnd is the source's high watermark as it was last seen. It is stored while a partition lags or its source is

@@ -79,9 +79,15 @@ func (x *preparation) maxMissingAge(p *part) (time.Duration, error) {
 	if err != nil {
 		return 0, fmt.Errorf("read the end of the local log: %w", err)
 	}
-	age := min(time.Since(time.UnixMilli(last.batch.last)), time.Since(p.stats.lastCaughtUp()))
+	age := min(time.Since(time.UnixMilli(last.batch.last)), time.Since(p.stats.lastCaughtUp()), time.Since(p.progress.CompleteAt))
 	if len(p.progress.Epochs) == 0 && !p.Added || max(p.next, p.progress.Start) < p.progress.End {
 		return age, nil // The records are older than the copy.
 	}
 	return min(age, time.Since(x.topics[p.Topic].Since)), nil
+}
+
+// outdatesCompleteAt reports whether the next leader needs a newer time to tell a trim from expiry. The local retention
+// sets the pace, because a gap is skipped only if the source's is at least as long.
+func (p *part) outdatesCompleteAt(caughtUpAt time.Time) bool {
+	return p.Retention >= 0 && !p.FollowsTrims() && caughtUpAt.Sub(p.progress.CompleteAt) > max(p.Retention/8, time.Minute)
 }

@@ -23,8 +23,9 @@ type Assignment struct {
 	Link   uuid.UUID
 	Source source.Identity
 	catalog.Traits
-	WasCompacted bool // locally
-	Added        bool // to the source's topic after the copy began, so that its records count from offset 0
+	WasCompacted bool          // locally
+	Added        bool          // to the source's topic after the copy began, so that its records count from offset 0
+	Retention    time.Duration // locally; negative for none
 	Replica      *replica.Replica
 	Epoch        int32 // the local leader epoch
 }

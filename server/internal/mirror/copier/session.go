@@ -414,11 +414,15 @@ func (s *session) sweep(now time.Time) {
 		if caughtUpAt.After(p.progress.CaughtUpAt) {
 			p.progress.CaughtUpAt = caughtUpAt
 		}
+		if p.outdatesCompleteAt(caughtUpAt) {
+			p.progress.CompleteAt = caughtUpAt
+			progress = set(progress, p.key(), p.progress)
+		}
 		if p.Compacted && p.progress.CaughtUpAt.Sub(p.savedCaughtUpAt) > max(p.DeleteRetention/4, time.Minute) {
 			progress, p.savedCaughtUpAt = set(progress, p.key(), p.progress), p.progress.CaughtUpAt
 		}
 	}
-	_ = s.saveProgress(progress) // an older time can only cause a needless verification
+	_ = s.saveProgress(progress) // The older times remain true.
 }
 
 // awaitFollowers keeps the copy from outrunning replication, which would shrink the in-sync replicas.
