@@ -2,36 +2,33 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
-	"github.com/chroniklog/chronik/server/internal/metadata/format"
+	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/mirror/aclsync"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 )
 
 // switchWindow is how long before a planned promotion a revocation of Write can be a part of it.
-const switchWindow = 24 * time.Hour
+const switchWindow = time.Hour
 
 // aclRequest describes the copy of the ACLs for the followed topics.
 func (r *runner) aclRequest(ctx context.Context, m *catalog.Mirror, followed []string) aclsync.Request {
 	p := &m.Promotion
-	isFence := r.fenceTest(ctx, m, p.StartedAt)
 	req := aclsync.Request{
-		Mirror: r.name, Source: r.client.Client, Topics: followed, MatchGroup: m.Settings.MatchesGroup, GroupPatterns: m.Settings.Groups,
-		ExcludedTopics: m.Settings.ExcludeTopics, Now: r.now,
+		Mirror: r.name, Topics: followed, MatchGroup: m.Settings.MatchesGroup, GroupPatterns: m.Settings.Groups,
+		ExcludedTopics: m.Settings.ExcludeTopics, Now: r.now, IsFence: r.fenceTest(ctx, m, p.StartedAt),
 		CopiedBefore: func(topic string) bool { return m.Topics[topic].HasACLs },
-		IsFence: func(topic string, revokedAt time.Time) (bool, error) {
+		Promoting: func(topic string) bool {
 			t := m.Topics[topic]
 			failed := p.State == mirrorspec.PromotionFailed && (p.All || t.Promotion == p.ID) && r.now().Sub(p.EndedAt) < retryWindow
-			if !m.Promotes(t) && !failed {
-				return false, nil
-			}
-			return isFence(topic, revokedAt)
+			return m.Promotes(t) || failed
 		},
 	}
-	if r.meta.Allows(format.PartialPromotions) {
+	if m.WideACLs {
 		req.TopicPatterns = m.Settings.Topics
 	}
 	for _, e := range r.replicas.Cache().All() {
@@ -47,27 +44,54 @@ func (r *runner) aclRequest(ctx context.Context, m *catalog.Mirror, followed []s
 	return req
 }
 
+// unpromoted returns the sorted topics that have only the source's records.
+func (s *Service) unpromoted(m *catalog.Mirror) (topics []string) {
+	for name, t := range m.Topics {
+		if t.Linked() && !t.Promoted && s.localTopic(t) != nil {
+			topics = append(topics, name)
+		}
+	}
+	slices.Sort(topics)
+	return topics
+}
+
+// confineACLs closes new local topics to the copied ACLs, even while the mirror is paused or its source is down.
+func (r *runner) confineACLs(ctx context.Context) {
+	for ctx.Err() == nil {
+		m, err := r.confirm(ctx)
+		if err == nil {
+			err = r.acls.Confine(ctx, r.aclRequest(ctx, m, r.unpromoted(m)))
+		}
+		if err != nil && ctx.Err() == nil && !errors.Is(err, errSuperseded) {
+			r.o.Logger.Warn("a mirror cannot narrow its ACLs to its own topics; it keeps retrying", "mirror", r.name, "error", err)
+		}
+		retry.Sleep(ctx, r.o.Interval)
+	}
+}
+
 // fenceTest returns aclsync.Request.IsFence for a planned promotion. A revocation before its start is a fence only
-// if no record has followed it, because operators first stop the producers.
-func (s *Service) fenceTest(ctx context.Context, m *catalog.Mirror, start time.Time) func(string, time.Time) (bool, error) {
+// if no record has followed it on any of its topics, because operators first stop the producers.
+func (s *Service) fenceTest(ctx context.Context, m *catalog.Mirror, start time.Time) func(aclsync.Event) (bool, error) {
 	type query struct {
 		topic string
 		at    int64
 	}
-	known := map[query]bool{} // many ACLs are revoked at once
-	return func(topic string, revokedAt time.Time) (bool, error) {
-		if age := start.Sub(revokedAt); age <= 0 || age > switchWindow {
+	written := map[query]bool{} // Many ACLs are revoked at once.
+	topics := s.unpromoted(m)
+	return func(e aclsync.Event) (_ bool, err error) {
+		if age := start.Sub(e.At); age <= 0 || age > switchWindow {
 			return age <= 0, nil
 		}
-		q := query{topic, revokedAt.UnixMilli()}
-		if _, asked := known[q]; !asked {
-			written, err := s.writtenSince(ctx, topic, m.Topics[topic].Partitions, revokedAt)
-			if err != nil {
+		for _, topic := range e.Among(topics) {
+			q := query{topic, e.At.UnixMilli()}
+			if _, asked := written[q]; !asked {
+				written[q], err = s.writtenSince(ctx, topic, m.Topics[topic].Partitions, e.At)
+			}
+			if err != nil || written[q] {
 				return false, err
 			}
-			known[q] = !written
 		}
-		return known[q], nil
+		return true, nil
 	}
 }
 
@@ -78,15 +102,15 @@ func (s *Service) revocationWarnings(ctx context.Context, m *catalog.Mirror, top
 	}
 	ctx, cancel := context.WithTimeout(ctx, choreTimeout)
 	defer cancel()
-	isFence := s.fenceTest(ctx, m, p.StartedAt)
+	revocations, _ := s.acls.Revocations(&aclsync.Request{ // After an error, the operator is asked to check them all.
+		Mirror: m.Name, Topics: topics, Promoting: func(string) bool { return !p.Force }, IsFence: s.fenceTest(ctx, m, p.StartedAt),
+	})
 	undone, copied := map[string][]string{}, map[string][]string{}
-	for _, revocation := range s.acls.Revocations(m.Name) {
+	for _, revocation := range revocations {
 		for _, topic := range revocation.Among(topics) {
 			list := copied
-			if !p.Force {
-				if fence, err := isFence(topic, revocation.At); err == nil && fence {
-					list = undone
-				}
+			if _, found := slices.BinarySearch(revocation.Undone, topic); found {
+				list = undone
 			}
 			list[revocation.String()] = append(list[revocation.String()], topic)
 		}

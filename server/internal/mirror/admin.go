@@ -91,6 +91,7 @@ func (s *Service) Put(ctx context.Context, name string, requested mirrorspec.Set
 			s.beginStandby(m, created, clusterID, settings.Adopt)
 		}
 		m.Settings, m.SourceClusterID = settings, clusterID
+		m.WideACLs = m.WideACLs || settings.ACLs && s.meta.Allows(format.PartialPromotions)
 		m.Revision++
 		return nil
 	})

@@ -186,6 +186,9 @@ func (r *runner) startSyncs(ctx context.Context, m *catalog.Mirror) (stop func()
 	repeat(mirrorspec.SyncGroups, r.o.Interval/2, func(ctx context.Context) (synced, error) { return r.syncGroups(ctx, nil) })
 	repeat(mirrorspec.SyncSchemas, r.o.Interval, func(ctx context.Context) (synced, error) { return r.syncSchemas(ctx, false) })
 	repeat(mirrorspec.SyncACLs, r.o.Interval, r.syncACLs)
+	if m.WideACLs && !m.Promoted {
+		wg.Go(func() { r.confineACLs(ctx) })
+	}
 	return func() { cancel(); wg.Wait() }
 }
 
@@ -413,7 +416,9 @@ func (r *runner) syncACLs(ctx context.Context) (synced, error) {
 		return synced{}, err
 	}
 	topics := r.followed(m)
-	result, err := r.acls.Sync(ctx, r.aclRequest(ctx, m, topics))
+	req := r.aclRequest(ctx, m, topics)
+	req.Source = r.client.Client
+	result, err := r.acls.Sync(ctx, req)
 	if err == nil && slices.ContainsFunc(topics, func(name string) bool { return !m.Topics[name].HasACLs }) {
 		err = r.update(ctx, func(latest *catalog.Mirror) error {
 			for _, name := range topics {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
@@ -29,15 +30,16 @@ var (
 	errNoAuthorizer = errors.New("the source has no authorizer, so it has no ACLs: enable one there, or mirror without ACLs")
 )
 
-// Syncer copies ACLs into this cluster. Calls for the same mirror must not overlap.
+// Syncer copies ACLs into this cluster. Calls of Sync for the same mirror must not overlap.
 type Syncer struct {
 	log      *metalog.Log
 	security *security.Service
+	updating *semaphore.Weighted
 }
 
 // New returns a Syncer. The security service may be nil, and Check then fails.
 func New(log *metalog.Log, security *security.Service) *Syncer {
-	return &Syncer{log: log, security: security}
+	return &Syncer{log: log, security: security, updating: semaphore.NewWeighted(1)}
 }
 
 // Check returns nil if this cluster can store ACLs, and otherwise an error that says what to do.
@@ -66,9 +68,17 @@ type Request struct {
 	GroupPatterns []string
 	// CopiedBefore reports whether an earlier copy has included a topic.
 	CopiedBefore func(topic string) bool
-	// IsFence reports whether a revocation of Write only keeps a topic's producers from the source, and must not apply here.
-	IsFence func(topic string, revokedAt time.Time) (bool, error)
+	// Promoting selects the topics on which fences do not apply.
+	Promoting func(topic string) bool
+	// IsFence reports whether a revocation of Write only keeps producers from the source.
+	IsFence func(Event) (bool, error)
 	Now     func() time.Time
+}
+
+func (r *Request) sortTopics() {
+	for _, topics := range []*[]string{&r.Topics, &r.Frozen, &r.Foreign} {
+		*topics = slices.Sorted(slices.Values(*topics))
+	}
 }
 
 // Result describes the source's ACLs on the mirrored topics and groups.
@@ -92,9 +102,7 @@ func (s *Syncer) Sync(ctx context.Context, r Request) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	for _, topics := range []*[]string{&r.Topics, &r.Frozen, &r.Foreign} {
-		*topics = slices.Sorted(slices.Values(*topics))
-	}
+	r.sortTopics()
 	events, err := s.record(ctx, &r, source)
 	if err != nil {
 		return Result{}, fmt.Errorf("record the source's ACLs: %w", err)
@@ -113,6 +121,15 @@ func (s *Syncer) Sync(ctx context.Context, r Request) (Result, error) {
 		return p.changes(), nil
 	})
 	return res, err
+}
+
+// Confine narrows the copied ALLOWs that match a foreign topic. It does not need the source.
+func (s *Syncer) Confine(ctx context.Context, r Request) error {
+	if len(r.Foreign) == 0 {
+		return nil
+	}
+	r.sortTopics()
+	return s.update(ctx, r.Mirror, func(stored map[string]entry) ([]change, error) { return confine(&r, stored) })
 }
 
 // Forget turns a deleted mirror's ACLs into ordinary ones, which no other mirror removes either.
@@ -147,7 +164,12 @@ type change struct {
 
 // update writes the changes that plan returns, in order. After a concurrent change it plans again.
 func (s *Syncer) update(ctx context.Context, mirror string, plan func(stored map[string]entry) ([]change, error)) error {
-	err := s.log.Update(ctx, func() error {
+	err := s.updating.Acquire(ctx, 1)
+	if err != nil {
+		return err
+	}
+	defer s.updating.Release(1)
+	err = s.log.Update(ctx, func() error {
 		changes, err := plan(s.stored())
 		if err != nil {
 			return err

@@ -134,12 +134,60 @@ func TestPromotionKeepsOnlyWritePermissions(t *testing.T) {
 	must(t, err)
 	copied := []string{"deny User:eve All topic:orders", "allow User:* Read topic:orders", "deny User:bob Write topic:other"}
 	add(t, source, append(copied, "deny User:bob Write topic:orders", "allow User:* All topic:orders")...)
-	r.IsFence = func(topic string, _ time.Time) (bool, error) { return topic == "orders", nil }
+	r.Promoting = func(topic string) bool { return topic == "orders" }
 	res, err := syncerOf(local).Sync(t.Context(), r)
-	if err != nil || len(res.Skipped) != 1 || len(syncerOf(local).Revocations("m")) != 4 {
+	must(t, err)
+	if revocations, err := syncerOf(local).Revocations(&r); err != nil || len(res.Skipped) != 1 || len(revocations) != 4 {
 		t.Errorf("%+v, %v", res, err)
 	}
 	wantACLs(t, local, append(copied, kept)...)
+}
+
+func TestPromotionPermitsOnlyTheWritersBeforeTheFence(t *testing.T) {
+	t.Parallel()
+	source, local := servertest.Start(t, servertest.WithSecret(t)), servertest.Start(t, servertest.WithSecret(t))
+	client, s := connect(t, source), syncerOf(local)
+	const (
+		all, fence  = "allow User:* Write topic:orders", "deny User:* Write topic:ord*"
+		bob, notBob = "allow User:bob Write topic:orders", "deny User:bob Write topic:orders"
+	)
+	for name, c := range map[string]struct {
+		states   [][]string // The promotion sees the last one.
+		apart    time.Duration
+		upgraded bool // before the last one
+		want     []string
+	}{
+		"deleted DENY":    {states: [][]string{{all, notBob}, {all, notBob, fence}, {all, fence}}, want: []string{all, notBob}},
+		"re-created DENY": {states: [][]string{{all, notBob}, {all, fence}, {all, notBob, fence}}, want: []string{all, notBob}},
+		"temporary ALLOW": {states: [][]string{{}, {fence}, {fence, bob}, {fence}}},
+		"rehearsal":       {states: [][]string{{bob}, {}, {bob}, {}}, apart: 9 * time.Minute, want: []string{bob}},
+		"long gap":        {states: [][]string{{bob}, {}}, apart: time.Hour},
+		"upgrade":         {states: [][]string{{"allow User:* Write topic:*", notBob}, {fence, notBob}}, upgraded: true, want: []string{all, notBob}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, now := aclsync.NewRequest(name, []string{"orders"}), time.Now()
+			r.Source, r.Now = client, func() time.Time { return now }
+			removeAll := func(n *servertest.Node) {
+				_, err := n.Node().Security().DeleteACLs(t.Context(), root(), func(auth.ACL) bool { return true })
+				must(t, err)
+			}
+			removeAll(local)
+			for i, state := range c.states {
+				removeAll(source)
+				add(t, source, state...)
+				if c.upgraded {
+					must(t, s.ForgetHistory(t.Context(), name))
+				}
+				now = now.Add(c.apart + time.Second)
+				r.Promoting = func(string) bool { return i == len(c.states)-1 }
+				for range 2 {
+					_, err := s.Sync(t.Context(), r)
+					must(t, err)
+				}
+			}
+			wantACLs(t, local, c.want...)
+		})
+	}
 }
 
 // A pattern that is no prefix is narrowed to the source's groups. The ACLs need several commands.

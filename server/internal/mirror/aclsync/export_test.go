@@ -25,3 +25,7 @@ func (s *Syncer) CopyDuring(ctx context.Context, a auth.ACL, meanwhile func()) e
 		return p.changes(), nil
 	})
 }
+
+func (s *Syncer) ForgetHistory(ctx context.Context, mirror string) error {
+	return s.forgetHistory(ctx, mirror)
+}

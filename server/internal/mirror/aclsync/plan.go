@@ -69,8 +69,10 @@ func newPlan(r *Request, source []auth.ACL, groups []auth.Pattern, stored map[st
 			}
 		}
 	}
+	p.narrowAllows(except)
 	p.withholdAllows()
 	p.keepFrozen()
+	p.keepDenies()
 	if len(p.wanted) > maxACLs {
 		return nil, errTooMany
 	}
@@ -86,7 +88,7 @@ func (p *plan) undo(source []auth.ACL, undos map[auth.ACL]undo) (_ []auth.ACL, e
 			source, except[a] = append(source, a), without(u.Among(p.r.Topics), u.topics)
 		}
 		if u.grants() {
-			p.skipped[fmt.Sprintf("%.600s: it depends on a revocation of Write that does not apply here", u.Event)] = true
+			p.skipped[fmt.Sprintf("%.600s: it has followed a revocation of Write that does not apply here", u.Event)] = true
 		}
 	}
 	return source, except

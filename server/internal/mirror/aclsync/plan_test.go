@@ -37,7 +37,8 @@ func must(t *testing.T, err error) {
 func request(mirror string, topics []string, groups ...string) Request {
 	return Request{
 		Mirror: mirror, Topics: topics, GroupPatterns: groups, MatchGroup: func(id string) bool { return mirrorspec.Match(groups, id) },
-		Now: time.Now, CopiedBefore: func(string) bool { return true }, IsFence: func(string, time.Time) (bool, error) { return false, nil },
+		Now: time.Now, CopiedBefore: func(string) bool { return true }, Promoting: func(string) bool { return false },
+		IsFence: func(Event) (bool, error) { return true, nil },
 	}
 }
 
@@ -75,6 +76,20 @@ func TestPlan(t *testing.T) {
 			frozen:  []string{"moved"},
 			owned:   []string{"deny User:a Read topic:*", "allow User:* Read topic:mov*"},
 			changes: []string{"+deny User:a Read topic:mov*", "+deny User:a Read topic:moved", "-deny User:a Read topic:*"},
+		},
+		"a promoted prefix keeps the DENY of a new local topic": {
+			frozen: []string{"moved"}, foreign: []string{"mover"},
+			owned:  []string{"allow User:* Read topic:mov*", "deny User:a Read topic:mover"},
+			source: []string{"allow User:* Read topic:mov*", "deny User:a Read topic:mover"},
+		},
+		"an ALLOW is narrowed with its DENY": {
+			frozen: []string{"ordinary"},
+			owned:  []string{"allow User:* Read topic:ord*"},
+			source: []string{"allow User:* Read topic:ord*", "deny User:a Read topic:*"},
+			changes: []string{
+				"+deny User:a Read topic:orders", "+deny User:a Read topic:orders-eu", "+allow User:* Read topic:orders",
+				"+allow User:* Read topic:orders-eu", "+allow User:* Read topic:ordinary", "-allow User:* Read topic:ord*",
+			},
 		},
 		"topics are narrowed to names": {
 			source:  []string{"allow User:a Read topic:*", "deny User:b Read topic:orders-e*", "allow User:a Write topic:other"},

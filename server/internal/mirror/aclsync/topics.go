@@ -1,6 +1,7 @@
 package aclsync
 
 import (
+	"maps"
 	"slices"
 	"sort"
 	"strings"
@@ -134,12 +135,6 @@ func (p *plan) follows(pattern auth.Pattern) bool {
 
 // keepFrozen keeps the permissions of frozen topics when a prefix or wildcard that they share with others is removed.
 func (p *plan) keepFrozen() {
-	var allowed []auth.Pattern // they stay, and so must the part of a DENY that restricts them
-	for rule, patterns := range p.wide {
-		if !rule.Deny {
-			allowed = append(allowed, slices.DeleteFunc(slices.Clone(patterns), p.follows)...)
-		}
-	}
 	for rule, patterns := range p.wide {
 		for _, pattern := range patterns {
 			if p.wanted[on(rule, pattern)] || !p.follows(pattern) {
@@ -148,13 +143,98 @@ func (p *plan) keepFrozen() {
 			onlyFrozen := func(part auth.Pattern) bool {
 				return len(matching(part, p.r.Topics))+len(matching(part, p.r.Foreign)) == 0
 			}
-			parts := cover(pattern, matching(pattern, p.r.Frozen), onlyFrozen)
-			if rule.Deny {
-				parts = append(parts, intersections(pattern, allowed)...)
-			}
-			for _, part := range parts {
+			for _, part := range cover(pattern, matching(pattern, p.r.Frozen), onlyFrozen) {
 				p.wanted[on(rule, part)] = true
 			}
 		}
 	}
+}
+
+// keepDenies keeps the part of each copied DENY that restricts a prefix or wildcard which stays for frozen topics.
+func (p *plan) keepDenies() {
+	var owned []auth.ACL
+	for _, e := range p.stored {
+		if e.Type == auth.Topic && e.ownedBy(p.mirror) && !p.wanted[e.ACL] {
+			owned = append(owned, e.ACL)
+		}
+	}
+	staying := slices.DeleteFunc(slices.AppendSeq(slices.Clone(owned), maps.Keys(p.wanted)), func(a auth.ACL) bool {
+		return a.Deny || isName(a.Pattern) || p.follows(a.Pattern)
+	})
+	for _, deny := range owned {
+		if !deny.Deny || !p.follows(deny.Pattern) {
+			continue
+		}
+		for _, allow := range staying {
+			if restricts(deny, allow) {
+				p.wanted[on(deny, narrower(deny.Pattern, allow.Pattern))] = true
+			}
+		}
+	}
+}
+
+// narrower returns the intersection of two patterns that overlap.
+func narrower(a, b auth.Pattern) auth.Pattern {
+	if covers(a, b) {
+		return b
+	}
+	return a
+}
+
+// narrowAllows narrows each ALLOW that reaches future topics which one of its DENYs does not reach.
+func (p *plan) narrowAllows(except map[auth.ACL][]string) {
+	var narrowed []auth.ACL
+	for a, patterns := range p.placed {
+		if a.Deny && a.Type == auth.Topic && !slices.Contains(patterns, a.Pattern) {
+			narrowed = append(narrowed, a)
+		}
+	}
+	escapes := func(allow auth.ACL) bool {
+		return slices.ContainsFunc(narrowed, func(deny auth.ACL) bool {
+			part := narrower(deny.Pattern, allow.Pattern)
+			if isName(part) || !restricts(deny, allow) {
+				return false
+			}
+			exempt := len(matching(part, except[deny]))
+			lifted := exempt > 0 && exempt == len(matching(part, p.r.Topics))
+			return !lifted && !slices.ContainsFunc(p.placed[deny], func(outer auth.Pattern) bool { return covers(outer, part) })
+		})
+	}
+	for a, patterns := range p.placed {
+		if a.Deny || a.Type != auth.Topic || len(p.wanted) > maxACLs {
+			continue
+		}
+		var parts []auth.Pattern
+		for _, pattern := range patterns {
+			if !p.follows(pattern) || !escapes(on(a, pattern)) {
+				parts = append(parts, pattern)
+				continue
+			}
+			delete(p.wanted, on(a, pattern))
+			parts = append(parts, cover(pattern, matching(pattern, p.r.Topics), func(part auth.Pattern) bool { return !escapes(on(a, part)) })...)
+		}
+		p.want(a, parts)
+	}
+}
+
+// confine returns the changes of Syncer.Confine.
+func confine(r *Request, stored map[string]entry) ([]change, error) {
+	p := &plan{r: r, mirror: r.Mirror, stored: stored, wanted: map[auth.ACL]bool{}}
+	own := slices.Sorted(slices.Values(slices.Concat(r.Topics, r.Frozen)))
+	harmless := func(part auth.Pattern) bool { return len(matching(part, r.Foreign)) == 0 }
+	for _, e := range stored {
+		switch {
+		case !e.ownedBy(r.Mirror):
+		case e.Deny || harmless(e.Pattern) || !p.follows(e.Pattern):
+			p.wanted[e.ACL] = true
+		default:
+			for _, part := range cover(e.Pattern, matching(e.Pattern, own), harmless) {
+				p.wanted[on(e.ACL, part)] = true
+			}
+			if len(p.wanted) > maxACLs {
+				return nil, errTooMany
+			}
+		}
+	}
+	return p.changes(), nil
 }

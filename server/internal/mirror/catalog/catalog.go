@@ -51,6 +51,8 @@ type Definition struct {
 	Promotion       Promotion           `json:"promotion,omitzero"`
 	LastSync        LastSync            `json:"last_sync,omitzero"`
 	Standby         Standby             `json:"standby,omitzero"`
+	// WideACLs allows copied ACLs on topic prefixes and wildcards. Only a request sets it, so that an upgrade widens nothing.
+	WideACLs bool `json:"wide_acls,omitempty"`
 }
 
 // Standby is the state of a mirror whose settings have Standby.
