@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -20,11 +21,11 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// startingOffset asks for an offset on t/0 once, as a consumer that assigns its partitions does.
-func startingOffset(t *testing.T, n *Node, group string) (int64, error) {
+// startingOffset asks for an offset on partition 0 once, as a consumer that assigns its partitions does.
+func startingOffset(t *testing.T, n *Node, group, topic string) (int64, error) {
 	t.Helper()
 	req := kmsg.NewPtrOffsetFetchRequest()
-	req.Group, req.Topics = group, []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{0}}}
+	req.Group, req.Topics = group, []kmsg.OffsetFetchRequestTopic{{Topic: topic, Partitions: []int32{0}}}
 	resp, err := req.RequestWith(t.Context(), kafkaClient(t, []*Node{n}, kgo.RequestRetries(0)))
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
@@ -35,14 +36,73 @@ func startingOffset(t *testing.T, n *Node, group string) (int64, error) {
 	return resp.Topics[0].Partitions[0].Offset, nil
 }
 
+func wantStart(t *testing.T, n *Node, group string, want int64) {
+	t.Helper()
+	if at, err := startingOffset(t, n, group, "t"); err != nil || at != want {
+		t.Errorf("group %s starts at %d instead of %d: %v", group, at, want, err)
+	}
+}
+
+func wantNoStart(t *testing.T, n *Node, group, topic string) {
+	t.Helper()
+	if at, err := startingOffset(t, n, group, topic); !errors.Is(err, kerr.CoordinatorLoadInProgress) {
+		t.Errorf("group %s starts at %d: %v", group, at, err)
+	}
+}
+
 func TestMovedGroupsContinueAtTheirLastCommits(t *testing.T) {
 	parallel(t)
-	source, target := Start(t, withMirrors(t)), Start(t, withMirrors(t), WithTuning(node.Tuning{MirrorInterval: time.Hour}))
-	createSourceTopic(t, source, "t", 1, nil)
-	produceValues(t, source, "t", "a", "b", "c", "d")
-	createMirror(t, target, mirrorSettings([]*Node{source}, "t"))
-	awaitCopied(t, source, target, "t")
-	for _, group := range []string{"classic", "consumer", "http", "assigned", "own"} {
+	var cases sync.WaitGroup // They run at once, because most wait for a timeout.
+	defer cases.Wait()
+	run := func(name string, test func(t *testing.T, source, target *Node)) {
+		cases.Go(func() {
+			t.Run(name, func(t *testing.T) {
+				source, target := Start(t, withMirrors(t)), Start(t, withMirrors(t), WithTuning(node.Tuning{MirrorInterval: time.Hour}))
+				createSourceTopic(t, source, "t", 1, nil)
+				createSourceTopic(t, source, "in", 1, nil)
+				produceValues(t, source, "t", "a", "b", "c", "d")
+				createMirror(t, target, mirrorSettings([]*Node{source}, "*"))
+				awaitCopied(t, source, target, "t")
+				commitOffset(t, source, "g", "t", 2)
+				test(t, source, target)
+			})
+		})
+	}
+	run("every kind of group", startEveryKindOfGroup)
+	run("beyond the copy", func(t *testing.T, source, target *Node) {
+		commitOffset(t, source, "g", "t", 5)
+		wantNoStart(t, target, "g", "t")
+		produceValues(t, source, "t", "e")
+		awaitCopied(t, source, target, "t")
+		wantStart(t, target, "g", 5)
+	})
+	run("open transaction", func(t *testing.T, source, target *Node) {
+		commitOffset(t, source, "g", "in", 0)
+		if err := promise(t.Context(), kafkaClient(t, []*Node{source}, kgo.TransactionalID("x")), "x", 0, -1); err != nil {
+			t.Fatal(err)
+		}
+		wantNoStart(t, target, "g", "in")
+		wantStart(t, target, "g", 2)
+	})
+	run("stopped partition", func(t *testing.T, source, target *Node) {
+		pauseMirror(t, target)
+		produceValues(t, source, "t", "e", "f")
+		trimSource(t, source, "t", 6)
+		resumeMirror(t, target, false)
+		awaitStop(t, target, "t", "gap")
+		commitOffset(t, source, "g", "t", 6)
+		wantStart(t, target, "g", 4)
+	})
+	run("lost source", func(t *testing.T, source, target *Node) {
+		wantStart(t, target, "g", 2)
+		source.Kill()
+		wantStart(t, target, "g", 2)
+		wantListed(t, dryRunPromotion(t, target, true).Warnings, "before their last commits could be copied: g")
+	})
+}
+
+func startEveryKindOfGroup(t *testing.T, source, target *Node) {
+	for _, group := range []string{"classic", "consumer", "http", "own"} {
 		commitOffset(t, source, group, "t", 2)
 	}
 	for group, opts := range map[string][]kgo.Opt{"classic": nil, "consumer": {kgo.ServerSideBalancer(), kgo.Balancers(kgo.StickyBalancer())}} {
@@ -54,26 +114,9 @@ func TestMovedGroupsContinueAtTheirLastCommits(t *testing.T) {
 	page := call(t, target, "POST /v1/groups/http/poll", `{"topics":["t"],"limit":1,"wait_ms":30000}`, jsonType).want(t, http.StatusOK)
 	wantListed(t, []string{string(page.body)}, `"offset":2`)
 	commitOffset(t, target, "own", "t", 1)
-	for group, want := range map[string]int64{"assigned": 2, "own": 1, "new": -1} {
-		if at, err := startingOffset(t, target, group); err != nil || at != want {
-			t.Errorf("group %s starts at %d: %v", group, at, err)
-		}
+	for group, want := range map[string]int64{"g": 2, "own": 1, "new": -1} {
+		wantStart(t, target, group, want)
 	}
-
-	commitOffset(t, source, "assigned", "t", 5)
-	if at, err := startingOffset(t, target, "assigned"); !errors.Is(err, kerr.CoordinatorLoadInProgress) {
-		t.Errorf("beyond the copy, the group starts at %d: %v", at, err)
-	}
-	produceValues(t, source, "t", "e")
-	awaitCopied(t, source, target, "t")
-	if at, err := startingOffset(t, target, "assigned"); err != nil || at != 5 {
-		t.Errorf("the group starts at %d: %v", at, err)
-	}
-	source.Kill()
-	if at, err := startingOffset(t, target, "assigned"); err != nil || at != 5 {
-		t.Errorf("without the source, the group starts at %d: %v", at, err)
-	}
-	wantListed(t, dryRunPromotion(t, target, true).Warnings, "before their last commits could be copied: assigned")
 }
 
 func TestEveryPromotionNamesWhatDiffers(t *testing.T) {
@@ -163,15 +206,19 @@ func TestPlannedPromotionUndoesOnlyTheFenceOfTheSource(t *testing.T) {
 		t.Fatal(err)
 	}
 	createSourceTopic(t, source, "t", 1, nil)
+	createSourceTopic(t, source, "t-idle", 1, nil)
+	createSourceTopic(t, source, "other-team", 1, nil)
 	settings := mirrorSettings([]*Node{source}, "*")
 	settings.SourceUser, settings.SourcePassword, settings.AllowPlaintext, settings.ACLs = "mirror", password, true, true
 	createMirror(t, target, settings)
+	admin := "Authorization: " + source.Administrator()
 	set(shop, former)
 	set(shop)
-	call(t, source, "POST /v1/topics/t/records", "x", "Authorization: "+source.Administrator()).want(t, http.StatusCreated)
+	call(t, source, "POST /v1/topics/t/records", "x", admin).want(t, http.StatusCreated)
 	set(fence)
+	call(t, source, "POST /v1/topics/other-team/records", "x", admin).want(t, http.StatusCreated)
 	target.Restart()
-	beginPromotion(t, target, client.MirrorPromoteOptions{})
+	beginPromotion(t, target, client.MirrorPromoteOptions{Topics: []string{"t", "t-idle"}})
 	wantListed(t, awaitPromotion(t, target, "complete").Warnings, "do not apply here: added "+fence.String(), "deleted "+shop.String(),
 		"may write here: deleted "+former.String(), write("shop", auth.TransactionalID, false).String())
 	if got := target.Node().Security().Accounts().ACLs(); !slices.Equal(got, []auth.ACL{shop}) {
