@@ -20,6 +20,9 @@ import (
 // than the one that answered first.
 var ErrOtherCluster = errors.New("a node of another cluster responded")
 
+// errReplaced accompanies ErrOtherCluster if waiting for the first cluster is pointless.
+var errReplaced = errors.New("the previous cluster is read-only or unreachable: after a failover, restart this program")
+
 // greetTime is how long a node may take to tell what cluster it belongs to
 // before the next one is asked.
 const greetTime = 3 * time.Second
@@ -119,12 +122,19 @@ func (c *Client) Turn(ctx context.Context, failed string) error {
 		return nil
 	}
 	var failures error
+	moved := 0 // given addresses that lead to another cluster
 	for _, at := range c.nodes.others() {
 		err := c.greet(ctx, at)
-		if err == nil || ctx.Err() != nil {
+		if err == nil || ctx.Err() != nil || errors.Is(err, errReplaced) {
 			return err
 		}
+		if errors.Is(err, ErrOtherCluster) && slices.Contains(c.nodes.given, at) {
+			moved++
+		}
 		failures = errors.Join(failures, err)
+	}
+	if moved == len(c.nodes.given) {
+		return replacedAt(c.nodes.given[0])
 	}
 	return failures
 }
@@ -135,29 +145,52 @@ func (c *Client) Learn(ctx context.Context) error { return c.greet(ctx, c.nodes.
 
 // greet asks a node for its cluster, and goes on there if it is the right one.
 func (c *Client) greet(ctx context.Context, at *url.URL) error {
+	s, err := c.clusterAt(ctx, at)
+	if err == nil {
+		err = c.nodes.answered(at, s)
+	}
+	if err != nil || s.ReadOnly == "" {
+		return err
+	}
+	// A former primary still responds at the learned addresses, but will never have another record.
+	for _, given := range c.nodes.given {
+		if given == at {
+			continue
+		}
+		if other, err := c.clusterAt(ctx, given); err == nil && other.ClusterID != s.ClusterID && other.ReadOnly == "" {
+			return replacedAt(given)
+		}
+	}
+	return nil
+}
+
+func replacedAt(at *url.URL) error {
+	return fmt.Errorf("%w at %s, and %w", ErrOtherCluster, at.Redacted(), errReplaced)
+}
+
+func (c *Client) clusterAt(ctx context.Context, at *url.URL) (s Cluster, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, greetTime)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at.String()+Path("cluster"), nil)
 	if err != nil {
-		return fmt.Errorf("request cluster information from %s: %w", at.Redacted(), err)
+		return s, fmt.Errorf("request cluster information from %s: %w", at.Redacted(), err)
 	}
 	resp, err := c.http.Do(req)
 	if err != nil {
-		return unreachable(at.String(), err)
+		return s, unreachable(at.String(), err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode >= http.StatusBadRequest {
-		return readProblem(resp)
+		return s, readProblem(resp)
 	}
 	text, err := readAll(resp.Body)
 	if err != nil {
-		return unreachable(at.String(), err)
+		return s, unreachable(at.String(), err)
 	}
-	var s Cluster
 	if err := json.Unmarshal(text, &s); err != nil {
-		return fmt.Errorf("%s returned invalid cluster information: %w", at.Redacted(), err)
+		return s, fmt.Errorf("%s returned invalid cluster information: %w", at.Redacted(), err)
 	}
-	return c.nodes.answered(at, s)
+	return s, nil
 }
 
 // originKey is the context's key for the address that a request was made for.

@@ -36,7 +36,8 @@ type Retrier struct {
 	For time.Duration
 	// FailFast retries nothing until a node has responded once, so that a wrong address is reported immediately.
 	FailFast bool
-	// Discover also fails over to the addresses that the nodes advertise, which bypasses a proxy.
+	// Discover also fails over to the addresses that the nodes advertise, which bypasses a proxy. The retries then
+	// end with [ErrOtherCluster] if another cluster takes over the client's addresses.
 	Discover bool
 	// FinishAttempts keeps a canceled context from interrupting a request in flight, so that its outcome is known.
 	FinishAttempts bool
@@ -110,7 +111,7 @@ func (r *Retrier) doFor(ctx context.Context, limit time.Duration, try func(conte
 			// A node of a new cluster may have the address of the one that it replaces.
 			if other := r.turn(ctx, at); other != nil {
 				err = other
-				return true
+				return !errors.Is(other, errReplaced)
 			}
 		}
 		return attempt()
@@ -175,7 +176,7 @@ func (r *Retrier) again(err error) bool {
 	met := r.met
 	r.mu.Unlock()
 	switch {
-	case err == nil, !met && r.FailFast:
+	case err == nil, !met && r.FailFast, errors.Is(err, errReplaced):
 		return false
 	case answered:
 		return problem.Retryable
