@@ -151,6 +151,11 @@ func (b *bench) startKafka(ctx context.Context, name string, nodes int, more str
 
 // startChronik starts one node, or a cluster of three.
 func (b *bench) startChronik(ctx context.Context, name string, nodes int, flags ...string) (*kafkaServer, error) {
+	return b.startChronikAt(ctx, name, nodes, 0, flags...)
+}
+
+// startChronikAt is startChronik for nodes whose Kafka listeners are a round trip away, until ctx ends.
+func (b *bench) startChronikAt(ctx context.Context, name string, nodes int, roundTrip time.Duration, flags ...string) (*kafkaServer, error) {
 	host := loopback()
 	addresses := make([]string, 3*nodes) // HTTP, peer and Kafka of each node
 	for i := range addresses {
@@ -172,6 +177,13 @@ func (b *bench) startChronik(ctx context.Context, name string, nodes int, flags 
 		}
 		if nodes > 1 {
 			args = append(args, "--peers", strings.Join(founders, ","))
+		}
+		if roundTrip > 0 {
+			relay, err := startRelay(ctx, addresses[3*i+2], roundTrip)
+			if err != nil {
+				return nil, err
+			}
+			addresses[3*i+2], args = relay, append(args, "--kafka-advertise", relay)
 		}
 		p, err := b.start(node, addresses[3*i], b.chronik, append(args, flags...)...)
 		if err != nil {

@@ -11,6 +11,7 @@
 //	BENCH_SHORT=1 make bench-accounts  under two
 //	make bench-kafka                   the Kafka listener against Apache Kafka: about half an hour
 //	BENCH_SHORT=1 make bench-kafka     about six
+//	go run . -standby                  a standby against a plain mirror: about four minutes
 //
 // Absolute figures of a shared machine say little, so every workload is run
 // beside its limits (a handler that does nothing, the disk's own append and
@@ -81,6 +82,7 @@ func run(ctx context.Context, args []string) error {
 	queues := flags.Bool("queues", false, "measure only filter and schedules; with -before, also jobs and push on both binaries")
 	keys := flags.Bool("keys", false, "measure only the keys workloads; with -before, also writes without an index on both binaries")
 	accounts := flags.Bool("accounts", false, "measure what users, rights and TLS cost")
+	standby := flags.Bool("standby", false, "compare a standby with a plain mirror")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -90,6 +92,9 @@ func run(ctx context.Context, args []string) error {
 	}
 	b.only, b.keep = *only, *keep
 	defer b.close()
+	if *standby {
+		return b.runStandby(ctx)
+	}
 	if *keys {
 		return b.runKeys(ctx, *nats, *before)
 	}
