@@ -45,6 +45,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/replay"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/internal/write"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/secret"
 )
@@ -57,6 +58,8 @@ type Deps struct {
 	// ReadOnly reports whether the cluster is a standby or is fenced. Connections and live streams are then short,
 	// so that clients follow an address that moves to the other cluster. Optional.
 	ReadOnly func() bool
+	// Takeovers returns the promotions of standbys that the cluster has passed through. Optional.
+	Takeovers func() server.Takeovers
 	// Transactions are those of the cluster. Nil: there are none.
 	Transactions Transactions
 	Logger       *slog.Logger
@@ -127,7 +130,8 @@ type Check struct {
 
 // Server holds what the handlers share. Its only state is a cache of header values and the slots of searches.
 type Server struct {
-	readOnly     func() bool // may be nil
+	readOnly     func() bool
+	takeovers    func() server.Takeovers
 	broker       Broker
 	writer       write.Writer
 	replayer     *replay.Replayer
@@ -186,9 +190,15 @@ func newServer(d Deps) *Server {
 		}
 		return d.Groups.Secret()
 	}
+	if d.ReadOnly == nil {
+		d.ReadOnly = func() bool { return false }
+	}
+	if d.Takeovers == nil {
+		d.Takeovers = func() server.Takeovers { return server.Takeovers{} }
+	}
 	return &Server{
-		readOnly: d.ReadOnly,
-		broker:   d.Broker, groups: d.Groups, transactions: d.Transactions, logger: d.Logger, now: now, limits: limits, tracer: d.Tracer,
+		readOnly: d.ReadOnly, takeovers: d.Takeovers,
+		broker: d.Broker, groups: d.Groups, transactions: d.Transactions, logger: d.Logger, now: now, limits: limits, tracer: d.Tracer,
 		writer:   write.Writer{Broker: write.Extend(d.Broker), Timeout: limits.AppendTimeout, Now: now, StoresAfterFailure: d.StoresAfterFailure},
 		replayer: &replay.Replayer{Log: d.Requests, Timeout: limits.AppendTimeout, Now: now, Fail: writeError},
 		reads: &read.Engine{

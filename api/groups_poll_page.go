@@ -167,7 +167,7 @@ func (g *groupPage) finish() {
 		if o := g.s.ext.acks; o == nil || !o.OrderedAcks() {
 			ack.Runs = nil
 		}
-		b = append(append(append(b, `,"ack":"`...), ack.Token(g.s.groups.Secret())...), '"')
+		b = append(append(append(b, `,"ack":"`...), g.s.signAck(&ack)...), '"')
 	}
 	if g.retryAfter > 0 {
 		b = appendNumber(b, `,"retry_after_ms":`, (g.retryAfter + time.Millisecond - 1).Milliseconds())

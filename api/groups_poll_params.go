@@ -171,7 +171,7 @@ func (p *pollParams) setMember(s *Server, b *pollBody) error {
 	if p.newMember {
 		return problem.InvalidField("ack", "requires the member from the same response")
 	}
-	ack, err := group.ParseAck(s.groups.Secret(), *b.Ack)
+	ack, err := s.parseAck(*b.Ack)
 	if err == nil {
 		err = ack.Of(p.group, p.member)
 	}

@@ -167,7 +167,7 @@ func (st *stream) run(err error) {
 		case st.p.Live && st.LongestWrite > st.s.limits.Heartbeat:
 			st.end(recordjson.EndSlowReader)
 			return
-		case st.s.reads.Draining(), st.p.Live && st.s.readOnly != nil && st.s.readOnly() && time.Since(began) > readOnlyStreamTime:
+		case st.s.reads.Draining(), st.p.Live && st.s.readOnly() && time.Since(began) > readOnlyStreamTime:
 			st.reader.PassUnmatched()
 			st.end(recordjson.EndShutdown)
 			return

@@ -173,7 +173,7 @@ func (s *Server) offsetsToCommit(ctx context.Context, who *auth.Identity, c *rec
 	a := &write.GroupOffsets{From: map[group.TopicPartition]int64{}}
 	switch {
 	case c.Ack != nil && c.Group == nil && c.Offsets == nil:
-		ack, err := group.ParseAck(s.groups.Secret(), *c.Ack)
+		ack, err := s.parseAck(*c.Ack)
 		if err != nil {
 			return nil, err
 		}

@@ -213,3 +213,6 @@ var (
 
 // StandbyTag is the tagged field of Kafka's DescribeCluster in which a standby and its source exchange messages.
 const StandbyTag = 0x4348
+
+// Takeovers are the promotions of standbys that a cluster has passed through.
+type Takeovers = domain.Takeovers

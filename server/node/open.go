@@ -154,7 +154,7 @@ func (n *Node) serve() {
 		Version: n.o.Version, SplitOps: n.ops != nil, TraceURL: n.cfg.TraceURL, TracePolling: n.cfg.TracePolling, Console: console(),
 		Queues: n.queues, PushPolicy: n.push.policy, Schemas: n.schemas, CheckStore: n.checkObjectStore, BackupKeys: n.backupKeys,
 		ContinuousBackup: n.objects.backup, Mirrors: n.mirrors, Schedules: n.schedules, Webhooks: n.push.service.Load(),
-		Requests: requestlog.New(metadata, n.o.Now, n.log, n.o.Tuning.AdminRequests), ReadOnly: replicas.ReadOnly,
+		Requests: requestlog.New(metadata, n.o.Now, n.log, n.o.Tuning.AdminRequests), ReadOnly: replicas.ReadOnly, Takeovers: replicas.Takeovers,
 		Limits: api.Limits{
 			MaxRecordBytes: int64(n.cfg.MaxRecordBytes), MaxBatchBytes: int64(n.cfg.MaxBatchBytes),
 			MaxBatchRecords: n.cfg.MaxBatchRecords, MaxInFlightBytes: int64(n.cfg.MaxInFlightBytes),

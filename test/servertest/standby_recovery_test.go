@@ -159,3 +159,18 @@ func TestPlainMirrorNamesWhatOnlyAStandbyCopies(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestAckOfTheFormerSourceSkipsNothing(t *testing.T) {
+	source, n := startStandby(t)
+	produceValues(t, source, "t", "copied")
+	pauseStandby(t, n)
+	produceValues(t, source, "t", "lost")
+	var old struct{ Member, Ack string }
+	call(t, source, "POST /v1/groups/g/poll", `{"topics":["t"]}`, jsonType).want(t, http.StatusOK).decode(t, &old)
+	promoteStandby(t, n, true)
+	produceValues(t, n, "t", "new")
+	for range 2 { // the member has its old generation again when it retries
+		body := fmt.Sprintf(`{"topics":["t"],"member":%q,"ack":%q}`, old.Member, old.Ack)
+		wantProblem(t, call(t, n, "POST /v1/groups/g/poll", body, jsonType), http.StatusOK, `"new"`)
+	}
+}

@@ -158,7 +158,7 @@ func TestStandbySwitchRepeatsNothing(t *testing.T) {
 	wantReadOnly(t, source)
 
 	wantJobValues(t, n, "waiting")
-	wantJobs(t, n, map[string]string{"t/0/1": "done 1", "t/0/3": "delayed 0"})
+	wantProblem(t, call(t, n, "GET /v1/queues/work/jobs/t/0/3", ""), http.StatusOK, `"delayed"`)
 	call(t, n, "POST /v1/queues/work/redrive", "").want(t, http.StatusOK)
 	wantJobValues(t, n, "dead")
 	produce(t, n, "retried?partition=0", "sequence", sequence...)
@@ -166,7 +166,8 @@ func TestStandbySwitchRepeatsNothing(t *testing.T) {
 	commitWithID(t, n, "retried", "id")
 	wantValues(t, n, "retried", "sequence", "key", "id")
 	call(t, n, "GET "+signed.Path, "").want(t, http.StatusOK)
-	readFromCursor(t, n, cursor, "waiting")
+	cursor = readFromCursor(t, n, cursor, "waiting")
+	wantProblem(t, call(t, source, "GET /v1/topics/t/records?cursor="+cursor, ""), http.StatusServiceUnavailable, "read_only")
 
 	if err := checked(t, source).Unfence(t.Context()); err != nil {
 		t.Fatal(err)

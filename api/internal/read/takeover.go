@@ -14,7 +14,9 @@ import (
 func (c *cursor) resumeAfterTakeovers(r *Reader) error {
 	for i, t := range c.topics {
 		history := r.topics[i].limits.Takeovers
-		if !history.Has(c.takeover) {
+		if readOnly := r.topics[i].limits.ReadOnly; readOnly != nil && c.takeover > history.Latest() {
+			return readOnly // the client has already reached the cluster that has taken over
+		} else if !history.Has(c.takeover) {
 			return &Error{Err: ErrCursorMismatch, Reason: "it is from a promoted standby whose records this cluster lacks, " +
 				"or from before too many promotions; use the current cluster, or omit it to start over"}
 		}

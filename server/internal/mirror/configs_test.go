@@ -70,7 +70,7 @@ func TestPlanConfigs(t *testing.T) {
 
 func TestTraitsAreTheSources(t *testing.T) {
 	plan := planConfigs("t-repartition", described("cleanup.policy=compact delete.retention.ms=5 chronik.partitioner=murmur2"), pairs("cleanup.policy=delete"), false)
-	if got := fmt.Sprintf("%+v", plan.traits); got != "{Chronik:true Compacted:true DeleteRetention:5ms Repartition:false}" {
+	if got := fmt.Sprintf("%+v", plan.traits); got != "{Chronik:true Compacted:true DeleteRetention:5ms Repartition:false Standby:false}" {
 		t.Error(got)
 	}
 }

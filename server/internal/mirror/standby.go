@@ -37,6 +37,7 @@ type sourceCopy struct {
 	positions map[source.Partition]feed.Position
 	written   map[source.Partition]int64 // the ends of the local logs at those positions
 	waiting   *checkpoint
+	storedAt  time.Time // of the last checkpoint
 }
 
 func newSourceCopy() *sourceCopy {

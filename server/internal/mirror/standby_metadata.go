@@ -29,13 +29,14 @@ func (s *standby) copyMetadata(ctx context.Context, m *catalog.Mirror) (result s
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.staleSpaces)) {
 		if spaces.Of(name).Standby == spaces.AtOnce {
-			if err := s.copySpace(ctx, name, s.spaces[name]); err != nil {
+			if err := s.copySpace(ctx, spaceCopy{name, s.spaces[name]}); err != nil {
 				return result, err
 			}
 			delete(s.staleSpaces, name)
 		}
 	}
-	err = cmp.Or(s.copySpace(ctx, spaces.SourceSecret, map[string][]byte{spaces.SourceSecret: s.secret}), s.copyConfigs(ctx), s.copyProducers(ctx))
+	secret := spaceCopy{spaces.SourceSecret, map[string][]byte{spaces.SourceSecret: s.secret}}
+	err = cmp.Or(s.copySpace(ctx, secret), s.copyConfigs(ctx), s.copyProducers(ctx))
 	if err == nil && s.staleTopics {
 		err = s.copyTopics(ctx, m)
 		s.staleTopics = err != nil
@@ -53,13 +54,20 @@ func (s *standby) copyMetadata(ctx context.Context, m *catalog.Mirror) (result s
 	return result, cmp.Or(err, s.rewindDiverged(ctx, m), s.checkSecretFile(&s.cluster))
 }
 
+// spaceCopy has the values of one of the source's spaces, by key.
+type spaceCopy struct {
+	Space  string
+	values map[string][]byte
+}
+
 // copySpace makes a space equal to the source's, except for the accounts that the standby had before.
-func (s *standby) copySpace(ctx context.Context, space string, there map[string][]byte) error {
+func (s *standby) copySpace(ctx context.Context, c spaceCopy) error {
+	there := c.values
 	state, here := s.meta.ReadOnly(), map[string]meta.Entry{}
 	var changes, deletions []meta.EntryChange
-	for _, e := range s.meta.Entries(space) {
+	for _, e := range s.meta.Entries(c.Space) {
 		here[e.Key] = e
-		if _, exists := there[e.Key]; !exists && !state.Owns(e) && (space != spaces.Schemas || e.Key != spaces.SchemaStateKey) {
+		if _, exists := there[e.Key]; !exists && !state.Owns(e) && (c.Space != spaces.Schemas || e.Key != spaces.SchemaStateKey) {
 			deletions = append(deletions, meta.EntryChange{Key: e.Key})
 		}
 	}
@@ -69,18 +77,18 @@ func (s *standby) copySpace(ctx context.Context, space string, there map[string]
 		case len(there[key]) > 0:
 			changes = append(changes, meta.EntryChange{Key: key, Value: there[key]})
 		default: // SetEntries would delete it
-			if _, err := s.meta.Commit(ctx, &meta.SetEntry{Space: space, Key: key}); err != nil {
+			if _, err := s.meta.Commit(ctx, &meta.SetEntry{Space: c.Space, Key: key}); err != nil {
 				return err
 			}
 		}
 	}
-	if space == auth.UserSpace {
+	if c.Space == auth.UserSpace {
 		if err := s.deleteOwnTokens(ctx, state, here, there); err != nil {
 			return err
 		}
 	}
-	if err := s.meta.SetEntries(ctx, space, append(changes, deletions...)); err != nil {
-		return fmt.Errorf("store the source's %s: %w", space, err)
+	if err := s.meta.SetEntries(ctx, c.Space, append(changes, deletions...)); err != nil {
+		return fmt.Errorf("store the source's %s: %w", c.Space, err)
 	}
 	return nil
 }

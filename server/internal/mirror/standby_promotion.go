@@ -66,12 +66,14 @@ func (s *standby) drainSource(ctx context.Context) (obstacles []string, _ error)
 				renewed = time.Now()
 			}
 		}
-		current := s.waiting == nil
 		res, err := s.round(ctx, fence)
+		if lag := s.now().Sub(s.storedAt); err == nil && lag > s.o.FenceLease/4 { // writes would stop for about that long
+			err = fmt.Errorf("the standby is more than %v behind its source", s.o.FenceLease/4)
+		}
 		if obstacles := s.sourceObstacles(&s.cluster, s.id); len(obstacles) > 0 {
 			return obstacles, nil
 		}
-		if err == nil && current && fence == nil {
+		if err == nil && fence == nil {
 			// These would stop writes for nothing if they failed later.
 			_, err = s.settledOffsets(ctx, slices.DeleteFunc(feed.Topics(s.meta, s.replicas.Cache()), func(e *hosted.TopicEntry) bool {
 				return m.Topics[e.Topic.Name].LocalID == uuid.UUID(e.Topic.ID)
@@ -82,9 +84,9 @@ func (s *standby) drainSource(ctx context.Context) (obstacles []string, _ error)
 		case err != nil:
 		case len(res.Busy) > 0:
 			err = errors.New("the source has stopped its deliveries, and waits for the locked jobs of " + listed(res.Busy))
-		case current && fence != nil:
+		case fence != nil:
 			return nil, nil
-		case current:
+		default:
 			fence = s.fenceAt(readonly.Draining)
 		}
 		if err != nil && ctx.Err() == nil {

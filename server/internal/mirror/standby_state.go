@@ -101,6 +101,9 @@ func (s *standby) copyState(ctx context.Context) (err error) {
 		if err == nil {
 			err = s.storeCheckpoint(ctx, c)
 		}
+		if err == nil {
+			s.storedAt = c.at
+		}
 		return synced{at: c.at, count: len(s.spaces[spaces.Queues]) + len(s.spaces[spaces.Schedules])}, err
 	})
 }
@@ -186,7 +189,7 @@ func (s *standby) storeCheckpoint(ctx context.Context, c *checkpoint) error {
 		return nil
 	}
 	for name, entries := range c.spaces {
-		if err := s.copySpace(ctx, name, entries); err != nil {
+		if err := s.copySpace(ctx, spaceCopy{name, entries}); err != nil {
 			return err
 		}
 		if maps.EqualFunc(entries, s.spaces[name], bytes.Equal) {

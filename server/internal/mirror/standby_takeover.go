@@ -13,7 +13,6 @@ import (
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
 	"github.com/chroniklog/chronik/server/internal/mirror/schemasync"
-	"github.com/chroniklog/chronik/server/internal/schedule/timetable"
 	"github.com/chroniklog/chronik/server/schema"
 )
 
@@ -63,7 +62,7 @@ func (s *standby) takeOver(ctx context.Context, m *catalog.Mirror) error {
 			return cmp.Or(s.o.Schemas.ReserveIDs(ctx, m.Standby.LastSchemaID), schemasync.Release(ctx, s.o.Schemas, 0))
 		},
 		func() error { // the logs may have runs that the state of their schedules lacks
-			return s.meta.SetEntries(ctx, spaces.ScheduleState, []meta.EntryChange{{Key: timetable.RestoredKey, Value: strconv.AppendInt(nil, s.now().UnixMilli(), 10)}})
+			return s.meta.SetEntries(ctx, spaces.ScheduleState, []meta.EntryChange{{Key: spaces.ScheduleRestoredKey, Value: strconv.AppendInt(nil, s.now().UnixMilli(), 10)}})
 		},
 	}
 	if m.Promotion.Force { // an election or an adoption may have shortened a log

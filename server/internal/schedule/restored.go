@@ -52,7 +52,7 @@ func (l *restoredLogs) of(w *write, end int64) *restoredLog {
 
 // mayBeRestored reports whether the cluster was restored from a backup that may have a due time's record.
 func (s *Service) mayBeRestored(due int64) bool {
-	e, ok := s.meta.Entry(spaces.ScheduleState, timetable.RestoredKey)
+	e, ok := s.meta.Entry(spaces.ScheduleState, spaces.ScheduleRestoredKey)
 	at, err := strconv.ParseInt(string(e.Value), 10, 64)
 	return ok && (err != nil || due <= at+clockSkew)
 }

@@ -11,7 +11,7 @@ import {href, navigate} from '../ui/route.js';
 import {Backup} from './backup.js';
 import {readCluster} from './context.js';
 import {IncidentCard} from './incidents.js';
-import {MirrorNotices} from './mirrors.js';
+import {MirrorNotices, ReadOnlyNotice} from './mirrors.js';
 import {NoControllerNotice, NodeTable} from './nodes.js';
 import {Plot} from './plot.js';
 import {RackNotices} from './racks.js';
@@ -36,6 +36,7 @@ export function Overview({query, children}) {
     <${Loaded} load=${load}>${(cluster) => html`
       ${!cluster.controller ? html`<${NoControllerNotice} cluster=${cluster} />`
         : (isDegraded(cluster) || full.length > 0) && html`<${IncidentCard} cluster=${cluster} full=${full} />`}
+      <${ReadOnlyNotice} reason=${cluster.read_only} />
       <${RackNotices} cluster=${cluster} />
       ${rateLoad.data && html`<${MirrorNotices} />`}
       <${Health} cluster=${cluster} />

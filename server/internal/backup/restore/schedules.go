@@ -51,7 +51,7 @@ func (rs *Restorer) restoreSchedules(ctx context.Context, m BackupMetadata) erro
 		return nil
 	}
 	states = append(states,
-		meta.EntryChange{Key: timetable.RestoredKey, Value: strconv.AppendInt(nil, rs.o.Now().UnixMilli(), 10)},
+		meta.EntryChange{Key: spaces.ScheduleRestoredKey, Value: strconv.AppendInt(nil, rs.o.Now().UnixMilli(), 10)},
 		meta.EntryChange{Key: timetable.GuardKey, Value: []byte{1}})
 	if err := rs.meta.SetEntries(ctx, spaces.ScheduleState, states); err != nil {
 		return err

@@ -43,6 +43,7 @@ type Replicas struct {
 	remote     replica.RemoteReader // nil without an object store
 	cache      *Cache
 	readOnly   atomic.Bool
+	takeovers  atomic.Pointer[domain.Takeovers]
 
 	keys       *keyindex.Set
 	builders   *replica.Builders
@@ -89,6 +90,9 @@ func (h *Replicas) Cache() *Cache { return h.cache }
 
 // ReadOnly reports whether the cluster rejects changes. It takes no lock.
 func (h *Replicas) ReadOnly() bool { return h.readOnly.Load() }
+
+// Takeovers returns the promotions of the cluster, without their ends. It must follow Start.
+func (h *Replicas) Takeovers() domain.Takeovers { return *h.takeovers.Load() }
 
 // UseStore sets the store of the logs. It must precede Start and the node's registration.
 func (h *Replicas) UseStore(store *plog.Store) { h.store = store }

@@ -132,6 +132,7 @@ func (h *Replicas) reconcile(c metadataChanges) {
 	h.store.PersistPurgedOffsets(h.meta.Allows(format.PurgedOffsets))
 	if (c.all || c.nodes) && h.nodes.ReadNodeConfigs() || c.all || c.role {
 		h.readOnly.Store(h.meta.ReadOnly().Reason() != "")
+		h.takeovers.Store(new(h.topicMeta.Takeovers(domain.TopicID{})))
 		h.addAllTopics(&c)
 	}
 	if c.all || c.waiting {

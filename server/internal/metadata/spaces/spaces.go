@@ -51,6 +51,8 @@ const (
 const (
 	// SchemaStateKey is the entry that every change of the registry writes, so its version orders them.
 	SchemaStateKey = "state"
+	// ScheduleRestoredKey is the entry with the time before which the logs may have runs that the state lacks.
+	ScheduleRestoredKey = "restored"
 	// RestoreKey is the entry that has the backup's id while a restore is in progress.
 	RestoreKey = "backup"
 )

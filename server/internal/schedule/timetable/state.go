@@ -12,8 +12,6 @@ const KeptRuns = 5
 const (
 	// GuardKey is written with every change of state, so its version orders them.
 	GuardKey = "guard"
-	// RestoredKey has the time of the cluster's restore as a decimal number.
-	RestoredKey = "restored"
 )
 
 // State is the part of a schedule that the controller changes. Its methods do not modify shared memory.

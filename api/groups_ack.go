@@ -1,0 +1,52 @@
+package api
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/partition"
+)
+
+// An ack is signed for the latest takeover, because a standby and its source share their secret, and a member can
+// have the same generation in both.
+
+func (s *Server) ackSecret(takeover int64) []byte {
+	if takeover == 0 {
+		return s.groups.Secret()
+	}
+	return binary.AppendVarint(slices.Clip(s.groups.Secret()), takeover)
+}
+
+// signAck returns the token of an ack.
+func (s *Server) signAck(ack *group.Ack) string {
+	return ack.Token(s.ackSecret(s.takeovers().Latest()))
+}
+
+// parseAck makes an ack from before a promotion outdated if it covers offsets that may now have other records.
+func (s *Server) parseAck(token string) (group.Ack, error) {
+	history := s.takeovers()
+	ack, err := group.ParseAck(s.ackSecret(history.Latest()), token)
+	if err == nil {
+		return ack, nil
+	}
+	since := history.Forgotten
+	for _, t := range history.List {
+		if old, err := group.ParseAck(s.ackSecret(since), token); err == nil {
+			for _, n := range old.Next {
+				if s.broker.TopicLimits(server.Topic{ID: n.Topic}).Takeovers.Resume(since, n.Partition, n.Offset) < n.Offset {
+					old.Generation = math.MaxInt32
+				}
+			}
+			return old, nil
+		}
+		since = t.ID
+	}
+	if s.readOnly() {
+		err = fmt.Errorf("%w, and the ack may be from the cluster that has taken over", partition.ErrReadOnly)
+	}
+	return ack, err
+}
