@@ -6,7 +6,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/server/partition"
 )
@@ -26,7 +25,7 @@ func (s *Server) signAck(ack *group.Ack) string {
 	return ack.Token(s.ackSecret(s.takeovers().Latest()))
 }
 
-// parseAck makes an ack from before a promotion outdated if it covers offsets that may now have other records.
+// parseAck gives an ack from before a promotion a generation that no group has, because its offsets may now have other records.
 func (s *Server) parseAck(token string) (group.Ack, error) {
 	history := s.takeovers()
 	ack, err := group.ParseAck(s.ackSecret(history.Latest()), token)
@@ -36,11 +35,7 @@ func (s *Server) parseAck(token string) (group.Ack, error) {
 	since := history.Forgotten
 	for _, t := range history.List {
 		if old, err := group.ParseAck(s.ackSecret(since), token); err == nil {
-			for _, n := range old.Next {
-				if s.broker.TopicLimits(server.Topic{ID: n.Topic}).Takeovers.Resume(since, n.Partition, n.Offset) < n.Offset {
-					old.Generation = math.MaxInt32
-				}
-			}
+			old.Generation = math.MaxInt32
 			return old, nil
 		}
 		since = t.ID

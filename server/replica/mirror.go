@@ -23,7 +23,7 @@ func (r *Replica) BeginMirror(epoch int32, batch []byte) (*Pending, error) {
 	if err := r.noteCopied(batch); err != nil {
 		return nil, err
 	}
-	now := r.moment(partition.Marked(&h))
+	now := r.moment(partition.Marked(&h) || h.ProducerID >= 0)
 	r.mu.Lock()
 	p, first, err := r.tryMirror(now, epoch, batch, &h)
 	r.mu.Unlock()

@@ -169,8 +169,7 @@ func TestAckOfTheFormerSourceSkipsNothing(t *testing.T) {
 	call(t, source, "POST /v1/groups/g/poll", `{"topics":["t"]}`, jsonType).want(t, http.StatusOK).decode(t, &old)
 	promoteStandby(t, n, true)
 	produceValues(t, n, "t", "new")
-	for range 2 { // the member has its old generation again when it retries
-		body := fmt.Sprintf(`{"topics":["t"],"member":%q,"ack":%q}`, old.Member, old.Ack)
-		wantProblem(t, call(t, n, "POST /v1/groups/g/poll", body, jsonType), http.StatusOK, `"new"`)
-	}
+	poll := fmt.Sprintf(`{"topics":["t"],"member":%q`, old.Member)
+	call(t, n, "POST /v1/groups/g/poll", poll+"}", jsonType).want(t, http.StatusOK) // the member has its old generation again
+	wantProblem(t, call(t, n, "POST /v1/groups/g/poll", poll+`,"ack":"`+old.Ack+`"}`, jsonType), http.StatusConflict, "fenced_generation")
 }

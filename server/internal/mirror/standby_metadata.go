@@ -35,7 +35,7 @@ func (s *standby) copyMetadata(ctx context.Context, m *catalog.Mirror) (result s
 			delete(s.staleSpaces, name)
 		}
 	}
-	secret := spaceCopy{spaces.SourceSecret, map[string][]byte{spaces.SourceSecret: s.secret}}
+	secret := spaceCopy{Space: spaces.SourceSecret, values: map[string][]byte{spaces.SourceSecret: s.secret}}
 	err = cmp.Or(s.copySpace(ctx, secret), s.copyConfigs(ctx), s.copyProducers(ctx))
 	if err == nil && s.staleTopics {
 		err = s.copyTopics(ctx, m)

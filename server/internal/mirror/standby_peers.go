@@ -27,6 +27,7 @@ const (
 	opAppend = "append" // appends Batch to an internal log that ends at Offset
 	opSave   = "save"   // continues a log with the records of the topic From, which begin at Offset
 	opFill   = "fill"   // appends Batch to a set-aside log, unless that is beyond Offset
+	opTrim   = "trim"   // deletes the records below Offset
 	opCut    = "cut"    // truncates the log at Offset when Epoch begins
 	opEnd    = "end"    // only returns the end of this node's replica
 )
@@ -74,6 +75,8 @@ func (s *Service) serveLog(ctx context.Context, req *logRequest) (end int64, err
 		err = fillLog(ctx, log, req)
 	case opSave:
 		err = s.saveRecords(ctx, log, req)
+	case opTrim:
+		_, err = s.o.Broker.Local().Trim(readonly.Exempt(ctx), log.ID(), req.Offset)
 	case opCut:
 		log.CutAtEpoch(req.Epoch, req.Offset)
 	}
@@ -124,10 +127,7 @@ func (s *Service) saveRecords(ctx context.Context, to *replica.Replica, req *log
 			return err
 		}
 	}
-	if _, err := to.Point(ctx); err != nil || o.LogEnd > 0 {
-		return err
-	}
-	_, err = s.o.Broker.Local().Trim(readonly.Exempt(ctx), to.ID(), req.Offset)
+	_, err = to.Point(ctx)
 	return err
 }
 

@@ -241,14 +241,19 @@ func (s *standby) compareEnds(ctx context.Context, res *feed.Response, stage rea
 	}
 	all = s.gather(ctx, s.catalog.Load(), m)
 	for name, t := range s.sourceTopics {
-		if len(res.Ends[t.ID]) != int(t.Partitions) || len(res.Epochs[t.ID]) != int(t.Partitions) {
+		if len(res.Ends[t.ID]) != int(t.Partitions) || len(res.Final[t.ID]) != int(t.Partitions) {
 			return all, errNewAtSource
 		}
 		for number, end := range res.Ends[t.ID] {
 			p := source.Partition{Topic: name, Number: int32(number)}
 			here := s.position(all, m.Topics[name], p)
-			if here.LocalEnd != end || !here.Settled || here.CheckedIn == nil || *here.CheckedIn != res.Epochs[t.ID][number] {
+			if here.LocalEnd != end || !here.Settled || here.CheckedIn == nil || *here.CheckedIn != res.Final[t.ID][number].Epoch {
 				return all, fmt.Errorf("%s is being checked against the source: %s", p, cmp.Or(here.Error, "a leader has changed"))
+			}
+			if start := res.Final[t.ID][number].Start; here.Start < start { // the copier may not have seen the trim yet
+				if _, err := s.callLeader(ctx, logRequest{Partition: p, Op: opTrim, Offset: start}); err != nil {
+					return all, fmt.Errorf("trim %s like its source: %w", p, err)
+				}
 			}
 			here.SourceEnd, here.SourceSeenAt = end, s.now()
 			all.partitions[p] = here

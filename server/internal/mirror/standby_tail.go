@@ -156,6 +156,9 @@ func (s *standby) saveTail(ctx context.Context, e *hosted.TopicEntry, to source.
 			err = fmt.Errorf("offset %d cannot be read", next)
 		}
 	}
+	if err == nil {
+		_, err = s.callLeader(ctx, logRequest{Partition: to, Op: opTrim, Offset: from})
+	}
 	return err
 }
 

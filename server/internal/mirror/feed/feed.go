@@ -47,11 +47,17 @@ type Response struct {
 	Logs     []Changes `json:"logs,omitempty"`
 	Metadata *Metadata `json:"metadata,omitempty"` // nil if nothing has changed
 	Ends     Ends      `json:"ends,omitempty"`
-	// Epochs are the leader epochs, and Unsettled the partitions whose ends may still move. Only a read-only source sets them.
-	Epochs    map[uuid.UUID][]int32 `json:"epochs,omitempty"`
-	Unsettled []string              `json:"unsettled,omitempty"`
+	// Final completes Ends, and Unsettled has the partitions whose ends may still move. Only a read-only source sets them.
+	Final     map[uuid.UUID][]FinalOffsets `json:"final,omitempty"`
+	Unsettled []string                     `json:"unsettled,omitempty"`
 	// Retained has, by partition, the first offset that has not expired.
 	Retained []int64 `json:"retained,omitempty"`
+}
+
+// FinalOffsets are the leader epoch and the log start of a partition.
+type FinalOffsets struct {
+	Epoch int32 `json:"epoch"`
+	Start int64 `json:"start"`
 }
 
 // Ends are high watermarks by topic and partition. An unknown one is -1.

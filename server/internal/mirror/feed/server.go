@@ -180,7 +180,7 @@ func (s *Server) ends(ctx context.Context, res *Response) error {
 		return err
 	}
 	topics := Topics(s.Meta, s.Cache)
-	res.Ends, res.Epochs = Ends{}, map[uuid.UUID][]int32{}
+	res.Ends, res.Final = Ends{}, map[uuid.UUID][]FinalOffsets{}
 	for i, partitions := range Offsets(ctx, s.Broker, topics) {
 		id := uuid.UUID(topics[i].Topic.ID)
 		for _, p := range partitions {
@@ -191,7 +191,7 @@ func (s *Server) ends(ctx context.Context, res *Response) error {
 			if res.Cluster.Fence.Stage < readonly.Fenced {
 				continue
 			}
-			res.Epochs[id] = append(res.Epochs[id], p.Offsets.LeaderEpoch)
+			res.Final[id] = append(res.Final[id], FinalOffsets{p.Offsets.LeaderEpoch, p.Offsets.LogStart})
 			if p.Offsets.LastStable < p.Offsets.LogEnd {
 				res.Unsettled = append(res.Unsettled, fmt.Sprintf("%s/%d", p.Topic, p.Partition))
 			}
