@@ -246,6 +246,6 @@ func liveRecords(records []storedRecord) []storedRecord {
 	return slices.DeleteFunc(slices.Clone(records), func(r storedRecord) bool { return r.Value == "" || last[r.Key] != r.Offset })
 }
 
-func without(records, others []storedRecord) []storedRecord {
-	return slices.DeleteFunc(slices.Clone(records), func(r storedRecord) bool { return slices.Contains(others, r) })
+func without[T comparable](records, others []T) []T {
+	return slices.DeleteFunc(slices.Clone(records), func(r T) bool { return slices.Contains(others, r) })
 }

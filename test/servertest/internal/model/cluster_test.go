@@ -63,6 +63,13 @@ func (c *clock) now() time.Time {
 	return time.Now().Add(c.skipped)
 }
 
+// realTime converts a time of the nodes. For one from before a jump, the result is too early.
+func (c *clock) realTime(t time.Time) time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return t.Add(-c.skipped)
+}
+
 func (c *clock) jump(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

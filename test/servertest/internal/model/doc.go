@@ -23,6 +23,8 @@
 //	standby_test.go     a second cluster that mirrors the first, its faults and its writers;
 //	                    promotion_test.go and rewrite_test.go end the mirroring, and
 //	                    mirrored_test.go compares the two clusters
+//	failover_test.go    promotes a standby of the whole cluster under load; takeover_test.go checks what
+//	                    applications find there, and failback_test.go returns to the first cluster
 //	client_test.go      requests and their outcomes
 //	history_test.go     the model: every write and what is known about it
 //	jobs_test.go        the model of the queue: every job and how it ended

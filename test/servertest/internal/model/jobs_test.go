@@ -39,9 +39,10 @@ func (j *job) String() string {
 
 // jobModel is the model of the queue.
 type jobModel struct {
-	mu   sync.Mutex
-	jobs map[string]*job
-	ends [jobPartitions]int64 // after the highest acknowledged offset
+	mu    sync.Mutex
+	jobs  map[string]*job
+	ends  [jobPartitions]int64 // after the highest acknowledged offset
+	trims [jobPartitions]int64 // the highest that were requested
 	// unsureTrims are the highest trims with an unknown outcome. The queue may have seen one that a failover has undone.
 	unsureTrims [jobPartitions]int64
 }
@@ -70,10 +71,19 @@ func (m *jobModel) written(j *job, a attempt) {
 	}
 }
 
-func (m *jobModel) end(p int32) int64 {
+// trim returns an offset that a partition can be trimmed to.
+func (m *jobModel) trim(p int32, share float64) int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.ends[p]
+	before := int64(float64(m.ends[p]) * share)
+	m.trims[p] = max(m.trims[p], before)
+	return before
+}
+
+func (m *jobModel) trimmedTo(p int32) int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.trims[p]
 }
 
 // delivered records the response to a request that was sent at a real time. now is the nodes' time.

@@ -3,7 +3,6 @@ package model
 import (
 	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -22,6 +21,16 @@ type logs struct {
 	records map[partitionID][]copiedRecord
 }
 
+func (l *logs) has(p partitionID) bool {
+	_, ok := l.ranges[p]
+	return ok
+}
+
+// between returns the records from one offset up to another.
+func (l *logs) between(p partitionID, from, to int64) []copiedRecord {
+	return slices.DeleteFunc(slices.Clone(l.records[p]), func(r copiedRecord) bool { return r.Offset < from || r.Offset >= to })
+}
+
 func (c *client) readExactly(node int32, p partitionID) ([]copiedRecord, error) {
 	type sent struct {
 		storedRecord
@@ -33,7 +42,11 @@ func (c *client) readExactly(node int32, p partitionID) ([]copiedRecord, error) 
 }
 
 // readLogs leaves out the records of input, which are empty.
-func (r *run) readLogs(c *client, node int32) *logs {
+func (r *run) readLogs(c *client, node int32) *logs { return r.readTopics(c, node, mirroredTopics()) }
+
+func (r *run) readTopics(from *client, node int32, topics []string) *logs {
+	c := *from
+	c.topics = topics
 	l := &logs{records: map[partitionID][]copiedRecord{}}
 	r.await("the mirrored topics are read", func() (err error) {
 		before, err := c.ranges(node)
@@ -41,14 +54,13 @@ func (r *run) readLogs(c *client, node int32) *logs {
 			return err
 		}
 		for p := range before {
-			if p.topic != input && slices.Contains(mirroredTopics(), p.topic) {
+			if p.topic != input {
 				if l.records[p], err = c.readExactly(node, p); err != nil {
 					return err
 				}
 			}
 		}
 		l.ranges, err = c.ranges(node) // last, because retention may have moved a start
-		maps.DeleteFunc(l.ranges, func(p partitionID, _ offsetRange) bool { return !slices.Contains(mirroredTopics(), p.topic) })
 		return err
 	})
 	return l
@@ -97,6 +109,7 @@ func (s *standby) awaitCaughtUp(source *logs, expected func(partitionID, apiclie
 
 // verifyCaughtUp compares the clusters. If the table has missed a tombstone, it is copied again, as an operator would.
 func (s *standby) verifyCaughtUp() {
+	s.r.note("verify the standby")
 	source, ends := s.r.readLogs(s.r.cluster.client, 1), map[partitionID]int64{}
 	status := s.awaitCaughtUp(source, func(p partitionID, at apiclient.MirrorPartition) bool {
 		return at.LocalEnd >= 0 && s.r.missedTombstone(p, at) // the end is unknown while the copy has no leader
@@ -122,7 +135,11 @@ func (s *standby) verifyCaughtUp() {
 	}
 	if different {
 		s.r.note("  the standby has missed a tombstone, and copies %s again", table)
-		s.deleteTopic(s.client, table)
+		if s.plan.whole {
+			s.resumeDiverged()
+		} else {
+			s.deleteTopic(s.client, table)
+		}
 		s.awaitCaughtUp(source, func(partitionID, apiclient.MirrorPartition) bool { return false })
 		s.runVerify(func(partitionID) bool { return false })
 	}
@@ -151,7 +168,7 @@ func (s *standby) compare(source, here *logs, ends map[partitionID]int64, status
 		}
 	}
 	for p, end := range ends {
-		copied := slices.DeleteFunc(slices.Clone(here.records[p]), func(r copiedRecord) bool { return r.Offset >= end })
+		copied := here.between(p, 0, end)
 		check.checkLog(p, plain(copied))
 		if here.ranges[p].End < end {
 			check.violate(nil, "not mirrored: %v ends at %d instead of %d", p, here.ranges[p].End, end)
@@ -189,12 +206,12 @@ func (s *standby) compare(source, here *logs, ends map[partitionID]int64, status
 	return check.found, stale
 }
 
-// checkOmissions requires that the source had deleted what a copy omits. A later trim of the source must not be copied.
+// checkOmissions requires that the source had deleted what a copy omits. A plain mirror must not copy a later trim.
 func (s *standby) checkOmissions(check *checker, p partitionID, start int64, lost []apiclient.MirrorRange) {
 	s.mu.Lock()
 	first, known := s.firstStart[p]
 	s.mu.Unlock()
-	if !s.r.mayHaveDeleted(p, start) || known && p.topic != expiring && start > first {
+	if !s.r.mayHaveDeleted(p, start) || known && !s.plan.whole && p.topic != expiring && start > first {
 		check.violate(nil, "not mirrored: %v starts at %d, but the source started at %d at most", p, start, first)
 	}
 	for _, l := range lost {

@@ -72,6 +72,13 @@ func mutations() map[string]mutation {
 			mirrorPlan{rewrite: uncleanElection}, "mirror", "missed stop"),
 		"promotes-early": ofMirrors(func(t *node.Tuning) { t.MirrorMutation.PromotesEarly = true },
 			mirrorPlan{}, "mirror", "lost by a planned promotion"),
+
+		"standby-state-ahead": ofMirrors(func(t *node.Tuning) { t.MirrorMutation.StateAhead = true },
+			mirrorPlan{whole: true, forced: true, throttled: true}, "standby", "state ahead of the records"),
+		"failover-without-state": ofMirrors(func(t *node.Tuning) { t.MirrorMutation.NoState = true },
+			mirrorPlan{whole: true, forced: true}, "standby", "a retry is not recognized"),
+		"switch-without-state": ofMirrors(func(t *node.Tuning) { t.MirrorMutation.NoState = true },
+			mirrorPlan{whole: true}, "standby", "delivered after its accept"),
 	}
 }
 

@@ -155,26 +155,35 @@ func (r storedRecord) unpadded() storedRecord {
 	return r
 }
 
-func readPagesAs[Sent, Kept any](c *client, node int32, path string, convert func(Sent) Kept) (records []Kept, err error) {
+func readPagesAs[Sent, Kept any](c *client, node int32, path string, convert func(Sent) Kept) ([]Kept, error) {
+	return readPagesFrom(c, node, path, new(string), convert)
+}
+
+// readPagesFrom begins at a cursor unless that is empty, and advances it.
+func readPagesFrom[Sent, Kept any](c *client, node int32, path string, cursor *string, convert func(Sent) Kept) (records []Kept, err error) {
 	if !strings.Contains(path, "&limit=") {
 		path += "&limit=200"
 	}
-	for cursor := ""; ; {
+	for {
+		next := path
+		if *cursor != "" {
+			next += "&cursor=" + *cursor
+		}
 		var page struct {
 			Records []Sent
 			Cursor  string
 			More    bool
 		}
-		if err := c.get(node, path+cursor, &page); err != nil {
+		if err := c.get(node, next, &page); err != nil {
 			return nil, err
 		}
 		for _, record := range page.Records {
 			records = append(records, convert(record))
 		}
+		*cursor = page.Cursor
 		if !page.More {
 			return records, nil
 		}
-		cursor = "&cursor=" + page.Cursor
 	}
 }
 

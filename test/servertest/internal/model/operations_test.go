@@ -1,6 +1,7 @@
 package model
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
@@ -49,6 +50,7 @@ func operations() map[string]operation {
 		"topic-restore":     {1, topicRestores},
 		"tiering":           {5, tieringClients},
 		"mirror":            {1, plainAppends}, // the standby has its own goroutines
+		"standby":           {1, plainAppends}, // likewise
 	}
 }
 
@@ -59,10 +61,15 @@ type worker struct {
 	operation string
 	name      string
 	index     int // among the workers of its operation
-	jobs      *jobModel
 	values    int // created so far
 	keys      int // chosen so far
 	committed int // the last group offset
+
+	// These are the run's, except for the clients of a restored backup or a failover.
+	active  context.Context
+	cluster *cluster
+	history *history
+	jobs    *jobModel
 }
 
 func (r *run) startOperations() {
@@ -77,7 +84,10 @@ func (r *run) startOperations() {
 
 func (r *run) newWorker(operation string, i int) *worker {
 	name := fmt.Sprint(operation, i)
-	return &worker{run: r, rng: r.plan.random("worker " + name), operation: operation, name: name, index: i, jobs: r.jobs}
+	return &worker{
+		run: r, rng: r.plan.random("worker " + name), operation: operation, name: name, index: i,
+		active: r.active, cluster: r.cluster, history: r.history, jobs: r.jobs,
+	}
 }
 
 // next waits up to so many milliseconds, and reports whether the worker is to continue.

@@ -63,9 +63,7 @@ func newPlan(s selection) (plan, error) {
 	if err != nil {
 		return p, err
 	}
-	if s.operations == "" && len(enabledOperations) > 1 && p.random("standby").IntN(2) == 0 { // it doubles the nodes
-		enabledOperations = slices.DeleteFunc(enabledOperations, func(name string) bool { return name == "mirror" })
-	}
+	enabledOperations = p.limitMirrors(enabledOperations)
 	enabledFaults, err := enabled(p, s.faults, faults(), 0.3)
 	if err != nil {
 		return p, err
@@ -91,6 +89,21 @@ func newPlan(s selection) (plan, error) {
 	p.indexDamage = pick(p.random("index damage"), 0, 0.1, 0.5)
 	p.mirror = newMirrorPlan(p)
 	return p, nil
+}
+
+// limitMirrors leaves at most one of the operations that need a second cluster, and often none, because it doubles the nodes.
+func (p plan) limitMirrors(names []string) []string {
+	rng, kinds := p.random("standby"), []string{"mirror", "standby"}
+	kept := pick(rng, kinds...)
+	switch {
+	case p.steps == 1: // the short seed of TestSeed
+		kept = "mirror"
+	case p.operations == "" && len(names) > len(kinds):
+		kept = pick(rng, kept, "")
+	case !slices.Contains(names, kept):
+		return names
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return name != kept && slices.Contains(kinds, name) })
 }
 
 // enabled returns the entries of a table that list names. Without a list, each entry is
@@ -129,7 +142,7 @@ func (p plan) String() string {
 		p.appendTimeout, p.dirtyRatio, p.soleCompactor, p.fewIdempotencyKeys, p.directBytes)
 	limits += fmt.Sprintf(", idempotency bytes %d", p.idempotencyBytes)
 	limits += fmt.Sprintf("\nkey index: %d records per file, %d hash bits, damage %v", p.indexRecords, p.hashBits, p.indexDamage)
-	if slices.Contains(split(p.operations), "mirror") {
+	if slices.Contains(split(p.operations), "mirror") || p.mirror.whole {
 		limits += fmt.Sprintf("\nmirror: %+v", p.mirror)
 	}
 	return fmt.Sprintf("seed %d\noperations: %s\nschedule: %s\nlimits: %s\nrepeat: %s make model",

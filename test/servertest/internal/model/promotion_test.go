@@ -25,16 +25,17 @@ func (r *run) verifyMirror() {
 	if s == nil {
 		return
 	}
-	if !s.plan.forced {
-		r.note("verify the standby")
+	switch {
+	case s.plan.whole:
+		r.failback.failBack(s, s.failOver())
+	case s.plan.forced:
+		s.verifyPromoted()
+	default:
 		s.verifyCaughtUp()
 		s.verifyRewrite()
 		s.planPromotion()
+		s.verifyPromoted()
 	}
-	r.wait(0)
-	r.note("verify the promoted standby")
-	s.verifyPromoted()
-	s.verifyKeys()
 	s.Kill(s.Nodes...)
 	s.disconnect()
 	s.transport.CloseIdleConnections()
@@ -85,9 +86,15 @@ func (s *standby) planPromotion() {
 	})
 }
 
-// promote requests a promotion, calls begun, and crashes the controller or all nodes in the phases of the plan.
 func (s *standby) promote(body object, begun func()) {
-	s.r.note("standby: promote with %v", body)
+	if !s.tryPromotion(body, begun) && s.ctx.Err() == nil {
+		s.r.violate("no recovery: the promotion is %+v", s.promotion)
+	}
+}
+
+// tryPromotion requests a promotion, calls begun, and injects faults in the phases of the plan that have had none.
+func (s *standby) tryPromotion(body object, begun func()) (complete bool) {
+	s.r.note("%s: promote with %v", s.label, body)
 	s.promoting.Store(true)
 	var request sync.WaitGroup
 	defer request.Wait()
@@ -104,27 +111,31 @@ func (s *standby) promote(body object, begun func()) {
 		if id == 0 {
 			break
 		}
+		s.plan.kills = s.plan.kills[1:]
+		if s.plan.whole && s.rng.IntN(3) > 0 {
+			s.disturb(id, "the phase "+reached)
+			continue
+		}
 		victims := pick(s.rng, []int32{id}, []int32{id}, preferring(id))
 		s.kill(victims...)
 		if reached == "committed" || reached == "opening" { // the rest must not need the source
 			defer s.cutSource()()
 		}
-		s.r.note("  standby %d was the controller, in the phase %s", id, reached)
+		s.r.note("  %s %d was the controller, in the phase %s", s.label, id, reached)
 		s.startNodes(victims...)
 	}
 	request.Wait()
 	m := s.awaitStatus("the promotion has ended", func(m *apiclient.Mirror) error {
-		if m.Promotion == nil || m.Promotion.State == "running" {
+		if m.Promotion == nil || m.Promotion.ID <= s.promotion.ID || m.Promotion.State == "running" {
 			return fmt.Errorf("%+v", m.Promotion)
 		}
 		return nil
 	})
 	if s.ctx.Err() != nil {
-		return
+		return false
 	}
-	if s.promotion = *m.Promotion; s.promotion.State != "complete" {
-		s.r.violate("no recovery: the promotion is %+v", s.promotion)
-	}
+	s.promotion = *m.Promotion
+	return s.promotion.State == "complete"
 }
 
 // awaitPhase returns the controller as soon as it has reached or passed a phase, or 0 if the promotion has ended.
@@ -139,7 +150,7 @@ func (s *standby) awaitPhase(phase string) (controller int32, reached string) {
 			}
 			if reached = s.phaseAt(n); reached == "ended" {
 				return 0, reached
-			} else if slices.Index(promotionPhases(), reached) >= slices.Index(promotionPhases(), phase) {
+			} else if slices.Index(switchPhases(), reached) >= slices.Index(switchPhases(), phase) {
 				return int32(i + 1), reached
 			}
 		}
@@ -150,6 +161,7 @@ func (s *standby) awaitPhase(phase string) (controller int32, reached string) {
 func (s *standby) phaseAt(n *servertest.Node) string {
 	var stored struct {
 		Promotion struct {
+			ID                int64
 			State             string
 			Frozen, Committed bool
 		}
@@ -164,7 +176,7 @@ func (s *standby) phaseAt(n *servertest.Node) string {
 		return err == nil && topic.Configs["chronik.mirror"] == ""
 	}
 	switch p := stored.Promotion; {
-	case p.State == "":
+	case p.ID <= s.promotion.ID:
 		return ""
 	case p.State != "running":
 		return "ended"
@@ -174,6 +186,8 @@ func (s *standby) phaseAt(n *servertest.Node) string {
 		return "committed"
 	case p.Frozen:
 		return "frozen"
+	case s.plan.whole:
+		return switchPhases()[s.source.fenceStage()]
 	}
 	return "waiting"
 }
@@ -181,10 +195,12 @@ func (s *standby) phaseAt(n *servertest.Node) string {
 // verifyPromoted checks each replica of the standby against the source, the report and the local writes.
 func (s *standby) verifyPromoted() {
 	r, w := s.r, s.r.newWorker(localWriter+"-probe", 0)
+	r.wait(0)
+	r.note("verify the promoted standby")
 	ends := map[partitionID]int64{}
 	for _, at := range s.promotion.Partitions {
 		p := partitionID{at.Topic, at.Partition}
-		if p.topic != rewritten && p.topic != leases {
+		if slices.Contains(mirroredTopics(), p.topic) {
 			ends[p] = at.LocalEnd
 		}
 		if p.topic == events || p.topic == resized {
@@ -213,11 +229,14 @@ func (s *standby) verifyPromoted() {
 		stale = stale || staleHere
 	}
 	s.verifyGroups(ends)
-	// After a forced promotion, the source may have removed a key's value and the tombstone that was never copied.
-	s.runVerify(func(p partitionID) bool {
-		return p.topic == table && (stale || s.plan.forced && r.tombstonesMayExpire())
-	})
+	if !s.plan.throttled { // Verify obeys the throttle, which a promoted mirror keeps.
+		// After a forced promotion, the source may have removed a key's value and the tombstone that was never copied.
+		s.runVerify(func(p partitionID) bool {
+			return p.topic == table && (stale || s.plan.forced && r.tombstonesMayExpire())
+		})
+	}
 	r.note("the standby was promoted at %v; its clients had %s", ends, s.local.summary())
+	s.verifyKeys()
 }
 
 // verifyKeys requires the promoted standby to index the keys that it has copied, and to expire them.
@@ -239,7 +258,7 @@ func (s *standby) checkReport(source *logs) {
 		p := partitionID{at.Topic, at.Partition}
 		delete(unreported, p)
 		switch end := source.ranges[p].End; {
-		case p.topic == rewritten, p.topic == leases:
+		case !source.has(p) && !slices.Contains(mirroredTopics(), p.topic):
 		case !s.plan.forced && (at.LocalEnd != end || at.SourceEnd != end):
 			s.r.violate("lost by a planned promotion: %v ends at %d, but the report has %+v", p, end, at)
 		case at.LocalEnd < 0 || at.LocalEnd > end || at.SourceEnd > end || at.Missing != max(at.SourceEnd-at.LocalEnd, 0):

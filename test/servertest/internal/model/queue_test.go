@@ -32,13 +32,17 @@ func queueClients(w *worker) {
 			w.workWithLimits()
 		}
 	default:
-		for w.next(40) {
-			_ = w.work(w.cluster.client, w.anyNode, true) // faults make requests fail
-		}
+		workOnJobs(w)
 	}
 }
 
-func (r *run) usesQueue() bool { return r.uses("queue") }
+func workOnJobs(w *worker) {
+	for w.next(40) {
+		_ = w.work(w.cluster.client, w.anyNode, true) // faults make requests fail
+	}
+}
+
+func (r *run) usesQueue() bool { return r.uses("queue") || r.uses("standby") }
 
 func (r *run) createQueue() {
 	settings := toJSON(object{
@@ -93,7 +97,7 @@ func produceJobs(w *worker) {
 func administerJobs(w *worker) {
 	for w.next(2500) {
 		p := partitionID{jobs, w.rng.Int32N(jobPartitions)}
-		before := int64(float64(w.jobs.end(p.partition)) * w.rng.Float64() / 3)
+		before := w.jobs.trim(p.partition, w.rng.Float64()/3)
 		if w.cluster.send(w.active, w.anyNode(), fmt.Sprintf("DELETE %s/records?before=%d", p.path(), before), "").outcome() == unknown {
 			w.jobs.addUnsureTrim(p.partition, before)
 		}

@@ -26,23 +26,24 @@ const (
 
 // run is one seed on a fresh cluster.
 type run struct {
-	t       *testing.T
-	plan    plan
-	logDir  string
-	clock   clock
-	cluster *cluster
-	history *history
-	jobs    *jobModel
-	tasks   *taskModel
-	readers *readers
-	group   *groupModel
-	backups []savedBackup // written by the backup operation, read after it has stopped
-	points  []savedBackup // likewise, by the restore-point operation
-	copies  []*topicCopy  // likewise, by the topic-restore operation
-	standby *standby      // nil without the mirror operation
-	bucket  *bucket
-	tiering tieringModel
-	stores  []*s3test.Server // their objects are not the nodes' memory
+	t        *testing.T
+	plan     plan
+	logDir   string
+	clock    clock
+	cluster  *cluster
+	history  *history
+	jobs     *jobModel
+	tasks    *taskModel
+	readers  *readers
+	group    *groupModel
+	backups  []savedBackup // written by the backup operation, read after it has stopped
+	points   []savedBackup // likewise, by the restore-point operation
+	copies   []*topicCopy  // likewise, by the topic-restore operation
+	standby  *standby      // nil without the mirror or standby operation
+	failback *standby      // the run's cluster as the standby's standby; nil without the standby operation
+	bucket   *bucket
+	tiering  tieringModel
+	stores   []*s3test.Server // their objects are not the nodes' memory
 
 	growth    growthModel
 	rate      rateModel
@@ -95,7 +96,7 @@ func newRun(t *testing.T, p plan) *run {
 }
 
 func (r *run) execute() {
-	r.cluster = startCluster(r, "node", r.withBucket(), r.withGrowthEndpoint())
+	r.cluster = startCluster(r, "node", r.withBucket(), r.withGrowthEndpoint(), r.withFailback())
 	defer r.workers.Wait()
 	defer r.cancel()
 	r.createTopics()
@@ -116,7 +117,7 @@ func (r *run) execute() {
 	}
 	baseline := r.measureUsage()
 
-	if r.uses("mirror") {
+	if r.uses("mirror") || r.uses("standby") {
 		r.standby = startStandby(r)
 		defer r.standby.close()
 	}
@@ -150,7 +151,7 @@ func (r *run) execute() {
 	r.verifyGroup()
 	r.verifyQueue("after the faults", r.cluster.client, r.jobs)
 	r.verifyTasks("after the faults", r.cluster.client, r.tasks)
-	r.verifySchedules()
+	r.verifySchedules("after the faults", r.cluster.client)
 	r.verifyCopies()
 	r.verifyMirror()
 	r.verifyUsage(baseline)

@@ -163,14 +163,14 @@ func (r *run) awaitTicks(where string, c *client) (written []tick, last int64) {
 }
 
 // verifySchedules requires one record for each due time, and one for each run on demand.
-func (r *run) verifySchedules() {
+func (r *run) verifySchedules(where string, c *client) {
 	if !r.uses("schedule") {
 		return
 	}
 	m := &r.schedules
-	r.awaitTicks("after the faults", r.cluster.client)
+	r.awaitTicks(where, c)
 	// Partitions are read one after the other, so only a second read has all records before the last one.
-	written, last := r.awaitTicks("after the faults", r.cluster.client)
+	written, last := r.awaitTicks(where, c)
 	for minute := minuteOf(m.creation.ended) + 1; minute < last; minute++ {
 		if !slices.ContainsFunc(written, func(t tick) bool { return t.schedule == everyTime && t.minute == minute }) {
 			r.violate("due time lost: %s has no record for minute %d; the last is %d", everyTime, minute, last)

@@ -42,6 +42,12 @@ type mirrorPlan struct {
 	kills   []string // the phases of the promotion in which the controller crashes
 	// sourceCrash crashes a node of the source during a planned promotion.
 	sourceCrash bool
+
+	// whole makes it a standby of the whole cluster. Either kind of promotion then ends the run, under new load,
+	// and kills has the phases that get any fault.
+	whole     bool
+	adopt     bool // it is the former source
+	throttled bool // records lag far behind the source's state before a forced promotion
 }
 
 func newMirrorPlan(p plan) mirrorPlan {
@@ -49,6 +55,9 @@ func newMirrorPlan(p plan) mirrorPlan {
 		return *fixed
 	}
 	rng := p.random("mirror")
+	if slices.Contains(split(p.operations), "standby") {
+		return newFailoverPlan(rng)
+	}
 	m := mirrorPlan{late: rng.IntN(3) == 0, forced: rng.IntN(3) == 0}
 	for range 2 + rng.IntN(3) {
 		m.steps = append(m.steps, pick(rng, slices.Sorted(maps.Keys(standbyFaults()))...))
@@ -63,11 +72,12 @@ func newMirrorPlan(p plan) mirrorPlan {
 	return m
 }
 
-// standby is a cluster that mirrors the source, which is the run's cluster. Its methods report violations, but never end the test.
+// standby is a cluster that mirrors another. The methods that its goroutines call report violations, but never end the test.
 type standby struct {
 	*cluster
-	plan mirrorPlan
-	rng  *rand.Rand
+	source *cluster
+	plan   mirrorPlan
+	rng    *rand.Rand
 	// local has the writes of clients to the standby.
 	local *history
 
@@ -83,22 +93,36 @@ type standby struct {
 	disconnect context.CancelFunc
 	copied     map[partitionID]int64 // the highest end that a status has shown
 	firstStart map[partitionID]int64 // the source did not start above this when the copy began
+	stateAt    time.Time             // the latest real time up to which the state was reported as copied
 }
 
-func startStandby(r *run) *standby {
+func newStandby(r *run, name string, p mirrorPlan) *standby {
 	s := &standby{
-		plan: r.plan.mirror, rng: r.plan.random("standby faults"), local: newHistory(&r.clock, false),
+		plan: p, rng: r.plan.random(name + " faults"), local: newHistory(&r.clock, false),
 		copied: map[partitionID]int64{}, firstStart: map[partitionID]int64{},
 	}
 	s.connected, s.disconnect = context.WithCancel(r.ctx)
-	s.cluster = startCluster(r, "standby",
+	return s
+}
+
+func (s *standby) options(r *run) servertest.Option {
+	return all(
 		servertest.WithConfig(func(c *config.Config) { c.MirrorAllow = []string{"127.0.0.0/8"} }),
 		r.smallLimits(func(t *node.Tuning) {
 			t.MirrorInterval, t.DialMirror = 200*time.Millisecond, s.dialSource
+			if s.plan.whole { // A round takes a tenth of the interval.
+				t.MirrorInterval, t.FenceLease = time.Second, fenceLease
+			}
 			if mutate := mutations()[r.plan.mutation].mirror; mutate != nil {
 				mutate(t)
 			}
 		}))
+}
+
+func startStandby(r *run) *standby {
+	s := newStandby(r, "standby", r.plan.mirror)
+	s.source = r.cluster
+	s.cluster = startCluster(r, "standby", s.options(r))
 	s.topics = append(mirroredTopics(), groupOffsets)
 	r.await("the standby has "+groupOffsets, func() error {
 		_, err := s.node(1).Broker.EnsureInternalTopic(r.ctx, server.TopicSpec{
@@ -106,14 +130,18 @@ func startStandby(r *run) *standby {
 		})
 		return err
 	})
-	var ctx context.Context
-	ctx, s.stopClients = context.WithCancel(r.ctx)
-	s.clients.Go(func() { s.watch(ctx) })
-	for i := range 3 {
-		s.clients.Go(func() { s.keepWriting(ctx, r.newWorker(localWriter, i)) })
-	}
+	s.startClients()
 	s.operator.Go(s.operate)
 	return s
+}
+
+func (s *standby) startClients() {
+	var ctx context.Context
+	ctx, s.stopClients = context.WithCancel(s.ctx)
+	s.clients.Go(func() { s.watch(ctx) })
+	for i := range 3 {
+		s.clients.Go(func() { s.keepWriting(ctx, s.r.newWorker(localWriter, i)) })
+	}
 }
 
 func (s *standby) close() {
@@ -130,7 +158,7 @@ func (s *standby) dialSource(ctx context.Context, addr netip.AddrPort) (net.Conn
 	if connected.Err() != nil {
 		return nil, errors.New("the standby is cut off from the source")
 	}
-	conn, err := s.r.cluster.network.DialContext(ctx, "tcp", addr.String())
+	conn, err := s.source.network.DialContext(ctx, "tcp", addr.String())
 	if err == nil {
 		context.AfterFunc(connected, func() { _ = conn.Close() })
 	}
@@ -158,7 +186,7 @@ func (s *standby) operate() {
 			standbyFaults()[name](s)
 		}
 	}
-	if s.plan.forced && s.idle(0, 600) {
+	if s.plan.forced && !s.plan.whole && s.idle(0, 600) {
 		s.forcePromotion()
 	}
 }
@@ -174,9 +202,13 @@ func (s *standby) change(request string, body object) {
 }
 
 func (s *standby) configure(throttle int) {
-	s.change("PUT "+mirrorPath, object{
-		"source": s.r.cluster.kafkaAddrs, "topics": append(mirroredTopics(), rewritten, leases), "replication_factor": 3, "throttle": throttle,
-	})
+	settings := object{"source": s.source.kafkaAddrs, "replication_factor": 3, "throttle": throttle}
+	if s.plan.whole {
+		settings["standby"], settings["adopt"] = true, s.plan.adopt
+	} else {
+		settings["topics"] = append(mirroredTopics(), rewritten, leases)
+	}
+	s.change("PUT "+mirrorPath, settings)
 }
 
 // standbyFaults leave all nodes running.
@@ -217,7 +249,7 @@ func (s *standby) crash(ids ...int32) {
 
 func (s *standby) kill(ids ...int32) {
 	seed, unsynced := s.rng.Uint64(), pick(s.rng, "kept", "lost", "torn")
-	s.r.note("  standby: crash %v; unsynced writes are %s", ids, unsynced)
+	s.r.note("  crash %s %v; unsynced writes are %s", s.label, ids, unsynced)
 	s.CrashLeaving(func(i int, disk *vfs.Mem) *vfs.Mem { return afterCrash(disk, unsynced, seed+uint64(i)) }, s.nodes(ids)...)
 }
 
@@ -288,11 +320,12 @@ func (s *standby) watch(ctx context.Context) {
 func (s *standby) checkStatus(m *apiclient.Mirror) (gaps []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.noteState(stateTime(m))
 	for p, at := range partitionsOf(m) {
 		switch {
 		case p.topic == rewritten:
 			continue
-		case at.Reason == "gap" && s.r.mayHaveDeleted(p, s.copied[p]+1):
+		case at.Reason == "gap" && !s.plan.whole && s.r.mayHaveDeleted(p, s.copied[p]+1):
 			gaps = append(gaps, p.topic)
 		case s.r.missedTombstone(p, at): // verifyCaughtUp copies it again
 		case at.Reason != "":
@@ -309,6 +342,9 @@ func (s *standby) checkStatus(m *apiclient.Mirror) (gaps []string) {
 
 // mayHaveDeleted reports whether the source was allowed to delete the records below an offset.
 func (r *run) mayHaveDeleted(p partitionID, before int64) bool {
+	if p.topic == jobs {
+		return before <= r.jobs.trimmedTo(p.partition)
+	}
 	return before <= r.history.trimmedTo(p) || p.topic == expiring && r.clock.jumped(time.Time{}, time.Now())
 }
 
