@@ -14,6 +14,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/schema"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 func TestStandbySwitchLetsKafkaTransactionsEnd(t *testing.T) {
@@ -172,4 +173,16 @@ func TestAckOfTheFormerSourceSkipsNothing(t *testing.T) {
 	poll := fmt.Sprintf(`{"topics":["t"],"member":%q`, old.Member)
 	call(t, n, "POST /v1/groups/g/poll", poll+"}", jsonType).want(t, http.StatusOK) // the member has its old generation again
 	wantProblem(t, call(t, n, "POST /v1/groups/g/poll", poll+`,"ack":"`+old.Ack+`"}`, jsonType), http.StatusConflict, "fenced_generation")
+}
+
+func TestStandbyCopiesATrimOfAnIdlePartition(t *testing.T) {
+	source, n := startStandby(t)
+	produceValues(t, source, "t", "erased", "kept")
+	pauseStandby(t, n)
+	call(t, source, "DELETE /v1/topics/t/partitions/0/records?before=1", "")
+	call(t, n, "POST /v1/mirrors/m/resume", "").want(t, http.StatusOK)
+	wait.UntilState(t, "the trim", func() (bool, any) {
+		o, err := n.Broker.Offsets(t.Context(), "t", 0)
+		return o.LogStart == 1, err
+	})
 }

@@ -259,6 +259,7 @@ func (s *session) convert(resp *kmsg.FetchResponse) (results []result, received 
 			}
 			switch err := kerr.ErrorForCode(fetched.ErrorCode); {
 			case err == nil && p.tail != nil:
+				s.followTrim(p, r.start)              // the broker does not repeat an unchanged log start
 				if s.confirmTail(p, in); r.end >= 0 { // the broker does not repeat it
 					p.stats.observe(time.Now(), r.end, min(p.next, r.end))
 				}
@@ -279,6 +280,12 @@ func (s *session) convert(resp *kmsg.FetchResponse) (results []result, received 
 		}
 	}
 	return results, received
+}
+
+func (s *session) followTrim(p *part, start int64) {
+	if p.FollowsTrims() {
+		s.trimTo(p, min(start, p.next))
+	}
 }
 
 func (s *session) confirmTail(p *part, fetched convert.Input) {
@@ -334,9 +341,7 @@ func (s *session) store(now time.Time, results []result) {
 			p.next, s.changed[p.Partition] = r.Next, p
 			s.o.Copied(float64(size))
 		}
-		if p.FollowsTrims() {
-			s.trimTo(p, min(r.start, p.next))
-		}
+		s.followTrim(p, r.start)
 		if r.end >= 0 {
 			p.stats.observe(now, r.end, p.next)
 		}
