@@ -13,6 +13,9 @@ import (
 // An ack is signed for the latest takeover, because a standby and its source share their secret, and a member can
 // have the same generation in both.
 
+// beforeTakeover is a generation that no group reaches.
+const beforeTakeover = math.MaxInt32
+
 func (s *Server) ackSecret(takeover int64) []byte {
 	if takeover == 0 {
 		return s.groups.Secret()
@@ -25,7 +28,7 @@ func (s *Server) signAck(ack *group.Ack) string {
 	return ack.Token(s.ackSecret(s.takeovers().Latest()))
 }
 
-// parseAck gives an ack from before a promotion a generation that no group has, because its offsets may now have other records.
+// parseAck gives an ack from before a promotion the generation beforeTakeover, because its offsets may now have other records.
 func (s *Server) parseAck(token string) (group.Ack, error) {
 	history := s.takeovers()
 	ack, err := group.ParseAck(s.ackSecret(history.Latest()), token)
@@ -35,7 +38,7 @@ func (s *Server) parseAck(token string) (group.Ack, error) {
 	since := history.Forgotten
 	for _, t := range history.List {
 		if old, err := group.ParseAck(s.ackSecret(since), token); err == nil {
-			old.Generation = math.MaxInt32
+			old.Generation = beforeTakeover
 			return old, nil
 		}
 		since = t.ID

@@ -157,8 +157,11 @@ func (p *pollParams) generation() int32 {
 // whether the group has removed it or has only rebalanced.
 func (p *pollParams) fenced(err error) error {
 	if p.ack != nil && (errors.Is(err, group.ErrIllegalGeneration) || errors.Is(err, group.ErrUnknownMember)) {
-		return &problem.Error{Code: problem.CodeFencedGeneration, Cause: err, Detail: "the ack belongs to generation " +
-			strconv.Itoa(int(p.ack.Generation)) + " and the group has rebalanced since: poll without ack; " +
+		why := "the ack belongs to generation " + strconv.Itoa(int(p.ack.Generation)) + " and the group has rebalanced since"
+		if p.ack.Generation == beforeTakeover {
+			why = "the ack is from before the promotion of this cluster"
+		}
+		return &problem.Error{Code: problem.CodeFencedGeneration, Cause: err, Detail: why + ": poll without ack; " +
 			"unacknowledged records are redelivered to the partition's new owner"}
 	}
 	return err

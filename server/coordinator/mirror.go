@@ -36,8 +36,8 @@ const (
 type MirroredGroup struct {
 	Group   string
 	Offsets []Committed
-
-	resuming bool // a consumer is about to start from the offsets, so the group may have members
+	// DespiteMembers is for a consumer that is about to start from the offsets, and for offsets beyond a log's end.
+	DespiteMembers bool `json:",omitempty"`
 }
 
 // MirrorResult is the outcome for one group. If it is zero, the group has the offsets.
@@ -167,7 +167,7 @@ func (s *shard) mirror(ctx context.Context, since map[string]int64, g MirroredGr
 		s.mu.Lock()
 		e, err := s.entry(g.Group, true)
 		if err == nil {
-			skipped = s.usedHere(e, since, g.resuming)
+			skipped = s.usedHere(e, since, g.DespiteMembers)
 		}
 		if err != nil || skipped != "" {
 			s.mu.Unlock()
@@ -184,8 +184,8 @@ func (s *shard) mirror(ctx context.Context, since map[string]int64, g MirroredGr
 }
 
 // usedHere returns why a mirror must leave the group alone, or "". Called with mu held.
-func (s *shard) usedHere(e *entry, since map[string]int64, resuming bool) string {
-	if e.g.Size() > 0 && !resuming {
+func (s *shard) usedHere(e *entry, since map[string]int64, despiteMembers bool) string {
+	if e.g.Size() > 0 && !despiteMembers {
 		return skipMembers
 	}
 	for tp, k := range e.offsets {

@@ -24,7 +24,7 @@ func (s *shard) resume(ctx context.Context, id string, topics []string) (release
 	if err != nil {
 		return nil, err
 	}
-	g := MirroredGroup{Group: id, Offsets: latest.Offsets, resuming: true}
+	g := MirroredGroup{Group: id, Offsets: latest.Offsets, DespiteMembers: true}
 	if len(g.Offsets) == 0 || g.invalid() != "" {
 		return func() {}, nil
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/test/wait"
@@ -185,4 +186,17 @@ func TestStandbyCopiesATrimOfAnIdlePartition(t *testing.T) {
 		o, err := n.Broker.Offsets(t.Context(), "t", 0)
 		return o.LogStart == 1, err
 	})
+}
+
+func TestReceiptOfAPartitionAddedAfterAPromotion(t *testing.T) {
+	_, n := startStandby(t)
+	promoteStandby(t, n, false)
+	if _, err := n.Broker.AddPartitions(t.Context(), "t", server.Growth{Total: 2}); err != nil {
+		t.Fatal(err)
+	}
+	produce(t, n, "t?partition=1", "job")
+	jobs := wantJobValues(t, n, "job")
+	n.Restart()
+	acceptJobs(t, n, jobs)
+	wantJobValues(t, n)
 }

@@ -40,6 +40,7 @@ func (s *standby) adopt(ctx context.Context, m *catalog.Mirror) error {
 	forks, caughtUpAt := map[server.TopicID][]int64{}, s.now()
 	var replaced []*hosted.TopicEntry
 	var kept []string
+	var hasTail bool
 	for i, e := range topics {
 		if _, named := s.sourceTopics[e.Topic.Name]; !named && !s.sourceHad(e) {
 			kept = append(kept, e.Topic.Name)
@@ -50,11 +51,17 @@ func (s *standby) adopt(ctx context.Context, m *catalog.Mirror) error {
 			return err
 		}
 		replaced = append(replaced, e)
+		for p, fork := range forks[e.Topic.ID] {
+			hasTail = hasTail || fork < offsets[i][p].Offsets.LogEnd
+		}
 		if len(takeovers) > 0 {
 			caughtUpAt = time.UnixMilli(takeovers[0].ID)
 		}
 	}
-	err = cmp.Or(s.rewindState(ctx, forks), s.saveSchemas(ctx, m.Standby.AdoptedAt))
+	err = cmp.Or(s.rewindGroups(ctx, forks, false), s.saveSchemas(ctx, m.Standby.AdoptedAt))
+	if err == nil && hasTail {
+		err = s.rewindState(ctx, forks)
+	}
 	if err == nil {
 		err = forEach(len(replaced), func(i int) error { return s.adoptTopic(ctx, m, replaced[i], forks[replaced[i].Topic.ID], caughtUpAt) })
 	}
@@ -74,7 +81,13 @@ func (s *standby) adopt(ctx context.Context, m *catalog.Mirror) error {
 func (s *standby) rewindState(ctx context.Context, forks map[server.TopicID][]int64) error {
 	clear(s.positions)
 	s.waiting = nil
-	if err := cmp.Or(s.rewindGroups(ctx, forks, false), s.rebaseQueues(ctx, forks, 0)); err != nil {
+	s.state.mu.Lock()
+	delete(s.state.kinds, mirrorspec.SyncState)
+	s.state.mu.Unlock()
+	if err := s.update(ctx, func(m *catalog.Mirror) error { m.LastSync.State = time.Time{}; return nil }); err != nil {
+		return err
+	}
+	if err := cmp.Or(s.rewindGroups(ctx, forks, true), s.rebaseQueues(ctx, forks, 0)); err != nil {
 		return err
 	}
 	logs := slices.Concat(feed.Offsets(ctx, s.o.Broker, feed.Logs(s.replicas.Cache()))...)
@@ -212,6 +225,9 @@ func (s *standby) rewindDiverged(ctx context.Context, m *catalog.Mirror) error {
 			fork, err = s.firstDifference(ctx, m, e, p)
 		}
 		if err == nil {
+			err = s.checkCut(ctx, e, name.Number, server.MaxOffset) // that every replica is running
+		}
+		if err == nil && fork < p.Offsets.LogEnd {
 			forks := slices.Repeat([]int64{server.MaxOffset}, len(e.Partitions))
 			forks[name.Number] = fork
 			err = s.rewindState(ctx, map[server.TopicID][]int64{e.Topic.ID: forks})

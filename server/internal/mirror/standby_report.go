@@ -58,7 +58,7 @@ func assessStandby(m *catalog.Mirror, force bool, report *syncReport) (warnings 
 		return nil
 	}
 	if force && (m.Standby.Adopting || report.last().State.IsZero()) {
-		warnings = append(warnings, "the first copy may be incomplete, so any partition may lack records, and any job may run again")
+		warnings = append(warnings, "the copy may be incomplete, so any partition may lack records, any job may run again, and any retried transaction may be written again")
 	}
 	if force {
 		warnings = append(warnings,

@@ -131,21 +131,26 @@ func IsExempt(ctx context.Context) bool { return ctx.Value(exemptKey{}) != nil }
 type Log interface {
 	outcome.Proposer
 	View(func(*meta.Image))
+	Await(ctx context.Context, index uint64) error
 }
 
 // Propose is outcome.Propose, but a read-only cluster rejects the commands that change what a standby copies.
 func Propose(ctx context.Context, log Log, cmd meta.Command) (meta.Result, error) {
 	var s State
-	var copied bool
+	var copied, followed bool
 	log.View(func(img *meta.Image) {
 		s = Of(img)
+		_, followed = img.Entry(spaces.StandbyMark, spaces.StandbyMark)
 		copied = !IsExempt(ctx) && s.changesCopy(img, cmd)
 	})
 	if copied && s.Reason() != "" {
 		return meta.Result{}, s.Err()
 	}
 	res, err := outcome.Propose(ctx, log, cmd)
-	if copied && err == nil { // every node knows of a seal before the standby's last copy
+	if copied && followed && err == nil { // a standby's last copy has all that precedes its seal
+		if err := log.Await(ctx, res.Index); err != nil {
+			return res, fmt.Errorf("%w: %v", raft.ErrOutcomeUnknown, err)
+		}
 		log.View(func(img *meta.Image) { s = Of(img) })
 		if s.Fence.Stage == Sealed && s.Fence.Version < res.Index {
 			err = fmt.Errorf("%w: %v", raft.ErrOutcomeUnknown, s.Err())
