@@ -418,3 +418,16 @@ func (c *compaction) swap(group []segment.Segment, w *rewriter) bool {
 	l.s.releaseTailCost(l.tail.dropBelow(seg.End.Next))
 	return true
 }
+
+// CompactableEnd returns the offset below which a record may have made compaction remove an older one.
+func (l *Log) CompactableEnd() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	end := l.cleaned
+	for _, seg := range l.segs {
+		if seg.Sealed {
+			end = max(end, seg.End.Next)
+		}
+	}
+	return end
+}

@@ -9,11 +9,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -131,6 +133,7 @@ func TestStandbyResumesADivergedPartition(t *testing.T) {
 func TestStandbyAfterADrill(t *testing.T) {
 	source, n := startStandby(t)
 	produceValues(t, source, "t", "a", "b")
+	produce(t, source, "grown", "copied")
 	copied := addVersion(t, source, "s", schema.Avro, `"int"`)
 	awaitStandby(t, n)
 	promoteStandby(t, n, true)
@@ -139,14 +142,33 @@ func TestStandbyAfterADrill(t *testing.T) {
 	}
 	acceptJobs(t, n, wantJobValues(t, n, "a", "b"))
 	call(t, n, "DELETE /v1/topics/t/partitions/0/records?before=1", "")
+	if _, err := n.Broker.AddPartitions(t.Context(), "grown", server.Growth{Total: 2}); err != nil {
+		t.Fatal(err)
+	}
+	produce(t, n, "grown?partition=1", "drill")
+	produce(t, n, "later", "drill")
+	wantProblem(t, call(t, n, "POST /v1/mirrors/m/promote", ""), http.StatusConflict, "has copied nothing since")
 	call(t, n, "DELETE /v1/mirrors/m", "").want(t, http.StatusNoContent)
 
 	createMirror(t, n, standbySettings(true, source))
 	if got := setAside(t, n, awaitStandby(t, n), "__schemas"); !strings.Contains(got, "long") || strings.Contains(got, "int") {
 		t.Errorf("%q is set aside", got)
 	}
+	produce(t, source, "later", "copied")
+	call(t, n, "PUT /v1/groups/g/offsets", `{"topic":"t","to":"earliest"}`, jsonType).want(t, http.StatusOK)
+	call(t, source, "PUT /v1/groups/g/offsets", `{"topic":"t","to":"latest"}`, jsonType).want(t, http.StatusOK)
+	m := awaitStandby(t, n)
 	promoteStandby(t, n, false)
 	wantJobValues(t, n, "a", "b")
+	for _, topic := range []string{"grown", "later"} {
+		wantValues(t, n, topic, "copied")
+		if got := setAside(t, n, m, topic); got != "drill" {
+			t.Errorf("%s has %q set aside", topic, got)
+		}
+	}
+	if got := committed(t, n, "g"); got != "[2]" {
+		t.Errorf("the group is at %s", got)
+	}
 }
 
 func TestPlainMirrorNamesWhatOnlyAStandbyCopies(t *testing.T) {
@@ -199,4 +221,19 @@ func TestReceiptOfAPartitionAddedAfterAPromotion(t *testing.T) {
 	n.Restart()
 	acceptJobs(t, n, jobs)
 	wantJobValues(t, n)
+}
+
+func TestFailbackRestoresAValueThatTheTailHasReplaced(t *testing.T) {
+	old, n := startStandby(t, WithConfig(func(c *config.Config) { c.RetentionCheckInterval = 100 * time.Millisecond }))
+	createSourceTopic(t, old, "table", 1, map[string]string{"cleanup.policy": "compact", "segment.bytes": "65536", "min.cleanable.dirty.ratio": "0"})
+	produceValues(t, old, "table", "replaced", "kept")
+	pauseStandby(t, n)
+	wait.UntilState(t, "the compaction", func() (bool, any) {
+		produce(t, old, "table?key=replaced", strings.Repeat(".", 20_000))
+		return values(t, old, "table", 0, "")[0] == "kept", nil
+	})
+	promoteStandby(t, n, true)
+	createMirror(t, old, standbySettings(true, n))
+	awaitStandby(t, old)
+	wantValues(t, old, "table", "replaced", "kept")
 }

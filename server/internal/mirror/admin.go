@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -119,7 +120,7 @@ func (s *Service) prepare(c *catalog.Catalog, name string, requested mirrorspec.
 	case m == nil && len(c.Mirrors) >= mirrorspec.MaxMirrors:
 		return requested, mirrorspec.Invalidf("the cluster has %d mirrors, which is the limit; delete one, or add the topics to one", mirrorspec.MaxMirrors)
 	case m == nil:
-	case createOnly:
+	case createOnly && !(m.Promoted && requested.Standby && requested.Adopt): // a failback must not seem to exist
 		return requested, errorf(mirrorspec.ErrExists, "%q", name)
 	case m.Promoted:
 		return requested, mirrorspec.Invalidf("mirror %s is promoted; delete it, and create a new one", name)
@@ -219,6 +220,8 @@ func unavailable(settings *mirrorspec.Settings, err error) error {
 	switch _, closed := errors.AsType[*kgo.ErrFirstReadEOF](err); {
 	case errors.Is(err, kerr.SaslAuthenticationFailed), errors.Is(err, kerr.UnsupportedSaslMechanism), errors.Is(err, kerr.IllegalSaslState):
 		hint = "; check the user, the password and the mechanism, which is " + settings.SourceMechanism
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		hint = "; set source_ca, which for Chronik's own certificates is its ca.crt"
 	case closed || errors.Is(err, io.EOF):
 		hint = "; check that the address is a Kafka listener, and whether it needs TLS, a certificate or a login"
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
@@ -29,6 +30,7 @@ type request struct {
 	Verify  *verifyRequest `json:"verify,omitempty"`
 	Log     *logRequest    `json:"log,omitempty"`
 	Settle  bool           `json:"settle,omitempty"`
+	Removed uuid.UUID      `json:"removed,omitzero"` // the id of a deleted topic, of which the node must have no log
 }
 
 type response struct {
@@ -64,6 +66,12 @@ func (s *Service) serve(ctx context.Context, req request) (res response, err err
 	}
 	if req.Verify != nil {
 		res.Verified, err = s.serveVerify(ctx, *req.Verify)
+		return res, err
+	}
+	if req.Removed != uuid.Nil {
+		if logs, _ := s.replicas.RetiredLogs(server.TopicID(req.Removed), meta.MaxPartitions); len(logs) > 0 {
+			err = errors.New("the logs of a deleted topic are still being removed")
+		}
 		return res, err
 	}
 	if req.Log != nil {

@@ -209,7 +209,7 @@ func (s *Service) awaitCommits(ctx context.Context, r *resumer, m *catalog.Mirro
 		}
 		offsets, _ = offsetsync.Clamp(commits, logs)
 		awaited := slices.DeleteFunc(slices.Clone(commits), stopped)
-		if copied, clamped := offsetsync.Clamp(awaited, logs); clamped || len(copied) < len(awaited) {
+		if copied, clamped := offsetsync.Clamp(awaited, logs); !m.Promoted && (clamped || len(copied) < len(awaited)) {
 			return errBeyondCopy
 		}
 		return nil

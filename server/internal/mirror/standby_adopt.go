@@ -179,20 +179,39 @@ func (s *standby) firstDifference(ctx context.Context, m *catalog.Mirror, e *hos
 }
 
 func (s *standby) adoptTopic(ctx context.Context, m *catalog.Mirror, e *hosted.TopicEntry, forks []int64, caughtUpAt time.Time) error {
-	from := map[int32]int64{}
-	for p, fork := range forks {
-		from[int32(p)] = fork
-	}
-	cuts, err := s.setAside(ctx, e, from, m.Standby.AdoptedAt)
+	cuts, err := s.setAside(ctx, e, byPartition(forks), m.Standby.AdoptedAt)
 	if err != nil {
 		return err
 	} else if s.sourceTopics[e.Topic.Name].ID != uuid.UUID(e.Topic.ID) {
 		return s.topics.DeleteTopic(ctx, e.Topic.Name)
+	} else if e.Topic.Partitions > s.sourceTopics[e.Topic.Name].Partitions {
+		return s.dropGrown(ctx, e)
 	}
 	if err := s.emptyTrimmed(ctx, e, cuts); err != nil {
 		return err
 	}
 	return s.rewind(ctx, e, cuts, linkOf(m, uuid.UUID(e.Topic.ID)), caughtUpAt)
+}
+
+func byPartition(offsets []int64) map[int32]int64 {
+	m := map[int32]int64{}
+	for p, offset := range offsets {
+		m[int32(p)] = offset
+	}
+	return m
+}
+
+// dropGrown deletes a topic that has more partitions than its source, so that it is copied again.
+func (s *standby) dropGrown(ctx context.Context, e *hosted.TopicEntry) error {
+	for p := range e.Topic.Partitions { // a node that missed the deletion would keep its log
+		if err := s.checkCut(ctx, e, p, server.MaxOffset); err != nil {
+			return err
+		}
+	}
+	if err := s.topics.DeleteTopic(ctx, e.Topic.Name); err != nil {
+		return err
+	}
+	return s.freeID(ctx, e.Topic.ID)
 }
 
 // emptyTrimmed lowers the cuts to 0 where this cluster has deleted records that the source keeps.

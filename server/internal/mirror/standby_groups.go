@@ -53,7 +53,7 @@ func (r *runner) deleteGroups(ctx context.Context) error {
 }
 
 // rewindGroups limits the local offsets to the records that stay, and marks them as copies. With
-// onlyAhead, it leaves the groups alone whose offsets are within those records, and waits for no consumer.
+// onlyAhead, it leaves the groups alone whose offsets are within those records.
 func (s *standby) rewindGroups(ctx context.Context, forks map[server.TopicID][]int64, onlyAhead bool) error {
 	groups, err := s.o.Groups.List(ctx)
 	if err != nil {
@@ -64,7 +64,7 @@ func (s *standby) rewindGroups(ctx context.Context, forks map[server.TopicID][]i
 		if err != nil {
 			return err
 		}
-		g, since, lowered := coordinator.MirroredGroup{Group: groups[i].Group, DespiteMembers: onlyAhead}, map[string]int64{}, false
+		g, since, lowered := coordinator.MirroredGroup{Group: groups[i].Group, DespiteMembers: true}, map[string]int64{}, false
 		for _, o := range d.Offsets {
 			if e, _ := s.replicas.Cache().Topic(o.Topic); e != nil && forks[e.Topic.ID] != nil && o.Offset >= 0 {
 				end := domain.Takeover{Ends: forks[e.Topic.ID]}.End(o.Partition)
@@ -75,8 +75,8 @@ func (s *standby) rewindGroups(ctx context.Context, forks map[server.TopicID][]i
 		if len(g.Offsets) == 0 || onlyAhead && !lowered {
 			return nil
 		}
-		if r := s.o.Groups.Mirror(ctx, since, []coordinator.MirroredGroup{g})[0]; r.Failed != "" || r.Skipped != "" && lowered && !onlyAhead {
-			return fmt.Errorf("group %.100q has read beyond the records that stay; stop its consumers: %s", g.Group, r.Failed+r.Skipped)
+		if r := s.o.Groups.Mirror(ctx, since, []coordinator.MirroredGroup{g})[0]; r.Failed != "" {
+			return fmt.Errorf("lower the offsets of group %.100q: %s", g.Group, r.Failed)
 		}
 		return nil
 	})

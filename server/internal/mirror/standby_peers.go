@@ -24,12 +24,13 @@ import (
 
 // The operations of a logRequest.
 const (
-	opAppend = "append" // appends Batch to an internal log that ends at Offset
-	opSave   = "save"   // continues a log with the records of the topic From, which begin at Offset
-	opFill   = "fill"   // appends Batch to a set-aside log, unless that is beyond Offset
-	opTrim   = "trim"   // deletes the records below Offset
-	opCut    = "cut"    // truncates the log at Offset when Epoch begins
-	opEnd    = "end"    // only returns the end of this node's replica
+	opAppend      = "append"      // appends Batch to an internal log that ends at Offset
+	opSave        = "save"        // continues a log with the records of the topic From, which begin at Offset
+	opFill        = "fill"        // appends Batch to a set-aside log, unless that is beyond Offset
+	opTrim        = "trim"        // deletes the records below Offset
+	opCut         = "cut"         // truncates the log at Offset when Epoch begins
+	opCompactable = "compactable" // returns plog.Log.CompactableEnd instead of the end
+	opEnd         = "end"         // only returns the end of this node's replica
 )
 
 // logRequest is what the controller of a standby asks of a replica.
@@ -77,6 +78,8 @@ func (s *Service) serveLog(ctx context.Context, req *logRequest) (end int64, err
 		err = s.saveRecords(ctx, log, req)
 	case opTrim:
 		_, err = s.o.Broker.Local().Trim(readonly.Exempt(ctx), log.ID(), req.Offset)
+	case opCompactable:
+		return s.replicas.CompactableEnd(log.ID()), nil
 	case opCut:
 		log.CutAtEpoch(req.Epoch, req.Offset)
 	}

@@ -85,8 +85,14 @@ func (s *standby) planCut(ctx context.Context, e *hosted.TopicEntry, p int32, fo
 		})
 		end = from
 	}
+	var compactable int64
+	for _, node := range e.Partitions[p].State().Replicas {
+		if err == nil && e.Limits.EverCompacted() && hasRecords && compactable <= fork {
+			compactable, err = s.callReplica(ctx, node, logRequest{Partition: source.Partition{Topic: e.Topic.Name, Number: p}, Op: opCompactable})
+		}
+	}
 	// The tail may have made compaction remove older values, and objects cannot be truncated. Such a log is copied again.
-	if remote, _ := e.Partitions[p].Remote(); cut <= o.LogStart || e.Limits.EverCompacted() && hasRecords || remote.End() > cut {
+	if remote, _ := e.Partitions[p].Remote(); cut <= o.LogStart || compactable > fork || remote.End() > cut {
 		cut = 0
 	}
 	return cut, hasRecords, err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"maps"
@@ -80,11 +81,14 @@ func (s *standby) copyTopic(ctx context.Context, m *catalog.Mirror, name string)
 	}
 	spec, skipped := s.specOf(name, there, &m.Settings)
 	t.Source, t.Partitions, t.SkippedConfigs = source.Identity{ClusterID: m.SourceClusterID, TopicID: there.ID}, there.Partitions, skipped
-	t.Stop = s.ensureTopic(ctx, there, spec)
+	err = s.ensureTopic(ctx, there, spec)
 	local := s.replicas.Cache().TopicByID(server.TopicID(there.ID))
-	if t.Stop.Reason != "" || local == nil {
-		return t, errors.New(t.Stop.Detail)
+	if err != nil || local == nil {
+		err = cmp.Or(err, server.ErrUnknownTopic)
+		t.Stop = createFailed(err)
+		return t, err
 	}
+	t.Stop = catalog.Stop{}
 	if !t.Linked() {
 		t.Link, t.LocalID, t.Since, t.Initial = linkOf(m, there.ID), there.ID, s.now(), there.Partitions
 	}
@@ -126,22 +130,40 @@ func (s *standby) specOf(name string, there feed.Topic, settings *mirrorspec.Set
 	return spec, skipped
 }
 
-// ensureTopic returns why the cluster cannot have a topic with the source's id.
-func (s *standby) ensureTopic(ctx context.Context, there feed.Topic, spec server.TopicSpec) catalog.Stop {
+// ensureTopic creates a topic with the source's id. It sets a local one aside that has the name.
+func (s *standby) ensureTopic(ctx context.Context, there feed.Topic, spec server.TopicSpec) error {
 	id := server.TopicID(there.ID)
-	switch local, _ := s.replicas.Cache().Topic(spec.Name); {
-	case local == nil && s.meta.Retired(id):
-		return createFailed(errors.New("the backup still needs the logs of a deleted topic with the same id"))
-	case local == nil:
-		if _, err := s.topics.CreateTopicWithID(ctx, id, spec); err != nil {
-			return createFailed(err)
+	if local, _ := s.replicas.Cache().Topic(spec.Name); local != nil && local.Topic.ID == id {
+		return nil
+	} else if local != nil {
+		if _, err := s.setAside(ctx, local, byPartition(make([]int64, len(local.Partitions))), local.Topic.CreatedAt); err != nil {
+			return err
 		}
-	case local.Topic.ID != id:
-		return catalog.Stop{Reason: mirrorspec.TopicExists, Detail: "a local topic has this name; save its records and delete it"}
-	case local.Topic.Partitions > there.Partitions:
-		return catalog.Stop{Reason: mirrorspec.Diverged, Detail: fmt.Sprintf("the local topic has %d partitions; add the missing ones at the source", local.Topic.Partitions)}
+		if err := s.topics.DeleteTopic(ctx, spec.Name); err != nil {
+			return err
+		}
 	}
-	return catalog.Stop{}
+	if s.meta.Retired(id) {
+		if err := s.freeID(ctx, id); err != nil {
+			return err
+		}
+	}
+	_, err := s.topics.CreateTopicWithID(ctx, id, spec)
+	return err
+}
+
+// freeID waits until no live node has a log of a deleted topic, so that its id can return.
+func (s *standby) freeID(ctx context.Context, id server.TopicID) error {
+	if err := cmp.Or(s.meta.ReleaseRetired(ctx, []string{hex.EncodeToString(id[:])}), s.meta.DeleteOrphanedRanges(ctx)); err != nil {
+		return err
+	}
+	nodes := slices.DeleteFunc(s.meta.Registered(), s.meta.Fenced)
+	return forEach(len(nodes), func(i int) error {
+		return await(ctx, func() error {
+			_, err := s.call(ctx, nodes[i], request{Version: s.meta.Status().Applied, Removed: uuid.UUID(id)})
+			return err
+		})
+	})
 }
 
 func (s *standby) alterTopic(ctx context.Context, local *hosted.TopicEntry, configs map[string]string, partitions int32) (err error) {

@@ -284,7 +284,7 @@ func (r *runner) syncGroups(ctx context.Context, final []string) (synced, error)
 	var incomplete error
 	var none bool // of the partitions could be copied
 	result, err := offsetsync.Sync(ctx, offsetsync.Request{
-		Source: r.client.Client, Local: r.o.Groups, Match: m.Settings.MatchesGroup, Topics: topics, Stable: final != nil,
+		Source: r.client.Client, Local: r.o.Groups, Match: m.Settings.MatchesGroup, Topics: topics, Stable: final != nil, Overwrite: r.standby != nil,
 		Logs: func(ctx context.Context) (logs map[offsetsync.Partition]offsetsync.Log) {
 			logs, incomplete = r.localLogs(ctx, topics)
 			none = logs == nil

@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/broker/election"
 	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/plog"
 )
 
 const (
@@ -133,4 +134,12 @@ func TrimOf(start int64, lastEpoch int32, s *meta.Partition) meta.Trim {
 		lastEpoch = s.LeaderEpoch
 	}
 	return meta.Trim{Offset: start, Epoch: lastEpoch}
+}
+
+// CompactableEnd is that of this node's log, or 0 if there is none.
+func (h *Replicas) CompactableEnd(id plog.ID) int64 {
+	if log, ok := h.store.Log(id); ok {
+		return log.CompactableEnd()
+	}
+	return 0
 }

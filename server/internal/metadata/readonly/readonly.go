@@ -14,6 +14,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/internal/base/outcome"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/partition"
@@ -175,7 +176,9 @@ func (s State) changesCopy(img *meta.Image, cmd meta.Command) bool {
 		return spaces.Of(c.Space).Copied()
 	case *meta.SetEntry:
 		e, exists := img.Entry(c.Space, c.Key)
-		return c.Space == spaces.Restore || spaces.Of(c.Space).Copied() && !(c.Delete && exists && s.Owns(e))
+		// A former source still serves reads, and no longer learns of revocations.
+		revokes := s.Fence.Stage == Sealed && s.Standby.Mirror == "" && (c.Space == auth.UserSpace || c.Space == auth.TokenSpace)
+		return c.Space == spaces.Restore || spaces.Of(c.Space).Copied() && !(c.Delete && (revokes || exists && s.Owns(e)))
 	}
 	return false
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -50,6 +51,8 @@ type Request struct {
 	Logs func(ctx context.Context) map[Partition]Log
 	// Stable makes a group fail if an open transaction at the source has committed offsets for it.
 	Stable bool
+	// Overwrite replaces the offsets of groups that are in use here too.
+	Overwrite bool
 }
 
 // Result describes the groups that have offsets on the topics at the source.
@@ -83,14 +86,16 @@ func Sync(ctx context.Context, r Request) (Result, error) {
 
 	logs, since := r.Logs(ctx), map[string]int64{}
 	for p, l := range logs {
-		if topics[p.Topic] {
+		if topics[p.Topic] && r.Overwrite {
+			since[p.Topic] = math.MaxInt64
+		} else if topics[p.Topic] {
 			since[p.Topic] = l.Since.UnixMilli()
 		}
 	}
 	var groups []coordinator.MirroredGroup
 	clamped := map[string]bool{}
 	for _, id := range slices.Sorted(maps.Keys(offsets)) {
-		g := coordinator.MirroredGroup{Group: id}
+		g := coordinator.MirroredGroup{Group: id, DespiteMembers: r.Overwrite}
 		g.Offsets, clamped[id] = Clamp(offsets[id], logs)
 		if len(g.Offsets) > 0 {
 			groups = append(groups, g)
