@@ -116,7 +116,10 @@ func (k *Listener) offsetFetch(ctx context.Context, call *call, req *kmsg.Offset
 	}
 	found := k.fetchGroup(ctx, call, &one, req.RequireStable)
 	resp.ErrorCode = found.ErrorCode
-	if req.Version < 2 && found.ErrorCode != codeNone { // no top-level error code before version 2
+	// There is no top-level error code before version 2. aiokafka ignores it in later ones, and would reset its offsets.
+	if req.Version >= 2 && found.ErrorCode == codeCoordinatorNotAvailable { // it does not retry this code
+		found.Topics = failedTopics(&one, codeNotCoordinator)
+	} else if coordinatorCode(found.ErrorCode) || req.Version < 2 && found.ErrorCode != codeNone {
 		found.Topics = failedTopics(&one, found.ErrorCode)
 	}
 	for i := range found.Topics {
