@@ -40,6 +40,10 @@ func (m *laggingMetadata) Await(context.Context, uint64) error {
 	return nil
 }
 
+type clusterWithoutSecret struct{ Cluster }
+
+func (clusterWithoutSecret) Secret() []byte { return nil }
+
 func TestOnlyUnusedStateIsObsolete(t *testing.T) {
 	q := sampleDefinition(2) // Partition 0 was reset, so it is in generation 2.
 	kept, unsubscribed, deleted := q.Subscriptions["t"].TopicID, server.TopicID{8}, server.TopicID{9}
@@ -52,7 +56,7 @@ func TestOnlyUnusedStateIsObsolete(t *testing.T) {
 	log := metalog.New(&domain.Options{})
 	log.Open(m)
 	c := &Catalog{
-		o: Options{Logger: slog.New(slog.DiscardHandler)}, entries: &entries.New(log, nil).Queues,
+		o: Options{Cluster: clusterWithoutSecret{}, Logger: slog.New(slog.DiscardHandler)}, entries: &entries.New(log, nil).Queues,
 		notes: map[string]struct{}{}, byName: map[string]definition{},
 	}
 	live := []statelog.Key{{Queue: q.ID, Topic: kept, Generation: 2}, {Queue: q.ID, Topic: kept, Partition: 1, Generation: 1}}

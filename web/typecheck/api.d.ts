@@ -135,12 +135,12 @@ declare namespace API {
   interface MirrorSettings {
     source: string[]; topics: string[]; exclude_topics?: string[]; groups?: string[]; schemas?: string; acls?: boolean;
     replication_factor?: number; configs?: { [name: string]: string }; throttle?: number; adopt?: boolean;
-    source_tls?: boolean; source_user?: string;
+    source_tls?: boolean; source_user?: string; standby?: boolean;
   }
   interface Mirror extends MirrorLag {
     name: string; settings: MirrorSettings; created_at: string; source_cluster_id?: string; error?: string;
     topic_count: number; stopped_partitions: number; sync: MirrorSync[]; promotion?: MirrorPromotion;
-    topics?: MirrorTopic[];
+    topics?: MirrorTopic[]; warnings?: string[]; set_aside?: string[];
   }
 
   // The schema registry, in Confluent's format.
