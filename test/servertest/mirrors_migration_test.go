@@ -13,10 +13,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/node"
+	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/security"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -45,8 +47,12 @@ func wantStart(t *testing.T, n *Node, group string, want int64) {
 
 func wantNoStart(t *testing.T, n *Node, group, topic string) {
 	t.Helper()
-	if at, err := startingOffset(t, n, group, topic); !errors.Is(err, kerr.CoordinatorLoadInProgress) {
-		t.Errorf("group %s starts at %d: %v", group, at, err)
+	req := kmsg.NewPtrOffsetFetchRequest()
+	req.Group, req.Topics = group, []kmsg.OffsetFetchRequestTopic{{Topic: topic, Partitions: []int32{0}}}
+	resp, err := req.RequestWith(t.Context(), kafkaClient(t, []*Node{n}, kgo.MaxVersions(kversion.V2_8_0())).SeedBrokers()[0])
+	// aiokafka reads only the code of the partition.
+	if code := kerr.CoordinatorLoadInProgress.Code; err != nil || resp.ErrorCode != code || len(resp.Topics) != 1 || resp.Topics[0].Partitions[0].ErrorCode != code {
+		t.Errorf("group %s gets %+v: %v", group, resp, err)
 	}
 }
 
@@ -176,6 +182,21 @@ func TestPromotedTeamChangesItsSchemas(t *testing.T) {
 	awaitPromotion(t, target, "complete")
 	for subject, id := range map[string]string{"t-value": `"id":100000002,`, "t-eu-value": `"id":2,`} {
 		wantListed(t, []string{string(call(t, target, "GET /registry/subjects/"+subject+"/versions/latest", "").body)}, id)
+	}
+}
+
+func TestMirrorOfOneTeamLeavesSchemaIDsToTheSource(t *testing.T) {
+	parallel(t)
+	source, target := startMirrorPair(t)
+	createSourceTopic(t, source, "t", 1, nil)
+	settings := mirrorSettings([]*Node{source}, "t*")
+	settings.Schemas = source.URL + "/registry"
+	createMirror(t, target, settings)
+	awaitCopied(t, source, target, "t")
+	beginPromotion(t, target, client.MirrorPromoteOptions{})
+	awaitPromotion(t, target, "complete")
+	if id := addVersion(t, target, "t-value", schema.Avro, `"int"`).ID; id != 100_000_001 {
+		t.Errorf("the id is %d", id)
 	}
 }
 

@@ -35,8 +35,8 @@ func (s *Service) Promote(ctx context.Context, name string, req mirrorspec.Promo
 	if err := cmp.Or(checkWhole(m, req.Topics), err); err != nil {
 		return mirrorspec.Promotion{}, err
 	} else if m.Standby.Writable && !m.Promotion.Running() { // the other cluster may have taken over since
-		return mirrorspec.Promotion{}, errorf(mirrorspec.ErrPromotionBlocked, "standby %s was promoted at %s, and has copied nothing since; "+
-			"for a failback, delete it and create it again with adopt", name, m.Promotion.EndedAt.Format(time.RFC3339))
+		return mirrorspec.Promotion{}, errorf(mirrorspec.ErrPromotionBlocked, "the promotion of standby %s succeeded at %s, and it has copied nothing since; "+
+			"if the other cluster has taken over again, delete it and create it again with adopt", name, m.Promotion.EndedAt.Format(time.RFC3339))
 	} else if req.DryRun {
 		return s.dryRun(ctx, c, m, topics, req)
 	}

@@ -296,6 +296,9 @@ func (r *runner) complete(ctx context.Context, m *catalog.Mirror) error {
 		if m.Promotion.Force {
 			skip = skippedSchemaIDs
 		}
+		if err := r.leaveSchemaIDs(ctx, &m.Settings); err != nil {
+			return err
+		}
 		if err := r.releaseRegistry(ctx, skip); err != nil {
 			return err
 		}

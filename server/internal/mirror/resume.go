@@ -209,7 +209,10 @@ func (s *Service) awaitCommits(ctx context.Context, r *resumer, m *catalog.Mirro
 		}
 		offsets, _ = offsetsync.Clamp(commits, logs)
 		awaited := slices.DeleteFunc(slices.Clone(commits), stopped)
-		if copied, clamped := offsetsync.Clamp(awaited, logs); !m.Promoted && (clamped || len(copied) < len(awaited)) {
+		if m.Promoted && err == nil { // no more records will arrive
+			return nil
+		}
+		if copied, clamped := offsetsync.Clamp(awaited, logs); clamped || len(copied) < len(awaited) {
 			return errBeyondCopy
 		}
 		return nil

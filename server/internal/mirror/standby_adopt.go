@@ -208,10 +208,7 @@ func (s *standby) dropGrown(ctx context.Context, e *hosted.TopicEntry) error {
 			return err
 		}
 	}
-	if err := s.topics.DeleteTopic(ctx, e.Topic.Name); err != nil {
-		return err
-	}
-	return s.freeID(ctx, e.Topic.ID)
+	return s.topics.DeleteTopic(ctx, e.Topic.Name)
 }
 
 // emptyTrimmed lowers the cuts to 0 where this cluster has deleted records that the source keeps.

@@ -87,7 +87,7 @@ func (s *standby) planCut(ctx context.Context, e *hosted.TopicEntry, p int32, fo
 	}
 	var compactable int64
 	for _, node := range e.Partitions[p].State().Replicas {
-		if err == nil && e.Limits.EverCompacted() && hasRecords && compactable <= fork {
+		if err == nil && e.Limits.EverCompacted() && hasRecords && cut > o.LogStart && compactable <= fork {
 			compactable, err = s.callReplica(ctx, node, logRequest{Partition: source.Partition{Topic: e.Topic.Name, Number: p}, Op: opCompactable})
 		}
 	}

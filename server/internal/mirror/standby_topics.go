@@ -81,7 +81,7 @@ func (s *standby) copyTopic(ctx context.Context, m *catalog.Mirror, name string)
 	}
 	spec, skipped := s.specOf(name, there, &m.Settings)
 	t.Source, t.Partitions, t.SkippedConfigs = source.Identity{ClusterID: m.SourceClusterID, TopicID: there.ID}, there.Partitions, skipped
-	err = s.ensureTopic(ctx, there, spec)
+	err = s.ensureTopic(ctx, m, there, spec)
 	local := s.replicas.Cache().TopicByID(server.TopicID(there.ID))
 	if err != nil || local == nil {
 		err = cmp.Or(err, server.ErrUnknownTopic)
@@ -131,7 +131,7 @@ func (s *standby) specOf(name string, there feed.Topic, settings *mirrorspec.Set
 }
 
 // ensureTopic creates a topic with the source's id. It sets a local one aside that has the name.
-func (s *standby) ensureTopic(ctx context.Context, there feed.Topic, spec server.TopicSpec) error {
+func (s *standby) ensureTopic(ctx context.Context, m *catalog.Mirror, there feed.Topic, spec server.TopicSpec) error {
 	id := server.TopicID(there.ID)
 	if local, _ := s.replicas.Cache().Topic(spec.Name); local != nil && local.Topic.ID == id {
 		return nil
@@ -143,7 +143,7 @@ func (s *standby) ensureTopic(ctx context.Context, there feed.Topic, spec server
 			return err
 		}
 	}
-	if s.meta.Retired(id) {
+	if s.meta.Retired(id) || !m.Standby.AdoptedAt.IsZero() { // see dropGrown
 		if err := s.freeID(ctx, id); err != nil {
 			return err
 		}

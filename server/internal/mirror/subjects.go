@@ -8,6 +8,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
@@ -64,6 +65,14 @@ func (s *Service) openSubjects(ctx context.Context) error {
 		return fmt.Errorf("open the subjects of the promoted topics: %w", err)
 	}
 	return nil
+}
+
+// leaveSchemaIDs leaves a range of ids to the source if it may keep other topics, which another mirror can move later.
+func (s *Service) leaveSchemaIDs(ctx context.Context, settings *mirrorspec.Settings) error {
+	if whole := slices.Contains(settings.Topics, "*") && len(settings.ExcludeTopics) == 0; whole || !s.meta.Allows(format.PartialPromotions) {
+		return nil
+	}
+	return s.o.Schemas.OpenSubjects(ctx, func(string) bool { return false })
 }
 
 // finalSubjects selects the subjects that stop following the source with the running promotion.

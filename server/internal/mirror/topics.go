@@ -148,7 +148,8 @@ func (x *topicSync) doubtSetbacks(ctx context.Context, names []string) {
 	}
 	views, err := x.client.DescribeAtEach(ctx, x.source.BrokerIDs, doubted)
 	for _, name := range doubted {
-		if err != nil || slices.ContainsFunc(views, func(view source.Metadata) bool { return !setBack(&view, name) }) {
+		// A broker that has just started lists no brokers and no topics.
+		if err != nil || len(views) == 0 || slices.ContainsFunc(views, func(view source.Metadata) bool { return !setBack(&view, name) }) {
 			x.source.Topics[name] = source.Topic{Err: errUnconfirmed}
 		}
 	}
@@ -229,7 +230,10 @@ func createFailed(err error) catalog.Stop {
 }
 
 func (x *topicSync) link(t *catalog.Topic, local *hosted.TopicEntry, adopted int32) {
-	t.Link, t.LocalID, t.Since, t.Adopted = uuid.New(), uuid.UUID(local.Topic.ID), x.now(), adopted
+	t.Link, t.LocalID, t.Adopted = uuid.New(), uuid.UUID(local.Topic.ID), adopted
+	if t.Since.IsZero() { // otherwise the groups that have moved keep their commits
+		t.Since = x.now()
+	}
 	t.Partitions = max(t.Partitions, local.Topic.Partitions)
 	t.Initial = max(t.Partitions, int32(len(x.source.Topics[local.Topic.Name].Leaders)))
 }

@@ -151,14 +151,21 @@ func (p *plan) keepGroupACLs(source []auth.ACL) (allowed []auth.Pattern) {
 		a.Pattern = auth.Pattern{}
 		patterns[a] = append(patterns[a], pattern)
 	}
-	seen := map[auth.Pattern]bool{}
+	seen, moved := map[auth.Pattern]bool{}, p.frozenReaders(source)
+	var kept []auth.ACL
+	for _, e := range p.stored {
+		if e.Type == auth.Group && !e.Deny && moved[e.Principal] && e.ownedBy(p.mirror) {
+			kept = append(kept, e.ACL)
+		}
+	}
 	for _, e := range p.stored {
 		if e.Type != auth.Group || !e.ownedBy(p.mirror) {
 			continue
 		}
 		key := e.ACL
 		key.Pattern = auth.Pattern{}
-		if slices.ContainsFunc(patterns[key], func(outer auth.Pattern) bool { return covers(outer, e.Pattern) }) {
+		frozen := moved[e.Principal] || e.Deny && slices.ContainsFunc(kept, func(a auth.ACL) bool { return restricts(e.ACL, a) })
+		if frozen || slices.ContainsFunc(patterns[key], func(outer auth.Pattern) bool { return covers(outer, e.Pattern) }) {
 			if p.wanted[e.ACL] = true; !e.Deny {
 				seen[e.Pattern] = true
 			}

@@ -112,6 +112,12 @@ func TestPlan(t *testing.T) {
 			source:  []string{"allow User:a Read group:former*", "deny User:a Read group:former-1"},
 			changes: []string{"+deny User:a Read group:former-1"},
 		},
+		"a reader of only frozen topics keeps its groups": {
+			frozen:  []string{"moved"},
+			owned:   []string{"allow User:a Read topic:moved", "allow User:a Read group:one", "allow User:b Read topic:*", "allow User:b Read group:one"},
+			source:  []string{"allow User:b Read topic:*"},
+			changes: []string{"-allow User:b Read group:one"},
+		},
 		"other principals are skipped": {
 			source: []string{"allow Role:ops Read topic:*", "allow Group:ops Read topic:orders", "allow Role:ops Read topic:other"}, skipped: 2,
 		},

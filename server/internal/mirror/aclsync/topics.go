@@ -150,6 +150,28 @@ func (p *plan) keepFrozen() {
 	}
 }
 
+// frozenReaders returns the principals that may read frozen topics and no mirrored one. They still need their groups.
+func (p *plan) frozenReaders(source []auth.ACL) map[string]bool {
+	reads := func(a auth.ACL, topics []string) bool {
+		return a.Type == auth.Topic && !a.Deny && (a.Operation == auth.Read || a.Operation == auth.All) && len(matching(a.Pattern, topics)) > 0
+	}
+	principals := map[string]bool{}
+	for _, e := range p.stored {
+		if e.ownedBy(p.mirror) && e.Principal != everyone && reads(e.ACL, p.r.Frozen) {
+			principals[e.Principal] = true
+		}
+	}
+	for _, a := range source {
+		if reads(a, p.r.Topics) {
+			if a.Principal == everyone {
+				return nil
+			}
+			delete(principals, a.Principal)
+		}
+	}
+	return principals
+}
+
 // keepDenies keeps the part of each copied DENY that restricts a prefix or wildcard which stays for frozen topics.
 func (p *plan) keepDenies() {
 	var owned []auth.ACL

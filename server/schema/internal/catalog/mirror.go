@@ -41,7 +41,11 @@ func OpenSubjects(c *Catalog, selected func(subject string) bool) []Change {
 	if !next.Mirrored {
 		return nil
 	} else if next.LocalAfter == 0 {
-		next.LastID += min(LocalIDGap, (math.MaxInt32-next.LastID)/2)
+		gap := int32(LocalIDGap)
+		if next.LastID >= LocalIDGap { // a mirror for each team must not use up the ids
+			gap /= 100
+		}
+		next.LastID += min(gap, (math.MaxInt32-next.LastID)/2)
 		next.LocalAfter = next.LastID
 	}
 	changes := []Change{next.change()}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -102,7 +103,11 @@ func (s *standby) tryPromotion(body object, begun func()) (complete bool) {
 	request.Go(func() { // a crash may precede the response
 		s.r.eventually("the promotion has begun", func() error {
 			ids = append(ids[1:], ids[0])
-			return s.send(s.ctx, ids[0], "POST "+mirrorPath+"/promote", toJSON(body), jsonType).err()
+			err := s.send(s.ctx, ids[0], "POST "+mirrorPath+"/promote", toJSON(body), jsonType).err()
+			if err != nil && strings.Contains(err.Error(), " succeeded at ") { // the response to an earlier attempt was lost
+				return nil
+			}
+			return err
 		})
 	})
 	begun()
