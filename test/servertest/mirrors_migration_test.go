@@ -49,7 +49,11 @@ func wantNoStart(t *testing.T, n *Node, group, topic string) {
 	t.Helper()
 	req := kmsg.NewPtrOffsetFetchRequest()
 	req.Group, req.Topics = group, []kmsg.OffsetFetchRequestTopic{{Topic: topic, Partitions: []int32{0}}}
-	resp, err := req.RequestWith(t.Context(), kafkaClient(t, []*Node{n}, kgo.MaxVersions(kversion.V2_8_0())).SeedBrokers()[0])
+	cl := kafkaClient(t, []*Node{n}, kgo.MaxVersions(kversion.V2_8_0()))
+	if _, err := cl.Request(t.Context(), &kmsg.DescribeGroupsRequest{Groups: []string{group}}); err != nil { // this waits for the coordinator
+		t.Fatal(err)
+	}
+	resp, err := req.RequestWith(t.Context(), cl.SeedBrokers()[0])
 	// aiokafka reads only the code of the partition.
 	if code := kerr.CoordinatorLoadInProgress.Code; err != nil || resp.ErrorCode != code || len(resp.Topics) != 1 || resp.Topics[0].Partitions[0].ErrorCode != code {
 		t.Errorf("group %s gets %+v: %v", group, resp, err)

@@ -9,13 +9,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/client"
-	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -224,13 +222,13 @@ func TestReceiptOfAPartitionAddedAfterAPromotion(t *testing.T) {
 }
 
 func TestFailbackRestoresAValueThatTheTailHasReplaced(t *testing.T) {
-	old, n := startStandby(t, WithConfig(func(c *config.Config) { c.RetentionCheckInterval = 100 * time.Millisecond }))
-	createSourceTopic(t, old, "table", 1, map[string]string{"cleanup.policy": "compact", "segment.bytes": "65536", "min.cleanable.dirty.ratio": "0"})
+	old, n := startStandby(t)
+	createSourceTopic(t, old, "table", 1, map[string]string{"cleanup.policy": "compact", "max.compaction.lag.ms": "1", "min.cleanable.dirty.ratio": "0"})
 	produceValues(t, old, "table", "replaced", "kept")
 	pauseStandby(t, n)
-	wait.UntilState(t, "the compaction", func() (bool, any) {
-		produce(t, old, "table?key=replaced", strings.Repeat(".", 20_000))
-		return values(t, old, "table", 0, "")[0] == "kept", nil
+	produce(t, old, "table?key=replaced", "uncopied")
+	wait.Until(t, "the compaction", func() bool {
+		return old.Node().Maintain(t.Context()) == nil && values(t, old, "table", 0, "")[0] == "kept"
 	})
 	promoteStandby(t, n, true)
 	createMirror(t, old, standbySettings(true, n))
