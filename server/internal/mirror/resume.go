@@ -212,7 +212,7 @@ func (s *Service) awaitCommits(ctx context.Context, r *resumer, m *catalog.Mirro
 		if m.Promoted && err == nil { // no more records will arrive
 			return nil
 		}
-		if copied, clamped := offsetsync.Clamp(awaited, logs); clamped || len(copied) < len(awaited) {
+		if copied, clamped := offsetsync.Clamp(awaited, logs); clamped && !m.Promoted || len(copied) < len(awaited) {
 			return errBeyondCopy
 		}
 		return nil

@@ -164,11 +164,12 @@ func (p *plan) keepGroupACLs(source []auth.ACL) (allowed []auth.Pattern) {
 		}
 		key := e.ACL
 		key.Pattern = auth.Pattern{}
-		frozen := moved[e.Principal] || e.Deny && slices.ContainsFunc(kept, func(a auth.ACL) bool { return restricts(e.ACL, a) })
-		if frozen || slices.ContainsFunc(patterns[key], func(outer auth.Pattern) bool { return covers(outer, e.Pattern) }) {
+		if moved[e.Principal] || slices.ContainsFunc(patterns[key], func(outer auth.Pattern) bool { return covers(outer, e.Pattern) }) {
 			if p.wanted[e.ACL] = true; !e.Deny {
 				seen[e.Pattern] = true
 			}
+		} else if e.Deny {
+			p.keepDenyFor(e.ACL, kept)
 		}
 	}
 	return slices.Collect(maps.Keys(seen))

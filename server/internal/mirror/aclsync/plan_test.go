@@ -118,6 +118,16 @@ func TestPlan(t *testing.T) {
 			source:  []string{"allow User:b Read topic:*"},
 			changes: []string{"-allow User:b Read group:one"},
 		},
+		"a revoked reader of mirrored topics loses its groups": {
+			frozen:  []string{"moved"},
+			owned:   []string{"allow User:b Read topic:*", "allow User:b Read group:one"},
+			changes: []string{"+allow User:b Read topic:moved", "-allow User:b Read topic:*", "-allow User:b Read group:one"},
+		},
+		"a lifted group DENY stays only for readers of frozen topics": {
+			frozen:  []string{"moved"},
+			owned:   []string{"allow User:a Read topic:moved", "allow User:a Read group:app-*", "deny User:* Read group:app-1"},
+			changes: []string{"+deny User:a Read group:app-1", "-deny User:* Read group:app-1"},
+		},
 		"other principals are skipped": {
 			source: []string{"allow Role:ops Read topic:*", "allow Group:ops Read topic:orders", "allow Role:ops Read topic:other"}, skipped: 2,
 		},

@@ -161,6 +161,11 @@ func (p *plan) frozenReaders(source []auth.ACL) map[string]bool {
 			principals[e.Principal] = true
 		}
 	}
+	for _, e := range p.stored { // a revocation of everything must include the groups
+		if e.ownedBy(p.mirror) && reads(e.ACL, p.r.Topics) {
+			delete(principals, e.Principal)
+		}
+	}
 	for _, a := range source {
 		if reads(a, p.r.Topics) {
 			if a.Principal == everyone {
@@ -170,6 +175,17 @@ func (p *plan) frozenReaders(source []auth.ACL) map[string]bool {
 		}
 	}
 	return principals
+}
+
+// keepDenyFor keeps a deleted DENY only for the principals whose remaining ALLOW it restricts.
+func (p *plan) keepDenyFor(deny auth.ACL, allows []auth.ACL) {
+	for _, a := range allows {
+		if restricts(deny, a) {
+			own := deny
+			own.Principal = a.Principal
+			p.wanted[own] = true
+		}
+	}
 }
 
 // keepDenies keeps the part of each copied DENY that restricts a prefix or wildcard which stays for frozen topics.
