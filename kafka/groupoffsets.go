@@ -164,7 +164,8 @@ func (k *Listener) fetchGroup(ctx context.Context, call *call, want *kmsg.Offset
 ) kmsg.OffsetFetchResponseGroup {
 	result := kmsg.NewOffsetFetchResponseGroup()
 	result.Group = want.Group
-	who := coordinator.Committer{Group: want.Group, Generation: -1}
+	var reads []string
+	who := coordinator.Committer{Group: want.Group, Generation: -1, Reads: &reads}
 	if want.MemberID != nil {
 		who.MemberID, who.Generation = *want.MemberID, want.MemberEpoch
 	}
@@ -175,7 +176,7 @@ func (k *Listener) fetchGroup(ctx context.Context, call *call, want *kmsg.Offset
 	for i := 0; err == nil && i < len(want.Topics); i++ {
 		names[i], codes[i] = k.fetchedTopic(call, &want.Topics[i])
 		if codes[i] == codeNone {
-			who.Reads = append(who.Reads, names[i])
+			reads = append(reads, names[i])
 		}
 	}
 	if err == nil && stable {

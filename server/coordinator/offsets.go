@@ -20,8 +20,8 @@ type Committer struct {
 	// Transactional is as in group.Claim. HTTP transactions leave it unset: they have no
 	// transactional ID of their own that would fence a former member.
 	Transactional bool `json:",omitempty"`
-	// Reads is for OffsetsFor. It has the topics that a consumer is about to read.
-	Reads []string `json:"-"`
+	// Reads is for OffsetsFor. It has the topics that a consumer is about to read. A pointer keeps the type comparable.
+	Reads *[]string `json:"-"`
 }
 
 func (who *Committer) claim() group.Claim {
@@ -136,7 +136,11 @@ func (c *Coordinator) offsetsFor(ctx context.Context, who Committer) (offsetsVie
 	if err != nil {
 		return offsetsView{}, err
 	}
-	release, err := s.resume(ctx, who.Group, who.Reads)
+	var reads []string
+	if who.Reads != nil {
+		reads = *who.Reads
+	}
+	release, err := s.resume(ctx, who.Group, reads)
 	if err != nil {
 		return offsetsView{}, err
 	}
