@@ -301,9 +301,13 @@ func (rs *Restorer) awaitTopic(ctx context.Context, cmd *meta.RestoreTopic, inde
 	return rs.nodes.AwaitAllNodes(ctx, index)
 }
 
-// End ends the restore. Partitions without an EndPartition stay without a leader.
+// End ends the restore on every live node. Partitions without an EndPartition stay without a leader.
 func (rs *Restorer) End(ctx context.Context) error {
-	if _, err := rs.meta.Propose(ctx, &meta.SetEntry{Space: spaces.Restore, Key: spaces.RestoreKey, Delete: true}); err != nil {
+	index, err := rs.meta.Commit(ctx, &meta.SetEntry{Space: spaces.Restore, Key: spaces.RestoreKey, Delete: true})
+	if err == nil {
+		err = rs.nodes.AwaitAllNodes(ctx, index)
+	}
+	if err != nil {
 		return fmt.Errorf("finish the restore: %w", err)
 	}
 	return nil

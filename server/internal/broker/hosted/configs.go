@@ -8,6 +8,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/topicconfig"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -26,8 +27,9 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 	codec, _ := fixedCodec(&values)
 	var readOnly error
 	if !t.Internal { // a standby's mirror has every topic, so that one change makes them all writable
-		state := h.meta.ReadOnly()
-		readOnly, values.Mirror = state.Err(), cmp.Or(state.Standby.Mirror, values.Mirror)
+		h.meta.View(func(img *meta.Image) {
+			readOnly, values.Mirror = readonly.Of(img).Err(), cmp.Or(readonly.MirrorOf(img), values.Mirror)
+		})
 	}
 	return &TopicEntry{
 		KeyUses: h.topicMeta.KeyUses(t.ID), Times: new(timeCaches), restoredAt: h.restoredAt(t),

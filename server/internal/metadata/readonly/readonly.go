@@ -84,6 +84,14 @@ func Of(img *meta.Image) (s State) {
 	return s
 }
 
+// MirrorOf returns the name of a standby's mirror, even during a restore. It is empty in any other cluster.
+func MirrorOf(img *meta.Image) string {
+	if e, ok := img.Entry(spaces.Mirrors, StandbyKey); ok {
+		return decode[Standby](e).Mirror
+	}
+	return ""
+}
+
 func decode[T any](e meta.Entry) (value T) {
 	if err := json.Unmarshal(e.Value, &value); err != nil {
 		panic(fmt.Sprintf("the metadata entry %s %q is corrupt: %v", e.Space, e.Key, err))
@@ -175,10 +183,13 @@ func (s State) changesCopy(img *meta.Image, cmd meta.Command) bool {
 	case *meta.SetEntries:
 		return spaces.Of(c.Space).Copied()
 	case *meta.SetEntry:
+		if c.Space == spaces.Restore { // the request that has ended a restore may be retried
+			return !c.Delete
+		}
 		e, exists := img.Entry(c.Space, c.Key)
 		// A former source still serves reads, and no longer learns of revocations.
 		revokes := s.Fence.Stage == Sealed && s.Standby.Mirror == "" && (c.Space == auth.UserSpace || c.Space == auth.TokenSpace)
-		return c.Space == spaces.Restore || spaces.Of(c.Space).Copied() && !(c.Delete && (revokes || exists && s.Owns(e)))
+		return spaces.Of(c.Space).Copied() && !(c.Delete && (revokes || exists && s.Owns(e)))
 	}
 	return false
 }
