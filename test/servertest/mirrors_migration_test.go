@@ -250,3 +250,28 @@ func TestPlannedPromotionUndoesOnlyTheFenceOfTheSource(t *testing.T) {
 		t.Errorf("the ACLs are %q", got)
 	}
 }
+
+func TestAdoptingAReplacedSourceKeepsLocalCommits(t *testing.T) {
+	parallel(t)
+	source, target := startMirrorPair(t)
+	line := fmt.Sprintf(`{"value":"v","timestamp":%d}`+"\n", time.Now().UnixMilli())
+	create := func() {
+		createSourceTopic(t, source, "t", 1, nil)
+		call(t, source, "POST /v1/topics/t/batches", strings.Repeat(line, 3), "Content-Type: application/x-ndjson").want(t, http.StatusOK)
+	}
+	create()
+	settings := mirrorSettings([]*Node{source}, "t")
+	settings.Adopt = true
+	createMirror(t, target, settings)
+	awaitCopied(t, source, target, "t")
+	commitOffset(t, target, "moved", "t", 3)
+
+	call(t, source, "DELETE /v1/topics/t", "").want(t, http.StatusNoContent)
+	create()
+	awaitStop(t, target, "t", "source_replaced")
+	commitOffset(t, source, "moved", "t", 1)
+	commitOffset(t, source, "stayed", "t", 2)
+	resumeMirror(t, target, false)
+	wait.Until(t, "the offset", func() bool { return committedOffset(t, target, "stayed", "t") == 2 })
+	wantStart(t, target, "moved", 3)
+}

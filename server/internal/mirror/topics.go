@@ -182,6 +182,7 @@ func (x *topicSync) syncTopic(ctx context.Context, name string) (catalog.Topic, 
 	if !t.Linked() {
 		t = catalog.Topic{Source: source.Identity{ClusterID: x.m.SourceClusterID, TopicID: x.source.Topics[name].ID}, Promotion: t.Promotion}
 		if owned { // the previous controller has failed before it stored the link, or a resume has asked for a new one
+			t.Since = x.m.Topics[name].Since
 			x.link(&t, local, local.Topic.Partitions)
 		}
 	}
