@@ -5,14 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/test/wait"
@@ -234,4 +240,70 @@ func TestFailbackRestoresAValueThatTheTailHasReplaced(t *testing.T) {
 	createMirror(t, old, standbySettings(true, n))
 	awaitStandby(t, old)
 	wantValues(t, old, "table", "replaced", "kept")
+}
+
+func TestRestoreOfAStandbyNeverAcceptsAWrite(t *testing.T) {
+	_, n := startStandby(t)
+	awaitStandby(t, n)
+	dir, nodes := TempDir(t), StartCluster(t, 3, NoSync(), WithLongSession(), WithNetwork(new(Network))).Nodes
+	if _, err := backup.Take(t.Context(), checked(t, n), dir, backupOptions()); err != nil {
+		t.Fatal(err)
+	}
+	var ends atomic.Int32
+	target, _ := url.Parse(nodes[0].URL)
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodDelete && r.URL.Path == "/v1/cluster/restore" {
+			ends.Add(1)
+			w.WriteHeader(http.StatusNoContent)
+			return
+		}
+		httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, r)
+	}))
+	defer proxy.Close()
+	c, err := client.New(proxy.URL)
+	if err == nil {
+		_, err = backup.Restore(t.Context(), c, dir, backupOptions())
+	}
+	if err != nil || ends.Load() != 1 {
+		t.Fatalf("%d requests to end the restore: %v", ends.Load(), err)
+	}
+	wantProblem(t, call(t, nodes[0], "POST /v1/topics/t/records", "1"), http.StatusConflict, "mirror")
+
+	controller := nodes[0].Node().MetadataStatus().Leader
+	broker, resume := nodes[controller-1].Broker, nodes[controller%3].Pause()
+	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+	defer cancel()
+	if broker.EndRestore(ctx) == nil {
+		t.Error("the restore has ended without a live node")
+	}
+	resume()
+	if err := broker.EndRestore(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for i, n := range nodes {
+		if topic, err := n.Broker.Topic("t"); err != nil || n.Broker.TopicLimits(topic).ReadOnly == nil {
+			t.Errorf("node %d has not applied the end of the restore: %v", i+1, err)
+		}
+	}
+}
+
+// A node that was offline from a topic's deletion until its id returned would keep the old log.
+func TestStandbyWaitsForANodeThatMissedADeletion(t *testing.T) {
+	parallel(t)
+	source, c := Start(t, withMirrors(t), NoSync()), StartCluster(t, 3, withMirrors(t), NoSync())
+	n, offline := c.Nodes[0], c.Nodes[2]
+	produce(t, source, "t", "copied")
+	createMirror(t, n, standbySettings(false, source))
+	awaitStandby(t, n)
+	promoteStandby(t, n, true)
+	produce(t, n, "t", "drill")
+	call(t, n, "DELETE /v1/mirrors/m", "").want(t, http.StatusNoContent)
+	c.Stop(offline)
+	call(t, n, "DELETE /v1/topics/t", "").want(t, http.StatusNoContent)
+
+	createMirror(t, n, standbySettings(true, source))
+	awaitMirror(t, n, "the error", func(m client.Mirror) bool { return strings.Contains(m.Error, "every node must be running") })
+	offline.Restart()
+	awaitStandby(t, n)
+	wantValues(t, offline, "t", "copied")
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
@@ -30,10 +29,11 @@ type request struct {
 	Verify  *verifyRequest `json:"verify,omitempty"`
 	Log     *logRequest    `json:"log,omitempty"`
 	Settle  bool           `json:"settle,omitempty"`
-	Removed uuid.UUID      `json:"removed,omitzero"` // the id of a deleted topic, of which the node must have no log
+	Deleted bool           `json:"deleted,omitempty"` // asks for the deleted topics of which the node still has a log
 }
 
 type response struct {
+	Deleted    []server.TopicID         `json:"deleted,omitempty"`
 	Partitions []partitionReport        `json:"partitions,omitempty"`
 	Sync       *syncReport              `json:"sync,omitempty"`     // from the controller
 	Verified   *mirrorspec.Verification `json:"verified,omitempty"` // nil while it runs
@@ -68,11 +68,8 @@ func (s *Service) serve(ctx context.Context, req request) (res response, err err
 		res.Verified, err = s.serveVerify(ctx, *req.Verify)
 		return res, err
 	}
-	if req.Removed != uuid.Nil {
-		if logs, _ := s.replicas.RetiredLogs(server.TopicID(req.Removed), meta.MaxPartitions); len(logs) > 0 {
-			err = errors.New("the logs of a deleted topic are still being removed")
-		}
-		return res, err
+	if req.Deleted {
+		return response{Deleted: s.replicas.DeletedTopics()}, nil
 	}
 	if req.Log != nil {
 		res.End, err = s.serveLog(ctx, req.Log)

@@ -182,10 +182,10 @@ func (s *standby) adoptTopic(ctx context.Context, m *catalog.Mirror, e *hosted.T
 	cuts, err := s.setAside(ctx, e, byPartition(forks), m.Standby.AdoptedAt)
 	if err != nil {
 		return err
-	} else if s.sourceTopics[e.Topic.Name].ID != uuid.UUID(e.Topic.ID) {
+	}
+	// A topic cannot lose partitions, so one that has more than its source is copied again.
+	if there := s.sourceTopics[e.Topic.Name]; there.ID != uuid.UUID(e.Topic.ID) || e.Topic.Partitions > there.Partitions {
 		return s.topics.DeleteTopic(ctx, e.Topic.Name)
-	} else if e.Topic.Partitions > s.sourceTopics[e.Topic.Name].Partitions {
-		return s.dropGrown(ctx, e)
 	}
 	if err := s.emptyTrimmed(ctx, e, cuts); err != nil {
 		return err
@@ -199,16 +199,6 @@ func byPartition(offsets []int64) map[int32]int64 {
 		m[int32(p)] = offset
 	}
 	return m
-}
-
-// dropGrown deletes a topic that has more partitions than its source, so that it is copied again.
-func (s *standby) dropGrown(ctx context.Context, e *hosted.TopicEntry) error {
-	for p := range e.Topic.Partitions { // a node that missed the deletion would keep its log
-		if err := s.checkCut(ctx, e, p, server.MaxOffset); err != nil {
-			return err
-		}
-	}
-	return s.topics.DeleteTopic(ctx, e.Topic.Name)
 }
 
 // emptyTrimmed lowers the cuts to 0 where this cluster has deleted records that the source keeps.

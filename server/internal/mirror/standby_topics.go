@@ -30,8 +30,10 @@ func (s *standby) copyTopics(ctx context.Context, m *catalog.Mirror) error {
 	if len(s.sourceTopics) > maxTopics {
 		return fmt.Errorf("the source has %d topics, and the limit is %d", len(s.sourceTopics), maxTopics)
 	}
-	if err := s.meta.DeleteOrphanedRanges(ctx); err != nil { // an adoption can bring a deleted id back
-		return err
+	if m.Standby.SourceMark == 0 { // a first copy or an adoption can bring a deleted id back
+		if err := s.freeIDs(ctx); err != nil {
+			return err
+		}
 	}
 	x := topicSync{runner: s.runner, m: m}
 	var failures []string
@@ -143,24 +145,39 @@ func (s *standby) ensureTopic(ctx context.Context, m *catalog.Mirror, there feed
 			return err
 		}
 	}
-	if s.meta.Retired(id) || !m.Standby.AdoptedAt.IsZero() { // see dropGrown
-		if err := s.freeID(ctx, id); err != nil {
-			return err
-		}
-	}
 	_, err := s.topics.CreateTopicWithID(ctx, id, spec)
 	return err
 }
 
-// freeID waits until no live node has a log of a deleted topic, so that its id can return.
-func (s *standby) freeID(ctx context.Context, id server.TopicID) error {
-	if err := cmp.Or(s.meta.ReleaseRetired(ctx, []string{hex.EncodeToString(id[:])}), s.meta.DeleteOrphanedRanges(ctx)); err != nil {
+// freeIDs waits until nothing remains of the deleted topics whose ids the source has. A node that was offline from
+// a deletion until the id returned would keep the old log.
+func (s *standby) freeIDs(ctx context.Context) error {
+	missing := map[server.TopicID]bool{}
+	var retired []string
+	for _, there := range s.sourceTopics {
+		id := server.TopicID(there.ID)
+		if s.replicas.Cache().TopicByID(id) == nil {
+			missing[id] = true
+		}
+		if s.meta.Retired(id) {
+			retired = append(retired, hex.EncodeToString(id[:]))
+		}
+	}
+	if err := cmp.Or(s.meta.ReleaseRetired(ctx, retired), s.meta.DeleteOrphanedRanges(ctx)); err != nil || len(missing) == 0 {
 		return err
 	}
-	nodes := slices.DeleteFunc(s.meta.Registered(), s.meta.Fenced)
+	nodes := s.meta.Registered()
+	if i := slices.IndexFunc(nodes, s.meta.Fenced); i >= 0 {
+		return fmt.Errorf("every node must be running for the first copy; start node %d, or remove it", nodes[i])
+	}
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
 	return forEach(len(nodes), func(i int) error {
 		return await(ctx, func() error {
-			_, err := s.call(ctx, nodes[i], request{Version: s.meta.Status().Applied, Removed: uuid.UUID(id)})
+			res, err := s.call(ctx, nodes[i], request{Version: s.meta.Status().Applied, Deleted: true})
+			if slices.ContainsFunc(res.Deleted, func(id server.TopicID) bool { return missing[id] }) {
+				return fmt.Errorf("node %d is still removing the logs of a deleted topic", nodes[i])
+			}
 			return err
 		})
 	})

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -103,4 +105,15 @@ func (h *Replicas) OpenRetired(ctx context.Context, id plog.ID, epoch int32) (*r
 	r.SetRemote(remote)
 	r.Apply(partition.Leadership{Leader: h.o.Node, LeaderEpoch: max(epoch, log.LastEpoch()), Replicas: self, ISR: self})
 	return r, log, nil
+}
+
+// DeletedTopics lists the deleted topics of which this node still has a log.
+func (h *Replicas) DeletedTopics() []domain.TopicID {
+	deleted := map[domain.TopicID]bool{}
+	for _, id := range h.store.IDs() {
+		if h.cache.TopicByID(id.Topic) == nil {
+			deleted[id.Topic] = true
+		}
+	}
+	return slices.Collect(maps.Keys(deleted))
 }
