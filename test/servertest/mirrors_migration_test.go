@@ -274,4 +274,13 @@ func TestAdoptingAReplacedSourceKeepsLocalCommits(t *testing.T) {
 	resumeMirror(t, target, false)
 	wait.Until(t, "the offset", func() bool { return committedOffset(t, target, "stayed", "t") == 2 })
 	wantStart(t, target, "moved", 3)
+
+	call(t, source, "DELETE /v1/topics/t", "").want(t, http.StatusNoContent)
+	create()
+	awaitStop(t, target, "t", "source_replaced")
+	source.Kill()
+	resumeMirror(t, target, false)
+	beginPromotion(t, target, client.MirrorPromoteOptions{Force: true})
+	wantListed(t, awaitPromotion(t, target, "complete").Warnings, "t (it was not yet adopted)")
+	produce(t, target, "t", "writable")
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -267,7 +268,10 @@ func TestRestoreOfAStandbyNeverAcceptsAWrite(t *testing.T) {
 	if err != nil || ends.Load() != 1 {
 		t.Fatalf("%d requests to end the restore: %v", ends.Load(), err)
 	}
-	wantProblem(t, call(t, nodes[0], "POST /v1/topics/t/records", "1"), http.StatusConflict, "mirror")
+	wantProblem(t, call(t, nodes[0], "POST /v1/topics/t/records", "1"), http.StatusConflict, "mirror m copies")
+	if _, err := nodes[0].Broker.AddPartitions(t.Context(), "t", server.Growth{Total: 2}); !errors.Is(err, partition.ErrMirrored) {
+		t.Errorf("add a partition: %v", err)
+	}
 
 	controller := nodes[0].Node().MetadataStatus().Leader
 	broker, resume := nodes[controller-1].Broker, nodes[controller%3].Pause()
@@ -288,22 +292,34 @@ func TestRestoreOfAStandbyNeverAcceptsAWrite(t *testing.T) {
 }
 
 // A node that was offline from a topic's deletion until its id returned would keep the old log.
-func TestStandbyWaitsForANodeThatMissedADeletion(t *testing.T) {
+func TestStandbyReplacesATopicOnlyWithEveryNode(t *testing.T) {
 	parallel(t)
-	source, c := Start(t, withMirrors(t), NoSync()), StartCluster(t, 3, withMirrors(t), NoSync())
-	n, offline := c.Nodes[0], c.Nodes[2]
-	produce(t, source, "t", "copied")
-	createMirror(t, n, standbySettings(false, source))
-	awaitStandby(t, n)
-	promoteStandby(t, n, true)
-	produce(t, n, "t", "drill")
-	call(t, n, "DELETE /v1/mirrors/m", "").want(t, http.StatusNoContent)
-	c.Stop(offline)
-	call(t, n, "DELETE /v1/topics/t", "").want(t, http.StatusNoContent)
+	for _, drill := range []string{"deleted", "grown"} {
+		t.Run(drill, func(t *testing.T) {
+			source, c := Start(t, withMirrors(t), NoSync()), StartCluster(t, 3, withMirrors(t), NoSync())
+			n, offline := c.Nodes[0], c.Nodes[2]
+			produce(t, source, "t", "copied")
+			createMirror(t, n, standbySettings(false, source))
+			awaitStandby(t, n)
+			promoteStandby(t, n, true)
+			produce(t, n, "t", "drill")
+			if _, err := n.Broker.AddPartitions(t.Context(), "t", server.Growth{Total: 2}); err != nil {
+				t.Fatal(err)
+			}
+			call(t, n, "DELETE /v1/mirrors/m", "").want(t, http.StatusNoContent)
+			c.Stop(offline)
+			if drill == "deleted" {
+				call(t, n, "DELETE /v1/topics/t", "").want(t, http.StatusNoContent)
+			}
 
-	createMirror(t, n, standbySettings(true, source))
-	awaitMirror(t, n, "the error", func(m client.Mirror) bool { return strings.Contains(m.Error, "every node must be running") })
-	offline.Restart()
-	awaitStandby(t, n)
-	wantValues(t, offline, "t", "copied")
+			createMirror(t, n, standbySettings(true, source))
+			awaitMirror(t, n, "the error", func(m client.Mirror) bool { return strings.Contains(m.Error, "every node must be running") })
+			if drill == "grown" {
+				wantValues(t, n, "t", "copied", "drill")
+			}
+			offline.Restart()
+			awaitStandby(t, n)
+			wantValues(t, offline, "t", "copied")
+		})
+	}
 }

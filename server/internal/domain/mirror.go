@@ -13,8 +13,13 @@ func (t Topic) CheckNotMirrored() error {
 	if mirror == "" {
 		return nil
 	}
+	return MirroredError(mirror, t.Name)
+}
+
+// MirroredError is the rejection of a client's change to a topic that a mirror copies.
+func MirroredError(mirror, topic string) error {
 	return fmt.Errorf("%w: mirror %[2]s copies %[3]q; use the source, or run chronik mirror promote %[2]s",
-		partition.ErrMirrored, mirror, t.Name)
+		partition.ErrMirrored, mirror, topic)
 }
 
 // CheckMirroredConfigs rejects a client's changes to the configs of a mirrored topic, except to the idle

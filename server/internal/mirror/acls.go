@@ -35,7 +35,7 @@ func (r *runner) aclRequest(ctx context.Context, m *catalog.Mirror, followed []s
 		_, follows := slices.BinarySearch(followed, e.Topic.Name)
 		switch t := m.Topics[e.Topic.Name]; {
 		case follows || e.Topic.Internal:
-		case t.Linked():
+		case t.Linked() || r.localTopic(t) != nil:
 			req.Frozen = append(req.Frozen, e.Topic.Name)
 		case e.Values.Mirror != r.name:
 			req.Foreign = append(req.Foreign, e.Topic.Name)

@@ -361,8 +361,9 @@ func (s *Service) Resume(ctx context.Context, name string, patterns []string, sk
 			t := m.Topics[topic]
 			if t.Paused = false; m.Settings.Adopt && (t.Stop.Reason == mirrorspec.SourceReplaced || t.Stop.Reason == mirrorspec.TopicExists && len(patterns) > 0) {
 				m.Forget(topic) // the controller links it again, which verifies its records
-				if t.Linked() { // the groups that have moved keep their commits
-					m.Topics[topic] = catalog.Topic{Since: t.Since}
+				if t.Linked() { // moved groups and a forced promotion need the rest of the entry
+					t.Link, t.Stop = uuid.Nil, catalog.Stop{}
+					m.Topics[topic] = t
 				}
 				continue
 			}

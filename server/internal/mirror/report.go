@@ -43,6 +43,8 @@ func (s *Service) assess(p *mirrorspec.Promotion, m *catalog.Mirror, topics []st
 		local := s.localTopic(t)
 		if t.Stop.Reason != "" || local == nil {
 			warnings = append(warnings, fmt.Sprintf("topics were not being copied: %s (%s)", name, cmp.Or(t.Stop.Reason, "it was deleted here")))
+		} else if !t.Linked() {
+			warnings = append(warnings, fmt.Sprintf("topics were not being copied: %s (it was not yet adopted)", name))
 		} else if t.Paused {
 			warnings = append(warnings, "topics were paused, so their group offsets and ACLs are older: "+name)
 		}

@@ -27,7 +27,7 @@ import (
 // adopt turns the local topics into prefixes of the source's, before anything is copied. A partition's fork is the
 // offset from which it may differ. State is rewound before the logs, and every step is safe to repeat.
 func (s *standby) adopt(ctx context.Context, m *catalog.Mirror) error {
-	if err := s.awaitNodes(ctx); err != nil {
+	if err := cmp.Or(s.checkAllRunning(), s.awaitNodes(ctx)); err != nil {
 		return err
 	}
 	topics := slices.DeleteFunc(feed.Topics(s.meta, s.replicas.Cache()), func(e *hosted.TopicEntry) bool {

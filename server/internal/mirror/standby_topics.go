@@ -30,10 +30,8 @@ func (s *standby) copyTopics(ctx context.Context, m *catalog.Mirror) error {
 	if len(s.sourceTopics) > maxTopics {
 		return fmt.Errorf("the source has %d topics, and the limit is %d", len(s.sourceTopics), maxTopics)
 	}
-	if m.Standby.SourceMark == 0 { // a first copy or an adoption can bring a deleted id back
-		if err := s.freeIDs(ctx); err != nil {
-			return err
-		}
+	if err := s.freeIDs(ctx, m); err != nil {
+		return err
 	}
 	x := topicSync{runner: s.runner, m: m}
 	var failures []string
@@ -149,9 +147,18 @@ func (s *standby) ensureTopic(ctx context.Context, m *catalog.Mirror, there feed
 	return err
 }
 
-// freeIDs waits until nothing remains of the deleted topics whose ids the source has. A node that was offline from
-// a deletion until the id returned would keep the old log.
-func (s *standby) freeIDs(ctx context.Context) error {
+// checkAllRunning precedes a copy that may bring back the id of a topic that was deleted here. A node that was offline
+// from the deletion until then would keep the old log.
+func (s *standby) checkAllRunning() error {
+	nodes := s.meta.Registered()
+	if i := slices.IndexFunc(nodes, s.meta.Fenced); i >= 0 {
+		return fmt.Errorf("every node must be running for a first copy or an adoption; start node %d, or remove it", nodes[i])
+	}
+	return nil
+}
+
+// freeIDs waits until nothing remains of the deleted topics whose ids the source has.
+func (s *standby) freeIDs(ctx context.Context, m *catalog.Mirror) error {
 	missing := map[server.TopicID]bool{}
 	var retired []string
 	for _, there := range s.sourceTopics {
@@ -167,8 +174,10 @@ func (s *standby) freeIDs(ctx context.Context) error {
 		return err
 	}
 	nodes := s.meta.Registered()
-	if i := slices.IndexFunc(nodes, s.meta.Fenced); i >= 0 {
-		return fmt.Errorf("every node must be running for the first copy; start node %d, or remove it", nodes[i])
+	if m.Standby.SourceMark != 0 { // after the first copy, an offline node must not delay new topics
+		nodes = slices.DeleteFunc(nodes, s.meta.Fenced)
+	} else if err := s.checkAllRunning(); err != nil {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()

@@ -195,5 +195,5 @@ func (e *TopicEntry) CheckNotMirrored() error {
 	if e.Values.Mirror == "" || e.Limits.ReadOnly != nil {
 		return e.Limits.ReadOnly
 	}
-	return e.Topic.CheckNotMirrored()
+	return domain.MirroredError(e.Values.Mirror, e.Topic.Name)
 }
