@@ -49,6 +49,8 @@ func (k *Listener) describeCluster(ctx context.Context, call *call, req *kmsg.De
 // Standbys authorizes and executes the requests in server.StandbyTag. who is nil without Options.Security.
 type Standbys interface {
 	ServeStandby(ctx context.Context, who *auth.Identity, request []byte) (response []byte)
+	// SwitchesOver reports whether a standby is about to take over from this cluster, or has done so.
+	SwitchesOver() bool
 }
 
 // maxDescribedPartitions limits the number of partitions in one DescribeTopicPartitions response.

@@ -56,6 +56,10 @@ func (k *Listener) offsetCommit(ctx context.Context, call *call, req *kmsg.Offse
 		resp.Topics = append(resp.Topics, t)
 	}
 	err := denied
+	if err == nil && k.standbys != nil && k.standbys.SwitchesOver() {
+		// Clients commit on a timer, so the standby would skip records whose output this cluster has rejected.
+		err = coordinator.ErrLoading
+	}
 	if err == nil {
 		err = k.groups.Commit(ctx, coordinator.Committer{
 			Group: req.Group, MemberID: req.MemberID, Instance: text(req.InstanceID), Generation: req.Generation,

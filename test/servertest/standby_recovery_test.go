@@ -15,7 +15,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/backup"
@@ -322,4 +325,60 @@ func TestStandbyReplacesATopicOnlyWithEveryNode(t *testing.T) {
 			wantValues(t, offline, "t", "copied")
 		})
 	}
+}
+
+func TestStandbySwitchWaitsForTransactionalOffsets(t *testing.T) {
+	source, n := startStandby(t)
+	produce(t, source, "in", "a")
+	commitOffset(t, source, "g", "in", 0)
+	cl := kafkaClient(t, []*Node{source}, kgo.TransactionalID("x"))
+	if err := promise(t.Context(), cl, "x", 1, -1); err != nil {
+		t.Fatal(err)
+	}
+	beginPromotion(t, n, client.MirrorPromoteOptions{})
+	wait.Until(t, "the rejection of Kafka commits", func() bool { return errors.Is(commitOnce(t, source, "g"), kerr.CoordinatorLoadInProgress) })
+	end := kmsg.NewPtrEndTxnRequest()
+	end.TransactionalID, end.Commit = "x", true
+	end.ProducerID, end.ProducerEpoch, _ = cl.ProducerID(t.Context())
+	if resp, err := end.RequestWith(t.Context(), cl); err != nil || resp.ErrorCode != 0 {
+		t.Fatalf("%+v, %v", resp, err)
+	}
+	awaitPromotion(t, n, "complete")
+	if at := committedOffset(t, n, "g", "in"); at != 1 {
+		t.Errorf("the group continues at %d", at)
+	}
+}
+
+// commitOnce commits offset 2 of the topic t without a retry.
+func commitOnce(t *testing.T, n *Node, group string) error {
+	t.Helper()
+	req := kmsg.NewPtrOffsetCommitRequest()
+	req.Group, req.Topics = group, []kmsg.OffsetCommitRequestTopic{{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 2}}}}
+	cl := kafkaClient(t, []*Node{n}, kgo.MaxVersions(kversion.V2_8_0()))
+	defer cl.Close()
+	resp, err := req.RequestWith(t.Context(), cl.SeedBrokers()[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+}
+
+// A Kafka consumer commits on a timer, even if the fence has rejected what it produced.
+func TestKafkaCommitAfterASwitchSkipsNothing(t *testing.T) {
+	source, n := startStandby(t)
+	produceValues(t, source, "t", "a", "b")
+	commitOffset(t, source, "g", "t", 1)
+	promoteStandby(t, n, false)
+	if err := commitOnce(t, source, "g"); !errors.Is(err, kerr.CoordinatorLoadInProgress) {
+		t.Errorf("a commit at the fenced source: %v", err)
+	}
+	wantStart(t, n, "g", 1)
+	call(t, source, "PUT /v1/groups/http/offsets", `{"topic":"t","to":"latest"}`, jsonType).want(t, http.StatusOK)
+	wantStart(t, n, "http", 2)
+
+	createMirror(t, source, standbySettings(true, n))
+	awaitStandby(t, source)
+	pauseStandby(t, source)
+	commitOffset(t, source, "g", "t", 2)
+	wantStart(t, n, "g", 1)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/internal/mirror/feed"
 	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 )
@@ -202,6 +203,11 @@ func (s *Service) awaitCommits(ctx context.Context, r *resumer, m *catalog.Mirro
 		}
 		if err != nil || len(commits) == 0 {
 			return err
+		}
+		if m.Promoted { // A former source that has become a standby accepts commits again, and they do not count.
+			if res, err := feed.Call(ctx, client, feed.Request{}); err != nil || res.Cluster.Standby {
+				return err
+			}
 		}
 		logs, err := s.logsOf(ctx, client, m, topics)
 		if logs == nil {

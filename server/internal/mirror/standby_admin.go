@@ -29,6 +29,12 @@ func (s *Service) ServeStandby(ctx context.Context, who *auth.Identity, request 
 	return s.feed.Serve(ctx, who, request)
 }
 
+// SwitchesOver implements kafka.Standbys.
+func (s *Service) SwitchesOver() bool {
+	state := s.meta.ReadOnly()
+	return state.Fence.Stage >= readonly.Closing && state.Standby.Mirror == ""
+}
+
 // Unfence makes this cluster writable after a standby's planned promotion.
 func (s *Service) Unfence(ctx context.Context) error {
 	return s.meta.Update(ctx, func() error {

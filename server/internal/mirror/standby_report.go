@@ -25,7 +25,8 @@ func (s *Service) standbyWarnings(ctx context.Context, active []string) (warning
 		warnings = append(warnings, "this cluster's --push-allow rejects the endpoints of these queues: "+listed(denied))
 	}
 	if len(active) > 0 {
-		warnings = append(warnings, "groups have members at the source, and repeat here what those have not committed when they move: "+listed(active))
+		warnings = append(warnings, "groups have members at the source, and repeat here what those have not committed; "+
+			"the switch ends the commits of Kafka consumers: "+listed(active))
 	}
 	return warnings
 }

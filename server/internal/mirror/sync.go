@@ -16,6 +16,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/base/wake"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
 	"github.com/chroniklog/chronik/server/internal/mirror/offsetsync"
@@ -281,10 +282,12 @@ func (r *runner) syncGroups(ctx context.Context, final []string) (synced, error)
 	} else if err := r.checkSourceID(ctx, m); err != nil {
 		return synced{}, err
 	}
+	// A standby's applications keep running, so their offsets may never be stable before the fence.
+	stable := final != nil && (r.standby == nil || r.standby.cluster.Fence.Stage >= readonly.Fenced)
 	var incomplete error
 	var none bool // of the partitions could be copied
 	result, err := offsetsync.Sync(ctx, offsetsync.Request{
-		Source: r.client.Client, Local: r.o.Groups, Match: m.Settings.MatchesGroup, Topics: topics, Stable: final != nil, Overwrite: r.standby != nil,
+		Source: r.client.Client, Local: r.o.Groups, Match: m.Settings.MatchesGroup, Topics: topics, Stable: stable, Overwrite: r.standby != nil,
 		Logs: func(ctx context.Context) (logs map[offsetsync.Partition]offsetsync.Log) {
 			logs, incomplete = r.localLogs(ctx, topics)
 			none = logs == nil
