@@ -34,8 +34,8 @@ until the source is quiet and everything is copied, but a producer that only pau
 behind. With --acls, producers keep Write here if it was revoked after their topic's last record,
 within the last hour. If the source is lost, use --force, which reports what may be missing.
 
-A standby needs none of that: it waits for the source's running jobs, and then makes the source
-read-only.
+For a standby, stop only the Kafka consumers that do not use transactions. It waits for the source's
+running jobs, and then makes the source read-only.
 
 The cluster continues if you interrupt the command, and running it again shows the progress. To
 cancel a planned promotion, run "chronik mirror pause".

@@ -274,13 +274,28 @@ func TestAdoptingAReplacedSourceKeepsLocalCommits(t *testing.T) {
 	resumeMirror(t, target, false)
 	wait.Until(t, "the offset", func() bool { return committedOffset(t, target, "stayed", "t") == 2 })
 	wantStart(t, target, "moved", 3)
+}
 
-	call(t, source, "DELETE /v1/topics/t", "").want(t, http.StatusNoContent)
-	create()
-	awaitStop(t, target, "t", "source_replaced")
+func TestForcedPromotionOfResumedTopics(t *testing.T) {
+	parallel(t)
+	source, target := startMirrorPair(t)
+	settings := mirrorSettings([]*Node{source}, "*")
+	settings.Adopt = true
+	createMirror(t, target, settings)
+	for _, topic := range []string{"a", "b"} {
+		produce(t, source, topic, "old")
+		awaitCopied(t, source, target, topic)
+		call(t, source, "DELETE /v1/topics/"+topic, "").want(t, http.StatusNoContent)
+		createSourceTopic(t, source, topic, 1, nil)
+		awaitStop(t, target, topic, "source_replaced")
+	}
 	source.Kill()
 	resumeMirror(t, target, false)
 	beginPromotion(t, target, client.MirrorPromoteOptions{Force: true})
-	wantListed(t, awaitPromotion(t, target, "complete").Warnings, "t (it was not yet adopted)")
-	produce(t, target, "t", "writable")
+	p := awaitPromotion(t, target, "complete")
+	wantListed(t, p.Warnings, "a (it was not yet adopted)")
+	if len(p.Partitions) != 2 || p.Partitions[0].LocalEnd != 1 || p.Partitions[1].LocalEnd != 1 {
+		t.Errorf("%+v", p.Partitions)
+	}
+	produce(t, target, "a", "writable")
 }

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"reflect"
 	"sync"
@@ -105,7 +106,7 @@ func (s *Service) assignMirror(m *catalog.Mirror, l *localMirror) (complete bool
 				complete = false
 				continue
 			}
-			key := catalog.ProgressKey{Link: t.Link, Partition: number}
+			key := catalog.ProgressKey{Link: cmp.Or(t.Link, t.LocalID), Partition: number} // a resumed topic may have no link yet
 			p := ledPartition{stats: old[key].stats, Assignment: copier.Assignment{
 				Partition: source.Partition{Topic: name, Number: number}, Link: t.Link, Source: t.Source, Traits: t.Traits,
 				WasCompacted: e.Limits.Compacted || e.Limits.WasCompacted, Added: t.Initial > 0 && number >= t.Initial,

@@ -213,9 +213,8 @@ func (r *runner) force(ctx context.Context, m *catalog.Mirror) error {
 	unsettled := func() bool {
 		all = r.gather(ctx, r.catalog.Load(), m)
 		return slices.ContainsFunc(topics, func(name string) bool {
-			t := m.Topics[name]
-			e := r.localTopic(t)
-			for number := 0; t.Linked() && e != nil && e.Values.Mirror != "" && number < len(e.Partitions); number++ {
+			e := r.localTopic(m.Topics[name])
+			for number := 0; e != nil && e.Values.Mirror != "" && number < len(e.Partitions); number++ {
 				if !all.partitions[source.Partition{Topic: name, Number: int32(number)}].Settled {
 					return true
 				}

@@ -185,6 +185,9 @@ func (s *standby) adoptTopic(ctx context.Context, m *catalog.Mirror, e *hosted.T
 	}
 	// A topic cannot lose partitions, so one that has more than its source is copied again.
 	if there := s.sourceTopics[e.Topic.Name]; there.ID != uuid.UUID(e.Topic.ID) || e.Topic.Partitions > there.Partitions {
+		if err := s.checkAllRunning(); err != nil { // otherwise that copy could not begin
+			return err
+		}
 		return s.topics.DeleteTopic(ctx, e.Topic.Name)
 	}
 	if err := s.emptyTrimmed(ctx, e, cuts); err != nil {

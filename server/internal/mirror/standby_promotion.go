@@ -132,8 +132,8 @@ func (s *standby) fenceSource(ctx context.Context) error {
 	if err == nil {
 		_, err = s.catchUp(ctx, readonly.Fenced)
 	}
-	if err == nil {
-		err = s.copyGroups(ctx)
+	if err == nil { // the marker of the last transaction may not have reached its group yet
+		err = await(ctx, func() error { return s.copyGroups(ctx) })
 	}
 	if err != nil {
 		return err

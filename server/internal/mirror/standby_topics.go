@@ -173,16 +173,17 @@ func (s *standby) freeIDs(ctx context.Context, m *catalog.Mirror) error {
 	if err := cmp.Or(s.meta.ReleaseRetired(ctx, retired), s.meta.DeleteOrphanedRanges(ctx)); err != nil || len(missing) == 0 {
 		return err
 	}
-	nodes := s.meta.Registered()
-	if m.Standby.SourceMark != 0 { // after the first copy, an offline node must not delay new topics
-		nodes = slices.DeleteFunc(nodes, s.meta.Fenced)
-	} else if err := s.checkAllRunning(); err != nil {
+	nodes, first := s.meta.Registered(), m.Standby.SourceMark == 0
+	if err := s.checkAllRunning(); err != nil && first {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
-	defer cancel()
 	return forEach(len(nodes), func(i int) error {
 		return await(ctx, func() error {
+			if !first && s.meta.Fenced(nodes[i]) { // an offline node must not delay later topics
+				return nil
+			}
+			ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+			defer cancel()
 			res, err := s.call(ctx, nodes[i], request{Version: s.meta.Status().Applied, Deleted: true})
 			if slices.ContainsFunc(res.Deleted, func(id server.TopicID) bool { return missing[id] }) {
 				return fmt.Errorf("node %d is still removing the logs of a deleted topic", nodes[i])

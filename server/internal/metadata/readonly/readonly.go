@@ -40,7 +40,7 @@ type Stage int
 // A fence passes through these stages in order. It expires unless it is Sealed.
 const (
 	Draining Stage = iota + 1 // queues deliver nothing, and all else works
-	Closing                   // no Kafka transaction begins, because one that the fence interrupts could not end
+	Closing                   // Kafka clients cannot commit offsets, or begin a transaction that the fence would interrupt
 	Fenced                    // the cluster is read-only
 	Sealed                    // the standby may be writable
 )

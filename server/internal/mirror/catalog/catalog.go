@@ -113,7 +113,7 @@ func (p *Promotion) Running() bool { return p.State == mirrorspec.PromotionRunni
 
 // Topic is a topic that a mirror copies, or cannot copy.
 type Topic struct {
-	// Link identifies one copy, and is zero if there is no local topic. A new link must verify the records that it finds.
+	// Link identifies one copy, and is zero until that begins. A new link must verify the records that it finds.
 	Link       uuid.UUID       `json:"link,omitzero"`
 	LocalID    uuid.UUID       `json:"local_id,omitzero"`
 	Source     source.Identity `json:"source"`
@@ -134,7 +134,7 @@ type Topic struct {
 	Forced    bool  `json:"forced,omitempty"` // its promotion was
 }
 
-// Linked reports whether the topic has a local copy.
+// Linked reports whether a copy into a local topic has begun.
 func (t *Topic) Linked() bool { return t.Link != uuid.Nil }
 
 // Traits are what the copying needs to know of the source's configs.

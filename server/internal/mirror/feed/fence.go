@@ -53,7 +53,8 @@ func (s *Server) fence(ctx context.Context, who *auth.Identity, req FenceRequest
 	}
 	if req.Stage > old.Stage {
 		effect := [...]string{
-			readonly.Draining: "stop deliveries", readonly.Closing: "stop Kafka transactions", readonly.Fenced: "stop writes", readonly.Sealed: "stay read-only",
+			readonly.Draining: "stop deliveries", readonly.Closing: "stop Kafka transactions and offset commits",
+			readonly.Fenced: "stop writes", readonly.Sealed: "stay read-only",
 		}[req.Stage]
 		s.Logger.Warn("a standby fences this cluster for a planned promotion", "standby", req.Cluster, "effect", effect)
 		s.audit(who, effect+" for the promotion of standby "+req.Cluster)
