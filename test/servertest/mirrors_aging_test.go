@@ -76,6 +76,16 @@ func TestCopiedWildcardsNeedARequestAndSpareLocalTopics(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitACL("*")
+
+	pauseMirror(t, target)
+	call(t, target, "DELETE /v1/topics/t", "").want(t, http.StatusNoContent)
+	call(t, target, "DELETE /v1/mirrors/m", "").want(t, http.StatusNoContent)
+	if left := target.Node().Security().Accounts().ACLs(); len(left) > 0 {
+		t.Errorf("an abandoned mirror has left %q", left)
+	}
+
+	createMirror(t, target, settings)
+	awaitACL("*")
 	pauseMirror(t, target)
 	source.Kill()
 	createSourceTopic(t, target, "local", 1, nil)

@@ -146,7 +146,7 @@ func TestEveryPromotionNamesWhatDiffers(t *testing.T) {
 	wait.Until(t, "what a forced promotion needs is stored", func() bool {
 		return strings.Contains(storedMirrors(target), "trimmed_at_source") && strings.Contains(storedMirrors(target), "group patterns")
 	})
-	differences := []string{`source: "typo"`, `try "a*"`, `try "*"`, "retention.ms=86400000 instead of -1 on t", "on purpose: t"}
+	differences := []string{`source: "typo"`, `try "a*"`, `try "*"`, "retention.ms=86400000 instead of -1 on t", "on purpose: t", "retention.ms=-1 on t"}
 	p, err := checked(t, target).PromoteMirror(t.Context(), "m", client.MirrorPromoteOptions{DryRun: true})
 	if err != nil || strings.Contains(fmt.Sprint(p.Warnings), "steady had") {
 		t.Fatalf("%+v, %v", p, err)
@@ -298,4 +298,35 @@ func TestForcedPromotionOfResumedTopics(t *testing.T) {
 		t.Errorf("%+v", p.Partitions)
 	}
 	produce(t, target, "a", "writable")
+}
+
+func TestMirrorOfTheNextTeamSparesTheFirstTeamsSchemas(t *testing.T) {
+	parallel(t)
+	source, target := startMirrorPair(t)
+	for _, topic := range []string{"a", "b"} {
+		createSourceTopic(t, source, topic, 1, nil)
+	}
+	for _, subject := range []string{"a-key", "a-value", "b-value", "shop.Order"} {
+		addVersion(t, source, subject, schema.Avro, `"int"`)
+	}
+	settings := mirrorSettings([]*Node{source}, "a")
+	settings.Schemas = source.URL + "/registry"
+	createMirror(t, target, settings)
+	awaitCopied(t, source, target, "a")
+	beginPromotion(t, target, client.MirrorPromoteOptions{})
+	awaitPromotion(t, target, "complete")
+	addVersion(t, target, "a-value", schema.Avro, `"long"`)
+	addVersion(t, target, "shop.Order", schema.Avro, `"long"`)
+	call(t, target, "PUT /registry/config/a-key", `{"compatibility":"NONE"}`, jsonType).want(t, http.StatusOK)
+	call(t, target, "DELETE /v1/mirrors/m", "").want(t, http.StatusNoContent)
+
+	addVersion(t, source, "b-value", schema.Avro, `"double"`)
+	settings.Topics = []string{"b"}
+	createMirror(t, target, settings)
+	awaitStandby(t, target, "schemas")
+	for _, subject := range []string{"a-value", "b-value", "shop.Order"} {
+		wantProblem(t, call(t, target, "GET /registry/subjects/"+subject+"/versions", ""), http.StatusOK, "[1,2]")
+	}
+	addVersion(t, target, "a-key", schema.Avro, `"string"`)
+	call(t, target, "POST /registry/subjects/b-value/versions", `{"schema":"[\"double\",\"null\"]"}`, jsonType).want(t, http.StatusUnprocessableEntity)
 }

@@ -251,6 +251,7 @@ func (s *Service) describeAfterChange(ctx context.Context, m *catalog.Mirror) mi
 
 // Delete deletes a mirror whose topics are all promoted or deleted.
 func (s *Service) Delete(ctx context.Context, name string) error {
+	var deleted *catalog.Mirror
 	err := s.catalog.Update(ctx, func(c *catalog.Catalog) error {
 		if _, err := find(c, name); err != nil {
 			return err
@@ -269,13 +270,15 @@ func (s *Service) Delete(ctx context.Context, name string) error {
 		if slices.Sort(active); len(active) > 0 {
 			return errorf(mirrorspec.ErrActive, "%s; promote them, or pause the mirror and delete them", listed(active))
 		}
+		deleted = c.Mirrors[name]
 		delete(c.Mirrors, name)
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	if err := s.acls.Forget(ctx, name); err != nil {
+	promoted := slices.DeleteFunc(slices.Sorted(maps.Keys(deleted.Topics)), func(topic string) bool { return !deleted.Topics[topic].Promoted })
+	if err := s.acls.Forget(ctx, name, !deleted.Promoted, promoted); err != nil {
 		s.o.Logger.Warn("the ACLs of a deleted mirror are still marked as its own", "mirror", name, "error", err)
 	}
 	return nil

@@ -108,6 +108,7 @@ func (s *Service) startRunner(ctx context.Context, m *catalog.Mirror, term uint6
 		if r.unusable = cmp.Or(r.unusable, err); err == nil {
 			defer registry.Client.CloseIdleConnections()
 			r.state.importer = schemasync.Continue(r.state.importer, s.o.Schemas, registry)
+			r.state.importer.Moved = s.writableSubjects
 		}
 		r.run(ctx)
 	})

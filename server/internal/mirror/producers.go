@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// pauseSearchTimeout limits the search for slow producers, because clients are stopped meanwhile.
+	// pauseSearchTimeout limits a promotion's search for slow producers, because clients are stopped meanwhile.
 	pauseSearchTimeout = time.Second
 	// pauseProbes is how often the search steps back from a topic's last record.
 	pauseProbes = 3
@@ -24,11 +24,11 @@ const (
 )
 
 // slowProducers warns of the topics whose silence proves nothing, because their last records are further apart.
-func (s *Service) slowProducers(ctx context.Context, m *catalog.Mirror, topics []string, quietFor time.Duration) []string {
+func (s *Service) slowProducers(ctx context.Context, m *catalog.Mirror, topics []string, quietFor, timeout time.Duration) []string {
 	if quietFor <= 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, pauseSearchTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	warnings := make([]string, len(topics))
 	var g errgroup.Group

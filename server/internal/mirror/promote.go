@@ -289,7 +289,7 @@ func (s *Service) dryRun(ctx context.Context, c *catalog.Catalog, m *catalog.Mir
 	}
 	o.warnings = append(o.warnings, s.revocationWarnings(ctx, m, topics, &p)...)
 	if !req.Force && !m.Settings.Standby {
-		o.warnings = append(o.warnings, s.slowProducers(ctx, m, topics, req.QuietFor)...)
+		o.warnings = append(o.warnings, s.slowProducers(ctx, m, topics, req.QuietFor, choreTimeout)...)
 	}
 	o.reports = s.gather(ctx, c, m)
 	p.Partitions = s.assess(&p, m, topics, &o)

@@ -187,7 +187,7 @@ func (r *runner) finish(ctx context.Context, quiet *observation) error {
 	if err != nil {
 		return err
 	}
-	warnings := slices.Concat(r.revocationWarnings(ctx, m, topics, &m.Promotion.Promotion), r.slowProducers(ctx, m, topics, m.Promotion.QuietFor))
+	warnings := slices.Concat(r.revocationWarnings(ctx, m, topics, &m.Promotion.Promotion), r.slowProducers(ctx, m, topics, m.Promotion.QuietFor, pauseSearchTimeout))
 	o := r.observe(ctx, r.client, m, topics)
 	o.warnings = warnings
 	if blockers := slices.Concat(o.activity(quiet), o.busy, o.behind); len(blockers) > 0 {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/metadata/format"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/mirrorspec"
@@ -16,25 +17,46 @@ import (
 // movedSubjects returns a test for the subjects of the topics that are promoted or in promoting, or nil if there are
 // no such topics. It looks at every mirror, because one imports the schemas for all.
 func (s *Service) movedSubjects(c *catalog.Catalog, promoting []string) func(subject string) bool {
-	topics, validating := map[string]bool{}, map[string]bool{} // true if it has moved
-	some := false
+	topics, some := map[*hosted.TopicEntry]bool{}, false
 	for _, m := range c.Mirrors {
 		for name, t := range m.Topics {
-			local := s.localTopic(t)
-			if local == nil {
-				continue
-			}
-			_, moves := slices.BinarySearch(promoting, name)
-			moved := moves || t.Promoted && (local.Values.Mirror == "" || local.Values.Mirror == m.Name)
-			topics[name], some = moved, some || moved && sharesSource(c, m)
-			if subject := local.Topic.Configs[topicconfig.ValueSchema]; subject != "" {
-				others, shared := validating[subject]
-				validating[subject] = moved && (others || !shared)
+			if local := s.localTopic(t); local != nil {
+				_, moves := slices.BinarySearch(promoting, name)
+				topics[local] = topics[local] || moves || t.Promoted && (local.Values.Mirror == "" || local.Values.Mirror == m.Name)
+				some = some || topics[local] && sharesSource(c, m)
 			}
 		}
 	}
 	if !some {
 		return nil
+	}
+	return subjectsOf(topics)
+}
+
+// writableSubjects implements schemasync.Importer.Moved. It needs no promoted mirror, which may have been deleted.
+func (s *Service) writableSubjects() func(subject string) bool {
+	if !s.meta.Allows(format.PartialPromotions) {
+		return nil
+	}
+	topics, mirrors := map[*hosted.TopicEntry]bool{}, s.catalog.Load().Mirrors
+	for _, e := range s.replicas.Cache().All() {
+		topics[e] = e.Values.Mirror == ""
+		for _, m := range mirrors { // a mirror may be about to adopt or replace the topic
+			topics[e] = topics[e] && (m.Promoted || m.Topics[e.Topic.Name].Promoted || !m.Settings.MatchesTopic(e.Topic.Name))
+		}
+	}
+	return subjectsOf(topics)
+}
+
+// subjectsOf returns a test for the subjects that belong only to the topics whose value is true.
+func subjectsOf(selected map[*hosted.TopicEntry]bool) func(subject string) bool {
+	topics, validating := map[string]bool{}, map[string]bool{}
+	for e, moved := range selected {
+		topics[e.Topic.Name] = moved
+		if subject := e.Topic.Configs[topicconfig.ValueSchema]; subject != "" {
+			others, shared := validating[subject]
+			validating[subject] = moved && (others || !shared)
+		}
 	}
 	return func(subject string) bool {
 		moved, named := topics[schema.TopicOf(subject)]

@@ -132,11 +132,16 @@ func (s *Syncer) Confine(ctx context.Context, r Request) error {
 	return s.update(ctx, r.Mirror, func(stored map[string]entry) ([]change, error) { return confine(&r, stored) })
 }
 
-// Forget turns a deleted mirror's ACLs into ordinary ones, which no other mirror removes either.
-func (s *Syncer) Forget(ctx context.Context, mirror string) error {
+// Forget turns a deleted mirror's ACLs into ordinary ones, which no other mirror removes either. An abandoned
+// mirror leaves an ALLOW on a prefix or wildcard only if it matches one of the sorted promoted topics.
+func (s *Syncer) Forget(ctx context.Context, mirror string, abandoned bool, promoted []string) error {
 	err := s.update(ctx, mirror, func(stored map[string]entry) (changes []change, _ error) {
 		for _, e := range stored {
-			if e.ownedBy(mirror) {
+			switch {
+			case !e.ownedBy(mirror):
+			case abandoned && e.Type == auth.Topic && !e.Deny && !isName(e.Pattern) && len(matching(e.Pattern, promoted)) == 0:
+				changes = append(changes, e.release(mirror))
+			default:
 				e.Mirrors = nil
 				changes = append(changes, change{entry: e})
 			}
@@ -155,6 +160,12 @@ type entry struct {
 }
 
 func (e *entry) ownedBy(mirror string) bool { return slices.Contains(e.Mirrors, mirror) }
+
+// release returns the change that removes an owner, and the entry with its last one.
+func (e entry) release(mirror string) change {
+	e.Mirrors = slices.DeleteFunc(slices.Clone(e.Mirrors), func(name string) bool { return name == mirror })
+	return change{entry: e, remove: len(e.Mirrors) == 0}
+}
 
 // change replaces or deletes an entry, provided that it still has its version.
 type change struct {

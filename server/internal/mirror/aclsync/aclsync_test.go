@@ -114,7 +114,7 @@ func TestOwnership(t *testing.T) {
 	sync("first", "orders", first, 1)
 	wantACLs(t, local, existing, takenOver, shared, forgotten)
 
-	must(t, syncerOf(local).Forget(t.Context(), "first"))
+	must(t, syncerOf(local).Forget(t.Context(), "first", false, nil))
 	remove(second, func(auth.ACL) bool { return true })
 	sync("second", "users", second, 0)
 	wantACLs(t, local, existing, takenOver, forgotten)
@@ -249,7 +249,7 @@ func TestWithoutSecurity(t *testing.T) {
 		if err := s.Check(); !errors.Is(err, aclsync.ErrNoSecret) {
 			t.Errorf("Check: %v", err)
 		}
-		must(t, s.Forget(t.Context(), "m"))
+		must(t, s.Forget(t.Context(), "m", false, nil))
 	}
 	r := aclsync.NewRequest("m", []string{"orders"})
 	r.Source = connect(t, open)

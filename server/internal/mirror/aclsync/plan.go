@@ -81,7 +81,12 @@ func newPlan(r *Request, source []auth.ACL, groups []auth.Pattern, stored map[st
 
 // undo adds the deleted ACLs that still apply to the source's. It also returns the topics to which an ACL does not apply.
 func (p *plan) undo(source []auth.ACL, undos map[auth.ACL]undo) (_ []auth.ACL, except map[auth.ACL][]string) {
-	source, except = slices.Clip(source), map[auth.ACL][]string{}
+	source, except = slices.Clone(source), map[auth.ACL][]string{}
+	// A fence that no followed topic keeps must not stay on the topics that are created later.
+	source = slices.DeleteFunc(source, func(a auth.ACL) bool {
+		u, undone := undos[a]
+		return undone && a.Deny && len(u.topics) == len(u.Among(p.r.Topics))
+	})
 	for a, u := range undos {
 		except[a] = u.topics
 		if u.Deleted {
@@ -212,8 +217,7 @@ func (p *plan) changes() (changes []change) {
 	}
 	for _, e := range p.stored {
 		if e.ownedBy(p.mirror) && !p.wanted[e.ACL] && p.follows(e.Pattern) {
-			e.Mirrors = slices.DeleteFunc(slices.Clone(e.Mirrors), func(name string) bool { return name == p.mirror })
-			changes = append(changes, change{entry: e, remove: len(e.Mirrors) == 0})
+			changes = append(changes, e.release(p.mirror))
 		}
 	}
 	phase := func(c change) int {

@@ -204,3 +204,19 @@ func TestWildcardsFitManyTopics(t *testing.T) {
 		}
 	}
 }
+
+func TestUndoneFenceSparesFutureTopics(t *testing.T) {
+	fence := acl(t, "deny User:* Write topic:*")
+	source := []auth.ACL{acl(t, "allow User:shop Write topic:*"), acl(t, "allow User:streams All topic:app-*"), acl(t, "allow User:shop Write topic:orders.DLT"), fence}
+	for promoted, wantDeny := range map[string]bool{"*": false, "orders": true} {
+		r := request("m", []string{"orders", "payments"})
+		r.TopicPatterns, r.Promoting = []string{"*"}, func(topic string) bool { return mirrorspec.Match([]string{promoted}, topic) }
+		undos, err := undone(&r, map[auth.ACL]Event{fence: {ACL: fence, At: time.Now()}})
+		must(t, err)
+		p, err := newPlan(&r, source, nil, map[string]entry{fence.Key(): {ACL: fence, Mirrors: []string{"m"}, version: 1}}, undos)
+		must(t, err)
+		if got := slices.ContainsFunc(p.changes(), func(c change) bool { return c.Deny && !c.remove }); got != wantDeny {
+			t.Errorf("a promotion of %s wants %v", promoted, p.wanted)
+		}
+	}
+}

@@ -42,6 +42,10 @@ type Result struct {
 
 // Importer copies one source into the local registry. It is not safe for concurrent use.
 type Importer struct {
+	// Moved, if set, returns a test for the subjects of the topics that clients write in this cluster, or nil if
+	// subjects cannot be opened. It keeps an import from overwriting what an earlier mirror has left to a team.
+	Moved func() func(subject string) bool
+
 	local  *schema.Registry
 	source *cache
 	err    error // of an invalid Source
@@ -143,6 +147,9 @@ func (i *Importer) round(ctx context.Context, sweep bool) error {
 	}
 	// The revision is read before the plan, so that a round that has written is checked by the next one.
 	if revision := i.local.Revision(); i.last == nil || revision != i.localRevision || i.source.revision != i.cacheRevision {
+		if err := i.openMovedSubjects(ctx); err != nil {
+			return fmt.Errorf("open the subjects of the promoted topics: %w", err)
+		}
 		next, err := i.apply(ctx, i.source.snapshot())
 		if err != nil {
 			return err

@@ -2,6 +2,7 @@ package schemasync
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 
@@ -9,6 +10,20 @@ import (
 	"github.com/chroniklog/chronik/server/internal/mirror/schemacopy"
 	"github.com/chroniklog/chronik/server/schema"
 )
+
+// openMovedSubjects does nothing unless a promotion has left a range of ids to the source.
+func (i *Importer) openMovedSubjects(ctx context.Context) error {
+	var diverged map[string]bool
+	err := i.local.View(func(c *schema.Catalog) error { diverged = c.Diverged(i.source.ids.highest); return nil })
+	if err != nil || diverged == nil || i.Moved == nil {
+		return err
+	}
+	moved := i.Moved()
+	if moved == nil {
+		return nil
+	}
+	return i.local.OpenSubjects(ctx, func(subject string) bool { return diverged[subject] || moved(subject) })
+}
 
 // withoutLocalSubjects removes the subjects that this cluster's clients own from a snapshot. The versions that only
 // the source has in them move to schemacopy.UnlistedSubject, because records and other schemas may use them.

@@ -1,6 +1,9 @@
 package catalog
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // LocalIDGap is how many ids remain for a mirror's source when clients begin to share the registry with the mirror.
 const LocalIDGap = 100_000_000
@@ -32,6 +35,21 @@ func (c *Catalog) localMark(subject string) int32 {
 func (c *Catalog) open(name string) bool {
 	s := c.subjects[name]
 	return c.Local(name) || c.state.LocalAfter != 0 && name != Global && len(s.Versions) == 0 && s.Mode == ""
+}
+
+// Diverged returns the subjects with ids that this registry has assigned beyond the gap that it left to a source.
+// It returns nil if there is no such gap after the source's highest id.
+func (c *Catalog) Diverged(highest int32) map[string]bool {
+	if c.state.LastID < LocalIDGap || c.state.LastID <= highest {
+		return nil
+	}
+	subjects := map[string]bool{}
+	for name, s := range c.subjects {
+		if slices.ContainsFunc(s.Versions, func(v Version) bool { return v.ID > max(LocalIDGap, highest) }) {
+			subjects[name] = true
+		}
+	}
+	return subjects
 }
 
 // OpenSubjects plans to give clients new subjects, and as many of the selected ones as fit into one change.
