@@ -182,6 +182,9 @@ func (c *Coordinator) DeleteOffsets(ctx context.Context, id string, which []grou
 	if err != nil {
 		return nil, err
 	}
+	if err := c.detach(ctx, id); err != nil {
+		return nil, err
+	}
 	results := make([]error, len(which))
 	err = s.forget(id, func(e *entry) (drop []group.TopicPartition, all bool, err error) {
 		for i, tp := range which {
@@ -200,6 +203,9 @@ func (c *Coordinator) DeleteOffsets(ctx context.Context, id string, which []grou
 func (c *Coordinator) Delete(ctx context.Context, id string) error {
 	s, err := c.shardOf(ctx, id)
 	if err != nil {
+		return err
+	}
+	if err := c.detach(ctx, id); err != nil {
 		return err
 	}
 	if err := s.written(ctx, id); err != nil {

@@ -40,6 +40,13 @@ func (s *shard) resume(ctx context.Context, id string, topics []string) (release
 	return release, nil
 }
 
+func (c *Coordinator) detach(ctx context.Context, id string) error {
+	if c.o.DetachGroup == nil {
+		return nil
+	}
+	return c.o.DetachGroup(ctx, id)
+}
+
 // followingSource returns the mirrored topics on which the group has not committed in this cluster.
 func (s *shard) followingSource(id string, topics []string) (following []string) {
 	if s.c.o.MirroredSince == nil || len(topics) == 0 {

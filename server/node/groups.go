@@ -29,6 +29,7 @@ func (n *Node) newCoordinator() *coordinator.Coordinator {
 		SourceOffsets: func(ctx context.Context, id string, topics []string) (coordinator.SourceOffsets, error) {
 			return n.mirrors.SourceOffsets(ctx, id, topics)
 		},
+		DetachGroup: func(ctx context.Context, id string) error { return n.mirrors.DetachGroup(ctx, id) },
 		IsQueue: func(name string) bool {
 			_, exists := n.queues.Lookup(name)
 			return exists

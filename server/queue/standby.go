@@ -57,7 +57,7 @@ func (p *ledPartition) leaseEnd(epoch int32) (int64, error) {
 	if epoch < p.epoch {
 		history := p.l.Takeovers(server.Topic{ID: p.id.TopicID})
 		for _, t := range history.List {
-			if int(p.id.Index) < len(t.Ends) && epoch < t.Epoch { // a later partition begins at epoch 0
+			if int(p.id.Index) < len(t.Ends) && epoch < t.Epoch { // a later partition had no leader before that epoch
 				return history.Resume(t.ID, p.id.Index, t.End(p.id.Index)), nil
 			}
 		}

@@ -149,6 +149,7 @@ func TestStandbyAfterADrill(t *testing.T) {
 		t.Errorf("the id %d may be one of the source's", own.ID)
 	}
 	acceptJobs(t, n, wantJobValues(t, n, "a", "b"))
+	cursor := readFromCursor(t, n, "", "a b")
 	call(t, n, "DELETE /v1/topics/t/partitions/0/records?before=1", "")
 	if _, err := n.Broker.AddPartitions(t.Context(), "grown", server.Growth{Total: 2}); err != nil {
 		t.Fatal(err)
@@ -166,6 +167,7 @@ func TestStandbyAfterADrill(t *testing.T) {
 	call(t, n, "PUT /v1/groups/g/offsets", `{"topic":"t","to":"earliest"}`, jsonType).want(t, http.StatusOK)
 	call(t, source, "PUT /v1/groups/g/offsets", `{"topic":"t","to":"latest"}`, jsonType).want(t, http.StatusOK)
 	m := awaitStandby(t, n)
+	wantProblem(t, call(t, n, "GET /v1/topics/t/records?cursor="+cursor, ""), http.StatusBadRequest, "promoted standby")
 	promoteStandby(t, n, false)
 	wantJobValues(t, n, "a", "b")
 	for _, topic := range []string{"grown", "later"} {
@@ -328,7 +330,7 @@ func TestStandbyReplacesATopicOnlyWithEveryNode(t *testing.T) {
 }
 
 func TestStandbySwitchWaitsForTransactionalOffsets(t *testing.T) {
-	source, n := startStandby(t)
+	source, n := startStandby(t, func(o *options) { o.tuning.FenceLease = time.Hour }) // The test ends the wait, not a timer.
 	produce(t, source, "in", "a")
 	commitOffset(t, source, "g", "in", 0)
 	cl := kafkaClient(t, []*Node{source}, kgo.TransactionalID("x"))
@@ -381,4 +383,67 @@ func TestKafkaCommitAfterASwitchSkipsNothing(t *testing.T) {
 	pauseStandby(t, source)
 	commitOffset(t, source, "g", "t", 2)
 	wantStart(t, n, "g", 1)
+}
+
+func TestReadingAGroupKeepsItBehindItsOutput(t *testing.T) {
+	source, n := startStandby(t)
+	produce(t, source, "out", "first")
+	produceValues(t, source, "t", "input")
+	commitOffset(t, source, "g", "t", 0)
+	awaitStandby(t, n)
+	openKafkaTransaction(t, source, "out", "open") // It delays the copy of the result.
+	produce(t, source, "out", "result")
+	commitOffset(t, source, "g", "t", 1)
+	wantStart(t, n, "g", 0)
+	promoteStandby(t, n, true)
+	wantStart(t, n, "g", 0)
+}
+
+func TestGroupDeletedAfterASwitchStaysDeleted(t *testing.T) {
+	source, n := startStandby(t)
+	produceValues(t, source, "t", "a", "b")
+	commitOffset(t, source, "g", "t", 2)
+	promoteStandby(t, n, false)
+	call(t, n, "DELETE /v1/groups/g", "").want(t, http.StatusNoContent)
+	n.Restart()
+	call(t, source, "PUT /v1/groups/other/offsets", `{"topic":"t","to":"latest"}`, jsonType).want(t, http.StatusOK)
+	committedOffset(t, n, "g", "t") // This waits for the coordinator.
+	wantStart(t, n, "g", -1)
+	committedOffset(t, n, "other", "t")
+	wantStart(t, n, "other", 2)
+}
+
+func TestSecondStandbyReportsASwitch(t *testing.T) {
+	source, first := startStandby(t)
+	second := Start(t, withMirrors(t), NoSync())
+	createMirror(t, second, standbySettings(false, source))
+	awaitStandby(t, second)
+	promoteStandby(t, first, false)
+	produceValues(t, first, "t", "new")
+	awaitMirror(t, second, "the error", func(m client.Mirror) bool { return strings.Contains(m.Error, "has taken over from the source") })
+
+	putMirror(t, second, standbySettings(true, first)).want(t, http.StatusOK)
+	awaitStandby(t, second)
+	wantValues(t, second, "t", "new")
+}
+
+func TestPartitionAddedWithinTheLag(t *testing.T) {
+	source, n := startStandby(t)
+	grow := func(n *Node, value string) map[string]storedJob {
+		if _, err := n.Broker.AddPartitions(t.Context(), "t", server.Growth{Total: 2}); err != nil {
+			t.Fatal(err)
+		}
+		produce(t, n, "t?partition=1", value)
+		return wantJobValues(t, n, value)
+	}
+	pauseStandby(t, n)
+	lost := grow(source, "lost")["lost"]
+	cursor := readFromCursor(t, source, "", "lost")
+	promoteStandby(t, n, true)
+	cursor = readFromCursor(t, n, cursor, "")
+
+	grow(n, "new")
+	readFromCursor(t, n, cursor, "new")
+	call(t, n, "POST /v1/queues/work/ack", fmt.Sprintf(`{"accept":[%q]}`, lost.Receipt), jsonType)
+	wantProblem(t, call(t, n, "GET /v1/queues/work/jobs/t/1/0", ""), http.StatusOK, `"locked"`)
 }

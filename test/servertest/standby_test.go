@@ -1,6 +1,7 @@
 package servertest
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/client"
@@ -303,6 +305,7 @@ func TestFailbackSetsTheTailAside(t *testing.T) {
 	}
 	acceptJobs(t, old, wantJobValues(t, old, "lost"))
 	commitWithID(t, old, "t", "id")
+	settled(t, old, "t", 0)
 	cursor := readFromCursor(t, old, "", "copied lost id")
 
 	promoteStandby(t, n, true)
@@ -373,8 +376,20 @@ func TestStandbyCopiesAccountsAndRevocations(t *testing.T) {
 	for _, s := range []client.MirrorSettings{login("reader"), standbySettings(false, source)} {
 		wantProblem(t, putMirror(t, n, s), http.StatusBadRequest, "admin role")
 	}
+	there, _, _ := source.Broker.Internals()
+	err := errors.Join(accounts.SetQuota(t.Context(), root, auth.Quota{User: "app", Limits: map[string]float64{auth.RequestRate: 1000}}, false),
+		there.SetEntries(t.Context(), "a-later-feature", []meta.EntryChange{{Key: "k", Value: []byte("v")}}))
+	if err != nil {
+		t.Fatal(err)
+	}
 	createMirror(t, n, settings)
 	awaitStandby(t, n)
+	here, _, _ := n.Broker.Internals()
+	for _, space := range []string{auth.QuotaSpace, "a-later-feature"} {
+		if got := here.Entries(space); len(got) != 1 || !bytes.Equal(got[0].Value, there.Entries(space)[0].Value) {
+			t.Errorf("%s has %+v", space, got)
+		}
+	}
 	call(t, n, "GET /v1/cluster", "", app).want(t, http.StatusOK)
 	wantProblem(t, call(t, n, "DELETE /v1/users/app", "", own), http.StatusServiceUnavailable, "read_only")
 

@@ -77,6 +77,7 @@ func (r *Reader) seek(ctx context.Context) (err error) {
 		if at, err = parseCursor(r.opts.Cursor); err != nil {
 			return err
 		}
+		at.dropUncopiedPartitions(r)
 		if err := at.check(r); err != nil {
 			return err
 		}

@@ -9,13 +9,26 @@ import (
 // A promoted standby gives the offsets that it never received to new records. So a cursor names the latest
 // takeover, and one from before a takeover moves back to the end that each partition had then.
 
+// dropUncopiedPartitions lets a forward read continue without the partitions that only a former source had.
+func (c *cursor) dropUncopiedPartitions(r *Reader) {
+	if c.scope == OnePartition || c.keys || c.extra != nil || len(c.topics) != len(r.topics) {
+		return
+	}
+	for i, ts := range r.topics {
+		if t := &c.topics[i]; c.takeover < ts.limits.Takeovers.Latest() && len(t.next) > int(ts.topic.Partitions) {
+			t.next, c.first = t.next[:ts.topic.Partitions], 0
+		}
+	}
+}
+
 // resumeAfterTakeovers adapts a cursor that has passed check. A wide topic needs nothing, because its
 // read covers only the records that existed when it began.
 func (c *cursor) resumeAfterTakeovers(r *Reader) error {
 	for i, t := range c.topics {
-		history := r.topics[i].limits.Takeovers
-		if readOnly := r.topics[i].limits.ReadOnly; readOnly != nil && c.takeover > history.Latest() {
-			return readOnly // the client has already reached the cluster that has taken over
+		limits := &r.topics[i].limits
+		history := limits.Takeovers
+		if limits.ReadOnly != nil && !limits.Standby && c.takeover > history.Latest() {
+			return limits.ReadOnly // the client has already reached the cluster that has taken over
 		} else if !history.Has(c.takeover) {
 			return &Error{Err: ErrCursorMismatch, Reason: "it is from a promoted standby whose records this cluster lacks, " +
 				"or from before too many promotions; use the current cluster, or omit it to start over"}

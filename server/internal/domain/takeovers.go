@@ -32,6 +32,16 @@ func (h Takeovers) Latest() int64 {
 	return h.List[len(h.List)-1].ID
 }
 
+// Epoch returns the first leader epoch after the topic's last takeover, or 0.
+func (h Takeovers) Epoch() int32 {
+	for _, t := range slices.Backward(h.List) {
+		if t.Ends != nil {
+			return t.Epoch
+		}
+	}
+	return 0
+}
+
 // Has reports whether id was once the result of Latest, and all later takeovers are listed.
 func (h Takeovers) Has(id int64) bool {
 	return id == h.Forgotten || slices.ContainsFunc(h.List, func(t Takeover) bool { return t.ID == id })

@@ -204,6 +204,8 @@ type TopicLimits struct {
 	Validation topicconfig.Validation
 	// ReadOnly is why the whole cluster rejects writes, or nil.
 	ReadOnly error
+	// Standby is set if the cluster is one.
+	Standby bool
 	// Takeovers tell which offsets may have had other records in another cluster.
 	Takeovers Takeovers
 }

@@ -94,10 +94,16 @@ func (s *Service) resumable(m *catalog.Mirror, group string, topics []string) []
 	if m.Paused || m.Standby.Halted != "" || !m.Settings.MatchesGroup(group) {
 		return nil
 	}
+	// Before a standby's switch, the last commit may be ahead of what the group has written to other partitions.
+	if m.Settings.Standby && (!s.switchedLately(m) || m.Standby.HasDetached(group)) {
+		return nil
+	}
 	return slices.DeleteFunc(slices.Clone(topics), func(name string) bool {
 		t := m.Topics[name]
-		switched := s.switchedLately(m) && s.localTopic(t) != nil
-		return !switched && (!s.follows(t) || m.Promotion.Force && m.Promotes(t))
+		if m.Settings.Standby {
+			return s.localTopic(t) == nil
+		}
+		return !s.follows(t) || m.Promotion.Force && m.Promotes(t)
 	})
 }
 

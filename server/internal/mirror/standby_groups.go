@@ -23,6 +23,25 @@ func (s *Service) switchedLately(m *catalog.Mirror) bool {
 		(!m.Standby.Writable || s.meta.ReadOnly().Reason() == "")
 }
 
+// DetachGroup implements coordinator.Options.DetachGroup.
+func (s *Service) DetachGroup(ctx context.Context, group string) error {
+	for name, m := range s.catalog.Load().Mirrors {
+		if !s.switchedLately(m) || m.Standby.HasDetached(group) {
+			continue
+		}
+		err := s.catalog.Update(ctx, func(c *catalog.Catalog) error {
+			if m := c.Edit(name); m != nil {
+				m.Standby.Detach(group)
+			}
+			return nil
+		})
+		if err != nil {
+			return fmt.Errorf("%w: detach group %.100q from mirror %s: %v", coordinator.ErrLoading, group, name, err)
+		}
+	}
+	return nil
+}
+
 // deleteGroups deletes the copied groups that have no offsets at the source.
 func (r *runner) deleteGroups(ctx context.Context) error {
 	m, err := r.mirror()

@@ -51,7 +51,15 @@ func (s *standby) copyMetadata(ctx context.Context, m *catalog.Mirror) (result s
 	for _, name := range slices.Sorted(maps.Keys(s.cluster.Mirrors)) {
 		result.skipped = append(result.skipped, fmt.Sprintf("the source's mirror %s: its topics become writable here; continue it with a new mirror and --adopt", name))
 	}
-	return result, cmp.Or(err, s.rewindDiverged(ctx, m), s.checkSecretFile(&s.cluster))
+	return result, cmp.Or(err, s.rewindDiverged(ctx, m), s.checkSecretFile(&s.cluster), s.checkNotReplaced())
+}
+
+// checkNotReplaced fails if another standby has taken over, because this one would otherwise look up to date.
+func (s *standby) checkNotReplaced() error {
+	if fence := s.cluster.Fence; fence.Stage == readonly.Sealed && !fence.IsOf(s.fenceAt(0).Fence) {
+		return fmt.Errorf("cluster %s has taken over from the source, and its changes are not copied; follow it with chronik mirror create --standby --replace --adopt", fence.Cluster)
+	}
+	return nil
 }
 
 // spaceCopy has the values of one of the source's spaces, by key.

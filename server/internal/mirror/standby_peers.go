@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/base/retry"
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
@@ -152,18 +151,6 @@ func (s *Service) settle(ctx context.Context, index uint64) ([]string, error) {
 func (s *Service) awaitNodes(ctx context.Context) error {
 	_, err := s.settle(ctx, s.meta.Status().Applied)
 	return err
-}
-
-// raiseEpochs begins a leader epoch in a topic's partitions.
-func (s *Service) raiseEpochs(ctx context.Context, id server.TopicID, epoch int32, emptied ...int32) error {
-	for {
-		res, err := s.meta.Propose(ctx, &meta.RaiseEpochs{ID: id, Epoch: epoch, Emptied: emptied})
-		if err != nil {
-			return err
-		} else if !res.More {
-			return s.meta.AwaitIndex(ctx, res.Index)
-		}
-	}
 }
 
 func highestEpoch(topics ...*hosted.TopicEntry) (epoch int32) {

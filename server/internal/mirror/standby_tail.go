@@ -193,7 +193,7 @@ func (s *standby) rewind(ctx context.Context, e *hosted.TopicEntry, cuts map[int
 		}
 	}
 	if truncates {
-		if err := s.raiseEpochs(ctx, e.Topic.ID, epoch, emptied...); err != nil {
+		if err := s.meta.RaiseEpochs(ctx, e.Topic.ID, epoch, emptied...); err != nil {
 			return err
 		}
 	}

@@ -75,7 +75,7 @@ func (s *standby) takeOver(ctx context.Context, m *catalog.Mirror) error {
 		return err
 	}
 	for _, e := range feed.Logs(s.replicas.Cache()) { // their leaders load them again
-		if err := s.raiseEpochs(ctx, e.Topic.ID, highestEpoch(e)+1); err != nil {
+		if err := s.meta.RaiseEpochs(ctx, e.Topic.ID, highestEpoch(e)+1); err != nil {
 			return err
 		}
 	}
@@ -88,7 +88,7 @@ func (s *standby) takeOver(ctx context.Context, m *catalog.Mirror) error {
 // closeLogs returns the final ends of the copies. No copier can append in the new epoch.
 func (s *standby) closeLogs(ctx context.Context, epoch int32) (map[server.TopicID][]int64, error) {
 	topics := feed.Topics(s.meta, s.replicas.Cache())
-	if err := forEach(len(topics), func(i int) error { return s.raiseEpochs(ctx, topics[i].Topic.ID, epoch) }); err != nil {
+	if err := forEach(len(topics), func(i int) error { return s.meta.RaiseEpochs(ctx, topics[i].Topic.ID, epoch) }); err != nil {
 		return nil, err
 	}
 	offsets, err := s.settledOffsets(ctx, topics, epoch)

@@ -26,10 +26,10 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 	values.Compact = values.Compact && !values.Tiering.Enabled
 	codec, _ := fixedCodec(&values)
 	var readOnly error
+	var standby string
 	if !t.Internal { // a standby's mirror has every topic, so that one change makes them all writable
-		h.meta.View(func(img *meta.Image) {
-			readOnly, values.Mirror = readonly.Of(img).Err(), cmp.Or(readonly.MirrorOf(img), values.Mirror)
-		})
+		h.meta.View(func(img *meta.Image) { readOnly, standby = readonly.Of(img).Err(), readonly.MirrorOf(img) })
+		values.Mirror = cmp.Or(standby, values.Mirror)
 	}
 	return &TopicEntry{
 		KeyUses: h.topicMeta.KeyUses(t.ID), Times: new(timeCaches), restoredAt: h.restoredAt(t),
@@ -44,7 +44,7 @@ func (h *Replicas) newTopicEntry(t *meta.Topic) *TopicEntry {
 			Compression: codec, Partitioner: record.Partitioner(values.Partitioner), Retention: values.Retention,
 			WasCompacted: h.topicMeta.WasCompacted(t.ID), CheckTimes: func(t record.Times) error { return h.CheckTimes(&values, t) },
 			Validation: values.Validation, Addressed: values.Compact && h.topicMeta.Addressed(t.ID),
-			ReadOnly: readOnly, Takeovers: h.topicMeta.Takeovers(t.ID),
+			ReadOnly: readOnly, Standby: standby != "", Takeovers: h.topicMeta.Takeovers(t.ID),
 		},
 		Partitions: make([]*PartitionEntry, len(t.Partitions)), InitialCount: t.Born, Former: h.topicMeta.FormerLayouts(t),
 	}

@@ -333,6 +333,10 @@ func (a *Admin) AddPartitions(ctx context.Context, name string, g domain.Growth)
 			err = fmt.Errorf("%w: %w", domain.ErrOutcomeUnknown, err)
 		}
 	}
+	// A former source may have had these partitions, and its receipts have lower epochs.
+	if epoch := limits.Takeovers.Epoch(); err == nil && epoch > 0 && !limits.Standby {
+		err = a.meta.RaiseEpochs(ctx, e.Topic.ID, epoch)
+	}
 	if err == nil {
 		err = a.awaitLeaders(ctx, func() *hosted.TopicEntry { return a.cache.TopicByID(e.Topic.ID) })
 	}

@@ -117,3 +117,15 @@ func AlterConfig(id domain.TopicID, configs map[string]*string) *meta.AlterConfi
 
 // EntryOverhead is about how many bytes an entry adds to a transaction of the metadata store, besides its key and value.
 const EntryOverhead = 128
+
+// RaiseEpochs begins a leader epoch in a topic's partitions.
+func (l *Log) RaiseEpochs(ctx context.Context, id meta.ID, epoch int32, emptied ...int32) error {
+	for {
+		res, err := l.Propose(ctx, &meta.RaiseEpochs{ID: id, Epoch: epoch, Emptied: emptied})
+		if err != nil {
+			return err
+		} else if !res.More {
+			return l.AwaitIndex(ctx, res.Index)
+		}
+	}
+}

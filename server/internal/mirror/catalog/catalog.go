@@ -3,6 +3,7 @@ package catalog
 
 import (
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"slices"
 	"strings"
@@ -71,6 +72,23 @@ type Standby struct {
 	Writable bool  `json:"writable,omitempty"`
 	// LastSchemaID is the highest id that the source may have assigned by then.
 	LastSchemaID int32 `json:"last_schema_id,omitempty"`
+	// Detached has the CRC-32 of each group whose offsets were deleted after a planned promotion.
+	Detached []uint32 `json:"detached,omitempty"`
+}
+
+// maxDetached keeps the definition within the size of an entry. From then on, every group counts as detached.
+const maxDetached = 1000
+
+// HasDetached reports whether a group must no longer get its commits from the former source.
+func (s *Standby) HasDetached(group string) bool {
+	return len(s.Detached) >= maxDetached || slices.Contains(s.Detached, crc32.ChecksumIEEE([]byte(group)))
+}
+
+// Detach adds a group to Detached, which earlier catalogs may share.
+func (s *Standby) Detach(group string) {
+	if !s.HasDetached(group) {
+		s.Detached = append(slices.Clip(s.Detached), crc32.ChecksumIEEE([]byte(group)))
+	}
 }
 
 // standby returns the entry that makes the cluster read-only, which is zero if there must be none.

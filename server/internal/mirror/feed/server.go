@@ -24,8 +24,12 @@ import (
 	"github.com/chroniklog/chronik/server/security"
 )
 
-// serveTimeout is below the time for which a mirror waits for a response.
-const serveTimeout = 10 * time.Second
+const (
+	// serveTimeout is below the time for which a mirror waits for a response.
+	serveTimeout = 10 * time.Second
+	// maxRequestBytes limits what any client can make a node decode. A standby sends less than 10 KiB.
+	maxRequestBytes = 64 << 10
+)
 
 // Server responds to standbys, on any node.
 type Server struct {
@@ -45,7 +49,12 @@ func (s *Server) Serve(ctx context.Context, who *auth.Identity, payload []byte) 
 	defer cancel()
 	var req Request
 	var res Response
-	err := json.Unmarshal(payload, &req)
+	var err error
+	if len(payload) > maxRequestBytes {
+		err = fmt.Errorf("the request has %d bytes, and the limit is %d", len(payload), maxRequestBytes)
+	} else {
+		err = json.Unmarshal(payload, &req)
+	}
 	switch {
 	case err != nil:
 	case req.Uses:
