@@ -38,6 +38,8 @@ type MirroredGroup struct {
 	Offsets []Committed
 	// DespiteMembers is for a consumer that is about to start from the offsets, and for offsets beyond a log's end.
 	DespiteMembers bool `json:",omitempty"`
+	// Complete deletes the group's other offsets on the mirrored topics.
+	Complete bool `json:",omitempty"`
 }
 
 // MirrorResult is the outcome for one group. If it is zero, the group has the offsets.
@@ -174,13 +176,33 @@ func (s *shard) mirror(ctx context.Context, since map[string]int64, g MirroredGr
 			return skipped, err
 		}
 		if !e.committing(since) {
-			return "", s.mirrorAndUnlock(e, since, g.Offsets)
+			err := s.mirrorAndUnlock(e, since, g.Offsets)
+			if err == nil && g.Complete {
+				err = s.forgetOthers(since, g)
+			}
+			return "", err
 		}
 		s.mu.Unlock()
 		if err := s.written(ctx, g.Group); err != nil {
 			return "", err
 		}
 	}
+}
+
+// forgetOthers deletes the offsets on mirrored topics that a group does not have in the other cluster.
+func (s *shard) forgetOthers(since map[string]int64, g MirroredGroup) error {
+	there := make(map[group.TopicPartition]bool, len(g.Offsets))
+	for _, o := range g.Offsets {
+		there[o.TopicPartition] = true
+	}
+	return s.forget(g.Group, func(e *entry) (drop []group.TopicPartition, all bool, _ error) {
+		for tp, k := range e.offsets {
+			if _, mirrored := since[tp.Topic]; mirrored && !there[tp] && !isStartMarker(&k.Commit) {
+				drop = append(drop, tp)
+			}
+		}
+		return drop, false, nil
+	})
 }
 
 // usedHere returns why a mirror must leave the group alone, or "". Called with mu held.

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/chroniklog/chronik/server/partition"
@@ -32,6 +33,14 @@ func (r *Replica) FenceOffset() int64 {
 	defer r.mu.Unlock()
 	_, offset := r.st.Fence()
 	return offset
+}
+
+// Fence returns the leader's fence token and FenceOffset. The errors are those of TailKnown.
+func (r *Replica) Fence() (token string, offset int64, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	token, offset = r.st.Fence()
+	return token, offset, cmp.Or(r.down, r.st.TailKnown())
 }
 
 // FollowersWith returns the in-sync followers that can serve a read at offset, the most caught-up first.

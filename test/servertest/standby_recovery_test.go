@@ -447,3 +447,70 @@ func TestPartitionAddedWithinTheLag(t *testing.T) {
 	call(t, n, "POST /v1/queues/work/ack", fmt.Sprintf(`{"accept":[%q]}`, lost.Receipt), jsonType)
 	wantProblem(t, call(t, n, "GET /v1/queues/work/jobs/t/1/0", ""), http.StatusOK, `"locked"`)
 }
+
+func TestStandbyDeletesOffsetsThatItsSourceLacks(t *testing.T) {
+	source, n := startStandby(t)
+	produceValues(t, source, "t", "a")
+	produce(t, source, "replayed", "a")
+	commitOffset(t, source, "g", "replayed", 1)
+	pauseStandby(t, n)
+	call(t, source, "DELETE /v1/groups/g", "").want(t, http.StatusNoContent)
+	commitOffset(t, source, "g", "t", 1)
+	call(t, n, "POST /v1/mirrors/m/resume", "").want(t, http.StatusOK)
+	promoteStandby(t, n, false)
+	if kept, deleted := committedOffset(t, n, "g", "t"), committedOffset(t, n, "g", "replayed"); kept != 1 || deleted != -1 {
+		t.Errorf("the offsets are %d and %d", kept, deleted)
+	}
+}
+
+func TestStandbyCopiesAFenceWhoseRecordIsDeleted(t *testing.T) {
+	parallel(t)
+	source, c := Start(t, withMirrors(t), NoSync()), StartCluster(t, 3, withMirrors(t), NoSync())
+	n := c.Nodes[0]
+	fence := func(topic, token string, deletedAfter int) {
+		call(t, source, "PUT /v1/topics/"+topic+"/partitions/0/fence", `{"token":"`+token+`"}`, jsonType).want(t, http.StatusNoContent)
+		for range deletedAfter {
+			produce(t, source, topic, "deleted")
+		}
+		o, err := source.Broker.Offsets(t.Context(), topic, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		trimSource(t, source, topic, o.HighWatermark)
+	}
+	for _, topic := range []string{"before", "meanwhile"} {
+		produce(t, source, topic, "deleted")
+	}
+	fence("before", "new", 2)
+	fence("meanwhile", "old", 1)
+	createMirror(t, n, standbySettings(false, source))
+	pauseStandby(t, n)
+	fence("meanwhile", "new", 0)
+	call(t, n, "POST /v1/mirrors/m/resume", "").want(t, http.StatusOK)
+	promoteStandby(t, n, false)
+
+	leader := partitions(t, n, "before")[0].Leader
+	c.Stop(c.Nodes[leader-1])
+	for _, topic := range []string{"before", "meanwhile"} {
+		for token, status := range map[string]int{"old": http.StatusPreconditionFailed, "new": http.StatusCreated} {
+			call(t, c.Nodes[leader%3], "POST /v1/topics/"+topic+"/records?partition=0&fence="+token, "x").want(t, status)
+		}
+	}
+}
+
+func TestAdoptionCopiesAgainWhatADrillHasCompacted(t *testing.T) {
+	source, n := startStandby(t)
+	createSourceTopic(t, source, "history", 1, nil)
+	produce(t, source, "history?key=k", "first")
+	produce(t, source, "history?key=k", "second")
+	awaitStandby(t, n)
+	promoteStandby(t, n, true)
+	call(t, n, "PATCH /v1/topics/history", `{"configs":{"cleanup.policy":"compact","max.compaction.lag.ms":"1","min.cleanable.dirty.ratio":"0"}}`, "Content-Type: application/merge-patch+json").want(t, http.StatusOK)
+	wait.Until(t, "the compaction", func() bool {
+		return n.Node().Maintain(t.Context()) == nil && values(t, n, "history", 0, "")[0] == "second"
+	})
+	call(t, n, "DELETE /v1/mirrors/m", "").want(t, http.StatusNoContent)
+	createMirror(t, n, standbySettings(true, source))
+	awaitStandby(t, n)
+	wantValues(t, n, "history", "first", "second")
+}

@@ -382,8 +382,17 @@ func TestStandbyCopiesAccountsAndRevocations(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	for _, principal := range []string{"User:app", "User:*", "Role:readers", "User:operator"} {
+		read := auth.ACL{Pattern: auth.Pattern{Type: auth.Topic, Name: "*", Kind: auth.Literal}, Principal: principal, Host: "*", Operation: auth.Read}
+		if err := n.Node().Security().AddACL(t.Context(), root, read); err != nil {
+			t.Fatal(err)
+		}
+	}
 	createMirror(t, n, settings)
 	awaitStandby(t, n)
+	if acls := n.Node().Security().Accounts().ACLs(); len(acls) != 1 || acls[0].Principal != "User:operator" {
+		t.Errorf("the standby keeps its ACLs %q", acls)
+	}
 	here, _, _ := n.Broker.Internals()
 	for _, space := range []string{auth.QuotaSpace, "a-later-feature"} {
 		if got := here.Entries(space); len(got) != 1 || !bytes.Equal(got[0].Value, there.Entries(space)[0].Value) {

@@ -125,7 +125,8 @@ func New(o Options) (_ *Service, err error) {
 		requested: make(chan struct{}, parallelVerifications), copying: make(chan struct{}, parallelVerifications), jobs: map[verifyRequest]*verifyJob{},
 	}
 	s.feed = &feed.Server{
-		Broker: o.Broker, Meta: s.meta, Cache: s.replicas.Cache(), Catalog: s.catalog, Security: o.Security, Logger: o.Logger, Settle: s.settle,
+		Broker: o.Broker, Meta: s.meta, Cache: s.replicas.Cache(), Catalog: s.catalog, Security: o.Security, Logger: o.Logger,
+		Open: s.replicas.Open, Settle: s.settle,
 	}
 	s.local.memory = semaphore.NewWeighted(o.FetchMemory)
 	s.resumers = map[uuid.UUID]*resumer{}

@@ -21,6 +21,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/mirror/source"
 	"github.com/chroniklog/chronik/server/internal/mirror/verify"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/topicconfig"
 	"github.com/chroniklog/chronik/server/transactions"
 )
 
@@ -184,11 +185,18 @@ func (s *standby) adoptTopic(ctx context.Context, m *catalog.Mirror, e *hosted.T
 		return err
 	}
 	// A topic cannot lose partitions, so one that has more than its source is copied again.
-	if there := s.sourceTopics[e.Topic.Name]; there.ID != uuid.UUID(e.Topic.ID) || e.Topic.Partitions > there.Partitions {
+	there := s.sourceTopics[e.Topic.Name]
+	if there.ID != uuid.UUID(e.Topic.ID) || e.Topic.Partitions > there.Partitions {
 		if err := s.checkAllRunning(); err != nil { // otherwise that copy could not begin
 			return err
 		}
 		return s.topics.DeleteTopic(ctx, e.Topic.Name)
+	}
+	// Compaction that only this cluster has turned on has removed records that the source keeps.
+	if values, _ := topicconfig.Parse(there.Configs, 1); e.Limits.EverCompacted() && !values.Compact { // An invalid value gets its default.
+		for p := range cuts {
+			cuts[p] = 0
+		}
 	}
 	if err := s.emptyTrimmed(ctx, e, cuts); err != nil {
 		return err

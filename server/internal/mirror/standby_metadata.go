@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
@@ -91,7 +93,7 @@ func (s *standby) copySpace(ctx context.Context, c spaceCopy) error {
 		}
 	}
 	if c.Space == auth.UserSpace {
-		if err := s.deleteOwnTokens(ctx, state, here, there); err != nil {
+		if err := cmp.Or(s.deleteOwnTokens(ctx, state, here, there), s.deleteOwnACLs(ctx, state, there)); err != nil {
 			return err
 		}
 	}
@@ -115,6 +117,23 @@ func (s *standby) deleteOwnTokens(ctx context.Context, state readonly.State, her
 		}
 	}
 	return s.meta.SetEntries(ctx, auth.TokenSpace, changes)
+}
+
+// deleteOwnACLs precedes a copy of the users, so that those get no permissions that they lack at the source.
+func (s *standby) deleteOwnACLs(ctx context.Context, state readonly.State, users map[string][]byte) error {
+	var changes []meta.EntryChange
+	for _, e := range s.meta.Entries(auth.ACLSpace) {
+		var a auth.ACL
+		if _, copied := s.spaces[auth.ACLSpace][e.Key]; copied || !state.Owns(e) || json.Unmarshal(e.Value, &a) != nil {
+			continue
+		}
+		name, isUser := strings.CutPrefix(a.Principal, "User:")
+		if _, shared := users[name]; shared || !a.Deny && (!isUser || name == "*") {
+			s.o.Logger.Warn("a standby deletes its own ACL, which would apply to users of its source", "mirror", s.name, "acl", a.String())
+			changes = append(changes, meta.EntryChange{Key: e.Key})
+		}
+	}
+	return s.meta.SetEntries(ctx, auth.ACLSpace, changes)
 }
 
 func (s *standby) copyConfigs(ctx context.Context) error {

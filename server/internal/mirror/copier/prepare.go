@@ -75,7 +75,7 @@ func (c *Copier) prepare(broker int32, parts []*part) []*part {
 		}
 	}
 	c.stop(x.stops)
-	return x.finish()
+	return x.finish(broker)
 }
 
 // loadPosition waits for a committed log, so that a comparison can read it, and so that slow followers slow the copy.
@@ -229,17 +229,18 @@ func (x *preparation) bridge(p *part, state catalog.Partition, start int64) erro
 }
 
 // finish stores what the decisions need, and only then changes the logs.
-func (x *preparation) finish() []*part {
+func (x *preparation) finish(broker int32) []*part {
 	maps.DeleteFunc(x.changes, func(p *part, _ func(*catalog.Partition)) bool { return x.stops[p].Reason != "" })
 	failure := x.changeStates(x.changes)
 	if failure == nil {
 		failure = x.saveProgress(x.progress)
 	}
+	tokens := x.readTokens(broker)
 	return slices.DeleteFunc(x.ready, func(p *part) bool {
 		err := failure
 		if to := x.holeTo[p]; err == nil && to > 0 {
 			var holes [][]byte
-			if holes, err = convert.Holes(p.next, to); err == nil {
+			if holes, err = fillGap(p.next, to, tokens[p]); err == nil {
 				_, err = p.append(holes)
 				p.next = to
 			}

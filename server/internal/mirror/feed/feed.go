@@ -33,6 +33,24 @@ type Request struct {
 	Ends     bool        `json:"ends,omitempty"`
 	// Retained names the topic for Response.Retained.
 	Retained string `json:"retained,omitempty"`
+	// Tokens asks for the fence tokens of partitions that the receiving node leads.
+	Tokens []LogID `json:"tokens,omitempty"`
+}
+
+// LogID identifies a partition.
+type LogID struct {
+	Topic     uuid.UUID `json:"topic"`
+	Partition int32     `json:"partition"`
+}
+
+// MaxTokens keeps Request.Tokens within the size of a request.
+const MaxTokens = 500
+
+// Token is a partition's fence token, and the offset of the record that has set it, or -1.
+type Token struct {
+	Value  []byte `json:"value,omitempty"`
+	Offset int64  `json:"offset"`
+	Error  string `json:"error,omitempty"`
 }
 
 // Response has the parts that were requested.
@@ -52,6 +70,7 @@ type Response struct {
 	Unsettled []string                     `json:"unsettled,omitempty"`
 	// Retained has, by partition, the first offset that has not expired.
 	Retained []int64 `json:"retained,omitempty"`
+	Tokens   []Token `json:"tokens,omitempty"` // in the order of the request
 }
 
 // FinalOffsets are the leader epoch and the log start of a partition.

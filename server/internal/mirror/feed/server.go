@@ -21,13 +21,14 @@ import (
 	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
+	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/security"
 )
 
 const (
 	// serveTimeout is below the time for which a mirror waits for a response.
 	serveTimeout = 10 * time.Second
-	// maxRequestBytes limits what any client can make a node decode. A standby sends less than 10 KiB.
+	// maxRequestBytes limits what any client can make a node decode. The largest request of a standby has MaxTokens ids.
 	maxRequestBytes = 64 << 10
 )
 
@@ -39,6 +40,7 @@ type Server struct {
 	Catalog  *catalog.Store
 	Security *security.Service
 	Logger   *slog.Logger
+	Open     func(*hosted.TopicEntry, *hosted.PartitionEntry) (*replica.Replica, error)
 	// Settle makes the live nodes apply the metadata up to an index, and returns what a planned promotion must wait for.
 	Settle func(ctx context.Context, index uint64) (busy []string, err error)
 }
@@ -102,7 +104,26 @@ func (s *Server) serve(ctx context.Context, who *auth.Identity, req *Request, re
 	if err == nil && req.Retained != "" {
 		res.Retained, err = s.retained(ctx, req.Retained)
 	}
+	for _, id := range req.Tokens {
+		token, offset, err := s.token(id)
+		res.Tokens = append(res.Tokens, Token{Value: []byte(token), Offset: offset})
+		if err != nil {
+			res.Tokens[len(res.Tokens)-1].Error = err.Error()
+		}
+	}
 	return err
+}
+
+func (s *Server) token(id LogID) (token string, offset int64, _ error) {
+	e := s.Cache.TopicByID(server.TopicID(id.Topic))
+	if e == nil || id.Partition < 0 || id.Partition >= e.Topic.Partitions {
+		return "", 0, server.ErrUnknownTopic
+	}
+	log, err := s.Open(e, e.Partitions[id.Partition])
+	if err != nil {
+		return "", 0, err
+	}
+	return log.Fence()
 }
 
 // retained ignores retention.bytes, so a copy that this has trimmed earlier is needlessly repeated.

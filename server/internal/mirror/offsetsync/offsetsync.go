@@ -51,7 +51,7 @@ type Request struct {
 	Logs func(ctx context.Context) map[Partition]Log
 	// Stable makes a group fail if an open transaction at the source has committed offsets for it.
 	Stable bool
-	// Overwrite replaces the offsets of groups that are in use here too.
+	// Overwrite replaces the offsets of groups that are in use here too, and deletes those that a group lacks at the source.
 	Overwrite bool
 }
 
@@ -97,6 +97,7 @@ func Sync(ctx context.Context, r Request) (Result, error) {
 	for _, id := range slices.Sorted(maps.Keys(offsets)) {
 		g := coordinator.MirroredGroup{Group: id, DespiteMembers: r.Overwrite}
 		g.Offsets, clamped[id] = Clamp(offsets[id], logs)
+		g.Complete = r.Overwrite && len(g.Offsets) == len(offsets[id])
 		if len(g.Offsets) > 0 {
 			groups = append(groups, g)
 		}

@@ -201,6 +201,18 @@ func (c *Client) fetch(ctx context.Context, broker int32, req kmsg.Request) (*km
 	return resp.(*kmsg.FetchResponse), nil
 }
 
+// At returns a Requestor for one broker.
+func (c *Client) At(broker int32) kmsg.Requestor { return brokerClient{c, broker} }
+
+type brokerClient struct {
+	client *Client
+	broker int32
+}
+
+func (b brokerClient) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return b.client.request(ctx, b.broker, req)
+}
+
 // request relies on the client's own timeout, which allows for a fetch's wait.
 func (c *Client) request(ctx context.Context, broker int32, req kmsg.Request) (kmsg.Response, error) {
 	resp, err := c.Broker(int(broker)).Request(ctx, req)
