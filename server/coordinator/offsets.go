@@ -182,7 +182,10 @@ func (c *Coordinator) DeleteOffsets(ctx context.Context, id string, which []grou
 	if err != nil {
 		return nil, err
 	}
-	if err := c.detach(ctx, id); err != nil {
+	err = s.detach(ctx, id, func(e *entry) bool {
+		return slices.ContainsFunc(which, func(tp group.TopicPartition) bool { _, exists := e.offsets[tp]; return exists })
+	})
+	if err != nil {
 		return nil, err
 	}
 	results := make([]error, len(which))
@@ -205,7 +208,7 @@ func (c *Coordinator) Delete(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	if err := c.detach(ctx, id); err != nil {
+	if err := s.detach(ctx, id, func(e *entry) bool { return len(e.offsets) > 0 }); err != nil {
 		return err
 	}
 	if err := s.written(ctx, id); err != nil {

@@ -40,11 +40,16 @@ func (s *shard) resume(ctx context.Context, id string, topics []string) (release
 	return release, nil
 }
 
-func (c *Coordinator) detach(ctx context.Context, id string) error {
-	if c.o.DetachGroup == nil {
+// detach calls Options.DetachGroup if the group has offsets that a request may delete.
+func (s *shard) detach(ctx context.Context, id string, deletes func(*entry) bool) error {
+	s.mu.Lock()
+	e := s.groups[id]
+	found := e != nil && deletes(e)
+	s.mu.Unlock()
+	if !found || s.c.o.DetachGroup == nil {
 		return nil
 	}
-	return c.o.DetachGroup(ctx, id)
+	return s.c.o.DetachGroup(ctx, id)
 }
 
 // followingSource returns the mirrored topics on which the group has not committed in this cluster.

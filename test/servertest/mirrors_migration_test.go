@@ -306,9 +306,10 @@ func TestMirrorOfTheNextTeamSparesTheFirstTeamsSchemas(t *testing.T) {
 	for _, topic := range []string{"a", "b"} {
 		createSourceTopic(t, source, topic, 1, nil)
 	}
-	for _, subject := range []string{"a-key", "a-value", "b-value", "shop.Order"} {
+	for _, subject := range []string{"a-key", "a-value", "b-value", "shop.Order", "shop.Item"} {
 		addVersion(t, source, subject, schema.Avro, `"int"`)
 	}
+	addVersion(t, source, "known", schema.Avro, `"float"`)
 	settings := mirrorSettings([]*Node{source}, "a")
 	settings.Schemas = source.URL + "/registry"
 	createMirror(t, target, settings)
@@ -317,6 +318,7 @@ func TestMirrorOfTheNextTeamSparesTheFirstTeamsSchemas(t *testing.T) {
 	awaitPromotion(t, target, "complete")
 	addVersion(t, target, "a-value", schema.Avro, `"long"`)
 	addVersion(t, target, "shop.Order", schema.Avro, `"long"`)
+	addVersion(t, target, "shop.Item", schema.Avro, `"float"`) // It has the source's id.
 	call(t, target, "PUT /registry/config/a-key", `{"compatibility":"NONE"}`, jsonType).want(t, http.StatusOK)
 	call(t, target, "DELETE /v1/mirrors/m", "").want(t, http.StatusNoContent)
 
@@ -324,7 +326,7 @@ func TestMirrorOfTheNextTeamSparesTheFirstTeamsSchemas(t *testing.T) {
 	settings.Topics = []string{"b"}
 	createMirror(t, target, settings)
 	awaitStandby(t, target, "schemas")
-	for _, subject := range []string{"a-value", "b-value", "shop.Order"} {
+	for _, subject := range []string{"a-value", "b-value", "shop.Order", "shop.Item"} {
 		wantProblem(t, call(t, target, "GET /registry/subjects/"+subject+"/versions", ""), http.StatusOK, "[1,2]")
 	}
 	addVersion(t, target, "a-key", schema.Avro, `"string"`)

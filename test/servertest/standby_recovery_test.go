@@ -405,6 +405,7 @@ func TestGroupDeletedAfterASwitchStaysDeleted(t *testing.T) {
 	commitOffset(t, source, "g", "t", 2)
 	promoteStandby(t, n, false)
 	call(t, n, "DELETE /v1/groups/g", "").want(t, http.StatusNoContent)
+	call(t, n, "DELETE /v1/groups/other", "").want(t, http.StatusNotFound)
 	n.Restart()
 	call(t, source, "PUT /v1/groups/other/offsets", `{"topic":"t","to":"latest"}`, jsonType).want(t, http.StatusOK)
 	committedOffset(t, n, "g", "t") // This waits for the coordinator.
@@ -513,4 +514,17 @@ func TestAdoptionCopiesAgainWhatADrillHasCompacted(t *testing.T) {
 	createMirror(t, n, standbySettings(true, source))
 	awaitStandby(t, n)
 	wantValues(t, n, "history", "first", "second")
+}
+
+func TestFailbackAfterASwitchKeepsAFormerlyCompactedTopic(t *testing.T) {
+	old, n := startStandby(t)
+	createSourceTopic(t, old, "history", 1, map[string]string{"cleanup.policy": "compact"})
+	call(t, old, "PATCH /v1/topics/history", `{"configs":{"cleanup.policy":"delete"}}`, "Content-Type: application/merge-patch+json").want(t, http.StatusOK)
+	produceValues(t, old, "history", "kept")
+	promoteStandby(t, n, false)
+	createMirror(t, old, standbySettings(true, n))
+	awaitStandby(t, old)
+	if o, err := old.Broker.Offsets(t.Context(), "history", 0); err != nil || o.LeaderEpoch != 0 { // A truncation raises the epoch.
+		t.Errorf("%+v, %v", o, err)
+	}
 }

@@ -382,7 +382,7 @@ func TestStandbyCopiesAccountsAndRevocations(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, principal := range []string{"User:app", "User:*", "Role:readers", "User:operator"} {
+	for _, principal := range []string{"User:app", "User:*", "Role:readers", "User:oidc:alice", "User:operator"} {
 		read := auth.ACL{Pattern: auth.Pattern{Type: auth.Topic, Name: "*", Kind: auth.Literal}, Principal: principal, Host: "*", Operation: auth.Read}
 		if err := n.Node().Security().AddACL(t.Context(), root, read); err != nil {
 			t.Fatal(err)

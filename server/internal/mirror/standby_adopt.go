@@ -14,6 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/internal/broker/hosted"
 	"github.com/chroniklog/chronik/server/internal/broker/topicmeta"
 	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/metadata/readonly"
 	"github.com/chroniklog/chronik/server/internal/metadata/spaces"
 	"github.com/chroniklog/chronik/server/internal/mirror/catalog"
 	"github.com/chroniklog/chronik/server/internal/mirror/feed"
@@ -192,8 +193,9 @@ func (s *standby) adoptTopic(ctx context.Context, m *catalog.Mirror, e *hosted.T
 		}
 		return s.topics.DeleteTopic(ctx, e.Topic.Name)
 	}
-	// Compaction that only this cluster has turned on has removed records that the source keeps.
-	if values, _ := topicconfig.Parse(there.Configs, 1); e.Limits.EverCompacted() && !values.Compact { // An invalid value gets its default.
+	// Compaction may have removed records that the source keeps, unless this cluster has been read-only since a planned switch.
+	values, _ := topicconfig.Parse(there.Configs, 1) // An invalid value gets its default.
+	if e.Limits.EverCompacted() && !values.Compact && s.meta.ReadOnly().Fence.Stage != readonly.Sealed {
 		for p := range cuts {
 			cuts[p] = 0
 		}

@@ -38,6 +38,7 @@ func (s *Service) DetachGroup(ctx context.Context, group string) error {
 		if err != nil {
 			return fmt.Errorf("%w: detach group %.100q from mirror %s: %v", coordinator.ErrLoading, group, name, err)
 		}
+		s.o.Logger.Info("a group no longer gets its commits from the former source, because offsets are deleted", "mirror", name, "group", group)
 	}
 	return nil
 }

@@ -93,7 +93,7 @@ func (s *standby) copySpace(ctx context.Context, c spaceCopy) error {
 		}
 	}
 	if c.Space == auth.UserSpace {
-		if err := cmp.Or(s.deleteOwnTokens(ctx, state, here, there), s.deleteOwnACLs(ctx, state, there)); err != nil {
+		if err := cmp.Or(s.deleteOwnTokens(ctx, state, here, there), s.deleteOwnACLs(ctx, state, here, there)); err != nil {
 			return err
 		}
 	}
@@ -119,8 +119,9 @@ func (s *standby) deleteOwnTokens(ctx context.Context, state readonly.State, her
 	return s.meta.SetEntries(ctx, auth.TokenSpace, changes)
 }
 
-// deleteOwnACLs precedes a copy of the users, so that those get no permissions that they lack at the source.
-func (s *standby) deleteOwnACLs(ctx context.Context, state readonly.State, users map[string][]byte) error {
+// deleteOwnACLs precedes a copy of the users. It keeps only the ACLs of the standby's own users, so that everyone
+// else has the same permissions as at the source.
+func (s *standby) deleteOwnACLs(ctx context.Context, state readonly.State, here map[string]meta.Entry, there map[string][]byte) error {
 	var changes []meta.EntryChange
 	for _, e := range s.meta.Entries(auth.ACLSpace) {
 		var a auth.ACL
@@ -128,8 +129,8 @@ func (s *standby) deleteOwnACLs(ctx context.Context, state readonly.State, users
 			continue
 		}
 		name, isUser := strings.CutPrefix(a.Principal, "User:")
-		if _, shared := users[name]; shared || !a.Deny && (!isUser || name == "*") {
-			s.o.Logger.Warn("a standby deletes its own ACL, which would apply to users of its source", "mirror", s.name, "acl", a.String())
+		if _, shared := there[name]; shared || !isUser || !state.Owns(here[name]) {
+			s.o.Logger.Warn("a standby deletes its own ACL, which could apply to users of its source", "mirror", s.name, "acl", a.String())
 			changes = append(changes, meta.EntryChange{Key: e.Key})
 		}
 	}

@@ -56,11 +56,9 @@ func (i *Importer) apply(ctx context.Context, source *schemacopy.Snapshot) (*out
 	if err := i.register(ctx, plan, o); err != nil || len(o.conflicts) > 0 {
 		return o, err
 	}
-	// A version that the source has permanently deleted must not stay the subject's latest. A subject that
-	// is absent altogether is left alone: it may be this cluster's own, or hidden by the source's ACLs.
+	// A version that the source has permanently deleted must not stay the subject's latest.
 	gone := slices.DeleteFunc(stored, func(v *client.SchemaVersion) bool {
-		_, mirrored := i.source.subjects[v.Subject]
-		return v.Deleted || !mirrored || i.source.has(v.Subject, v.Version) || v.Subject == schemacopy.UnlistedSubject || i.isLocal(v.Subject)
+		return v.Deleted || !i.sourceLacks(v.Subject, v.Version) || i.isLocal(v.Subject)
 	})
 	for _, v := range slices.Backward(slices.Concat(plan.ToDelete, gone)) { // referrers first
 		_, err := i.local.DeleteVersion(ctx, v.Subject, v.Version, false)

@@ -14,7 +14,7 @@ import (
 // openMovedSubjects does nothing unless a promotion has left a range of ids to the source.
 func (i *Importer) openMovedSubjects(ctx context.Context) error {
 	var diverged map[string]bool
-	err := i.local.View(func(c *schema.Catalog) error { diverged = c.Diverged(i.source.ids.highest); return nil })
+	err := i.local.View(func(c *schema.Catalog) error { diverged = c.Diverged(i.source.ids.highest, i.sourceLacks); return nil })
 	if err != nil || diverged == nil || i.Moved == nil {
 		return err
 	}
@@ -23,6 +23,12 @@ func (i *Importer) openMovedSubjects(ctx context.Context) error {
 		return nil
 	}
 	return i.local.OpenSubjects(ctx, func(subject string) bool { return diverged[subject] || moved(subject) })
+}
+
+// sourceLacks is false for a subject that is absent altogether: it may be this cluster's own, or hidden by the source's ACLs.
+func (i *Importer) sourceLacks(subject string, version int32) bool {
+	_, mirrored := i.source.subjects[subject]
+	return mirrored && subject != schemacopy.UnlistedSubject && !i.source.has(subject, version)
 }
 
 // withoutLocalSubjects removes the subjects that this cluster's clients own from a snapshot. The versions that only

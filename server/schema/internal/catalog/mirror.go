@@ -37,15 +37,19 @@ func (c *Catalog) open(name string) bool {
 	return c.Local(name) || c.state.LocalAfter != 0 && name != Global && len(s.Versions) == 0 && s.Mode == ""
 }
 
-// Diverged returns the subjects with ids that this registry has assigned beyond the gap that it left to a source.
-// It returns nil if there is no such gap after the source's highest id.
-func (c *Catalog) Diverged(highest int32) map[string]bool {
+// Diverged returns the subjects that clients have changed since this registry left a gap of ids to a source. It
+// returns nil if there is no such gap after the source's highest id. lacks reports whether the source lacks a version.
+func (c *Catalog) Diverged(highest int32, lacks func(subject string, version int32) bool) map[string]bool {
 	if c.state.LastID < LocalIDGap || c.state.LastID <= highest {
 		return nil
 	}
 	subjects := map[string]bool{}
 	for name, s := range c.subjects {
-		if slices.ContainsFunc(s.Versions, func(v Version) bool { return v.ID > max(LocalIDGap, highest) }) {
+		// A client's version may reuse an imported id. Once clients share the registry, only the source's deletions look like that.
+		own := func(v Version) bool {
+			return v.ID > max(LocalIDGap, highest) || c.state.LocalAfter == 0 && !v.Deleted && lacks(name, v.Number)
+		}
+		if slices.ContainsFunc(s.Versions, own) {
 			subjects[name] = true
 		}
 	}
