@@ -95,7 +95,7 @@ func librdkafka(t *testing.T) string {
 	need(t, "npm", "npm (Debian's package of that name)")
 	need(t, "make", "make and a C++ compiler (make, g++)")
 	need(t, "g++", "a C++ compiler (g++)")
-	dir := workDir(t, filepath.Base(librdkafkaPackage))
+	dir := workDir(t, filepath.Base(librdkafkaPackage)+"-patched")
 	source := filepath.Join(dir, "package", "deps", "librdkafka")
 	tests := filepath.Join(source, "tests")
 	if _, err := os.Stat(filepath.Join(tests, "test-runner")); err == nil {
@@ -104,9 +104,27 @@ func librdkafka(t *testing.T) string {
 	archive := strings.TrimSpace(command{dir: dir, only: true, limit: 5 * time.Minute}.must(t,
 		"npm", "pack", "--silent", librdkafkaPackage))
 	command{dir: dir}.must(t, "tar", "xzf", archive)
+	subscribeLast(t, filepath.Join(tests, "0040-io_event.c"))
+	subscribeLast(t, filepath.Join(tests, "0083-cb_event.c"))
 	build := command{dir: source, limit: 10 * time.Minute}
 	build.must(t, "./configure", "--disable-curl", "--disable-sasl", "--disable-optimization", "--disable-debug-symbols")
 	build.must(t, "make", "-j2", "libs")
 	build.must(t, "make", "-j2", "-C", "tests", "build")
 	return tests
+}
+
+// subscribeLast removes a race from a test that subscribes before it enables its notifications. An assignment
+// that arrives in between is never signaled, and with KIP-848 the first heartbeat brings one.
+func subscribeLast(t *testing.T, file string) {
+	t.Helper()
+	const subscribe, loop = "        test_consumer_subscribe(rk_c, topic);\n", "        while (recvd < msgcnt) {\n"
+	data, err := os.ReadFile(file)
+	text := string(data)
+	if err != nil || strings.Count(text, subscribe) != 1 || strings.Count(text, loop) != 1 {
+		t.Fatalf("%s cannot be patched: %v", file, err)
+	}
+	err = os.WriteFile(file, []byte(strings.NewReplacer(subscribe, "", loop, subscribe+loop).Replace(text)), 0o644)
+	if err != nil {
+		t.Fatal(err)
+	}
 }
