@@ -39,7 +39,7 @@ var definitions = map[string]struct {
 			source_tls source_mechanism source_user source_ca source_cert schemas_user schemas_ca schemas_cert
 			source_token_url source_token_scope source_token_ca source_extensions standby`,
 		"/last_sync": "groups schemas acls clamped warnings metadata state",
-		"/standby":   "accounts_of adopting adopted_at set_aside source_mark last_schema_id halted takeover epoch writable",
+		"/standby":   "accounts_of adopting adopted_at set_aside source_mark last_schema_id halted takeover epoch writable detached",
 		"/promotion": `id state force topics started_at ended_at blockers warnings clamped_groups schemas_synced_at partitions
 			all quiet_for deadline frozen committed earlier`,
 		"/promotion/partitions": "topic missing partition local_end source_end source_seen_at",
