@@ -607,6 +607,35 @@ func TestInstallCrash(t *testing.T) {
 	}
 }
 
+func TestInstallFitsASmallMemTable(t *testing.T) {
+	t.Parallel()
+	src, dst := newTestDisk(t), newTestDisk(t)
+	image := meta.NewImage()
+	var changes []meta.Change
+	for i := range uint64(20) {
+		_, c, _, err := image.Apply(2+i, meta.Encode(meta.Request{ID: meta.ID{byte(i), 1}},
+			&meta.SetEntry{Space: "s", Key: fmt.Sprint(i), Value: make([]byte, 30_000)}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		changes = append(changes, c...)
+	}
+	save(t, src, 2, 21, 3)
+	if err := src.Apply(Applied{Position: Position{21, 3}, Conf: src.conf, Changes: changes}); err != nil {
+		t.Fatal(err)
+	}
+	name := filepath.Join(dst.dir, "received")
+	writeSnapshotFile(t, src, name)
+	dst.memTable = 2 << 20
+	got, err := dst.Install(&pb.Snapshot{Data: []byte(name), Metadata: snapshotMetadata(src.applied, src.conf)}, hard(3, 0, 21))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, ok := got.Entry("s", "19"); !ok {
+		t.Error("the image lacks what the snapshot has")
+	}
+}
+
 func writeSnapshotFile(t *testing.T, src *Disk, name string) {
 	t.Helper()
 	f, err := os.Create(name)

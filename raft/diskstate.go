@@ -238,11 +238,15 @@ func (d *Disk) restoreState(name string) error {
 	if err != nil {
 		return err
 	}
+	maxBytes, maxKeys := kv.MaxBatch/2, kv.MaxBatchKeys/2
+	if d.memTable > 0 { // A smaller memtable allows only smaller transactions.
+		maxBytes, maxKeys = min(maxBytes, int(d.memTable>>4)), min(maxKeys, int(d.memTable>>11))
+	}
 	var batch kv.Batch
 	m, err := readSnapshot(f, func(k, v []byte) error {
 		d.digest.add(k, v)
 		batch.Put(stateKey(k), append([]byte{}, v...))
-		if batch.Size() < kv.MaxBatch/2 && batch.Len() < kv.MaxBatchKeys/2 {
+		if batch.Size() < maxBytes && batch.Len() < maxKeys {
 			return nil
 		}
 		defer batch.Reset()
