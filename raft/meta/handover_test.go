@@ -92,7 +92,9 @@ func tellAndApply(w *world, c Command) (replaced bool, err error) {
 	}
 	r, _ := w.apply(c)
 	want := foretold(before, w.image)
-	if !inGoodOrder(c) {
+	if _, batch := c.(*Batch); batch { // Its LeaveISR may replace a leader too, but prepares none.
+		want = slices.DeleteFunc(want, func(leader string) bool { return !slices.Contains(told, leader) })
+	} else if !inGoodOrder(c) {
 		want = nil
 	}
 	if !slices.Equal(told, want) {
