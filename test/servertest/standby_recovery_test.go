@@ -528,3 +528,28 @@ func TestFailbackAfterASwitchKeepsAFormerlyCompactedTopic(t *testing.T) {
 		t.Errorf("%+v, %v", o, err)
 	}
 }
+
+// After a restart, followers remember the high watermark, and would take the truncated logs for stale disks.
+func TestAdoptedLogsSurviveTheLossOfTheirLeader(t *testing.T) {
+	parallel(t)
+	c, n := StartCluster(t, 3, withMirrors(t), NoSync()), Start(t, withMirrors(t), NoSync())
+	old := c.Nodes[0]
+	produce(t, old, "t", "copied")
+	createMirror(t, n, standbySettings(false, c.Nodes...))
+	pauseStandby(t, n)
+	promoteStandby(t, n, true)
+	for _, node := range c.Nodes {
+		node.Kill()
+	}
+	if err := c.Start(); err != nil {
+		t.Fatal(err)
+	}
+	produceValues(t, old, "t", "lost", "lost too")
+
+	createMirror(t, old, standbySettings(true, n))
+	awaitStandby(t, old)
+	leader := partitions(t, old, "t")[0].Leader
+	c.Nodes[leader-1].Kill()
+	produceValues(t, n, "t", "new")
+	awaitCopied(t, n, c.Nodes[leader%3], "t")
+}

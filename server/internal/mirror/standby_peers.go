@@ -28,6 +28,7 @@ const (
 	opFill        = "fill"        // appends Batch to a set-aside log, unless that is beyond Offset
 	opTrim        = "trim"        // deletes the records below Offset
 	opCut         = "cut"         // truncates the log at Offset when Epoch begins
+	opExpectCut   = "expect-cut"  // tells any replica of an opCut
 	opCompactable = "compactable" // returns plog.Log.CompactableEnd instead of the end
 	opEnd         = "end"         // only returns the end of this node's replica
 )
@@ -79,6 +80,8 @@ func (s *Service) serveLog(ctx context.Context, req *logRequest) (end int64, err
 		_, err = s.o.Broker.Local().Trim(readonly.Exempt(ctx), log.ID(), req.Offset)
 	case opCompactable:
 		return s.replicas.CompactableEnd(log.ID()), nil
+	case opExpectCut:
+		p.ExpectCut(partition.EpochEnd{Epoch: req.Epoch, End: req.Offset})
 	case opCut:
 		log.CutAtEpoch(req.Epoch, req.Offset)
 	}

@@ -185,8 +185,8 @@ func (s *standby) rewind(ctx context.Context, e *hosted.TopicEntry, cuts map[int
 		req := logRequest{Partition: source.Partition{Topic: e.Topic.Name, Number: p}, Op: opEnd}
 		end, err := s.callLeader(ctx, req)
 		if err == nil && end > cut {
-			req.Op, req.Epoch, req.Offset, truncates = opCut, epoch, cut, true
-			_, err = s.callLeader(ctx, req)
+			req.Epoch, req.Offset, truncates = epoch, cut, true
+			err = s.requestCut(ctx, e, req)
 		}
 		if err != nil {
 			return err
@@ -203,6 +203,19 @@ func (s *standby) rewind(ctx context.Context, e *hosted.TopicEntry, cuts map[int
 		}
 	}
 	return s.catalog.SaveProgress(ctx, progress)
+}
+
+// requestCut prepares the replicas for the truncation that the request's epoch begins with.
+func (s *standby) requestCut(ctx context.Context, e *hosted.TopicEntry, req logRequest) error {
+	req.Op = opExpectCut
+	for _, node := range e.Partitions[req.Number].State().Replicas {
+		if _, err := s.callReplica(ctx, node, req); err != nil {
+			return fmt.Errorf("every replica of %s must be running, or be moved to another node: %w", req.Partition, err)
+		}
+	}
+	req.Op = opCut
+	_, err := s.callLeader(ctx, req)
+	return err
 }
 
 // checkCut fails while a replica may have the tail. Even one outside the ISR would take the lead with a longer log.

@@ -67,6 +67,8 @@ type logCheck struct {
 	challenged time.Time
 	// wasComplete are the replicas that were complete in an earlier state, while the log was suspect.
 	wasComplete []domain.NodeID
+	// cut limits committed before a leader epoch in which a standby truncates the log on purpose.
+	cut partition.EpochEnd
 
 	// Only checkLogs uses the rest.
 
@@ -495,10 +497,23 @@ func (h *Replicas) noteCommitted(e *TopicEntry, p *PartitionEntry, hw int64) {
 		return
 	}
 	p.check.followed.Store(true)
+	p.check.mu.Lock()
+	if p.State().LeaderEpoch < p.check.cut.Epoch {
+		hw = min(hw, p.check.cut.End)
+	}
 	if hw > p.check.committed.Load() {
 		p.check.committed.Store(hw)
 	}
+	p.check.mu.Unlock()
 	if log, ok := h.store.Log(domain.LogID(e.Topic.ID, p.Number)); ok && hw > log.EndOffset() && p.State().Complete(h.o.Node) {
 		h.checks.add(e, p)
 	}
+}
+
+// ExpectCut keeps a replica from taking its log for a stale one when a leader epoch truncates committed records.
+func (p *PartitionEntry) ExpectCut(cut partition.EpochEnd) {
+	p.check.mu.Lock()
+	defer p.check.mu.Unlock()
+	p.check.cut = cut
+	p.check.committed.Store(min(p.check.committed.Load(), cut.End))
 }
