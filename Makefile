@@ -29,7 +29,7 @@ TEST   := $(TOOLGC) $(GOTEST) -vet=off -exec 'env -u GOGC -u GOMEMLIMIT'
 
 .DEFAULT_GOAL := help
 .PHONY: help build run cluster cluster-stop test race fuzz soak lint alerts gen clients realrun sim model browser browser-jaeger
-.PHONY: bench bench-cluster bench-failover bench-tracing bench-accounts bench-kafka jaeger jaeger-stop jaeger-test trace-demo demo
+.PHONY: bench bench-cluster bench-cloud bench-failover bench-tracing bench-accounts bench-kafka jaeger jaeger-stop jaeger-test trace-demo demo
 .PHONY: api-check check-full cross docs lint-scripts race-full test-docs test-long test-proxies test-s3
 .PHONY: compat compat-full chaos chaos-reference upgrade test-root helm tools release release-check check-clean clean
 .PHONY: version packages image release-image lint-workflows
@@ -300,6 +300,9 @@ bench: build ## compare one node with the machine's limits and with NATS (BENCH_
 
 bench-cluster: build ## compare three nodes with one node and with NATS R3 (BENCH_SHORT=1 for under three minutes)
 	cd test/bench && go run . -cluster -chronik ../../bin/chronik
+
+bench-cloud: build ## compare three nodes with NATS and Kafka on a cloud's links and disks (needs Linux 6.11, a JDK, Maven)
+	cd test/bench && go run . -cloud -chronik ../../bin/chronik
 
 bench-tracing: build ## measure the cost of tracing: off, 1%, every request (BENCH_SHORT=1 for one minute)
 	cd test/bench && go run . -tracing -chronik ../../bin/chronik

@@ -131,7 +131,7 @@ func fillNats(ctx context.Context, server *process, records int) error {
 	if err != nil {
 		return err
 	}
-	if _, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "jobs", Storage: jetstream.FileStorage}); err != nil {
+	if _, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "jobs", Storage: jetstream.FileStorage, Replicas: max(len(server.mates), 1)}); err != nil {
 		return err
 	}
 	c := rand.New(rand.NewPCG(1, 2))

@@ -27,10 +27,16 @@ type member struct {
 type trio struct {
 	members []member
 	nodes   []*process
+	kafka   []string // the Kafka listeners of Chronik nodes under a profile
 }
 
 // startTrio founds a cluster and waits until every node is ready.
 func (b *bench) startTrio(ctx context.Context, binary, name string, flags ...string) (*trio, error) {
+	return b.startTrioUnder(ctx, nil, binary, name, flags...)
+}
+
+// startTrioUnder is startTrio with the links and disks of a profile.
+func (b *bench) startTrioUnder(ctx context.Context, under *profile, binary, name string, flags ...string) (*trio, error) {
 	host := loopback()
 	t := &trio{nodes: make([]*process, clusterSize)}
 	https, peers := make([]string, clusterSize), make([]string, clusterSize)
@@ -43,15 +49,28 @@ func (b *bench) startTrio(ctx context.Context, binary, name string, flags ...str
 		if peers[i], err = freeOn(host); err != nil {
 			return nil, err
 		}
-		founders[i] = fmt.Sprintf("%d@%s", i+1, peers[i])
+	}
+	advertised, err := under.link(ctx, peers)
+	if err != nil {
+		return nil, err
+	}
+	for i, address := range advertised {
+		founders[i] = fmt.Sprintf("%d@%s", i+1, address)
 	}
 	for i := range clusterSize {
 		name := fmt.Sprintf("%s%d", name, i+1)
-		t.members = append(t.members, member{name, https[i], binary, append([]string{
+		kafka := "127.0.0.1:0"
+		if under != nil {
+			if kafka, err = freeOn(loopback()); err != nil {
+				return nil, err
+			}
+			t.kafka = append(t.kafka, kafka)
+		}
+		t.members = append(t.members, under.onDisk(i, b.file("data-"+name), member{name, https[i], binary, append([]string{
 			"serve", "--node-id", fmt.Sprint(i + 1), "--data-dir", b.file("data-" + name),
-			"--peers", strings.Join(founders, ","), "--http", https[i], "--peer", peers[i], "--kafka", "127.0.0.1:0",
-			"--log-level", "warn",
-		}, flags...)})
+			"--peers", strings.Join(founders, ","), "--http", https[i], "--peer", peers[i], "--kafka", kafka,
+			"--peer-advertise", advertised[i], "--log-level", "warn",
+		}, flags...)}))
 		if err := b.startMember(t, i); err != nil {
 			return nil, err
 		}

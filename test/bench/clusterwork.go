@@ -102,10 +102,10 @@ func (b *bench) startClusters(ctx context.Context) (clusterServers, error) {
 			return s, err
 		}
 	}
-	if s.always, err = b.startNatsTrio(ctx, "always", "always"); err != nil {
+	if s.always, err = b.startNatsTrio(ctx, nil, "always", "always"); err != nil {
 		return s, err
 	}
-	s.lazy, err = b.startNatsTrio(ctx, "default", "2m")
+	s.lazy, err = b.startNatsTrio(ctx, nil, "default", "2m")
 	return s, err
 }
 

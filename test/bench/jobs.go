@@ -153,8 +153,8 @@ func putQueue(ctx context.Context, node *process, name string, settings map[stri
 // chronikJobs lets all workers hold records at the same time, as NATS does without MaxAckPending.
 func chronikJobs(node *process, topic string, limit int) queue {
 	return queue{"chronik", func(ctx context.Context, name string) (workers []worker, err error) {
-		for range jobWorkers {
-			workers = append(workers, newJobClient(ctx, node, name, limit).receive)
+		for i := range jobWorkers {
+			workers = append(workers, newJobClient(ctx, node.mate(i), name, limit).receive)
 		}
 		return workers, putQueue(ctx, node, name, map[string]any{"topics": []string{topic}, "max_locked": 10_000, "lock_ms": 600_000})
 	}}
@@ -163,8 +163,8 @@ func chronikJobs(node *process, topic string, limit int) queue {
 // natsJobs uses a durable pull consumer. A worker sends all its acks, and then waits for their confirmations.
 func natsJobs(server *process, limit int) queue {
 	return queue{"nats", func(ctx context.Context, name string) (workers []worker, err error) {
-		for range jobWorkers {
-			js, err := dialNats(ctx, server)
+		for i := range jobWorkers {
+			js, err := dialNats(ctx, server.mate(i))
 			if err != nil {
 				return nil, err
 			}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -114,24 +115,45 @@ func (b *bench) kafkaClass(jvm []string, class string, args ...string) []string 
 
 // startKafka starts Apache Kafka: nodes brokers that are controllers, too.
 func (b *bench) startKafka(ctx context.Context, name string, nodes int, more string) (*kafkaServer, error) {
+	return b.startKafkaUnder(ctx, nil, name, nodes, more)
+}
+
+// peerListeners override kafkaProperties, so that brokers reach each other through a relay and clients do not.
+const peerListeners = `listeners=PLAINTEXT://%[1]s,CONTROLLER://%[2]s,PEER://%[3]s
+advertised.listeners=PLAINTEXT://%[1]s,CONTROLLER://%[4]s,PEER://%[5]s
+listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,PEER:PLAINTEXT
+inter.broker.listener.name=PEER
+`
+
+// startKafkaUnder is startKafka with the links and disks of a profile.
+func (b *bench) startKafkaUnder(ctx context.Context, under *profile, name string, nodes int, more string) (*kafkaServer, error) {
 	host := loopback()
 	s := &kafkaServer{name: name}
-	var controllers, voters []string
-	for i := range nodes {
-		for _, list := range []*[]string{&s.seeds, &controllers} {
+	var controllers, peers, voters []string
+	for range nodes {
+		for _, list := range []*[]string{&s.seeds, &controllers, &peers} {
 			address, err := freeOn(host)
 			if err != nil {
 				return nil, err
 			}
 			*list = append(*list, address)
 		}
-		voters = append(voters, fmt.Sprintf("%d@%s", i+1, controllers[i]))
+	}
+	advertised, err := under.link(ctx, slices.Concat(controllers, peers))
+	if err != nil {
+		return nil, err
+	}
+	for i := range nodes {
+		voters = append(voters, fmt.Sprintf("%d@%s", i+1, advertised[i]))
 	}
 	for i := range nodes {
 		node := fmt.Sprintf("%s-%d", name, i+1)
 		file := b.file(node + ".properties")
 		text := fmt.Sprintf(kafkaProperties, i+1, strings.Join(voters, ","), s.seeds[i], controllers[i],
 			b.file("data-"+node), nodes, min(nodes, 2))
+		if under != nil {
+			text += fmt.Sprintf(peerListeners, s.seeds[i], controllers[i], peers[i], advertised[i], advertised[nodes+i])
+		}
 		if err := os.WriteFile(file, []byte(text+more), 0o600); err != nil {
 			return nil, err
 		}
@@ -140,7 +162,8 @@ func (b *bench) startKafka(ctx context.Context, name string, nodes int, more str
 		if said, err := exec.CommandContext(ctx, b.java, format...).CombinedOutput(); err != nil {
 			return nil, fmt.Errorf("format %s: %w: %s", node, err, said)
 		}
-		p, err := b.start(node, s.seeds[i], b.java, b.kafkaClass(jvmOptions, "kafka.Kafka", file)...)
+		m := under.onDisk(i, b.file("data-"+node), member{node, s.seeds[i], b.java, b.kafkaClass(jvmOptions, "kafka.Kafka", file)})
+		p, err := b.start(m.name, m.address, m.binary, m.args...)
 		if err != nil {
 			return nil, err
 		}
@@ -258,6 +281,20 @@ func (s *kafkaServer) create(ctx context.Context, topic string, partitions int) 
 		}
 		return true, nil
 	})
+}
+
+// touch writes one record to each partition.
+func (s *kafkaServer) touch(ctx context.Context, topic string, partitions int) error {
+	client, err := s.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(time.Minute))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	records := make([]*kgo.Record, partitions)
+	for i := range records {
+		records[i] = &kgo.Record{Topic: topic, Partition: int32(i)}
+	}
+	return client.ProduceSync(ctx, records...).FirstErr()
 }
 
 // remove deletes a topic.

@@ -11,6 +11,8 @@
 //	BENCH_SHORT=1 make bench-accounts  under two
 //	make bench-kafka                   the Kafka listener against Apache Kafka: about half an hour
 //	BENCH_SHORT=1 make bench-kafka     about six
+//	make bench-cloud                   three nodes with a cloud's links and disks: about twelve minutes
+//	go run . -cloud -only latency      one of its rows; an unknown name lists them
 //	go run . -standby                  a standby against a plain mirror: about four minutes
 //
 // Absolute figures of a shared machine say little, so every workload is run
@@ -64,6 +66,14 @@ func run(ctx context.Context, args []string) error {
 			return fetchMain(args[1:])
 		case "post":
 			return postMain(ctx, args[1:])
+		case "relay":
+			return relayMain(ctx, args[1:])
+		case "ondisk":
+			return onDiskMain(args[1:])
+		case "supervise":
+			return superviseMain(args[1:])
+		case "probe":
+			return probeMain(args[1:])
 		case "unpack":
 			return unpackMain(args[1:])
 		}
@@ -83,6 +93,11 @@ func run(ctx context.Context, args []string) error {
 	keys := flags.Bool("keys", false, "measure only the keys workloads; with -before, also writes without an index on both binaries")
 	accounts := flags.Bool("accounts", false, "measure what users, rights and TLS cost")
 	standby := flags.Bool("standby", false, "compare a standby with a plain mirror")
+	cloud := flags.Bool("cloud", false, "measure three nodes with a cloud's links and disks; -before adds that binary to each row")
+	bandwidth := flags.Float64("bandwidth", 30, "with -cloud, the disk bandwidth of a node in MB/s")
+	peers := flags.Bool("peers", true, "with -cloud, also measure NATS and Apache Kafka")
+	rounds := flags.Int("rounds", 0, "with -cloud, the number of rounds; 0 is the default")
+	length := flags.Duration("length", 0, "with -cloud, the length of a measurement; 0 is the default")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -92,6 +107,10 @@ func run(ctx context.Context, args []string) error {
 	}
 	b.only, b.keep = *only, *keep
 	defer b.close()
+	if *cloud {
+		c := &cloudBench{bench: b, bandwidth: int64(*bandwidth * 1e6), peers: *peers, natsPath: *nats, jarsPath: *jars, pom: *pom}
+		return c.run(ctx, *before, *rounds, *length)
+	}
 	if *standby {
 		return b.runStandby(ctx)
 	}

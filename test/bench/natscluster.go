@@ -22,7 +22,7 @@ type natsTrio struct {
 }
 
 // startNatsTrio starts three servers and creates the stream.
-func (b *bench) startNatsTrio(ctx context.Context, name, interval string) (*natsTrio, error) {
+func (b *bench) startNatsTrio(ctx context.Context, under *profile, name, interval string) (*natsTrio, error) {
 	host := loopback()
 	t := &natsTrio{trio: trio{nodes: make([]*process, clusterSize)}}
 	clients, routes := make([]string, clusterSize), make([]string, clusterSize)
@@ -35,9 +35,13 @@ func (b *bench) startNatsTrio(ctx context.Context, name, interval string) (*nats
 			return nil, err
 		}
 	}
+	advertised, err := under.link(ctx, routes)
+	if err != nil {
+		return nil, err
+	}
 	urls := make([]string, clusterSize)
 	for i := range clusterSize {
-		urls[i] = fmt.Sprintf("%q", "nats://"+routes[i])
+		urls[i] = fmt.Sprintf("%q", "nats://"+advertised[i])
 	}
 	for i := range clusterSize {
 		name := fmt.Sprintf("nats3-%s%d", name, i+1)
@@ -45,17 +49,16 @@ func (b *bench) startNatsTrio(ctx context.Context, name, interval string) (*nats
 		fmt.Fprintf(&config, "server_name: n%d\nlisten: %q\n", i+1, clients[i])
 		fmt.Fprintf(&config, "jetstream {\n  store_dir: %q\n  sync_interval: %s\n  max_file: 200GB\n}\n",
 			b.file(name), interval)
-		fmt.Fprintf(&config, "cluster {\n  name: bench\n  listen: %q\n  routes: [%s]\n}\n", routes[i],
-			strings.Join(urls, ", "))
+		fmt.Fprintf(&config, "cluster {\n  name: bench\n  listen: %q\n  advertise: %q\n  routes: [%s]\n}\n", routes[i],
+			advertised[i], strings.Join(urls, ", "))
 		if err := os.WriteFile(b.file(name+".conf"), config.Bytes(), 0o600); err != nil {
 			return nil, err
 		}
-		t.members = append(t.members, member{name, clients[i], b.nats, []string{"-c", b.file(name + ".conf")}})
+		t.members = append(t.members, under.onDisk(i, b.file(name), member{name, clients[i], b.nats, []string{"-c", b.file(name + ".conf")}}))
 		if err := b.startMember(&t.trio, i); err != nil {
 			return nil, err
 		}
 	}
-	var err error
 	for _, p := range t.nodes {
 		if err = p.ready(ctx, func() error { return dialable(p.address) }); err != nil {
 			return nil, err

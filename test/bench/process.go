@@ -72,6 +72,14 @@ func start(dir, name, address, binary string, args ...string) (*process, error) 
 
 func (p *process) pid() int { return p.cmd.Process.Pid }
 
+// mate spreads clients evenly over the server's cluster, if it has one.
+func (p *process) mate(client int) *process {
+	if p.mates == nil {
+		return p
+	}
+	return p.mates[client%len(p.mates)]
+}
+
 // cpu is the CPU seconds of the server, or of all of its cluster.
 func (p *process) cpu() float64 {
 	if p.mates == nil {

@@ -159,7 +159,7 @@ func (b *bench) figure(name string, value float64) string {
 	case strings.HasSuffix(name, " cpu"):
 		return fmt.Sprintf("%.1f µs CPU per request", value*1e6)
 	case strings.HasSuffix(name, "bytes/s"), strings.HasSuffix(name, "bytes/cpu"):
-		return fmt.Sprintf("%.0f MB/s", value/1e6)
+		return short(value/1e6) + " MB/s"
 	case strings.Contains(name, "bytes/"), strings.HasSuffix(name, " bytes"), strings.HasPrefix(name, "rss"):
 		return fmt.Sprintf("%.1f KB", value/1e3)
 	default:
