@@ -103,7 +103,7 @@ type Options struct {
 	MinFree int64
 	// Ballast is the size of the ballast file; 0: none.
 	Ballast int64
-	// FS is where free space is asked for; nil: the machine's.
+	// FS reports free space and syncs the logs. It must show Badger's files; nil: the machine's.
 	FS vfs.FS
 	// MemTable is the size of a memtable in bytes; 0 selects 16 MiB.
 	// A transaction of more than 15% of it makes the store fail.
@@ -119,6 +119,7 @@ type DB struct {
 	lost  *atomic.Pointer[string] // why Badger could not flush; nil: it could
 
 	mu        sync.Mutex
+	log       activeLog
 	failed    error
 	closed    bool
 	compactor compactor
@@ -153,10 +154,14 @@ func Open(o Options) (db *DB, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: open %s: %w", ErrCorrupt, o.Dir, err)
 	}
-	if err := s.reserve(); err != nil {
+	db = &DB{db: b, dir: o.Dir, space: s, lost: lost, log: activeLog{fs: s.fs, dir: s.dir}, compactor: newCompactor()}
+	err = s.reserve()
+	if err == nil {
+		err = db.log.open()
+	}
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open %s: %w", o.Dir, err), b.Close())
 	}
-	db = &DB{db: b, dir: o.Dir, space: s, lost: lost, compactor: newCompactor()}
 	go db.compact(o.Logger)
 	return db, nil
 }
@@ -166,7 +171,7 @@ func settings(o Options, lost *atomic.Pointer[string]) badger.Options {
 	defaults := badger.DefaultOptions(o.Dir)
 	defaults.TableSizeMultiplier = 1
 	return defaults.
-		WithSyncWrites(true).
+		WithSyncWrites(false). // see DB.sync
 		WithDetectConflicts(false).
 		WithMemTableSize(size).
 		WithBaseTableSize(min(size/8, tableSize)).
@@ -270,12 +275,18 @@ func (d *DB) commit(b *Batch) error {
 			return err
 		}
 	}
-	return txn.Commit()
+	if err := txn.Commit(); err != nil {
+		return err
+	}
+	return d.sync(b)
 }
+
+// sealSize is the size of a value's CRC.
+const sealSize = 4
 
 // seal is a value with its CRC behind it.
 func seal(key, value []byte) []byte {
-	out := make([]byte, 0, len(value)+4)
+	out := make([]byte, 0, len(value)+sealSize)
 	out = append(out, value...)
 	return binary.LittleEndian.AppendUint32(out, sum(key, value))
 }
@@ -286,7 +297,7 @@ func sum(key, value []byte) uint32 {
 
 // unseal is the value without its CRC, shared with b.
 func (d *DB) unseal(key, b []byte) ([]byte, error) {
-	n := len(b) - 4
+	n := len(b) - sealSize
 	if n < 0 || binary.LittleEndian.Uint32(b[n:]) != sum(key, b[:n]) {
 		return nil, fmt.Errorf("%w: %s: checksum of key %q", ErrCorrupt, d.dir, key)
 	}
@@ -294,7 +305,11 @@ func (d *DB) unseal(key, b []byte) ([]byte, error) {
 }
 
 // Snapshot is the store at one moment. Close it.
-func (d *DB) Snapshot() *Snapshot { return &Snapshot{d: d, txn: d.db.NewTransaction(false)} }
+func (d *DB) Snapshot() *Snapshot {
+	d.mu.Lock() // Badger shows a transaction before it is synced.
+	defer d.mu.Unlock()
+	return &Snapshot{d: d, txn: d.db.NewTransaction(false)}
+}
 
 // Get reads one key; the value is the caller's. ErrNotFound, ErrCorrupt.
 func (d *DB) Get(key []byte) ([]byte, error) {
@@ -386,10 +401,11 @@ func (d *DB) Close() error {
 	d.compactor.stop()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.space.check(0) != nil {
-		return nil
+	err := d.log.file.Close()
+	if d.space.check(0) == nil {
+		err = errors.Join(err, d.db.Close())
 	}
-	if err := d.db.Close(); err != nil {
+	if err != nil {
 		return fmt.Errorf("close %s: %w", d.dir, err)
 	}
 	return nil

@@ -123,7 +123,7 @@ func WithFS(fs vfs.FS) Option {
 func WithLargeMetadata() Option { return func(o *options) { o.memTable = 0 } }
 
 // WithMetadataFS wraps the machine's file system for the metadata log. It sees the
-// checks of free space and the fence file, which is synced with every write of the log.
+// checks of free space, the sync of each transaction, and the fence file.
 func WithMetadataFS(fs vfs.FS) Option { return func(o *options) { o.metaFS = fs } }
 
 // WithLog writes the node's log there instead of to the test's.
