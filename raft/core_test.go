@@ -377,9 +377,35 @@ func promised(m *pb.Message, f Mark) bool {
 		return m.GetReject() || f.Term == m.GetTerm() && f.Vote == m.GetTo()
 	case pb.MsgAppResp:
 		return m.GetReject() || f.Term == m.GetTerm() && f.LastIndex >= m.GetIndex()
-	case pb.MsgApp:
-		last := m.GetIndex() + uint64(len(m.GetEntries()))
-		return f.Term == m.GetTerm() && f.LastIndex >= last
+	case pb.MsgApp, pb.MsgHeartbeat:
+		return f.Term == m.GetTerm() && f.LastIndex >= m.GetCommit()
 	}
 	return true
+}
+
+// The followers get an entry before the leader writes it. If that write fails, the leader acknowledges
+// nothing, and the cluster agrees again although the followers are ahead of it.
+func TestLeaderSendsEntriesBeforeItsWrite(t *testing.T) {
+	cryptotest.SetGlobalRandom(t, 3)
+	s := newSimulation(t, 3, 1, 2, 3)
+	s.register()
+	s.settle()
+	leader := s.leader()
+	last := leader.mem.LastIndex()
+	leader.armed, leader.crashAt = true, StageSave
+	s.propose()
+	s.step()
+	for id, c := range s.cores {
+		want := last + 1
+		if c == leader {
+			want = last
+		}
+		if got := c.mem.Fenced.LastIndex; got != want || c.State().Applied.Index != last {
+			t.Errorf("core %d has synced %d and applied %d, want %d and %d", id, got, c.State().Applied.Index, want, last)
+		}
+	}
+	if len(s.acked) > 0 {
+		t.Error("the command was acknowledged")
+	}
+	s.settle()
 }

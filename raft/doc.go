@@ -17,6 +17,8 @@
 //
 // Badger silently drops synced transactions that follow a damaged byte. To detect such a loss, a node records
 // each synced log position outside Badger, in the fence file. Only then does it send a vote or an acknowledgment.
+// A leader sends its entries while it writes them. A command therefore waits for three syncs in series: the log,
+// the fence file and the applied state.
 //
 // At startup, a log counts as corrupt if it is behind the fence file, has a gap or fails a checksum. If the
 // other voters form a healthy majority, the node moves that log aside and rejoins as a learner with a new

@@ -15,9 +15,9 @@ import (
 func (c *Core) HasReady() bool { return c.err == nil && (c.pendingErr != nil || c.rn.HasReady()) }
 
 // Process handles one etcd raft Ready, in the order that raft's safety requires. First it syncs new entries
-// and hard state, and records their position in the Fence. Only then does it send messages. Committed
-// entries are applied durably before raft counts them as applied. Any error is fatal: the contents of the
-// disk are then unknown, and the process must exit.
+// and hard state, and records their position in the Fence. Only then does it send messages, except those
+// of sendAhead. Committed entries are applied durably before raft counts them as applied. Any error is
+// fatal: the contents of the disk are then unknown, and the process must exit.
 func (c *Core) Process() error {
 	switch {
 	case c.err != nil:
@@ -34,6 +34,7 @@ func (c *Core) process() error {
 	if rd.SoftState != nil {
 		c.soft = *rd.SoftState
 	}
+	c.sendAhead(&rd)
 	if err := c.save(&rd); err != nil {
 		return err
 	}
@@ -56,6 +57,27 @@ func (c *Core) process() error {
 	}
 	c.rn.Advance(rd)
 	return c.compact()
+}
+
+// sendAhead sends a leader's entries and heartbeats before its own write, so that the followers write at the
+// same time (section 10.2.1 of the Raft thesis). They promise nothing about the leader's log: its term was
+// synced before it counted its own vote, and it counts toward an entry's majority only after Advance.
+func (c *Core) sendAhead(rd *etcd.Ready) {
+	if c.soft.RaftState != etcd.StateLeader || !rd.MustSync {
+		return
+	}
+	var ahead, rest []*pb.Message
+	for _, m := range rd.Messages {
+		if m.GetType() == pb.MsgApp || m.GetType() == pb.MsgHeartbeat {
+			ahead = append(ahead, m)
+		} else {
+			rest = append(rest, m)
+		}
+	}
+	rd.Messages = rest
+	if len(ahead) > 0 {
+		c.cfg.Send(ahead)
+	}
 }
 
 func (c *Core) hook(s Stage) error {
