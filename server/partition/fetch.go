@@ -35,6 +35,9 @@ type FetchAnswer struct {
 	// Owed, if not 0, is the offset of a state snapshot that the follower must first get from the leader. The follower
 	// cannot derive its producers, idempotency keys and fence from the log, which was trimmed or compacted.
 	Owed int64
+	// Next is the offset after the batches, and More means that the leader's log continues there.
+	Next int64
+	More bool
 	// Traced lists the appends in the batches that are sampled for tracing, at most MaxTraced.
 	Traced []Traced
 	// Life is set only with ErrOldLife. The follower must fetch again and send this number in Fetch.Life.

@@ -68,10 +68,14 @@ func (r *Replica) tryRecord(a *partition.RecordAppend, lookup *keyLookup) (*Pend
 		return nil, err
 	}
 	p := r.stageRecord(now, a, size)
-	first := r.readyToSeal(now, a.Acks) && r.setDirty()
+	first := r.scheduleWrite(now, a.Acks)
+	announce := r.takeUnannounced()
 	r.mu.Unlock()
 	if first {
 		r.log.MarkDirty()
+	}
+	if announce {
+		r.notifyWatchers()
 	}
 	return p, nil
 }

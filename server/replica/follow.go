@@ -378,7 +378,7 @@ func (r *Replica) Staged(epoch int32, from int64, maxBytes int) ([]byte, partiti
 	err := r.st.Leading(epoch)
 	offs := r.localOffsets()
 	start, end := r.localStart(offs.LogStart), r.log.EndOffset()
-	traces := r.tracedFrom(epoch, from)
+	traces, compacted := r.tracedFrom(epoch, from), r.st.Config().Compact
 	r.mu.Unlock()
 	a := partition.FetchAnswer{HighWatermark: offs.HighWatermark, LogStart: offs.LogStart}
 	switch {
@@ -393,12 +393,17 @@ func (r *Replica) Staged(epoch int32, from int64, maxBytes int) ([]byte, partiti
 		err = checkBatchStart(batches, from, start, &a)
 	}
 	if err == nil {
-		batches, err = fillHoles(batches, from, end, r.log.LastEpoch())
+		batches, a.Next, err = fillHoles(batches, from, end, r.log.LastEpoch())
 	}
 	if err != nil {
 		return nil, a, r.wrap("read for a follower", err)
 	}
-	a.Traced = tracedIn(traces, batches)
+	if compacted { // after the read, because a snapshot precedes the compaction that it covers
+		r.mu.Lock()
+		a.Owed = r.requiredState(from, epoch)
+		r.mu.Unlock()
+	}
+	a.Traced, a.More = tracedIn(traces, batches), a.Next < end
 	return batches, a, nil
 }
 

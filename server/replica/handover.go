@@ -170,12 +170,13 @@ func (r *Replica) truncate(ctx context.Context, to int64) error {
 // fillHoles inserts empty batches into the offset gaps that compaction has left, because a follower appends
 // only contiguous batches. The result starts at offset from. Each inserted batch has the epoch of the batch
 // after it. If batches is empty, the result fills the gap up to offset end, and its epoch is the argument last.
-func fillHoles(batches []byte, from, end int64, last int32) ([]byte, error) {
+// next is the offset after the result.
+func fillHoles(batches []byte, from, end int64, last int32) (_ []byte, next int64, _ error) {
 	next, whole := from, true
 	for rest := batches; len(rest) > 0; {
 		h, err := record.ParseHeader(rest)
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		if h.BaseOffset > next {
 			whole = false
@@ -184,25 +185,25 @@ func fillHoles(batches []byte, from, end int64, last int32) ([]byte, error) {
 		next, rest = h.NextOffset(), rest[min(h.Size(), len(rest)):]
 	}
 	if whole && (len(batches) > 0 || from >= end) {
-		return batches, nil
+		return batches, next, nil
 	}
 	var out []byte
 	next = from
 	for rest := batches; len(rest) > 0; {
 		batch, after, err := record.Split(rest)
 		if err != nil {
-			return nil, fmt.Errorf("fill holes: %w", err)
+			return nil, 0, fmt.Errorf("fill holes: %w", err)
 		}
 		h, err := record.ParseHeader(batch)
 		if err != nil {
-			return nil, fmt.Errorf("fill holes: %w", err)
+			return nil, 0, fmt.Errorf("fill holes: %w", err)
 		}
 		out = record.AppendHole(out, next, h.BaseOffset, h.LeaderEpoch)
 		out = append(out, batch...)
 		next, rest = h.NextOffset(), after
 	}
 	if len(batches) == 0 {
-		out = record.AppendHole(out, next, end, last)
+		out, next = record.AppendHole(out, next, end, last), end
 	}
-	return out, nil
+	return out, next, nil
 }

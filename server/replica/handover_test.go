@@ -320,11 +320,11 @@ func TestFillHoles(t *testing.T) {
 		{"up to the end", nil, 4, "[4 19]x0"},
 		{"nothing to fill", nil, 20, ""},
 	} {
-		got, err := fillHoles(tc.batches, tc.from, 20, 2)
+		got, next, err := fillHoles(tc.batches, tc.from, 20, 2)
 		if err != nil {
 			t.Fatal(err)
 		}
-		text := ""
+		text, end := "", tc.from
 		for len(got) > 0 {
 			batch, rest, err := record.Split(got)
 			if err == nil {
@@ -338,10 +338,10 @@ func TestFillHoles(t *testing.T) {
 				text += " "
 			}
 			text += fmt.Sprintf("[%d %d]x%d", h.BaseOffset, h.LastOffset(), h.Count)
-			got = rest
+			got, end = rest, h.NextOffset()
 		}
-		if text != tc.want {
-			t.Errorf("%s: %s, want %s", tc.name, text, tc.want)
+		if text != tc.want || next != end {
+			t.Errorf("%s: %s up to %d, want %s", tc.name, text, next, tc.want)
 		}
 	}
 }

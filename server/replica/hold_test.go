@@ -2,6 +2,7 @@ package replica
 
 import (
 	"testing"
+	"time"
 
 	"github.com/chroniklog/chronik/server/partition"
 )
@@ -81,4 +82,54 @@ func TestNothingIsHeldAlone(t *testing.T) {
 		t.Error("held")
 	}
 	b.log.sync(synced)
+}
+
+// A quiet node has nothing to gain from batches, so its followers get each record before any sync or commit.
+func TestOnlyABusyNodeCollectsRecords(t *testing.T) {
+	b := openBench(t, &fakeLog{}, func(o *Options) { o.Arrivals = new(Arrivals) })
+	b.r.BecomeLeader(1, 1, []int32{1, 2}, []int32{1, 2})
+	announced := 0
+	defer b.r.Watch(func() { announced++ })()
+	for _, step := range []struct {
+		pauseMs          int64
+		records, batches int
+	}{
+		{0, quietRecords + 10, quietRecords},
+		{arrivalWindowMs, 10, quietRecords + 1}, // the first record closes the overdue batch
+		{arrivalWindowMs, 10, quietRecords + 11},
+	} {
+		b.now.Add(step.pauseMs)
+		for range step.records {
+			b.begin(rec("v"))
+		}
+		if len(b.log.batches) != step.batches || announced != step.batches {
+			t.Fatalf("%d batches, %d announced; want %d", len(b.log.batches), announced, step.batches)
+		}
+	}
+}
+
+func TestHeldBatchHasADeadline(t *testing.T) {
+	var deadlines []func()
+	b := openBench(t, &fakeLog{}, func(o *Options) {
+		o.After = func(_ time.Duration, fn func()) func() {
+			deadlines = append(deadlines, fn)
+			return func() {}
+		}
+	})
+	b.r.BecomeLeader(1, 1, []int32{1, 2}, []int32{1, 2})
+	b.begin(rec("first"))
+	b.log.cycle()
+	b.begin(rec("held"))
+	b.begin(rec("held too"))
+	if len(deadlines) != 1 {
+		t.Fatalf("%d timers", len(deadlines))
+	}
+	announced := false
+	defer b.r.Watch(func() { announced = true })()
+	deadlines[0]()
+	b.begin(rec("next"))
+	deadlines[0]() // a timer that fires late must not close the next batch
+	if b.log.end != 3 || b.log.dirty == 0 || !announced {
+		t.Errorf("the log ends at %d, was marked %d times, and announced: %t", b.log.end, b.log.dirty, announced)
+	}
 }

@@ -63,6 +63,10 @@ type Options struct {
 	Config    partition.Config // zero means partition.DefaultConfig
 	Limits    partition.Limits
 	Builders  *Builders // pool of batch builders that a node's replicas share; nil creates a private one
+	// Arrivals lets a quiet node send each record to the followers at once. Without it, the node counts as busy.
+	Arrivals *Arrivals
+	// After calls fn after d, on another goroutine. Without it, only the next record ends a batch's long wait for the followers.
+	After func(d time.Duration, fn func()) (stop func())
 	// OnProposal receives the ISR changes that this leader proposes. It is called under the replica's
 	// lock, so it must not block or call the replica.
 	OnProposal func(*partition.Proposal)

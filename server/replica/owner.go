@@ -15,9 +15,8 @@ func (r *Replica) Seal() {
 	r.mu.Lock()
 	r.dirty = true // the current commit cycle writes the batch, so seal must not request another cycle
 	r.seal()
-	// Only a leader must notify replication of new batches here. On a follower, followBatch has done that.
-	announce := r.unannounced && r.st.Role() == partition.RoleLeader
-	r.dirty, r.unannounced = false, false
+	announce := r.takeUnannounced()
+	r.dirty = false
 	r.mu.Unlock()
 	if announce {
 		r.notifyWatchers()

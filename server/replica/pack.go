@@ -38,6 +38,7 @@ type pack struct {
 	logAppendTime     bool // all records get opened.wall as their timestamp
 	hasIdempotencyKey bool // a record in the batch has an Idempotency-Key
 	gate              *gate
+	stopDeadline      func() // is set while a timer will close the batch; see hold.go
 	// These buffers are reused to encode the Idempotency-Key header.
 	headers []record.HeaderKV
 	value   []byte
@@ -92,6 +93,7 @@ func (r *Replica) seal() {
 	if r.batchHeld() {
 		r.releaseBatch()
 	}
+	p.cancelDeadline()
 	batch := p.b.Build(make([]byte, 0, p.b.Len()))
 	r.opts.Builders.put(p.b)
 	p.b = nil
@@ -133,30 +135,6 @@ func (r *Replica) setDirty() bool {
 	first := !r.dirty
 	r.dirty = true
 	return first
-}
-
-// maxHoldMs limits the latency that batching adds when followers are slow. Once the open batch is this many
-// milliseconds old, the next record triggers its write; see readyToSeal.
-const maxHoldMs = 5
-
-// readyToSeal reports whether to write the open batch now. An acks=all batch waits while earlier batches are
-// uncommitted, so that it collects more records. Replication is several times slower than a local sync. Writing
-// after every local sync would thus produce many small batches, and each costs every replica a sync and messages.
-func (r *Replica) readyToSeal(now moment, acks partition.Acks) bool {
-	if acks != partition.AcksAll || r.pack.b == nil || len(r.st.ISR()) < 2 {
-		return true
-	}
-	return r.pack.base <= r.st.HighWatermark() || now.elapsed-r.pack.opened.elapsed >= maxHoldMs
-}
-
-// batchHeld reports whether the open batch's write is delayed until the high watermark advances; see readyToSeal.
-func (r *Replica) batchHeld() bool { return r.pack.b != nil && !r.dirty }
-
-// releaseBatch asks the store to write the open batch, whose write readyToSeal had delayed. Calling
-// MarkDirty under mu is safe, because it does not call the replica.
-func (r *Replica) releaseBatch() {
-	r.dirty = true
-	r.log.MarkDirty()
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

@@ -73,7 +73,7 @@ type load struct {
 type unsynced struct {
 	flight
 	period int
-	end    int64 // the follower's log end after the response, or -1 until its next request
+	end    int64 // the follower's log end after the response, or -1 until its next request tells
 }
 
 // awaitTurn lists a lagging partition for a later load. The caller holds session.mu.
@@ -198,7 +198,11 @@ func (s *session) cut(l *load) []byte {
 	}
 	for i, pl := range l.parts {
 		if n := l.sizes[i]; n > 0 && !pl.removed {
-			pl.unsynced = append(pl.unsynced, unsynced{flight: c.disk.sent(now, n), period: c.period, end: -1})
+			u := unsynced{flight: c.disk.sent(now, n), period: c.period, end: -1}
+			if pl.wants && pl.sentTo > 0 {
+				u.end = pl.sentTo // the partition is held, so these are its last batches
+			}
+			pl.unsynced = append(pl.unsynced, u)
 			c.periodBytes[c.period%2] += n
 		}
 	}
@@ -233,7 +237,7 @@ func (s *session) settle(pl *sessionPartition, p *Position) {
 	}
 	c, kept := &s.catchUp, pl.unsynced[:0]
 	for _, u := range pl.unsynced {
-		if p != nil && p.Wants && u.end < 0 {
+		if p != nil && (p.Wants || p.Withdraws) && (u.end < 0 || u.end > p.Offset) {
 			u.end = p.Offset
 		}
 		if p != nil && (u.end < 0 || p.Flushed < u.end) {
@@ -268,11 +272,11 @@ func (s *session) pause(d time.Duration) {
 	})
 }
 
-// track decides from the follower's new position p whether a partition lags, and is urgent. The caller
-// holds session.mu.
-func (s *session) track(pl *sessionPartition, p *Position, highWatermark int64) {
-	c, lagged, copied := &s.catchUp, pl.lagging, p.Offset-pl.Offset
-	pl.lagging = p.Offset < highWatermark && (pl.goal == 0 || p.Offset < pl.goal)
+// track decides whether a partition lags, and is urgent. copied is how many offsets the follower has newly reported.
+// The caller holds session.mu.
+func (s *session) track(pl *sessionPartition, copied, highWatermark int64) {
+	c, lagged := &s.catchUp, pl.lagging
+	pl.lagging = pl.from() < highWatermark && (pl.goal == 0 || pl.from() < pl.goal)
 	if !pl.lagging {
 		delete(c.urgent, pl.ID)
 	} else if lagged && copied > 0 && 2*(highWatermark-pl.copiedHW) >= copied {

@@ -52,6 +52,7 @@ type sizedLog struct {
 func (w *world) Led(id plog.ID) (Led, bool) { return w.logs[id.Partition], true }
 func (l *sizedLog) Life(int32) uint64       { return 0 }
 func (l *sizedLog) Fragments() bool         { return !l.w.olderFollower }
+func (l *sizedLog) Streams() bool           { return !l.w.olderFollower }
 func (l *sizedLog) Watch(fn func()) func()  { l.onLeader = fn; return func() {} }
 
 func (l *sizedLog) Fetched(f partition.Fetch, _ int32) (partition.FetchAnswer, error) {
@@ -66,7 +67,8 @@ func (l *sizedLog) Staged(_ int32, from int64, n int) (b []byte, _ partition.Fet
 	if n > 0 {
 		b = make([]byte, min(max(int64(n)/l.batch, 1)*l.batch, l.end-from))
 	}
-	return b, partition.FetchAnswer{HighWatermark: l.hw}, nil
+	next := from + int64(len(b))
+	return b, partition.FetchAnswer{HighWatermark: l.hw, Next: next, More: next < l.end}, nil
 }
 
 type sizedCopy struct {
@@ -264,6 +266,46 @@ func TestCatchUpStartsQuicklyWithSlowSyncs(t *testing.T) {
 	w := newWorld(t, path{link: 1e9, disk: 100e6, roundTrip: time.Millisecond, sync: time.Second}, 1, 200e3)
 	if rate := w.run(5 * time.Second); rate < 3e6 {
 		t.Errorf("%d bytes/s", rate)
+	}
+}
+
+func TestOnePartitionFillsALongPath(t *testing.T) {
+	rate := func(roundTrip time.Duration) int64 {
+		w := newWorld(t, path{link: 1e9, disk: 100e6, roundTrip: roundTrip, sync: 2 * time.Millisecond}, 1, 100e3)
+		w.run(time.Second)
+		return w.run(time.Second)
+	}
+	if near, far := rate(time.Millisecond/10), rate(30*time.Millisecond); far < near*9/10 {
+		t.Errorf("%d bytes/s at 30 ms, and %d without a delay", far, near)
+	}
+}
+
+func TestOverlappingWritesTakeOneRoundTrip(t *testing.T) {
+	const roundTrip = 100 * time.Millisecond
+	w := newWorld(t, path{link: 1e9, disk: 1e9, roundTrip: roundTrip}, 0, 1)
+	w.run(roundTrip)
+	l, began := w.logs[0], w.clock.t
+	var took []time.Duration
+	l.onCommit = func() { took = append(took, w.clock.t.Sub(began.Add(time.Duration(len(took))*roundTrip/8))) }
+	for range 16 {
+		l.end++
+		l.onLeader()
+		w.run(roundTrip / 8)
+	}
+	w.run(2 * roundTrip)
+	if len(took) != 16 || slices.Max(took) > roundTrip+time.Millisecond {
+		t.Errorf("the writes took %v", took)
+	}
+}
+
+func TestLeaderStopsSendingToAFullDisk(t *testing.T) {
+	w := newWorld(t, path{link: 10e6, disk: 1e9, roundTrip: time.Millisecond, sync: time.Millisecond}, 1, 16e3)
+	w.run(time.Second)
+	w.full = true
+	w.run(time.Second)
+	sent := w.freeAt
+	if w.run(5 * time.Second); w.freeAt != sent {
+		t.Error("the leader still sends batches")
 	}
 }
 

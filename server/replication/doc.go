@@ -5,17 +5,17 @@
 //
 // The follower opens the connection, which is also its session. It sends a partition's position whenever that
 // changes. A position says where the follower's log ends in memory (Offset) and on disk (Flushed). It either
-// requests batches or only reports progress. The leader responds once to each request, as soon as it has
-// batches from that offset on, even unsynced ones.
+// requests batches or only reports progress. A request stays open: the leader sends batches as soon as it has them,
+// even unsynced ones, and does not wait for the follower in between. A rejection or a snapshot ends the request, and a
+// follower that cannot append withdraws it. While the cluster has nodes of 0.4.0, each request gets one response.
 //
 // The follower appends the batches in memory. After the sync, it reports the new Flushed, which lets the leader
-// advance the high watermark, and requests more. After a large message it requests more before the sync, so
-// that both disks and the network work in parallel. A new high watermark or log start travels with the next batches, or alone at most
+// advance the high watermark. A new high watermark or log start travels with the next batches, or alone at most
 // every 2 ms.
 //
 // On a busy connection a record thus costs one message in each direction, which it shares with
-// other records. An idle partition costs no messages. Flow control comes from one response per request, the
-// size limit of a response, and TCP.
+// other records. An idle partition costs no messages. A follower that has too many unsynced bytes stops
+// reading, and TCP then stops the leader.
 //
 // Appends with sampled traces are listed next to their batches (Data.Traced), so
 // followers can create spans without parsing records.
@@ -39,8 +39,8 @@
 // Logs are compared by epoch only (KIP-101, KIP-279). If they diverge, the leader responds with CodeDiverging
 // and the end of the last epoch that both may share. The follower then truncates and fetches again. A batch
 // appended to a diverged log would hide the divergence permanently. So the leader sends no batches until it has
-// accepted a position, and a follower ignores batches that it did not request. Package partition makes these
-// decisions; this package moves the bytes.
+// accepted a position, and a follower ignores batches that it did not request, or that continue ones it has dropped.
+// Package partition makes these decisions; this package moves the bytes.
 //
 // If the leader's log was trimmed or compacted, a follower cannot derive all producers, idempotency keys and
 // the fence from it. The leader then first sends a snapshot of them (CodeState), once per session. The follower

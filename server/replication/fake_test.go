@@ -44,7 +44,12 @@ type tape struct {
 	// life, if not 0, is the log incarnation number that the follower's fetches must carry. Fetched rejects
 	// any other number with ErrOldLife, as a real leader does after the follower has left the ISR.
 	life uint64
+	// streams lets a leader keep requests open. compacted is like owed, but only Staged reports it.
+	streams   bool
+	compacted int64
 }
+
+func (t *tape) Streams() bool { return t.streams }
 
 func (t *tape) Life(int32) uint64 {
 	t.mu.Lock()
@@ -155,7 +160,13 @@ func (t *tape) Staged(epoch int32, from int64, n int) ([]byte, partition.FetchAn
 		return nil, a, partition.ErrOffsetTrimmed
 	}
 	rest := t.records[from-t.start:]
-	return bytes.Clone(rest[:min(n, len(rest))]), a, nil
+	rest = bytes.Clone(rest[:min(n, len(rest))])
+	a.Next = from + int64(len(rest))
+	a.More = a.Next < t.end()
+	if from < t.compacted {
+		a.Owed = t.compacted
+	}
+	return rest, a, nil
 }
 
 func (t *tape) Position() (Position, bool) {

@@ -34,8 +34,8 @@ const (
 	diskProbeRounds = 4
 	// maxRepairs limits how many repairs (log truncations, log resets, snapshot installs) run concurrently.
 	maxRepairs = 16
-	// bulkBytes is the message size from which a follower requests more batches before it has synced these. After a
-	// smaller message, the request travels with the report of the sync, which saves one of three messages.
+	// bulkBytes is the message size from which a follower requests more batches before it has synced these, if the
+	// leader has not kept the request open. After a smaller message, the request travels with the report of the sync.
 	bulkBytes = 64 << 10
 )
 
@@ -108,6 +108,10 @@ type fetchedPartition struct {
 	// requested means that a request for batches is outstanding. Unrequested batches are dropped, because
 	// the log may have changed since the leader sent them.
 	requested bool
+	// streaming means that the leader has kept the request open, and that the log has all batches sent for it so far.
+	streaming bool
+	// withdraw means that the leader may still be sending batches that are dropped here.
+	withdraw bool
 	// appending is true while followed.Follow runs. That call may change the position several times. Each change
 	// only sets resend, so that the position is sent once, after the call.
 	appending, resend bool
@@ -115,6 +119,9 @@ type fetchedPartition struct {
 	lastSent Position
 	removed  bool
 }
+
+// endRequest makes the partition drop batches until it has sent a new request.
+func (c *fetchedPartition) endRequest() { c.requested, c.streaming = false, false }
 
 // NewFetcher returns a Fetcher for the partitions of leader. epoch returns this node's current broker
 // epoch.
@@ -230,8 +237,8 @@ func (f *Fetcher) restart() {
 	f.dropped, f.received, f.partial = f.dropped[:0], 0, reassembly{}
 	f.changed, f.rejected, f.paused = f.changed[:0], nil, nil
 	for _, c := range f.parts {
-		c.paused = false
-		c.rejected, c.requested, c.appending, c.lastSent = false, false, false, Position{}
+		c.endRequest()
+		c.paused, c.rejected, c.withdraw, c.appending, c.lastSent = false, false, false, false, Position{}
 		c.queued = true
 		f.changed = append(f.changed, c)
 	}
@@ -378,13 +385,14 @@ func (f *Fetcher) positions(dst []Position) []Position {
 			f.mu.Unlock()
 			continue
 		}
-		p.ID, p.Wants = c.id, !c.requested && !c.repairing && !c.paused
-		c.requested = c.requested || p.Wants
-		changed := p.Wants || p != c.lastSent
+		p.ID = c.id
+		changed := p != c.lastSent
 		c.lastSent = p
-		c.lastSent.Wants = false
+		p.Wants = !c.requested && !c.repairing && !c.paused
+		p.Withdraws = c.withdraw && !p.Wants
+		c.requested, c.withdraw = c.requested || p.Wants, false
 		f.mu.Unlock()
-		if changed {
+		if changed || p.Wants || p.Withdraws {
 			dst = append(dst, p)
 		}
 	}
@@ -436,7 +444,7 @@ func (f *Fetcher) handleMessage(ctx context.Context, msg []byte, wg runner) erro
 func (f *Fetcher) handleData(ctx context.Context, d *Data, bulk bool, wg runner) error {
 	f.mu.Lock()
 	c := f.parts[d.ID]
-	skip := c == nil || c.repairing || len(d.Batches) > 0 && !c.requested
+	skip := c == nil || c.repairing || len(d.Batches) > 0 && !c.requested || d.Continued && !c.streaming
 	f.mu.Unlock()
 	if skip && c != nil && d.Code == CodeState { // the leader would take the next request as its confirmation
 		f.disconnect()
@@ -468,14 +476,14 @@ func (f *Fetcher) handleData(ctx context.Context, d *Data, bulk bool, wg runner)
 		})
 	default:
 		f.mu.Lock()
-		c.requested = false
+		c.endRequest()
 		f.mu.Unlock()
 		f.retryLater(c)
 	}
 	return nil
 }
 
-// follow appends a response's batches. It queues the request for the next ones, unless their sync will; see bulkBytes.
+// follow appends a response's batches. It queues the partition's position, unless that can wait for their sync.
 func (f *Fetcher) follow(ctx context.Context, c *fetchedPartition, d *Data, bulk bool) error {
 	f.mu.Lock()
 	c.appending, c.resend = true, len(d.Batches) > 0
@@ -492,13 +500,22 @@ func (f *Fetcher) follow(ctx context.Context, c *fetchedPartition, d *Data, bulk
 	}
 	hasSpace := err == nil && len(d.Batches) > 0 && len(f.paused) > 0
 	c.appending = false
-	c.requested = c.requested && len(d.Batches) == 0
-	resend := c.resend
+	if len(d.Batches) > 0 && d.Open && err == nil {
+		c.streaming = c.requested
+	} else if len(d.Batches) > 0 {
+		c.endRequest()
+		c.withdraw = d.Open
+	}
+	resend, reported := c.resend, c.lastSent
 	f.mu.Unlock()
-	if !bulk && err == nil && len(d.Batches) > 0 {
+	if (d.Open || !bulk) && err == nil && len(d.Batches) > 0 {
 		// Read the position only after appending is cleared, so that a sync that ends later is not missed.
 		p, ok := c.followed.Position()
-		resend = !ok || p.Flushed == p.Offset || p.Offset <= d.HighWatermark // synced already, or catching up
+		if d.Open {
+			resend = !ok || p.Flushed != reported.Flushed || p.LeaderEpoch != reported.LeaderEpoch
+		} else {
+			resend = !ok || p.Flushed == p.Offset || p.Offset <= d.HighWatermark // synced already, or catching up
+		}
 	}
 	if resend {
 		f.enqueue(c)
@@ -515,7 +532,8 @@ func (f *Fetcher) follow(ctx context.Context, c *fetchedPartition, d *Data, bulk
 // repair runs fn (a log truncation, log reset or snapshot install) on wg, then queues the partition's new position.
 func (f *Fetcher) repair(ctx context.Context, c *fetchedPartition, wg runner, fn func() error) {
 	f.mu.Lock()
-	c.repairing, c.requested = true, false
+	c.repairing = true
+	c.endRequest()
 	f.mu.Unlock()
 	wg.Go(func() {
 		select {

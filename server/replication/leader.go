@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,6 +57,12 @@ type purging interface {
 }
 
 var _ purging = (*replica.Replica)(nil) // the broker's and the simulator's Led types embed a Replica
+
+// streaming is implemented by a Led whose Staged sets FetchAnswer.Next.
+type streaming interface {
+	// Streams reports whether the followers' release understands a request that stays open.
+	Streams() bool
+}
 
 // Leaders looks up the partitions that this node leads.
 type Leaders interface {
@@ -167,9 +174,10 @@ type sessionPartition struct {
 	// accepted means that the follower's log was a prefix of the leader's at its last fetch. Only then are batches
 	// sent, because appending them to a diverged log would hide the divergence.
 	accepted bool
-	// wants means that the follower's request for batches has no response yet. The follower does not repeat the
+	// wants means that the follower's request for batches is outstanding. The follower does not repeat the
 	// request, so a later message that only reports its progress must not clear wants.
-	wants        bool
+	wants bool
+	request
 	rejection    *Data
 	sentHW       int64
 	sentStart    int64
@@ -197,6 +205,18 @@ type sessionPartition struct {
 	copiedHW int64 // the high watermark when the follower's log last grew, or began to lag
 	unsynced []unsynced
 }
+
+// request is the progress of the responses to a follower's request for batches.
+type request struct {
+	number uint64 // distinguishes the request from earlier ones
+	sentTo int64  // the end of the batches that were sent and kept the request open, or 0
+}
+
+// restart makes the next batches begin at the follower's reported position.
+func (r *request) restart() { *r = request{number: r.number + 1} }
+
+// from returns the offset of the next batches to send. The caller holds session.mu.
+func (pl *sessionPartition) from() int64 { return cmp.Or(pl.sentTo, pl.Offset) }
 
 // receive handles the follower's messages until the connection fails.
 func (s *session) receive() error {
@@ -239,7 +259,7 @@ func (s *session) handlePosition(brokerEpoch uint64, p *Position) error {
 		return err
 	}
 	rejection, answer, stale := s.checkPosition(pl, brokerEpoch, p)
-	if stale && !p.Wants {
+	if stale && !p.Wants && !p.Withdraws {
 		return nil // ignore a stale progress report; the rejection waits for the next request for batches
 	}
 	s.mu.Lock()
@@ -251,11 +271,15 @@ func (s *session) handlePosition(brokerEpoch uint64, p *Position) error {
 	if p.LeaderEpoch != pl.LeaderEpoch {
 		pl.sentHW = -1 // resend the high watermark in the new epoch
 	}
-	s.track(pl, p, answer.HighWatermark)
+	if p.Wants || p.LeaderEpoch != pl.LeaderEpoch || rejection != nil {
+		pl.restart()
+	}
 	s.settle(pl, p)
+	copied := p.Offset - pl.Offset
 	pl.stateNeeded = answer.Owed
 	pl.Position, pl.rejection, pl.accepted = *p, rejection, rejection == nil
-	pl.wants = p.Wants || pl.wants
+	s.track(pl, copied, answer.HighWatermark)
+	pl.wants = p.Wants || pl.wants && !p.Withdraws
 	respond := pl.wants
 	if !respond { // no request is outstanding; the follower sends one when the response in flight arrives
 		pl.rejection = nil
@@ -286,6 +310,7 @@ func (s *session) bind(id plog.ID) (*sessionPartition, error) {
 	}
 	cancel := pl.cancel
 	pl.led, pl.cancel, pl.sentHW, pl.lifeSent, pl.lifeAcked = led, nil, -1, 0, 0
+	pl.restart()
 	s.mu.Unlock()
 	if cancel != nil {
 		cancel()
@@ -527,6 +552,8 @@ func (s *session) appendResponse(msg []byte, pl *sessionPartition, maxBytes int,
 		}
 	}
 	p, wants, rejection, sentHW, watermarkDue := pl.Position, pl.wants, pl.rejection, pl.sentHW, pl.watermarkDue
+	req, stateSent := pl.request, pl.stateSent
+	p.Offset = pl.from()
 	pl.watermarkDue, pl.rejection = false, nil
 	if rejection != nil {
 		pl.wants = false
@@ -553,9 +580,13 @@ func (s *session) appendResponse(msg []byte, pl *sessionPartition, maxBytes int,
 		return AppendData(msg, d), len(d.Batches)
 	case led != nil && accepted:
 		r := s.reserve(led, wants, maxBytes)
-		d, ok := s.readBatches(led, &p, wants, r.maxBytes)
+		d, a, ok := s.readBatches(led, &p, wants, r.maxBytes)
 		if r.settle(len(d.Batches)); r.wait > 0 {
 			s.retryAfter(pl, r.wait)
+		}
+		if len(d.Batches) > 0 && a.Owed > stateSent {
+			s.requireState(pl, req, a.Owed)
+			return msg, 0
 		}
 		switch moved := d.HighWatermark > sentHW || d.LogStart > sentStart; {
 		case ok || moved && watermarkDue:
@@ -565,7 +596,10 @@ func (s *session) appendResponse(msg []byte, pl *sessionPartition, maxBytes int,
 		default:
 			return msg, 0
 		}
-		s.markSent(pl, &p, &d, inTurn)
+		if l, ok := led.(streaming); ok && len(d.Batches) > 0 {
+			d.Open, d.Continued = l.Streams(), req.sentTo > 0
+		}
+		s.markSent(pl, req, &d, &a, inTurn)
 		return AppendData(msg, &d), len(d.Batches)
 	}
 	return msg, 0
@@ -585,6 +619,16 @@ func (s *session) rejectOldLife(pl *sessionPartition) *Data {
 	return &Data{ID: pl.ID, LeaderEpoch: pl.LeaderEpoch, Code: CodeAgain}
 }
 
+// requireState sends a snapshot before further batches. One can become necessary after a position was accepted.
+func (s *session) requireState(pl *sessionPartition, req request, offset int64) {
+	s.mu.Lock()
+	if pl.request == req {
+		pl.stateNeeded = offset
+	}
+	s.mu.Unlock()
+	s.enqueue(pl)
+}
+
 // stateResponse returns a response with the snapshot of the partition's state that a follower needs. If
 // reading the snapshot fails, the follower retries, and gets no batches until it has the snapshot.
 func (s *session) stateResponse(pl *sessionPartition, led Led, p *Position) *Data {
@@ -601,25 +645,25 @@ func (s *session) stateResponse(pl *sessionPartition, led Led, p *Position) *Dat
 
 // readBatches reads up to maxBytes of batches at a follower's fetch position. ok reports whether the
 // response has batches or an error to send, and not just a high watermark.
-func (s *session) readBatches(led Led, p *Position, wants bool, maxBytes int) (d Data, ok bool) {
+func (s *session) readBatches(led Led, p *Position, wants bool, maxBytes int) (d Data, _ partition.FetchAnswer, ok bool) {
 	batches, a, err := led.Staged(p.LeaderEpoch, p.Offset, maxBytes)
 	d = Data{ID: p.ID, LeaderEpoch: p.LeaderEpoch, HighWatermark: max(a.HighWatermark, 0), LogStart: a.LogStart}
 	if err != nil {
 		// Send the error only in response to a request, so that it is not repeated at every change. The
 		// follower switches leaders when the new metadata reaches it.
 		d.Code = codeOf(err)
-		return d, wants
+		return d, a, wants
 	}
 	if l, ok := led.(purging); ok && len(batches) > 0 && l.MissedPurge(s.follower, p.Offset) {
 		d.Code = CodeAgain // the follower resends its position, and Fetched then makes it copy the log again
-		return d, true
+		return d, a, true
 	}
 	d.Batches, d.Traced = batches, a.Traced
-	return d, len(batches) > 0
+	return d, a, len(batches) > 0
 }
 
-// markSent records that d, the response to position p, is being sent. A request from a newer position stays open.
-func (s *session) markSent(pl *sessionPartition, p *Position, d *Data, inTurn bool) {
+// markSent records that d, a response to req, is being sent. A newer request stays outstanding.
+func (s *session) markSent(pl *sessionPartition, req request, d *Data, a *partition.FetchAnswer, inTurn bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(d.Batches) > 0 {
@@ -632,7 +676,15 @@ func (s *session) markSent(pl *sessionPartition, p *Position, d *Data, inTurn bo
 	if d.Code == CodeOK {
 		pl.sentHW, pl.sentStart = d.HighWatermark, d.LogStart
 	}
-	if pl.Offset == p.Offset && pl.LeaderEpoch == p.LeaderEpoch && (len(d.Batches) > 0 || d.Code != CodeOK) {
+	switch {
+	case pl.request != req:
+	case d.Open:
+		pl.sentTo = a.Next
+		s.track(pl, 0, d.HighWatermark)
+		if a.More {
+			s.enqueueLocked(pl)
+		}
+	case len(d.Batches) > 0 || d.Code != CodeOK:
 		pl.wants = false
 	}
 }

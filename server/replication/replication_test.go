@@ -66,7 +66,7 @@ func partitionID(n int) plog.ID { return plog.ID{Topic: [16]byte{7}, Partition: 
 // leads adds partition n to the leader node. It returns the leader's fake log and an empty one for the follower.
 func (p *pair) leads(n int) (leader, follower *tape) {
 	leader, follower = newTape(1), newTape(2)
-	leader.leads = true
+	leader.leads, leader.streams = true, n%2 == 0
 	p.leader[partitionID(n)] = leader
 	return leader, follower
 }

@@ -33,9 +33,11 @@ type Position struct {
 	Flushed int64
 	// LastEpoch is the leader epoch of the follower's last batch, or -1 if it has none.
 	LastEpoch int32
-	// Wants requests one response with batches from Offset. Without it, the position only reports
-	// progress, and an earlier request stays outstanding.
+	// Wants requests batches from Offset. Without it, the position only reports progress, and an earlier request
+	// stays outstanding.
 	Wants bool
+	// Withdraws ends a request that the leader has kept open (Data.Open). It excludes Wants.
+	Withdraws bool
 	// Gone removes the partition from the session. Only ID is then used.
 	Gone bool
 }
@@ -93,6 +95,9 @@ type Data struct {
 	LogStart       int64
 	DivergingEpoch int32
 	DivergingEnd   int64
+	// Open means that the request stays outstanding after these batches. Continued means that an earlier response
+	// to the request was Open, and that these batches directly follow it.
+	Open, Continued bool
 	// Traced lists the appends in Batches that belong to sampled traces, at most partition.MaxTraced. An
 	// empty list takes no space on the wire.
 	Traced []partition.Traced
@@ -101,14 +106,20 @@ type Data struct {
 	Batches []byte
 }
 
-// codeTraced is a flag in the encoded Code that says that Traced is present.
-const codeTraced = 0x80
+// These are flags in the encoded Code.
+const (
+	codeTraced    = 0x80 // Traced is present
+	codeOpen      = 0x40
+	codeContinued = 0x20
+	codeFlags     = codeTraced | codeOpen | codeContinued
+)
 
-// The kind byte of an encoded Position tells whether Wants is set, Gone is set, or neither (a progress report).
+// The kind byte of an encoded Position tells which of Wants, Gone and Withdraws is set. A progress report has none.
 const (
 	kindWants byte = iota
 	kindGone
 	kindProgress
+	kindWithdraws
 )
 
 // AppendFetch appends the encoded message to dst.
@@ -122,9 +133,12 @@ func AppendFetch(dst []byte, f *Fetch) []byte {
 			dst = append(dst, kindGone)
 			continue
 		}
-		if p.Wants {
+		switch {
+		case p.Wants:
 			dst = append(dst, kindWants)
-		} else {
+		case p.Withdraws:
+			dst = append(dst, kindWithdraws)
+		default:
 			dst = append(dst, kindProgress)
 		}
 		dst = binary.AppendVarint(dst, int64(p.LeaderEpoch))
@@ -146,8 +160,8 @@ func DecodeFetch(b []byte, f *Fetch) error {
 	for range n {
 		p := Position{ID: d.id()}
 		switch kind := d.Byte(); kind {
-		case kindWants, kindProgress:
-			p.Wants = kind == kindWants
+		case kindWants, kindProgress, kindWithdraws:
+			p.Wants, p.Withdraws = kind == kindWants, kind == kindWithdraws
 			p.LeaderEpoch = d.epoch()
 			p.Offset = d.offset()
 			p.Flushed = d.offset()
@@ -171,6 +185,12 @@ func AppendData(dst []byte, x *Data) []byte {
 	code := byte(x.Code)
 	if len(x.Traced) > 0 {
 		code |= codeTraced
+	}
+	if x.Open {
+		code |= codeOpen
+	}
+	if x.Continued {
+		code |= codeContinued
 	}
 	dst = append(dst, code)
 	dst = binary.AppendVarint(dst, int64(x.LeaderEpoch))
@@ -196,7 +216,8 @@ func DecodeData(b []byte, x *Data) (rest []byte, err error) {
 	d := decoder{binread.New(b)}
 	*x = Data{ID: d.id()}
 	code := d.Byte()
-	x.Code, x.LeaderEpoch = Code(code&^codeTraced), d.epoch()
+	x.Code, x.LeaderEpoch = Code(code&^codeFlags), d.epoch()
+	x.Open, x.Continued = code&codeOpen != 0, code&codeContinued != 0
 	x.HighWatermark, x.LogStart = d.offset(), d.offset()
 	if x.Code >= codes {
 		d.Fail("unknown code")

@@ -18,6 +18,7 @@ func exampleFetch() *Fetch {
 			Offset: 1 << 40, Flushed: 9, LastEpoch: -1, Wants: true,
 		},
 		{ID: plog.ID{Topic: [16]byte{3}}, LeaderEpoch: 1, Offset: 7, Flushed: 7, LastEpoch: 1},
+		{ID: plog.ID{Topic: [16]byte{4}}, Offset: 7, Withdraws: true},
 		{ID: plog.ID{Topic: [16]byte{2}}, Gone: true},
 	}}
 }
@@ -34,6 +35,8 @@ func exampleData() []Data {
 			ID: id, LeaderEpoch: 2, Code: CodeDiverging, HighWatermark: 10,
 			DivergingEpoch: -1, DivergingEnd: 0, Batches: []byte{},
 		},
+		{ID: id, Open: true, Batches: []byte("first")},
+		{ID: id, Open: true, Continued: true, Batches: []byte("second")},
 		{ID: id, LeaderEpoch: -1, Code: CodeNotLeader, Batches: []byte{}},
 	}
 }

@@ -246,10 +246,23 @@ func (n *node) openReplica(p *part) (err error) {
 		OnProposal: func(*partition.Proposal) { n.after(0, func() { n.alter(p) }) },
 		Evictions:  func() partition.Evictions { return n.evictions(p) },
 		Go:         func(fn func()) { n.background = append(n.background, snapshot{p, fn}) },
+		Arrivals:   n.arrivals(),
+		After: func(d time.Duration, fn func()) (stop func()) {
+			n.after(d, fn)
+			return func() {}
+		},
 		// Snapshots every few kilobytes; their timer never.
 		SnapshotBytes: 4 << 10, SnapshotInterval: 1 << 62, Mutation: n.w.o.Mutation.Partition,
 	})
 	return err
+}
+
+// arrivals makes every partition count as busy in half of the runs.
+func (n *node) arrivals() *replica.Arrivals {
+	if n.w.o.Seed%2 == 0 {
+		return nil
+	}
+	return new(replica.Arrivals)
 }
 
 // snapshot is one that a replica wants saved.
@@ -362,6 +375,9 @@ type led struct {
 	n    *node
 	part *part
 }
+
+// Streams keeps followers' requests open, except in the runs that play an older release.
+func (l led) Streams() bool { return l.n.w.o.Seed%4 != 0 }
 
 // Throttle implements replication.Throttled, as the broker does.
 func (l led) Throttle(follower int32) (*replication.Pace, int64) {

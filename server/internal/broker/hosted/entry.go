@@ -60,6 +60,7 @@ type TopicEntry struct {
 	InitialCount int32             // how many partitions the topic was created with
 	Former       topicmeta.Layouts // how keys were mapped to partitions before
 	LayoutSince  time.Time         // when this process learned the current mapping
+	OnlyUploads  bool              // it was created after all nodes had agreed on manifests, so none writes line keys to it
 	KeyUses      topicmeta.KeyUses
 	Sticky       *stickyCounter
 	Times        *timeCaches
@@ -109,14 +110,17 @@ const agreementLag = time.Minute
 // lineKeyCheck caches that a partition has no line keys. It gets no new ones once all nodes write manifests.
 type lineKeyCheck struct {
 	Since   atomic.Int64 // Unix nanoseconds of the first response without any; 0: none yet
-	Settled atomic.Bool  // a response agreementLag later had none either
+	Settled atomic.Bool  // a response that no node can outdate had none
 }
 
-// Note records whether a response reported line keys.
-func (c *lineKeyCheck) Note(now time.Time, info partition.UploadInfo) {
+// Note records whether a response from a partition of e reported line keys.
+func (c *lineKeyCheck) Note(now time.Time, e *TopicEntry, info partition.UploadInfo) {
 	switch since := c.Since.Load(); {
 	case info.AnyLineKeys:
 		c.Since.Store(0)
+	case e.OnlyUploads && e.CheckNotMirrored() == nil:
+		c.Since.Store(now.UnixNano())
+		c.Settled.Store(true)
 	case since == 0:
 		c.Since.Store(now.UnixNano())
 	case now.UnixNano()-since > int64(agreementLag):

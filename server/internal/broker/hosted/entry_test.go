@@ -3,6 +3,8 @@ package hosted
 import (
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/server/partition"
 )
 
 // Records are also spread at a low rate.
@@ -23,5 +25,25 @@ func TestStickyTurnsEnd(t *testing.T) {
 	}
 	if next := s.Turn(now); next-first > 1 {
 		t.Errorf("turn %d follows %d", next, first)
+	}
+}
+
+func TestLineKeysSettleAtOnceOnlyInNewTopics(t *testing.T) {
+	mirrored := TopicEntry{OnlyUploads: true}
+	mirrored.Values.Mirror = "source"
+	for name, c := range map[string]struct {
+		topic        TopicEntry
+		any, settled bool
+	}{
+		"new":      {topic: TopicEntry{OnlyUploads: true}, settled: true},
+		"restored": {topic: TopicEntry{OnlyUploads: true}, any: true},
+		"older":    {},
+		"mirrored": {topic: mirrored},
+	} {
+		var check lineKeyCheck
+		check.Note(time.Unix(1, 0), &c.topic, partition.UploadInfo{AnyLineKeys: c.any})
+		if check.Settled.Load() != c.settled {
+			t.Errorf("%s: settled: %t", name, !c.settled)
+		}
 	}
 }

@@ -47,11 +47,16 @@ type Replicas struct {
 
 	keys       *keyindex.Set
 	builders   *replica.Builders
+	arrivals   replica.Arrivals
 	replicates *telemetry.Replicates
 	pace       *replication.Pace // shared by all replication to the targets of reassignments
 
 	ctx context.Context // stops the background goroutines
 	wg  sync.WaitGroup
+
+	// olderTopics are those that existed when this process learned that all nodes write manifests, or nil before.
+	// Only the reconciler uses it.
+	olderTopics map[domain.TopicID]struct{}
 
 	pending   pendingChanges
 	roles     partitionQueue

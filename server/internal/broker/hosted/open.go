@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -59,6 +60,7 @@ func (h *Replicas) openReplica(e *TopicEntry, p *PartitionEntry) (*replica.Repli
 	r, err := replica.OpenPlog(h.ctx, h.store, log, replica.Options{
 		Topic: e.Topic.Name, ID: id, Node: h.o.Node,
 		Now: h.o.Now, Logger: h.o.Logger, Config: h.partitionConfig(e, state), Builders: h.builders,
+		Arrivals: &h.arrivals, After: afterFunc,
 		OnProposal: func(*partition.Proposal) { h.isr.add(e, p) },
 		Evictions:  func() partition.Evictions { return h.evictionsOf(p) },
 		Mutation:   h.o.Mutation.Partition, Remote: h.remote, Budget: h.o.Idempotency, Keys: h.keys,
@@ -77,6 +79,11 @@ func (h *Replicas) openReplica(e *TopicEntry, p *PartitionEntry) (*replica.Repli
 	p.replica.Store(r)
 	h.remoteMu.Unlock()
 	return r, nil
+}
+
+func afterFunc(d time.Duration, fn func()) (stop func()) {
+	timer := time.AfterFunc(d, fn)
+	return func() { timer.Stop() }
 }
 
 // incarnation returns the incarnation with which to open a replica's log. An existing log

@@ -130,6 +130,11 @@ func (h *Replicas) reconcileAll() {
 func (h *Replicas) reconcile(c metadataChanges) {
 	h.store.PersistArrivalTimes(h.meta.Allows(format.ArrivalTimes))
 	h.store.PersistPurgedOffsets(h.meta.Allows(format.PurgedOffsets))
+	if h.olderTopics == nil && h.meta.AgreedOn(format.Uploads) {
+		older := metadataChanges{topics: map[domain.TopicID]struct{}{}}
+		h.addAllTopics(&older)
+		h.olderTopics = older.topics
+	}
 	if (c.all || c.nodes) && h.nodes.ReadNodeConfigs() || c.all || c.role {
 		h.readOnly.Store(h.meta.ReadOnly().Reason() != "")
 		h.takeovers.Store(new(h.topicMeta.Takeovers(domain.TopicID{})))
@@ -282,7 +287,8 @@ func (h *Replicas) updateTopic(t *meta.Topic, fresh map[*PartitionEntry]*TopicEn
 	old := h.cache.TopicByID(t.ID)
 	e := h.newTopicEntry(t)
 	reconfigured := false
-	e.LayoutSince = h.o.Now()
+	_, older := h.olderTopics[t.ID]
+	e.LayoutSince, e.OnlyUploads = h.o.Now(), h.olderTopics != nil && !older
 	if old != nil {
 		copy(e.Partitions, old.Partitions)
 		e.Sticky = old.Sticky

@@ -205,6 +205,9 @@ var (
 // Fragments implements replication.Fragmenting.
 func (l leaderReplica) Fragments() bool { return l.h.meta.AgreedOn(format.Fragments) }
 
+// Streams reports whether a follower's request may stay open after a response.
+func (l leaderReplica) Streams() bool { return l.h.meta.AgreedOn(format.OpenFetches) }
+
 // Staged implements replication.Led. It counts the batches as sent.
 func (l leaderReplica) Staged(epoch int32, from int64, maxBytes int) ([]byte, partition.FetchAnswer, error) {
 	batches, a, err := l.Replica.Staged(epoch, from, maxBytes)

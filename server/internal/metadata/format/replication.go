@@ -8,4 +8,6 @@ const (
 	// Fragments are the pieces of a replication message. They are not stored, but an older follower would reject
 	// them as malformed.
 	Fragments Feature = 8
+	// OpenFetches are followers' requests that get any number of responses. An older follower would reject those.
+	OpenFetches Feature = 8
 )
