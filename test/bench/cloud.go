@@ -26,6 +26,7 @@ type cloudBench struct {
 	bandwidth               int64 // of a node's disk, in bytes per second
 	peers                   bool
 	natsPath, jarsPath, pom string
+	tailRounds              int
 	builds                  []build
 	began                   time.Time
 	started                 int                  // clusters so far, for their names
@@ -84,12 +85,12 @@ func (c *cloudBench) run(ctx context.Context, before string, rounds int, length 
 		}
 		c.builds = append(c.builds, build{beforeName, binary})
 	}
-	c.rounds, c.length = cmp.Or(rounds, 3), cmp.Or(length, 4*time.Second)
+	c.rounds, c.tailRounds, c.length = cmp.Or(rounds, 3), cmp.Or(rounds, 2), cmp.Or(length, 4*time.Second)
 	if c.short {
-		c.rounds, c.length = cmp.Or(rounds, 2), cmp.Or(length, 2*time.Second)
+		c.rounds, c.tailRounds, c.length = cmp.Or(rounds, 2), cmp.Or(rounds, 1), cmp.Or(length, 2*time.Second)
 	}
-	phases, tails := [][]cloudRow{c.natsRows(), c.kafkaRows(), c.batchRows(), c.catchUpRows()}, c.tailRows()
-	if err := c.checkNames(slices.Concat(slices.Concat(phases...), tails)); err != nil {
+	phases := [][]cloudRow{c.natsRows(), c.kafkaRows(), c.batchRows(), c.catchUpRows()}
+	if err := c.checkNames(slices.Concat(phases...)); err != nil {
 		return err
 	}
 	c.began, c.costs, c.goals = time.Now(), make(map[string][]runCost), c.profileGoals()
@@ -98,7 +99,7 @@ func (c *cloudBench) run(ctx context.Context, before string, rounds int, length 
 	if err := c.runPhases(ctx, phases); err != nil {
 		return err
 	}
-	if err := c.runTails(ctx, tails); err != nil || len(c.series["profile round trip p50"]) > 0 {
+	if err := c.runTails(ctx); err != nil || len(c.series["profile round trip p50"]) > 0 {
 		return err
 	}
 	return c.probe(ctx)
@@ -107,6 +108,9 @@ func (c *cloudBench) run(ctx context.Context, before string, rounds int, length 
 func (c *cloudBench) checkNames(rows []cloudRow) error {
 	var names []string
 	for _, r := range rows {
+		names = append(names, r.name)
+	}
+	for _, r := range tailRows() {
 		names = append(names, r.name)
 	}
 	names = append(names, "profile")
@@ -152,7 +156,7 @@ func (c *cloudBench) runRows(ctx context.Context, rows []cloudRow, ours []*cloud
 	clusters := slices.Clone(ours)
 	defer func() { closeClusters(clusters[len(ours):]) }()
 	for _, r := range rows {
-		c.addGoals(r)
+		c.addGoals(r.name, r.goals...)
 		for _, name := range r.peers {
 			if !c.peers || slices.ContainsFunc(clusters, func(s *cloudCluster) bool { return s.name == name }) {
 				continue
@@ -180,9 +184,9 @@ func (c *cloudBench) runRows(ctx context.Context, rows []cloudRow, ours []*cloud
 }
 
 // addGoals adds a row's goals for each build, and compares the builds.
-func (c *cloudBench) addGoals(r cloudRow) {
-	for _, g := range r.goals {
-		g.id = r.name
+func (c *cloudBench) addGoals(row string, goals ...goal) {
+	for _, g := range goals {
+		g.id = row
 		c.goals = append(c.goals, g)
 		old := g
 		old.what, old.want = "… the same of the build before", 0
@@ -216,14 +220,19 @@ func (c *cloudBench) startBuild(ctx context.Context, build build, profiled bool,
 
 // age writes until the journal reuses its files. A new node also fills new ones with zeros, which would take
 // much of a short run's bandwidth.
-func (c *cloudBench) age(ctx context.Context, s *cloudCluster, journalFileBytes int64) error {
+func (c *cloudBench) age(ctx context.Context, s *cloudCluster) error {
 	if s.trio == nil || s.aged {
 		return nil
 	}
 	s.aged = true
 	return c.onLeader(ctx, s, func(topic string, leader *process) error {
-		return c.fillExactly(leader, topic, journalFileBytes*7/2, 4) // Few clients keep the cycles in the journal.
+		return c.fillJournal(leader, topic, defaultJournalBytes)
 	})
+}
+
+// fillJournal has few clients, which keeps the commit cycles small enough for the journal.
+func (c *cloudBench) fillJournal(leader *process, topic string, fileBytes int64) error {
+	return c.fillExactly(leader, topic, fileBytes*7/2, 4)
 }
 
 // defaultJournalBytes is the default of --journal-bytes.

@@ -41,17 +41,14 @@ func (c *cloudBench) natsRows() []cloudRow {
 func (c *cloudBench) onLeader(ctx context.Context, s *cloudCluster, run func(topic string, leader *process) error) error {
 	c.topics++
 	topic := fmt.Sprint("t", c.topics)
-	if err := s.trio.create(ctx, topic, 1); err != nil {
-		return err
-	}
-	leader, _, err := s.trio.leader(ctx, topic)
+	leader, err := s.trio.createWith(ctx, topic, nil)
 	if err != nil {
 		return err
 	}
-	if err := run(topic, s.nodes[leader]); err != nil {
+	if err := run(topic, leader); err != nil {
 		return err
 	}
-	return deleteTopic(ctx, s.nodes[leader], topic)
+	return deleteTopic(ctx, leader, topic)
 }
 
 func deleteTopic(ctx context.Context, node *process, topic string) error {
@@ -62,11 +59,9 @@ func deleteTopic(ctx context.Context, node *process, topic string) error {
 // generated runs the HTTP or NATS generator, and records the latency.
 func (c *cloudBench) generated(ctx context.Context, metric string, args []string, size int) (work, error) {
 	var r loadResult
-	if err := child(ctx, &r, args...); err != nil {
+	err := child(ctx, &r, args...)
+	if err := noFailures(r, err); err != nil {
 		return work{}, err
-	}
-	if r.Errors > 0 || r.Requests == 0 {
-		return work{}, fmt.Errorf("%d of %d requests failed: %s", r.Errors, r.Errors+r.Requests, r.First)
 	}
 	c.add(metric+" p50", float64(r.P50))
 	c.add(metric+" p99", float64(r.P99))
@@ -164,6 +159,9 @@ func (c *cloudBench) kafkaRows() (rows []cloudRow) {
 			row.goals = append(row.goals, goal{
 				what: "… sustained, over Kafka's default (not synced)",
 				over: name + " chronik sustained bytes/s", under: name + " kafka sustained bytes/s", want: 0.95, scale: 1e-6, unit: "MB/s",
+			}, goal{
+				what: "… sustained, over a node's disk bandwidth, which Kafka's default reaches with enough CPU",
+				over: name + " chronik sustained bytes/s", scale: 1e-6, unit: "MB/s", factor: 1 / float64(c.bandwidth),
 			})
 		}
 		rows = append(rows, row)
@@ -190,15 +188,21 @@ func (c *cloudBench) onKafkaTopic(ctx context.Context, s *cloudCluster, shape ce
 
 // warmKafka lets the JVMs compile what they will run.
 func (c *cloudBench) warmKafka(ctx context.Context, s *cloudCluster) error {
-	return c.onKafkaTopic(ctx, s, cell{smallValue, 12}, func(plan kafkaPlan) error {
-		plan.duration, plan.count = 2*c.length, 4*plan.count
-		_, err := c.generate(ctx, s.kafka, plan)
-		return err
-	})
+	for _, shape := range []cell{{smallValue, 100}, {largeValue, 1}} {
+		err := c.onKafkaTopic(ctx, s, shape, func(plan kafkaPlan) error {
+			plan.duration, plan.count = 3*c.length, kafkaBytes/int64(shape.size*clusterSize)
+			_, err := c.generate(ctx, s.kafka, plan)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (c *cloudBench) cloudProduce(ctx context.Context, metric string, s *cloudCluster, shape cell) error {
-	if err := c.age(ctx, s, defaultJournalBytes); err != nil {
+	if err := c.age(ctx, s); err != nil {
 		return err
 	}
 	return c.onKafkaTopic(ctx, s, shape, func(plan kafkaPlan) error {
@@ -217,7 +221,7 @@ func (c *cloudBench) batchRows() (rows []cloudRow) {
 	for _, clients := range []int{4, 16} {
 		name := fmt.Sprint("batch/", clients)
 		rows = append(rows, cloudRow{name, nil, func(ctx context.Context, metric string, s *cloudCluster) error {
-			if err := c.age(ctx, s, defaultJournalBytes); err != nil {
+			if err := c.age(ctx, s); err != nil {
 				return err
 			}
 			return c.onLeader(ctx, s, func(topic string, leader *process) error {
@@ -302,9 +306,13 @@ func (c *cloudBench) fillExactly(leader *process, topic string, size int64, clie
 	plan := c.batchPlan(topic)
 	plan.Address, plan.Connections, plan.Duration = leader.address, clients, 10*time.Minute
 	plan.StopAfter = size/(batchRecords*largeValue) + 1
-	r, err := applyLoad(plan, requestMaker(plan, recordBatch(batchRecords, make([]byte, largeValue))))
-	if err == nil && r.Errors > 0 {
-		err = fmt.Errorf("%d batches failed: %s", r.Errors, r.First)
+	return noFailures(applyLoad(plan, requestMaker(plan, recordBatch(batchRecords, make([]byte, largeValue)))))
+}
+
+// noFailures turns failed requests, or a load without any response, into an error.
+func noFailures(r loadResult, err error) error {
+	if err == nil && (r.Errors > 0 || r.Requests == 0) {
+		err = fmt.Errorf("%d of %d requests failed: %s", r.Errors, r.Errors+r.Requests, r.First)
 	}
 	return err
 }
